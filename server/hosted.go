@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -22,6 +23,11 @@ func (s hosted) View() hosting.View {
 }
 
 func (s hosted) HasMet(id core.ReplicaID) bool { return s.dir.Identity().Met[id] != "" }
+
+func (s hosted) LogID() logtail.Life {
+	life, _ := s.storage.Identity()
+	return life
+}
 
 // reportRefusal tells the host, if there is one, of a peer's hello that suggests that this replica is obsolete.
 func (s *Server) reportRefusal(theirs *transport.Hello) {

@@ -72,7 +72,9 @@ func (l *loop) maybeSnapshot() {
 	if l.seen.Snapshot.Index == r.first {
 		due -= l.s.headStart(due)
 	}
-	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= due || interval > 0 && l.now-r.snapshotAt >= interval ||
+	recent := l.replica.Core().BytesAfter(l.seen.Snapshot.Index)
+	l.s.seat.NoteLogPressure(recent >= r.share()+r.reserve())
+	if recent >= due || interval > 0 && l.now-r.snapshotAt >= interval ||
 		l.dataIsSpent() || l.logIsIdle() {
 		l.compact()
 	}

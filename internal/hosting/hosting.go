@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 )
 
 // Seat is one replica's place in a host.
@@ -27,7 +28,8 @@ type Seat struct {
 	// the group, or has another one of that name. The host verifies both before it deletes anything.
 	Retired, Doubted atomic.Bool
 
-	tie tie
+	pressed atomic.Bool // see NoteLogPressure
+	tie     tie
 }
 
 // Replica shows the host a replica without waiting for its event loop.
@@ -36,6 +38,8 @@ type Replica interface {
 	View() View
 	// HasMet reports whether the replica knows that a member has run, and thus has votes to remember.
 	HasMet(id core.ReplicaID) bool
+	// LogID returns the ID of the replica's log, which a copy of its directory shares.
+	LogID() logtail.Life
 	// Take takes over an inbound stream, unless the replica is busy or closed.
 	Take(c net.Conn) bool
 	// CheckConns must be called about once a second, and returns false once the replica is closed.
@@ -88,19 +92,24 @@ const (
 	// diskFactor is how many times its log memory a group's log may take on disk, where each sync writes whole blocks.
 	diskFactor = 4
 
-	// SnapshotsMax bounds the snapshots that a host saves at once, and likewise those that it sends.
+	// SnapshotsMax bounds the snapshots that a host saves at once, and likewise those that it sends to one other host. As many
+	// again may be saved for groups whose logs are filling up.
 	SnapshotsMax = 4
 	// A save keeps its turn for at most saveLease, and a transfer for sendLease after its last progress. A few stuck state
 	// machines or followers therefore cannot keep all other groups from their snapshots.
 	saveLease = 10 * time.Second
 	sendLease = 5 * time.Second
+	// pressedLease is saveLease for a group whose log is filling up. A waiting save checks for that every pressureInterval.
+	pressedLease     = time.Second
+	pressureInterval = 100 * time.Millisecond
 )
 
 // Budgets divides a host's resources among its groups. Shares only shrink while the host runs.
 type Budgets struct {
-	logBytes uint64
-	shift    atomic.Int32 // the binary logarithm of the largest number of groups so far, rounded up
-	saves    chan struct{}
+	logBytes     uint64
+	shift        atomic.Int32 // the binary logarithm of the largest number of groups so far, rounded up
+	saves        chan struct{}
+	pressedSaves chan struct{}
 
 	mu    sync.Mutex
 	sends []transfer
@@ -110,6 +119,7 @@ type Budgets struct {
 type transfer struct {
 	from     *Seat
 	to       core.ReplicaID
+	host     string // the address of to
 	snapshot core.EntryID
 	offset   uint64
 	at       time.Time
@@ -117,7 +127,8 @@ type transfer struct {
 
 // NewBudgets returns the budgets of a host whose logs may take logBytes of memory.
 func NewBudgets(logBytes uint64) *Budgets {
-	return &Budgets{logBytes: logBytes, saves: make(chan struct{}, SnapshotsMax)}
+	return &Budgets{logBytes: logBytes, saves: make(chan struct{}, SnapshotsMax),
+		pressedSaves: make(chan struct{}, SnapshotsMax)}
 }
 
 // Divide makes the shares small enough for that many groups. It must not be called concurrently with itself.
@@ -157,21 +168,43 @@ func (s *Seat) LogOnDisk(bytes uint64) uint64 {
 	return bytes
 }
 
-// AwaitSave waits until the replica may save a snapshot, or stop is closed. The caller must call done after the save.
+// NoteLogPressure says whether the replica will soon refuse writes unless it saves a snapshot.
+func (s *Seat) NoteLogPressure(pressed bool) {
+	if s != nil && s.pressed.Load() != pressed {
+		s.pressed.Store(pressed)
+	}
+}
+
+// AwaitSave waits until the replica may save a snapshot, or stop is closed. The caller must call done after the save. A
+// replica whose log is filling up does not wait behind saves that can wait, such as those of backups.
 func (s *Seat) AwaitSave(stop <-chan struct{}) (done func()) {
 	if s == nil {
 		return func() {}
 	}
-	select {
-	case s.Budgets.saves <- struct{}{}:
-	case <-stop:
-		return func() {}
+
+	for {
+		var pressedSaves chan struct{}
+		if s.pressed.Load() {
+			pressedSaves = s.Budgets.pressedSaves
+		}
+		select {
+		case s.Budgets.saves <- struct{}{}:
+			return Lease(s.Budgets.saves, saveLease)
+		case pressedSaves <- struct{}{}:
+			return Lease(pressedSaves, pressedLease)
+		case <-time.After(pressureInterval):
+		case <-stop:
+			return func() {}
+		}
 	}
-	release := func() { <-s.Budgets.saves }
-	lease := time.AfterFunc(saveLease, release)
+}
+
+// Lease frees a slot that the caller has taken, when done is called or after limit. Work that is stuck thus keeps no slot.
+func Lease(slots chan struct{}, limit time.Duration) (done func()) {
+	timer := time.AfterFunc(limit, func() { <-slots })
 	return func() {
-		if lease.Stop() {
-			release()
+		if timer.Stop() {
+			<-slots
 		}
 	}
 }
@@ -189,13 +222,15 @@ func (s *Seat) Withholds(m *core.Message) bool {
 	if c.Length == 0 || uint64(c.Length) == c.Snapshot.Size { // no more than an ordinary message
 		return false
 	}
+	host := s.Replica.View().Latest.Member(m.To).Address
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.sends = slices.DeleteFunc(b.sends, func(t transfer) bool { return now.Sub(t.at) >= sendLease })
-	this := transfer{s, m.To, c.Snapshot.EntryID, c.Offset, now}
+	this := transfer{s, m.To, host, c.Snapshot.EntryID, c.Offset, now}
 	i := slices.IndexFunc(b.sends, func(t transfer) bool { return t.from == s && t.to == m.To })
 	switch last := c.Offset+uint64(c.Length) == c.Snapshot.Size; {
-	case i < 0 && len(b.sends) == SnapshotsMax:
+	case i < 0 && b.sendsTo(host) >= SnapshotsMax:
 		return true
 	case i < 0 && !last:
 		b.sends = append(b.sends, this)
@@ -205,4 +240,14 @@ func (s *Seat) Withholds(m *core.Message) bool {
 		b.sends[i] = this
 	}
 	return false
+}
+
+// sendsTo counts the transfers to a host. Each host has its own turns, so that a slow one delays no other.
+func (b *Budgets) sendsTo(host string) (n int) {
+	for _, t := range b.sends {
+		if t.host == host {
+			n++
+		}
+	}
+	return n
 }

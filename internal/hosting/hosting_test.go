@@ -36,7 +36,7 @@ func TestStuckSavesLoseTheirTurns(t *testing.T) {
 
 func TestTransfersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Seat{Budgets: NewBudgets(0)}
+		s := &Seat{Budgets: NewBudgets(0), Replica: twoHosts{}}
 		expect := func(want bool, to core.ReplicaID, offset, size uint64) {
 			t.Helper()
 			chunk := &core.InstallSnapshot{Snapshot: core.Snapshot{Size: size}, Offset: offset, Length: 1}
@@ -48,6 +48,7 @@ func TestTransfersTakeTurns(t *testing.T) {
 			expect(false, to, 0, 3)
 		}
 		expect(true, 10, 0, 3)
+		expect(false, elsewhere, 0, 3)
 		expect(false, 11, 0, 1) // one chunk
 		expect(false, 0, 2, 3)  // the last chunk
 		expect(false, 10, 0, 3)
@@ -60,4 +61,13 @@ func TestTransfersTakeTurns(t *testing.T) {
 		expect(false, 12, 0, 3)
 		expect(true, 1, 0, 3)
 	})
+}
+
+// twoHosts is a replica whose peers share a host, except for the one with the ID elsewhere.
+type twoHosts struct{ Replica }
+
+const elsewhere = 99
+
+func (twoHosts) View() View {
+	return View{Latest: &core.Configuration{Members: []core.Member{{ID: elsewhere, Address: "elsewhere"}}}}
 }

@@ -25,8 +25,8 @@ func scarce(f vfs.File, err error) (vfs.File, error) {
 	return f, err
 }
 
-// lifeOf returns the ID of the log at path, if it can be read. It fails if the log is in use.
-func lifeOf(path string) (life logtail.Life, known bool, err error) {
+// LifeOf returns the ID of the log at path, if it can be read. It fails if the log is in use.
+func LifeOf(path string) (life logtail.Life, known bool, err error) {
 	dir, err := system.OpenLog(path)
 	if errors.Is(err, osfs.ErrLocked) {
 		return life, false, err
@@ -49,4 +49,46 @@ var errProbed = errors.New("probed")
 func (p *probe) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
 	p.life = life
 	return 0, nil, errProbed
+}
+
+// copyFiles copies the files of a damaged journal to a new directory. The journal's own cannot move: it holds the lock.
+func copyFiles(from vfs.Dir, path string) error {
+	names, err := from.Names()
+	if err != nil {
+		return err
+	}
+	to, err := system.OpenLog(path)
+	if err != nil {
+		return err
+	}
+
+	for _, name := range names {
+		if err == nil {
+			err = copyFile(from, to, name)
+		}
+	}
+	if err := errors.Join(err, to.Sync(), to.Close()); err != nil {
+		// The original is still there.
+		return errors.Join(fmt.Errorf("copy the damaged journal to %s: %w", path, err), system.At(path).RemoveAll(path))
+	}
+	return nil
+}
+
+func copyFile(from, to vfs.Dir, name string) error {
+	source, err := from.Open(name)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	content, err := vfs.Contents(source)
+	if err != nil {
+		return err
+	}
+
+	target, err := to.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = target.WriteAt(content, 0)
+	return errors.Join(err, target.Sync(), target.Close())
 }

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/tailstore"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -72,7 +73,8 @@ type Journal struct {
 
 	mu     sync.Mutex
 	table  *tailstore.Table
-	next   *batch // nil if no change waits
+	owners map[logtail.Life]*member // the open logs
+	next   *batch                   // nil if no change waits
 	latest *member
 	streak int // the number of consecutive tails from latest
 	status Status
@@ -106,14 +108,16 @@ func open(path string, logger *slog.Logger, o tailstore.Options, age time.Durati
 		o.Log.Life[i] = byte(rand.Uint32()) // unique, not secret, and a simulation can seed it
 	}
 	o.Log.Lock, o.Log.Background = new(sync.Mutex), Background
+	aside := fmt.Sprintf("%s.damaged-%x", path, o.Log.Life[:4])
+	o.SetAside = func() error { return copyFiles(dir, aside) }
 	j := &Journal{dir: dir, logger: logger, tailAge: age, wake: make(chan struct{}, 1), stop: make(chan struct{}),
-		done: make(chan struct{})}
+		done: make(chan struct{}), owners: map[logtail.Life]*member{}}
 	if j.file, j.table, err = tailstore.Open(scarceDir{dir}, o); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the journal in %s: %w", path, err), dir.Close())
 	}
 	if j.file.Damage != nil {
 		logger.Warn("the journal is damaged; groups that were not stopped cleanly get their latest entries from their leaders",
-			"path", path, "error", j.file.Damage)
+			"path", path, "copy", aside, "error", j.file.Damage)
 	}
 	for _, r := range j.file.Repairs {
 		logger.Info("the journal was repaired", "repair", r.String())
@@ -271,9 +275,10 @@ func (j *Journal) bypass(on bool) {
 	}
 }
 
-// Remove deletes the data directory of a stopped replica, and then what the journal holds for it.
+// Remove deletes the data directory of a stopped replica, and then what the journal holds for it. The caller must
+// know that no closed copy of the directory needs that.
 func (j *Journal) Remove(path string) error {
-	life, known, err := lifeOf(filepath.Join(path, "log"))
+	life, known, err := LifeOf(filepath.Join(path, "log"))
 	if err != nil {
 		return err
 	}
@@ -285,6 +290,10 @@ func (j *Journal) Remove(path string) error {
 		return err
 	}
 	j.mu.Lock()
+	if j.owners[life] != nil { // the tail is that of an open copy
+		j.mu.Unlock()
+		return nil
+	}
 	if j.status.Bypassed {
 		j.table.Release(life) // the next compaction makes that durable
 		j.mu.Unlock()

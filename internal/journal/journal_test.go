@@ -486,3 +486,47 @@ func TestAGroupKeepsOnlyItsShare(t *testing.T) {
 		runtime.KeepAlive(groups)
 	})
 }
+
+func TestCopyOfALogCannotTouchItsTail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startHost(t, t.TempDir(), small)
+		groups := h.groups(2)
+		rounds(t, 2, 10, groups...)
+		path := filepath.Join(h.root, "copy")
+		if err := os.CopyFS(path, os.DirFS(filepath.Join(h.root, "0"))); err != nil {
+			t.Fatal(err)
+		}
+
+		dir := must(system.OpenLog(filepath.Join(path, "log")))
+		log := h.NewLog(dir, wal.Options{})
+		if _, err := log.Open(); !errors.Is(err, ErrCopy) {
+			t.Errorf("the copy opens with %v", err)
+		}
+		_ = log.Close()
+		if err := errors.Join(dir.Close(), h.Remove(path)); err != nil {
+			t.Fatal(err)
+		}
+		h.checkSurvives(groups)
+	})
+}
+
+func TestDamagedJournalIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startHost(t, t.TempDir(), small)
+		rounds(t, 2, 10, h.groups(2)...)
+		root := h.crashed()
+		for _, name := range []string{"vote-0", "vote-1"} {
+			if err := os.WriteFile(filepath.Join(root, "journal", name), []byte("damaged"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		const segment = "log-0000000000000001"
+		want := must(os.ReadFile(filepath.Join(root, "journal", segment)))
+
+		startHost(t, root, small)
+		kept := must(filepath.Glob(filepath.Join(root, "journal.damaged-*", segment)))
+		if len(kept) != 1 || !bytes.Equal(must(os.ReadFile(kept[0])), want) {
+			t.Errorf("the copies %v do not have the journal's records", kept)
+		}
+	})
+}

@@ -1,6 +1,8 @@
 package journal
 
 import (
+	"cmp"
+	"errors"
 	"math/bits"
 	"math/rand/v2"
 	"time"
@@ -19,7 +21,7 @@ type Log struct {
 
 // NewLog is like wal.New.
 func (j *Journal) NewLog(dir vfs.Dir, o wal.Options) *Log {
-	l := &Log{member: member{j: j, busy: make(chan struct{}, 1)}}
+	l := &Log{member: member{j: j, life: o.Life, busy: make(chan struct{}, 1)}}
 	l.Log = wal.New(logtail.Dir{Dir: dir, Journal: &l.member}, o)
 	l.member.log = l.Log
 	j.members.Add(1)
@@ -63,13 +65,15 @@ func (l *Log) Close() error {
 		m.closed = true
 		m.j.members.Add(-1)
 	}
+	defer m.disown()
 	return l.Log.Close()
 }
 
 // A member is one log's view of the journal. It implements logtail.Journal.
 type member struct {
-	j   *Journal
-	log *wal.Log
+	j    *Journal
+	log  *wal.Log
+	life logtail.Life // of a new log, until Recover has found an existing one
 	// busy is a lock between the log's owner and the timer. Waiting for a Mutex would stop the clock of testing/synctest.
 	busy    chan struct{}
 	timer   *time.Timer // runs while the journal holds a tail
@@ -80,10 +84,27 @@ type member struct {
 func (m *member) lock()   { m.busy <- struct{}{} }
 func (m *member) unlock() { <-m.busy }
 
+// ErrCopy means that a log has the ID of another open one. Each would take the other's tail for obsolete.
+var ErrCopy = errors.New("the log is a copy of another one that uses the same journal")
+
 func (m *member) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
 	m.j.mu.Lock()
 	defer m.j.mu.Unlock()
+
+	m.life = cmp.Or(life, m.life)
+	if owner := m.j.owners[m.life]; owner != nil && owner != m {
+		return 0, nil, ErrCopy
+	}
+	m.j.owners[m.life] = m
 	return m.j.id, m.j.table.Tail(life), nil
+}
+
+func (m *member) disown() {
+	m.j.mu.Lock()
+	defer m.j.mu.Unlock()
+	if m.j.owners[m.life] == m {
+		delete(m.j.owners, m.life)
+	}
 }
 
 func (m *member) Store(t *logtail.Tail) bool {

@@ -8,11 +8,12 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
 )
@@ -35,7 +36,7 @@ const (
 type requestKind string
 
 const (
-	requestList   requestKind = "list"   // describe Groups, or all replicas if that is empty
+	requestList   requestKind = "list"   // describe Groups, or all replicas if that is empty; but see Since
 	requestCheck  requestKind = "check"  // describe Group, and fail if a replica of it cannot be created
 	requestCreate requestKind = "create" // create replica ID of Group
 	requestRemove requestKind = "remove" // Group was removed; describe what is left of it
@@ -52,10 +53,22 @@ type request struct {
 	Founding  []core.Member      `json:"founding,omitempty"`
 	Hosts     []string           `json:"hosts,omitempty"`
 	Voters    voters             `json:"voters,omitzero"`
-	Adopted   bool               `json:"adopted,omitempty"`
 	Committed core.Configuration `json:"committed,omitzero"`
 	From      string             `json:"from,omitempty"`
 	To        string             `json:"to,omitempty"`
+	catalog.Origin
+
+	// v0.3.0 ignores the following fields.
+
+	// Facts are merged into the catalog before any request.
+	Facts catalog.Facts `json:"facts,omitzero"`
+	// Since makes requestList return the catalog's changes instead, and Reserve is applied before it.
+	Since   *cursor      `json:"since,omitempty"`
+	Reserve *reservation `json:"reserve,omitempty"`
+	// Probe makes requestCheck verify a running replica.
+	Probe bool `json:"probe,omitempty"`
+	// Invited is set in a requestCreate from a group that has a quorum.
+	Invited bool `json:"invited,omitempty"`
 }
 
 type answer struct {
@@ -66,7 +79,25 @@ type answer struct {
 	// Error is empty after a success. Code names it if it is one of permanent.
 	Error string `json:"error,omitempty"`
 	Code  string `json:"code,omitempty"`
+
+	// v0.3.0 sends none of the following fields.
+
+	// Process is random for each start. Directory and Moved are ID and Moved of the host's identity.
+	Process   uint64        `json:"process,omitempty"`
+	Directory uint64        `json:"directory,omitempty"`
+	Moved     int64         `json:"moved,omitempty"`
+	Uptime    time.Duration `json:"uptime_ns,omitempty"`
+	// Page has the changes after request.Since, or else the facts about the groups that the request names.
+	catalog.Page
+	// Heard has the Directory of each founder whose catalog this process has received.
+	Heard map[string]uint64 `json:"heard,omitempty"`
+	// Draining is set during a drain of the host, and Expects if a replica may be about to arrive.
+	Draining bool `json:"draining,omitempty"`
+	Expects  bool `json:"expects,omitempty"`
 }
+
+// isLegacy reports whether the answer is from a v0.3.0 host, which has no catalog.
+func (a *answer) isLegacy() bool { return a.Process == 0 }
 
 // description is what a host has of one group.
 type description struct {
@@ -75,7 +106,8 @@ type description struct {
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
 	Failed  bool           `json:"failed,omitempty"`
-	Adopted bool           `json:"adopted,omitempty"`
+	Cause   string         `json:"cause,omitempty"` // of the failure
+	catalog.Origin
 	// Removed lists the groups of this name that were removed, including this one if it was.
 	Removed []core.ClusterID `json:"removed,omitempty"`
 	// Voters is left out of a list of all groups.
@@ -109,17 +141,37 @@ func codeOf(err error) string {
 // remoteError is the error of another host.
 type remoteError struct{ text, code string }
 
-func (e *remoteError) Error() string        { return e.text }
-func (e *remoteError) Is(target error) bool { return e.code != "" && e.code == codeOf(target) }
+func (e *remoteError) Error() string { return e.text }
+func (e *remoteError) Is(target error) bool {
+	if target == errDraining {
+		return strings.Contains(e.text, errDraining.Error())
+	}
+	return e.code != "" && e.code == codeOf(target)
+}
 
-// call executes a request at a host, which may be this one. An answer can accompany an error.
+// call executes a request at a host, which may be this one, and adds what the answer shows to the catalog. An answer can
+// accompany an error.
 func (h *Host) call(ctx context.Context, host string, r *request) (a answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if host = peerOf(host); host == peerOf(h.config.Address) {
-		return h.execute(ctx, r)
+	if peerOf(host) == h.address {
+		a, err = h.execute(ctx, r)
+	} else {
+		a, err = h.send(ctx, peerOf(host), r)
 	}
+
+	h.learn(a.Facts)
+	for _, d := range a.Groups {
+		h.observe(d)
+	}
+	return a, err
+}
+
+func (h *Host) send(ctx context.Context, host string, r *request) (a answer, err error) {
 	s, err := h.mux.Open(ctx, host, controlStream, requestPatience)
+	for errors.Is(err, trunk.RefusedBusy) && sleep(ctx, retryInterval) { // a busy host must not pass for a dead one
+		s, err = h.mux.Open(ctx, host, controlStream, requestPatience)
+	}
 	if err == nil {
 		defer s.Close()
 		defer context.AfterFunc(ctx, func() { _ = s.Close() })()
@@ -127,9 +179,11 @@ func (h *Host) call(ctx context.Context, host string, r *request) (a answer, err
 			err = json.NewDecoder(io.LimitReader(s, answerBytesMax)).Decode(&a)
 		}
 	}
+
 	if err != nil {
 		return answer{}, fmt.Errorf("no answer from host %s: %w", host, err)
-	} else if a.Error != "" {
+	}
+	if a.Error != "" {
 		return a, &remoteError{a.Error, a.Code}
 	}
 	return a, nil
@@ -165,42 +219,69 @@ func (h *Host) acceptRequest(s *trunk.Stream) trunk.Refusal {
 }
 
 func (h *Host) execute(ctx context.Context, r *request) (a answer, err error) {
-	a.Address = h.config.Address
+	a = answer{Address: h.config.Address, Process: h.process, Directory: h.identity.ID, Moved: h.moved.Load(),
+		Uptime: time.Since(h.epoch)}
+	h.learn(r.Facts)
 	if r.Kind == requestList {
-		a.Groups, a.Hosts = h.list(r.Groups)
-		return a, nil
+		err = h.executeList(r, &a)
+		return a, err
 	}
 	if err := h.checkRequest(r); err != nil {
 		return a, err
 	}
+
 	switch r.Kind {
 	case requestCheck:
-		g := h.group(r.Group)
-		if g.State != "" {
-			a.Groups = []description{g.describe()}
-		}
-		if err = h.mayCreate(&g, r.Cluster, 0, len(r.Founding) > 0); err == nil && !g.hasReplica() {
-			if err = h.reserve(); err == nil {
-				h.unreserve()
+		err = h.check(ctx, r)
+		a.Heard = map[string]uint64{}
+		for address, c := range h.contacts() {
+			if hasHost(r.Hosts, address) {
+				a.Heard[address] = c.directory
 			}
 		}
 	case requestCreate:
-		err = h.exclusively(ctx, r.Group, func(g group) error {
-			return h.create(g, record{State: stateNew, Cluster: r.Cluster, ID: r.ID, Founding: r.Founding, Hosts: r.Hosts,
-				Voters: r.Voters, Adopted: r.Adopted})
-		})
+		err = h.exclusively(ctx, r.Group, func(g group) error { return h.create(g, r) })
 	case requestRemove:
 		err = h.remove(ctx, r)
-		g := h.group(r.Group)
-		a.Groups = []description{g.describeWithVoters()}
 	case requestRetire:
-		err = h.exclusively(ctx, r.Group, func(g group) error { return h.retire(g, r.Cluster, &r.Committed) })
+		if g := h.group(r.Group); g.Cluster == r.Cluster {
+			h.note(r.Group, catalog.Incarnation{Cluster: r.Cluster, Origin: g.Origin, Elected: true, Committed: r.Committed})
+			err = h.exclusively(ctx, r.Group, func(g group) error { return h.eraseIfObsolete(&g) })
+		}
 	case requestMove:
 		err = h.advanceMove(ctx, r)
 	default:
 		err = fmt.Errorf("%w: the build at %s knows no request %.40q; upgrade it", ErrInvalid, a.Address, r.Kind)
 	}
+
+	if g := h.group(r.Group); g.State != "" {
+		a.Groups = []description{g.describeWithVoters()}
+	}
+	a.Facts = h.factsOf(r.Group)
 	return a, err
+}
+
+func (h *Host) executeList(r *request, a *answer) error {
+	if r.Since != nil {
+		var version uint64
+		if r.Since.Process == h.process {
+			version = r.Since.Version
+		}
+		a.Page = h.catalog.Since(version, pageBytes)
+		return nil
+	}
+	if r.Reserve != nil {
+		if err := h.reservations.apply(*r.Reserve); err != nil {
+			return err
+		}
+	}
+
+	// A replica that arrives now is either still expected, or already listed.
+	a.Draining, a.Expects = h.reservations.state()
+	a.Groups, a.Hosts = h.list(r.Groups)
+	a.Hosts = union(a.Hosts, h.catalog.Holders())
+	a.Facts = h.factsOf(r.Groups...)
+	return nil
 }
 
 // checkRequest validates what a request would have this host store or dial.
@@ -246,8 +327,12 @@ func (h *Host) checkFounders(founders []core.Member) error {
 }
 
 func (g *group) describe() description {
-	d := description{Name: g.name, State: g.State, Cluster: g.Cluster, ID: g.ID, Failed: g.failure() != nil, Runs: g.runs(),
-		Adopted: g.Adopted, Removed: g.removedClusters()}
+	d := description{Name: g.name, State: g.State, Cluster: g.Cluster, ID: g.ID, Runs: g.runs(), Origin: g.Origin,
+		Removed: g.removedClusters()}
+	if err := g.failure(); err != nil {
+		d.Failed = true
+		d.Cause = fmt.Sprintf("%.1000v", err)
+	}
 	if d.Runs {
 		v := g.run.seat.Replica.View()
 		d.Leader, d.Term, d.Committed = v.Leader, v.Term, *v.Committed
@@ -274,108 +359,27 @@ func (g *group) hosts() []string {
 	return g.Hosts
 }
 
-// list describes the named groups, or all replicas, and returns the hosts that may know more.
+// list describes the named groups, or all replicas, and returns the peer addresses of their members.
 func (h *Host) list(names []string) (groups []description, hosts []string) {
-	slices.Sort(names)
 	known := map[string]bool{}
-	for _, g := range h.all() {
-		_, named := slices.BinarySearch(names, g.name)
-		if named {
-			groups = append(groups, g.describeWithVoters())
-		} else if len(names) == 0 && g.hasReplica() {
-			groups = append(groups, g.describe())
+	add := func(g *group, d description) {
+		groups = append(groups, d)
+		for _, host := range g.hosts() {
+			known[peerOf(host)] = true
 		}
-		if named || g.hasReplica() {
-			for _, host := range g.hosts() {
-				known[peerOf(host)] = true
+	}
+
+	for _, name := range union(names, nil) {
+		if g := h.group(name); g.State != "" {
+			add(&g, g.describeWithVoters())
+		}
+	}
+	if len(names) == 0 {
+		for _, g := range h.all() {
+			if g.hasReplica() {
+				add(&g, g.describe())
 			}
 		}
 	}
 	return groups, slices.Sorted(maps.Keys(known))
-}
-
-// addresses returns those of the members, in the order of their IDs.
-func addresses(c *core.Configuration) (all []string) {
-	for _, m := range c.Members {
-		if peerOf(m.Address) != "" {
-			all = append(all, m.Address)
-		}
-	}
-	return all
-}
-
-func union(a, b []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
-}
-
-// reply is the outcome of a call.
-type reply struct {
-	host string
-	answer
-	err error
-}
-
-// callAll executes a request at several hosts at once.
-func (h *Host) callAll(ctx context.Context, hosts []string, request func(i int) *request) []reply {
-	replies := make([]reply, len(hosts))
-	var calls sync.WaitGroup
-	for i, host := range hosts {
-		calls.Go(func() {
-			a, err := h.call(ctx, host, request(i))
-			replies[i] = reply{peerOf(host), a, err}
-		})
-	}
-	calls.Wait()
-	h.noteContacts(replies)
-	return replies
-}
-
-// noteContacts remembers the other hosts that have answered. It forgets one that has not, unless all are silent.
-func (h *Host) noteContacts(replies []reply) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var answered, silent []string
-	for _, r := range replies {
-		if r.Address == "" {
-			silent = append(silent, r.host)
-		} else if r.host != peerOf(h.config.Address) {
-			answered = append(answered, r.host)
-		}
-	}
-	if len(answered) > 0 {
-		h.contacts = slices.DeleteFunc(union(h.contacts, answered), func(host string) bool { return slices.Contains(silent, host) })
-	}
-}
-
-// anyGroup reports whether a description in the replies satisfies f.
-func anyGroup(replies []reply, f func(description) bool) bool {
-	return slices.ContainsFunc(replies, func(r reply) bool { return slices.ContainsFunc(r.Groups, f) })
-}
-
-// survey asks this host, the given ones, and all that those know of, about the named groups or about all. A host
-// without replicas knows no members, and asks its contacts instead.
-func (h *Host) survey(ctx context.Context, names, hosts []string) (replies []reply) {
-	h.mu.RLock()
-	if h.replicas == 0 {
-		hosts = slices.Concat(hosts, h.contacts)
-	}
-	h.mu.RUnlock()
-	asked := map[string]bool{}
-	for hosts = append([]string{h.config.Address}, hosts...); ctx.Err() == nil; {
-		var next []string
-		for _, host := range hosts {
-			if host = peerOf(host); !asked[host] && len(asked) < surveyMax && checkAddress(host, h.dialsTCP) == nil {
-				asked[host], next = true, append(next, host)
-			}
-		}
-		if hosts = nil; len(next) == 0 {
-			break
-		}
-		round, cancel := context.WithTimeout(ctx, surveyTimeout)
-		for _, r := range h.callAll(round, next, func(int) *request { return &request{Kind: requestList, Groups: slices.Clone(names)} }) {
-			replies, hosts = append(replies, r), append(hosts, r.Hosts...)
-		}
-		cancel()
-	}
-	return replies
 }

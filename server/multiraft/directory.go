@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,21 +14,27 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // A host's directory holds:
 //
 //	host.json          the identity
+//	catalog.json       this host's copy of the catalog
 //	journal/           the journal, and the lock of the whole directory
 //	groups/NAME.json   a record, which outlives the replica
 //	groups/NAME/       a data directory of package server
+//	groups/_restoring/ the backups that are being read
+//	groups/_removed/   the replicas that are set aside; see package trash
 const (
 	identityName = "host.json"
+	catalogName  = "catalog.json"
+	stagingName  = "_restoring"
 	journalName  = "journal"
 	groupsName   = "groups"
 	recordSuffix = ".json"
-	// format is the version of the identity and of the records.
+	// format is the version of the identity and of the records. v0.3.0 ignores the fields that it does not know.
 	format = 1
 )
 
@@ -35,13 +42,20 @@ const (
 type identity struct {
 	Format  int            `json:"format"`
 	Cluster core.ClusterID `json:"cluster"`
+	// ID is random. A wiped directory gets a new one, and a copy has the same.
+	ID uint64 `json:"id,omitempty"`
+	// Address is the host's peer address, and Moved is when that last changed, in microseconds since the Unix epoch.
+	Address string `json:"address,omitempty"`
+	Moved   int64  `json:"moved,omitempty"`
 }
 
-// record is what a host must not forget about a group. It is written before the data directory is created or deleted, so
+// record is what a host must not forget about a group. It is written before the data directory is created or set aside, so
 // that the next start can finish either.
 type record struct {
 	Format int   `json:"format"`
 	State  state `json:"state"`
+	// Name tells a record from the copy of another group's.
+	Name string `json:"name,omitempty"`
 	// Cluster and ID are the replica's. After it has left, no ID up to that one may run here again.
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
@@ -50,8 +64,11 @@ type record struct {
 	// Hosts are the addresses of the members, and Voters tells which of them vote. Both lag behind a running replica.
 	Hosts  []string `json:"hosts,omitempty"`
 	Voters voters   `json:"voters,omitzero"`
-	// Adopted is set if the group began with a backup or a data directory, and not with Create.
-	Adopted bool `json:"adopted,omitempty"`
+	catalog.Origin
+	// Grow lists the hosts on which a restore has yet to add voters.
+	Grow []string `json:"grow,omitempty"`
+	// SetAside is the trash.Item that the files of a tombstone become, until they have.
+	SetAside string `json:"set_aside,omitempty"`
 	// Removed lists the other groups of this name that were removed. Their replicas may still return from an outage.
 	Removed []core.ClusterID `json:"removed,omitempty"`
 }
@@ -78,9 +95,20 @@ func (r *record) isTombstone() bool { return r.State == stateLeft || r.State == 
 // removedClusters returns the groups of this name that the host knows to be removed.
 func (r *record) removedClusters() []core.ClusterID {
 	if r.State == stateRemoved {
-		return append(slices.Clone(r.Removed), r.Cluster)
+		return withCluster(r.Removed, r.Cluster)
 	}
 	return r.Removed
+}
+
+// removedMax bounds record.Removed. The catalog fences older incarnations.
+const removedMax = 16
+
+// withCluster returns a record.Removed that includes cluster.
+func withCluster(removed []core.ClusterID, cluster core.ClusterID) []core.ClusterID {
+	if slices.Contains(removed, cluster) {
+		return removed
+	}
+	return append(slices.Clone(removed[max(len(removed)+1-removedMax, 0):]), cluster)
 }
 
 // A name is a directory on every operating system, and safe in a URL, a log line and a metric's label.
@@ -113,107 +141,148 @@ func writeJSON[T identity | record](path string, content *T) error {
 	return system.At(path).ReplaceFile(path, append(text, '\n'))
 }
 
-// checkIdentity refuses a directory that is not this host's, and reports whether it has an identity.
-func (h *Host) checkIdentity() (exists bool, err error) {
+// readIdentity refuses a directory that is not this host's, and returns its identity, which is zero if it has none.
+func (h *Host) readIdentity() (i identity, err error) {
 	dir := h.config.Dir
 	text, err := h.system.ReadFile(filepath.Join(dir, identityName))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := datadir.ReadIdentity(dir); err == nil {
-			return false, refusef("%s is the data directory of a single replica; move it to %s", dir, h.dataDir("NAME"))
+			return i, refusef("%s is the data directory of a single replica; move it to %s", dir, h.dataDir("NAME"))
 		}
-		return false, nil
+		return i, nil
 	} else if err != nil {
-		return false, err
+		return i, err
 	}
-	var i identity
 	switch err := json.Unmarshal(text, &i); {
 	case err != nil:
-		return true, refusef("%s in %s cannot be read; if Cluster is right, delete that file: %w", identityName, dir, err)
+		return i, refusef("%s in %s cannot be read; if Cluster is right, delete that file: %w", identityName, dir, err)
 	case i.Format != format:
-		return true, refusef("%s was written by a newer version (format %d): run that version", dir, i.Format)
+		return i, refusef("%s was written by a newer version (format %d): run that version", dir, i.Format)
 	case i.Cluster != h.config.Cluster:
-		return true, refusef("%s belongs to cluster %016x, not %016x", dir, uint64(i.Cluster), uint64(h.config.Cluster))
+		return i, refusef("%s belongs to cluster %016x, not %016x", dir, uint64(i.Cluster), uint64(h.config.Cluster))
 	}
-	return true, nil
+	return i, nil
 }
 
-// readDirectory finds the groups. The caller holds the directory's lock.
-func (h *Host) readDirectory() error {
-	exists, err := h.checkIdentity()
-	if err == nil && !exists {
-		err = writeJSON(filepath.Join(h.config.Dir, identityName), &identity{format, h.config.Cluster})
-	}
-	if err == nil {
-		err = h.system.MakeDir(h.groupsDir())
-	}
+// openIdentity reads the identity, and completes it. The caller has read the records.
+func (h *Host) openIdentity() (err error) {
+	h.identity, err = h.readIdentity()
 	if err != nil {
+		return err
+	}
+	h.moved.Store(h.identity.Moved)
+
+	// Copies of a directory without replicas, such as a machine image, are different hosts.
+	if h.identity.ID != 0 && (h.identity.Address == h.address || h.replicas > 0) {
+		return nil
+	}
+	existed := h.identity.Format != 0
+	h.identity = identity{Format: format, Cluster: h.config.Cluster, ID: rand.Uint64() | 1, Address: h.address}
+	err = writeJSON(filepath.Join(h.config.Dir, identityName), &h.identity)
+	if err != nil && existed { // a full disk must not prevent an upgrade
+		h.config.Logger.Warn("cannot record the directory's ID", "error", err)
+		return nil
+	}
+	return err
+}
+
+// readDirectory finds the groups. The caller holds the directory's lock. An error in one group's files stays with that group.
+func (h *Host) readDirectory() error {
+	if err := errors.Join(h.openCatalog(), h.system.MakeDir(h.groupsDir())); err != nil {
 		return err
 	}
 	entries, err := h.system.ReadDir(h.groupsDir())
 	if err != nil {
 		return err
 	}
+
 	var names []string
 	for _, e := range entries {
-		if name := strings.TrimSuffix(e.Name, recordSuffix); checkName(name) == nil {
+		path := filepath.Join(h.groupsDir(), e.Name)
+		name, isRecord := strings.CutSuffix(e.Name, recordSuffix)
+		switch {
+		case e.Name == stagingName: // copies of backups whose restores were interrupted
+			_ = h.system.RemoveAll(path)
+		case checkName(name) != nil:
+		case isRecord || e.IsDir || h.isDirectory(path):
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if err := h.reload(&group{name: name}); err != nil && !errors.Is(err, server.ErrDirectory) {
-			return err // a disk that fails now must not make the host forget a group
-		}
+	names = union(names, nil)
+
+	// All records come first, so that it is the copy of a directory that is refused, and not the original.
+	for _, name := range names {
+		_ = h.readRecord(&group{name: name, starting: true})
 	}
+	if err := h.openIdentity(); err != nil {
+		return err
+	}
+	for _, name := range names {
+		g := h.group(name)
+		g.starting = true
+		if !g.hasReplica() {
+			_ = h.adopt(&g)
+		}
+		h.observe(g.describe())
+		h.noteHosts(g.Hosts...)
+	}
+
+	h.separateCopies()
+	h.listTrash()
 	return nil
+}
+
+// isDirectory follows symbolic links.
+func (h *Host) isDirectory(path string) bool {
+	_, err := h.system.ReadDir(path)
+	return err == nil
 }
 
 // reload reads the record of a group that is not running. It adopts a data directory that the record does not account for.
 func (h *Host) reload(g *group) error {
+	if err := h.readRecord(g); err != nil || g.hasReplica() {
+		return err
+	}
+	return h.adopt(g)
+}
+
+// readRecord reads and publishes the record of a group that is not running.
+func (h *Host) readRecord(g *group) error {
 	var r record
 	path := h.recordFile(g.name)
 	text, err := h.system.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		err = nil
 	case err != nil:
-		return err
 	case json.Unmarshal(text, &r) != nil || r.Format != format ||
 		!slices.Contains([]state{stateNew, stateHeld, stateRunning, stateStopped, stateLeft, stateRemoved}, r.State):
-		g.record, g.err = record{State: stateDamaged}, refusef("%s is damaged, or was written by a newer version. Run that "+
-			"version, or delete the file: the host then rebuilds it from the data directory, if there is one", path)
-		h.config.Logger.Error("cannot start a replica", "group", g.name, "error", g.err)
-		h.publish(g)
-		return g.err
+		err = refusef("%s is damaged, or was written by a newer version. Run that version, or delete the file: the host "+
+			"then rebuilds it from the data directory, if there is one", path)
+	case r.Name != "" && r.Name != g.name: // it was copied or renamed together with a directory
+		r = record{}
 	}
-	g.record, g.err = r, nil
-	if !r.hasReplica() {
-		i, err := datadir.ReadIdentity(h.dataDir(g.name))
-		if err == nil && slices.Contains(r.Removed, i.Cluster) {
-			h.publish(g)
-			return refusef("%s belongs to a group that was removed; delete it, and use Host.Restore", h.dataDir(g.name))
-		} else if err == nil && (i.Cluster != r.Cluster || r.State == "") {
-			if err := h.reserve(); err != nil {
-				return err
-			}
-			defer h.unreserve()
-			g.record = record{State: stateRunning, Cluster: i.Cluster, ID: i.ID, Adopted: true, Removed: r.removedClusters()}
-			if !h.save(g) {
-				return g.err
-			}
-		} else if err != nil && !errors.Is(err, fs.ErrNotExist) && r.State == "" {
-			h.config.Logger.Error("cannot start a replica", "group", g.name, "error", err)
-			return err
-		}
+
+	if err != nil {
+		i, _ := datadir.ReadIdentity(h.dataDir(g.name)) // without it, nothing can prove the replica obsolete
+		g.record = record{State: stateDamaged, Cluster: i.Cluster, ID: i.ID}
+		return h.fail(g, err)
 	}
-	if g.State != "" {
-		h.publish(g)
-	}
+	g.record = r
+	g.err = nil
+	h.publish(g)
 	return nil
+}
+
+// isUnreadable reports whether reading the record has failed for a reason that may pass.
+func (g *group) isUnreadable() bool {
+	return g.State == stateDamaged && !errors.Is(g.err, server.ErrDirectory)
 }
 
 // save makes a group's record durable, and publishes the group. Otherwise it sets g.err and returns false.
 func (h *Host) save(g *group) bool {
 	g.Format = format
+	g.Name = g.name
 	if err := writeJSON(h.recordFile(g.name), &g.record); err != nil {
 		g.err = fmt.Errorf("multiraft: group %q: %w", g.name, err)
 		return false
@@ -222,26 +291,11 @@ func (h *Host) save(g *group) bool {
 	return true
 }
 
-// deleteData deletes the files of a replica that has left.
-func (h *Host) deleteData(g *group) error {
-	dir := h.dataDir(g.name)
-	if entries, err := h.system.ReadDir(dir); errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
-		return nil
-	}
-	i, err := datadir.ReadIdentity(dir)
-	if err == nil && i.Cluster != g.Cluster {
-		return refusef("%s holds another replica; call Resume to start it, or delete it", dir)
-	}
-	if err == nil && i.Snapshots != nil {
-		snapshots := i.Snapshots.In(dir)
-		if owner, _, _ := system.ReadOwner(snapshots); owner == i.Snapshots.Owner {
-			if err := system.At(snapshots).RemoveAll(snapshots); err != nil {
-				return err
-			}
-		}
-	}
-	if err := h.journal.Remove(dir); err != nil {
+// forget deletes a record that is no longer needed.
+func (h *Host) forget(name string) error {
+	if err := h.system.RemoveAll(h.recordFile(name)); err != nil {
 		return err
 	}
-	return h.system.SyncDir(h.groupsDir())
+	h.publish(&group{name: name})
+	return nil
 }

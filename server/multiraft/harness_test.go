@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -335,4 +336,58 @@ func (n *node) problem(group string) string {
 		}
 	}
 	return ""
+}
+
+// reports waits until a group's problem is of the given kind.
+func (w *world) reports(n *node, group, kind string) {
+	w.Helper()
+	w.await(fmt.Sprintf("%s reports %s as %q", n.address, group, kind), func() bool { return n.problem(group) == kind })
+}
+
+func (w *world) mentions(err error, text string) {
+	w.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		w.Fatalf("got %v, want an error with %q", err, text)
+	}
+}
+
+func (w *world) empty(nodes ...*node) {
+	w.Helper()
+	for _, n := range nodes {
+		if groups := n.Groups(); len(groups) > 0 {
+			w.Fatalf("%s holds %v", n.address, groups)
+		}
+	}
+}
+
+// introduce makes all hosts known to each other.
+func (w *world) introduce() {
+	for _, n := range w.nodes {
+		_, err := w.nodes[0].Placement(w.ctx(), n.address)
+		w.must(err)
+	}
+	time.Sleep(settleTime)
+}
+
+// image takes a snapshot of the node's disk. restore writes it to that of a stopped node.
+func (n *node) image(to *node) (restore func()) {
+	synctest.Wait()
+	files, logs := n.disk.Files(), n.disk.Logs()
+	return func() {
+		to.disk.SetFiles(files)
+		to.disk.SetLogs(logs)
+	}
+}
+
+// isolate cuts a node off from the others.
+func (w *world) isolate(n *node) (heal func()) {
+	var cuts []func()
+	for _, other := range w.nodes {
+		cuts = append(cuts, w.network.Cut(n.site, other.site), w.network.Cut(other.site, n.site))
+	}
+	return func() {
+		for _, end := range cuts {
+			end()
+		}
+	}
 }

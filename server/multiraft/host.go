@@ -6,8 +6,8 @@
 //
 // Call [Start] in each process, [Host.Create] for each group, and [Host.Group] to use one. [Host.Move] and [Host.Drain]
 // change where the replicas are. Those calls and [Host.Remove] can be repeated after any interruption. Each retries until
-// it succeeds, its context is done, or it fails with one of this package's errors. [Host.Restore] brings a group back from
-// a backup.
+// it succeeds, its context is done, or it fails with one of this package's errors. [Host.Restore] and [Host.Replace] bring
+// a group back from a backup. Every host keeps a catalog of all groups and hosts, so that one name stays one group.
 //
 // A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
 // spans two of them. See docs/many-groups.md.
@@ -21,6 +21,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"slices"
@@ -35,7 +36,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
 )
 
@@ -76,7 +79,8 @@ type Config struct {
 	//
 	// Configure may change the group's other settings, except for ID, Cluster, Dir, Founding, Address, Listener and Dial.
 	// Tick is preset to 50 ms, which makes the heartbeat interval 250 ms and the election timeout 1.5 s. A state machine
-	// with its own files should keep them in a subdirectory of c.Dir, so that they are deleted with the replica.
+	// with its own files should keep them in a subdirectory of c.Dir, so that they are set aside with the replica.
+	// ForbidFounding keeps this host from founding the group, but not from joining it.
 	Configure func(group string, c *server.Config) error
 	// LogMemoryBytes is divided among the groups, and lowers the server.Config.LogMemoryBytes of each to its share, but not
 	// below 1 MiB. A group's log on disk may grow to four times its share between snapshots. The default is 1 GiB.
@@ -113,12 +117,22 @@ func checkAddress(a string, tcp bool) error {
 	return nil
 }
 
+func (h *Host) checkAddresses(hosts ...string) (err error) {
+	for _, host := range hosts {
+		err = errors.Join(err, checkAddress(host, h.dialsTCP))
+	}
+	return err
+}
+
 // peerOf returns the part of an address that is dialed, which identifies the host.
 func peerOf(address string) string { return membercheck.PeerAddress(address) }
 
 // Host runs the replicas of one process. Its methods are safe for concurrent use.
 type Host struct {
 	config   Config
+	address  string   // the peer address
+	identity identity // as it was at the start
+	process  uint64   // random, and not zero
 	dialsTCP bool
 	system   system.System
 	epoch    time.Time
@@ -127,6 +141,17 @@ type Host struct {
 	budgets  *hosting.Budgets
 	syncing  chan struct{} // a slot for each replica that is being started or closed
 	serving  chan struct{} // a slot for each request of another host
+	founding chan struct{} // a slot for each attempt of Create
+	trash    trash.Bin
+	listing  chan struct{} // a lock for listTrash
+
+	catalog         *catalog.Catalog
+	unsaved, unsent signal        // the catalog has changed
+	catalogSaving   chan struct{} // a lock, which guards catalogSaved
+	catalogSaved    uint64        // the version on disk
+	reservations    reservations
+	moved           atomic.Int64          // the current identity.Moved
+	duplicate       atomic.Pointer[error] // see checkDuplicate
 
 	leading atomic.Uint32 // the number of groups that this host leads, as of the last round
 	leaving atomic.Bool   // it takes no more leaders
@@ -138,19 +163,22 @@ type Host struct {
 	closed  chan struct{}
 	err     error // of Close; valid once closed is closed
 
-	mu       sync.RWMutex // never held across a call that may block
-	groups   map[string]group
-	replicas int                      // groups that count for GroupsMax, including those being created
-	commands uint64                   // committed by replicas that have stopped; see Status.Commands
-	contacts []string                 // the other hosts that have answered a request; see survey
-	busy     map[string]chan struct{} // the groups that an operation holds; closed when it ends
+	mu          sync.RWMutex // never held across a call that may block
+	groups      map[string]group
+	replicas    int                      // groups that count for GroupsMax, including those being created
+	commands    uint64                   // committed by replicas that have stopped; see Status.Commands
+	peers       map[string]*peer         // by peer address
+	configuring map[string]time.Time     // when each call of Config.Configure that is in progress began
+	fenced      []trash.Item             // as of the last listTrash
+	busy        map[string]chan struct{} // the groups that an operation holds; closed when it ends
 }
 
 // syncingMax is the number of replicas that start or close at once. Each waits for several fsyncs.
 const syncingMax = 32
 
-// Start opens the host's directory, and starts the replicas in it, except those that were stopped with [Host.Stop]. A
-// replica that cannot start is logged and appears in [Status].Attention, and the others run.
+// Start opens the host's directory, and starts the replicas in it, except those that were stopped with [Host.Stop]. It first
+// waits up to a second to hear from the other hosts what has changed. A replica that cannot start is logged and appears in
+// [Status].Attention, and the others run. One whose Configure takes more than five seconds starts in the background.
 //
 // An error that matches server.ErrDirectory is permanent.
 func Start(c Config) (*Host, error) {
@@ -160,9 +188,56 @@ func Start(c Config) (*Host, error) {
 		}
 		return nil, err
 	}
-	h := &Host{dialsTCP: c.Dial == nil, system: system.At(c.Dir), epoch: time.Now(), closed: make(chan struct{}),
-		budgets: hosting.NewBudgets(cmp.Or(c.LogMemoryBytes, 1<<30)), syncing: make(chan struct{}, syncingMax),
-		serving: make(chan struct{}, servingMax), groups: map[string]group{}, busy: map[string]chan struct{}{}}
+	h := newHost(c)
+	if err := h.open(); err != nil {
+		h.cancel()
+		_ = c.Listener.Close()
+		return nil, err
+	}
+
+	// A stream may arrive at once, and waits for the lock.
+	h.mu.Lock()
+	h.epoch = time.Now()
+	offset := h.system.ClockOffset()
+	h.mux = trunk.New(trunk.Config{Cluster: c.Cluster, Listener: c.Listener, Dial: h.config.Dial, Load: h.load,
+		Accept: h.accept, Connected: h.connected, Logger: h.config.Logger,
+		Uptime: func() time.Duration { return time.Since(h.epoch) + h.system.ClockOffset() - offset }})
+	h.mu.Unlock()
+	if err := h.greet(); err != nil {
+		return nil, errors.Join(err, h.Close())
+	}
+
+	h.spawn(h.spreadCatalog)
+	h.spawn(h.keepCatalog)
+	each(h.all(), syncingMax, func(g group) { h.awaitRecovery(g.name) })
+	h.spawn(h.reconcile)
+	return h, nil
+}
+
+func newHost(c Config) *Host {
+	h := &Host{
+		address:       peerOf(c.Address),
+		process:       rand.Uint64() | 1,
+		dialsTCP:      c.Dial == nil,
+		system:        system.At(c.Dir),
+		budgets:       hosting.NewBudgets(cmp.Or(c.LogMemoryBytes, 1<<30)),
+		syncing:       make(chan struct{}, syncingMax),
+		serving:       make(chan struct{}, servingMax),
+		founding:      make(chan struct{}, foundingMax),
+		trash:         trash.Bin{Groups: filepath.Join(c.Dir, groupsName)},
+		listing:       make(chan struct{}, 1),
+		catalog:       catalog.New(),
+		unsaved:       newSignal(),
+		unsent:        newSignal(),
+		catalogSaving: make(chan struct{}, 1),
+		closed:        make(chan struct{}),
+		groups:        map[string]group{},
+		peers:         map[string]*peer{},
+		configuring:   map[string]time.Time{},
+		busy:          map[string]chan struct{}{},
+	}
+	h.context, h.cancel = context.WithCancel(context.Background())
+
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -170,27 +245,34 @@ func Start(c Config) (*Host, error) {
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	h.config = c
-	if err := h.open(); err != nil {
-		_ = c.Listener.Close()
-		return nil, err
-	}
-	h.context, h.cancel = context.WithCancel(context.Background())
-	// A stream may arrive at once, and waits for the lock.
-	h.mu.Lock()
-	offset := h.system.ClockOffset()
-	h.mux = trunk.New(trunk.Config{Cluster: c.Cluster, Listener: c.Listener, Dial: c.Dial, Load: h.load, Accept: h.accept,
-		Uptime: func() time.Duration { return time.Since(h.epoch) + h.system.ClockOffset() - offset }, Logger: c.Logger})
-	h.mu.Unlock()
-	each(h.all(), syncingMax, func(g group) {
-		_ = h.exclusively(h.context, g.name, func(g group) error { return h.recover(g) }) // the group keeps the error
+	return h
+}
+
+// configureMax is how long Start waits for one call of Config.Configure.
+const configureMax = 5 * time.Second
+
+// awaitRecovery recovers a group, and waits for that unless the application is slow.
+func (h *Host) awaitRecovery(name string) {
+	pending, done := context.WithCancel(h.context)
+	h.spawn(func() {
+		defer done()
+		_ = h.exclusively(h.context, name, h.recover) // the group keeps the error
 	})
-	h.spawn(h.steward)
-	return h, nil
+
+	for sleep(pending, roundInterval) {
+		h.mu.RLock()
+		since, configuring := h.configuring[name]
+		h.mu.RUnlock()
+		if configuring && time.Since(since) >= configureMax {
+			h.config.Logger.Warn("Configure is slow; the replica starts in the background", "group", name)
+			return
+		}
+	}
 }
 
 // open locks the directory, and reads what is in it.
 func (h *Host) open() (err error) {
-	if _, err := h.checkIdentity(); err != nil { // a refusal must not leave a journal behind
+	if _, err := h.readIdentity(); err != nil { // a refusal must not leave a journal behind
 		return err
 	}
 	if h.journal, err = journal.Open(filepath.Join(h.config.Dir, journalName), h.config.Logger); err != nil {
@@ -215,10 +297,15 @@ func (h *Host) load() uint32 {
 // [ErrRemoved] or the reason why the replica has failed.
 func (h *Host) Group(name string) (*server.Server, error) {
 	g := h.group(name)
-	if !g.runs() {
-		return nil, fmt.Errorf("%w of group %.80q runs on this host: %w", ErrNoReplica, name, g.whyNotRunning())
+	if g.runs() {
+		return g.run.Server, nil
 	}
-	return g.run.Server, nil
+
+	why := g.whyNotRunning()
+	if h.catalog.Group(name).IsRemoved() {
+		why = ErrRemoved
+	}
+	return nil, fmt.Errorf("%w of group %.80q runs on this host: %w", ErrNoReplica, name, why)
 }
 
 // Groups returns the sorted names of the groups that have a replica on this host, running or not.
@@ -247,7 +334,8 @@ func (h *Host) Stop(ctx context.Context, name string) error {
 		default:
 			return fmt.Errorf("%w of group %q on this host: %w", ErrNoReplica, name, g.whyNotRunning())
 		}
-		if g.noteMembers(); !h.save(&g) {
+		g.noteMembers()
+		if !h.save(&g) {
 			return g.err
 		}
 		return h.stop(&g, true)
@@ -255,7 +343,8 @@ func (h *Host) Stop(ctx context.Context, name string) error {
 }
 
 // Resume starts a replica that is stopped or has failed, and does nothing to one that runs. It also takes in a data
-// directory that was put into Dir/groups, such as that of a single server.
+// directory that was put into Dir/groups, such as that of a single server. It refuses, with server.ErrDirectory, a
+// copy of a replica on this host, and a directory that contradicts what is known of its name.
 func (h *Host) Resume(ctx context.Context, name string) error {
 	return h.exclusively(ctx, name, func(g group) error {
 		if g.runs() {
@@ -263,6 +352,9 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 		}
 		_ = h.stop(&g, false) // it has failed before
 		if err := h.reload(&g); err != nil {
+			return err
+		}
+		if err := h.eraseIfObsolete(&g); err != nil {
 			return err
 		}
 		if !g.hasReplica() {
@@ -327,20 +419,10 @@ func (h *Host) beginClose() {
 			for _, g := range h.all() { // those that were being created
 				h.err = errors.Join(h.err, h.stop(&g, false))
 			}
+			_ = h.saveCatalog() // otherwise this copy is merely behind
 			h.err = errors.Join(h.err, h.journal.Close())
 		}()
 	})
-}
-
-// spawn runs f on a goroutine that Close waits for. It returns false if the host is closed.
-func (h *Host) spawn(f func()) bool {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	if h.context.Err() != nil {
-		return false
-	}
-	h.running.Go(f)
-	return true
 }
 
 // group returns the current state of a group, which has no State if this host does not know it.
@@ -361,79 +443,4 @@ func (h *Host) all() []group {
 		all = append(all, h.groups[name])
 	}
 	return all
-}
-
-// exclusively calls f with the state of a group, which nothing else changes meanwhile. If ctx is done first, f may continue.
-func (h *Host) exclusively(ctx context.Context, name string, f func(group) error) error {
-	if err := checkName(name); err != nil {
-		return err
-	}
-	release, err := h.acquire(ctx, name)
-	if err != nil {
-		return err
-	}
-	done := make(chan error, 1)
-	if !h.spawn(func() {
-		err := f(h.group(name))
-		release()
-		done <- err
-	}) {
-		release()
-		return server.ErrClosed
-	}
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// acquire locks a group. Waiting for a Mutex would ignore ctx, and stop the clock of testing/synctest.
-func (h *Host) acquire(ctx context.Context, name string) (release func(), err error) {
-	for {
-		h.mu.Lock()
-		other := h.busy[name]
-		if other == nil {
-			done := make(chan struct{})
-			h.busy[name] = done
-			h.mu.Unlock()
-			return func() {
-				h.mu.Lock()
-				defer h.mu.Unlock()
-				delete(h.busy, name)
-				close(done)
-			}, nil
-		}
-		h.mu.Unlock()
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// each calls f for all items, at most limit at a time, and waits for the calls.
-func each[T any](items []T, limit int, f func(T)) {
-	var running sync.WaitGroup
-	slots := make(chan struct{}, limit)
-	for _, item := range items {
-		slots <- struct{}{}
-		running.Go(func() {
-			f(item)
-			<-slots
-		})
-	}
-	running.Wait()
-}
-
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -20,6 +20,7 @@ import (
 func TestLeaderInvitesMembers(t *testing.T) {
 	simulate(t, 4, func(w *world) {
 		a, late, added := w.nodes[0], w.nodes[2], w.nodes[3]
+		w.introduce()
 		late.crash()
 		name := w.create(1, 0, 1, 2)[0]
 		late.start()
@@ -265,6 +266,7 @@ func TestCrashAtEveryChange(t *testing.T) {
 func TestLateFounderKnowsTheMembers(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		late := w.nodes[2]
+		w.introduce()
 		late.stop()
 		name := w.create(1, 0, 1, 2)[0]
 		late.start()

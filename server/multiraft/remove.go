@@ -8,54 +8,123 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 )
 
-// Remove deletes a group and its data on all hosts, permanently. It returns once a majority of the voters' hosts have done
-// so, after which the group commits nothing; the others follow when they hear of it. If that majority is dead, Remove
-// deletes the replicas that it reaches, and waits until ctx is done. It returns [ErrNoReplica] if no host that it can reach
-// knows the group.
+// Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove returns
+// once a majority of the voters' hosts have done so, after which the group commits nothing; the others follow when they hear
+// of it. If that majority is dead, Remove waits until ctx is done, and the group stays removed. It returns [ErrNoReplica], and
+// changes nothing, if it reaches none of the group's hosts.
+//
+// Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then, or
+// has only a fenced replica under the name, the error is [ErrExists], and nothing is removed.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
-	found := true
-	err := h.retry(ctx, func(ctx context.Context) error {
-		r := removal(name, h.survey(ctx, []string{name}, nil))
-		if found = r.Cluster != 0; !found || ctx.Err() != nil {
-			return ctx.Err()
+	before := h.catalog.Group(name)
+	replies := h.survey(ctx, []string{name}, nil)
+	if h.context.Err() != nil {
+		return server.ErrClosed
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	cluster, err := h.chooseRemoval(before, replies)
+	if err != nil {
+		return err
+	}
+
+	return h.retry(ctx, func(ctx context.Context) error {
+		if replies == nil {
+			replies = h.survey(ctx, []string{name}, nil)
 		}
-		// This host's record lets a later call find the members that remain.
-		if err := h.remove(ctx, r); err != nil || len(r.Hosts) == 0 {
+		r := h.removal(name, cluster, replies)
+		informed := answered(replies)
+		replies = nil
+		if err := h.removeReplicas(ctx, r); err != nil {
 			return err
 		}
-		return checkRemoved(r, h.callAll(ctx, r.Hosts, func(int) *request { return r }))
+
+		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
+		if h.catalog.Group(name).Judge(cluster, catalog.Origin{}) == catalog.Remove {
+			h.note(name, catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended})
+		}
+		each(informed, surveyMax, func(host string) { _, _ = h.ask(ctx, host, []string{name}) }) // or they hear of it later
+		return nil
 	})
-	if err == nil && !found {
-		return fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
+}
+
+// chooseRemoval returns the incarnation that a call of Remove means, given what the host knew at the call, and a survey.
+func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (core.ClusterID, error) {
+	name := before.Name
+	current, exists := h.current(name, replies)
+	if !exists { // the call is repeated, or only former members answer
+		if all := h.catalog.Group(name).Incarnations; len(all) > 0 {
+			return slices.MinFunc(all, func(a, b catalog.Incarnation) int { return cmp.Compare(b.Began, a.Began) }).Cluster, nil
+		}
+		for _, r := range replies {
+			for _, d := range r.Groups {
+				if d.ID != 0 {
+					return d.Cluster, nil
+				}
+			}
+		}
+	}
+
+	reached := anyGroup(replies, func(d description) bool { return d.Cluster == current.Cluster }) ||
+		slices.ContainsFunc(answered(replies), func(host string) bool { return hasHost(addresses(&current.Committed), host) })
+	if !exists || !reached {
+		return 0, fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
+	}
+
+	if h.group(name).Cluster != current.Cluster {
+		for _, item := range h.alarms() {
+			if item.Group == name {
+				return 0, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove the group that "+
+					"has replaced it, call Remove on one of that group's hosts", ErrExists, name, h.trash.Path(item))
+			}
+		}
+	}
+	if _, knew := before.Find(current.Cluster); !knew && len(before.Incarnations) > 0 {
+		return 0, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to remove the "+
+			"restored group", ErrExists, name)
+	}
+	return current.Cluster, nil
+}
+
+// removeReplicas sends a removal to its hosts, and returns nil if the group has no quorum left.
+func (h *Host) removeReplicas(ctx context.Context, r *request) error {
+	// This host's record makes the removal durable, and lets a later call find the members that remain.
+	if err := h.remove(ctx, r); err != nil || len(r.Hosts) == 0 {
+		return err
+	}
+
+	r.Facts = h.factsOf(r.Group)
+	err := checkRemoved(r, h.callAll(ctx, r.Hosts, func(int) *request { return r }))
+	if known, _ := h.catalog.Group(r.Group).Find(r.Cluster); known.Fate == catalog.Ended {
+		return nil
 	}
 	return err
 }
 
-// removal returns the request that removes a group, given a survey of its name. Its Hosts are those that it must be sent to.
-func removal(name string, replies []reply) *request {
-	r := &request{Kind: requestRemove, Group: name}
-	if p := placements(replies)[name]; p != nil {
-		r.Cluster, r.Hosts = p.cluster, p.hosts
-	}
-	// A removal that has begun hides its group from the placements. A restored group is later than a created one.
-	for _, p := range replies {
-		if i := slices.IndexFunc(p.Groups, func(d description) bool { return d.Adopted }); i >= 0 {
-			r.Cluster = cmp.Or(r.Cluster, p.Groups[i].Cluster)
-		}
-	}
+// removal returns the request that removes an incarnation, given a survey. Its Hosts are those that it must be sent to.
+func (h *Host) removal(name string, cluster core.ClusterID, replies []reply) *request {
+	known, _ := h.catalog.Group(name).Find(cluster)
+	c := &known.Committed
+	r := &request{Kind: requestRemove, Group: name, Cluster: cluster, Hosts: addresses(c), Voters: votersOf(c, c)}
+
 	var recorded []string
 	for _, p := range replies {
 		for _, d := range p.Groups {
-			if r.Cluster = cmp.Or(r.Cluster, d.Cluster); d.Cluster != r.Cluster {
+			if d.Cluster != cluster {
 				continue
 			}
-			if r.Voters, recorded = r.Voters.merge(d.Voters), append(recorded, d.Hosts...); d.hasReplica() {
-				r.Hosts = union(r.Hosts, []string{p.Address})
+			r.Voters = r.Voters.merge(d.Voters)
+			recorded = append(recorded, d.Hosts...)
+			if d.hasReplica() {
+				r.Hosts = append(r.Hosts, p.Address)
 			}
 		}
 	}
@@ -75,14 +144,14 @@ func checkRemoved(r *request, replies []reply) error {
 	for _, p := range replies {
 		if codeOf(p.err) != "" {
 			return p.err
-		} else if errs = append(errs, p.err); p.err == nil {
+		}
+		errs = append(errs, p.err)
+		if p.err == nil {
 			done = append(done, p.host)
 		}
 		for _, d := range p.Groups {
 			if d.Cluster == r.Cluster {
 				known = known.merge(d.Voters)
-			} else if d.Adopted && d.hasReplica() { // the survey has missed it
-				return fmt.Errorf("%s has a restored group %q", p.host, r.Group)
 			}
 		}
 	}
@@ -98,74 +167,30 @@ func checkRemoved(r *request, replies []reply) error {
 	return nil
 }
 
-// remove deletes this host's replica of a removed group, and keeps it from being created late.
+// remove gives up this host's replica of a removed group, and keeps it from being created late.
 func (h *Host) remove(ctx context.Context, r *request) error {
 	return h.exclusively(ctx, r.Group, func(g group) error {
-		switch {
-		case g.State == stateDamaged:
-			return g.err
-		case g.State == "" || g.Cluster == r.Cluster:
-			g.Cluster, g.Voters = r.Cluster, g.Voters.merge(r.Voters)
-			return h.erase(&g, stateRemoved, r.Hosts)
-		case !slices.Contains(g.Removed, r.Cluster):
-			if g.Removed = append(slices.Clone(g.Removed), r.Cluster); !h.save(&g) {
+		if g.State != "" && g.Cluster != r.Cluster {
+			if g.State == stateDamaged {
 				return g.err
 			}
-		}
-		return nil
-	})
-}
-
-// voters is what is known of a group's voters: those of a committed configuration, and of any later ones. Its slices are
-// never modified.
-type voters struct {
-	Committed core.Index `json:"committed"`
-	Sets      []voterSet `json:"sets"`
-}
-
-// voterSet has a host for each voter of the configuration at Index. A joint configuration has two sets.
-type voterSet struct {
-	Index core.Index `json:"index"`
-	Hosts []string   `json:"hosts"`
-}
-
-func votersOf(committed, latest *core.Configuration) voters {
-	v := voters{Committed: committed.Index}
-	for _, c := range []*core.Configuration{committed, latest} {
-		for _, ids := range [][]core.ReplicaID{c.Voters, c.Outgoing} {
-			members := slices.DeleteFunc(slices.Clone(c.Members), func(m core.Member) bool { return !slices.Contains(ids, m.ID) })
-			if hosts := addresses(&core.Configuration{Members: members}); len(hosts) > 0 {
-				v.Sets = append(v.Sets, voterSet{c.Index, hosts})
+			if slices.Contains(g.Removed, r.Cluster) {
+				return nil
 			}
+			g.Removed = withCluster(g.Removed, r.Cluster)
+			if !h.save(&g) {
+				return g.err
+			}
+			h.observe(g.describe())
+			return nil
 		}
-	}
-	return voters{}.merge(v)
-}
 
-// voters returns what this host knows of a group's voters.
-func (g *group) voters() voters {
-	if g.run == nil {
-		return g.Voters
-	}
-	v := g.run.seat.Replica.View()
-	return g.Voters.merge(votersOf(v.Committed, v.Latest))
-}
-
-// merge combines two hosts' knowledge, and drops the sets that a committed configuration has succeeded.
-func (v voters) merge(other voters) voters {
-	all := voters{Committed: max(v.Committed, other.Committed)}
-	for _, set := range slices.Concat(v.Sets, other.Sets) {
-		same := func(s voterSet) bool { return s.Index == set.Index && slices.Equal(s.Hosts, set.Hosts) }
-		if set.Index >= all.Committed && !slices.ContainsFunc(all.Sets, same) {
-			all.Sets = append(all.Sets, set)
+		g.Cluster = r.Cluster
+		g.Voters = g.Voters.merge(r.Voters)
+		err := h.erase(&g, stateRemoved, h.verdict(&g) == catalog.Fence, r.Hosts)
+		if errors.Is(err, errStuck) && isClosed(g.run.Done()) { // it no longer votes, and Status reports the rest
+			return nil
 		}
-	}
-	return all
-}
-
-func (v voters) hosts() (all []string) {
-	for _, set := range v.Sets {
-		all = union(all, set.Hosts)
-	}
-	return all
+		return err
+	})
 }

@@ -1,14 +1,15 @@
 package multiraft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -16,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
 )
 
 // group is what a host has of one group. An operation changes a copy, and publishes it; see Host.exclusively.
@@ -26,6 +27,13 @@ type group struct {
 	run     *run  // or nil
 	err     error // why the replica has failed, once run is nil
 	retired bool  // see isLeaving, once run is nil
+
+	refused     error // why the directory of a group without a replica is not taken in
+	starting    bool  // Start has not reached it yet
+	unjournaled bool  // see separateCopies
+	// createdAt is when a replica was last created here. If that fails, the next one waits for backoff.
+	createdAt time.Time
+	backoff   time.Duration
 }
 
 // run is a replica from its start until it is closed.
@@ -36,31 +44,61 @@ type run struct {
 	seat    hosting.Seat
 	machine io.Closer // or nil
 
+	closing  atomic.Bool
+	aborted  atomic.Pointer[error] // why the host has failed it
+	closed   chan struct{}         // closed once the server and the state machine are
+	closeErr error                 // valid from then on
+
 	mu       sync.Mutex
+	samples  [2]sample      // of the last two examinations, the older first
 	refusals map[string]int // by a host, since it last accepted a stream
 }
 
-func (g *group) runs() bool {
-	if g.run == nil || g.isTombstone() {
-		return false
+// beginClose closes the replica in the background. Host.stop waits for that.
+func (r *run) beginClose() {
+	if r.closing.Swap(true) {
+		return
 	}
+	go func() {
+		defer close(r.closed)
+		r.closeErr = r.Close()
+		if r.machine != nil {
+			r.closeErr = errors.Join(r.closeErr, r.machine.Close())
+		}
+	}()
+}
+
+// abort makes the replica fail.
+func (r *run) abort(why error) {
+	r.aborted.CompareAndSwap(nil, &why)
+	r.beginClose()
+}
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-g.run.Done():
-		return false
-	default:
+	case <-c:
 		return true
+	default:
+		return false
 	}
+}
+
+func (g *group) runs() bool {
+	return g.run != nil && !g.isTombstone() && !g.run.closing.Load() && !isClosed(g.run.Done())
 }
 
 // failure returns why a replica that should run does not, or nil.
 func (g *group) failure() error {
-	if g.run != nil {
-		return g.run.Err()
+	if g.run == nil {
+		return g.err
 	}
-	return g.err
+	if why := g.run.aborted.Load(); why != nil {
+		return *why
+	}
+	return g.run.Err()
 }
 
-// isLeaving reports whether the replica has heard that it is no longer a member. A review then deletes it.
+// isLeaving reports whether the replica has heard that it is no longer a member. The catalog has to confirm that.
 func (g *group) isLeaving() bool {
 	if g.run == nil {
 		return g.retired
@@ -94,6 +132,9 @@ func (h *Host) publish(g *group) {
 		h.replicas++
 	}
 	h.groups[g.name] = *g
+	if g.State == "" && g.refused == nil {
+		delete(h.groups, g.name)
+	}
 }
 
 // A replica holds five descriptors, and more while it rotates its log or moves a snapshot. descriptorsSpare are left for
@@ -109,11 +150,11 @@ func (h *Host) reserve() error {
 	defer h.mu.Unlock()
 	if h.replicas >= GroupsMax {
 		return fmt.Errorf("%w: %s holds %d groups, which is the limit; add a host, or remove groups", ErrFull,
-			peerOf(h.config.Address), GroupsMax)
+			h.address, GroupsMax)
 	}
 	if need, limit := (h.replicas+1)*descriptorsPerGroup+descriptorsSpare, resources.DescriptorsMax(); need > limit {
 		return fmt.Errorf("%w: %s needs %d file descriptors for another group, and may open %d; raise that limit (ulimit -n)",
-			ErrFull, peerOf(h.config.Address), need, limit)
+			ErrFull, h.address, need, limit)
 	}
 	h.replicas++
 	return nil
@@ -125,76 +166,21 @@ func (h *Host) unreserve() {
 	h.replicas--
 }
 
-// recover continues with a group after the host has started.
-func (h *Host) recover(g group) error {
-	switch {
-	case g.isTombstone():
-		return h.deleteData(&g)
-	case g.run == nil && (g.State == stateNew || g.State == stateRunning):
-		return h.start(&g)
+// recover continues with a group whose record has just been read.
+func (h *Host) recover(g group) (err error) {
+	g.starting = false
+	h.publish(&g)
+	if g.run == nil && (g.State == stateNew || g.State == stateRunning) {
+		err = h.start(&g)
 	}
-	return nil
-}
-
-// mayCreate returns an error if a new replica must not take the place of g. id is zero if it has not been chosen yet.
-func (h *Host) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID, founder bool) error {
-	switch at := peerOf(h.config.Address); {
-	case g.State == stateDamaged:
-		return fmt.Errorf("%w: %s: %w", ErrInvalid, at, g.err)
-	case g.State == stateRemoved && founder || slices.Contains(g.removedClusters(), cluster):
-		return fmt.Errorf("%w: %s remembers a group %q; choose another name, or restore a backup", ErrRemoved, at, g.name)
-	case g.ID != 0 && g.Cluster != cluster && (founder || g.hasReplica()):
-		return fmt.Errorf("%w: %q at %s", ErrExists, g.name, at)
-	case g.Cluster != cluster || id == 0:
-	case id < g.ID || id == g.ID && g.isTombstone():
-		return fmt.Errorf("%w: replica %d of group %q has left %s, and never returns", ErrInvalid, id, g.name, at)
-	case id > g.ID && g.hasReplica() && g.failure() == nil:
-		return fmt.Errorf("%s still has replica %d of group %q", at, g.ID, g.name)
-	}
-	return nil
-}
-
-// create starts a new replica, unless it exists. It takes the place of an earlier replica that has failed.
-func (h *Host) create(g group, r record) error {
-	if g.State == "" { // the operator may have put a data directory there
-		if err := h.reload(&g); err != nil {
-			return err
-		}
-	}
-	if err := h.mayCreate(&g, r.Cluster, r.ID, len(r.Founding) > 0); err != nil {
-		return err
-	}
-	if g.hasReplica() && g.ID == r.ID {
-		if g.run == nil && g.State == stateNew {
-			return h.start(&g)
-		}
-		return nil
-	}
-	if g.State != "" {
-		if err := h.erase(&g, stateLeft, nil); err != nil {
-			return err
-		}
-	}
-	if err := h.reserve(); err != nil {
-		return err
-	}
-	r.Removed = g.removedClusters()
-	g.record, g.err, g.retired = r, nil, false
-	c, err := h.configure(&g)
-	saved := err == nil && h.save(&g)
-	if h.unreserve(); err != nil {
-		return err
-	} else if !saved {
-		return errors.Join(g.err, closeMachine(c))
-	}
-	return h.launch(&g, c)
+	return errors.Join(err, h.eraseIfObsolete(&g), h.finishErase(&g))
 }
 
 // trailingBytes is the default of core.Limits.TrailingBytes. A leader keeps more for followers that are catching up.
 const trailingBytes = hosting.LogBytesMin / 8
 
-// configure returns the settings of a replica.
-func (h *Host) configure(g *group) (*server.Config, error) {
+// configure returns the settings of a replica. founds says that the replica would found its group.
+func (h *Host) configure(g *group, founds bool) (*server.Config, error) {
 	c := &server.Config{Tick: 50 * time.Millisecond, ElectionTicks: 30, HeartbeatTicks: 5, Limits: core.DefaultLimits(),
 		Logger: h.config.Logger.With("group", g.name)}
 	c.Limits.TrailingBytes = trailingBytes
@@ -204,14 +190,29 @@ func (h *Host) configure(g *group) (*server.Config, error) {
 	}
 	fix()
 	c.Listener = nil
+
+	h.mu.Lock()
+	h.configuring[g.name] = time.Now()
+	h.mu.Unlock()
 	err := h.config.Configure(g.name, c)
-	if fix(); err == nil {
-		if err = c.Check(); err != nil {
+	h.mu.Lock()
+	delete(h.configuring, g.name)
+	h.mu.Unlock()
+
+	// The server would also refuse a founder that joins late, so the host applies ForbidFounding itself.
+	var forbidden error
+	if founds && c.ForbidFounding {
+		forbidden = refusef("founding is forbidden. For a new group, allow it once. If the group has run before, start " +
+			"the hosts that have it, or restore a backup")
+	}
+	fix()
+	if err == nil {
+		if err = cmp.Or(forbidden, c.Check()); err != nil {
 			err = errors.Join(err, closeMachine(c))
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: Configure at %s, for group %q: %w", ErrInvalid, peerOf(h.config.Address), g.name, err)
+		return nil, fmt.Errorf("%w: Configure at %s, for group %q: %w", ErrInvalid, h.address, g.name, err)
 	}
 	return c, nil
 }
@@ -225,34 +226,52 @@ func closeMachine(c *server.Config) error {
 
 // start starts the replica that a record describes.
 func (h *Host) start(g *group) error {
+	if err := h.duplicate.Load(); err != nil {
+		return h.fail(g, *err)
+	}
 	isNew := g.State == stateNew || g.State == stateHeld
 	if _, err := datadir.ReadIdentity(h.dataDir(g.name)); errors.Is(err, fs.ErrNotExist) && !isNew {
-		return h.fail(g, refusef("%s is gone, and with it the replica's votes. Put it back, or rebuild the replica with "+
-			"Move from this host to itself", h.dataDir(g.name)))
+		return h.fail(g, refusef("%s is gone, and with it the replica's votes. Put it back", h.dataDir(g.name)))
 	}
-	c, err := h.configure(g)
+	c, err := h.configure(g, false)
 	if err != nil {
 		return h.fail(g, err)
 	}
-	return h.launch(g, c)
+	return h.launch(g, c, g.running())
 }
 
 func (h *Host) fail(g *group, err error) error {
 	if g.err == nil || g.err.Error() != err.Error() {
-		h.config.Logger.Error("cannot start a replica", "group", g.name, "error", err)
+		h.config.Logger.Error("a replica has failed", "group", g.name, "error", err)
 	}
 	g.err = err
 	h.publish(g)
 	return err
 }
 
-func (h *Host) launch(g *group, c *server.Config) (err error) {
-	r := &run{name: g.name, id: g.ID, refusals: map[string]int{}}
+// running returns the record of a replica that has started.
+func (r record) running() record {
+	r.State = stateRunning
+	r.Founding = nil
+	return r
+}
+
+// launch starts a replica, and then gives it the record running.
+func (h *Host) launch(g *group, c *server.Config, running record) (err error) {
+	if c.SnapshotDir != "" && g.State != stateRunning { // it may hold the backups of an earlier replica
+		if err := trash.MakeRoom(c.SnapshotDir); err != nil {
+			return h.fail(g, errors.Join(err, closeMachine(c)))
+		}
+	}
+
+	r := &run{name: g.name, id: c.ID, closed: make(chan struct{}), refusals: map[string]int{}}
 	r.machine, _ = c.Machine.(io.Closer)
 	r.seat.Budgets, r.seat.Epoch = h.budgets, h.epoch
 	env := hosting.EnvOf(c)
 	env.Seat = &r.seat
-	env.Journal = h.journal
+	if !g.unjournaled {
+		env.Journal = h.journal
+	}
 	started := make(chan struct{})
 	c.Listener = nil
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
@@ -267,14 +286,17 @@ func (h *Host) launch(g *group, c *server.Config) (err error) {
 	h.budgets.Divide(h.replicas)
 	h.mu.Unlock()
 	h.syncing <- struct{}{}
+	release := hosting.Lease(h.syncing, resignMax)
 	r.Server, err = server.Start(*c)
-	<-h.syncing
+	release()
 	if err != nil {
 		close(started)
 		return h.fail(g, errors.Join(err, closeMachine(c)))
 	}
+
 	before := g.record
-	g.run, g.State, g.Founding = r, stateRunning, nil
+	g.run = r
+	g.record = running
 	if before.State != stateRunning && !h.save(g) {
 		err, g.record = g.err, before
 		_ = h.stop(g, false)
@@ -282,12 +304,22 @@ func (h *Host) launch(g *group, c *server.Config) (err error) {
 	}
 	g.err, g.retired = nil, false
 	h.publish(g)
+	h.observe(g.describe())
+	h.enforce(*g)
+	h.locateMembers(r)
 	close(started)
 	return nil
 }
 
 // resignMax bounds the wait for a transfer of leadership before a replica stops.
 const resignMax = 5 * time.Second
+
+// resign transfers leadership away from a replica that is about to stop.
+func (h *Host) resign(r *run) {
+	ctx, cancel := context.WithTimeout(h.context, resignMax)
+	defer cancel()
+	_ = r.Resign(ctx) // otherwise the group holds an election
+}
 
 // stop closes the replica, if it is open.
 func (h *Host) stop(g *group, graceful bool) error {
@@ -296,98 +328,26 @@ func (h *Host) stop(g *group, graceful bool) error {
 		return nil
 	}
 	if graceful {
-		ctx, cancel := context.WithTimeout(h.context, resignMax)
-		_ = r.Resign(ctx) // otherwise the group holds an election
-		cancel()
+		h.resign(r)
 	}
-	// A state machine that is stuck must not keep the slot.
+
 	h.syncing <- struct{}{}
-	lease := time.AfterFunc(resignMax, func() { <-h.syncing })
-	err := r.Close()
-	if lease.Stop() {
-		<-h.syncing
-	}
-	if r.machine != nil {
-		err = errors.Join(err, r.machine.Close())
-	}
+	release := hosting.Lease(h.syncing, resignMax)
+	r.beginClose()
+	<-r.closed
+	release()
+
 	g.noteMembers()
 	g.retired = g.isLeaving()
+	g.err = g.failure()
+	g.run = nil
 	h.mu.Lock()
-	g.run, g.err = nil, r.Err()
 	h.groups[g.name] = *g
 	h.commands += r.Measures().Commits.Read().Count
 	h.mu.Unlock()
-	if err != nil {
-		return fmt.Errorf("multiraft: close group %q: %w", g.name, err)
+
+	if r.closeErr != nil {
+		return fmt.Errorf("multiraft: close group %q: %w", g.name, r.closeErr)
 	}
 	return nil
-}
-
-// erase deletes a replica permanently, and leaves a record in the given state. hosts, if any, are where the group continues.
-func (h *Host) erase(g *group, why state, hosts []string) error {
-	if !g.isTombstone() || g.State == stateLeft && why == stateRemoved {
-		if g.noteMembers(); len(hosts) > 0 {
-			g.Hosts = hosts
-		}
-		if g.State, g.Founding = why, nil; !h.save(g) {
-			return g.err
-		}
-		h.config.Logger.Info("deleting a replica", "group", g.name, "replica", g.ID, "state", why)
-	}
-	_ = h.stop(g, why == stateLeft) // its data no longer matters
-	return h.deleteData(g)
-}
-
-// hostPatience is how long a replica waits for an unreachable host before it tries another address.
-const hostPatience = time.Second
-
-// dial opens a replica's stream to a host. A leader first invites a member that has no replica yet.
-func (h *Host) dial(ctx context.Context, r *run, address string) (net.Conn, error) {
-	if r.Server == nil {
-		return nil, server.ErrClosed
-	}
-	s, err := h.mux.Open(ctx, address, r.name, hostPatience)
-	if errors.Is(err, trunk.RefusedAbsent) || errors.Is(err, trunk.RefusedRemoved) {
-		if errors.Is(err, trunk.RefusedRemoved) {
-			r.seat.Doubted.Store(true)
-		}
-		if r.seat.Replica.View().Leader == r.id {
-			if failed := h.invite(ctx, r, address); failed != nil {
-				err = failed
-			} else {
-				s, err = h.mux.Open(ctx, address, r.name, hostPatience)
-			}
-		}
-	}
-	r.mu.Lock()
-	refusals := r.refusals[address]
-	if r.refusals[address]++; err == nil {
-		delete(r.refusals, address)
-	}
-	r.mu.Unlock()
-	if err != nil {
-		// A thousand groups must not ask a host several times a second for replicas that it lacks.
-		sleep(ctx, min(time.Duration(refusals)*50*time.Millisecond, hostPatience))
-		return nil, err
-	}
-	return s, nil
-}
-
-// accept implements trunk.Config.Accept.
-func (h *Host) accept(name string, s *trunk.Stream) trunk.Refusal {
-	if name == controlStream {
-		return h.acceptRequest(s)
-	}
-	switch g := h.group(name); {
-	case g.runs():
-		if !g.run.seat.Replica.Take(s) {
-			return trunk.RefusedBusy
-		}
-		return 0
-	case g.State == stateRemoved:
-		return trunk.RefusedRemoved
-	case g.hasReplica() && g.failure() == nil:
-		return trunk.RefusedStopped
-	}
-	return trunk.RefusedAbsent
 }

@@ -1,128 +1,322 @@
 package multiraft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"path/filepath"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
 )
 
 // Restore creates a group from a backup that server.Server.Backup has written, with a voter on each of the given hosts,
-// which must include this one. It waits for all of them to be up, and returns when all vote. The group serves as soon as
-// this host has its replica.
+// which must include this one. It waits for all of them to be up, and returns when all vote.
 //
-// The name may be new, or that of a group that was removed; otherwise the error is [ErrExists]. Call Restore on one host
-// only. After an error, call [Host.Remove] before you try again. If ctx is done first, backup may still be read.
+// If any host that answers has a replica of a group with this name, the error is [ErrExists]; see [Host.Replace]. Of several
+// concurrent calls, one succeeds. A group whose hosts are all silent is fenced as by Replace.
+//
+// Nothing changes until the whole backup is verified, and the state machine has restored it. From then on the group serves,
+// and its other voters are added even if ctx is done; [Status] reports it until they are. If ctx is done first, one Read
+// of backup may still be in progress.
 func (h *Host) Restore(ctx context.Context, name string, backup io.Reader, hosts ...string) error {
-	if err := errors.Join(checkName(name), h.checkFounders(numbered(hosts))); err != nil {
+	r := &restoration{host: h, name: name, hosts: hosts}
+	return r.run(ctx, backup)
+}
+
+// Replace is like [Host.Restore], but takes the name from an existing group, whether or not that has a quorum. If the backup
+// cannot be restored, that group continues.
+//
+// Each host stops its old replica as soon as it hears of the new group, and sets the files aside. Until then, old hosts that
+// form a quorum keep serving, and the new group lacks their writes. So unless Replace has reached a majority of the old
+// voters, each host keeps the files and reports the group as "fenced" until an operator deletes them.
+func (h *Host) Replace(ctx context.Context, name string, backup io.Reader, hosts ...string) error {
+	r := &restoration{host: h, name: name, hosts: hosts, replaces: true}
+	return r.run(ctx, backup)
+}
+
+// restoration is a call of Restore or Replace.
+type restoration struct {
+	host     *Host
+	name     string
+	hosts    []string
+	replaces bool
+
+	cluster  core.ClusterID // of the new incarnation
+	previous core.ClusterID // the incarnation that had the name at the first survey, or zero
+	survey   []reply        // the latest
+	others   []string       // the hosts but this one, as in their Config.Address
+}
+
+func (r *restoration) run(ctx context.Context, backup io.Reader) error {
+	h := r.host
+	if err := errors.Join(checkName(r.name), h.checkFounders(numbered(r.hosts))); err != nil {
 		return err
-	} else if !hasHost(hosts, h.config.Address) {
-		return fmt.Errorf("%w: call Restore on one of the group's hosts, and not on %s", ErrInvalid, peerOf(h.config.Address))
 	}
+	if !hasHost(r.hosts, h.address) {
+		return fmt.Errorf("%w: restore a group on one of its hosts, and not on %s", ErrInvalid, h.address)
+	}
+
 	// The group must not mix with the one that made the backup, nor with another restore of it.
-	cluster := core.ClusterID(rand.Uint64() | 1)
-	var others []string
-	if err := h.retry(ctx, func(ctx context.Context) (err error) {
-		others, err = h.prepareRestore(ctx, name, cluster, hosts)
-		return err
-	}); err != nil {
+	r.cluster = core.ClusterID(rand.Uint64() | 1)
+	if err := h.retry(ctx, r.prepare); err != nil {
 		return err
 	}
-	if err := h.exclusively(ctx, name, func(g group) error { return h.restore(g, cluster, backup) }); err != nil {
+	if err := h.await(ctx, func() error { return r.begin(ctx, backup) }); err != nil {
 		return err
 	}
-	return h.retry(ctx, func(ctx context.Context) error { return h.grow(ctx, name, cluster, others) })
+
+	if r.previous != 0 {
+		round, cancel := context.WithTimeout(ctx, surveyTimeout+closeMax)
+		if h.removeReplicas(round, h.removal(r.name, r.previous, r.survey)) == nil {
+			h.note(r.name, catalog.Incarnation{Cluster: r.previous, Fate: catalog.Ended})
+		}
+		cancel()
+	}
+
+	if err := h.retry(ctx, func(ctx context.Context) error { return h.grow(ctx, r.name, r.cluster) }); err != nil {
+		return fmt.Errorf("multiraft: group %q was restored, but does not have all its voters: %w", r.name, err)
+	}
+	return nil
 }
 
-// prepareRestore checks that each host can take a replica, and returns the others' addresses as in their Config.Address.
-func (h *Host) prepareRestore(ctx context.Context, name string, cluster core.ClusterID, hosts []string) (others []string, _ error) {
-	if p := placements(h.survey(ctx, []string{name}, hosts))[name]; p != nil {
-		return nil, fmt.Errorf("%w: %q is on %q; remove it first, or choose another name", ErrExists, name, p.holders)
+// prepare checks that the name is available, and that each host can take a replica.
+func (r *restoration) prepare(ctx context.Context) error {
+	h := r.host
+	first := r.survey == nil
+	r.survey = h.survey(ctx, []string{r.name}, r.hosts)
+	if first {
+		current, _ := h.current(r.name, r.survey)
+		r.previous = current.Cluster
 	}
-	for _, r := range h.callAll(ctx, hosts, func(int) *request { return &request{Kind: requestCheck, Group: name, Cluster: cluster} }) {
+	if err := r.checkName(r.survey); err != nil {
+		return err
+	}
+
+	r.others = nil
+	check := func(int) *request { return &request{Kind: requestCheck, Group: r.name, Cluster: r.cluster} }
+	for _, p := range h.callAll(ctx, r.hosts, check) {
+		occupied := errors.Is(p.err, ErrExists)
 		switch {
-		case errors.Is(r.err, ErrExists): // its next review deletes it
-			return nil, fmt.Errorf("%s still has a replica of the removed group %q", r.host, name)
-		case r.err != nil:
-			return nil, r.err
-		case peerOf(r.Address) != r.host:
-			return nil, errAlias(r.host, r.Address)
-		case r.Address != h.config.Address:
-			others = append(others, r.Address)
+		case occupied && !r.replaces:
+			return fmt.Errorf("%s still has a replica of the removed group %q", p.host, r.name)
+		case p.err != nil && !occupied:
+			return p.err
+		case peerOf(p.Address) != p.host:
+			return errAlias(p.host, p.Address)
+		case p.host != h.address:
+			r.others = append(r.others, p.Address)
 		}
 	}
-	return others, nil
+	return nil
 }
 
-// restore starts the first replica of a restored group.
-func (h *Host) restore(g group, cluster core.ClusterID, backup io.Reader) error {
-	if err := h.vacate(&g, cluster); err != nil {
-		return err
-	} else if err := h.reserve(); err != nil {
-		return err
+func (r *restoration) checkName(replies []reply) error {
+	if p := r.host.placements(replies)[r.name]; p != nil && !r.replaces {
+		return fmt.Errorf("%w: %q is on %q; use Replace, or choose another name", ErrExists, r.name, p.holders)
 	}
-	// Until the data is complete, the record is a tombstone, so that the next start deletes what a crash has left.
-	g.record, g.err = record{State: stateLeft, Cluster: cluster, Removed: g.removedClusters()}, nil
-	if h.save(&g) {
-		if _, err := server.Restore(h.dataDir(g.name), cluster, core.Member{ID: 1, Address: h.config.Address}, backup); err != nil {
-			g.err = fmt.Errorf("multiraft: restore group %q: %w", g.name, err)
-		} else {
-			g.State, g.ID, g.Adopted = stateRunning, 1, true
-			h.save(&g)
+	if current, ok := r.host.current(r.name, replies); ok && current.Cluster != r.previous {
+		return fmt.Errorf("%w: %q was created or restored during this call", ErrExists, r.name)
+	}
+	return nil
+}
+
+// begin reads the backup, reserves the name, and starts the first replica.
+func (r *restoration) begin(ctx context.Context, backup io.Reader) error {
+	h := r.host
+	staged := filepath.Join(h.groupsDir(), stagingName, fmt.Sprintf("%s.%016x", r.name, uint64(r.cluster)))
+	defer h.system.RemoveAll(staged) // it holds only a copy of the backup; Start repeats this
+	first := core.Member{ID: 1, Address: h.config.Address}
+	if _, err := server.Restore(staged, r.cluster, first, contextReader{ctx, backup}); err != nil {
+		return fmt.Errorf("multiraft: restore group %q: %w", r.name, err)
+	}
+
+	var installed error
+	err := h.retry(ctx, func(ctx context.Context) error {
+		if err := r.prepare(ctx); err != nil {
+			return err
 		}
-	}
-	if h.unreserve(); g.err != nil {
-		return g.err
-	}
-	return h.start(&g)
+		replies, release, err := h.hold(ctx, reservation{Group: r.name, Cluster: r.cluster}, answered(r.survey))
+		defer release()
+		if err := cmp.Or(err, r.checkName(replies), ctx.Err()); err != nil {
+			return err
+		}
+
+		unlock, err := h.acquire(ctx, r.name)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		installed = r.install(h.group(r.name), staged)
+		return nil
+	})
+	return cmp.Or(err, installed)
 }
 
-// vacate returns nil if the host has no replica under a group's name, and no files of one.
-func (h *Host) vacate(g *group, cluster core.ClusterID) error {
-	if !g.hasReplica() { // the operator may have put a data directory there
-		if err := h.reload(g); err != nil {
+// contextReader fails once its context is done.
+type contextReader struct {
+	ctx context.Context
+	io.Reader
+}
+
+func (r contextReader) Read(b []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return r.Reader.Read(b)
+}
+
+// install starts the staged replica in the place of g. If that fails, it brings g back.
+func (r *restoration) install(g group, staged string) error {
+	h := r.host
+	if err := h.refresh(&g); err != nil {
+		return err
+	}
+	if g.hasReplica() && (!r.replaces || g.Cluster != r.previous) {
+		return fmt.Errorf("%w: %q at %s", ErrExists, r.name, h.address)
+	}
+	if g.run != nil {
+		h.resign(g.run)
+		if err := h.stopUnlessStuck(&g); err != nil {
+			g.run.abort(err)
 			return err
 		}
 	}
-	if err := h.mayCreate(g, cluster, 0, false); err != nil || g.State == "" {
-		return err
+
+	if !g.hasReplica() {
+		if err := h.vacate(&g); err != nil {
+			return err
+		}
+		if err := h.reserve(); err != nil {
+			return err
+		}
+		defer h.unreserve()
 	}
-	return h.deleteData(g)
+
+	before := g
+	old := trash.Item{Group: r.name, At: time.Now(), Cluster: g.Cluster, Fenced: true}
+	var err error
+	if g.hasReplica() {
+		err = h.setAside(old)
+	}
+	if err == nil {
+		err = r.start(g, staged)
+	}
+	if err != nil {
+		return errors.Join(err, r.undo(before, old))
+	}
+	return nil
 }
 
-// grow adds voters at the other hosts of a restored group, and returns nil once they vote.
-func (h *Host) grow(ctx context.Context, name string, cluster core.ClusterID, others []string) error {
+// start starts the staged replica in a vacant place. Until it runs, its record is a tombstone: no other host hears of it,
+// and after a crash it is set aside.
+func (r *restoration) start(old group, staged string) error {
+	h := r.host
+	failed := trash.Item{Group: r.name, At: time.Now(), Cluster: r.cluster}
+	g := group{name: r.name}
+	g.record = record{State: stateLeft, Cluster: r.cluster, Removed: old.removedClusters(), SetAside: failed.String()}
+	if vacant, err := trash.IsVacant(h.dataDir(r.name)); !vacant {
+		return cmp.Or(err, refusef("%s holds other files; move them away", h.dataDir(r.name)))
+	}
+	if !h.save(&g) {
+		return g.err
+	}
+	if err := trash.MoveInto(staged, h.dataDir(r.name)); err != nil {
+		return err
+	}
+
+	running := record{State: stateRunning, Cluster: r.cluster, ID: 1, Removed: g.Removed, Grow: r.others}
+	running.Origin = catalog.Origin{Adopted: true, Restored: true, Began: h.catalog.Group(r.name).Stamp(time.Now().UnixMicro())}
+	if r.previous != 0 {
+		running.Removed = withCluster(g.Removed, r.previous)
+	}
+	c, err := h.configure(&group{name: r.name, record: running}, false)
+	if err != nil {
+		return err
+	}
+	return h.launch(&g, c, running)
+}
+
+// undo brings back what the host had before install.
+func (r *restoration) undo(before group, old trash.Item) error {
+	h := r.host
+	g := h.group(r.name)
+	if err := h.finishErase(&g); err != nil {
+		return err
+	}
+	if before.State == "" {
+		return h.forget(r.name)
+	}
+
+	if before.hasReplica() {
+		if err := h.trash.TakeBack(old); err != nil {
+			return err
+		}
+		h.listTrash()
+	}
+	if before.State == stateDamaged { // its directory has supplied the cluster and the ID
+		before.State = stateStopped
+	}
+	if !h.save(&before) {
+		return before.err
+	}
+	return h.recover(before)
+}
+
+// grow adds the other voters of a restored group, and returns nil once they vote.
+func (h *Host) grow(ctx context.Context, name string, cluster core.ClusterID) error {
 	g := h.group(name)
-	if g.Cluster != cluster || g.State == stateRemoved {
+	switch {
+	case g.Cluster != cluster || h.verdict(&g) != catalog.Serve:
 		return fmt.Errorf("%w: %q, during its restore", ErrRemoved, name)
-	} else if !g.runs() {
+	case g.State == stateLeft: // it has been moved meanwhile
+		return nil
+	case !g.runs():
 		return fmt.Errorf("group %q: %w", name, g.whyNotRunning())
-	} else if err := g.run.Barrier(ctx); err != nil {
+	}
+	if err := g.run.Barrier(ctx); err != nil {
 		return fmt.Errorf("group %q: %w", name, err)
 	}
+
 	v := g.run.seat.Replica.View()
 	c := v.Latest
-	if len(c.Members) == 1 && len(others) > 0 {
+	if c.HighestID() == 1 && len(g.Grow) > 0 {
 		var operations []core.Operation
-		for _, m := range numbered(others) {
-			operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: c.HighestID() + m.ID, Address: m.Address})
+		for _, m := range numbered(g.Grow) {
+			operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: 1 + m.ID, Address: m.Address})
 		}
 		return g.run.change(ctx, c, operations...)
 	}
+
 	for _, id := range c.Learners {
-		if !g.run.seat.Replica.HasMet(id) { // the leader would do this too, but cannot report a refusal
-			if err := h.invite(ctx, g.run, c.Member(id).Address); err != nil {
-				return err
-			}
+		if g.run.seat.Replica.HasMet(id) {
+			continue
+		}
+		// The leader would do this too, but cannot report a refusal.
+		err := h.invite(ctx, g.run, c.Member(id).Address)
+		if errors.Is(err, ErrExists) {
+			return fmt.Errorf("%s still has a replica of the replaced group %q", c.Member(id).Address, name)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	if c.EntryID != v.Committed.EntryID || c.IsJoint() || len(c.Planned) > 0 {
 		return errMoving
 	}
-	return nil
+
+	return h.exclusively(ctx, name, func(g group) error {
+		if g.Cluster != cluster || len(g.Grow) == 0 {
+			return nil
+		}
+		g.Grow = nil
+		return h.recordMembers(g)
+	})
 }

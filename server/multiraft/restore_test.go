@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -39,7 +42,7 @@ func TestRestoredGroupTakesTheName(t *testing.T) {
 		w.must(c.Remove(w.ctx(), name))
 		w.refused(d.Create(w.ctx(), name, w.addresses(0, 1, 2)...), ErrRemoved)
 
-		// The review would delete a directory with the cluster ID of a removed group.
+		// The host would give up a directory with the cluster ID of a removed group.
 		_, err := server.Restore(a.dataDir(name), a.group(name).Removed[1], core.Member{ID: 1, Address: a.address}, bytes.NewReader(backup))
 		w.must(err)
 		w.refused(a.Resume(w.ctx(), name), server.ErrDirectory)
@@ -64,7 +67,8 @@ func TestRestoreAfterTheLossOfQuorum(t *testing.T) {
 		if all, err := old[0].Placement(w.ctx()); err != nil || !slices.Equal(all[name], w.addresses(0, 3)) {
 			w.Errorf("Placement() = %v, %v", all, err)
 		}
-		w.await("the old group is deleted", func() bool { return !old[0].hasData(name) && !old[1].hasData(name) })
+		w.empty(old...)
+		w.reports(old[0], name, problemFenced)
 		w.counts(a, name, 1)
 	})
 }
@@ -88,5 +92,124 @@ func TestRestoreRefusesBadInput(t *testing.T) {
 			return nil
 		}
 		w.refused(a.Restore(w.ctx(), "h", bytes.NewReader(backup), a.address, b.address), ErrInvalid)
+	})
+}
+
+func TestRestoreFencesHostsThatWereCutOff(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		old, b := w.nodes[0], w.nodes[1]
+		w.introduce()
+		name := w.create(1, 0)[0]
+		backup := w.backup(old, name)
+		heal := w.isolate(old)
+		w.refused(b.Remove(w.ctx(), name), ErrNoReplica)
+		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+		w.add(old, name)
+
+		heal()
+		w.reports(old, name, problemFenced)
+		w.empty(old)
+		w.refused(old.Remove(w.ctx(), name), ErrExists)
+		w.counts(b, name, 1)
+
+		// The write that the restored group lacks is still there.
+		w.must(old.process.Rename(old.trash.Path(old.alarms()[0]), old.dataDir("saved")))
+		w.must(old.Resume(w.ctx(), "saved"))
+		w.counts(old, "saved", 2)
+		w.reports(old, name, "")
+	})
+}
+
+func TestWaitingRemovalSparesTheRestoredGroup(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0, 1)[0]
+		backup := w.backup(a, name)
+		b.stop()
+		removed := make(chan error, 1)
+		go func() { removed <- a.Remove(w.ctx(), name) }()
+		time.Sleep(5 * time.Second)
+
+		w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), a.address))
+		b.start()
+		w.must(<-removed)
+		w.counts(a, name, 1)
+		w.reports(b, name, problemFenced)
+	})
+}
+
+func TestOneOfConcurrentRestoresSucceeds(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		backup := w.backup(w.nodes[0], w.create(1, 0)[0])
+		for _, restore := range []func(*Host, context.Context, string, io.Reader, ...string) error{(*Host).Restore, (*Host).Replace} {
+			var successes atomic.Int32
+			each(w.nodes, 3, func(n *node) {
+				if err := restore(n.Host, w.ctx(), "g", slowReader{bytes.NewReader(backup)}, w.addresses(0, 1, 2)...); err == nil {
+					successes.Add(1)
+				} else if !errors.Is(err, ErrExists) {
+					w.Error(err)
+				}
+			})
+			if successes.Load() != 1 {
+				w.Fatalf("%d calls have succeeded", successes.Load())
+			}
+
+			w.add(w.nodes[0], "g")
+			for _, n := range w.nodes {
+				w.counts(n, "g", 2)
+				w.reports(n, "g", "")
+			}
+		}
+	})
+}
+
+type slowReader struct{ io.Reader }
+
+func (r slowReader) Read(b []byte) (int, error) {
+	time.Sleep(time.Second)
+	return r.Reader.Read(b)
+}
+
+func TestFailedReplaceGivesUpNothing(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(1, 0)[0]
+		backup := w.backup(n, name)
+		w.add(n, name)
+		cluster := n.group(name).Cluster
+
+		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup[:len(backup)-1]), n.address), "damaged")
+		w.refused(n.Replace(w.within(time.Second/2), name, slowReader{bytes.NewReader(backup)}, n.address), context.DeadlineExceeded)
+		time.Sleep(5 * time.Second)
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			if c.Cluster != cluster {
+				c.Machine = unrestorable{c.Machine.(*counter)}
+			}
+			return nil
+		}
+		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address), "unknown table")
+		w.counts(n, name, 2)
+		w.reports(n, name, "")
+	})
+}
+
+func TestInterruptedRestoreIsReportedAndContinues(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		backup := w.backup(a, w.create(1, 0)[0])
+		ctx, cancel := context.WithCancel(w.ctx())
+		defer cancel()
+		w.configure = func(*node, string, *server.Config) error {
+			cancel()
+			return nil
+		}
+
+		w.refused(a.Restore(ctx, "g", bytes.NewReader(backup), a.address, b.address), context.Canceled)
+		w.await("it has started", func() bool { return slices.Contains(a.Groups(), "g") })
+		a.crash()
+		a.start()
+		w.reports(a, "g", problemDegraded)
+		w.reports(a, "g", "")
+		w.placed("g", 0, 1)
 	})
 }

@@ -10,9 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // Status summarizes a host. For the details of one group, call Status on its replica.
@@ -31,7 +28,7 @@ type Status struct {
 	// shares no group with this one, unless this one has no groups.
 	Links []Link `json:"links"`
 	// Attention lists the groups that have a problem, in the order of their names. It leaves out a replica that
-	// has been moved away, and is about to be deleted.
+	// has been moved away, and is about to be set aside.
 	Attention []Problem `json:"attention"`
 }
 
@@ -48,12 +45,17 @@ type Link struct {
 type Problem struct {
 	Group string `json:"group"`
 	// Kind is "failed", "stopped", "stalled" (the replica or its state machine does not keep up), "diverged", "disk_full",
-	// "no_leader", "refusing_writes" or "member_down". Only the leader reports the last two.
-	Kind   string `json:"kind"`
+	// "no_leader", "refusing_writes" or "member_down". Only the leader reports the last two. It may also be:
+	//
+	//   - "degraded": a voter is connected, but does not have the group's data, or a restore still lacks voters.
+	//   - "lost": this host is a voter, and has no replica.
+	//   - "unreachable": none of the group's hosts answers.
+	//   - "fenced": another history has taken the name, and this host keeps the files of the old one.
+	//   - "refused": Dir/groups has a directory that the host does not take in.
+	Kind string `json:"kind"`
+	// Detail gives the cause and the remedy.
 	Detail string `json:"detail"`
 }
-
-var problemKinds = []string{"failed", "stopped", "stalled", "diverged", "disk_full", "no_leader", "refusing_writes", "member_down"}
 
 // statusTimeout is how long a replica may take to report.
 const statusTimeout = 2 * time.Second
@@ -92,8 +94,10 @@ func (h *Host) Status(ctx context.Context) Status {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if s.Groups++; g.runs() {
-			if s.Running++; g.run.seat.Replica.View().Leader == g.ID {
+		s.Groups++
+		if g.runs() {
+			s.Running++
+			if g.run.seat.Replica.View().Leader == g.ID {
 				s.Leading++
 			}
 		}
@@ -101,37 +105,13 @@ func (h *Host) Status(ctx context.Context) Status {
 			s.Attention = append(s.Attention, Problem{g.name, kind, detail})
 		}
 	})
-	slices.SortFunc(s.Attention, func(a, b Problem) int { return cmp.Compare(a.Group, b.Group) })
-	return s
-}
 
-func (g *group) problem(ctx context.Context) (kind, detail string) {
-	if err := g.failure(); err != nil {
-		return "failed", err.Error()
-	} else if !g.runs() {
-		return "stopped", "the replica is stopped, or still starting"
-	}
-	st, err := g.run.Status(ctx)
-	switch {
-	case err != nil:
-		return "stalled", "the replica does not report: " + err.Error()
-	case st.Divergence.Alarm:
-		return "diverged", fmt.Sprintf("the replicas' states differ at entry %d", st.Divergence.Index)
-	case g.run.seat.Unfit.Load():
-		return "stalled", fmt.Sprintf("the state machine has applied %d of %d committed entries", st.Applied, st.Commit)
-	case st.Disk.Full:
-		return "disk_full", "the replica waits for disk space or file descriptors"
-	case g.run.seat.Replica.View().Leader == 0:
-		return "no_leader", "the replica is not in contact with a leader"
-	case st.RefusingWrites > 0:
-		return "refusing_writes", "the log is full, or the disk has stalled"
-	}
-	for _, k := range st.Links {
-		if st.Role == core.RoleLeader && k.State != server.LinkConnected {
-			return "member_down", fmt.Sprintf("replica %d at %s: %s", k.Peer, k.Address, cmp.Or(k.Refused, "connecting"))
-		}
-	}
-	return "", ""
+	s.Attention = append(s.Attention, h.otherProblems()...)
+	slices.SortStableFunc(s.Attention, func(a, b Problem) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), slices.Index(problemKinds, a.Kind)-slices.Index(problemKinds, b.Kind))
+	})
+	s.Attention = slices.CompactFunc(s.Attention, func(a, b Problem) bool { return a.Group == b.Group })
+	return s
 }
 
 // namedMax bounds the groups that the metrics name.

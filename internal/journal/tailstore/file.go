@@ -28,6 +28,8 @@ type Options struct {
 	TailBytes, TableBytes int
 	// CompactBytes is how much the file grows until a compaction is due. At twice that, it refuses batches.
 	CompactBytes int64
+	// SetAside, if not nil, is called before a damaged journal is replaced. Its error prevents that.
+	SetAside func() error
 }
 
 // A File makes the changes to a table durable.
@@ -55,6 +57,9 @@ func Open(dir vfs.Dir, o Options) (*File, *Table, error) {
 	f, damage := open(dir, &o, t)
 	if !errors.Is(damage, replica.ErrCorrupt) && !errors.Is(damage, replica.ErrGap) && !errors.Is(damage, errChange) {
 		return f, t, damage
+	}
+	if err := o.setAside(); err != nil {
+		return nil, nil, errors.Join(damage, err)
 	}
 	if err := wipe(dir); err != nil {
 		return nil, nil, err
@@ -113,6 +118,14 @@ func (f *File) read(s *core.State, t *Table) error {
 		f.last[0] = core.Entry{EntryID: e.EntryID, Digest: e.Digest}
 	}
 	return nil
+}
+
+// setAside keeps a damaged journal, whose unreadable part may hold the only copy of acknowledged entries.
+func (o *Options) setAside() error {
+	if o.SetAside == nil {
+		return nil
+	}
+	return o.SetAside()
 }
 
 // wipe empties dir. The files that hold the ID go first, so that no part of the journal can pass for the whole.

@@ -40,7 +40,9 @@ type Config struct {
 	Load   func() uint32
 	// Accept takes a stream that a peer has opened, or returns why not. It must not block.
 	Accept func(name string, s *Stream) Refusal
-	Logger *slog.Logger
+	// Connected, if not nil, is called when a host that this one dials has answered. It must not block.
+	Connected func(address string)
+	Logger    *slog.Logger
 }
 
 const (
@@ -141,6 +143,9 @@ func (m *Mux) keep(address string, p *peer) {
 		if err == nil {
 			m.config.Logger.Info("connected to a host", "address", address)
 			m.note(address, p, t, nil)
+			if m.config.Connected != nil {
+				m.config.Connected(address)
+			}
 			err, wait, logged = m.serve(t), redialMin, ""
 		}
 		if !m.note(address, p, nil, err) {

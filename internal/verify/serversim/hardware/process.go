@@ -254,17 +254,28 @@ func (p *Process) ReplaceFile(path string, content []byte) error {
 	})
 }
 
-// Rename implements system.System, for logs.
+// Rename implements system.System.
 func (p *Process) Rename(from, to string) error {
 	return p.do(from, renames, func() error {
-		logs := p.disk.logs
-		if logs[p.local(from)] == nil {
+		logs := renameBelow(p.disk.logs, p.local(from), p.local(to))
+		files := renameBelow(p.disk.files, p.local(from), p.local(to))
+		if !logs && !files {
 			return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
 		}
-		logs[p.local(to)] = logs[p.local(from)]
-		delete(logs, p.local(from))
 		return nil
 	})
+}
+
+// renameBelow moves the entries at or below a path, and reports whether there are any.
+func renameBelow[T *vfs.Mem | []byte](entries map[string]T, from, to string) (found bool) {
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		if strings.HasPrefix(name+"/", from+"/") {
+			entries[to+name[len(from):]] = entries[name]
+			delete(entries, name)
+			found = true
+		}
+	}
+	return found
 }
 
 // RemoveAll implements system.System.

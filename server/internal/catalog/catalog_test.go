@@ -1,0 +1,108 @@
+package catalog
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+func members(index core.Index, address string) core.Configuration {
+	return core.Configuration{EntryID: core.EntryID{Index: index}, Voters: []core.ReplicaID{1},
+		Members: []core.Member{{ID: 1, Address: address}}}
+}
+
+func fact(name string, i Incarnation) Facts { return Facts{Groups: []Group{{name, []Incarnation{i}}}} }
+
+func TestCopiesConvergeInAnyOrder(t *testing.T) {
+	for seed := range uint64(100) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		var facts []Facts
+		for range 30 {
+			n := 1 + r.IntN(2*historyMax)
+			index := core.Index(r.IntN(4))
+			f := fact("g", Incarnation{Cluster: core.ClusterID(n), Origin: Origin{Restored: n%3 != 0, Began: int64(n)},
+				Fate: Fate(r.IntN(5) % 3), Started: r.Uint64N(8), Committed: members(index, fmt.Sprint("host", index))})
+			f.Hosts = []Host{{Address: "h", Version: r.Int64N(3), Drained: r.IntN(2) == 0}}
+			facts = append(facts, f)
+		}
+
+		a, b := New(), New()
+		for i, j := range r.Perm(len(facts)) {
+			a.Merge(facts[i])
+			b.Merge(facts[j])
+		}
+		if !reflect.DeepEqual(a.Group("g"), b.Group("g")) || a.Host("h") != b.Host("h") || !slices.Equal(a.Holders(), b.Holders()) {
+			t.Fatalf("seed %d: %+v differs from %+v", seed, a.Group("g"), b.Group("g"))
+		}
+
+		serving := 0
+		for _, i := range a.Group("g").Incarnations {
+			if a.Group("g").Judge(i.Cluster, Origin{}) == Serve {
+				serving++
+			}
+		}
+		if serving > 1 || !a.Merge(facts[0]).IsZero() {
+			t.Fatalf("seed %d: %d incarnations serve, or a known fact is news", seed, serving)
+		}
+	}
+}
+
+func TestForgottenIncarnationsStayFenced(t *testing.T) {
+	c := New()
+	for n := range core.ClusterID(100) {
+		origin := Origin{Restored: true, Began: c.Group("g").Stamp(5)} // the clock does not advance
+		c.Merge(fact("g", Incarnation{Cluster: n + 1, Origin: origin, Fate: Ended}))
+	}
+	g := c.Group("g")
+	if len(g.Incarnations) != historyMax || !g.IsRemoved() || g.Judge(1, Origin{Restored: true, Began: 5}) != Fence {
+		t.Errorf("the catalog has %+v", g)
+	}
+}
+
+func TestPagesCarryEverything(t *testing.T) {
+	from, to := New(), New()
+	for i := range 50 {
+		from.Merge(fact(fmt.Sprint(i%20), Incarnation{Cluster: 1, Committed: members(core.Index(i), "a")}))
+		from.Merge(Facts{Hosts: []Host{{Address: fmt.Sprint(i)}}})
+	}
+	for p := (Page{More: true}); p.More; {
+		p = from.Since(p.Through, 300)
+		if len(p.Facts.Groups) > 2 {
+			t.Fatalf("a page has %d groups", len(p.Facts.Groups))
+		}
+		to.Merge(p.Facts)
+	}
+	if !reflect.DeepEqual(from.Live(), to.Live()) || !slices.Equal(from.EmptyHosts(), to.EmptyHosts()) {
+		t.Error("the copy differs")
+	}
+}
+
+func TestGoldenFile(t *testing.T) {
+	want := Facts{
+		Groups: []Group{{"g", []Incarnation{
+			{Cluster: 3, Origin: Origin{Adopted: true, Restored: true, Began: 9}, Elected: true, Committed: members(7, "a:1 text")},
+			{Cluster: 1, Origin: Origin{Began: 5, Founders: []uint64{11}}, Fate: Ending, Started: 1},
+		}}},
+		Hosts: []Host{{Address: "b:1", Version: 4, Drained: true, MovedTo: "c:1"}},
+	}
+	c := New()
+	c.Merge(want)
+	text, _ := c.Encode()
+	golden, err := os.ReadFile("testdata/format1.json")
+	if err != nil || !bytes.Equal(text, golden) {
+		t.Errorf("the encoding has changed (%v):\n%s", err, text)
+	}
+
+	if got, err := Decode(golden); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("Decode() = %+v, %v", got, err)
+	}
+	if _, err := Decode(bytes.Replace(golden, []byte(`"began":9`), []byte(`"began":1`), 1)); err == nil {
+		t.Error("a wrong digit is accepted")
+	}
+}

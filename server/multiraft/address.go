@@ -1,0 +1,101 @@
+package multiraft
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+)
+
+// Locate tells the cluster that the host which had the address from now has the address to. It does for all groups and
+// hosts what server.Server.Locate does for one replica, and returns once the host at to knows it.
+//
+// A host that restarts at a new address announces that by itself. Locate is needed only if it can reach no other host,
+// because those have moved too: call it on any one host, once for each of the others.
+func (h *Host) Locate(ctx context.Context, from, to string) error {
+	if err := h.checkAddresses(from, to); err != nil {
+		return err
+	}
+	if peerOf(from) == peerOf(to) {
+		return fmt.Errorf("%w: the old and the new address are both %s", ErrInvalid, peerOf(to))
+	}
+
+	return h.retry(ctx, func(ctx context.Context) error {
+		if err := h.exchangeWith(ctx, peerOf(to)); err != nil {
+			return err
+		}
+		h.updateHost(from, func(host *catalog.Host) { host.MovedTo = peerOf(to) })
+		return h.exchangeWith(ctx, peerOf(to))
+	})
+}
+
+// followMove acts on the news that a host has left its address.
+func (h *Host) followMove(host catalog.Host) {
+	for _, g := range h.all() {
+		if g.runs() && hasHost(g.hosts(), host.Address) {
+			h.locateMembers(g.run)
+		}
+	}
+}
+
+// locateMembers tells a replica where to look for the members whose hosts have moved.
+func (h *Host) locateMembers(r *run) {
+	for _, m := range r.seat.Replica.View().Latest.Members {
+		if to := h.catalog.Host(peerOf(m.Address)).MovedTo; to != "" && m.ID != r.id {
+			r.Locate(m.ID, to)
+		}
+	}
+}
+
+// greetTimeout is how long Start waits for the catalogs of the other hosts.
+const greetTimeout = time.Second
+
+// greet exchanges the catalog with the other hosts before any replica starts, and announces this host's address.
+func (h *Host) greet() error {
+	before := h.identity.Address
+	h.noteHosts(before)
+	ctx, cancel := context.WithTimeout(h.context, greetTimeout)
+	defer cancel()
+	each(h.otherHosts(), surveyMax, func(address string) {
+		_ = h.exchangeWith(ctx, address) // the groups must serve without it
+	})
+	if err := h.duplicate.Load(); err != nil {
+		return *err
+	}
+
+	if before != h.address {
+		moved := h.identity
+		moved.Address = h.address
+		moved.Moved = max(moved.Moved+1, time.Now().UnixMicro())
+		if err := writeJSON(filepath.Join(h.config.Dir, identityName), &moved); err != nil {
+			return err
+		}
+		h.moved.Store(moved.Moved)
+		h.updateHost(before, func(host *catalog.Host) { host.MovedTo = h.address })
+	}
+	h.updateHost(h.address, func(*catalog.Host) {}) // the latest hosts are the last to be forgotten
+	return nil
+}
+
+// checkDuplicate stops this host's replicas if another process runs on a copy of its directory, so that each would vote
+// twice. A host that is still starting at a new address yields, and otherwise the one that was left behind by a move.
+func (h *Host) checkDuplicate(a *answer) {
+	if a.Directory != h.identity.ID || a.Process == h.process {
+		return
+	}
+	arriving := h.identity.Address != h.address && h.moved.Load() == h.identity.Moved
+	if !arriving && a.Moved <= h.moved.Load() {
+		return
+	}
+
+	err := refusef("%s and the directory of the host at %s are copies of each other, and only one may run. Start a new "+
+		"host on an empty directory, and move replicas to it", h.config.Dir, peerOf(a.Address))
+	h.duplicate.CompareAndSwap(nil, &err)
+	for _, g := range h.all() {
+		if g.runs() {
+			g.run.abort(err)
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package multiraft
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+)
+
+// copyGroup copies a data directory on a stopped node's disk.
+func (n *node) copyGroup(from, to string) {
+	files, logs := n.disk.Files(), n.disk.Logs()
+	files["/groups/"+to+"/replica.json"] = files["/groups/"+from+"/replica.json"]
+	logs["/groups/"+to+"/log"] = logs["/groups/"+from+"/log"].Clone()
+	n.disk.SetFiles(files)
+	n.disk.SetLogs(logs)
+}
+
+// putFile writes a file on a stopped node's disk.
+func (n *node) putFile(path string, content []byte) {
+	files := n.disk.Files()
+	files[path] = content
+	n.disk.SetFiles(files)
+}
+
+func TestCopiedDirectoryIsRefused(t *testing.T) {
+	for _, withRecord := range []bool{false, true} {
+		simulate(t, 1, func(w *world) {
+			n := w.nodes[0]
+			name := w.create(1, 0)[0]
+			n.stop()
+			n.copyGroup(name, "copy")
+			if withRecord {
+				n.putFile("/groups/copy.json", n.disk.Files()["/groups/"+name+".json"])
+			}
+
+			n.start()
+			w.reports(n, "copy", problemRefused)
+			w.refused(n.Resume(w.ctx(), "copy"), server.ErrDirectory)
+			w.refused(n.Create(w.ctx(), "copy", n.address), ErrInvalid)
+			w.refused(n.Remove(w.ctx(), "copy"), ErrNoReplica)
+			w.counts(n, name, 1)
+
+			w.must(n.process.RemoveAll(n.dataDir("copy")))
+			w.reports(n, "copy", "")
+		})
+	}
+}
+
+func TestCopyFromAnEarlierReleaseLosesNoWrites(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(2, 0)[0]
+		adopted := fmt.Appendf(nil, `{"format":1,"state":"running","cluster":%d,"id":1,"adopted":true}`, n.group(name).Cluster)
+		n.stop()
+		n.copyGroup(name, "copy")
+		n.putFile("/groups/copy.json", adopted)
+
+		n.start()
+		for range 3 {
+			w.add(n, name)
+			w.add(n, "copy")
+		}
+		n.crash()
+		n.start()
+		w.counts(n, name, 4)
+		w.counts(n, "copy", 4)
+	})
+}
+
+func TestCopiedHostIsRefused(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		original, clone := w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(original, name, 1)
+		clone.stop()
+		original.image(clone)()
+		_, err := Start(clone.boot())
+		w.refused(err, server.ErrDirectory)
+		w.counts(original, name, 1)
+
+		// While the original is down, the copy is a host that has moved.
+		original.stop()
+		clone.start()
+		w.counts(clone, name, 1)
+		original.Host, err = Start(original.boot())
+		if err == nil {
+			w.reports(original, name, problemFailed)
+		} else {
+			w.refused(err, server.ErrDirectory)
+			original.unmount()
+		}
+		w.counts(clone, name, 1)
+	})
+}
+
+func TestRemovedReplicaCanBeBroughtBack(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(1, 0)[0]
+		w.must(n.Remove(w.ctx(), name))
+		w.must(n.process.Rename(n.trash.Path(n.listTrash()[0]), n.dataDir(name)))
+		n.stop()
+
+		n.start()
+		w.reports(n, name, problemRefused)
+		w.must(n.process.Rename(n.dataDir(name), n.dataDir("again")))
+		w.must(n.Resume(w.ctx(), "again"))
+		w.counts(n, "again", 1)
+	})
+}
+
+func TestOnlyFencedReplicasOutliveADay(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		names := w.create(2, 0)
+		w.must(n.Remove(w.ctx(), names[0]))
+		n.note(names[1], catalog.Incarnation{Cluster: 1, Origin: catalog.Origin{Restored: true}})
+		w.reports(n, names[1], problemFenced)
+
+		for _, want := range []int{2, 1} {
+			n.stop()
+			time.Sleep(trash.AgeMax - time.Hour)
+			n.start()
+			time.Sleep(time.Minute)
+			if items := n.listTrash(); len(items) != want || n.problem(names[1]) != problemFenced {
+				w.Fatalf("%v are set aside, want %d, and the problem is %q", items, want, n.problem(names[1]))
+			}
+		}
+	})
+}
+
+func TestTombstonesAreBounded(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		for i := range 2 * tombstonesMax {
+			w.must(writeJSON(n.recordFile(fmt.Sprint("g", i)), &record{Format: format, State: stateRemoved, Cluster: 1, ID: 1}))
+		}
+		for range 2 {
+			n.stop()
+			n.start()
+			time.Sleep(time.Minute)
+		}
+
+		if got := len(n.all()); got != tombstonesMax || n.group("g99").State != "" {
+			w.Errorf("%d records remain", got)
+		}
+		w.refused(n.Create(w.ctx(), "g99", n.address), ErrRemoved)
+	})
+}
+
+func TestDamagedFilesStopOneGroup(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		n := w.nodes[0]
+		names := w.create(4, 0, 1, 2)
+		damaged, slow, removed, healthy := names[0], names[1], names[2], names[3]
+		w.must(n.Remove(w.ctx(), removed))
+		n.stop()
+		for _, path := range []string{"/groups/" + damaged + ".json", "/groups/notes", "/catalog.json"} {
+			n.putFile(path, []byte("{"))
+		}
+		proceed := make(chan struct{})
+		w.configure = func(_ *node, group string, _ *server.Config) error {
+			if group == slow {
+				<-proceed
+			}
+			return nil
+		}
+
+		n.start()
+		close(proceed)
+		w.counts(n, healthy, 1)
+		w.counts(n, slow, 1)
+		w.refused(n.Create(w.ctx(), removed, w.addresses(0, 1, 2)...), ErrRemoved)
+		w.must(n.Create(w.ctx(), damaged, w.addresses(0, 1, 2)...))
+		w.reports(n, damaged, problemFailed)
+		w.must(n.Drain(w.ctx(), n.address, n.address))
+		w.counts(n, damaged, 1)
+	})
+}

@@ -1,0 +1,199 @@
+package multiraft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+)
+
+// drainingMax is the number of groups that Drain moves at once.
+const drainingMax = 16
+
+// Drain moves all replicas away from a host, which may be dead, as [Host.Move] does. Each goes to the one of the hosts to that
+// has the fewest replicas and none of its group. So one target replaces a host, and from itself as the only target rebuilds
+// the replicas that it has lost. Without targets, Drain uses all hosts that have a replica and were not drained.
+//
+// Drain returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. A group that
+// cannot move does not hold up the others, and the error names it. During the call, the host refuses new replicas with
+// [ErrInvalid]. Afterwards it receives one only from a call that names it.
+func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
+	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
+		return err
+	}
+	d := &drain{host: h, from: peerOf(from), to: to, finished: map[string]error{}, excluded: map[string]bool{}}
+	d.rebuilds = len(to) == 1 && peerOf(to[0]) == d.from
+
+	if !d.rebuilds {
+		d.excluded[d.from] = true
+		_, release, _ := h.hold(ctx, reservation{}, []string{d.from}) // it may be dead
+		defer release()
+		h.updateHost(d.from, func(host *catalog.Host) { host.Drained = true })
+	}
+	return h.retry(ctx, d.pass)
+}
+
+// drain is a call of Drain.
+type drain struct {
+	host     *Host
+	from     string
+	to       []string
+	rebuilds bool
+	finished map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
+	excluded map[string]bool  // the hosts that were being drained at some time during the call
+}
+
+// pass advances the move of each group once. It returns nil only if it has found nothing left to move.
+func (d *drain) pass(ctx context.Context) error {
+	h := d.host
+	replies := h.survey(ctx, nil, append([]string{d.from}, d.to...))
+	source := replyOf(replies, d.from)
+	if source.err == nil && peerOf(source.Address) != d.from { // no group lists it under this name
+		return errAlias(d.from, source.Address)
+	}
+	found := h.placements(replies)
+	if len(found) == 0 && source.err != nil {
+		return fmt.Errorf("%s does not answer, and no other host knows any group; call Drain on a host that does", d.from)
+	}
+
+	errs := d.unreachable(ctx, found)
+	maps.Copy(errs, d.advance(ctx, found, replies))
+	for name, err := range errs {
+		switch {
+		case errors.Is(err, errDraining), errors.Is(err, ErrRemoved): // the next pass sees that
+		case codeOf(err) != "", err == nil && d.rebuilds:
+			d.finished[name] = err
+		}
+	}
+	maps.Copy(errs, d.finished)
+	if len(errs) > len(d.finished) {
+		return fmt.Errorf("still draining: %v", cmp.Or(summarize(errs), errors.New("the last groups have just moved")))
+	}
+	return cmp.Or(ctx.Err(), summarize(errs), d.checkEmpty(source, replies))
+}
+
+// unreachable returns an error for each group that the catalog places on the host, and that a survey has not found.
+func (d *drain) unreachable(ctx context.Context, found map[string]*placement) map[string]error {
+	errs := map[string]error{}
+	for name, i := range d.host.catalog.Live() {
+		if hosts := addresses(&i.Committed); found[name] == nil && hasHost(hosts, d.from) {
+			errs[name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore the group", hosts)
+		}
+	}
+	if len(errs) > 0 { // a v0.3.0 host mentions a removal only if it is asked for the name
+		d.host.survey(ctx, slices.Sorted(maps.Keys(errs)), nil)
+	}
+	return errs
+}
+
+// advance takes a step in the move of each group that has a member on the host, and returns the results.
+func (d *drain) advance(ctx context.Context, found map[string]*placement, replies []reply) map[string]error {
+	load, silent := d.targets(replies)
+	var names []string
+	targets := map[string]string{}
+	errs := map[string]error{}
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		if _, over := d.finished[name]; over || !hasHost(found[name].hosts, d.from) {
+			continue
+		}
+		targets[name], errs[name] = d.chooseTarget(name, found[name], load, silent)
+		if errs[name] == nil {
+			names = append(names, name)
+		}
+	}
+
+	var mu sync.Mutex
+	each(names, drainingMax, func(name string) {
+		err := d.host.requestMove(ctx, name, found[name], d.from, targets[name])
+		mu.Lock()
+		defer mu.Unlock()
+		errs[name] = err
+	})
+	return errs
+}
+
+// targets returns the load of each possible target that has answered a survey, and the hosts that have not.
+func (d *drain) targets(replies []reply) (load map[string]int, silent []string) {
+	load = map[string]int{}
+	for _, r := range replies {
+		if r.Draining {
+			d.excluded[r.host] = true
+		}
+		drained := d.host.catalog.Host(r.host).Drained
+		switch {
+		case r.err != nil:
+			silent = append(silent, r.host)
+		case d.excluded[r.host]:
+		case drained && hasHost(d.to, r.host): // only if no other target will do
+			load[r.host] = len(r.Groups) + GroupsMax
+		case !drained && (hasHost(d.to, r.host) || len(d.to) == 0 && len(r.Groups) > 0):
+			load[r.host] = len(r.Groups)
+		}
+	}
+	return load, silent
+}
+
+// chooseTarget returns where a group moves, and adds it to that host's load.
+func (d *drain) chooseTarget(name string, p *placement, load map[string]int, silent []string) (best string, _ error) {
+	c := &p.committed
+	if !d.rebuilds && c.IsJoint() {
+		return "", errors.New("its membership is changing, which needs a majority of both the old and the new voters")
+	}
+
+	own := isPlanned(c, membersAt(c, d.from)...)
+	replaced := own && slices.ContainsFunc(membersAt(c, d.from), c.Votes)
+	for _, host := range slices.Sorted(maps.Keys(load)) {
+		if d.rebuilds || replaced && slices.ContainsFunc(membersAt(c, host), c.Promotes) { // an earlier pass has chosen it
+			return host, nil
+		}
+		if !hasHost(p.hosts, host) && (best == "" || load[host] < load[best]) {
+			best = host
+		}
+	}
+	if best != "" {
+		load[best]++
+		return best, nil
+	}
+
+	missed := slices.DeleteFunc(slices.Clone(silent), func(host string) bool {
+		return len(d.to) > 0 && !hasHost(d.to, host) || !d.rebuilds && (host == d.from || hasHost(p.hosts, host) && !own)
+	})
+	switch {
+	case len(missed) > 0:
+		return "", fmt.Errorf("no answer from its possible targets %v", missed)
+	case len(c.Planned) > 0 && !own:
+		return "", errOtherMove(name, c)
+	}
+	return "", fmt.Errorf("%w: every target already has a replica of group %q, or was drained; start another host, and give "+
+		"it as a target", ErrInvalid, name)
+}
+
+// checkEmpty returns nil if a survey that has found nothing to move can be trusted.
+func (d *drain) checkEmpty(source reply, replies []reply) error {
+	switch {
+	case source.err != nil || d.rebuilds:
+		// Silent hosts may share groups with it that the others have not heard of.
+		others := slices.DeleteFunc(d.host.catalog.Holders(), func(host string) bool { return host == d.from })
+		return checkAnswered(union(others, answered(replies)), replies)
+	case len(source.Groups) > 0:
+		return fmt.Errorf("%s still holds a replica of group %q; its Status tells why", d.from, source.Groups[0].Name)
+	case source.Expects:
+		return fmt.Errorf("%s has agreed to take a replica just before the drain", d.from)
+	}
+	return nil
+}
+
+// summarize names the groups that have an error, and wraps the first one's.
+func summarize(errs map[string]error) error {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(errs)), func(name string) bool { return errs[name] == nil })
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these groups have not moved: %.1000s; the first one: %w", strings.Join(names, ", "), errs[names[0]])
+}

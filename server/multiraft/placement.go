@@ -1,0 +1,120 @@
+package multiraft
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+)
+
+// placement is where a survey has found one group.
+type placement struct {
+	cluster   core.ClusterID
+	origin    catalog.Origin
+	committed core.Configuration // the latest
+	hosts     []string           // the addresses of its members
+	holders   []string           // the hosts that have a replica
+	runners   []string           // those whose replicas run and know a leader, the leader's first
+}
+
+// placements merges the replies to a survey. It leaves out the incarnations that were removed or fenced.
+func (h *Host) placements(replies []reply) map[string]*placement {
+	all := map[string]*placement{}
+	for _, r := range replies {
+		for _, d := range r.Groups {
+			known := h.catalog.Group(d.Name)
+			if !d.hasReplica() || checkName(d.Name) != nil || d.Cluster == 0 || known.Judge(d.Cluster, d.Origin) != catalog.Serve {
+				continue
+			}
+			// The catalog lacks a group none of whose replicas has run since v0.3.0, or at all.
+			current, ok := known.Current()
+			if !ok {
+				current = catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin}
+			}
+			p := cmp.Or(all[d.Name], &placement{cluster: current.Cluster, origin: current.Origin, committed: current.Committed})
+			if p.cluster == d.Cluster {
+				all[d.Name] = p
+				p.add(&r, &d)
+			}
+		}
+	}
+	return all
+}
+
+func (p *placement) add(r *reply, d *description) {
+	p.holders = append(p.holders, r.Address)
+	if d.Leader == d.ID {
+		p.runners = slices.Insert(p.runners, 0, r.host)
+	} else if d.Leader != 0 {
+		p.runners = append(p.runners, r.host)
+	}
+
+	p.hosts = addresses(&p.committed)
+	if len(p.hosts) == 0 {
+		p.hosts = p.holders
+	}
+}
+
+// current returns the incarnation that has a name, after a survey of that name.
+func (h *Host) current(name string, replies []reply) (catalog.Incarnation, bool) {
+	if current, ok := h.catalog.Group(name).Current(); ok {
+		return current, true
+	}
+	if p := h.placements(replies)[name]; p != nil {
+		return catalog.Incarnation{Cluster: p.cluster, Origin: p.origin}, true
+	}
+	return catalog.Incarnation{}, false
+}
+
+// Placement returns the addresses of the members of every group, as in their hosts' Config.Address. It asks the given hosts,
+// and all that this one has ever heard of. It skips hosts that do not answer within three seconds, and leaves out a group of
+// which it reaches no replica. Placement is for routing: cache its result.
+//
+// A new host joins the cluster with its first call that names another host, such as this one or [Host.Create].
+func (h *Host) Placement(ctx context.Context, hosts ...string) (map[string][]string, error) {
+	if err := h.checkAddresses(hosts...); err != nil {
+		return nil, err
+	}
+	found := h.placements(h.survey(ctx, nil, hosts))
+	if h.context.Err() != nil {
+		return nil, server.ErrClosed
+	} else if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	all := map[string][]string{}
+	for name, p := range found {
+		all[name] = union(p.hosts, nil)
+	}
+	return all, nil
+}
+
+// membersAt returns the members at a host, in ascending order. There are two while a replica is rebuilt.
+func membersAt(c *core.Configuration, host string) (ids []core.ReplicaID) {
+	for _, m := range c.Members {
+		if peerOf(m.Address) == peerOf(host) {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+func hasHost(hosts []string, host string) bool {
+	return slices.ContainsFunc(hosts, func(other string) bool { return peerOf(other) == peerOf(host) })
+}
+
+// addresses returns those of the members, in the order of their IDs.
+func addresses(c *core.Configuration) (all []string) {
+	for _, m := range c.Members {
+		if peerOf(m.Address) != "" {
+			all = append(all, m.Address)
+		}
+	}
+	return all
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}

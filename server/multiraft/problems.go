@@ -1,0 +1,197 @@
+package multiraft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+)
+
+// The values of Problem.Kind.
+const (
+	problemFenced         = "fenced"
+	problemFailed         = "failed"
+	problemLost           = "lost"
+	problemStopped        = "stopped"
+	problemStalled        = "stalled"
+	problemDiverged       = "diverged"
+	problemDiskFull       = "disk_full"
+	problemUnreachable    = "unreachable"
+	problemNoLeader       = "no_leader"
+	problemRefusingWrites = "refusing_writes"
+	problemMemberDown     = "member_down"
+	problemDegraded       = "degraded"
+	problemRefused        = "refused"
+)
+
+// problemKinds has the most serious kind first.
+var problemKinds = []string{problemFailed, problemLost, problemStopped, problemStalled, problemDiverged, problemDiskFull,
+	problemUnreachable, problemNoLeader, problemRefusingWrites, problemFenced, problemMemberDown, problemDegraded, problemRefused}
+
+const rebuildAdvice = "rebuild it with Move or Drain from this host to itself"
+
+// problem returns the most serious problem of a replica.
+func (g *group) problem(ctx context.Context) (kind, detail string) {
+	if err := g.failure(); err != nil {
+		return problemFailed, fmt.Sprintf("%v; remove the cause and call Resume, or %s", err, rebuildAdvice)
+	}
+	if !g.runs() {
+		return problemStopped, "the replica is stopped until Resume, or still starting"
+	}
+
+	st, err := g.run.Status(ctx)
+	leaderless := g.run.seat.Replica.View().Leader == 0
+	missing := st.Missing != (core.EntryID{})
+	switch {
+	case err != nil:
+		return problemStalled, "the replica does not report: " + err.Error()
+	case st.Lost:
+		return problemFailed, fmt.Sprintf("%v; %s", errRolledBack, rebuildAdvice)
+	case st.Divergence.Alarm:
+		return problemDiverged, fmt.Sprintf("the replicas' states differ at entry %d", st.Divergence.Index)
+	case st.Disk.Full:
+		return problemDiskFull, "the replica waits for disk space or file descriptors"
+	case g.run.seat.Unfit.Load():
+		return problemStalled, fmt.Sprintf("the state machine has applied %d of %d committed entries", st.Applied, st.Commit)
+	case leaderless && missing:
+		return problemNoLeader, "the replica has lost entries, and may not vote until a leader resends them. If a majority " +
+			"reports this, call server.Rescue on an intact replica with that as the only voter, or Replace the group"
+	case leaderless:
+		return problemNoLeader, "the replica is not in contact with a leader; start a majority of the group's hosts, or, if " +
+			"they are lost, Replace the group"
+	case st.RefusingWrites > 0:
+		return problemRefusingWrites, "the log is full, or the disk has stalled"
+	case missing:
+		return problemDegraded, "the replica has lost entries, and counts towards no commit until the leader has resent them"
+	case st.Role == core.RoleLeader:
+		return g.memberProblem(&st)
+	}
+	return "", ""
+}
+
+// memberProblem returns what a leader finds wrong with the other members.
+func (g *group) memberProblem(st *server.Status) (kind, detail string) {
+	for _, k := range st.Links {
+		if k.State != server.LinkConnected {
+			return problemMemberDown, fmt.Sprintf("replica %d at %s: %s; if it does not return, Move it or Drain its host",
+				k.Peer, k.Address, cmp.Or(k.Refused, "connecting"))
+		}
+	}
+
+	overdue := g.run.overdue(st.Term)
+	for _, f := range st.Followers {
+		if st.Configuration.Votes(f.Replica) && f.Match < overdue {
+			return problemDegraded, fmt.Sprintf("replica %d at %s has stored %d of %d committed entries, and is seconds behind. "+
+				"Check that host's Status and disk; if it does not catch up, Drain it",
+				f.Replica, peerOf(st.Configuration.Member(f.Replica).Address), f.Match, st.Commit)
+		}
+	}
+
+	if len(g.Grow) > 0 {
+		return problemDegraded, fmt.Sprintf("the restore is still adding voters on %q; check their Status", g.Grow)
+	}
+	return "", ""
+}
+
+// otherProblems returns the problems that no replica can report.
+func (h *Host) otherProblems() (all []Problem) {
+	add := func(name, kind, format string, args ...any) {
+		all = append(all, Problem{name, kind, fmt.Sprintf(format, args...)})
+	}
+
+	for _, item := range h.alarms() {
+		add(item.Group, problemFenced, "another history has taken the group's name, and may lack writes that are in %s. "+
+			"Save what you need, and delete that directory", h.trash.Path(item))
+	}
+	for _, g := range h.all() {
+		if item, pending := g.pendingItem(); pending && g.ID != 0 && time.Since(item.At) >= closeMax {
+			add(g.name, problemStalled, "%v", cmp.Or(g.err, errStuck))
+		}
+		if g.refused != nil {
+			add(g.name, problemRefused, "%v", g.refused)
+		}
+	}
+
+	contacts := h.contacts()
+	for _, address := range slices.Sorted(maps.Keys(contacts)) {
+		for _, name := range contacts[address].rivals {
+			add(name, problemFenced, "%s still runs another group of this name, and cannot be fenced; upgrade it", address)
+		}
+	}
+	for name, i := range h.catalog.Live() {
+		hosts := addresses(&i.Committed)
+		switch {
+		case h.lacksReplica(name, &i) && i.Elected:
+			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group", rebuildAdvice)
+		case h.group(name).run == nil && len(hosts) > 0 &&
+			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[peerOf(host)].isDown() }):
+			add(name, problemUnreachable, "none of its hosts %q answers; start them, or Replace the group", hosts)
+		}
+	}
+	return all
+}
+
+// lacksReplica reports whether the catalog has a voter on this host, which has no replica.
+func (h *Host) lacksReplica(name string, i *catalog.Incarnation) bool {
+	g := h.group(name)
+	return !g.hasReplica() && slices.ContainsFunc(membersAt(&i.Committed, h.address), i.Committed.Votes)
+}
+
+var errRolledBack = errors.New("the replica has lost data that it had acknowledged, as after a rollback of its disk")
+
+// sample is a replica's commit index at one examination.
+type sample struct {
+	term   core.Term
+	commit core.Index
+}
+
+// examine samples the commit index. It fails a replica that has lost data, which would otherwise never catch up.
+func (r *run) examine(ctx context.Context) {
+	st, err := r.Status(ctx)
+	if err != nil {
+		return
+	}
+	if st.Lost {
+		r.abort(errRolledBack)
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.samples = [2]sample{r.samples[1], {st.Term, st.Commit}}
+}
+
+// overdue returns an index that was committed at least examineRounds ago, in the given term, or zero.
+func (r *run) overdue(term core.Term) core.Index {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.samples[0].term != term {
+		return 0
+	}
+	return r.samples[0].commit
+}
+
+// probe returns an error unless a running replica proves to be sound. One that has lost data has failed afterwards.
+func (r *run) probe(ctx context.Context) error {
+	reading, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	read := r.Barrier(reading)
+
+	st, err := r.Status(ctx)
+	switch {
+	case st.Lost:
+		r.abort(errRolledBack)
+		return nil
+	case err != nil || read != nil:
+		return fmt.Errorf("it has not caught up: %w", cmp.Or(err, read))
+	case r.seat.Unfit.Load():
+		return errors.New("it is unfit")
+	}
+	return nil
+}

@@ -1,0 +1,222 @@
+package multiraft
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+func TestRolledBackHostIsReportedAndRebuilt(t *testing.T) {
+	for _, atOnce := range []bool{false, true} {
+		simulate(t, 3, func(w *world) {
+			a, c := w.nodes[0], w.nodes[2]
+			name := w.create(1, 0, 1, 2)[0]
+			w.lead(a, name)
+			rollBack := c.image(c)
+			w.add(a, name)
+			time.Sleep(time.Second)
+			c.stop()
+			rollBack()
+
+			c.start()
+			if !atOnce {
+				w.reports(c, name, problemFailed)
+			}
+			w.must(a.Drain(w.ctx(), c.address, c.address))
+			w.counts(c, name, 2)
+		})
+	}
+}
+
+func TestHungDiskIsReported(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.lead(a, name)
+		end := sync.OnceFunc(c.disk.Begin(hardware.Stalled))
+		defer end()
+		w.add(a, name)
+		w.reports(a, name, problemDegraded)
+		end()
+		w.reports(a, name, "")
+	})
+}
+
+func TestDrainFindsEveryGroup(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		a, dead, target := w.nodes[0], w.nodes[1], w.nodes[4]
+		w.create(1, 0)
+		w.must(a.Create(w.ctx(), "far", w.addresses(1, 2, 3)...))
+		w.must(a.Create(w.ctx(), "sole", dead.address))
+		dead.stop()
+		a.stop()
+		a.start()
+
+		w.mentions(a.Drain(w.within(20*time.Second), dead.address, target.address), "have not moved: sole;")
+		w.placed("far", 2, 3, 4)
+		w.reports(a, "sole", problemUnreachable)
+	})
+}
+
+func TestDrainingHostReceivesNothing(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(3, 0)[0]
+		w.create(1, 1)
+		w.create(1, 2)
+		w.introduce()
+		w.configure = func(*node, string, *server.Config) error {
+			time.Sleep(3 * time.Second)
+			return nil
+		}
+
+		drained := make(chan error, 2)
+		for _, n := range []*node{b, c} {
+			go func() { drained <- a.Drain(w.ctx(), n.address) }()
+		}
+		time.Sleep(time.Second)
+		w.refused(a.Move(w.ctx(), name, a.address, b.address), ErrInvalid)
+		w.refused(a.Create(w.ctx(), "new", b.address), ErrInvalid)
+		w.must(errors.Join(<-drained, <-drained))
+		w.empty(b, c)
+		w.must(a.Move(w.ctx(), name, a.address, b.address))
+	})
+}
+
+func TestDrainCancelsAMoveToADeadHost(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		a, c, d := w.nodes[0], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.configure = func(n *node, _ string, _ *server.Config) error {
+			if n == d {
+				return errors.New("not here")
+			}
+			return nil
+		}
+		w.refused(a.Move(w.ctx(), name, a.address, d.address), ErrInvalid)
+		w.mentions(a.Drain(w.within(3*time.Second), c.address, w.nodes[4].address), "host3:1")
+
+		d.stop()
+		c.stop()
+		w.must(a.Drain(w.ctx(), c.address, w.nodes[4].address))
+		w.placed(name, 0, 1, 4)
+	})
+}
+
+// unrestorable is a state machine that refuses every snapshot.
+type unrestorable struct{ *counter }
+
+func (unrestorable) Restore(io.Reader) error { return errors.New("unknown table") }
+
+func TestFailingMoveBacksOff(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		var starts atomic.Int32
+		w.configure = func(n *node, _ string, c *server.Config) error {
+			c.Limits.TrailingBytes = 0
+			if n == b {
+				starts.Add(1)
+				c.Machine = unrestorable{c.Machine.(*counter)}
+			}
+			return nil
+		}
+		name := w.create(1, 0)[0]
+		w.backup(a, name)
+
+		w.mentions(a.Move(w.ctx(), name, a.address, b.address), "unknown table")
+		if n := starts.Load(); n < 2 || n > 8 {
+			w.Errorf("%d replicas were started in a minute", n)
+		}
+	})
+}
+
+func TestBackupsStopNoOtherGroup(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		w.configure = func(_ *node, group string, c *server.Config) error {
+			c.LogMemoryBytes = hosting.LogBytesMin
+			if group != "g0-00" {
+				c.Machine.(*counter).saving = func() { time.Sleep(9 * time.Second) }
+			}
+			return nil
+		}
+		names := w.create(1+hosting.SnapshotsMax, 0)
+		var backups sync.WaitGroup
+		defer backups.Wait()
+		for _, name := range names[1:] {
+			backups.Go(func() { w.backup(n, name) })
+		}
+
+		for range 20 {
+			time.Sleep(100 * time.Millisecond)
+			_, err := w.replica(n, names[0]).Submit(w.within(time.Second), make([]byte, 100<<10))
+			w.must(err)
+		}
+	})
+}
+
+func TestAllHostsChangeTheirAddresses(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		names := slices.Concat(w.create(2, 0, 1, 2), w.create(1, 1, 2))
+		old := w.addresses(0, 1, 2)
+		for _, n := range w.nodes {
+			n.stop()
+		}
+		for _, n := range w.nodes {
+			n.address = "new" + n.address
+			n.start()
+		}
+
+		for i := 1; i < 3; i++ {
+			w.must(w.nodes[0].Locate(w.ctx(), old[i], w.nodes[i].address))
+		}
+		for _, name := range names {
+			w.counts(w.nodes[2], name, 1)
+		}
+	})
+}
+
+func TestRemovalOfAStuckGroup(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(1, 0)[0]
+		gate := make(chan struct{})
+		open := sync.OnceFunc(func() { close(gate) })
+		defer open()
+		n.machine(name).gate.Store(&gate)
+		_, err := w.replica(n, name).Submit(w.within(time.Second), nil)
+		w.refused(err, server.ErrUnknown)
+
+		w.must(n.Remove(w.ctx(), name))
+		w.reports(n, name, problemStalled)
+		open()
+		w.await("it is set aside", func() bool { return !n.hasData(name) && n.problem(name) == "" })
+	})
+}
+
+func TestRescueFencesTheOtherSide(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		heal := w.isolate(a)
+		w.must(a.Stop(w.ctx(), name))
+		_, err := server.Rescue(a.dataDir(name), nil)
+		w.must(err)
+		w.must(a.Resume(w.ctx(), name))
+		w.counts(b, name, 1)
+		w.add(b, name)
+
+		heal()
+		w.await("the old side has stopped", func() bool { return len(b.Groups())+len(c.Groups()) == 0 })
+		w.await("it raises an alarm", func() bool { return b.problem(name) == problemFenced || c.problem(name) == problemFenced })
+		w.counts(a, name, 1)
+	})
+}

@@ -1,0 +1,160 @@
+package multiraft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// A reservation keeps administrative calls from getting in each other's way. It lives in a host's memory, and expires
+// if its caller dies.
+type reservation struct {
+	// Token identifies the call.
+	Token uint64 `json:"token"`
+	// Group is reserved for the incarnation Cluster. If it is empty, the host is being drained.
+	Group   string         `json:"group,omitempty"`
+	Cluster core.ClusterID `json:"cluster,omitempty"`
+	// Released ends the reservation. The host remembers that, because an earlier request may arrive late.
+	Released bool `json:"released,omitempty"`
+
+	expires time.Time
+}
+
+const (
+	reservationTime = 10 * time.Second
+	renewInterval   = 2 * time.Second
+	reservationsMax = 1 << 16
+)
+
+// errDraining is found by its text in the errors of other hosts, since a v0.3.0 host may have relayed it.
+var errDraining = errors.New("it is being drained, and takes no replica")
+
+// reservations holds those of one host. The zero value is ready for use.
+type reservations struct {
+	mu       sync.Mutex
+	held     map[uint64]reservation
+	expected map[string]time.Time // the groups that were told that this host would take a replica, and until when
+}
+
+// lock takes the lock, and drops what has expired.
+func (s *reservations) lock() {
+	s.mu.Lock()
+	if s.held == nil {
+		s.held = map[uint64]reservation{}
+		s.expected = map[string]time.Time{}
+	}
+
+	now := time.Now()
+	maps.DeleteFunc(s.held, func(_ uint64, r reservation) bool { return now.After(r.expires) })
+	maps.DeleteFunc(s.expected, func(_ string, until time.Time) bool { return now.After(until) })
+}
+
+// apply grants, renews or releases a reservation.
+func (s *reservations) apply(r reservation) error {
+	s.lock()
+	defer s.mu.Unlock()
+
+	old, known := s.held[r.Token]
+	if old.Released {
+		return nil
+	}
+	if !known && len(s.held) >= reservationsMax || r.Group != "" && checkName(r.Group) != nil {
+		return errors.New("too many calls are in progress, or the name is invalid")
+	}
+	for _, other := range s.held {
+		if !r.Released && !other.Released && other.Group == r.Group && other.Cluster != r.Cluster {
+			return fmt.Errorf("another call is creating or restoring a group %q", r.Group)
+		}
+	}
+
+	r.expires = time.Now().Add(reservationTime)
+	s.held[r.Token] = r
+	return nil
+}
+
+// draining needs the lock.
+func (s *reservations) draining() bool {
+	for _, r := range s.held {
+		if r.Group == "" && !r.Released {
+			return true
+		}
+	}
+	return false
+}
+
+// expect notes that a replica of a group is about to arrive, so that a drain waits for it. It returns false during one.
+func (s *reservations) expect(name string) bool {
+	s.lock()
+	defer s.mu.Unlock()
+	if s.draining() {
+		return false
+	}
+	if len(s.expected) < reservationsMax {
+		s.expected[name] = time.Now().Add(reservationTime)
+	}
+	return true
+}
+
+// arrived undoes expect.
+func (s *reservations) arrived(name string) {
+	s.lock()
+	defer s.mu.Unlock()
+	delete(s.expected, name)
+}
+
+// state reports whether the host is being drained, and whether it expects a replica.
+func (s *reservations) state() (draining, expects bool) {
+	s.lock()
+	defer s.mu.Unlock()
+	return s.draining(), len(s.expected) > 0
+}
+
+// hold makes a reservation at some hosts, and renews it until release is called, which is necessary after an error too.
+// The replies describe the group. Releasing also tells the hosts what has become of it.
+func (h *Host) hold(ctx context.Context, r reservation, hosts []string) (replies []reply, release func(), err error) {
+	r.Token = rand.Uint64()
+	send := func(ctx context.Context, r reservation, hosts []string) []reply {
+		ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+		defer cancel()
+		return h.callAll(ctx, hosts, func(int) *request {
+			return &request{Kind: requestList, Groups: []string{r.Group}, Reserve: &r, Facts: h.factsOf(r.Group)}
+		})
+	}
+
+	// In one order, so that one of several callers gets them all.
+	var asked []string
+	for _, host := range union(hosts, nil) {
+		p := send(ctx, r, []string{host})[0]
+		asked = append(asked, host)
+		replies = append(replies, p)
+		if p.err != nil {
+			err = p.err
+			break
+		}
+	}
+
+	held, end := context.WithCancel(h.context)
+	released := make(chan struct{})
+	h.spawn(func() {
+		defer close(released)
+		for sleep(held, renewInterval) {
+			send(held, r, asked)
+		}
+		r.Released = true
+		send(h.context, r, asked)
+	})
+	return replies, func() {
+		end()
+		select {
+		case <-released:
+		case <-ctx.Done():
+		case <-h.context.Done():
+		}
+	}, err
+}

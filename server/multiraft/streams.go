@@ -1,0 +1,97 @@
+package multiraft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
+)
+
+// hostPatience is how long a replica waits for an unreachable host before it tries another address.
+const hostPatience = time.Second
+
+// dial opens a replica's stream to a host. A leader first invites a member that has no replica yet.
+func (h *Host) dial(ctx context.Context, r *run, address string) (net.Conn, error) {
+	if r.Server == nil {
+		return nil, server.ErrClosed
+	}
+	s, err := h.mux.Open(ctx, address, r.name, hostPatience)
+	if errors.Is(err, trunk.RefusedAbsent) || errors.Is(err, trunk.RefusedRemoved) {
+		if errors.Is(err, trunk.RefusedRemoved) {
+			r.seat.Doubted.Store(true)
+		}
+		if r.seat.Replica.View().Leader == r.id {
+			if failed := h.invite(ctx, r, address); failed != nil {
+				err = failed
+			} else {
+				s, err = h.mux.Open(ctx, address, r.name, hostPatience)
+			}
+		}
+	}
+	r.mu.Lock()
+	refusals := r.refusals[address]
+	if r.refusals[address]++; err == nil {
+		delete(r.refusals, address)
+	}
+	r.mu.Unlock()
+	if err != nil {
+		// A thousand groups must not ask a host several times a second for replicas that it lacks.
+		sleep(ctx, min(time.Duration(refusals)*50*time.Millisecond, hostPatience))
+		return nil, err
+	}
+	return s, nil
+}
+
+// accept implements trunk.Config.Accept.
+func (h *Host) accept(name string, s *trunk.Stream) trunk.Refusal {
+	if name == controlStream {
+		return h.acceptRequest(s)
+	}
+	switch g := h.group(name); {
+	case g.runs():
+		if !g.run.seat.Replica.Take(s) {
+			return trunk.RefusedBusy
+		}
+		return 0
+	case g.State == stateRemoved:
+		return trunk.RefusedRemoved
+	case g.hasReplica() && g.failure() == nil:
+		return trunk.RefusedStopped
+	}
+	return trunk.RefusedAbsent
+}
+
+// invite creates the replica of the latest member at a host, unless that member has run before. An empty replica must never
+// take the ID of one that has voted.
+func (h *Host) invite(ctx context.Context, r *run, host string) error {
+	var id core.ReplicaID
+	for _, confirmed := range []bool{false, true} {
+		// A replica that was cut off may not know whom the others have met.
+		if confirmed {
+			if err := r.Barrier(ctx); err != nil {
+				return err
+			}
+		}
+		at := membersAt(r.seat.Replica.View().Latest, host)
+		if len(at) == 0 {
+			return fmt.Errorf("%s is not a member", host)
+		}
+		if id = at[len(at)-1]; r.seat.Replica.HasMet(id) {
+			return fmt.Errorf("replica %d has failed or is lost; call Resume at its host, or rebuild it with Move", id)
+		}
+	}
+	v := r.seat.Replica.View()
+	known, _ := h.catalog.Group(r.name).Find(r.Cluster())
+	create := request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id, Hosts: addresses(v.Latest),
+		Voters: votersOf(v.Committed, v.Latest), Origin: known.Origin, Invited: true, Facts: h.factsOf(r.name)}
+	if v.Committed.Index == 0 && v.Committed.Votes(id) { // the log does not tell a late founder who the members are
+		create.Founding = v.Committed.Members
+	}
+	_, err := h.call(ctx, host, &create)
+	return err
+}
