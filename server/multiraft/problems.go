@@ -33,7 +33,7 @@ const (
 
 // problemKinds has the most serious kind first.
 var problemKinds = []string{problemFailed, problemLost, problemStopped, problemStalled, problemDiverged, problemDiskFull,
-	problemUnreachable, problemNoLeader, problemRefusingWrites, problemFenced, problemMemberDown, problemDegraded, problemRefused}
+	problemUnreachable, problemNoLeader, problemRefusingWrites, problemMemberDown, problemDegraded, problemFenced, problemRefused}
 
 const rebuildAdvice = "rebuild it with Move or Drain from this host to itself"
 

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
@@ -28,11 +29,13 @@ type fleet struct {
 	nodes []*node // by slot
 
 	// The world's lock guards the following fields.
-	groups   []*group
-	claimed  bool // by a procedure that concerns all groups
-	lost     bool // a disk or a journal; a second loss could exceed what a majority tolerates
-	outage   bool // see claimDown
-	requests plan.Requests
+	groups       []*group
+	claimed      bool // by a procedure that concerns all groups
+	incarnations map[core.ClusterID]*group
+	wiped        []*node // at any time
+	rolledBack   *node   // until it is rebuilt
+	outage       bool    // see claimDown
+	requests     plan.Requests
 }
 
 // host is a process that has started its multiraft.Host.
@@ -55,6 +58,7 @@ func (n *node) host() *host {
 }
 
 func (f *fleet) found() bool {
+	f.incarnations = map[core.ClusterID]*group{}
 	c := f.newCluster(Founded, nil, 1)
 	for slot := range f.Plan.Hosts() {
 		c.nodes = append(c.nodes, c.newNode(slot))
@@ -178,7 +182,8 @@ func (f *fleet) watch(h *host) {
 	defer p.enter()()
 	for Sleep(p.terminated, 400*time.Millisecond) {
 		for _, g := range f.all() {
-			if was := f.read(g).replicas[p.Slot]; !slices.Contains(h.Groups(), g.name) && p.Alive() {
+			// A Replace that fails brings the replica back.
+			if was := f.read(g).replicas[p.Slot]; !slices.Contains(h.Groups(), g.name) && p.Alive() && f.read(g).restored == nil {
 				f.locked(func() { g.replicas[p.Slot].gone = was.ran })
 			}
 		}
@@ -186,6 +191,11 @@ func (f *fleet) watch(h *host) {
 		p.Bounded("Status", time.Second, func(ctx context.Context) { st = h.Status(ctx) })
 		for _, problem := range st.Attention {
 			g := f.named(problem.Group)
+			var rolledBack bool
+			f.locked(func() { rolledBack = f.rolledBack == p.node })
+			if g == nil || rolledBack { // the step has its own checks
+				continue
+			}
 			_, err := h.Group(g.name)
 			switch {
 			case p.terminated.Err() != nil:
@@ -225,10 +235,14 @@ func (f *fleet) groupConverged(ctx context.Context, g *group) error {
 			return fmt.Errorf("%v is down", n)
 		}
 		if want.removing || !slices.Contains(want.hosts, n) {
-			// A deletion that a fault has interrupted is repeated at the next start.
 			files, _ := h.p.system.ReadDir(filepath.Join(h.p.Dir(), "groups", g.name))
-			if slices.Contains(h.Groups(), g.name) || len(files) > 0 && !h.p.system.Faulted() {
+			if slices.Contains(h.Groups(), g.name) || len(files) > 0 {
 				return fmt.Errorf("%v still has a replica of %v", n, g)
+			}
+			aside, _ := h.p.system.ReadDir(filepath.Join(h.p.Dir(), "groups", "_removed"))
+			kept := slices.ContainsFunc(aside, func(e system.Entry) bool { return strings.HasPrefix(e.Name, g.name+".") })
+			if r := want.replicas[n.slot]; r.ran != 0 && !r.wiped && !kept {
+				return fmt.Errorf("%v has not set its replica of %v aside", n, g)
 			}
 		} else if got, err := f.members(ctx, h, g); err != nil {
 			return fmt.Errorf("%v at %v: %w", g, n, err)
@@ -287,6 +301,9 @@ func (f *fleet) settled(ctx context.Context) error {
 			return fmt.Errorf("%v is down", n)
 		}
 		st := h.Status(ctx)
+		st.Attention = slices.DeleteFunc(st.Attention, func(p multiraft.Problem) bool {
+			return p.Kind == "fenced" && f.named(p.Group).original != nil
+		})
 		if leading[n.slot] = st.Leading; len(st.Attention) > 0 || st.Groups != len(h.Groups()) || st.Running != st.Groups ||
 			st.JournalBypassed && !h.p.system.Faulted() || st.WriteMetrics(io.Discard) != nil {
 			return fmt.Errorf("%v reports %+v", n, st)
@@ -313,11 +330,7 @@ func (f *fleet) settled(ctx context.Context) error {
 		if err := f.probe(ctx, g); err != nil {
 			return err
 		} else if g.original != nil {
-			at := hosts
-			if f.Plan.Replicas >= 3 { // a sole founder may know no host of the restored group
-				at = g.founders
-			}
-			if err := f.pick(at).host().Create(ctx, g.name, addresses(g.founders)...); err != nil {
+			if err := f.pick(f.nodes).host().Create(ctx, g.name, addresses(g.founders)...); err != nil {
 				return fmt.Errorf("the creation of the restored %v: %w", g, err)
 			}
 		} else if err := hosts[0].host().Create(ctx, g.name, addresses(f.nodes)...); !errors.Is(err, multiraft.ErrExists) {

@@ -34,6 +34,7 @@ type groupState struct {
 	replicas [Slots]struct {
 		ran, gone core.ReplicaID // the latest that has applied a write there, and the latest that its host has deleted
 		opened    core.ReplicaID // the latest that was configured there
+		wiped     bool           // its host has lost a disk since
 		paused    bool           // the operator is going to resume it
 		stopped   bool           // Stop has succeeded
 	}
@@ -43,6 +44,8 @@ type groupState struct {
 	floor       int            // the highest position in any answer
 	claimed     bool           // by a procedure
 	moved       bool
+	pinned      bool // see fleet.pin
+	forbidden   bool // the hosts set ForbidFounding
 	// removing is set before the first call of Remove, and removed after one has succeeded.
 	removing, removed           bool
 	stalled, halted, everHalted bool
@@ -200,13 +203,13 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 		f.Fail(plan.Refusals, fmt.Sprintf("%v starts a replica of %q, which nobody has created", p, name))
 		return errors.New("no such group")
 	}
-	f.locked(func() {
-		g = cmp.Or(g.original, g)
-		if g.cluster = cmp.Or(g.cluster, c.Cluster); g.cluster != c.Cluster {
-			g = cmp.Or(g.restored, g) // it also stands for the attempts that were given up, to which no client writes
-		}
-	})
-	if now := f.read(g); p.Alive() && now.cluster == c.Cluster {
+	c.ForbidFounding = f.read(g).forbidden
+	founds := len(c.Founding) > 0
+	if g = f.incarnation(g, c); g == nil {
+		f.Fail(plan.Forks, fmt.Sprintf("%v founds a second group %q", p, name))
+		return errors.New("no such group")
+	}
+	if now := f.read(g); p.Alive() && now.cluster == c.Cluster && !(founds && c.ForbidFounding) {
 		if r := now.replicas[p.Slot]; c.ID <= r.gone || c.ID < r.ran || r.stopped && c.ID == r.opened {
 			f.Fail(plan.Forks, fmt.Sprintf("%v starts replica %d of %v, which was deleted or stopped there: %+v", p, c.ID, g, r))
 		}
@@ -229,4 +232,20 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 	m.r, m.closed = f.newReplica(h, g, c)
 	c.Machine = m
 	return m.load()
+}
+
+// incarnation returns the model of a replica that is about to start under the name of latest, or nil if there must be none.
+func (f *fleet) incarnation(latest *group, c *server.Config) (g *group) {
+	f.locked(func() {
+		switch g = f.incarnations[c.Cluster]; {
+		case g != nil:
+		case latest.cluster == 0:
+			g = latest
+			g.cluster = c.Cluster
+		case len(c.Founding) == 0: // it also stands for the restores that were given up, to which no client writes
+			g = cmp.Or(latest.restored, latest)
+		}
+		f.incarnations[c.Cluster] = g
+	})
+	return g
 }

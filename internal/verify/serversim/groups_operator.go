@@ -1,18 +1,17 @@
 package serversim
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
@@ -28,8 +27,8 @@ func (s *step) createGroup() {
 
 func (s *step) removeGroup() {
 	f, g := s.world.fleet, s.group()
-	if s.is("then-restored") && g.original == nil {
-		f.restore(g)
+	if s.is("then-restored") || s.is("replaced") {
+		s.restoreGroup(g)
 	} else {
 		f.remove(g, nil)
 	}
@@ -94,6 +93,9 @@ func (f *fleet) judge(h *host, g *group, err error) error {
 	if f.read(g).removing {
 		return nil
 	}
+	if err != nil && strings.Contains(err.Error(), "is being drained") && (f.Plan.Has(plan.Drain) || f.Plan.Has(plan.OverlapCalls)) {
+		return err // for a while after a fault has interrupted a drain
+	}
 	for _, permanent := range []error{multiraft.ErrExists, multiraft.ErrRemoved, multiraft.ErrFull, multiraft.ErrInvalid} {
 		if errors.Is(err, permanent) && h.p.Alive() {
 			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused a valid call for %v: %v", h.p, g, err))
@@ -129,7 +131,11 @@ func (f *fleet) create(hold bool) {
 	}
 	defer f.locked(func() { g.claimed = false })
 	f.insist(fmt.Sprintf("Create(%v, %v)", g, g.founders), f.nodes, func(ctx context.Context, h *host) error {
-		return f.judge(h, g, h.Create(ctx, g.name, addresses(g.founders)...))
+		err := h.Create(ctx, g.name, addresses(g.founders)...)
+		if errors.Is(err, context.DeadlineExceeded) { // a removal that has begun still needs the group
+			return err
+		}
+		return f.judge(h, g, err)
 	})
 	if hold {
 		f.pause(g, held, func() {
@@ -142,30 +148,26 @@ func (f *fleet) create(hold bool) {
 // createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
 func (f *fleet) createAgain(h *host) {
 	for _, g := range f.all() {
-		// A founder that has lost its disk and one that has never heard of the group are a majority, and found it anew.
-		var forgettable bool
-		f.locked(func() {
-			forgettable = f.Plan.Has(plan.LoseDisk) && slices.ContainsFunc(g.founders, func(n *node) bool { return g.replicas[n.slot].ran == 0 })
-		})
-		if !forgettable {
-			_ = h.call("Create", 2*time.Second, func(ctx context.Context) error { // it may time out
+		f.Go(func() {
+			_ = h.call("Create", 4*time.Second, func(ctx context.Context) error { // it may time out
 				err := h.Create(ctx, g.name, addresses(g.founders)...)
-				if g.original != nil { // this host may reach only those that remember the removal
+				// Around a restore, this host may reach only those that remember the removal.
+				if now := f.read(g); g.original != nil || now.pinned || now.forbidden {
 					return err
 				}
 				return f.judge(h, g, err)
 			})
-		}
+		})
 	}
 }
 
-// remove removes a group, whatever else happens to it, unless it is the last one or is already being removed. first, if not
-// nil, is asked first.
+// remove removes a group, whatever else happens to it, unless it is pinned, the last one or already being removed.
+// first, if not nil, is asked first.
 func (f *fleet) remove(g *group, first *node) (removed bool) {
 	var before groupState
 	var others bool
 	f.locked(func() {
-		others = slices.ContainsFunc(f.groups, func(o *group) bool { return o != g && !o.removing })
+		others = !g.pinned && slices.ContainsFunc(f.groups, func(o *group) bool { return o != g && !o.removing })
 		before, g.removing = g.groupState, g.removing || others
 	})
 	if !others || before.removing {
@@ -192,65 +194,6 @@ func (f *fleet) remove(g *group, first *node) (removed bool) {
 	}
 	f.insist(fmt.Sprintf("Remove(%v)", g), f.nodes, do)
 	return true
-}
-
-// restore takes a backup of a group, removes the group while one of its hosts may be down, and restores it under its name.
-func (f *fleet) restore(old *group) {
-	defer f.claim(nil)()
-	before := f.read(old)
-	var backup []byte
-	f.insist(fmt.Sprintf("Backup(%v)", old), before.hosts, func(ctx context.Context, h *host) error {
-		s, err := f.replica(h, old)
-		var b bytes.Buffer
-		if f.read(old).removing {
-			return nil
-		} else if err == nil {
-			_, err = s.Backup(ctx, &b)
-		}
-		if err == nil {
-			f.locked(func() { backup = b.Bytes() })
-		}
-		return err
-	})
-	absent := f.pick(f.nodes)
-	if f.Plan.Replicas >= 3 {
-		time.AfterFunc(time.Duration(1+f.IntN(4))*time.Second, absent.down(kill))
-	}
-	if !f.remove(old, nil) {
-		return
-	}
-	g := newGroup(old.founders)
-	g.name = old.name
-	g.original = old
-	for g.hosts, g.floor = without(f.nodes, absent), before.floor; len(g.hosts) > f.Plan.Replicas; {
-		g.hosts = without(g.hosts, f.pick(g.hosts))
-	}
-	f.locked(func() { old.restored = g })
-	n, attempts := f.pick(g.hosts), 0
-	f.await(fmt.Sprintf("Restore(%v, %v)", g, g.hosts), func(context.Context) error {
-		h, timeout := n.host(), 10*time.Second
-		if h == nil {
-			return fmt.Errorf("%v is down", n)
-		} else if attempts++; attempts == 1 && f.IntN(2) == 0 {
-			timeout = time.Duration(f.IntN(100)) * (f.Plan.Latency + f.Plan.SyncTime)
-		}
-		var s *server.Server
-		err := h.call("Restore", timeout, func(ctx context.Context) (err error) {
-			if attempts > 1 {
-				if err = h.Remove(ctx, g.name); err != nil && !errors.Is(err, multiraft.ErrNoReplica) {
-					return err
-				}
-			}
-			if err = h.Restore(ctx, g.name, bytes.NewReader(backup), addresses(g.hosts)...); err == nil {
-				s, err = h.Group(g.name)
-			}
-			return err
-		})
-		if f.Logf("Restore(%v) at %v returns %q", g, n, fmt.Sprint(err)); err == nil {
-			f.locked(func() { g.cluster, f.groups[slices.Index(f.groups, old)] = s.Cluster(), g })
-		}
-		return err
-	})
 }
 
 // place waits until a group's members can be read, and returns them. It returns nil if the group is being removed.
@@ -334,37 +277,44 @@ func (f *fleet) claimDown(n *node) (release func()) {
 }
 
 func (s *step) drain() {
-	f, from := s.world.fleet, s.node
+	f := s.world.fleet
 	defer f.claim(nil)()
 	f.awaitOldMoves(f.all()...)
-	others, at := without(f.nodes, from), f.nodes
-	if s.is("dead") && f.Plan.Replicas >= 3 {
-		at = others
-		defer f.claimDown(from)()
+	drained, at := []*node{s.node}, f.nodes
+	switch {
+	case s.is("dead") && f.Plan.Replicas >= 3:
+		at = without(at, s.node)
+		defer f.claimDown(s.node)()
+	case s.is("two-at-once") && len(f.nodes) >= f.Plan.Replicas+2:
+		drained = append(drained, f.pick(without(f.nodes, s.node)))
 	}
-	// Drain misses a group of which it reaches no replica, so only a call that no fault has disturbed must move them all.
-	for stays := true; stays && f.Context().Err() == nil; {
-		began := f.Now()
-		f.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
-			if s.is("without-targets") && f.IntN(2) == 0 {
-				return h.Drain(ctx, from.address())
-			}
-			return h.Drain(ctx, from.address(), addresses(others)...)
+
+	var calls sync.WaitGroup
+	for _, from := range drained {
+		calls.Go(func() {
+			f.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
+				targets := addresses(without(f.nodes, drained...))
+				if (s.is("without-targets") || s.is("two-at-once")) && f.IntN(2) == 0 {
+					targets = nil
+				}
+				return h.Drain(ctx, from.address(), targets...)
+			})
 		})
-		var calm bool
-		f.locked(func() { calm = f.health.faults == 0 && (f.health.calm == 0 || f.health.calm+3*time.Second < began) })
-		stays = false
-		for _, g := range f.live() {
-			before, got := f.read(g).hosts, f.place(g)
-			if got == nil {
-				continue
-			}
-			stays = stays || slices.Contains(got, from)
-			if calm && !s.is("without-targets") && stays || len(got) != len(before) || len(without(without(before, from), got...)) > 0 {
-				f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after %v was drained", g, before, got, from))
-			}
-			f.locked(func() { g.hosts, g.moved = got, g.moved || !slices.Equal(got, before) })
+	}
+	calls.Wait()
+
+	for _, g := range f.live() {
+		before, got := f.read(g).hosts, f.place(g)
+		if got == nil {
+			continue
 		}
+		if len(got) != len(before) || len(without(got, drained...)) != len(got) || len(without(without(before, drained...), got...)) > 0 {
+			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after the drain of %v", g, before, got, drained))
+		}
+		f.locked(func() {
+			g.hosts = got
+			g.moved = g.moved || !slices.Equal(got, before)
+		})
 	}
 }
 
@@ -405,24 +355,10 @@ func (f *fleet) pause(g *group, n *node, meanwhile func()) {
 	})
 	f.locked(func() { r.stopped = true })
 	meanwhile()
-	f.awaitAttention(n, g, "stopped", "failed")
+	f.awaitReport(g, []*node{n}, "stopped", "failed")
 	f.locked(func() { r.stopped = false })
 	f.insist(fmt.Sprintf("Resume(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
 		return f.judge(h, g, h.Resume(ctx, g.name))
-	})
-}
-
-// awaitAttention waits until a host reports one of these kinds of problem for a group.
-func (f *fleet) awaitAttention(n *node, g *group, kinds ...string) {
-	f.await(fmt.Sprintf("a report of %v as %v", g, kinds), func(ctx context.Context) error {
-		var problems []multiraft.Problem
-		if h := n.host(); h != nil {
-			problems = h.Status(ctx).Attention
-		}
-		if f.read(g).removing || slices.ContainsFunc(problems, func(p multiraft.Problem) bool { return p.Group == g.name && slices.Contains(kinds, p.Kind) }) {
-			return nil
-		}
-		return fmt.Errorf("%v reports %+v", n, problems)
 	})
 }
 
@@ -467,15 +403,14 @@ func (s *step) stallGroup() {
 		}
 	}
 	if timed && halts {
-		f.awaitAttention(hosts[0], g, "failed", "no_leader")
+		f.awaitReport(g, hosts[:1], "failed", "no_leader")
 	}
 }
 
 // lose takes a host's journal or its whole disk. The other replicas of its groups have what it has acknowledged.
 func (s *step) lose() {
 	f, n := s.world.fleet, s.node
-	var again bool
-	if f.locked(func() { again, f.lost = f.lost, true }); again || f.Plan.Replicas < 3 {
+	if f.Plan.Replicas < 3 {
 		return
 	}
 	defer f.claim(nil)()
@@ -485,13 +420,8 @@ func (s *step) lose() {
 	logs := disk.Logs()
 	switch journal := logs[hardware.JournalPath]; {
 	case s.Kind == plan.LoseDisk:
-		disk.SetFiles(hardware.Files{})
+		f.wipe(n)
 		clear(logs)
-		f.locked(func() {
-			for _, g := range f.groups {
-				g.replicas[n.slot].gone = g.replicas[n.slot].ran
-			}
-		})
 	case s.is("deleted"):
 		delete(logs, hardware.JournalPath)
 	default:

@@ -10,8 +10,8 @@ var (
 	})
 	RemoveGroup = add(Row{
 		Kind: "remove-group", Class: Procedure, GroupWeight: 3,
-		About:  "A group is removed.",
-		Forms:  []Choice{oneOf("for-good", "then-restored")},
+		About:  "A group is removed, or replaced by its backup. Restores are interrupted, or made on all hosts at once.",
+		Forms:  []Choice{oneOf("for-good", "then-restored", "replaced")},
 		Target: Group,
 	})
 	MoveGroup = add(Row{
@@ -35,12 +35,34 @@ var (
 	Drain = add(Row{
 		Kind: "drain", Class: Procedure, GroupWeight: 3,
 		About: "All replicas leave a host.",
-		Forms: []Choice{{{"live", 1}, {"dead", 2}, {"without-targets", 1}}},
+		Forms: []Choice{{{"live", 1}, {"dead", 2}, {"without-targets", 1}, {"two-at-once", 2}}},
 	})
 	LoseDisk = add(Row{
 		Kind: "lose-disk", Class: Procedure, GroupWeight: 3,
 		About: "A host restarts empty, and its replicas are rebuilt.",
 		Forms: []Choice{oneOf("by-move", "by-drain")},
+	})
+	LoseHosts = add(Row{
+		Kind: "lose-hosts", Class: Procedure, GroupWeight: 5,
+		About:  "Any number of hosts are lost, and return. Groups without a quorum are restored meanwhile.",
+		Forms:  []Choice{oneOf("wiped", "down", "cut-off"), oneOf("replaced", "removed-first")},
+		Target: Everything,
+	})
+	DegradeHost = add(Row{
+		Kind: "degrade-host", Class: Procedure, GroupWeight: 3,
+		About: "A host's disk hangs or is rolled back, which must be reported.",
+		Forms: []Choice{{{"hung", 1}, {"rolled-back", 2}}},
+	})
+	CopyGroup = add(Row{
+		Kind: "copy-group", Class: Procedure, GroupWeight: 2,
+		About:  "A replica's directory is copied beside it, which must be refused.",
+		Forms:  []Choice{oneOf("killed", "powered-off", "shut-down")},
+		Target: Group,
+	})
+	OverlapCalls = add(Row{
+		Kind: "overlap-calls", Class: Procedure, GroupWeight: 3,
+		About:  "Moves, drains and creations that contradict each other run at once.",
+		Target: Everything,
 	})
 	LoseJournal = add(Row{
 		Kind: "lose-journal", Class: Procedure, GroupWeight: 3,
