@@ -96,7 +96,6 @@ func (l *loop) sendErr() (err error) {
 // publishFitness updates the result of Server.Unfit, and logs when the replica becomes unfit and fit again.
 func (l *loop) publishFitness() {
 	s, v := l.s, &l.fitness.verdict
-	s.seat.NoteFitness(v.Declines)
 
 	before, reason := s.Unfit(), ""
 	if v.Unfit {

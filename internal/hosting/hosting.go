@@ -22,10 +22,8 @@ type Seat struct {
 	Epoch time.Time
 	// Replica is set by server.Start.
 	Replica Replica
-	// Unfit is set while the state machine is stuck, far behind or wrong.
-	Unfit atomic.Bool
 	// Retired is set once a peer has refused the replica as a former member. Doubted is set when a peer's host has removed
-	// the group, or has another one of that name. The host verifies both before it deletes anything.
+	// the group, or has another one of that name. The host verifies both before it gives the replica up.
 	Retired, Doubted atomic.Bool
 
 	pressed atomic.Bool // see NoteLogPressure
@@ -74,13 +72,6 @@ func (s *Seat) Align(t time.Time, interval time.Duration) time.Time {
 		return t
 	}
 	return t.Add(-(t.Sub(s.Epoch) % interval))
-}
-
-// NoteFitness sets Unfit.
-func (s *Seat) NoteFitness(unfit bool) {
-	if s != nil && s.Unfit.Load() != unfit {
-		s.Unfit.Store(unfit)
-	}
 }
 
 const (

@@ -283,7 +283,11 @@ func (g *group) isUnreadable() bool {
 func (h *Host) save(g *group) bool {
 	g.Format = format
 	g.Name = g.name
-	if err := writeJSON(h.recordFile(g.name), &g.record); err != nil {
+	err := h.pin.Check()
+	if err == nil {
+		err = writeJSON(h.recordFile(g.name), &g.record)
+	}
+	if err != nil {
 		g.err = fmt.Errorf("multiraft: group %q: %w", g.name, err)
 		return false
 	}
@@ -293,6 +297,9 @@ func (h *Host) save(g *group) bool {
 
 // forget deletes a record that is no longer needed.
 func (h *Host) forget(name string) error {
+	if err := h.pin.Check(); err != nil {
+		return err
+	}
 	if err := h.system.RemoveAll(h.recordFile(name)); err != nil {
 		return err
 	}

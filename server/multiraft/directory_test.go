@@ -1,7 +1,11 @@
 package multiraft
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -179,5 +183,44 @@ func TestDamagedFilesStopOneGroup(t *testing.T) {
 		w.reports(n, damaged, problemFailed)
 		w.must(n.Drain(w.ctx(), n.address, n.address))
 		w.counts(n, damaged, 1)
+	})
+}
+
+// TestRealDirectory covers what a simulated disk does not have: files in the place of directories, and changed mounts.
+func TestRealDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "host")
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		n.stop()
+		w.must(os.MkdirAll(filepath.Join(dir, groupsName), 0o700))
+		w.must(os.WriteFile(filepath.Join(dir, groupsName, "notes"), nil, 0o600))
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			c.RetainSnapshots = 1
+			c.SnapshotDir = dir + "-snapshots"
+			return nil
+		}
+		c := n.boot()
+		c.Dir = dir
+		var err error
+		n.Host, err = Start(c)
+		w.must(err)
+
+		name := w.create(1, 0)[0]
+		w.backup(n, name)
+		time.Sleep(time.Second)
+		retained, err := filepath.Glob(dir + "-snapshots/backups/*.backup")
+		w.must(err)
+		w.must(n.Remove(w.ctx(), name))
+		backup, err := os.ReadFile(retained[0])
+		w.must(err)
+		w.must(n.Restore(w.ctx(), name, bytes.NewReader(backup), n.address))
+		w.must(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address))
+		w.counts(n, name, 1)
+
+		if os.Rename(dir, dir+"-moved") == nil { // Windows refuses
+			w.must(os.MkdirAll(filepath.Join(dir, groupsName), 0o700))
+			w.mentions(n.Remove(w.within(time.Second), name), "no longer the directory")
+			w.must(errors.Join(os.RemoveAll(dir), os.Rename(dir+"-moved", dir)))
+		}
 	})
 }

@@ -83,7 +83,7 @@ func (d *drain) unreachable(ctx context.Context, found map[string]*placement) ma
 	errs := map[string]error{}
 	for name, i := range d.host.catalog.Live() {
 		if hosts := addresses(&i.Committed); found[name] == nil && hasHost(hosts, d.from) {
-			errs[name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore the group", hosts)
+			errs[name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove the group", hosts)
 		}
 	}
 	if len(errs) > 0 { // a v0.3.0 host mentions a removal only if it is asked for the name

@@ -164,6 +164,9 @@ func (g *group) pendingItem() (trash.Item, bool) {
 }
 
 func (h *Host) setAside(item trash.Item) error {
+	if err := h.pin.Check(); err != nil {
+		return err
+	}
 	if err := h.trash.Put(item); err != nil {
 		return fmt.Errorf("cannot set the replica of group %q at %s aside: %w", item.Group, h.address, err)
 	}
@@ -226,7 +229,7 @@ func (h *Host) sweep() {
 		if original, err := h.originalOf("", h.trash.Path(item)); original != "" || err != nil {
 			remove = h.system.RemoveAll
 		}
-		if h.context.Err() != nil {
+		if h.context.Err() != nil || h.pin.Check() != nil {
 			return
 		}
 		if err := h.trash.Delete(item, remove); err != nil {

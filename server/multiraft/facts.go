@@ -44,6 +44,9 @@ func (h *Host) saveCatalog() error {
 		return nil
 	}
 
+	if err := h.pin.Check(); err != nil {
+		return err
+	}
 	text, version := h.catalog.Encode()
 	if err := h.system.ReplaceFile(filepath.Join(h.config.Dir, catalogName), text); err != nil {
 		return err

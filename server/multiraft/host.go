@@ -145,6 +145,8 @@ type Host struct {
 	trash    trash.Bin
 	listing  chan struct{} // a lock for listTrash
 
+	pin system.Pin // of Config.Dir, whose files are reached by path
+
 	catalog         *catalog.Catalog
 	unsaved, unsent signal        // the catalog has changed
 	catalogSaving   chan struct{} // a lock, which guards catalogSaved
@@ -278,6 +280,7 @@ func (h *Host) open() (err error) {
 	if h.journal, err = journal.Open(filepath.Join(h.config.Dir, journalName), h.config.Logger); err != nil {
 		return err
 	}
+	h.pin = system.NewPin(h.config.Dir)
 	if err = h.readDirectory(); err != nil {
 		return errors.Join(err, h.journal.Close())
 	}
@@ -351,6 +354,9 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 			return nil
 		}
 		_ = h.stop(&g, false) // it has failed before
+		if err := h.pin.Check(); err != nil {
+			return err
+		}
 		if err := h.reload(&g); err != nil {
 			return err
 		}

@@ -58,16 +58,16 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 		return problemDiverged, fmt.Sprintf("the replicas' states differ at entry %d", st.Divergence.Index)
 	case st.Disk.Full:
 		return problemDiskFull, "the replica waits for disk space or file descriptors"
-	case g.run.seat.Unfit.Load():
-		return problemStalled, fmt.Sprintf("the state machine has applied %d of %d committed entries", st.Applied, st.Commit)
+	case st.RefusingWrites > 0 && !leaderless:
+		return problemRefusingWrites, cmp.Or(st.Unfit, "the log is full, or the disk has stalled")
+	case st.Unfit != "":
+		return problemStalled, st.Unfit + "; if that cannot be repaired, stop this host and Drain it"
 	case leaderless && missing:
 		return problemNoLeader, "the replica has lost entries, and may not vote until a leader resends them. If a majority " +
 			"reports this, call server.Rescue on an intact replica with that as the only voter, or Replace the group"
 	case leaderless:
 		return problemNoLeader, "the replica is not in contact with a leader; start a majority of the group's hosts, or, if " +
 			"they are lost, Replace the group"
-	case st.RefusingWrites > 0:
-		return problemRefusingWrites, "the log is full, or the disk has stalled"
 	case missing:
 		return problemDegraded, "the replica has lost entries, and counts towards no commit until the leader has resent them"
 	case st.Role == core.RoleLeader:
@@ -190,8 +190,8 @@ func (r *run) probe(ctx context.Context) error {
 		return nil
 	case err != nil || read != nil:
 		return fmt.Errorf("it has not caught up: %w", cmp.Or(err, read))
-	case r.seat.Unfit.Load():
-		return errors.New("it is unfit")
+	case st.Unfit != "":
+		return errors.New(st.Unfit)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove returns
 // once a majority of the voters' hosts have done so, after which the group commits nothing; the others follow when they hear
 // of it. If that majority is dead, Remove waits until ctx is done, and the group stays removed. It returns [ErrNoReplica], and
-// changes nothing, if it reaches none of the group's hosts.
+// changes nothing, if it reaches none of the group's hosts, unless [Host.Drain] was called for each of them.
 //
 // Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then, or
 // has only a fenced replica under the name, the error is [ErrExists], and nothing is removed.
@@ -75,7 +75,9 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (core.Cluste
 
 	reached := anyGroup(replies, func(d description) bool { return d.Cluster == current.Cluster }) ||
 		slices.ContainsFunc(answered(replies), func(host string) bool { return hasHost(addresses(&current.Committed), host) })
-	if !exists || !reached {
+	members := addresses(&current.Committed)
+	mayReturn := len(members) == 0 || slices.ContainsFunc(members, func(a string) bool { return !h.catalog.Host(peerOf(a)).Drained })
+	if !exists || !reached && mayReturn {
 		return 0, fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
 	}
 

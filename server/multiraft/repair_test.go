@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"context"
 	"errors"
 	"io"
 	"slices"
@@ -63,6 +64,9 @@ func TestDrainFindsEveryGroup(t *testing.T) {
 		w.mentions(a.Drain(w.within(20*time.Second), dead.address, target.address), "have not moved: sole;")
 		w.placed("far", 2, 3, 4)
 		w.reports(a, "sole", problemUnreachable)
+
+		w.refused(a.Remove(w.within(5*time.Second), "sole"), context.DeadlineExceeded)
+		w.must(a.Drain(w.ctx(), dead.address, target.address))
 	})
 }
 
@@ -206,6 +210,7 @@ func TestRescueFencesTheOtherSide(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		name := w.create(1, 0, 1, 2)[0]
+		w.counts(a, name, 1)
 		heal := w.isolate(a)
 		w.must(a.Stop(w.ctx(), name))
 		_, err := server.Rescue(a.dataDir(name), nil)

@@ -134,7 +134,7 @@ func (b Bin) snapshots(i Item, dir, suffix string) (string, error) {
 	}
 	path := identity.Snapshots.Path + suffix
 	owner, data, err := system.ReadOwner(path)
-	if err != nil || owner != identity.Snapshots.Owner || data != home {
+	if err != nil || owner != identity.Snapshots.Owner || !system.SameDir(data, home) {
 		return "", err
 	}
 	return path, nil
