@@ -32,7 +32,7 @@ func TestCallsWithADeadlineSurviveAHungReplica(t *testing.T) {
 			return err
 		},
 		"the waiting query of a service": func(ctx context.Context, c *Client) error {
-			_, err := c.cluster.Poll(ctx, 5*time.Second, "/v1/call/q", url.Values{}, nil)
+			_, err := c.cluster.Poll(ctx, nil, 5*time.Second, "/v1/call/q", url.Values{}, nil)
 			return err
 		},
 		"Backup": func(ctx context.Context, c *Client) error { _, err := c.Backup(ctx, io.Discard); return err },

@@ -30,6 +30,9 @@ func (s *Server) namePanic(t *replica.Task, returned *bool) {
 	if len(entries) > 1 {
 		where = fmt.Sprintf("one of the entries %d to %d", first.Index, entries[len(entries)-1].Index)
 	}
+	if m, ok := s.config.Machine.(interface{ Executing() string }); ok { // a service knows its commands' names
+		where = m.Executing() + " of " + where
+	}
 	s.logger.Error("the state machine has panicked", "in", where, "panic", cause)
 	panic(fmt.Sprintf("server: the state machine of replica %d panicked in %s: %v. The entry is committed, so every "+
 		"start applies it again; deploy a build that can apply it (see docs/state-checks-and-upgrades.md)",

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -282,11 +281,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	} else if result.rejection != nil {
 		return result.rejection
 	}
-	head.Set("Content-Type", r.contentType)
-	_, _ = q.W.Write(result.Reply) // the client has disconnected
-	if r.contentType == jsonType {
-		_, _ = io.WriteString(q.W, "\n")
-	}
+	r.writeResult(q.W, q.Header.Get("Accept"), result.Reply)
 	return nil
 }
 

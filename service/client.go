@@ -122,9 +122,10 @@ func (r remote) send(ctx context.Context, c *machine.Call, level server.Level) (
 	if level != server.Linearizable {
 		path += "?consistency=" + level.String()
 	}
-	var header http.Header
+	header := acceptCorrections()
 	if c.Session != 0 {
-		header = http.Header{"Session": {strconv.FormatUint(c.Session, 10)}, "Serial": {strconv.FormatUint(c.Serial, 10)}}
+		header.Set("Session", strconv.FormatUint(c.Session, 10))
+		header.Set("Serial", strconv.FormatUint(c.Serial, 10))
 	}
 	earlier := false
 	for from := 0; ; from++ { // during an upgrade, only some replicas have a new operation
@@ -136,7 +137,7 @@ func (r remote) send(ctx context.Context, c *machine.Call, level server.Level) (
 			a.Body = nil
 		}
 		if codeOf(err) != "not_found" || from+1 >= len(r.Addresses()) {
-			return a.Body, earlier || a.Repeated, earlier || a.Uncertain, err
+			return readResult(a), earlier || a.Repeated, earlier || a.Uncertain, err
 		}
 		earlier = earlier || a.Uncertain
 	}
@@ -148,8 +149,8 @@ func (r remote) wait(ctx context.Context, c *machine.Call, level server.Level, t
 		wait = 0
 	}
 	params := url.Values{"tag": {tag}, "consistency": {level.String()}}
-	a, err := r.Poll(ctx, wait, callPath+c.Name, params, c.Argument)
-	got := answer{server.Result{Reply: a.Body}, rejectionOf(a, err), a.Header.Get(tagHeader)}
+	a, err := r.Poll(ctx, acceptCorrections(), wait, callPath+c.Name, params, c.Argument)
+	got := answer{server.Result{Reply: readResult(a)}, rejectionOf(a, err), a.Header.Get(tagHeader)}
 	if err != nil && got.rejection == nil {
 		return answer{}, err
 	}

@@ -21,10 +21,11 @@ import (
 type Rejection struct {
 	Message string
 	// Reason is the error's code in Service.Errors, or "".
-	Reason string
+	Reason string `json:",omitempty"`
 
-	fields string // JSON
-	typed  error
+	// The tags let a Rejection be part of a result or of the state.
+	fields string `json:"-"` // JSON
+	typed  error  `json:"-"`
 }
 
 // Error returns Message.

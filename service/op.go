@@ -50,9 +50,13 @@ func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A
 		}
 		return checkJSON(data, new(A))
 	}
+	op.Decode = func(data []byte, strict bool) (any, error) {
+		argument := new(A)
+		return argument, decodeArgument(s.codec(), data, argument, strict)
+	}
 	op.Run = func(state *S, e machine.Entry, data []byte) (machine.Status, []byte) {
 		var argument A
-		if s.codec().Unmarshal(data, &argument) != nil {
+		if decodeArgument(s.codec(), data, &argument, e.Strict) != nil {
 			return machine.BadArgument, nil
 		}
 		result, err := f(state, entryOf(e), argument)
@@ -72,7 +76,8 @@ func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A
 }
 
 // Since declares the version that has introduced the operation, and returns o. Until that version is in effect, replicas
-// refuse the operation, as older builds do. Call it where the operation is added.
+// refuse the operation, as older builds do. Call it where the operation is added, and never for a
+// command that an earlier version already has.
 func (o Op[A, R]) Since(version uint32) Op[A, R] {
 	*o.since = version
 	return o
@@ -117,6 +122,16 @@ func encode[T any](c Codec, v *T, withJSON func(*T) ([]byte, error)) ([]byte, er
 		return withJSON(v)
 	}
 	return c.Marshal(v)
+}
+
+// decodeArgument decodes an argument that a replica has accepted. strict refuses unknown fields in JSON.
+func decodeArgument[A any](c Codec, data []byte, argument *A, strict bool) error {
+	if _, isJSON := c.(jsonCodec); !isJSON || !strict || len(data) == 0 {
+		return c.Unmarshal(data, argument)
+	}
+	in := json.NewDecoder(bytes.NewReader(data))
+	in.DisallowUnknownFields()
+	return in.Decode(argument)
 }
 
 func decodeResult[R any](c Codec, data []byte, result *R) error {

@@ -24,10 +24,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
+	"github.com/seaworthy-raft/seaworthy/service/internal/stored"
 )
 
 // Main runs the service as a program, and exits. The program has the commands start, dev, restore and recover, with the
-// flags and exit codes of kvd; see its --help.
+// flags and exit codes of kvd, and the command inspect; see its --help.
 func (s *Service[S]) Main() {
 	if err := s.check(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -77,6 +78,7 @@ func (s *Service[S]) program() *daemon.Program {
 // flags nor its database, so if the state may need those, only the part that package service has written is checked.
 func (s *Service[S]) checkSnapshot(r io.Reader) error {
 	trial := *s
+	trial.Rebuild = nil
 	open := trial.Machine
 	if _, own := any(new(S)).(Snapshotter); s.Open != nil || own && s.Flags != nil {
 		open = (&Service[unread]{Name: s.Name, Version: s.Version}).Machine
@@ -163,6 +165,11 @@ func (a *app[S]) Check() (err error) {
 const stateDir = "state"
 
 func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
+	check, err := stored.Begin(c.Dir, a.service.definition().Schema())
+	if err != nil {
+		return nil, err
+	}
+
 	dir := filepath.Join(c.Dir, stateDir)
 	if a.service.Open != nil {
 		if err := system.At(dir).MakeDir(dir); err != nil {
@@ -176,18 +183,38 @@ func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 		c.LogMemoryPercent = 500 // a snapshot is due when the log takes twice the size of the last one
 	}
 	m := c.Machine.(*machine.Machine[S])
+	if err := stored.CheckData(check, server.Offline{Dir: c.Dir, SnapshotDir: c.SnapshotDir}, m); err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
 	m.Live = true
-	return instance[S]{a.service, m.Feed(), m}, nil
+	return instance[S]{a.service, m.Feed(), sync.OnceFunc(func() { check.Finish(m.Logger) }), m}, nil
+}
+
+// Inspect implements daemon.Inspector. It never opens a Durable state, whose database a replay would change.
+func (a *app[S]) Inspect(dir string, c server.Contents, out io.Writer) error {
+	if a.service.Open != nil {
+		return stored.Print(out, dir, c, a.service.definition(), nil)
+	}
+
+	opened, err := a.service.machine("", cmp.Or(c.Tick, defaultTick), nil)
+	if err != nil {
+		return err
+	}
+	m := opened.(*machine.Machine[S])
+	return errors.Join(stored.Print(out, dir, c, m.Definition, m), m.Close())
 }
 
 // instance implements daemon.Instance.
 type instance[S any] struct {
 	service *Service[S]
 	feed    *machine.Feed
+	// recordSchema must wait until the server has accepted the directory as this replica's.
+	recordSchema func()
 	io.Closer
 }
 
 func (i instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
+	i.recordSchema()
 	r, err := i.service.newReplica(running, setup.Options(), setup.Profile)
 	if err != nil {
 		return daemon.Frontend{}, err

@@ -11,13 +11,16 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
+	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // RedisFunc executes a Redis command. args does not include the command's name, and ctx expires after ten seconds.
 //
 // The reply may be nil, a string or []byte, an integer or a bool, or a slice of replies. Any other value is sent as a
-// string of JSON. An error that matches [ErrUnknown] is sent with the prefix UNKNOWN, and any other with ERR.
+// string of JSON, and so is one that its own marshaller masks.
+// An error that matches [ErrUnknown] is sent with the prefix UNKNOWN, and any other with ERR.
 type RedisFunc func(ctx context.Context, args []string) (reply any, err error)
 
 const redisPath = "/redis/"
@@ -111,6 +114,8 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 	switch k := v.Kind(); {
 	case k == reflect.Invalid || k == reflect.Pointer && v.IsNil():
 		out.Null()
+	case isMasked(v):
+		appendMarshalled(out, v)
 	case k == reflect.String:
 		out.Text(v.String())
 	case k == reflect.Bool && v.Bool():
@@ -129,10 +134,34 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 			appendRedis(out, v.Index(i))
 		}
 	default:
-		if text, err := (jsonCodec{}).Marshal(v.Interface()); err != nil {
-			out.Error("UNKNOWN the reply cannot be encoded: " + err.Error())
-		} else {
-			out.Bulk(text)
-		}
+		appendMarshalled(out, v)
 	}
+}
+
+// isMasked reports whether the marshaller of v keeps something back: what it writes does not decode to v.
+func isMasked(v reflect.Value) bool {
+	t := v.Type()
+	if !stablejson.EncodesItself(t) || exact.IsStandard(t.PkgPath()) {
+		return false
+	}
+	back := reflect.New(t)
+	text, err := marshalCopy(v)
+	return err != nil || json.Unmarshal(text, back.Interface()) != nil ||
+		!reflect.DeepEqual(back.Elem().Interface(), v.Interface())
+}
+
+func appendMarshalled(out *resp.Reply, v reflect.Value) {
+	text, err := marshalCopy(v)
+	if err != nil {
+		out.Error("UNKNOWN the reply cannot be encoded: " + err.Error())
+		return
+	}
+	out.Bulk(text)
+}
+
+// marshalCopy encodes a copy of v that has an address, so that marshallers with pointer receivers are called too.
+func marshalCopy(v reflect.Value) ([]byte, error) {
+	p := reflect.New(v.Type())
+	p.Elem().Set(v)
+	return jsonCodec{}.Marshal(p.Interface())
 }

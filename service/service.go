@@ -38,6 +38,10 @@ type Service[S any] struct {
 	New func() *S
 	// Open replaces New for a [Durable] state. dir is a directory for its files, which persists across restarts.
 	Open func(dir string) (*S, error)
+	// Rebuild computes the data that is derived from the rest of the state, such as an index in a field tagged
+	// `json:"-"`. It is called after New or Open, and after each restore from a snapshot, before the state is used. It
+	// must replace all of that data, and change nothing that is replicated.
+	Rebuild func(*S)
 	// Version is the highest version that this build supports; the default is 1. Raise it with every change to what
 	// commands do. A new version takes effect once all members support it; see [Entry] and [Op.Since].
 	Version uint32
@@ -49,7 +53,7 @@ type Service[S any] struct {
 	Errors map[string]error
 	// Setup adds middleware, routes, Redis commands and metrics to a replica, before it accepts clients.
 	Setup func(*Replica) error
-	// Flags become flags of the commands start and dev. They are set before New, Open and Setup are called.
+	// Flags become flags of the commands start, dev and inspect. They are set before New, Open and Setup are called.
 	Flags *flag.FlagSet
 
 	ops     map[string]*machine.Op[S]
@@ -68,14 +72,23 @@ type Entry struct {
 	// is later by up to an hour. It is zero until all members have been up together with a library that has dates.
 	Date time.Time `json:",omitzero"`
 
-	entryScope *machine.Scope `json:"-"`
+	entryScope machine.ScopeRef `json:"-"`
 }
 
 // Rand returns the entry's random numbers, which are the same on every replica. Use it only until the command returns.
 // Unless Date is zero, they are seeded for each entry from a secure source, and the log stores the seed.
-func (e Entry) Rand() *rand.Rand { return e.entryScope.Rand(e.Index) }
+func (e Entry) Rand() *rand.Rand { return e.entryScope.Scope().Rand(e.Index) }
 
-func entryOf(e machine.Entry) Entry { return Entry{e.Index, e.Time, e.Version, e.Date, e.Scope} }
+// String returns the index, the log time and the version, as in "{7 1.5s 1}". A command may store the text, so it stays
+// the same when Entry gains a field.
+func (e Entry) String() string { return fmt.Sprintf("{%d %v %d}", e.Index, e.Time, e.Version) }
+
+// GoString is like [Entry.String], for the verb %#v.
+func (e Entry) GoString() string {
+	return fmt.Sprintf("service.Entry{Index:%#x, Time:%d, Version:%#x}", e.Index, e.Time, e.Version)
+}
+
+func entryOf(e machine.Entry) Entry { return Entry{e.Index, e.Time, e.Version, e.Date, e.Scope.Ref()} }
 
 // Codec encodes arguments and results. Both methods receive pointers, and must be deterministic.
 type Codec interface {
@@ -173,9 +186,7 @@ func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger
 	if state == nil {
 		return nil, errors.New("service: New or Open has returned a nil state")
 	}
-	d := &machine.Definition[S]{Ops: s.ops, Streams: s.streams, Errors: s.errorTypes(),
-		Version: cmp.Or(s.Version, 1), Marshal: s.codec().Marshal, Hooks: hooksOf[S],
-		JSON: s.Codec == nil, Serve: s.serve, Call: callOnce}
+	d := s.definition()
 	m, err := machine.New(d, state, fresh, tick)
 	if err != nil {
 		return nil, err
@@ -183,8 +194,19 @@ func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger
 	if err := d.CheckEmbedding(); err != nil && logger != nil {
 		logger.Warn("an argument or a result has fields that JSON loses", "error", err)
 	}
-	m.Logger = cmp.Or(logger, m.Logger)
+	if logger != nil {
+		m.Logger = logger
+		for _, warning := range d.Warnings() {
+			logger.Warn("the state has a field that snapshots may not keep", "field", warning)
+		}
+	}
 	return m, nil
+}
+
+func (s *Service[S]) definition() *machine.Definition[S] {
+	return &machine.Definition[S]{Ops: s.ops, Streams: s.streams, Errors: s.errorTypes(),
+		Version: cmp.Or(s.Version, 1), Marshal: s.codec().Marshal, Hooks: hooksOf[S], Rebuild: s.Rebuild,
+		JSON: s.Codec == nil, Serve: s.serve, Call: callOnce}
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,63}$`)

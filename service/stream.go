@@ -69,7 +69,7 @@ func Events[E, S any](s *Service[S], name string) Stream[E] {
 // entry has been applied, unless the command returns an error.
 func (s Stream[E]) Emit(e Entry, event E) {
 	data, err := machine.MarshalEvent(&event)
-	e.entryScope.Emit(e.Index, machine.Event{Stream: s.name, Data: data, Err: err})
+	e.entryScope.Scope().Emit(e.Index, machine.Event{Stream: s.name, Data: data, Err: err})
 }
 
 // Watch yields the events of each entry that has some, in log order, from the index from on; zero means now. If its

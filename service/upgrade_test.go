@@ -30,6 +30,10 @@ func TestBank(t *testing.T) {
 	})
 }
 
+func TestBankSchema(t *testing.T) {
+	servicetest.Schema(t, Service, "testdata/schema.json")
+}
+
 // BankV2 can freeze accounts.
 type BankV2 struct {
 	Bank

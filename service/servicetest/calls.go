@@ -69,7 +69,8 @@ type calls[S any] struct {
 	commands, queries []string
 }
 
-func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S] {
+// definitionOf ends the test if the service has a mistake in its definition.
+func definitionOf[S any](t testing.TB, s *service.Service[S]) *machine.Definition[S] {
 	t.Helper()
 	m, err := open(s, t.TempDir())
 	if err == nil {
@@ -78,12 +79,17 @@ func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &calls[S]{service: s, options: o, definition: m.Definition, own: map[string]Generator{}}
+	return m.Definition
+}
+
+func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S] {
+	t.Helper()
+	c := &calls[S]{service: s, options: o, definition: definitionOf(t, s), own: map[string]Generator{}}
 	for _, g := range slices.Backward(o.Arguments) {
 		if c.own[g.name] = g; c.definition.Ops[g.name] == nil {
 			t.Fatalf("servicetest: Arguments names %q, which is not an operation of %s", g.name, s.Name)
 		} else if g.state != nil && g.state != reflect.TypeFor[*S]() {
-			t.Fatalf("servicetest: the generator of %s takes a %v, but the state is a %T", g.name, g.state, m.State)
+			t.Fatalf("servicetest: the generator of %s takes a %v, but the state is a %T", g.name, g.state, new(S))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.definition.Ops)) {
@@ -99,21 +105,53 @@ func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S
 	return c
 }
 
+// warn logs what the test or the service's types may overlook.
+func (c *calls[S]) warn(t *testing.T) {
+	t.Helper()
+	if err := c.definition.CheckEmbedding(); err != nil {
+		t.Log("warning:", err)
+	}
+	for _, warning := range c.definition.Warnings() {
+		t.Log("warning:", warning)
+	}
+	for _, name := range slices.Concat(c.commands, c.queries) {
+		if _, own := c.own[name]; own {
+			continue
+		}
+		for _, part := range c.undrawn(name) {
+			t.Logf("warning: %s is hardly tested, because no value can be drawn for its %s; set Options.Arguments", name, part)
+		}
+	}
+}
+
 func (c *calls[S]) unmarshal(data []byte, v any) error {
 	if codec := c.service.Codec; codec != nil {
 		return codec.Unmarshal(data, v)
 	}
-	return json.Unmarshal(data, v)
+	text, _ := machine.CutResult(data)
+	return json.Unmarshal(text, v)
 }
 
 // founded is the date at which a cluster without a server begins: shortly before a new year with a leap day.
 var founded = time.Date(2027, time.December, 31, 23, 0, 0, 0, time.UTC)
 
-// command returns a command with the date and the seed that a replica would give it. The steps of the date grow from
-// minutes to hours, so that a run also crosses days and months.
+// nextDate returns the date of m's next command. Its steps grow from minutes to hours, so that a run also crosses days
+// and months.
+func nextDate[S any](r *rand.Rand, m *observed[S]) time.Time {
+	return founded.Add(time.Duration(m.applied*min(m.applied, 400))*time.Minute + time.Duration(r.Int64N(int64(time.Minute))))
+}
+
+// command returns a command with the date and the seed that a replica would give it. It only advances the time in place
+// of a command that a replica would not propose.
 func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
-	date := founded.Add(time.Duration(m.applied*min(m.applied, 400))*time.Minute + time.Duration(r.Int64N(int64(time.Minute))))
-	return machine.StampWith(date, r.Uint64(), c.call(r, m, c.commands).Encode())
+	date := nextDate(r, m)
+	seed := r.Uint64()
+	call := c.call(r, m, c.commands)
+	version, _ := m.Versions()
+	if op := c.definition.Ops[call.Name]; op.Since > version || op.Check(call.Argument) != nil {
+		return machine.TimerCommand
+	}
+	return machine.StampWith(date, seed, call.Encode())
 }
 
 func (c *calls[S]) query(r *rand.Rand, m *observed[S]) []byte {

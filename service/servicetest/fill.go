@@ -64,6 +64,9 @@ func (f *filler) fill(v reflect.Value, field string, references int) {
 	if !v.CanSet() && v.Kind() != reflect.Struct || v.CanSet() && f.fillSpecial(v, odd) || !odd && f.reuse(v, field) {
 		return
 	}
+	if v.CanSet() && f.fillOpaque(v, odd) {
+		return
+	}
 	switch k := v.Kind(); {
 	case k == reflect.Bool:
 		v.SetBool(r.IntN(2) == 0)

@@ -148,6 +148,15 @@ const emits = " ⇒ "
 
 // Apply implements replica.StateMachine.
 func (o *observed[S]) Apply(index, time uint64, command, reply []byte) []byte {
+	// A simulator may commit a command without the upgrade that its generator has seen, and shrinking removes upgrades.
+	// A server proposes such a command only after the upgrade has been committed.
+	if call, ok := machine.DecodeCall(command); ok && o.alone {
+		version, _ := o.Versions()
+		if op := o.Definition.Ops[call.Name]; op == nil || op.Since > version {
+			command = machine.TimerCommand
+		}
+	}
+
 	reply = o.Machine.Apply(index, time, command, reply)
 	o.index, o.time = index, time
 	if o.applied++; o.Stalled {

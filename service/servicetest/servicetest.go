@@ -31,7 +31,9 @@ type Options[S any] struct {
 	Seeds int
 	// Arguments replaces the random arguments of some operations. By default they are drawn by reflection. Most have
 	// small values, or values from the state and from recent results, so that commands meet and find their IDs. One in
-	// four is awkward: it has extreme numbers, odd strings or times, or empty, wide or deep structures.
+	// four is awkward: it has extreme numbers, odd strings or times, or empty, wide or deep structures. A type with
+	// private fields, such as a decimal, gets what its Unmarshal method accepts of some common notations. The test logs
+	// a warning for each field that it cannot draw.
 	Arguments []Generator
 	// Invariant, if not nil, returns an error if a state is invalid. It is called after each command.
 	Invariant func(*S) error
@@ -57,9 +59,7 @@ type Options[S any] struct {
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
-	if err := calls.definition.CheckEmbedding(); err != nil {
-		t.Log("warning:", err)
-	}
+	calls.warn(t)
 	t.Run("server", func(t *testing.T) {
 		whole := serverOf(t, calls)
 		whole.Exact = o.Exact

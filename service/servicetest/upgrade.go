@@ -16,12 +16,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/service"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
 // Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
 // [simtest.Upgrade]. next must have the same Version or a higher one. Clients call all its operations that a replica
-// would accept.
+// would accept, with arguments of the new build's types and of the old one's.
 //
 // Until the version rises, the builds must look alike to a client of the old one. So next may add queries, streams,
 // codes of errors, and fields in results, in events and in the arguments of queries. It may also reword errors.
@@ -31,6 +32,7 @@ func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.
 	if err := b.checkSuccessor(t); err != nil {
 		t.Fatal(err)
 	}
+	b.next.warn(t)
 	simtest.Upgrade(t, b.spec(t))
 }
 
@@ -66,15 +68,46 @@ func nullForEmpty[S any](m *observed[S], c *calls[S]) *observed[S] {
 	return m
 }
 
-// command only advances the time in place of a command that a replica would not propose at the version in effect.
+// command draws from the new build's types, and now and then from the old one's. An operation with a generator gets
+// only the arguments from that, because it may not be meant for others.
 func (b builds[Old, S]) command(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
 	m := reference.(*observed[S])
 	command := b.next.command(r, m)
-	version, _ := m.Versions()
-	if call, _ := machine.DecodeCall(command); b.next.definition.Ops[call.Name].Since > version {
-		return machine.TimerCommand
+	name := oneOf(r, b.old.commands...)
+	if _, own := b.next.own[name]; !own && r.IntN(6) == 0 {
+		if call := b.oldCall(r, name, b.next.known(m.State, Past{m.past, b.next.unmarshal})); call != nil {
+			return machine.StampWith(nextDate(r, m), r.Uint64(), call.Encode())
+		}
 	}
 	return command
+}
+
+// oldCall draws a call from the types of the old build. It returns nil if that build would not accept it.
+func (b builds[Old, S]) oldCall(r *rand.Rand, name string, known func() []sample) *machine.Call {
+	op := b.old.definition.Ops[name]
+	argument, err := b.old.marshal(newFiller(r, name, known, b.old.definition.JSON).argument(op.Argument))
+	if err != nil || op.Check(argument) != nil {
+		return nil
+	}
+	return &machine.Call{Name: name, Argument: argument}
+}
+
+// checkOldArguments checks that the new build can decode what the old one may have logged.
+func (b builds[Old, S]) checkOldArguments() error {
+	const draws = 500
+	r := rand.New(rand.NewPCG(1, 1))
+	for _, name := range b.old.commands {
+		for range draws {
+			call := b.oldCall(r, name, func() []sample { return nil })
+			if call == nil {
+				continue
+			}
+			if _, err := b.next.definition.Ops[name].Decode(call.Argument, true); err != nil {
+				return fmt.Errorf("it cannot replay %.300s: %w", machine.Describe(call.Encode()), err)
+			}
+		}
+	}
+	return nil
 }
 
 // query often leaves out the fields that the old build would refuse, so that both builds answer.
@@ -149,6 +182,10 @@ func (b builds[Old, S]) checkSuccessor(t *testing.T) (err error) {
 		if !slices.Contains(b.next.commands, name) {
 			return fmt.Errorf("the new build lacks the command %q, which logs may contain", name)
 		}
+		if since := is.Ops[name].Since; since > max(was.Ops[name].Since, 1) {
+			return fmt.Errorf("the new build has the command %q only since version %d, but logs may contain earlier "+
+				"calls; remove Since", name, since)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(is.Ops)) {
 		if op := is.Ops[name]; !op.Read && op.Since <= was.Version && !slices.Contains(b.old.commands, name) {
@@ -156,6 +193,10 @@ func (b builds[Old, S]) checkSuccessor(t *testing.T) (err error) {
 				"give the new build that Version", name, was.Version+1)
 		}
 	}
+	if err := errors.Join(schema.Compare(was.Schema(), is.Schema()).Err(), b.checkOldArguments()); err != nil {
+		return fmt.Errorf("the new build does not fit the old build's data:\n%w", err)
+	}
+
 	old, next := observeAlone(mustOpen(t, b.old.service)), observeAlone(mustOpen(t, b.next.service))
 	defer func() { err = errors.Join(err, old.Close(), next.Close()) }()
 	old.Apply(1, 0, old.UpgradeCommand(old.Supported, 1), nil)

@@ -123,6 +123,9 @@ Exit codes:
 	if p.StateDir != "" {
 		root.AddCommand(p.refetch())
 	}
+	if inspect := p.inspect(); inspect != nil {
+		root.AddCommand(inspect)
+	}
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)

@@ -12,7 +12,8 @@ import (
 // Poll is like Send for a read that a replica may hold before it answers. It adds the parameter wait, which it shortens
 // if a near deadline would leave no time to replace a hung replica. During an upgrade only some replicas may understand
 // the request, so it reports a 400 or a 404 only if all have refused.
-func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, params url.Values, body []byte) (Answer, error) {
+func (c *Client) Poll(ctx context.Context, header http.Header, wait time.Duration, path string, params url.Values,
+	body []byte) (Answer, error) {
 	timeout := attemptTimeoutMin
 	var others overlap
 	defer others.abandon()
@@ -25,7 +26,7 @@ func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, para
 			target, limit := path+"?"+params.Encode(), wait+timeout
 			overdue := wait + c.patience(ctx, 2*timeout)/2
 			r, ended := others.try(ctx, at, overdue, func(ctx context.Context, at string) result {
-				a, err := c.attempt(ctx, limit, nil, at, http.MethodPost, target, body)
+				a, err := c.attempt(ctx, limit, header, at, http.MethodPost, target, body)
 				return result{Answer: a, at: at, err: err}
 			})
 			if !ended {

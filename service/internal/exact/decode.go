@@ -16,9 +16,12 @@ import (
 
 // Decode replaces *v with the encoded value. After an error, *v is unusable.
 //
-// The encoding may come from another type. Fields are matched by their JSON names. One that the encoding lacks keeps its
-// value, and one that T lacks must be empty. A number may change its type if it fits, a slice may become an array, and a
-// value a pointer, or the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
+// What the encoding leaves out keeps the value that it has in *v, also behind pointers, under the same key of a map, and
+// at the same index of a slice. Decode copies such objects, and does not change them.
+//
+// The encoding may come from another type. Fields are matched by their JSON names, and one that T lacks must be empty. A
+// number may change its type if it stays the same, a slice may become an array, and a value other than zero a pointer, or
+// the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
 func Decode[T any](b []byte, v *T) error {
 	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), false)
 }
@@ -43,19 +46,33 @@ type decoder struct {
 	verify   bool
 	values   int    // how many more the input can hold
 	budget   uint64 // in bytes
-	shapes   [][]field
+	shapes   [][]storedField
 	bindings []binding // by node
 	cursors  cursors
 	objects  []object // n is nil for an object that this type cannot share
 	later    []pending
 	zones    map[zone]*time.Location
+	declared map[string]*time.Location // see declaredZones
 	inKey    bool
+	zoned    bool // a location has been used since this was cleared
+	unshared bool // each time gets a location of its own
+
+	end         uint64 // the offset at which the values end
+	extras      []byte // see noteExtras
+	lastExtra   uint64
+	spareBudget uint64 // in bytes, for the capacity of slices beyond their lengths
+	// repointed has the sites that were written as a pointer and are read as a value, or the other way round.
+	repointed map[site]bool
 }
+
+// storedField is a field of a shape. Its outline is empty if the encoding has no notes.
+type storedField struct{ name, path, outline string }
 
 // binding holds the field of a node, or nil, for each field of a shape.
 type binding struct {
-	shape  int
-	fields []*field
+	shape               int
+	fields              []*field
+	changed, dependency string // see changedPrivate
 }
 
 type zone struct {
@@ -66,7 +83,16 @@ type zone struct {
 
 var errCorrupt = errors.New("the encoding is corrupt")
 
-func decode(b []byte, p *plan, v unsafe.Pointer, verify bool) (err error) {
+func decode(b []byte, p *plan, v unsafe.Pointer, verify bool) error {
+	repointed := map[site]bool{}
+	if err := decodeOnce(b, p, v, verify, repointed); err != nil || len(repointed) == 0 {
+		return err
+	}
+	// Without notes, only a value other than zero shows that a site has changed, and zeros may have come before it.
+	return decodeOnce(b, p, v, verify, repointed)
+}
+
+func decodeOnce(b []byte, p *plan, v unsafe.Pointer, verify bool, repointed map[site]bool) (err error) {
 	defer catch(&err)
 	const start = len(Magic) + 8
 	if len(b) < start || string(b[:len(Magic)]) != Magic {
@@ -79,15 +105,18 @@ func decode(b []byte, p *plan, v unsafe.Pointer, verify bool) (err error) {
 	root := object{p.root, v}
 	d := &decoder{rest: b[end:], verify: verify, values: len(b), budget: bytesFree + bytesPerByte*uint64(len(b)),
 		bindings: make([]binding, len(p.nodes)), cursors: make(cursors, len(p.nodes)), objects: []object{root},
-		later: []pending{{object: root}}, zones: map[zone]*time.Location{}}
+		later: []pending{{object: root}}, zones: map[zone]*time.Location{}, declared: declaredZones(p.root, v),
+		end: end, repointed: repointed}
+	d.spareBudget = 4 * d.budget
 	for range d.count() {
-		var shape []field
+		var shape []storedField
 		for range d.count() {
-			shape = append(shape, field{name: string(d.bytes()), path: string(d.bytes())})
+			shape = append(shape, storedField{name: string(d.bytes()), path: string(d.bytes())})
 		}
 		d.shapes = append(d.shapes, shape)
 	}
 	d.require(len(d.rest) == 0)
+	d.readNotes(p.root)
 	for d.rest = b[start:end]; len(d.later) > 0; d.later = d.later[1:] {
 		d.place = d.later[0].place
 		d.value(d.later[0].n, d.later[0].p, 0)
@@ -147,12 +176,16 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	d.require(depth <= depthMax+2 && len(d.rest) > 0)
 	tag := d.rest[0]
 	switch {
+	case tag == tagZero && len(d.repointed) > 0 && d.repointed[site{d.at, n}] && !d.inKey:
+		d.fail("%w to or from a pointer, so nil and zero would be confused", ErrRetyped)
 	case tag == tagZero || n.kind == kindIgnored:
-		if d.empty(n.t.String, depth); n.kind != kindIgnored {
+		d.empty(ErrLoss, n.t.String, depth)
+		if n.kind != kindIgnored {
 			n.value(p).SetZero()
 		}
 		return
 	case n.kind == kindPointer && tag != tagPointer && tag != tagLater && tag != tagAgain:
+		d.repointed[site{d.at, n}] = true
 		d.value(n.elem, d.allocate(n, p), depth+1)
 		return
 	case n.kind == kindOwn && tag >= tagSlice && tag <= tagStruct:
@@ -161,22 +194,11 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	}
 	switch d.rest = d.rest[1:]; tag {
 	case tagSlice, tagArray:
-		d.elements(n, p, depth+1)
+		d.elements(tag, n, p, depth+1)
 	case tagMap:
 		d.entries(n, p, depth+1)
 	case tagStruct:
-		d.want(n, n.kind == kindStruct, "a struct")
-		shape, outer := d.index(len(d.shapes)), d.at
-		for i, f := range d.bind(n, shape) {
-			if f == nil {
-				d.at = outer
-				d.empty(func() string { return n.t.String() + " lacks the field " + strconv.Quote(d.shapes[shape][i].name) }, depth+1)
-			} else {
-				d.at = f
-				d.value(f.node, unsafe.Add(p, f.offset), depth+1)
-			}
-		}
-		d.at = outer
+		d.fields(n, p, depth+1)
 	case tagPointer, tagLater, tagAgain:
 		d.pointer(tag, n, p, depth+1)
 	case tagEmpty:
@@ -188,17 +210,39 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	}
 }
 
+func (d *decoder) fields(n *node, p unsafe.Pointer, depth int) {
+	d.want(n, n.kind == kindStruct, "a struct")
+	shape := d.index(len(d.shapes))
+	b := d.bind(n, shape)
+	outer := d.at
+
+	for i, f := range b.fields {
+		d.at = outer
+		switch {
+		case b.changed != "" && strings.HasPrefix(d.shapes[shape][i].path, b.dependency):
+			d.empty(ErrDependency, func() string { return n.t.String() + " differs in " + strconv.Quote(b.changed) }, depth)
+			if f != nil {
+				f.value(unsafe.Add(p, f.offset)).SetZero()
+			}
+		case f == nil:
+			name := d.shapes[shape][i].name
+			d.empty(ErrLoss, func() string { return n.t.String() + " lacks the field " + strconv.Quote(name) }, depth)
+		default:
+			d.at = f
+			d.value(f.node, unsafe.Add(p, f.offset), depth)
+		}
+	}
+	d.at = outer
+}
+
 func (d *decoder) want(n *node, ok bool, have string) {
 	if !ok {
-		d.fail("%s does not fit the type %s", have, n.t)
+		d.fail("%w: %s does not fit the type %s", ErrRetyped, have, n.t)
 	}
 }
 
-// ErrLoss is the error for data in a field that the type lacks.
-var ErrLoss = errors.New("data would be lost")
-
 // empty skips a value for which there is no place, and which must therefore be empty.
-func (d *decoder) empty(why func() string, depth int) {
+func (d *decoder) empty(kind error, why func() string, depth int) {
 	d.require(depth <= depthMax+2)
 	count, ok := 0, true
 	switch tag := d.take(1)[0]; tag {
@@ -222,26 +266,26 @@ func (d *decoder) empty(why func() string, depth int) {
 		ok = false
 	}
 	if !ok {
-		d.fail("%w: %s", ErrLoss, why())
+		d.fail("%w: %s", kind, why())
 	}
 	for range count {
-		d.empty(why, depth+1)
+		d.empty(kind, why, depth+1)
 	}
 }
 
 // bind matches fields by name and path, then by name alone, and then as JSON does, without regard to case.
-func (d *decoder) bind(n *node, shape int) []*field {
+func (d *decoder) bind(n *node, shape int) binding {
 	b := &d.bindings[n.id]
 	if b.fields != nil && b.shape == shape {
-		return b.fields
+		return *b
 	}
 	theirs := d.shapes[shape]
-	*b = binding{shape, make([]*field, len(theirs))}
+	*b = binding{shape: shape, fields: make([]*field, len(theirs))}
 	taken := make([]bool, len(n.fields))
-	for _, matches := range []func(a, b *field) bool{
-		func(a, b *field) bool { return a.name == b.name && a.path == b.path },
-		func(a, b *field) bool { return a.name == b.name },
-		func(a, b *field) bool { return strings.EqualFold(a.name, b.name) },
+	for _, matches := range []func(a *storedField, b *field) bool{
+		func(a *storedField, b *field) bool { return a.name == b.name && a.path == b.path },
+		func(a *storedField, b *field) bool { return a.name == b.name },
+		func(a *storedField, b *field) bool { return strings.EqualFold(a.name, b.name) },
 	} {
 		// Of several fields with one name, the least deeply embedded comes first.
 		for i := range theirs {
@@ -257,12 +301,24 @@ func (d *decoder) bind(n *node, shape int) []*field {
 			}
 		}
 	}
-	return b.fields
+
+	for i, f := range b.fields {
+		if f != nil {
+			d.compareOutline(f, f.node, theirs[i].outline)
+		}
+	}
+	b.changed, b.dependency = changedPrivate(n, theirs, b.fields)
+	return *b
 }
 
+// allocate makes the pointer at p point to a new object. That begins as a copy of the initial one, which may be shared
+// with a variable of the program.
 func (d *decoder) allocate(n *node, p unsafe.Pointer) unsafe.Pointer {
 	d.spend(1, n.elem.size)
 	target := reflect.New(n.elem.t).UnsafePointer()
+	if initial := *(*unsafe.Pointer)(p); initial != nil {
+		n.elem.value(target).Set(n.elem.value(initial))
+	}
 	*(*unsafe.Pointer)(p) = target
 	return target
 }
@@ -276,11 +332,20 @@ func (d *decoder) pointer(tag byte, n *node, p unsafe.Pointer, depth int) {
 			return
 		}
 		d.want(n, n.kind == kindPointer && o.n == n.elem || n.kind == kindMap && o.n == n.self, "a shared object of another type")
+		if initial := *(*unsafe.Pointer)(p); initial != nil && o.n.kind == kindStruct {
+			keepLeftOut(o.n.value(o.p), o.n.value(initial))
+		}
 		*(*unsafe.Pointer)(p) = o.p
 	case n.kind != kindPointer:
 		d.want(n, tag == tagPointer, "a long chain of pointers")
 		d.objects = append(d.objects, object{nil, p})
-		d.value(n, p, depth)
+		d.repointed[site{d.at, n}] = true
+		if len(d.rest) > 0 && d.rest[0] == tagZero { // this zero was not nil
+			d.take(1)
+			n.value(p).SetZero()
+		} else {
+			d.value(n, p, depth)
+		}
 	default:
 		o := object{n.elem, d.allocate(n, p)}
 		if d.objects = append(d.objects, o); tag == tagLater {
@@ -291,26 +356,48 @@ func (d *decoder) pointer(tag byte, n *node, p unsafe.Pointer, depth int) {
 	}
 }
 
+// keepLeftOut gives a struct the left-out fields of its initial value, if it was decoded at a place that has none.
+func keepLeftOut(decoded, initial reflect.Value) {
+	for f, part := range decoded.Fields() {
+		from := initial.Field(f.Index[0])
+		if isLeftOut(f) && part.IsZero() {
+			addressable(part).Set(addressable(from))
+		} else if !isLeftOut(f) && f.Type.Kind() == reflect.Struct {
+			keepLeftOut(part, from)
+		}
+	}
+}
+
 // resize gives the slice at p count new elements, or checks that the array at p has as many. It returns the first.
-func (d *decoder) resize(n *node, p unsafe.Pointer, count int) unsafe.Pointer {
+// spare is the slice's further capacity, which it gets while the budget for that lasts.
+func (d *decoder) resize(n *node, p unsafe.Pointer, count int, spare uint64) unsafe.Pointer {
 	if n.kind == kindArray || n.kind == kindByteArray {
 		if count > n.length {
-			d.fail("%w: %d elements do not fit the type %s", ErrLoss, count, n.t)
+			d.fail("%w: %d elements do not fit the type %s", ErrRetyped, count, n.t)
 		} else if count < n.length {
 			n.value(p).SetZero()
 		}
 		return p
 	}
 	d.spend(count, n.t.Elem().Size())
-	s := reflect.MakeSlice(n.t, count, count)
+	size := max(uint64(n.t.Elem().Size()), 1)
+	if spare > min(d.spareBudget, math.MaxInt/2)/size {
+		spare = 0
+	}
+	d.spareBudget -= spare * size
+
+	s := reflect.MakeSlice(n.t, count, count+int(spare))
+	reflect.Copy(s, n.value(p))
 	n.value(p).Set(s)
 	return s.UnsafePointer()
 }
 
-func (d *decoder) elements(n *node, p unsafe.Pointer, depth int) {
+func (d *decoder) elements(tag byte, n *node, p unsafe.Pointer, depth int) {
 	d.want(n, n.kind == kindSlice || n.kind == kindArray, "a list")
+	spare := d.extra()
 	count := d.count()
-	first := d.resize(n, p, count)
+	d.want(n, tag == tagArray || count >= n.length, "a shorter list")
+	first := d.resize(n, p, count, spare)
 	for i := range count {
 		d.value(n.elem, n.at(first, i), depth)
 	}
@@ -320,22 +407,48 @@ func (d *decoder) entries(n *node, p unsafe.Pointer, depth int) {
 	d.want(n, n.kind == kindMap, "a map")
 	count, c := d.count(), d.cursors.take(n)
 	d.spend(count, n.key.size+n.elem.size)
+	var initial reflect.Value
+	if n.value(p).Len() > 0 {
+		initial = reflect.ValueOf(n.value(p).Interface())
+	}
 	m := reflect.MakeMapWithSize(n.t, count)
 	n.value(p).Set(m)
 	d.objects = append(d.objects, object{n.self, m.UnsafePointer()})
 	for range count {
-		c.keys[0].SetZero()
+		d.key(n, c, m, depth)
 		c.elems[0].SetZero()
-		d.inKey = true
-		d.value(n.key, c.addresses[0][0], depth)
-		d.inKey = false
+		if initial.IsValid() {
+			if element := initial.MapIndex(c.keys[0]); element.IsValid() {
+				c.elems[0].Set(element)
+			}
+		}
 		d.value(n.elem, c.addresses[1][0], depth)
-		d.want(n, n.key.t.Kind() < reflect.Array || n.key.kind == kindString || c.keys[0].Comparable(), "a key with a slice or a map")
 		m.SetMapIndex(c.keys[0], c.elems[0])
 	}
 	if d.cursors.release(c); m.Len() != count {
 		d.fail("%w: different keys have the same encoding", ErrLoss)
 	}
+}
+
+// key reads the next key of m into the cursor. A time shares its location with the other times in the state, so that
+// those find it, unless m has a key that differed only in that pointer.
+func (d *decoder) key(n *node, c *cursor, m reflect.Value, depth int) {
+	rest := d.rest
+	values := d.values
+	d.inKey = true
+	d.zoned = false
+	c.keys[0].SetZero()
+	d.value(n.key, c.addresses[0][0], depth)
+	d.want(n, n.key.t.Kind() < reflect.Array || n.key.kind == kindString || c.keys[0].Comparable(), "a key with a slice or a map")
+
+	if d.zoned && m.MapIndex(c.keys[0]).IsValid() {
+		d.rest = rest
+		d.values = values
+		d.unshared = true
+		d.value(n.key, c.addresses[0][0], depth)
+		d.unshared = false
+	}
+	d.inKey = false
 }
 
 func (d *decoder) leaf(tag byte, n *node, p unsafe.Pointer) {
@@ -367,8 +480,9 @@ func (d *decoder) leaf(tag byte, n *node, p unsafe.Pointer) {
 		}
 	case tagBytes:
 		d.want(n, n.kind == kindBytes || n.kind == kindByteArray, "a list of bytes")
+		spare := d.extra()
 		b := d.bytes()
-		copy(unsafe.Slice((*byte)(d.resize(n, p, len(b))), len(b)), b)
+		copy(unsafe.Slice((*byte)(d.resize(n, p, len(b), spare)), len(b)), b)
 	case tagTime:
 		if t := d.time(); n.kind == kindTime {
 			*(*time.Time)(p) = t
@@ -392,17 +506,6 @@ func (d *decoder) float(x float64, n *node, p unsafe.Pointer) {
 	}
 }
 
-// convert stores a value in a field whose type has changed, if JSON can do that.
-func convert[T bool | int64 | uint64 | float64 | string | time.Time](d *decoder, x T, n *node, p unsafe.Pointer) {
-	text, err := json.Marshal(x)
-	if n.value(p).SetZero(); err == nil {
-		err = n.unmarshal(tagJSON, text, p)
-	}
-	if err != nil {
-		d.fail("%w", err)
-	}
-}
-
 func (d *decoder) time() time.Time {
 	seconds, nanoseconds, z := d.varint(), d.uvarint(), zone{kind: d.take(1)[0]}
 	d.require(nanoseconds < 1e9 && z.kind <= zoneNamed)
@@ -411,6 +514,12 @@ func (d *decoder) time() time.Time {
 		return t.UTC()
 	}
 	z.offset, z.name = int(d.varint()), string(d.bytes())
+	if l := d.declared[z.name]; l != nil && z.kind != zoneLocal && !d.unshared {
+		if _, offset := t.In(l).Zone(); offset == z.offset {
+			d.zoned = true
+			return t.In(l)
+		}
+	}
 	if z.kind == zoneNamed {
 		t = t.In(d.location(zone{kind: zoneNamed, name: z.name}))
 	}
@@ -420,11 +529,11 @@ func (d *decoder) time() time.Time {
 	return t
 }
 
-// location does not share locations between keys, because keys that differ only in that pointer must stay apart.
 func (d *decoder) location(z zone) *time.Location {
+	d.zoned = true
 	l := d.zones[z]
 	switch {
-	case z.kind == zoneFixed && (l == nil || d.inKey):
+	case z.kind == zoneFixed && (l == nil || d.unshared):
 		l = time.FixedZone(z.name, z.offset)
 	case l == nil:
 		var err error
@@ -432,10 +541,10 @@ func (d *decoder) location(z zone) *time.Location {
 		if l, err = time.LoadLocation(z.name); err != nil {
 			d.fail("%.200s; import time/tzdata if this machine lacks the zone", err)
 		}
-	case d.inKey:
+	case d.unshared:
 		return new(*l)
 	}
-	if len(d.zones) < zonesMax {
+	if len(d.zones) < zonesMax && !d.unshared {
 		d.zones[z] = l
 	}
 	return l
@@ -447,6 +556,14 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer) {
 		shape := d.shapes[d.index(len(d.shapes))]
 		d.require(len(shape) == 1)
 		d.want(n, n.kind == kindBinary && shape[0].name == n.as.String(), shape[0].name)
+	}
+	if n.t.Kind() == reflect.Interface && n.t.NumMethod() == 0 {
+		if t := numberTypes[reflect.Kind(d.extra())]; t != nil {
+			number := reflect.New(t)
+			d.require(json.Unmarshal(d.bytes(), number.Interface()) == nil)
+			n.value(p).Set(number.Elem())
+			return
+		}
 	}
 	b := d.bytes()
 	d.want(n, tag == tagBinary || n.kind != kindBinary || len(b) <= digitsMax, "a long text")
@@ -462,7 +579,7 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer) {
 }
 
 // prepare clears the value at p, because encoding/json would merge maps. A struct that has only UnmarshalJSON keeps the
-// fields that the text lacks.
+// fields that the text lacks, unless they may have been omitted for being empty.
 func (n *node) prepare(text []byte, p unsafe.Pointer) {
 	var present map[string]json.RawMessage
 	if n.methods != onlyUnmarshal || n.kind != kindOwn || n.plain.kind != kindStruct || n.value(p).IsZero() ||
@@ -471,7 +588,7 @@ func (n *node) prepare(text []byte, p unsafe.Pointer) {
 		return
 	}
 	for _, f := range n.plain.fields {
-		if present[f.name] != nil {
+		if present[f.name] != nil || f.optional {
 			f.value(unsafe.Add(p, f.offset)).SetZero()
 		}
 	}

@@ -10,25 +10,29 @@ import (
 	"unsafe"
 )
 
-// sortedMax is how many map entries Encode puts in order. Simulations need equal bytes from equal states, and those are
+// sortedMax is how many map entries Save puts in order. Simulations need equal bytes from equal states, and those are
 // small. Sorting a large state would take longer than encoding it.
 const sortedMax = 1 << 14
 
-// Encode returns the encoding of *v, or an error that names a field.
-func Encode[T any](v *T) ([]byte, error) {
-	b, _, err := Save(v, 0)
-	return b, err
+// Save returns the encoding of *v, or an error that names a field. sizeHint is the expected length. checkKeys refuses the
+// keys of a map that would not be found after a restore; see zones.go.
+//
+// sure reports that Decode will succeed, because that depends on this package alone: not on a type's own methods, the
+// machine's time zones, or the limit on memory. Otherwise, Verify can tell.
+func Save[T any](v *T, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
+	return save(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), sizeHint, checkKeys)
 }
 
-// Save is Encode with the expected length. sure reports that Decode will succeed, because that depends on this package
-// alone: not on a type's own methods, the machine's time zones, or the limit on memory. Otherwise, Verify can tell.
-func Save[T any](v *T, sizeHint int) (b []byte, sure bool, err error) {
-	e := &encoder{b: make([]byte, 0, sizeHint), sortable: sortedMax}
-	b, err = encode(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), e)
+func save(p *plan, v unsafe.Pointer, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
+	e := &encoder{b: make([]byte, 0, sizeHint), sortable: sortedMax, saving: true, arrayEnds: map[uintptr]bool{}}
+	if checkKeys {
+		e.keyZones = declaredZones(p.root, v)
+	}
+	b, err = encode(p, v, e)
 	return b, !e.doubtful && e.memory <= bytesFree+bytesPerByte*uint64(len(b)), err
 }
 
-// Equal reports whether *a and *b have the same encoding, apart from the order of maps.
+// Equal reports whether *a and *b have the same encoding, apart from the order of maps and the notes.
 func Equal[T any](a, b *T) bool {
 	p := planOf(reflect.TypeFor[T]())
 	x, err1 := encode(p, unsafe.Pointer(a), &encoder{sortable: math.MaxInt})
@@ -49,6 +53,13 @@ type encoder struct {
 	shapes   []*node
 	shapeOf  []int // by node: 1 + its position in shapes
 	names    map[name][]byte
+
+	saving    bool // the encoding is to be decoded, and so has notes
+	extras    []byte
+	lastExtra int              // the offset of the last value in extras
+	arrayEnds map[uintptr]bool // see noteCapacity
+	inKey     bool
+	keyZones  map[string]*time.Location // the named zones that keys may have; nil allows all
 }
 
 // pending is the value of a tagLater.
@@ -73,7 +84,11 @@ func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
 		e.value(e.later[0].n, e.later[0].p, 0)
 	}
 	binary.LittleEndian.PutUint64(e.b[len(Magic):], uint64(len(e.b)))
-	e.uvarint(len(e.shapes))
+	if e.saving {
+		e.uvarint(len(e.shapes) + 1)
+	} else {
+		e.uvarint(len(e.shapes))
+	}
 	for _, n := range e.shapes {
 		fields := n.fields
 		if n.kind == kindBinary {
@@ -83,6 +98,9 @@ func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
 		for _, f := range fields {
 			e.b = appendString(appendString(e.b, f.name), f.path)
 		}
+	}
+	if e.saving {
+		e.notes(p.root)
 	}
 	return e.b, nil
 }
@@ -126,11 +144,13 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 		first, count := n.elements(p)
 		if b := unsafe.Slice((*byte)(first), count); b != nil && (n.kind == kindBytes || !allZero(b)) {
 			e.memory += uint64(count)
+			e.noteCapacity(n, p)
 			e.b = appendString(append(e.b, tagBytes), b)
 		}
 	case kindSlice, kindArray:
 		if first, count := n.elements(p); first != nil && !e.hasher.ignores(count) {
 			e.memory += uint64(count) * uint64(n.elem.size)
+			e.noteCapacity(n, p)
 			e.tagged(tagSlice+byte(n.kind-kindSlice), count)
 			for i := range count {
 				e.value(n.elem, n.at(first, i), depth+1)
@@ -210,6 +230,9 @@ func (e *encoder) time(t *time.Time) {
 		return
 	}
 	zone, offset, name := zoneOf(t)
+	if e.inKey && e.keyZones != nil && name != "" && e.keyZones[name] != t.Location() {
+		e.fail(zonedKeyProblem, name)
+	}
 	e.doubtful = e.doubtful || zone == zoneNamed
 	e.b = binary.AppendUvarint(binary.AppendVarint(append(e.b, tagTime), t.Unix()), uint64(t.Nanosecond()))
 	if e.b = append(e.b, zone); zone != zoneUTC {
@@ -222,7 +245,8 @@ func (e *encoder) opaque(n *node, p unsafe.Pointer) {
 		return
 	}
 	if n.kind == kindUnkept {
-		e.fail("it %s", n.problem)
+		e.unkept(n, p)
+		return
 	}
 	b, err := n.marshal(p)
 	switch empty := n.zero != nil && bytes.Equal(b, n.zero); {
@@ -234,6 +258,27 @@ func (e *encoder) opaque(n *node, p unsafe.Pointer) {
 		e.shape(tagBinary, n)
 		e.b = appendString(e.b, b)
 	}
+}
+
+// unkept writes a value whose type Check refuses. v0.2.0 has accepted such types behind a marshaller, so they get what
+// its JSON gave them: an empty interface keeps its content as JSON, and any other unexported field is left out.
+func (e *encoder) unkept(n *node, p unsafe.Pointer) {
+	if n.t.Kind() != reflect.Interface || n.t.NumMethod() > 0 {
+		if e.at == nil || e.at.exported {
+			e.fail("it %s", n.problem)
+		}
+		return
+	}
+
+	text, err := n.marshal(p)
+	if err != nil {
+		e.fail("%w", err)
+	}
+	if t := n.value(p).Elem().Type(); numberTypes[t.Kind()] == t {
+		e.noteExtra(int(t.Kind()))
+	}
+	e.b = appendString(append(e.b, tagJSON), text)
+	e.doubtful = true
 }
 
 // repeats refers to an object if it has been written, and otherwise gives it the next number.
@@ -253,7 +298,7 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	e.doubtful = e.doubtful || count > 1 && !n.key.whole // two keys may have one encoding
 	if c.start(m); count < 2 || count > e.sortable {
 		for c.next() {
-			e.value(n.key, c.k, depth)
+			e.key(n.key, c.k, depth)
 			e.value(n.elem, c.e, depth)
 		}
 		return
@@ -265,7 +310,7 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	}
 	all, elems, start := make([]entry, 0, count), reflect.MakeSlice(reflect.SliceOf(n.elem.t), count, count), len(e.b)
 	for i := 0; c.next(); i++ {
-		e.value(n.key, c.k, depth)
+		e.key(n.key, c.k, depth)
 		elems.Index(i).Set(n.elem.value(c.e))
 		all, e.b = append(all, entry{bytes.Clone(e.b[start:]), n.at(elems.UnsafePointer(), i)}), e.b[:start]
 	}
@@ -274,6 +319,12 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 		e.b = append(e.b, one.key...)
 		e.value(n.elem, one.elem, depth)
 	}
+}
+
+func (e *encoder) key(n *node, p unsafe.Pointer, depth int) {
+	e.inKey = true
+	e.value(n, p, depth)
+	e.inKey = false
 }
 
 // objects numbers objects. Most states share none, so a bitmap of addresses stands in for the much slower map until an

@@ -31,9 +31,14 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+func encoded[T any](v *T) ([]byte, error) {
+	b, _, err := Save(v, 0, true)
+	return b, err
+}
+
 // through decodes *v into a B.
 func through[B, A any](v *A) (*B, error) {
-	b, err := Encode(v)
+	b, err := encoded(v)
 	back := new(B)
 	if err == nil {
 		err = Verify(b, back)
@@ -190,7 +195,7 @@ func TestWhatIsLeftOut(t *testing.T) {
 	s.mu.Lock()
 	back := new(state)
 	back.Inner.Cache = 7
-	if err := Verify(must(Encode(s)), back); err != nil || back.Inner.Cache != 7 || back.Indexed["a"].index["items"] != 1 ||
+	if err := Verify(must(encoded(s)), back); err != nil || back.Inner.Cache != 7 || back.Indexed["a"].index["items"] != 1 ||
 		back.Summed.Sum != 5 || back.Generic.cache != nil || !back.mu.TryLock() || Hash(back, false) != sum || Hash(s, false) != sum {
 		t.Errorf("restored %+v; error: %v", back, err)
 	}
@@ -233,7 +238,7 @@ func TestFailuresNameTheField(t *testing.T) {
 		if _, err := through[state](&s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
-		if _, sure, err := Save(&s, 0); sure && err == nil {
+		if _, sure, err := Save(&s, 0, true); sure && err == nil {
 			t.Errorf("case %d is sure to be read", i)
 		}
 		Hash(&s, false)
@@ -252,7 +257,7 @@ func TestWhatSaveCannotVouchFor(t *testing.T) {
 }
 
 func doubts[T any](t *testing.T, v T) {
-	if b, sure, err := Save(&v, 0); sure || err != nil || Verify(b, new(T)) == nil {
+	if b, sure, err := Save(&v, 0, true); sure || err != nil || Verify(b, new(T)) == nil {
 		t.Errorf("%T: sure: %t; error: %v", v, sure, err)
 	}
 }
@@ -291,8 +296,16 @@ func TestChangesOfType(t *testing.T) {
 	changes[struct{ Count *big.Int }](t, v1{7}, `{"Count":7}`)
 	changes[struct{ Count int8 }](t, v1{300}, "field Count: ")
 	changes[struct{ Count string }](t, v1{7}, "field Count: ")
-	changes[[]v1](t, [2]*v1{{1}, nil}, `[{"Count":1},{"Count":0}]`)
-	changes[[1]int](t, []int{1, 2}, "data would be lost")
+	changes[[]v1](t, [2]*v1{{1}, {}}, `[{"Count":1},{"Count":0}]`)
+	changes[[]v1](t, [2]*v1{{1}, nil}, "nil and zero")
+	changes[map[int]int](t, map[int]*int{0: new(0)}, `{"0":0}`)
+	changes[map[string]*int](t, map[string]int{"a": 0}, "nil and zero")
+	changes[struct{ Count *int32 }](t, v1{}, "field Count: its type has changed")
+	changes[float64](t, int64(1<<53+1), "does not fit")
+	changes[float32](t, uint32(1<<24+1), "does not fit")
+	changes[int64](t, float64(1<<62), "does not fit")
+	changes[[3]int](t, []int{1, 2}, "does not fit")
+	changes[[1]int](t, []int{1, 2}, "do not fit")
 	changes[float32](t, 0.1, "does not fit")
 	changes[[]renumbered](t, []color{0, 2, 7}, "[0,20,7]")
 	changes[big.Rat](t, *big.NewInt(1), "big.Int does not fit")
@@ -332,7 +345,7 @@ const goldenHash uint64 = 0x4c124805aaf1b385
 // testdata/format1.bin must never be regenerated: snapshots have these bytes, and replicas compare this hash.
 func TestFormat(t *testing.T) {
 	want, back := must(os.ReadFile("testdata/format1.bin")), new(golden)
-	if got := must(Encode(newGolden())); string(got) != string(want) {
+	if got := withoutNotes(newGolden()); string(got) != string(want) {
 		t.Errorf("got %q", got)
 	}
 	if err := Decode(want, back); err != nil || describe(reflect.ValueOf(back)) != describe(reflect.ValueOf(newGolden())) ||
@@ -372,8 +385,8 @@ func TestHostileBytes(t *testing.T) {
 type selfMap map[int]selfMap
 
 func FuzzDecode(f *testing.F) {
-	f.Add(must(Encode(newGolden())))
-	f.Add(must(Encode(newGraph(3, big.NewInt(1)))))
+	f.Add(must(encoded(newGolden())))
+	f.Add(must(encoded(newGraph(3, big.NewInt(1)))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if v := new(golden); Decode(b, v) == nil {
 			Hash(v, false)

@@ -15,6 +15,8 @@ import (
 // The first value is the root. Each further one belongs to a tagLater, in order. A value is a tag and what the tag's
 // comment says. Values describe themselves, so a reader needs no more than its own type.
 //
+// The last shape may hold notes; see notes.go.
+//
 // The root is object 0. Each tagPointer, tagLater and tagMap begins the next object.
 const (
 	tagZero    = iota // false, 0, "", nil, or another zero value

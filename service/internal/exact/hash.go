@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
-// Hash returns a hash of what Encode keeps of *v. It ignores the order of maps and of fields, and fields with zero
+// Hash returns a hash of what Save keeps of *v. It ignores the order of maps and of fields, and fields with zero
 // values. If emptyIsNil is set, empty slices and maps count as zero too.
 //
 // It also ignores two things that differ between correct replicas. One is whether a zone is the machine's local one. The
@@ -26,7 +26,7 @@ func hash(p *plan, v unsafe.Pointer, emptyIsNil bool) uint64 {
 		return sum
 	}
 	// A cycle has no bottom to begin at, but an encoding with sorted maps is the same on all replicas.
-	b, _ := encode(p, v, &encoder{sortable: math.MaxInt, hasher: newHasher(p, emptyIsNil)}) // Encode fails too
+	b, _ := encode(p, v, &encoder{sortable: math.MaxInt, hasher: newHasher(p, emptyIsNil)}) // Save fails too
 	return digest.Bytes(1, b)
 }
 
@@ -128,7 +128,7 @@ func (h *hasher) value(n *node, p unsafe.Pointer, depth int) (sum uint64) {
 		}
 	case kindBinary, kindOwn:
 		if !n.value(p).IsZero() {
-			if b, _ := n.marshal(p); n.zero == nil || !bytes.Equal(b, n.zero) { // Encode reports an error
+			if b, _ := n.marshal(p); n.zero == nil || !bytes.Equal(b, n.zero) { // Save reports an error
 				h.steps += int64(len(b))
 				return digest.Bytes(1, b)
 			}

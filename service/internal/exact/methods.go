@@ -89,7 +89,7 @@ func declares(t reflect.Type, find func(reflect.Type) (reflect.Method, bool)) bo
 
 // readsBack reports whether encoding/json can read what the MarshalJSON of a struct writes, and is not just for display.
 func readsBack(t reflect.Type) bool {
-	n, p := &node{t: t, methods: withJSON}, reflect.New(t).UnsafePointer()
+	n, p := &node{t: t, kind: kindOwn, methods: withJSON}, reflect.New(t).UnsafePointer()
 	text, err := n.marshal(p)
 	return err == nil && bytes.HasPrefix(text, []byte("{")) && n.unmarshal(tagJSON, text, p) == nil
 }
@@ -163,7 +163,39 @@ func (n *node) unmarshal(tag byte, b []byte, p unsafe.Pointer) (err error) {
 	if _, ok := v.(json.Unmarshaler); ok {
 		return json.Unmarshal(b, v)
 	}
+	if n.kind != kindOwn { // another type may have written the text
+		if err := stablejson.CheckFit(b, n.t); err != nil {
+			return err
+		}
+	}
 	strict := json.NewDecoder(bytes.NewReader(b))
 	strict.DisallowUnknownFields()
 	return strict.Decode(v)
+}
+
+// PromotedFromStandard reports whether a struct has a marshaller only because it embeds a type of the standard library,
+// such as time.Time, and returns that field. Nobody has then decided to omit the other fields.
+func PromotedFromStandard(t reflect.Type) (embedded stablejson.Member, ok bool) {
+	if t.Kind() != reflect.Struct || !stablejson.EncodesItself(t) || IsStandard(t.PkgPath()) {
+		return embedded, false
+	}
+
+	for _, f := range reflect.VisibleFields(t) {
+		inner := f.Type
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		switch {
+		case !f.Anonymous:
+		case inner.Kind() == reflect.Interface:
+			return embedded, false
+		case !WritesItself(inner):
+		case ok || !IsStandard(inner.PkgPath()):
+			return embedded, false
+		default:
+			embedded = stablejson.Member{Name: f.Name, Path: f.Name, Index: f.Index, Type: f.Type}
+			ok = true
+		}
+	}
+	return embedded, ok && !WritesItself(t)
 }

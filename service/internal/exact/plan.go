@@ -1,9 +1,11 @@
 // Package exact encodes, decodes and hashes Go values without changing them.
 //
 // It keeps unexported fields, keys of any plain type, the bits of floats, the bytes of strings, nil as distinct from
-// empty, time zones, and which pointers and maps are the same object, so also cycles. It leaves out mutexes and fields
-// tagged `json:"-"`. A struct with its own JSON or text methods is whatever those write, because they may leave out a
-// cache or rebuild an index. Slices that share an array, and pointers into other values, come back as copies.
+// empty, capacities, time zones, and which pointers and maps are the same object, so also cycles.
+//
+// It leaves out mutexes and fields tagged `json:"-"`. A struct with its own JSON or text methods is whatever those write,
+// because they may leave out a cache or rebuild an index. Slices that share an array, and pointers into other values,
+// come back as copies.
 //
 // No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
 // objects, gob also confuses nil with empty, and none can tell whether a field that the reader lacks holds data.
@@ -29,7 +31,7 @@ import (
 type kind uint8
 
 const (
-	kindUnkept kind = iota // only the zero value can be encoded
+	kindUnkept kind = iota // see encoder.unkept
 	kindIgnored
 	kindBool
 	kindInt
@@ -74,6 +76,11 @@ type field struct {
 	label  string // for errors
 	offset uintptr
 	seed   uint64
+
+	exported   bool
+	optional   bool   // JSON omits it if it is empty
+	privateTo  string // see plan.privateTo
+	dependency string // if privateTo is set: the prefix of path that leads to that package's outermost struct
 }
 
 // plan holds the nodes of a type and of all types in it.
@@ -186,7 +193,7 @@ func classify(t reflect.Type) (k kind, as reflect.Type, m methods) {
 		}
 		return kindStruct, nil, m
 	}
-	if m != 0 && !isStandard(t.PkgPath()) {
+	if m != 0 && !IsStandard(t.PkgPath()) {
 		return kindOwn, nil, m
 	}
 	if t.ConvertibleTo(reflect.TypeFor[time.Time]()) {
@@ -198,7 +205,7 @@ func classify(t reflect.Type) (k kind, as reflect.Type, m methods) {
 	for f := range t.Fields() {
 		// Private fields of the standard library may change with any release. These two packages have only plain values.
 		switch {
-		case f.Name == "_" || !isStandard(f.PkgPath) || f.PkgPath == "net/url" || f.PkgPath == "sync/atomic":
+		case f.Name == "_" || !IsStandard(f.PkgPath) || f.PkgPath == "net/url" || f.PkgPath == "sync/atomic":
 		case reflect.PointerTo(t).Implements(reflect.TypeFor[binaryCodec]()):
 			return kindBinary, t, 0
 		case m != 0:
@@ -215,8 +222,9 @@ func IsMutex(t reflect.Type) bool {
 	return t == reflect.TypeFor[sync.Mutex]() || t == reflect.TypeFor[sync.RWMutex]()
 }
 
-// isStandard looks for known names, because a user's module needs no dot in its path.
-func isStandard(path string) bool {
+// IsStandard reports whether a package belongs to the standard library. It looks for known names, because a user's
+// module needs no dot in its path.
+func IsStandard(path string) bool {
 	switch first, _, _ := strings.Cut(path, "/"); first {
 	case "bufio", "bytes", "container", "context", "crypto", "database", "encoding", "hash", "io", "log", "math", "net", "os",
 		"reflect", "regexp", "strings", "sync", "text", "time", "unique", "weak":
@@ -271,7 +279,7 @@ func (p *plan) fill(n *node) {
 		n.self = new(node)
 	case k == reflect.Struct:
 		n.kind = kindStruct
-		p.addFields(n, t, "", 0)
+		p.addFields(n, t, "", "", 0)
 	case k == reflect.Interface:
 		n.kind, n.problem = kindUnkept, "is an interface, whose dynamic type cannot be restored; "+leaveOut
 	default:
@@ -295,20 +303,23 @@ func hasAddress(t reflect.Type) bool {
 }
 
 // addFields flattens embedded structs as JSON does, so that a field can move into one.
-func (p *plan) addFields(n *node, t reflect.Type, prefix string, offset uintptr) {
+func (p *plan) addFields(n *node, t reflect.Type, prefix, dependency string, offset uintptr) {
 	for f := range t.Fields() {
 		if isLeftOut(f) {
 			continue
 		}
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if k, _, _ := classify(f.Type); f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && k == kindStruct {
-			p.addFields(n, f.Type, prefix+f.Name+".", offset+f.Offset)
+		name, tagged := storedName(f)
+		if k, _, _ := classify(f.Type); f.Anonymous && !tagged && f.Type.Kind() == reflect.Struct && k == kindStruct {
+			inner := dependency
+			if f.Type.PkgPath() != t.PkgPath() {
+				inner = prefix + f.Name + "."
+			}
+			p.addFields(n, f.Type, prefix+f.Name+".", inner, offset+f.Offset)
 			continue
 		}
-		if name == "" {
-			name = f.Name
-		}
-		one := field{p.nodeOf(f.Type), name, prefix + f.Name, prefix + f.Name, offset + f.Offset, digest.String(1, name)}
+		one := field{node: p.nodeOf(f.Type), name: name, path: prefix + f.Name, label: prefix + f.Name,
+			offset: offset + f.Offset, seed: digest.String(1, name), exported: f.IsExported(),
+			privateTo: p.privateTo(t, f), dependency: dependency, optional: strings.Contains(f.Tag.Get("json"), ",omit")}
 		if n.t.Name() != "" {
 			one.label = n.t.String() + "." + one.path
 		}
@@ -317,6 +328,14 @@ func (p *plan) addFields(n *node, t reflect.Type, prefix string, offset uintptr)
 		}
 		n.fields = append(n.fields, one)
 	}
+}
+
+// storedName returns the name under which a field is stored, and reports whether that is from its tag.
+func storedName(f reflect.StructField) (name string, tagged bool) {
+	if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+		return name, true
+	}
+	return f.Name, false
 }
 
 func isLeftOut(f reflect.StructField) bool {

@@ -2,12 +2,14 @@ package machine
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"fmt"
 	"math"
 	"math/big"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -16,34 +18,77 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
-// comparison finds the first place in which an argument or a result differs from what its JSON decodes to.
+// comparison finds the places in which an argument, a result or an event differs from what its JSON decodes to.
 //
 // It allows what the type itself asks for: omitempty makes an empty value nil, an interface receives the types of JSON,
-// and a struct's own methods decide what belongs to it. A time keeps its instant and its offset.
+// and a field may hide an embedded one. A time keeps its instant and its offset.
+//
+// What it finds is sent to clients and logged. It therefore never reads an unexported field, and never looks inside a
+// value that has a marshaller, except for those of the standard library.
 type comparison struct {
-	result    bool   // clients in other languages can read its large integers
-	path, why string // of the difference
-	depth     int
-	spelling  [][2]string // each json.RawMessage as it was decoded and as it was sent
+	result bool // clients in other languages can read its large integers
+
+	corrections []correction
+	bytes       int         // in corrections
+	where, why  string      // of the first difference
+	spelling    [][2]string // each json.RawMessage as it was decoded and as it was sent
+
+	path       []step
+	interfaces int // the number of interfaces on the path
 }
 
-const changes = "would change"
+// step leads from a value to one of its parts.
+type step struct {
+	kind   reflect.Kind // of the value; Slice also stands for an array
+	member *stablejson.Member
+	index  int
+	key    reflect.Value
+}
 
-func (c *comparison) require(same bool, why string) {
-	if !same && c.why == "" {
+const (
+	changes     = "would change"
+	invalidText = "is not valid UTF-8, and would change"
+)
+
+// differs records a difference at the current path.
+func (c *comparison) differs(why string, fix correction) {
+	var where, path strings.Builder
+	for _, s := range c.path {
+		name := pointerStep
+		switch s.kind {
+		case reflect.Struct:
+			name = escapeStep(stepName(s.member))
+			where.WriteString("." + s.member.Path)
+		case reflect.Slice:
+			name = strconv.Itoa(s.index)
+			where.WriteString("[" + name + "]")
+		case reflect.Map:
+			key := keyName(s.key)
+			name = escapeStep(key)
+			where.WriteString("[" + strconv.Quote(key) + "]")
+		}
+		path.WriteString("/" + name)
+	}
+
+	if c.why == "" {
+		c.where = where.String()
 		c.why = why
 	}
+	fix.Path = path.String()
+	c.corrections = append(c.corrections, fix)
+	c.bytes += len(fix.Path) + len(fix.JSON) + len(fix.Bytes)
 }
 
-// within compares the parts at a step of the path. back is invalid inside an interface.
-func (c *comparison) within(step func() string, sent, back reflect.Value) {
-	// A promoted MarshalJSON can hide a cycle from encoding/json.
-	if c.require(c.depth < depthMax, "is too deep"); c.why == "" {
-		c.depth++
-		if c.compare(sent, back); c.why != "" && c.depth < 20 {
-			c.path = step() + c.path
-		}
-		c.depth--
+// within calls visit for the parts at a step of the path.
+func (c *comparison) within(s step, visit func(sent, back reflect.Value), sent, back reflect.Value) {
+	switch {
+	case c.bytes > BytesMax: // the corrections cannot be sent anyway
+	case len(c.path) >= 2*depthMax: // a promoted MarshalJSON can hide a cycle from encoding/json
+		c.differs("is too deep", correction{})
+	default:
+		c.path = append(c.path, s)
+		visit(sent, back)
+		c.path = c.path[:len(c.path)-1]
 	}
 }
 
@@ -57,95 +102,194 @@ func open(v reflect.Value) reflect.Value {
 	return p
 }
 
+// compare compares a value with its decoded copy. Where there is no such copy, as inside an interface, back is sent
+// itself. That still finds what JSON cannot represent at all.
 func (c *comparison) compare(sent, back reflect.Value) {
 	sent = open(sent)
-	untyped := !back.IsValid()
-	if untyped {
-		back = sent
-	}
 	back = open(back)
-	part := func(v reflect.Value) reflect.Value {
-		if untyped {
-			return reflect.Value{}
-		}
-		return v
-	}
 	if c.compareKnown(sent, back) {
 		return
 	}
-	switch k := sent.Kind(); {
-	case k == reflect.String:
-		c.require(utf8.ValidString(sent.String()), "is not valid UTF-8, and would change")
-		c.require(sent.String() == back.String() || sent.Type() == reflect.TypeFor[json.Number](), changes)
-	case sent.CanFloat():
-		c.require(math.Float64bits(sent.Float()) == math.Float64bits(back.Float()), changes)
-	case untyped && !c.result && (sent.CanInt() || sent.CanUint()):
-		exactly := sent.CanInt() && new(big.Float).SetInt64(sent.Int()).MinPrec() <= 53 ||
-			sent.CanUint() && new(big.Float).SetUint64(sent.Uint()).MinPrec() <= 53
-		c.require(exactly, "is an integer in an interface, and would be rounded")
-	case k <= reflect.Uintptr:
-		c.require(sent.Equal(back), changes)
-	case k == reflect.Interface && !sent.IsNil():
-		c.compare(sent.Elem(), reflect.Value{})
-	case k == reflect.Pointer:
-		if c.require(sent.IsNil() == back.IsNil(), changes); c.why == "" && !sent.IsNil() {
-			c.compare(sent.Elem(), part(back.Elem()))
+
+	t := sent.Type()
+	if t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface {
+		if _, promoted := exact.PromotedFromStandard(t); promoted {
+			c.compareMembers(sent, back)
+			return
 		}
-	case k == reflect.Slice && sent.Type().Elem().Kind() == reflect.Uint8 && !exact.HasMethods(sent.Type()):
-		c.require(bytes.Equal(sent.Bytes(), back.Bytes()), changes)
-	case k == reflect.Slice || k == reflect.Array:
-		c.require(sent.Len() == back.Len(), changes)
-		for i := 0; i < sent.Len() && c.why == ""; i++ {
-			c.within(func() string { return fmt.Sprint("[", i, "]") }, sent.Index(i), part(back.Index(i)))
+		if stablejson.EncodesItself(t) {
+			c.checkOwnText(sent)
+			return
+		}
+		if stablejson.DecodesItself(t) { // it may change the value on purpose
+			back = sent
+		}
+	}
+
+	switch k := t.Kind(); {
+	case k == reflect.String && !utf8.ValidString(sent.String()):
+		c.differs(invalidText, correction{Bytes: []byte(sent.String())})
+	case sent.CanFloat() && math.Float64bits(sent.Float()) != math.Float64bits(back.Float()):
+		c.differs(changes, correction{JSON: strconv.AppendFloat(nil, sent.Float(), 'g', -1, t.Bits())})
+	case c.interfaces > 0 && !c.result && exceedsFloat(sent):
+		c.differs("is an integer in an interface, and would be rounded", correction{})
+	case k == reflect.Interface && !sent.IsNil():
+		c.interfaces++
+		c.compare(sent.Elem(), sent.Elem())
+		c.interfaces--
+	case k == reflect.Pointer && !sent.IsNil():
+		c.comparePointers(sent, back)
+	case (k == reflect.Slice || k == reflect.Array) && t.Elem().Kind() != reflect.Uint8:
+		for i := range min(sent.Len(), back.Len()) {
+			c.within(step{kind: reflect.Slice, index: i}, c.compare, sent.Index(i), back.Index(i))
 		}
 	case k == reflect.Map:
-		c.require(sent.Len() == back.Len(), "has keys that would change")
-		for key, value := range sent.Seq2() {
-			// A key that is not found has an address inside, as a time has, or is not valid UTF-8.
-			step, other := func() string { return fmt.Sprintf("[%.40q]", fmt.Sprint(key)) }, back.MapIndex(key)
-			if !other.IsValid() || untyped {
-				c.require(key.Kind() == reflect.Struct || untyped, "has keys that would change")
-				c.within(step, key, reflect.Value{})
-			}
-			c.within(step, value, part(other))
-		}
+		c.compareMaps(sent, back)
 	case k == reflect.Struct:
-		for _, f := range fieldsOf(sent.Type()) {
-			if info := sent.Type().Field(f.index); !exact.IsMutex(info.Type) && (!untyped || info.IsExported() || f.inline) {
-				c.within(func() string { return "." + info.Name }, sent.Field(f.index), part(back.Field(f.index)))
-			}
+		c.compareMembers(sent, back)
+	}
+}
+
+func exceedsFloat(v reflect.Value) bool {
+	return v.CanInt() && new(big.Float).SetInt64(v.Int()).MinPrec() > 53 ||
+		v.CanUint() && new(big.Float).SetUint64(v.Uint()).MinPrec() > 53
+}
+
+// resend records the JSON of a part that has not arrived at all, and then whatever that JSON changes.
+func (c *comparison) resend(sent, _ reflect.Value) {
+	sent = open(sent)
+	back := reflect.New(sent.Type())
+	text, err := stablejson.Marshal(sent.Addr().Interface(), false)
+	c.differs(changes, correction{JSON: text})
+	if err == nil && json.Unmarshal(text, back.Interface()) == nil {
+		c.compare(sent, back.Elem())
+	}
+}
+
+func (c *comparison) comparePointers(sent, back reflect.Value) {
+	switch {
+	case c.interfaces > 0: // the receiver has no pointer here
+		c.compare(sent.Elem(), sent.Elem())
+	case !back.IsNil():
+		c.within(step{kind: reflect.Pointer}, c.compare, sent.Elem(), back.Elem())
+	case !stablejson.EncodesItself(sent.Type().Elem()):
+		c.within(step{kind: reflect.Pointer}, c.resend, sent.Elem(), back)
+	}
+}
+
+func (c *comparison) compareMaps(sent, back reflect.Value) {
+	const keysChange = "has keys that would change"
+	keyType := sent.Type().Key()
+	visit := c.compare
+	for key := range sent.Seq() {
+		if isPlainString(keyType) && !utf8.ValidString(key.String()) { // it may have replaced another key
+			c.differs(keysChange, correction{JSON: []byte("{}")})
+			visit = c.resend
+			break
+		}
+		if at, ok := reflect.TypeAssert[time.Time](key); ok && offsetOf(at)%60 != 0 {
+			c.differs(keysChange, correction{})
+			return
+		}
+	}
+
+	ownKeys := stablejson.EncodesItself(keyType) || stablejson.DecodesItself(keyType)
+	if ownKeys && !isPlainString(keyType) && sent.Len() != back.Len() { // their methods have merged some entries
+		return
+	}
+	for key, value := range sent.Seq2() {
+		other := back.MapIndex(key)
+		if !other.IsValid() || ownKeys {
+			other = value
+		}
+		c.within(step{kind: reflect.Map, key: key}, visit, value, other)
+	}
+}
+
+func (c *comparison) compareMembers(sent, back reflect.Value) {
+	_, promoted := exact.PromotedFromStandard(sent.Type())
+	members := membersOf(sent.Type())
+	for i := range members {
+		m := &members[i]
+		part, err := sent.FieldByIndexErr(m.Index)
+		if err != nil || part.IsZero() && !part.CanFloat() || m.OmitZero && omitsItself(open(part)) {
+			continue
+		}
+		other, err := back.FieldByIndexErr(m.Index)
+		if err != nil {
+			other = reflect.Zero(m.Type)
+		}
+
+		// Of a struct with a promoted marshaller, JSON has only the first member.
+		switch dropped := m.Ambiguous || promoted && i > 0; {
+		case !dropped:
+			c.within(step{kind: reflect.Struct, member: m}, c.compare, part, other)
+		case c.interfaces == 0 && (!part.CanFloat() || math.Float64bits(part.Float()) != 0):
+			c.within(step{kind: reflect.Struct, member: m}, c.resend, part, other)
 		}
 	}
 }
 
-// compareKnown compares values whose fields or elements do not matter, and reports whether these are such values.
+// omitsItself reports whether the method IsZero keeps a field with the option omitzero out of the JSON.
+func omitsItself(v reflect.Value) bool {
+	if v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
+		v = v.Addr()
+	}
+	own, ok := reflect.TypeAssert[interface{ IsZero() bool }](v)
+	return ok && own.IsZero()
+}
+
+// checkOwnText checks that JSON can carry what a value's MarshalText writes.
+func (c *comparison) checkOwnText(sent reflect.Value) {
+	own, ok := reflect.TypeAssert[encoding.TextMarshaler](sent.Addr())
+	if !ok || sent.Addr().Type().Implements(jsonMarshaler) {
+		return
+	}
+	if text, err := own.MarshalText(); err == nil && !utf8.Valid(text) {
+		c.differs(invalidText, correction{Bytes: text})
+	}
+}
+
+// compareKnown compares the types of the standard library whose JSON is inexact, and reports whether sent has one.
 func (c *comparison) compareKnown(sent, back reflect.Value) bool {
 	switch a := sent.Addr().Interface().(type) {
 	case *time.Time:
-		b := back.Interface().(time.Time)
-		_, offsetA := a.Zone()
-		_, offsetB := b.Zone()
-		c.require(a.Equal(b) && offsetA == offsetB, changes)
+		if b := back.Interface().(time.Time); !a.Equal(b) || offsetOf(*a) != offsetOf(b) {
+			c.differs(changes, correction{Bytes: fmt.Appendf(nil, timeFormat, a.Unix(), a.Nanosecond(), offsetOf(*a))})
+		}
 	case *big.Float:
-		c.require(a.Cmp(back.Addr().Interface().(*big.Float)) == 0, "would be rounded")
+		if a.Cmp(back.Addr().Interface().(*big.Float)) != 0 {
+			encoding, _ := a.GobEncode() // it cannot fail
+			c.differs("would be rounded", correction{Bytes: encoding})
+		}
 	case *json.RawMessage:
-		if text := strings.Trim(string(*a), blankDigits); text != "" && text != string(back.Bytes()) {
-			c.spelling = append(c.spelling, [2]string{string(back.Bytes()), text})
-			c.require(len(back.Bytes()) > 0, changes)
+		text := bytes.Trim(*a, blankDigits)
+		if len(text) > 0 && !bytes.Equal(text, bytes.Trim(back.Bytes(), blankDigits)) {
+			c.spelling = append(c.spelling, [2]string{string(back.Bytes()), string(text)})
+			c.differs("has a json.RawMessage that would lose its spaces", correction{Bytes: text})
 		}
 	default:
-		if !exact.HasMethods(sent.Type()) {
-			return false
-		}
-		if sent.CanInt() || sent.CanUint() {
-			c.require(sent.Equal(back), changes)
-			return true
-		}
-		x, _ := stablejson.Marshal(a, false) // it has been encoded before
-		y, _ := stablejson.Marshal(back.Addr().Interface(), false)
-		slices.Sort(x) // the methods may write a set in any order
-		slices.Sort(y)
-		c.require(bytes.Equal(x, y), changes)
+		return false
 	}
 	return true
+}
+
+func offsetOf(t time.Time) int {
+	_, offset := t.Zone()
+	return offset
+}
+
+// membersOf returns the members of a struct. The field that exact.PromotedFromStandard finds comes first.
+func membersOf(t reflect.Type) []stablejson.Member {
+	embedded, promoted := exact.PromotedFromStandard(t)
+	if !promoted {
+		return stablejson.Members(t)
+	}
+	members := []stablejson.Member{embedded}
+	for _, m := range stablejson.Members(t) {
+		if !slices.Equal(m.Index, embedded.Index) {
+			members = append(members, m)
+		}
+	}
+	return members
 }

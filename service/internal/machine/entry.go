@@ -4,15 +4,18 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"time"
+	"unsafe"
 )
 
-// Entry has the fields of service.Entry.
+// Entry is what an operation gets to know about its log entry; see service.Entry.
 type Entry struct {
 	Index   uint64
 	Time    time.Duration
 	Version uint32
 	Date    time.Time
 	Scope   *Scope
+	// Strict makes an argument with an unknown field a BadArgument.
+	Strict bool
 }
 
 // stamp is what the proposer of a command chooses for all replicas. The zero value stands for an entry without one.
@@ -88,10 +91,32 @@ func (c *calendar) advance(s stamp, now time.Duration) {
 // Scope is what the code of a service can use while one entry is being applied: its random numbers and its events. An
 // Entry that was kept beyond that behaves like one without a scope, as it does after a restore.
 type Scope struct {
+	mark   byte // must be first; see ScopeRef
 	index  uint64
 	seed   [3]uint64
 	random *rand.Rand // nil until it is used
 	events []Event
+}
+
+// ScopeRef refers to a Scope from a service.Entry. A command may print its entry into the state, and package fmt would
+// print a pointer as an address, which differs between replicas. So the reference is a string whose only byte is the
+// scope's mark. The empty string refers to no scope; any other must come from Ref.
+type ScopeRef string
+
+// Ref returns a reference to s, which may be nil.
+func (s *Scope) Ref() ScopeRef {
+	if s == nil {
+		return ""
+	}
+	return ScopeRef(unsafe.String(&s.mark, 1))
+}
+
+// Scope is the inverse of Ref.
+func (r ScopeRef) Scope() *Scope {
+	if r == "" {
+		return nil
+	}
+	return (*Scope)(unsafe.Pointer(unsafe.StringData(string(r))))
 }
 
 // Rand returns the random numbers of the entry at index. s may be nil.
@@ -122,7 +147,7 @@ func (m *Machine[S]) begin(index, now uint64, command []byte) (Entry, []byte) {
 	if m.Revised() || m.RevisionOf(command) != 0 { // before that, a stamp is as malformed as it is to older builds
 		s, command = cutStamp(command)
 	}
-	m.scope = Scope{index: index, seed: [3]uint64{s.seed[0], s.seed[1], m.HistoryID}}
+	m.scope = Scope{mark: '-', index: index, seed: [3]uint64{s.seed[0], s.seed[1], m.HistoryID}}
 	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Scope: &m.scope}
 	e.Version, _ = m.Versions()
 	if m.feed.calendar.advance(s, e.Time); m.feed.calendar.date != 0 {
@@ -135,7 +160,7 @@ func (m *Machine[S]) begin(index, now uint64, command []byte) (Entry, []byte) {
 
 // end publishes the events of the entry, and wakes the waiting queries.
 func (m *Machine[S]) end() {
-	if len(m.scope.events) > 0 && m.Err() != nil { // the replica halts, and what it has done may be wrong
+	if m.unexecuted != nil || len(m.scope.events) > 0 && m.Err() != nil { // the replica halts, and what it has done may be wrong
 		return
 	}
 	for _, e := range m.scope.events {

@@ -36,6 +36,9 @@ type Batch struct {
 	JSON  string // an array, on one line
 }
 
+// lost reports whether b only marks an entry whose events cannot be encoded. Readers get the batches before it.
+func (b Batch) lost() bool { return b.Index != 0 && b.JSON == "" }
+
 func (b Batch) bytes() int { return len(b.JSON) + batchOverhead }
 
 // Feed is what waiting clients observe: that the state may have changed, and the latest events. The state machine never
@@ -102,7 +105,7 @@ func (f *Feed) publish(index uint64, events []Event) {
 		}
 		switch {
 		case lost:
-			s.reset(index, nil)
+			s.add(Batch{Index: index})
 		case text.Len() > 0:
 			s.add(Batch{index, text.String() + "]"})
 		default:
@@ -168,15 +171,19 @@ func (s *Stream) Next(from uint64) (b Batch, complete bool, oldest uint64) {
 	if i, _ := slices.BinarySearchFunc(s.batches, from, func(b Batch, from uint64) int { return cmp.Compare(b.Index, from) }); i < len(s.batches) {
 		b = s.batches[i]
 	}
+	if b.lost() {
+		return Batch{}, false, b.Index + 1
+	}
 	return b, true, 0
 }
 
-// latest returns a copy of the last batches that fit into a size, and their floor.
+// latest returns a copy of the last batches that fit into a size and have no gap, and their floor.
 func (s *Stream) latest(bytes int) (floor uint64, batches []Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, b := range slices.Backward(s.batches) {
-		if bytes -= b.bytes(); bytes < 0 {
+		bytes -= b.bytes()
+		if bytes < 0 || b.lost() {
 			return b.Index, slices.Clone(s.batches[i+1:])
 		}
 	}

@@ -87,6 +87,10 @@ func TestStreamsHaveNoSilentGaps(t *testing.T) {
 	wantEvents(t, copyOfEmitter(t, m), 1, "1[1,2] 5[5]")
 	m.Apply(7, 0, emit("7 bad"), nil)
 	wantEvents(t, m, 7, "compacted before 8")
+	wantEvents(t, copyOfEmitter(t, m), 6, "compacted before 8")
+	if b, complete, _ := m.Feed().Stream("s").Next(2); !complete || b.JSON != "[5]" {
+		t.Errorf("an event that cannot be encoded has replaced the one before it by %+v", b)
+	}
 	m.Apply(8, 0, emit("8"), nil)
 	m.Fork(100, 0)
 	wantEvents(t, copyOfEmitter(t, m), 9, "compacted before 101")

@@ -55,7 +55,8 @@ func checkNothingLost[S any](text []byte, hash uint64, unknown error) error {
 }
 
 const lossAdvice = "check that it belongs to this service, give a renamed field its old name in a json tag, and leave a new " +
-	"field empty until its version is in effect"
+	"field empty until its version is in effect. To remove a retired field, first run the earlier build, and take a " +
+	"snapshot at each replica (kvctl snapshot) after Upgrade has emptied the field"
 
 // skipped decodes any value to nothing.
 type skipped struct{}

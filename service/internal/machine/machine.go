@@ -3,6 +3,7 @@
 package machine
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -33,6 +34,9 @@ type Op[S any] struct {
 	Argument, Result reflect.Type
 	// Check validates an encoded argument before it enters the log.
 	Check func(argument []byte) error
+	// Decode returns a pointer to the argument that Run would get, or the reason for its BadArgument. strict refuses
+	// unknown fields.
+	Decode func(argument []byte, strict bool) (any, error)
 	// Run returns a status, and the encoded result or a message.
 	Run func(state *S, e Entry, argument []byte) (Status, []byte)
 }
@@ -48,6 +52,8 @@ type Definition[S any] struct {
 	JSON bool
 	// Hooks returns the optional methods of a state.
 	Hooks func(*S) Hooks
+	// Rebuild, if not nil, completes a state that is new or has been restored.
+	Rebuild func(*S)
 	// Serve and Call are for package servicetest. Serve serves HTTP clients until ctx is done, and Call makes one call
 	// through a new client.
 	Serve func(ctx context.Context, s *server.Server, l net.Listener) error
@@ -80,6 +86,10 @@ type Machine[S any] struct {
 	Live bool
 	// Founded, if set, is the date at log time zero, for a host that does not stamp commands.
 	Founded time.Time
+	// FirstVersion is the lowest version of which this build is known to have all fields of all arguments. From there
+	// on, an unknown field comes from a newer build, which ignores it too until its own version is in effect. In an
+	// entry of a lower version, the field may have been renamed or removed, so the machine halts.
+	FirstVersion uint32
 
 	// Logger receives the mistakes of the service.
 	Logger *slog.Logger
@@ -99,13 +109,16 @@ type Machine[S any] struct {
 	feed     *Feed
 	scope    Scope // of the last entry
 	disk     disk
-	missing  error // the log has a command that this build has dropped
+
+	unexecuted error // the log has a command that this build cannot execute
+	executing  activity
 
 	// These belong to the default snapshot and digest; see state.go.
 	fitsJSON   bool   // commit 3456f39 accepts the type of the state
 	used       bool   // a command has run; it matters only while there is no history ID
 	initial    uint64 // the exact digest of the initial state
 	stateBytes int
+	forked     bool // no entry has followed Fork, whose snapshot must succeed for the replica to start
 }
 
 var _ interface {
@@ -131,9 +144,11 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
 			SessionTicks: uint64(sessionTime / tick)}}
 	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
+	m.FirstVersion = d.Version
 	m.feed = newFeed(slices.Sorted(maps.Keys(d.Streams)))
 	m.section = m.feed
 	m.fitsJSON = CheckJSON(reflect.TypeFor[S](), true) == nil
+	m.rebuild()
 	if m.hooks.Digest == nil {
 		m.initial = m.exactDigest()
 	}
@@ -143,9 +158,16 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 	return m, nil
 }
 
+func (m *Machine[S]) rebuild() {
+	if m.Definition.Rebuild != nil {
+		m.Definition.Rebuild(m.State)
+	}
+}
+
 // Apply implements replica.StateMachine.
 func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 	m.disk.note(len(command))
+	m.forked = false
 	e, command := m.begin(index, now, command)
 	reply = m.apply(e, now, command, reply)
 	m.end()
@@ -155,6 +177,7 @@ func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 func (m *Machine[S]) apply(e Entry, now uint64, command, reply []byte) []byte {
 	m.sessions.Expire(m.limits, now)
 	m.maybeFire(e, now)
+	m.executing = activity{method: "Upgrade"} // unless the entry is a call
 	if c, ok := DecodeCall(command); ok && command[0] == kindCall {
 		return m.call(&c, e, now, reply)
 	}
@@ -184,6 +207,7 @@ const stalledPause = time.Second
 
 func (m *Machine[S]) maybeFire(e Entry, now uint64) {
 	due := func() bool {
+		m.executing = activity{method: "Due"}
 		at, ok := m.hooks.Due()
 		return ok && at <= e.Time
 	}
@@ -191,6 +215,7 @@ func (m *Machine[S]) maybeFire(e Entry, now uint64) {
 		m.Stalled = false
 		return
 	}
+	m.executing = activity{method: "Fire"}
 	m.hooks.Fire(e)
 	stalled := due()
 	if stalled && !m.Stalled {
@@ -201,11 +226,14 @@ func (m *Machine[S]) maybeFire(e Entry, now uint64) {
 
 func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 	m.used = true
+	m.executing = activity{command: c.Name}
+	e.Strict = e.Version < m.FirstVersion
 	execute := func(reply []byte) []byte { return m.run(c, e, false, reply) }
 	if c.Session == 0 {
 		return execute(reply)
 	}
 	request := session.Request{Session: c.Session, Serial: c.Serial, Fingerprint: c.fingerprint()}
+	start := len(reply)
 	reply, outcome := m.sessions.Apply(m.limits, request, now, reply, execute)
 	switch outcome.Verdict {
 	case session.Unknown:
@@ -215,30 +243,33 @@ func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 	case session.Reused:
 		return append(reply, byte(SerialReused))
 	}
+	if m.Definition.JSON && len(reply) > start && Status(reply[start]) == OK {
+		return bytes.TrimRight(reply, blankDigits) // v0.3.0 may have stored the reply; see CutResult
+	}
 	return reply
 }
 
-// run answers an operation of a later version exactly as a build does that lacks it.
+// run answers a query of a later version exactly as a build does that lacks it.
 func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 	op := m.Definition.Ops[c.Name]
-	// Replicas propose only commands that their builds have. A newer build that skipped one would silently lose its
-	// effect, because the states of different builds are not compared.
-	if !read && (op == nil || op.Read) && e.Version < m.Supported && m.missing == nil {
-		m.missing = fmt.Errorf("service: entry %d has the command %.64q of version %d, which this build lacks; run a build "+
-			"that has it under that name", e.Index, c.Name, e.Version)
-	}
 	if op == nil || op.Read != read || op.Since > e.Version {
+		if !read {
+			m.halt(c, e)
+		}
 		return strconv.AppendUint(append(reply, byte(NoSuchOp)), uint64(e.Version), 10)
 	}
 	emitted := len(m.scope.events)
 	status, result := op.Run(m.State, e, c.Argument)
+	if status == BadArgument && !read {
+		m.halt(c, e)
+	}
 	if r, rejected := RejectionOf(status, result); rejected && !read {
 		if m.scope.events = m.scope.events[:emitted]; !m.Revised() { // older builds would get the reply from a session
 			status, result = Rejection{Message: r.Message}.Encode()
 		}
 	}
-	if status == OK && m.Definition.JSON && m.inherited() && !m.Revised() { // as the older members reply
-		result = plainResult(result)
+	if status == OK && m.Definition.JSON {
+		result = m.compatibleResult(result, read)
 	}
 	if len(result) > BytesMax && status == OK {
 		status, result = BadResult, fmt.Appendf(nil, "the result has %d bytes, and the limit is %d", len(result), BytesMax)
@@ -246,6 +277,19 @@ func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 		result = result[:BytesMax]
 	}
 	return append(append(reply, byte(status)), result...)
+}
+
+// compatibleResult returns a result in a form that all members understand. They pass on each other's replies to
+// commands, but answer queries themselves.
+func (m *Machine[S]) compatibleResult(result []byte, read bool) []byte {
+	if m.inherited() && !m.Revised() {
+		text, _ := CutResult(result)
+		return plainResult(text)
+	}
+	if !read && m.revision < revisionCorrections {
+		result, _ = CutResult(result)
+	}
+	return result
 }
 
 // Query implements replica.StateMachine. A query changes nothing, so the replica survives its panic.
@@ -320,12 +364,13 @@ func (m *Machine[S]) History() (id, epoch uint64) { return m.HistoryID, m.epoch 
 func (m *Machine[S]) Fork(index, history uint64) {
 	m.HistoryID, m.epoch, m.sessions = cmp.Or(history, m.HistoryID), index, session.NewTable()
 	m.feed.fork(index)
+	m.forked = true
 	m.disk.dirty = true
 }
 
 // Err implements replica.Fallible.
 func (m *Machine[S]) Err() error {
-	if err := cmp.Or(m.missing, m.disk.err); err != nil || m.hooks.Err == nil {
+	if err := cmp.Or(m.unexecuted, m.disk.err); err != nil || m.hooks.Err == nil {
 		return err
 	}
 	return m.hooks.Err()

@@ -102,15 +102,15 @@ func TestUnknownFields(t *testing.T) {
 	}
 }
 
-// An older build refuses a command that it lacks, and a newer one halts. A query never causes a halt.
+// A build of any version halts at a command that it lacks. A query never causes a halt.
 func TestMissingCommand(t *testing.T) {
 	call := (&Call{Name: "remove"}).Encode()
-	for supported, halts := range map[uint32]bool{1: false, 2: true} {
+	for _, supported := range []uint32{1, 2} {
 		m := newStock(t, supported)
 		if m.Query(call, nil); m.Err() != nil {
 			t.Error(m.Err())
 		}
-		if reply := m.Apply(1, 1, call, nil); Status(reply[0]) != NoSuchOp || (m.Err() != nil) != halts {
+		if reply := m.Apply(1, 1, call, nil); Status(reply[0]) != NoSuchOp || m.Err() == nil {
 			t.Errorf("a build of version %d: %q, %v", supported, reply, m.Err())
 		}
 	}
@@ -201,5 +201,56 @@ func TestRecordsOfADurableState(t *testing.T) {
 	}
 	if cluster, digest := open().Anchor(); cluster != 7 || digest != 11 {
 		t.Errorf("format 2 opens with the anchor (%d, %d)", cluster, digest)
+	}
+}
+
+// v0.3.0 has stored replies whose white space holds what their marshallers omit.
+func TestStoredReplyLosesItsWhiteSpace(t *testing.T) {
+	old := newStock(t, 1)
+	old.Definition.Ops["add"].Run = func(*stock, Entry, []byte) (Status, []byte) {
+		return OK, appendBlank([]byte(`"***"`), []byte("hunter2"))
+	}
+	old.Apply(1, 1, Register(newHistory), nil)
+	stored := old.Apply(2, 1, []byte(goldenCall), nil)
+
+	m := newStock(t, 1)
+	m.Definition.JSON = true
+	must(0, m.Restore(bytes.NewReader(must(snapshotOf(old)))))
+	forwarded, _ := CutResult(stored)
+	if retry := m.Apply(3, 1, []byte(goldenCall), nil); string(retry) != `="***"` || !bytes.Equal(forwarded, retry) {
+		t.Errorf("a retry gets %q, and a client of a follower %q", retry, forwarded)
+	}
+}
+
+// A running replica halts at a command that it cannot execute, whatever the reason.
+func TestUnexecutableCommand(t *testing.T) {
+	for want, op := range map[string]*Op[stock]{
+		"lacks that command": {Read: true},
+		"remove Since":       {Since: 2},
+		"refuses its argument": {
+			Run:    func(*stock, Entry, []byte) (Status, []byte) { return BadArgument, nil },
+			Decode: func([]byte, bool) (any, error) { return nil, strconv.ErrSyntax },
+		},
+	} {
+		m := newStock(t, 2)
+		m.Definition.Ops["add"] = op
+		m.Apply(7, 1, (&Call{Name: "add"}).Encode(), nil)
+		if err := m.Sync(); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), `"add" of entry 7`) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestJSONSnapshotIsNotRounded(t *testing.T) {
+	type state struct {
+		Sum  map[string]float64
+		Pair [2]int
+	}
+	m := &Machine[state]{fresh: func() *state { return new(state) }}
+	for text, fits := range map[string]bool{`{"Sum":{"a":1200,"b":1e-7,"c":0.1,"d":-0}}`: true,
+		`{"Sum":{"a":9007199254740993}}`: false, `{"Pair":[1,2,3]}`: false} {
+		if _, err := m.load([]byte(text), 0); (err == nil) != fits {
+			t.Errorf("%s: %v", text, err)
+		}
 	}
 }

@@ -4,13 +4,17 @@ import "math/rand/v2"
 
 // The cluster version belongs to the service's author, so this package gates its own formats with a revision. Package
 // server raises it once every member supports it. At revision 0, a replica proposes and saves only what commit 3456f39
-// understands.
-const revisionLatest = 1
+// understands. Revision 1 adds stamps, typed errors and snapshot format 3. From revision 2 on, the reply to a command may
+// have corrections, which v0.3.0 would pass on to its clients as part of the result.
+const (
+	revisionCorrections = 2
+	revisionLatest      = 2
+)
 
 // Revise is the command that puts the latest revision into effect. It must not be modified.
 var Revise = []byte{kindRevise, revisionLatest}
 
-// Revised reports whether revision 1 is in effect.
+// Revised reports whether revision 1 or a later one is in effect.
 func (m *Machine[S]) Revised() bool { return m.revision > 0 }
 
 // StartRevised puts the latest revision into effect on a new machine, for a simulator that does not propose Revise. A

@@ -17,7 +17,7 @@ import (
 //
 //	"SWSV" u8(2) u32(len(header)) u64(hash) header state
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
-//	         and in format 3, which revision 1 writes: uvarint(revision) section
+//	         and in format 3, from revision 1 on: uvarint(revision) section
 //
 // state is an encoding of package exact, JSON (see state.go), or whatever the state's own Snapshot writes. hash is
 // hashOfExact, hashOf (see checkNothingLost), or zero. Format 1 has no hash. The log's checksums cover all of it.
@@ -196,6 +196,27 @@ func (s *snapshot) Close() error {
 
 // Restore implements replica.StateMachine.
 func (m *Machine[S]) Restore(r io.Reader) error {
+	if err := m.restore(r); err != nil {
+		return err
+	}
+	m.rebuild()
+	return nil
+}
+
+// TrySnapshot returns the version in a snapshot, or the error with which Restore would refuse it. It does not change m.
+// Of a state that writes its own snapshots, it checks only the part that this package has written.
+func (m *Machine[S]) TrySnapshot(r io.Reader) (version uint32, err error) {
+	trial := &Machine[S]{Definition: m.Definition, fresh: m.fresh, section: newFeed(nil)}
+	trial.Supported = m.Supported
+	if m.hooks.Restore != nil {
+		trial.hooks.Restore = func(io.Reader) error { return nil }
+	}
+	err = trial.restore(r)
+	version, _ = trial.Versions()
+	return version, err
+}
+
+func (m *Machine[S]) restore(r io.Reader) error {
 	m.disk.dirty, m.disk.restored = true, true
 	var prefix [prefixBytes]byte
 	n, err := io.ReadFull(r, prefix[:hashOffset])

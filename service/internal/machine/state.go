@@ -8,14 +8,15 @@ import (
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // This file has the default snapshot and the default digest. Both are those of package exact, except where commit 3456f39
 // may still be a member, or has been one:
 //
-//   - At revision 0, a snapshot is the JSON that 3456f39 restores. If that loses something, the exact encoding follows as
-//     white space.
+//   - At revision 0, a snapshot is the JSON that 3456f39 restores. The exact encoding follows as white space, unless
+//     3456f39 has founded the cluster and the JSON loses nothing.
 //   - The replicas of a cluster that 3456f39 has founded have each restored JSON at another index, so their states may
 //     differ in whatever JSON changes. They keep the digest that overlooks those differences, until a restore from a
 //     backup gives all of them one state and a new history ID.
@@ -23,7 +24,7 @@ import (
 // CheckState returns an error that names a part of S that default snapshots cannot keep, if there is one.
 func CheckState[S any]() error {
 	t := reflect.TypeFor[S]()
-	// Behind an embedded type's MarshalJSON, 3456f39 has accepted anything. A snapshot fails if such a field is in use.
+	// Behind a marshaller, 3456f39 has accepted anything. Definition.Warnings names such a field.
 	if err := exact.Check[S](); err != nil && CheckJSON(t, true) != nil {
 		return err
 	}
@@ -66,8 +67,8 @@ type saved[S any] struct {
 
 func (m *Machine[S]) save() *saved[S] {
 	s := &saved[S]{verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
-		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID == 0}
-	s.encoding, s.sure, s.err = exact.Save(m.State, m.stateBytes+m.stateBytes/8)
+		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
+	s.encoding, s.sure, s.err = exact.Save(m.State, m.stateBytes+m.stateBytes/8, !m.forked)
 	if s.err == nil {
 		m.stateBytes = len(s.encoding)
 	}
@@ -144,11 +145,22 @@ func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
 		encoding = content
 	} else if !hidden {
 		m.used, m.stateBytes = true, len(content)
-		return state, decodeState(content, hash, state)
+		if err := decodeState(content, hash, state); err != nil || hashOf(reflect.ValueOf(state).Elem()) == hash {
+			return state, err
+		}
+		if err := stablejson.CheckFit(content, reflect.TypeFor[S]()); err != nil {
+			return nil, fmt.Errorf("%w; %s", err, schema.StateAdvice)
+		}
+		return state, nil
 	}
 	m.used, m.stateBytes = hash == hashOfHistoryless, len(encoding)
-	if err = exact.Decode(encoding, state); errors.Is(err, exact.ErrLoss) {
+	switch err = exact.Decode(encoding, state); {
+	case errors.Is(err, exact.ErrLoss):
 		err = fmt.Errorf("%w; %s", err, lossAdvice)
+	case errors.Is(err, exact.ErrRetyped):
+		err = fmt.Errorf("%w; %s", err, schema.StateAdvice)
+	case errors.Is(err, exact.ErrDependency):
+		err = fmt.Errorf("%w; %s", err, schema.DependencyAdvice)
 	}
 	return state, err
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,7 +39,7 @@ type book struct {
 func newBook(t *testing.T, history uint64, revised bool, b book) *Machine[book] {
 	fresh := func() *book { return new(book) }
 	m := must(New(&Definition[book]{Hooks: func(*book) Hooks { return Hooks{} }}, fresh(), fresh, time.Millisecond))
-	if m.Apply(1, 1, Register(history), nil); revised && string(m.Apply(2, 1, Revise, nil)) != "=" {
+	if m.Apply(1, 1, Register(history), nil); revised && string(m.Apply(2, 1, []byte{kindRevise, 1}, nil)) != "=" {
 		t.Fatal("the revision is refused")
 	}
 	*m.State = b
@@ -77,7 +78,7 @@ func TestSnapshotsAcrossTheRevision(t *testing.T) {
 				if old, err := restoreAsRelease(snapshot); (err != nil) != revised || !revised && old.Rate != 2 {
 					t.Errorf("history %d, revised %t: the release restores %+v; error: %v", history, revised, old, err)
 				}
-				if _, _, blank := cutBlank(snapshot); blank != (i == 1 && !revised) {
+				if _, _, blank := cutBlank(snapshot); blank != ((i == 1 || history == newHistory) && !revised) {
 					t.Errorf("history %d, revised %t: the snapshot is %q", history, revised, snapshot)
 				}
 			}
@@ -133,11 +134,12 @@ func TestSwitchToASnapshotter(t *testing.T) {
 
 // These files must never be regenerated.
 func TestGoldenSnapshots(t *testing.T) {
-	want := book{[]posting{{time.Unix(5, 0).UTC(), 77}}, []byte(`{"a": "<"}`), 2}
+	want := book{[]posting{{time.Unix(5, 0).UTC(), 77}}, append(make([]byte, 0, 20), `{"a": "<"}`...), 2}
 	for name, revised := range map[string]bool{"testdata/format2-exact.bin": false, "testdata/format3.bin": true} {
 		m := newBook(t, newHistory, revised, want)
 		golden, restored := must(os.ReadFile(name)), newBook(t, 1, false, book{})
-		if got := must(snapshotOf(m)); !bytes.Equal(got, golden) {
+		withNotes := must(os.ReadFile(strings.Replace(name, ".bin", "-notes.bin", 1)))
+		if got := must(snapshotOf(m)); !bytes.Equal(got, withNotes) {
 			t.Errorf("%s: got %q", name, got)
 		}
 		if err := restored.Restore(bytes.NewReader(golden)); err != nil || !reflect.DeepEqual(*restored.State, want) {

@@ -22,47 +22,48 @@ import (
 
 // MarshalArgument returns the JSON of *v, or an error that names the field that would arrive changed.
 func MarshalArgument[T any](v *T) ([]byte, error) {
-	text, changed, err := marshalValue(v, false)
-	return text, errors.Join(err, changed)
+	text, c, err := marshalValue(v, false)
+	if err == nil && len(c.corrections) > 0 {
+		err = changeOf[T](c)
+	}
+	return text, err
 }
 
-// MarshalResult returns the JSON of *v. It is too late to refuse a command, so if JSON changes the result, its exact
-// encoding follows as white space. That is empty if there is none.
+// MarshalResult returns the JSON of *v, with corrections for what that changes; see CutResult.
 func MarshalResult[T any](v *T) ([]byte, error) {
-	text, changed, err := marshalValue(v, true)
-	if err != nil || changed == nil {
+	text, c, err := marshalValue(v, true)
+	if err != nil || len(c.corrections) == 0 {
 		return text, err
 	}
-	encoding, _ := exact.Encode(v)
-	if exact.Check[T]() != nil || len(text)+len(blankMark)+4*len(encoding) > BytesMax {
-		encoding = nil
-	}
-	return appendBlank(text, encoding), nil
+	return JoinResult(text, encodeCorrections(c.corrections, BytesMax-len(text)-len(correctionsMark))), nil
 }
 
 // MarshalEvent returns the JSON of *v on one line, or an error that names the field that would arrive changed.
 func MarshalEvent[T any](v *T) ([]byte, error) {
-	text, changed, err := marshalValue(v, true)
-	if errors.Is(changed, errSpaces) {
-		changed = nil
+	text, c, err := marshalValue(v, true)
+	if err == nil && len(c.corrections) > len(c.spelling) {
+		err = changeOf[T](c)
 	}
-	return plainResult(text), errors.Join(err, changed)
+	return plainResult(text), err
+}
+
+func changeOf[T any](c comparison) error {
+	return fmt.Errorf("%s%.300s %s in JSON", reflect.TypeFor[T](), c.where, c.why)
 }
 
 // UnmarshalResult is the inverse of MarshalResult.
 func UnmarshalResult[T any](data []byte, v *T) error {
-	text, encoding, changed := cutBlank(data)
-	if changed && len(encoding) == 0 {
-		return errors.New("JSON would change it, for example because a string is not valid UTF-8")
-	}
-	if len(text) == 0 || changed && exact.Decode(encoding, v) == nil {
+	text, corrections := CutResult(data)
+	if len(data) == 0 {
 		return nil
 	}
-	*v = *new(T) // the client has another type than the replica
-	return json.Unmarshal(text, v)
+	if err := json.Unmarshal(text, v); err != nil || len(corrections) == 0 {
+		return err
+	}
+	return applyCorrections(corrections, reflect.ValueOf(v).Elem())
 }
 
-// plainResult returns a result of MarshalResult as commit 3456f39 writes it.
+// plainResult returns JSON on one line, as commit 3456f39 writes it.
 func plainResult(data []byte) []byte {
 	var b bytes.Buffer
 	if !bytes.ContainsAny(data, blankDigits) || json.Compact(&b, data) != nil {
@@ -71,37 +72,44 @@ func plainResult(data []byte) []byte {
 	return b.Bytes()
 }
 
-var errSpaces = errors.New("has a json.RawMessage that would lose its spaces")
-
-func marshalValue[T any](v *T, result bool) (text []byte, changed, err error) {
+// marshalValue returns the JSON of *v, and what that changes.
+func marshalValue[T any](v *T, result bool) (text []byte, c comparison, err error) {
 	defer survive(&err)
-	if text, err = stablejson.Marshal(v, false); err != nil || isSimple(reflect.TypeFor[T]()) && !bytes.Contains(text, []byte(`\ufffd`)) {
-		return text, nil, err
+	text, err = stablejson.Marshal(v, false)
+	if err != nil || isSimple(reflect.TypeFor[T]()) && !bytes.Contains(text, []byte(`\ufffd`)) {
+		return text, c, err
 	}
-	compare := func() (c comparison) {
+
+	compare := func(text []byte) comparison {
+		c := comparison{result: result}
 		back := new(T)
-		if c.result = result; json.Unmarshal(text, back) == nil { // otherwise the receiver reports it
+		if json.Unmarshal(text, back) == nil { // otherwise the receiver reports it
 			c.compare(reflect.ValueOf(v).Elem(), reflect.ValueOf(back).Elem())
 		}
 		return c
 	}
-	c := compare()
-	if len(c.spelling) > 0 && c.why == "" { // encoding/json removes the spaces from a json.RawMessage
-		compact := text
-		slices.SortFunc(c.spelling, func(a, b [2]string) int { return cmp.Or(len(b[0])-len(a[0]), slices.Compare(a[:], b[:])) })
-		var pairs []string // in an order that does not depend on that of a map
-		for _, pair := range c.spelling {
-			pairs = append(pairs, pair[:]...)
-		}
-		text = []byte(strings.NewReplacer(pairs...).Replace(string(text)))
-		if c = compare(); c.why != "" || len(c.spelling) > 0 || !json.Valid(text) {
-			return compact, fmt.Errorf("%s %w", reflect.TypeFor[T](), errSpaces), nil
-		}
+	c = compare(text)
+	if len(c.spelling) == 0 || len(c.spelling) < len(c.corrections) || c.bytes > BytesMax {
+		return text, c, nil
 	}
-	if c.why != "" {
-		changed = fmt.Errorf("%s%s %s in JSON", reflect.TypeFor[T](), c.path, c.why)
+
+	// encoding/json has only removed the spaces from a json.RawMessage. They can be put back, unless its text also
+	// occurs elsewhere.
+	spaced := respell(text, c.spelling)
+	if bytes.Equal(plainResult(spaced), text) && len(compare(spaced).corrections) == 0 {
+		return spaced, comparison{}, nil
 	}
-	return text, changed, nil
+	return text, c, nil
+}
+
+// respell replaces the first text of each pair by the second, in an order that does not depend on that of a map.
+func respell(text []byte, spelling [][2]string) []byte {
+	slices.SortFunc(spelling, func(a, b [2]string) int { return cmp.Or(len(b[0])-len(a[0]), slices.Compare(a[:], b[:])) })
+	var pairs []string
+	for _, pair := range spelling {
+		pairs = append(pairs, pair[:]...)
+	}
+	return []byte(strings.NewReplacer(pairs...).Replace(string(text)))
 }
 
 var simpleTypes sync.Map // of bool, by reflect.Type

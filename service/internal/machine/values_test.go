@@ -23,7 +23,7 @@ func travels[T any](t *testing.T, v T, refusal string) {
 		t.Errorf("the argument %+v has arrived as %s; error: %v", v, text, err)
 	}
 	text = append(must(MarshalResult(&v)), '\n')
-	if err := UnmarshalResult(text, &result); err != nil || !json.Valid(text) || !exact.Equal(&v, &result) {
+	if err := UnmarshalResult(text, &result); err != nil || !exact.Equal(&v, &result) {
 		t.Errorf("the result %+v has arrived as %+v; error: %v", v, result, err)
 	}
 }
@@ -44,6 +44,9 @@ func TestArgumentsAndResults(t *testing.T) {
 	travels(t, posting{Time: time.Unix(5, 0).UTC()}, "")
 	travels(t, []string{"a", "\xff"}, "[1] is not valid UTF-8")
 	travels(t, map[string]int{"\xff": 1}, "has keys")
+	travels(t, map[string]*string{"\xff": new("\xfe"), "\xfe": nil, "-": new("\xfd"), "a/b": new("")}, "has keys")
+	travels(t, map[int][]posting{-1: {{time.Unix(5, 0).In(time.FixedZone("", -17)), 1}}}, "would change")
+	travels(t, []json.RawMessage{[]byte("[1, 2]"), []byte("[1,  2]")}, "would lose its spaces")
 	travels(t, posting{time.Unix(5, 0).UTC(), 77}, "posting.Amount would change")
 	travels(t, both{accounts{1}, holds{2}}, "both.accounts.ID would change")
 	travels(t, optional{math.Copysign(0, -1)}, "Rate would change")
@@ -64,8 +67,13 @@ func TestArgumentsAndResults(t *testing.T) {
 	if _, err := MarshalArgument(&[]any{int64(1<<53 + 1)}); err == nil {
 		t.Error("an integer that a float64 lacks is accepted in an interface")
 	}
-	if err := UnmarshalResult(must(MarshalResult(&[]any{"\xff"})), new([]any)); err == nil {
-		t.Error("a changed result is accepted")
+	var untyped []any
+	err := UnmarshalResult(must(MarshalResult(&[]any{&struct{ A string }{"\xff"}})), &untyped)
+	if err != nil || !reflect.DeepEqual(untyped, []any{map[string]any{"A": "\xff"}}) {
+		t.Errorf("a result in an interface has arrived as %q; error: %v", untyped, err)
+	}
+	if err := UnmarshalResult(must(MarshalResult(new(strings.Repeat("a", BytesMax/2)+"\xff"))), new(string)); err == nil {
+		t.Error("a changed result without room for its corrections is accepted")
 	}
 }
 

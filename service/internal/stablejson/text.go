@@ -78,7 +78,7 @@ func (b *builder) shapeOf(t reflect.Type) *shape {
 	switch k := t.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		s.check = b.use(checkTime)
-	case decodesItself(t):
+	case DecodesItself(t):
 	case k == reflect.Slice || k == reflect.Array:
 		s.elem = b.shapeOf(t.Elem())
 	case k == reflect.Map:
@@ -123,7 +123,7 @@ func quotedCheck(t reflect.Type) stringCheck {
 		valid = func(content string) bool {
 			return startsNumber(content) && json.Valid([]byte(content)) && strings.TrimSpace(content) == content
 		}
-	case decodesItself(t):
+	case DecodesItself(t):
 		return nil
 	case t.Kind() == reflect.Bool:
 		valid = func(content string) bool { return content == "true" || content == "false" }

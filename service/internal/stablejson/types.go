@@ -25,7 +25,7 @@ func CheckType(t reflect.Type) error {
 
 // difference describes the first part of a type that the releases treat differently, or returns "".
 func difference(t reflect.Type, path string, seen map[reflect.Type]bool) string {
-	if seen[t] || encodesItself(t) {
+	if seen[t] || EncodesItself(t) {
 		return ""
 	}
 	seen[t] = true
@@ -67,11 +67,13 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-func encodesItself(t reflect.Type) bool {
+// EncodesItself reports whether *t has MarshalJSON or MarshalText.
+func EncodesItself(t reflect.Type) bool {
 	return implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t)
 }
 
-func decodesItself(t reflect.Type) bool {
+// DecodesItself reports whether *t has UnmarshalJSON or UnmarshalText.
+func DecodesItself(t reflect.Type) bool {
 	return implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t)
 }
 
@@ -97,7 +99,7 @@ type field struct {
 func (f *field) quotesMethods() bool {
 	t := dereference(f.Type)
 	scalar := t.Kind() == reflect.Bool || t.Kind() == reflect.String || isNumber(t)
-	return decodesItself(t) && (scalar || f.Type.Kind() == reflect.Pointer)
+	return DecodesItself(t) && (scalar || f.Type.Kind() == reflect.Pointer)
 }
 
 // fieldsOf returns the fields of a struct and of the structs that it embeds, the least deep ones first.

@@ -80,7 +80,7 @@ func infoOf(t reflect.Type) *structInfo {
 // lockTypes hold no data, so that nobody needs to be told that they are skipped.
 var lockTypes = []string{"sync.Mutex", "sync.RWMutex", "sync.WaitGroup", "sync.Cond", "sync.Locker",
 	"google.golang.org/protobuf/internal/impl.MessageState",
-	"github.com/seaworthy-raft/seaworthy/service/internal/machine.Scope"} // in a service.Entry, which a state may keep
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine.ScopeRef"} // in a service.Entry, which a state may keep
 
 func isLock(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {

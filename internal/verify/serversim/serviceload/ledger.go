@@ -27,6 +27,7 @@ type Receipt struct {
 	Entry  service.Entry
 	Filler string  `json:",omitempty"`
 	Ratio  float64 `json:",omitempty"`
+	Key    masked  `json:",omitempty"`
 }
 
 // Order is the argument of a command.
@@ -69,6 +70,7 @@ type quirk string
 const (
 	hugeResult    quirk = "huge result"
 	invalidResult quirk = "invalid result"
+	cutResult     quirk = "cut result"     // has a secret, and a text that JSON changes
 	rejects       quirk = "rejects"        // only a query
 	hugeRejection quirk = "huge rejection" // only a query
 	panics        quirk = "panics"         // only a query
@@ -182,6 +184,9 @@ func (l *Ledger) result(q quirk) (Receipt, error) {
 		r.Filler = strings.Repeat(".", bytesMax)
 	case invalidResult:
 		r.Ratio = math.NaN()
+	case cutResult:
+		r.Key = "secret"
+		r.Filler = cutText
 	case rejects:
 		return r, l.rejection("")
 	case hugeRejection:

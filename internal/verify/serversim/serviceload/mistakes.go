@@ -110,7 +110,7 @@ func (u *user) submitMalformed(ctx context.Context) {
 		return
 	}
 	s := pick(u.Random, all...).Server
-	input := []byte(pick(u.Random, "?", "c\xff", "c\x00\x00\x7fappend", "c\x01\x00\x06append", "c\x00\x00\x06append{", "c\x00\x00\x04read{"))
+	input := []byte(pick(u.Random, "?", "c\xff", "c\x00\x00\x7fappend", "c\x01\x00\x06append", "c\x00\x00\x04read{"))
 	var result server.Result
 	var err error
 	if bytes.Contains(input, []byte("read")) || u.Random.IntN(2) == 0 {

@@ -111,6 +111,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 		"--listen-redis=" + redis, "--insecure-open-to-everybody", "--max-clients=500", fmt.Sprint("--slot=", p.Slot)}
 	if l.world.Plan.Has(plan.WrongFlags) {
 		l.startMistakenly(p, l.program(t), args)
+		l.tryOtherBuilds(p, args)
 	}
 	l.program(t)(daemon.Embed(context.Background(), func(s *daemon.Setup, a daemon.App) { setup, app = s, a }), args, &output, &output)
 	if app == nil {

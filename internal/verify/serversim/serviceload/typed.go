@@ -49,6 +49,10 @@ func (c *typedClient) request(u *user) {
 		c.misbehave(u)
 	case n < 4:
 		c.write(u, u.ops.stamp, u.markNew(u.newVariedWrite()))
+	case n == 4:
+		w := u.newWrite()
+		w.order.Quirk = cutResult
+		c.write(u, u.ops.append, w)
 	case n < 13:
 		c.write(u, u.ops.append, u.newVariedWrite())
 	default:
@@ -145,6 +149,9 @@ func (c *typedClient) misbehave(u *user) {
 // answerOf interprets the results of Op.Call as its documentation says.
 func (u *user) answerOf(receipt Receipt, err error) answer {
 	if err == nil {
+		if receipt.Filler != "" {
+			u.checkCutResult(&receipt)
+		}
 		return answer{outcome: acknowledged, text: fmt.Sprintf("%+v", receipt), receipt: &receipt}
 	}
 	if r, ok := errors.AsType[*service.Rejection](err); ok {

@@ -1,0 +1,199 @@
+package compat
+
+import (
+	"archive/zip"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// buildHallAt builds testdata/hall against the library of a commit.
+func buildHallAt(t *testing.T, commit string) string {
+	t.Helper()
+	archive, err := exec.Command("git", "-C", "../../..", "archive", "--format=zip", "-0", commit).Output()
+	if err != nil {
+		t.Skipf("commit %s needs a full clone: %v", commit, err)
+	}
+	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := errors.Join(os.CopyFS(dir, files), os.CopyFS(filepath.Join(dir, "hall"), os.DirFS("testdata/hall"))); err != nil {
+		t.Fatal(err)
+	}
+
+	program := filepath.Join(dir, "hall.exe")
+	execute(t, 0, "go", "build", "-C", dir, "-o", program, "./hall")
+	return program
+}
+
+// hallCluster is three processes of testdata/hall.
+type hallCluster struct {
+	t         *testing.T
+	dir       string
+	audit     bool
+	members   []string
+	addresses []string
+	replicas  [3]*process
+}
+
+// restart starts replica i with a program. It first kills the replica if that runs, and checks its log for alarms.
+func (c *hallCluster) restart(i int, program string) {
+	if c.replicas[i] != nil {
+		c.replicas[i].kill()
+	}
+
+	id := strconv.Itoa(i + 1)
+	args := []string{"start", "--id", id, "--dir", filepath.Join(c.dir, id), "--compare-interval=100ms"}
+	running, cancel := context.WithTimeout(c.t.Context(), hangTimeout)
+	cmd := exec.CommandContext(running, program, append(args, c.members...)...)
+	cmd.Env = append(os.Environ(), fmt.Sprint("AUDIT=", c.audit))
+	var log bytes.Buffer
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		c.t.Fatal(err)
+	}
+
+	c.replicas[i] = &process{c.addresses[i], running, sync.OnceFunc(func() {
+		cancel()
+		_ = cmd.Wait() // it has been killed
+		if c.t.Failed() || strings.Contains(log.String(), "level=ERROR") {
+			c.t.Errorf("the log of replica %s:\n%s", id, &log)
+		}
+	})}
+	c.t.Cleanup(c.replicas[i].kill)
+}
+
+// ask repeats a request at replica i until it succeeds.
+func (c *hallCluster) ask(i int, method, path string) (body []byte) {
+	at := c.replicas[i].client(c.t)
+	retry(c.t, func(ctx context.Context) (err error) {
+		body, err = at.Call(ctx, method, path, nil)
+		return err
+	})
+	return body
+}
+
+func (c *hallCluster) metric(i int, name string) int {
+	found := regexp.MustCompile(`(?m)^seaworthy_` + name + ` (\d+)$`).FindSubmatch(c.ask(i, http.MethodGet, "/metrics"))
+	if found == nil {
+		c.t.Fatalf("there is no metric %s", name)
+	}
+	n, _ := strconv.Atoi(string(found[1]))
+	return n
+}
+
+// awaitProgress waits until a counter has risen by five.
+func awaitProgress(t *testing.T, counter func() int) {
+	t.Helper()
+	want := counter() + 5
+	retry(t, func(context.Context) error {
+		if got := counter(); got < want {
+			return fmt.Errorf("the count is %d, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// An unchanged service moves from each release to today's library, one replica at a time and under writes. One replica
+// is rolled back on the way, one starts from a snapshot of the release, and one replays its whole log.
+func TestRollingUpgradeOfAService(t *testing.T) {
+	testsize.Slow(t)
+	today := build(t, "internal/verify/compat/testdata/hall")
+	for release, commit := range map[string]string{"v0.2.0": "3456f39", "v0.3.0": "2956717"} {
+		t.Run(release, func(t *testing.T) {
+			released := buildHallAt(t, commit)
+			c := &hallCluster{t: t, dir: t.TempDir(), audit: release != "v0.3.0"} // that prints an address in an Entry
+			for i := range c.replicas {
+				c.addresses = append(c.addresses, freeAddress(t))
+				c.members = append(c.members, fmt.Sprintf("--member=%d=%s,%s", i+1, freeAddress(t), c.addresses[i]))
+			}
+			for i := range c.replicas {
+				c.restart(i, released)
+			}
+
+			c.ask(0, http.MethodGet, "/readyz")
+			session := decodeAll[struct{ Session uint64 }](t, c.ask(0, http.MethodPost, "/v1/sessions"))[0].Session
+			call[string](t, c.replicas[0], "book", "0", inSession(session, 1)...)
+			booked, stop := c.bookSeats()
+			defer stop()
+
+			for _, step := range []struct {
+				replica  int
+				program  string
+				snapshot bool
+			}{{0, today, false}, {0, released, true}, {0, today, false}, {1, today, true}, {2, today, false}} {
+				awaitProgress(t, booked)
+				if step.snapshot {
+					c.ask(step.replica, http.MethodPost, "/v1/snapshot")
+				}
+				c.restart(step.replica, step.program)
+				c.ask(step.replica, http.MethodGet, "/readyz")
+				awaitProgress(t, func() int { return c.metric(step.replica, "checkpoint_duration_seconds_count") })
+			}
+			stop()
+
+			state := c.ask(0, http.MethodGet, "/v1/call/all")
+			sold := decodeAll[struct{ Sold []int }](t, state)[0].Sold
+			if len(sold) != booked()+1 || !slices.IsSorted(sold) || len(slices.Compact(sold)) != len(sold) {
+				t.Errorf("seats 0 to %d were booked, and these are sold: %d", booked(), sold)
+			}
+			for i, p := range c.replicas {
+				if !bytes.Equal(c.ask(i, http.MethodGet, "/v1/call/all"), state) || c.metric(i, "divergences_total") > 0 {
+					t.Errorf("replica %d has another state, or has raised the alarm", i+1)
+				}
+				if _, reply := p.post(t, "/v1/call/book", "0", inSession(session, 1)...); string(reply) != "\"***\"\n" {
+					t.Errorf("replica %d repeats the release's reply as %q", i+1, reply)
+				}
+			}
+		})
+	}
+}
+
+// bookSeats books the seats from 1 on until stop is called. booked returns the last one that has been acknowledged.
+func (c *hallCluster) bookSeats() (booked func() int, stop func()) {
+	caller, err := service.NewClient(client.Config{Addresses: c.addresses})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	book := service.Command[int, int, string](new(service.Service[int]), "book", nil)
+
+	var last atomic.Int32
+	var stopping atomic.Bool
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		defer caller.Close()
+		ctx, cancel := context.WithTimeout(c.t.Context(), hangTimeout)
+		defer cancel()
+		for !stopping.Load() {
+			if key, err := book.Call(ctx, caller, int(last.Load())+1); key != "***" {
+				c.t.Errorf("a booking has returned %q, %v", key, err)
+				return
+			}
+			last.Add(1)
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	return func() int { return int(last.Load()) }, func() {
+		stopping.Store(true)
+		writer.Wait()
+	}
+}

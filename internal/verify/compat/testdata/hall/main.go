@@ -1,0 +1,38 @@
+// Command hall is a service that compiles against every release since v0.2.0.
+package main
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+type Secret string
+
+func (Secret) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
+
+type Hall struct {
+	Sold  []int
+	Seats map[int]*Seat
+}
+
+type Seat struct {
+	At    time.Time
+	Audit string
+}
+
+func main() {
+	s := &service.Service[Hall]{Name: "hall", New: func() *Hall { return &Hall{Seats: map[int]*Seat{}} }}
+	service.Command(s, "book", func(h *Hall, e service.Entry, seat int) (Secret, error) {
+		h.Sold = append(h.Sold, seat)
+		h.Seats[seat] = &Seat{At: time.Unix(int64(seat), 0).UTC()}
+		if os.Getenv("AUDIT") == "true" {
+			h.Seats[seat].Audit = fmt.Sprint(e)
+		}
+		return "hunter2", nil
+	})
+	service.Query(s, "all", func(h *Hall, _ struct{}) (Hall, error) { return *h, nil })
+	s.Main()
+}

@@ -1,0 +1,119 @@
+package serviceload
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// stateless takes any snapshot, and reports nothing to the workload.
+type stateless struct{}
+
+func (*stateless) Snapshot() io.WriterTo      { return nil }
+func (*stateless) Restore(io.Reader) error    { return nil }
+func (*stateless) Digest() uint64             { return 0 }
+func (*stateless) Commit([]byte) error        { return nil }
+func (*stateless) Committed() ([]byte, error) { return nil, nil }
+
+func ignore[A any](*stateless, service.Entry, A) (struct{}, error) { return struct{}{}, nil }
+
+// otherBuild returns a build with the service's commands, in which append takes an A.
+func otherBuild[A any](l *workload, args []string) (app daemon.App) {
+	s := &service.Service[stateless]{Name: "other", Version: latestVersion, Codec: l.codec,
+		Open: func(string) (*stateless, error) { return new(stateless), nil }}
+	service.Command(s, "append", ignore[A])
+	service.Command(s, "secret", ignore[Order])
+	service.Command(s, "stamp", ignore[Order])
+	service.Command(s, "fill", ignore[string])
+	service.Command(s, "canary", ignore[struct{}])
+
+	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "--slot") })
+	s.Run(daemon.Embed(context.Background(), func(_ *daemon.Setup, a daemon.App) { app = a }), args, io.Discard, io.Discard)
+	return app
+}
+
+// tryOtherBuilds inspects the directory of a process that is about to start, in whatever state the faults have left it,
+// and offers it to a build that would lose part of each order. The right build must still start afterwards.
+func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
+	// A damaged directory cannot be inspected, which is no violation.
+	_ = server.Offline{Dir: p.Dir()}.Inspect(func(c server.Contents) error {
+		if err := l.checkInspection(c, args); err != nil {
+			l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("inspecting the directory of %v: %v", p, err))
+		}
+		return nil
+	})
+
+	if _, err := system.At(p.Dir()).ReadFile(filepath.Join(p.Dir(), "schema.json")); err != nil {
+		return
+	}
+	if _, err := otherBuild[struct{ Number int8 }](l, args).Open(&server.Config{Dir: p.Dir()}, 1); err == nil {
+		l.world.Fail(plan.Refusals, fmt.Sprintf("a build with a narrower argument has accepted the directory of %v", p))
+	}
+}
+
+// checkInspection checks that inspect prints only orders that clients have sent, and that a build which cannot decode
+// them says so.
+func (l *workload) checkInspection(c server.Contents, args []string) error {
+	var text bytes.Buffer
+	if err := otherBuild[Order](l, args).(daemon.Inspector).Inspect("", c, &text); (err != nil) != c.Incomplete {
+		return fmt.Errorf("the log is incomplete: %t; error: %v", c.Incomplete, err)
+	}
+	var printed struct {
+		Commands []struct {
+			Name     string
+			Argument json.RawMessage
+		}
+	}
+	if err := json.Unmarshal(text.Bytes(), &printed); err != nil {
+		return err
+	}
+	refusal := otherBuild[string](l, args).(daemon.Inspector).Inspect("", c, io.Discard)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, command := range printed.Commands {
+		if command.Name != "append" {
+			continue
+		}
+		var order struct{ Number int }
+		if json.Unmarshal(command.Argument, &order) != nil || order.Number < 1 || order.Number > len(l.writes) {
+			return fmt.Errorf("no client has sent %.200s", command.Argument)
+		}
+		if !errors.Is(refusal, server.ErrDirectory) {
+			return fmt.Errorf("a build that cannot decode write w%d reports: %v", order.Number, refusal)
+		}
+	}
+	return nil
+}
+
+// masked never leaves a replica.
+type masked string
+
+func (masked) MarshalText() ([]byte, error) { return []byte(mask), nil }
+
+const (
+	mask    = "***"
+	cutText = "caf\xc3"
+)
+
+// checkCutResult checks and removes what the quirk cutResult has added to a receipt. Corrections begin with dates.
+func (u *user) checkCutResult(r *Receipt) {
+	if r.Key != mask || r.Filler != cutText && u.codec == nil && !r.Entry.Date.IsZero() {
+		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("a result has arrived with the key %q and the text %q", r.Key, r.Filler))
+	}
+	r.Key = ""
+	r.Filler = ""
+}

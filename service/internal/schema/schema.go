@@ -1,0 +1,157 @@
+// Package schema describes the types of a service's state and arguments, and finds the changes between two builds that
+// endanger stored data. A replica keeps a schema in its data directory, and package servicetest in a golden file.
+package schema
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+)
+
+// Format is the version of a schema's JSON.
+const Format = 1
+
+// Schema describes what one build of a service stores.
+type Schema struct {
+	Format  int    `json:"format"`
+	Version uint32 `json:"version"`
+	// OwnCodec is set if the arguments are not JSON.
+	OwnCodec bool `json:"own_codec,omitempty"`
+	// State is nil if the state writes its own snapshots.
+	State    *Shape             `json:"state,omitempty"`
+	Commands map[string]Command `json:"commands"`
+}
+
+// Command describes a command.
+type Command struct {
+	Since    uint32 `json:"since,omitempty"`
+	Argument Shape  `json:"argument"`
+}
+
+// Shape describes a type and the types in it. They refer to each other by their Go names.
+type Shape struct {
+	Root string `json:"root"`
+	// Types lacks the predeclared types, whose name is their kind.
+	Types map[string]Type `json:"types,omitempty"`
+}
+
+// Type describes one type.
+type Type struct {
+	// Kind is the name of a reflect.Kind, or Opaque.
+	Kind   string  `json:"kind"`
+	Length int     `json:"length,omitempty"`
+	Key    string  `json:"key,omitempty"`
+	Elem   string  `json:"elem,omitempty"`
+	Fields []Field `json:"fields,omitempty"`
+}
+
+// Opaque is the kind of a type that is stored through its own methods.
+const Opaque = "opaque"
+
+// Field describes a stored field of a struct.
+type Field struct {
+	Name string `json:"name"` // under which it is stored
+	Type string `json:"type"`
+	// PrivateTo is the package of a field that another module may change with any release.
+	PrivateTo string `json:"private_to,omitempty"`
+}
+
+// ID returns a hash of the schema.
+func (s *Schema) ID() string {
+	text, _ := stablejson.Marshal(s, false) // it has only plain values
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:12])
+}
+
+// Parse reads the JSON of a schema.
+func Parse(text []byte) (*Schema, error) {
+	s := new(Schema)
+	if err := json.Unmarshal(text, s); err != nil {
+		return nil, err
+	}
+	if s.Format != Format {
+		return nil, fmt.Errorf("the schema has format %d, and this build knows only format %d", s.Format, Format)
+	}
+	return s, nil
+}
+
+func (s *Shape) lookUp(name string) Type {
+	if t, ok := s.Types[name]; ok {
+		return t
+	}
+	return Type{Kind: name}
+}
+
+// Member is a Field whose type is not described yet.
+type Member struct {
+	Name      string
+	Type      reflect.Type
+	PrivateTo string
+}
+
+// Describe returns the shape of root in some encoding. For each type, layout reports whether it is opaque, and returns
+// the stored fields of a struct.
+func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, opaque bool)) Shape {
+	types := map[string]Type{}
+	names := map[reflect.Type]string{}
+	uses := map[string]int{}
+
+	var describe func(t reflect.Type) string
+	describe = func(t reflect.Type) string {
+		if name, ok := names[t]; ok {
+			return name
+		}
+		name := t.String()
+		if name == t.Kind().String() {
+			return name
+		}
+		uses[name]++
+		if uses[name] > 1 { // two packages or functions have a type of this name
+			name = fmt.Sprint(name, "#", uses[name])
+		}
+		names[t] = name
+
+		described := Type{Kind: t.Kind().String()}
+		members, opaque := layout(t)
+		switch k := t.Kind(); {
+		case opaque:
+			described.Kind = Opaque
+		case k == reflect.Struct:
+			for _, m := range members {
+				described.Fields = append(described.Fields, Field{m.Name, describe(m.Type), m.PrivateTo})
+			}
+		case k == reflect.Map:
+			described.Key = describe(t.Key())
+			described.Elem = describe(t.Elem())
+		case k == reflect.Array:
+			described.Length = t.Len()
+			described.Elem = describe(t.Elem())
+		case k == reflect.Slice || k == reflect.Pointer:
+			described.Elem = describe(t.Elem())
+		}
+		types[name] = described
+		return name
+	}
+	return Shape{Root: describe(root), Types: types}
+}
+
+// DescribeArgument returns the shape of an argument.
+func DescribeArgument(t reflect.Type) Shape {
+	return Describe(t, func(t reflect.Type) (members []Member, opaque bool) {
+		if stablejson.DecodesItself(t) {
+			return nil, true
+		}
+		if t.Kind() == reflect.Struct {
+			for _, m := range stablejson.Members(t) {
+				if !m.Ambiguous {
+					members = append(members, Member{Name: m.Name, Type: m.Type})
+				}
+			}
+		}
+		return members, false
+	})
+}

@@ -1,0 +1,195 @@
+// Package stored confronts a build of a service with the data that is already there. It decides whether the build may
+// start on a data directory, and prints that data for the command inspect.
+package stored
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
+)
+
+// recordName is the file in a data directory that holds a record.
+const recordName = "schema.json"
+
+// record describes the build that has last run in a data directory.
+type record struct {
+	schema.Schema
+	// Earlier has the IDs of its predecessors' schemas, oldest first.
+	Earlier []string `json:"earlier,omitempty"`
+	// FirstVersion is the lowest version among these builds; see machine.Machine.
+	FirstVersion uint32 `json:"first_version"`
+	// Settled is set once a start has found the build's version in the log or the snapshot.
+	Settled bool `json:"settled,omitempty"`
+}
+
+const earlierMax = 100
+
+// Check is a build's way into a data directory: Begin, CheckData, and once the replica has started, Finish.
+type Check struct {
+	path      string // of the record
+	hasRecord bool
+	returning bool // the build has run here before, or is older than one that has
+	risks     []string
+	next      record
+	recorded  bool // the file holds next
+}
+
+// Begin compares the schema of a build with the one that dir records. It changes nothing.
+func Begin(dir string, build *schema.Schema) (*Check, error) {
+	c := &Check{path: filepath.Join(dir, recordName), next: record{Schema: *build, FirstVersion: build.Version}}
+	text, err := system.At(dir).ReadFile(c.path)
+	if errors.Is(err, fs.ErrNotExist) { // the directory is new, restored, or from an earlier release
+		return c, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var last record
+	_, err = schema.Parse(text)
+	if err = cmp.Or(err, json.Unmarshal(text, &last)); err != nil {
+		return nil, fmt.Errorf("%w: %s cannot be read: %w. Delete it, and start the build that has last run here",
+			server.ErrDirectory, c.path, err)
+	}
+
+	c.hasRecord = true
+	c.next.FirstVersion = min(last.FirstVersion, build.Version)
+
+	// A rollback undoes changes that were safe, so its schema would look like a loss. Only its data is checked.
+	switch at := slices.Index(last.Earlier, build.ID()); {
+	case last.ID() == build.ID():
+		c.returning = true
+		c.next = last
+		c.recorded = true
+	case at >= 0:
+		c.returning = true
+		c.next.Earlier = last.Earlier[:at]
+	case build.Version < last.Version:
+		c.returning = true
+		c.next.Earlier = last.Earlier
+	default:
+		changes := schema.Compare(&last.Schema, build)
+		if err := changes.Err(); err != nil {
+			return nil, fmt.Errorf("%w: the types of this build do not fit its data:\n%w\nNothing has been changed, so "+
+				"the earlier build still starts. If you are sure that no stored or future value is affected, delete %s",
+				server.ErrDirectory, err, c.path)
+		}
+		c.risks = changes.Risks
+		c.next.Earlier = append(last.Earlier[max(len(last.Earlier)-earlierMax, 0):], last.ID())
+	}
+	return c, nil
+}
+
+// CheckData returns an error if m could not restore the snapshot or execute the log of a stopped replica. The replica
+// would halt there in any case, but by then it may have helped to raise the version, which locks out the earlier build.
+// CheckData changes no file, and sets m.FirstVersion.
+func CheckData[S any](c *Check, replica server.Offline, m *machine.Machine[S]) error {
+	m.FirstVersion = c.next.FirstVersion
+	if c.next.Settled { // no version is left to be raised, so the log need not be read twice
+		return nil
+	}
+
+	var misfit error
+	err := replica.Inspect(func(contents server.Contents) error {
+		snapshot := &watchedReader{Reader: contents.Snapshot}
+		if contents.Snapshot != nil {
+			contents.Snapshot = snapshot
+		}
+		misfit = checkContents(c, contents, m)
+		return snapshot.err
+	})
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil: // server.Start repairs the directory, or refuses it with better advice
+		m.Logger.Warn("the log cannot be checked before the start, so its commands are checked as they are replayed", "error", err)
+	case misfit != nil && len(c.risks) > 0:
+		return fmt.Errorf("%w. Since the last start here:\n%s", misfit, strings.Join(c.risks, "\n"))
+	default:
+		return misfit
+	}
+	return nil
+}
+
+// watchedReader tells a failure of the disk from a snapshot that does not fit.
+type watchedReader struct {
+	io.Reader
+	err error
+}
+
+func (r *watchedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
+}
+
+func checkContents[S any](c *Check, contents server.Contents, m *machine.Machine[S]) (err error) {
+	version, _ := m.Versions()
+	applied, _, _ := m.Applied()
+	if core.Index(applied) < contents.SnapshotIndex {
+		if contents.Snapshot == nil { // the state's files are lost, which server.Start reports
+			return nil
+		}
+		if version, err = m.TrySnapshot(contents.Snapshot); err != nil {
+			return err
+		}
+	}
+
+	for _, e := range contents.Entries {
+		// The stored commit index lags. A build that has run here before must not be kept out by an entry that a
+		// leader may yet replace.
+		if e.Kind != core.EntryCommand || e.Index <= core.Index(applied) || e.Index > contents.Commit && c.returning {
+			continue
+		}
+		version = max(version, m.UpgradeVersion(e.Data))
+		if version > m.Supported { // server.Start refuses the directory
+			return nil
+		}
+		if call, ok := machine.DecodeCall(e.Data); ok {
+			if err := m.Definition.CheckLogged(&call, uint64(e.Index), version, c.isStrict(version)); err != nil {
+				return err
+			}
+		}
+	}
+
+	if version == m.Supported {
+		c.next.Settled = true
+		c.recorded = false
+	}
+	return nil
+}
+
+// isStrict reports whether the build must know all fields in the arguments that were logged at a version.
+func (c *Check) isStrict(version uint32) bool {
+	return !c.hasRecord || version < c.next.FirstVersion
+}
+
+// Finish records the build. A replica must be able to start on a full disk, so a failure is only logged: the next build
+// is then compared with the one before this.
+func (c *Check) Finish(logger *slog.Logger) {
+	for _, risk := range c.risks {
+		logger.Warn("this build differs from the one that has last run here", "change", risk)
+	}
+	if c.recorded {
+		return
+	}
+
+	text, _ := json.MarshalIndent(&c.next, "", "  ") // it has only plain values
+	if err := system.At(c.path).ReplaceFile(c.path, append(text, '\n')); err != nil {
+		logger.Warn("the schema cannot be recorded; the next start tries again", "error", err)
+	}
+}
