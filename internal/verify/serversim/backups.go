@@ -79,12 +79,7 @@ func (f *backupFile) Write(b []byte) (int, error) {
 // backUp calls Server.Backup, and checks a backup that it reports as complete.
 func (r *Replica) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
 	w := r.world
-	var committed core.Index
-	for _, member := range replicasOf(r.set) {
-		if st, err := member.peek(); err == nil {
-			committed = max(committed, st.Commit)
-		}
-	}
+	committed := knownCommit(r.set)
 	index, err := r.Server.Backup(ctx, f)
 	w.Logf("operator: a backup of %v: index %d, error %v", r, index, err)
 	if err == nil && !r.Alive() {

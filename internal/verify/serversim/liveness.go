@@ -281,6 +281,10 @@ func (w *World) idleEverywhere(ctx context.Context) error {
 			return fmt.Errorf("%v still reports a backlog: %+v", r, st)
 		case r.isMoving():
 			return fmt.Errorf("%v still reports that it is moving", r)
+		case st.Missing != core.EntryID{} || st.Lost || st.Persisted < st.Commit:
+			return fmt.Errorf("%v still lacks entries on its disk: %+v", r, st.Status)
+		case st.Unfit != "":
+			return fmt.Errorf("%v still reports that %s", r, st.Unfit)
 		case st.Disk.Full:
 			return fmt.Errorf("%v still reports a full disk", r)
 		case slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return st.Configuration.Retired(k.Peer) }):

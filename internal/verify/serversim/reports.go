@@ -32,6 +32,11 @@ func (r *Replica) checkReports(events <-chan server.Event) {
 	if err != nil {
 		return
 	}
+	if first.Missing != (core.EntryID{}) && !damagedFiles.met(r.process) && r.Alive() {
+		r.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v misses entries up to %v, although %s",
+			r, first.Missing, damagedFiles.absence))
+	}
+
 	checker := &reports{
 		Replica:   r,
 		first:     first,

@@ -85,6 +85,9 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 	switch vote := &m.RequestVoteResponse; {
 	case m.Kind == core.KindRequestVote && !m.RequestVote.Pre:
 		promise.Vote, moment = m.From, plan.Campaign
+		if !m.RequestVote.Transfer && !o.hosted() && o.world.undisturbed() { // hosts move leaders by themselves
+			o.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v starts an election, although %s", o, disturbance.absence))
+		}
 	case m.Kind == core.KindRequestVoteResponse && vote.Granted && !vote.Pre:
 		promise.Vote, moment = m.To, plan.Vote
 	case m.Kind == core.KindAppendEntries && m.Term > o.led:

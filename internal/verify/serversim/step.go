@@ -43,6 +43,9 @@ func (s *step) run() {
 	defer w.Logf("%s ends", name)
 	defer s.node.checkIdentities()
 
+	if !row.Harmless {
+		w.disturbed.Store(true)
+	}
 	switch row.Impairs {
 	case plan.ItsMachine:
 		defer w.impair(s.node.slot)()

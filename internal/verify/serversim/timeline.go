@@ -24,7 +24,9 @@ func (l logWriter) Write(line []byte) (int, error) {
 		l.p.spared.Store(true)
 	}
 	if p := l.p; p.Alive() {
-		p.world.Log(p.node.String(), string(bytes.TrimSpace(line)))
+		text := string(bytes.TrimSpace(line))
+		p.world.Log(p.node.String(), text)
+		p.checkCause(text)
 	}
 	return len(line), nil
 }

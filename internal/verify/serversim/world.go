@@ -32,9 +32,10 @@ type World struct {
 	root        string          // of the data directories
 	serving     context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
-	supervisors, others sync.WaitGroup
-	readOnly            atomic.Int32
-	tearing             atomic.Int32 // reasons for answers to break off
+	supervisors, others    sync.WaitGroup
+	established, disturbed atomic.Bool // see undisturbed
+	readOnly               atomic.Int32
+	tearing                atomic.Int32 // reasons for answers to break off
 
 	mu        sync.Mutex // never held while waiting
 	cluster   *Cluster   // the current one
@@ -115,6 +116,7 @@ func (w *World) execute() {
 	defer stopClients()
 	w.serving = serving
 	w.deployment.startClients(serving)
+	time.AfterFunc(foundingTime, func() { w.established.Store(true) })
 
 	var monitors sync.WaitGroup
 	monitors.Go(func() { w.monitorAvailability(serving) })
@@ -147,7 +149,11 @@ func (w *World) execute() {
 
 	if w.Context().Err() == nil {
 		w.Logf("all steps have ended")
+		w.disturbed.Store(true) // by the checks themselves
 		w.deployment.awaitRecovery()
+	}
+	if w.Context().Err() == nil {
+		w.checkSurvival()
 	}
 }
 

@@ -62,6 +62,7 @@ type Disk struct {
 	relieved time.Time     // the end of the latest shortage
 	failures int           // operations until an I/O error, or zero
 	failed   bool
+	damaged  bool // see Damaged
 	trap     func()
 	trapIn   int // operations until trap is called
 }

@@ -19,6 +19,7 @@ func (d *Disk) SetFiles(files Files) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.files = maps.Clone(files)
+	d.damaged = true
 }
 
 // Logs holds the log directories of a disk, by path.
@@ -40,6 +41,14 @@ func (d *Disk) SetLogs(logs Logs) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.logs = logs
+	d.damaged = true
+}
+
+// Damaged reports whether files have ever been changed behind the replica's back.
+func (d *Disk) Damaged() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.damaged
 }
 
 // Intrude starts a second process beside one that has locked a log, and returns nil if there is none. For the new

@@ -30,6 +30,7 @@ func (d *Disk) SetState(files Files) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.state = files
+	d.damaged = true
 }
 
 // OpenState creates the real directory dir with the state machine's own files, and mounts it, so that

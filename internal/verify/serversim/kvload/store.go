@@ -19,14 +19,22 @@ func (*workload) Fill(ctx context.Context, p *serversim.Process, bytes int) erro
 	return err
 }
 
-// CheckSnapshot implements serversim.Store. It compares the registers with the history.
+// CheckSnapshot implements serversim.Store. It compares the keys that never expire with the history.
 func (l *workload) CheckSnapshot(c *serversim.Cluster, index core.Index, snapshot io.Reader) error {
 	m := kv.New(kv.DefaultLimits())
 	if err := m.Restore(snapshot); err != nil {
 		return err
 	}
+	for _, kind := range []string{registers, counters, flickers, ballast} {
+		if err := l.checkKeys(c, index, m, c.Name+kind); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *workload) checkKeys(c *serversim.Cluster, index core.Index, m *kv.Machine, prefix string) error {
 	var reply kv.Reply
-	prefix := c.Name + registers
 	if err := kv.DecodeReply(m.Query(kv.AppendCommand(nil, &kv.Command{Op: kv.OpScanPrefix, Key: []byte(prefix)}), nil), &reply); err != nil {
 		return err
 	}
@@ -40,7 +48,7 @@ func (l *workload) CheckSnapshot(c *serversim.Cluster, index core.Index, snapsho
 		}
 	}
 	if len(reply.Items) != len(want) && !reply.More {
-		return fmt.Errorf("it has %d registers instead of %d", len(reply.Items), len(want))
+		return fmt.Errorf("it has %d keys with the prefix %s instead of %d", len(reply.Items), prefix, len(want))
 	}
 	return nil
 }

@@ -53,6 +53,9 @@ func drawFrom(families []family, seed uint64) *Plan {
 	p.Family = f.name
 	p.Service = f.service
 	f.draw(r, p)
+	if r.IntN(20) == 0 { // faults would excuse the repairs with which the product hides its own mistakes
+		p.Steps = slices.DeleteFunc(p.Steps, func(s Step) bool { return !RowOf(s.Kind).Harmless })
+	}
 
 	for _, row := range Table {
 		if row.Needs != nil && p.Has(row.Kind) {

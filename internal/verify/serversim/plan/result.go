@@ -20,6 +20,8 @@ const (
 	MutualExclusion  Property = "Mutual Exclusion"
 	Forks            Property = "Distinct Histories"
 	Durability       Property = "Durable Before Sent"
+	NoLoss           Property = "No Loss"
+	CausedRepairs    Property = "Caused Repairs"
 	OneAnswer        Property = "One Answer"
 	Accounting       Property = "Accounting"
 	Deadlines        Property = engine.Deadlines
@@ -44,6 +46,8 @@ var meanings = map[Property]string{
 	MutualExclusion:  "no two clients hold a lock at once, and fencing tokens only grow",
 	Forks:            "a restored or recovered cluster keeps what it should and reuses no index or version, and nothing removed returns",
 	Durability:       "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
+	NoLoss:           "acknowledged data survives a power loss everywhere, and the product never destroys its last copy",
+	CausedRepairs:    "a replica repairs, reconnects or falls back only after a fault that explains it",
 	OneAnswer:        "every request that a replica has accepted gets exactly one answer",
 	Accounting:       "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",
 	Deadlines:        "a call returns by its deadline",

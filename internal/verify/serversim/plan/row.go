@@ -25,6 +25,8 @@ type Row struct {
 	Target Target
 	// Impairs says which machines need not serve during a fault. A procedure decides that as it goes.
 	Impairs Reach
+	// Harmless is set if the step is no cause for an election, a new connection or any other repair.
+	Harmless bool
 	// Aimable is set if the fault takes effect at once, so that it can wait for a moment.
 	Aimable bool
 	// Causes lists the rare moments that the step brings about, at which other faults are then aimed.

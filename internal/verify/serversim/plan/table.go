@@ -26,8 +26,9 @@ var (
 	})
 	ClockJump = add(Row{
 		Kind: "clock-jump", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
-		About: "The wall clock jumps, and later jumps back.",
-		Forms: []Choice{oneOf("forward", "backward"), oneOf("hour", "seconds", "milliseconds")},
+		About:    "The wall clock jumps, and later jumps back.",
+		Forms:    []Choice{oneOf("forward", "backward"), oneOf("hour", "seconds", "milliseconds")},
+		Harmless: true,
 	})
 	SlowApply = add(Row{
 		Kind: "slow-apply", Class: Fault, Weight: 2, DenseWeight: 6, GroupWeight: 2,
@@ -130,18 +131,21 @@ var (
 var (
 	ReadOnly = add(Row{
 		Kind: "read-only", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
-		About:  "Clients stop writing, so that no entry carries the time.",
-		Target: Everything,
+		About:    "Clients stop writing, so that no entry carries the time.",
+		Target:   Everything,
+		Harmless: true,
 	})
 	Idle = add(Row{
 		Kind: "idle", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
-		About:  "Clients, probes and lock holders send nothing.",
-		Target: Everything,
+		About:    "Clients, probes and lock holders send nothing.",
+		Target:   Everything,
+		Harmless: true,
 	})
 	FillQuota = add(Row{
 		Kind: "fill-quota", Class: LongProcedure, Weight: 4, NoGroups: otherState,
 		About:  "The store is filled to its quota, and emptied again.",
 		Target: Everything, StoreOnly: true, Version: currentVersion, Needs: needQuota,
+		Harmless: true,
 	})
 	Overload = add(Row{
 		Kind: "overload", Class: LongProcedure, Weight: 6, NoGroups: leadersMove,
@@ -317,8 +321,9 @@ var (
 	})
 	CommandsAtRunning = add(Row{
 		Kind: "commands-at-running", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
-		About:  "All offline commands run on the directory of a running replica.",
-		Target: Replica,
+		About:    "All offline commands run on the directory of a running replica.",
+		Target:   Replica,
+		Harmless: true,
 	})
 	BadCredentials = add(Row{
 		Kind: "bad-credentials", Class: LongProcedure, Weight: 3, NoGroups: noClientPort,
