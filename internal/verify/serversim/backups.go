@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -216,8 +217,7 @@ func (n *node) trouble(t diskTrouble) (end func()) {
 		"cannot open files", "is about to fail"}[t])
 	ends := engine.Undo{w.impair(n.slot), func() { w.Logf("the disk of %v is healthy", n) }}
 	if t == ioError {
-		disk.FailAfter(1 + w.IntN(4))
-		ends.Add(func() { disk.FailAfter(0) })
+		ends.Add(w.injector.Begin(hardware.Failure{Disk: disk, Err: syscall.EIO, Odds: 4}))
 	} else {
 		ends.Add(disk.Begin([...]hardware.Shortage{hardware.NearlyFull, hardware.Full, hardware.FullCopyOnWrite, hardware.NoDescriptors}[t]))
 	}
@@ -363,7 +363,7 @@ func (n *node) restoreDamaged(backup []byte) {
 	c, w := n.cluster, n.cluster.world
 	flipped := bytes.Clone(backup)
 	flipped[w.IntN([...]int{bytes.IndexByte(backup, '\n'), len(backup)}[w.IntN(2)])] ^= 1
-	spare := &node{cluster: c, id: n.id, slot: n.slot, disk: w.newDisk()}
+	spare := &node{cluster: c, id: n.id, slot: n.slot, disk: w.newSpareDisk()}
 	restore := func(cluster core.ClusterID, backup []byte) error {
 		_, err := spare.offline(func(p *Process) error {
 			_, err := server.Restore(p.Dir(), cluster, n.member(), bytes.NewReader(backup))

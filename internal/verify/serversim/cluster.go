@@ -134,14 +134,19 @@ func (w *World) newPeerAddress() (address string) {
 // ClockDriftPPM is the most by which a replica's clock runs fast. Leases are configured for it.
 const ClockDriftPPM = 20_000
 
-func (w *World) newDisk() *hardware.Disk {
+func (w *World) newDisk() *hardware.Disk { return w.newDiskWith(w.injector) }
+
+// newSpareDisk returns a disk that no fault reaches.
+func (w *World) newSpareDisk() *hardware.Disk { return w.newDiskWith(nil) }
+
+func (w *World) newDiskWith(injector *hardware.Injector) *hardware.Disk {
 	r := w.NewRandom()
 	segmentBytes := int64(32 << 10)
 	if !w.Plan.Dense { // in a dense run, even a brief shortage meets the next segment
 		segmentBytes <<= r.IntN(3)
 	}
 	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes,
-		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact})
+		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact, Injector: injector})
 }
 
 // freeSlots returns the slots without a member.

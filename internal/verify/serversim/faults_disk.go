@@ -3,6 +3,7 @@ package serversim
 import (
 	"context"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
@@ -18,9 +19,7 @@ func (s *step) diskFull() {
 	}
 	defer s.node.currentDisk().Begin(shortage)()
 
-	if s.is("backlog") && s.On == "" {
-		s.node.outgrowSegments()
-	}
+	s.provoke()
 	s.last(s.node.checkReportsFullDisk)
 }
 
@@ -32,49 +31,109 @@ func (s *step) descriptors() {
 }
 
 func (s *step) diskError() {
-	w, n, disk := s.world, s.node, s.node.currentDisk()
-	if p := n.serving(); p != nil && w.Plan.Durable && s.On == "" && s.is("state-sync") {
-		for range 2 { // a snapshot without data omits the last entry
-			p.writeOnce()
+	f := hardware.Failure{
+		Disk:   s.node.currentDisk(),
+		Volume: s.volume(),
+		Err:    s.errno(),
+		Odds:   3,
+		Extent: byForm(s, map[string]hardware.Extent{
+			"once": hardware.Once, "same-site": hardware.SameSite, "from-then-on": hardware.WholeVolume,
+			"many-sites": hardware.OtherSites,
+		}),
+	}
+	if s.is("restart") && !s.is("many-sites") { // a start has dozens of sites
+		f.Odds = 20
+	}
+	defer s.world.injector.Begin(f)()
+
+	s.provoke()
+	s.last()
+}
+
+func (s *step) flakyDisks() {
+	odds := 3 << s.world.IntN(3)
+	s.last(s.world.injector.Begin(hardware.Failure{Err: s.errno(), Extent: hardware.OtherSites, Odds: odds, Rare: true}))
+}
+
+func (s *step) errno() syscall.Errno {
+	return byForm(s, map[string]syscall.Errno{"eio": syscall.EIO, "enospc": syscall.ENOSPC, "emfile": syscall.EMFILE})
+}
+
+func (s *step) volume() func(path string) bool {
+	if s.is("state") && !s.world.Plan.Durable { // its snapshots hold the state
+		return hardware.IsSnapshot
+	}
+	return byForm(s, map[string]func(string) bool{
+		"any-file": nil, "log": hardware.IsLog, "snapshots": hardware.IsSnapshot, "state": hardware.IsState,
+		"metadata": hardware.IsMetadata,
+	})
+}
+
+// provoke gives a faulty disk other work than the steady small writes of the clients.
+func (s *step) provoke() {
+	s.hit.Begun()
+	switch {
+	case s.is("burst"):
+		s.burst()
+	case s.is("snapshot"):
+		s.world.Go(func() { s.replica().attempt((*Replica).takeSnapshot) })
+	case s.is("restart"):
+		s.node.down(ending(s.world.IntN(3)))()
+	}
+}
+
+// burst sends writes of all sizes in quick succession, so that they share batches, and together fill a segment or two.
+func (s *step) burst() {
+	w := s.world
+	for range 12 {
+		replicas := replicasOf(s.set)
+		if len(replicas) == 0 || w.ReadOnly() {
+			return
 		}
-		p.syncFails.Store(true)
-		w.attempt(n, takeSnapshot)
-		n.down(kill)() // the next start shows whether the log has relied on the Sync
+
+		r, bytes := anyOf(w, replicas), 1+w.IntN(48<<10>>w.IntN(3))
+		w.Go(func() {
+			ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+			defer cancel()
+			_ = s.set.fill(ctx, r, bytes) // it may be refused
+		})
+		Sleep(w.Context(), time.Duration(w.IntN(int(w.Plan.SyncTime/3)+1)))
+	}
+}
+
+// readError makes reads of a member's log and snapshots fail, while it serves a backup and while it starts. The member may
+// halt, or give up what it cannot read, and must then get that back from its peers.
+func (s *step) readError() {
+	w, c, n := s.world, s.cluster, s.node
+	if len(c.members()) < 3 || !w.await("convergence before read errors", c.converged) {
 		return
 	}
+	defer w.disturb(n.slot)()
 
-	within := 30
-	if s.On != "" {
-		within = 2
+	n.setTampered(true)
+	end := w.injector.Begin(hardware.Failure{
+		Disk: n.currentDisk(), Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 5, Reads: true,
+	})
+	if r := s.replica(); r != nil {
+		ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+		_, _ = r.backUp(ctx, new(backupFile)) // it checks a backup that succeeds
+		cancel()
 	}
-	disk.FailAfter(1 + w.IntN(within))
-	s.last()
-	disk.FailAfter(0)
+	n.down(ending(w.IntN(3)))()
+	Sleep(w.Context(), 2*restartDelay+s.For/4)
+	end()
+
+	n.down(kill)() // the process may be about to halt
+	n.setTampered(false)
+	w.await(fmt.Sprint("the return of ", n), n.isDurable)
 }
 
 // checkIdentities reports a violation if a step has left an identity file behind its replica.
 func (n *node) checkIdentities() {
 	for _, r := range n.cluster.world.replicas() {
-		if r.process.node == n && r.trail.Unsaved() && r.Alive() {
+		if r.process.node == n && r.trail.Unsaved() && !r.process.system.Misled() && r.Alive() {
 			r.world.Fail(plan.Durability, fmt.Sprintf("%v relies on facts that its identity file lacks", r))
 		}
-	}
-}
-
-// outgrowSegments stalls the node's disk until more writes wait than its log has allocated, so that the space ends
-// within one batch.
-func (n *node) outgrowSegments() {
-	w, p := n.cluster.world, n.serving()
-	store, ok := w.workload.(Store)
-	if !ok || p == nil || w.ReadOnly() {
-		return
-	}
-	defer p.disk.Begin(hardware.Stalled)()
-	if leader := n.cluster.target(plan.Leader).serving(); leader != nil {
-		leader.Bounded("a write", 300*time.Millisecond, func(ctx context.Context) {
-			for i := 0; i < 5 && store.Fill(ctx, leader, int(p.system.SegmentBytes()*2/3)) == nil; i++ {
-			}
-		})
 	}
 }
 

@@ -30,16 +30,22 @@ type health struct {
 	since    [Slots]time.Duration // the end of the latest impairment
 	faults   int                  // in effect, not counting procedures
 	calm     time.Duration        // the end of the latest fault
+	longest  time.Duration        // of the faults that have ended
 	planned  int                  // faults that have not ended, or not begun
 }
 
 // impair marks a slot as affected by a fault, until restore is called.
 func (w *World) impair(slots ...int) (restore func()) {
 	undo, h := w.disturb(slots...), &w.health
+	began := w.Now()
 	w.locked(func() { h.faults++ })
 	return func() {
 		undo()
-		w.locked(func() { h.faults, h.calm = h.faults-1, w.Now() })
+		w.locked(func() {
+			h.faults--
+			h.calm = w.Now()
+			h.longest = max(h.longest, h.calm-began)
+		})
 	}
 }
 
@@ -153,7 +159,8 @@ func (w *World) await(what string, attempt func(context.Context) error) bool {
 		if d, ok := errors.AsType[delayedError](err); ok {
 			bound = max(bound, recoveryBound+d.delay)
 		}
-		if h.faults == 0 && w.Now()-max(began, h.calm) > bound || w.Now()-began > 10*bound {
+		// A pause that doubles after each failure can grow as long as the fault has lasted.
+		if h.faults == 0 && w.Now()-max(began, h.calm+h.longest) > bound || w.Now()-began > 10*bound {
 			w.Fail(plan.Recovery, fmt.Sprintf("%s has not succeeded since %.3f s: %v", what, began.Seconds(), err))
 		}
 	}

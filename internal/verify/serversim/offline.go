@@ -9,10 +9,12 @@ import (
 	"maps"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -40,12 +42,8 @@ func (n *node) offline(command func(*Process) error) (faulted bool, err error) {
 // must leave the files as they are, except for the log, which counts the times that it is opened.
 func (n *node) command(what string, command func(*Process) error) (accepted bool) {
 	w, disk := n.cluster.world, n.currentDisk()
-	first := true
+	defer n.maybeInterrupt()()
 	w.await(fmt.Sprint(what, " at ", n), func(context.Context) error {
-		if first {
-			first = false
-			defer n.maybeInterrupt()()
-		}
 		files := disk.Files()
 		faulted, err := n.offline(command)
 		w.Logf("operator: %s at %v: %v", what, n, err)
@@ -60,16 +58,15 @@ func (n *node) command(what string, command func(*Process) error) (accepted bool
 	return accepted
 }
 
-// maybeInterrupt sometimes makes one of the node's next few disk operations fail, or lose power, until cancel is called.
+// maybeInterrupt sometimes makes some of the node's next disk operations fail, or cuts its power, until cancel is called.
 // Offline commands and the first start of a new history are too brief for planned faults to strike them.
 func (n *node) maybeInterrupt() (cancel func()) {
 	w, disk := n.cluster.world, n.currentDisk()
 	switch w.IntN(5) {
 	case 0:
 		return n.losePowerSoon()
-	case 1:
-		disk.FailAfter(1 + w.IntN(30))
-		return func() { disk.FailAfter(0) }
+	case 1, 2:
+		return w.injector.Begin(hardware.Failure{Disk: disk, Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 8})
 	}
 	return func() {}
 }

@@ -150,7 +150,6 @@ type Process struct {
 	stateDir         string
 	releaseState     func()
 	abrupt           atomic.Bool // see interrupt
-	syncFails        atomic.Bool // see SyncError
 	startedMarked    bool        // as diverged
 	resumed          bool        // its state machine had a state at the start
 	tampered         bool        // the world's lock guards this and refusal

@@ -169,6 +169,7 @@ func (p *Process) checkConfigs() {
 func (c *Cluster) foundWrongly(beside *node) {
 	w := c.world
 	n := w.newCluster(Unrelated, nil, c.id+2000).newNode(beside.slot)
+	n.disk = w.newSpareDisk()
 	forbidden := w.IntN(2) == 0
 	n.founding = []core.Member{n.member()}
 	want := server.ErrDirectory

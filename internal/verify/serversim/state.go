@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
@@ -37,13 +37,24 @@ func (p *Process) Commit(write func() error) error {
 	return system.At(p.stateDir).Commit(filepath.Join(p.stateDir, "state"), write)
 }
 
-// SyncError returns an I/O error if the plan has the state machine's next Sync fail.
+// SyncError returns an I/O error if the state machine's Sync is to fail. That must halt the replica.
 func (p *Process) SyncError() error {
-	if !p.syncFails.Swap(false) {
-		return nil
+	err := p.system.AccessState()
+	if err == nil || !p.started.Load() {
+		return err
 	}
-	p.disk.NoteFailure()
-	return syscall.EIO
+
+	p.world.Go(func() {
+		select {
+		case <-p.Server.Done():
+		case <-p.terminated.Done():
+		case <-time.After(time.Second):
+			if p.Alive() && !p.Froze() {
+				p.world.Fail(plan.Durability, fmt.Sprintf("%v runs on after the Sync of its state has failed", p))
+			}
+		}
+	})
+	return err
 }
 
 // FailLaunch makes the start fail. Launch calls it if it cannot open the state machine, and then returns nils. The

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
@@ -28,7 +29,8 @@ type World struct {
 	workload    Workload // nil if there is a fleet
 	fleet       *fleet   // nil unless the plan has Groups
 	admin       Administrator
-	credentials *credentials    // nil unless the run is secure
+	credentials *credentials // nil unless the run is secure
+	injector    *hardware.Injector
 	root        string          // of the data directories
 	serving     context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
@@ -76,6 +78,8 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 	}
 	return engine.Run(t, engine.Config{Seed: p.Seed, Network: network, Timeline: timeline}, func(e *engine.World) plan.Requests {
 		w.World = e
+		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
+		w.injector.Counting = p.Has(plan.FlakyDisks)
 		w.acknowledged = map[acknowledger]core.Index{}
 		w.leaders = map[leadership]core.ReplicaID{}
 		w.Host = w.Network.NewHost(clientSite, "client")

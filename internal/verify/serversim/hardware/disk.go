@@ -24,6 +24,8 @@ type Options struct {
 	// WaitAnywhere lets every operation take time, not only the fsync of a log file. Callers may then wait while they
 	// hold a mutex, which stops the clock of an ordinary bubble.
 	WaitAnywhere bool
+	// Injector, if not nil, can make operations fail.
+	Injector *Injector
 }
 
 // A Shortage is a condition in which some operations fail until it ends.
@@ -60,7 +62,6 @@ type Disk struct {
 	short    [shortages]int
 	resumed  chan struct{} // closed when a stall ends
 	relieved time.Time     // the end of the latest shortage
-	failures int           // operations until an I/O error, or zero
 	failed   bool
 	damaged  bool // see Damaged
 	trap     func()
@@ -93,20 +94,6 @@ func (d *Disk) Has(s Shortage) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.short[s] > 0
-}
-
-// FailAfter makes the nth operation from now fail with an I/O error. Zero cancels that.
-func (d *Disk) FailAfter(n int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.failures = n
-}
-
-// NoteFailure records an I/O error that was injected elsewhere.
-func (d *Disk) NoteFailure() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.failed = true
 }
 
 // TakeFailure reports whether an I/O error has been injected since the previous call.

@@ -5,6 +5,7 @@ import "github.com/seaworthy-raft/seaworthy/vfs"
 // logDir subjects a vfs.Mem to the faults of a process.
 type logDir struct {
 	p     *Process
+	path  string // within the data directory
 	files *vfs.Mem
 }
 
@@ -15,11 +16,11 @@ func (d *logDir) Create(name string) (vfs.File, error) {
 func (d *logDir) Open(name string) (vfs.File, error) { return d.openWith(d.files.Open, name, opens) }
 
 func (d *logDir) openWith(open func(string) (vfs.File, error), name string, e effect) (opened vfs.File, err error) {
-	err = d.p.do(name, e, func() error {
+	err = d.p.do(d.path+"/"+name, e, func() error {
 		f, err := open(name)
 		if err == nil {
 			d.p.open++
-			opened = &file{p: d.p, name: name, file: f}
+			opened = &file{p: d.p, path: d.path + "/" + name, file: f}
 		}
 		return err
 	})
@@ -27,25 +28,25 @@ func (d *logDir) openWith(open func(string) (vfs.File, error), name string, e ef
 }
 
 func (d *logDir) Rename(from, to string) error {
-	return d.p.do(from, renames, func() error { return d.files.Rename(from, to) })
+	return d.p.do(d.path+"/"+from, renames, func() error { return d.files.Rename(from, to) })
 }
 
 func (d *logDir) Remove(name string) error {
-	return d.p.do(name, renames, func() error { return d.files.Remove(name) })
+	return d.p.do(d.path+"/"+name, renames, func() error { return d.files.Remove(name) })
 }
 
 func (d *logDir) Names() (names []string, err error) {
-	err = d.p.do("log", opens, func() (err error) {
+	err = d.p.do(d.path, opens, func() (err error) {
 		names, err = d.files.Names()
 		return err
 	})
 	return names, err
 }
 
-func (d *logDir) Sync() error { return d.p.do("log", syncs|renames, d.files.Sync) }
+func (d *logDir) Sync() error { return d.p.do(d.path, syncs|renames, d.files.Sync) }
 
 func (d *logDir) Close() error {
-	return d.p.do("log", 0, func() error {
+	return d.p.do(d.path, closes, func() error {
 		d.p.open--
 		delete(d.p.disk.locks, d.files)
 		return nil
@@ -54,14 +55,14 @@ func (d *logDir) Close() error {
 
 type file struct {
 	p    *Process
-	name string
+	path string
 	file vfs.File
 	// written is what the writes since the last sync record. The disk's lock guards it.
 	written Promise
 }
 
 func (f *file) ReadAt(b []byte, offset int64) (n int, err error) {
-	err = f.p.do(f.name, 0, func() (err error) {
+	err = f.p.do(f.path, readsLog, func() (err error) {
 		n, err = f.file.ReadAt(b, offset)
 		return err
 	})
@@ -70,10 +71,13 @@ func (f *file) ReadAt(b []byte, offset int64) (n int, err error) {
 
 func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {
 	e := overwrites
-	if size, _ := f.Size(); offset+int64(len(b)) > size {
+	f.p.disk.mu.Lock()
+	if size, _ := f.file.Size(); offset+int64(len(b)) > size {
 		e = allocates
 	}
-	err = f.p.do(f.name, e, func() (err error) {
+	f.p.disk.mu.Unlock()
+
+	err = f.p.do(f.path, e, func() (err error) {
 		if n, err = f.file.WriteAt(b, offset); err == nil {
 			f.written.merge(promiseIn(b))
 		}
@@ -84,7 +88,7 @@ func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {
 }
 
 func (f *file) Size() (size int64, err error) {
-	err = f.p.do(f.name, 0, func() (err error) {
+	err = f.p.do(f.path, 0, func() (err error) {
 		size, err = f.file.Size()
 		return err
 	})
@@ -92,15 +96,15 @@ func (f *file) Size() (size int64, err error) {
 }
 
 func (f *file) Truncate(size int64) error {
-	return f.p.do(f.name, 0, func() error { return f.file.Truncate(size) })
+	return f.p.do(f.path, 0, func() error { return f.file.Truncate(size) })
 }
 
 func (f *file) Fill(size int64) error {
-	return f.p.do(f.name, allocates, func() error { return f.file.Fill(size) })
+	return f.p.do(f.path, allocates, func() error { return f.file.Fill(size) })
 }
 
 func (f *file) Sync() error {
-	err := f.p.do(f.name, syncsLog, func() error {
+	err := f.p.do(f.path, syncsLog, func() error {
 		err := f.file.Sync()
 		if err == nil {
 			f.p.synced.merge(f.written)
@@ -113,7 +117,7 @@ func (f *file) Sync() error {
 }
 
 func (f *file) Close() error {
-	return f.p.do(f.name, 0, func() error {
+	return f.p.do(f.path, closes, func() error {
 		err := f.file.Close()
 		if err == nil {
 			f.p.open--

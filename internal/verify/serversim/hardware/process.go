@@ -31,6 +31,7 @@ type Process struct {
 	stateRefused time.Time // when a Commit last did
 	changed      bool      // see Changed
 	faulted      bool      // see Faulted
+	misled       bool      // see Misled
 }
 
 var errDead = errors.New("the process was killed")
@@ -96,14 +97,19 @@ const (
 	renames // it changes a directory
 	syncs
 	syncsLog
+	readsLog
+	closes
+
+	// waits has the effects that can block.
+	waits = opens | allocates | overwrites | renames | syncs | syncsLog
 )
 
 // do runs an operation under the disk's lock, unless a fault makes it fail.
-func (p *Process) do(name string, e effect, op func() error) error {
-	d := p.disk
+func (p *Process) do(path string, e effect, op func() error) error {
+	d, name := p.disk, filepath.Base(path)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if e&syncsLog != 0 || d.options.WaitAnywhere && e != 0 {
+	if e&syncsLog != 0 || d.options.WaitAnywhere && e&waits != 0 {
 		p.wait(e, d.options.WaitAnywhere && e&allocates != 0 && strings.HasPrefix(name, "snapshot-"))
 	}
 	if trap := d.trap; e&renames != 0 && trap != nil {
@@ -114,6 +120,7 @@ func (p *Process) do(name string, e effect, op func() error) error {
 			d.mu.Lock()
 		}
 	}
+	var late bool
 	var err error
 	switch {
 	case p.isDead():
@@ -127,14 +134,15 @@ func (p *Process) do(name string, e effect, op func() error) error {
 		}
 	case e&allocates != 0 && d.short[NearlyFull] > 0 && strings.HasPrefix(name, "snapshot-"):
 		err = errors.Join(vfs.ErrFull, syscall.ENOSPC)
-	case e != 0 && d.failures > 0:
-		if d.failures--; d.failures == 0 {
-			d.failed, err = true, syscall.EIO
-		}
+	default:
+		late, err = p.inject(p.local(path), e)
+	}
+	if late {
+		_ = op() // the injected error replaces its own
 	}
 	if err != nil {
 		p.faulted = true
-		return &fs.PathError{Op: "access", Path: name, Err: err}
+		return &fs.PathError{Op: "access", Path: path, Err: err}
 	}
 	p.changed = p.changed || e&(allocates|overwrites|renames) != 0
 	return op()
@@ -180,7 +188,7 @@ func (p *Process) DiskFree(string) int64 {
 	d := p.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.short[Full]+d.short[FullCopyOnWrite] > 0 {
+	if d.short[Full]+d.short[FullCopyOnWrite] > 0 || d.options.Injector.fills(d) {
 		return 1
 	}
 	return 1 << 30
@@ -197,7 +205,7 @@ func (p *Process) OpenLog(path string) (dir system.LogDir, err error) {
 			return err
 		}
 		p.open++
-		dir = &logDir{p, logs[name]}
+		dir = &logDir{p, name, logs[name]}
 		return nil
 	})
 	return dir, err

@@ -15,6 +15,9 @@ import (
 // A state machine's own files are real, because libraries such as bbolt need a descriptor. Each process gets a private
 // copy, which the disk reads back when the process dies. Whatever its goroutines do afterwards reaches no successor.
 
+// statePath stands for the real directory in errors and volumes.
+const statePath = "/state/"
+
 // Files holds the content of files by name. The content is never modified.
 type Files map[string][]byte
 
@@ -36,7 +39,7 @@ func (d *Disk) SetState(files Files) {
 // OpenState creates the real directory dir with the state machine's own files, and mounts it, so that
 // system.System.Commit meets the disk's faults there. release ends the process, and removes the directory.
 func (p *Process) OpenState(dir string) (release func(), err error) {
-	if err := p.do(dir, opens, func() error {
+	if err := p.do(statePath, opens, func() error {
 		mustWork(os.Mkdir(dir, 0o700))
 		for name, content := range p.disk.state {
 			mustWork(os.WriteFile(filepath.Join(dir, name), content, 0o600))
@@ -92,7 +95,7 @@ func (p *Process) Commit(path string, write func() error) error {
 	if p.disk.options.WaitAnywhere { // an engine waits for space while it holds its mutex
 		e |= allocates
 	}
-	err := p.do(filepath.Base(path), e, write)
+	err := p.do(statePath+filepath.Base(path), e, write)
 	if errors.Is(err, vfs.ErrFull) {
 		p.disk.mu.Lock()
 		defer p.disk.mu.Unlock()
@@ -100,3 +103,6 @@ func (p *Process) Commit(path string, write func() error) error {
 	}
 	return err
 }
+
+// AccessState stands for an operation on the state machine's own files that only an Injector can make fail.
+func (p *Process) AccessState() error { return p.do(statePath, 0, func() error { return nil }) }

@@ -201,7 +201,10 @@ func repeat(r *rand.Rand, rows []*Row, count int) []*Row {
 func (p *Plan) addSteps(r *rand.Rand, rows []*Row, window, longest time.Duration) {
 	for _, i := range r.Perm(len(rows)) {
 		s := p.drawStep(r, rows[i], window, longest)
-		if rows[i].Late {
+		if rows[i].Throughout {
+			s.At = 0
+			s.For = p.Duration
+		} else if rows[i].Late {
 			s.At = window
 		} else if len(p.Steps) > 0 && r.IntN(2) == 0 {
 			p.overlap(r, &s, p.Steps[len(p.Steps)-1])

@@ -33,6 +33,8 @@ type Row struct {
 	Causes []Moment
 	// Late is set if the step silences the clients, or waits for the last fault, and so should not hold up the others.
 	Late bool
+	// Throughout is set if the step is drawn to last as long as the clients run.
+	Throughout bool
 	// StoreOnly is set if a program of package service cannot carry the step out.
 	StoreOnly bool
 	// Version is the lowest Plan.OldVersion with which the step works.

@@ -110,14 +110,24 @@ var (
 	DiskFull = add(Row{
 		Kind: "disk-full", Class: Fault, Weight: 3, DenseWeight: 9, GroupWeight: 3,
 		About:   "Files cannot grow, or cannot even be overwritten.",
-		Forms:   []Choice{oneOf("in-place", "copy-on-write"), {{"steady", 3}, {"backlog", 1}}},
+		Forms:   []Choice{oneOf("in-place", "copy-on-write"), diskWork},
 		Impairs: ItsMachine, Aimable: true,
 	})
 	DiskError = add(Row{
-		Kind: "disk-error", Class: Fault, Weight: 2, DenseWeight: 9, GroupWeight: 3,
-		About:   "A file operation fails.",
-		Forms:   []Choice{oneOf("any-call", "state-sync")},
+		Kind: "disk-error", Class: Fault, Weight: 5, DenseWeight: 10, GroupWeight: 6,
+		About:   "File operations fail, chosen by call site.",
+		Forms:   []Choice{oneOf("once", "same-site", "from-then-on", "many-sites"), errno, volume, diskWork},
 		Impairs: ItsMachine, Aimable: true,
+	})
+	FlakyDisks = add(Row{
+		Kind: "flaky-disks", Class: Fault, Weight: 9, DenseWeight: 4, GroupWeight: 10,
+		About:  "On all machines, file operations fail at call sites that the run has seldom used.",
+		Forms:  []Choice{errno},
+		Target: Everything, Impairs: AllMachines, Throughout: true,
+	})
+	ReadError = add(Row{
+		Kind: "read-error", Class: LongProcedure, Weight: 3, NoGroups: ownSteps,
+		About: "Reads of a member's log and snapshots fail.",
 	})
 	Descriptors = add(Row{
 		Kind: "descriptors", Class: Fault, Weight: 2, DenseWeight: 3, GroupWeight: 2,
@@ -140,6 +150,11 @@ var (
 		About:    "Clients, probes and lock holders send nothing.",
 		Target:   Everything,
 		Harmless: true,
+	})
+	Burst = add(Row{
+		Kind: "burst", Class: Fault, Weight: 2, DenseWeight: 4, GroupWeight: 4,
+		About:  "A dozen large writes arrive together.",
+		Target: Everything,
 	})
 	FillQuota = add(Row{
 		Kind: "fill-quota", Class: LongProcedure, Weight: 4, NoGroups: otherState,
@@ -359,8 +374,14 @@ var (
 	})
 )
 
-// ending is how a procedure stops a process.
-var ending = oneOf("killed", "powered-off", "shut-down")
+// Choices that several rows have.
+var (
+	ending = oneOf("killed", "powered-off", "shut-down")
+	errno  = Choice{{"eio", 4}, {"enospc", 1}, {"emfile", 1}}
+	volume = Choice{{"any-file", 3}, {"log", 1}, {"snapshots", 2}, {"state", 2}, {"metadata", 1}}
+	// diskWork is what a faulty disk is given to do.
+	diskWork = oneOf("steady", "burst", "snapshot", "restart")
+)
 
 // Values of Row.NoGroups.
 const (
