@@ -41,6 +41,7 @@ func init() { // steps start other steps, so an initializer would depend on itse
 		plan.Join:              (*step).join,
 		plan.LoseAnswers:       (*step).loseAnswers,
 		plan.Move:              (*step).move,
+		plan.OverlappingCalls:  (*step).overlappingCalls,
 		plan.Overload:          (*step).overload,
 		plan.PowerLoss:         (*step).powerLoss,
 		plan.ReadError:         (*step).readError,

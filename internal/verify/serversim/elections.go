@@ -52,7 +52,7 @@ func (s *step) requestTransfer(at, to *node) {
 		return
 	}
 	r.Bounded("a transfer", 300*time.Millisecond, func(ctx context.Context) {
-		_, _ = r.Server.SubmitTransfer(ctx, target.config.ID) // any outcome will do
+		_ = r.submitTransfer(ctx, target.config.ID) // any outcome will do
 	})
 }
 

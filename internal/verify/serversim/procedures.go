@@ -93,8 +93,7 @@ func (r *Replica) transferTo(ctx context.Context, id core.ReplicaID) error {
 	if !r.hosted() {
 		return r.world.anyAdmin().Transfer(ctx, r.process, id)
 	}
-	_, err := r.Server.SubmitTransfer(ctx, id)
-	return err
+	return r.submitTransfer(ctx, id)
 }
 
 // atAnyMember retries a request at random members until it succeeds.
@@ -265,13 +264,6 @@ func (s *step) catchUp() {
 }
 
 func takeSnapshot(ctx context.Context, p *Process) error { return p.takeSnapshot(ctx) }
-
-func (r *Replica) takeSnapshot(ctx context.Context) error {
-	_, err := r.Server.Snapshot(ctx)
-	return err
-}
-
-func (r *Replica) repair(ctx context.Context) error { return r.Server.Repair(ctx) }
 
 // membershipIsDurable returns nil if the node will know its peers' addresses after a crash.
 func (n *node) membershipIsDurable(ctx context.Context) error {

@@ -98,6 +98,7 @@ func (r *reports) look(events <-chan server.Event) string {
 		r.note(<-events)
 	}
 	r.last, r.version = st, r.Server.Version()
+	r.checkIndexes(&st.Status)
 	leads := st.Role == core.RoleLeader
 	address, _ := r.Server.Address()
 	switch {
@@ -188,12 +189,12 @@ func (r *Replica) noteLeader(term core.Term, leader core.ReplicaID) {
 }
 
 // Leaders returns the replicas that some member has known as the leader.
-func (c *Cluster) Leaders() []core.ReplicaID { return c.world.leadersOf(c.Name) }
+func (c *Cluster) Leaders() []core.ReplicaID { return c.world.leadersOf(c.Name, 0) }
 
-func (w *World) leadersOf(history string) (all []core.ReplicaID) {
+func (w *World) leadersOf(history string, since core.Term) (all []core.ReplicaID) {
 	w.locked(func() {
 		for key, id := range w.leaders {
-			if key.history == history {
+			if key.history == history && key.term >= since {
 				all = append(all, id)
 			}
 		}

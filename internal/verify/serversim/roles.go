@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -28,19 +27,6 @@ func (r *Replica) resign(wait time.Duration) {
 		r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has resigned in term %d, and leads in term %d",
 			r, before.Term, st.Term))
 	}
-}
-
-// transferToAnyone lets the leader choose its successor, and checks the answer.
-func (r *Replica) transferToAnyone(ctx context.Context) error {
-	id, err := r.Server.SubmitTransfer(ctx, 0)
-	if err != nil || !Sleep(ctx, 1) {
-		return err
-	}
-	if leaders := r.world.leadersOf(r.history); !slices.Contains(leaders, id) {
-		r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has transferred leadership to replica %d, but only %v have led",
-			r, id, leaders))
-	}
-	return nil
 }
 
 // demote makes a voter a learner for a while.

@@ -3,7 +3,6 @@ package serversim
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"runtime"
 	"testing/synctest"
 	"time"
@@ -54,11 +53,9 @@ func (r *Replica) keeps(promise hardware.Promise) error {
 		return r.process.system.Keeps(promise)
 	}
 
-	// Each check recovers the log and the journal, so only a sample is checked.
-	if promise.Vote == 0 && (promise.Entry.Index == 0 || r.world.IntN(16) != 0) {
-		return nil
-	}
-	return r.process.system.KeepsJournaled(filepath.Base(r.config.Dir), promise)
+	// Synced headers show that a tail was written, but only a recovery shows that the journal and the log fit together.
+	thorough := promise.Entry.Index != 0 && r.world.IntN(24) == 0
+	return r.process.system.KeepsJournaled(r.config.Dir, promise, thorough)
 }
 
 func (p *Process) announceLogEvents() {
@@ -92,6 +89,7 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 		promise.Vote, moment = m.To, plan.Vote
 	case m.Kind == core.KindAppendEntries && m.Term > o.led:
 		o.led, moment = m.Term, plan.Elected
+		o.noteLeader(m.Term, m.From)
 	case m.Kind == core.KindTimeoutNow:
 		moment = plan.TimeoutNow
 	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindInstallSnapshotResponse:
@@ -121,6 +119,7 @@ func (o *observer) acknowledge(term core.Term, index core.Index) {
 func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 	w, durable := o.world, 0
 	w.locked(func() {
+		w.replied[o.history] = max(w.replied[o.history], entry.Index)
 		for _, id := range voters {
 			if w.acknowledged[acknowledger{o.history, id, entry.Term}] >= entry.Index {
 				durable++

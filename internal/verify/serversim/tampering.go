@@ -48,7 +48,7 @@ func (n *node) comparing() bool {
 // state has applied entries that its cluster has not committed.
 func (p *Process) checkedBarrier(ctx context.Context) error {
 	index := make(chan core.Index, 1)
-	if err := p.Server.Barrier(ctx); err != nil {
+	if err := p.barrier(ctx); err != nil {
 		return err
 	}
 	if err := p.Server.State(ctx, func(m replica.StateMachine) { index <- core.Index(stateIndex(m)) }); err != nil {

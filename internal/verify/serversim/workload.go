@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -57,6 +58,8 @@ type direct struct{}
 
 func (direct) Change(ctx context.Context, p *Process, op core.Operation) error {
 	committed, err := p.Server.SubmitChange(ctx, core.Change{Operations: []core.Operation{op}})
+	p.require(err != nil || op.Kind == confchange.Remove || committed.Has(op.ID),
+		"SubmitChange returns the configuration %+v for %+v", committed, op)
 	if len(committed.Voters) > 0 && reflects(&committed, op) {
 		return nil
 	}
@@ -64,8 +67,7 @@ func (direct) Change(ctx context.Context, p *Process, op core.Operation) error {
 }
 
 func (direct) Transfer(ctx context.Context, p *Process, to core.ReplicaID) error {
-	_, err := p.Server.SubmitTransfer(ctx, to)
-	return err
+	return p.submitTransfer(ctx, to)
 }
 
 func (direct) Backup(ctx context.Context, p *Process, w io.Writer) error {

@@ -51,6 +51,7 @@ type World struct {
 	wallClocks   [Slots]time.Duration // how far ahead they are
 	acknowledged map[acknowledger]core.Index
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
+	replied      map[string]core.Index         // the last entry of each history whose reply has left
 	idle         idleness
 	upgraded     [Slots]bool // see Process.OldVersion
 }
@@ -78,6 +79,7 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 	}
 	return engine.Run(t, engine.Config{Seed: p.Seed, Network: network, Timeline: timeline}, func(e *engine.World) plan.Requests {
 		w.World = e
+		w.replied = map[string]core.Index{}
 		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
 		w.injector.Counting = p.Has(plan.FlakyDisks)
 		w.acknowledged = map[acknowledger]core.Index{}

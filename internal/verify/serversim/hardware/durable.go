@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
@@ -20,12 +21,14 @@ type Promise struct {
 	Vote core.ReplicaID // in Term
 	// Entry is in the log or covered by a snapshot. If its term is zero, any entry at that index will do.
 	Entry core.EntryID
+	// Snapshot is an entry that the latest snapshot covers.
+	Snapshot core.Index
 }
 
 // covers reports whether a log with this term, vote and last entry appears to keep a promise.
 func (k Promise) covers(p Promise) bool {
 	return (k.Term > p.Term || k.Term == p.Term && (p.Vote == 0 || k.Vote == p.Vote)) &&
-		k.Entry.Index >= p.Entry.Index && k.Entry.Term >= p.Entry.Term
+		k.Entry.Index >= p.Entry.Index && k.Entry.Term >= p.Entry.Term && k.Snapshot >= p.Snapshot
 }
 
 // merge takes over the parts that are set in a later state.
@@ -38,6 +41,9 @@ func (k *Promise) merge(later Promise) {
 	}
 }
 
+// stateMagic begins a file with a term and a vote. A digit, a zero and the ID of the log follow.
+const stateMagic = "wstate"
+
 // promiseIn returns what a write to a file of the log records, from the headers that wal/format.go describes. It
 // returns zero for anything else.
 func promiseIn(b []byte) (p Promise) {
@@ -46,10 +52,56 @@ func promiseIn(b []byte) (p Promise) {
 	case len(b) < 128:
 	case bytes.HasPrefix(b, []byte("wlf2")):
 		p.Entry = core.EntryID{Term: core.Term(word(88)), Index: core.Index(word(96))}
-	case bytes.HasPrefix(b, []byte("wstate2\x00")):
+	case bytes.HasPrefix(b, []byte(stateMagic)):
 		p.Term, p.Vote = core.Term(word(48)), core.ReplicaID(word(56))
 	}
 	return p
+}
+
+// syncedLog is what a process has synced of one log, according to the headers of its writes.
+type syncedLog struct {
+	Promise
+	life wal.Life
+}
+
+// syncedIn returns the record of a log. The caller holds the disk's lock.
+func (p *Process) syncedIn(log *vfs.Mem) *syncedLog {
+	if p.synced == nil {
+		p.synced = map[*vfs.Mem]*syncedLog{}
+	}
+	if p.synced[log] == nil {
+		p.synced[log] = new(syncedLog)
+	}
+	return p.synced[log]
+}
+
+// An unsynced is a promise that a log keeps once a file is synced.
+type unsynced struct {
+	log *syncedLog
+	Promise
+}
+
+// promisesIn returns what a write to the file records for its own log or, in a journal, for others.
+func (f *file) promisesIn(b []byte) (all []unsynced) {
+	if !strings.HasPrefix(f.path, JournalPath) {
+		own := f.p.syncedIn(f.dir)
+		if len(b) >= 128 && bytes.HasPrefix(b, []byte(stateMagic)) {
+			own.life = wal.Life(b[8:])
+		}
+		return []unsynced{{own, promiseIn(b)}}
+	}
+
+	// Package tailstore describes a tail: a 1, the log's ID, four numbers, and then the last entry.
+	const lastAt = 1 + len(wal.Life{}) + 4*8
+	for _, log := range f.p.synced {
+		at := bytes.Index(b, append([]byte{1}, log.life[:]...))
+		if at >= 0 && at+lastAt+16 <= len(b) && log.life != (wal.Life{}) {
+			term := binary.LittleEndian.Uint64(b[at+lastAt:])
+			index := binary.LittleEndian.Uint64(b[at+lastAt+8:])
+			all = append(all, unsynced{log, Promise{Entry: core.EntryID{Term: core.Term(term), Index: core.Index(index)}}})
+		}
+	}
+	return all
 }
 
 // SnapshotsName is where a data directory may keep its snapshots apart from the log.
@@ -67,7 +119,7 @@ func (p *Process) Keeps(promise Promise) error {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
 	files := p.disk.logs["/log"]
-	if p.isDead() || files == nil || p.synced.covers(promise) {
+	if p.isDead() || files == nil || p.syncedIn(files).covers(promise) {
 		return nil
 	}
 	var durable vfs.Dir = files.Durable()
@@ -75,23 +127,26 @@ func (p *Process) Keeps(promise Promise) error {
 		durable = system.JoinSnapshots(unlocked{durable}, unlocked{apart.Durable()})
 	}
 	kept, err := p.recoverFor(promise, durable)
-	p.synced = kept
+	p.syncedIn(files).Promise = kept
 	return err
 }
 
 // JournalPath is the journal of a multiraft.Host, in Logs.
 const JournalPath = "/journal"
 
-// KeepsJournaled is like Keeps, for a group of a multiraft.Host. It always recovers the group's log and the journal.
-func (p *Process) KeepsJournaled(group string, promise Promise) error {
+// KeepsJournaled is like Keeps, for the data directory of a group in a multiraft.Host. If thorough is set, it recovers
+// the log and the journal whatever the headers show.
+func (p *Process) KeepsJournaled(dir string, promise Promise, thorough bool) error {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
-	if p.isDead() {
+	files := p.disk.logs[p.local(dir)+"/log"]
+	if p.isDead() || files == nil || !thorough && p.syncedIn(files).covers(promise) {
 		return nil
 	}
 	journal := &tailstore.Inline{Dir: p.disk.logs[JournalPath].Durable(),
 		Options: tailstore.Options{Log: wal.Options{Life: wal.Life{1}, SegmentBytes: p.disk.options.SegmentBytes}}}
-	_, err := p.recoverFor(promise, logtail.Dir{Dir: p.disk.logs["/groups/"+group+"/log"].Durable(), Journal: journal})
+	kept, err := p.recoverFor(promise, logtail.Dir{Dir: files.Durable(), Journal: journal})
+	p.syncedIn(files).Promise = kept
 	return err
 }
 
@@ -102,13 +157,16 @@ func (p *Process) recoverFor(promise Promise, durable vfs.Dir) (Promise, error) 
 		return Promise{}, fmt.Errorf("the log cannot be recovered: %w", err)
 	}
 	s, want := &opened.State, promise.Entry
-	kept := Promise{s.HardState.Term, s.HardState.Vote, s.Snapshot.EntryID}
+	kept := Promise{s.HardState.Term, s.HardState.Vote, s.Snapshot.EntryID, s.Snapshot.Index}
 	if n := len(s.Entries); n > 0 {
 		kept.Entry = s.Entries[n-1].EntryID
 	}
 	// A snapshot of a later term may have replaced the entry, and a corrupt log says by itself what it lacks.
 	has := want.Index <= s.Snapshot.Index || want.Term != 0 && want.Term < s.Snapshot.Term || s.HardState.Missing != core.EntryID{} ||
 		slices.ContainsFunc(s.Entries, func(e core.Entry) bool { return e.Index == want.Index && (want.Term == 0 || e.Term == want.Term) })
+	if kept.Snapshot < promise.Snapshot {
+		return kept, fmt.Errorf("a power loss would leave a snapshot that ends at entry %d", kept.Snapshot)
+	}
 	if !has || !kept.covers(Promise{Term: promise.Term, Vote: promise.Vote}) {
 		return kept, fmt.Errorf("a power loss would leave term %d, a vote for %d, and a log that ends at %v", kept.Term, kept.Vote, kept.Entry)
 	}

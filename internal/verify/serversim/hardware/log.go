@@ -20,7 +20,7 @@ func (d *logDir) openWith(open func(string) (vfs.File, error), name string, e ef
 		f, err := open(name)
 		if err == nil {
 			d.p.open++
-			opened = &file{p: d.p, path: d.path + "/" + name, file: f}
+			opened = &file{p: d.p, path: d.path + "/" + name, dir: d.files, file: f}
 		}
 		return err
 	})
@@ -56,9 +56,10 @@ func (d *logDir) Close() error {
 type file struct {
 	p    *Process
 	path string
+	dir  *vfs.Mem
 	file vfs.File
 	// written is what the writes since the last sync record. The disk's lock guards it.
-	written Promise
+	written []unsynced
 }
 
 func (f *file) ReadAt(b []byte, offset int64) (n int, err error) {
@@ -79,7 +80,7 @@ func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {
 
 	err = f.p.do(f.path, e, func() (err error) {
 		if n, err = f.file.WriteAt(b, offset); err == nil {
-			f.written.merge(promiseIn(b))
+			f.written = append(f.written, f.promisesIn(b)...)
 		}
 		return err
 	})
@@ -107,8 +108,10 @@ func (f *file) Sync() error {
 	err := f.p.do(f.path, syncsLog, func() error {
 		err := f.file.Sync()
 		if err == nil {
-			f.p.synced.merge(f.written)
-			f.written = Promise{}
+			for _, w := range f.written {
+				w.log.merge(w.Promise)
+			}
+			f.written = nil
 		}
 		return err
 	})

@@ -24,8 +24,8 @@ type Process struct {
 	observer func(LogEvent) // or nil
 	intruder bool           // see Intrude
 	// The disk's lock guards the following fields.
-	stateDir     string    // see OpenState
-	synced       Promise   // according to the latest headers
+	stateDir     string // see OpenState
+	synced       map[*vfs.Mem]*syncedLog
 	open         int       // files and directories
 	refused      time.Time // when the log directory first lacked space in the current shortage
 	stateRefused time.Time // when a Commit last did

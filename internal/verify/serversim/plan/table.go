@@ -282,6 +282,11 @@ var (
 		About:  "Changes, transfers, commands and settings are invalid.",
 		Target: Replica,
 	})
+	OverlappingCalls = add(Row{
+		Kind: "overlapping-calls", Class: Fault, Weight: 5, DenseWeight: 6, GroupWeight: 5,
+		About:  "Snapshots, backups, repairs and transfers are repeated, overlap, and are given up.",
+		Target: Replica, Impairs: AllMachines, Causes: afterTransfer,
+	})
 	IdleLearner = add(Row{
 		Kind: "idle-learner", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
 		About:  "A member is added and never started.",
