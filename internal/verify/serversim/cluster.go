@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -129,6 +130,15 @@ func (w *World) newPeerAddress() (address string) {
 		address = fmt.Sprintf("10.1.%d.%d:7000", w.addresses/250, 1+w.addresses%250)
 	})
 	return address
+}
+
+// newMountPoint returns a path that no process has used.
+func (w *World) newMountPoint() (dir string) {
+	w.locked(func() {
+		w.starts++
+		dir = filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
+	})
+	return dir
 }
 
 // ClockDriftPPM is the most by which a replica's clock runs fast. Leases are configured for it.

@@ -34,6 +34,12 @@ type health struct {
 	planned  int                  // faults that have not ended, or not begun
 }
 
+// noteEnd records the end of a fault.
+func (h *health) noteEnd(began, now time.Duration) {
+	h.calm = now
+	h.longest = max(h.longest, now-began)
+}
+
 // impair marks a slot as affected by a fault, until restore is called.
 func (w *World) impair(slots ...int) (restore func()) {
 	undo, h := w.disturb(slots...), &w.health
@@ -43,8 +49,7 @@ func (w *World) impair(slots ...int) (restore func()) {
 		undo()
 		w.locked(func() {
 			h.faults--
-			h.calm = w.Now()
-			h.longest = max(h.longest, h.calm-began)
+			h.noteEnd(began, w.Now())
 		})
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -196,11 +195,7 @@ func (s *step) commandsAtRunning() {
 			return err
 		}},
 	} {
-		var dir string
-		w.locked(func() {
-			w.starts++
-			dir = filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
-		})
+		dir := w.newMountPoint()
 		intruder := running.process.disk.Intrude(dir)
 		if intruder == nil || !running.Alive() {
 			return

@@ -130,11 +130,14 @@ func (w *World) execute() {
 	monitors.Go(func() { w.monitorClocks(serving) })
 
 	var faults sync.WaitGroup
-	var procedures []plan.Step
+	var procedures, alone []plan.Step
 	for _, s := range w.Plan.Steps {
-		if plan.RowOf(s.Kind).Class == plan.Fault {
+		switch row := plan.RowOf(s.Kind); {
+		case row.Alone:
+			alone = append(alone, s)
+		case row.Class == plan.Fault:
 			w.schedule(&faults, s, w.strike)
-		} else {
+		default:
 			procedures = append(procedures, s)
 		}
 	}
@@ -157,6 +160,11 @@ func (w *World) execute() {
 		w.Logf("all steps have ended")
 		w.disturbed.Store(true) // by the checks themselves
 		w.deployment.awaitRecovery()
+	}
+	for _, s := range alone {
+		if w.Context().Err() == nil {
+			w.newStep(s).run()
+		}
 	}
 	if w.Context().Err() == nil {
 		w.checkSurvival()

@@ -63,6 +63,7 @@ type Disk struct {
 	resumed  chan struct{} // closed when a stall ends
 	relieved time.Time     // the end of the latest shortage
 	failed   bool
+	errors   int
 	damaged  bool // see Damaged
 	trap     func()
 	trapIn   int // operations until trap is called
@@ -94,6 +95,13 @@ func (d *Disk) Has(s Shortage) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.short[s] > 0
+}
+
+// Errors returns the number of operations that faults have made fail.
+func (d *Disk) Errors() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.errors
 }
 
 // TakeFailure reports whether an I/O error has been injected since the previous call.

@@ -142,6 +142,9 @@ func (p *Process) do(path string, e effect, op func() error) error {
 	}
 	if err != nil {
 		p.faulted = true
+		if err != errDead {
+			d.errors++
+		}
 		return &fs.PathError{Op: "access", Path: path, Err: err}
 	}
 	p.changed = p.changed || e&(allocates|overwrites|renames) != 0

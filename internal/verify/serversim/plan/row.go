@@ -33,6 +33,8 @@ type Row struct {
 	Causes []Moment
 	// Late is set if the step silences the clients, or waits for the last fault, and so should not hold up the others.
 	Late bool
+	// Alone is set if the procedure runs after the clients and all other steps have ended, whatever its time is.
+	Alone bool
 	// Throughout is set if the step is drawn to last as long as the clients run.
 	Throughout bool
 	// StoreOnly is set if a program of package service cannot carry the step out.

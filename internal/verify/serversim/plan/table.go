@@ -129,6 +129,12 @@ var (
 		Kind: "read-error", Class: LongProcedure, Weight: 3, NoGroups: ownSteps,
 		About: "Reads of a member's log and snapshots fail.",
 	})
+	BrokenPart = add(Row{
+		Kind: "broken-part", Class: LongProcedure, Weight: 7, GroupWeight: 3,
+		About:  "One volume of a member stays broken under load, and then a minority is lost too.",
+		Forms:  []Choice{volume, oneOf("failing", "full", "hung"), {{"few-writes", 1}, {"full-log", 2}}},
+		Target: Replica, Alone: true,
+	})
 	Descriptors = add(Row{
 		Kind: "descriptors", Class: Fault, Weight: 2, DenseWeight: 3, GroupWeight: 2,
 		About:   "The process runs out of file descriptors.",
@@ -327,6 +333,11 @@ var (
 			oneOf("no-log", "peer-identity", "foreign-identity", "peer-log", "only-state", "old-identity", "rollback"),
 		},
 		Version: currentVersion,
+	})
+	CarelessOperator = add(Row{
+		Kind: "careless-operator", Class: LongProcedure, Weight: 6, DenseWeight: 2, NoGroups: ownSteps,
+		About:  "The volumes of a sole voter are copied, rolled back, swapped and detached, and then used.",
+		Target: Everything, Alone: true, Needs: preferDurable,
 	})
 	RestoreEach = add(Row{
 		Kind: "restore-each", Class: LongProcedure, Weight: 2, NoGroups: ownSteps,
