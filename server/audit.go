@@ -32,14 +32,6 @@ func newAuditor(s *Server) *auditor {
 	return a
 }
 
-// bound returns a fixed bound in bytes, which a simulation may lower.
-func (a *auditor) bound(bytes int) int {
-	if a == nil {
-		return bytes
-	}
-	return bytes >> a.Shrink
-}
-
 // accept follows a request that the inbox has queued to its answer.
 func (a *auditor) accept(r *request) {
 	a.Require(audit.OneAnswer, !r.unanswered, "a request is reused only after its answer")
@@ -132,13 +124,13 @@ func (a *auditor) iteration(l *loop) {
 	require(in.proposalBytes == sumOf(in.proposals, (*request).bytes), "the size of the queued proposals is right")
 	require(in.proposalBytes <= in.proposalBytesMax || len(in.proposals) == 1, "the queued proposals are within their bound")
 	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
-	require(in.requestBytes <= uint64(a.bound(inboxBytes)) || len(in.now.requests) == 1, "the queued requests are within their bound")
+	require(in.requestBytes <= inboxBytes || len(in.now.requests) == 1, "the queued requests are within their bound")
 	messageBytes, lastBytes := 0, 0
 	for _, m := range in.now.messages {
 		messageBytes, lastBytes = messageBytes+m.bytes, m.bytes
 	}
 	require(in.now.messageBytes == messageBytes, "the size of the queued messages is right")
-	require(messageBytes-lastBytes <= a.bound(inboxBytes), "the queued messages are within their bound")
+	require(messageBytes-lastBytes <= inboxBytes, "the queued messages are within their bound")
 }
 
 // overlooked implements audit.Trail.Overlooked. The next tick or ping hides a lost wakeup, so that a client would see

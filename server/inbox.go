@@ -40,7 +40,7 @@ type inbox struct {
 }
 
 // bound returns the bound of a queue, which a host or a simulation may lower.
-func (in *inbox) bound(bytes int) int { return in.seat.Queue(in.auditor.bound(bytes)) }
+func (in *inbox) bound(bytes int) int { return in.seat.Queue(bytes) }
 
 // batch holds the inputs of one iteration of the loop, other than proposals.
 type batch struct {

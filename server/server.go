@@ -105,7 +105,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.inbox.auditor = newAuditor(s)
 	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime, Tick: c.Tick, Seat: s.seat,
-		DriftPPM: c.LeaseDriftPPM, QueueBytes: s.inbox.auditor.bound(queueBytes), Logger: s.logger,
+		DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
 		PublicError: helloErrorOf}, peerHandler{s})
 	s.disk.queue.init()
 	s.machine.queue.init()

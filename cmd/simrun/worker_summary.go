@@ -28,6 +28,7 @@ type workerSummaryLine struct {
 	Interrupted      bool                    `json:"interrupted"`
 	ExitCode         int                     `json:"exit_code"`
 	MarkSeeds        map[string]uint64       `json:"mark_seeds"`
+	Uncrossed        []string                `json:"limits_never_crossed,omitempty"`
 	Unchecked        uint64                  `json:"seeds_unchecked,omitempty"`
 	Missing          []uint64                `json:"missing_shards,omitempty"`
 	Unfinished       []uint64                `json:"unfinished_shards,omitempty"`
@@ -57,10 +58,23 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			fmt.Fprintf(&table, "%8s seeds  %-24s %s\n", humanize.Comma(seeds[m.Name]), m.Name, m.Text)
 		}
 	}
+	var limits []runner.Mark
+	if parent == "server" {
+		limits = worker.LimitMarks()
+	}
+	var uncrossed []string
+	for _, m := range limits {
+		if s.Reached[m.Name] == 0 {
+			uncrossed = append(uncrossed, m.Name)
+		}
+		if p.marks {
+			fmt.Fprintf(&table, "%8s seeds  %s", humanize.Comma(s.Reached[m.Name]), m.Text)
+		}
+	}
 	if p.json {
 		return campaign.WriteLine(p.stdout, workerSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
 			l.SimulatedSeconds, s.CPU.Seconds(), l.TraceHash, !strings.HasPrefix(s.Executor, runner.InexactPrefix), l.Interrupted,
-			l.ExitCode, seeds, s.Reached[runner.Unchecked], s.Missing, s.Unfinished})
+			l.ExitCode, seeds, uncrossed, s.Reached[runner.Unchecked], s.Missing, s.Unfinished})
 	}
 	verdict := "all passed"
 	if s.Failures > 0 {
@@ -74,13 +88,8 @@ func (p *program) workerResult(s *campaign.Summary) error {
 	}
 	var notes string
 	if len(marks) > 0 {
-		notes = fmt.Sprintf("  coverage     %d of %d error paths reached", len(marks)-len(missing), len(marks))
-		if shown := min(len(missing), 4); shown > 0 {
-			if notes += "; missing " + strings.Join(missing[:shown], ", "); shown < len(missing) {
-				notes += fmt.Sprintf(" and %d more", len(missing)-shown)
-			}
-		}
-		notes += "\n"
+		notes = "  coverage     " + coverageText("error paths reached", len(marks), missing) +
+			"  limits       " + coverageText("crossed", len(limits), uncrossed)
 	}
 	if n := s.Reached[runner.Unchecked]; n > 0 {
 		notes += fmt.Sprintf("  unchecked    %s seeds, with a history that was too hard to check for linearizability\n", humanize.Comma(n))
@@ -94,4 +103,17 @@ func (p *program) workerResult(s *campaign.Summary) error {
 		humanize.Comma(s.Steps), humanize.Comma(s.Operations), humanize.Comma(s.Acknowledged), humanize.Comma(s.UnknownOps),
 		notes, humanize.Comma(s.Twice), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(p.stdout)))
 	return err
+}
+
+// coverageText returns a line that counts the marks that were reached, and names the first that were not.
+func coverageText(what string, total int, missing []string) string {
+	const namedMax = 4
+	text := fmt.Sprintf("%d of %d %s", total-len(missing), total, what)
+	if len(missing) > 0 {
+		text += "; missing " + strings.Join(missing[:min(len(missing), namedMax)], ", ")
+	}
+	if len(missing) > namedMax {
+		text += fmt.Sprintf(" and %d more", len(missing)-namedMax)
+	}
+	return text + "\n"
 }

@@ -34,11 +34,3 @@ func (t *Trail) Held() (names []string) {
 	}
 	return names
 }
-
-// Bound returns the size of a budget, which a simulation may have lowered. t may be nil.
-func (t *Trail) Bound(bytes int64) int64 {
-	if t == nil || t.Shrink == 0 {
-		return bytes
-	}
-	return min(bytes, 4<<10)
-}

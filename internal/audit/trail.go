@@ -47,9 +47,6 @@ type Trail struct {
 	Overlooked func() string
 	// Unsaved reports whether the replica relies on an identity that its identity file lacks. It is set like Overlooked.
 	Unsaved func() bool
-	// Shrink is the number of times that the replica halves the fixed bounds of its queues, so that a small load reaches
-	// them. Set it before the replica starts.
-	Shrink uint
 
 	mu      sync.Mutex
 	budgets []budget

@@ -35,9 +35,6 @@ type acknowledger struct {
 // audit has the replica that starts with c audited, until end is called. By then it must be closed.
 func (r *Replica) audit(c *server.Config) (end func()) {
 	r.trail = audit.NewTrail(&observer{Replica: r})
-	if r.world.Plan.Dense && r.world.Plan.Tight {
-		r.trail.Shrink = 13 // from megabytes to kilobytes
-	}
 	hosting.EnvOf(c).Audit = r.trail
 
 	return func() {

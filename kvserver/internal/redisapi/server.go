@@ -57,7 +57,7 @@ func New(s *store.Service) *Server {
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
 	trail := hosting.EnvOf(s.Server).Audit
-	r.budget.Max = trail.Bound(budgetBytes)
+	r.budget.Max = budgetBytes
 	r.timeout = commandTimeout
 	r.scripts.init()
 	trail.Register("Redis clients", func() bool { return r.budget.Used() != 0 })

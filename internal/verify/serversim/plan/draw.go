@@ -67,6 +67,7 @@ func drawFrom(families []family, seed uint64) *Plan {
 		p.Pause = max(p.Pause, 240*ms)
 	}
 	p.sortSteps()
+	p.drawLimits(r)
 	return p
 }
 

@@ -76,6 +76,7 @@ func (p *Plan) Migrate() {
 
 	p.Format = Format
 	p.Options.ExcessDrift = p.Seed%8 == 1 && p.Groups == 0
+	p.Limits = p.refusingLimits()
 	p.NoSockets = p.Seed%4 == 0
 	for i, s := range p.Steps {
 		var forms []string

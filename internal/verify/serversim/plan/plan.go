@@ -54,6 +54,8 @@ type Plan struct {
 	// OldVersion, if not zero, is the highest cluster version that the replicas support before the step Upgrade.
 	OldVersion uint32  `json:"old_version,omitempty"`
 	Options    Options `json:"options,omitzero"`
+	// Limits lowers some of [Limits], by name. Names that this build lacks are ignored, so that a saved plan outlives them.
+	Limits map[string]int64 `json:"limits,omitempty"`
 
 	Steps Steps `json:"steps"`
 }
@@ -157,6 +159,9 @@ func (p *Plan) Simpler() (plans []engine.Plan) {
 		}
 	}
 	add(!slices.Equal(reduced, p.Steps), func(q *Plan) { q.Steps = reduced })
+	for _, limits := range p.fewerLimits() {
+		add(true, func(q *Plan) { q.Limits = limits })
+	}
 	add(p.Large, func(q *Plan) { q.Large = false })
 	add(p.Tight, func(q *Plan) { q.Tight = false })
 	add(p.Replicas > 3, func(q *Plan) { q.Replicas = 3 })

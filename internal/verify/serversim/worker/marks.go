@@ -1,6 +1,9 @@
 package worker
 
-import "github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+import (
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
 
 // Marks are the coverage marks for the error paths of the runtime. A test requires one for each warning and error that
 // package server logs.
@@ -44,4 +47,14 @@ var Marks = []runner.Mark{
 	{Name: "machine-panicked", Text: "the state machine has panicked"},
 	{Name: "recording-stopped", Text: "recording stopped: "},
 	{Name: "backup-not-retained", Text: "cannot retain a snapshot as a backup file"},
+}
+
+// LimitMarks returns a mark for each limit whose crossing a run can observe.
+func LimitMarks() (marks []runner.Mark) {
+	for _, l := range plan.Limits {
+		if !l.Unobserved {
+			marks = append(marks, runner.Mark{Name: l.Name, Text: l.CrossedText()})
+		}
+	}
+	return marks
 }

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -23,6 +25,10 @@ func Build(ctx context.Context, tmp string, replace map[string]string) (*runner.
 	if err != nil {
 		return nil, err
 	}
+	replace, err = instrument(dir, tmp, replace)
+	if err != nil {
+		return nil, err
+	}
 	tools, err := toolchain.Prepare(ctx, dir, tmp, replace)
 	if err != nil {
 		return nil, err
@@ -30,22 +36,24 @@ func Build(ctx context.Context, tmp string, replace map[string]string) (*runner.
 	const link = "-ldflags=-w -X testing.testBinary=1" // only a test binary may seed crypto/rand
 	r, err := runner.Build(ctx, tools, tmp, "the server", "build", link, workerPackage)
 	if err == nil {
-		r.ScratchRoot, r.Marks = plan.ScratchRoot(), Marks
+		r.ScratchRoot, r.Marks = plan.ScratchRoot(), slices.Concat(Marks, LimitMarks())
+	} else if strings.Contains(err.Error(), "simprobe.") {
+		err = fmt.Errorf("%w\na constant is used as another type than serversim/plan/limits.go gives it", err)
 	}
 	return r, err
 }
 
-// sourceDir returns a directory in which the go command finds this module: the current one if it is within a checkout,
+// sourceDir returns the root of this module: that of the current directory if it is within a checkout,
 // or else the one that this program was built from.
 func sourceDir(ctx context.Context) (string, error) {
 	_, self, _, _ := runtime.Caller(0)
 	for _, dir := range []string{".", filepath.Dir(self)} {
-		cmd := exec.CommandContext(ctx, "go", "list", "-find", "-f", "{{.Module.Main}}", workerPackage)
+		cmd := exec.CommandContext(ctx, "go", "list", "-find", "-f", "{{if .Module.Main}}{{.Module.Dir}}{{end}}", workerPackage)
 		cmd.Dir = dir
 		if out, err := cmd.Output(); errors.Is(err, exec.ErrNotFound) {
 			return "", fmt.Errorf("the simulation of the server is built from source, which needs Go: %w", err)
-		} else if string(bytes.TrimSpace(out)) == "true" {
-			return dir, nil
+		} else if root := bytes.TrimSpace(out); len(root) > 0 {
+			return string(root), nil
 		}
 	}
 	return "", errors.New("the simulation of the server is built from source; run this command in a checkout of seaworthy")

@@ -101,6 +101,8 @@ func TestGoldenPlan2(t *testing.T) {
 	want := plan.Plan{Format: plan.Format, Seed: 42, Replicas: 3, Duration: 2500 * time.Millisecond, Pause: 40 * time.Millisecond,
 		Latency: time.Millisecond, SyncTime: 2 * time.Millisecond, SnapshotBytes: 16 << 10, Tight: true,
 		Service: true, Durable: true, Secure: true, Dense: true, OldVersion: 1,
+		Limits: map[string]int64{"server.inboxBytes": 4096, "server.queueBytes": 2048, "server.queuedReadBytes": 4096,
+			"kvserver/internal/redisapi.budgetBytes": 4096},
 		Options: plan.Options{SnapshotInterval: time.Second, LogMemoryPercent: 100, RetainSnapshots: 2, SnapshotDir: true,
 			Record: true, NoLeases: true},
 		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Form: "within-directory-change",

@@ -1,0 +1,148 @@
+package plan
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// A Limit is a constant of the product that a plan can lower. A run has a few hundred requests, and would never reach the
+// capacities, thresholds and periods that are meant for production. Package worker rewrites the constant's uses in the
+// functions of its own package, so the product needs no hook.
+type Limit struct {
+	// Name is the package's directory, a dot, and the constant.
+	Name string
+	// Min is the lowest value with which all properties hold. A plan draws up to four times that.
+	Min int64
+	// Type is what an untyped constant is used as, apart from direct comparisons. The default is int.
+	Type string
+	// Refuses is set if clients are refused at the limit. Only a dense and tight plan lowers it, and always does.
+	Refuses bool
+	// Unobserved is set if the constant is in no comparison, so that a run cannot tell whether it has been crossed.
+	Unobserved bool
+}
+
+// Limits has all limits. It must not be modified.
+var Limits = []Limit{
+	{Name: "replica.arenaKeepBytes", Min: 64},
+	{Name: "replica.batchEntriesMax", Min: 2, Unobserved: true},
+	{Name: "replica.repliesBytes", Min: 8},
+
+	{Name: "server.chunkBytes", Min: 512, Unobserved: true},
+	{Name: "server.gatherBytesMax", Min: 64, Type: "uint64"},
+	{Name: "server.idleLogBytes", Min: 256},
+	{Name: "server.inboxBytes", Min: 4 << 10, Refuses: true},
+	{Name: "server.queueBytes", Min: 2 << 10, Refuses: true, Unobserved: true},
+	{Name: "server.queuedReadBytes", Min: 4 << 10, Refuses: true},
+	{Name: "server.resolveEntriesMax", Min: 1, Type: "core.Index"},
+	{Name: "server.savesMax", Min: 2},
+	{Name: "server.smallDataBytes", Min: 16},
+	{Name: "server/internal/transport.chunkRepeatMin", Min: int64(100 * ms)},
+	{Name: "server/internal/transport.congestedBytes", Min: 64},
+	{Name: "server/internal/transport.directBytesMax", Min: 64},
+	{Name: "server/internal/transport.expressBytesMax", Min: 256},
+	{Name: "server/internal/transport.outboxBatchBytes", Min: 32},
+	{Name: "server/internal/transport.smallBufferBytes", Min: 1 << 10},
+
+	{Name: "server/internal/trunk.batchBytes", Min: 256},
+	{Name: "server/internal/trunk.keptBytes", Min: 64},
+	{Name: "server/internal/trunk.lingerStreamsMin", Min: 1},
+	{Name: "server/internal/trunk.payloadMax", Min: 256},
+	{Name: "server/internal/trunk.quantum", Min: 1 << 10, Unobserved: true},
+	{Name: "server/internal/trunk.window", Min: 8 << 10},
+	{Name: "server/multiraft.drainingMax", Min: 1, Unobserved: true},
+	{Name: "server/multiraft.servingMax", Min: 8, Unobserved: true},
+	{Name: "server/multiraft.syncingMax", Min: 1, Unobserved: true},
+	{Name: "server/multiraft.transfersMax", Min: 1},
+	{Name: "internal/hosting.SnapshotsMax", Min: 1},
+	{Name: "internal/hosting.queuesLog2", Min: 1, Type: "int32"},
+	{Name: "internal/hosting.saveLease", Min: int64(100 * ms), Unobserved: true},
+	{Name: "internal/hosting.sendLease", Min: int64(100 * ms)},
+	{Name: "internal/journal.aloneStores", Min: 1},
+	{Name: "internal/journal.compactSegments", Min: 1, Type: "int64", Unobserved: true},
+	{Name: "internal/journal.fullPause", Min: int64(100 * ms), Unobserved: true},
+	{Name: "internal/journal.gatherRounds", Min: 1},
+	{Name: "internal/journal.tableBytes", Min: 2 << 10, Unobserved: true},
+	{Name: "internal/journal.tailAge", Min: int64(2 * time.Second), Unobserved: true},
+
+	{Name: "internal/host/failover.avoidTime", Min: int64(time.Second)},
+	{Name: "internal/host/node.smallReplyBytes", Min: 16},
+	{Name: "internal/host/node/web.smallBodyBytes", Min: 16, Type: "int64"},
+	{Name: "service/internal/machine.pendingBytesMax", Min: 256},
+	{Name: "service/internal/machine.pendingCommandsMax", Min: 2},
+
+	{Name: "kv.leafBytes", Min: 1 << 10, Type: "uint64"},
+	{Name: "kv.prefetchKeysMin", Min: 2},
+	{Name: "kv.slabBytes", Min: 1 << 10, Unobserved: true},
+	{Name: "kv/bolt.batchBytes", Min: 128},
+	{Name: "kv/bolt.changesMax", Min: 8},
+	{Name: "kvserver/internal/httpapi.largeBytes", Min: 4},
+	{Name: "kvserver/internal/redisapi.batchCallsMax", Min: 2},
+	{Name: "kvserver/internal/redisapi.budgetBytes", Min: 4 << 10, Type: "int64", Refuses: true, Unobserved: true},
+	{Name: "kvserver/internal/redisapi.flushBytes", Min: 16},
+	{Name: "kvserver/internal/redisapi.groupBytesMax", Min: 128},
+	{Name: "kvserver/internal/store.scanMax", Min: 1, Unobserved: true},
+}
+
+// CrossedText returns the line that ends the timeline of a run that has crossed the limit.
+func (l Limit) CrossedText() string { return "crossed the limit " + l.Name + "\n" }
+
+// drawLimits lowers half of the limits in most plans. Lowering all would keep runs from the paths below the thresholds.
+func (p *Plan) drawLimits(r *rand.Rand) {
+	p.Limits = p.refusingLimits()
+	if r.IntN(4) == 0 {
+		return
+	}
+
+	if p.Limits == nil {
+		p.Limits = map[string]int64{}
+	}
+	for _, l := range Limits {
+		if !l.Refuses && r.IntN(2) == 0 {
+			p.Limits[l.Name] = l.Min + r.Int64N(2)*r.Int64N(3*l.Min+1)
+		}
+	}
+}
+
+func (p *Plan) refusingLimits() map[string]int64 {
+	if !p.Dense || !p.Tight {
+		return nil
+	}
+
+	lowered := map[string]int64{}
+	for _, l := range Limits {
+		if l.Refuses {
+			lowered[l.Name] = l.Min
+		}
+	}
+	return lowered
+}
+
+// Lowered returns the value of a limit in this plan, or zero for the product's own.
+func (p *Plan) Lowered(l Limit) int64 {
+	if l.Refuses && (!p.Dense || !p.Tight) || p.Limits[l.Name] <= 0 {
+		return 0
+	}
+	return max(p.Limits[l.Name], l.Min)
+}
+
+// fewerLimits returns subsets of the plan's limits: none, and each half.
+func (p *Plan) fewerLimits() (subsets []map[string]int64) {
+	names := slices.Sorted(maps.Keys(p.Limits))
+	if len(names) > 0 {
+		subsets = append(subsets, nil)
+	}
+	if len(names) < 2 {
+		return subsets
+	}
+
+	for half := range slices.Chunk(names, (len(names)+1)/2) {
+		subset := map[string]int64{}
+		for _, name := range half {
+			subset[name] = p.Limits[name]
+		}
+		subsets = append(subsets, subset)
+	}
+	return subsets
+}

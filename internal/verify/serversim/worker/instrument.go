@@ -1,0 +1,203 @@
+package worker
+
+import (
+	"cmp"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+// The worker is built from copies of the product's files, in which the constants of plan.Limits can be lowered, and each
+// branch records that it was taken. The copies keep their line numbers.
+
+const probePackage = "github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
+
+// covered lists the packages that are instrumented although they may have no limit.
+var covered = []string{
+	"client", "internal/journal/tailstore", "server/internal/datadir", "server/internal/fitness", "service",
+}
+
+// limitsByPackage returns the limits by the directory of their package, and then by the name of their constant.
+func limitsByPackage() map[string]map[string]plan.Limit {
+	all := map[string]map[string]plan.Limit{}
+	for _, dir := range covered {
+		all[dir] = nil
+	}
+	for _, l := range plan.Limits {
+		dir, constant, _ := strings.Cut(l.Name, ".")
+		if all[dir] == nil {
+			all[dir] = map[string]plan.Limit{}
+		}
+		all[dir][constant] = l
+	}
+	return all
+}
+
+// instrument writes the copies to tmp, and returns replace together with them. A file that is replaced is copied from its
+// replacement. root is the module's directory.
+func instrument(root, tmp string, replace map[string]string) (map[string]string, error) {
+	overlay := map[string]string{}
+	for name, replacement := range replace {
+		absolute, err := filepath.Abs(name)
+		if err != nil {
+			return nil, err
+		}
+		overlay[absolute] = replacement
+	}
+
+	for dir, limits := range limitsByPackage() {
+		files, err := os.ReadDir(filepath.Join(root, dir))
+		if err != nil {
+			return nil, err
+		}
+		for i, file := range files {
+			name := filepath.Join(root, dir, file.Name())
+			if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+				continue
+			}
+
+			source, err := os.ReadFile(cmp.Or(overlay[name], name))
+			if err != nil {
+				return nil, err
+			}
+			source, err = rewrite(name, source, limits, fmt.Sprint("simtaken", i))
+			if err != nil {
+				return nil, err
+			}
+			overlay[name] = filepath.Join(tmp, "probed-"+strings.ReplaceAll(dir, "/", "-")+"-"+file.Name())
+			if err := os.WriteFile(overlay[name], source, 0o644); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return overlay, nil
+}
+
+// rewriter collects the changes to one file.
+type rewriter struct {
+	limits   map[string]plan.Limit
+	taken    string // the name of the file's array of branches
+	branches int
+	edits    []edit
+}
+
+// An edit replaces the text from one position up to another.
+type edit struct {
+	from, to token.Pos
+	text     string
+}
+
+func rewrite(name string, source []byte, limits map[string]plan.Limit, taken string) ([]byte, error) {
+	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+
+	r := &rewriter{limits: limits, taken: taken}
+	r.insert(file.Name.End(), "; import simprobe %q", probePackage)
+	for _, d := range file.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
+			ast.Inspect(f.Body, r.visit)
+		}
+	}
+	r.insert(file.FileEnd, "\nvar %s [%d]bool\nfunc init() { simprobe.Cover(%[1]s[:]) }\n", taken, r.branches)
+
+	slices.SortStableFunc(r.edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
+	var out []byte
+	done := file.FileStart
+	for _, e := range r.edits {
+		out = append(out, source[done-file.FileStart:e.from-file.FileStart]...)
+		out = append(out, e.text...)
+		done = e.to
+	}
+	return out, nil
+}
+
+func (r *rewriter) insert(at token.Pos, format string, args ...any) {
+	r.edits = append(r.edits, edit{at, at, fmt.Sprintf(format, args...)})
+}
+
+func (r *rewriter) visit(n ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.IfStmt:
+		r.cover(n.Body.Lbrace)
+	case *ast.CaseClause:
+		r.cover(n.Colon)
+	case *ast.CommClause:
+		r.cover(n.Colon)
+
+	case *ast.GenDecl: // this and the next case need constants
+		return n.Tok == token.VAR
+	case *ast.ArrayType:
+		return false
+	case *ast.SelectorExpr: // a field may have the name of a limit
+		ast.Inspect(n.X, r.visit)
+		return false
+	case *ast.KeyValueExpr:
+		ast.Inspect(n.Value, r.visit)
+		return false
+
+	case *ast.BinaryExpr:
+		return !r.observe(n)
+	case *ast.Ident:
+		r.lower(n)
+	}
+	return true
+}
+
+// cover marks the branch that begins after a brace or a colon.
+func (r *rewriter) cover(opening token.Pos) {
+	r.insert(opening+1, " %s[%d] = true;", r.taken, r.branches)
+	r.branches++
+}
+
+func (r *rewriter) lower(constant *ast.Ident) {
+	l, ok := r.limits[constant.Name]
+	if !ok {
+		return
+	}
+
+	function := "Value"
+	if l.Type != "" {
+		function += "[" + l.Type + "]"
+	}
+	r.insert(constant.Pos(), "simprobe.%s(%q, ", function, l.Name)
+	r.insert(constant.End(), ")")
+}
+
+// observe rewrites e if it is a comparison with a limit on its right side, and reports whether it is.
+func (r *rewriter) observe(e *ast.BinaryExpr) bool {
+	if e.Op.Precedence() != token.EQL.Precedence() {
+		return false
+	}
+	var name string
+	for n := range ast.Preorder(e.Y) {
+		if id, ok := n.(*ast.Ident); ok {
+			name = cmp.Or(name, r.limits[id.Name].Name)
+		}
+	}
+	if name == "" {
+		return false
+	}
+
+	_, direct := e.Y.(*ast.Ident)
+	if direct { // the constant takes the type of the left side
+		r.insert(e.Pos(), "simprobe.CompareValue(%q, ", name)
+	} else {
+		r.insert(e.Pos(), "simprobe.Compare(%q, ", name)
+	}
+	ast.Inspect(e.X, r.visit)
+	r.edits = append(r.edits, edit{e.OpPos, e.OpPos + token.Pos(len(e.Op.String())), ","})
+	if !direct {
+		ast.Inspect(e.Y, r.visit)
+	}
+	r.insert(e.End(), ") %s 0", e.Op)
+	return true
+}
