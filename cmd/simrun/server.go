@@ -35,6 +35,13 @@ replay ` + outDir + `/server-seed-42
 test ./myservice -run TestSimulated`)
 	c.hunt.Long += "\n\nThe summary says which of the server's error paths the hunt has reached; --marks\nlists them all."
 	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
+	c.hunt.Flags().BoolVar(&s.guided, "guided", false, "mutate the plans that have reached rare code, in half of the seeds")
+	c.hunt.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if s.guided && (cmd.Flags().Changed("shard") || cmd.Flag("out").Value.String() == "") {
+			return errors.New("with --guided, only a saved plan repeats a failure, so it needs --out and excludes --shard")
+		}
+		return nil
+	}
 	c.replay.Example = c.examples("replay " + outDir + "/server-seed-42 --timeline")
 	c.shrink.Example = c.examples("shrink " + outDir + "/server-seed-42 --runs 1000")
 	for _, sub := range []*cobra.Command{c.hunt, c.run} {
@@ -46,7 +53,16 @@ test ./myservice -run TestSimulated`)
 }
 
 // serverSubject is our own server.
-type serverSubject struct{ groups bool }
+type serverSubject struct {
+	groups, guided bool
+	guide          worker.Guide
+}
+
+func (s *serverSubject) note(run *runner.Run) {
+	if s.guided {
+		s.guide.Note(run)
+	}
+}
 
 func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {
 	r, err := worker.Build(ctx, tmp, nil)
@@ -57,6 +73,9 @@ func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, 
 }
 
 func (s *serverSubject) draw(seed uint64) engine.Plan {
+	if mutated := s.guide.Draw(seed); mutated != nil {
+		return mutated
+	}
 	if s.groups {
 		return plan.NewGroups(seed)
 	}

@@ -74,6 +74,9 @@ func (h *workerHunt) execute(seed uint64) *campaign.Outcome {
 	if h.runner.Inexact == nil && (h.twice || seed%20 == 0) {
 		h.runner.Repeat(run)
 	}
+	if learner, ok := h.subject.(interface{ note(*runner.Run) }); ok {
+		learner.note(run)
+	}
 	out := run.Outcome()
 	if out.Failed() {
 		h.failed.Store(seed, run)

@@ -77,3 +77,16 @@ func TestGroupPlansDoNotDependOnTheFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestMutationsAreValidAndLeaveTheirParentAlone(t *testing.T) {
+	for seed := range uint64(100) {
+		parent := Draw(seed)
+		p := parent
+		for next := range uint64(20) {
+			p = p.Mutate(next)
+		}
+		if err := p.Check(); err != nil || !reflect.DeepEqual(parent, Draw(seed)) {
+			t.Fatalf("the mutation of seed %d is invalid (%v), or has changed its parent", seed, err)
+		}
+	}
+}
