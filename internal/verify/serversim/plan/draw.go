@@ -24,13 +24,13 @@ type family struct {
 // families divides the CPU time, not the seeds, so that expensive plans cannot crowd out cheap ones. That of the groups is
 // the last.
 var families = []family{
-	{name: "store-procedures", share: 32, cost: 700 * ms, draw: drawProcedures},
-	{name: "store-dense", share: 18, cost: 400 * ms, draw: drawDense},
-	{name: "store-outages", share: 5, cost: 700 * ms, draw: drawOutages},
+	{name: "store-procedures", share: 32, cost: 850 * ms, draw: drawProcedures},
+	{name: "store-dense", share: 18, cost: 550 * ms, draw: drawDense},
+	{name: "store-outages", share: 5, cost: 600 * ms, draw: drawOutages},
 	{name: "service-procedures", share: 13, cost: 700 * ms, service: true, draw: drawProcedures},
-	{name: "service-dense", share: 5, cost: 300 * ms, service: true, draw: drawDense},
+	{name: "service-dense", share: 5, cost: 450 * ms, service: true, draw: drawDense},
 	{name: "service-outages", share: 2, cost: 700 * ms, service: true, draw: drawOutages},
-	{name: "groups", share: 25, cost: 400 * ms, draw: drawGroups},
+	{name: "groups", share: 25, cost: 700 * ms, draw: drawGroups},
 }
 
 // Draw returns the plan that a hunt runs for a seed.
