@@ -163,6 +163,9 @@ func (p *Process) openSecrets() {
 	if p.Secrets = new(secrets.Store); c == nil {
 		return
 	}
+	// A start between a new key and its certificate is rightly refused, so the operator completes the pair first.
+	c.locked(func() { c.machines[p.Slot].certificate = c.machines[p.Slot].key })
+
 	dir := p.config.Dir + "-secrets"
 	files := secrets.Files{Token: filepath.Join(dir, "token")}
 	if c.admin {

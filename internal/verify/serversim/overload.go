@@ -50,7 +50,8 @@ func (s *step) overload() {
 	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
-	if !s.is("then-leader-alone") || len(c.members()) < 3 {
+	_, writes := w.workload.(Store) // a user's workload may only read, and a leader then does not notice its disk
+	if !s.is("then-leader-alone") || !writes || len(c.members()) < 3 {
 		return
 	}
 	defer w.impair(leader.slot)()

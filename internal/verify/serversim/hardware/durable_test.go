@@ -42,11 +42,13 @@ func TestPromisesAreKeptOnlyAfterTheirSync(t *testing.T) {
 		if len(events) < 2 || events[0] != Written || events[len(events)-1] != Synced {
 			t.Errorf("the events are %v", events)
 		}
-		if want := (Promise{3, 2, entry}); p.synced != want {
-			t.Errorf("the headers show %+v, want %+v; has the log's format changed?", p.synced, want)
+		synced := p.syncedIn(p.disk.logs["/log"])
+		if want := (Promise{Term: 3, Vote: 2, Entry: entry}); synced.Promise != want {
+			t.Errorf("the headers show %+v, want %+v; has the log's format changed?", synced.Promise, want)
 		}
 		for _, promise := range promises {
-			if p.synced = (Promise{}); p.Keeps(promise) != nil {
+			clear(p.synced)
+			if p.Keeps(promise) != nil {
 				t.Errorf("%+v after the sync: %v", promise, p.Keeps(promise))
 			}
 		}
