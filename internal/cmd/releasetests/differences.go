@@ -21,7 +21,7 @@ type difference struct {
 	Output string // a part of what it prints, so that the entry does not excuse every failure
 }
 
-// edit is what a user has to change in a file so that it compiles. The result must also work with its own release.
+// edit is what a user has to change in a file for today's library. The result must also work with its own release.
 type edit struct{ File, Old, New string }
 
 func readDifferences(name string) (all []difference, _ error) {
