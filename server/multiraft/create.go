@@ -14,12 +14,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 )
 
-const (
-	// settleTime is how long a host must have run before its ignorance of a name means anything.
-	settleTime = time.Second
-	// foundingMax is the number of groups that one host founds at once.
-	foundingMax = 32
-)
+// foundingMax is the number of groups that one host founds at once.
+const foundingMax = 32
 
 // Create creates a group with a voter on each of the given hosts, its founders, which need not include this one. Give each
 // host as in its Config.Address. Create returns once a majority of them have their replicas, without waiting for an election.
@@ -104,9 +100,8 @@ func (h *Host) found(ctx context.Context, r request) error {
 	if err := checkAnswered(union(h.catalog.Holders(), hostsOf(checks)), replies); err != nil {
 		return fmt.Errorf("cannot tell whether group %q exists: %w", r.Group, err)
 	}
-	if wait := unsettled(r.Hosts, replies); wait > 0 {
-		sleep(ctx, wait-retryInterval)
-		return errors.New("the founders have only just started, and other hosts may still report the group")
+	if err := checkSettled(r.Hosts, replies); err != nil {
+		return err
 	}
 
 	replies, release, err := h.hold(ctx, reservation{Group: r.Group, Cluster: r.Cluster}, answered(replies))
@@ -187,19 +182,6 @@ func vouchedDirectories(name string, checks []reply) (directories []uint64, _ er
 		directories = append(directories, directory)
 	}
 	return directories, nil
-}
-
-// unsettled returns how long it takes until one of the founders has run for settleTime.
-func unsettled(founders []string, survey []reply) time.Duration {
-	wait := settleTime
-	for _, founder := range founders {
-		p := replyOf(survey, founder)
-		if p.err == nil && p.isLegacy() { // nobody tells it anything
-			return 0
-		}
-		wait = min(wait, settleTime-p.Uptime)
-	}
-	return wait
 }
 
 // checkFirstLife refuses to create a founder's replica on a host that may have had it before.

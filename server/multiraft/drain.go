@@ -176,6 +176,10 @@ func (d *drain) chooseTarget(name string, p *placement, load map[string]int, sil
 
 // checkEmpty returns nil if a survey that has found nothing to move can be trusted.
 func (d *drain) checkEmpty(source reply, replies []reply) error {
+	if err := checkSettled([]string{d.from}, replies); err != nil && source.err == nil {
+		return err
+	}
+
 	switch {
 	case source.err != nil || d.rebuilds:
 		// Silent hosts may share groups with it that the others have not heard of.

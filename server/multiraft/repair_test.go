@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -223,5 +224,26 @@ func TestRescueFencesTheOtherSide(t *testing.T) {
 		w.await("the old side has stopped", func() bool { return len(b.Groups())+len(c.Groups()) == 0 })
 		w.await("it raises an alarm", func() bool { return b.problem(name) == problemFenced || c.problem(name) == problemFenced })
 		w.counts(a, name, 1)
+	})
+}
+
+func TestReinstalledHostListensBeforeItActs(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		c := w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(c, name, 1)
+		backup := w.backup(c, name)
+		reinstall := func() {
+			c.stop()
+			c.wipe()
+			time.Sleep(5 * time.Second)
+			c.start()
+		}
+
+		reinstall()
+		w.refused(c.Restore(w.ctx(), name, bytes.NewReader(backup), c.address), ErrExists)
+		reinstall()
+		w.must(c.Drain(w.ctx(), c.address, c.address))
+		w.counts(c, name, 1)
 	})
 }

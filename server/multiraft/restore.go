@@ -90,12 +90,15 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 // prepare checks that the name is available, and that each host can take a replica.
 func (r *restoration) prepare(ctx context.Context) error {
 	h := r.host
-	first := r.survey == nil
-	r.survey = h.survey(ctx, []string{r.name}, r.hosts)
-	if first {
-		current, _ := h.current(r.name, r.survey)
+	survey := h.survey(ctx, []string{r.name}, r.hosts)
+	if err := checkSettled(r.hosts, survey); err != nil {
+		return err
+	}
+	if r.survey == nil {
+		current, _ := h.current(r.name, survey)
 		r.previous = current.Cluster
 	}
+	r.survey = survey
 	if err := r.checkName(r.survey); err != nil {
 		return err
 	}

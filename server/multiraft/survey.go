@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 )
 
 // reply is the outcome of a call.
@@ -125,4 +126,18 @@ func checkMajority(replies []reply) error {
 // anyGroup reports whether a description in the replies satisfies f.
 func anyGroup(replies []reply, f func(description) bool) bool {
 	return slices.ContainsFunc(replies, func(r reply) bool { return slices.ContainsFunc(r.Groups, f) })
+}
+
+// settleTime is how long the others need to reach a host that has started, possibly with an empty disk.
+const settleTime = time.Second
+
+// checkSettled returns an error unless one of the hosts has run for so long that its ignorance of a group means anything.
+func checkSettled(hosts []string, replies []reply) error {
+	for _, host := range hosts {
+		// Nobody tells a v0.3.0 host anything.
+		if p := replyOf(replies, host); p.err == nil && (p.Uptime >= settleTime || p.isLegacy()) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%q have only just started, and may not have heard of all groups yet", hosts)
 }
