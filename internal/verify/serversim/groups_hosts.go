@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
@@ -121,11 +122,16 @@ func (s *step) recoverGroup(old *group, backup groupBackup, lost []*node, awaitR
 	}
 
 	var removal sync.WaitGroup
+	var away atomic.Bool // the old majority cannot be reached
+	away.Store(!s.is("wiped"))
 	if s.is("removed-first") && len(left) > 0 {
 		if h := left[0].host(); h != nil {
 			removal.Go(func() {
 				err := h.call("Remove", 20*time.Second, func(ctx context.Context) error { return h.Remove(ctx, old.name) })
 				f.Logf("Remove(%v) at %v returns %q", old, h.p, fmt.Sprint(err))
+				if err == nil && away.Load() {
+					f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has removed %v without reaching its majority", h.p, old))
+				}
 			})
 			Sleep(f.Context(), s.For)
 		}
@@ -136,6 +142,7 @@ func (s *step) recoverGroup(old *group, backup groupBackup, lost []*node, awaitR
 	if h := f.pick(without(hosts, left...)).host(); h != nil && s.is("cut-off") {
 		forked = h.call("a write", time.Second, func(ctx context.Context) error { return f.submit(ctx, h, old, 0) }) == nil
 	}
+	away.Store(false)
 	awaitReturn()
 	removal.Wait()
 	f.await(fmt.Sprint("the fencing of ", old), func(ctx context.Context) error { return f.groupConverged(ctx, g) })
