@@ -9,6 +9,7 @@
 package patience
 
 import (
+	"math/rand/v2"
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -35,6 +36,9 @@ type Estimator struct {
 	overloadLeft uint32 // ticks until the patience for lateness has decayed
 	ticks        uint32
 	trips        []uint32
+
+	term core.Term
+	draw uint32 // the random number of that term; see stagger
 }
 
 // Deadline is like r.NextDeadline, but never so far ahead that the replica could overlook a pause.
@@ -51,8 +55,27 @@ func (e *Estimator) Update(r *replica.Replica, due uint32, roundTrip func(core.R
 		}
 	}
 	distance := roundTrips * min(e.distance(r.Core(), roundTrip), pauseTimeouts*timeout)
+	distance += e.stagger(r.Core().Status, distance-min(distance, timeout), pauseTimeouts*timeout)
 	e.ticks = min(e.overloadLeft/decayTicks+distance-min(distance, timeout), pauseTimeouts*timeout)
 	return e.ticks
+}
+
+// stagger returns a random part of the extension for distance while an election is undecided. The core spreads its timers
+// over the configured timeout only. If a vote request travels for most of that, the votes would split again and again.
+func (e *Estimator) stagger(status func() core.Status, extension, limit uint32) uint32 {
+	if extension == 0 || extension >= limit {
+		return 0
+	}
+	st := status()
+	if st.Leader != 0 {
+		return 0
+	}
+
+	if st.Term != e.term {
+		e.term = st.Term
+		e.draw = rand.Uint32()
+	}
+	return uint32(uint64(min(extension, limit-extension)) * uint64(e.draw) >> 32)
 }
 
 // Ticks returns the result of the latest Update.
