@@ -88,3 +88,90 @@ func TestNewerSnapshotWithoutAGenerationIsKept(t *testing.T) {
 		}
 	})
 }
+
+// copyOver copies the files that match a pattern into a directory, and leaves its other files, as cp and tar do.
+func (l *lab) copyOver(pattern, to string) {
+	for _, name := range l.glob(pattern) {
+		data, err := os.ReadFile(name)
+		l.must(err)
+		l.must(os.WriteFile(filepath.Join(l.path(to), filepath.Base(name)), data, 0o600))
+	}
+}
+
+func (l *lab) remove(pattern string) {
+	for _, name := range l.glob(pattern) {
+		l.must(os.Remove(name))
+	}
+}
+
+// mustRefuse checks that a start fails with a message, and changes nothing.
+func (l *lab) mustRefuse(says string, changes ...func(*Config)) {
+	l.t.Helper()
+	before := l.files(l.dir)
+	wantContains(l.t, stopsWith(l.t, l.config(1, changes...)), says)
+	if !maps.Equal(before, l.files(l.dir)) {
+		l.t.Error("the refusal has changed files")
+	}
+}
+
+func TestEarlierCopyOverTheDataDirectoryIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ what, history, files string }{
+		{"of a stopped replica", "uwd c uwsd", "*"},
+		{"of a running replica", "uw c wsd", "*"},
+		{"from an earlier release", "uwd c uwd", "[^g]*"},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				l.play(c.history)
+				l.copyOver("earlier/log/"+c.files, "1/log")
+				l.mustRefuse("outdated copy", foundedBy(1), snapshotsIn(l.path("snapshots")))
+				l.remove("snapshots/snapshot-*")
+				l.play("f uwd uwd") // the override lasts
+			})
+		})
+	}
+}
+
+func TestGenerationDoesNotVouchForAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		what, before, rolledBack string
+		refused                  bool
+	}{
+		{"first snapshot", "uwd", "c uwsd", true},
+		{"another snapshot", "uwsd", "c uwsd", true},
+		{"running replica", "uwd", "u c wsd", false},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				l.play(c.before)
+				l.copyDir("snapshots", "counters")
+				l.play(c.rolledBack)
+				l.remove("snapshots/snapshots.owner.*") // v0.3.0 leaves the counters as they were
+				l.copyOver("counters/snapshots.owner.*", "snapshots")
+
+				l.swap("1", "earlier")
+				if c.refused {
+					l.mustRefuse("outdated copy", foundedBy(1), snapshotsIn(l.path("snapshots")))
+					l.swap("1", "earlier")
+					l.snapshotOnce(l.path("snapshots"), "3")
+					return
+				}
+				l.play("ud")
+				if len(l.glob("snapshots/unclaimed-snapshot-1")) != 1 {
+					l.t.Errorf("the snapshot is not among %v", l.glob("snapshots/*"))
+				}
+			})
+		})
+	}
+}
+
+func TestUnreadableOriginalKeepsItsSnapshots(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.play("uwsd c")
+		l.must(os.Truncate(l.path("1/replica.json"), 1))
+		l.mustRefuse("cannot be examined", snapshotsIn(l.path("snapshots")), func(c *Config) { c.Dir = l.path("earlier") })
+	})
+}

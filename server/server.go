@@ -123,7 +123,8 @@ func Start(c Config) (_ *Server, err error) {
 		}
 		return nil, err
 	}
-	s.dir.NoteStarted(s.logger)
+	_, boot := s.storage.Identity()
+	s.dir.NoteStarted(boot, s.logger)
 	l.chunks = transport.NewChunkSource(s.storage, s.chunkFailed)
 	st := l.replica.Core().Status()
 	s.empty.Store(st.Term == 0 && st.Last.Index == 0)

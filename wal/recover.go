@@ -137,6 +137,9 @@ func (l *Log) read(names []string, journal uint64, tail *logtail.Tail) error {
 	if err := l.findSnapshot(names, lost != nil || l.image.hole || l.state.phase == phaseCut); err != nil {
 		return err
 	}
+	if err := l.checkDiscard(lost); err != nil {
+		return err
+	}
 	if !l.image.begun {
 		l.image = l.here
 	}
@@ -435,6 +438,16 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 		l.state.hard.Commit = min(l.state.hard.Commit, m.base.Index)
 	}
 	return nil
+}
+
+// checkDiscard calls Options.CheckDiscard if findSnapshot has found no snapshot from which an intact log continues.
+func (l *Log) checkDiscard(lost *lostPart) error {
+	m := &l.image
+	intact := lost == nil && m.begun && !m.hole && l.state.phase != phaseCut
+	if l.options.CheckDiscard == nil || !intact || l.corruptSnapshot == 0 || m.base.Index <= l.here.latest.Index {
+		return nil
+	}
+	return l.options.CheckDiscard(snapshotName(l.corruptSnapshot), &core.State{Snapshot: m.latest.Snapshot, Entries: m.entries})
 }
 
 // inaccessible reports whether err says nothing about a file's contents, such as a permission error or too many open

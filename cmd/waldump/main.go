@@ -200,7 +200,7 @@ func (p *program) addSnapshots(data string, log system.LogDir) (system.LogDir, e
 	if err != nil {
 		return nil, err
 	}
-	if _, err := system.CheckGeneration(log, snapshots, path); err != nil {
+	if _, err := system.CheckGeneration(log, snapshots, path, 0); err != nil {
 		return nil, errors.Join(err, snapshots.Close())
 	}
 	return system.JoinSnapshots(log, snapshots), nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,75 +15,134 @@ import (
 // snapshot that the current log needs. The two directories therefore share a counter, the generation, which rises first
 // in the log's directory and then in the other. No crash gives the log the lower one, so such a log is outdated.
 //
-// The generation is the number in the name of an empty file, so that it can rise on a full disk. Builds that do not know
+// Two more counters in the snapshot directory cover what the generation cannot see. The boot number exposes old files that
+// were copied over the log, which leaves its generation in place. The bound on the snapshots' numbers exposes a snapshot
+// from a build that does not count generations.
+//
+// Each counter is the number in the name of an empty file, so that it can change on a full disk. Builds that do not know
 // the files ignore them.
 const (
 	logGeneration      = "generation-"
 	snapshotGeneration = OwnerName + ".generation-"
+	lastBoot           = OwnerName + ".boot-"
+	snapshotBound      = OwnerName + ".below-"
+
+	snapshotPrefix = "snapshot-"
 )
 
 // ErrOutdated means that a snapshot directory has been used with a later version of a log.
 var ErrOutdated = errors.New("the log is an outdated copy")
 
-// CheckGeneration returns an error that matches ErrOutdated if the snapshot directory at path has the higher one.
-// known is false if that directory has no generation, and so proves nothing.
-func CheckGeneration(log, snapshots vfs.Dir, path string) (known bool, err error) {
-	own, _, logErr := readGeneration(log, logGeneration)
-	theirs, name, err := readGeneration(snapshots, snapshotGeneration)
+// CheckGeneration returns an error that matches ErrOutdated if the snapshot directory at path has been used with a later
+// log. boot is the log's boot number, or zero if that is unknown. known is false if the directory proves nothing, because it
+// has no generation, or a snapshot that was not counted.
+func CheckGeneration(log, snapshots vfs.Dir, path string, boot uint64) (known bool, err error) {
+	logNames, logErr := log.Names()
+	names, err := snapshots.Names()
 	if err := errors.Join(logErr, err); err != nil {
 		return false, err
 	}
 
-	if own < theirs {
+	theirs := highest(names, snapshotGeneration)
+	if theirs == 0 {
+		return false, nil
+	}
+	if highest(logNames, logGeneration) < theirs || boot != 0 && boot < highest(names, lastBoot) {
 		return true, fmt.Errorf("%w: the snapshots in %s have been used with a later one. Start the replica on its current "+
 			"data directory. If that is lost, replace the replica by one with a new id, or restore a backup. To use this "+
-			"copy nevertheless, although it lacks later writes and votes, delete %s", ErrOutdated, path, filepath.Join(path, name))
+			"copy nevertheless, although it lacks later writes and votes, delete %s", ErrOutdated, path,
+			filepath.Join(path, numbered(snapshotGeneration, theirs)))
 	}
-	return theirs > 0, nil
+
+	oldest := numbers(logNames, logGeneration)[0]
+	if oldest < theirs {
+		return true, fmt.Errorf("%w, or was copied over one: it has files from two different times. If the last copy came "+
+			"from the current data directory of the stopped replica, delete log/%s. Otherwise replace the replica by one "+
+			"with a new id, or restore a backup", ErrOutdated, numbered(logGeneration, oldest))
+	}
+	return highest(names, snapshotPrefix) < highest(names, snapshotBound), nil
 }
 
-// AdvanceGeneration durably raises the generation of both directories. Calls must not overlap.
+// AdvanceGeneration durably raises the generation of both directories. Calls that change counters must not overlap.
 func AdvanceGeneration(log, snapshots vfs.Dir) error {
-	n, name, err := readGeneration(log, logGeneration)
+	names, err := log.Names()
 	if err != nil {
-		return err
-	}
-	next := strconv.FormatUint(n+1, 10)
-	if err := writeGeneration(log, name, logGeneration+next); err != nil {
 		return err
 	}
 
-	_, name, err = readGeneration(snapshots, snapshotGeneration)
-	if err != nil {
+	next := highest(names, logGeneration) + 1
+	if err := setCounter(log, logGeneration, next); err != nil {
 		return err
 	}
-	return writeGeneration(snapshots, name, snapshotGeneration+next)
+	return setCounter(snapshots, snapshotGeneration, next)
 }
 
-// readGeneration returns the highest generation in dir and the name of its file, or zero values.
-func readGeneration(dir vfs.Dir, prefix string) (generation uint64, file string, err error) {
-	names, err := dir.Names()
+// RecordBoot records that the log with this boot number has accepted all the snapshots in the directory.
+func RecordBoot(snapshots vfs.Dir, boot uint64) error {
+	names, err := snapshots.Names()
+	if err != nil {
+		return err
+	}
+
+	if err := setCounter(snapshots, lastBoot, boot); err != nil {
+		return err
+	}
+	return setCounter(snapshots, snapshotBound, highest(names, snapshotPrefix)+1)
+}
+
+// AnnounceSnapshot records that a snapshot file of that name is about to be created.
+func AnnounceSnapshot(snapshots vfs.Dir, name string) error {
+	names, err := snapshots.Names()
+	if err != nil {
+		return err
+	}
+
+	bound := highest([]string{name}, snapshotPrefix) + 1
+	return setCounter(snapshots, snapshotBound, max(bound, highest(names, snapshotBound)))
+}
+
+func numbered(prefix string, n uint64) string { return prefix + strconv.FormatUint(n, 10) }
+
+// numbers returns the numbers that follow a prefix in names, in ascending order.
+func numbers(names []string, prefix string) (all []uint64) {
 	for _, name := range names {
-		text, ok := strings.CutPrefix(name, prefix)
-		if n, err := strconv.ParseUint(text, 10, 63); ok && err == nil && n > generation {
-			generation = n
-			file = name
+		n, err := strconv.ParseUint(strings.TrimPrefix(name, prefix), 10, 63)
+		if err == nil && name == numbered(prefix, n) {
+			all = append(all, n)
 		}
 	}
-	return generation, file, err
+	slices.Sort(all)
+	return all
 }
 
-func writeGeneration(dir vfs.Dir, old, name string) error {
-	if old != "" {
-		if err := dir.Rename(old, name); err != nil {
+// highest returns the last of those numbers, or zero.
+func highest(names []string, prefix string) uint64 {
+	return slices.Max(append(numbers(names, prefix), 0))
+}
+
+// setCounter durably makes n the only value of a counter. Copying one directory over another leaves several.
+func setCounter(dir vfs.Dir, prefix string, n uint64) error {
+	names, err := dir.Names()
+	if err != nil {
+		return err
+	}
+
+	values := numbers(names, prefix)
+	if len(values) == 0 {
+		f, err := dir.Create(numbered(prefix, n))
+		if err != nil {
 			return err
 		}
-		return dir.Sync()
+		return errors.Join(f.Close(), dir.Sync())
 	}
 
-	f, err := dir.Create(name)
-	if err != nil {
-		return err
+	for _, old := range values {
+		if old == n {
+			continue
+		}
+		if err := dir.Rename(numbered(prefix, old), numbered(prefix, n)); err != nil {
+			return err
+		}
 	}
-	return errors.Join(f.Close(), dir.Sync())
+	return dir.Sync()
 }

@@ -57,11 +57,11 @@ const (
 
 // Dir is a locked data directory. Its methods are safe for concurrent use, except for Storage, Fork and Close.
 type Dir struct {
-	given   string // the snapshot directory that the caller has named, or empty
-	path    string
-	files   system.LogDir // holds the lock
-	paired  *pairedDir    // nil without a separate snapshot directory
-	started bool          // see NoteStarted
+	given  string // the snapshot directory that the caller has named, or empty
+	path   string
+	files  system.LogDir // holds the lock
+	paired *pairedDir    // nil without a separate snapshot directory
+	boot   core.Boot     // zero until NoteStarted
 
 	pin, snapshotsPin system.Pin // of the data directory, and of the one with the snapshots and backups
 
@@ -289,8 +289,8 @@ func (d *Dir) MarkSuperseded(why string) error {
 
 // Close releases the lock.
 func (d *Dir) Close() error {
-	if d.started && d.paired != nil {
-		_ = d.paired.advance() // on failure, a copy from this run merely goes unnoticed, as after a crash
+	if d.boot != 0 && d.paired != nil {
+		_ = d.paired.noteBoot(d.boot) // on failure, a copy from this run merely goes unnoticed, as after a crash
 	}
 	return d.files.Close()
 }

@@ -71,15 +71,23 @@ func forkIndex(last core.Index, now time.Time) core.Index {
 	return last + 1<<34 + core.Index(rand.Uint64N(1<<40))
 }
 
-// planRescue records a recovery from st for the next start.
-func (d *Dir) planRescue(st *core.State, voters []core.ReplicaID) error {
+// checkRescue returns an error if no recovery can begin with st.
+func (d *Dir) checkRescue(st *core.State, voters []core.ReplicaID) error {
 	last, _ := endOf(st)
 	if last.Index == 0 {
-		return fmt.Errorf("server: replica %d holds no data; recover a replica that does, or restore a backup", d.identity.ID)
+		return fmt.Errorf("server: replica %d holds no data, or its snapshot is unreadable; put an intact one back, "+
+			"recover another replica, or restore a backup", d.identity.ID)
 	}
-	if _, err := survivors(st, voters); err != nil {
+	_, err := survivors(st, voters)
+	return err
+}
+
+// planRescue records a recovery from st for the next start.
+func (d *Dir) planRescue(st *core.State, voters []core.ReplicaID) error {
+	if err := d.checkRescue(st, voters); err != nil {
 		return err
 	}
+	last, _ := endOf(st)
 	return d.plan(&ForkPlan{After: last.Index, Voters: voters})
 }
 
@@ -101,20 +109,30 @@ func endOf(st *core.State) (core.EntryID, uint64) {
 	return st.Snapshot.EntryID, st.Snapshot.Time
 }
 
-// survivors returns the configuration of voters. Each must be a member in some configuration of the state: the last
-// one may be uncommitted, or the result of a mistaken recovery.
-func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, error) {
+// configurations returns those of a state, the latest first.
+func configurations(st *core.State) ([]core.Configuration, error) {
 	all := []core.Configuration{st.Snapshot.Configuration}
 	for i := range st.Entries {
 		if e := &st.Entries[i]; e.Kind == core.EntryConfiguration && e.Index > st.Snapshot.Index {
 			c, err := confchange.Decode(e.Data)
 			if err != nil {
-				return c, fmt.Errorf("server: configuration %v: %w", e.EntryID, err)
+				return nil, fmt.Errorf("server: configuration %v: %w", e.EntryID, err)
 			}
 			all = append(all, c)
 		}
 	}
 	slices.Reverse(all)
+	return all, nil
+}
+
+// survivors returns the configuration of voters. Each must be a member in some configuration of the state: the last
+// one may be uncommitted, or the result of a mistaken recovery.
+func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, error) {
+	all, err := configurations(st)
+	if err != nil {
+		return core.Configuration{}, err
+	}
+
 	c := core.Configuration{Voters: slices.Compact(slices.Sorted(slices.Values(voters))), Highest: all[0].HighestID()}
 	for _, id := range c.Voters {
 		at := slices.IndexFunc(all, func(c core.Configuration) bool { return c.Has(id) })
@@ -188,6 +206,12 @@ func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err err
 
 // forkSnapshot brings the state machine to the end of the log, and saves it as the beginning of a new history.
 func (m *Machine) forkSnapshot(log replica.Storage, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.Snapshot, error) {
+	last, _ := endOf(st)
+	if last.Index < plan.After {
+		return core.Snapshot{}, refusef("the log has lost entries since the restore or recovery: it ends at %d instead of %d. "+
+			"Repeat that procedure", last.Index, plan.After)
+	}
+
 	members, err := survivors(st, plan.Voters)
 	if err != nil {
 		return core.Snapshot{}, err

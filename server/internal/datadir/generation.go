@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -23,8 +24,23 @@ func (p *pairedDir) advance() error {
 	return system.AdvanceGeneration(p.log, p.LogDir)
 }
 
+// noteBoot is called when the replica starts and stops, while no snapshot is being written.
+func (p *pairedDir) noteBoot(boot core.Boot) error {
+	return errors.Join(system.RecordBoot(p.LogDir, uint64(boot)), p.advance())
+}
+
+func (p *pairedDir) announce(name string) error {
+	p.advancing <- struct{}{}
+	defer func() { <-p.advancing }()
+	return system.AnnounceSnapshot(p.LogDir, name)
+}
+
 // Create implements vfs.Dir.
 func (p *pairedDir) Create(name string) (vfs.File, error) {
+	if err := p.announce(name); err != nil {
+		return nil, err
+	}
+
 	f, err := p.LogDir.Create(name)
 	if err != nil {
 		return nil, err
@@ -48,8 +64,8 @@ func (f pairedFile) Sync() error {
 
 // NoteStarted is called once the replica has accepted the directory. It makes earlier copies of the log outdated, and
 // reports the snapshots that were set aside. A failure is only logged, because a replica can run without new snapshots.
-func (d *Dir) NoteStarted(logger *slog.Logger) {
-	d.started = true
+func (d *Dir) NoteStarted(boot core.Boot, logger *slog.Logger) {
+	d.boot = boot
 	names, err := d.files.Names()
 	for _, name := range names {
 		if strings.HasPrefix(name, system.UnclaimedPrefix) {
@@ -59,7 +75,7 @@ func (d *Dir) NoteStarted(logger *slog.Logger) {
 	}
 
 	if d.paired != nil {
-		err = errors.Join(err, d.paired.advance())
+		err = errors.Join(err, d.paired.noteBoot(boot))
 	}
 	if err != nil {
 		logger.Warn("cannot record this start with the snapshots", "error", err)

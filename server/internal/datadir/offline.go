@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -24,7 +25,13 @@ func Rescue(at Paths, voters []core.ReplicaID) (id core.ReplicaID, err error) {
 		if d.identity.Storage != nil { // only Start can open it
 			return d.plan(&ForkPlan{Voters: voters})
 		}
-		return d.withLog(func(_ *wal.Log, opened *replica.Opened) error { return d.planRescue(&opened.State, voters) })
+
+		// A refusal changes nothing. The real recovery then makes the entries durable that the plan counts on.
+		err := d.inspectLog(func(opened *replica.Opened) error { return d.checkRescue(&opened.State, voters) })
+		if err != nil {
+			return err
+		}
+		return d.withLog(d.files, func(_ *wal.Log, opened *replica.Opened) error { return d.planRescue(&opened.State, voters) })
 	})
 	return id, err
 }
@@ -40,7 +47,7 @@ func Detach(at Paths, machine replica.Persistent) error {
 			return err
 		}
 		// Also without a marker, because the caller then removes the files.
-		if err := d.withLog(func(_ *wal.Log, opened *replica.Opened) error {
+		if err := d.inspectLog(func(opened *replica.Opened) error {
 			var options replica.Options
 			options.Resume(machine)
 			return cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, &opened.State),
@@ -69,7 +76,7 @@ func Refetch(at Paths) error {
 // NeedsState implements server.NeedsState.
 func NeedsState(at Paths) (needed bool, err error) {
 	err = offline(at, useInspect, func(d *Dir) error {
-		return d.withLog(func(_ *wal.Log, opened *replica.Opened) error {
+		return d.inspectLog(func(opened *replica.Opened) error {
 			needed = opened.State.Snapshot.IsMarker()
 			return nil
 		})
@@ -89,9 +96,18 @@ func offline(at Paths, u use, f func(*Dir) error) error {
 	return errors.Join(f(d), d.Close())
 }
 
-// withLog calls f with the open write-ahead log.
-func (d *Dir) withLog(f func(*wal.Log, *replica.Opened) error) error {
-	log := wal.New(d.files, wal.Options{SegmentBytes: system.At(d.path).SegmentBytes()})
+// inspectLog calls f with what a start would find in the log. It changes nothing, because recovery may discard entries.
+func (d *Dir) inspectLog(f func(*replica.Opened) error) error {
+	overlay, err := vfs.NewOverlay(d.files)
+	if err != nil {
+		return err
+	}
+	return d.withLog(overlay, func(_ *wal.Log, opened *replica.Opened) error { return f(opened) })
+}
+
+// withLog calls f with the open write-ahead log in files.
+func (d *Dir) withLog(files vfs.Dir, f func(*wal.Log, *replica.Opened) error) error {
+	log := wal.New(files, wal.Options{SegmentBytes: system.At(d.path).SegmentBytes(), CheckDiscard: d.checkDiscard})
 	opened, err := log.Open()
 	if err == nil {
 		err = f(log, &opened)
@@ -102,7 +118,7 @@ func (d *Dir) withLog(f func(*wal.Log, *replica.Opened) error) error {
 // removeMarker calls remove if the latest snapshot is a marker, and then records that the log has none. It asks the log
 // and not Identity.Markers, because the identity file may have been put back from an earlier time.
 func (d *Dir) removeMarker(remove func(*wal.Log, *replica.Opened) error) error {
-	if err := d.withLog(func(log *wal.Log, opened *replica.Opened) error {
+	if err := d.withLog(d.files, func(log *wal.Log, opened *replica.Opened) error {
 		if !opened.State.Snapshot.IsMarker() {
 			return nil
 		}

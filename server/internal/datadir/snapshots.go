@@ -107,6 +107,10 @@ func (d *Dir) checkOwner(p *placement, last string) error {
 	}
 
 	other, err := ReadIdentity(last)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && system.SameDir(kept.In(last), p.path) {
+		return refusef("the snapshots in %s belong to the data directory %s, which cannot be examined (%v). If %s is to "+
+			"replace it, rename, unmount or remove it first", p.path, last, err, d.path)
+	}
 	if err != nil || other.Snapshots == nil || other.Snapshots.Owner != kept.Owner || !system.SameDir(other.Snapshots.In(last), p.path) {
 		return nil // no replica there can start with these snapshots
 	}
@@ -134,13 +138,17 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 		}
 	}
 	if d.identity.Snapshots != nil {
-		known, err := system.CheckGeneration(log, snapshots, p.path)
+		v, err := wal.Verify(d.files)
+		if err != nil {
+			return err
+		}
+		known, err := system.CheckGeneration(log, snapshots, p.path, uint64(v.Boot))
 		if errors.Is(err, system.ErrOutdated) {
 			return refusef("%s: %w", d.path, err)
 		} else if err != nil {
 			return err
 		}
-		if err := d.checkCurrent(p, known); err != nil {
+		if err := d.checkCurrent(p, v, known); err != nil {
 			return err
 		}
 	}
@@ -162,23 +170,21 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 }
 
 // checkCurrent refuses an incomplete move, and an outdated copy of either directory. If neither has moved, a snapshot that
-// is newer than the log's means that the log is damaged, which a leader can repair. logIsCurrent says that the
-// generations have shown that already.
-func (d *Dir) checkCurrent(p *placement, logIsCurrent bool) error {
-	v, err := wal.Verify(d.files)
-	if err != nil {
-		return err
-	}
+// is newer than the log's may instead mean that the log is damaged, which a leader can repair. That takes evidence:
+// either the damage, or logIsCurrent, which says that the generations rule out a copy.
+func (d *Dir) checkCurrent(p *placement, v *wal.Verdict, logIsCurrent bool) error {
 	names, err := d.files.Names()
 	if err != nil {
 		return err
 	}
 
 	isSnapshot := func(name string) bool { return strings.HasPrefix(name, "snapshot-") }
+	inSegment := func(f wal.Damage) bool { return strings.HasPrefix(f.File, "log") }
+	recordMayBeLost := !p.moved && (logIsCurrent || slices.ContainsFunc(v.Damage, inSegment))
 	missing := func(f wal.Damage) bool {
 		return isSnapshot(f.File) && !slices.ContainsFunc(names, func(name string) bool {
 			newer := cmp.Or(len(name)-len(f.File), strings.Compare(name, f.File)) > 0 // the names end in decimal numbers
-			return name == f.File || !p.moved && isSnapshot(name) && newer
+			return name == f.File || recordMayBeLost && isSnapshot(name) && newer
 		})
 	}
 	surplus := len(v.Unclaimed) > 0 || p.moved && v.Snapshot == nil && len(v.Unpublished) > 0

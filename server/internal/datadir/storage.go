@@ -70,8 +70,22 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 func (d *Dir) newLog(o *StorageOptions) *wal.Log { return wal.New(o.Files, d.logOptions(o)) }
 
 func (d *Dir) logOptions(o *StorageOptions) wal.Options {
-	return wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding,
+	return wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding, CheckDiscard: d.checkDiscard,
 		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: journal.Background}
+}
+
+// checkDiscard keeps a log whose snapshot is unreadable, if no leader could replace it. An intact copy of the snapshot may
+// well exist, for example after an incomplete move.
+func (d *Dir) checkDiscard(file string, st *core.State) error {
+	all, err := configurations(st)
+	if err != nil {
+		return err
+	}
+	if d.identity.Fork == nil && !all[0].Joint().Alone(d.identity.ID) {
+		return nil
+	}
+	return refusef("the log in %s needs the file %s, which is missing, incomplete or corrupt, and replica %d has no leader "+
+		"to get the state from. Put an intact copy back, or restore a backup", d.path, file, d.identity.ID)
 }
 
 // StorageRecord is the part of the identity file that describes a Config.Storage. The write-ahead log keeps the same
