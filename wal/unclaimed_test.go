@@ -58,3 +58,30 @@ func TestEarlierCopyOverALongerLogIsRefused(t *testing.T) {
 		t.Errorf("Open returns %v, and leaves %v", err, names)
 	}
 }
+
+// A replica is closed after it has stored a leader's snapshot, and before it has reset its log to that.
+func TestOrphanBesideASnapshotThatSupersedesTheLog(t *testing.T) {
+	w := newWorkload()
+	w.log = New(w.files, w.options)
+	must(w.log.Open())
+	entries := w.entries(5, 10)
+	must(nil, w.write(replica.Write{Entries: entries}))
+	save := func(e core.Entry) core.Snapshot {
+		at := core.Snapshot{EntryID: e.EntryID, Digest: e.Digest, Time: e.Time, Configuration: w.options.Founding}
+		must(nil, w.log.SaveSnapshot(&at, strings.NewReader("state")))
+		return at
+	}
+	must(nil, w.write(replica.Write{PublishSet: true, Publish: save(entries[0]), Compact: entries[0].Index}))
+
+	ahead := entries[4]
+	ahead.Index += 10
+	must(nil, w.write(replica.Write{PublishSet: true, Publish: save(ahead)}))
+	must(nil, w.sync())
+	save(entries[1])
+	must(nil, w.log.Close())
+
+	opened, err := New(w.files, w.options).Open()
+	if err != nil || opened.State.Snapshot.EntryID != ahead.EntryID {
+		t.Errorf("Open returns the snapshot %v and the error %v", opened.State.Snapshot.EntryID, err)
+	}
+}
