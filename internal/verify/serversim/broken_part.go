@@ -38,9 +38,12 @@ func (s *step) brokenPart() {
 		Extent: hardware.WholeVolume,
 		Odds:   1,
 	})()
-	watching, stop := context.WithCancel(w.Context())
-	defer stop()
-	w.Go(func() { n.monitorRetries(watching) })
+
+	heal := func() {}
+	if s.is("lagging") {
+		heal = w.isolate(n)
+		w.Network.BlackHole(s.site())
+	}
 
 	write := func(ctx context.Context, bytes int) error {
 		r := s.set.replicaAt(anyOf(w, healthy))
@@ -52,12 +55,20 @@ func (s *step) brokenPart() {
 		}
 		return nil
 	}
-	for range byForm(s, map[string]int{"few-writes": 1, "full-log": fillEntries}) {
+	for range byForm(s, map[string]int{"few-writes": 1, "lagging": 2, "full-log": fillEntries}) {
 		w.await(fmt.Sprint("a write while a part of ", n, " is broken"), func(ctx context.Context) error {
 			return write(ctx, fillBytes)
 		})
 	}
-	Sleep(w.Context(), 2*time.Second) // for monitorRetries
+	if s.is("lagging") {
+		Sleep(w.Context(), reconnectTime) // the leader stops keeping entries for it
+		for _, other := range healthy {
+			s.set.replicaAt(other).attempt((*Replica).takeSnapshot)
+		}
+		heal()
+		Sleep(w.Context(), time.Second)
+	}
+	n.checkRetries()
 
 	lost := w.minority(healthy)
 	w.Logf("%v lose power", lost)
@@ -87,16 +98,21 @@ func (r *Replica) reportsProblem(ctx context.Context) bool {
 	return err != nil || st.Unfit != "" || st.Disk.Full
 }
 
-// retriesMax is how many file operations of one replica may fail in a second. Polling for space, and restarts by the
-// supervisor, stay well below it.
-const retriesMax = 200
+// retriesMax is how many file operations of one replica may fail in each of two consecutive seconds.
+const retriesMax = 30
 
-// monitorRetries reports a violation if the node retries failing file operations without backing off.
-func (n *node) monitorRetries(ctx context.Context) {
-	w, disk := n.cluster.world, n.currentDisk()
-	for before := disk.Errors(); Sleep(ctx, time.Second); before = disk.Errors() {
-		if count := disk.Errors() - before; count > retriesMax*len(w.deployment.sets()) {
-			w.Fail(plan.Backoff, fmt.Sprintf("%d file operations of %v have failed within a second", count, n))
-		}
+// checkRetries reports a violation if the node's process retries failing file operations without backing off.
+func (n *node) checkRetries() {
+	w, p := n.cluster.world, n.latest()
+	var counts [2]int
+	for i := range counts {
+		before := p.system.Errors()
+		Sleep(w.Context(), time.Second)
+		counts[i] = p.system.Errors() - before
+	}
+
+	w.Logf("%v file operations of %v fail per second", counts, p)
+	if min(counts[0], counts[1]) > retriesMax*len(w.deployment.sets()) && p.Alive() {
+		w.Fail(plan.Backoff, fmt.Sprintf("in two consecutive seconds, %v file operations of %v have failed", counts, p))
 	}
 }

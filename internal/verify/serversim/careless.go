@@ -45,7 +45,7 @@ type careless struct {
 	address string
 
 	original        mounts
-	data, snapshots []*volume // all that exist
+	data, snapshots []*volume // copies of the original
 	acknowledged    []byte
 }
 
@@ -60,15 +60,16 @@ func (s *step) carelessOperator() {
 	c.adopt(mounts{"/a", new(volume), new(volume)})
 
 	err = c.serve(c.original)
-	for round := 0; round < 12 && err == nil; round++ {
+	for round := 0; round < 20 && err == nil; round++ {
 		name := fmt.Sprint("copy ", round+1)
 		c.data = append(c.data, &volume{name, c.original.data.Tree})
 		c.snapshots = append(c.snapshots, &volume{name, c.original.snapshots.Tree})
 
 		used := c.makeMistake()
 		err = c.serve(c.original)
-		// A current copy cannot be told from the original, and may have taken its place.
-		if err != nil && c.serve(used) == nil {
+		// A current copy cannot be told from the original, and may have taken its place beside the other volume.
+		shared := used.data == c.original.data || used.snapshots == c.original.snapshots
+		if err != nil && shared && c.serve(used) == nil {
 			c.adopt(used)
 			err = nil
 		}
@@ -91,10 +92,14 @@ func (c *careless) makeMistake() mounts {
 		if w.IntN(6) == 0 {
 			return &volume{name: "an empty one"}
 		}
-		return anyOf(w, copies)
+		// A copy that has run is not used again. The product tells earlier from later, but not two branches apart.
+		if w.IntN(2) == 0 {
+			return new(*copies[len(copies)-1])
+		}
+		return new(*anyOf(w, copies))
 	}
 	m := mounts{anyOf(w, []string{"/a", "/b"}), other(c.data), other(c.snapshots)}
-	switch w.IntN(4) {
+	switch w.IntN(6) {
 	case 0:
 		m.data = c.original.data
 	case 1, 2:
@@ -104,9 +109,6 @@ func (c *careless) makeMistake() mounts {
 	what := "a start"
 	if w.IntN(3) > 0 {
 		what = anyOf(w, []string{"a recovery", "a detach", "a refetch"})
-	}
-	if what == "a refetch" && (m.data == c.original.data || m.snapshots == c.original.snapshots) {
-		what = "a start" // a refetch is the order to discard what is mounted
 	}
 	err := c.run(m, func(p *hardware.Process, paths server.Offline, machine *appender) error {
 		if what == "a start" {

@@ -41,11 +41,17 @@ func (s *step) diskError() {
 			"many-sites": hardware.OtherSites,
 		}),
 	}
-	if s.is("restart") && !s.is("many-sites") { // a start has dozens of sites
+	switch {
+	case s.is("state"): // it has only a few sites
+		f.Odds = 2
+	case s.is("restart") && !s.is("many-sites"): // a start has dozens
 		f.Odds = 20
 	}
 	defer s.world.injector.Begin(f)()
 
+	if s.is("state") || s.is("snapshots") { // these volumes are idle between snapshots
+		s.startSnapshot()
+	}
 	s.provoke()
 	s.last()
 }
@@ -75,17 +81,27 @@ func (s *step) provoke() {
 	switch {
 	case s.is("burst"):
 		s.burst()
+	case s.is("backlog"): // several rounds of replication wait for the disk, and reach it as one batch
+		defer s.node.currentDisk().Begin(hardware.Stalled)()
+		s.writeLarge(8, 4*(s.world.Plan.Latency+s.world.Plan.SyncTime))
 	case s.is("snapshot"):
-		s.world.Go(func() { s.replica().attempt((*Replica).takeSnapshot) })
+		s.startSnapshot()
 	case s.is("restart"):
 		s.node.down(ending(s.world.IntN(3)))()
 	}
 }
 
+func (s *step) startSnapshot() {
+	s.world.Go(func() { s.replica().attempt((*Replica).takeSnapshot) })
+}
+
 // burst sends writes of all sizes in quick succession, so that they share batches, and together fill a segment or two.
-func (s *step) burst() {
+func (s *step) burst() { s.writeLarge(12, s.world.Plan.SyncTime/3) }
+
+// writeLarge starts writes at random members, with a random pause after each.
+func (s *step) writeLarge(count int, pauseMax time.Duration) {
 	w := s.world
-	for range 12 {
+	for range count {
 		replicas := replicasOf(s.set)
 		if len(replicas) == 0 || w.ReadOnly() {
 			return
@@ -97,7 +113,7 @@ func (s *step) burst() {
 			defer cancel()
 			_ = s.set.fill(ctx, r, bytes) // it may be refused
 		})
-		Sleep(w.Context(), time.Duration(w.IntN(int(w.Plan.SyncTime/3)+1)))
+		Sleep(w.Context(), time.Duration(w.IntN(int(pauseMax)+1)))
 	}
 }
 

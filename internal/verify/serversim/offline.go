@@ -33,7 +33,6 @@ func (n *node) offline(command func(*Process) error) (faulted bool, err error) {
 	defer p.exit()
 	defer context.AfterFunc(p.terminated, func() { p.kill(false) })()
 	err = command(p)
-	p.disk.TakeFailure() // it is no excuse for a later halt
 	return p.system.Faulted() || !p.Alive(), err
 }
 

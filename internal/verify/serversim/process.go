@@ -364,7 +364,7 @@ func (p *Process) closeDuringShortage() {
 
 // judgeExit reports a violation if the replica has stopped by itself without good reason.
 func (p *Process) judgeExit(err error) {
-	w, injected := p.world, p.disk.TakeFailure()
+	w, injected := p.world, p.system.MetIOError()
 	if err == nil {
 		return
 	}

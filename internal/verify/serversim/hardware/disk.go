@@ -62,9 +62,7 @@ type Disk struct {
 	short    [shortages]int
 	resumed  chan struct{} // closed when a stall ends
 	relieved time.Time     // the end of the latest shortage
-	failed   bool
-	errors   int
-	damaged  bool // see Damaged
+	damaged  bool          // see Damaged
 	trap     func()
 	trapIn   int // operations until trap is called
 }
@@ -95,21 +93,6 @@ func (d *Disk) Has(s Shortage) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.short[s] > 0
-}
-
-// Errors returns the number of operations that faults have made fail.
-func (d *Disk) Errors() int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.errors
-}
-
-// TakeFailure reports whether an I/O error has been injected since the previous call.
-func (d *Disk) TakeFailure() (failed bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	failed, d.failed = d.failed, false
-	return failed
 }
 
 // Trap calls f just before the nth change to a directory from now. Those come in bursts, around snapshots and new

@@ -198,11 +198,18 @@ func (p *Process) inject(path string, e effect) (late bool, err error) {
 		return false, i.Err
 	}
 
-	d.failed = true
+	p.ioError = true
 	d.damaged = d.damaged || i.Reads
 	late = e&closes != 0 || e&(overwrites|syncs|syncsLog) != 0 && d.random.IntN(3) == 0
 	p.misled = p.misled || late
 	return late, i.Err
+}
+
+// MetIOError reports whether one of the process's operations has failed with EIO, after which it may halt.
+func (p *Process) MetIOError() bool {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	return p.ioError
 }
 
 // Misled reports whether one of the process's operations has taken effect although it returned an error.

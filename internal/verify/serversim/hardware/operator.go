@@ -81,10 +81,13 @@ func (p *Process) Changed() bool {
 }
 
 // Faulted reports whether a fault, or the death of the process, has made one of its operations fail.
-func (p *Process) Faulted() bool {
+func (p *Process) Faulted() bool { return p.Errors() > 0 }
+
+// Errors returns the number of such operations.
+func (p *Process) Errors() int {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
-	return p.faulted
+	return p.errors
 }
 
 // Peek returns a file outside the logs, or nil. No fault affects it.

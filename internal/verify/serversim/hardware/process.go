@@ -30,7 +30,8 @@ type Process struct {
 	refused      time.Time // when the log directory first lacked space in the current shortage
 	stateRefused time.Time // when a Commit last did
 	changed      bool      // see Changed
-	faulted      bool      // see Faulted
+	errors       int       // see Errors
+	ioError      bool      // see MetIOError
 	misled       bool      // see Misled
 }
 
@@ -141,10 +142,7 @@ func (p *Process) do(path string, e effect, op func() error) error {
 		_ = op() // the injected error replaces its own
 	}
 	if err != nil {
-		p.faulted = true
-		if err != errDead {
-			d.errors++
-		}
+		p.errors++
 		return &fs.PathError{Op: "access", Path: path, Err: err}
 	}
 	p.changed = p.changed || e&(allocates|overwrites|renames) != 0

@@ -40,3 +40,10 @@ func needOldVersion(r *rand.Rand, p *Plan) {
 	p.QuotaBytes = 0
 	p.Steps = slices.DeleteFunc(p.Steps, func(s Step) bool { return RowOf(s.Kind).Version > able })
 }
+
+// needVolumes gives the state a disk if a step makes that fail.
+func needVolumes(_ *rand.Rand, p *Plan) {
+	p.Durable = p.Durable || slices.ContainsFunc(p.Steps, func(s Step) bool {
+		return RowOf(s.Kind).choiceOf("state") >= 0 && Is(s, "state")
+	})
+}

@@ -118,6 +118,7 @@ var (
 		About:   "File operations fail, chosen by call site.",
 		Forms:   []Choice{oneOf("once", "same-site", "from-then-on", "many-sites"), errno, volume, diskWork},
 		Impairs: ItsMachine, Aimable: true,
+		Needs: needVolumes,
 	})
 	FlakyDisks = add(Row{
 		Kind: "flaky-disks", Class: Fault, Weight: 9, DenseWeight: 4, GroupWeight: 10,
@@ -131,8 +132,12 @@ var (
 	})
 	BrokenPart = add(Row{
 		Kind: "broken-part", Class: LongProcedure, Weight: 7, GroupWeight: 3,
-		About:  "One volume of a member stays broken under load, and then a minority is lost too.",
-		Forms:  []Choice{volume, oneOf("failing", "full", "hung"), {{"few-writes", 1}, {"full-log", 2}}},
+		About: "One volume of a member stays broken under load, and then a minority is lost too.",
+		Forms: []Choice{
+			volume,
+			{{"failing", 2}, {"full", 1}, {"hung", 1}},
+			{{"few-writes", 1}, {"full-log", 3}, {"lagging", 3}},
+		},
 		Target: Replica, Alone: true,
 	})
 	Descriptors = add(Row{
@@ -396,7 +401,7 @@ var (
 	errno  = Choice{{"eio", 4}, {"enospc", 1}, {"emfile", 1}}
 	volume = Choice{{"any-file", 3}, {"log", 1}, {"snapshots", 2}, {"state", 2}, {"metadata", 1}}
 	// diskWork is what a faulty disk is given to do.
-	diskWork = oneOf("steady", "burst", "snapshot", "restart")
+	diskWork = Choice{{"steady", 2}, {"burst", 1}, {"backlog", 2}, {"snapshot", 1}, {"restart", 2}}
 )
 
 // Values of Row.NoGroups.
