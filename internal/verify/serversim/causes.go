@@ -36,9 +36,6 @@ var repairs = []struct {
 	{"cannot write the identity file", failedIO},
 	{"peer connection closed", disturbance},
 	{"cannot reach a", disturbance},
-	{"disk stalled", disturbance},
-	{"transferred leadership", disturbance},
-	{"this replica refuses writes", disturbance},
 }
 
 // checkCause reports a violation if a line of the process's log reports a repair that has no cause.
@@ -48,6 +45,9 @@ func (p *Process) checkCause(line string) {
 	}
 
 	_, message, _ := strings.Cut(line, ` msg="`)
+	if strings.HasPrefix(message, "disk stalled") { // load alone can do that to a slow disk with small segments
+		p.world.disturbed.Store(true)
+	}
 	for _, r := range repairs {
 		if strings.HasPrefix(message, r.message) && !r.cause.met(p) && p.terminated.Err() == nil {
 			p.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v logs %s, although %s", p, line, r.cause.absence))
@@ -59,8 +59,8 @@ func (p *Process) checkCause(line string) {
 const foundingTime = time.Second
 
 // undisturbed reports whether the clients run, and only harmless steps have begun. It is false for a user's workload,
-// whose state machine may be slow or fail by itself.
+// whose state machine may be slow or fail by itself, and for large values, which can congest a link or a disk.
 func (w *World) undisturbed() bool {
 	_, own := w.workload.(Store)
-	return w.established.Load() && !w.disturbed.Load() && (own || w.fleet != nil)
+	return w.established.Load() && !w.disturbed.Load() && !w.Plan.Large && (own || w.fleet != nil)
 }

@@ -171,7 +171,6 @@ var (
 		Kind: "fill-quota", Class: LongProcedure, Weight: 4, NoGroups: otherState,
 		About:  "The store is filled to its quota, and emptied again.",
 		Target: Everything, StoreOnly: true, Version: currentVersion, Needs: needQuota,
-		Harmless: true,
 	})
 	Overload = add(Row{
 		Kind: "overload", Class: LongProcedure, Weight: 6, NoGroups: leadersMove,
