@@ -115,12 +115,21 @@ func (h *Host) originalOf(name, dir string) (string, error) {
 	return "", nil
 }
 
-// logID returns the ID of the write-ahead log of a closed replica, or zero if it has none.
+// logID returns the ID of the write-ahead log of a closed replica, or zero if it has none. A log that cannot be read is an
+// error, because it may be the same as any other.
 func logID(dir string) (wal.Life, error) {
-	if i, err := datadir.ReadIdentity(dir); err != nil || i.Storage != nil {
+	i, err := datadir.ReadIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
 		return wal.Life{}, nil
 	}
-	life, _, err := journal.LifeOf(filepath.Join(dir, "log"))
+	if err != nil || i.Storage != nil {
+		return wal.Life{}, err
+	}
+
+	life, known, err := journal.LifeOf(filepath.Join(dir, "log"))
+	if err == nil && !known {
+		err = fmt.Errorf("cannot rule out a copy, because the log in %s cannot be read; repair that, and call Resume", dir)
+	}
 	return life, err
 }
 

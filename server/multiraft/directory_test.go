@@ -224,3 +224,16 @@ func TestRealDirectory(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyIsRefusedWhileItsOriginalCannotBeRead(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(1, 0)[0]
+		n.stop()
+		n.copyGroup(name, "copy")
+		n.putFile("/groups/"+name+"/replica.json", []byte("{"))
+
+		n.start()
+		w.reports(n, "copy", problemRefused)
+	})
+}
