@@ -203,6 +203,7 @@ func (f *fleet) watch(h *host) {
 				f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
 			case problem.Kind != "failed" || err == nil:
 			case strings.Contains(problem.Detail, "under a new id. To use this directory"): // a restart has preceded its deletion
+			case strings.Contains(problem.Detail, "was used before or removed"): // its move was redirected before its first entry
 			case strings.Contains(problem.Detail, "the plan refuses"):
 			case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !f.read(g).everHalted:
 				f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))

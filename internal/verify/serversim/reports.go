@@ -24,6 +24,7 @@ type reports struct {
 	// suspicion is what was wrong at the last look, if no event has arrived since. An event may trail the change that
 	// it reports, so only a contradiction that persists counts.
 	suspicion string
+	suspected time.Duration
 }
 
 // checkReports runs until the replica stops. events must be subscribed to until then.
@@ -115,10 +116,11 @@ func (r *reports) look(events <-chan server.Event) string {
 		return fmt.Sprintf("its recent events differ from those of a subscriber, %+v", r.events)
 	}
 	wrong := r.contradiction(&st)
-	if wrong == r.suspicion {
+	if wrong == r.suspicion && r.world.Now() > r.suspected { // after a freeze, two looks can come at once
 		return wrong
 	}
 	r.suspicion = wrong
+	r.suspected = r.world.Now()
 	return ""
 }
 
