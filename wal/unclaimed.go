@@ -82,3 +82,20 @@ func (l *Log) isForeignSnapshot(n uint64) bool {
 	_, err = other.verify(n)
 	return err == nil
 }
+
+// dropSavedAhead removes a snapshot beyond the end of the log that was saved but not published, as happens when the log
+// waits for disk space. Nothing depends on it, and after a clean shutdown recovery could not explain it.
+func (l *Log) dropSavedAhead() error {
+	release := l.guard()
+	saved := l.saved
+	l.saved = nil
+	release()
+
+	if saved == nil || saved.Index <= l.image.end().Index {
+		return nil
+	}
+	if err := l.dir.Remove(snapshotName(saved.file)); err != nil {
+		return err
+	}
+	return l.dir.Sync()
+}

@@ -85,3 +85,16 @@ func TestOrphanBesideASnapshotThatSupersedesTheLog(t *testing.T) {
 		t.Errorf("Open returns the snapshot %v and the error %v", opened.State.Snapshot.EntryID, err)
 	}
 }
+
+func TestOwnUnpublishedSnapshotIsNotSetAside(t *testing.T) {
+	files := vfs.NewMem()
+	log := New(files, testOptions)
+	must(log.Open())
+	ahead := core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 5}, Configuration: testOptions.Founding}
+	must(nil, log.SaveSnapshot(&ahead, strings.NewReader("state")))
+	must(nil, log.Close())
+
+	if v, err := Verify(files); err != nil || v.Start != StartFine {
+		t.Errorf("after a clean shutdown, the verdict is %+v, %v", v, err)
+	}
+}

@@ -340,10 +340,14 @@ func (l *Log) Close() error {
 	}
 	err := l.failed
 	if err == nil {
-		if err = l.sync(); err == nil {
-			l.state.phase, l.state.journal = phaseClosed, 0
-			err = l.writeState()
-		}
+		err = l.sync()
+	}
+	if err == nil {
+		err = l.dropSavedAhead()
+	}
+	if err == nil {
+		l.state.phase, l.state.journal = phaseClosed, 0
+		err = l.writeState()
 	}
 	l.opened = false
 	return errors.Join(err, l.dropSpare(), l.closeFiles())
