@@ -222,8 +222,13 @@ func (r *Raft) advanceChange(out *Ready) {
 // be elected. A replica with missing entries does not count, because it recovers only after something has been
 // committed without it.
 func (r *Raft) quorumActive(c *Configuration) bool {
+	// A new leader assumes for one timeout that every peer is there. If that is wrong it steps down, unless a replica
+	// with missing entries completes its quorum. Beside such a replica, only peers that have responded may count.
+	needsProof := !r.cfg.RulesOfV03 &&
+		slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && c.Votes(p.ID) })
+
 	return c.Joint().Tally(func(id ReplicaID) quorum.Ballot {
-		if r.peer(id).Missing {
+		if p := r.peer(id); p.Missing || needsProof && p.Boot == 0 && id != r.cfg.ID {
 			return quorum.BallotNo
 		}
 		return r.activeBallot(id)

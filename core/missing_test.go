@@ -265,6 +265,31 @@ func TestChangeDoesNotRelyOnMissingEntries(t *testing.T) {
 	}
 }
 
+// Of the three remaining voters, one misses entries, and one has not responded since the election.
+func TestChangeDoesNotRelyOnAnUnheardPeer(t *testing.T) {
+	c := newTestCluster(t, 5)
+	c.isolate(5)
+	l := c.elect()
+	x := l%4 + 1
+	c.cut = func(m *Message) bool { return m.To == 5 || m.From == 5 || m.To == x && len(m.AppendEntries.Entries) > 0 }
+	c.propose(l, 1)
+	c.tear(x, 1, true)
+	c.run(4)
+
+	var removals []Operation
+	for _, id := range c.ids[:4] {
+		if id != l && id != x {
+			removals = append(removals, Operation{Kind: confchange.Remove, ID: id})
+		}
+	}
+	if r := c.replicas[l]; r.quiet(r.peer(5)) || !r.peer(x).Missing {
+		t.Fatalf("the situation was not reached: %+v", r.lead.peers)
+	}
+	if why := c.change(l, 2, removals...); why != RefusedQuorumSilent {
+		t.Errorf("the change gets %v", why)
+	}
+}
+
 // What is not durable is still missing.
 func TestMissingUntilDurable(t *testing.T) {
 	c := newTestCluster(t, 3)

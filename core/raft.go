@@ -92,8 +92,8 @@ type Config struct {
 	// IgnoresPeerDisks makes a leader judge its disk without comparing it with those of its peers, as earlier releases did.
 	// It exists so that their recordings can be replayed.
 	IgnoresPeerDisks bool `json:",omitempty"`
-	// RulesOfV03 makes a leader retransmit entries, retain snapshots and continue log time as v0.3.0 and earlier
-	// releases did. It exists so that their recordings can be replayed, and must not be set otherwise.
+	// RulesOfV03 makes a leader retransmit entries, retain snapshots, change members and continue log time as v0.3.0 and
+	// earlier releases did. It exists so that their recordings can be replayed, and must not be set otherwise.
 	RulesOfV03 bool `json:",omitempty"`
 }
 
