@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
@@ -110,6 +111,12 @@ func (cm *clusterMonitor) pace() *check.Pace {
 		bytes := d.Snapshot.Size
 		if h.replica != nil {
 			c := h.replica.Core()
+			// A transfer of an older snapshot, which may be much larger than the latest one, is finished first.
+			c.Peers(func(p *progress.Progress) {
+				if p.Stream.ID != d.Snapshot.EntryID {
+					bytes = max(bytes, d.Snapshot.Size+p.Stream.Size)
+				}
+			})
 			st := c.Status()
 			for j := st.First; j <= st.Last.Index; j++ {
 				if e, ok := c.Entry(j); ok {

@@ -106,7 +106,8 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	goesOn := p.State == progress.Snapshot && p.Stream.ID == s.ID
 	same := forChunk && a.Snapshot == s.ID && a.Checksum == s.Checksum
 	repeats := o.repeats
-	if s.RewoundAt != 0 { // the first repetition may have gone back to an earlier chunk
+	// The first repetition may have gone back to an earlier chunk, also within a window from earlier limits.
+	if s.RewoundAt != 0 || s.TripTicks != 0 {
 		repeats++
 	}
 	wait := 2*uint64(mon.w.scenario.HeartbeatTicks)<<min(repeats, chunkDoublings) + 2*uint64(s.TripTicks)

@@ -53,6 +53,7 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 		return
 	}
 	to := &s.to[k]
+	known := to.retransmissions.boot
 	switch m.Kind {
 	case core.KindAppendEntriesResponse:
 		to.retransmissions.noteResponse(m.Boot, m.AppendEntriesResponse.Match)
@@ -70,6 +71,10 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 		if s.streams>>k&1 != 0 && holdsPart(&s.stream, to.snapshot) {
 			to.held = max(to.held, s.stream.Received)
 		}
+	}
+	// A restart ends a transfer. The leader's own record of that is gone if it drops a removed peer in the same step.
+	if known != 0 && to.retransmissions.boot > known {
+		s.streams &^= 1 << k
 	}
 }
 

@@ -128,3 +128,17 @@ func TestRewindAfterAPartlyAcknowledgedChunk(t *testing.T) {
 	w.streaming(1, 10)
 	w.silent()
 }
+
+// A removed peer restarts. The leader begins the transfer again, and forgets the peer in the same step.
+func TestTransferToARestartedPeerThatLeaves(t *testing.T) {
+	w := settled(t, 3)
+	w.streaming(0, 0)
+	for boot := range core.Boot(2) {
+		m := w.message(core.KindAppendEntriesResponse, 1, 0)
+		m.Boot = boot + 1
+		w.receive(m)
+	}
+	w.cores[0].peers = nil
+	w.chunk(0, 1, 3, 0)
+	w.silent()
+}
