@@ -271,7 +271,9 @@ func TestChangeDoesNotRelyOnAnUnheardPeer(t *testing.T) {
 	c.isolate(5)
 	l := c.elect()
 	x := l%4 + 1
-	c.cut = func(m *Message) bool { return m.To == 5 || m.From == 5 || m.To == x && len(m.AppendEntries.Entries) > 0 }
+	c.cut = func(m *Message) bool {
+		return m.To == 5 || m.From == 5 || m.To == x && len(m.AppendEntries.Entries) > 0
+	}
 	c.propose(l, 1)
 	c.tear(x, 1, true)
 	c.run(4)

@@ -21,7 +21,7 @@ import (
 type Rejection struct {
 	Message string
 	// Reason is the error's code in Service.Errors, or "".
-	Reason string `json:",omitempty"`
+	Reason string
 
 	// The tags let a Rejection be part of a result or of the state.
 	fields string `json:"-"` // JSON

@@ -312,7 +312,7 @@ func TestTypesOfEarlierReleases(t *testing.T) {
 	}
 	l.want("200", "POST /v1/snapshot", "")
 	stop()
-	const want = `200 {"Labels":{"aliases":{"a":true},"email":"ada","id":9007199254740993},"Last":{"Message":"taken"}}`
+	const want = `200 {"Labels":{"aliases":{"a":true},"email":"ada","id":9007199254740993},"Last":{"Message":"taken","Reason":""}}`
 	if got, refusal := l.tryBuild(s.Run); got != want {
 		t.Errorf("after a restore: %s%s", got, refusal)
 	}
