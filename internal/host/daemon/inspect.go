@@ -34,8 +34,11 @@ Of a state in its own database, inspect prints only the commands.`,
 		Example: p.expand(`  $name inspect nightly.backup | jq .state
   diff <(old/$name inspect /var/lib/$name) <(new/$name inspect /var/lib/$name)`),
 	}
-	snapshotDir := cmd.Flags().String("snapshot-dir", "", "where the replica's snapshots are, if they have been moved or copied")
-	app := p.Flags(cmd.Flags())
+	f := cmd.Flags()
+	app := p.Flags(f)
+	var snapshotDir string
+	row(f, f.StringVar, &snapshotDir, "snapshot-dir", "",
+		"where the replica's snapshots are, if they have been moved or copied", yields)
 	inspector, ok := app.(Inspector)
 	if !ok {
 		return nil
@@ -57,7 +60,7 @@ Of a state in its own database, inspect prints only the commands.`,
 		if !info.IsDir() {
 			return inspectBackup(path, inspector, cmd.OutOrStdout())
 		}
-		return server.Offline{Dir: path, SnapshotDir: *snapshotDir}.Inspect(func(c server.Contents) error {
+		return server.Offline{Dir: path, SnapshotDir: snapshotDir}.Inspect(func(c server.Contents) error {
 			return inspector.Inspect(path, c, cmd.OutOrStdout())
 		})
 	}

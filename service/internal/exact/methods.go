@@ -189,7 +189,7 @@ func PromotedFromStandard(t reflect.Type) (embedded stablejson.Member, ok bool) 
 		case !f.Anonymous:
 		case inner.Kind() == reflect.Interface:
 			return embedded, false
-		case !WritesItself(inner):
+		case !declaresMarshaller(inner):
 		case ok || !IsStandard(inner.PkgPath()):
 			return embedded, false
 		default:
@@ -197,5 +197,11 @@ func PromotedFromStandard(t reflect.Type) (embedded stablejson.Member, ok bool) 
 			ok = true
 		}
 	}
-	return embedded, ok && !WritesItself(t)
+	return embedded, ok && !declaresMarshaller(t)
+}
+
+// declaresMarshaller is like WritesItself, but also counts a MarshalText that a promoted MarshalJSON overrides.
+func declaresMarshaller(t reflect.Type) bool {
+	return WritesItself(t) ||
+		declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalText") })
 }

@@ -23,7 +23,7 @@ import (
 // It allows what the type itself asks for: omitempty makes an empty value nil, an interface receives the types of JSON,
 // and a field may hide an embedded one. A time keeps its instant and its offset.
 //
-// What it finds is sent to clients and logged. It therefore never reads an unexported field, and never looks inside a
+// What it finds is sent to clients and logged. It therefore never has an unexported field, or anything from inside a
 // value that has a marshaller, except for those of the standard library.
 type comparison struct {
 	result bool // clients in other languages can read its large integers
@@ -118,6 +118,9 @@ func (c *comparison) compare(sent, back reflect.Value) {
 			return
 		}
 		if stablejson.EncodesItself(t) {
+			if !c.result && isMasked(sent) {
+				c.differs("needs a type without a mask, because its marshaller hides it", correction{})
+			}
 			c.checkOwnText(sent)
 			return
 		}

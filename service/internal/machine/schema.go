@@ -13,9 +13,14 @@ func (d *Definition[S]) Schema() *schema.Schema {
 	if d.hasDefaultSnapshots() {
 		s.State = new(exact.Shape(reflect.TypeFor[S]()))
 	}
+
+	describe := schema.DescribeArgument
+	if !d.JSON {
+		describe = schema.DescribeEncoded
+	}
 	for name, op := range d.Ops {
 		if !op.Read {
-			s.Commands[name] = schema.Command{Since: op.Since, Argument: schema.DescribeArgument(op.Argument)}
+			s.Commands[name] = schema.Command{Since: op.Since, Argument: describe(op.Argument)}
 		}
 	}
 	return s

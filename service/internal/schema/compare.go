@@ -14,6 +14,8 @@ type Changes struct {
 	Losses []string
 	// Risks are safe only for some data, or only if the builds never run together.
 	Risks []string
+	// DropsFields is set if one of the losses is a field that decoding would skip.
+	DropsFields bool
 }
 
 // Err returns the losses as an error, or nil.
@@ -55,6 +57,7 @@ func Compare(old, next *Schema) Changes {
 			c.risk("the command %q has gained Since(%d), so a replica halts if its log has an earlier call", name, is.Since)
 		}
 		w := walk{Changes: &c, old: &was.Argument, next: &is.Argument, argument: true, seen: map[[2]string]bool{}}
+		w.sameVersion = old.Version == next.Version
 		w.compare(fmt.Sprintf("the command %q: argument", name), was.Argument.Root, is.Argument.Root)
 	}
 
@@ -78,9 +81,10 @@ func (c *Changes) risk(format string, args ...any) {
 // walk compares two shapes.
 type walk struct {
 	*Changes
-	old, next *Shape
-	argument  bool               // otherwise, the state
-	seen      map[[2]string]bool // pairs of composite types
+	old, next   *Shape
+	argument    bool               // or a part of the state that is stored as JSON
+	sameVersion bool               // no version keeps the builds from reading each other's commands
+	seen        map[[2]string]bool // pairs of composite types
 }
 
 func (w *walk) compare(path, oldName, nextName string) {
@@ -93,6 +97,15 @@ func (w *walk) compare(path, oldName, nextName string) {
 		w.seen[[2]string{oldName, nextName}] = true
 	}
 	change := fmt.Sprintf("%s has changed from %s to %s", path, label(oldName, was), label(nextName, is))
+
+	if was.JSON != nil && is.JSON != nil {
+		inner := walk{Changes: w.Changes, old: was.JSON, next: is.JSON, argument: true, seen: map[[2]string]bool{}}
+		inner.compare(path, was.JSON.Root, is.JSON.Root)
+		return
+	}
+	if (was.Kind == Opaque || is.Kind == Opaque) && was.Fields != nil && is.Fields != nil {
+		w.compareFields(path, was.Fields, is.Fields)
+	}
 
 	switch {
 	case was.Kind == "struct" && is.Kind == "struct":
@@ -150,14 +163,26 @@ func (w *walk) compareFields(path string, old, next []Field) {
 
 		switch {
 		case i >= 0:
+			if now := unmatched[i].GoName; f.GoName != "" && now != "" && now != f.GoName {
+				w.loss("%s.%s is now called %s in Go, and Service.Codec may ignore json tags; keep its name", path,
+					f.GoName, now)
+			}
 			w.compare(path+"."+f.Name, f.Type, unmatched[i].Type)
 			unmatched = slices.Delete(unmatched, i, i+1)
 		case w.argument:
-			w.loss("%s.%s is gone, so logged commands would lose it; keep the field, and give a renamed one its old "+
+			w.DropsFields = true
+			w.loss("%s.%s is gone, so its stored values would be lost; keep the field, and give a renamed one its old "+
 				"name in a json tag", path, f.Name)
 		default:
 			w.risk("%s.%s is gone, so a snapshot that has data in it is refused; give a renamed field its old name in "+
 				"a json tag", path, f.Name)
+		}
+	}
+
+	if w.sameVersion {
+		for _, f := range unmatched {
+			w.risk("%s.%s is new, so the earlier build ignores it; raise Version, and use it only from that version on",
+				path, f.Name)
 		}
 	}
 }

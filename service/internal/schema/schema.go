@@ -47,6 +47,8 @@ type Type struct {
 	Key    string  `json:"key,omitempty"`
 	Elem   string  `json:"elem,omitempty"`
 	Fields []Field `json:"fields,omitempty"`
+	// JSON is set for an opaque struct in a state that has UnmarshalJSON. It describes the struct as an argument.
+	JSON *Shape `json:"json,omitempty"`
 }
 
 // Opaque is the kind of a type that is stored through its own methods.
@@ -56,6 +58,8 @@ const Opaque = "opaque"
 type Field struct {
 	Name string `json:"name"` // under which it is stored
 	Type string `json:"type"`
+	// GoName is set in the arguments of a service with its own codec, which may ignore json tags.
+	GoName string `json:"go_name,omitempty"`
 	// PrivateTo is the package of a field that another module may change with any release.
 	PrivateTo string `json:"private_to,omitempty"`
 }
@@ -89,6 +93,7 @@ func (s *Shape) lookUp(name string) Type {
 // Member is a Field whose type is not described yet.
 type Member struct {
 	Name      string
+	GoName    string
 	Type      reflect.Type
 	PrivateTo string
 }
@@ -117,12 +122,14 @@ func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, op
 
 		described := Type{Kind: t.Kind().String()}
 		members, opaque := layout(t)
+		for _, m := range members {
+			described.Fields = append(described.Fields, Field{m.Name, describe(m.Type), m.GoName, m.PrivateTo})
+		}
 		switch k := t.Kind(); {
 		case opaque:
 			described.Kind = Opaque
-		case k == reflect.Struct:
-			for _, m := range members {
-				described.Fields = append(described.Fields, Field{m.Name, describe(m.Type), m.PrivateTo})
+			if len(members) == 0 && len(jsonMembers(t)) > 0 && stablejson.DecodesItself(t) {
+				described.JSON = new(DescribeArgument(t))
 			}
 		case k == reflect.Map:
 			described.Key = describe(t.Key())
@@ -139,19 +146,38 @@ func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, op
 	return Shape{Root: describe(root), Types: types}
 }
 
-// DescribeArgument returns the shape of an argument.
+// DescribeArgument returns the shape of an argument in JSON.
 func DescribeArgument(t reflect.Type) Shape {
 	return Describe(t, func(t reflect.Type) (members []Member, opaque bool) {
-		if stablejson.DecodesItself(t) {
-			return nil, true
+		for _, m := range jsonMembers(t) {
+			members = append(members, Member{Name: m.Name, Type: m.Type})
 		}
-		if t.Kind() == reflect.Struct {
-			for _, m := range stablejson.Members(t) {
-				if !m.Ambiguous {
-					members = append(members, Member{Name: m.Name, Type: m.Type})
-				}
-			}
-		}
-		return members, false
+		return members, stablejson.DecodesItself(t)
 	})
+}
+
+// DescribeEncoded returns the shape of an argument in a service's own codec.
+func DescribeEncoded(t reflect.Type) Shape {
+	return Describe(t, func(t reflect.Type) (members []Member, opaque bool) {
+		for _, m := range jsonMembers(t) {
+			members = append(members, Member{Name: m.Name, GoName: m.Path, Type: m.Type})
+		}
+		return members, stablejson.DecodesItself(t)
+	})
+}
+
+// jsonMembers returns the fields that JSON can fill. They count despite an UnmarshalJSON, because most such methods
+// only add a check or a default to encoding/json, which then skips the data of a missing field without an error.
+func jsonMembers(t reflect.Type) (members []stablejson.Member) {
+	fromText := stablejson.DecodesItself(t) && !reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+	if t.Kind() != reflect.Struct || fromText {
+		return nil
+	}
+
+	for _, m := range stablejson.Members(t) {
+		if !m.Ambiguous {
+			members = append(members, m)
+		}
+	}
+	return members
 }

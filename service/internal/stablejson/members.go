@@ -36,7 +36,7 @@ func Members(t reflect.Type) []Member {
 		hidden := false
 		for _, rival := range all {
 			if rival.Name == m.Name && rival.Path != m.Path {
-				hidden = hidden || rival.rank() < m.rank()
+				hidden = hidden || rival.rank() < m.rank() || rival.rank() == m.rank() && rival.isPlaceholder()
 				m.Ambiguous = m.Ambiguous || rival.rank() == m.rank()
 			}
 		}
@@ -47,6 +47,9 @@ func Members(t reflect.Type) []Member {
 	members.Store(t, visible)
 	return visible
 }
+
+// isPlaceholder reports whether a member has a type such as *struct{}, whose purpose is to hide another of its name.
+func (m *Member) isPlaceholder() bool { return dereference(m.Type).Size() == 0 }
 
 // rank is lowest for the member that encoding/json prefers: the least deeply embedded, and then the one with a tag.
 func (m *Member) rank() int {

@@ -29,22 +29,28 @@ type record struct {
 	schema.Schema
 	// Earlier has the IDs of its predecessors' schemas, oldest first.
 	Earlier []string `json:"earlier,omitempty"`
+	// Lower has the last schema of each lower version, oldest first, for the case that an upgrade is abandoned.
+	Lower []schema.Schema `json:"lower,omitempty"`
 	// FirstVersion is the lowest version among these builds; see machine.Machine.
 	FirstVersion uint32 `json:"first_version"`
 	// Settled is set once a start has found the build's version in the log or the snapshot.
 	Settled bool `json:"settled,omitempty"`
 }
 
-const earlierMax = 100
+const (
+	earlierMax = 100
+	lowerMax   = 4
+)
 
 // Check is a build's way into a data directory: Begin, CheckData, and once the replica has started, Finish.
 type Check struct {
-	path      string // of the record
-	hasRecord bool
-	returning bool // the build has run here before, or is older than one that has
-	risks     []string
-	next      record
-	recorded  bool // the file holds next
+	path        string // of the record
+	hasRecord   bool
+	returning   bool // the build has run here before, or is older than one that has
+	dropsFields bool // it lacks a field that logged commands may have used
+	risks       []string
+	next        record
+	recorded    bool // the file holds next
 }
 
 // Begin compares the schema of a build with the one that dir records. It changes nothing.
@@ -68,28 +74,46 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 	c.hasRecord = true
 	c.next.FirstVersion = min(last.FirstVersion, build.Version)
 
-	// A rollback undoes changes that were safe, so its schema would look like a loss. Only its data is checked.
-	switch at := slices.Index(last.Earlier, build.ID()); {
-	case last.ID() == build.ID():
+	if last.ID() == build.ID() {
 		c.returning = true
 		c.next = last
 		c.recorded = true
-	case at >= 0:
-		c.returning = true
-		c.next.Earlier = last.Earlier[:at]
-	case build.Version < last.Version:
-		c.returning = true
-		c.next.Earlier = last.Earlier
-	default:
-		changes := schema.Compare(&last.Schema, build)
-		if err := changes.Err(); err != nil {
-			return nil, fmt.Errorf("%w: the types of this build do not fit its data:\n%w\nNothing has been changed, so "+
-				"the earlier build still starts. If you are sure that no stored or future value is affected, delete %s",
-				server.ErrDirectory, err, c.path)
-		}
-		c.risks = changes.Risks
-		c.next.Earlier = append(last.Earlier[max(len(last.Earlier)-earlierMax, 0):], last.ID())
+		return c, nil
 	}
+
+	// A build of a higher version has had no effect yet, or else the server refuses this one. The data is therefore
+	// that of the latest build without a higher version.
+	var author *schema.Schema
+	for _, s := range append(last.Lower, last.Schema) {
+		if s.Version <= build.Version {
+			author = &s
+		}
+		if s.Version < build.Version {
+			c.next.Lower = append(c.next.Lower, s)
+		}
+	}
+	c.next.Lower = c.next.Lower[max(len(c.next.Lower)-lowerMax, 0):]
+	var changes schema.Changes
+	if author != nil {
+		changes = schema.Compare(author, build)
+	}
+	c.returning = build.Version < last.Version
+
+	// A rollback undoes changes that were safe, so its schema would look like a loss. Only its data is checked.
+	if at := slices.Index(last.Earlier, build.ID()); at >= 0 {
+		c.returning = true
+		c.dropsFields = changes.DropsFields
+		c.next.Earlier = last.Earlier[:at]
+		return c, nil
+	}
+
+	if err := changes.Err(); err != nil {
+		return nil, fmt.Errorf("%w: the types of this build do not fit its data:\n%w\nNothing has been changed, so "+
+			"the earlier build still starts. If you are sure that no stored or future value is affected, delete %s",
+			server.ErrDirectory, err, c.path)
+	}
+	c.risks = changes.Risks
+	c.next.Earlier = append(last.Earlier[max(len(last.Earlier)-earlierMax, 0):], last.ID())
 	return c, nil
 }
 
@@ -151,8 +175,9 @@ func checkContents[S any](c *Check, contents server.Contents, m *machine.Machine
 
 	for _, e := range contents.Entries {
 		// The stored commit index lags. A build that has run here before must not be kept out by an entry that a
-		// leader may yet replace.
-		if e.Kind != core.EntryCommand || e.Index <= core.Index(applied) || e.Index > contents.Commit && c.returning {
+		// leader may yet replace, unless the replay would not notice what it loses.
+		uncertain := e.Index > contents.Commit && c.returning && !c.dropsFields
+		if e.Kind != core.EntryCommand || e.Index <= core.Index(applied) || uncertain {
 			continue
 		}
 		version = max(version, m.UpgradeVersion(e.Data))
@@ -175,7 +200,7 @@ func checkContents[S any](c *Check, contents server.Contents, m *machine.Machine
 
 // isStrict reports whether the build must know all fields in the arguments that were logged at a version.
 func (c *Check) isStrict(version uint32) bool {
-	return !c.hasRecord || version < c.next.FirstVersion
+	return !c.hasRecord || c.dropsFields || version < c.next.FirstVersion
 }
 
 // Finish records the build. A replica must be able to start on a full disk, so a failure is only logged: the next build
