@@ -4,10 +4,14 @@ import "github.com/seaworthy-raft/seaworthy/internal/hosting"
 
 func init() {
 	hosting.EnvOf = func(configOrServer any) *hosting.Env {
-		if s, ok := configOrServer.(*Server); ok {
-			return &s.config.env
+		s, ok := configOrServer.(*Server)
+		switch {
+		case !ok:
+			return &configOrServer.(*Config).env
+		case s == nil: // a front end can be built without a server
+			return new(hosting.Env)
 		}
-		return &configOrServer.(*Config).env
+		return &s.config.env
 	}
 }
 
