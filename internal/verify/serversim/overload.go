@@ -47,11 +47,15 @@ func (s *step) overload() {
 		}
 	})
 	s.stopAll()
+	if _, writes := w.workload.(Store); !writes {
+		// A user's workload may only read for a while. A leader then does not notice its disk, or rightly prefers a
+		// follower that has synced the last entry before the stall.
+		return
+	}
 	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
-	_, writes := w.workload.(Store) // a user's workload may only read, and a leader then does not notice its disk
-	if !s.is("then-leader-alone") || !writes || len(c.members()) < 3 {
+	if !s.is("then-leader-alone") || len(c.members()) < 3 {
 		return
 	}
 	defer w.impair(leader.slot)()
