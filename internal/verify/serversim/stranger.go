@@ -230,7 +230,7 @@ func (w *World) visit(n *node, address string, v visit) {
 	defer conn.Close()
 	defer context.AfterFunc(w.Context(), func() { _ = conn.Close() })()
 	patience := 1500 * time.Millisecond // less than a silent connection may stay
-	if v.incomplete {
+	if v.incomplete || w.Plan.Secure && beginsTLSRecord(v.bytes) {
 		patience = 6 * time.Second
 	}
 	_ = conn.SetDeadline(time.Now().Add(patience))
@@ -245,6 +245,12 @@ func (w *World) visit(n *node, address string, v visit) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has not hung up within %v on a stranger that sent %s", n, patience, v.what))
 	}
+}
+
+// beginsTLSRecord reports whether noise happens to begin like a record, whose rest a TLS listener rightly waits for.
+func beginsTLSRecord(b []byte) bool {
+	const alert, handshake = 21, 22
+	return len(b) > 0 && (b[0] == alert || b[0] == handshake)
 }
 
 // crowd opens more silent connections than a replica admits at once, and then has its peers reconnect.
