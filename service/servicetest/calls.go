@@ -111,6 +111,9 @@ func (c *calls[S]) warn(t *testing.T) {
 	if err := c.definition.CheckEmbedding(); err != nil {
 		t.Log("warning:", err)
 	}
+	if err := c.definition.CheckMarshallers(); err != nil {
+		t.Log("warning:", err)
+	}
 	for _, warning := range c.definition.Warnings() {
 		t.Log("warning:", warning)
 	}

@@ -595,6 +595,7 @@ func (n *node) prepare(text []byte, p unsafe.Pointer) {
 }
 
 // adopt reads a value from before its type had methods, and then passes it through them, so that they can complete it.
+// They must keep what it has.
 func (d *decoder) adopt(n *node, p unsafe.Pointer, depth int) {
 	objects, rest := len(d.objects), len(d.rest)
 	d.value(n.plain, p, depth)
@@ -602,6 +603,8 @@ func (d *decoder) adopt(n *node, p unsafe.Pointer, depth int) {
 	h := &hasher{cursors: d.cursors, known: map[object]summary{}}
 	_, err := h.root(n.plain, p)
 	d.want(n, err == nil && h.steps <= int64(rest)*bytesPerByte && len(d.later) == 1, "a cyclic or very deep value")
+	before := d.partHashes(n.plain, p)
+
 	text, err := n.marshal(p)
 	if d.spend(len(text), 1); err == nil {
 		n.prepare(text, p)
@@ -610,7 +613,33 @@ func (d *decoder) adopt(n *node, p unsafe.Pointer, depth int) {
 	if err != nil {
 		d.fail("%w", err)
 	}
+
+	for i, after := range d.partHashes(n.plain, p) {
+		switch {
+		case before[i] == 0 || before[i] == after:
+		case n.plain.kind == kindStruct:
+			d.fail("%w: the new methods of %s do not keep the field %q", ErrRetyped, n.t, n.plain.fields[i].name)
+		default:
+			d.fail("%w: the new methods of %s do not keep a stored value", ErrRetyped, n.t)
+		}
+	}
+
 	for i := range d.objects[objects:] {
 		d.objects[objects+i].n = nil
 	}
+}
+
+// partHashes returns a hash of each field of a struct, or one of any other value. That of an empty value is zero.
+func (d *decoder) partHashes(n *node, p unsafe.Pointer) (sums []uint64) {
+	parts := n.fields
+	if n.kind != kindStruct {
+		parts = []field{{node: n}}
+	}
+
+	for _, f := range parts {
+		h := &hasher{emptyIsNil: true, cursors: d.cursors, known: map[object]summary{}}
+		sum, _ := h.root(f.node, unsafe.Add(p, f.offset)) // a cycle that the methods have built counts as empty
+		sums = append(sums, sum)
+	}
+	return sums
 }

@@ -51,3 +51,9 @@ func (m *Machine[S]) applyRevision(command []byte) bool {
 // NewHistory returns a history ID for Register. It is even, as are those that package server draws. Commit 3456f39 drew
 // odd ones.
 func NewHistory() uint64 { return rand.Uint64()&^1 | 2 }
+
+// Lacks reports whether a command begins a version or a revision that this build does not support.
+func (d *Definition[S]) Lacks(command []byte) bool {
+	var m Machine[S]
+	return m.UpgradeVersion(command) > d.Version || m.RevisionOf(command) > revisionLatest
+}

@@ -216,6 +216,14 @@ func (m *Machine[S]) TrySnapshot(r io.Reader) (version uint32, err error) {
 	return version, err
 }
 
+// TryHeader is like TrySnapshot, for a state that writes its own snapshots and has not been opened.
+func (d *Definition[S]) TryHeader(r io.Reader) error {
+	m := &Machine[S]{Definition: d, hooks: d.Hooks(new(S))}
+	m.Supported = d.Version
+	_, err := m.TrySnapshot(r)
+	return err
+}
+
 func (m *Machine[S]) restore(r io.Reader) error {
 	m.disk.dirty, m.disk.restored = true, true
 	var prefix [prefixBytes]byte

@@ -90,7 +90,7 @@ type walk struct {
 func (w *walk) compare(path, oldName, nextName string) {
 	was := w.old.lookUp(oldName)
 	is := w.next.lookUp(nextName)
-	if is.Elem != "" || is.Fields != nil {
+	if is.Elem != "" || is.Fields != nil || is.Held != nil {
 		if w.seen[[2]string{oldName, nextName}] {
 			return
 		}
@@ -105,6 +105,9 @@ func (w *walk) compare(path, oldName, nextName string) {
 	}
 	if (was.Kind == Opaque || is.Kind == Opaque) && was.Fields != nil && is.Fields != nil {
 		w.compareFields(path, was.Fields, is.Fields)
+	}
+	if was.Held != nil || is.Held != nil {
+		w.compareHeld(path, was.contents(), is.contents())
 	}
 
 	switch {
@@ -127,6 +130,9 @@ func (w *walk) compare(path, oldName, nextName string) {
 		if w.argument && !holdsNumber(was.Kind, is.Kind) {
 			w.risk("%s, so a value that fits only the new type halts the replicas of the earlier build", change)
 		}
+	case !w.argument && was.Kind == "struct" && is.Kind == Opaque:
+		w.risk("%s, so snapshots keep only what its methods write, and a replica halts at a stored value that they "+
+			"would change; put a mask on a string type, not on a struct", change)
 	case is.Kind == Opaque && was.Kind != "ptr", was.Kind == Opaque && (is.Kind == "string" || is.Kind == "struct"):
 		w.risk("%s, so a replica halts at a value that only the other build can decode", change)
 	case w.argument:

@@ -47,7 +47,9 @@ type Type struct {
 	Key    string  `json:"key,omitempty"`
 	Elem   string  `json:"elem,omitempty"`
 	Fields []Field `json:"fields,omitempty"`
-	// JSON is set for an opaque struct in a state that has UnmarshalJSON. It describes the struct as an argument.
+	// Held has the types that an UnmarshalJSON probably passes on to encoding/json; see heldTypes.
+	Held []Field `json:"held,omitempty"`
+	// JSON is set for an opaque type in a state that is stored as JSON and has parts. It describes it as an argument.
 	JSON *Shape `json:"json,omitempty"`
 }
 
@@ -98,9 +100,13 @@ type Member struct {
 	PrivateTo string
 }
 
-// Describe returns the shape of root in some encoding. For each type, layout reports whether it is opaque, and returns
+// Describe returns the shape of a state in its encoding. For each type, layout reports whether it is opaque, and returns
 // the stored fields of a struct.
 func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, opaque bool)) Shape {
+	return describeAs(root, false, layout)
+}
+
+func describeAs(root reflect.Type, argument bool, layout func(reflect.Type) (members []Member, opaque bool)) Shape {
 	types := map[string]Type{}
 	names := map[reflect.Type]string{}
 	uses := map[string]int{}
@@ -126,9 +132,15 @@ func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, op
 			described.Fields = append(described.Fields, Field{m.Name, describe(m.Type), m.GoName, m.PrivateTo})
 		}
 		switch k := t.Kind(); {
+		case opaque && argument:
+			described.Kind = Opaque
+			for _, m := range heldTypes(t) {
+				described.Held = append(described.Held, Field{Name: m.Name, Type: describe(m.Type)})
+			}
 		case opaque:
 			described.Kind = Opaque
-			if len(members) == 0 && len(jsonMembers(t)) > 0 && stablejson.DecodesItself(t) {
+			hasMethods := stablejson.DecodesItself(t) || stablejson.EncodesItself(t)
+			if hasMethods && len(jsonMembers(t))+len(heldTypes(t)) > 0 {
 				described.JSON = new(DescribeArgument(t))
 			}
 		case k == reflect.Map:
@@ -148,7 +160,7 @@ func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, op
 
 // DescribeArgument returns the shape of an argument in JSON.
 func DescribeArgument(t reflect.Type) Shape {
-	return Describe(t, func(t reflect.Type) (members []Member, opaque bool) {
+	return describeAs(t, true, func(t reflect.Type) (members []Member, opaque bool) {
 		for _, m := range jsonMembers(t) {
 			members = append(members, Member{Name: m.Name, Type: m.Type})
 		}
@@ -158,7 +170,7 @@ func DescribeArgument(t reflect.Type) Shape {
 
 // DescribeEncoded returns the shape of an argument in a service's own codec.
 func DescribeEncoded(t reflect.Type) Shape {
-	return Describe(t, func(t reflect.Type) (members []Member, opaque bool) {
+	return describeAs(t, true, func(t reflect.Type) (members []Member, opaque bool) {
 		for _, m := range jsonMembers(t) {
 			members = append(members, Member{Name: m.Name, GoName: m.Path, Type: m.Type})
 		}

@@ -77,6 +77,12 @@ func (p *printer[S]) replay(contents server.Contents) error {
 		}
 	}
 
+	if p.machine == nil && contents.Snapshot != nil {
+		if err := p.definition.TryHeader(contents.Snapshot); err != nil {
+			return err
+		}
+	}
+
 	separator := "\n"
 	for _, e := range contents.Entries {
 		if e.Kind != core.EntryCommand {
@@ -138,13 +144,12 @@ func (p *printer[S]) entry(e core.Entry) (*command, error) {
 }
 
 func (p *printer[S]) apply(e core.Entry) (reply []byte, err error) {
+	if p.definition.Lacks(e.Data) {
+		return nil, fmt.Errorf("%w: entry %d begins a version that this build lacks; run a newer build", server.ErrDirectory, e.Index)
+	}
 	m := p.machine
 	if m == nil {
 		return nil, nil
-	}
-	_, revisionMax := m.Revisions()
-	if m.UpgradeVersion(e.Data) > m.Supported || m.RevisionOf(e.Data) > revisionMax {
-		return nil, fmt.Errorf("%w: entry %d begins a version that this build lacks; run a newer build", server.ErrDirectory, e.Index)
 	}
 
 	defer func() {
