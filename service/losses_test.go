@@ -75,6 +75,12 @@ func TestBuildThatWouldDropAFieldIsRefused(t *testing.T) {
 		"state with UnmarshalJSON": {
 			builds: []runFunc{keepingInState[validated[a]]()}, snapshot: true,
 			value: `{"In":{"A":77}}`, next: keepingInState[validated[b]]()},
+		"rollback of a state with UnmarshalJSON": {
+			builds: []runFunc{keepingInState[validated[a]](), keepingInState[validated[ab]]()}, snapshot: true,
+			value: `{"In":{"B":77}}`, next: keepingInState[validated[a]]()},
+		"rollback of a state with UnmarshalJSON and an unused field": {
+			builds: []runFunc{keepingInState[validated[a]](), keepingInState[validated[ab]]()}, snapshot: true,
+			value: `{"In":{"A":77}}`, next: keepingInState[validated[a]](), accepted: true},
 		"state with UnmarshalJSON and a new field": {
 			builds: []runFunc{keepingInState[validated[a]]()}, snapshot: true,
 			value: `{"In":{"A":77}}`, next: keepingInState[validated[ab]](), accepted: true},

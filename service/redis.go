@@ -144,6 +144,10 @@ func isMasked(v reflect.Value) bool {
 	if !stablejson.EncodesItself(t) || exact.IsStandard(t.PkgPath()) {
 		return false
 	}
+	if t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8 && v.Len() == 0 { // nil may come back empty
+		return false
+	}
+
 	back := reflect.New(t)
 	text, err := marshalCopy(v)
 	return err != nil || json.Unmarshal(text, back.Interface()) != nil ||

@@ -23,13 +23,22 @@ import (
 // number may change its type if it stays the same, a slice may become an array, and a value other than zero a pointer, or
 // the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
 func Decode[T any](b []byte, v *T) error {
-	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), false)
+	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkNothing)
 }
 
 // Verify is Decode for an encoding of a T. It also checks that each value with its own methods is read as it was written.
 func Verify[T any](b []byte, v *T) error {
-	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), true)
+	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkBytes)
 }
+
+// ownCheck says what a decoder checks of a value that its own methods have read.
+type ownCheck uint8
+
+const (
+	checkNothing ownCheck = iota
+	checkBytes            // see Verify
+	checkMembers          // see DecodeAll
+)
 
 // A decoder may allocate bytesFree, and bytesPerByte for each byte of input. Zero values take one byte, and fields that
 // are left out take none.
@@ -43,7 +52,7 @@ const (
 type decoder struct {
 	place
 	rest     []byte
-	verify   bool
+	check    ownCheck
 	values   int    // how many more the input can hold
 	budget   uint64 // in bytes
 	shapes   [][]storedField
@@ -83,16 +92,16 @@ type zone struct {
 
 var errCorrupt = errors.New("the encoding is corrupt")
 
-func decode(b []byte, p *plan, v unsafe.Pointer, verify bool) error {
+func decode(b []byte, p *plan, v unsafe.Pointer, check ownCheck) error {
 	repointed := map[site]bool{}
-	if err := decodeOnce(b, p, v, verify, repointed); err != nil || len(repointed) == 0 {
+	if err := decodeOnce(b, p, v, check, repointed); err != nil || len(repointed) == 0 {
 		return err
 	}
 	// Without notes, only a value other than zero shows that a site has changed, and zeros may have come before it.
-	return decodeOnce(b, p, v, verify, repointed)
+	return decodeOnce(b, p, v, check, repointed)
 }
 
-func decodeOnce(b []byte, p *plan, v unsafe.Pointer, verify bool, repointed map[site]bool) (err error) {
+func decodeOnce(b []byte, p *plan, v unsafe.Pointer, check ownCheck, repointed map[site]bool) (err error) {
 	defer catch(&err)
 	const start = len(Magic) + 8
 	if len(b) < start || string(b[:len(Magic)]) != Magic {
@@ -103,7 +112,7 @@ func decodeOnce(b []byte, p *plan, v unsafe.Pointer, verify bool, repointed map[
 		return errCorrupt
 	}
 	root := object{p.root, v}
-	d := &decoder{rest: b[end:], verify: verify, values: len(b), budget: bytesFree + bytesPerByte*uint64(len(b)),
+	d := &decoder{rest: b[end:], check: check, values: len(b), budget: bytesFree + bytesPerByte*uint64(len(b)),
 		bindings: make([]binding, len(p.nodes)), cursors: make(cursors, len(p.nodes)), objects: []object{root},
 		later: []pending{{object: root}}, zones: map[zone]*time.Location{}, declared: declaredZones(p.root, v),
 		end: end, repointed: repointed}
@@ -571,7 +580,10 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer) {
 	if err := n.unmarshal(tag, bytes.Clone(b), p); err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
 	}
-	if d.verify && n.kind == kindOwn {
+	if d.check == checkMembers && tag == tagJSON && n.kind == kindOwn {
+		d.requireMembers(n, p, b)
+	}
+	if d.check == checkBytes && n.kind == kindOwn {
 		if again, err := n.marshal(p); err != nil || !bytes.Equal(again, b) {
 			d.fail("the methods of %s write %.100q, but read that as %.100q", n.t, b, again)
 		}

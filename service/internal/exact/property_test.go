@@ -219,13 +219,13 @@ func TestDrawnTypesAndValues(t *testing.T) {
 		}
 		b, err := encode(p, value.UnsafePointer(), &encoder{sortable: rapid.IntRange(0, 8).Draw(t, "sortable")})
 		if err == nil {
-			err = decode(b, p, other.UnsafePointer(), true)
+			err = decode(b, p, other.UnsafePointer(), checkBytes)
 		}
 		if got := describe(other.Elem()); err != nil || got != want || !sameHash() {
 			t.Fatalf("%s: error: %v\nwant %s\ngot  %s", typ, err, want, got)
 		}
 		b[rapid.IntRange(0, len(b)-1).Draw(t, "damaged")] = rapid.Byte().Draw(t, "with")
-		if decode(b, p, other.UnsafePointer(), true) == nil { // neither may panic
+		if decode(b, p, other.UnsafePointer(), checkBytes) == nil { // neither may panic
 			hash(p, other.UnsafePointer(), false)
 		}
 	})

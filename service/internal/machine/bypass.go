@@ -58,3 +58,33 @@ func checkMarshallers(t reflect.Type, path string, seen map[reflect.Type]bool) e
 	}
 	return errors.Join(errs...)
 }
+
+// placedType is a type at a place where its values have an address, or have none.
+type placedType struct {
+	t           reflect.Type
+	addressable bool
+}
+
+// skipsMarshaller reports whether t has a map whose values encoding/json writes without calling a marshaller in them,
+// because that has a pointer receiver. CheckJSON refuses such a map, but not in a field that JSON drops.
+func skipsMarshaller(t reflect.Type, addressable bool, seen map[placedType]bool) bool {
+	if seen[placedType{t, addressable}] || marshals(t, addressable) {
+		return false
+	}
+	if marshals(t, true) {
+		return true
+	}
+	seen[placedType{t, addressable}] = true
+
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		return skipsMarshaller(t.Elem(), t.Kind() != reflect.Map, seen)
+	case reflect.Array:
+		return skipsMarshaller(t.Elem(), addressable, seen)
+	case reflect.Struct:
+		return slices.ContainsFunc(stablejson.Members(t), func(m stablejson.Member) bool {
+			return skipsMarshaller(m.Type, addressable, seen)
+		})
+	}
+	return false
+}

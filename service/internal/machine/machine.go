@@ -90,6 +90,8 @@ type Machine[S any] struct {
 	// on, an unknown field comes from a newer build, which ignores it too until its own version is in effect. In an
 	// entry of a lower version, the field may have been renamed or removed, so the machine halts.
 	FirstVersion uint32
+	// LacksFields says that a snapshot may have fields which an UnmarshalJSON of this build would skip without an error.
+	LacksFields bool
 
 	// Logger receives the mistakes of the service.
 	Logger *slog.Logger

@@ -208,6 +208,7 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 func (m *Machine[S]) TrySnapshot(r io.Reader) (version uint32, err error) {
 	trial := &Machine[S]{Definition: m.Definition, fresh: m.fresh, section: newFeed(nil)}
 	trial.Supported = m.Supported
+	trial.LacksFields = m.LacksFields
 	if m.hooks.Restore != nil {
 		trial.hooks.Restore = func(io.Reader) error { return nil }
 	}
@@ -249,7 +250,7 @@ func (m *Machine[S]) restore(r io.Reader) error {
 		return err
 	}
 	hash := binary.LittleEndian.Uint64(prefix[hashOffset:])
-	if m.hooks.Restore != nil && (hash == hashOfExact || hash == hashOfHistoryless) {
+	if m.hooks.Restore != nil && hash != 0 {
 		if r, err = asJSON[S](r); err != nil {
 			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
@@ -154,7 +153,11 @@ func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
 		return state, nil
 	}
 	m.used, m.stateBytes = hash == hashOfHistoryless, len(encoding)
-	switch err = exact.Decode(encoding, state); {
+	decode := exact.Decode[S]
+	if m.LacksFields {
+		decode = exact.DecodeAll[S]
+	}
+	switch err = decode(encoding, state); {
 	case errors.Is(err, exact.ErrLoss):
 		err = fmt.Errorf("%w; %s", err, lossAdvice)
 	case errors.Is(err, exact.ErrRetyped):
@@ -163,18 +166,4 @@ func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
 		err = fmt.Errorf("%w; %s", err, schema.DependencyAdvice)
 	}
 	return state, err
-}
-
-// asJSON converts a default snapshot for a state that has since become a Snapshotter, and whose Restore expects JSON.
-func asJSON[S any](r io.Reader) (io.Reader, error) {
-	encoding, err := io.ReadAll(r)
-	state := new(S)
-	if err == nil {
-		err = exact.Decode(encoding, state)
-	}
-	if err != nil {
-		return nil, err
-	}
-	text, _, err := toJSON(state, len(encoding))
-	return bytes.NewReader(text), err
 }

@@ -20,8 +20,15 @@ const (
 	heldValue   = "[value]"
 )
 
+var plainNumbers = []reflect.Type{
+	reflect.TypeFor[int](), reflect.TypeFor[int8](), reflect.TypeFor[int16](), reflect.TypeFor[int32](),
+	reflect.TypeFor[int64](), reflect.TypeFor[uint](), reflect.TypeFor[uint8](), reflect.TypeFor[uint16](),
+	reflect.TypeFor[uint32](), reflect.TypeFor[uint64](), reflect.TypeFor[float32](), reflect.TypeFor[float64](),
+}
+
 // heldTypes returns what a type with UnmarshalJSON holds, besides exported fields. Those are the contents of a
-// collection, and the types in a struct's private fields that are unlikely to be a detail of its implementation.
+// collection, the underlying type of a number, and the types in a struct's private fields that are unlikely to be a
+// detail of its implementation.
 func heldTypes(t reflect.Type) (held []Member) {
 	if !reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return nil
@@ -39,6 +46,12 @@ func heldTypes(t reflect.Type) (held []Member) {
 		}
 	case reflect.Struct:
 		held = heldPrivately(t)
+	default:
+		for _, plain := range plainNumbers {
+			if plain.Kind() == t.Kind() {
+				held = append(held, Member{Type: plain})
+			}
+		}
 	}
 	return held
 }
@@ -90,13 +103,16 @@ func isContent(owner, t reflect.Type) bool {
 	return slices.Contains(names, strings.TrimPrefix(t.PkgPath()+"."+name, "."))
 }
 
-// contents returns Held, or what Held would be if a collection had UnmarshalJSON.
+// contents returns Held, or what Held would be if a collection or a number had UnmarshalJSON.
 func (t Type) contents() []Field {
 	switch t.Kind {
 	case "slice", "array":
 		return []Field{{Name: heldElement, Type: t.Elem}}
 	case "map":
 		return []Field{{Name: heldKey, Type: t.Key}, {Name: heldValue, Type: t.Elem}}
+	}
+	if numbers[t.Kind].bits > 0 {
+		return []Field{{Type: t.Kind}}
 	}
 	return t.Held
 }

@@ -47,7 +47,7 @@ type Check struct {
 	path        string // of the record
 	hasRecord   bool
 	returning   bool // the build has run here before, or is older than one that has
-	dropsFields bool // it lacks a field that logged commands may have used
+	dropsFields bool // it lacks a field that logged commands or the snapshot may have used
 	risks       []string
 	next        record
 	recorded    bool // the file holds next
@@ -125,6 +125,9 @@ func CheckData[S any](c *Check, replica server.Offline, m *machine.Machine[S]) e
 	if c.next.Settled { // no version is left to be raised, so the log need not be read twice
 		return nil
 	}
+
+	m.LacksFields = c.dropsFields
+	defer func() { m.LacksFields = false }() // a leader's snapshot may come from any build
 
 	var misfit error
 	err := replica.Inspect(func(contents server.Contents) error {

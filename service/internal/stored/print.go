@@ -40,6 +40,7 @@ func Print[S any](w io.Writer, dir string, contents server.Contents, d *machine.
 	}
 	if m != nil {
 		m.FirstVersion = p.check.next.FirstVersion
+		m.LacksFields = p.check.dropsFields
 	}
 
 	fmt.Fprintf(p.out, "{\n\"snapshot_index\": %d,\n\"commit_index\": %d,\n\"commands\": [", contents.SnapshotIndex, contents.Commit)

@@ -142,11 +142,22 @@ func (h *Handler) checkOrigin(q *http.Request) error {
 }
 
 func (h *Handler) authenticated(q *http.Request) bool {
-	if !h.node.NeedsToken() || q.URL.Path == "/livez" || q.URL.Path == "/readyz" {
+	if !h.node.NeedsToken() || h.isProbe(q) {
 		return true
 	}
 	token, ok := tokenOf(q)
 	return ok && h.node.Accepts(token)
+}
+
+// isProbe reports whether a request is a health check, which needs no token. The path alone does not tell, because a
+// service's own route, such as "POST /{key}", can match it too.
+func (h *Handler) isProbe(q *http.Request) bool {
+	if q.URL.Path != "/livez" && q.URL.Path != "/readyz" {
+		return false
+	}
+
+	_, pattern := h.mux.Handler(q)
+	return pattern == "GET "+q.URL.Path || pattern == "/" // noRoute reports a wrong method
 }
 
 // adminOnly refuses the requests of clients that may not administer the cluster.

@@ -1,0 +1,115 @@
+package machine
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+)
+
+// asJSON converts a default snapshot for a state that has since become a Snapshotter, and whose Restore expects JSON.
+// It refuses one with data that JSON omits or masks.
+func asJSON[S any](r io.Reader) (io.Reader, error) {
+	content, err := io.ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+
+	state := new(S)
+	if !bytes.HasPrefix(content, []byte(exact.Magic)) {
+		// At revision 0 the snapshot is JSON already, which Restore may read into a type other than S.
+		text, encoding, found := cutBlank(content)
+		if found && exact.Decode(encoding, state) == nil {
+			err = checkKept(state, text)
+		}
+		return bytes.NewReader(content), err
+	}
+
+	if err := exact.Decode(content, state); err != nil {
+		return nil, err
+	}
+	text, same, err := toJSON(state, len(content))
+	if err == nil && !same {
+		err = checkKept(state, text)
+	}
+	return bytes.NewReader(text), err
+}
+
+// checkKept returns an error that names a field of state which text does not have intact.
+func checkKept[S any](state *S, text []byte) (err error) {
+	defer survive(&err)
+	back := new(S)
+	_ = json.Unmarshal(text, back) // whatever it cannot read is found missing
+
+	path, lost := findLoss(reflect.ValueOf(state).Elem(), reflect.ValueOf(back).Elem())
+	if !lost {
+		return nil
+	}
+	return fmt.Errorf("its Restore would get JSON that omits or changes state%.300s; export that field and give it a "+
+		"type without a mask. If all members have this library, first take a new snapshot with the earlier build", path)
+}
+
+// findLoss returns the path of a part of was that differs in is, which must have no cycle. It overlooks what nobody
+// expects of JSON: capacities, shared pointers, the names of zones, and the difference between nil and empty.
+func findLoss(was, is reflect.Value) (path string, lost bool) {
+	was = open(was)
+	is = open(is)
+
+	switch t := was.Type(); {
+	case was.IsZero() || t.Kind() == reflect.Interface:
+	case t.Kind() == reflect.Struct && exact.WritesItself(t) && stablejson.DecodesItself(t):
+		// Its methods decide what is kept of it, unless JSON has not called them.
+		wasText, _ := stablejson.Marshal(was.Addr().Interface(), false)
+		isText, _ := stablejson.Marshal(is.Addr().Interface(), false)
+		return "", is.IsZero() && !bytes.Equal(wasText, isText)
+	case t.Kind() == reflect.Struct:
+		for _, f := range fieldsOf(t) {
+			path, lost = findLoss(was.Field(f.index), is.Field(f.index))
+			if lost {
+				return "." + t.Field(f.index).Name + path, true
+			}
+		}
+	case t.Kind() == reflect.Pointer:
+		if is.IsNil() {
+			return "", !was.Elem().IsZero()
+		}
+		return findLoss(was.Elem(), is.Elem())
+	case t.Kind() == reflect.Map || t.Kind() == reflect.Slice || t.Kind() == reflect.Array:
+		return findLossInElements(was, is)
+	default:
+		return "", !was.Equal(is)
+	}
+	return "", false
+}
+
+func findLossInElements(was, is reflect.Value) (path string, lost bool) {
+	if was.Type() == reflect.TypeFor[json.RawMessage]() { // JSON removes its spaces
+		return "", was.Len() > 0 && is.Len() == 0
+	}
+	if was.Len() != is.Len() {
+		return "", true
+	}
+
+	for key, element := range was.Seq2() {
+		var other reflect.Value
+		if was.Kind() == reflect.Map {
+			other = is.MapIndex(key)
+		} else {
+			other = is.Index(int(key.Int()))
+		}
+
+		if other.IsValid() {
+			path, lost = findLoss(element, other)
+		} else {
+			lost = key.Kind() != reflect.Struct // a time may have another address for its zone
+		}
+		if lost {
+			return "[]" + path, true
+		}
+	}
+	return "", false
+}
