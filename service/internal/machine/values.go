@@ -76,7 +76,7 @@ func plainResult(data []byte) []byte {
 func marshalValue[T any](v *T, result bool) (text []byte, c comparison, err error) {
 	defer survive(&err)
 	text, err = stablejson.Marshal(v, false)
-	if err != nil || isSimple(reflect.TypeFor[T]()) && !bytes.Contains(text, []byte(`\ufffd`)) {
+	if err != nil || isSimple(reflect.TypeFor[T]()) && !hasReplacement(text) {
 		return text, c, err
 	}
 
@@ -100,6 +100,12 @@ func marshalValue[T any](v *T, result bool) (text []byte, c comparison, err erro
 		return spaced, comparison{}, nil
 	}
 	return text, c, nil
+}
+
+// hasReplacement reports whether JSON may have replaced invalid UTF-8. With Go 1.27, the replacement character stays
+// unescaped if several keys of a map become equal.
+func hasReplacement(text []byte) bool {
+	return bytes.Contains(text, []byte(`\ufffd`)) || bytes.Contains(text, []byte("\ufffd"))
 }
 
 // respell replaces the first text of each pair by the second, in an order that does not depend on that of a map.
