@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
@@ -19,7 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
-// stateless takes any snapshot, and reports nothing to the workload.
+// stateless takes any snapshot that a state has written itself, and reports nothing to the workload.
 type stateless struct{}
 
 func (*stateless) Snapshot() io.WriterTo      { return nil }
@@ -28,17 +29,35 @@ func (*stateless) Digest() uint64             { return 0 }
 func (*stateless) Commit([]byte) error        { return nil }
 func (*stateless) Committed() ([]byte, error) { return nil, nil }
 
-func ignore[A any](*stateless, service.Entry, A) (struct{}, error) { return struct{}{}, nil }
+// idleLedger takes the default snapshots of every version, and reports nothing to the workload.
+type idleLedger struct{ stampedLedger }
+
+func (*idleLedger) Due() (time.Duration, bool) { return 0, false }
+func (*idleLedger) Fire(service.Entry)         {}
+func (*idleLedger) Upgrade(service.Entry)      {}
+func (*idleLedger) Close() error               { return nil }
+
+func ignore[S, A any](*S, service.Entry, A) (struct{}, error) { return struct{}{}, nil }
 
 // otherBuild returns a build with the service's commands, in which append takes an A.
-func otherBuild[A any](l *workload, args []string) (app daemon.App) {
-	s := &service.Service[stateless]{Name: "other", Version: latestVersion, Codec: l.codec,
-		Open: func(string) (*stateless, error) { return new(stateless), nil }}
-	service.Command(s, "append", ignore[A])
-	service.Command(s, "secret", ignore[Order])
-	service.Command(s, "stamp", ignore[Order])
-	service.Command(s, "fill", ignore[string])
-	service.Command(s, "canary", ignore[struct{}])
+func otherBuild[A any](l *workload, args []string) daemon.App {
+	// A build refuses a default snapshot with fields that its state lacks.
+	if l.hasDefaultSnapshots() {
+		return otherBuildOn[A](l, args, new(service.Service[idleLedger]))
+	}
+	open := func(string) (*stateless, error) { return new(stateless), nil }
+	return otherBuildOn[A](l, args, &service.Service[stateless]{Open: open})
+}
+
+func otherBuildOn[A, S any](l *workload, args []string, s *service.Service[S]) (app daemon.App) {
+	s.Name = "other"
+	s.Version = latestVersion
+	s.Codec = l.codec
+	service.Command(s, "append", ignore[S, A])
+	service.Command(s, "secret", ignore[S, Order])
+	service.Command(s, "stamp", ignore[S, Order])
+	service.Command(s, "fill", ignore[S, string])
+	service.Command(s, "canary", ignore[S, struct{}])
 
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "--slot") })
 	s.Run(daemon.Embed(context.Background(), func(_ *daemon.Setup, a daemon.App) { app = a }), args, io.Discard, io.Discard)
@@ -67,6 +86,16 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 // checkInspection checks that inspect prints only orders that clients have sent, and that a build which cannot decode
 // them says so.
 func (l *workload) checkInspection(c server.Contents, args []string) error {
+	again := c
+	if c.Snapshot != nil {
+		snapshot, err := io.ReadAll(c.Snapshot)
+		if err != nil {
+			return nil // it is damaged, or a fault has struck the read
+		}
+		c.Snapshot = bytes.NewReader(snapshot)
+		again.Snapshot = bytes.NewReader(snapshot)
+	}
+
 	var text bytes.Buffer
 	if err := otherBuild[Order](l, args).(daemon.Inspector).Inspect("", c, &text); (err != nil) != c.Incomplete {
 		return fmt.Errorf("the log is incomplete: %t; error: %v", c.Incomplete, err)
@@ -80,7 +109,7 @@ func (l *workload) checkInspection(c server.Contents, args []string) error {
 	if err := json.Unmarshal(text.Bytes(), &printed); err != nil {
 		return err
 	}
-	refusal := otherBuild[string](l, args).(daemon.Inspector).Inspect("", c, io.Discard)
+	refusal := otherBuild[string](l, args).(daemon.Inspector).Inspect("", again, io.Discard)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
