@@ -1,8 +1,6 @@
 package main
 
 import (
-	"archive/zip"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -76,26 +74,11 @@ func build(ctx context.Context, source, name string, replace map[string]string) 
 
 // checkOut copies the files of a commit to a new directory.
 func checkOut(ctx context.Context, commit, dir string) error {
-	git := func(in string, args ...string) ([]byte, error) {
-		out, err := exec.CommandContext(ctx, "git", append([]string{"-C", in}, args...)...).Output()
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-			err = fmt.Errorf("git: %s", bytes.TrimSpace(exit.Stderr))
-		}
-		return out, err
-	}
-	root, err := git(".", "rev-parse", "--show-toplevel")
+	files, err := gocmd.CommitFiles(ctx, ".", commit)
 	if err != nil {
 		return err
 	}
-	data, err := git(strings.TrimSpace(string(root)), "archive", "--format=zip", "-0", "--end-of-options", commit)
-	if err != nil {
-		return err
-	}
-	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
-	if err != nil {
-		return err
-	}
-	return os.CopyFS(dir, archive)
+	return os.CopyFS(dir, files)
 }
 
 // findBug looks up a bug in the bank, and then among the bugs that only real processes can show.

@@ -29,7 +29,7 @@ func (j *judge) fail(format string, args ...any) {
 
 // testModule runs the tests of the selected directories in one module of a release.
 func (j *judge) testModule(ctx context.Context, version, commit, module string, selected func(dir string) bool) error {
-	tree, err := archive(ctx, j.today, commit)
+	tree, err := gocmd.CommitFiles(ctx, j.today, commit)
 	if err != nil {
 		return err
 	}

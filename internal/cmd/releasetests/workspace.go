@@ -1,14 +1,11 @@
 package main
 
 import (
-	"archive/zip"
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -22,18 +19,6 @@ const (
 	libraryPath = "github.com/seaworthy-raft/seaworthy"
 	userPath    = "released.invalid/tests"
 )
-
-// archive returns the files of a commit.
-func archive(ctx context.Context, root, commit string) (fs.FS, error) {
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, "git", "-C", root, "archive", "--format=zip", "-0", commit)
-	cmd.Stderr = &stderr
-	content, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("git archive %s, which needs a full clone: %w: %s", commit, err, &stderr)
-	}
-	return zip.NewReader(bytes.NewReader(content), int64(len(content)))
-}
 
 // testedDirs returns the directories of a module that have tests, or none if the tree lacks the module.
 func testedDirs(tree fs.FS, module string) (dirs []string, err error) {

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"archive/zip"
 	"bytes"
 	"context"
 	"errors"
@@ -20,6 +19,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
@@ -27,13 +27,9 @@ import (
 // buildHallAt builds testdata/hall against the library of a commit.
 func buildHallAt(t *testing.T, commit string) string {
 	t.Helper()
-	archive, err := exec.Command("git", "-C", "../../..", "archive", "--format=zip", "-0", commit).Output()
+	files, err := gocmd.CommitFiles(t.Context(), ".", commit)
 	if err != nil {
-		t.Skipf("commit %s needs a full clone: %v", commit, err)
-	}
-	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
-	if err != nil {
-		t.Fatal(err)
+		t.Skip(err)
 	}
 	dir := t.TempDir()
 	if err := errors.Join(os.CopyFS(dir, files), os.CopyFS(filepath.Join(dir, "hall"), os.DirFS("testdata/hall"))); err != nil {
