@@ -154,25 +154,11 @@ server-hunt: SEEDS = 2000
 server-hunt:
 	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE)
 
-# Hunt in the whole server, and print the functions that are never called and the share of statements executed. Each
-# directory in COVERED counts together with its internal packages. To see lines: go tool cover -html .cache/server.cover
+# Hunt in the whole server, and print the share of error branches that were taken, and the others.
 # Example: make server-coverage SEEDS=50 HUNTFLAGS='--jobs 1 --shrink 0'
-COVERED ?= server client service kv/bolt
 server-coverage: SEEDS = 500
 server-coverage:
-	@mkdir -p .cache
-	$(GO) build -pgo=off -o .cache/simrun-coverage ./cmd/simrun
-	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; module=$$($(GO) list -m); status=0; \
-	packages=$$(for p in $(COVERED); do $(GO) list ./$$p/... | grep -E "^$$module/$$p(/internal/.*)?$$"; done | paste -s -d, -); \
-	GOCOVERDIR=$$dir GOFLAGS="$$GOFLAGS -cover -coverpkg=$$packages,$$module/internal/cmd/simworker" \
-		.cache/simrun-coverage server hunt --seeds $(SEEDS) --base $(BASE) $(HUNTFLAGS) || status=$$?; \
-	$(GO) tool covdata textfmt -i $$dir -pkg $$packages -o .cache/server.cover; \
-	echo "never called:"; \
-	$(GO) tool covdata func -i $$dir -pkg $$packages | sed "s|^$$module/||" | awk '$$NF == "0.0%" { print "  " $$1, $$2 }'; \
-	echo "statements executed:"; \
-	for p in $(COVERED); do grep -E "^$$module/$$p/(internal/.*|[^/]*):" .cache/server.cover | awk -v p=$$p \
-		'{ all += $$2; if ($$3) run += $$2 } END { printf "  %-16s %5.1f %%  %d of %d\n", p, all ? 100 * run / all : 0, run, all }'; \
-	done; exit $$status
+	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE) --error-branches $(HUNTFLAGS)
 
 # Check that the same seeds give the same runs with one worker, as a 32-bit program, and on arm64 if an emulator is
 # installed.

@@ -1,14 +1,12 @@
 package server
 
 import (
-	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // auditor shows a simulation what the replica claims, and checks the replica's own bookkeeping. It is nil outside a
@@ -28,7 +26,7 @@ func newAuditor(s *Server) *auditor {
 		return nil
 	}
 	a := &auditor{Trail: t, s: s}
-	t.Overlooked, t.Unsaved = a.overlooked, a.unsaved
+	t.Overlooked = a.overlooked
 	return a
 }
 
@@ -158,17 +156,6 @@ func (a *auditor) overlooked() (work string) {
 		note(l.clock.now() > l.postponedDeadline(l.deadline())+max(5*l.tick, 50*time.Millisecond), "the loop sleeps past its deadline")
 	}
 	return work
-}
-
-// unsaved implements audit.Trail.Unsaved.
-func (a *auditor) unsaved() bool {
-	text := func(i datadir.Identity) string {
-		b, _ := json.Marshal(i) // it has no invalid values
-		return string(b)
-	}
-	before := text(a.s.dir.Identity())
-	file, err := datadir.ReadIdentity(a.s.config.Dir)
-	return err == nil && text(file) != before && text(a.s.dir.Identity()) == before
 }
 
 // registerBudgets lets a simulation check that an idle replica holds no memory for requests.

@@ -336,6 +336,9 @@ func (l *loop) reportChanges() {
 	l.seen = st
 	l.reportSnapshots()
 	l.reportRefusals()
+	if a := l.s.inbox.auditor; a != nil {
+		a.Reported(&l.seen)
+	}
 }
 
 // publish copies the parts of the core's state that other goroutines need.

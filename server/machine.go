@@ -88,6 +88,9 @@ func (m *machine) runTask(t *replica.Task) {
 		if sized, ok := s.config.Machine.(Sized); ok {
 			m.stateBytes.Store(sized.StateBytes())
 		}
+		if a := s.inbox.auditor; a != nil && !m.stopping() {
+			a.Applied(m.applied)
+		}
 	}
 	s.inbox.apply(t)
 }

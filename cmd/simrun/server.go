@@ -36,7 +36,18 @@ test ./myservice -run TestSimulated`)
 	c.hunt.Long += "\n\nThe summary says which of the server's error paths the hunt has reached; --marks\nlists them all."
 	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
 	c.hunt.Flags().BoolVar(&s.guided, "guided", false, "mutate the plans that have reached rare code, in half of the seeds")
+	c.hunt.Flags().BoolVar(&s.reportErrors, "error-branches", false, "print which branches on err != nil the hunt has not taken")
+	c.hunt.MarkFlagsMutuallyExclusive("error-branches", "shard")
+	c.hunt.PostRunE = func(cmd *cobra.Command, _ []string) error {
+		if !s.reportErrors {
+			return nil
+		}
+		return internal(s.errors.Report(context.WithoutCancel(cmd.Context()), p.stdout))
+	}
 	c.hunt.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if s.reportErrors && p.json {
+			return errors.New("--error-branches prints text, so it excludes --json")
+		}
 		if s.guided && (cmd.Flags().Changed("shard") || cmd.Flag("out").Value.String() == "") {
 			return errors.New("with --guided, only a saved plan repeats a failure, so it needs --out and excludes --shard")
 		}
@@ -54,13 +65,17 @@ test ./myservice -run TestSimulated`)
 
 // serverSubject is our own server.
 type serverSubject struct {
-	groups, guided bool
-	guide          worker.Guide
+	groups, guided, reportErrors bool
+	guide                        worker.Guide
+	errors                       worker.ErrorBranches
 }
 
 func (s *serverSubject) note(run *runner.Run) {
 	if s.guided {
 		s.guide.Note(run)
+	}
+	if s.reportErrors {
+		s.errors.Note(run)
 	}
 }
 

@@ -20,6 +20,11 @@ type Observer interface {
 	Persisted(term core.Term, last core.EntryID)
 	// Replying announces the reply to a command, which a majority of these voters must have made durable.
 	Replying(entry core.EntryID, voters []core.ReplicaID)
+	// Reported passes the status at the end of each iteration, once its events have been sent. It must not keep st.
+	Reported(st *core.Status)
+	// Applied reports that the state machine has applied the entries up to index, or has restored a snapshot of them. It
+	// is called on the state machine's goroutine.
+	Applied(index core.Index)
 	// Stopping announces that the loop has run for the last time. It may take a while, in which inputs still arrive.
 	Stopping()
 	// Malformed reports a frame from a peer that cannot be decoded. It is called on the connection's goroutine.
@@ -45,8 +50,6 @@ type Trail struct {
 	// Overlooked returns the work that no goroutine is going to do, or "". It may be called only while all goroutines
 	// are blocked. The replica sets it when it starts.
 	Overlooked func() string
-	// Unsaved reports whether the replica relies on an identity that its identity file lacks. It is set like Overlooked.
-	Unsaved func() bool
 
 	mu      sync.Mutex
 	budgets []budget

@@ -14,7 +14,8 @@ type Result struct {
 	// Exact reports whether the same plan yields the same hash.
 	Exact  bool   `json:"exact"`
 	Writes uint64 `json:"network_writes"`
-	// Coverage is a bitmap in hexadecimal of the branches that the run has taken, if the worker records those.
+	// Coverage has a word FILE=BITMAP, in hexadecimal, for the branches that the run has taken in each file, if the worker
+	// records those.
 	Coverage string `json:"coverage,omitempty"`
 	Requests
 }

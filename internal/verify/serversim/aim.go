@@ -18,6 +18,9 @@ const peerPort = ":7000"
 
 // strike injects a fault: at once, or at its moment if that comes in time.
 func (w *World) strike(planned plan.Step) {
+	if !plan.Frequent(planned.On) {
+		w.rushClients()
+	}
 	s := w.newStep(planned)
 	if s.On == "" {
 		s.run()
@@ -55,6 +58,9 @@ func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
 	from, to := c.Sites()
 	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
 		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
+	}
+	if c.Writes() < 3 && from != clientSite && to != clientSite {
+		w.checkIntroduction(c, b)
 	}
 	if w.tearing.Load() > 0 && to == clientSite && len(b) > 0 && w.IntN(2) == 0 {
 		return len(b) - 1 - w.IntN(2)*w.IntN(len(b)), c.Break // often at the end, after any header

@@ -26,8 +26,8 @@ func (s *step) backups() {
 		defer w.beginIdle()()
 		n.awaitStillness()
 	}
-	for round := range 3 {
-		n.overlapBackups(round > 0, round == 2)
+	for range 6 {
+		n.overlapPatientCalls()
 	}
 	if _, local := w.admin.(direct); !local && s.is("silenced") {
 		n.silenceBackup()
@@ -151,51 +151,60 @@ func (r *Replica) writeOnce() {
 	}
 }
 
-// overlapBackups starts a backup, and two more while its snapshot is being saved, perhaps after a write. If unruly is
-// set, some callers give up, or have a file that is slow or fails.
-func (n *node) overlapBackups(write, unruly bool) {
-	w, p := n.cluster.world, n.serving()
-	if p == nil {
+// overlapPatientCalls makes a few calls without deadlines that involve snapshots, with or without writes between them. All
+// must return, although no further write may come.
+func (n *node) overlapPatientCalls() {
+	w, r := n.cluster.world, n.cluster.replicaAt(n)
+	if r == nil {
 		return
 	}
+
 	all := w.newCalls()
-	soon := func() time.Duration { return time.Duration(w.IntN(int(4*w.Plan.SyncTime+2*w.Plan.Latency) + 1)) }
-	start := func(after time.Duration) {
-		ctx, cancel := context.WithCancel(w.Context())
-		f, how, nth := new(backupFile), w.IntN(4), w.IntN(2)
-		switch {
-		case !unruly:
-		case how == 0:
-			time.AfterFunc(after+soon(), cancel)
-		case how == 1:
-			f.beforeWrite = func(i int) error {
-				if i == nth {
-					return errFileFailed
-				}
-				return nil
-			}
-		case how == 2: // a newer snapshot replaces the one that is being copied
-			f.beforeWrite = func(i int) error {
-				if i == nth {
-					p.writeOnce()
-					w.attempt(n, takeSnapshot)
-				}
-				return nil
-			}
+	for i := range 2 + w.IntN(3) {
+		if i == 0 || w.IntN(2) == 0 {
+			r.writeOnce()
 		}
-		all.start(func() {
-			defer cancel()
-			Sleep(ctx, after)
-			_, _ = p.backUp(ctx, f)
-		})
+		call := anyOf(w, snapshotCalls)
+		all.start(func() { _ = call(r, w.Context()) }) // any error will do
+		Sleep(w.Context(), time.Duration(w.IntN(2)*w.IntN(int(w.CommitTime())+1)))
 	}
-	p.writeOnce() // so that the first backup needs a snapshot
-	if start(0); write {
-		p.writeOnce()
+	all.await(fmt.Sprint("one of several calls at ", n))
+}
+
+// snapshotCalls are the calls that share a replica's snapshots.
+var snapshotCalls = []func(*Replica, context.Context) error{
+	(*Replica).takeSnapshot,
+	(*Replica).backUpToFile,
+	(*Replica).backUpToFile,
+	(*Replica).backUpToUnrulyFile,
+}
+
+func (r *Replica) backUpToFile(ctx context.Context) error {
+	_, err := r.backUp(ctx, new(backupFile))
+	return err
+}
+
+// backUpToUnrulyFile takes a backup whose caller gives up, or whose file fails or is slow.
+func (r *Replica) backUpToUnrulyFile(ctx context.Context) error {
+	w := r.world
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	how, nth := w.IntN(3), w.IntN(2)
+	if how == 0 {
+		defer time.AfterFunc(time.Duration(w.IntN(2*int(w.CommitTime())+1)), cancel).Stop()
 	}
-	start(0)
-	start(soon())
-	all.await(fmt.Sprint("one of several backups of ", n))
+	_, err := r.backUp(ctx, &backupFile{beforeWrite: func(i int) error {
+		if i == nth && how == 1 {
+			return errFileFailed
+		}
+		if i == nth && how == 2 { // a newer snapshot replaces the one that is being copied
+			r.writeOnce()
+			r.attempt((*Replica).takeSnapshot)
+		}
+		return nil
+	}})
+	return err
 }
 
 // A diskTrouble is a reason why a snapshot cannot be saved.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -19,8 +20,8 @@ import (
 )
 
 // A careless operator copies, rolls back, swaps and detaches the two volumes of a replica, and starts the replica or runs
-// an offline command on whatever is then mounted. No rule says which of those must be refused. The only law is that the
-// acknowledged data can still be served afterwards.
+// an offline command on whatever is then mounted, while any file operation may fail. No rule says which of those must be
+// refused. The only law is that the acknowledged data can still be served afterwards.
 //
 // In a cluster, peers would hide a loss, and a voter that runs on an old copy is outside Raft's fault model. So the
 // replica is a sole voter on a spare machine, whose volumes hold the last copy.
@@ -56,16 +57,28 @@ func (s *step) carelessOperator() {
 	if err != nil {
 		panic(fmt.Sprint("the simulation needs a working directory: ", err))
 	}
-	c := &careless{world: w, disk: w.newSpareDisk(), root: root, address: w.newPeerAddress()}
+	injector := hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
+	c := &careless{world: w, disk: w.newDiskWith(injector), root: root, address: w.newPeerAddress()}
 	c.adopt(mounts{"/a", new(volume), new(volume)})
 
 	err = c.serve(c.original)
-	for round := 0; round < 20 && err == nil; round++ {
+	for round := 0; round < 24 && err == nil; round++ {
 		name := fmt.Sprint("copy ", round+1)
 		c.data = append(c.data, &volume{name, c.original.data.Tree})
 		c.snapshots = append(c.snapshots, &volume{name, c.original.snapshots.Tree})
 
-		used := c.makeMistake()
+		repair := func() {}
+		if w.IntN(2) == 0 {
+			repair = injector.Begin(hardware.Failure{Err: syscall.EIO, Odds: 10 << w.IntN(4)})
+		}
+		used := c.original
+		if w.IntN(3) == 0 {
+			w.Logf("operator: a start of the original: %v", c.serve(c.original))
+		} else {
+			used = c.makeMistake()
+		}
+		repair()
+
 		err = c.serve(c.original)
 		// A current copy cannot be told from the original, and may have taken its place beside the other volume.
 		shared := used.data == c.original.data || used.snapshots == c.original.snapshots

@@ -96,9 +96,11 @@ func (r *Replica) inspectState(ctx context.Context) error {
 
 // checkIndexes checks the order that core.Status documents.
 func (r *Replica) checkIndexes(st *core.Status) {
-	r.require(slices.IsSorted([]core.Index{st.First - 1, st.Snapshot.Index, st.Commit, st.Last.Index}) &&
-		slices.IsSorted([]core.Index{st.Applied, st.Applying, st.Commit}) && st.Persisted <= st.Last.Index,
-		"the indexes of the status are out of order: %+v", *st)
+	ordered := slices.IsSorted([]core.Index{st.First - 1, st.Snapshot.Index, st.Commit, st.Last.Index}) &&
+		slices.IsSorted([]core.Index{st.Applied, st.Applying, st.Commit}) && st.Persisted <= st.Last.Index
+	if !ordered { // this runs in every iteration, and the arguments would allocate
+		r.require(false, "the indexes of the status are out of order: %+v", *st)
+	}
 }
 
 // overlappingCalls is an impatient operator, who repeats administrative calls while earlier ones and other procedures are
@@ -106,17 +108,13 @@ func (r *Replica) checkIndexes(st *core.Status) {
 func (s *step) overlappingCalls() {
 	w := s.world
 	calls := []func(*Replica, context.Context) error{
-		(*Replica).takeSnapshot,
 		(*Replica).barrier,
 		(*Replica).transferToAnyone,
 		(*Replica).repair,
 		(*Replica).inspectState,
 		func(r *Replica, ctx context.Context) error { return r.submitTransfer(ctx, r.config.ID) },
-		func(r *Replica, ctx context.Context) error {
-			_, err := r.backUp(ctx, new(backupFile))
-			return err
-		},
 	}
+	calls = append(calls, snapshotCalls...)
 	moment := func() time.Duration { return time.Duration(w.IntN(int(8*(w.Plan.Latency+w.Plan.SyncTime)) + 1)) }
 
 	call := anyOf(w, calls)

@@ -42,6 +42,7 @@ func (w standalone) perform(procedures []plan.Step) {
 	began := w.Now()
 	for _, s := range procedures {
 		if Sleep(w.Context(), began+s.At-w.Now()) {
+			w.rushClients()
 			w.newStep(s).run()
 		}
 	}

@@ -38,7 +38,11 @@ func (s *step) recover() {
 	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(allSlots...)()
-	wipe := s.is("others-wiped") && len(c.members()) > 1
+	// Founders that are all wiped, and all find each other, have nobody to wait for.
+	foundsWithoutIt := func(m *node) bool {
+		return len(m.founding) > 1 && !slices.ContainsFunc(m.founding, func(f core.Member) bool { return f.ID == n.id })
+	}
+	wipe := s.is("others-wiped") && len(c.members()) > 1 && !slices.ContainsFunc(c.others(n), foundsWithoutIt)
 	if wipe { // only a reachable survivor can prevent that
 		w.awaitLastFault()
 	}

@@ -144,15 +144,6 @@ func (s *step) readError() {
 	w.await(fmt.Sprint("the return of ", n), n.isDurable)
 }
 
-// checkIdentities reports a violation if a step has left an identity file behind its replica.
-func (n *node) checkIdentities() {
-	for _, r := range n.cluster.world.replicas() {
-		if r.process.node == n && r.trail.Unsaved() && !r.process.system.Misled() && r.Alive() {
-			r.world.Fail(plan.Durability, fmt.Sprintf("%v relies on facts that its identity file lacks", r))
-		}
-	}
-}
-
 // checkReportsFullDisk reports a violation if the log or a snapshot has lacked space for a while, and the replica's
 // status does not say so.
 func (n *node) checkReportsFullDisk() {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
@@ -92,3 +93,15 @@ func (s *step) hold() {
 }
 
 func (s *step) garble() { s.last(s.world.Network.Garble(s.site(), peerPort)) }
+
+func (s *step) flakyNetwork() {
+	f := hardware.Failure{Network: true, Extent: hardware.OtherSites, Odds: 2 << s.world.IntN(3)}
+	if s.is("same-site") {
+		f.Extent = hardware.SameSite
+		f.Odds = 20
+	}
+	end := s.world.injector.Begin(f)
+
+	s.world.Network.Reset(s.site()) // most sites belong to new connections
+	s.last(end)
+}

@@ -234,16 +234,6 @@ func (w *World) awaitIdle() {
 	w.await("becoming idle", w.idleEverywhere)
 }
 
-// monitorStates compares the members' states during the run, because later writes can hide a difference.
-func (w *World) monitorStates(ctx context.Context) {
-	const interval = 300 * time.Millisecond
-	for Sleep(ctx, interval) {
-		attempt, cancel := context.WithTimeout(ctx, interval)
-		_ = w.compareStates(attempt, anyOf(w, w.deployment.sets())) // members are often at different indexes
-		cancel()
-	}
-}
-
 // compareStates reports a violation if members differ at the same index. It returns an error while their indexes do.
 func (w *World) compareStates(ctx context.Context, set replicaSet) error {
 	var digests []uint64

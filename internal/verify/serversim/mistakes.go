@@ -3,6 +3,7 @@ package serversim
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// wipe restarts a member on an empty disk with its old flags. It must do no harm, and is then replaced.
+// wipe restarts a member on an empty disk with its old flags. It must stop without doing harm, and is then replaced.
 func (s *step) wipe() {
 	c, n := s.cluster, s.node
 	w := c.world
@@ -30,11 +31,30 @@ func (s *step) wipe() {
 	if len(c.members()) < 3 || !w.await("convergence before a wipe", c.converged) {
 		return
 	}
+	known := n.isKnownToAFounder()
+	n.setTampered(true)
 	n.wipe()
 	w.forbidLeading(s.For, n)
+	if known {
+		w.await(fmt.Sprint("the refusal of ", n, " to run on an empty disk"), func(context.Context) error {
+			if err := n.refusal(); !errors.Is(err, server.ErrDirectory) {
+				return fmt.Errorf("its refusal is %v", err)
+			}
+			return nil
+		})
+	}
 	n.retire(kill)
 	c.expel(n)
 	c.join(1, true)
+}
+
+// isKnownToAFounder reports whether the node's flags lead it to a member that has recorded the ID of its directory.
+func (n *node) isKnownToAFounder() bool {
+	return slices.Contains(n.founding, n.member()) && slices.ContainsFunc(n.cluster.others(n), func(other *node) bool {
+		var identity struct{ Met map[core.ReplicaID]string }
+		err := json.Unmarshal(other.currentDisk().Files()[identityName], &identity)
+		return err == nil && identity.Met[n.id] != "" && slices.Contains(n.founding, other.member())
+	})
 }
 
 func (n *node) wipe() {

@@ -38,6 +38,7 @@ type node struct {
 	successes   int                  // starts that have succeeded
 	configure   func(*server.Config) // changes the configuration of each start, if set
 	tampered    bool                 // see setTampered
+	halts       int                  // since then, without an I/O error and without refusing the directory
 	wrongUntil  core.Index           // the last entry at which its state may be wrong; see corrupt
 	versionMax  uint32               // its ClusterVersionMax
 	follows     core.Index           // it has its parent cluster's history below this entry; see recoverSeveral
@@ -369,13 +370,22 @@ func (p *Process) judgeExit(err error) {
 		return
 	}
 	w.Logf("%v exits: %v", p, err)
-	var doomed bool
+	var doomed, looping bool
 	faulted := injected || p.Server == nil && p.system.Faulted()
+	unexplained := p.Server != nil && !injected && !errors.Is(err, server.ErrDirectory)
 	w.locked(func() {
-		if doomed = p.node.doomed || p.tampered; p.tampered && !faulted {
+		doomed = p.node.doomed || p.tampered
+		if p.tampered && !faulted {
 			p.refusal = err
 		}
+		if p.tampered && unexplained {
+			p.node.halts++
+			looping = p.node.halts > 1
+		}
 	})
+	if looping { // the start after a halt must repair what has caused it, or refuse to run
+		w.Fail(plan.NoHalt, fmt.Sprintf("%v has started and halted again on the same files: %v", p, err))
+	}
 	w.impair(p.Slot)()
 	// A start may fail during a shortage. The supervisor retries it.
 	if temporary := p.Server == nil && !errors.Is(err, server.ErrDirectory); !doomed && !temporary &&

@@ -27,8 +27,9 @@ type Replica struct {
 	config  server.Config
 	trail   *audit.Trail
 	// open is done once the process is dead, or its host has closed the replica.
-	open  context.Context
-	wrong atomic.Bool // see NoteState
+	open   context.Context
+	wrong  atomic.Bool // see NoteState
+	status statusMonitor
 }
 
 func (r *Replica) String() string { return r.name }
@@ -43,6 +44,8 @@ func (r *Replica) hosted() bool { return r != &r.process.Replica }
 func (r *Replica) monitor() {
 	alarms := r.Server.Events(r.open)
 	r.world.Go(func() { r.watchAlarms(alarms) })
+
+	r.status.subscribe(r.Server.Events(r.open))
 
 	reported := r.Server.Events(r.open)
 	r.world.Go(func() { r.checkReports(reported) })

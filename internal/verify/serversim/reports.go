@@ -10,17 +10,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// reports checks that a replica's status, events and measures are consistent with each other.
+// reports checks the parts of a replica's status that other goroutines than its loop maintain: the links and the measures.
+// Those have no common instant, so it looks at them from time to time. observer.Reported checks the rest.
 type reports struct {
 	*Replica
 	first, last server.Status
 	version     server.Version
 	events      []server.Event
-	// What the first status and the events since then say.
-	leader            core.ReplicaID
-	term              core.Term
-	snapshot, members core.Index
-	connected         map[core.ReplicaID]bool
+	connected   map[core.ReplicaID]bool // by the first status and the events since then
 	// suspicion is what was wrong at the last look, if no event has arrived since. An event may trail the change that
 	// it reports, so only a contradiction that persists counts.
 	suspicion string
@@ -42,10 +39,6 @@ func (r *Replica) checkReports(events <-chan server.Event) {
 		Replica:   r,
 		first:     first,
 		last:      first,
-		leader:    first.Leader,
-		term:      first.Term,
-		snapshot:  first.Snapshot.Index,
-		members:   first.Configuration.Index,
 		connected: map[core.ReplicaID]bool{},
 	}
 	checker.follow(events)
@@ -55,7 +48,6 @@ func (r *reports) follow(events <-chan server.Event) {
 	for _, k := range r.first.Links {
 		r.connected[k.Peer] = k.State == server.LinkConnected
 	}
-	r.noteLeader(r.term, r.leader)
 	ticker := time.NewTicker(400 * time.Millisecond)
 	defer ticker.Stop()
 	for {
@@ -75,15 +67,7 @@ func (r *reports) follow(events <-chan server.Event) {
 
 func (r *reports) note(e server.Event) {
 	r.events, r.suspicion = append(r.events, e), ""
-	switch e.Kind {
-	case server.EventLeader:
-		r.leader, r.term = e.Replica, e.Term
-		r.noteLeader(e.Term, e.Replica)
-	case server.EventSnapshot:
-		r.snapshot = e.Index
-	case server.EventMembers:
-		r.members = e.Index
-	case server.EventConnected, server.EventDisconnected:
+	if e.Kind == server.EventConnected || e.Kind == server.EventDisconnected {
 		r.connected[e.Replica] = e.Kind == server.EventConnected
 	}
 }
@@ -136,14 +120,8 @@ func tracksAllFollowers(st *server.Status) bool {
 func (r *reports) contradiction(st *server.Status) string {
 	m := r.Server.Measures()
 	switch {
-	case st.Leader != r.leader || st.Leader != 0 && st.Term != r.term:
-		return fmt.Sprintf("its last event says that replica %d leads in term %d", r.leader, r.term)
-	case st.Snapshot.Index > r.snapshot || r.snapshot > st.Last.Index && st.Missing == (core.EntryID{}):
-		return fmt.Sprint("its last event says that its snapshot ends at entry ", r.snapshot)
 	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.process.Froze(): // a backlog arrives all at once
 		return "it knows no leader, but reports no silence"
-	case st.Configuration.Index != r.members:
-		return fmt.Sprint("its last event says that its membership is entry ", r.members)
 	case st.Persisted > r.first.Last.Index && (m.Syncs.Read().Count == 0 || m.LogBytes.Load() == 0):
 		return "it has measured no write to its log"
 	case st.Applied > max(r.first.Applied, st.Snapshot.Index) && m.Applies.Read().Count == 0:

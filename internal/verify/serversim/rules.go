@@ -22,7 +22,8 @@ import (
 // observer checks the claims of one start of a replica, and announces its moments. It implements audit.Observer.
 type observer struct {
 	*Replica
-	led core.Term // the latest term in which the process has led
+	led      core.Term      // the latest term in which the process has led
+	reported core.SoftState // of the latest iteration
 }
 
 // acknowledger is a replica in one term.

@@ -41,7 +41,6 @@ func (s *step) run() {
 	}
 	w.Logf("%s for %v", name, s.For)
 	defer w.Logf("%s ends", name)
-	defer s.node.checkIdentities()
 
 	if !row.Harmless {
 		w.disturbed.Store(true)

@@ -2,6 +2,7 @@ package serversim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 func (n *node) setTampered(tampered bool) {
 	n.cluster.world.locked(func() {
 		n.tampered = tampered
+		n.halts = 0
 		if p := n.process; p != nil && p.Alive() {
 			p.tampered = tampered
 		}
@@ -62,6 +64,12 @@ func (p *Process) checkedBarrier(ctx context.Context) error {
 	return err
 }
 
+func (s *step) damagedState() {
+	for range 3 {
+		s.replaceState()
+	}
+}
+
 // replaceState starts a member with other files of its state machine. It must refuse them or serve the right state, and
 // the operator then follows the manual.
 func (s *step) replaceState() {
@@ -96,7 +104,11 @@ func (s *step) replaceState() {
 	if n.setTampered(true); w.IntN(4) == 0 { // it must not put a wrong state into the log
 		n.command("a detach", detach)
 	}
+	if s.Kind == plan.DamagedState { // a scrub would quarantine the replica, which is the subject of the step corrupt
+		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
+	}
 	start, started := n.runTampered(start, min(s.For, time.Second)+time.Second)
+	n.reconfigure(nil)
 	if n.isMarked() {
 		n.mustRefuse("a recovery from another cluster's state", rescueWith(n.id))
 	}
@@ -124,7 +136,8 @@ func (n *node) runTampered(start func(), d time.Duration) (restart func(), start
 	for until := w.Now() + d; w.Now() < until && Sleep(w.Context(), restartDelay/2); {
 		ctx, cancel := context.WithTimeout(w.Context(), until-w.Now())
 		_ = n.isDurable(ctx) // it need not become ready
-		if cancel(); n.refusal() != nil {
+		cancel()
+		if errors.Is(n.refusal(), server.ErrDirectory) {
 			break
 		}
 	}

@@ -52,8 +52,10 @@ type World struct {
 	acknowledged map[acknowledger]core.Index
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	replied      map[string]core.Index         // the last entry of each history whose reply has left
+	digests      map[statePoint]witnessedDigest
 	idle         idleness
-	upgraded     [Slots]bool // see Process.OldVersion
+	rush         chan struct{} // see Rush
+	upgraded     [Slots]bool   // see Process.OldVersion
 }
 
 // Slots is the number of machines for replicas. A slot keeps its client address, whichever replica runs there.
@@ -71,7 +73,7 @@ var runs atomic.Uint64
 // Groups has its own workload, and does not call newWorkload.
 func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) plan.Result {
 	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
-	network := streams.Options{Delay: p.Latency, Tap: w.tap}
+	network := streams.Options{Delay: p.Latency, Tap: w.tap, Fails: func() bool { return w.injector.FailsCall() }}
 	if Exact {
 		if network.BufferBytes = 64 << 10; p.Dense && p.Tight {
 			network.BufferBytes = 1 << 10
@@ -83,6 +85,8 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
 		w.injector.Counting = p.Has(plan.FlakyDisks)
 		w.acknowledged = map[acknowledger]core.Index{}
+		w.digests = map[statePoint]witnessedDigest{}
+		w.rush = make(chan struct{})
 		w.leaders = map[leadership]core.ReplicaID{}
 		w.Host = w.Network.NewHost(clientSite, "client")
 		if p.Groups > 0 {
@@ -126,7 +130,6 @@ func (w *World) execute() {
 
 	var monitors sync.WaitGroup
 	monitors.Go(func() { w.monitorAvailability(serving) })
-	monitors.Go(func() { w.monitorStates(serving) })
 	monitors.Go(func() { w.monitorClocks(serving) })
 
 	var faults sync.WaitGroup

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func TestTapBreaksAConnectionAtItsByte(t *testing.T) {
@@ -62,4 +64,24 @@ func TestSocketDoesNotWait(t *testing.T) {
 			t.Errorf("a buffer of %d bytes has taken %d", limit, sent)
 		}
 	})
+}
+
+func TestFailingCallResetsItsConnection(t *testing.T) {
+	for name, call := range map[string]func(net.Conn) error{
+		"read": readError,
+		"write": func(c net.Conn) error {
+			_, err := c.Write([]byte("x"))
+			return err
+		},
+		"deadline": func(c net.Conn) error { return c.SetDeadline(time.Time{}) },
+	} {
+		connected(t, func(t *testing.T, f *fixture) {
+			f.options.Fails = func() bool { return true }
+			err := call(f.near)
+			f.options.Fails = nil
+			if other := readError(f.far); err == nil || !errors.Is(other, syscall.ECONNRESET) {
+				t.Errorf("the %s returns %v, and the other end reads %v", name, err, other)
+			}
+		})
+	}
 }

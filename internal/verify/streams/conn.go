@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"io"
 	"net"
 	"os"
@@ -39,12 +40,13 @@ func (l *Listener) SetDeadline(t time.Time) {
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
 	n := l.host.n
+	fails := n.fails()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for ; !l.closed; n.wait(&l.changed, l.deadline, nil) {
 		if passed(l.deadline) {
 			return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: addr(l.address), Err: os.ErrDeadlineExceeded}
-		} else if len(l.backlog) > 0 && n.at(l.host.site).exhausted > 0 {
+		} else if len(l.backlog) > 0 && (fails || n.at(l.host.site).exhausted > 0) {
 			return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: addr(l.address), Err: syscall.EMFILE}
 		} else if len(l.backlog) > 0 {
 			c := l.backlog[0]
@@ -138,7 +140,12 @@ func (c *Conn) fail(op string, err error) (int, error) {
 func passed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
 
 // Read implements net.Conn.
-func (c *Conn) Read(b []byte) (int, error) { return c.read(b, true) }
+func (c *Conn) Read(b []byte) (int, error) {
+	if c.host.n.fails() {
+		c.host.n.change(c.sever)
+	}
+	return c.read(b, true)
+}
 
 // TryRead is like Read, but fails with EAGAIN instead of waiting.
 func (c *Conn) TryRead(b []byte) (int, error) { return c.read(b, false) }
@@ -201,6 +208,9 @@ const segmentBytes = 8 << 10
 // Write implements net.Conn.
 func (c *Conn) Write(b []byte) (int, error) {
 	defer c.writes.Add(1)
+	if c.host.n.fails() {
+		c.Break()
+	}
 	return c.tapped(b, func(b []byte) (int, error) { return c.write(b, true) })
 }
 
@@ -331,8 +341,7 @@ func (c *Conn) close() {
 
 // SetDeadline implements net.Conn.
 func (c *Conn) SetDeadline(t time.Time) error {
-	_ = c.SetReadDeadline(t)
-	return c.SetWriteDeadline(t)
+	return cmp.Or(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
 // SetReadDeadline implements net.Conn.
@@ -342,6 +351,12 @@ func (c *Conn) SetReadDeadline(t time.Time) error { return c.setDeadline(&c.read
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.setDeadline(&c.writeDeadline, c.out, t) }
 
 func (c *Conn) setDeadline(deadline *time.Time, p *pipe, t time.Time) error {
+	if c.host.n.fails() {
+		c.Break()
+		_, err := c.fail("set", syscall.ENOTCONN)
+		return err
+	}
+
 	c.host.n.mu.Lock()
 	defer c.host.n.mu.Unlock()
 	*deadline = t

@@ -37,6 +37,9 @@ type Options struct {
 	BufferBytes int
 	// Tap may be nil.
 	Tap Tap
+	// Fails, if not nil, decides whether a call fails: a dial, an accept, a read, a write or the setting of a deadline. The
+	// last three also reset their connection.
+	Fails func() bool
 }
 
 // Network connects hosts. All methods of this package are safe for concurrent use.
@@ -62,6 +65,8 @@ func New(o Options) *Network {
 	return &Network{options: o, random: rand.New(rand.NewPCG(o.Seed, 1)), listeners: map[string]*Listener{}, sites: map[string]Site{},
 		routes: map[string]Site{}, cut: map[path]int{}}
 }
+
+func (n *Network) fails() bool { return n.options.Fails != nil && n.options.Fails() }
 
 func (n *Network) at(s Site) *siteFaults {
 	for int(s) >= len(n.faults) {
@@ -279,6 +284,7 @@ func (h *Host) DialFrom(ctx context.Context, local, address string) (*Conn, erro
 	fail := func(err error) (*Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: addr(address), Err: err}
 	}
+	fails := n.fails()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for ready, limit := time.Now().Add(2*n.latency()), time.Now().Add(dialTimeout); ; {
@@ -296,6 +302,8 @@ func (h *Host) DialFrom(ctx context.Context, local, address string) (*Conn, erro
 			return fail(syscall.ETIMEDOUT)
 		case now.Before(ready):
 			n.wait(&n.healed, ready, ctx.Done())
+		case fails:
+			return fail(syscall.EHOSTUNREACH)
 		case !known || n.at(to).off || n.cut[path{h.site, to}] > 0 || n.cut[path{to, h.site}] > 0:
 			n.wait(&n.healed, limit, ctx.Done())
 		case n.listeners[address] == nil:

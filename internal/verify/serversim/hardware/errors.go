@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -34,6 +35,8 @@ type Failure struct {
 	// Reads makes only reads from the files of a log fail. Otherwise those never do: the log takes such an error for
 	// corruption, which only a replica with healthy peers survives.
 	Reads bool
+	// Network makes calls of the network fail instead of file operations; see Injector.FailsCall.
+	Network bool
 }
 
 // Extent says which operations fail after the first.
@@ -47,12 +50,13 @@ const (
 	OtherSites         // further ones, chosen like the first
 )
 
-// An Injector makes operations of the disks of one run fail.
+// An Injector makes operations of the disks and the network of one run fail.
 type Injector struct {
 	// Counting makes it count calls also while no failure is in effect, for Failure.Rare. That costs a twentieth of a run.
 	Counting bool
 
-	report func(string)
+	report   func(string)
+	networks atomic.Int32 // the active failures of the network
 
 	mu     sync.Mutex
 	random *rand.Rand
@@ -82,13 +86,24 @@ func (in *Injector) Begin(f Failure) (end func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.active = append(in.active, i)
+	if f.Network {
+		in.networks.Add(1)
+	}
 
 	return func() {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		in.active = slices.DeleteFunc(in.active, func(other *injection) bool { return other == i })
+		if f.Network {
+			in.networks.Add(-1)
+		}
 		close(i.ended)
 	}
+}
+
+// FailsCall reports whether the caller's call of the network fails. It is a streams.Options.Fails.
+func (in *Injector) FailsCall() bool {
+	return in.networks.Load() > 0 && in.choose(nil, "a socket", usesNetwork) != nil
 }
 
 // choose returns the injection that strikes an operation, or nil. in may be nil.
@@ -145,6 +160,8 @@ func (in *Injector) fills(d *Disk) bool {
 
 func (f *Failure) covers(d *Disk, path string, e effect) bool {
 	switch {
+	case f.Network || e == usesNetwork:
+		return f.Network && e == usesNetwork
 	case f.Disk != nil && f.Disk != d, f.Volume != nil && !f.Volume(path), f.Reads != (e&readsLog != 0):
 		return false
 	case f.Err == syscall.ENOSPC:

@@ -89,7 +89,7 @@ func (p *Process) RefusedFor() time.Duration {
 }
 
 // An effect is a property of an operation that decides which faults apply to it.
-type effect uint8
+type effect uint16
 
 const (
 	opens effect = 1 << iota
@@ -100,6 +100,7 @@ const (
 	syncsLog
 	readsLog
 	closes
+	usesNetwork
 
 	// waits has the effects that can block.
 	waits = opens | allocates | overwrites | renames | syncs | syncsLog

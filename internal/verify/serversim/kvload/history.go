@@ -48,6 +48,7 @@ type history struct {
 	base     uint64
 	based    bool
 	epoch    uint64   // the index of its fork
+	forked   uint64   // like epoch, but as of the latest entry that was applied
 	restored uint64   // the highest index at which a replica's feed of changes has begun
 	expiring []*write // the acknowledged writes of new keys with a TTL
 	// attemptLock is set until a client has taken the lock after all others have stopped.
@@ -163,7 +164,10 @@ func (t *tap) compare(index uint64) {
 	l, h := t.load, t.history
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if h.based = true; h.parent != nil && index <= h.base { // an interrupted recovery applies inherited entries again
+	_, epoch := t.machine.History()
+	h.forked = max(h.forked, epoch)
+	h.based = true
+	if h.parent != nil && index <= h.base { // an interrupted recovery applies inherited entries again
 		return
 	}
 	known := h.changes[h.from(t.applied+1):]

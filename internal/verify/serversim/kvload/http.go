@@ -158,9 +158,23 @@ func (u *user) backup(ctx context.Context, slot int) {
 	}
 }
 
-// think lets other clients write in the middle of a transaction.
-func (u *user) think() {
-	serversim.Sleep(u.world.Context(), time.Duration(u.Random.Int64N(int64(3*u.world.Plan.Pause))))
+// think lets other clients write in the middle of a transaction that has read a key. Often one of them writes that very
+// key, and may delete it again.
+func (u *user) think(key string) {
+	serversim.Sleep(u.world.Context(), 1+time.Duration(u.Random.Int64N(int64(u.world.Plan.Pause))))
+
+	rival := u.newUser(u.history, "a rival of "+u.Name)
+	defer rival.Disconnect()
+	ctx, cancel := context.WithTimeout(u.world.Context(), 4*u.world.CommitTime()+10*time.Millisecond)
+	defer cancel()
+	slot := rival.Slot()
+	if u.Random.IntN(2) == 0 && !u.world.ReadOnly() {
+		w := rival.newWrite(key)
+		rival.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+key, w.value)
+	}
+	if isKind(key, flickers) && u.Random.IntN(3) > 0 {
+		_, _ = rival.Send(ctx, slot, http.MethodDelete, "/v1/kv/"+key, "") // the history shows whether it took effect
+	}
 }
 
 // httpTransaction reads one or two keys and writes another in an interactive transaction, which it may abort.
@@ -174,7 +188,7 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 	if err != nil {
 		return
 	}
-	u.think()
+	u.think(r.key)
 	guards := []*read{r}
 	if key := u.register(); key != r.key && u.Random.IntN(2) == 0 {
 		if r, err = u.httpGet(ctx, slot, path, key, ""); err != nil {

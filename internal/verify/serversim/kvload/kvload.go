@@ -99,7 +99,7 @@ func (l *workload) startUser(ctx context.Context, h *history, run func(*user), p
 
 // startCrowd starts clients of all protocols that send their requests at the same moments, until the plan's end.
 func (l *workload) startCrowd(ctx context.Context, h *history, shared *goClient) {
-	const interval = 400 * time.Millisecond
+	const interval = 800 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, l.world.Plan.Duration)
 	context.AfterFunc(ctx, cancel)
 	together := func(r *rand.Rand) time.Duration {

@@ -125,7 +125,7 @@ func (u *user) redisMulti() {
 			u.Redis.Close()
 			return
 		}
-		u.think()
+		u.think(r.key)
 	}
 	w := u.newWrite(u.twoRegisters()...)
 	w.guards = guards
@@ -146,7 +146,7 @@ func (u *user) redisBegin() {
 		u.Redis.Close()
 		return
 	}
-	u.think()
+	u.think(r.key)
 	guards := []*read{r}
 	if second := (&read{request: u.begin(), key: u.register()}); second.key != r.key && u.Random.IntN(2) == 0 {
 		if guards = append(guards, second); u.redisRecord(second, u.Redis.Pipeline("GET " + second.key)[0]) == nil {

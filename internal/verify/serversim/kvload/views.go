@@ -231,7 +231,7 @@ func (u *user) redisReadOnlyTransaction() {
 	keys := u.twoRegisters()
 	v := view{{request: u.begin(), key: keys[0]}, {request: u.begin(), key: keys[1]}}
 	if replies := u.Redis.Pipeline("BEGIN", "GET "+keys[0]); replies[0] == "+OK" && u.redisRecord(v[0], replies[1]) != nil {
-		u.think()
+		u.think(keys[0])
 		if replies = u.Redis.Pipeline("GET "+keys[1], "COMMIT"); u.redisRecord(v[1], replies[0]) != nil && replies[1] == "+OK" {
 			u.addView(v)
 			return

@@ -32,11 +32,21 @@ func (l *workload) startWatchers(h *history, c *goClient) {
 		l.mu.Unlock()
 		l.world.Go(func() {
 			defer w.Disconnect()
-			for ctx := l.world.Context(); !h.cluster.Ended() && serversim.Sleep(ctx, 100*time.Millisecond); {
-				l.world.Logf("%s ends: %v", w.Name, follow(w, ctx, w.restart()))
+			ctx := l.world.Context()
+			for from := w.origin(); !h.cluster.Ended() && ctx.Err() == nil; from = w.restart() {
+				l.world.Logf("%s ends: %v", w.Name, follow(w, ctx, from))
+				serversim.Sleep(ctx, 100*time.Millisecond)
 			}
 		})
 	}
+}
+
+// origin returns the index of the history's first change. After a restore or a recovery, that is where a watch of the parent
+// would continue.
+func (w *watcher) origin() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.history.base + 1
 }
 
 // restart skips to the end of the history, as a client does by reading the keys again, or goes back to changes that
@@ -106,6 +116,17 @@ func (w *watcher) checkEnd(err error, from uint64) {
 	}
 }
 
+// checkProgress reports a violation if a watch has passed a restore or a recovery, which may have undone changes that it
+// had delivered.
+func (w *watcher) checkProgress(from, next uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if fork := w.history.forked; from < fork && next > fork && !w.history.cluster.Ended() {
+		w.world.Fail(plan.Forks, fmt.Sprintf("%s has gone from index %d to %d, but a new history began at index %d",
+			w.Name, from, next, fork))
+	}
+}
+
 // poll follows the changes with long polls at random members.
 func (w *watcher) poll(ctx context.Context, from uint64) error {
 	for !w.history.cluster.Ended() && serversim.Sleep(ctx, time.Duration(w.Random.Int64N(int64(4*w.world.Plan.Pause)))) {
@@ -123,6 +144,7 @@ func (w *watcher) poll(ctx context.Context, from uint64) error {
 			for i := range answer.Changes {
 				w.deliver(&answer.Changes[i])
 			}
+			w.checkProgress(from, answer.Next)
 			from = answer.Next
 		}
 	}

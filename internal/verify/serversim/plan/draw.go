@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -18,16 +17,16 @@ type family struct {
 	share   int
 	cost    time.Duration
 	service bool
-	draw    func(*rand.Rand, *Plan)
+	draw    func(*rand.Rand, *Plan, *dealer)
 }
 
 // families divides the CPU time, not the seeds, so that expensive plans cannot crowd out cheap ones. That of the groups is
 // the last.
 var families = []family{
-	{name: "store-procedures", share: 32, cost: 850 * ms, draw: drawProcedures},
+	{name: "store-procedures", share: 32, cost: 1000 * ms, draw: drawProcedures},
 	{name: "store-dense", share: 18, cost: 550 * ms, draw: drawDense},
 	{name: "store-outages", share: 5, cost: 600 * ms, draw: drawOutages},
-	{name: "service-procedures", share: 13, cost: 700 * ms, service: true, draw: drawProcedures},
+	{name: "service-procedures", share: 13, cost: 850 * ms, service: true, draw: drawProcedures},
 	{name: "service-dense", share: 5, cost: 450 * ms, service: true, draw: drawDense},
 	{name: "service-outages", share: 2, cost: 700 * ms, service: true, draw: drawOutages},
 	{name: "groups", share: 25, cost: 700 * ms, draw: drawGroups},
@@ -42,17 +41,23 @@ func New(seed uint64) *Plan { return drawFrom(families[:len(families)-1], seed) 
 // NewGroups is like Draw, but always returns a plan with Groups.
 func NewGroups(seed uint64) *Plan { return drawFrom(families[len(families)-1:], seed) }
 
-func drawFrom(families []family, seed uint64) *Plan {
-	// Multiples of the golden ratio spread evenly, so that even a few dozen consecutive seeds have the right mix.
-	const golden = 0x9e3779b97f4a7c15
-	f := at(seed*golden, families, func(f family) int { return f.share * int(time.Minute/f.cost) })
+// drawFrom returns the plan of Draw if its family is allowed, and otherwise another.
+func drawFrom(allowed []family, seed uint64) *Plan {
+	weight := func(f family) int { return int(time.Duration(f.share) * time.Second / f.cost) }
+	f, turn := deal("families", seed, families, weight)
+	if !slices.ContainsFunc(allowed, func(other family) bool { return other.name == f.name }) {
+		f, turn = deal("substitutes", seed, allowed, weight)
+		turn += 1 << 32 // Draw has not dealt these cards to nearby seeds
+	}
 
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := drawSettings(r)
 	p.Seed = seed
 	p.Family = f.name
 	p.Service = f.service
-	f.draw(r, p)
+	d := &dealer{plan: p, turn: turn, forms: map[Kind]string{}}
+	f.draw(r, p, d)
+	d.assignForms()
 	if r.IntN(20) == 0 { // faults would excuse the repairs with which the product hides its own mistakes
 		p.Steps = slices.DeleteFunc(p.Steps, func(s Step) bool { return !RowOf(s.Kind).Harmless })
 	}
@@ -107,34 +112,35 @@ func drawSettings(r *rand.Rand) *Plan {
 }
 
 // drawProcedures lets an operator work among faults.
-func drawProcedures(r *rand.Rand, p *Plan) {
-	p.Duration = 5 * time.Second
-	p.Pause = millis(r, 100, 260)
+func drawProcedures(r *rand.Rand, p *Plan, d *dealer) {
+	p.Duration = 4 * time.Second
+	p.Pause = millis(r, 120, 300)
 
-	rows := slices.Concat(p.drawRows(r, 1+r.IntN(4), Fault), p.drawRows(r, r.IntN(4), Procedure))
-	rows = slices.Concat(repeat(r, rows, r.IntN(5)), p.drawRows(r, 1+r.IntN(2), LongProcedure))
-	p.addSteps(r, rows, 4*time.Second, 3*time.Second)
+	// Most of the cost of a run lies in its beginning and its end, so a plan has many procedures.
+	rows := slices.Concat(d.rows(3, Fault), d.rows(3, Procedure))
+	rows = slices.Concat(repeat(r, rows, r.IntN(4)), d.rows(3, LongProcedure))
+	p.addSteps(r, rows, 3500*ms, 3*time.Second)
 }
 
 // drawDense draws many brief steps, which meet many requests in flight.
-func drawDense(r *rand.Rand, p *Plan) {
+func drawDense(r *rand.Rand, p *Plan, d *dealer) {
 	p.Dense = true
 	p.Duration = 2500 * ms
 	p.Pause = millis(r, 60, 140)
 	p.Replicas = max(p.Replicas, 3)
 	p.Tight = r.IntN(2) == 0
 
-	rows := p.drawRows(r, 7, Fault, Procedure, LongProcedure)
+	rows := d.rows(7, Fault, Procedure, LongProcedure)
 	p.addSteps(r, repeat(r, rows, 5+r.IntN(10)), 2*time.Second, time.Second)
 }
 
 // drawOutages draws a few faults that outlast the product's timeouts, while a majority is healthy.
-func drawOutages(r *rand.Rand, p *Plan) {
+func drawOutages(r *rand.Rand, p *Plan, d *dealer) {
 	p.Duration = 12 * time.Second
 	p.Pause = 450 * ms
 
 	p.addSteps(r, p.drawRows(r, r.IntN(2), Procedure), 6*time.Second, 3*time.Second)
-	for _, row := range p.drawRows(r, 1+r.IntN(3), Fault) {
+	for _, row := range d.rows(2, Fault) {
 		s := p.drawStep(r, row, 3*time.Second, time.Second)
 		s.For = min(millis(r, 1000, 30_000), 12*time.Second)
 		p.Steps = append(p.Steps, s)
@@ -142,7 +148,7 @@ func drawOutages(r *rand.Rand, p *Plan) {
 }
 
 // drawGroups draws a plan in which each machine hosts several groups.
-func drawGroups(r *rand.Rand, p *Plan) {
+func drawGroups(r *rand.Rand, p *Plan, d *dealer) {
 	p.Groups = 2 + r.IntN(4)
 	p.Duration = 4 * time.Second
 	p.Pause = millis(r, 50, 120)
@@ -155,8 +161,8 @@ func drawGroups(r *rand.Rand, p *Plan) {
 	if r.IntN(8) == 0 {
 		longest = 30 * time.Second
 	}
-	rows := repeat(r, p.drawRows(r, 1+r.IntN(3), Fault), r.IntN(4))
-	rows = append(rows, repeat(r, p.drawRows(r, 1+r.IntN(4), Procedure, LongProcedure), r.IntN(2))...)
+	rows := repeat(r, d.rows(3, Fault), r.IntN(4))
+	rows = append(rows, repeat(r, d.rows(3, Procedure, LongProcedure), r.IntN(2))...)
 	p.addSteps(r, rows, 3*time.Second, longest)
 }
 
@@ -173,8 +179,7 @@ func (p *Plan) weight(row *Row) int {
 	return row.Weight
 }
 
-// drawRows draws different rows of the given classes. A plan has only a few kinds of step, so that each combination of
-// them meets often.
+// drawRows draws different rows of the given classes.
 func (p *Plan) drawRows(r *rand.Rand, count int, classes ...Class) (rows []*Row) {
 	for range count {
 		rows = append(rows, weighted(r, Table, func(row *Row) int {
@@ -247,24 +252,19 @@ func (p *Plan) overlap(r *rand.Rand, s *Step, other Step) {
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
 func weighted[T any](r *rand.Rand, from []T, weight func(T) int) T {
-	return at(r.Uint64(), from, weight)
-}
-
-// at divides the range of uint64 among the elements by their weights, and returns the one that has point.
-func at[T any](point uint64, from []T, weight func(T) int) T {
-	var total uint64
+	total := 0
 	for _, element := range from {
-		total += uint64(weight(element))
+		total += weight(element)
 	}
 
-	left, _ := bits.Mul64(point, total)
+	left := r.IntN(total)
 	for _, element := range from {
-		if left < uint64(weight(element)) {
+		if left < weight(element) {
 			return element
 		}
-		left -= uint64(weight(element))
+		left -= weight(element)
 	}
-	panic("all weights are zero")
+	panic("unreachable")
 }
 
 func below(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }

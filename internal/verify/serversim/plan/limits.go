@@ -72,9 +72,11 @@ var Limits = []Limit{
 	{Name: "service/internal/machine.pendingBytesMax", Min: 256},
 	{Name: "service/internal/machine.pendingCommandsMax", Min: 2},
 
-	{Name: "kv.leafBytes", Min: 1 << 10, Type: "uint64"},
+	{Name: "kv.leafBytes", Min: 128, Type: "uint64"},
 	{Name: "kv.prefetchKeysMin", Min: 2},
+	{Name: "kv.resumeVerifiedBytes", Min: 1, Type: "uint64"},
 	{Name: "kv.slabBytes", Min: 1 << 10, Unobserved: true},
+	{Name: "kv/bolt.backgroundBytesMin", Min: 1, Type: "int64", Unobserved: true},
 	{Name: "kv/bolt.batchBytes", Min: 128},
 	{Name: "kv/bolt.changesMax", Min: 8},
 	{Name: "kvserver/internal/httpapi.largeBytes", Min: 4},
@@ -99,10 +101,17 @@ func (p *Plan) drawLimits(r *rand.Rand) {
 		p.Limits = map[string]int64{}
 	}
 	for _, l := range Limits {
-		if !l.Refuses && r.IntN(2) == 0 {
+		if p.isAbout(l) {
+			p.Limits[l.Name] = l.Min
+		} else if !l.Refuses && r.IntN(2) == 0 {
 			p.Limits[l.Name] = l.Min + r.Int64N(2)*r.Int64N(3*l.Min+1)
 		}
 	}
+}
+
+// isAbout reports whether a limit decides what one of the plan's steps meets.
+func (p *Plan) isAbout(l Limit) bool {
+	return slices.ContainsFunc(p.Steps, func(s Step) bool { return slices.Contains(RowOf(s.Kind).Limits, l.Name) })
 }
 
 func (p *Plan) refusingLimits() map[string]int64 {

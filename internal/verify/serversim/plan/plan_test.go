@@ -90,3 +90,32 @@ func TestMutationsAreValidAndLeaveTheirParentAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestDealingKeepsEveryWeightInShortSequences(t *testing.T) {
+	weights := []int{1, 2, 0, 5, 12}
+	var counts [13]uint64
+	for n := range uint64(200) {
+		weight, earlier := deal("test", n, weights, func(w int) int { return w })
+		if earlier != counts[weight] {
+			t.Fatalf("card %d follows %d equal ones, and reports %d", n, counts[weight], earlier)
+		}
+		counts[weight]++
+		for _, w := range weights {
+			if excess := int(counts[w])*20 - int(n+1)*w; max(excess, -excess) > 2*20 {
+				t.Fatalf("%d of %d cards have the weight %d of 20", counts[w], n+1, w)
+			}
+		}
+	}
+}
+
+func TestAShortHuntHasEveryProcedure(t *testing.T) {
+	for _, base := range []uint64{1, 1000, 1 << 40} {
+		missing := kinds(func(row *Row) bool { return row.Class == Procedure && row.Weight > 0 && row.Version == 0 })
+		for seed := base; seed < base+80; seed++ {
+			missing = slices.DeleteFunc(missing, Draw(seed).Has)
+		}
+		if len(missing) > 0 {
+			t.Errorf("no plan of 80 from seed %d has %v", base, missing)
+		}
+	}
+}

@@ -41,6 +41,8 @@ type Row struct {
 	StoreOnly bool
 	// Version is the lowest Plan.OldVersion with which the step works.
 	Version uint32
+	// Limits names those that a plan with this step lowers together, unless it lowers none.
+	Limits []string
 	// Needs, if not nil, gives a drawn plan the settings without which the step would do little or nothing.
 	Needs func(*rand.Rand, *Plan)
 }

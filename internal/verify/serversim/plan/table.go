@@ -93,6 +93,12 @@ var (
 		About:   "Bytes between peers are damaged.",
 		Impairs: AllMachines, Causes: []Moment{Handshake},
 	})
+	FlakyNetwork = add(Row{
+		Kind: "flaky-network", Class: Fault, Weight: 5, DenseWeight: 4, GroupWeight: 5,
+		About:   "On all machines, dials, accepts, reads, writes and deadlines fail, chosen by call site.",
+		Forms:   []Choice{{{"many-sites", 3}, {"same-site", 1}}},
+		Impairs: AllMachines, Causes: []Moment{Handshake},
+	})
 	Strangers = add(Row{
 		Kind: "strangers", Class: Fault, Weight: 3, DenseWeight: 2, NoGroups: otherProtocol,
 		About: "Other programs connect to the peer port.",
@@ -388,8 +394,9 @@ var (
 		Version: currentVersion, Needs: needDurable,
 	})
 	DamagedState = add(Row{
-		Kind: "damaged-state", Class: LongProcedure, Weight: 2, NoGroups: otherState,
-		About:   "A state's own files are corrupt at a start.",
+		Kind: "damaged-state", Class: LongProcedure, Weight: 4, NoGroups: otherState,
+		About:   "A state's own files are corrupt at a start, in several ways in turn.",
+		Limits:  []string{"kv.leafBytes", "kv.resumeVerifiedBytes", "kv/bolt.backgroundBytesMin"},
 		Version: currentVersion, Needs: needDurable,
 	})
 )

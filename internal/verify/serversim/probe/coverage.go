@@ -3,21 +3,32 @@ package probe
 import (
 	"encoding/hex"
 	"slices"
+	"strings"
 )
 
-var files [][]bool
+type file struct {
+	name  string
+	taken []bool
+}
+
+var files []file
 
 // Cover registers the flags that the branches of one file set. Only an init function may call it.
-func Cover(taken []bool) { files = append(files, taken) }
+func Cover(name string, taken []bool) { files = append(files, file{name, taken}) }
 
 // Coverage returns engine.Result.Coverage. It must follow the run.
 func Coverage() string {
-	all := slices.Concat(files...)
-	bitmap := make([]byte, (len(all)+7)/8)
-	for i, taken := range all {
-		if taken {
-			bitmap[i/8] |= 1 << (i % 8)
+	var words []string
+	for _, f := range files {
+		bitmap := make([]byte, (len(f.taken)+7)/8)
+		for i, taken := range f.taken {
+			if taken {
+				bitmap[i/8] |= 1 << (i % 8)
+			}
+		}
+		if slices.Contains(f.taken, true) {
+			words = append(words, f.name+"="+hex.EncodeToString(bitmap))
 		}
 	}
-	return hex.EncodeToString(bitmap)
+	return strings.Join(words, " ")
 }

@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
@@ -169,6 +170,19 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 		(*user).localRequest, (*user).localRequest, (*user).probeWakeUp} {
 		u := l.newUser(h, "")
 		u.Go(ctx, l.world.Pause, func() { run(u) }, u.readOnly)
+	}
+	l.startCrowd(ctx, h, shared)
+}
+
+// startCrowd starts clients of all protocols that send requests mostly when a step begins.
+func (l *workload) startCrowd(ctx context.Context, h *history, shared *typedClient) {
+	rarely := func(*rand.Rand) time.Duration { return l.world.Plan.Duration }
+	for range 3 {
+		for _, run := range []func(*user){shared.request, (*user).httpRequest, (*user).redisRequest, (*user).localRequest,
+			(*user).localRequest} {
+			u := l.newUser(h, "")
+			u.Go(ctx, rarely, func() { run(u) }, func() {})
+		}
 	}
 }
 

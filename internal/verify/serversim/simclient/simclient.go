@@ -50,7 +50,7 @@ func (c *Client) Go(ctx context.Context, pause func(*rand.Rand) time.Duration, r
 	c.world.Go(func() {
 		defer c.Disconnect()
 		// After its cluster has ended, a client makes some more requests, which must not harm the next one.
-		for left := 8; left > 0 && serversim.Sleep(ctx, pause(c.Random)); {
+		for left := 8; left > 0 && c.rest(ctx, pause(c.Random)); {
 			if c.cluster.Ended() {
 				left--
 			}
@@ -63,15 +63,40 @@ func (c *Client) Go(ctx context.Context, pause func(*rand.Rand) time.Duration, r
 	})
 }
 
+// rest waits for d, and reports whether ctx is still not done. Half of the rests end early if a step begins.
+func (c *Client) rest(ctx context.Context, d time.Duration) bool {
+	var rush <-chan struct{}
+	if c.Random.IntN(2) == 0 {
+		rush = c.world.Rush()
+	}
+
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-rush:
+	}
+	return ctx.Err() == nil
+}
+
 // Slot returns the slot of a random member.
 func (c *Client) Slot() int {
 	slots := c.cluster.Slots()
 	return slots[c.Random.IntN(len(slots))]
 }
 
-// Timeout draws the timeout of a request.
+// Timeout draws the timeout of a request. It may end within a commit, within a failover, or after both.
 func (c *Client) Timeout() time.Duration {
-	return [...]time.Duration{5, 100, 1000, 3000, 3000}[c.Random.IntN(5)] * time.Millisecond
+	switch c.Random.IntN(6) {
+	case 0:
+		return time.Millisecond + time.Duration(c.Random.Int64N(int64(2*c.world.CommitTime())+1))
+	case 1, 2:
+		return time.Duration(100+c.Random.IntN(900)) * time.Millisecond
+	case 3:
+		return time.Second
+	}
+	return 3 * time.Second
 }
 
 // WithTimeout returns the context of a request.

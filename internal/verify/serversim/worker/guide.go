@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"encoding/hex"
 	"math/rand/v2"
 	"sync"
 
@@ -16,6 +15,7 @@ type Guide struct {
 	mu       sync.Mutex
 	runs     int
 	branches []branch
+	places   map[branchID]int // in branches
 }
 
 type branch struct {
@@ -30,22 +30,24 @@ const warmUpRuns = 100
 
 // Note records the coverage of a run. A failed one is ignored, because its mutations would find the same bug.
 func (g *Guide) Note(run *runner.Run) {
-	bitmap, err := hex.DecodeString(run.Coverage)
-	if err != nil || run.Property != "" {
+	if run.Property != "" {
 		return
 	}
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.places == nil {
+		g.places = map[branchID]int{}
+	}
 	g.runs++
-	for i := range 8 * len(bitmap) {
-		if i == len(g.branches) {
+	for id := range takenBranches(run.Coverage) {
+		if _, seen := g.places[id]; !seen {
+			g.places[id] = len(g.branches)
 			g.branches = append(g.branches, branch{})
 		}
-		if bitmap[i/8]&(1<<(i%8)) != 0 {
-			g.branches[i].visits++
-			g.branches[i].latest = run.Plan.(*plan.Plan)
-		}
+		b := &g.branches[g.places[id]]
+		b.visits++
+		b.latest = run.Plan.(*plan.Plan)
 	}
 }
 
@@ -60,7 +62,7 @@ func (g *Guide) Draw(seed uint64) *plan.Plan {
 
 	var rarest *branch
 	for _, i := range rand.New(rand.NewPCG(seed, 2)).Perm(len(g.branches)) {
-		if b := &g.branches[i]; b.latest != nil && (rarest == nil || b.visits < rarest.visits) {
+		if b := &g.branches[i]; rarest == nil || b.visits < rarest.visits {
 			rarest = b
 		}
 	}

@@ -9,13 +9,13 @@ import (
 
 func TestGuideMutatesThePlanOfTheRarestBranch(t *testing.T) {
 	var g Guide
-	g.Note(&runner.Run{Plan: plan.NewGroups(1), Result: plan.Result{Coverage: "0102"}})
-	g.Note(&runner.Run{Plan: plan.New(1), Result: plan.Result{Coverage: "0104", Property: plan.NoLoss}})
+	g.Note(&runner.Run{Plan: plan.NewGroups(1), Result: plan.Result{Coverage: "a.go=0102"}})
+	g.Note(&runner.Run{Plan: plan.New(1), Result: plan.Result{Coverage: "a.go=0104", Property: plan.NoLoss}})
 	if g.Draw(2) != nil {
 		t.Error("the guide mutates before it knows what is rare")
 	}
 	for range warmUpRuns {
-		g.Note(&runner.Run{Plan: plan.New(1), Result: plan.Result{Coverage: "0100"}})
+		g.Note(&runner.Run{Plan: plan.New(1), Result: plan.Result{Coverage: "a.go=0100"}})
 	}
 
 	for seed := uint64(2); seed < 40; seed += 2 {

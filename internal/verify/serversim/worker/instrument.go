@@ -19,15 +19,15 @@ import (
 
 const probePackage = "github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 
-// covered lists the packages that are instrumented although they may have no limit.
-var covered = []string{
-	"client", "internal/journal/tailstore", "server/internal/datadir", "server/internal/fitness", "service",
-}
+// limitsByPackage returns the packages to instrument by their directory, each with its limits by the name of the constant.
+func limitsByPackage(root string) (map[string]map[string]plan.Limit, error) {
+	dirs, err := measuredPackages(root)
+	if err != nil {
+		return nil, err
+	}
 
-// limitsByPackage returns the limits by the directory of their package, and then by the name of their constant.
-func limitsByPackage() map[string]map[string]plan.Limit {
 	all := map[string]map[string]plan.Limit{}
-	for _, dir := range covered {
+	for _, dir := range dirs {
 		all[dir] = nil
 	}
 	for _, l := range plan.Limits {
@@ -37,7 +37,7 @@ func limitsByPackage() map[string]map[string]plan.Limit {
 		}
 		all[dir][constant] = l
 	}
-	return all
+	return all, nil
 }
 
 // instrument writes the copies to tmp, and returns replace together with them. A file that is replaced is copied from its
@@ -52,7 +52,11 @@ func instrument(root, tmp string, replace map[string]string) (map[string]string,
 		overlay[absolute] = replacement
 	}
 
-	for dir, limits := range limitsByPackage() {
+	packages, err := limitsByPackage(root)
+	if err != nil {
+		return nil, err
+	}
+	for dir, limits := range packages {
 		files, err := os.ReadDir(filepath.Join(root, dir))
 		if err != nil {
 			return nil, err
@@ -67,7 +71,7 @@ func instrument(root, tmp string, replace map[string]string) (map[string]string,
 			if err != nil {
 				return nil, err
 			}
-			source, err = rewrite(name, source, limits, fmt.Sprint("simtaken", i))
+			source, _, err = rewrite(dir+"/"+file.Name(), source, limits, fmt.Sprint("simtaken", i))
 			if err != nil {
 				return nil, err
 			}
@@ -84,7 +88,8 @@ func instrument(root, tmp string, replace map[string]string) (map[string]string,
 type rewriter struct {
 	limits   map[string]plan.Limit
 	taken    string // the name of the file's array of branches
-	branches int
+	start    token.Pos
+	branches []branchSite
 	edits    []edit
 }
 
@@ -94,20 +99,30 @@ type edit struct {
 	text     string
 }
 
-func rewrite(name string, source []byte, limits map[string]plan.Limit, taken string) ([]byte, error) {
+// A branchSite is the place of a branch in its file.
+type branchSite struct {
+	// offset is that of the brace or colon after which it begins.
+	offset  int
+	onError bool
+}
+
+// rewrite returns the instrumented source of a file, and its branches in the order of their flags. name is relative to the
+// module's root.
+func rewrite(name string, source []byte, limits map[string]plan.Limit, taken string) ([]byte, []branchSite, error) {
 	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
-	r := &rewriter{limits: limits, taken: taken}
+	r := &rewriter{limits: limits, taken: taken, start: file.FileStart}
 	r.insert(file.Name.End(), "; import simprobe %q", probePackage)
 	for _, d := range file.Decls {
 		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
 			ast.Inspect(f.Body, r.visit)
 		}
 	}
-	r.insert(file.FileEnd, "\nvar %s [%d]bool\nfunc init() { simprobe.Cover(%[1]s[:]) }\n", taken, r.branches)
+	r.insert(file.FileEnd, "\nvar %s [%d]bool\nfunc init() { simprobe.Cover(%q, %[1]s[:]) }\n",
+		taken, len(r.branches), name)
 
 	slices.SortStableFunc(r.edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
 	var out []byte
@@ -117,7 +132,7 @@ func rewrite(name string, source []byte, limits map[string]plan.Limit, taken str
 		out = append(out, e.text...)
 		done = e.to
 	}
-	return out, nil
+	return out, r.branches, nil
 }
 
 func (r *rewriter) insert(at token.Pos, format string, args ...any) {
@@ -127,9 +142,9 @@ func (r *rewriter) insert(at token.Pos, format string, args ...any) {
 func (r *rewriter) visit(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.IfStmt:
-		r.cover(n.Body.Lbrace)
+		r.cover(n.Body.Lbrace, n.Cond)
 	case *ast.CaseClause:
-		r.cover(n.Colon)
+		r.cover(n.Colon, n.List...)
 	case *ast.CommClause:
 		r.cover(n.Colon)
 
@@ -153,9 +168,9 @@ func (r *rewriter) visit(n ast.Node) bool {
 }
 
 // cover marks the branch that begins after a brace or a colon.
-func (r *rewriter) cover(opening token.Pos) {
-	r.insert(opening+1, " %s[%d] = true;", r.taken, r.branches)
-	r.branches++
+func (r *rewriter) cover(opening token.Pos, conditions ...ast.Expr) {
+	r.insert(opening+1, " %s[%d] = true;", r.taken, len(r.branches))
+	r.branches = append(r.branches, branchSite{int(opening - r.start), slices.ContainsFunc(conditions, testsForError)})
 }
 
 func (r *rewriter) lower(constant *ast.Ident) {

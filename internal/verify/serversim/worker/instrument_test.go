@@ -18,7 +18,7 @@ func TestRewrite(t *testing.T) {
 		`_ = T{most: x.most + most}`:      `_ = T{most: x.most + simprobe.Value[int64]("p.most", most)}`,
 		`const c = most; var a [most]int`: `const c = most; var a [most]int`,
 	} {
-		out, err := rewrite("p.go", []byte("package p\nfunc f() {\n"+statement+"\n}\n"), limits, "taken")
+		out, _, err := rewrite("p.go", []byte("package p\nfunc f() {\n"+statement+"\n}\n"), limits, "taken")
 		must(t, err)
 		if got := strings.Split(string(out), "\n")[2]; got != want {
 			t.Errorf("%s becomes\n%s, want\n%s", statement, got, want)
