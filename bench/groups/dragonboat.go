@@ -19,12 +19,24 @@ type dragonboatHost struct {
 	sessions []*client.Session // no-op sessions, by group
 }
 
-func startPebble(p place) (host, error) { return startDragonboat(p, nil) }
-func startTan(p place) (host, error)    { return startDragonboat(p, tan.Factory) }
+// startPebble uses the library's defaults: 16 instances of Pebble, and 16 workers.
+func startPebble(p place) (host, error) { return startDragonboat(p, config.ExpertConfig{}) }
 
-// startDragonboat uses the library's default log, Pebble, if log is nil. It chooses the smallest preset for memory, and leaves
-// quiescence off, which is the default.
-func startDragonboat(p place, log config.LogDBFactory) (host, error) {
+// startOnePebble lets all groups share one log and one worker, and thus their fsyncs.
+func startOnePebble(p place) (host, error) {
+	expert := config.GetDefaultExpertConfig()
+	expert.LogDB.Shards = 1
+	expert.Engine.ExecShards = 1
+	return startDragonboat(p, expert)
+}
+
+// startTan gives each group a log of its own. The library does not export tan's multiplexed mode.
+func startTan(p place) (host, error) {
+	return startDragonboat(p, config.ExpertConfig{LogDBFactory: tan.Factory})
+}
+
+// startDragonboat leaves quiescence off, which is the default.
+func startDragonboat(p place, expert config.ExpertConfig) (host, error) {
 	for _, name := range []string{"config", "dragonboat", "logdb", "pebblekv", "raft", "raftpb", "registry", "rsm", "server",
 		"settings", "tan", "transport"} {
 		logger.GetLogger(name).SetLevel(logger.CRITICAL)
@@ -33,9 +45,9 @@ func startDragonboat(p place, log config.LogDBFactory) (host, error) {
 	for i, a := range p.Addresses {
 		members[uint64(i+1)] = a
 	}
+	expert.FS = vfs.Wrap(vfs.Default, syncCounter{})
 	n, err := dragonboat.NewNodeHost(config.NodeHostConfig{NodeHostDir: p.Dir, RaftAddress: p.Addresses[p.Host],
-		RTTMillisecond: uint64(tick.Milliseconds()),
-		Expert:         config.ExpertConfig{LogDBFactory: log, LogDB: config.GetTinyMemLogDBConfig(), FS: vfs.Wrap(vfs.Default, syncCounter{})}})
+		RTTMillisecond: uint64(tick.Milliseconds()), Expert: expert})
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,11 @@ type host interface {
 }
 
 var libraries = map[string]func(place) (host, error){
-	"seaworthy": startSeaworthy, "server": startServer, "dragonboat": startPebble, "dragonboat-tan": startTan,
+	"seaworthy":          startSeaworthy,
+	"server":             startServer,
+	"dragonboat":         startPebble,
+	"dragonboat-one-log": startOnePebble,
+	"dragonboat-tan":     startTan,
 }
 
 // fsyncs counts those of this process.
