@@ -24,6 +24,8 @@ func (s hosted) View() hosting.View {
 
 func (s hosted) HasMet(id core.ReplicaID) bool { return s.dir.Identity().Met[id] != "" }
 
+func (s hosted) RecoveryIndex() core.Index { return s.dir.Identity().Recovery.Index }
+
 func (s hosted) LogID() logtail.Life {
 	life, _ := s.storage.Identity()
 	return life

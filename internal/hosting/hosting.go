@@ -36,6 +36,9 @@ type Replica interface {
 	View() View
 	// HasMet reports whether the replica knows that a member has run, and thus has votes to remember.
 	HasMet(id core.ReplicaID) bool
+	// RecoveryIndex returns where the latest recovery from the loss of quorum that the replica follows has continued the
+	// log, or zero.
+	RecoveryIndex() core.Index
 	// LogID returns the ID of the replica's log, which a copy of its directory shares.
 	LogID() logtail.Life
 	// Take takes over an inbound stream, unless the replica is busy or closed.

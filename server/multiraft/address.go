@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
@@ -49,6 +51,20 @@ func (h *Host) locateMembers(r *run) {
 	}
 }
 
+// movedTo reports whether the host that had an address has since had the peer address to. Another host may have the
+// first address now.
+func (h *Host) movedTo(address, to string) bool {
+	var seen []string
+	for at := peerOf(address); at != "" && !slices.Contains(seen, at); {
+		seen = append(seen, at)
+		at = h.catalog.Host(at).MovedTo
+		if at == to {
+			return true
+		}
+	}
+	return false
+}
+
 // greetTimeout is how long Start waits for the catalogs of the other hosts.
 const greetTimeout = time.Second
 
@@ -58,9 +74,14 @@ func (h *Host) greet() error {
 	h.noteHosts(before)
 	ctx, cancel := context.WithTimeout(h.context, greetTimeout)
 	defer cancel()
+
+	var checks sync.WaitGroup
+	checks.Go(func() { h.checkOwnAddress(ctx) })
+	checks.Go(func() { h.checkFormerAddress(ctx) })
 	each(h.otherHosts(), surveyMax, func(address string) {
 		_ = h.exchangeWith(ctx, address) // the groups must serve without it
 	})
+	checks.Wait()
 	if err := h.duplicate.Load(); err != nil {
 		return *err
 	}
@@ -77,25 +98,4 @@ func (h *Host) greet() error {
 	}
 	h.updateHost(h.address, func(*catalog.Host) {}) // the latest hosts are the last to be forgotten
 	return nil
-}
-
-// checkDuplicate stops this host's replicas if another process runs on a copy of its directory, so that each would vote
-// twice. A host that is still starting at a new address yields, and otherwise the one that was left behind by a move.
-func (h *Host) checkDuplicate(a *answer) {
-	if a.Directory != h.identity.ID || a.Process == h.process {
-		return
-	}
-	arriving := h.identity.Address != h.address && h.moved.Load() == h.identity.Moved
-	if !arriving && a.Moved <= h.moved.Load() {
-		return
-	}
-
-	err := refusef("%s and the directory of the host at %s are copies of each other, and only one may run. Start a new "+
-		"host on an empty directory, and move replicas to it", h.config.Dir, peerOf(a.Address))
-	h.duplicate.CompareAndSwap(nil, &err)
-	for _, g := range h.all() {
-		if g.runs() {
-			g.run.abort(err)
-		}
-	}
 }

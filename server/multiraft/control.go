@@ -173,11 +173,7 @@ func (h *Host) send(ctx context.Context, host string, r *request) (a answer, err
 		s, err = h.mux.Open(ctx, host, controlStream, requestPatience)
 	}
 	if err == nil {
-		defer s.Close()
-		defer context.AfterFunc(ctx, func() { _ = s.Close() })()
-		if err = json.NewEncoder(s).Encode(r); err == nil {
-			err = json.NewDecoder(io.LimitReader(s, answerBytesMax)).Decode(&a)
-		}
+		a, err = roundTrip(ctx, s, r)
 	}
 
 	if err != nil {
@@ -187,6 +183,17 @@ func (h *Host) send(ctx context.Context, host string, r *request) (a answer, err
 		return a, &remoteError{a.Error, a.Code}
 	}
 	return a, nil
+}
+
+// roundTrip sends a request on a stream, reads the answer, and closes the stream.
+func roundTrip(ctx context.Context, s *trunk.Stream, r *request) (a answer, err error) {
+	defer s.Close()
+	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
+	if err := json.NewEncoder(s).Encode(r); err != nil {
+		return answer{}, err
+	}
+	err = json.NewDecoder(io.LimitReader(s, answerBytesMax)).Decode(&a)
+	return a, err
 }
 
 func (h *Host) acceptRequest(s *trunk.Stream) trunk.Refusal {

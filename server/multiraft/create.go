@@ -122,6 +122,11 @@ func (h *Host) found(ctx context.Context, r request) error {
 // has completed a founding that is still in progress.
 func (h *Host) continueFounding(ctx context.Context, r request, replies []reply) (used bool, _ error) {
 	current, exists := h.current(r.Group, replies)
+	for _, i := range h.catalog.Group(r.Group).Claimants() {
+		if i.Cluster == r.Cluster {
+			current = i
+		}
+	}
 	established := anyGroup(replies, func(d description) bool { return d.Cluster == r.Cluster && r.establishes(d) })
 	switch {
 	case !exists && h.catalog.Group(r.Group).IsRemoved():
@@ -199,7 +204,11 @@ func (h *Host) checkFirstLife(r *request) error {
 
 // lateFounder returns the request that creates this host's replica, if it has missed the founding of a group, or nil.
 func (h *Host) lateFounder(name string) *request {
-	current, _ := h.catalog.Group(name).Current()
+	claimants := h.catalog.Group(name).Claimants()
+	if len(claimants) != 1 {
+		return nil
+	}
+	current := claimants[0]
 	id := core.ReplicaID(slices.Index(current.Founders, h.identity.ID) + 1)
 	c := &current.Committed
 	if h.group(name).State != "" || !c.Has(id) || current.Started&founderBit(id) != 0 {

@@ -84,6 +84,11 @@ func TestCopiedHostIsRefused(t *testing.T) {
 		original.image(clone)()
 		_, err := Start(clone.boot())
 		w.refused(err, server.ErrDirectory)
+
+		sameAddress := clone.boot()
+		sameAddress.Address = original.address
+		_, err = Start(sameAddress)
+		w.refused(err, server.ErrDirectory)
 		w.counts(original, name, 1)
 
 		// While the original is down, the copy is a host that has moved.

@@ -82,8 +82,8 @@ func (d *drain) pass(ctx context.Context) error {
 func (d *drain) unreachable(ctx context.Context, found map[string]*placement) map[string]error {
 	errs := map[string]error{}
 	for name, i := range d.host.catalog.Live() {
-		if hosts := addresses(&i.Committed); found[name] == nil && hasHost(hosts, d.from) {
-			errs[name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove the group", hosts)
+		if p := newPlacement(&i); found[name] == nil && d.addressIn(p) != "" {
+			errs[name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove the group", p.hosts)
 		}
 	}
 	if len(errs) > 0 { // a v0.3.0 host mentions a removal only if it is asked for the name
@@ -96,26 +96,48 @@ func (d *drain) unreachable(ctx context.Context, found map[string]*placement) ma
 func (d *drain) advance(ctx context.Context, found map[string]*placement, replies []reply) map[string]error {
 	load, silent := d.targets(replies)
 	var names []string
+	sources := map[string]string{}
 	targets := map[string]string{}
 	errs := map[string]error{}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		if _, over := d.finished[name]; over || !hasHost(found[name].hosts, d.from) {
-			continue
-		}
-		targets[name], errs[name] = d.chooseTarget(name, found[name], load, silent)
-		if errs[name] == nil {
-			names = append(names, name)
+		p := found[name]
+		from := d.addressIn(p)
+		_, over := d.finished[name]
+		switch {
+		case over:
+		case from != "":
+			sources[name] = from
+			targets[name], errs[name] = d.chooseTarget(name, p, from, load, silent)
+			if errs[name] == nil {
+				names = append(names, name)
+			}
+		case !p.membersKnown && replyOf(replies, d.from).err != nil:
+			errs[name] = fmt.Errorf("its members are unknown, because none of its replicas on %q runs; Resume one", p.holders)
 		}
 	}
 
 	var mu sync.Mutex
 	each(names, drainingMax, func(name string) {
-		err := d.host.requestMove(ctx, name, found[name], d.from, targets[name])
+		err := d.host.requestMove(ctx, name, found[name], sources[name], targets[name])
 		mu.Lock()
 		defer mu.Unlock()
 		errs[name] = err
 	})
 	return errs
+}
+
+// addressIn returns the address under which a group lists the host, or "". That is an earlier one if the host has changed
+// its address, and its replica has not run since.
+func (d *drain) addressIn(p *placement) string {
+	if hasHost(p.hosts, d.from) {
+		return d.from
+	}
+	for _, m := range p.committed.Members {
+		if !d.rebuilds && !p.located[m.ID] && !p.committed.Promotes(m.ID) && d.host.movedTo(m.Address, d.from) {
+			return peerOf(m.Address)
+		}
+	}
+	return ""
 }
 
 // targets returns the load of each possible target that has answered a survey, and the hosts that have not.
@@ -139,15 +161,16 @@ func (d *drain) targets(replies []reply) (load map[string]int, silent []string) 
 	return load, silent
 }
 
-// chooseTarget returns where a group moves, and adds it to that host's load.
-func (d *drain) chooseTarget(name string, p *placement, load map[string]int, silent []string) (best string, _ error) {
+// chooseTarget returns where a group's member at the address from moves, and adds it to that host's load.
+func (d *drain) chooseTarget(name string, p *placement, from string, load map[string]int, silent []string) (string, error) {
 	c := &p.committed
 	if !d.rebuilds && c.IsJoint() {
 		return "", errors.New("its membership is changing, which needs a majority of both the old and the new voters")
 	}
 
-	own := isPlanned(c, membersAt(c, d.from)...)
-	replaced := own && slices.ContainsFunc(membersAt(c, d.from), c.Votes)
+	own := isPlanned(c, membersAt(c, from)...)
+	replaced := own && slices.ContainsFunc(membersAt(c, from), c.Votes)
+	best := ""
 	for _, host := range slices.Sorted(maps.Keys(load)) {
 		if d.rebuilds || replaced && slices.ContainsFunc(membersAt(c, host), c.Promotes) { // an earlier pass has chosen it
 			return host, nil

@@ -22,7 +22,17 @@ func (h *Host) isObsolete(g *group) bool {
 		return false
 	}
 	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
-	return h.verdict(g) != catalog.Serve || known.Committed.Retired(g.ID)
+	return h.verdict(g) != catalog.Serve || known.Committed.Retired(g.ID) || h.isLeftBehind(g, &known)
+}
+
+// isLeftBehind reports whether a replica belongs to the history that a Rescue has abandoned. That history may have gone on
+// to add members, whose IDs the rescued one has not retired, or has given to other hosts.
+func (h *Host) isLeftBehind(g *group, known *catalog.Incarnation) bool {
+	if known.Rescued == 0 || known.Committed.Index < known.Rescued || g.voters().Committed >= known.Rescued {
+		return false
+	}
+	address := known.Committed.Member(g.ID).Address
+	return peerOf(address) != h.address && !h.movedTo(address, h.address)
 }
 
 // enforce begins to give up a replica if it is obsolete. It does not block.
@@ -47,12 +57,14 @@ func (h *Host) eraseIfObsolete(g *group) error {
 
 	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
 	c := &known.Committed
+	fenced := h.isLeftBehind(g, &known) || h.hasForked(g, c)
 	g.Voters = g.Voters.merge(votersOf(c, c))
-	return h.erase(g, stateLeft, h.hasForked(g, c), addresses(c))
+	g.ID = min(g.ID, c.HighestID()) // the rescued history may still give a higher one to this host
+	return h.erase(g, stateLeft, fenced, addresses(c))
 }
 
 // hasForked reports whether a replica that a committed membership has removed belongs to a quorum that knows nothing of
-// that. This happens after a Rescue behind a partition, and after a second founding.
+// that. This happens after a second founding, and after a Rescue on a v0.3.0 host.
 func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
 	if !g.runs() {
 		return false

@@ -134,6 +134,13 @@ func (h *Host) observe(d description) {
 	h.note(d.Name, all...)
 }
 
+// observeRescue adds the recovery that a replica has made while it started, or follows.
+func (h *Host) observeRescue(g *group) {
+	if at := g.run.seat.Replica.RecoveryIndex(); at != 0 {
+		h.note(g.name, catalog.Incarnation{Cluster: g.Cluster, Origin: g.Origin, Rescued: at})
+	}
+}
+
 // factsOf returns what the catalog has on some names.
 func (h *Host) factsOf(names ...string) (f catalog.Facts) {
 	for _, name := range names {

@@ -380,10 +380,17 @@ func (n *node) image(to *node) (restore func()) {
 }
 
 // isolate cuts a node off from the others.
-func (w *world) isolate(n *node) (heal func()) {
+func (w *world) isolate(n *node) (heal func()) { return w.split(n) }
+
+// split cuts some nodes off from the others.
+func (w *world) split(side ...*node) (heal func()) {
 	var cuts []func()
-	for _, other := range w.nodes {
-		cuts = append(cuts, w.network.Cut(n.site, other.site), w.network.Cut(other.site, n.site))
+	for _, n := range side {
+		for _, other := range w.nodes {
+			if !slices.Contains(side, other) {
+				cuts = append(cuts, w.network.Cut(n.site, other.site), w.network.Cut(other.site, n.site))
+			}
+		}
 	}
 	return func() {
 		for _, end := range cuts {

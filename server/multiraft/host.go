@@ -173,6 +173,8 @@ type Host struct {
 	configuring map[string]time.Time     // when each call of Config.Configure that is in progress began
 	fenced      []trash.Item             // as of the last listTrash
 	busy        map[string]chan struct{} // the groups that an operation holds; closed when it ends
+
+	failedRestores []string // the latest GroupsMax names
 }
 
 // syncingMax is the number of replicas that start or close at once. Each waits for several fsyncs.

@@ -78,6 +78,10 @@ func (h *Host) advanceMove(ctx context.Context, r *request) error {
 		if !g.runs() || g.Cluster != r.Cluster {
 			return fmt.Errorf("%s no longer runs group %q", h.address, r.Group)
 		}
+		if len(g.pendingVoters(g.run.seat.Replica.View().Latest)) > 0 { // they would be forgotten with this replica
+			return fmt.Errorf("the restore of group %q has yet to add its voters: %v", r.Group, h.grow(ctx, r.Group, r.Cluster))
+		}
+
 		err := h.stepMove(ctx, g.run, r.From, r.To, first)
 		if err != errMoving || time.Now().After(end) || !sleep(ctx, retryInterval) {
 			return err

@@ -15,53 +15,94 @@ type placement struct {
 	cluster   core.ClusterID
 	origin    catalog.Origin
 	committed core.Configuration // the latest
-	hosts     []string           // the addresses of its members
+	hosts     []string           // the addresses of its members, as far as they are known
 	holders   []string           // the hosts that have a replica
 	runners   []string           // those whose replicas run and know a leader, the leader's first
+
+	located      map[core.ReplicaID]bool // the replicas that were found at their addresses in committed
+	membersKnown bool
 }
 
-// placements merges the replies to a survey. It leaves out the incarnations that were removed or fenced.
+// placements merges the replies to a survey. It leaves out the incarnations that were removed or fenced. Of several that
+// claim a name, it prefers one with a leader.
 func (h *Host) placements(replies []reply) map[string]*placement {
-	all := map[string]*placement{}
+	type key struct {
+		name    string
+		cluster core.ClusterID
+	}
+	found := map[key]*placement{}
+	var order []key
 	for _, r := range replies {
 		for _, d := range r.Groups {
 			known := h.catalog.Group(d.Name)
 			if !d.hasReplica() || checkName(d.Name) != nil || d.Cluster == 0 || known.Judge(d.Cluster, d.Origin) != catalog.Serve {
 				continue
 			}
-			// The catalog lacks a group none of whose replicas has run since v0.3.0, or at all.
-			current, ok := known.Current()
-			if !ok {
-				current = catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin}
+			k := key{d.Name, d.Cluster}
+			if found[k] == nil {
+				// The catalog lacks a group none of whose replicas has run since v0.3.0, or at all.
+				i, ok := known.Find(d.Cluster)
+				if _, taken := known.Current(); !ok && taken {
+					continue
+				}
+				if !ok {
+					i.Origin = d.Origin
+				}
+				found[k] = newPlacement(&i)
+				order = append(order, k)
 			}
-			p := cmp.Or(all[d.Name], &placement{cluster: current.Cluster, origin: current.Origin, committed: current.Committed})
-			if p.cluster == d.Cluster {
-				all[d.Name] = p
-				p.add(&r, &d)
-			}
+			found[k].add(&r, &d)
+		}
+	}
+
+	all := map[string]*placement{}
+	for _, k := range order {
+		p, rival := found[k], all[k.name]
+		current, _ := h.catalog.Group(k.name).Current()
+		if rival == nil || p.isLed() && !rival.isLed() || p.isLed() == rival.isLed() && p.cluster == current.Cluster {
+			all[k.name] = p
 		}
 	}
 	return all
 }
 
+func newPlacement(i *catalog.Incarnation) *placement {
+	hosts := addresses(&i.Committed)
+	return &placement{cluster: i.Cluster, origin: i.Origin, committed: i.Committed, hosts: hosts, membersKnown: len(hosts) > 0,
+		located: map[core.ReplicaID]bool{}}
+}
+
 func (p *placement) add(r *reply, d *description) {
 	p.holders = append(p.holders, r.Address)
+	if peerOf(p.committed.Member(d.ID).Address) == r.host {
+		p.located[d.ID] = true
+	}
 	if d.Leader == d.ID {
 		p.runners = slices.Insert(p.runners, 0, r.host)
 	} else if d.Leader != 0 {
 		p.runners = append(p.runners, r.host)
 	}
 
-	p.hosts = addresses(&p.committed)
-	if len(p.hosts) == 0 {
-		p.hosts = p.holders
+	if len(p.committed.Members) == 0 { // the records have to stand in
+		p.hosts = union(p.hosts, append(slices.Clone(d.Hosts), r.Address))
+		p.membersKnown = p.membersKnown || len(d.Hosts) > 0
 	}
 }
 
-// current returns the incarnation that has a name, after a survey of that name.
+func (p *placement) isLed() bool { return len(p.runners) > 0 }
+
+// current returns the incarnation that has a name, after a survey of that name. Of several that claim it, current returns
+// that of this host's replica, or else that of the placement.
 func (h *Host) current(name string, replies []reply) (catalog.Incarnation, bool) {
-	if current, ok := h.catalog.Group(name).Current(); ok {
-		return current, true
+	if claimants := h.catalog.Group(name).Claimants(); len(claimants) > 0 {
+		var preferred core.ClusterID
+		if g := h.group(name); g.hasReplica() {
+			preferred = g.Cluster
+		} else if len(claimants) > 1 {
+			preferred = cmp.Or(h.placements(replies)[name], new(placement)).cluster
+		}
+		at := slices.IndexFunc(claimants, func(i catalog.Incarnation) bool { return i.Cluster == preferred })
+		return claimants[max(at, 0)], true
 	}
 	if p := h.placements(replies)[name]; p != nil {
 		return catalog.Incarnation{Cluster: p.cluster, Origin: p.origin}, true

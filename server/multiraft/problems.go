@@ -17,6 +17,7 @@ import (
 // The values of Problem.Kind.
 const (
 	problemFenced         = "fenced"
+	problemContested      = "contested"
 	problemFailed         = "failed"
 	problemLost           = "lost"
 	problemStopped        = "stopped"
@@ -32,8 +33,9 @@ const (
 )
 
 // problemKinds has the most serious kind first.
-var problemKinds = []string{problemFailed, problemLost, problemStopped, problemStalled, problemDiverged, problemDiskFull,
-	problemUnreachable, problemNoLeader, problemRefusingWrites, problemMemberDown, problemDegraded, problemFenced, problemRefused}
+var problemKinds = []string{problemContested, problemFailed, problemLost, problemStopped, problemStalled, problemDiverged,
+	problemDiskFull, problemUnreachable, problemNoLeader, problemRefusingWrites, problemMemberDown, problemDegraded,
+	problemFenced, problemRefused}
 
 const rebuildAdvice = "rebuild it with Move or Drain from this host to itself"
 
@@ -127,7 +129,11 @@ func (h *Host) otherProblems() (all []Problem) {
 	}
 	for name, i := range h.catalog.Live() {
 		hosts := addresses(&i.Committed)
+		claimants := h.catalog.Group(name).Claimants()
 		switch {
+		case len(claimants) > 1:
+			add(name, problemContested, "v0.3.0 has left several groups of this name, such as those on %q and on %q. Call "+
+				"Remove on a host of the one to give up", addresses(&claimants[0].Committed), addresses(&claimants[1].Committed))
 		case h.lacksReplica(name, &i) && i.Elected:
 			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group", rebuildAdvice)
 		case h.group(name).run == nil && len(hosts) > 0 &&

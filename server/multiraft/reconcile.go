@@ -152,11 +152,11 @@ func (h *Host) recordMembers(g group) error {
 	return nil
 }
 
-// review asks the other hosts about the replicas that have lost their groups, and about those that this host lacks. The answers
-// go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
+// review asks the other hosts about the replicas that have lost their groups, those that this host lacks, and contested names.
+// The answers go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
 func (h *Host) review(names []string) {
 	for name, i := range h.catalog.Live() {
-		if h.lacksReplica(name, &i) {
+		if h.lacksReplica(name, &i) || len(h.catalog.Group(name).Claimants()) > 1 {
 			names = append(names, name)
 		}
 	}

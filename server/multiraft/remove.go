@@ -18,7 +18,8 @@ import (
 // changes nothing, if it reaches none of the group's hosts, unless [Host.Drain] was called for each of them.
 //
 // Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then, or
-// has only a fenced replica under the name, the error is [ErrExists], and nothing is removed.
+// has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports the name as
+// "contested", Remove ends the group that has a replica on this host.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -32,6 +33,9 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		return ctx.Err()
 	}
 	cluster, err := h.chooseRemoval(before, replies)
+	if errors.Is(err, ErrNoReplica) && h.isUnusedAfterRestore(ctx, name) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -81,7 +85,11 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (core.Cluste
 		return 0, fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
 	}
 
-	if h.group(name).Cluster != current.Cluster {
+	own := h.group(name)
+	if len(h.catalog.Group(name).Claimants()) > 1 && (!own.hasReplica() || own.Cluster != current.Cluster) {
+		return 0, fmt.Errorf("%w: several groups claim the name %q; call Remove on a host of the one to give up", ErrExists, name)
+	}
+	if own.Cluster != current.Cluster {
 		for _, item := range h.alarms() {
 			if item.Group == name {
 				return 0, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove the group that "+

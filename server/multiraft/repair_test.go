@@ -247,3 +247,55 @@ func TestReinstalledHostListensBeforeItActs(t *testing.T) {
 		w.counts(c, name, 1)
 	})
 }
+
+func TestRescueFencesMembersThatTheOtherSideHasAdded(t *testing.T) {
+	for _, reused := range []bool{false, true} {
+		simulate(t, 6, func(w *world) {
+			a, b, d, e, f := w.nodes[0], w.nodes[1], w.nodes[3], w.nodes[4], w.nodes[5]
+			name := w.create(1, 0, 1, 2)[0]
+			w.counts(a, name, 1)
+			w.introduce()
+			heal := w.split(a, f)
+			w.must(a.Stop(w.ctx(), name))
+			_, err := server.Rescue(a.dataDir(name), nil)
+			w.must(err)
+			w.must(a.Resume(w.ctx(), name))
+			rescued := a
+			if reused { // both sides then have a replica 4
+				w.must(a.Move(w.ctx(), name, a.address, f.address))
+				rescued = f
+			}
+			w.must(b.Move(w.ctx(), name, a.address, d.address))
+			w.must(b.Move(w.ctx(), name, w.nodes[2].address, e.address))
+			w.add(b, name)
+
+			heal()
+			for _, n := range []*node{b, d, e} {
+				w.reports(n, name, problemFenced)
+				w.empty(n)
+			}
+			w.counts(rescued, name, 1)
+			w.must(rescued.Move(w.ctx(), name, rescued.address, e.address))
+			w.counts(e, name, 1)
+		})
+	}
+}
+
+func TestDrainFindsAReplicaUnderAnEarlierAddress(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(c, name, 1)
+		w.must(c.Stop(w.ctx(), name))
+		for range 2 {
+			c.stop()
+			c.address = "new" + c.address
+			c.start()
+			time.Sleep(5 * time.Second)
+		}
+		c.stop()
+
+		w.must(a.Drain(w.ctx(), c.address, w.nodes[3].address))
+		w.placed(name, 0, 1, 3)
+	})
+}

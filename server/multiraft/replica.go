@@ -305,6 +305,7 @@ func (h *Host) launch(g *group, c *server.Config, running record) (err error) {
 	g.err, g.retired = nil, false
 	h.publish(g)
 	h.observe(g.describe())
+	h.observeRescue(g)
 	h.enforce(*g)
 	h.locateMembers(r)
 	close(started)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -50,8 +51,10 @@ type restoration struct {
 	replaces bool
 
 	cluster  core.ClusterID // of the new incarnation
-	previous core.ClusterID // the incarnation that had the name at the first survey, or zero
-	survey   []reply        // the latest
+	began    time.Time
+	known    catalog.Group  // what this host knew of the name at the call
+	previous core.ClusterID // the incarnation that had the name at the call, or zero
+	survey   []reply        // the latest of a settled host
 	others   []string       // the hosts but this one, as in their Config.Address
 }
 
@@ -66,10 +69,16 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 
 	// The group must not mix with the one that made the backup, nor with another restore of it.
 	r.cluster = core.ClusterID(rand.Uint64() | 1)
+	r.began = time.Now()
+	r.known = h.catalog.Group(r.name)
 	if err := h.retry(ctx, r.prepare); err != nil {
 		return err
 	}
 	if err := h.await(ctx, func() error { return r.begin(ctx, backup) }); err != nil {
+		h.noteFailedRestore(r.name)
+		if err == ctx.Err() {
+			return fmt.Errorf("multiraft: group %q may or may not have been restored: %w", r.name, err)
+		}
 		return err
 	}
 
@@ -84,19 +93,44 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 	if err := h.retry(ctx, func(ctx context.Context) error { return h.grow(ctx, r.name, r.cluster) }); err != nil {
 		return fmt.Errorf("multiraft: group %q was restored, but does not have all its voters: %w", r.name, err)
 	}
+	if g := h.group(r.name); g.runs() && len(g.run.seat.Replica.View().Latest.Voters) < len(r.hosts) {
+		return fmt.Errorf("%w: group %q was restored, but another call has changed its voters", ErrInvalid, r.name)
+	}
 	return nil
+}
+
+// noteFailedRestore serves programs that call Remove after a failed Restore, as v0.3.0 required.
+func (h *Host) noteFailedRestore(name string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failedRestores = append(h.failedRestores[max(len(h.failedRestores)+1-GroupsMax, 0):], name)
+}
+
+// isUnusedAfterRestore reports whether a restore on this host has failed, and no group is known to have had its name.
+func (h *Host) isUnusedAfterRestore(ctx context.Context, name string) bool {
+	unlock, err := h.acquire(ctx, name) // a restore whose caller has given up may still be installing its replica
+	if err != nil {
+		return false
+	}
+	defer unlock()
+	if len(h.catalog.Group(name).Incarnations) > 0 {
+		return false
+	}
+
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return slices.Contains(h.failedRestores, name)
 }
 
 // prepare checks that the name is available, and that each host can take a replica.
 func (r *restoration) prepare(ctx context.Context) error {
 	h := r.host
 	survey := h.survey(ctx, []string{r.name}, r.hosts)
+	if r.survey == nil && r.previous == 0 {
+		r.previous = r.predecessor(survey)
+	}
 	if err := checkSettled(r.hosts, survey); err != nil {
 		return err
-	}
-	if r.survey == nil {
-		current, _ := h.current(r.name, survey)
-		r.previous = current.Cluster
 	}
 	r.survey = survey
 	if err := r.checkName(r.survey); err != nil {
@@ -119,6 +153,15 @@ func (r *restoration) prepare(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// predecessor returns the incarnation that has the name, unless a concurrent call has begun it.
+func (r *restoration) predecessor(survey []reply) core.ClusterID {
+	current, _ := r.host.current(r.name, survey)
+	if _, knew := r.known.Find(current.Cluster); !knew && current.Began > r.began.UnixMicro() {
+		return 0
+	}
+	return current.Cluster
 }
 
 func (r *restoration) checkName(replies []reply) error {
@@ -279,7 +322,7 @@ func (h *Host) grow(ctx context.Context, name string, cluster core.ClusterID) er
 	switch {
 	case g.Cluster != cluster || h.verdict(&g) != catalog.Serve:
 		return fmt.Errorf("%w: %q, during its restore", ErrRemoved, name)
-	case g.State == stateLeft: // it has been moved meanwhile
+	case g.State == stateLeft: // it has been moved, which waits for the other voters
 		return nil
 	case !g.runs():
 		return fmt.Errorf("group %q: %w", name, g.whyNotRunning())
@@ -290,11 +333,7 @@ func (h *Host) grow(ctx context.Context, name string, cluster core.ClusterID) er
 
 	v := g.run.seat.Replica.View()
 	c := v.Latest
-	if c.HighestID() == 1 && len(g.Grow) > 0 {
-		var operations []core.Operation
-		for _, m := range numbered(g.Grow) {
-			operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: 1 + m.ID, Address: m.Address})
-		}
+	if operations := g.pendingVoters(c); len(operations) > 0 {
 		return g.run.change(ctx, c, operations...)
 	}
 
@@ -322,4 +361,16 @@ func (h *Host) grow(ctx context.Context, name string, cluster core.ClusterID) er
 		g.Grow = nil
 		return h.recordMembers(g)
 	})
+}
+
+// pendingVoters returns the operations that add the other voters of a restored group, unless its membership c plans them.
+// Until then, only the record of the first replica knows of them.
+func (g *group) pendingVoters(c *core.Configuration) (operations []core.Operation) {
+	if c.HighestID() != 1 {
+		return nil
+	}
+	for _, m := range numbered(g.Grow) {
+		operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: 1 + m.ID, Address: m.Address})
+	}
+	return operations
 }

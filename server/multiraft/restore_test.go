@@ -213,3 +213,57 @@ func TestInterruptedRestoreIsReportedAndContinues(t *testing.T) {
 		w.placed("g", 0, 1)
 	})
 }
+
+func TestMoveKeepsTheVotersOfARestore(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, d := w.nodes[0], w.nodes[3]
+		backup := w.backup(d, w.create(1, 3)[0])
+		w.introduce()
+		ctx, cancel := context.WithCancel(w.ctx())
+		defer cancel()
+		w.configure = func(*node, string, *server.Config) error {
+			cancel()
+			return nil
+		}
+
+		w.mentions(a.Restore(ctx, "g", bytes.NewReader(backup), w.addresses(0, 1, 2)...), "may or may not")
+		w.await("it has started", func() bool { return slices.Contains(a.Groups(), "g") })
+		a.crash()
+		a.start()
+		w.must(a.Drain(w.ctx(), a.address, d.address))
+		w.placed("g", 1, 2, 3)
+	})
+}
+
+func TestOvertakenReplaceSparesTheOtherGroup(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		slow, fast := w.nodes[0], w.nodes[1]
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			c.Tick = 5 * time.Millisecond
+			return nil
+		}
+		name := w.create(1, 1)[0]
+		backup := w.backup(fast, name)
+		w.introduce()
+		slow.stop()
+		slow.start() // so its call waits for a second
+
+		result := make(chan error)
+		go func() { result <- slow.Replace(w.ctx(), name, bytes.NewReader(backup), slow.address) }()
+		time.Sleep(10 * time.Millisecond)
+		w.must(fast.Replace(w.ctx(), name, bytes.NewReader(backup), fast.address))
+		w.add(fast, name)
+		w.refused(<-result, ErrExists)
+		w.counts(fast, name, 2)
+	})
+}
+
+func TestRemoveSucceedsAfterAFailedRestore(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		w.refused(n.Remove(w.ctx(), "g"), ErrNoReplica)
+		w.mentions(n.Restore(w.ctx(), "g", bytes.NewReader([]byte("text")), n.address), "backup")
+		w.must(n.Remove(w.ctx(), "g"))
+		w.must(n.Create(w.ctx(), "g", n.address))
+	})
+}

@@ -51,6 +51,7 @@ type Problem struct {
 	//   - "lost": this host is a voter, and has no replica.
 	//   - "unreachable": none of the group's hosts answers.
 	//   - "fenced": another history has taken the name, and this host keeps the files of the old one.
+	//   - "contested": v0.3.0 has left several groups of this name, and nothing tells which one is obsolete.
 	//   - "refused": Dir/groups has a directory that the host does not take in.
 	Kind string `json:"kind"`
 	// Detail gives the cause and the remedy.

@@ -23,6 +23,8 @@ type Incarnation struct {
 	Elected bool   `json:"elected,omitempty"`
 	// Committed is the latest membership that is known to be committed.
 	Committed core.Configuration `json:"committed,omitzero"`
+	// Rescued is the index at which the latest recovery from the loss of quorum has continued the log, or zero.
+	Rescued core.Index `json:"rescued,omitempty"`
 }
 
 // Origin is how an incarnation began. v0.3.0 records only Adopted.
@@ -52,7 +54,7 @@ const (
 type Verdict uint8
 
 const (
-	// Serve means that the incarnation has the name.
+	// Serve means that the incarnation has the name, or may have it; see Group.Claimants.
 	Serve Verdict = iota
 	// Remove means that the replica is obsolete.
 	Remove
@@ -70,14 +72,23 @@ func (g Group) Find(cluster core.ClusterID) (Incarnation, bool) {
 	return Incarnation{Cluster: cluster}, false
 }
 
-// Current returns the incarnation that has the name, if there is one.
+// Current returns the incarnation that has the name, if there is one, or the first of several Claimants.
 func (g Group) Current() (Incarnation, bool) {
-	for _, i := range g.Incarnations {
-		if g.Judge(i.Cluster, i.Origin) == Serve {
-			return i, true
-		}
+	if all := g.Claimants(); len(all) > 0 {
+		return all[0], true
 	}
 	return Incarnation{}, false
+}
+
+// Claimants returns the incarnations that may serve. There are several only if v0.3.0 has begun one of them without a date,
+// and nothing else orders them. Either might then be the one that clients use, so an operator has to decide.
+func (g Group) Claimants() (all []Incarnation) {
+	for _, i := range g.Incarnations {
+		if g.Judge(i.Cluster, i.Origin) == Serve {
+			all = append(all, i)
+		}
+	}
+	return all
 }
 
 // IsRemoved reports whether the name has had a group, and has none now.
@@ -98,7 +109,7 @@ func (g Group) Judge(cluster core.ClusterID, origin Origin) Verdict {
 		if other.Cluster == cluster {
 			continue
 		}
-		if other.succeeds(i.Origin) || other.Fate == Live && (i.Fate == Ending || compare(other, i) > 0) {
+		if other.succeeds(i.Origin) || other.Fate == Live && (i.Fate == Ending || outranks(other, i)) {
 			return Fence
 		}
 	}
@@ -140,7 +151,13 @@ func (o Origin) succeeds(earlier Origin) bool {
 	return o.Restored && o.Began > earlier.Began && earlier.rank() != rankUndated
 }
 
-// compare is positive if a outranks b.
+// outranks reports whether a is known to take the name from b.
+func outranks(a, b Incarnation) bool {
+	ordered := a.Restored || a.Began != 0 && b.Began != 0
+	return ordered && compare(a, b) > 0
+}
+
+// compare is positive if a comes before b in a Group.
 func compare(a, b Incarnation) int {
 	age := cmp.Compare(b.Began, a.Began)
 	if a.Restored {
@@ -166,6 +183,7 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 	i.Fate = max(i.Fate, other.Fate)
 	i.Started |= other.Started
 	i.Elected = i.Elected || other.Elected
+	i.Rescued = max(i.Rescued, other.Rescued)
 	if len(other.Committed.Voters) > 0 && (len(i.Committed.Voters) == 0 || other.Committed.Index > i.Committed.Index) {
 		i.Committed = other.Committed
 	}

@@ -119,6 +119,32 @@ func (m *Mux) Open(ctx context.Context, address, name string, patience time.Dura
 	}
 }
 
+// OpenOnce opens a stream in a trunk of its own, which is dialed once and is not among the Links. After a success, the
+// caller must call hangUp to close that trunk.
+func (m *Mux) OpenOnce(ctx context.Context, address, name string) (s *Stream, hangUp func(), _ error) {
+	c, err := m.config.Dial(ctx, address)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	t, err := m.greet(c, true)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = m.serve(t) })
+	hangUp = func() {
+		t.fail(net.ErrClosed)
+		serving.Wait()
+	}
+	if s, err = t.open(ctx, name); err != nil {
+		hangUp()
+		return nil, nil, err
+	}
+	return s, hangUp, nil
+}
+
 // want has a host dialed, and returns its current state.
 func (m *Mux) want(address string) (peer, error) {
 	m.mu.Lock()
