@@ -2,11 +2,16 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
 func withoutTrailingLog(c *Config) {
@@ -44,6 +49,18 @@ func TestSoleVoterKeepsItsLogWithoutItsSnapshot(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.start(1, foundedBy(1), smallSegments, withoutTrailingLog)
+		l.writeAroundSnapshot()
+		l.stop(1)
+
+		l.withTruncatedSnapshot(func() { l.mustRefuse("Put an intact copy back") })
+		l.mustHaveBothIncrements()
+	})
+}
+
+func TestSoleVoterWithItsWholeLogStillNeedsItsSnapshot(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.start(1, foundedBy(1), smallSegments)
 		l.writeAroundSnapshot()
 		l.stop(1)
 
@@ -91,5 +108,76 @@ func TestDamagedRestoreDoesNotStartEmpty(t *testing.T) {
 		restored := func(c *Config) { c.Cluster = 2 }
 		l.withTruncatedSnapshot(func() { l.mustRefuse("Put an intact copy back", restored) })
 		l.mustHaveBothIncrements(restored)
+	})
+}
+
+func TestSoleVoterKeepsItsLogWithoutASegment(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.start(1, foundedBy(1), smallSegments)
+		l.play(strings.Repeat("w", 20) + "d")
+		segments := l.glob("1/log/log-0*")
+		if len(segments) < 3 {
+			l.t.Fatalf("the log has only the segments %v", segments)
+		}
+
+		for _, segment := range segments[:3] {
+			l.must(os.Rename(segment, l.path("away")))
+			l.mustRefuse(filepath.Base(segment))
+			if err := Refetch(l.dirOf(1)); !errors.Is(err, ErrDirectory) {
+				l.t.Errorf("Refetch returns %v", err)
+			}
+			l.must(os.Rename(l.path("away"), segment))
+		}
+		s := l.start(1)
+		l.play("w")
+		if got := l.get(s, "n"); got != "21" {
+			l.t.Errorf("after 21 increments, n is %q", got)
+		}
+		l.stop(1)
+
+		// If the segment is gone for good, a recovery keeps the entries before it.
+		l.must(os.Remove(segments[1]))
+		_, err := Rescue(l.dirOf(1), nil)
+		l.must(err)
+		l.start(1)
+		l.play("w")
+	})
+}
+
+func TestFirstVoterRefetchesTheSegmentThatAddedTheOthers(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), smallSegments)
+		l.play("ww")
+		for _, m := range founders(2, 3) {
+			l.start(m.ID, smallSegments, func(c *Config) { c.Founding = nil })
+			err := s.Change(l.t.Context(), core.Change{Operations: []core.Operation{
+				{Kind: confchange.AddVoter, ID: m.ID, Address: m.Address}}})
+			l.must(err)
+			time.Sleep(time.Second)
+		}
+		l.stop(1)
+
+		l.must(os.Remove(l.glob("1/log/log-0*")[0]))
+		l.mustHaveBothIncrements()
+	})
+}
+
+func TestInterruptedForkIsNotALostSegment(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.start(1, foundedBy(1), smallSegments)
+		l.play("wwd")
+		_, err := Rescue(l.dirOf(1), nil)
+		l.must(err)
+		l.copyDir("1", "planned")
+		l.start(1)
+		l.stop(1)
+
+		// Of the fork, only the term and the commit index have reached the disk.
+		l.copyOver("1/log/vote-*", "planned/log")
+		l.swap("1", "planned")
+		l.mustHaveBothIncrements()
 	})
 }

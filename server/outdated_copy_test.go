@@ -4,6 +4,8 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -147,9 +149,14 @@ func TestGenerationDoesNotVouchForAnEarlierRelease(t *testing.T) {
 			inLab(t, func(l *lab) {
 				l.play(c.before)
 				l.copyDir("snapshots", "counters")
+				l.copyDir("1/log", "log-counters")
 				l.play(c.rolledBack)
 				l.remove("snapshots/snapshots.owner.*") // v0.3.0 leaves the counters as they were
 				l.copyOver("counters/snapshots.owner.*", "snapshots")
+				for _, log := range []string{"1/log", "earlier/log"} {
+					l.remove(log + "/*lineage-*")
+					l.copyOver("log-counters/*lineage-*", log)
+				}
 
 				l.swap("1", "earlier")
 				if c.refused {
@@ -173,5 +180,53 @@ func TestUnreadableOriginalKeepsItsSnapshots(t *testing.T) {
 		l.play("uwsd c")
 		l.must(os.Truncate(l.path("1/replica.json"), 1))
 		l.mustRefuse("cannot be examined", snapshotsIn(l.path("snapshots")), func(c *Config) { c.Dir = l.path("earlier") })
+	})
+}
+
+func TestSnapshotsOfADivergedCopyAreRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		what, shared, ours, theirs string
+		earlierRelease             bool
+	}{
+		{"with the same file name", "uwsd", "uwsd", "uwwwsd", false},
+		{"with a later file name", "uwsd", "uwd ud", "uwwsd", false},
+		{"that the log would remove", "uwd", "uwwd ud", "uwsd", false},
+		{"with the same snapshot", "uwsd", "uwd ud", "uwd", false},
+		{"of an earlier release", "uwsd", "uwsd", "uwwwsd", true},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				l.play(c.shared)
+				l.copyDir("1", "twin")
+				l.copyDir("snapshots", "twin-snapshots")
+				l.play(c.ours)
+				l.swap("1", "twin")
+				l.swap("snapshots", "twin-snapshots")
+				l.play(c.theirs)
+				l.swap("1", "twin")
+				if c.earlierRelease {
+					l.remove("snapshots/snapshots.owner.*")
+				}
+
+				l.mustRefuse("another copy of this replica", foundedBy(1), snapshotsIn(l.path("snapshots")))
+				l.swap("snapshots", "twin-snapshots")
+				l.snapshotOnce(l.path("snapshots"), strconv.Itoa(strings.Count(c.shared+c.ours, "w")+1))
+			})
+		})
+	}
+}
+
+func TestEarlierSnapshotDirectoryNeedsTheOverride(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.play("uwsd")
+		l.copyDir("snapshots", "earlier")
+		l.play("uwd ud")
+		l.swap("snapshots", "earlier")
+		l.mustRefuse("snapshots.owner.lineage-", foundedBy(1), snapshotsIn(l.path("snapshots")))
+
+		l.remove("snapshots/snapshots.owner.lineage-*")
+		l.snapshotOnce(l.path("snapshots"), "3")
 	})
 }

@@ -8,6 +8,9 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 func TestCopyLeavesTheOriginalAlone(t *testing.T) {
@@ -94,4 +97,25 @@ func TestFilesStayOnTheirVolume(t *testing.T) {
 			l.snapshotOnce(l.path("snapshots"), "11")
 		})
 	}
+}
+
+// A move to another file system copies the files, and then deletes them.
+func TestReplicaAcknowledgesNothingOnceItsFilesAreDeleted(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), smallSegments)
+		l.play("w")
+		time.Sleep(time.Second)
+		l.must(os.RemoveAll(l.dirOf(1)))
+
+		if _, err := s.Submit(l.within(time.Minute), kv.AppendCommand(nil, &incrementN)); err == nil {
+			l.t.Fatal("a write to a deleted file was acknowledged")
+		}
+		<-s.Done()
+		if !errors.Is(s.Err(), osfs.ErrDeleted) {
+			l.t.Errorf("the replica has stopped with %v", s.Err())
+		}
+		_ = s.Close() // it repeats the error
+		delete(l.servers, 1)
+	})
 }

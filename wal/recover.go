@@ -440,14 +440,23 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 	return nil
 }
 
-// checkDiscard calls Options.CheckDiscard if findSnapshot has found no snapshot from which an intact log continues.
+// checkDiscard calls Options.CheckDiscard if an unreadable segment or snapshot makes recovery report missing entries.
+// That includes a log that seems to reach the last of them, because the core still waits for a leader then.
 func (l *Log) checkDiscard(lost *lostPart) error {
-	m := &l.image
-	intact := lost == nil && m.begun && !m.hole && l.state.phase != phaseCut
-	if l.options.CheckDiscard == nil || !intact || l.corruptSnapshot == 0 || m.base.Index <= l.here.latest.Index {
+	damaged := lost != nil || l.corruptSnapshot != 0
+	if l.options.CheckDiscard == nil || !damaged || l.state.phase == phaseCut || l.state.hard.Missing == (core.EntryID{}) {
 		return nil
 	}
-	return l.options.CheckDiscard(snapshotName(l.corruptSnapshot), &core.State{Snapshot: m.latest.Snapshot, Entries: m.entries})
+
+	file := snapshotName(l.corruptSnapshot)
+	if lost != nil {
+		file = segmentName(lost.segment)
+	}
+	m := &l.here
+	if l.image.latest.Index > m.latest.Index { // the log still describes the unreadable snapshot
+		m = &l.image
+	}
+	return l.options.CheckDiscard(file, &core.State{Snapshot: m.latest.Snapshot, Entries: m.entries})
 }
 
 // inaccessible reports whether err says nothing about a file's contents, such as a permission error or too many open

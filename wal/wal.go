@@ -33,9 +33,10 @@ type Options struct {
 	// preallocates each new segment while the previous one fills up, instead of stalling a write. The directory must be
 	// safe for concurrent use.
 	Background func(task func()) (wait func())
-	// CheckDiscard, if set, is called before Open discards intact entries because the snapshot before them is missing or
-	// corrupt. Only a leader can replace them afterwards. It gets the snapshot's file name, and a state with that snapshot
-	// and the entries. If it returns an error, Open fails with it, and has not modified the directory.
+	// CheckDiscard, if set, is called before Open records entries as missing because a segment or the snapshot is
+	// missing or corrupt. Only a leader can end that state afterwards. It gets the file's name, and a state with the latest
+	// known snapshot and the entries before any lost segment. If it returns an error, Open fails with it, and has not
+	// modified the directory.
 	CheckDiscard func(file string, st *core.State) error
 }
 

@@ -3,6 +3,7 @@ package system
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,6 +20,9 @@ import (
 // were copied over the log, which leaves its generation in place. The bound on the snapshots' numbers exposes a snapshot
 // from a build that does not count generations.
 //
+// Counters cannot tell apart two copies that have both run. So the directories also share a random number, the lineage,
+// which changes with the generation. The log records the current and the next one before the other directory changes.
+//
 // Each counter is the number in the name of an empty file, so that it can change on a full disk. Builds that do not know
 // the files ignore them.
 const (
@@ -27,15 +31,22 @@ const (
 	lastBoot           = OwnerName + ".boot-"
 	snapshotBound      = OwnerName + ".below-"
 
+	logLineage      = "lineage-"
+	previousLineage = "previous-lineage-"
+	snapshotLineage = OwnerName + ".lineage-"
+
 	snapshotPrefix = "snapshot-"
 )
 
 // ErrOutdated means that a snapshot directory has been used with a later version of a log.
 var ErrOutdated = errors.New("the log is an outdated copy")
 
-// CheckGeneration returns an error that matches ErrOutdated if the snapshot directory at path has been used with a later
-// log. boot is the log's boot number, or zero if that is unknown. known is false if the directory proves nothing, because it
-// has no generation, or a snapshot that was not counted.
+// ErrUnpaired means that a snapshot directory was not last used with a log.
+var ErrUnpaired = errors.New("the log and the snapshots do not match")
+
+// CheckGeneration returns an error that matches ErrOutdated or ErrUnpaired unless the snapshot directory at path may be the
+// log's own. boot is the log's boot number, or zero if that is unknown. known is false if the directory proves nothing,
+// because it has no generation, or a snapshot that was not counted.
 func CheckGeneration(log, snapshots vfs.Dir, path string, boot uint64) (known bool, err error) {
 	logNames, logErr := log.Names()
 	names, err := snapshots.Names()
@@ -60,21 +71,52 @@ func CheckGeneration(log, snapshots vfs.Dir, path string, boot uint64) (known bo
 			"from the current data directory of the stopped replica, delete log/%s. Otherwise replace the replica by one "+
 			"with a new id, or restore a backup", ErrOutdated, numbered(logGeneration, oldest))
 	}
+
+	if err := checkLineage(logNames, names, path); err != nil {
+		return true, err
+	}
 	return highest(names, snapshotPrefix) < highest(names, snapshotBound), nil
 }
 
-// AdvanceGeneration durably raises the generation of both directories. Calls that change counters must not overlap.
+// checkLineage returns an error if the snapshot directory at path was not last used with this log. The arguments are the
+// names in both. Copying one directory over another leaves several lineages, of which one must match.
+func checkLineage(log, snapshots []string, path string) error {
+	own := append(numbers(log, logLineage), numbers(log, previousLineage)...)
+	theirs := numbers(snapshots, snapshotLineage)
+	if len(theirs) == 0 || slices.ContainsFunc(theirs, func(n uint64) bool { return slices.Contains(own, n) }) {
+		return nil
+	}
+	return fmt.Errorf("%w: the snapshots in %s are an outdated copy, or belong to another copy of this replica that has "+
+		"run too. Start the replica on its own pair of directories. If its snapshot directory is lost, and no other copy "+
+		"needs this one, delete %s", ErrUnpaired, path, filepath.Join(path, numbered(snapshotLineage, theirs[0])))
+}
+
+// AdvanceGeneration durably raises the generation of both directories, and gives them a new lineage. Calls that change
+// counters must not overlap.
 func AdvanceGeneration(log, snapshots vfs.Dir) error {
-	names, err := log.Names()
-	if err != nil {
+	logNames, logErr := log.Names()
+	names, err := snapshots.Names()
+	if err := errors.Join(logErr, err); err != nil {
 		return err
 	}
 
-	next := highest(names, logGeneration) + 1
-	if err := setCounter(log, logGeneration, next); err != nil {
-		return err
+	generation, lineage := highest(logNames, logGeneration)+1, rand.Uint64()>>1
+	for _, c := range []struct {
+		dir    vfs.Dir
+		prefix string
+		value  uint64
+	}{
+		{log, logGeneration, generation},
+		{snapshots, snapshotGeneration, generation},
+		{log, previousLineage, highest(names, snapshotLineage)},
+		{log, logLineage, lineage},
+		{snapshots, snapshotLineage, lineage},
+	} {
+		if err := setCounter(c.dir, c.prefix, c.value); err != nil {
+			return err
+		}
 	}
-	return setCounter(snapshots, snapshotGeneration, next)
+	return nil
 }
 
 // RecordBoot records that the log with this boot number has accepted all the snapshots in the directory.

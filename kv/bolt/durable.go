@@ -190,7 +190,10 @@ func (d *Durable) Save(header []byte) error {
 		if err := e.file.save(e.file.saves+1, header, d.anchor); err != nil {
 			return err
 		}
-		return e.commit()
+		if err := e.commit(); err != nil {
+			return err
+		}
+		return e.file.checkNamed() // the caller may now discard the log that leads to this state
 	})
 	if err == nil {
 		d.header, d.pending = header, newPending()

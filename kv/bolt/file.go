@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // file is one bbolt database. Engine.mu guards it.
@@ -21,6 +22,8 @@ type file struct {
 	db   *bbolt.DB
 	// handle belongs to db.
 	handle *os.File
+	// countsNames is set if the file system shows when the file is deleted.
+	countsNames bool
 	// unverified is set until the whole file has been verified.
 	unverified *unverified
 
@@ -100,6 +103,7 @@ func create(name string, mapSize int, durable bool) (*file, error) {
 	}
 	f := newFile(name, durable)
 	f.db, f.handle = db, handle
+	f.countsNames = !osfs.IsDeleted(handle)
 	if err := f.commit(); err != nil { // which creates the bucket
 		return nil, errors.Join(err, f.close())
 	}
@@ -130,6 +134,14 @@ func (f *file) close() error {
 		err = errors.Join(err, remove(f.name))
 	}
 	return err
+}
+
+// checkNamed returns an error if another program has deleted the file, so that the next start will not see its commits.
+func (f *file) checkNamed() error {
+	if f.countsNames && osfs.IsDeleted(f.handle) {
+		return fmt.Errorf("bolt: %s: %w", f.name, osfs.ErrDeleted)
+	}
+	return nil
 }
 
 // locking runs an operation of bbolt that takes its locks.

@@ -164,6 +164,7 @@ func reopen(name string, deferFrom int64) (f *file, err error) {
 				return openError(err)
 			}
 		}
+		f.countsNames = !osfs.IsDeleted(f.handle)
 		if f.unverified != nil {
 			f.unverified.rest.file = f.handle // for both verifiers
 		}
@@ -208,6 +209,9 @@ func recoverFile(name string, deferFrom int64) (*file, error) {
 	f, err := reopen(name, deferFrom)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
+	}
+	if target, notLink := os.Readlink(name); f == nil && notLink == nil {
+		return nil, fmt.Errorf("it is a link to %s, which does not exist; mount that volume, or remove the link", target)
 	}
 	copied, copyErr := reopen(other, backgroundBytesMin)
 	if copied != nil && copied.unverified != nil && (f == nil || copied.saves > f.saves) { // it must not win if it is damaged

@@ -32,3 +32,5 @@ func (d *Dir) statAt(name string) (regular bool, size int64, err error) {
 	}
 	return s.Mode().IsRegular(), s.Size(), nil
 }
+
+func hasNoLinks(*os.File) bool { return false }

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -30,7 +31,8 @@ const removedPrefix = ".osfs-removed-"
 var ErrLocked = errors.New("osfs: another process uses this directory; stop it first")
 
 // Dir is a directory on disk. The directories and files that it creates are accessible only to the current user.
-// On Unix it remains the directory that was opened, even if that is renamed, unmounted or hidden by another mount.
+// On Unix it remains the directory that was opened, even if that is renamed, unmounted or hidden by another mount. If
+// another program deletes or replaces an open file there, the file's next Sync fails with ErrDeleted.
 type Dir struct {
 	path     string
 	self     *os.File
@@ -38,6 +40,7 @@ type Dir struct {
 	readOnly bool
 	syncing  sync.Mutex // snapshots are saved on another goroutine
 	failed   error      // of Sync
+	named    namedFiles
 
 	freeing    sync.WaitGroup // see removeGradually
 	freeingOne chan struct{}  // a lock; waiting for a Mutex would stop the clock of testing/synctest
@@ -56,6 +59,10 @@ func Open(path string) (*Dir, error) {
 	}
 	d := &Dir{path: path, self: self, freeingOne: make(chan struct{}, 1)}
 
+	if err := lockDir(self, takeLock); err != nil {
+		_ = d.Close()
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	if d.lock, err = d.openLock(); err != nil {
 		_ = d.Close()
 		return nil, full(err)
@@ -74,8 +81,8 @@ func Open(path string) (*Dir, error) {
 	return d, nil
 }
 
-// OpenReadOnly opens a directory for reading. It does not even create the lock file, so it works on read-only media. If
-// the lock file exists, it holds a shared lock until Close: other readers are allowed, but Open fails.
+// OpenReadOnly opens a directory for reading. It does not even create the lock file, so it works on read-only media. It
+// holds a shared lock until Close: other readers are allowed, but Open fails. Some systems need the lock file for that.
 func OpenReadOnly(path string) (*Dir, error) {
 	self, err := os.Open(path)
 	if err != nil {
@@ -84,6 +91,9 @@ func OpenReadOnly(path string) (*Dir, error) {
 	d := &Dir{path: path, self: self, readOnly: true}
 	if _, err := self.Readdirnames(1); err != nil && err != io.EOF {
 		return nil, errors.Join(err, d.Close())
+	}
+	if err := lockDir(self, shareLock); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
 	}
 	switch d.lock, err = d.openToRead(lockName); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -95,6 +105,15 @@ func OpenReadOnly(path string) (*Dir, error) {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
 	}
 	return d, nil
+}
+
+// lockDir locks the directory itself, because an operator may take the lock file for a stale one, and delete it. The lock
+// file remains necessary for earlier releases, and for systems that cannot lock a directory, such as Windows and NFS.
+func lockDir(dir *os.File, lock func(*os.File) error) error {
+	if runtime.GOOS != "windows" && errors.Is(lock(dir), ErrLocked) {
+		return ErrLocked
+	}
+	return nil
 }
 
 // openToRead opens a regular file. Other kinds of file could block forever or never reach EOF.
@@ -153,7 +172,10 @@ func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
 	if err != nil {
 		return nil, full(err)
 	}
-	return &file{File: f, stream: flags&os.O_CREATE != 0}, nil
+
+	opened := &file{File: f, named: &d.named, stream: flags&os.O_CREATE != 0}
+	d.named.add(opened, name)
+	return opened, nil
 }
 
 // Rename implements vfs.Dir.
@@ -161,7 +183,14 @@ func (d *Dir) Rename(from, to string) error {
 	if err := cmp.Or(d.check("rename", from), d.check("rename", to)); err != nil {
 		return err
 	}
-	return full(d.renameAt(from, to))
+	if from != to {
+		d.named.forget(to)
+	}
+	if err := d.renameAt(from, to); err != nil {
+		return full(err)
+	}
+	d.named.rename(from, to)
+	return nil
 }
 
 // Remove implements vfs.Dir.
@@ -169,6 +198,7 @@ func (d *Dir) Remove(name string) error {
 	if err := d.check("remove", name); err != nil {
 		return err
 	}
+	d.named.forget(name)
 	return d.removeGradually(name)
 }
 
@@ -215,6 +245,7 @@ func (d *Dir) Sync() error {
 // file adapts an os.File to vfs.File.
 type file struct {
 	*os.File
+	named  *namedFiles
 	failed error // of Sync
 	stream bool  // the file is new, and grows with its writes
 	dirty  int   // bytes written since the last sync or write-back
@@ -293,11 +324,17 @@ func (f *file) Sync() error {
 		return f.failed
 	}
 	f.dirty = 0
-	err := full(cmp.Or(f.lost, syncData(f.File)))
+	err := full(cmp.Or(f.lost, syncData(f.File), f.named.check(f)))
 	if !errors.Is(err, fs.ErrClosed) {
 		f.failed = err
 	}
 	return err
+}
+
+// Close implements vfs.File.
+func (f *file) Close() error {
+	f.named.drop(f)
+	return f.File.Close()
 }
 
 // full wraps an out-of-space error with vfs.ErrFull.

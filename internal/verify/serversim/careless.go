@@ -9,6 +9,8 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -19,9 +21,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// A careless operator copies, rolls back, swaps and detaches the two volumes of a replica, and starts the replica or runs
-// an offline command on whatever is then mounted, while any file operation may fail. No rule says which of those must be
-// refused. The only law is that the acknowledged data can still be served afterwards.
+// A careless operator copies, rolls back, swaps and detaches the two volumes of a replica, or mislays one of their files,
+// and starts the replica or runs an offline command on whatever is then mounted, while any file operation may fail. No
+// rule says which of those must be refused. The only law is that the acknowledged data can still be served afterwards.
 //
 // In a cluster, peers would hide a loss, and a voter that runs on an old copy is outside Raft's fault model. So the
 // replica is a sole voter on a spare machine, whose volumes hold the last copy.
@@ -46,7 +48,7 @@ type careless struct {
 	address string
 
 	original        mounts
-	data, snapshots []*volume // copies of the original
+	data, snapshots []*volume // copies of the original, of which some have run since
 	acknowledged    []byte
 }
 
@@ -63,6 +65,12 @@ func (s *step) carelessOperator() {
 
 	err = c.serve(c.original)
 	for round := 0; round < 24 && err == nil; round++ {
+		if w.IntN(6) == 0 {
+			c.mislayFile()
+			err = c.serve(c.original)
+			continue
+		}
+
 		name := fmt.Sprint("copy ", round+1)
 		c.data = append(c.data, &volume{name, c.original.data.Tree})
 		c.snapshots = append(c.snapshots, &volume{name, c.original.snapshots.Tree})
@@ -86,6 +94,10 @@ func (s *step) carelessOperator() {
 			c.adopt(used)
 			err = nil
 		}
+		if !shared && used.data.name == used.snapshots.name { // a whole copy, which may have begun a history of its own
+			c.data = append(c.data, &volume{used.data.name + " after its use", used.data.Tree})
+			c.snapshots = append(c.snapshots, &volume{used.data.name + " after its use", used.snapshots.Tree})
+		}
 	}
 	if err != nil && w.Context().Err() == nil {
 		w.Fail(plan.NoLoss, "with its own volumes mounted, a sole voter does not serve what it has acknowledged: "+err.Error())
@@ -105,7 +117,6 @@ func (c *careless) makeMistake() mounts {
 		if w.IntN(6) == 0 {
 			return &volume{name: "an empty one"}
 		}
-		// A copy that has run is not used again. The product tells earlier from later, but not two branches apart.
 		if w.IntN(2) == 0 {
 			return new(*copies[len(copies)-1])
 		}
@@ -142,6 +153,28 @@ func (c *careless) makeMistake() mounts {
 	w.Logf("operator: %s in %s, with %s as the data volume and %s as that of the snapshots: %v",
 		what, m.at, m.data.name, m.snapshots.name, err)
 	return m
+}
+
+// mislayFile starts the replica without one of its segments or snapshots, and puts that back if the replica does not work.
+func (c *careless) mislayFile() {
+	w := c.world
+	v := anyOf(w, []*volume{c.original.data, c.original.snapshots})
+	files := slices.DeleteFunc(v.LogFiles(), func(path string) bool {
+		return !strings.Contains(path, "/log-0") && !strings.Contains(path, "/snapshot-")
+	})
+	if len(files) == 0 {
+		return
+	}
+
+	file, whole := anyOf(w, files), v.Tree
+	v.Tree = whole.WithLogFile(file, hardware.Tree{})
+	err := c.run(c.original, func(p *hardware.Process, paths server.Offline, machine *appender) error {
+		return c.start(p, paths, machine, nil)
+	})
+	w.Logf("operator: a start without %s: %v", file, err)
+	if err != nil {
+		v.Tree = v.WithLogFile(file, whole)
+	}
 }
 
 // serve returns nil if a replica on the volumes has all acknowledged data.

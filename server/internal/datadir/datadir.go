@@ -59,6 +59,7 @@ const (
 type Dir struct {
 	given  string // the snapshot directory that the caller has named, or empty
 	path   string
+	use    use
 	files  system.LogDir // holds the lock
 	paired *pairedDir    // nil without a separate snapshot directory
 	boot   core.Boot     // zero until NoteStarted
@@ -142,7 +143,7 @@ func open(at Paths, u use, c *Claim) (*Dir, error) {
 }
 
 func examine(at Paths, u use, c *Claim) (*Dir, error) {
-	d := &Dir{path: at.Dir, given: at.SnapshotDir}
+	d := &Dir{path: at.Dir, given: at.SnapshotDir, use: u}
 	if err := d.read(); err != nil {
 		return nil, err
 	}

@@ -75,7 +75,7 @@ func forkIndex(last core.Index, now time.Time) core.Index {
 func (d *Dir) checkRescue(st *core.State, voters []core.ReplicaID) error {
 	last, _ := endOf(st)
 	if last.Index == 0 {
-		return fmt.Errorf("server: replica %d holds no data, or its snapshot is unreadable; put an intact one back, "+
+		return refusef("replica %d holds no data, or its snapshot or log is unreadable; put intact files back, "+
 			"recover another replica, or restore a backup", d.identity.ID)
 	}
 	_, err := survivors(st, voters)

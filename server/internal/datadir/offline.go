@@ -107,7 +107,11 @@ func (d *Dir) inspectLog(f func(*replica.Opened) error) error {
 
 // withLog calls f with the open write-ahead log in files.
 func (d *Dir) withLog(files vfs.Dir, f func(*wal.Log, *replica.Opened) error) error {
-	log := wal.New(files, wal.Options{SegmentBytes: system.At(d.path).SegmentBytes(), CheckDiscard: d.checkDiscard})
+	options := wal.Options{SegmentBytes: system.At(d.path).SegmentBytes()}
+	if d.use != useRescue { // which accepts lost entries; see checkRescue
+		options.CheckDiscard = d.checkDiscard
+	}
+	log := wal.New(files, options)
 	opened, err := log.Open()
 	if err == nil {
 		err = f(log, &opened)

@@ -143,7 +143,7 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 			return err
 		}
 		known, err := system.CheckGeneration(log, snapshots, p.path, uint64(v.Boot))
-		if errors.Is(err, system.ErrOutdated) {
+		if errors.Is(err, system.ErrOutdated) || errors.Is(err, system.ErrUnpaired) {
 			return refusef("%s: %w", d.path, err)
 		} else if err != nil {
 			return err
@@ -191,6 +191,12 @@ func (d *Dir) checkCurrent(p *placement, v *wal.Verdict, logIsCurrent bool) erro
 	if slices.ContainsFunc(v.Damage, missing) || surplus && !logIsCurrent {
 		return refusef("the snapshots in %s do not match the log in %s. One of the two is an incomplete or outdated copy; "+
 			"start the replica on the originals, at their previous paths", p.path, d.path)
+	}
+	// v0.3.0 records no lineage, but no damage turns one intact snapshot into another.
+	replaced := func(f wal.Damage) bool { return v.Snapshot != nil && f.File == v.Snapshot.File }
+	if slices.ContainsFunc(v.Damage, replaced) && !slices.ContainsFunc(v.Damage, inSegment) {
+		return refusef("the snapshots in %s belong to another copy of this replica that has run too; start the replica in "+
+			"%s on its own snapshot directory", p.path, d.path)
 	}
 	if logIsCurrent {
 		return nil

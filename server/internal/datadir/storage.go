@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"regexp"
+	"strings"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -74,18 +75,34 @@ func (d *Dir) logOptions(o *StorageOptions) wal.Options {
 		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: journal.Background}
 }
 
-// checkDiscard keeps a log whose snapshot is unreadable, if no leader could replace it. An intact copy of the snapshot may
-// well exist, for example after an incomplete move.
+// checkDiscard keeps a log that has an unreadable file, if no leader could replace what depends on that. An intact copy of
+// the file may well exist, for example after an incomplete move.
 func (d *Dir) checkDiscard(file string, st *core.State) error {
 	all, err := configurations(st)
 	if err != nil {
 		return err
 	}
-	if d.identity.Fork == nil && !all[0].Joint().Alone(d.identity.ID) {
+
+	// An interrupted fork may have stored its commit index but not its frame. The next attempt needs only the old history.
+	isSegment := strings.HasPrefix(file, "log-")
+	last, _ := endOf(st)
+	if plan := d.identity.Fork; plan != nil && isSegment && last.Index >= plan.After {
+		return nil
+	}
+
+	members := &all[0]
+	alone := members.Joint().Alone(d.identity.ID)
+	if isSegment { // the lost entries may have made any peer a voter, unless it was removed before
+		for id := range d.identity.Met {
+			alone = alone && !members.Has(id) && id <= members.Highest
+		}
+	}
+	if d.identity.Fork == nil && !alone {
 		return nil
 	}
 	return refusef("the log in %s needs the file %s, which is missing, incomplete or corrupt, and replica %d has no leader "+
-		"to get the state from. Put an intact copy back, or restore a backup", d.path, file, d.identity.ID)
+		"to get the state from. Put an intact copy back, or restore a backup. To go on with whatever can still be read, use "+
+		"the command recover, or server.Rescue", d.path, file, d.identity.ID)
 }
 
 // StorageRecord is the part of the identity file that describes a Config.Storage. The write-ahead log keeps the same

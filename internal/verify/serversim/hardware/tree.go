@@ -1,6 +1,10 @@
 package hardware
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -29,6 +33,57 @@ func (d *Disk) Detach(path string) Tree {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return Tree{takeBelow(d.files, path), takeBelow(d.logs, path)}
+}
+
+// LogFiles returns the paths of the files in the tree's logs, sorted.
+func (t Tree) LogFiles() (paths []string) {
+	for _, dir := range slices.Sorted(maps.Keys(t.logs)) {
+		names, _ := t.logs[dir].Clone().Names() // a copy has no faults
+		for _, name := range names {
+			paths = append(paths, dir+"/"+name)
+		}
+	}
+	return paths
+}
+
+// WithLogFile returns a copy of the tree in which a file of a log is as in another tree. If that lacks the file, so does
+// the copy.
+func (t Tree) WithLogFile(path string, from Tree) Tree {
+	at := strings.LastIndexByte(path, '/')
+	dir, name := path[:at], path[at+1:]
+	log := t.logs[dir].Clone()
+	_ = log.Remove(name) // it may be missing
+
+	var err error
+	if slices.Contains(from.LogFiles(), path) {
+		err = copyFile(log, from.logs[dir].Clone(), name)
+	}
+	if err := errors.Join(err, log.Sync()); err != nil {
+		panic(fmt.Sprint("a copy of a log has failed: ", err))
+	}
+
+	logs := maps.Clone(t.logs)
+	logs[dir] = log
+	return Tree{t.files, logs}
+}
+
+func copyFile(to, from vfs.Dir, name string) error {
+	source, err := from.Open(name)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	content, err := vfs.Contents(source)
+	if err != nil {
+		return err
+	}
+
+	f, err := to.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(content, 0)
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 func takeBelow[T *vfs.Mem | []byte](entries map[string]T, path string) map[string]T {

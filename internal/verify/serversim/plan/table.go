@@ -346,7 +346,7 @@ var (
 	})
 	CarelessOperator = add(Row{
 		Kind: "careless-operator", Class: LongProcedure, Weight: 6, DenseWeight: 2, NoGroups: ownSteps,
-		About:  "The volumes of a sole voter are copied, rolled back, swapped and detached, and then used.",
+		About:  "The volumes of a sole voter are copied, rolled back, swapped, detached or left without a file, and then used.",
 		Target: Everything, Alone: true, Needs: preferDurable,
 	})
 	RestoreEach = add(Row{
