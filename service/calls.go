@@ -57,7 +57,7 @@ func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Lev
 		})
 	} else if err = r.checkInEffect(ctx, c.Name, op); err == nil {
 		r.ensureHistory(ctx)
-		result, err = r.submit(ctx, c.Encode())
+		result, err = r.submitCall(ctx, *c)
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
 		r.node.Record(op.read, time.Since(began), err)
@@ -106,6 +106,15 @@ func buildsDiffer(what string) *node.Error {
 	return node.WithStatus(&node.Error{Code: "refused", Applied: node.Unknown, Message: what + ", but this replica executes it, " +
 		"so their states may now differ; a build that adds or changes a command must raise Service.Version and use Op.Since"},
 		http.StatusConflict)
+}
+
+// submitCall proposes a call. If all members understand that, it says whether this build has read the whole argument.
+func (r *Replica) submitCall(ctx context.Context, c machine.Call) (server.Result, error) {
+	r.awaitRevision(ctx)
+	if r.node.Server.Version().Revision >= machine.RevisionReadBy {
+		c.ReadBy = r.readBy(&c)
+	}
+	return r.submit(ctx, c.Encode())
 }
 
 // submit proposes a command, with the date and a seed if all members understand those.

@@ -116,6 +116,7 @@ func (s *Service[S]) encodeError(err error) (machine.Status, []byte) {
 		if r.Reason = code; errorType(s.Errors[code]) != nil {
 			fields := reflect.New(errorType(s.Errors[code])) // addressable, as it is when a client decodes it
 			fields.Elem().Set(reflect.Indirect(reflect.ValueOf(found)))
+			fields, _ = machine.ConcealValue(fields)
 			text, _ := jsonCodec{}.Marshal(fields.Interface()) // without fields, clients still get the code and the text
 			r.Fields = string(text)
 		}

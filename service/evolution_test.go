@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -40,6 +38,16 @@ func (l *lone) files() map[string]uint64 {
 func (l *lone) tryBuild(run runFunc, flags ...string) (answer, refusal string) {
 	l.t.Helper()
 	before := l.files()
+	answer, refusal = l.tryChanging(run, flags...)
+	if refusal != "" && !maps.Equal(before, l.files()) {
+		l.t.Errorf("a refusal has changed files: %s", refusal)
+	}
+	return answer, refusal
+}
+
+// tryChanging is like tryBuild, but the replica may halt after it has started.
+func (l *lone) tryChanging(run runFunc, flags ...string) (answer, refusal string) {
+	l.t.Helper()
 	var log output
 	var code int
 	exited, exit := context.WithCancel(context.Background())
@@ -58,8 +66,8 @@ func (l *lone) tryBuild(run runFunc, flags ...string) (answer, refusal string) {
 	if code == 0 {
 		return answer, ""
 	}
-	if code != 3 || !maps.Equal(before, l.files()) {
-		l.t.Errorf("a refusal with exit code %d, or one that has changed files: %s", code, &log)
+	if code != 3 {
+		l.t.Errorf("a refusal with exit code %d: %s", code, &log)
 	}
 	return "", log.String()
 }
@@ -70,13 +78,17 @@ func keeping[T any](version uint32, inState bool) runFunc {
 		s, _ := keepingJSON[T](version, "put")
 		return s.Run
 	}
+	return keepingTyped[T](version).Run
+}
+
+func keepingTyped[T any](version uint32) *service.Service[[]T] {
 	s := &service.Service[[]T]{Name: "keeping", Version: version}
 	service.Command(s, "put", func(all *[]T, _ service.Entry, a struct{ Value T }) (int, error) {
 		*all = append(*all, a.Value)
 		return len(*all), nil
 	})
 	service.Query(s, "all", func(all *[]T, _ struct{}) ([]T, error) { return *all, nil })
-	return s.Run
+	return s
 }
 
 func keepingJSON[T any](version uint32, name string) (*service.Service[[]string], service.Op[struct{ Value T }, int]) {
@@ -86,61 +98,6 @@ func keepingJSON[T any](version uint32, name string) (*service.Service[[]string]
 		*all = append(*all, string(must(json.Marshal(a.Value))))
 		return len(*all), nil
 	})
-}
-
-// After a random change of type, the new build has the same data or refuses, and after a refusal the old build starts.
-// Package exact has the same test without a server, for many more types.
-func TestRetypedBuilds(t *testing.T) {
-	t.Parallel()
-	type renamed struct {
-		B int64 `json:"A"`
-	}
-	families := [][]func(uint32, bool) runFunc{
-		{keeping[int8], keeping[int64], keeping[*int64], keeping[float32], keeping[float64], keeping[string]},
-		{keeping[string], keeping[netip.Addr]},
-		{keeping[[]int64], keeping[[2]int64]},
-		{keeping[struct{ A int64 }], keeping[renamed], keeping[struct{ B int64 }]},
-	}
-	values := strings.Fields(`0 7 -300 16777217 9007199254740993 0.5 "" "192.0.2.1" "office" [1] [1,2] [1,2,3] {"A":1} {"B":2}`)
-
-	refusals := 0
-	seeds := testsize.Pick(16, 300)
-	for seed := range seeds {
-		r := rand.New(rand.NewPCG(uint64(seed), 1))
-		family := families[max(r.IntN(len(families)+2)-2, 0)]
-		order := r.Perm(len(family))
-		inState := r.IntN(3) > 0
-		old := family[order[0]](1, inState)
-		next := family[order[1]](1+r.Uint32N(2), inState)
-
-		l := newLone(t)
-		stop := l.start(old)
-		snapshotAt := r.IntN(2 * len(values))
-		for i, at := range r.Perm(len(values)) {
-			if r.IntN(4) > 0 {
-				l.ask("POST /v1/call/put", `{"Value":`+values[at]+`}`)
-			}
-			if i == snapshotAt {
-				l.want("200", "POST /v1/snapshot", "")
-			}
-		}
-		want := l.ask("GET /v1/call/all", "")
-		stop()
-
-		got, refusal := l.tryBuild(next, "--max-cluster-version=1")
-		if refusal != "" {
-			refusals++
-		} else if got != want {
-			t.Errorf("seed %d: the new build has %s, and the old one had %s", seed, got, want)
-		}
-		if got, refusal := l.tryBuild(old); got != want {
-			t.Errorf("seed %d: the old build now has %s, and had %s; %s", seed, got, want, refusal)
-		}
-		must(0, os.RemoveAll(l.dir+"/data"))
-	}
-	if refusals == 0 || refusals == seeds {
-		t.Errorf("%d of %d changes were refused", refusals, seeds)
-	}
 }
 
 // The log alone must keep a build out, because the directories of earlier releases have no schema.

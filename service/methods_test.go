@@ -2,9 +2,7 @@ package service_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
-	"io"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -91,23 +89,6 @@ func storing[T any](version uint32, _ bool) runFunc {
 	return s.Run
 }
 
-func TestBypassedMarshallerIsReported(t *testing.T) {
-	t.Parallel()
-	type both struct {
-		redacted
-		displayed[int]
-	}
-	s := &service.Service[int]{Name: "bypass"}
-	service.Query(s, "both", func(*int, struct{}) ([]both, error) { return nil, nil })
-	service.Query(s, "single", func(*int, struct{}) (r struct{ redacted }, _ error) { return r, nil })
-
-	var log output
-	newLone(t).start(func(ctx context.Context, args []string, out, _ io.Writer) int { return s.Run(ctx, args, out, &log) })()
-	if text := log.String(); strings.Count(text, "ignores that of service_test.redacted") != 1 {
-		t.Errorf("want one warning in:\n%s", text)
-	}
-}
-
 func TestInspectOfDurableStateChecksTheVersion(t *testing.T) {
 	t.Parallel()
 	old := newFileSum(new(atomic.Int64))
@@ -119,8 +100,10 @@ func TestInspectOfDurableStateChecksTheVersion(t *testing.T) {
 	inspect := func(path string) {
 		t.Helper()
 		for want, s := range map[int]*service.Service[fileSum]{0: next, 3: old} {
-			if code := s.Run(t.Context(), []string{"inspect", l.dir + path}, io.Discard, t.Output()); code != want {
-				t.Errorf("%s: exit code %d, want %d", path, code, want)
+			var out bytes.Buffer
+			code := s.Run(t.Context(), []string{"inspect", l.dir + path}, &out, t.Output())
+			if code != want || !json.Valid(out.Bytes()) || !strings.Contains(out.String(), `"omitted": "the state`) {
+				t.Errorf("%s: exit code %d, want %d and a word on the state:\n%s", path, code, want, &out)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
@@ -54,6 +55,9 @@ func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A
 		argument := new(A)
 		return argument, decodeArgument(s.codec(), data, argument, strict)
 	}
+	op.CheckRead = machine.CheckRead[A]
+	op.Exact = machine.DecodesExactly(op.Argument)
+	op.Fields = schema.CountFields(op.Argument)
 	op.Run = func(state *S, e machine.Entry, data []byte) (machine.Status, []byte) {
 		var argument A
 		if decodeArgument(s.codec(), data, &argument, e.Strict) != nil {

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -187,7 +188,7 @@ func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 		return nil, errors.Join(err, m.Close())
 	}
 	m.Live = true
-	return instance[S]{a.service, m.Feed(), sync.OnceFunc(func() { check.Finish(m.Logger) }), m}, nil
+	return &instance[S]{service: a.service, machine: m, check: check}, nil
 }
 
 // Inspect implements daemon.Inspector. It never opens a Durable state, whose database a replay would change.
@@ -207,25 +208,64 @@ func (a *app[S]) Inspect(dir string, c server.Contents, out io.Writer) error {
 // instance implements daemon.Instance.
 type instance[S any] struct {
 	service *Service[S]
-	feed    *machine.Feed
-	// recordSchema must wait until the server has accepted the directory as this replica's.
-	recordSchema func()
-	io.Closer
+	machine *machine.Machine[S]
+	check   *stored.Check
+
+	recordSchema sync.Once // only after the server has accepted the directory as this replica's
+	catchingUp   sync.WaitGroup
 }
 
-func (i instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
-	i.recordSchema()
+func (i *instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
+	i.recordSchema.Do(func() {
+		i.check.Finish(i.machine.Logger)
+		if i.machine.CatchingUp.Load() {
+			i.catchingUp.Go(func() { i.catchUp(running) })
+		}
+	})
+
 	r, err := i.service.newReplica(running, setup.Options(), setup.Profile)
 	if err != nil {
 		return daemon.Frontend{}, err
 	}
-	r.waiting.feed.Store(i.feed)
+	r.waiting.feed.Store(i.machine.Feed())
 	clients := redis.New(r.node, r.dispatchRedis)
 	clients.Closed = r.redisClosed
 	return daemon.Frontend{HTTP: r.admin, Redis: clients, Drain: r.drain, Wait: r.awaitTasks, Stop: func() {
 		r.drain()
 		r.node.Close()
 	}}, nil
+}
+
+// catchUpPause is the time between the attempts of catchUp.
+const catchUpPause = 100 * time.Millisecond
+
+// catchUp returns when the replica has applied what the cluster has committed, or has stopped.
+func (i *instance[S]) catchUp(running *server.Server) {
+	for {
+		ctx, cancel := context.WithTimeout(context.Background(), node.RequestTime)
+		err := running.Barrier(ctx)
+		cancel()
+		if err == nil {
+			i.machine.CatchingUp.Store(false)
+			i.check.CaughtUp(i.machine.Logger)
+			return
+		}
+
+		select {
+		case <-running.Done():
+			return
+		case <-time.After(catchUpPause):
+		}
+	}
+}
+
+// Close is called after the server has stopped.
+func (i *instance[S]) Close() error {
+	i.catchingUp.Wait()
+	if i.machine.Halted() {
+		return errors.Join(i.check.Halted(), i.machine.Close())
+	}
+	return i.machine.Close()
 }
 
 // serve serves HTTP clients on l, without TLS or a token, until ctx is done.

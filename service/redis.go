@@ -11,15 +11,14 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
-	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // RedisFunc executes a Redis command. args does not include the command's name, and ctx expires after ten seconds.
 //
 // The reply may be nil, a string or []byte, an integer or a bool, or a slice of replies. Any other value is sent as a
-// string of JSON, and so is one that its own marshaller masks.
+// string of JSON, and so is one of which its own marshaller hides a part.
 // An error that matches [ErrUnknown] is sent with the prefix UNKNOWN, and any other with ERR.
 type RedisFunc func(ctx context.Context, args []string) (reply any, err error)
 
@@ -114,7 +113,7 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 	switch k := v.Kind(); {
 	case k == reflect.Invalid || k == reflect.Pointer && v.IsNil():
 		out.Null()
-	case isMasked(v):
+	case machine.IsHidden(v):
 		appendMarshalled(out, v)
 	case k == reflect.String:
 		out.Text(v.String())
@@ -138,22 +137,6 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 	}
 }
 
-// isMasked reports whether the marshaller of v keeps something back: what it writes does not decode to v.
-func isMasked(v reflect.Value) bool {
-	t := v.Type()
-	if !stablejson.EncodesItself(t) || exact.IsStandard(t.PkgPath()) {
-		return false
-	}
-	if t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8 && v.Len() == 0 { // nil may come back empty
-		return false
-	}
-
-	back := reflect.New(t)
-	text, err := marshalCopy(v)
-	return err != nil || json.Unmarshal(text, back.Interface()) != nil ||
-		!reflect.DeepEqual(back.Elem().Interface(), v.Interface())
-}
-
 func appendMarshalled(out *resp.Reply, v reflect.Value) {
 	text, err := marshalCopy(v)
 	if err != nil {
@@ -167,5 +150,6 @@ func appendMarshalled(out *resp.Reply, v reflect.Value) {
 func marshalCopy(v reflect.Value) ([]byte, error) {
 	p := reflect.New(v.Type())
 	p.Elem().Set(v)
+	p, _ = machine.ConcealValue(p)
 	return jsonCodec{}.Marshal(p.Interface())
 }

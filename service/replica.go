@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 )
 
@@ -29,6 +30,7 @@ type Replica struct {
 	metrics     *metrics.Metrics
 	calls       *prometheus.HistogramVec // see execute
 	ops         map[string]signature
+	readBy      func(*machine.Call) machine.Build
 	contentType string
 	client      *Client
 	setUp       chan struct{}   // closed when Setup has succeeded
@@ -70,6 +72,7 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 	for name, op := range s.ops {
 		r.ops[name] = signature{op.Read, op.Since, op.Check}
 	}
+	r.readBy = s.definition().ReadBy
 	r.admin = admin.New(r.node, r.metrics, profile, "commands and queries are at "+callPath+"NAME")
 	r.client = &Client{transport: &local{replica: r}}
 	for _, route := range append(r.routes(), s.describeRoute()) {

@@ -33,7 +33,13 @@ type (
 		credentials
 		Secret *struct{} `json:",omitempty"`
 	}
-	dated struct {
+	// JSON bypasses the marshallers of these, and that of a nulled in an interface.
+	stacked struct {
+		redacted
+		*LastDigits
+	}
+	LastDigits struct{ Card string }
+	dated      struct {
 		time.Time
 		Masked maskedString
 		secret string
@@ -46,6 +52,10 @@ func (k maskedKey) MarshalText() ([]byte, error)     { return []byte(k.Name), ni
 func (k *maskedKey) UnmarshalText(text []byte) error { k.Name = string(text); return nil }
 func (*nulled) MarshalJSON() ([]byte, error)         { return []byte("null"), nil }
 func (omitted) IsZero() bool                         { return true }
+
+func (l LastDigits) MarshalJSON() ([]byte, error) {
+	return json.Marshal("*" + l.Card[max(len(l.Card)-4, 0):])
+}
 
 func (p profile) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any{"Name": p.Name, "HasPassword": p.hash != ""})
@@ -60,6 +70,7 @@ type dossier struct {
 	Tagged    string  `json:"-"`
 	Profile   profile
 	Shadowing shadowing
+	Stacked   stacked
 	Any       any
 	ByKey     map[maskedKey]string
 	ByText    map[string]*dossier
@@ -82,7 +93,7 @@ func drawDossier(r *rand.Rand, secret string, depth int) dossier {
 	text := func() string { return []string{"", "a", "b", "c", "d", "caf\xc3"}[r.IntN(6)] }
 	d := dossier{Text: text()}
 	for range depth + 1 {
-		switch r.IntN(9 + 2*min(depth, 1)) {
+		switch r.IntN(10 + 2*min(depth, 1)) {
 		case 0:
 			d.String = maskedString(secret)
 		case 1:
@@ -98,10 +109,13 @@ func drawDossier(r *rand.Rand, secret string, depth int) dossier {
 		case 6:
 			d.Shadowing.credentials = credentials{text(), secret}
 		case 7:
-			d.Any = []any{text(), maskedString(secret), &profile{"", secret, secret}}
+			d.Any = []any{text(), maskedString(secret), &profile{"", secret, secret}, nulled{secret},
+				map[string]nulled{"a": {secret}}}
 		case 8:
 			d.ByKey = map[maskedKey]string{{"ada", secret}: text()}
 		case 9:
+			d.Stacked = stacked{redacted{"ada", secret}, &LastDigits{secret + "4242"}}
+		case 10:
 			d.ByText = map[string]*dossier{text(): new(drawDossier(r, secret, depth-1))}
 		default:
 			d.List = append(d.List, drawDossier(r, secret, depth-1))
@@ -153,7 +167,8 @@ func TestNothingHiddenLeavesTheServer(t *testing.T) {
 	s.Setup = func(r *service.Replica) error {
 		r.HandleRedis("masks", func(_ context.Context, args []string) (any, error) {
 			secret := secrets[len(args)]
-			return []any{maskedString(secret), maskedBytes(secret), nulled{secret}}, nil
+			return []any{maskedString(secret), maskedBytes(secret), nulled{secret},
+				stacked{redacted: redacted{"ada", secret}}, map[string]nulled{"a": {secret}}}, nil
 		})
 		return nil
 	}

@@ -194,9 +194,6 @@ func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger
 	if err := d.CheckEmbedding(); err != nil && logger != nil {
 		logger.Warn("an argument or a result has fields that JSON loses", "error", err)
 	}
-	if err := d.CheckMarshallers(); err != nil && logger != nil {
-		logger.Warn("clients may receive fields that a marshaller hides", "error", err)
-	}
 	if logger != nil {
 		m.Logger = logger
 		for _, warning := range d.Warnings() {

@@ -111,9 +111,6 @@ func (c *calls[S]) warn(t *testing.T) {
 	if err := c.definition.CheckEmbedding(); err != nil {
 		t.Log("warning:", err)
 	}
-	if err := c.definition.CheckMarshallers(); err != nil {
-		t.Log("warning:", err)
-	}
 	for _, warning := range c.definition.Warnings() {
 		t.Log("warning:", warning)
 	}
@@ -154,6 +151,7 @@ func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
 	if op := c.definition.Ops[call.Name]; op.Since > version || op.Check(call.Argument) != nil {
 		return machine.TimerCommand
 	}
+	call.ReadBy = c.definition.ReadBy(call)
 	return machine.StampWith(date, seed, call.Encode())
 }
 

@@ -12,6 +12,8 @@ import (
 	"time"
 	"unicode/utf8"
 	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // Decode replaces *v with the encoded value. After an error, *v is unusable.
@@ -21,9 +23,16 @@ import (
 //
 // The encoding may come from another type. Fields are matched by their JSON names, and one that T lacks must be empty. A
 // number may change its type if it stays the same, a slice may become an array, and a value other than zero a pointer, or
-// the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
+// the other way round. A type's own methods must keep all data in what they read; see stablejson.CheckKept. No input makes
+// Decode panic, or allocate more than a multiple of its length.
 func Decode[T any](b []byte, v *T) error {
-	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkNothing)
+	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkKept)
+}
+
+// DecodeUnverified is Decode for an encoding that need not have passed Verify. A type's own methods may then change a
+// member, but must still write it.
+func DecodeUnverified[T any](b []byte, v *T) error {
+	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkPresent)
 }
 
 // Verify is Decode for an encoding of a T. It also checks that each value with its own methods is read as it was written.
@@ -35,9 +44,9 @@ func Verify[T any](b []byte, v *T) error {
 type ownCheck uint8
 
 const (
-	checkNothing ownCheck = iota
-	checkBytes            // see Verify
-	checkMembers          // see DecodeAll
+	checkKept    ownCheck = iota // see Decode
+	checkPresent                 // see DecodeUnverified
+	checkBytes                   // see Verify
 )
 
 // A decoder may allocate bytesFree, and bytesPerByte for each byte of input. Zero values take one byte, and fields that
@@ -69,7 +78,8 @@ type decoder struct {
 	end         uint64 // the offset at which the values end
 	extras      []byte // see noteExtras
 	lastExtra   uint64
-	spareBudget uint64 // in bytes, for the capacity of slices beyond their lengths
+	filler      stablejson.Filler // see noteFiller
+	spareBudget uint64            // in bytes, for the capacity of slices beyond their lengths
 	// repointed has the sites that were written as a pointer and are read as a value, or the other way round.
 	repointed map[site]bool
 }
@@ -211,9 +221,9 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	case tagPointer, tagLater, tagAgain:
 		d.pointer(tag, n, p, depth+1)
 	case tagEmpty:
-		d.own(d.take(1)[0], n, p)
+		d.own(d.take(1)[0], n, p, true)
 	case tagText, tagJSON, tagBinary:
-		d.own(tag, n, p)
+		d.own(tag, n, p, false)
 	default:
 		d.leaf(tag, n, p)
 	}
@@ -559,8 +569,8 @@ func (d *decoder) location(z zone) *time.Location {
 	return l
 }
 
-// own reads a value that its own methods have written.
-func (d *decoder) own(tag byte, n *node, p unsafe.Pointer) {
+// own reads a value that its own methods have written. empty says that it was their zero value.
+func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
 	if d.require(tag >= tagBinary && tag <= tagJSON); tag == tagBinary {
 		shape := d.shapes[d.index(len(d.shapes))]
 		d.require(len(shape) == 1)
@@ -580,8 +590,8 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer) {
 	if err := n.unmarshal(tag, bytes.Clone(b), p); err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
 	}
-	if d.check == checkMembers && tag == tagJSON && n.kind == kindOwn {
-		d.requireMembers(n, p, b)
+	if d.check != checkBytes && !empty && tag != tagBinary && n.kind != kindUnkept {
+		d.requireKept(n, p, tag, b)
 	}
 	if d.check == checkBytes && n.kind == kindOwn {
 		if again, err := n.marshal(p); err != nil || !bytes.Equal(again, b) {

@@ -100,7 +100,7 @@ func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
 		}
 	}
 	if e.saving {
-		e.notes(p.root)
+		e.notes(p)
 	}
 	return e.b, nil
 }

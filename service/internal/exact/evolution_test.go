@@ -92,7 +92,7 @@ func TestDrawnChangesOfAState(t *testing.T) {
 
 		changes := schema.Compare(&schema.Schema{State: new(Shape(old))}, &schema.Schema{State: new(Shape(next))})
 		accepted := len(changes.Losses)+len(changes.Risks) == 0
-		err = decode(b, planOf(next), after.UnsafePointer(), checkNothing)
+		err = decode(b, planOf(next), after.UnsafePointer(), checkKept)
 		if err != nil && accepted {
 			t.Fatalf("%s to %s: the schemas agree, but: %v", old, next, err)
 		}
@@ -167,14 +167,14 @@ func TestPrivateFieldsOfADependency(t *testing.T) {
 		"retyped":   stateWith("count", int64(0), "spare", 0),
 		"reordered": stateWith("spare", 0, "count", int32(0)),
 	} {
-		atRestore := decode(filled, planOf(next), reflect.New(next).UnsafePointer(), checkNothing)
+		atRestore := decode(filled, planOf(next), reflect.New(next).UnsafePointer(), checkKept)
 		atStart := schema.Compare(&schema.Schema{State: new(Shape(old))}, &schema.Schema{State: new(Shape(next))}).Err()
 		for _, err := range []error{atRestore, atStart} {
 			if (err == nil) != (change == "reordered") || err != nil && !strings.Contains(err.Error(), "Waiting") {
 				t.Errorf("%s: %v", change, err)
 			}
 		}
-		if err := decode(empty, planOf(next), reflect.New(next).UnsafePointer(), checkNothing); err != nil {
+		if err := decode(empty, planOf(next), reflect.New(next).UnsafePointer(), checkKept); err != nil {
 			t.Errorf("%s, without data: %v", change, err)
 		}
 	}

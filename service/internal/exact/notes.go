@@ -2,6 +2,7 @@ package exact
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"reflect"
 	"strings"
 	"unsafe"
@@ -15,6 +16,9 @@ const (
 	// noteExtras has a pair for some values: uvarint(offset - previous offset) uvarint(extra). The extra of a slice is
 	// its capacity beyond its length, and that of a number in an interface is its reflect.Kind.
 	noteExtras = "\x00extras"
+	// noteFiller has the JSON of a stablejson.Filler, for the types with their own methods. It is absent if that is empty.
+	// It lets an earlier build tell a new member that is still unused from one with data.
+	noteFiller = "\x00filler"
 )
 
 // outline describes a type down to its first struct or leaf: '*' for each pointer, '[' for each list or map, and then
@@ -33,9 +37,9 @@ func (n *node) outline() string {
 }
 
 // notes appends the last shape.
-func (e *encoder) notes(root *node) {
+func (e *encoder) notes(p *plan) {
 	var outlines strings.Builder
-	outlines.WriteString(root.outline() + " ")
+	outlines.WriteString(p.root.outline() + " ")
 	for _, n := range e.shapes {
 		if n.kind == kindBinary {
 			outlines.WriteString(" ")
@@ -45,9 +49,14 @@ func (e *encoder) notes(root *node) {
 		}
 	}
 
-	e.uvarint(2)
-	e.b = appendString(appendString(e.b, noteOutlines), outlines.String())
-	e.b = appendString(appendString(e.b, noteExtras), e.extras)
+	notes := []storedField{{name: noteOutlines, path: outlines.String()}, {name: noteExtras, path: string(e.extras)}}
+	if filler := p.filler(); filler != nil {
+		notes = append(notes, storedField{name: noteFiller, path: string(filler)})
+	}
+	e.uvarint(len(notes))
+	for _, note := range notes {
+		e.b = appendString(appendString(e.b, note.name), note.path)
+	}
 }
 
 // noteExtra notes a number for the value that is written next.
@@ -92,6 +101,9 @@ func (d *decoder) readNotes(root *node) {
 	notes := d.shapes[last]
 	d.shapes = d.shapes[:last]
 	d.extras = []byte(notes[1].path)
+	if len(notes) > 2 && notes[2].name == noteFiller {
+		d.require(json.Unmarshal([]byte(notes[2].path), &d.filler) == nil)
+	}
 
 	outline, rest, _ := strings.Cut(notes[0].path, " ")
 	d.compareOutline(nil, root, outline)

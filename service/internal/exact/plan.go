@@ -88,6 +88,7 @@ type plan struct {
 	root   *node
 	nodes  []*node
 	byType map[reflect.Type]*node
+	filler func() []byte // caches findFiller
 }
 
 var plans sync.Map // of *plan, by reflect.Type
@@ -98,6 +99,7 @@ func planOf(t reflect.Type) *plan {
 	}
 	p := &plan{byType: map[reflect.Type]*node{}}
 	p.root = p.nodeOf(t)
+	p.filler = sync.OnceValue(p.findFiller)
 	for changed := true; changed; {
 		changed = false
 		for _, n := range p.nodes {

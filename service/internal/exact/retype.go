@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // This file has the rules for reading what another type has written. Its errors never quote a value, which may be secret.
@@ -96,6 +98,10 @@ func convert[T bool | int64 | uint64 | float64 | string | time.Time](d *decoder,
 		fits = is == nil || is.Cmp(was) == 0
 	}
 	d.want(n, fits, "a stored "+reflect.TypeFor[T]().String())
+
+	if stablejson.DecodesItself(n.t) {
+		d.requireKept(n, p, tagJSON, text)
+	}
 }
 
 // numberOf returns the exact value of a finite number, or nil.

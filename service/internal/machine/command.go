@@ -2,6 +2,7 @@ package machine
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
@@ -9,6 +10,7 @@ import (
 // A command in the log is one of:
 //
 //	'c' uvarint(session) uvarint(serial) uvarint(len(name)) name argument    a call; session 0 is none
+//	'w' uvarint(version) uvarint(fields) call                               a call with Call.ReadBy; from revision 2 on
 //	'r' u64(history)                                                        opens a session
 //	't'                                                                     advances log time for a Timer
 //	'v' u8(revision)                                                        puts a revision into effect; see revision.go
@@ -19,6 +21,7 @@ import (
 // u64(session), or for NoSuchOp the version in effect as a decimal number.
 const (
 	kindCall     = 'c'
+	kindReadBy   = 'w'
 	kindRegister = 'r'
 	kindTimer    = 't'
 	kindStamp    = 'd'
@@ -51,11 +54,18 @@ type Call struct {
 	Session, Serial uint64
 	Name            string
 	Argument        []byte
+	// ReadBy is the proposer's build, if that has read all data in Argument, and otherwise zero; see read.go.
+	ReadBy Build
 }
 
 // Encode returns the call as a command or a query.
 func (c *Call) Encode() []byte {
-	b := append(make([]byte, 0, 24+len(c.Name)+len(c.Argument)), kindCall)
+	b := make([]byte, 0, 32+len(c.Name)+len(c.Argument))
+	if c.ReadBy != (Build{}) {
+		b = binary.AppendUvarint(append(b, kindReadBy), uint64(c.ReadBy.Version))
+		b = binary.AppendUvarint(b, uint64(c.ReadBy.Fields))
+	}
+	b = append(b, kindCall)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.Session), c.Serial)
 	b = append(binary.AppendUvarint(b, uint64(len(c.Name))), c.Name...)
 	return append(b, c.Argument...)
@@ -63,7 +73,19 @@ func (c *Call) Encode() []byte {
 
 // DecodeCall is the inverse of Encode, and skips a stamp. The argument shares b's memory.
 func DecodeCall(b []byte) (c Call, ok bool) {
-	if _, b = cutStamp(b); len(b) == 0 || b[0] != kindCall {
+	_, b = cutStamp(b)
+	if len(b) > 0 && b[0] == kindReadBy {
+		d := decoder{rest: b[1:]}
+		version := d.uvarint()
+		fields := d.uvarint()
+		if version == 0 || max(version, fields) > math.MaxUint32 {
+			return c, false
+		}
+		c.ReadBy = Build{uint32(version), uint32(fields)}
+		b = d.rest
+	}
+
+	if len(b) == 0 || b[0] != kindCall {
 		return c, false
 	}
 	d := decoder{rest: b[1:]}

@@ -160,11 +160,6 @@ func exceedsFloat(v reflect.Value) bool {
 
 // resend records the JSON of a part that has not arrived at all, and then whatever that JSON changes.
 func (c *comparison) resend(sent, _ reflect.Value) {
-	if skipsMarshaller(sent.Type(), true, map[placedType]bool{}) {
-		c.differs(changes, correction{})
-		return
-	}
-
 	sent = open(sent)
 	back := reflect.New(sent.Type())
 	text, err := stablejson.Marshal(sent.Addr().Interface(), false)

@@ -29,6 +29,11 @@ func (d *Definition[S]) CheckLogged(c *Call, index uint64, version uint32, stric
 		return cannotExecute(c, index, whyUndecodable(err)+"; keep the argument's old type, and add a field or a "+
 			"command for the new one")
 	}
+	if _, err := op.Decode(c.Argument, true); d.mustReadAll(op, c, strict) && (err != nil || !op.Exact) {
+		if err := op.CheckRead(c.Argument); err != nil {
+			return cannotRead(c, index, err)
+		}
+	}
 	return nil
 }
 
@@ -41,6 +46,9 @@ func (m *Machine[S]) halt(c *Call, e Entry) {
 		m.unexecuted = cannotExecute(c, e.Index, "its argument decodes only sometimes; decoding must be deterministic")
 	}
 }
+
+// Halted reports whether the log has a command that this build cannot execute.
+func (m *Machine[S]) Halted() bool { return m.unexecuted != nil }
 
 func cannotExecute(c *Call, index uint64, why string) error {
 	return fmt.Errorf("%w: this build cannot execute the command %.64q of entry %d: %s. No data is lost: run the "+

@@ -23,13 +23,13 @@ func asJSON[S any](r io.Reader) (io.Reader, error) {
 	if !bytes.HasPrefix(content, []byte(exact.Magic)) {
 		// At revision 0 the snapshot is JSON already, which Restore may read into a type other than S.
 		text, encoding, found := cutBlank(content)
-		if found && exact.Decode(encoding, state) == nil {
+		if found && exact.DecodeUnverified(encoding, state) == nil {
 			err = checkKept(state, text)
 		}
 		return bytes.NewReader(content), err
 	}
 
-	if err := exact.Decode(content, state); err != nil {
+	if err := exact.DecodeUnverified(content, state); err != nil {
 		return nil, err
 	}
 	text, same, err := toJSON(state, len(content))

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -37,6 +38,11 @@ type Op[S any] struct {
 	// Decode returns a pointer to the argument that Run would get, or the reason for its BadArgument. strict refuses
 	// unknown fields.
 	Decode func(argument []byte, strict bool) (any, error)
+	// CheckRead is the function of that name for the argument, and Exact is its DecodesExactly. Both are only for JSON.
+	CheckRead func(argument []byte) error
+	Exact     bool
+	// Fields is the schema.CountFields of the argument.
+	Fields uint32
 	// Run returns a status, and the encoded result or a message.
 	Run func(state *S, e Entry, argument []byte) (Status, []byte)
 }
@@ -90,8 +96,9 @@ type Machine[S any] struct {
 	// on, an unknown field comes from a newer build, which ignores it too until its own version is in effect. In an
 	// entry of a lower version, the field may have been renamed or removed, so the machine halts.
 	FirstVersion uint32
-	// LacksFields says that a snapshot may have fields which an UnmarshalJSON of this build would skip without an error.
-	LacksFields bool
+	// CatchingUp is set while nothing shows that this build has the fields of the commands that were logged before it came.
+	// The machine then halts at an unknown field that has data, unless that comes from a higher version; see read.go.
+	CatchingUp atomic.Bool
 
 	// Logger receives the mistakes of the service.
 	Logger *slog.Logger
@@ -180,7 +187,7 @@ func (m *Machine[S]) apply(e Entry, now uint64, command, reply []byte) []byte {
 	m.sessions.Expire(m.limits, now)
 	m.maybeFire(e, now)
 	m.executing = activity{method: "Upgrade"} // unless the entry is a call
-	if c, ok := DecodeCall(command); ok && command[0] == kindCall {
+	if c, ok := DecodeCall(command); ok && command[0] != kindStamp {
 		return m.call(&c, e, now, reply)
 	}
 	switch {
@@ -261,7 +268,7 @@ func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 		return strconv.AppendUint(append(reply, byte(NoSuchOp)), uint64(e.Version), 10)
 	}
 	emitted := len(m.scope.events)
-	status, result := op.Run(m.State, e, c.Argument)
+	status, result := m.execute(op, c, e)
 	if status == BadArgument && !read {
 		m.halt(c, e)
 	}

@@ -5,9 +5,10 @@ import "math/rand/v2"
 // The cluster version belongs to the service's author, so this package gates its own formats with a revision. Package
 // server raises it once every member supports it. At revision 0, a replica proposes and saves only what commit 3456f39
 // understands. Revision 1 adds stamps, typed errors and snapshot format 3. From revision 2 on, the reply to a command may
-// have corrections, which v0.3.0 would pass on to its clients as part of the result.
+// have corrections, which v0.3.0 would pass on to its clients as part of the result, and a call may have ReadBy.
 const (
 	revisionCorrections = 2
+	RevisionReadBy      = 2
 	revisionLatest      = 2
 )
 

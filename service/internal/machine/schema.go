@@ -19,9 +19,14 @@ func (d *Definition[S]) Schema() *schema.Schema {
 		describe = schema.DescribeEncoded
 	}
 	for name, op := range d.Ops {
-		if !op.Read {
-			s.Commands[name] = schema.Command{Since: op.Since, Argument: describe(op.Argument)}
+		if op.Read {
+			continue
 		}
+		command := schema.Command{Since: op.Since, Argument: describe(op.Argument)}
+		if d.JSON && command.Argument.HasOpaque() && !op.Exact {
+			command.Fields = op.Fields
+		}
+		s.Commands[name] = command
 	}
 	return s
 }

@@ -208,7 +208,6 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 func (m *Machine[S]) TrySnapshot(r io.Reader) (version uint32, err error) {
 	trial := &Machine[S]{Definition: m.Definition, fresh: m.fresh, section: newFeed(nil)}
 	trial.Supported = m.Supported
-	trial.LacksFields = m.LacksFields
 	if m.hooks.Restore != nil {
 		trial.hooks.Restore = func(io.Reader) error { return nil }
 	}

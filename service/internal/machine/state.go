@@ -88,7 +88,7 @@ func (s *saved[S]) finish() (content []byte, hash uint64, err error) {
 	if s.sure && !s.asJSON {
 		return s.encoding, hashOfExact, nil
 	}
-	read := exact.Decode[S]
+	read := exact.DecodeUnverified[S]
 	if s.verify {
 		read = exact.Verify[S]
 	}
@@ -150,12 +150,15 @@ func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
 		if err := stablejson.CheckFit(content, reflect.TypeFor[S]()); err != nil {
 			return nil, fmt.Errorf("%w; %s", err, schema.StateAdvice)
 		}
+		if err := stablejson.CheckKept(content, readJSON[S], stablejson.InPlace, stablejson.Filler{}); err != nil {
+			return nil, fmt.Errorf("%w: %w; %s", exact.ErrLoss, err, lossAdvice)
+		}
 		return state, nil
 	}
 	m.used, m.stateBytes = hash == hashOfHistoryless, len(encoding)
 	decode := exact.Decode[S]
-	if m.LacksFields {
-		decode = exact.DecodeAll[S]
+	if m.Definition.Hooks(state).Digest != nil { // see saved.verify
+		decode = exact.DecodeUnverified[S]
 	}
 	switch err = decode(encoding, state); {
 	case errors.Is(err, exact.ErrLoss):

@@ -75,6 +75,9 @@ func plainResult(data []byte) []byte {
 // marshalValue returns the JSON of *v, and what that changes.
 func marshalValue[T any](v *T, result bool) (text []byte, c comparison, err error) {
 	defer survive(&err)
+	if result {
+		v = Conceal(v)
+	}
 	text, err = stablejson.Marshal(v, false)
 	if err != nil || isSimple(reflect.TypeFor[T]()) && !hasReplacement(text) {
 		return text, c, err

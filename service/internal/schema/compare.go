@@ -14,7 +14,7 @@ type Changes struct {
 	Losses []string
 	// Risks are safe only for some data, or only if the builds never run together.
 	Risks []string
-	// DropsFields is set if one of the losses is a field that decoding would skip.
+	// DropsFields is set if decoding may skip a field, as one of the losses or behind an Unmarshal method.
 	DropsFields bool
 }
 
@@ -56,6 +56,7 @@ func Compare(old, next *Schema) Changes {
 		if is.Since > max(was.Since, 1) {
 			c.risk("the command %q has gained Since(%d), so a replica halts if its log has an earlier call", name, is.Since)
 		}
+		c.DropsFields = c.DropsFields || is.Fields < was.Fields
 		w := walk{Changes: &c, old: &was.Argument, next: &is.Argument, argument: true, seen: map[[2]string]bool{}}
 		w.sameVersion = old.Version == next.Version
 		w.compare(fmt.Sprintf("the command %q: argument", name), was.Argument.Root, is.Argument.Root)

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
@@ -30,6 +31,8 @@ type Schema struct {
 type Command struct {
 	Since    uint32 `json:"since,omitempty"`
 	Argument Shape  `json:"argument"`
+	// Fields is the CountFields of an argument with Unmarshal methods, whose shape may lack some of its fields.
+	Fields uint32 `json:"fields,omitempty"`
 }
 
 // Shape describes a type and the types in it. They refer to each other by their Go names.
@@ -83,6 +86,16 @@ func Parse(text []byte) (*Schema, error) {
 		return nil, fmt.Errorf("the schema has format %d, and this build knows only format %d", s.Format, Format)
 	}
 	return s, nil
+}
+
+// HasOpaque reports whether a part of the shape is stored through its own methods.
+func (s *Shape) HasOpaque() bool {
+	for _, t := range s.Types {
+		if t.Kind == Opaque {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Shape) lookUp(name string) Type {
@@ -176,6 +189,33 @@ func DescribeEncoded(t reflect.Type) Shape {
 		}
 		return members, stablejson.DecodesItself(t)
 	})
+}
+
+// CountFields returns the number of fields in a type and in its parts, private ones too, because methods may fill those.
+// The same type counts again at each place, unless it contains itself.
+func CountFields(t reflect.Type) uint32 {
+	counts := map[reflect.Type]uint32{reflect.TypeFor[time.Time](): 0}
+	var count func(t reflect.Type) uint32
+	count = func(t reflect.Type) (fields uint32) {
+		if known, ok := counts[t]; ok {
+			return known
+		}
+		counts[t] = 0
+
+		switch t.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			fields = count(t.Elem())
+		case reflect.Struct:
+			for f := range t.Fields() {
+				if f.Tag.Get("json") != "-" {
+					fields += 1 + count(f.Type)
+				}
+			}
+		}
+		counts[t] = fields
+		return fields
+	}
+	return count(t)
 }
 
 // jsonMembers returns the fields that JSON can fill. They count despite an UnmarshalJSON, because most such methods

@@ -35,6 +35,8 @@ type record struct {
 	FirstVersion uint32 `json:"first_version"`
 	// Settled is set once a start has found the build's version in the log or the snapshot.
 	Settled bool `json:"settled,omitempty"`
+	// CatchingUp is set if the build has found no record, and has not applied the cluster's log since; see machine.Machine.
+	CatchingUp bool `json:"catching_up,omitempty"`
 }
 
 const (
@@ -47,7 +49,7 @@ type Check struct {
 	path        string // of the record
 	hasRecord   bool
 	returning   bool // the build has run here before, or is older than one that has
-	dropsFields bool // it lacks a field that logged commands or the snapshot may have used
+	dropsFields bool // it lacks a field that logged commands may have used
 	risks       []string
 	next        record
 	recorded    bool // the file holds next
@@ -58,6 +60,7 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 	c := &Check{path: filepath.Join(dir, recordName), next: record{Schema: *build, FirstVersion: build.Version}}
 	text, err := system.At(dir).ReadFile(c.path)
 	if errors.Is(err, fs.ErrNotExist) { // the directory is new, restored, or from an earlier release
+		c.next.CatchingUp = true
 		return c, nil
 	}
 	if err != nil {
@@ -98,11 +101,11 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 		changes = schema.Compare(author, build)
 	}
 	c.returning = build.Version < last.Version
+	c.dropsFields = changes.DropsFields
 
 	// A rollback undoes changes that were safe, so its schema would look like a loss. Only its data is checked.
 	if at := slices.Index(last.Earlier, build.ID()); at >= 0 {
 		c.returning = true
-		c.dropsFields = changes.DropsFields
 		c.next.Earlier = last.Earlier[:at]
 		return c, nil
 	}
@@ -119,15 +122,13 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 
 // CheckData returns an error if m could not restore the snapshot or execute the log of a stopped replica. The replica
 // would halt there in any case, but by then it may have helped to raise the version, which locks out the earlier build.
-// CheckData changes no file, and sets m.FirstVersion.
+// CheckData changes no file, and sets m.FirstVersion and m.CatchingUp.
 func CheckData[S any](c *Check, replica server.Offline, m *machine.Machine[S]) error {
 	m.FirstVersion = c.next.FirstVersion
+	m.CatchingUp.Store(c.next.CatchingUp)
 	if c.next.Settled { // no version is left to be raised, so the log need not be read twice
 		return nil
 	}
-
-	m.LacksFields = c.dropsFields
-	defer func() { m.LacksFields = false }() // a leader's snapshot may come from any build
 
 	var misfit error
 	err := replica.Inspect(func(contents server.Contents) error {
@@ -212,10 +213,27 @@ func (c *Check) Finish(logger *slog.Logger) {
 	for _, risk := range c.risks {
 		logger.Warn("this build differs from the one that has last run here", "change", risk)
 	}
-	if c.recorded {
-		return
+	if !c.recorded {
+		c.write(logger)
 	}
+}
 
+// CaughtUp records that the build has executed all commands from before its first start.
+func (c *Check) CaughtUp(logger *slog.Logger) {
+	c.next.CatchingUp = false
+	c.write(logger)
+}
+
+// Halted is for a build that has met a command which it cannot execute. If it has never caught up, its schema is not that
+// of the data, and must not keep out the right build.
+func (c *Check) Halted() error {
+	if !c.next.CatchingUp {
+		return nil
+	}
+	return system.At(c.path).RemoveAll(c.path)
+}
+
+func (c *Check) write(logger *slog.Logger) {
 	text, _ := json.MarshalIndent(&c.next, "", "  ") // it has only plain values
 	if err := system.At(c.path).ReplaceFile(c.path, append(text, '\n')); err != nil {
 		logger.Warn("the schema cannot be recorded; the next start tries again", "error", err)

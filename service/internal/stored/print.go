@@ -40,7 +40,6 @@ func Print[S any](w io.Writer, dir string, contents server.Contents, d *machine.
 	}
 	if m != nil {
 		m.FirstVersion = p.check.next.FirstVersion
-		m.LacksFields = p.check.dropsFields
 	}
 
 	fmt.Fprintf(p.out, "{\n\"snapshot_index\": %d,\n\"commit_index\": %d,\n\"commands\": [", contents.SnapshotIndex, contents.Commit)
@@ -48,6 +47,9 @@ func Print[S any](w io.Writer, dir string, contents server.Contents, d *machine.
 	fmt.Fprint(p.out, "\n]")
 	if err == nil && m != nil {
 		err = p.state()
+	}
+	if m == nil {
+		fmt.Fprintf(p.out, ",\n\"omitted\": %q", omittedState)
 	}
 	if err == nil && contents.Incomplete {
 		err = errors.New("the log has lost entries through corruption, so this is not all of the data; inspect another replica")
@@ -60,6 +62,10 @@ func Print[S any](w io.Writer, dir string, contents server.Contents, d *machine.
 	fmt.Fprint(p.out, "\n}\n")
 	return errors.Join(err, p.out.Flush())
 }
+
+const omittedState = "the state and the results: a Durable state is in the service's own database, which inspect " +
+	"neither opens nor checks; read a copy of the directory state with that database's tools, or restore the backup " +
+	"into a new directory and query it"
 
 type printer[S any] struct {
 	out        *bufio.Writer
