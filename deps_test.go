@@ -118,6 +118,7 @@ core < internal/audit < server
 internal/system, internal/journal/tailstore, wal < internal/verify/serversim/hardware < internal/verify/serversim
 core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/engine < internal/verify/serversim/plan
 linearizability < internal/verify/engine
+internal/verify/powerloss < internal/verify/kernel
 internal/verify/serversim/probe < internal/cmd/simworker
 internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/engine/runner
 internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun

@@ -10,9 +10,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 )
 
-// patience is how long the run waits for recovery, for calls, for a shutdown, and for goroutines to end. It exceeds the
+// patience returns how long the run waits for recovery, for calls, for a shutdown, and for goroutines to end. It exceeds the
 // longest backoff of common clients.
-const patience = 2 * time.Minute
+func (w *World) patience() time.Duration { return max(2*time.Minute, 4*w.model.TimeScale) }
 
 // recovery is a check of World.Eventually.
 type recovery struct {
@@ -24,7 +24,7 @@ var errNoResult = errors.New("the check has not returned")
 
 // await polls a condition. It returns false if the run is still in progress and patience has run out.
 func (w *World) await(done func() bool) bool {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(w.patience())
 	for pause := time.Millisecond; engine.Sleep(w.engine.Context(), pause) && !done(); pause = min(2*pause, 100*time.Millisecond) {
 		if kernel.Unblock(); time.Now().After(deadline) {
 			return false
@@ -40,7 +40,7 @@ func (w *World) which(meets func(*boot) bool) []*machine {
 
 // awaitRecovery waits for the checks and then for the calls, and reports whether the run continues.
 func (w *World) awaitRecovery() bool {
-	e := w.engine
+	patience := w.patience()
 	var err error
 	if !w.await(func() bool {
 		err = nil
@@ -49,7 +49,7 @@ func (w *World) awaitRecovery() bool {
 		}
 		return err == nil
 	}) {
-		e.Fail(engine.Recovery, fmt.Sprintf("%v after the faults:\n%v\n%s", patience, err, w.stacks(w.machines...)))
+		w.failLiveness(engine.Recovery, fmt.Sprintf("%v after the faults:\n%v\n%s", patience, err, w.stacks(w.machines...)))
 	}
 	w.recovered = true
 	stuck := func(limit time.Duration) []*machine {
@@ -57,7 +57,7 @@ func (w *World) awaitRecovery() bool {
 	}
 	if !w.await(func() bool { return len(stuck(time.Second)) == 0 }) {
 		if stuck := stuck(patience / 2); len(stuck) > 0 {
-			e.Fail(engine.NoDeadlock, fmt.Sprintf("%v after the faults, a call or a wait for a mutex has not ended on %s\n%s",
+			w.failLiveness(engine.NoDeadlock, fmt.Sprintf("%v after the faults, a call or a wait for a mutex has not ended on %s\n%s",
 				patience, names(stuck), w.stacks(stuck...)))
 		}
 	}
@@ -73,6 +73,9 @@ func (m *machine) unrecovered() error {
 	if b == nil || time.Since(b.began) < settleTime {
 		return fmt.Errorf("%s keeps restarting", m.name)
 	}
+	if !b.hasStarted() {
+		return fmt.Errorf("%s has never started: its main function is blocked, and has opened no socket and added no call or check", b.name)
+	}
 	if !b.returned && len(b.checks) < b.checksMax {
 		return fmt.Errorf("the main function of %s has not reached all its calls of Eventually", b.name)
 	}
@@ -84,36 +87,102 @@ func (m *machine) unrecovered() error {
 	return nil
 }
 
-// shutDown stops all machines, looks for leaks in those that have a graceful shutdown, and reports whether the run
-// continues.
-func (w *World) shutDown() bool {
-	e := w.engine
+// hasStarted reports whether the process has shown a sign of life. Running between two calls of it counts as one.
+func (b *boot) hasStarted() bool {
+	ran := b.wakeups != 0 && b.wakeups != b.process.Wakeups()
+	b.wakeups = b.process.Wakeups()
+	b.started = b.started || b.returned || ran || b.process.Listens()
+	return b.started
+}
+
+// vacuous returns the reason why the run, which has recovered, has checked nothing, or "".
+func (w *World) vacuous() string {
+	blocked := w.which(func(b *boot) bool { return !b.returned })
+	switch r := w.requests; {
+	case r.Operations > 0 && r.Acknowledged == 0 && w.answers == 0:
+		return "no call of Repeat has succeeded"
+	case w.calls > 0 && w.answers == 0:
+		return "no operation of Call has succeeded"
+	case !w.observed && len(blocked) > 0:
+		return fmt.Sprintf("nothing has called Repeat, Eventually or Call, and the main function of %s has not returned", names(blocked))
+	}
+	return ""
+}
+
+// shutDown stops all machines, and looks for leaks in those that have called OnShutdown.
+func (w *World) shutDown() {
+	e, patience := w.engine, w.patience()
 	e.Logf("the machines have recovered")
-	graceful := w.which(func(b *boot) bool { return len(b.stops) > 0 })
-	if client := w.machines[0]; !slices.Contains(graceful, client) {
+	w.ending = true
+	checked := w.which(func(b *boot) bool { return len(b.stops) > 0 })
+	if client := w.machines[0]; !slices.Contains(checked, client) {
 		client.kill(false) // its connections would keep the others' goroutines alive
 	}
-	for _, m := range graceful {
+	for _, m := range w.which((*boot).graceful) {
 		m.current.stop()
 	}
 	stopping := func() []*machine { return w.which(func(b *boot) bool { return b.stopping && !b.stopped }) }
 	if !w.await(func() bool { return len(stopping()) == 0 }) {
-		e.Fail(engine.NoDeadlock, fmt.Sprintf("the shutdown of %s has not returned within %v\n%s",
+		w.failLiveness(engine.NoDeadlock, fmt.Sprintf("the shutdown of %s has not returned within %v\n%s",
 			names(stopping()), patience, w.stacks(stopping()...)))
 	}
-	for _, m := range w.which(func(b *boot) bool { return !b.stopping }) {
-		m.kill(false)
+
+	w.runCleanups(w.which(func(b *boot) bool { return b.site != 0 && !b.exited }))
+	for _, m := range w.machines {
+		if !slices.Contains(checked, m) {
+			m.kill(false)
+		}
 	}
+
 	var leaked string
 	for _, wait := range []time.Duration{time.Second, patience - time.Second} {
 		if !engine.Sleep(e.Context(), wait) {
-			return false
-		} else if leaked = w.stacks(graceful...); leaked == "" {
-			return true
+			return
+		}
+		leaked = w.stacks(checked...)
+		if leaked == "" {
+			return
 		}
 	}
-	e.Fail(engine.NoLeak, fmt.Sprintf("goroutines remain %v after the shutdown\n%s", patience, leaked))
-	return false
+	if cause := w.sharedGoroutine(checked); cause != "" {
+		w.giveUp(cause)
+	} else {
+		e.Fail(engine.NoLeak, fmt.Sprintf("goroutines remain %v after the shutdown\n%s", patience, leaked))
+	}
+}
+
+// cleanUp calls the functions that the test has passed to t.Cleanup in setup or earlier, after all machines have ended.
+func (w *World) cleanUp() {
+	if !w.running() {
+		return
+	}
+	client := w.machines[0]
+	if client.current == nil || client.current.exited {
+		client.newBoot()
+	}
+	w.runCleanups([]*machine{client})
+}
+
+// runCleanups calls the functions that the machines' processes have passed to t.Cleanup. One that blocks is abandoned,
+// because it may wait for a goroutine that has been killed.
+func (w *World) runCleanups(machines []*machine) {
+	for _, m := range machines {
+		b := m.current
+		if b == nil {
+			continue
+		}
+		b.stopping = true // main may return an error once its resources are closed
+		done := false
+		for !done && !b.exited && w.running() {
+			b.spawn(func() {
+				b.process.Cleanup(w.t)
+				done = true
+			})
+			if !w.await(func() bool { return done || b.exited }) {
+				w.engine.Logf("a function that %s has passed to t.Cleanup has not returned", b.name)
+			}
+		}
+	}
 }
 
 func (w *World) checkHistories() {
@@ -126,9 +195,12 @@ func (w *World) checkHistories() {
 	}
 }
 
-// checkTest turns a call of t.Error or t.Fatal into a violation.
+// checkTest turns a call of t.Error or t.Fatal into a violation, and ends the run after one of t.Skip.
 func (w *World) checkTest() {
 	if w.t.Failed() {
 		w.engine.Fail("Assertions", "the test has called t.Error or t.Fatal; the message is in the timeline")
+	} else if w.t.Skipped() {
+		w.model.Skipped = true
+		w.engine.End()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,9 +15,12 @@ import (
 	"testing"
 	"time"
 
+	bolt "go.etcd.io/bbolt"
+
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 	"github.com/seaworthy-raft/seaworthy/progsim"
@@ -36,15 +40,18 @@ func lockTwice(mu *sync.Mutex) {
 
 func blockForever(context.Context) error { select {} }
 
-// programs have a defect each, unless their property is empty.
-var programs = []struct {
+// A testProgram has a defect, unless its property is empty. says is a part of the evidence.
+type testProgram struct {
 	name     string
 	property engine.Property
 	says     string
 	setup    func(*progsim.World)
-}{
+}
+
+var programs = []testProgram{
 	{"early-answer", engine.Linearizability, "<--", func(w *progsim.World) { registers(w, true) }},
 	{"lost-update", "Counter", "lost", alone(func(w *progsim.World) error {
+		w.Without("freeze") // after one, both calls begin at the same instant
 		var mu sync.Mutex
 		count := 0
 		for range 2 {
@@ -108,8 +115,8 @@ var programs = []struct {
 		}
 		return err
 	})},
-	{"udp", engine.NoCrash, "only TCP", alone(func(*progsim.World) error {
-		_, err := net.ListenPacket("udp", "127.0.0.1:0")
+	{"multicast", engine.NoCrash, "no multicast", alone(func(*progsim.World) error {
+		_, err := net.ListenMulticastUDP("udp", nil, &net.UDPAddr{IP: net.IPv4(224, 0, 0, 251)})
 		return err
 	})},
 	{"without-kills", "", "", func(w *progsim.World) {
@@ -132,9 +139,23 @@ func TestPrograms(t *testing.T) {
 	if os.Getenv(engine.ScratchVariable) == "" {
 		t.Skip("TestDefectsAreFound runs it")
 	}
-	for _, p := range programs {
+	for _, p := range slices.Concat(programs, processPrograms, weakPrograms, diskPrograms) {
 		t.Run(p.name, func(t *testing.T) { progsim.Run(t, 1, p.setup) })
 	}
+	t.Run("bolt", func(t *testing.T) { progsim.Run(t, 1, func(w *progsim.World) { boltCounter(w, nil) }) })
+	t.Run("unsynced-bolt", func(t *testing.T) {
+		progsim.Run(t, 1, func(w *progsim.World) { boltCounter(w, &bolt.Options{NoSync: true}) })
+	})
+	t.Run("skip", func(t *testing.T) { progsim.Run(t, 1, func(*progsim.World) { t.Skip("not today") }) })
+	t.Run("cleanup", func(t *testing.T) {
+		dir := t.TempDir()
+		t.Cleanup(func() { t.Error("the first cleanup") })
+		progsim.Run(t, 1, alone(func(*progsim.World) error {
+			t.Cleanup(func() { fmt.Println("the cleanup of a machine, in", dir) })
+			t.Cleanup(func() { select {} })
+			return nil
+		}))
+	})
 	t.Run("fatal", func(t *testing.T) {
 		progsim.Run(t, 1, alone(func(*progsim.World) error { t.Fatal("oops"); return nil }))
 	})
@@ -159,6 +180,9 @@ func TestDefectsAreFound(t *testing.T) {
 	choose := func(name string) {
 		test.Name = "TestPrograms/" + name
 		r.Args[len(r.Args)-1] = test.Pattern()
+		if err := test.Survey(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
 	}
 	// hunt returns the first run that fails, or the last.
 	hunt := func(name string, seeds uint64, twice bool) (run *runner.Run) {
@@ -170,17 +194,61 @@ func TestDefectsAreFound(t *testing.T) {
 		}
 		return run
 	}
-	for _, p := range programs {
+	all := slices.Concat(programs, processPrograms)
+	if kernel.Disks {
+		all = append(all, diskPrograms...)
+	}
+	for _, p := range all {
 		t.Run(p.name, func(t *testing.T) {
 			seeds := uint64(200)
 			if p.property == "" {
 				seeds = 10
 			}
-			if run := hunt(p.name, seeds, p.property == engine.Determinism); run.Property != p.property || !strings.Contains(run.Detail, p.says) {
-				t.Errorf("got %q, want %q with %q:\n%s", run.Property, p.property, p.says, run.Detail)
+			run := hunt(p.name, seeds, p.property == "" || p.property == engine.Determinism)
+			if run.Property != p.property || !strings.Contains(run.Detail, p.says) || run.Inconclusive != "" {
+				t.Errorf("got %q, want %q with %q:\n%s%s", run.Property, p.property, p.says, run.Detail, run.Inconclusive)
 			}
 		})
 	}
+	for _, p := range weakPrograms {
+		t.Run(p.name, func(t *testing.T) {
+			choose(p.name)
+			for seed := range uint64(50) {
+				run := r.Run(test.Draw(seed))
+				if run.Property != "" {
+					t.Fatalf("seed %d violates %s: %s", seed, run.Property, run.Detail)
+				} else if strings.Contains(run.Inconclusive+run.Vacuous, p.says) {
+					return
+				}
+			}
+			t.Errorf("no seed says %q", p.says)
+		})
+	}
+	t.Run("bolt", func(t *testing.T) {
+		if !kernel.Disks {
+			return
+		}
+		if run := hunt("bolt", 20, true); run.Property != "" {
+			t.Errorf("with syncs, got %q: %s", run.Property, run.Detail)
+		}
+		run := r.Shrink(t.Context(), hunt("unsynced-bolt", 20, false), 30, nil)
+		_, steps := run.Plan.Schedule()
+		if run.Property == "" || len(steps) > 2 || !bytes.Contains(run.Timeline, []byte("; written by bbolt.")) {
+			t.Errorf("without syncs, got %q with the steps %v:\n%s", run.Property, steps, run.Timeline)
+		}
+	})
+	t.Run("t.Skip", func(t *testing.T) {
+		if run := hunt("skip", 1, false); run.Property != "" || !test.Model.Skipped {
+			t.Errorf("got %q: %s", run.Property, run.Detail)
+		}
+	})
+	t.Run("t.Cleanup", func(t *testing.T) {
+		run := hunt("cleanup", 1, kernel.Disks)
+		inOrder := regexp.MustCompile(`(?s)has not returned.*the cleanup of a machine.*the first cleanup`)
+		if run.Property != "Assertions" || !inOrder.Match(run.Timeline) {
+			t.Errorf("got %q: %s\n%s", run.Property, run.Detail, run.Timeline)
+		}
+	})
 	t.Run("faults", func(t *testing.T) {
 		choose("observers")
 		testFaults(t, r, test)
@@ -221,7 +289,9 @@ func TestDefectsAreFound(t *testing.T) {
 		run := hunt("lost-update", 200, false)
 		seed, steps := run.Plan.Schedule()
 		early := slices.DeleteFunc(slices.Clone(steps), func(s engine.Step) bool { return s.At > run.Simulated })
-		if again := r.Run(run.Plan.WithSchedule(seed, early)); len(early) == len(steps) || !bytes.Equal(again.Timeline, run.Timeline) {
+		steps = append(steps, engine.Step{At: time.Hour, Kind: program.Kill})
+		run = r.Run(run.Plan.WithSchedule(seed, steps))
+		if again := r.Run(run.Plan.WithSchedule(seed, early)); run.Property == "" || !bytes.Equal(again.Timeline, run.Timeline) {
 			t.Errorf("%d of %d steps give:\n%s\ninstead of:\n%s", len(early), len(steps), again.Timeline, run.Timeline)
 		}
 	})

@@ -19,18 +19,39 @@ const aimTime = 5 * time.Second
 // so the shrinker can remove those after a violation without changing the run.
 func (w *World) injectFaults() bool {
 	e, zero := w.engine, time.Now()
+	w.injecting = true
+	e.Network.SetLoss(w.plan.LossPercent)
+	w.skewClocks()
+
 	var faults sync.WaitGroup
 	for _, s := range w.plan.Steps {
-		if engine.Sleep(e.Context(), time.Until(zero.Add(s.At))) && !slices.Contains(w.without, s.Kind) {
+		if engine.Sleep(e.Context(), time.Until(zero.Add(s.At))) && w.model.Injects(s.Kind) {
 			faults.Go(func() { e.Strike(s, engine.AnySite, aimTime, func(h engine.Hit) { w.inject(s, h) }) })
 		}
 	}
 	engine.Sleep(e.Context(), time.Until(zero.Add(w.plan.Duration)))
 	faults.Wait()
+
+	e.Network.SetLoss(0)
+	for _, m := range w.machines {
+		m.moveClock(-m.wallAhead)
+	}
+	w.restartAfterDiskErrors()
 	e.Network.ExpireHalfOpen()
 	e.Logf("all faults have ended")
 	close(w.calm)
 	return w.running()
+}
+
+// skewClocks gives each machine's wall clock an offset.
+func (w *World) skewClocks() {
+	if w.plan.Skew == 0 || !w.model.Injects(program.Clock) {
+		return
+	}
+	for _, m := range w.machines[1:] {
+		m.moveClock((w.below(2*w.plan.Skew) - w.plan.Skew).Round(time.Microsecond))
+		w.engine.Logf("the wall clock of %s is off by %v", m.name, m.wallAhead)
+	}
 }
 
 func (w *World) isCalm() bool {
@@ -54,13 +75,17 @@ func (w *World) inject(s engine.Step, at engine.Hit) {
 	} else if s.On == "" {
 		m = slices.MaxFunc(all, func(a, b *machine) int { return a.activity() - b.activity() })
 	}
+	victims, what := []*machine{m}, "of "+m.name
+	if program.HitsAll(s) {
+		victims, what = all, "of all machines"
+	}
+
 	var end engine.Undo
-	var what string
 	switch s.Kind {
 	case program.Partition:
-		what = w.partition(m, s.Variant, &end)
+		what = w.partition(m, program.CutOf(s), &end)
 	case program.Delay:
-		d := 10 * time.Millisecond << (s.Variant % 6)
+		d := program.LatencyOf(s)
 		what = "of " + d.String() + " at " + m.name
 		e.Network.Delay(m.site, d)
 		end.Add(func() { e.Network.Delay(m.site, 0) })
@@ -75,62 +100,76 @@ func (w *World) inject(s engine.Step, at engine.Hit) {
 			e.Network.Reset(m.site)
 		}
 		return
-	case program.Kill, program.Restart:
-		var victims []*machine
-		victims, what = w.oneOrAll(m, s.Variant%12 >= 10)
+	case program.Kill, program.Restart, program.PowerLoss:
 		w.takeDown(victims, s, at, &end)
 	case program.Freeze:
-		if what = "of " + m.name; m.current != nil {
-			m.current.freeze(1)
-			b := m.current
+		if b := m.current; b != nil {
+			b.freeze(1)
 			end.Add(func() { b.freeze(-1) })
 		}
 	case program.Pause:
-		var victims []*machine
-		victims, what = w.oneOrAll(m, s.Variant%2 == 0)
 		for _, m := range victims {
-			m.pausing = append(m.pausing, s.Variant)
-			end.Add(func() {
-				i := slices.Index(m.pausing, s.Variant)
-				m.pausing = slices.Delete(m.pausing, i, i+1)
-			})
+			m.pausing = append(m.pausing, s)
+			end.Add(func() { m.pausing = without(m.pausing, s) })
 		}
 	case program.SlowDisk:
-		if until := time.Now().Add(s.For); s.Variant%2 == 1 {
-			what = "at " + m.name
-			m.slowDisks++
-			end.Add(func() { m.slowDisks-- })
-		} else if what = "that stalls the syncs of " + m.name; until.After(m.diskStalled) {
-			m.diskStalled = until
+		what = m.slowDisk(s, &end)
+	case program.DiskError:
+		failure := program.FailureOf(s)
+		what = "(" + string(failure) + ") at " + m.name
+		m.diskFailures = append(m.diskFailures, failure)
+		m.noSpaceLeft = false
+		end.Add(func() { m.diskFailures = without(m.diskFailures, failure) })
+	case program.Clock:
+		jump := program.JumpOf(s)
+		what = "jump by " + jump.String() + " at " + m.name
+		m.moveClock(jump)
+		end.Add(func() { m.moveClock(-jump) })
+	}
+
+	e.Logf("%s %s for %v", s.Kind, what, s.For)
+	if s.Kind == program.PowerLoss {
+		for _, m := range victims {
+			m.losePower(s)
 		}
 	}
-	e.Logf("%s %s for %v", s.Kind, what, s.For)
 	at.Begun()
 	engine.Sleep(e.Context(), s.For)
 	e.Logf("%s %s ends", s.Kind, what)
 	end.Run()
 }
 
-func (w *World) oneOrAll(m *machine, all bool) (_ []*machine, what string) {
-	if all {
-		return w.machines[1:], "of all machines"
+// without removes one occurrence of an element.
+func without[T comparable](all []T, one T) []T {
+	i := slices.Index(all, one)
+	return slices.Delete(all, i, i+1)
+}
+
+func (m *machine) slowDisk(s engine.Step, end *engine.Undo) (what string) {
+	if !program.StallsSyncs(s) {
+		m.slowDisks++
+		end.Add(func() { m.slowDisks-- })
+		return "at " + m.name
 	}
-	return []*machine{m}, "of " + m.name
+	if until := time.Now().Add(s.For); until.After(m.diskStalled) {
+		m.diskStalled = until
+	}
+	return "that stalls the syncs of " + m.name
 }
 
 // partition cuts m, perhaps together with further machines, off from some or all of the others.
-func (w *World) partition(m *machine, variant int, end *engine.Undo) (what string) {
+func (w *World) partition(m *machine, cut program.Cut, end *engine.Undo) (what string) {
 	near, far := []*machine{m}, slices.DeleteFunc(slices.Clone(w.machines[1:]), func(o *machine) bool { return o == m })
 	w.engine.NewRandom().Shuffle(len(far), func(i, j int) { far[i], far[j] = far[j], far[i] })
 	out, in := true, true
-	switch variant % 6 {
-	case 2:
+	switch cut {
+	case program.Outbound:
 		in = false
-	case 3:
+	case program.Inbound:
 		out = false
-	case 4:
+	case program.OneLink:
 		far = far[:min(len(far), 1)]
-	case 5:
+	case program.TwoSides:
 		near, far = append(near, far[:len(far)/2]...), far[len(far)/2:]
 	}
 	for _, a := range near {
@@ -186,11 +225,11 @@ func (w *World) takeDown(machines []*machine, s engine.Step, at engine.Hit, end 
 	for _, m := range machines {
 		m.downs++
 		end.Add(m.up)
-		if b := m.current; s.Kind == program.Restart && b != nil && len(b.stops) > 0 {
+		if b := m.current; s.Kind == program.Restart && b != nil && b.graceful() {
 			stopping = append(stopping, b)
 			b.stop()
 		} else {
-			m.kill(s.Kind == program.Kill && s.Variant%2 == 1)
+			m.kill(program.Vanishes(s))
 		}
 	}
 	deadline := time.Now().Add(shutdownGrace)
@@ -223,38 +262,8 @@ func (m *machine) activity() int {
 	return m.writes
 }
 
-// rareShare is the inverse of the share of all syncs below which a place in the code syncs rarely.
-const rareShare = 16
-
-// moment implements kernel.Options.Moment.
-func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
-	e, b := w.engine, w.bootOf(p)
-	if b.site == 0 {
-		return 0
-	} else if k.Conn != nil {
-		e.Reach(program.Connected, b.site, k.Conn)
-		return 0
-	}
-	here, moment, rare := here(), program.Synced, program.RareSynced
-	if k.Kind == kernel.Syncing {
-		moment, rare = program.Syncing, program.RareSyncing
-	}
-	w.syncs[here]++
-	if w.allSyncs++; w.syncs[here] <= 2 || w.syncs[here]*2*rareShare < w.allSyncs { // each sync has two moments
-		e.Reach(rare, b.site, nil)
-	}
-	if e.Reach(moment, b.site, nil); k.Kind == kernel.Synced {
-		return 0
-	}
-	d := w.plan.SyncTime/2 + w.below(w.plan.SyncTime)
-	if b.slowDisks > 0 {
-		d += w.below(300 * time.Millisecond)
-	}
-	return max(d, time.Until(b.diskStalled))
-}
-
 // pauseScales are the forms of the fault program.Pause. Longer pauses are rarer. Each form has its own range of lengths.
-var pauseScales = [...]struct {
+var pauseScales = [len(program.PauseLengths)]struct {
 	longest         time.Duration
 	halvings, oneIn int
 }{{10 * time.Millisecond, 7, 1}, {200 * time.Millisecond, 3, 3}, {4 * time.Second, 2, 12}}
@@ -266,11 +275,15 @@ func (w *World) pause(p *kernel.Process) time.Duration {
 	if b == nil || len(b.pausing) == 0 {
 		return 0
 	}
-	form := b.pausing[len(b.pausing)-1] / 2 % len(pauseScales)
+	step := b.pausing[len(b.pausing)-1]
+	form := program.PauseOf(step)
 	here, scale := here()+place(form), pauseScales[form] // short pauses must not use up the chances of long ones
 	w.pauses[here]++
 	if w.engine.IntN(scale.oneIn*(1+w.pauses[here])) > 0 {
 		return 0
+	}
+	if form == len(pauseScales)-1 && step.For > program.LongestDefault { // the test has a time scale
+		scale.longest = step.For
 	}
 	d := w.below(scale.longest >> w.engine.IntN(scale.halvings+1)).Round(time.Microsecond)
 	if d >= time.Millisecond {

@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
@@ -28,13 +30,18 @@ type machine struct {
 	boots        int
 	downs        int // the reasons for which it is down
 	checksMax    int // the most checks that one boot has added
-	calmFailures int // the errors that main has returned after the faults
+	calmFailures int // the errors that main has returned after the faults, and its exits
+	failStop     bool
+	disk         *kernel.Disk
+	wallAhead    time.Duration
 
-	pausing     []int // the variants of the pause faults in effect
-	slowDisks   int
-	diskStalled time.Time // until then
-	writes      int       // to other machines, halved in each epoch
-	epoch       time.Duration
+	pausing      []engine.Step // in effect
+	diskFailures []program.DiskFailure
+	noSpaceLeft  bool // on a full disk, once a call has taken the rest
+	slowDisks    int
+	diskStalled  time.Time // until then
+	writes       int       // to other machines, halved in each epoch
+	epoch        time.Duration
 }
 
 // A boot is one life of a machine's process.
@@ -46,13 +53,20 @@ type boot struct {
 	context context.Context
 	cancel  context.CancelFunc
 
-	returned          bool // from main
+	returned bool // from main
+	exited   bool
+	// started means that it has called the World, or been seen to run. wakeups is that count when it was last looked at.
+	started           bool
+	wakeups           int
 	stopping, stopped bool
-	freezes           int
-	calls             int // of Repeat and Eventually, in flight
-	checks            []*recovery
-	stops             []func()
-	unfinished        []byte // the last line of output
+	// mainEndsStop means that its shutdown ends when main returns.
+	mainEndsStop  bool
+	lastDiskError string
+	freezes       int
+	calls         int // of Repeat and Eventually, in flight
+	checks        []*recovery
+	stops         []func()
+	unfinished    []byte // the last line of output
 }
 
 // add adds a machine that is down.
@@ -89,25 +103,48 @@ func (w *World) bootOf(p *kernel.Process) *boot {
 func (m *machine) up() {
 	kernel.Outside(func() {
 		w := m.world
-		if m.downs--; m.downs > 0 || !w.running() {
+		m.downs--
+		if m.downs > 0 || !w.running() {
 			return
 		}
 		dir, err := m.nextPath()
+		if err == nil {
+			err = m.mount()
+		}
 		if err != nil {
 			panic(fmt.Sprint("the simulation needs a temporary directory: ", err))
 		}
-		b := &boot{machine: m, began: time.Now(),
-			process: kernel.Process{Name: m.name, IP: m.ip, Host: w.engine.Network.NewHost(m.site, m.name)}}
-		b.context, b.cancel = context.WithCancel(w.engine.Context())
-		m.current = b
+
+		b := m.newBoot()
 		w.engine.Logf("%s boots at %v", m.name, m.ip)
 		b.spawn(func() {
 			err := m.main(dir)
-			if b.returned = true; err != nil && !b.stopping {
-				b.failed(err.Error())
+			b.returned = true
+			b.stopped = b.stopped || b.mainEndsStop
+			if err != nil && !b.stopping {
+				b.failed("the main function of " + b.name + " returns: " + err.Error())
 			}
 		})
 	})
+}
+
+// newBoot gives the machine a process without goroutines.
+func (m *machine) newBoot() *boot {
+	e := m.world.engine
+	b := &boot{machine: m, began: time.Now(),
+		process: kernel.Process{Name: m.name, IP: m.ip, Host: e.Network.NewHost(m.site, m.name), Disk: m.disk, Parent: m.site == 0}}
+	b.process.SetWallClock(m.wallAhead)
+	b.context, b.cancel = context.WithCancel(e.Context())
+	m.current = b
+	return b
+}
+
+// moveClock moves the wall clock, also for later boots.
+func (m *machine) moveClock(d time.Duration) {
+	m.wallAhead += d
+	if m.current != nil {
+		m.current.process.SetWallClock(m.wallAhead)
+	}
 }
 
 // nextPath returns a new path to the machine's directory; the earlier ones stay valid. Libraries such as Pebble list the
@@ -125,16 +162,16 @@ func (m *machine) nextPath() (string, error) {
 // calmFailuresMax is the number of errors of a main function, after the faults, that fail the run.
 const calmFailuresMax = 3
 
-// failed restarts a machine whose main function has returned an error, as a supervisor would.
+// failed restarts a machine whose main function has returned an error, or that has exited on purpose, as a supervisor would.
 func (b *boot) failed(reason string) {
 	kernel.Outside(func() {
 		w := b.world
-		w.engine.Logf("the main function of %s has returned: %s", b.name, reason)
+		w.engine.Logf("%s", reason)
 		if w.isCalm() {
 			b.calmFailures++
 		}
 		if b.calmFailures == calmFailuresMax || w.recovered {
-			w.engine.Fail(engine.NoCrash, fmt.Sprintf("after the faults, the main function of %s returns: %s", b.name, reason))
+			w.engine.Fail(engine.NoCrash, "after the faults, "+reason)
 		}
 		b.downs++
 		b.kill(false)
@@ -160,20 +197,39 @@ func (b *boot) call(f func(context.Context) error) error {
 	return f(ctx)
 }
 
-// stop begins the graceful shutdown, unless it has begun.
+// graceful reports whether the process has a graceful shutdown.
+func (b *boot) graceful() bool { return len(b.stops) > 0 || b.terminates() }
+
+func (b *boot) terminates() bool { return b.site != 0 && b.process.Catches(syscall.SIGTERM) }
+
+// stop begins the graceful shutdown, unless it has begun. That ends when the process exits. Otherwise, it ends with the
+// steps of OnShutdown if there are any, or else with main, or else after shutdownGrace.
 func (b *boot) stop() {
 	if b.stopping {
 		return
 	}
 	b.stopping = true
-	b.world.engine.Logf("%s shuts down", b.name)
 	b.cancel()
-	b.spawn(func() {
-		for _, stop := range slices.Backward(b.stops) {
-			stop()
-		}
-		b.stopped = true
-	})
+	if b.terminates() {
+		b.world.engine.Logf("%s shuts down, and gets SIGTERM", b.name)
+		b.process.Signal(syscall.SIGTERM)
+	} else {
+		b.world.engine.Logf("%s shuts down", b.name)
+	}
+
+	switch {
+	case len(b.stops) > 0:
+		b.spawn(func() {
+			for _, stop := range slices.Backward(b.stops) {
+				stop()
+			}
+			b.stopped = true
+		})
+	case b.returned:
+		time.AfterFunc(shutdownGrace, func() { b.stopped = true })
+	default:
+		b.mainEndsStop = true
+	}
 }
 
 // kill ends the machine's process, if it has one. With vanish, its peers are not notified.
@@ -184,6 +240,9 @@ func (m *machine) kill(vanish bool) {
 			b.process.Host.Kill(vanish)
 			b.process.Kill()
 			m.current = nil
+			if !b.stopped && !m.world.recovered {
+				m.world.crashes++
+			}
 		}
 	})
 }
@@ -194,13 +253,28 @@ func (w *World) exit(p *kernel.Process, code int, crash string) {
 	if b == nil { // a fault has killed it meanwhile
 		return
 	}
-	switch b.flush(); {
+	b.flush()
+	b.exited = true
+	const terminated = 128 + int(syscall.SIGTERM) // a shell's code for that signal
+	reason := fmt.Sprintf("%s has exited with code %d", b.name, code)
+	allowed := b.lastDiskError != "" || crash == "" && b.site != 0 && (b.failStop || w.machines[0].failStop)
+	if crash != "" {
+		reason = fmt.Sprintf("%s has crashed: %s", b.name, crashText(crash))
+	}
+
+	switch {
+	case b.stopping && (allowed || crash == "" && (code == 0 || code == terminated)), allowed && w.ending:
+		b.stopping = true
+		b.stopped = true
+		b.calls = 0
+	case allowed:
+		b.failed(w.withoutPointers(strings.TrimSpace(reason)))
 	case crash != "":
-		w.engine.Fail(engine.NoCrash, fmt.Sprintf("%s has crashed: %s", p.Name, crashText(crash)))
+		w.engine.Fail(engine.NoCrash, reason)
 	case b.stopping:
-		b.stopped, b.calls = true, 0
+		w.engine.Fail(engine.NoCrash, reason+" during its shutdown; the end of the timeline may say why")
 	default:
-		w.engine.Fail(engine.NoCrash, fmt.Sprintf("%s has exited with code %d; the end of the timeline may say why", p.Name, code))
+		w.engine.Fail(engine.NoCrash, reason+"; the end of the timeline may say why. If that is on purpose, call AllowExits")
 	}
 }
 

@@ -23,18 +23,23 @@ func here() place {
 	for _, pc := range pcs[:runtime.Callers(2, pcs[:])] {
 		hash = digest.Word(hash, uint64(pc))
 	}
-	return place(hash | 1<<63) // never a heap address, for which the patched runtime has only one hash
+	return place(hash)
 }
 
 // plumbing matches the functions of the simulation, and the standard ones through which a program reaches it.
 // Repeat and Eventually are never inlined, because their closures would then be named after the caller.
-var plumbing = regexp.MustCompile(`^((runtime|runtime/debug|sync|time|context|os|io|bufio|net|internal/.*)\.|` +
-	`github\.com/seaworthy-raft/seaworthy/(progsim\.|internal/verify/(kernel|streams|engine)\.))`)
+var plumbing = regexp.MustCompile(`^((runtime|runtime/debug|sync|time|context|os|io|io/ioutil|bufio|fmt|net|syscall|internal/.*|golang\.org/x/sys/unix)\.|` +
+	`github\.com/seaworthy-raft/seaworthy/(progsim\.|internal/verify/(kernel|streams|engine|powerloss)\.))`)
 
 // caller names the innermost function of the program on the current stack.
 func caller() string {
 	var pcs [48]uintptr
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
+	return callSite(pcs[:runtime.Callers(2, pcs[:])])
+}
+
+// callSite names the innermost function of the program in a stack from runtime.Callers.
+func callSite(stack []uintptr) string {
+	frames := runtime.CallersFrames(stack)
 	for {
 		f, more := frames.Next()
 		if !plumbing.MatchString(f.Function) {

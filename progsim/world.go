@@ -2,6 +2,7 @@ package progsim
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -22,24 +23,34 @@ import (
 // Repeat, Eventually and OnShutdown apply to the caller's machine, until that is killed or restarts. setup runs on the
 // machine "client", which is never killed, frozen or partitioned.
 //
-// Goroutines switch only where they block, lock a mutex or use a channel. Variables that the test shares between
-// machines, such as a map of the commands applied, therefore need no mutex.
+// Goroutines switch only where they block, lock a mutex, use a channel or change a file. Variables that the test shares
+// between machines, such as a map of the commands applied, therefore need no mutex.
 type World struct {
 	// For that reason, these fields need no lock either, provided that they change within kernel.Outside.
 	engine   *engine.World
 	t        *testing.T
 	plan     *program.Plan
 	machines []*machine // by site; the client is the first
-	without  []engine.Kind
+	model    program.Model
 	objects  []*subject
 	requests engine.Requests
 
-	// calm is closed when the faults have ended.
-	calm      chan struct{}
-	recovered bool
-	// pauses and syncs count the visits to each place in the code.
-	pauses, syncs map[place]int
-	allSyncs      int
+	// calls and answers count the operations of Call, and those that have succeeded.
+	calls, answers int
+	// observed means that the test has called Repeat, Eventually or Call.
+	observed bool
+	// crashes counts the processes that have ended without a shutdown before the recovery.
+	crashes      int
+	inconclusive string
+
+	// The phases of the run. calm is closed when the faults have ended.
+	injecting         bool
+	calm              chan struct{}
+	recovered, ending bool
+
+	// These count the visits to each place in the code.
+	pauses                   map[place]int
+	syncing, synced, changes census
 }
 
 // A subject is an object of Call, with its history.
@@ -54,19 +65,40 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 	if t.Name() != p.Name {
 		return engine.Result{Property: engine.ValidTest, Detail: "name the subtest that calls progsim.Run, such as " + t.Name()}
 	}
-	w := &World{t: t, plan: p, pauses: map[place]int{}, syncs: map[place]int{}}
+	w := &World{t: t, plan: p, pauses: map[place]int{}}
 	c := engine.Config{Seed: p.Seed, Timeline: os.Stdout,
-		Kernel:  kernel.Options{Lookup: w.lookup, Pause: w.pause, Moment: w.moment, Output: w.output, Exit: w.exit},
+		Kernel: kernel.Options{Isolate: true, Lookup: w.lookup, Pause: w.pause, Moment: w.moment, DiskError: w.diskError,
+			Output: w.output, Exit: w.exit},
 		Network: streams.Options{Delay: p.Latency, BufferBytes: 256 << 10, Tap: w.tap}}
-	return engine.Run(t, c, func(e *engine.World) engine.Requests {
+	if os.Getenv("PWD") == engine.StableScratch {
+		c.Kernel.Home = engine.StableScratch
+	}
+
+	survey := os.Getenv(program.SurveyVariable) != ""
+	var vacuous string
+	result := engine.Run(t, c, func(e *engine.World) engine.Requests {
 		w.engine, w.calm = e, make(chan struct{})
-		if w.setUp(setup) && w.injectFaults() && w.awaitRecovery() && w.shutDown() {
+		if w.setUp(setup) && !survey && w.injectFaults() && w.awaitRecovery() {
+			vacuous = w.vacuous()
+			w.shutDown()
 			w.checkHistories()
+			w.cleanUp()
 		}
 		w.checkTest()
 		e.End()
 		return w.requests
 	})
+
+	result.Inconclusive = w.inconclusive
+	result.Vacuous = vacuous
+	if w.model.Skipped {
+		result.Vacuous = "the test has called t.Skip"
+	}
+	if survey {
+		text, _ := json.Marshal(w.model) // it has only numbers and strings
+		result.Survey = string(text)
+	}
+	return result
 }
 
 // setUp runs setup on the client, and reports whether the run continues.
@@ -78,8 +110,8 @@ func (w *World) setUp(setup func(*World)) bool {
 		return nil
 	}).up()
 	if !w.await(func() bool { return done }) {
-		w.engine.Fail(engine.NoDeadlock, fmt.Sprintf("setup has not returned within %v\n%s", patience, w.stacks(w.machines...)))
-	} else if len(w.machines) == 1 {
+		w.failLiveness(engine.NoDeadlock, fmt.Sprintf("setup has not returned within %v\n%s", w.patience(), w.stacks(w.machines...)))
+	} else if len(w.machines) == 1 && w.running() {
 		w.misuse("setup must add a machine")
 	}
 	return w.running()
@@ -101,8 +133,12 @@ const machinesMax = 250
 // goroutines that it has started keep running.
 //
 // If main returns an error, the machine restarts a second later, and the run fails if that continues after the faults.
-// A panic or os.Exit fails it at once. What the machine writes to os.Stdout and os.Stderr goes to the timeline,
+// A panic or os.Exit fails it at once; see [World.AllowExits]. The run also fails if main blocks permanently before it
+// has opened a socket or added a call or check. What the machine writes to os.Stdout and os.Stderr goes to the timeline,
 // with pointers masked.
+//
+// A machine that has asked signal.Notify for SIGTERM gets it at some restarts and at the end of the run. It must then
+// return from main, or exit with the code 0.
 func (w *World) Machine(name string, main func(dir string) error) {
 	kernel.Outside(func() {
 		switch _, taken := w.lookup(name); {
@@ -113,6 +149,7 @@ func (w *World) Machine(name string, main func(dir string) error) {
 		case len(w.machines) > machinesMax:
 			w.misuse("there can be at most %d machines", machinesMax)
 		default:
+			w.model.Machines = append(w.model.Machines, name)
 			time.AfterFunc(w.below(100*time.Millisecond)+1, w.add(name, main).up)
 		}
 	})
@@ -123,7 +160,7 @@ const callTimeout = 5 * time.Second
 
 // Repeat calls f until the faults have ended, one call at a time, after random pauses with the given mean. ctx has a
 // timeout of 5 seconds. Errors are expected; they are counted, and logged when they change. The run fails if a call has
-// not returned 2 minutes after the faults.
+// not returned 2 minutes after the faults, and the test fails if no call succeeds in any seed.
 //
 //go:noinline
 func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
@@ -132,6 +169,7 @@ func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 			w.misuse("the pause of Repeat must be from 1 µs to 1 h, and is %v", pause)
 			return
 		}
+		w.observed = true
 		r, logged := w.engine.NewRandom(), ""
 		b.spawn(func() {
 			for engine.Sleep(b.context, time.Duration(r.Int64N(int64(2*pause)))) && !w.isCalm() {
@@ -154,6 +192,7 @@ func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 //go:noinline
 func (w *World) Eventually(what string, check func(ctx context.Context) error) {
 	w.onCaller("Eventually", check != nil, func(b *boot) {
+		w.observed = true
 		c := &recovery{what: what, err: errNoResult}
 		b.checks = append(b.checks, c)
 		b.checksMax = max(b.checksMax, len(b.checks))
@@ -195,6 +234,8 @@ func (w *World) Call(object string, model linearizability.Model, input []byte, s
 		h = &w.objects[i].history
 		id = h.Call(int(b.site), uint64(w.engine.Now()), input)
 		w.requests.Unknown++
+		w.observed = true
+		w.calls++
 	})
 	if h == nil {
 		return ErrRefused
@@ -205,6 +246,7 @@ func (w *World) Call(object string, model linearizability.Model, input []byte, s
 		switch now := uint64(w.engine.Now()); {
 		case err == nil:
 			h.Return(id, now, append([]byte{}, output...))
+			w.answers++
 		case refused:
 			h.Refuse(id, now)
 		default:
@@ -228,17 +270,6 @@ func (w *World) Failf(property, format string, args ...any) {
 
 var propertyName = regexp.MustCompile(`^[^%\pC]+$`)
 
-// Without turns kinds of fault off, for a program that is not meant to survive them. Call it in setup. The kinds are
-// partition, delay, stall, reset, kill, restart, freeze, pause and slow-disk.
-func (w *World) Without(faults ...string) {
-	for _, name := range faults {
-		if err := program.CheckFault(engine.Kind(name)); err != nil {
-			w.misuse("Without: %v", err)
-		}
-		w.without = append(w.without, engine.Kind(name))
-	}
-}
-
 // onCaller calls f outside the caller's machine, with that machine's current boot.
 func (w *World) onCaller(method string, valid bool, f func(*boot)) {
 	p := kernel.Current()
@@ -246,6 +277,7 @@ func (w *World) onCaller(method string, valid bool, f func(*boot)) {
 		if b := w.bootOf(p); p == nil || !valid {
 			w.misuse("%s must be called in setup or on a machine, and without nil arguments", method)
 		} else if b != nil {
+			b.started = true
 			f(b)
 		}
 	})

@@ -371,7 +371,7 @@ func TestFieldsOfAPeer(t *testing.T) {
 		{variantOf[bothAB](), variantOf[onlyA](), false},
 		{variantOf[fieldB](), variantOf[fieldA](), true},
 		{variantOf[onlyB](), variantOf[onlyA](), true},
-		{variantOf[onlyA](), variantOf[onlyA](), false}, // the client has sent B in vain
+		{variantOf[onlyA](), variantOf[onlyA](), false}, // the client has sent B without effect
 	} {
 		m := c.own.open()
 		m.caughtUp()

@@ -60,7 +60,7 @@ func (c *workerCommands) reportPlan(target, name string) error {
 	if err != nil {
 		return err
 	}
-	name, err = reportFile(cmp.Or(name, filepath.Join(planDir(target), "report.html")))
+	name, err = reportFile(cmp.Or(name, filepath.Join(planDir(target), runner.ReportName)))
 	if err != nil {
 		return err
 	}

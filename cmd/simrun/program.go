@@ -21,8 +21,9 @@ func (p *program) programCommands() *cobra.Command {
 module. PACKAGE defaults to the current directory, and --test to its only test.
 
 These commands build the test against a Go runtime that is patched to schedule
-goroutines by the seed, and to simulate TCP. The installed Go is not changed. The
-first build takes about a minute. See docs/simulating-programs.md.`
+goroutines by the seed, and to simulate the network and disks. The installed Go is
+not changed. The first build takes about a minute. See
+docs/simulating-programs.md.`
 	cmd.Example = c.examples(`hunt ./cluster --test TestCluster --for 10m
 run ./cluster --test TestCluster --seed 42 --timeline | less -S
 replay ` + outDir + `/TestCluster-seed-42

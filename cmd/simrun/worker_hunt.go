@@ -95,6 +95,9 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	if !line.on && !h.json {
 		fmt.Fprintf(h.stderr, "simrun: %s\n", o.String())
 	}
+	if test, ok := h.subject.(*programSubject); ok && !h.json && test.test.Model.Off() != "" {
+		defer fmt.Fprintln(h.stderr, "simrun:", test.test.Model.Off())
+	}
 	o.Progress = func(s *campaign.Summary) {
 		line.progress(func() string {
 			return fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations))

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
@@ -146,6 +149,13 @@ func (c *workerCommands) save(run *runner.Run, out *campaign.Outcome, dir string
 	} else {
 		out.Folder, out.Command = dir, workerReplayCommand(c.name, dir)
 	}
+	if out.Folder == "" {
+		return
+	}
+	write := func(w io.Writer) error { return run.WriteReport(w, out.Command) }
+	if err := output.Replace(filepath.Join(out.Folder, runner.ReportName), write); err != nil {
+		out.NotWritten = []string{err.Error()}
+	}
 }
 
 func (c *workerCommands) finish(run *runner.Run, out *campaign.Outcome, timeline bool) error {
@@ -168,7 +178,11 @@ func (c *workerCommands) print(out *campaign.Outcome) error {
 	case out.Failure != nil:
 		return out.WriteText(c.stdout, styleFor(c.stdout))
 	}
-	_, err := fmt.Fprintf(c.stdout, "seed %d  passed: %d requests, trace hash %016x\n", out.Seed, out.Operations, out.TraceHash)
+	verdict := "passed"
+	if slices.Contains(out.Reached, runner.Inconclusive) {
+		verdict = "inconclusive (the timeline says why)"
+	}
+	_, err := fmt.Fprintf(c.stdout, "seed %d  %s: %d requests, trace hash %016x\n", out.Seed, verdict, out.Operations, out.TraceHash)
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
+	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 // workerSummaryLine is the last line of a hunt with workers and --json. Its fields are those of campaign.SummaryLine.
@@ -30,6 +31,8 @@ type workerSummaryLine struct {
 	MarkSeeds        map[string]uint64       `json:"mark_seeds"`
 	Uncrossed        []string                `json:"limits_never_crossed,omitempty"`
 	Unchecked        uint64                  `json:"seeds_unchecked,omitempty"`
+	Inconclusive     uint64                  `json:"seeds_inconclusive,omitempty"`
+	Vacuous          uint64                  `json:"seeds_vacuous,omitempty"`
 	Missing          []uint64                `json:"missing_shards,omitempty"`
 	Unfinished       []uint64                `json:"unfinished_shards,omitempty"`
 }
@@ -37,6 +40,9 @@ type workerSummaryLine struct {
 // workerResult prints the summary of a hunt with workers, or of its merged shards, and sets the exit code.
 func (p *program) workerResult(s *campaign.Summary) error {
 	p.code = s.ExitCode()
+	if p.code == 0 && runner.ProvesNothing(s) {
+		p.code = sim.Misuse.ExitCode()
+	}
 	parent, what, marks := "server", "the whole server", worker.Marks
 	if strings.HasPrefix(s.Executor, progtest.IdentityPrefix) {
 		what, _, _ = strings.Cut(s.Executor, " of ")
@@ -74,11 +80,14 @@ func (p *program) workerResult(s *campaign.Summary) error {
 	if p.json {
 		return campaign.WriteLine(p.stdout, workerSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
 			l.SimulatedSeconds, s.CPU.Seconds(), l.TraceHash, !strings.HasPrefix(s.Executor, runner.InexactPrefix), l.Interrupted,
-			l.ExitCode, seeds, uncrossed, s.Reached[runner.Unchecked], s.Missing, s.Unfinished})
+			p.code, seeds, uncrossed, s.Reached[runner.Unchecked], s.Reached[runner.Inconclusive], s.Reached[runner.Vacuous],
+			s.Missing, s.Unfinished})
 	}
 	verdict := "all passed"
 	if s.Failures > 0 {
 		verdict = fmt.Sprint(s.Failures, " failed")
+	} else if runner.ProvesNothing(s) {
+		verdict = "none has checked the program"
 	}
 	switch {
 	case len(s.Missing)+len(s.Unfinished) > 0:
@@ -93,6 +102,12 @@ func (p *program) workerResult(s *campaign.Summary) error {
 	}
 	if n := s.Reached[runner.Unchecked]; n > 0 {
 		notes += fmt.Sprintf("  unchecked    %s seeds, with a history that was too hard to check for linearizability\n", humanize.Comma(n))
+	}
+	if n := s.Reached[runner.Inconclusive]; n > 0 {
+		notes += fmt.Sprintf("  inconclusive %s seeds, in which a package variable has outlived a kill\n", humanize.Comma(n))
+	}
+	if n := s.Reached[runner.Vacuous]; n > 0 {
+		notes += fmt.Sprintf("  vacuous      %s seeds, in which no call has succeeded\n", humanize.Comma(n))
 	}
 	_, err := fmt.Fprintf(p.stdout, `%s%s seeds of %s from %d: %s
   simulated    %v in %v of CPU, with %s steps

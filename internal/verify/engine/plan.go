@@ -48,18 +48,6 @@ type Kind string
 // A Moment is an event at a machine that a fault can wait for; see Step.On.
 type Moment string
 
-// Text describes the step without its time. active names the target Active.
-func (s Step) Text(active string) string {
-	target := active
-	if s.Target != Active {
-		target = fmt.Sprint("target ", s.Target)
-	}
-	if s.On != "" {
-		target += fmt.Sprintf(", %v after %s %d,", s.After, s.On, s.Count)
-	}
-	return fmt.Sprintf("%s (variant %d) at %s for %v", s.Kind, s.Variant, target, s.For)
-}
-
 // Check returns an error if a number is out of range, or if the step waits for anything but one of the moments.
 func (s Step) Check(moments []Moment) error {
 	switch {

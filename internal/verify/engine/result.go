@@ -17,6 +17,12 @@ type Result struct {
 	// Coverage has a word FILE=BITMAP, in hexadecimal, for the branches that the run has taken in each file, if the worker
 	// records those.
 	Coverage string `json:"coverage,omitempty"`
+	// Inconclusive is the reason why a run that has not failed proves nothing about progress, or "".
+	Inconclusive string `json:"inconclusive,omitempty"`
+	// Vacuous is the reason why a run that has not failed has checked nothing, or "".
+	Vacuous string `json:"vacuous,omitempty"`
+	// Survey is the answer of a worker that has been asked about its test instead of running it.
+	Survey string `json:"survey,omitempty"`
 	Requests
 }
 

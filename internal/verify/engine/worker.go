@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -17,6 +18,13 @@ const (
 	// TraceVariable adds every write to the network to the timeline, but not to its hash.
 	TraceVariable = "SEAWORTHY_SIMULATION_TRACE"
 )
+
+// StableScratch is the value of ScratchVariable where a worker can inherit the directory as its descriptor 3. That name,
+// unlike the real one, is the same in every run.
+const StableScratch = "/proc/self/fd/3"
+
+// TemporaryName is the directory within the scratch directory that serves as TMPDIR.
+const TemporaryName = ".tmp"
 
 // Serve does the work of a worker process, and exits. It decodes standard input into p, and calls run, which must write
 // the timeline to standard output. The result follows as one line of JSON.
@@ -35,15 +43,25 @@ func Serve(p Plan, run func() Result) {
 	os.Exit(0)
 }
 
-// enterScratch makes the scratch directory the current one. Its name differs between runs, so a program must not see
-// it: os.Getwd prefers PWD where that is valid, which this one is on Linux.
+// enterScratch makes the scratch directory the current one, with a link to the testdata of the previous one. Its real
+// name differs between runs, so a program must not see it: os.Getwd prefers PWD where that is valid.
 func enterScratch() error {
 	dir := os.Getenv(ScratchVariable)
 	if dir == "" {
 		return nil
 	}
-	return cmp.Or(os.Chdir(dir), os.Mkdir(".tmp", 0o700), os.Setenv("TMPDIR", ".tmp"), os.Setenv(ScratchVariable, "."),
-		os.Setenv("PWD", "/proc/self/cwd"))
+	testdata, err := filepath.Abs("testdata")
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(os.Chdir(dir), os.Symlink(testdata, "testdata"), os.Setenv(ScratchVariable, ".")); err != nil {
+		return err
+	}
+
+	if dir == StableScratch {
+		return os.Setenv("PWD", dir)
+	}
+	return cmp.Or(os.MkdirAll(TemporaryName, 0o700), os.Setenv("TMPDIR", TemporaryName))
 }
 
 // traced adds the effect of TraceVariable to a tap, which may be nil.

@@ -7,11 +7,13 @@ import (
 	"maps"
 	"net"
 	"os"
+	"os/signal"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
 	"unsafe"
 )
@@ -22,6 +24,8 @@ const Exact = true
 type state struct {
 	frozen, killed bool
 	wallAhead      time.Duration
+
+	isolation
 }
 
 var options Options
@@ -35,6 +39,15 @@ func Start(o Options) {
 	os.Sim.Hostname, os.Sim.Exit, os.Sim.Output = hostname, func(code int) { exit(code, "") }, output
 	os.Sim.Opened, os.Sim.Closing, os.Sim.Sync, os.Sim.ReadOnly = opened, closing, syncFile, readOnly
 	net.Sim.Lookup, net.Sim.Open = lookup, openSocket
+	net.Sim.Interfaces = interfaces
+	testing.SimAdopt = adoptCleanup
+	r.Own = own
+	r.Shared = usingShared
+	os.Sim.Pipe = openPipe
+	signal.Sim.Notify = notify
+	signal.Sim.Stop = stopNotifying
+	signal.Sim.Reset = resetSignals
+	syscall.Sim.Environment = ownEnvironment
 	syscall.Sim.Read, syscall.Sim.Write = rawRead, rawWrite
 	trapSystemCalls()
 	runtime.SimSeed(o.Seed)
@@ -97,7 +110,12 @@ func (p *Process) SetFrozen(frozen bool) {
 func (p *Process) SetWallClock(ahead time.Duration) { p.wallAhead = ahead }
 
 //go:norace
-func wallAhead() int64 { return int64(Current().wallAhead) }
+func wallAhead() int64 {
+	if options.Isolate {
+		self().countClock()
+	}
+	return int64(Current().wallAhead)
+}
 
 // Kill stops the goroutines permanently, and closes the sockets and files, which releases their locks.
 //
@@ -109,6 +127,10 @@ func (p *Process) Kill() {
 			p.Host.Kill(false)
 		}
 		closeFiles(p)
+		if options.Isolate {
+			p.releaseFiles()
+			p.orphanChannels()
+		}
 	})
 }
 
@@ -119,11 +141,8 @@ func (p *Process) Stacks() (all []Goroutine) {
 	}
 	found := map[uint64]Goroutine{}
 	runtime.SimEach(func(id uint64, handle *runtime.SimGoroutine) {
-		if g := (*goroutine)(handle.State); (*Process)(handle.Process) != p {
-		} else if g != nil && g.wants != nil {
-			found[id] = Goroutine{MutexWait: time.Since(g.waitingSince)}
-		} else {
-			found[id] = Goroutine{}
+		if (*Process)(handle.Process) == p {
+			found[id] = describe(handle)
 		}
 	})
 	if len(found) == 0 {
@@ -138,13 +157,27 @@ func (p *Process) Stacks() (all []Goroutine) {
 		var id uint64
 		_, _ = fmt.Sscanf(stack, "goroutine %d", &id) // no goroutine has the ID 0
 		if g, ok := found[id]; ok {
-			found[id] = Goroutine{Stack: stack, MutexWait: g.MutexWait}
+			g.Stack = stack
+			found[id] = g
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(found)) {
 		all = append(all, found[id])
 	}
 	return all
+}
+
+// describe returns a goroutine without its stack.
+func describe(handle *runtime.SimGoroutine) (d Goroutine) {
+	if g := (*goroutine)(handle.State); g != nil && g.wants != nil {
+		d.MutexWait = time.Since(g.waitingSince)
+	}
+	handle.Channels(func(c *runtime.SimChannel, inSelect bool) {
+		orphaned := c.Orphaned || killed[c.Maker] != nil
+		d.Orphaned = d.Orphaned || orphaned && !inSelect
+		d.Global = d.Global || !c.InBubble
+	})
+	return d
 }
 
 func hostname() string {

@@ -80,6 +80,11 @@ var (
 // TestBusyProgram prints a hash of everything that a program with TLS, files, maps and garbage observes.
 func TestBusyProgram(t *testing.T) {
 	trace, pauses, dir := sha256.New(), 0, t.TempDir()
+	old := new([]byte)
+	kept := map[*[]byte]int{&garbage: 1, old: 2}
+	for range 100 {
+		kept[new([]byte)] = 0
+	}
 	o := Options{
 		Pause: func(*Process) time.Duration {
 			if rand.IntN(50) > 0 {
@@ -96,14 +101,24 @@ func TestBusyProgram(t *testing.T) {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			f := must(os.CreateTemp(dir, ""))
 			defer f.Close()
-			keys := map[*int]int{}
+			keys, sessions := map[*int]int{}, map[*[8]int]int{}
 			for i := range 20 {
 				keys[new(int)] = i
+			}
+			for i := range 10_000 { // their addresses are reused
+				sessions[new([8]int)] = i
+			}
+			for key, i := range sessions {
+				fmt.Fprint(trace, i)
+				delete(sessions, key)
 			}
 			for _, i := range keys {
 				fmt.Fprint(w, i, rand.Uint64(), cryptorand.Text(), r.RemoteAddr, f.Sync())
 			}
 			garbage = make([]byte, 4<<20)
+			if len(sessions) > 0 || kept[&garbage] != 1 || kept[old] != 2 {
+				t.Error("a map has lost a key")
+			}
 		}))
 		server.Listener, server.EnableHTTP2 = must(net.Listen("tcp", ":443")), true
 		server.StartTLS()
@@ -191,7 +206,10 @@ func TestRealSocketsAreRefused(t *testing.T) {
 		_, udp := net.ListenPacket("udp", address)
 		_, unix := net.Listen("unix", path)
 		_, raw := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-		for i, err := range []error{udp, unix, raw} {
+		if (udp == nil) != (Current() != nil) { // that of a process is simulated
+			t.Errorf("%s, UDP: %v", where, udp)
+		}
+		for i, err := range []error{unix, raw} {
 			if !errors.Is(err, os.ErrPermission) {
 				t.Errorf("%s, socket %d: %v", where, i, err)
 			}

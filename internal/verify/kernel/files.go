@@ -44,26 +44,40 @@ func readOnly() bool {
 func closeFiles(p *Process) {
 	for fd := range files {
 		if files[fd].owner == p {
-			_ = syscall.Flock(fd, syscall.LOCK_UN) // most files have no lock
-			_ = syscall.FcntlFlock(uintptr(fd), setDescriptionLock, &syscall.Flock_t{Type: syscall.F_UNLCK})
-			_ = syscall.FcntlFlock(uintptr(fd), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_UNLCK})
+			unlock(fd)
 			_ = files[fd].Close()
 		}
 	}
 }
 
-// syncFile replaces the sync of a file, and reports whether the descriptor can be valid.
+func unlock(fd int) {
+	_ = syscall.Flock(fd, syscall.LOCK_UN) // most files have no lock
+	_ = syscall.FcntlFlock(uintptr(fd), setDescriptionLock, &syscall.Flock_t{Type: syscall.F_UNLCK})
+	_ = syscall.FcntlFlock(uintptr(fd), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_UNLCK})
+}
+
+// syncFile replaces the sync of a file. Its errors are of type syscall.Errno.
 //
 //go:norace
-func syncFile(fd int) bool {
+func syncFile(fd int) error {
 	if fd < 0 {
-		return false
+		return syscall.EBADF
 	}
 	var path string
 	if fd < len(files) && files[fd].File != nil {
 		path = files[fd].Name()
 	}
+	return takeSyncTime(path, beginSync(fd))
+}
+
+// takeSyncTime calls end between the two moments of a sync.
+//
+//go:norace
+func takeSyncTime(path string, end func() error) error {
 	report(Moment{Kind: Syncing, Path: path})
+	if err := end(); err != nil {
+		return err
+	}
 	report(Moment{Kind: Synced, Path: path})
-	return true
+	return nil
 }

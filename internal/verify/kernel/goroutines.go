@@ -34,6 +34,10 @@ type goroutine struct {
 	// locks counts its locks, and countedAt is the time at which that count was last a multiple of busyLocks.
 	locks     int
 	countedAt time.Time
+	// clockReads and clockAt are the same for its readings of the clock, and clockSleep is the pause that it has last got.
+	clockReads int
+	clockAt    time.Time
+	clockSleep time.Duration
 	// raw is the connection whose RawConn has called it back.
 	raw *conn
 
@@ -99,6 +103,36 @@ func (g *goroutine) countLock() {
 	}
 }
 
+// A goroutine that reads the clock busyReads times at one instant is waiting for it, and sleeps for longer and longer.
+const (
+	busyReads     = 10_000
+	clockSleepMax = 100 * time.Millisecond
+)
+
+func (g *goroutine) countClock() {
+	g.clockReads++
+	if g.clockReads%busyReads != 0 || runtime.SimPinned() || g.holdsNetwork() {
+		return
+	}
+	outside(func() {
+		if time.Now().Equal(g.clockAt) {
+			g.clockSleep = min(2*g.clockSleep+10*time.Microsecond, clockSleepMax)
+			time.Sleep(g.clockSleep)
+		} else {
+			g.clockSleep = 0
+		}
+		g.clockAt = time.Now()
+	})
+}
+
+// holdsNetwork reports whether a pause of the goroutine would stop the network of all machines.
+//
+//go:norace
+func (g *goroutine) holdsNetwork() bool {
+	host := g.process().Host
+	return g.holds > 0 && host != nil && g.find(unsafe.Pointer(host.NetworkMutex())) >= 0
+}
+
 //go:norace
 func usingChannel() {
 	if !runtime.SimPinned() {
@@ -109,7 +143,7 @@ func usingChannel() {
 //go:norace
 func (g *goroutine) maybePause() {
 	g.maybeStop()
-	if p := g.process(); p != nil && g.holds == 0 && options.Pause != nil {
+	if p := g.process(); p != nil && options.Pause != nil && !g.holdsNetwork() {
 		var d time.Duration
 		outside(func() { d = options.Pause(p) })
 		time.Sleep(d)
@@ -119,7 +153,8 @@ func (g *goroutine) maybePause() {
 //go:norace
 func waitingFor(mutex unsafe.Pointer) {
 	g := self()
-	g.wants, g.waitingSince, g.nextWaiting, waiting = mutex, time.Now(), waiting, g
+	g.waitingSince = time.Now() // first, because it may sleep
+	g.wants, g.nextWaiting, waiting = mutex, waiting, g
 	resume()
 }
 
@@ -180,7 +215,9 @@ func (g *goroutine) forget(i int) {
 //
 //go:norace
 func woken() {
-	if p := Current(); (p.frozen || p.killed) && self().wants == nil {
+	p := Current()
+	p.wakeups++
+	if (p.frozen || p.killed) && self().wants == nil {
 		self().maybeStop()
 	}
 }

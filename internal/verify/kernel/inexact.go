@@ -2,7 +2,11 @@
 
 package kernel
 
-import "time"
+import (
+	"os"
+	"testing"
+	"time"
+)
 
 // Exact reports whether the Go runtime is patched. If not, runs do not repeat exactly, and package net is real.
 const Exact = false
@@ -41,3 +45,23 @@ func (p *Process) Stacks() []Goroutine { return nil }
 
 // Unblock helps a goroutine of a killed process that is blocked while another process has waited a second for its mutex.
 func Unblock() {}
+
+// Catches reports whether the process has asked signal.Notify for a signal.
+func (p *Process) Catches(os.Signal) bool { return false }
+
+// Signal delivers a signal. It has no effect unless the process catches it.
+func (p *Process) Signal(os.Signal) {}
+
+// LostSend returns the stack with which the process first sent a value to a killed one, or nil. The channel was in a
+// variable that they shared.
+func (p *Process) LostSend() []uintptr { return nil }
+
+// Listens reports whether the process has ever opened a socket, or asked for a signal.
+func (p *Process) Listens() bool { return false }
+
+// Wakeups counts the times at which goroutines of an isolated process have started or woken up.
+func (p *Process) Wakeups() int { return 0 }
+
+// Cleanup calls the functions that the process has passed to t.Cleanup, unless they have begun. For a Parent, those
+// include the ones from before the simulation.
+func (p *Process) Cleanup(*testing.T) {}

@@ -7,15 +7,16 @@
 // The goroutines of a frozen or killed process stop when they next start, wake up, lock a mutex or use a channel, even
 // if they hold mutexes. Processes share package variables, however. So while a goroutine from outside the process waits
 // for such a mutex, its holder continues until it has unlocked it. If its process has been killed, package os refuses to
-// create, rename, truncate or remove files for it, or to open them for writing; os.Root, changes of metadata and direct
-// system calls are not covered. If it waits for another goroutine of that process, see [Unblock].
+// create, rename, truncate or remove files for it, or to open them for writing; only with Options.Isolate on Linux are os.Root
+// and direct system calls covered too. If it waits for another goroutine of that process, see [Unblock].
 //
-// Files are real, but syncs are not. The heap is collected while all goroutines are blocked, and a program cannot
-// observe that: finalizers never run, and pools and weak pointers keep their values. Signals are never delivered.
+// Files are real, but syncs are not; see [Disk]. The heap is collected while all goroutines are blocked, and a program
+// cannot observe that: finalizers never run, and pools and weak pointers keep their values.
 package kernel
 
 import (
 	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -28,13 +29,20 @@ import (
 type Options struct {
 	// Seed determines the order of goroutines and maps, and the numbers of math/rand and crypto/rand.
 	Seed uint64
+	// Isolate gives each process its own signals, environment, HTTP connections, and singletons of the standard library.
+	// Where Disks is set, it also gets its own working directory and descriptors, and sees simulated file times.
+	Isolate bool
+	// Home, if set, is a name of the working directory that is the same in every run.
+	Home string
 	// Lookup resolves host names other than localhost.
 	Lookup func(name string) (netip.Addr, bool)
-	// Pause precedes every lock and channel operation of a goroutine that holds no mutex. The goroutine sleeps for the
-	// time returned.
+	// Pause precedes every lock and channel operation. The goroutine sleeps for the time returned.
 	Pause func(*Process) time.Duration
 	// Moment reports an event. The goroutine sleeps for the time returned.
 	Moment func(*Process, Moment) time.Duration
+	// DiskError precedes each change and sync of a process's Disk, and must not block. size is that of a write, or zero.
+	// It returns an error, or the number of bytes that may be written.
+	DiskError func(p *Process, call FileCall, size int) (allowed int, err syscall.Errno)
 	// Output receives what a process writes to os.Stdout and os.Stderr. It must not keep b.
 	Output func(p *Process, b []byte)
 	// Exit reports a call of os.Exit, or a panic with its stack as crash. The process has been killed. If Exit is nil,
@@ -56,10 +64,21 @@ type MomentKind int
 
 // The kinds of moment.
 const (
-	Syncing  MomentKind = iota // a call of fsync or fdatasync begins
+	Syncing  MomentKind = iota // a sync begins: fsync, msync or the like
 	Synced                     // that call is about to return
 	Dialed                     // an outbound connection has opened
 	Accepted                   // an inbound connection has been accepted
+	Changing                   // a call is about to change the process's Disk
+)
+
+// A FileCall is a class of system calls that a disk can fail.
+type FileCall int
+
+// The classes of calls.
+const (
+	Allocate FileCall = iota // it needs free space: it creates a name, or extends a file
+	Change                   // it overwrites, truncates, renames or removes
+	Sync
 )
 
 // A Process is a set of goroutines with their files and sockets: one life of a machine. Its fields must not change
@@ -69,8 +88,12 @@ type Process struct {
 	Name string
 	// IP is the machine's IPv4 address. Loopback and unspecified addresses also mean this machine.
 	IP netip.Addr
-	// Host carries the TCP connections of package net. If it is nil, they are refused.
+	// Host carries the sockets of package net. If it is nil, they are refused.
 	Host *streams.Host
+	// Disk may be nil. Only the changes that the process makes there count, and only with Options.Isolate.
+	Disk *Disk
+	// Parent means that it uses the real environment and singletons, which the others copy when they first need them.
+	Parent bool
 
 	state
 }
@@ -81,4 +104,8 @@ type Goroutine struct {
 	Stack string
 	// MutexWait is the simulated time for which the goroutine has been waiting for a mutex.
 	MutexWait time.Duration
+	// Orphaned means that it waits for nothing but a channel that a killed process has made or used.
+	Orphaned bool
+	// Global means that it waits for a channel that was made before the simulation began, perhaps among others.
+	Global bool
 }

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	errNotTCP    = refusal("the simulated network has only TCP")
+	errProtocol  = refusal("the simulated network has only TCP and UDP")
 	errNoMachine = refusal("the goroutine belongs to no simulated machine with a network")
 )
 
@@ -42,11 +42,17 @@ func lookup(name string) (ip netip.Addr, ok bool) {
 
 // openSocket listens if remote is nil, and otherwise dials.
 func openSocket(ctx context.Context, network string, local, remote *net.TCPAddr) (net.SimSocket, error) {
-	switch p := Current(); {
-	case !strings.HasPrefix(network, "tcp"):
-		return nil, errNotTCP
-	case p == nil || p.Host == nil:
+	p, udp := Current(), strings.HasPrefix(network, "udp")
+	if !udp && !strings.HasPrefix(network, "tcp") {
+		return nil, errProtocol
+	} else if p == nil || p.Host == nil {
 		return nil, errNoMachine
+	}
+
+	p.listens = true
+	switch {
+	case udp:
+		return p.bind(local, remote)
 	case remote == nil:
 		return p.listen(addrPort(local))
 	default:
@@ -109,7 +115,7 @@ func (p *Process) dial(ctx context.Context, remote netip.AddrPort) (net.SimSocke
 		return nil, cause(err)
 	}
 	report(Moment{Kind: Dialed, Conn: stream})
-	return &conn{socket{local: local, remote: remote}, stream}, nil
+	return &conn{socket: socket{local: local, remote: remote}, stream: stream}, nil
 }
 
 // cause removes the OpError of package streams, since package net adds its own.
@@ -187,6 +193,8 @@ func (l *listener) Accept() (net.SimSocket, error) {
 type conn struct {
 	socket
 	stream *streams.Conn
+	// written is closed when the large write that is in progress ends. It is nil if there is none.
+	written chan struct{}
 }
 
 func (c *conn) Close() error { return c.close(c.stream) }
@@ -199,9 +207,29 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, cause(err)
 }
 
-func (c *conn) Write(b []byte) (int, error) {
-	n, err := c.stream.Write(b)
-	return n, cause(err)
+// writeBytesMax is the most that is passed to a stream at once. A stream takes any write while its buffer has room.
+const writeBytesMax = 64 << 10
+
+func (c *conn) Write(b []byte) (written int, err error) {
+	for c.written != nil {
+		<-c.written
+	}
+	if len(b) > writeBytesMax {
+		done := make(chan struct{})
+		c.written = done
+		defer func() {
+			c.written = nil
+			close(done)
+		}()
+	}
+
+	for {
+		n, err := c.stream.Write(b[written:min(len(b), written+writeBytesMax)])
+		written += n
+		if err != nil || written == len(b) {
+			return written, cause(err)
+		}
+	}
 }
 
 func (c *conn) Shutdown(how int) error {
@@ -257,7 +285,7 @@ func rawWrite(b []byte) (int, error) {
 	if c == nil {
 		return -1, syscall.EBADF
 	}
-	n, err := c.stream.TryWrite(b)
+	n, err := c.stream.TryWrite(b[:min(len(b), writeBytesMax)])
 	if n == 0 && len(b) > 0 {
 		return -1, rawError(err)
 	}

@@ -7,16 +7,31 @@ import "syscall"
 // setDescriptionLock is F_OFD_SETLK.
 const setDescriptionLock = 37
 
-// trapSystemCalls intercepts the calls that programs make without packages os and net.
+// trapSystemCalls intercepts the calls that programs make with or without packages os and net.
 func trapSystemCalls() {
-	const failed = ^uintptr(0)
-	sync := func(fd uintptr) (_, _ uintptr, _ syscall.Errno) {
-		if !syncFile(int(fd)) {
-			return failed, 0, syscall.EBADF
-		}
-		return 0, 0, 0
+	syscall.Sim.Trap = trap
+	for _, number := range []int{syscall.SYS_FSYNC, syscall.SYS_FDATASYNC, syscall.SYS_SOCKET} {
+		syscall.Sim.Always[number] = true
 	}
-	traps := syscall.Sim.Traps[:]
-	traps[syscall.SYS_FSYNC], traps[syscall.SYS_FDATASYNC] = sync, sync
-	traps[syscall.SYS_SOCKET] = func(uintptr) (_, _ uintptr, _ syscall.Errno) { return failed, 0, syscall.EPERM }
+}
+
+//go:norace
+func trap(c syscall.SimCall) (r1, r2 uintptr, err syscall.Errno) {
+	switch p := isolated(); {
+	case c.Number == syscall.SYS_SOCKET:
+		err = syscall.EPERM
+	case c.Number == syscall.SYS_FSYNC || c.Number == syscall.SYS_FDATASYNC:
+		err, _ = syncFile(int(c.Args[0])).(syscall.Errno)
+	case c.Number == syscall.SYS_CLOSE && options.Isolate: // whoever closes it
+		forgetDescriptor(c.Args[0])
+		return c.Perform()
+	case p != nil:
+		r1, err = p.systemCall(c)
+	default:
+		return c.Perform()
+	}
+	if err != 0 {
+		return ^uintptr(0), 0, err
+	}
+	return r1, 0, 0
 }

@@ -1,5 +1,5 @@
 // Package streams is an in-memory network of byte streams for a testing/synctest bubble. Like TCP, a stream never
-// loses or reorders bytes. It can delay them, stall, be reset or become half-open.
+// loses or reorders bytes. It can delay them, stall, be reset or become half-open. A [Port] has datagrams instead.
 package streams
 
 import (
@@ -55,6 +55,8 @@ type Network struct {
 	cut         map[path]int    // without zeros
 	faults      []*siteFaults
 	garbledPort string
+	ports       []*Port // the open ones
+	lossPercent int
 	healed      signal
 	hash        uint64
 	writes      uint64
@@ -230,6 +232,11 @@ func (h *Host) Kill(powerLoss bool) {
 		for _, l := range h.listeners {
 			l.stop()
 		}
+		for _, p := range slices.Clone(n.ports) {
+			if p.host == h {
+				p.close()
+			}
+		}
 		for _, c := range slices.Clone(n.conns) {
 			if c.host == h {
 				c.vanished = powerLoss
@@ -238,6 +245,9 @@ func (h *Host) Kill(powerLoss bool) {
 		}
 	})
 }
+
+// NetworkMutex returns the lock of the whole network, so that its holder can be spared from pauses.
+func (h *Host) NetworkMutex() *sync.Mutex { return &h.n.mu }
 
 // Open returns the number of connections that the process has accepted or dialed, and not closed.
 func (h *Host) Open() (conns int) {

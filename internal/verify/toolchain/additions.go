@@ -1,8 +1,8 @@
 package toolchain
 
-// additions are the new files, by package. Each is called simulation.go.
+// additions are the new files, by their names within GOROOT/src.
 var additions = map[string]string{
-	"runtime": `package runtime
+	"runtime/simulation.go": `package runtime
 
 import (
 	"internal/abi"
@@ -22,6 +22,10 @@ var Sim struct {
 	Woken, Channel func()
 	Panic          func(any)
 	WallAhead      func() int64
+	// Shared precedes the use of a channel that the caller's process has not made. For a send, receiver is the process
+	// that waits for the value, if any.
+	Shared func(c *SimChannel, send bool, receiver unsafe.Pointer)
+	Own    func(key any, inherited bool, create func() any) any
 }
 
 func init() { Sim.Worker = gogetenv("` + workerVariable + `") != "" }
@@ -44,6 +48,8 @@ func simulated() bool {
 func simInProcess() bool { return getg().sim.Process != nil && simulated() }
 
 // SimSelf returns the calling goroutine, or nil if it is not simulated.
+//
+//go:nosplit
 func SimSelf() *SimGoroutine {
 	if !simulated() {
 		return nil
@@ -61,6 +67,49 @@ func SimEach(f func(id uint64, g *SimGoroutine)) {
 	}
 }
 
+// SimStack returns the bounds of the caller's stack.
+//
+//go:nosplit
+func SimStack() (lo, hi uintptr) { return getg().stack.lo, getg().stack.hi }
+
+// SimOwn returns the copy of a package variable that the caller's process has, and calls create for the first one. It
+// returns nil if the process uses the variable itself. An inherited variable is one that a parent sets for its children.
+func SimOwn(key any, inherited bool, create func() any) any {
+	if !simInProcess() {
+		return nil
+	}
+	return Sim.Own(key, inherited, create)
+}
+
+// SimChannel is a part of every channel.
+type SimChannel struct {
+	Maker    uintptr // the Process; the collector does not scan all channels
+	InBubble bool
+	Orphaned bool // for the hooks' use
+}
+
+func simUse(c *hchan, send bool) {
+	if c == nil || c.timer != nil || c.sim.Maker == uintptr(getg().sim.Process) {
+		return
+	}
+	var receiver unsafe.Pointer
+	if send && c.recvq.first != nil {
+		receiver = c.recvq.first.g.sim.Process
+	}
+	Sim.Shared(&c.sim, send, receiver)
+}
+
+// Channels calls f for each channel on which the goroutine is blocked.
+func (s *SimGoroutine) Channels(f func(c *SimChannel, inSelect bool)) {
+	for sg := s.g().waiting; sg != nil; sg = sg.waitlink {
+		if c := sg.c.get(); c != nil {
+			f(&c.sim, sg.isSelect)
+		}
+	}
+}
+
+func (s *SimGoroutine) g() *g { return (*g)(unsafe.Add(unsafe.Pointer(s), -int(unsafe.Offsetof(g{}.sim)))) }
+
 // SimPinned reports whether the caller must neither yield nor park.
 func SimPinned() bool { return getg().m.locks != 0 }
 
@@ -74,7 +123,7 @@ func SimPark() {
 	gp.sim.exempt = false
 }
 
-func (s *SimGoroutine) Ready() { goready((*g)(unsafe.Add(unsafe.Pointer(s), -int(unsafe.Offsetof(g{}.sim)))), 0) }
+func (s *SimGoroutine) Ready() { goready(s.g(), 0) }
 
 // simInherit makes a new goroutine of a process begin in simStart.
 func simInherit(gp, parent *g, fn *funcval) {
@@ -120,7 +169,91 @@ func simNext(state *uint64) uint64 {
 	return x ^ x>>31
 }
 
-func simInHeap(p uintptr) bool { return spanOf(p) != nil }
+// simKey returns what is hashed instead of a word. For an address in the heap, that is a number that it got when it was
+// first hashed, and that it loses when its object is freed. So neither the address nor its reuse has any effect.
+func simKey(word uintptr) uintptr {
+	if !Sim.Worker || spanOf(word) == nil {
+		return word
+	}
+	if spanOfHeap(word) == nil { // no map has a key that points into a stack
+		return 0
+	}
+
+	t := &simKeys
+	lock(&t.lock)
+	if 2*t.used >= t.size {
+		t.rebuild(false)
+	}
+	slot := t.find(word)
+	if slot.address == 0 {
+		t.used++
+		slot.address = word
+		if simulated() {
+			t.inside++
+			slot.number = 2 * t.inside
+		} else {
+			t.outside++
+			slot.number = 2*t.outside + 1
+		}
+	}
+	number := slot.number
+	unlock(&t.lock)
+	return number
+}
+
+// simKeys is a hash table with linear probing. It is not in the heap, and keeps no object alive.
+var simKeys simKeyTable
+
+type simKeyTable struct {
+	lock            mutex
+	slots           uintptr
+	size, used      uintptr
+	inside, outside uintptr // the numbers given out
+}
+
+type simKeySlot struct{ address, number uintptr }
+
+const simKeySlotSize = unsafe.Sizeof(simKeySlot{})
+
+func (t *simKeyTable) find(address uintptr) *simKeySlot {
+	for i := uintptr(uint64(address) * 0x9e3779b97f4a7c15 >> 32); ; i++ {
+		slot := (*simKeySlot)(unsafe.Pointer(t.slots + i&(t.size-1)*simKeySlotSize))
+		if slot.address == address || slot.address == 0 {
+			return slot
+		}
+	}
+}
+
+// rebuild doubles the table or, between marking and sweeping, removes the addresses of unmarked objects.
+func (t *simKeyTable) rebuild(collect bool) {
+	if collect && t.size == 0 {
+		return
+	}
+	old, oldSize := t.slots, t.size
+	if !collect {
+		t.size = max(2*t.size, 1024)
+	}
+	t.slots = uintptr(sysAlloc(t.size*simKeySlotSize, &memstats.other_sys, "simulation"))
+	if t.slots == 0 {
+		throw("out of memory")
+	}
+
+	t.used = 0
+	for i := range oldSize {
+		slot := *(*simKeySlot)(unsafe.Pointer(old + i*simKeySlotSize))
+		if slot.address == 0 {
+			continue
+		}
+		if s := spanOfHeap(slot.address); collect && (s == nil || !s.markBitsForIndex(s.objIndex(slot.address)).isMarked()) {
+			continue
+		}
+		*t.find(slot.address) = slot
+		t.used++
+	}
+	if old != 0 {
+		sysFree(unsafe.Pointer(old), oldSize*simKeySlotSize, &memstats.other_sys)
+	}
+}
 
 // simKept lists the targets of weak pointers.
 var simKept *simKeep
@@ -146,7 +279,7 @@ func simGC() {
 }
 `,
 
-	"sync": `package sync
+	"sync/simulation.go": `package sync
 
 import (
 	"runtime"
@@ -189,7 +322,7 @@ func (m *Mutex) simUnlocked() {
 }
 `,
 
-	"time": `package time
+	"time/simulation.go": `package time
 
 import "runtime"
 
@@ -207,10 +340,10 @@ func simBind(f func()) func() {
 }
 
 // simNow gives times in the bubble a monotonic reading, and the wall clock of the caller's process. Outside the bubble,
-// a worker's clock stands at the time at which bubbles begin.
+// a worker's clock stands at the time at which simulations begin, 2030-01-01.
 func simNow(sec int64, nsec int32, mono int64) (int64, int32, int64) {
 	if mono != 0 && runtime.Sim.Worker {
-		return 946684800, 0, 0
+		return 1893456000, 0, 0
 	} else if mono != 0 || !runtime.Sim.On {
 		return sec, nsec, mono
 	}
@@ -223,7 +356,7 @@ func simNow(sec int64, nsec int32, mono int64) (int64, int32, int64) {
 }
 `,
 
-	"crypto/internal/sysrand": `package sysrand
+	"crypto/internal/sysrand/simulation.go": `package sysrand
 
 import "runtime"
 
@@ -238,7 +371,12 @@ func simRead(b []byte) bool {
 }
 `,
 
-	"syscall": `package syscall
+	"syscall/simulation.go": `package syscall
+
+import (
+	"runtime"
+	"unsafe"
+)
 
 // SimSocket is the descriptor of a simulated socket within the callback of a RawConn.
 const SimSocket = 1 << 30
@@ -246,28 +384,121 @@ const SimSocket = 1 << 30
 // Sim holds the hooks. Socket fails once Read is set.
 var Sim struct {
 	Read, Write func([]byte) (int, error)
-	// Traps replace system calls of Linux, by number. The stack may move, so their arguments must not be pointers.
-	Traps [512]func(a1 uintptr) (r1, r2 uintptr, err Errno)
+	// Environment returns nil if the caller uses the real one.
+	Environment func(change bool) SimEnvironment
+	// Trap replaces the system calls of Linux that a simulated goroutine makes with Syscall and Syscall6. It replaces
+	// those in Always on any goroutine, and also with RawSyscall.
+	Trap   func(SimCall) (r1, r2 uintptr, err Errno)
+	Always [512]bool
+}
+
+type SimEnvironment interface {
+	Get(key string) (string, bool)
+	All() []string
+	Set(key, value string) error
+	Unset(key string)
+	Clear()
+}
+
+func simEnvironment(change bool) SimEnvironment {
+	if Sim.Environment == nil {
+		return nil
+	}
+	return Sim.Environment(change)
+}
+
+// A SimCall is a system call. Its arguments may point into the stack, which moves while the trap runs.
+type SimCall struct {
+	Number uintptr
+	Args   [6]uintptr
+	lo, hi uintptr // the bounds of the stack to which Args refer
+}
+
+//go:nosplit
+//go:norace
+func (c *SimCall) relocate() {
+	lo, hi := runtime.SimStack()
+	for i := range c.Args {
+		if c.lo <= c.Args[i] && c.Args[i] < c.hi {
+			c.Args[i] += hi - c.hi
+		}
+	}
+	c.lo, c.hi = lo, hi
+}
+
+// Pointer returns an argument. The result must not be stored in the heap.
+//
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func (c *SimCall) Pointer(i int) unsafe.Pointer {
+	c.relocate()
+	return *(*unsafe.Pointer)(unsafe.Pointer(&c.Args[i]))
 }
 `,
 
-	"os": `package os
+	"syscall/simulation_linux.go": `package syscall
+
+import "runtime"
+
+//go:nosplit
+//go:norace
+func simAlways(trap uintptr) bool { return trap < uintptr(len(Sim.Always)) && Sim.Always[trap] }
+
+//go:nosplit
+//go:norace
+func simTrapped(trap uintptr) bool { return Sim.Trap != nil && (runtime.SimSelf() != nil || simAlways(trap)) }
+
+//go:nosplit
+//go:norace
+func simTrap(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err Errno) {
+	lo, hi := runtime.SimStack()
+	return Sim.Trap(SimCall{trap, [6]uintptr{a1, a2, a3, a4, a5, a6}, lo, hi})
+}
+
+// Perform makes the real call.
+//
+//go:nosplit
+//go:norace
+func (c *SimCall) Perform() (r1, r2 uintptr, err Errno) {
+	c.relocate()
+	runtime_entersyscall()
+	r1, r2, err = RawSyscall6(c.Number, c.Args[0], c.Args[1], c.Args[2], c.Args[3], c.Args[4], c.Args[5])
+	runtime_exitsyscall()
+	return
+}
+`,
+
+	"os/simulation.go": `package os
 
 import (
 	"internal/bytealg"
+	"internal/poll"
 	"runtime"
 	"slices"
 )
 
-// Sim holds the hooks. Output and Sync report whether they have handled the call.
+// Sim holds the hooks. Output reports whether it has handled the call. Pipe returns nil for a real pipe.
 var Sim struct {
 	Hostname func() string
 	Exit     func(code int)
 	Output   func([]byte) bool
-	Sync     func(fd int) bool
+	Sync     func(fd int) error
+	Pipe     func(fd int) SimPipe
 	Opened   func(fd int, f *File)
 	Closing  func(fd int)
 	ReadOnly func() bool
+}
+
+type SimPipe interface{ poll.SimSocket }
+
+func (f *File) simOpened(pipe bool) {
+	if Sim.Opened != nil {
+		Sim.Opened(f.pfd.Sysfd, f)
+		if pipe {
+			f.pfd.Sim = Sim.Pipe(f.pfd.Sysfd)
+		}
+	}
 }
 
 func simReadOnly() bool { return Sim.ReadOnly != nil && Sim.ReadOnly() }
@@ -294,16 +525,182 @@ func simSort[T any](entries []T, name func(T) string) {
 }
 `,
 
-	"os/signal": `package signal
+	"os/signal/simulation.go": `package signal
 
-import "runtime"
+import (
+	"os"
+	"runtime"
+)
+
+// Sim holds the hooks.
+var Sim struct {
+	Notify func(chan<- os.Signal, []os.Signal)
+	Stop   func(chan<- os.Signal)
+	Reset  func([]os.Signal)
+}
 
 func simulated() bool { return runtime.SimSelf() != nil }
 `,
 
-	"internal/poll": `package poll
+	"flag/simulation.go": `package flag
 
-import "time"
+import (
+	"maps"
+	"runtime"
+)
+
+var simCommandLine *FlagSet
+
+func (f *FlagSet) simOwn() *FlagSet {
+	if f != simCommandLine {
+		return f
+	}
+	own, ok := runtime.SimOwn(f, true, func() any {
+		own := *f
+		own.actual, own.formal, own.undef, own.parsed = maps.Clone(f.actual), maps.Clone(f.formal), maps.Clone(f.undef), false
+		return &own
+	}).(*FlagSet)
+	if !ok {
+		return f
+	}
+	return own
+}
+`,
+
+	"log/simulation.go": `package log
+
+import "runtime"
+
+var simStandard *Logger
+
+func (l *Logger) simOwn() *Logger {
+	if l != simStandard {
+		return l
+	}
+	own, ok := runtime.SimOwn(l, true, func() any { return New(l.Writer(), l.Prefix(), l.Flags()) }).(*Logger)
+	if !ok {
+		return l
+	}
+	return own
+}
+`,
+
+	"log/slog/simulation.go": `package slog
+
+import (
+	"runtime"
+	"sync/atomic"
+)
+
+func simDefault() *atomic.Pointer[Logger] {
+	own, ok := runtime.SimOwn(&defaultLogger, true, func() any {
+		own := new(atomic.Pointer[Logger])
+		own.Store(defaultLogger.Load())
+		return own
+	}).(*atomic.Pointer[Logger])
+	if !ok {
+		return &defaultLogger
+	}
+	return own
+}
+`,
+
+	"expvar/simulation.go": `package expvar
+
+import "runtime"
+
+func simVars() *Map {
+	own, ok := runtime.SimOwn(&vars, true, func() any {
+		own := new(Map)
+		vars.Do(func(v KeyValue) { own.Set(v.Key, v.Value) })
+		return own
+	}).(*Map)
+	if !ok {
+		return &vars
+	}
+	return own
+}
+`,
+
+	"net/http/simulation.go": `package http
+
+import (
+	"runtime"
+	"slices"
+)
+
+// simOwn keeps processes from sharing connections. The first one to use a transport gets it, and the others a clone.
+func (t *Transport) simOwn() *Transport {
+	own, ok := runtime.SimOwn(t, false, func() any {
+		if !t.simUsed {
+			t.simUsed = true
+			return t
+		}
+		own := t.Clone()
+		if own.TLSClientConfig != nil && slices.Contains(own.TLSClientConfig.NextProtos, "h2") {
+			own.ForceAttemptHTTP2 = true
+		}
+		protocols, _ := t.altProto.Load().(map[string]RoundTripper)
+		for scheme, p := range protocols {
+			if scheme != "https" { // that one has the connections of HTTP/2
+				own.RegisterProtocol(scheme, p)
+			}
+		}
+		return own
+	}).(*Transport)
+	if !ok {
+		return t
+	}
+	return own
+}
+
+type simRoute struct {
+	pattern string
+	handler Handler
+}
+
+// simRoutes are those of the shared defaultServeMux.
+var simRoutes []simRoute
+
+func (mux *ServeMux) simRegistering(pattern string, handler Handler) {
+	if mux == &defaultServeMux && runtime.Sim.Worker {
+		simRoutes = append(simRoutes, simRoute{pattern, handler})
+	}
+}
+
+func (mux *ServeMux) simOwn() *ServeMux {
+	if mux != &defaultServeMux {
+		return mux
+	}
+	own, ok := runtime.SimOwn(mux, true, func() any {
+		own := new(ServeMux)
+		for _, r := range simRoutes {
+			own.registerErr(r.pattern, r.handler) // any error has been reported
+		}
+		return own
+	}).(*ServeMux)
+	if !ok {
+		return mux
+	}
+	return own
+}
+`,
+
+	"testing/simulation.go": `package testing
+
+// SimAdopt is a hook. It reports whether it has taken a function that is passed to t.Cleanup.
+var SimAdopt func(func()) bool
+
+// SimCleanup calls the functions of t.Cleanup that have not begun yet.
+func SimCleanup(t *T) { t.runCleanup(normalPanic) }
+`,
+
+	"internal/poll/simulation.go": `package poll
+
+import (
+	"syscall"
+	"time"
+)
 
 type SimSocket interface {
 	Read([]byte) (int, error)
@@ -314,6 +711,35 @@ type SimSocket interface {
 	RawControl(func(uintptr)) error
 	RawRead(func(uintptr) bool) error
 	RawWrite(func(uintptr) bool) error
+}
+
+// simPacketSocket is a SimSocket for UDP. A nil address means the one to which it is connected.
+type simPacketSocket interface {
+	ReadFrom([]byte) (n int, from syscall.SockaddrInet4, truncated bool, err error)
+	WriteTo([]byte, *syscall.SockaddrInet4) (int, error)
+}
+
+func (fd *FD) simReadFrom(p []byte, from *syscall.SockaddrInet4) (int, error) {
+	n, _, _, err := fd.simReadMsg(p, from)
+	return n, err
+}
+
+func (fd *FD) simReadMsg(p []byte, from *syscall.SockaddrInet4) (n, oob, flags int, err error) {
+	var truncated bool
+	if n, *from, truncated, err = fd.Sim.(simPacketSocket).ReadFrom(p); truncated {
+		flags = syscall.MSG_TRUNC
+	}
+	return n, 0, flags, err
+}
+
+func (fd *FD) simWriteTo(p []byte, to *syscall.SockaddrInet4) (int, error) {
+	return fd.Sim.(simPacketSocket).WriteTo(p, to)
+}
+
+func (fd *FD) simWriteMsg(p []byte, to syscall.Sockaddr) (n, oob int, err error) {
+	address, _ := to.(*syscall.SockaddrInet4)
+	n, err = fd.simWriteTo(p, address)
+	return n, 0, err
 }
 
 func simWritev(s SimSocket, v *[][]byte) (int64, error) {
@@ -331,7 +757,7 @@ func simWritev(s SimSocket, v *[][]byte) (int64, error) {
 }
 `,
 
-	"net": `package net
+	"net/simulation.go": `package net
 
 import (
 	"context"
@@ -340,10 +766,12 @@ import (
 	"syscall"
 )
 
-// Sim holds the hooks. Open listens if remote is nil, and otherwise dials.
+// Sim holds the hooks. Open listens if remote is nil, and otherwise dials. Interfaces returns one address for each.
 var Sim struct {
 	Lookup func(name string) (netip.Addr, bool)
 	Open   func(ctx context.Context, network string, local, remote *TCPAddr) (SimSocket, error)
+
+	Interfaces func() ([]Interface, []Addr)
 }
 
 // A SimSocket is a connection or a listener.
@@ -354,9 +782,39 @@ type SimSocket interface {
 }
 
 func simOpen(ctx context.Context, network string, laddr, raddr sockaddr) (*netFD, error) {
-	local, _ := laddr.(*TCPAddr)
-	remote, _ := raddr.(*TCPAddr)
-	return simFD(network)(Sim.Open(ctx, network, local, remote))
+	return simFD(network)(Sim.Open(ctx, network, simAddr(laddr), simAddr(raddr)))
+}
+
+func simAddr(a sockaddr) *TCPAddr {
+	if udp, ok := a.(*UDPAddr); ok {
+		return (*TCPAddr)(udp)
+	}
+	tcp, _ := a.(*TCPAddr)
+	return tcp
+}
+
+func simInterfaceTable(index int) ([]Interface, error) {
+	if Sim.Interfaces == nil {
+		return interfaceTable(index)
+	}
+	all, _ := Sim.Interfaces()
+	return all, nil
+}
+
+func simAddrTable(ifi *Interface) ([]Addr, error) {
+	if Sim.Interfaces == nil {
+		return interfaceAddrTable(ifi)
+	}
+	all, addrs := Sim.Interfaces()
+	if ifi == nil {
+		return addrs, nil
+	}
+	for i := range all {
+		if all[i].Index == ifi.Index {
+			return addrs[i : i+1], nil
+		}
+	}
+	return nil, errNoSuchInterface
 }
 
 func simFD(network string) func(SimSocket, error) (*netFD, error) {
@@ -366,6 +824,9 @@ func simFD(network string) func(SimSocket, error) (*netFD, error) {
 		}
 		fd := &netFD{net: network, family: syscall.AF_INET, sotype: syscall.SOCK_STREAM}
 		fd.laddr, fd.raddr = s.Addrs()
+		if _, ok := fd.laddr.(*UDPAddr); ok {
+			fd.sotype, fd.isConnected = syscall.SOCK_DGRAM, fd.raddr != nil
+		}
 		fd.pfd.Sim, fd.pfd.Sysfd = s, -1
 		return fd, nil
 	}

@@ -1,5 +1,10 @@
 package toolchain
 
+import (
+	"fmt"
+	"strings"
+)
+
 // releases are the Go releases that have been checked for other sources of nondeterminism.
 var releases = []string{"go1.26", "go1.27"}
 
@@ -30,6 +35,8 @@ var edits = []edit{
 	{file: "runtime/runtime2.go", text: "var isIdleInSynctest = [len(waitReasonStrings)]bool{",
 		insert: "waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true, " +
 			"waitReasonChanReceive: true, waitReasonChanSend: true, waitReasonSelect: true, waitReasonSyncWaitGroupWait: true,"},
+	{file: "runtime/sema.go", text: "func poll_runtime_Semacquire(addr *uint32) {", // the holder of a file's lock may be asleep
+		insert: "if simulated() { semacquire1(addr, false, semaBlockProfile, 0, waitReasonSyncCondWait); return }"},
 	{file: "sync/waitgroup.go", text: "if synctest.IsInBubble() {", replace: "if !simOn() && synctest.IsInBubble() {"},
 
 	// A goroutine belongs to the simulated process of whoever started it, or set its timer.
@@ -42,8 +49,8 @@ var edits = []edit{
 	// These are the places at which a goroutine can yield, pause, or stop with its process.
 	{file: "runtime/proc.go", text: "mcall(park_m)", insert: "if reason.isIdleInSynctest() && simInProcess() { Sim.Woken() }"},
 	{file: "runtime/proc.go", text: "func Gosched() {", insert: "if simulated() { Sim.Gosched(); return }"},
-	{file: "runtime/chan.go", text: "block bool, callerpc uintptr) bool {", insert: "if simInProcess() { Sim.Channel() }"},
-	{file: "runtime/chan.go", text: "block bool) (selected, received bool) {", insert: "if simInProcess() { Sim.Channel() }"},
+	{file: "runtime/chan.go", text: "block bool, callerpc uintptr) bool {", insert: "if simInProcess() { Sim.Channel(); simUse(c, true) }"},
+	{file: "runtime/chan.go", text: "block bool) (selected, received bool) {", insert: "if simInProcess() { Sim.Channel(); simUse(c, false) }"},
 	{file: "runtime/chan.go", text: "func closechan(c *hchan) {", insert: "if simInProcess() { Sim.Channel() }"},
 	{file: "runtime/select.go", text: "block bool) (int, bool) {", insert: "if simInProcess() { Sim.Channel() }"},
 	{file: "sync/mutex.go", text: "m.mu.Lock()", replace: "m.simLock()"},
@@ -56,19 +63,25 @@ var edits = []edit{
 	{file: "sync/rwmutex.go", text: "runtime_SemacquireRWMutex(&rw.writerSem, false, 0)",
 		replace: "rw.w.simWaiting(); runtime_SemacquireRWMutex(&rw.writerSem, false, 0); (*Mutex)(nil).simLocked()"},
 
-	// Heap addresses differ between runs, so they must not affect the order of a map. All of them get the same hash,
-	// which limits a map with pointer keys to one table of some 7,000 entries. Nor may the hash depend on the processor.
+	// A channel in a package variable outlives the processes that use it.
+	{file: "runtime/chan.go", text: "bubble   *synctestBubble", insert: "sim SimChannel"},
+	{file: "runtime/chan.go", text: "c.bubble = b", insert: "c.sim = SimChannel{InBubble: true, Maker: uintptr(getg().sim.Process)}"},
+	{file: "runtime/select.go", text: "scases := cas1[:ncases:ncases]",
+		insert: "if simInProcess() { for i := range scases { simUse(scases[i].c, i < nsends) } }"},
+
+	// Heap addresses differ between runs, so they must not affect the order of a map; see simKey. Nor may the hash depend
+	// on the processor.
 	{only: "go1.26", file: "runtime/alg.go", text: "func alginit() {",
 		insert: "if true { for i := range hashkey { hashkey[i] = uintptr(bootstrapRand()) }; return }"},
 	{only: "go1.26", file: "runtime/hash64.go", text: "func memhash64Fallback(p unsafe.Pointer, seed uintptr) uintptr {",
-		insert: "if simInHeap(uintptr(r8(p))) { return mix(m5, seed) }"},
+		insert: "key := simKey(r8(p)); p = noescape(unsafe.Pointer(&key))"},
 	{only: "go1.27", file: "internal/runtime/maps/runtime_alg.go", text: "func AlgInit() {",
 		insert: "if true { for i := range hashkey { hashkey[i] = uintptr(bootstrapRand()) }; return }"},
-	{only: "go1.27", file: "internal/runtime/maps/runtime_alg.go", text: "var hashkey [4]uintptr", insert: "var SimInHeap func(uintptr) bool"},
-	{only: "go1.27", file: "runtime/proc.go", text: "maps.AlgInit()", insert: "maps.SimInHeap = simInHeap"},
+	{only: "go1.27", file: "internal/runtime/maps/runtime_alg.go", text: "var hashkey [4]uintptr", insert: "var SimKey func(uintptr) uintptr"},
+	{only: "go1.27", file: "runtime/proc.go", text: "maps.AlgInit()", insert: "maps.SimKey = simKey"},
 	{only: "go1.27", file: "internal/runtime/maps/runtime_hash64.go", text: "func memHash64Fallback(k uint64, seed uintptr) uintptr {",
-		insert: "if SimInHeap(uintptr(k)) { return mix(m5, seed) }"},
-	{file: "internal/runtime/maps/table.go", text: "const maxTableCapacity = 1024", replace: "const maxTableCapacity = 8192"},
+		insert: "k = uint64(SimKey(uintptr(k)))"},
+	{file: "runtime/mgc.go", text: "func gcSweep(mode gcMode) bool {", insert: "simKeys.rebuild(true)"},
 
 	// The garbage collector runs while the bubble is idle, and a program cannot observe it.
 	{file: "runtime/synctest.go", text: "gopark(synctestidle_c, nil, waitReasonSynctestRun, traceBlockSynctest, 0)", insert: "simCollect()"},
@@ -85,11 +98,14 @@ var edits = []edit{
 	{file: "os/exec.go", text: "func Getpid() int {", insert: "if simWorker() { return simPID }"},
 	{file: "os/sys.go", text: "func Hostname() (name string, err error) {", insert: "if name := simHostname(); name != \"\" { return name, nil }"},
 	{file: "os/proc.go", text: "func Exit(code int) {", insert: "if Sim.Exit != nil { Sim.Exit(code) }"},
-	{file: "os/signal/signal.go", text: "func Notify(c chan<- os.Signal, sig ...os.Signal) {", insert: "if simulated() { return }"},
+	{file: "os/signal/signal.go", text: "func Notify(c chan<- os.Signal, sig ...os.Signal) {", insert: "if simulated() { Sim.Notify(c, sig); return }"},
+	{file: "os/signal/signal.go", text: "func Stop(c chan<- os.Signal) {", insert: "if simulated() { Sim.Stop(c); return }"},
+	{file: "os/signal/signal.go", text: "func cancel(sigs []os.Signal, action func(int)) {", insert: "if simulated() { Sim.Reset(sigs); return }"},
 	{file: "os/file_posix.go", text: "func (f *File) write(b []byte) (n int, err error) {",
 		insert: "if f.stdoutOrErr && Sim.Output != nil && Sim.Output(b) { return len(b), nil }"},
-	{file: "os/file_posix.go", text: "func (f *File) Sync() error {", insert: "if f != nil && Sim.Sync != nil && Sim.Sync(f.pfd.Sysfd) { return nil }"},
-	{file: "os/file_unix.go", text: "runtime.SetFinalizer(f.file, (*file).close)", insert: "if Sim.Opened != nil { Sim.Opened(fd, f) }"},
+	{file: "os/file_posix.go", text: "func (f *File) Sync() error {",
+		insert: "if f != nil && f.pfd.Sysfd >= 0 && Sim.Sync != nil { return f.wrapErr(\"sync\", Sim.Sync(f.pfd.Sysfd)) }"},
+	{file: "os/file_unix.go", text: "runtime.SetFinalizer(f.file, (*file).close)", insert: "f.simOpened(kind == kindPipe)"},
 	{file: "os/file_unix.go", text: "if info := file.dirinfo.Swap(nil);", replace: "if Sim.Closing != nil { Sim.Closing(file.pfd.Sysfd) }; if info := file.dirinfo.Swap(nil);"},
 	{file: "os/file.go", text: "func OpenFile(name string, flag int, perm FileMode) (*File, error) {",
 		insert: "if flag&(O_WRONLY|O_RDWR|O_CREATE|O_TRUNC) != 0 && simReadOnly() { return nil, ErrPermission }"},
@@ -103,9 +119,56 @@ var edits = []edit{
 	{file: "os/dir.go", text: "_, _, infos, err := f.readdir(n, readdirFileInfo)", insert: "simSort(infos, FileInfo.Name)"},
 	{file: "os/dir.go", text: "names, _, _, err = f.readdir(n, readdirName)", insert: "simSort(names, func(s string) string { return s })"},
 	{file: "os/dir.go", text: "_, dirents, _, err := f.readdir(n, readdirDirEntry)", insert: "simSort(dirents, DirEntry.Name)"},
-	{file: "syscall/syscall_linux.go", text: "func Syscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {", insert: trap},
-	{file: "syscall/syscall_linux.go", text: "func Syscall6(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err Errno) {", insert: trap},
-	{file: "syscall/syscall_linux.go", text: "func RawSyscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {", insert: trap},
+	{file: "syscall/syscall_linux.go", text: "func Syscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {",
+		insert: "if simTrapped(trap) { return simTrap(trap, a1, a2, a3, 0, 0, 0) }"},
+	{file: "syscall/syscall_linux.go", text: "func Syscall6(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err Errno) {",
+		insert: "if simTrapped(trap) { return simTrap(trap, a1, a2, a3, a4, a5, a6) }"},
+	{file: "syscall/syscall_linux.go", text: "func RawSyscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {",
+		insert: "if simAlways(trap) { return simTrap(trap, a1, a2, a3, 0, 0, 0) }"},
+
+	// The environment and the singletons of the standard library belong to one process.
+	environment("Getenv(key string) (value string, found bool)", false, "return e.Get(key)"),
+	environment("Environ() []string", false, "return e.All()"),
+	environment("Setenv(key, value string) error", true, "return e.Set(key, value)"),
+	environment("Unsetenv(key string) error", true, "e.Unset(key); return nil"),
+	environment("Clearenv()", true, "e.Clear(); return"),
+	{file: "flag/flag.go", text: "CommandLine.Usage = commandLineUsage", insert: "simCommandLine = CommandLine"},
+	own("flag/flag.go", "f *FlagSet", "VisitAll(fn func(*Flag))"),
+	own("flag/flag.go", "f *FlagSet", "Visit(fn func(*Flag))"),
+	own("flag/flag.go", "f *FlagSet", "Lookup(name string) *Flag"),
+	own("flag/flag.go", "f *FlagSet", "set(name, value string) error"),
+	own("flag/flag.go", "f *FlagSet", "NFlag() int"),
+	own("flag/flag.go", "f *FlagSet", "Arg(i int) string"),
+	own("flag/flag.go", "f *FlagSet", "NArg() int"),
+	own("flag/flag.go", "f *FlagSet", "Args() []string"),
+	own("flag/flag.go", "f *FlagSet", "Var(value Value, name string, usage string)"),
+	own("flag/flag.go", "f *FlagSet", "Parse(arguments []string) error"),
+	own("flag/flag.go", "f *FlagSet", "Parsed() bool"),
+	{file: "flag/flag.go", text: "CommandLine.formal[name]", replace: "CommandLine.Lookup(name)"},
+	{file: "flag/flag.go", text: "len(CommandLine.actual)", replace: "CommandLine.NFlag()"},
+	{file: "flag/flag.go", text: "len(CommandLine.args)", replace: "CommandLine.NArg()"},
+	{file: "flag/flag.go", text: "return CommandLine.args", replace: "return CommandLine.Args()"},
+	own("log/log.go", "l *Logger", "output(pc uintptr, calldepth int, appendOutput func([]byte) []byte) error"),
+	own("log/log.go", "l *Logger", "SetOutput(w io.Writer)"),
+	own("log/log.go", "l *Logger", "Writer() io.Writer"),
+	own("log/log.go", "l *Logger", "SetFlags(flag int)"),
+	own("log/log.go", "l *Logger", "Flags() int"),
+	own("log/log.go", "l *Logger", "SetPrefix(prefix string)"),
+	own("log/log.go", "l *Logger", "Prefix() string"),
+	{file: "log/log.go", text: "var std = New(os.Stderr, \"\", LstdFlags)", insert: "func init() { simStandard = std }"},
+	{file: "testing/testing.go", text: "func (c *common) Cleanup(f func()) {", insert: "if SimAdopt != nil && SimAdopt(f) { return }"},
+	{file: "log/slog/logger.go", text: "defaultLogger.Load()", replace: "simDefault().Load()"},
+	{file: "log/slog/logger.go", text: "defaultLogger.Store(l)", replace: "simDefault().Store(l)"},
+	{file: "expvar/expvar.go", text: "func Publish(name string, v Var) {", insert: "vars := simVars()"},
+	{file: "expvar/expvar.go", text: "vars.Get(name)", replace: "simVars().Get(name)"},
+	{file: "expvar/expvar.go", text: "vars.Do(f)", replace: "simVars().Do(f)"},
+	{file: "expvar/expvar.go", text: "vars.appendJSON", replace: "simVars().appendJSON"},
+	{file: "net/http/transport.go", text: "type Transport struct {", replace: "type Transport struct { simUsed bool;"},
+	own("net/http/transport.go", "t *Transport", "roundTrip(req *Request) (_ *Response, err error)"),
+	own("net/http/transport.go", "t *Transport", "CloseIdleConnections()"),
+	own("net/http/server.go", "mux *ServeMux", "findHandler(r *Request) (h Handler, patStr string, _ *pattern, matches []string)"),
+	{file: "net/http/server.go", text: "func (mux *ServeMux) registerErr(patstr string, handler Handler) error {",
+		insert: "mux = mux.simOwn(); mux.simRegistering(patstr, handler)"},
 
 	// The network.
 	{file: "syscall/syscall_unix.go", text: "func Socket(domain, typ, proto int) (fd int, err error) {", insert: "if Sim.Read != nil { return -1, EPERM }"},
@@ -116,6 +179,12 @@ var edits = []edit{
 	{file: "net/lookup_unix.go", text: "lookupHost(ctx context.Context, host string) (addrs []string, err error) {",
 		insert: "if Sim.Lookup != nil { return simLookupHost(host) }"},
 	{file: "net/ipsock_posix.go", text: "syscall.RawConn) error) (fd *netFD, err error) {", insert: "if Sim.Open != nil { return simOpen(ctx, net, laddr, raddr) }"},
+	{file: "net/interface.go", text: "func (ifi *Interface) Addrs() ([]Addr, error) {", insert: "interfaceAddrTable := simAddrTable"},
+	{file: "net/interface.go", text: "func InterfaceAddrs() ([]Addr, error) {", insert: "interfaceAddrTable := simAddrTable"},
+	{file: "net/interface.go", text: "func (ifi *Interface) MulticastAddrs() ([]Addr, error) {", insert: "if Sim.Interfaces != nil { return nil, nil }"},
+	{file: "net/interface.go", text: "func Interfaces() ([]Interface, error) {", insert: "interfaceTable := simInterfaceTable"},
+	{file: "net/interface.go", text: "func InterfaceByIndex(index int) (*Interface, error) {", insert: "interfaceTable := simInterfaceTable"},
+	{file: "net/interface.go", text: "func InterfaceByName(name string) (*Interface, error) {", insert: "interfaceTable := simInterfaceTable"},
 	{file: "net/fd_unix.go", text: "func (fd *netFD) accept() (netfd *netFD, err error) {", insert: "if s, ok := fd.pfd.Sim.(SimSocket); ok { return simFD(fd.net)(s.Accept()) }"},
 	{file: "net/tcpsock_posix.go", text: "readFrom(r io.Reader) (int64, error) {", insert: "if c.fd.pfd.Sim != nil { return genericReadFrom(c, r) }"},
 	{file: "internal/poll/fd_unix.go", text: "Sysfd int", insert: "Sim SimSocket"},
@@ -126,6 +195,11 @@ var edits = []edit{
 	socket("fd_unix.go", "RawWrite(f func(uintptr) bool) error {", "fd.Sim.RawWrite(f)"),
 	socket("fd_posix.go", "RawControl(f func(uintptr)) error {", "fd.Sim.RawControl(f)"),
 	socket("fd_posix.go", "Shutdown(how int) error {", "fd.Sim.Shutdown(how)"),
+	socket("fd_unix.go", "ReadFromInet4(p []byte, from *syscall.SockaddrInet4) (int, error) {", "fd.simReadFrom(p, from)"),
+	socket("fd_unix.go", "ReadMsgInet4(p []byte, oob []byte, flags int, sa4 *syscall.SockaddrInet4) (int, int, int, error) {", "fd.simReadMsg(p, sa4)"),
+	socket("fd_unix.go", "WriteToInet4(p []byte, sa *syscall.SockaddrInet4) (int, error) {", "fd.simWriteTo(p, sa)"),
+	socket("fd_unix.go", "WriteMsgInet4(p []byte, oob []byte, sa *syscall.SockaddrInet4) (int, int, error) {", "fd.simWriteMsg(p, sa)"),
+	socket("fd_unix.go", "WriteMsg(p []byte, oob []byte, sa syscall.Sockaddr) (int, int, error) {", "fd.simWriteMsg(p, sa)"),
 	socket("writev.go", "Writev(v *[][]byte) (int64, error) {", "simWritev(fd.Sim, v)"),
 	socket("sockopt.go", "SetsockoptInt(level, name, arg int) error {", "nil"),
 	socket("sockopt.go", "SetsockoptLinger(level, name int, l *syscall.Linger) error {", "nil"),
@@ -133,7 +207,17 @@ var edits = []edit{
 		insert: "if fd.Sim != nil { return fd.Sim.SetDeadline(t, mode != 'w', mode != 'r') }"},
 }
 
-const trap = "if trap < uintptr(len(Sim.Traps)) && Sim.Traps[trap] != nil { return Sim.Traps[trap](a1) }"
+// environment returns an edit that makes a function of package syscall use the environment e of the caller's process.
+func environment(function string, changes bool, body string) edit {
+	return edit{file: "syscall/env_unix.go", text: "func " + function + " {",
+		insert: fmt.Sprintf("if e := simEnvironment(%v); e != nil { %s }", changes, body)}
+}
+
+// own returns an edit that makes a method use the copy of its receiver that the caller's process has, if any.
+func own(file, receiver, method string) edit {
+	name, _, _ := strings.Cut(receiver, " ")
+	return edit{file: file, text: "func (" + receiver + ") " + method + " {", insert: name + " = " + name + ".simOwn()"}
+}
 
 // change returns an edit that makes a function of package os fail if its caller may not change files.
 func change(file, function string) edit {

@@ -3,6 +3,7 @@ package toolchain
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,9 +29,7 @@ func patch(version, src string) (map[string]string, error) {
 	if err := errors.Join(failures...); err != nil {
 		return nil, fmt.Errorf("%w: in %s, %w", ErrUnsupported, version, err)
 	}
-	for dir, text := range additions {
-		files[dir+"/simulation.go"] = text
-	}
+	maps.Copy(files, additions)
 	return files, nil
 }
 

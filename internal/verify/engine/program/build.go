@@ -21,14 +21,16 @@ type Test struct {
 	Package string `json:"package"`
 	// Name is the full name, with any subtests.
 	Name string `json:"test"`
+	// Model is set by Build.
+	Model Model `json:"-"`
 }
 
 // IdentityPrefix begins the Identity of a Runner from Build.
 const IdentityPrefix = "the test "
 
 // Build builds the test's package into tmp, which must outlive the Runner. flags are further flags of the go command.
-// It sets Package to the import path, and an empty Name to that of the package's only test. If the Go runtime cannot be
-// patched, the error matches toolchain.ErrUnsupported.
+// It sets Package to the import path, an empty Name to that of the package's only test, and Model. If the Go runtime
+// cannot be patched, the error matches toolchain.ErrUnsupported.
 func (t *Test) Build(ctx context.Context, tmp string, flags ...string) (*runner.Runner, error) {
 	tools, err := toolchain.Prepare(ctx, ".", tmp, nil)
 	if err != nil {
@@ -54,7 +56,7 @@ func (t *Test) Build(ctx context.Context, tmp string, flags ...string) (*runner.
 		return nil, err
 	}
 	r.Identity, r.Args = IdentityPrefix+t.Name+" of "+r.Identity, []string{"-test.v", "-test.run", t.Pattern()}
-	return r, nil
+	return r, t.Survey(ctx, r)
 }
 
 // OwnTags returns the flag for the build tags of this program, if it has any.

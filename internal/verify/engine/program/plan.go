@@ -1,5 +1,5 @@
 // Package program connects the tests of package progsim to package runner: it draws their plans and builds their
-// workers. A plan knows nothing about the program, not even the number of its machines.
+// workers. A plan knows nothing about the program but the [Model] that its test declares.
 package program
 
 import (
@@ -20,6 +20,8 @@ const Format = 1
 type Plan struct {
 	Format int `json:"format"`
 	Test
+	// Machines names the targets in descriptions, and has no effect on the run.
+	Machines []string `json:"machines,omitempty"`
 	// Seed determines everything that the plan leaves open: random numbers, latencies and the order of goroutines.
 	Seed uint64 `json:"seed"`
 	// Duration is the least time for which the workload runs. Recovery is checked afterwards.
@@ -27,6 +29,10 @@ type Plan struct {
 	// Latency and SyncTime are means: of a one-way trip, and of an fsync.
 	Latency  time.Duration `json:"latency"`
 	SyncTime time.Duration `json:"sync_time"`
+	// Until the faults end, LossPercent of the datagrams are lost, as many duplicated and as many late. And if the test
+	// asks for Clock, each wall clock is off by up to Skew.
+	LossPercent int           `json:"loss_percent,omitempty"`
+	Skew        time.Duration `json:"skew,omitempty"`
 	// Steps are in the order of their times. The target engine.Active is the machine that has reached the step's
 	// moment or, without a moment, the one that has lately sent the most to the others.
 	Steps []engine.Step `json:"steps"`
@@ -38,26 +44,40 @@ const (
 	Delay     engine.Kind = "delay"     // its links have a high latency
 	Stall     engine.Kind = "stall"     // some of its connections are held back, while others continue
 	Reset     engine.Kind = "reset"     // some of its connections are reset
-	Kill      engine.Kind = "kill"      // of one process or all; in odd variants, connections are left half-open
+	Kill      engine.Kind = "kill"      // of one process or all; connections may be left half-open
 	Restart   engine.Kind = "restart"   // a graceful shutdown, if the machine has one
 	Freeze    engine.Kind = "freeze"    // all its goroutines stop
 	Pause     engine.Kind = "pause"     // single goroutines sleep at locks and channel operations
-	SlowDisk  engine.Kind = "slow-disk" // its syncs are slow or, in even variants, wait until the fault ends
+	SlowDisk  engine.Kind = "slow-disk" // its syncs are slow, or wait until the fault ends
+
+	PowerLoss engine.Kind = "power-loss" // a kill of one machine or all that loses unsynced changes
+	DiskError engine.Kind = "disk-error" // its disk is full, or fails writes or syncs
+	Clock     engine.Kind = "clock"      // its wall clock jumps, and back at the end
 )
 
-// The moments. A sync is rare if few of the syncs so far came from its place in the code.
+// The moments. One is rare if few of its occurrences so far came from its place in the code.
 const (
-	Syncing     engine.Moment = "syncing"
-	Synced      engine.Moment = "synced"
-	RareSyncing engine.Moment = "rare-syncing"
-	RareSynced  engine.Moment = "rare-synced"
-	Connected   engine.Moment = "connected" // a connection has been dialed or accepted
+	Syncing      engine.Moment = "syncing"
+	Synced       engine.Moment = "synced"
+	RareSyncing  engine.Moment = "rare-syncing"
+	RareSynced   engine.Moment = "rare-synced"
+	Connected    engine.Moment = "connected" // a connection has been dialed or accepted
+	Changing     engine.Moment = "changing"  // a call is about to write, create, truncate, rename or remove a file
+	RareChanging engine.Moment = "rare-changing"
 )
 
-// Faults lists all kinds of step.
-var Faults = []engine.Kind{Partition, Delay, Stall, Reset, Kill, Restart, Freeze, Pause, SlowDisk}
+// Faults lists the kinds of step that are on by default, and Optional those that a test must ask for.
+var (
+	Faults   = []engine.Kind{Partition, Delay, Stall, Reset, Kill, Restart, Freeze, Pause, SlowDisk}
+	Optional = []engine.Kind{PowerLoss, DiskError, Clock}
+)
 
-var moments = []engine.Moment{Syncing, Synced, RareSyncing, RareSynced, Connected}
+var moments = []engine.Moment{Syncing, Synced, RareSyncing, RareSynced, Connected, Changing, RareChanging}
+
+// LongestDefault is the longest fault of a test without a time scale.
+const LongestDefault = 8*time.Second + shortest
+
+const shortest = 10 * time.Millisecond
 
 // Draw draws the plan of a seed. Each plan has only a few kinds of fault and of moment, and its own time scale, so that
 // rare combinations come up often whatever the program's timeouts are.
@@ -65,31 +85,59 @@ func (t Test) Draw(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	const ms = time.Millisecond
 	below := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
-	p := &Plan{Format: Format, Test: t, Seed: seed, Duration: pick[time.Duration](r, 10, 20, 20, 40) * time.Second,
-		Latency: pick(r, ms/10, ms, 5*ms, 20*ms), SyncTime: pick(r, ms/5, 2*ms, 10*ms)}
-	var kinds []engine.Kind
-	for range 1 + r.IntN(4) {
-		kinds = append(kinds, pick(r, Faults...))
+	p := &Plan{Format: Format, Test: t, Machines: t.Model.Machines, Seed: seed,
+		Duration: pick[time.Duration](r, 10, 20, 20, 40) * time.Second,
+		Latency:  pick(r, ms/10, ms, 5*ms, 20*ms), SyncTime: pick(r, ms/5, 2*ms, 10*ms), LossPercent: pick(r, 0, 1, 5, 20)}
+	if t.Model.Injects(Clock) {
+		p.Skew = pick(r, 0, 5*ms, 250*ms, 5*time.Second)
 	}
-	for _, common := range []engine.Kind{Partition, Pause} { // one makes roles change, and the other widens races
-		if r.IntN(2) == 0 {
-			kinds = append(kinds, common)
-		}
+	kinds := t.Model.drawKinds(r)
+	if len(kinds) == 0 {
+		return p
 	}
-	aims, aimedQuarters := []engine.Moment{pick(r, moments...), pick(r, moments...)}, r.IntN(4)
-	longest := pick(r, 500*ms, 2*time.Second, 4*time.Second, 8*time.Second)
+
+	longest := pick(r, 500*ms, 2*time.Second, 4*time.Second, LongestDefault-shortest)
+	if scale := t.Model.TimeScale; scale > 0 && r.IntN(2) == 0 {
+		longest = pick(r, scale/2, 2*scale, 2*scale)
+		p.Duration = max(p.Duration, pick[time.Duration](r, 2, 4)*longest)
+	}
 	gap := max(longest/pick[time.Duration](r, 1, 2, 4), 300*ms)
+
+	aims, aimedQuarters := []engine.Moment{pick(r, moments...), pick(r, moments...)}, r.IntN(4)
 	for at := below(2 * gap); at < p.Duration; at += below(2 * gap) {
 		s := engine.Step{At: at.Round(ms), Kind: pick(r, kinds...), Target: pick(r, engine.Active, r.IntN(60)),
-			For: (10*ms + below(longest)).Round(ms), Variant: r.IntN(12)}
+			For: (shortest + below(longest)).Round(ms), Variant: r.IntN(variants)}
 		if r.IntN(4) < aimedQuarters {
-			if s.On, s.Count = pick(r, aims...), 1+r.IntN(4); r.IntN(2) == 0 { // the consequences are on their way
+			s.On = pick(r, aims...)
+			s.Count = 1 + r.IntN(4)
+			if r.IntN(2) == 0 { // the consequences are on their way
 				s.After = below(3 * (p.Latency + p.SyncTime)).Round(time.Microsecond)
 			}
 		}
 		p.Steps = append(p.Steps, s)
 	}
 	return p
+}
+
+// drawKinds draws the kinds of fault of one plan. A kind that it returns twice is twice as frequent.
+func (m Model) drawKinds(r *rand.Rand) (kinds []engine.Kind) {
+	on := slices.DeleteFunc(slices.Concat(Faults, Optional), func(k engine.Kind) bool {
+		return !m.Injects(k) || k == Partition && len(m.Machines) == 1
+	})
+	if len(on) == 0 {
+		return nil
+	}
+	for range 1 + r.IntN(4) {
+		kinds = append(kinds, pick(r, on...))
+	}
+
+	// The first makes roles change, the second widens races, and the third exposes what others have left on the disk.
+	for _, common := range []engine.Kind{Partition, Pause, PowerLoss} {
+		if r.IntN(2) == 0 && slices.Contains(on, common) {
+			kinds = append(kinds, common)
+		}
+	}
+	return kinds
 }
 
 func pick[T comparable](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -103,6 +151,8 @@ func (p *Plan) Check() error {
 		return errors.New("package and test must be set")
 	case min(p.Duration, p.Latency, p.SyncTime) < 0 || p.Duration > time.Hour || max(p.Latency, p.SyncTime) > time.Second:
 		return errors.New("duration must be from 0 to 1 h, and latency and sync_time from 0 to 1 s, in nanoseconds")
+	case p.LossPercent < 0 || p.LossPercent > 100 || p.Skew < 0 || p.Skew > time.Hour:
+		return errors.New("loss_percent must be from 0 to 100, and skew from 0 to 1 h")
 	case !slices.IsSortedFunc(p.Steps, func(a, b engine.Step) int { return cmp.Compare(a.At, b.At) }):
 		return errors.New("the steps must be in the order of their times")
 	}
@@ -114,10 +164,10 @@ func (p *Plan) Check() error {
 	return nil
 }
 
-// CheckFault returns an error unless k is one of Faults.
+// CheckFault returns an error unless k is one of Faults or Optional.
 func CheckFault(k engine.Kind) error {
-	if !slices.Contains(Faults, k) {
-		return fmt.Errorf("the fault %q is unknown; the faults are %v", k, Faults)
+	if all := slices.Concat(Faults, Optional); !slices.Contains(all, k) {
+		return fmt.Errorf("the fault %q is unknown; the faults are %v", k, all)
 	}
 	return nil
 }
@@ -133,20 +183,22 @@ func (p *Plan) WithSchedule(seed uint64, steps []engine.Step) engine.Plan {
 }
 
 // Simpler implements engine.Plan.
-func (p *Plan) Simpler() []engine.Plan {
-	q := *p
-	if q.Duration /= 2; q.Duration < time.Second || len(p.Steps) > 0 && q.Duration < p.Steps[len(p.Steps)-1].At {
-		return nil
+func (p *Plan) Simpler() (simpler []engine.Plan) {
+	add := func(change func(*Plan)) {
+		q := *p
+		change(&q)
+		simpler = append(simpler, &q)
 	}
-	return []engine.Plan{&q}
-}
-
-// Describe implements engine.Plan.
-func (p *Plan) Describe(s engine.Step) string {
-	if s.On != "" {
-		return s.Text("the machine that has reached the moment")
+	if half := p.Duration / 2; half >= time.Second && (len(p.Steps) == 0 || half >= p.Steps[len(p.Steps)-1].At) {
+		add(func(q *Plan) { q.Duration = half })
 	}
-	return s.Text("the busiest machine")
+	if p.LossPercent > 0 {
+		add(func(q *Plan) { q.LossPercent = 0 })
+	}
+	if p.Skew > 0 {
+		add(func(q *Plan) { q.Skew = 0 })
+	}
+	return simpler
 }
 
 var meanings = map[engine.Property]string{
@@ -154,7 +206,7 @@ var meanings = map[engine.Property]string{
 	engine.NoCrash:         "no machine panics, exits or fails to start",
 	engine.NoDeadlock:      "after the faults end, every call and shutdown returns, and every mutex becomes free",
 	engine.NoLeak:          "a machine that has shut down leaves no goroutine",
-	engine.Recovery:        "after the faults end, the checks of Eventually pass",
+	engine.Recovery:        "after the faults end, every machine starts, and the checks of Eventually pass",
 	engine.Determinism:     "the same plan yields the same run",
 	engine.ValidTest:       "the test uses package progsim as documented",
 }

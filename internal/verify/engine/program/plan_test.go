@@ -12,7 +12,9 @@ import (
 var test = Test{Package: "example.com/cluster", Name: "TestCluster"}
 
 func TestSeedsDrawValidPlansOfEveryKind(t *testing.T) {
-	kinds, aims := slices.Clone(Faults), slices.Clone(moments)
+	test := test
+	test.Model = Model{With: Optional, TimeScale: TimeScaleMax}
+	kinds, aims := slices.Concat(Faults, Optional), slices.Clone(moments)
 	for seed := range uint64(100) {
 		p := test.Draw(seed)
 		if err := p.Check(); err != nil || !reflect.DeepEqual(p, test.Draw(seed)) {
@@ -28,11 +30,43 @@ func TestSeedsDrawValidPlansOfEveryKind(t *testing.T) {
 	}
 }
 
+func TestPlansHaveOnlyTheFaultsOfTheModel(t *testing.T) {
+	test := test
+	test.Model = Model{With: []engine.Kind{PowerLoss}, Without: []engine.Kind{Kill}}
+	for seed := range uint64(100) {
+		p := test.Draw(seed)
+		for _, s := range p.Steps {
+			if s.Kind == Kill || s.Kind == DiskError || s.Kind == Clock || s.For > LongestDefault || p.Skew != 0 {
+				t.Fatalf("seed %d has %s, and the skew %v", seed, p.Describe(s), p.Skew)
+			}
+		}
+	}
+	if got, want := test.Model.Off(), `these faults were off: kill, disk-error, clock; see w.With("disk-error", "clock")`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestStepsAreDescribedByName(t *testing.T) {
+	p := &Plan{Machines: []string{"a", "b", "c"}}
+	for want, s := range map[string]engine.Step{
+		"partition of c (together with half of the others) for 1s":   {Kind: Partition, Target: 53, Variant: 5},
+		"power-loss of all machines for 1s, at the moment synced #2": {Kind: PowerLoss, Variant: 1, On: Synced, Count: 2},
+		"clock of the busiest machine (jumps by -4s) for 1s":         {Kind: Clock, Target: engine.Active, Variant: 5},
+	} {
+		s.For = time.Second
+		if got := p.Describe(s); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestEditedPlansAreChecked(t *testing.T) {
 	for i, edit := range []func(*Plan){
 		func(p *Plan) { p.Format++ },
 		func(p *Plan) { p.Name = "" },
 		func(p *Plan) { p.Latency = -1 },
+		func(p *Plan) { p.LossPercent = 101 },
+		func(p *Plan) { p.Skew = -1 },
 		func(p *Plan) { p.Steps[0].At = time.Minute },
 		func(p *Plan) { p.Steps[0].Kind = "flood" },
 		func(p *Plan) { p.Steps[0].On = "dawn" },

@@ -19,6 +19,7 @@ import (
 const (
 	planName     = "plan.json"
 	TimelineName = "timeline.txt"
+	ReportName   = "report.html" // see Run.WriteReport
 )
 
 // planKiBMax allows thousands of steps.

@@ -6,8 +6,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Unchecked is in the Reached of an outcome whose history was too hard to check for linearizability.
-const Unchecked = "unchecked"
+// These are in the Reached of an outcome that proves less than it seems to.
+const (
+	Unchecked    = "unchecked"    // its history was too hard to check for linearizability
+	Inconclusive = "inconclusive" // see engine.Result
+	Vacuous      = "vacuous"      // likewise
+)
+
+// ProvesNothing reports whether all seeds of a hunt were inconclusive or vacuous.
+func ProvesNothing(s *campaign.Summary) bool {
+	return s.Seeds > 0 && s.Reached[Inconclusive]+s.Reached[Vacuous] == s.Seeds
+}
 
 // Outcome converts a run for package campaign.
 func (r *Run) Outcome() *campaign.Outcome {
@@ -31,6 +40,13 @@ func (r *Run) Outcome() *campaign.Outcome {
 			Operations: r.Operations, Acknowledged: r.Acknowledged, UnknownOps: r.Unknown}}
 	if r.Unchecked {
 		o.Reached = append([]string{Unchecked}, o.Reached...)
+	}
+	switch {
+	case r.Property != "":
+	case r.Inconclusive != "":
+		o.Reached = append([]string{Inconclusive}, o.Reached...)
+	case r.Vacuous != "":
+		o.Reached = append([]string{Vacuous}, o.Reached...)
 	}
 	if r.Property != "" {
 		o.Failure = &sim.Failure{Property: string(r.Property), Meaning: r.Plan.Meaning(r.Property), Detail: r.Detail, Replica: -1}

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -130,8 +131,13 @@ func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
 	scratch, err := os.MkdirTemp(r.ScratchRoot, "simworker")
 	if err == nil {
 		defer os.RemoveAll(scratch)
-		cmd.Env = append(cmd.Env, engine.ScratchVariable+"="+scratch)
+		err = passScratch(cmd, scratch)
+	}
+	if err == nil {
 		err = supervise(cmd, scratch, r.budget, func() bool { return ctx.Err() != nil || r.closed.Load() })
+	}
+	for _, f := range cmd.ExtraFiles {
+		_ = f.Close() // it is a directory
 	}
 	run := &Run{Plan: p}
 	if s := cmd.ProcessState; s != nil {
@@ -158,6 +164,24 @@ func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
 		}
 	}
 	return run
+}
+
+// passScratch tells a worker its scratch directory. Where possible, the name is the same in every run, and holds the
+// temporary files from the worker's start on, such as those of t.TempDir.
+func passScratch(cmd *exec.Cmd, scratch string) error {
+	if _, err := os.Stat(filepath.Dir(engine.StableScratch)); err != nil || runtime.GOOS != "linux" {
+		cmd.Env = append(cmd.Env, engine.ScratchVariable+"="+scratch)
+		return nil
+	}
+
+	dir, err := os.Open(scratch)
+	if err != nil {
+		return err
+	}
+	cmd.ExtraFiles = []*os.File{dir}
+	cmd.Env = append(cmd.Env, engine.ScratchVariable+"="+engine.StableScratch, "GOTMPDIR=",
+		"TMPDIR="+filepath.Join(engine.StableScratch, engine.TemporaryName))
+	return os.Mkdir(filepath.Join(scratch, engine.TemporaryName), 0o700)
 }
 
 // printable escapes the control characters that a terminal would interpret.

@@ -1,0 +1,240 @@
+//go:build seaworthy_exact && (amd64 || arm64)
+
+package kernel
+
+import (
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
+)
+
+// Constants of Linux that package syscall lacks.
+const (
+	atCurrent   = ^uintptr(99) // AT_FDCWD
+	atNoFollow  = 0x100
+	atRemoveDir = 0x200
+	openPath    = 0x200000
+	cloneFile   = 0x40049409 // the ioctl FICLONE
+)
+
+// fileState is what the system calls know about a process.
+type fileState struct {
+	// directory is a descriptor of its working directory, or zero if that is the initial one.
+	directory int
+	// device is the device number of its files, or zero until it has seen one.
+	device   uint64
+	mappings []*mapping
+	syncing  []*powerloss.File
+}
+
+// A call is a system call of an isolated process.
+type call struct {
+	syscall.SimCall
+	process *Process
+}
+
+// systemCall makes a system call of an isolated process.
+func (p *Process) systemCall(raw syscall.SimCall) (uintptr, syscall.Errno) {
+	c := &call{raw, p}
+	modernize(&c.SimCall)
+	a := c.Args
+	switch c.Number {
+	case syscall.SYS_OPENAT:
+		return c.open()
+	case syscall.SYS_DUP, sysDup2, syscall.SYS_DUP3:
+		return c.duplicate()
+	case syscall.SYS_FCNTL:
+		if a[1] == syscall.F_DUPFD || a[1] == syscall.F_DUPFD_CLOEXEC {
+			return c.duplicate()
+		}
+
+	case syscall.SYS_WRITE, syscall.SYS_PWRITE64, syscall.SYS_WRITEV, syscall.SYS_PWRITEV, sysPwritev2:
+		return c.write()
+	case syscall.SYS_FTRUNCATE, syscall.SYS_FALLOCATE:
+		return c.resize()
+	case syscall.SYS_TRUNCATE:
+		return c.truncate()
+	case sysCopyFileRange, syscall.SYS_SPLICE: // programs then copy with read and write
+		if descriptorOf(a[2]) != nil {
+			return 0, syscall.EINVAL
+		}
+	case syscall.SYS_SENDFILE:
+		if descriptorOf(a[0]) != nil {
+			return 0, syscall.EINVAL
+		}
+	case syscall.SYS_IOCTL:
+		if a[1] == cloneFile {
+			return 0, syscall.EOPNOTSUPP
+		}
+
+	case syscall.SYS_MKDIRAT, syscall.SYS_MKNODAT:
+		return c.changeName(powerloss.Create, 0, -1)
+	case syscall.SYS_SYMLINKAT:
+		return c.changeName(powerloss.Create, 1, -1)
+	case syscall.SYS_LINKAT:
+		return c.changeName(powerloss.Create, 2, 0)
+	case syscall.SYS_UNLINKAT:
+		return c.changeName(powerloss.Remove, 0, -1)
+	case sysRenameat2:
+		const exchange = 2
+		if a[4]&exchange != 0 {
+			return c.changeName(powerloss.Exchange, 2, 0)
+		}
+		return c.changeName(powerloss.Rename, 2, 0)
+
+	case syscall.SYS_MMAP:
+		return c.mapFile()
+	case syscall.SYS_MUNMAP, syscall.SYS_MREMAP, syscall.SYS_MPROTECT:
+		return c.changeMapping()
+	case syscall.SYS_MSYNC:
+		return 0, p.syncMapping(a[0], a[1], a[2])
+	case syscall.SYS_SYNC, sysSyncfs:
+		p.syncAll()
+		return 0, 0
+	case syscall.SYS_SYNC_FILE_RANGE: // it makes nothing durable
+		return 0, 0
+
+	case syscall.SYS_FSTAT:
+		return c.stat(1)
+	case sysFstatat:
+		return c.stat(2)
+	case syscall.SYS_STATFS, syscall.SYS_FSTATFS:
+		return c.statDisk()
+	case syscall.SYS_UTIMENSAT:
+		return c.setTimes()
+	case syscall.SYS_CHDIR, syscall.SYS_FCHDIR:
+		return c.changeDirectory()
+	case syscall.SYS_GETCWD:
+		return c.getDirectory()
+	}
+	return c.perform()
+}
+
+// home is a descriptor of the initial working directory, or zero until a process has left it.
+var home int
+
+// perform makes the real call, in the process's working directory.
+func (c *call) perform() (uintptr, syscall.Errno) {
+	if directory := c.process.directory; directory != 0 {
+		direct(syscall.SYS_FCHDIR, uintptr(directory), 0, 0)
+		defer direct(syscall.SYS_FCHDIR, uintptr(home), 0, 0)
+	}
+	r1, _, err := c.Perform()
+	return r1, err
+}
+
+func (c *call) changeDirectory() (uintptr, syscall.Errno) {
+	p := c.process
+	if home == 0 {
+		home = openName(atCurrent, ".")
+	}
+	if p.directory != 0 {
+		direct(syscall.SYS_FCHDIR, uintptr(p.directory), 0, 0)
+	}
+	defer direct(syscall.SYS_FCHDIR, uintptr(home), 0, 0)
+
+	if _, _, err := c.Perform(); err != 0 {
+		return 0, err
+	}
+	if p.directory != 0 {
+		direct(syscall.SYS_CLOSE, uintptr(p.directory), 0, 0)
+	}
+	p.directory = openName(atCurrent, ".")
+	return 0, 0
+}
+
+// getDirectory hides the name of the initial working directory, which differs between runs.
+func (c *call) getDirectory() (uintptr, syscall.Errno) {
+	n, err := c.perform()
+	if err != 0 || options.Home == "" {
+		return n, err
+	}
+	rest, inside := strings.CutPrefix(c.text(0), resolve(atCurrent, "."))
+	name := options.Home + rest + "\x00"
+	if !inside || uintptr(len(name)) > c.Args[1] {
+		return n, 0
+	}
+	return uintptr(copy(unsafe.Slice((*byte)(c.Pointer(0)), len(name)), name)), 0
+}
+
+// text returns an argument that is a C string.
+func (c *call) text(i int) string {
+	start, n := (*byte)(c.Pointer(i)), 0
+	for start != nil && *(*byte)(unsafe.Add(unsafe.Pointer(start), n)) != 0 {
+		n++
+	}
+	return string(unsafe.Slice(start, n))
+}
+
+// base returns an argument that is the directory of a relative path.
+func (c *call) base(i int) uintptr {
+	if int32(c.Args[i]) == -100 && c.process.directory != 0 {
+		return uintptr(c.process.directory)
+	}
+	return c.Args[i]
+}
+
+// place resolves the directory and the path in two arguments, but not the last element. It returns "" on failure.
+func (c *call) place(i int) string {
+	dir, name := filepath.Split(strings.TrimRight(c.text(i+1), "/"))
+	parent := resolve(c.base(i), dir+".")
+	if parent == "" || name == "" {
+		return ""
+	}
+	return filepath.Join(parent, name)
+}
+
+// The following functions make the kernel's own calls, which no trap intercepts.
+
+func direct(number, a1, a2, a3 uintptr) (uintptr, syscall.Errno) {
+	r1, _, err := syscall.RawSyscall6(number, a1, a2, a3, 0, 0, 0)
+	return r1, err
+}
+
+// openName returns a descriptor that only names a file, or -1.
+func openName(base uintptr, path string) int {
+	name := append([]byte(path), 0)
+	fd, _, _ := syscall.RawSyscall6(syscall.SYS_OPENAT, base, uintptr(unsafe.Pointer(&name[0])), openPath|syscall.O_CLOEXEC, 0, 0, 0)
+	return int(fd)
+}
+
+// resolve returns the absolute path of a file without symbolic links, or "" if there is no such file.
+func resolve(base uintptr, path string) string {
+	fd := openName(base, path)
+	if fd < 0 {
+		return ""
+	}
+	defer direct(syscall.SYS_CLOSE, uintptr(fd), 0, 0)
+	return pathOf(fd)
+}
+
+func linkTo(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
+
+func pathOf(fd int) string {
+	var path [syscall.PathMax]byte
+	link := append([]byte(linkTo(fd)), 0)
+	n, _, err := syscall.RawSyscall6(syscall.SYS_READLINKAT, atCurrent, uintptr(unsafe.Pointer(&link[0])),
+		uintptr(unsafe.Pointer(&path[0])), uintptr(len(path)), 0, 0)
+	if err != 0 {
+		return ""
+	}
+	return string(path[:n])
+}
+
+func statPath(path string) (s syscall.Stat_t, ok bool) {
+	name := append([]byte(path), 0)
+	_, _, err := syscall.RawSyscall6(sysFstatat, atCurrent, uintptr(unsafe.Pointer(&name[0])), uintptr(unsafe.Pointer(&s)), atNoFollow, 0, 0)
+	return s, err == 0
+}
+
+func statDescriptor(fd uintptr) (s syscall.Stat_t) {
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_FSTAT, fd, uintptr(unsafe.Pointer(&s)), 0, 0, 0, 0) // the caller has just used it
+	return s
+}
+
+func isRegular(s *syscall.Stat_t) bool   { return s.Mode&syscall.S_IFMT == syscall.S_IFREG }
+func isDirectory(s *syscall.Stat_t) bool { return s.Mode&syscall.S_IFMT == syscall.S_IFDIR }

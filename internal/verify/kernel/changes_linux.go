@@ -1,0 +1,225 @@
+//go:build seaworthy_exact && (amd64 || arm64)
+
+package kernel
+
+import (
+	"io"
+	"syscall"
+	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
+)
+
+// write makes any of the calls that write to a descriptor.
+func (c *call) write() (n uintptr, err syscall.Errno) {
+	p, fd := c.process, c.Args[0]
+	d := descriptorOf(fd)
+	if d == nil {
+		return c.perform()
+	}
+	size, vector := c.writeSize()
+	if d.disk == nil || size == 0 {
+		d.node.touch()
+		return c.perform()
+	}
+
+	report(Moment{Kind: Changing})
+	if descriptorOf(fd) != d {
+		return 0, syscall.EBADF
+	}
+	off, fileSize := c.writeOffset()
+	kind := Change
+	if off+int64(size) > fileSize {
+		kind = Allocate
+	}
+	allowed, err := p.admit(kind, size)
+	if err != 0 {
+		return 0, err
+	} else if !vector {
+		size = allowed
+		c.Args[2] = uintptr(size)
+	}
+
+	perform := func() { n, err = c.perform() }
+	if d.file == nil || off < 0 {
+		perform()
+	} else {
+		by := callers()
+		d.disk.use(func(*powerloss.Disk) { d.file.Write(off, int64(size), by, perform) })
+	}
+	d.node.touch()
+
+	const syncFlags = 0x2 | 0x4 // RWF_DSYNC and RWF_SYNC
+	if err == 0 && (d.synchronous || c.Number == sysPwritev2 && c.Args[5]&syncFlags != 0) {
+		err, _ = syncFile(int(fd)).(syscall.Errno)
+	}
+	return n, err
+}
+
+func (c *call) writeSize() (size int, vector bool) {
+	if c.Number == syscall.SYS_WRITE || c.Number == syscall.SYS_PWRITE64 {
+		return int(c.Args[2]), false
+	}
+	for _, v := range unsafe.Slice((*syscall.Iovec)(c.Pointer(1)), c.Args[2]) {
+		size += int(v.Len)
+	}
+	return size, true
+}
+
+// writeOffset returns the offset at which a write begins, and the size of its file.
+func (c *call) writeOffset() (off, size int64) {
+	const appendFlag = 0x10 // RWF_APPEND
+	fd := c.Args[0]
+	size = statDescriptor(fd).Size
+	flags, _ := direct(syscall.SYS_FCNTL, fd, syscall.F_GETFL, 0)
+	switch {
+	case flags&syscall.O_APPEND != 0 || c.Number == sysPwritev2 && c.Args[5]&appendFlag != 0:
+		return size, size
+	case c.Number == syscall.SYS_WRITE || c.Number == syscall.SYS_WRITEV || c.Number == sysPwritev2 && int64(c.Args[3]) == -1:
+		position, _ := direct(syscall.SYS_LSEEK, fd, 0, io.SeekCurrent)
+		return int64(position), size
+	}
+	return int64(c.Args[3]), size
+}
+
+// The modes of fallocate.
+const (
+	keepSize  = 0x1
+	punchHole = 0x2
+	zeroRange = 0x10
+)
+
+// resize makes the call ftruncate or fallocate.
+func (c *call) resize() (_ uintptr, err syscall.Errno) {
+	fd := c.Args[0]
+	d := descriptorOf(fd)
+	if d == nil {
+		return c.perform()
+	}
+	defer d.node.touch()
+	if d.disk == nil {
+		return c.perform()
+	}
+
+	allocates, mode := c.Number == syscall.SYS_FALLOCATE, c.Args[1]
+	kind := Change
+	if allocates && mode&^(keepSize|punchHole|zeroRange) != 0 {
+		return 0, syscall.EOPNOTSUPP
+	} else if allocates && mode&punchHole == 0 {
+		kind = Allocate
+	}
+	if _, err := c.process.changing(kind, 0); err != 0 {
+		return 0, err
+	} else if descriptorOf(fd) != d {
+		return 0, syscall.EBADF
+	}
+
+	size, off, n := int64(c.Args[1]), int64(c.Args[2]), int64(c.Args[3])
+	if allocates {
+		size = statDescriptor(fd).Size
+		if mode&keepSize == 0 {
+			size = max(size, off+n)
+		}
+	}
+	if d.file == nil || size < 0 || allocates && min(off, n) < 0 {
+		return c.perform()
+	}
+
+	by := callers()
+	perform := func() { _, err = c.perform() }
+	d.disk.use(func(*powerloss.Disk) {
+		if allocates && mode&(punchHole|zeroRange) != 0 {
+			d.file.Discard(off, n, by, perform)
+		} else {
+			d.file.Resize(size, by, perform)
+		}
+	})
+	return 0, err
+}
+
+// truncate makes the call of that name, through a descriptor.
+func (c *call) truncate() (uintptr, syscall.Errno) {
+	size := int64(c.Args[1])
+	fd, err := syscall.Open(c.text(0), syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
+	if err == nil {
+		defer syscall.Close(fd)
+		err = syscall.Ftruncate(fd, size)
+	}
+	errno, _ := err.(syscall.Errno)
+	return 0, errno
+}
+
+// changeName makes a call that changes a directory. target and source are the indexes of the arguments that hold the
+// directories of its paths; source is -1 if there is only one.
+func (c *call) changeName(op powerloss.NameOp, target, source int) (_ uintptr, err syscall.Errno) {
+	p := c.process
+	change := powerloss.NameChange{Op: op}
+	locate := func() (onDisk bool) {
+		change.Path = c.place(target)
+		if source >= 0 {
+			change.From = c.place(source)
+		}
+		return p.Disk.contains(change.Path) || op != powerloss.Create && p.Disk.contains(change.From)
+	}
+	if p.killed {
+		return 0, syscall.EPERM
+	}
+
+	onDisk := locate()
+	if onDisk && c.canChange(change) {
+		kind := Change
+		if op == powerloss.Create {
+			kind = Allocate
+		}
+		if _, err := p.changing(kind, 0); err != 0 {
+			return 0, err
+		}
+		onDisk = locate()
+	}
+
+	change.Inode = fileNumber(change.From)
+	change.Victim = fileNumber(change.Path)
+	perform := func() bool {
+		_, err = c.perform()
+		return err == 0
+	}
+	if onDisk && p.Disk.model != nil {
+		change.By = callers()
+		p.Disk.use(func(m *powerloss.Disk) { m.ChangeName(change, perform) })
+	} else {
+		perform()
+	}
+	if err != 0 {
+		return 0, err
+	}
+
+	if op == powerloss.Create && source < 0 {
+		created(change.Path)
+	}
+	touchParent(change.Path)
+	if op != powerloss.Create {
+		touchParent(change.From)
+	}
+	return 0, 0
+}
+
+// canChange reports whether a call may succeed. The others return their own errors, even on a failing disk.
+func (c *call) canChange(change powerloss.NameChange) bool {
+	s, exists := statPath(change.Path)
+	switch change.Op {
+	case powerloss.Create:
+		return !exists
+	case powerloss.Remove:
+		return exists && isDirectory(&s) == (c.Args[2]&atRemoveDir != 0)
+	}
+	_, exists = statPath(change.From)
+	return exists
+}
+
+// fileNumber returns the real inode number of anything but a directory, and otherwise zero.
+func fileNumber(path string) uint64 {
+	if s, ok := statIf(path != "", path); ok && !isDirectory(&s) {
+		return s.Ino
+	}
+	return 0
+}

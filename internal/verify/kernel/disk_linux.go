@@ -1,0 +1,160 @@
+//go:build seaworthy_exact && (amd64 || arm64)
+
+package kernel
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
+)
+
+// Disks reports whether a Disk has any effect. That needs the patched runtime, and Linux on amd64 or arm64.
+const Disks = true
+
+// A Disk is a directory whose changes are moments, and can fail or be lost.
+type Disk struct {
+	root  string          // absolute, and without symbolic links
+	model *powerloss.Disk // nil if nothing can be lost
+}
+
+// NewDisk returns the disk of an existing directory. If attic is not empty, the disk can lose unsynced changes, and
+// keeps removed files in that directory.
+func NewDisk(dir, attic string) (*Disk, error) {
+	d := &Disk{root: resolve(atCurrent, dir)}
+	if d.root == "" {
+		return nil, fmt.Errorf("cannot find %s through /proc/self/fd", dir)
+	}
+	if attic != "" {
+		if err := os.MkdirAll(attic, 0o700); err != nil {
+			return nil, err
+		}
+		d.model = powerloss.New(d.root, resolve(atCurrent, attic))
+	}
+	return d, nil
+}
+
+// LosePower undoes a part of the unsynced changes. The disk's process must have been killed.
+func (d *Disk) LosePower(r *rand.Rand) (lost []powerloss.Loss) {
+	d.use(func(m *powerloss.Disk) {
+		lost = m.LosePower(r)
+		directories(d.root, created) // one that has come back may have reused a number
+	})
+	return lost
+}
+
+func directories(root string, visit func(path string)) {
+	_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() {
+			visit(path)
+		}
+		return nil
+	})
+}
+
+// use calls f with the model, if there is one. It reports whether there is.
+func (d *Disk) use(f func(*powerloss.Disk)) bool {
+	if d == nil || d.model == nil {
+		return false
+	}
+	outside(func() {
+		f(d.model)
+		if err := d.model.Err(); err != nil {
+			panic(fmt.Sprint("the real disk beneath the simulated one has failed: ", err))
+		}
+	})
+	return true
+}
+
+// contains takes a path from resolve.
+func (d *Disk) contains(path string) bool {
+	if d == nil {
+		return false
+	}
+	rest, ok := strings.CutPrefix(path, d.root)
+	return ok && (rest == "" || rest[0] == '/')
+}
+
+// changing precedes a change of the process's disk that writes size bytes. It returns how many of them may be written,
+// or an error. Other goroutines may run meanwhile.
+func (p *Process) changing(call FileCall, size int) (int, syscall.Errno) {
+	report(Moment{Kind: Changing})
+	return p.admit(call, size)
+}
+
+// admit asks the simulation whether a call succeeds.
+func (p *Process) admit(call FileCall, size int) (allowed int, err syscall.Errno) {
+	allowed = size
+	if options.DiskError != nil && !p.killed {
+		outside(func() { allowed, err = options.DiskError(p, call, size) })
+	}
+	if p.killed {
+		return 0, syscall.EPERM
+	}
+	return allowed, err
+}
+
+// beginSync notes what a sync of a descriptor covers. end makes that durable, or loses it and returns an error.
+//
+//go:norace
+func beginSync(fd int) (end func() error) {
+	p, d := isolated(), descriptorOf(uintptr(fd))
+	if p == nil || d == nil || d.disk == nil {
+		return func() error { return nil }
+	}
+	return p.beginSync(d.disk, d.file, pathOf(fd))
+}
+
+// beginSync takes a nil file for a directory, and for a disk that loses nothing.
+func (p *Process) beginSync(d *Disk, f *powerloss.File, path string) (end func() error) {
+	var began powerloss.Time
+	d.use(func(m *powerloss.Disk) {
+		began = m.BeginSync(f)
+		if f != nil {
+			f.Hold() // its descriptor may be closed meanwhile
+			p.syncing = append(p.syncing, f)
+		}
+	})
+
+	return func() error {
+		_, err := p.admit(Sync, 0)
+		if p.killed {
+			return err
+		}
+		d.use(func(m *powerloss.Disk) {
+			if err == 0 {
+				m.EndSync(f, path, began)
+			} else if f != nil {
+				f.FailSync()
+			}
+			if f != nil {
+				p.endSync(f)
+			}
+		})
+		if err != 0 {
+			return err
+		}
+		return nil
+	}
+}
+
+func (p *Process) endSync(f *powerloss.File) {
+	i := slices.Index(p.syncing, f)
+	p.syncing = slices.Delete(p.syncing, i, i+1)
+	f.Release()
+}
+
+// syncAll replaces the calls sync and syncfs.
+func (p *Process) syncAll() {
+	report(Moment{Kind: Syncing})
+	if !p.killed {
+		p.Disk.use((*powerloss.Disk).SyncAll)
+	}
+	report(Moment{Kind: Synced})
+}

@@ -1,0 +1,68 @@
+//go:build seaworthy_exact
+
+package kernel
+
+import (
+	"os"
+	"slices"
+	"syscall"
+)
+
+// A handler is a channel of signal.Notify, with one of its signals.
+type handler struct {
+	channel chan<- os.Signal
+	signal  os.Signal
+}
+
+// signalsMax is the number of the standard signals.
+const signalsMax = 31
+
+func notify(c chan<- os.Signal, signals []os.Signal) {
+	p := isolated()
+	if p == nil {
+		return
+	}
+	if len(signals) == 0 {
+		for s := range syscall.Signal(signalsMax) {
+			signals = append(signals, s+1)
+		}
+	}
+	for _, s := range signals {
+		if h := (handler{c, s}); !slices.Contains(p.handlers, h) {
+			p.handlers = append(p.handlers, h)
+		}
+	}
+	p.listens = true
+}
+
+func stopNotifying(c chan<- os.Signal) {
+	if p := isolated(); p != nil {
+		p.handlers = slices.DeleteFunc(p.handlers, func(h handler) bool { return h.channel == c })
+	}
+}
+
+func resetSignals(signals []os.Signal) {
+	if p := isolated(); p != nil {
+		p.handlers = slices.DeleteFunc(p.handlers, func(h handler) bool { return len(signals) == 0 || slices.Contains(signals, h.signal) })
+	}
+}
+
+// Catches reports whether the process has asked signal.Notify for a signal.
+func (p *Process) Catches(s os.Signal) bool {
+	return slices.ContainsFunc(p.handlers, func(h handler) bool { return h.signal == s })
+}
+
+// Signal delivers a signal. It has no effect unless the process catches it.
+func (p *Process) Signal(s os.Signal) {
+	outside(func() {
+		for _, h := range p.handlers {
+			if h.signal != s {
+				continue
+			}
+			select {
+			case h.channel <- s:
+			default:
+			}
+		}
+	})
+}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package powerloss
+
+func (f *File) unlinked() bool { return false }
