@@ -136,7 +136,7 @@ func TestSoleVoterKeepsItsLogWithoutASegment(t *testing.T) {
 		}
 		l.stop(1)
 
-		// If the segment is gone for good, a recovery keeps the entries before it.
+		// If the segment is gone permanently, a recovery keeps the entries before it.
 		l.must(os.Remove(segments[1]))
 		_, err := Rescue(l.dirOf(1), nil)
 		l.must(err)
