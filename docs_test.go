@@ -140,13 +140,14 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 			exists[name] = true
 		}
 	}
-	testName := regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z]\w+`)
+	testName := regexp.MustCompile(`\b(?:simtest\.)?(?:Test|Fuzz)[A-Z]\w+`)
 	for _, page := range projectFiles(t, ".md") {
 		if path.Dir(page) != "docs" {
 			continue
 		}
 		for _, name := range testName.FindAllString(readFile(t, page), -1) {
-			if !exists[name] {
+			isAPI := strings.HasPrefix(name, "simtest.")
+			if !isAPI && !exists[name] {
 				t.Errorf("%s names %s, which does not exist", page, name)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
 // StateMachine is replica.StateMachine without Digest, which [Machine] does not need. If a state machine does have that
@@ -121,15 +122,34 @@ type Adapter[M any] struct {
 // Adapted is [Machine] for a state machine that needs an adapter. It compares the states of the M, not of the wrappers.
 func Adapted[M any](t *testing.T, spec Spec[M], adapter Adapter[M]) {
 	t.Helper()
+	newMachineTest(t, spec, adapter).run(t)
+}
+
+// newMachineTest fails the test if its arguments are invalid, or if the state machine cannot be made or compared.
+func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *machineTest {
+	t.Helper()
 	if err := spec.check(); err != nil {
 		t.Fatal(err)
 	}
 	if adapter.Wrap == nil {
 		t.Fatal("simtest: the Adapter has no Wrap")
 	}
-	m := &machineTest{subject: spec.subject(adapter), caller: spec.Caller, sessions: spec.Repeated != nil,
-		operations: spec.Operations}
-	m.run(t, spec.Config)
+
+	m := &machineTest{
+		suite:      newSuite(t, &spec.Config),
+		subject:    spec.subject(adapter),
+		caller:     spec.Caller,
+		sessions:   spec.Repeated != nil,
+		operations: spec.Operations,
+	}
+	m.describe = m.subject.Text
+
+	var failure *calls.Failure
+	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { failure = m.subject.IgnoreLocal(dog) })
+	if failure != nil {
+		t.Fatal(failure)
+	}
+	return m
 }
 
 func (s *Spec[M]) check() error {

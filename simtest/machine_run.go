@@ -33,7 +33,7 @@ const (
 // defaultTime is how long seeds are started if their number is not set.
 const defaultTime = 6 * time.Second
 
-// A machineTest is one call of Machine.
+// A machineTest is one call of Machine or FuzzMachine.
 type machineTest struct {
 	*suite
 	subject    *calls.Subject
@@ -44,27 +44,19 @@ type machineTest struct {
 	failed atomic.Bool
 }
 
-func (m *machineTest) run(t *testing.T, c Config) {
+func (m *machineTest) run(t *testing.T) {
 	t.Helper()
-	m.suite = newSuite(t, &c)
-	m.describe = m.subject.Text
-	var failure *calls.Failure
-	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { failure = m.subject.IgnoreLocal(dog) })
-	if failure != nil {
-		t.Fatal(failure)
-	}
 	if name := scriptAt(os.Getenv(envReplay)); name != "" {
 		m.replay(t, name, true)
 		return
 	}
-	c.Workload = func() sim.Workload { return nil } // tells inspected that this test has a workload
+	m.config.Workload = func() sim.Workload { return nil } // tells inspected that this test has a workload
 	if single := m.inspected(t, m.scenario(m.seeds.first)); single != nil {
 		m.inspect(t, single)
 		return
 	}
 
-	kept, _ := filepath.Glob(filepath.Join(m.keptDir(), "*.json")) // The pattern is valid.
-	for _, name := range kept {
+	for _, name := range m.keptScripts() {
 		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) { m.replay(t, name, false) })
 	}
 	var ran, late atomic.Uint64
@@ -79,7 +71,7 @@ func (m *machineTest) run(t *testing.T, c Config) {
 			t.Log(m.subject.Coverage())
 		}
 	})
-	limited := c.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
+	limited := m.config.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
 	end := sync.OnceValue(func() time.Time { return time.Now().Add(defaultTime) })
 	m.each(t, func(t *testing.T, seed uint64) {
 		if time.Now().After(end()) && limited {
@@ -97,6 +89,11 @@ func (m *machineTest) run(t *testing.T, c Config) {
 // keptDir returns the directory of the scripts that the test replays.
 func (m *machineTest) keptDir() string {
 	return filepath.Join("testdata", "simtest", strings.Map(plainRune, m.test))
+}
+
+func (m *machineTest) keptScripts() []string {
+	names, _ := filepath.Glob(filepath.Join(m.keptDir(), "*.json")) // The pattern is valid.
+	return names
 }
 
 func (m *machineTest) scenario(seed uint64) *sim.Scenario {
@@ -237,7 +234,7 @@ func scriptAt(name string) string {
 }
 
 // replay plays the script in a file. If ownOnly is set, it skips the script of another test.
-func (m *machineTest) replay(t *testing.T, name string, ownOnly bool) {
+func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
 	t.Helper()
 	content, err := os.ReadFile(name)
 	if err != nil {

@@ -105,7 +105,7 @@ func (s *suite) shrinks() (done func()) {
 
 // watch runs f, which calls the user's code, in another goroutine. If f gets stuck, watch reports where, and ends the
 // subtest t, so f must not use t. what names the run.
-func (s *suite) watch(t *testing.T, what string, f func(*watchdog.Dog)) {
+func (s *suite) watch(t testing.TB, what string, f func(*watchdog.Dog)) {
 	t.Helper()
 	if s.stalled.Load() {
 		t.Skip("an earlier run is stuck")
@@ -131,7 +131,7 @@ func (s *suite) watch(t *testing.T, what string, f func(*watchdog.Dog)) {
 	}
 }
 
-func (s *suite) stallText(t *testing.T, what string, stall *watchdog.Stall) string {
+func (s *suite) stallText(t testing.TB, what string, stall *watchdog.Stall) string {
 	const earlierMax = 5
 	callText := func(c watchdog.Call) string {
 		if c.Input == nil {
@@ -174,7 +174,7 @@ func (s *suite) stallText(t *testing.T, what string, stall *watchdog.Stall) stri
 }
 
 // fail is t.Error without the file and line, which would be this package's.
-func fail(t *testing.T, report string) {
+func fail(t testing.TB, report string) {
 	fmt.Fprintln(t.Output(), strings.TrimRight(report, "\n"))
 	t.Fail()
 }
