@@ -408,12 +408,11 @@ func TestHuntAll(t *testing.T) {
 
 Each bug was hunted once from each of these first seeds: 1 and 7.
 
-- The left columns show hunts without a focus. The right columns show hunts with a focus on the features that the bug needs.
 - "found" is the number of hunts that found the bug, out of all hunts.
-- Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile. ">" marks a hunt that gave up;
-  such a hunt ranks as longer than all others.
+- Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile.
+- ">" marks a hunt that gave up. Such a hunt ranks as longer than all others.
 - "check" lists the checks that fired first.
-- "shrunk" is the size of one failing run after shrinking: the decisions that matter, and the steps.
+- "focus" lists the features that the bug needs.
 
 Bugs found by most of their unfocused hunts: 1 of 1, including 0 of the 0 hard ones.
 
@@ -427,15 +426,15 @@ Medians over the bugs of each layer, and the bug that took the most seeds.
 
 ## sums
 
-| bug | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
-|---|---|---|---|---|---|---|---|---|---|---|---|---|
-| B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X | - | - | - | - | - |
+| bug | difficulty | found | seeds | deliveries | CPU s | check | focus |
+|---|---|---|---|---|---|---|---|
+| B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X |
 
 ## controls
 
-| bug | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
-|---|---|---|---|---|---|---|---|---|---|---|---|---|
-| C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X | - | - | - | - | - |
+| bug | difficulty | found | seeds | deliveries | CPU s | check | focus |
+|---|---|---|---|---|---|---|---|
+| C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X |
 `
 	if page.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", page.String(), want)

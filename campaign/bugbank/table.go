@@ -172,7 +172,10 @@ func cells(hunts []*Detection) string {
 	}
 	text := foundIn(hunts)
 	for _, m := range []measure{inSeeds, inDeliveries, inCPUSeconds} {
-		text += " | " + m.text(hunts, 50) + ", " + m.text(hunts, 90)
+		text += " | " + m.text(hunts, 50)
+		if len(hunts) > 1 {
+			text += ", " + m.text(hunts, 90)
+		}
 	}
 	return text
 }
@@ -226,7 +229,8 @@ func (t *Table) writeFailsWithoutBug(w io.Writer, line string) error {
 // The controls, in which nothing must be found, come last.
 func (t *Table) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
-	b.WriteString(pageHeading(t.bases))
+	shown := t.columns()
+	b.WriteString(pageHeading(t.bases, shown))
 	var layers []string
 	bugs, found, hard, hardFound := 0, 0, 0, 0
 	for i := range t.rows {
@@ -252,10 +256,10 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 	slices.SortStableFunc(layers, func(x, y string) int { return cmp.Compare(order(x), order(y)) })
 	for _, layer := range layers {
 		fmt.Fprintf(&b, "\n## %s\n\n", layer)
-		b.WriteString("| bug | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |\n|---|---|---|---|---|---|---|---|---|---|---|---|---|\n")
+		b.WriteString(shown.heading())
 		for i := range t.rows {
 			if r := &t.rows[i]; r.section() == layer {
-				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", r.row.ID, r.row.Difficulty, cells(r.finds), r.checks(), r.row.Needs, cells(r.focused), r.shrunk())
+				b.WriteString(shown.line(r))
 			}
 		}
 	}
@@ -263,18 +267,62 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 	return err
 }
 
-// pageHeading returns the title and the legend of the page.
-func pageHeading(firstSeeds []uint64) string {
-	return "# Bug bank: the cost of finding each bug\n\n" +
-		"Each bug was hunted once from each of these first seeds: " + list(firstSeeds) + ".\n" + `
-- The left columns show hunts without a focus. The right columns show hunts with a focus on the features that the bug needs.
-- "found" is the number of hunts that found the bug, out of all hunts.
-- Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile. ">" marks a hunt that gave up;
-  such a hunt ranks as longer than all others.
-- "check" lists the checks that fired first.
-- "shrunk" is the size of one failing run after shrinking: the decisions that matter, and the steps.
+// columns says which of the optional columns a page has.
+type columns struct{ focused, shrunk bool }
 
-`
+// columns returns the optional columns for which some row has a result.
+func (t *Table) columns() columns {
+	return columns{
+		focused: slices.ContainsFunc(t.rows, func(r tableRow) bool { return len(r.focused) > 0 }),
+		shrunk:  slices.ContainsFunc(t.rows, func(r tableRow) bool { return r.small != nil }),
+	}
+}
+
+func (c columns) heading() string {
+	names := "| bug | difficulty | found | seeds | deliveries | CPU s | check | focus |"
+	if c.focused {
+		names += " found | seeds | deliveries | CPU s |"
+	}
+	if c.shrunk {
+		names += " shrunk |"
+	}
+	return names + "\n|" + strings.Repeat("---|", strings.Count(names, "|")-1) + "\n"
+}
+
+func (c columns) line(r *tableRow) string {
+	all := []string{r.row.ID, r.row.Difficulty, cells(r.finds), r.checks(), r.row.Needs}
+	if c.focused {
+		all = append(all, cells(r.focused))
+	}
+	if c.shrunk {
+		all = append(all, r.shrunk())
+	}
+	return "| " + strings.Join(all, " | ") + " |\n"
+}
+
+// pageHeading returns the title and the legend of the page.
+func pageHeading(firstSeeds []uint64, shown columns) string {
+	hunts := "Each bug was hunted once from each of these first seeds: " + list(firstSeeds) + "."
+	costs := "Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile."
+	if len(firstSeeds) == 1 {
+		hunts = "Each bug was hunted once, from seed " + list(firstSeeds) + "."
+		costs = "Seeds, message deliveries and CPU seconds are the cost of that hunt."
+	}
+
+	legend := []string{
+		`"found" is the number of hunts that found the bug, out of all hunts.`,
+		costs,
+		`">" marks a hunt that gave up. Such a hunt ranks as longer than all others.`,
+		`"check" lists the checks that fired first.`,
+		`"focus" lists the features that the bug needs.`,
+	}
+	if shown.focused {
+		legend = append(legend, "The columns to its left show hunts without that focus, and those to its right hunts with it.")
+	}
+	if shown.shrunk {
+		legend = append(legend, `"shrunk" is the size of one failing run after shrinking: the decisions that matter, and the steps.`)
+	}
+	return "# Bug bank: the cost of finding each bug\n\n" + hunts + "\n\n- " + strings.Join(legend, "\n- ") + "\n\n"
 }
 
 const layersHeading = "\n## By layer\n\nMedians over the bugs of each layer, and the bug that took the most seeds.\n\n"

@@ -19,7 +19,7 @@ func readTook(t *testing.T, page string) []took {
 			layer = title
 		}
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		if len(cells) != 13 || cells[0] == "bug" || layer == controls {
+		if len(cells) < 7 || cells[0] == "bug" || layer == controls {
 			continue
 		}
 		r := took{layer: layer, row: cells[0]}
@@ -61,6 +61,14 @@ func TestPercentiles(t *testing.T) {
 		hunts = append(hunts, &Detection{Found: true, Seeds: 1 + n, Deliveries: 90 - 10*n, CPUSeconds: 0.5})
 	}
 	if got, want := cells(hunts), "9/10 | 6, >1 | 60, >1 | 0.5, >1.0"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// One hunt has no percentiles.
+func TestSingleHunt(t *testing.T) {
+	hunts := []*Detection{{Found: true, Seeds: 3, Deliveries: 40, CPUSeconds: 0.5}}
+	if got, want := cells(hunts), "1/1 | 3 | 40 | 0.5"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
