@@ -71,13 +71,21 @@ func (s *site) do(host, line string) {
 // follow runs the first block of commands after a heading.
 func (s *site) follow(heading string) {
 	s.t.Helper()
-	page, err := os.ReadFile("../../docs/operating.md")
-	_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
+	var pages string
+	for _, name := range []string{"operating.md", "upgrading.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		pages += string(page)
+	}
+
+	_, section, _ := strings.Cut(pages, "# "+heading+"\n")
 	_, block, _ := strings.Cut(section, "```console\n")
 	block, _, _ = strings.Cut(block, "```")
 	commands := manualCommand.FindAllStringSubmatch(block, -1)
-	if err != nil || len(commands) == 0 {
-		s.t.Fatalf("no commands under %q: %v", heading, err)
+	if len(commands) == 0 {
+		s.t.Fatalf("no commands under %q", heading)
 	}
 	for _, c := range commands {
 		s.do(c[1], c[2])
@@ -125,7 +133,7 @@ func TestProcedures(t *testing.T) {
 	}{
 		{"Replace a member", []string{"host3"}, "1=10.0.0.1 2=10.0.0.2 4=10.0.0.4"},
 		{"Move to new addresses", nil, "1=10.0.1.1 2=10.0.1.2 3=10.0.1.3"},
-		{"Upgrades", nil, "1=10.0.0.1 2=10.0.0.2 3=10.0.0.3"},
+		{"Upgrade a cluster", nil, "1=10.0.0.1 2=10.0.0.2 3=10.0.0.3"},
 		{"Restore a backup", nil, "1=10.0.0.4 2=10.0.0.5"},
 		{"Recover from the loss of quorum", []string{"host2", "host3"}, "1=10.0.0.1"},
 		{"Free a full disk", nil, "1=10.0.0.1 2=10.0.0.2 3=10.0.0.3"},
