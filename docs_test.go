@@ -68,7 +68,11 @@ func goTokens(source string) string {
 // exampleDirs hold programs that tests run.
 var exampleDirs = []string{"core/coretest/", "examples/", "service/jobqueue/"}
 
-// Every block of Go in the manual is an excerpt of a test or an example, so it is known to run. Comments may differ.
+// tutorial is the page whose code TestWalkthroughs runs.
+const tutorial = "docs/tutorial.md"
+
+// Every other block of Go in the manual is an excerpt of a test or an example, so it is known to run. Comments may
+// differ.
 func TestDocsShowCodeThatRuns(t *testing.T) {
 	const lock = "simtest/example/lock_test.go"
 	var running strings.Builder
@@ -79,7 +83,7 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 	}
 	shown := 0
 	for _, page := range projectFiles(t, ".md") {
-		if dir := path.Dir(page); dir != "." && dir != "docs" {
+		if dir := path.Dir(page); (dir != "." && dir != "docs") || page == tutorial {
 			continue
 		}
 		for _, code := range codeBlocks(readFile(t, page), "go") {
@@ -142,7 +146,7 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 	}
 	testName := regexp.MustCompile(`\b(?:simtest\.)?(?:Test|Fuzz)[A-Z]\w+`)
 	for _, page := range projectFiles(t, ".md") {
-		if path.Dir(page) != "docs" {
+		if path.Dir(page) != "docs" || page == tutorial {
 			continue
 		}
 		for _, name := range testName.FindAllString(readFile(t, page), -1) {
