@@ -134,7 +134,7 @@ func (h *Host) create(g group, r *request) error {
 	}
 
 	if g.hasReplica() { // the group has committed a member that replaces it
-		if err := h.erase(&g, stateLeft, false, nil); err != nil {
+		if err := h.erase(&g, stateLeft, unfenced, nil); err != nil {
 			return err
 		}
 	}

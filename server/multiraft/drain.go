@@ -152,6 +152,7 @@ func (d *drain) targets(replies []reply) (load map[string]int, silent []string) 
 		case r.err != nil:
 			silent = append(silent, r.host)
 		case d.excluded[r.host]:
+		case len(d.to) == 0 && peerOf(r.Address) != r.host: // a former address, which still leads to the host
 		case drained && hasHost(d.to, r.host): // only if no other target will do
 			load[r.host] = len(r.Groups) + GroupsMax
 		case !drained && (hasHost(d.to, r.host) || len(d.to) == 0 && len(r.Groups) > 0):

@@ -28,11 +28,44 @@ func (h *Host) isObsolete(g *group) bool {
 // isLeftBehind reports whether a replica belongs to the history that a Rescue has abandoned. That history may have gone on
 // to add members, whose IDs the rescued one has not retired, or has given to other hosts.
 func (h *Host) isLeftBehind(g *group, known *catalog.Incarnation) bool {
-	if known.Rescued == 0 || known.Committed.Index < known.Rescued || g.voters().Committed >= known.Rescued {
+	if known.Committed.Index < known.Rescued || !g.predatesRescue(known) {
 		return false
 	}
 	address := known.Committed.Member(g.ID).Address
 	return peerOf(address) != h.address && !h.movedTo(address, h.address)
+}
+
+// predatesRescue reports whether the replica's incarnation was rescued, and its own membership is older than that.
+func (g *group) predatesRescue(known *catalog.Incarnation) bool {
+	return known.Rescued != 0 && g.voters().Committed < known.Rescued
+}
+
+// fencing is whether a replica that is given up may hold writes that its group lacks, and why.
+type fencing uint8
+
+const (
+	unfenced fencing = iota
+	// fencedByRestore lasts until the restore proves that it has ended the replica's group.
+	fencedByRestore
+	// fencedByFork lasts until an operator deletes the files. No call has ended that history, whatever becomes of its rival.
+	fencedByFork
+)
+
+// fencingOf returns the fencing of a replica whose incarnation was removed, or has lost its name.
+func (h *Host) fencingOf(g *group) fencing {
+	all := h.catalog.Group(g.name)
+	known, _ := all.Find(g.Cluster)
+	restored := func(i catalog.Incarnation) bool { return i.Restored && i.Cluster != g.Cluster }
+
+	switch {
+	case g.predatesRescue(&known):
+		return fencedByFork
+	case all.Judge(g.Cluster, g.Origin) != catalog.Fence:
+		return unfenced
+	case slices.ContainsFunc(all.Incarnations, restored):
+		return fencedByRestore
+	}
+	return fencedByFork
 }
 
 // enforce begins to give up a replica if it is obsolete. It does not block.
@@ -51,16 +84,19 @@ func (h *Host) eraseIfObsolete(g *group) error {
 	if !h.isObsolete(g) {
 		return nil
 	}
-	if verdict := h.verdict(g); verdict != catalog.Serve {
-		return h.erase(g, stateRemoved, verdict == catalog.Fence, nil)
+	if h.verdict(g) != catalog.Serve {
+		return h.erase(g, stateRemoved, h.fencingOf(g), nil)
 	}
 
 	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
 	c := &known.Committed
-	fenced := h.isLeftBehind(g, &known) || h.hasForked(g, c)
+	fence := unfenced
+	if h.isLeftBehind(g, &known) || h.hasForked(g, c) {
+		fence = fencedByFork
+	}
 	g.Voters = g.Voters.merge(votersOf(c, c))
 	g.ID = min(g.ID, c.HighestID()) // the rescued history may still give a higher one to this host
-	return h.erase(g, stateLeft, fenced, addresses(c))
+	return h.erase(g, stateLeft, fence, addresses(c))
 }
 
 // hasForked reports whether a replica that a committed membership has removed belongs to a quorum that knows nothing of
@@ -82,19 +118,20 @@ func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
 	return err == nil && st.Configuration.Has(g.ID)
 }
 
-// erase gives up a replica, if there is one, and leaves a record in the given state. A fenced replica does not expire.
-// hosts, if any, are where the group continues.
-func (h *Host) erase(g *group, why state, fenced bool, hosts []string) error {
+// erase gives up a replica, if there is one, and leaves a record in the given state. hosts, if any, are where the group
+// continues.
+func (h *Host) erase(g *group, why state, fence fencing, hosts []string) error {
 	if g.isTombstone() && (g.State == why || why == stateLeft) {
 		return h.finishErase(g)
 	}
 
+	fenced := fence != unfenced
 	g.noteMembers()
 	if len(hosts) > 0 {
 		g.Hosts = hosts
 	}
 	if g.hasReplica() {
-		item := trash.Item{Group: g.name, At: time.Now(), Cluster: g.Cluster, Fenced: fenced}
+		item := trash.Item{Group: g.name, At: time.Now(), Cluster: g.Cluster, Fenced: fenced, Forked: fence == fencedByFork}
 		g.SetAside = item.String()
 		level := slog.LevelInfo
 		if fenced {
@@ -222,7 +259,7 @@ func (h *Host) listTrash() []trash.Item {
 // needsOperator reports whether a replica that is set aside may hold writes that nobody has decided to give up.
 func (h *Host) needsOperator(item trash.Item) bool {
 	known, _ := h.catalog.Group(item.Group).Find(item.Cluster)
-	return item.Fenced && known.Fate != catalog.Ended
+	return item.Forked || item.Fenced && known.Fate != catalog.Ended
 }
 
 // alarms returns the replicas that are set aside and need an operator.

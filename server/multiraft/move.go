@@ -111,6 +111,9 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool
 	switch {
 	case len(sources) == 0 && len(targets) == 0:
 		return fmt.Errorf("%w: group %q has no replica on %s", ErrInvalid, r.name, from)
+	case len(slices.DeleteFunc(slices.Clone(sources), c.Promotes)) > 1: // one new replica would replace them all
+		return fmt.Errorf("replicas %v of group %q all have the address %s, because a host has taken that of another. Give "+
+			"either host a new address, or replace the dead replica with SubmitChange", sources, r.name, peerOf(from))
 	case len(sources) == 0 && !c.Promotes(targets[len(targets)-1]):
 		// It would also find out by itself, but later.
 		tell, cancel := context.WithTimeout(ctx, surveyTimeout)

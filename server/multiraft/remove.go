@@ -14,8 +14,9 @@ import (
 
 // Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove returns
 // once a majority of the voters' hosts have done so, after which the group commits nothing; the others follow when they hear
-// of it. If that majority is dead, Remove waits until ctx is done, and the group stays removed. It returns [ErrNoReplica], and
-// changes nothing, if it reaches none of the group's hosts, unless [Host.Drain] was called for each of them.
+// of it. An empty host at a voter's address counts as having lost that voter. If the majority is dead, Remove waits until ctx is
+// done, and the group stays removed. It returns [ErrNoReplica], and changes nothing, if it reaches none of the group's hosts,
+// unless [Host.Drain] was called for each of them.
 //
 // Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then, or
 // has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports the name as
@@ -44,18 +45,18 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		if replies == nil {
 			replies = h.survey(ctx, []string{name}, nil)
 		}
-		r := h.removal(name, cluster, replies)
-		informed := answered(replies)
+		survey := replies
 		replies = nil
-		if err := h.removeReplicas(ctx, r); err != nil {
+		ended, err := h.removeReplicas(ctx, name, cluster, survey)
+		if err != nil {
 			return err
 		}
 
 		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
-		if h.catalog.Group(name).Judge(cluster, catalog.Origin{}) == catalog.Remove {
+		if ended && h.catalog.Group(name).Judge(cluster, catalog.Origin{}) == catalog.Remove {
 			h.note(name, catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended})
 		}
-		each(informed, surveyMax, func(host string) { _, _ = h.ask(ctx, host, []string{name}) }) // or they hear of it later
+		each(answered(survey), surveyMax, func(host string) { _, _ = h.ask(ctx, host, []string{name}) }) // or they hear of it later
 		return nil
 	})
 }
@@ -104,19 +105,33 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (core.Cluste
 	return current.Cluster, nil
 }
 
-// removeReplicas sends a removal to its hosts, and returns nil if the group has no quorum left.
-func (h *Host) removeReplicas(ctx context.Context, r *request) error {
+// removeReplicas sends the removal of an incarnation to its hosts, given a survey. It returns nil if the group has no quorum
+// left at its members' addresses. ended is set if the hosts that have had its replicas prove that: an empty host may have
+// lost a replica, but it may also have taken the address of a host that still serves.
+func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.ClusterID, survey []reply) (ended bool, _ error) {
 	// This host's record makes the removal durable, and lets a later call find the members that remain.
+	r := h.removal(name, cluster, survey)
 	if err := h.remove(ctx, r); err != nil || len(r.Hosts) == 0 {
-		return err
+		return err == nil, err
 	}
 
-	r.Facts = h.factsOf(r.Group)
-	err := checkRemoved(r, h.callAll(ctx, r.Hosts, func(int) *request { return r }))
-	if known, _ := h.catalog.Group(r.Group).Find(r.Cluster); known.Fate == catalog.Ended {
-		return nil
+	r.Facts = h.factsOf(name)
+	replies := h.callAll(ctx, r.Hosts, func(int) *request { return r })
+	if known, _ := h.catalog.Group(name).Find(cluster); known.Fate == catalog.Ended {
+		return true, nil
 	}
-	return err
+	if err := checkRemoved(r, replies); err != nil {
+		return false, err
+	}
+
+	member := func(d description) bool { return d.Cluster == cluster && d.ID != 0 }
+	for i, p := range replies {
+		// A restore may have overwritten the host's record since the survey.
+		if !anyGroup([]reply{p, replyOf(survey, p.host)}, member) {
+			replies[i].err = ErrNoReplica
+		}
+	}
+	return checkRemoved(r, replies) == nil, nil
 }
 
 // removal returns the request that removes an incarnation, given a survey. Its Hosts are those that it must be sent to.
@@ -168,8 +183,14 @@ func checkRemoved(r *request, replies []reply) error {
 	if len(known.Sets) == 0 {
 		return checkMajority(replies)
 	}
+	done = union(done, nil)
 	for _, set := range known.Sets {
-		left := slices.DeleteFunc(slices.Clone(set.Hosts), func(host string) bool { return hasHost(done, host) })
+		left := slices.Clone(set.Hosts)
+		for _, host := range done { // it has only one of the voters that share its address
+			if at := slices.IndexFunc(left, func(voter string) bool { return peerOf(voter) == host }); at >= 0 {
+				left = slices.Delete(left, at, at+1)
+			}
+		}
 		if 2*len(left) >= len(set.Hosts) {
 			return errors.Join(fmt.Errorf("group %q may still have a quorum on %q", r.Group, left), errors.Join(errs...))
 		}
@@ -197,7 +218,7 @@ func (h *Host) remove(ctx context.Context, r *request) error {
 
 		g.Cluster = r.Cluster
 		g.Voters = g.Voters.merge(r.Voters)
-		err := h.erase(&g, stateRemoved, h.verdict(&g) == catalog.Fence, r.Hosts)
+		err := h.erase(&g, stateRemoved, h.fencingOf(&g), r.Hosts)
 		if errors.Is(err, errStuck) && isClosed(g.run.Done()) { // it no longer votes, and Status reports the rest
 			return nil
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -213,10 +214,7 @@ func TestRescueFencesTheOtherSide(t *testing.T) {
 		name := w.create(1, 0, 1, 2)[0]
 		w.counts(a, name, 1)
 		heal := w.isolate(a)
-		w.must(a.Stop(w.ctx(), name))
-		_, err := server.Rescue(a.dataDir(name), nil)
-		w.must(err)
-		w.must(a.Resume(w.ctx(), name))
+		w.rescue(a, name)
 		w.counts(b, name, 1)
 		w.add(b, name)
 
@@ -256,10 +254,7 @@ func TestRescueFencesMembersThatTheOtherSideHasAdded(t *testing.T) {
 			w.counts(a, name, 1)
 			w.introduce()
 			heal := w.split(a, f)
-			w.must(a.Stop(w.ctx(), name))
-			_, err := server.Rescue(a.dataDir(name), nil)
-			w.must(err)
-			w.must(a.Resume(w.ctx(), name))
+			w.rescue(a, name)
 			rescued := a
 			if reused { // both sides then have a replica 4
 				w.must(a.Move(w.ctx(), name, a.address, f.address))
@@ -299,3 +294,108 @@ func TestDrainFindsAReplicaUnderAnEarlierAddress(t *testing.T) {
 		w.placed(name, 0, 1, 3)
 	})
 }
+
+func TestTwoVotersAtOneAddress(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, dead, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		names := w.create(2, 0, 1, 2)
+		restartAt := func(address string) {
+			a.stop()
+			a.address = address
+			a.start()
+			for _, name := range names {
+				w.await("the membership has the address", func() bool {
+					members := w.status(c, name).Configuration
+					return members.Member(1).Address == address
+				})
+			}
+		}
+		own := a.address
+		dead.stop()
+		restartAt(dead.address)
+
+		for _, to := range []*node{dead, d} {
+			w.mentions(c.Drain(w.within(5*time.Second), dead.address, to.address), "a host has taken that of another")
+		}
+
+		// The other two voters may still form a quorum.
+		heal := w.isolate(c)
+		w.mentions(a.Remove(w.within(requestTimeout), names[1]), "may still have a quorum")
+		heal()
+
+		names = names[:1]
+		restartAt(own)
+		w.must(c.Drain(w.ctx(), dead.address, d.address))
+		w.placed(names[0], 0, 2, 3)
+	})
+}
+
+func TestUncommittedMemberGetsNoReplica(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.lead(a, name)
+		time.Sleep(time.Second)
+		defer b.disk.Begin(hardware.Stalled)()
+		defer c.disk.Begin(hardware.Stalled)()
+
+		w.refused(a.Move(w.within(time.Second), name, c.address, d.address), context.DeadlineExceeded)
+		w.empty(d)
+	})
+}
+
+func TestDrainIgnoresAFormerAddress(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		w.create(1, 1)
+		w.introduce()
+		former := peerOf(b.address)
+		b.stop()
+		b.address = "new" + b.address
+
+		// The old address still leads to the host.
+		config := b.boot()
+		config.Listener = acceptBoth(config.Listener, b.socket.Listen(former))
+		host, err := Start(config)
+		w.must(err)
+		b.Host = host
+		time.Sleep(5 * time.Second)
+
+		w.must(a.Drain(w.ctx(), a.address))
+		w.placed(name, 1)
+	})
+}
+
+// merged is a listener that also accepts the connections of a second one.
+type merged struct {
+	net.Listener
+	second net.Listener
+	conns  chan net.Conn
+}
+
+func acceptBoth(first, second net.Listener) net.Listener {
+	m := merged{first, second, make(chan net.Conn, 100)}
+	forward := func(l net.Listener) {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			m.conns <- c
+		}
+	}
+	go func() {
+		var accepting sync.WaitGroup
+		accepting.Go(func() { forward(first) })
+		accepting.Go(func() { forward(second) })
+		accepting.Wait()
+		close(m.conns)
+	}()
+	return m
+}
+
+func (m merged) Accept() (net.Conn, error) {
+	if c, ok := <-m.conns; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (m merged) Close() error { return errors.Join(m.Listener.Close(), m.second.Close()) }

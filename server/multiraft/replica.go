@@ -303,9 +303,9 @@ func (h *Host) launch(g *group, c *server.Config, running record) (err error) {
 		return h.fail(g, err)
 	}
 	g.err, g.retired = nil, false
+	h.observeRescue(g) // first, or the other side would take the rescued membership for an ordinary change
 	h.publish(g)
 	h.observe(g.describe())
-	h.observeRescue(g)
 	h.enforce(*g)
 	h.locateMembers(r)
 	close(started)

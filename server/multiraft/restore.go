@@ -84,7 +84,7 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 
 	if r.previous != 0 {
 		round, cancel := context.WithTimeout(ctx, surveyTimeout+closeMax)
-		if h.removeReplicas(round, h.removal(r.name, r.previous, r.survey)) == nil {
+		if ended, _ := h.removeReplicas(round, r.name, r.previous, r.survey); ended { // or the old replicas stay fenced
 			h.note(r.name, catalog.Incarnation{Cluster: r.previous, Fate: catalog.Ended})
 		}
 		cancel()

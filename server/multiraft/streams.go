@@ -86,6 +86,9 @@ func (h *Host) invite(ctx context.Context, r *run, host string) error {
 		}
 	}
 	v := r.seat.Replica.View()
+	if !v.Committed.Has(id) { // if the entry were lost, no membership would retire the replica
+		return fmt.Errorf("replica %d is not a committed member yet", id)
+	}
 	known, _ := h.catalog.Group(r.name).Find(r.Cluster())
 	create := request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id, Hosts: addresses(v.Latest),
 		Voters: votersOf(v.Committed, v.Latest), Origin: known.Origin, Invited: true, Facts: h.factsOf(r.name)}

@@ -188,9 +188,9 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 		i.Committed = other.Committed
 	}
 
-	if i.Fate == Ended { // a tombstone keeps only its place in the order
+	if i.Fate == Ended { // a tombstone keeps only its place in the order, and what fences the other side of a rescue
 		i.Founders = nil
-		return Incarnation{Cluster: i.Cluster, Origin: i.Origin, Fate: Ended}
+		return Incarnation{Cluster: i.Cluster, Origin: i.Origin, Fate: Ended, Rescued: i.Rescued}
 	}
 	return i
 }

@@ -1,7 +1,7 @@
 // Package trash sets aside the replicas that a multiraft host has given up, and deletes them when they expire. It never
 // deletes a retained backup. Everything moves by renaming, within its own volume:
 //
-//	groups/NAME           to groups/_removed/NAME.TIME.CLUSTER, with the suffix .fenced if it must not expire
+//	groups/NAME           to groups/_removed/NAME.TIME.CLUSTER, with the suffix .fenced or .forked.fenced if it is fenced
 //	SNAPSHOTDIR           to SNAPSHOTDIR.removed-TIME
 //	groups/NAME/backups   stays until a new replica needs its place, and then moves to groups/NAME.backups-TIME
 //	SNAPSHOTDIR/backups   likewise, to SNAPSHOTDIR.backups-TIME
@@ -30,6 +30,7 @@ const (
 	binName      = "_removed"
 	backupsName  = "backups"
 	fencedSuffix = ".fenced"
+	forkedSuffix = ".forked"
 	timeLayout   = "20060102T150405.000000000Z"
 )
 
@@ -40,6 +41,8 @@ type Item struct {
 	Cluster core.ClusterID
 	// Fenced is set if the replica may hold acknowledged writes that its group lacks.
 	Fenced bool
+	// Forked is set, with Fenced, if its history has lost to a rival one, and no call was meant to end it.
+	Forked bool
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(timeLayout) }
@@ -47,6 +50,9 @@ func stamp(t time.Time) string { return t.UTC().Format(timeLayout) }
 // String returns the name of the item's directory.
 func (i Item) String() string {
 	name := fmt.Sprintf("%s.%s.%016x", i.Group, stamp(i.At), uint64(i.Cluster))
+	if i.Forked {
+		name += forkedSuffix
+	}
 	if i.Fenced {
 		name += fencedSuffix
 	}
@@ -56,13 +62,14 @@ func (i Item) String() string {
 // Parse is the inverse of Item.String.
 func Parse(name string) (Item, bool) {
 	rest, fenced := strings.CutSuffix(name, fencedSuffix)
+	rest, forked := strings.CutSuffix(rest, forkedSuffix)
 	group, rest, _ := strings.Cut(rest, ".")
 	when, id, _ := strings.Cut(rest, "Z.")
 
 	// Any error shows in the comparison.
 	at, _ := time.Parse(timeLayout, when+"Z")
 	cluster, _ := strconv.ParseUint(id, 16, 64)
-	item := Item{group, at, core.ClusterID(cluster), fenced}
+	item := Item{group, at, core.ClusterID(cluster), fenced, forked}
 	return item, item.String() == name
 }
 

@@ -1,0 +1,133 @@
+package multiraft
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+)
+
+// rescue makes the node's replica the only voter of its group.
+func (w *world) rescue(n *node, group string) {
+	w.Helper()
+	w.must(n.Stop(w.ctx(), group))
+	_, err := server.Rescue(n.dataDir(group), nil)
+	w.must(err)
+	w.must(n.Resume(w.ctx(), group))
+}
+
+// keepsFenced checks that the nodes still report their fenced replicas after the time for which others are kept, and that
+// those hold the given count.
+func (w *world) keepsFenced(group string, want uint64, nodes ...*node) {
+	w.Helper()
+	w.await("the replicas are set aside", func() bool { return len(nodes[0].listTrash()) > 0 })
+	time.Sleep(5 * time.Second)
+	for _, n := range w.nodes {
+		n.stop()
+	}
+	time.Sleep(trash.AgeMax)
+	for _, n := range nodes {
+		n.start()
+	}
+	time.Sleep((sweepRounds + 5) * roundInterval)
+
+	for _, n := range nodes {
+		alarms := n.alarms()
+		if len(alarms) != 1 || alarms[0].Group != group {
+			w.Fatalf("%s reports %v as fenced, and keeps %v", n.address, alarms, n.listTrash())
+		}
+		w.must(n.process.Rename(n.trash.Path(alarms[0]), n.dataDir("saved")))
+		w.must(n.Resume(w.ctx(), "saved"))
+	}
+	w.counts(nodes[0], "saved", want)
+}
+
+func TestOtherSideOfARescueOutlivesTheGroup(t *testing.T) {
+	for _, call := range []string{"Replace", "Remove"} {
+		for _, healsFirst := range []bool{false, true} {
+			t.Run(fmt.Sprint(call, healsFirst), func(t *testing.T) {
+				simulate(t, 3, func(w *world) {
+					a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+					name := w.create(1, 0, 1, 2)[0]
+					backup := w.backup(a, name)
+					heal := w.isolate(a)
+					w.rescue(a, name)
+					w.counts(b, name, 1)
+					w.add(b, name)
+					if healsFirst {
+						heal()
+						w.reports(b, name, problemFenced)
+						w.reports(c, name, problemFenced)
+					}
+
+					if call == "Replace" {
+						w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), a.address))
+					} else {
+						w.must(a.Remove(w.ctx(), name))
+					}
+					w.reports(a, name, "")
+					if !healsFirst {
+						heal()
+					}
+					w.keepsFenced(name, 2, b, c)
+				})
+			})
+		}
+	}
+}
+
+func TestRepeatedRemovalSparesAFencedFounding(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.must(a.Create(w.ctx(), "g", a.address))
+		w.must(b.Create(w.ctx(), "g", b.address, c.address))
+		w.add(b, "g")
+		w.introduce()
+		w.reports(b, "g", problemFenced)
+		w.reports(c, "g", problemFenced)
+
+		for range 2 {
+			w.must(a.Remove(w.ctx(), "g"))
+		}
+		w.keepsFenced("g", 1, b, c)
+	})
+}
+
+func TestNewHostsDoNotStandInForOldVoters(t *testing.T) {
+	for _, call := range []string{"Replace", "Remove"} {
+		t.Run(call, func(t *testing.T) {
+			simulate(t, 5, func(w *world) {
+				a, old, fresh := w.nodes[0], w.nodes[1:3], w.nodes[3:]
+				name := w.create(1, 0, 1, 2)[0]
+				backup := w.backup(a, name)
+
+				// The old hosts are cut off, and continue at other addresses. Empty hosts take theirs.
+				heal := w.split(old...)
+				for i, n := range old {
+					n.stop()
+					fresh[i].stop()
+					fresh[i].address = n.address
+					fresh[i].start()
+					n.address = "old" + n.address
+					n.start()
+				}
+				w.must(old[0].Locate(w.ctx(), fresh[1].address, old[1].address))
+
+				if call == "Replace" {
+					w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 3, 4)...))
+				} else {
+					w.must(a.Remove(w.ctx(), name))
+					w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 3, 4)...))
+				}
+				w.counts(old[0], name, 1)
+				w.add(old[0], name)
+
+				heal()
+				w.keepsFenced(name, 2, old...)
+			})
+		})
+	}
+}
