@@ -20,6 +20,13 @@ func TestStateMachine(t *testing.T) {
 	})
 }
 
+func FuzzStateMachine(f *testing.F) {
+	smtest.Fuzz(f, smtest.Spec[*counter]{
+		New:     func() *counter { return &counter{} },
+		Command: func(r *rand.Rand) []byte { return []byte{byte(r.IntN(10))} },
+	})
+}
+
 // Here counter is an ordinary IStateMachine, and the commands are those that the program passes to SyncPropose.
 func ExampleRun() {
 	_ = func(t *testing.T) { // func TestStateMachine(t *testing.T)

@@ -24,10 +24,20 @@ type Spec[S statemachine.IStateMachine] = simtest.Spec[S]
 // Run tests a state machine as simtest.Machine does, calling it as [dragonboat.Machine] describes.
 func Run[S statemachine.IStateMachine](t *testing.T, spec Spec[S]) {
 	t.Helper()
+	simtest.Adapted(t, spec, adapter[S]())
+}
+
+// Fuzz lets go test -fuzz choose the commands of a state machine, as simtest.FuzzMachine does.
+func Fuzz[S statemachine.IStateMachine](f *testing.F, spec Spec[S]) {
+	f.Helper()
+	simtest.FuzzAdapted(f, spec, adapter[S]())
+}
+
+func adapter[S statemachine.IStateMachine]() simtest.Adapter[S] {
 	encode := func(result any) []byte { return reply.Encode(result, simtest.Format) }
-	simtest.Adapted(t, spec, simtest.Adapter[S]{
+	return simtest.Adapter[S]{
 		Wrap:  func(sm S) simtest.StateMachine { return &dragonboat.Machine{SM: sm, Encode: encode} },
 		Apply: "Update", Query: "Lookup", Snapshot: "SaveSnapshot", WriteTo: "SaveSnapshot", Restore: "RecoverFromSnapshot",
 		SnapshotHeader: 16, // the magic and the number of files
-	})
+	}
 }

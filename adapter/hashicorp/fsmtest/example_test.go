@@ -20,6 +20,12 @@ func TestFSM(t *testing.T) {
 	}})
 }
 
+func FuzzFSM(f *testing.F) {
+	fsmtest.Fuzz(f, fsmtest.Spec[*store]{New: newStore, Command: func(r *rand.Rand) []byte {
+		return fmt.Appendf(nil, `{"op":%q,"key":"k%d"}`, []string{"add", "delete"}[r.IntN(2)], r.IntN(10))
+	}})
+}
+
 // Here store is an ordinary raft.FSM, and the commands are those that the program passes to Raft.Apply.
 func ExampleRun() {
 	_ = func(t *testing.T) { // func TestFSM(t *testing.T)

@@ -28,12 +28,28 @@ type Spec[F raft.FSM] = simtest.Spec[F]
 // Run tests an FSM as simtest.Machine does, calling it as [hashicorp.Machine] describes.
 func Run[F raft.FSM](t *testing.T, spec Spec[F]) {
 	t.Helper()
+	checkQueries(t, spec)
+	simtest.Adapted(t, spec, adapter[F]())
+}
+
+// Fuzz lets go test -fuzz choose the commands of an FSM, as simtest.FuzzMachine does.
+func Fuzz[F raft.FSM](f *testing.F, spec Spec[F]) {
+	f.Helper()
+	checkQueries(f, spec)
+	simtest.FuzzAdapted(f, spec, adapter[F]())
+}
+
+func checkQueries[F raft.FSM](t testing.TB, spec Spec[F]) {
+	t.Helper()
 	if (spec.Query != nil || spec.NextQuery != nil) && spec.Read == nil {
 		t.Fatal("fsmtest: Spec.Query needs Spec.Read, because an FSM has no method that answers queries")
 	}
+}
+
+func adapter[F raft.FSM]() simtest.Adapter[F] {
 	encode := func(response any) []byte { return reply.Encode(response, simtest.Format) }
-	simtest.Adapted(t, spec, simtest.Adapter[F]{
+	return simtest.Adapter[F]{
 		Wrap:  func(fsm F) simtest.StateMachine { return &hashicorp.Machine{FSM: fsm, Encode: encode} },
 		Query: "Spec.Read", WriteTo: "Persist",
-	})
+	}
 }
