@@ -18,7 +18,7 @@ import (
 // quorum, but from may be dead; if it returns, it gives up its replica. Move finds the group as [Host.Placement] does.
 //
 // If from and to are the same, Move rebuilds a replica that has failed or whose data is lost or rolled back. It leaves
-// any other alone, but waits until a running one has caught up.
+// any other alone, but waits until a running one has caught up, and cancels a rebuild that has become unnecessary.
 // If to is a member and from is not, the move counts as complete.
 //
 // A move continues when its caller gives up. Repeat the call to wait for it, give another target to redirect it, or swap from
@@ -145,12 +145,16 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool
 
 	if len(targets) > 0 {
 		target := targets[len(targets)-1]
-		present := slices.ContainsFunc(a.Groups, func(d description) bool {
-			return d.ID == target && d.hasReplica() && !d.Failed
-		})
+		isSound := func(id core.ReplicaID) bool {
+			return slices.ContainsFunc(a.Groups, func(d description) bool { return d.ID == id && d.hasReplica() && !d.Failed })
+		}
+		present := isSound(target)
 		switch {
 		case !rebuilds && !c.Promotes(target):
 			return fmt.Errorf("%w: %s already has a replica of group %q", ErrInvalid, to, r.name)
+		case target != targets[0] && c.Promotes(target) && isSound(targets[0]):
+			// The replica that was to be rebuilt has recovered, and its host keeps it.
+			return change(core.Operation{Kind: confchange.Remove, ID: target})
 		case present && c.Promotes(target):
 			return errMoving
 		case present:

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -37,6 +39,27 @@ func TestRolledBackHostIsReportedAndRebuilt(t *testing.T) {
 			w.counts(c, name, 2)
 		})
 	}
+}
+
+func TestRebuildIsCanceledIfTheReplicaRecovers(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.lead(a, name)
+
+		// This is the first step of a rebuild. The host restarts before the second.
+		c.stop()
+		_, err := w.replica(a, name).SubmitChange(w.ctx(), core.Change{Operations: []core.Operation{
+			{Kind: confchange.Remove, ID: 3},
+			{Kind: confchange.AddVoter, ID: 4, Address: c.address},
+		}})
+		w.must(err)
+		c.start()
+
+		w.must(a.Move(w.ctx(), name, c.address, c.address))
+		w.placed(name, 0, 1, 2)
+		w.counts(c, name, 1)
+	})
 }
 
 func TestHungDiskIsReported(t *testing.T) {
