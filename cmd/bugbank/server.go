@@ -28,6 +28,7 @@ type serverOptions struct {
 	base         uint64
 	cpu          time.Duration
 	sample, jobs int
+	groups       bool
 	asJSON       bool
 }
 
@@ -59,7 +60,7 @@ The exit code is 1 if a bug is not found, or if a seed fails without any bug.`,
 			if o.sample > 0 {
 				ids = sampleIDs(ids, o.sample)
 			}
-			return internal(o.measure(cmd.Context(), ids, buildServer, cmd.OutOrStdout()))
+			return internal(o.measure(cmd.Context(), ids, o.build, cmd.OutOrStdout()))
 		},
 	}
 
@@ -69,18 +70,24 @@ The exit code is 1 if a bug is not found, or if a seed fails without any bug.`,
 	f.DurationVar(&o.cpu, "cpu", 2*time.Minute, "CPU `time` for each bug")
 	f.IntVar(&o.sample, "sample", 0, "hunt for a random subset of `N` bugs, the same each time (default: all)")
 	f.IntVar(&o.jobs, "jobs", 0, "number of `bugs` hunted concurrently (default: one per core)")
+	f.BoolVar(&o.groups, "groups", false, "run the seeds of simrun server hunt --groups")
 	f.BoolVar(&o.asJSON, "json", false, "write one line of JSON per bug")
 	return cmd
 }
 
-// buildServer is the patchset.Builder for the simulation of the whole server.
-func buildServer(ctx context.Context, dir string, replace map[string]string) (patchset.Program, error) {
+// build is the patchset.Builder for the simulation of the whole server.
+func (o *serverOptions) build(ctx context.Context, dir string, replace map[string]string) (patchset.Program, error) {
 	r, err := worker.Build(ctx, dir, replace)
 	if err != nil {
 		return nil, err
 	}
+
+	draw := plan.Draw
+	if o.groups {
+		draw = plan.NewGroups
+	}
 	return func(ctx context.Context, seed uint64, env ...string) (patchset.Run, error) {
-		run, err := r.RunContext(ctx, plan.Draw(seed), env...)
+		run, err := r.RunContext(ctx, draw(seed), env...)
 		if err != nil {
 			return patchset.Run{}, err
 		}
