@@ -68,8 +68,8 @@ func (c *Cluster) suspectAll() {
 	}
 }
 
-// expectsAlarm reports whether an alarm concerns a state that has been corrupted.
-func (p *Process) expectsAlarm(e *server.Event) (expected bool) {
+func (*Cluster) expectsAlarm(r *Replica, e *server.Event) (expected bool) {
+	p := r.process
 	p.world.locked(func() {
 		wrong := func(n *node) bool { return n.wrongUntil > 0 && e.Index <= n.wrongUntil }
 		named := func(n *node) bool { return n.id == e.Replica && wrong(n) }

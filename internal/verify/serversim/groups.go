@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,39 +12,86 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
-// fleet is a run with Plan.Groups, in which each node is a machine with a multiraft.Host. This file runs the hosts,
-// groups_operator.go has the procedures, groups_clients.go the requests, and groups_machine.go the state machine.
+// fleet is a run with Plan.Groups, in which each node is a machine with a multiraft.Host. This file runs the hosts.
+//
+// No procedure waits for another one. Three mechanisms judge whatever results from that:
+//
+//   - groups_model.go follows each group's incarnations, and what the loss of data excuses.
+//   - groups_calls.go judges each administrative call when it returns.
+//   - groups_repair.go follows the manual until the hosts are healthy, and uses no remedy without a cause.
 type fleet struct {
 	*World
 	nodes []*node // by slot
 
 	// The world's lock guards the following fields.
-	groups       []*group
-	claimed      bool // by a procedure that concerns all groups
+	names        []*groupName
 	incarnations map[core.ClusterID]*group
-	wiped        []*node // at any time
-	rolledBack   *node   // until it is rebuilt
-	outage       bool    // see claimDown
+	machines     [Slots]machine
+	operations   []*operation // all that have begun
+	unrepaired   engine.Undo  // ends the disturbance that overlapped operations have left
+	exclusive    bool         // see performShared
+	firstBackup  []byte
 	requests     plan.Requests
+}
+
+// machine is what the operator has done to a node.
+type machine struct {
+	handled    bool     // see fleet.handle
+	tampered   bool     // it was rolled back or copied, so its replicas may be refused
+	amnesic    bool     // it has lost what it knew, at some time
+	upgraded   bool     // at some time
+	versionMax uint32   // its ClusterVersionMax
+	retained   []string // the file names of the backups on its disk
 }
 
 // host is a process that has started its multiraft.Host.
 type host struct {
 	*multiraft.Host
 	p        *Process
-	replicas map[*audit.Trail]*Replica // all that it has configured; the world's lock guards it
-	machines atomic.Int32              // those that are open
-	resuming chan struct{}             // a lock, which keeps watch from undoing a Stop
+	intruder bool                       // it runs on a copy of a node's disk, beside that node
+	version  uint32                     // the highest cluster version that its build supports
+	replicas map[*audit.Trail]*sequence // all that it has configured; the world's lock guards it
+	machines atomic.Int32               // those that are open
+	resuming chan struct{}              // a lock, which orders the calls of Stop and Resume
+}
+
+func (f *fleet) newHost(p *Process) *host {
+	h := &host{
+		p:        p,
+		intruder: p.node != f.nodes[p.Slot],
+		version:  1,
+		replicas: map[*audit.Trail]*sequence{},
+		resuming: make(chan struct{}, 1),
+	}
+	f.locked(func() {
+		if f.upgraded[p.Slot] {
+			h.version = 2
+		}
+	})
+	return h
 }
 
 func (n *node) address() string { return n.member().Address }
+
+func addresses(nodes []*node) (all []string) {
+	for _, n := range nodes {
+		all = append(all, n.address())
+	}
+	return all
+}
+
+// nodeAt returns the node that has, or has had, an address.
+func (f *fleet) nodeAt(address string) *node {
+	_, client := server.SplitAddress(address)
+	return f.nodes[slices.IndexFunc(f.nodes, func(n *node) bool { return ClientAddress(n.slot) == client })]
+}
 
 // host returns the node's host if it is alive and is not frozen, or nil.
 func (n *node) host() *host {
@@ -57,22 +101,56 @@ func (n *node) host() *host {
 	return nil
 }
 
+func (f *fleet) machine(n *node) (m machine) {
+	f.locked(func() { m = f.machines[n.slot] })
+	return m
+}
+
+func without(nodes []*node, some ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(some, n) })
+}
+
+func (f *fleet) pick(nodes []*node) *node { return anyOf(f.World, nodes) }
+
+// pickSome returns up to count of the nodes, in their order.
+func (f *fleet) pickSome(nodes []*node, count int) []*node {
+	for len(nodes) > count {
+		nodes = without(nodes, f.pick(nodes))
+	}
+	return nodes
+}
+
 func (f *fleet) found() bool {
 	f.incarnations = map[core.ClusterID]*group{}
 	c := f.newCluster(Founded, nil, 1)
 	for slot := range f.Plan.Hosts() {
 		c.nodes = append(c.nodes, c.newNode(slot))
 	}
-	f.locked(func() { f.cluster, f.nodes = c, c.nodes })
-	var steps sync.WaitGroup
+	f.locked(func() {
+		f.cluster = c
+		f.nodes = c.nodes
+	})
 	for _, n := range f.nodes {
 		n.supervise()
 	}
+
+	o := &operation{fleet: f}
+	var creations sync.WaitGroup
 	for range f.Plan.Groups {
-		steps.Go(func() { f.create(false) })
+		name := f.newName()
+		creations.Go(func() { o.found(name) })
 	}
-	steps.Wait()
-	return f.await("founding the groups", f.converged)
+	creations.Wait()
+	if !f.await("founding the groups", f.converged) {
+		return false
+	}
+
+	// It stands in for the backups that cannot be taken later.
+	if slices.ContainsFunc(f.Plan.Steps, func(s plan.Step) bool { return isOperation(s.Kind) }) {
+		backup := o.backUp(f.allNames()[0])
+		f.locked(func() { f.firstBackup = backup })
+	}
+	return f.Context().Err() == nil
 }
 
 func (f *fleet) sets() (all []replicaSet) {
@@ -84,43 +162,67 @@ func (f *fleet) sets() (all []replicaSet) {
 
 func (f *fleet) startClients(ctx context.Context) { f.Go(func() { f.sendRequests(ctx) }) }
 
+// groupActions replaces the actions of the procedures that groups carry out in their own way.
+var groupActions = map[plan.Kind]func(*step){
+	plan.CommandAtStopped: (*step).commandAtStoppedHost,
+	plan.Corrupt:          (*step).corruptGroup,
+	plan.Move:             (*step).moveHosts,
+	plan.Upgrade:          (*step).upgradeHosts,
+}
+
+// isOperation reports whether a kind of step is carried out as an operation.
+func isOperation(kind plan.Kind) bool {
+	return plan.RowOf(kind).Weight == 0 || groupActions[kind] != nil
+}
+
 func (f *fleet) perform(procedures []plan.Step) {
-	var steps sync.WaitGroup
-	defer steps.Wait()
+	var shared, operations sync.WaitGroup
 	for _, s := range procedures {
-		if slices.Contains(plan.Procedures, s.Kind) {
-			f.schedule(&steps, s, f.performShared)
+		if !isOperation(s.Kind) {
+			f.schedule(&shared, s, f.performShared)
 			continue
 		}
-		steps.Go(func() {
+		operations.Go(func() {
 			if Sleep(f.Context(), s.At) {
-				defer f.disturb(allSlots...)()
 				f.newStep(s).run()
 			}
 		})
 	}
+
+	operations.Wait()
+	if f.contended() { // a shared procedure may be waiting for that
+		f.repair()
+	}
+	shared.Wait()
 }
 
-// performShared carries out a procedure that single clusters have too. To the procedures of groups it is a fault. Those
-// may wait for it while they hold a claim, so it cannot wait for one, and is dropped if its group is busy.
+// performShared carries out a procedure that single clusters have too. To the operations it is a fault.
 func (f *fleet) performShared(planned plan.Step) {
 	s := f.newStep(planned)
-	if plan.RowOf(s.Kind).Target == plan.Replica {
-		g := s.set.(groupSet).g
-		if !f.tryClaim(g) {
+	if s.Kind == plan.InvalidRequests { // its requests might be valid for another membership
+		var first bool
+		f.locked(func() {
+			first = len(f.operations) == 0 && !f.exclusive
+			f.exclusive = f.exclusive || first
+		})
+		if !first {
 			return
 		}
-		defer f.release(g)
+		defer f.locked(func() { f.exclusive = false })
 	}
+
 	defer f.impair(s.node.slot)()
 	s.run()
 }
 
 func (f *fleet) awaitRecovery() {
-	f.await("convergence", f.converged)
+	f.repair()
 	f.Network.ExpireHalfOpen()
 	f.await("settling", f.settled)
 	f.awaitIdle()
+	for _, n := range f.nodes {
+		f.checkRetained(n)
+	}
 }
 
 func (f *fleet) check() (requests plan.Requests) {
@@ -136,7 +238,7 @@ func (f *fleet) runProcess(p *Process) (err error) {
 	p.announceLogEvents()
 	p.openSecrets()
 	f.Logf("%v starts", p)
-	h := &host{p: p, replicas: map[*audit.Trail]*Replica{}, resuming: make(chan struct{}, 1)}
+	h := f.newHost(p)
 	h.Host, err = multiraft.Start(multiraft.Config{Cluster: p.config.Cluster, Dir: p.Dir(), Address: p.config.Address,
 		Listener: p.Secrets.Listen(p.Host.Listen(p.peerAddress), true), Dial: p.DialTLS, Logger: p.Logger,
 		LogMemoryBytes: logMemoryBytes, Configure: func(name string, c *server.Config) error { return f.configure(h, name, c) }})
@@ -145,8 +247,10 @@ func (f *fleet) runProcess(p *Process) (err error) {
 		return p.unlessKilled(err)
 	}
 	p.host.Store(h)
-	f.Go(func() { f.watch(h) })
-	f.Go(func() { f.createAgain(h) })
+	if !h.intruder {
+		f.Go(func() { f.watch(h) })
+		f.Go(func() { f.createAgain(h) })
+	}
 	select {
 	case <-p.dead.Done():
 	case <-p.terminated.Done():
@@ -181,173 +285,49 @@ func (f *fleet) watch(h *host) {
 	p := h.p
 	defer p.enter()()
 	for Sleep(p.terminated, 400*time.Millisecond) {
-		for _, g := range f.all() {
-			// A Replace that fails brings the replica back.
-			if was := f.read(g).replicas[p.Slot]; !slices.Contains(h.Groups(), g.name) && p.Alive() && f.read(g).restored == nil {
-				f.locked(func() { g.replicas[p.Slot].gone = was.ran })
-			}
+		for _, name := range f.allNames() {
+			f.noteReplica(h, name)
 		}
+
 		var st multiraft.Status
 		p.Bounded("Status", time.Second, func(ctx context.Context) { st = h.Status(ctx) })
 		for _, problem := range st.Attention {
-			g := f.named(problem.Group)
-			var rolledBack bool
-			f.locked(func() { rolledBack = f.rolledBack == p.node })
-			if g == nil || rolledBack { // the step has its own checks
-				continue
-			}
-			_, err := h.Group(g.name)
-			switch {
-			case p.terminated.Err() != nil:
-			case problem.Kind == "diverged":
-				f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
-			case problem.Kind != "failed" || err == nil:
-			case strings.Contains(problem.Detail, "under a new id. To use this directory"): // a restart has preceded its deletion
-			case strings.Contains(problem.Detail, "was used before or removed"): // its move was redirected before its first entry
-			case strings.Contains(problem.Detail, "the plan refuses"):
-			case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !f.read(g).everHalted:
-				f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
-			default:
-				h.resuming <- struct{}{}
-				if now := f.read(g); !now.replicas[p.Slot].paused && !now.halted {
-					p.Bounded("Resume", time.Second, func(ctx context.Context) { f.Logf("%v resumes %v: %v", p, g, h.Resume(ctx, g.name)) })
-				}
-				<-h.resuming
+			name := f.named(problem.Group)
+			if name != nil && p.terminated.Err() == nil {
+				f.judgeProblem(h, name, problem)
 			}
 		}
 	}
 }
 
-// converged returns nil if each group serves on exactly the hosts that the operator expects, and has left all others.
-func (f *fleet) converged(ctx context.Context) error {
-	for _, g := range f.all() {
-		if err := f.groupConverged(ctx, g); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// judgeProblem reports a violation if a replica has failed or diverged without a cause, and resumes one that has failed.
+func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem) {
+	p := h.p
+	var void, corrupted bool
+	var state nameState
+	f.locked(func() {
+		state = name.nameState
+		void = slices.ContainsFunc(name.incarnations, func(g *group) bool { return g.void })
+		corrupted = slices.ContainsFunc(name.incarnations, func(g *group) bool { return len(g.corrupted) > 0 })
+	})
+	tampered := void || f.machine(p.node).tampered
+	says := func(text string) bool { return strings.Contains(problem.Detail, text) }
 
-func (f *fleet) groupConverged(ctx context.Context, g *group) error {
-	want := f.read(g)
-	for _, n := range f.nodes {
-		h := n.host()
-		if h == nil {
-			return fmt.Errorf("%v is down", n)
-		}
-		if want.removing || !slices.Contains(want.hosts, n) {
-			files, _ := h.p.system.ReadDir(filepath.Join(h.p.Dir(), "groups", g.name))
-			if slices.Contains(h.Groups(), g.name) || len(files) > 0 {
-				return fmt.Errorf("%v still has a replica of %v", n, g)
-			}
-			aside, _ := h.p.system.ReadDir(filepath.Join(h.p.Dir(), "groups", "_removed"))
-			kept := slices.ContainsFunc(aside, func(e system.Entry) bool { return strings.HasPrefix(e.Name, g.name+".") })
-			if r := want.replicas[n.slot]; r.ran != 0 && !r.wiped && !kept {
-				return fmt.Errorf("%v has not set its replica of %v aside", n, g)
-			}
-		} else if got, err := f.members(ctx, h, g); err != nil {
-			return fmt.Errorf("%v at %v: %w", g, n, err)
-		} else if !slices.Equal(got, want.hosts) {
-			return fmt.Errorf("%v has %v on %v, want %v", n, g, got, want.hosts)
-		}
-	}
-	return nil
-}
-
-// members returns the hosts of a group's voters, in the order of their slots. It fails while the membership changes.
-func (f *fleet) members(ctx context.Context, h *host, g *group) (hosts []*node, _ error) {
-	s, err := h.Group(g.name)
-	if err == nil {
-		err = f.query(ctx, h, g, server.Linearizable)
-	}
-	if err != nil {
-		return nil, err
-	}
-	st, err := s.Status(ctx)
-	c := &st.Configuration
-	for _, n := range f.nodes {
-		for _, id := range c.Voters {
-			if c.Member(id).Address == n.address() {
-				hosts = append(hosts, n)
-			}
-		}
-	}
-	if err == nil && (len(c.Learners)+len(c.Outgoing) > 0 || c.Index > st.Commit) {
-		err = fmt.Errorf("its membership is still changing: %+v", *c)
-	}
-	return hosts, err
-}
-
-// slowDiskTimeouts is the number of election timeouts for which an idle replica may decline leadership after a slow
-// write. The core estimates a write at ten timeouts at most, halves the estimate every twenty, and accepts half of one.
-const slowDiskTimeouts = 5 * 20
-
-// unfitDelay returns how long the leader s may have to wait until its followers accept leadership.
-func unfitDelay(ctx context.Context, s *server.Server) time.Duration {
-	settings, err := s.Settings(ctx)
-	if err != nil {
-		return 0
-	}
-	return slowDiskTimeouts * time.Duration(settings.ElectionTicks) * s.Tick()
-}
-
-// settled returns nil if all groups accept writes, their leaders are spread, and the hosts report exactly that.
-func (f *fleet) settled(ctx context.Context) error {
-	Sleep(ctx, 300*time.Millisecond) // spreading takes seconds
-	var leading [Slots]int
-	want := map[string][]string{}
-	for _, n := range f.nodes {
-		h := n.host()
-		if h == nil {
-			return fmt.Errorf("%v is down", n)
-		}
-		st := h.Status(ctx)
-		st.Attention = slices.DeleteFunc(st.Attention, func(p multiraft.Problem) bool {
-			return p.Kind == "fenced" && f.named(p.Group).original != nil
+	_, err := h.Group(name.text)
+	switch {
+	case problem.Kind == "diverged" && !void && !corrupted:
+		f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
+	case problem.Kind != "failed" || err == nil:
+	case says("under a new id. To use this directory"): // a restart has preceded its deletion
+	case says("was used before or removed"): // its move was redirected before its first entry
+	case says("the plan refuses"):
+	case h.version == 1 && f.Plan.Has(plan.Upgrade): // the next build starts it
+	case tampered && (says("rollback") || errors.Is(err, server.ErrDirectory)): // only a rebuild helps
+	case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !state.everHalted && !void:
+		f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
+	case state.halts == 0:
+		p.Bounded("Resume", time.Second, func(ctx context.Context) {
+			f.Logf("%v resumes %v: %v", p, name, f.resume(ctx, h, name))
 		})
-		if leading[n.slot] = st.Leading; len(st.Attention) > 0 || st.Groups != len(h.Groups()) || st.Running != st.Groups ||
-			st.JournalBypassed && !h.p.system.Faulted() || st.WriteMetrics(io.Discard) != nil {
-			return fmt.Errorf("%v reports %+v", n, st)
-		}
 	}
-	for _, g := range f.live() {
-		hosts := f.read(g).hosts
-		for _, n := range hosts {
-			s, err := n.host().Group(g.name)
-			if err != nil {
-				return err
-			} else if held := hosting.EnvOf(s).Audit.Held(); len(held) > 0 {
-				return fmt.Errorf("%v at %v still holds memory for %v", g, n, held)
-			}
-			if st, _ := s.Status(ctx); st.Leader == st.ID && slices.ContainsFunc(hosts, func(m *node) bool { return leading[m.slot]+2 <= leading[n.slot] }) {
-				err := fmt.Errorf("the hosts lead %v groups, and %v keeps %v, which is on %v", leading[:len(f.nodes)], n, g, hosts)
-				return delayedError{err, unfitDelay(ctx, s)}
-			}
-		}
-		want[g.name] = slices.Sorted(slices.Values(addresses(hosts)))
-	}
-	for _, g := range f.live() {
-		hosts := f.read(g).hosts
-		if err := f.probe(ctx, g); err != nil {
-			return err
-		} else if g.original != nil {
-			if err := f.pick(f.nodes).host().Create(ctx, g.name, addresses(g.founders)...); err != nil {
-				return fmt.Errorf("the creation of the restored %v: %w", g, err)
-			}
-		} else if err := hosts[0].host().Create(ctx, g.name, addresses(f.nodes)...); !errors.Is(err, multiraft.ErrExists) {
-			f.Fail(plan.Refusals, fmt.Sprintf("%v answers the creation of %v with other founders with %v", hosts[0], g, err))
-		}
-	}
-	got, err := f.nodes[f.IntN(len(f.nodes))].host().Placement(ctx, addresses(f.nodes)...)
-	if err != nil || !maps.EqualFunc(got, want, slices.Equal) {
-		return fmt.Errorf("the placement is %v (%v), want %v", got, err, want)
-	}
-	return nil
-}
-
-func addresses(nodes []*node) (all []string) {
-	for _, n := range nodes {
-		all = append(all, n.address())
-	}
-	return all
 }

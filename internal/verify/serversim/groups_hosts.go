@@ -2,9 +2,10 @@ package serversim
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,75 +14,96 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // This file has the procedures in which hosts are lost, come back, or have their files tampered with.
 
-// wipe empties the disk of a node that is down.
-func (f *fleet) wipe(n *node) {
-	disk := n.currentDisk()
-	disk.SetFiles(hardware.Files{})
-	disk.SetLogs(hardware.Logs{})
-	f.locked(func() {
-		f.wiped = append(f.wiped, n)
-		for _, g := range f.groups {
-			g.replicas[n.slot].gone = g.replicas[n.slot].ran
-			g.replicas[n.slot].wiped = true
-			// Nothing else keeps founders that have all lost their disks from founding again.
-			g.forbidden = len(without(g.founders, f.wiped...)) == 0
-		}
-	})
+// loseDisk restarts a host on an empty disk.
+func (s *step) loseDisk() {
+	o, n := s.begin(nil), s.node
+	defer o.end()
+
+	up := o.handle(n, powerOff)
+	o.wipe(n)
+	Sleep(o.Context(), s.For/4)
+	up()
+
+	if s.is("by-drain") { // whatever it misses is left to Move
+		o.rebuildHost(n, o.pick(o.nodes))
+	}
+	o.repair()
 }
 
-// loseHosts loses any number of hosts but all. The groups without a quorum are restored on the others, all at once.
+// loseJournal deletes or damages a host's journal after a power loss.
+func (s *step) loseJournal() {
+	o, n := s.begin(nil), s.node
+	defer o.end()
+	if o.Plan.Replicas < 3 {
+		return
+	}
+
+	up := o.handle(n, powerOff)
+	for _, g := range o.allGroups() {
+		o.loseEntries(g, n)
+	}
+	disk := n.currentDisk()
+	logs := disk.Logs()
+	if journal := logs[hardware.JournalPath]; journal != nil && s.is("damaged") {
+		o.damageFile(journal)
+	} else {
+		delete(logs, hardware.JournalPath)
+	}
+	disk.SetLogs(logs)
+	Sleep(o.Context(), s.For/4)
+	up()
+	o.repair()
+}
+
+// loseHosts loses any number of hosts but all. The groups without a quorum are restored or rescued on the others, all at once.
 func (s *step) loseHosts() {
-	f := s.world.fleet
-	defer f.claim(nil)()
-	groups := slices.DeleteFunc(f.all(), func(g *group) bool { return !f.pin(g) })
-	f.await("convergence", f.converged)
-	f.introduce()
-	backups := map[*group]groupBackup{}
+	o := s.begin(nil)
+	defer o.end()
+	o.introduce()
+	groups := o.live()
+	var backups sync.WaitGroup
 	for _, g := range groups {
-		backups[g] = f.backUp(g)
+		backups.Go(func() { o.backUp(g.name) })
 	}
+	backups.Wait()
 
-	survivors := f.nodes
-	for range 1 + f.IntN(len(f.nodes)-1) {
-		survivors = without(survivors, f.pick(survivors))
-	}
-	lost := without(f.nodes, survivors...)
-	f.Logf("%v are lost", lost)
-	bringBack := s.takeAway(lost, survivors)
+	lost := o.pickSome(o.nodes, 1+o.IntN(len(o.nodes)-1))
+	o.Logf("%v are lost", lost)
+	bringBack := s.takeAway(o, lost)
 
-	var restores, repairs sync.WaitGroup
+	var restores, returns sync.WaitGroup
 	back := make(chan struct{})
 	for _, g := range groups {
 		restores.Add(1)
-		repairs.Go(func() {
-			f.unpin(s.recoverGroup(g, backups[g], lost, func() {
+		returns.Go(func() {
+			s.recoverGroup(o, g, lost, func() {
 				restores.Done()
 				<-back
-			}))
+			})
 		})
 	}
 	restores.Wait()
-	Sleep(f.Context(), s.For)
+	Sleep(o.Context(), s.For)
 	bringBack()
 	close(back)
-	repairs.Wait()
-	f.await("convergence", f.converged)
+	returns.Wait()
+	o.repair()
 }
 
 // takeAway makes the hosts lost, in the form of the step.
-func (s *step) takeAway(lost, survivors []*node) (bringBack func()) {
-	f := s.world.fleet
+func (s *step) takeAway(o *operation, lost []*node) (bringBack func()) {
+	survivors := without(o.nodes, lost...)
 	var undo engine.Undo
 	if s.is("cut-off") {
 		for _, n := range lost {
 			for _, other := range survivors {
-				undo.Add(f.Network.Cut(streams.Site(n.slot), streams.Site(other.slot)))
-				undo.Add(f.Network.Cut(streams.Site(other.slot), streams.Site(n.slot)))
+				undo.Add(o.Network.Cut(streams.Site(n.slot), streams.Site(other.slot)))
+				undo.Add(o.Network.Cut(streams.Site(other.slot), streams.Site(n.slot)))
 			}
 		}
 		return undo.Run
@@ -95,152 +117,217 @@ func (s *step) takeAway(lost, survivors []*node) (bringBack func()) {
 	}
 
 	// The wiped hosts repeat every Create while nobody can tell them better.
-	defer f.impairAll()()
+	defer o.impairAll()()
 	for _, n := range survivors {
 		defer n.down(kill)()
 	}
 	for _, n := range lost {
-		f.wipe(n)
+		release := o.handle(n, powerOff)
+		o.wipe(n)
+		release()
 	}
 	undo.Run()
-	Sleep(f.Context(), s.For+2*time.Second)
+	Sleep(o.Context(), s.For+2*time.Second)
 	return func() {}
 }
 
-// recoverGroup does what the manual says for one group after the loss of hosts, and returns the group that has its name
-// afterwards. It calls awaitReturn once.
-func (s *step) recoverGroup(old *group, backup groupBackup, lost []*node, awaitReturn func()) *group {
-	f := s.world.fleet
-	hosts := f.read(old).hosts
+// recoverGroup does what the manual says for one group after the loss of hosts. It calls awaitReturn once.
+func (s *step) recoverGroup(o *operation, old *group, lost []*node, awaitReturn func()) {
+	name, hosts := old.name, o.read(old).hosts
 	left := without(hosts, lost...)
 	if 2*len(left) > len(hosts) {
 		awaitReturn()
-		for _, n := range without(hosts, left...) {
-			f.rebuild(old, n)
-		}
-		return old
+		return
+	}
+
+	if s.is("rescued") && len(left) > 0 {
+		o.rescue(old, left[0])
+		awaitReturn()
+		o.addVoter(o.holder(name), o.pick(without(o.nodes, left[0])))
+		return
 	}
 
 	var removal sync.WaitGroup
 	var away atomic.Bool // the old majority cannot be reached
 	away.Store(!s.is("wiped"))
-	if s.is("removed-first") && len(left) > 0 {
-		if h := left[0].host(); h != nil {
-			removal.Go(func() {
-				err := h.call("Remove", 20*time.Second, func(ctx context.Context) error { return h.Remove(ctx, old.name) })
-				f.Logf("Remove(%v) at %v returns %q", old, h.p, fmt.Sprint(err))
-				if err == nil && away.Load() {
-					f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has removed %v without reaching its majority", h.p, old))
-				}
+	if s.is("removed-first") && len(left) > 0 && o.mayRemove(name) {
+		removal.Go(func() {
+			err := o.callAt(left[0], fmt.Sprintf("Remove(%v)", name), 20*time.Second, func(ctx context.Context, h *host) error {
+				return o.remove(ctx, h, name)
 			})
-			Sleep(f.Context(), s.For)
-		}
+			if err == nil && away.Load() && o.alone() {
+				o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has removed %v without reaching its majority", left[0], old))
+			}
+		})
+		Sleep(o.Context(), s.For)
 	}
-	g := f.restore(old, backup, without(f.nodes, lost...))
+	survivors := o.pickSome(without(o.nodes, lost...), o.Plan.Replicas)
+	o.insistOnRestore(restoration{name: name, backup: o.latestBackup(name), hosts: survivors, replaces: true})
 
-	forked := false
-	if h := f.pick(without(hosts, left...)).host(); h != nil && s.is("cut-off") {
-		forked = h.call("a write", time.Second, func(ctx context.Context) error { return f.submit(ctx, h, old, 0) }) == nil
-	}
+	forked := s.is("cut-off") && o.writeAt(o.pick(without(hosts, left...)), old) == nil
 	away.Store(false)
 	awaitReturn()
 	removal.Wait()
-	f.await(fmt.Sprint("the fencing of ", old), func(ctx context.Context) error { return f.groupConverged(ctx, g) })
 	if forked {
-		f.awaitReport(g, lost, "fenced")
+		o.awaitReport(name.text, lost, "fenced")
 	}
-
-	if len(f.read(g).hosts) < f.Plan.Replicas {
-		return f.restore(g, f.backUp(g), f.nodes)
-	}
-	return g
 }
 
-// rebuild has a group's replica at a node rebuilt, if it needs that.
-func (f *fleet) rebuild(g *group, n *node) {
-	f.insist(fmt.Sprintf("rebuilding %v at %v", g, n), without(f.read(g).hosts, n), func(ctx context.Context, h *host) error {
-		return f.judge(h, g, h.Move(ctx, g.name, n.address(), n.address()))
+func (f *fleet) writeAt(n *node, g *group) error {
+	return f.callAt(n, fmt.Sprint("a write to ", g), time.Second, func(ctx context.Context, h *host) error {
+		return f.submit(ctx, h, g, 0)
 	})
 }
 
-// reported returns nil if one of the nodes reports a group with one of the kinds of problem.
-func reported(ctx context.Context, name string, at []*node, kinds ...string) error {
-	var all []multiraft.Problem
-	for _, n := range at {
-		if h := n.host(); h != nil {
-			all = append(all, h.Status(ctx).Attention...)
-		}
-	}
-	if slices.ContainsFunc(all, func(p multiraft.Problem) bool { return p.Group == name && slices.Contains(kinds, p.Kind) }) {
-		return nil
-	}
-	return fmt.Errorf("%v report %+v", at, all)
+// groupsAt returns the groups that have a voter on a node.
+func (f *fleet) groupsAt(n *node) []*group {
+	return slices.DeleteFunc(f.live(), func(g *group) bool { return !slices.Contains(f.read(g).hosts, n) })
 }
 
-// awaitReport waits until one of the nodes reports a group with one of the kinds of problem, unless the group is removed.
-func (f *fleet) awaitReport(g *group, at []*node, kinds ...string) {
-	f.await(fmt.Sprintf("a report of %v as %v", g, kinds), func(ctx context.Context) error {
-		if f.read(g).removing {
-			return nil
-		}
-		return reported(ctx, g.name, at, kinds...)
-	})
-}
-
-// degradeHost makes a host fall behind while it stays connected. It waits for calm, because Raft tolerates a rolled-back
-// disk only while the others have everything.
+// degradeHost makes a host fall behind while it stays connected, which must be reported.
 func (s *step) degradeHost() {
-	f, n := s.world.fleet, s.node
-	if f.Plan.Replicas < 3 {
-		return
-	}
-	defer f.claim(nil)()
-	groups := slices.DeleteFunc(f.all(), func(g *group) bool { return !f.pin(g) })
-	for _, g := range groups {
-		defer f.unpin(g)
-	}
-	f.awaitLastFault()
-	f.await("convergence", f.converged)
-
-	groups = slices.DeleteFunc(groups, func(g *group) bool { return !slices.Contains(f.read(g).hosts, n) })
-	write := func() {
-		for _, g := range groups {
-			f.insist("a write", without(f.read(g).hosts, n), func(ctx context.Context, h *host) error { return f.submit(ctx, h, g, 0) })
-		}
-	}
-
-	disk := n.currentDisk()
+	o, n := s.begin(nil), s.node
+	defer o.end()
 	if s.is("hung") {
-		defer disk.Begin(hardware.Stalled)()
-		write()
-		for _, g := range groups {
-			f.awaitReport(g, f.nodes, "stalled", "degraded", "member_down", "refusing_writes")
-		}
+		o.hang(n)
 		return
 	}
 
-	files, logs := disk.Files(), disk.Logs()
-	write()
-	up := n.down(powerOff)
-	write()
-	n.setTampered(true)
-	defer n.setTampered(false)
-	f.locked(func() { f.rolledBack = n })
-	disk.SetFiles(files)
-	disk.SetLogs(logs)
+	image := o.image(n)
+	Sleep(o.Context(), s.For/2)
+	for _, g := range o.groupsAt(n) {
+		_ = o.writeAt(n, g) // the clients may have written nothing
+	}
+	up := o.handle(n, powerOff)
+	o.rollBack(n, image)
 	up()
 
-	for _, g := range groups {
-		f.await(fmt.Sprintf("a report of %v, or its recovery", g), func(ctx context.Context) error {
-			if reported(ctx, g.name, []*node{n}, "failed") == nil {
+	for _, g := range o.groupsAt(n) {
+		o.await(fmt.Sprintf("a report of %v, or its recovery", g), func(ctx context.Context) error {
+			if !o.alone() || o.read(g).void || reported(ctx, g.name.text, []*node{n}, "failed") == nil {
 				return nil
 			}
-			return f.groupConverged(ctx, g)
+			return o.groupConverged(ctx, g)
 		})
 	}
-	f.insist("rebuilding the host", f.nodes, func(ctx context.Context, h *host) error { return h.Drain(ctx, n.address(), n.address()) })
-	f.await("convergence", f.converged)
-	f.locked(func() { f.rolledBack = nil })
+	o.rebuildHost(n, o.pick(o.nodes))
+	o.repair()
+}
+
+func (o *operation) hang(n *node) {
+	if o.Plan.Replicas < 3 {
+		return
+	}
+	if o.awaitCalm() {
+		o.awaitConvergence(nil)
+	}
+
+	defer n.currentDisk().Begin(hardware.Stalled)()
+	for _, g := range o.groupsAt(n) {
+		o.await(fmt.Sprint("a write to ", g), func(context.Context) error { return o.writeAt(o.pick(without(o.nodes, n)), g) })
+	}
+	for _, g := range o.groupsAt(n) {
+		o.awaitReport(g.name.text, o.nodes, "stalled", "degraded", "member_down", "refusing_writes")
+	}
+	Sleep(o.Context(), time.Second)
+}
+
+// moveHosts restarts one host, or all at once, at new addresses. One alone must announce that by itself.
+func (s *step) moveHosts() {
+	o := s.begin(nil)
+	defer o.end()
+	moving := o.nodes
+	if s.is("one") {
+		moving = []*node{s.node}
+	}
+
+	before := addresses(moving)
+	var start engine.Undo
+	for _, n := range moving {
+		start.Add(o.handle(n, s.ending()))
+		o.readdress(n)
+	}
+	Sleep(o.Context(), min(s.For/4, time.Second))
+	start.Run()
+
+	switch {
+	case s.is("all"):
+		o.introduce()
+	case s.is("all-located"):
+		at := o.pick(moving)
+		for _, n := range without(moving, at) {
+			o.insist(fmt.Sprintf("Locate(%v)", n), []*node{at}, func(ctx context.Context, h *host) error {
+				return o.accepted(h, h.Locate(ctx, before[n.slot], n.address()))
+			})
+		}
+	}
+	o.awaitConvergence(nil)
+}
+
+// copyHost runs a host and a copy of its disk at once. The one that comes second must be refused.
+func (s *step) copyHost() {
+	o, n := s.begin(nil), s.node
+	defer o.end()
+	began := o.Now()
+	n.setTampered(true)
+	defer n.setTampered(false)
+	o.locked(func() { o.machines[n.slot].tampered = true })
+
+	image := o.image(n)
+	address := o.newPeerAddress()
+	if !s.is("beside") { // the copy becomes the host, and the original returns
+		Sleep(o.Context(), s.For/4)
+		up := o.handle(n, shutDown)
+		original := o.image(n)
+		if s.is("outdated") {
+			o.rollBack(n, image)
+		}
+		image = original
+		address = o.readdress(n)
+		up()
+		Sleep(o.Context(), time.Second+s.For/4)
+	}
+
+	known := len(o.groupsAt(n)) > 0 && o.Plan.Replicas > 1
+	err := o.intrude(n, image, address)
+	refused := errors.Is(err, server.ErrDirectory)
+	if !refused && known && o.alone() && o.calmSince(began) && o.Context().Err() == nil {
+		o.Fail(plan.Refusals, fmt.Sprintf("a second process on a copy of %v was not refused: %v", n, err))
+	}
+
+	if !refused && s.is("beside") { // the copy has taken the host's place, and has been given up
+		up := o.handle(n, powerOff)
+		o.wipe(n)
+		o.readdress(n)
+		up()
+	} else if !o.alone() { // it may have met the other process as an older copy
+		n.down(shutDown)()
+	}
+	o.repair()
+}
+
+// calmSince reports whether no fault has been in effect since a time, or just before it.
+func (f *fleet) calmSince(t time.Duration) (calm bool) {
+	f.locked(func() { calm = f.health.faults == 0 && (f.health.calm == 0 || f.health.calm+reconnectTime < t) })
+	return calm
+}
+
+// intrude runs a second process on an image of a node's disk for a while, and returns the error of its start. It is given no
+// state machines: nothing is promised about a group in which two replicas have the same ID.
+func (f *fleet) intrude(original *node, image diskImage, address string) error {
+	n := &node{cluster: original.cluster, id: original.id + 100, slot: original.slot, disk: f.newSpareDisk(), peerAddress: address}
+	image.copyTo(n.disk)
+	defer f.Network.Abandon(address)
+
+	var p *Process
+	f.locked(func() {
+		p = n.boot()
+		n.process = p
+	})
+	defer time.AfterFunc(2*time.Second, func() { p.kill(false) }).Stop()
+	err := f.runProcess(p)
+	f.Logf("operator: %v, on a copy of %v at %s, returns %v", n, original, address, err)
+	return err
 }
 
 // copySuffix ends the name of a copied directory. fleet.configure fails if a host starts it.
@@ -248,76 +335,75 @@ const copySuffix = "-copy"
 
 // copyGroup copies a replica's directory beside it, and deletes the copy once its host has reported it.
 func (s *step) copyGroup() {
-	f, g := s.world.fleet, s.group()
-	defer f.claim(g)()
-	if !f.pin(g) {
-		return
-	}
-	defer f.unpin(g)
-	f.await("convergence", func(ctx context.Context) error { return f.groupConverged(ctx, g) })
+	name := s.selectedName()
+	o := s.begin(name)
+	defer o.end()
+	o.awaitConvergence(name)
 
-	n := f.pick(f.read(g).hosts)
-	from := "/groups/" + g.name
+	n := o.pick(o.read(o.holder(name)).hosts)
+	from := "/groups/" + name.text
 	to := from + copySuffix
-	edit := func(change func(hardware.Files, hardware.Logs)) {
-		defer n.down(s.ending())()
-		disk := n.currentDisk()
-		files, logs := disk.Files(), disk.Logs()
-		change(files, logs)
-		disk.SetFiles(files)
-		disk.SetLogs(logs)
+	edit := func(change func(*diskImage)) {
+		defer o.handle(n, s.ending())()
+		image := o.image(n)
+		change(&image)
+		image.copyTo(n.currentDisk())
 	}
 
-	edit(func(files hardware.Files, logs hardware.Logs) {
-		files[to+"/replica.json"] = files[from+"/replica.json"]
-		logs[to+"/log"] = logs[from+"/log"].Clone()
+	edit(func(i *diskImage) {
+		if i.files[from+"/replica.json"] != nil && i.logs[from+"/log"] != nil {
+			i.files[to+"/replica.json"] = i.files[from+"/replica.json"]
+			i.logs[to+"/log"] = i.logs[from+"/log"]
+		}
 	})
-	f.await("a report of the copy", func(ctx context.Context) error { return reported(ctx, g.name+copySuffix, []*node{n}, "refused") })
-	Sleep(f.Context(), s.For)
-	edit(func(files hardware.Files, logs hardware.Logs) {
-		delete(files, to+"/replica.json")
-		delete(logs, to+"/log")
-	})
+	o.awaitReport(name.text+copySuffix, []*node{n}, "refused")
+	Sleep(o.Context(), s.For)
+	edit(func(i *diskImage) { i.deleteBelow(to) })
 }
 
-// overlapCalls makes administrative calls that contradict each other. Any may fail, but no group may change its size.
-func (s *step) overlapCalls() {
+// expireRemoved lets a day pass on a host's wall clock. The replicas that it has set aside must be deleted, except those that
+// it reports as fenced, and its backups must stay.
+func (s *step) expireRemoved() {
 	f := s.world.fleet
-	defer f.claim(nil)()
-	f.await("convergence", f.converged)
-	f.introduce()
-
-	var calls sync.WaitGroup
-	for range 3 + f.IntN(6) {
-		h, g := f.pick(f.nodes).host(), anyOf(f.World, f.live())
-		from, to := f.pick(f.read(g).hosts).address(), f.pick(f.nodes).address()
-		if h == nil {
-			continue
-		}
-		choices := map[string]func(context.Context) error{
-			"Move":    func(ctx context.Context) error { return h.Move(ctx, g.name, from, to) },
-			"Drain":   func(ctx context.Context) error { return h.Drain(ctx, from) },
-			"DrainTo": func(ctx context.Context) error { return h.Drain(ctx, from, to) },
-			"Create":  func(ctx context.Context) error { return h.Create(ctx, g.name, from, to) },
-		}
-		what := anyOf(f.World, slices.Sorted(maps.Keys(choices)))
-		calls.Go(func() {
-			err := h.call(what, s.For+time.Second, choices[what])
-			f.Logf("%s(%v, %v, %v) at %v returns %q", what, g, from, to, h.p, fmt.Sprint(err))
-		})
-		Sleep(f.Context(), time.Duration(f.IntN(10))*(f.Plan.Latency+f.Plan.SyncTime))
+	if !Exact || f.Plan.Secure { // the wall clock is real, or certificates would expire
+		return
 	}
-	calls.Wait()
-
-	f.awaitLastFault()
-	for _, g := range f.live() {
-		got := f.place(g)
-		if got == nil {
-			continue
-		}
-		if len(slices.Compact(slices.Clone(got))) != f.Plan.Replicas {
-			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("after overlapping calls, %v is on %v", g, got))
-		}
-		f.locked(func() { g.hosts = got })
+	keeping := func() []*node {
+		return slices.DeleteFunc(slices.Clone(f.nodes), func(n *node) bool { return len(setAside(n)) == 0 })
 	}
+	if len(keeping()) == 0 {
+		s.then(plan.MoveGroup, s.node, s.For)
+		f.awaitRecovery()
+	}
+	if len(keeping()) == 0 {
+		return
+	}
+
+	n := f.pick(keeping())
+	alarms := slices.DeleteFunc(f.allNames(), func(name *groupName) bool {
+		return reported(f.Context(), name.text, []*node{n}, "fenced") != nil
+	})
+	for _, g := range f.allGroups() {
+		f.locked(func() { g.replicas[n.slot].lost = true })
+	}
+
+	const day, sweepInterval = 25 * time.Hour, 30 * time.Second
+	n.moveWallClock(day)
+	defer n.moveWallClock(-day)
+	f.await(fmt.Sprint("the expiry of the removed replicas at ", n), func(context.Context) error {
+		for _, item := range setAside(n) {
+			text, _, _ := strings.Cut(item, ".")
+			if !strings.HasSuffix(item, ".fenced") || !slices.Contains(alarms, f.named(text)) {
+				return delayedError{fmt.Errorf("it still has %s", item), sweepInterval}
+			}
+		}
+		return nil
+	})
+
+	for _, name := range alarms {
+		if !slices.ContainsFunc(setAside(n), func(item string) bool { return strings.HasPrefix(item, name.text+".") }) {
+			f.Fail(plan.NoLoss, fmt.Sprintf("%v has deleted its fenced replica of %v", n, name))
+		}
+	}
+	f.checkRetained(n)
 }

@@ -2,6 +2,7 @@ package serversim
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,22 +13,37 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // sequence is the state machine of a group's replica. It compares each of its states with the group's model. In a
 // durable plan it is a replica.Persistent, with a file on the simulated disk.
 type sequence struct {
-	f      *fleet
-	g      *group
-	r      *Replica
-	closed func()
+	f         *fleet
+	g         *group
+	r         *Replica
+	env       *hosting.Env
+	disregard func() // ends the checks of the replica
+	closed    func()
 
-	sequenceState
-	committed sequenceFile
+	replica.ClusterVersion
+	writes, hash uint64
+	committed    sequenceFile
+
+	// A corruption affects only the memory, so it ends with a restart or a snapshot; see corruptGroup.
+	wrongBits uint64 // of the digest
+	damaged   bool   // behind the digest
 }
 
-type sequenceState struct{ Writes, Hash uint64 }
+// sequenceState is the replicated state.
+type sequenceState struct {
+	Writes, Hash uint64
+	Version      uint32
+	History      uint64
+}
 
 // sequenceFile is the content of a durable sequence's file.
 type sequenceFile struct {
@@ -35,63 +51,144 @@ type sequenceFile struct {
 	Index, Term uint64
 }
 
+// newSequence returns the state machine of a replica that a host is about to start, and has the replica audited.
+func (f *fleet) newSequence(h *host, g *group, c *server.Config) *sequence {
+	r := &Replica{
+		world:   f.World,
+		process: h.p,
+		set:     groupSet{f, g},
+		name:    fmt.Sprintf("%v at %v", g, h.p),
+		history: g.String(),
+		config:  *c,
+	}
+	m := &sequence{f: f, g: g, r: r}
+	m.Supported = h.version
+	r.open, m.disregard = context.WithCancel(h.p.dead)
+	endAudit := r.audit(c)
+	m.env = hosting.EnvOf(c)
+
+	f.locked(func() {
+		h.replicas[r.trail] = m
+		g.open = append(g.open, m)
+		if h.p.Alive() {
+			g.name.opened[h.p.Slot] = m
+		}
+		if g.void {
+			m.disregard()
+		}
+	})
+
+	h.machines.Add(1)
+	m.closed = func() {
+		endAudit()
+		h.machines.Add(-1)
+	}
+	return m
+}
+
 // hasState reports whether the group has ever had a state. The caller holds the world's lock.
 func (g *group) hasState(s sequenceState) bool {
-	return s.Writes < uint64(len(g.digests)) && g.digests[s.Writes] == s.Hash
+	hash, known := g.digests[s.Writes]
+	return known && hash == s.Hash
+}
+
+func (m *sequence) state() sequenceState {
+	return sequenceState{Writes: m.writes, Hash: m.hash, Version: m.Current, History: m.HistoryID}
+}
+
+func (m *sequence) setState(s sequenceState) {
+	m.writes = s.Writes
+	m.hash = s.Hash
+	m.Current = s.Version
+	m.HistoryID = s.History
 }
 
 func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
 	f, g, p := m.f, m.g, m.r.process
 	p.AwaitApply()
-	for f.read(g).stalled && Sleep(p.dead, 100*time.Millisecond) {
+	for f.readName(g.name).stalls > 0 && Sleep(p.dead, 100*time.Millisecond) {
+	}
+	if m.UpgradeVersion(command) != 0 {
+		m.upgrade(command)
+		return reply
 	}
 
 	id := binary.LittleEndian.Uint64(command)
-	m.Writes++
-	m.Hash = digest.Word(m.Hash, id)
+	m.writes++
+	m.hash = digest.Word(m.hash, id)
 
 	var property plan.Property
+	var first bool
 	f.locked(func() {
+		_, known := g.digests[m.writes]
 		switch {
-		case m.Writes < uint64(len(g.digests)):
+		case known || g.void:
 		case g.applied[id] != 0:
 			property = plan.ExactlyOnce
 		case g.refused[id]:
 			property = plan.TruthfulAnswers
 		default:
-			g.digests = append(g.digests, m.Hash)
-			g.applied[id] = int(m.Writes)
-			g.indexes[m.Writes] = core.Index(index)
+			g.digests[m.writes] = m.hash
+			g.applied[id] = int(m.writes)
+			g.indexes[m.writes] = core.Index(index)
 		}
-		if p.Alive() {
-			g.replicas[p.Slot].ran = m.r.config.ID
+		if placed := &g.replicas[p.Slot]; p.Alive() {
+			first = placed.ran != m.r.config.ID
+			placed.ran = m.r.config.ID
 		}
 	})
 	if property != "" {
 		f.Fail(property, fmt.Sprintf("%v applies write %d, which was applied or refused before", m.r, id))
 	}
 	m.check()
+
+	if first && f.serving.Err() == nil && f.IntN(2) == 0 {
+		m.retainBackup()
+	}
 	return m.Query(nil, reply)
 }
 
 func (m *sequence) check() {
 	var agrees bool
-	m.f.locked(func() { agrees = m.g.hasState(m.sequenceState) })
+	m.f.locked(func() { agrees = m.g.void || m.g.hasState(m.state()) })
 	if !agrees {
-		m.f.Fail(plan.Agreement, fmt.Sprintf("the first %d writes differ between %v and another replica", m.Writes, m.r))
+		m.f.Fail(plan.Agreement, fmt.Sprintf("the first %d writes differ between %v and another replica", m.writes, m.r))
 	}
 }
 
-func (m *sequence) Query(_, reply []byte) []byte {
-	return binary.LittleEndian.AppendUint64(reply, m.Writes)
+// retainBackup puts a file where Config.RetainSnapshots would, which itself writes only to real directories.
+func (m *sequence) retainBackup() {
+	f, p := m.f, m.r.process
+	file := fmt.Sprintf("%v-%d-%d.backup", m.g, m.r.config.ID, f.Now())
+	if p.system.ReplaceFile(filepath.Join(m.r.config.Dir, "backups", file), []byte(file)) != nil {
+		return
+	}
+	f.locked(func() {
+		if machine := &f.machines[p.Slot]; p.Alive() {
+			machine.retained = append(slices.Clone(machine.retained), file)
+		}
+	})
 }
 
-func (m *sequence) Digest() uint64 { return m.Hash }
+func (m *sequence) Query(_, reply []byte) []byte {
+	return binary.LittleEndian.AppendUint64(reply, m.writes)
+}
+
+func (m *sequence) Digest() uint64 { return m.hash ^ m.wrongBits }
+
+// Scrub implements replica.Scrubber.
+func (m *sequence) Scrub([]byte) ([]byte, error) {
+	if m.damaged {
+		return nil, errors.New("the plan has damaged this state")
+	}
+	return nil, nil
+}
 
 // Snapshot returns the state, with enough noise for several chunks in a tight plan.
 func (m *sequence) Snapshot() io.WriterTo {
-	b := m.Query(nil, nil)
-	for word := m.Hash; len(b) < 10<<10; word = digest.Finish(word + 1) {
+	b, _ := binary.Append(nil, binary.LittleEndian, m.state()) // its size is fixed
+	for word := m.hash; len(b) < 10<<10; {
+		word = digest.Finish(word + 1)
 		b = binary.LittleEndian.AppendUint64(b, word)
 	}
 	return snapshot(b)
@@ -101,34 +198,61 @@ type snapshot []byte
 
 func (s snapshot) WriteTo(w io.Writer) (int64, error) { return bytes.NewReader(s).WriteTo(w) }
 
-func (m *sequence) Restore(r io.Reader) error {
+// readSequence reads a snapshot to its end.
+func readSequence(r io.Reader) (s sequenceState, _ error) {
 	b, err := io.ReadAll(r)
 	if err == nil {
-		_, err = binary.Decode(b, binary.LittleEndian, &m.sequenceState)
+		_, err = binary.Decode(b, binary.LittleEndian, &s)
 	}
+	return s, err
+}
+
+func (m *sequence) Restore(r io.Reader) error {
+	s, err := readSequence(r)
 	if err != nil {
 		return err
 	}
+	if s.Version > m.Supported {
+		return fmt.Errorf("the snapshot has version %d", s.Version)
+	}
 
-	m.f.locked(func() {
-		if g := m.g; len(g.digests) == 0 { // a restored group continues from its backup
-			g.digests = slices.Clone(g.original.digests[:min(int(m.Writes)+1, len(g.original.digests))])
-		}
-	})
+	m.setState(s)
+	m.wrongBits = 0
+	m.damaged = false
+	m.r.wrong.Store(false)
+	m.inherit()
 	m.check()
 	return nil
 }
 
-func (m *sequence) path() string { return filepath.Join(m.r.config.Dir, "state", "sequence") }
+// inherit lets a restored or rescued group continue from a state that another one has had.
+func (m *sequence) inherit() {
+	g, s := m.g, m.state()
+	all := m.f.allGroups()
+	m.f.locked(func() {
+		_, known := g.digests[s.Writes]
+		begins := len(g.digests) == 0 || g.parent != nil && !known
+		if begins && slices.ContainsFunc(all, func(other *group) bool { return other.hasState(s) }) {
+			g.digests[s.Writes] = s.Hash
+			g.base = s
+			g.version = s.Version
+		}
+	})
+}
+
+// stateFile is the file of a durable sequence, within the replica's directory.
+const stateFile = "state/sequence"
 
 // load resumes from the file, if there is one. It meets no fault, because an error of Configure is a permanent refusal.
 func (m *sequence) load() error {
-	content := m.r.process.system.Peek(m.path())
+	content := m.r.process.system.Peek(filepath.Join(m.r.config.Dir, stateFile))
 	if content == nil {
 		return nil
 	}
+
 	_, err := binary.Decode(content, binary.LittleEndian, &m.committed)
-	m.sequenceState = m.committed.State
+	m.setState(m.committed.State)
+	m.inherit()
 	return err
 }
 
@@ -139,7 +263,7 @@ func (m *sequence) Applied() (index, term uint64, ok bool) {
 
 // Commit implements replica.Persistent. Some commits reach the disk early, so that a state can be ahead of its log.
 func (m *sequence) Commit(index, term uint64) error {
-	m.committed = sequenceFile{m.sequenceState, index, term}
+	m.committed = sequenceFile{m.state(), index, term}
 	if m.f.IntN(8) == 0 {
 		_ = m.Sync() // nothing relies on it
 	}
@@ -152,18 +276,23 @@ func (m *sequence) Sync() error {
 	if err != nil {
 		return err
 	}
-	return m.r.process.system.ReplaceFile(m.path(), content)
+	return m.r.process.system.ReplaceFile(filepath.Join(m.r.config.Dir, stateFile), content)
 }
 
 // Err implements replica.Fallible.
 func (m *sequence) Err() error {
-	if m.f.read(m.g).halted {
+	if m.f.readName(m.g.name).halts > 0 {
 		return errors.New("the plan halts this group")
 	}
 	return nil
 }
 
 func (m *sequence) Close() error {
+	m.noteMembership()
+	m.f.locked(func() {
+		m.g.open = slices.DeleteFunc(m.g.open, func(other *sequence) bool { return other == m })
+	})
+	m.disregard()
 	m.closed()
 	return nil
 }

@@ -5,360 +5,217 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
-// group returns the group that the step selects.
-func (s *step) group() *group {
-	live := s.world.fleet.live()
-	return live[max(s.Target, 0)%len(live)]
+// This file has the procedures that consist of administrative calls.
+
+// createGroup creates a group. One founder's replica may fail to start, and is then stopped before it ever has.
+func (s *step) createGroup() {
+	name := s.world.fleet.newName()
+	o := s.begin(name)
+	defer o.end()
+	if !s.is("failing-founder") || o.Plan.Replicas < 3 {
+		o.found(name)
+		return
+	}
+
+	failing := o.pick(name.founders)
+	o.locked(func() { name.unstartable = failing })
+	o.found(name)
+	o.pause(name, failing, func() {
+		o.locked(func() { name.unstartable = nil })
+		failing.down(ending(o.IntN(3)))()
+	})
 }
 
-func (s *step) createGroup() {
-	s.world.fleet.create(s.is("failing-founder") && s.world.Plan.Replicas >= 3)
+// found creates the first incarnation of a name.
+func (o *operation) found(name *groupName) {
+	g := o.holder(name)
+	ok := o.insist(fmt.Sprintf("Create(%v, %v)", name, name.founders), o.nodes, func(ctx context.Context, h *host) error {
+		return o.accepted(h, o.create(ctx, h, name))
+	})
+	if !ok {
+		return
+	}
+
+	replicas := o.read(g).replicas
+	missing := slices.DeleteFunc(slices.Clone(name.founders), func(n *node) bool { return replicas[n.slot].opened != 0 })
+	if 2*len(missing) >= len(name.founders) && o.alone() {
+		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v is created, and its founders %v have no replicas", name, missing))
+	}
+	o.locked(func() {
+		g.confirmed = len(name.incarnations) == 1
+		name.vacant = name.holder.removing
+	})
 }
 
 func (s *step) removeGroup() {
-	f, g := s.world.fleet, s.group()
-	if s.is("then-restored") || s.is("replaced") {
-		s.restoreGroup(g)
-	} else {
-		f.remove(g, nil)
+	name := s.selectedName()
+	if !s.is("for-good") {
+		s.restoreGroup(name)
+		return
 	}
+
+	o := s.begin(name)
+	defer o.end()
+	o.removeForGood(name)
 }
 
-// claim waits until no other procedure has a group, or any group if g is nil.
-func (f *fleet) claim(g *group) (release func()) {
-	for !f.tryClaim(g) && Sleep(f.Context(), 50*time.Millisecond) {
-	}
-	return func() { f.release(g) }
-}
+// mayRemove keeps the first name, so that a run always has a group.
+func (f *fleet) mayRemove(name *groupName) bool { return name != f.allNames()[0] }
 
-func (f *fleet) tryClaim(g *group) (free bool) {
-	conflicts := func(other *group) bool { return other.claimed && (g == nil || g == other) }
-	f.locked(func() {
-		free = !f.claimed && !slices.ContainsFunc(f.groups, conflicts)
-		if free {
-			*f.claimOf(g) = true
-		}
+func (o *operation) removeForGood(name *groupName) bool {
+	return o.mayRemove(name) && o.insist(fmt.Sprintf("Remove(%v)", name), o.nodes, func(ctx context.Context, h *host) error {
+		return o.remove(ctx, h, name)
 	})
-	return free
-}
-
-func (f *fleet) release(g *group) { f.locked(func() { *f.claimOf(g) = false }) }
-
-func (f *fleet) claimOf(g *group) *bool {
-	if g == nil {
-		return &f.claimed
-	}
-	return &g.claimed
-}
-
-// insist repeats a call at the given hosts until it succeeds. Some calls are given up after moments, and some are made at
-// two hosts at once.
-func (f *fleet) insist(what string, at []*node, do func(context.Context, *host) error) {
-	f.await(what, func(context.Context) error {
-		errs := make([]error, 1+f.IntN(3)/2)
-		var calls sync.WaitGroup
-		for i := range errs {
-			n, timeout := at[f.IntN(len(at))], 8*time.Second
-			if f.IntN(3) == 0 {
-				timeout = time.Duration(f.IntN(30)) * (f.Plan.Latency + f.Plan.SyncTime)
-			}
-			calls.Go(func() {
-				if h := n.host(); h == nil {
-					errs[i] = fmt.Errorf("%v is down", n)
-				} else {
-					errs[i] = h.call(what, timeout, func(ctx context.Context) error { return do(ctx, h) })
-					f.Logf("%s at %v returns %q", what, n, fmt.Sprint(errs[i]))
-				}
-			})
-		}
-		if calls.Wait(); slices.Contains(errs, nil) {
-			return nil
-		}
-		return errors.Join(errs...)
-	})
-}
-
-// judge reports a violation if a valid call has failed permanently. It returns nil if the group's removal has ended the call.
-func (f *fleet) judge(h *host, g *group, err error) error {
-	if f.read(g).removing {
-		return nil
-	}
-	if err != nil && strings.Contains(err.Error(), "is being drained") && (f.Plan.Has(plan.Drain) || f.Plan.Has(plan.OverlapCalls)) {
-		return err // for a while after a fault has interrupted a drain
-	}
-	for _, permanent := range []error{multiraft.ErrExists, multiraft.ErrRemoved, multiraft.ErrFull, multiraft.ErrInvalid} {
-		if errors.Is(err, permanent) && h.p.Alive() {
-			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused a valid call for %v: %v", h.p, g, err))
-		}
-	}
-	return err
-}
-
-func without(nodes []*node, some ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(some, n) })
-}
-
-func (f *fleet) pick(nodes []*node) *node { return nodes[f.IntN(len(nodes))] }
-
-// create creates a group. If hold is set, one founder's replica fails to start, and is stopped before it ever has.
-func (f *fleet) create(hold bool) {
-	g := newGroup(f.nodes)
-	g.digests = []uint64{0}
-	for len(g.founders) > f.Plan.Replicas {
-		g.founders = without(g.founders, f.pick(g.founders))
-	}
-	var held *node
-	if hold {
-		held = f.pick(g.founders)
-	}
-	for added := false; !added; added = added || !Sleep(f.Context(), 50*time.Millisecond) {
-		f.locked(func() {
-			if added = !f.claimed; added {
-				g.name, g.hosts, g.claimed, g.unstartable = fmt.Sprint("g", len(f.groups)), g.founders, true, held
-				f.groups = append(f.groups, g)
-			}
-		})
-	}
-	defer f.locked(func() { g.claimed = false })
-	f.insist(fmt.Sprintf("Create(%v, %v)", g, g.founders), f.nodes, func(ctx context.Context, h *host) error {
-		err := h.Create(ctx, g.name, addresses(g.founders)...)
-		if errors.Is(err, context.DeadlineExceeded) { // a removal that has begun still needs the group
-			return err
-		}
-		return f.judge(h, g, err)
-	})
-	if hold {
-		f.pause(g, held, func() {
-			f.locked(func() { g.unstartable = nil })
-			held.down(ending(f.IntN(3)))()
-		})
-	}
-}
-
-// createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
-func (f *fleet) createAgain(h *host) {
-	for _, g := range f.all() {
-		f.Go(func() {
-			_ = h.call("Create", 4*time.Second, func(ctx context.Context) error { // it may time out
-				err := h.Create(ctx, g.name, addresses(g.founders)...)
-				// Around a restore, this host may reach only those that remember the removal.
-				if now := f.read(g); g.original != nil || now.pinned || now.forbidden {
-					return err
-				}
-				return f.judge(h, g, err)
-			})
-		})
-	}
-}
-
-// remove removes a group, whatever else happens to it, unless it is pinned, the last one or already being removed.
-// first, if not nil, is asked first.
-func (f *fleet) remove(g *group, first *node) (removed bool) {
-	var before groupState
-	var others bool
-	f.locked(func() {
-		others = !g.pinned && slices.ContainsFunc(f.groups, func(o *group) bool { return o != g && !o.removing })
-		before, g.removing = g.groupState, g.removing || others
-	})
-	if !others || before.removing {
-		return false
-	}
-	do := func(ctx context.Context, h *host) error {
-		err := h.Remove(ctx, g.name)
-		if err != nil || !h.p.Alive() {
-			return err
-		}
-		f.locked(func() { g.removed = true })
-		if _, err := h.Group(g.name); !errors.Is(err, multiraft.ErrRemoved) && g.original == nil {
-			f.Fail(plan.Forks, fmt.Sprintf("%v has removed %v, and then answers %v", h.p, g, err))
-		}
-		return nil
-	}
-	if first != nil {
-		heal := f.isolate(first)
-		if h := first.host(); h != nil {
-			f.Logf("Remove(%v) at the isolated %v: %v", g, first, h.call("Remove", 4*time.Second, func(ctx context.Context) error { return do(ctx, h) }))
-			Sleep(f.Context(), time.Second)
-		}
-		heal()
-	}
-	f.insist(fmt.Sprintf("Remove(%v)", g), f.nodes, do)
-	return true
-}
-
-// place waits until a group's members can be read, and returns them. It returns nil if the group is being removed.
-func (f *fleet) place(g *group) (hosts []*node) {
-	f.await(fmt.Sprint("reading the members of ", g), func(ctx context.Context) (err error) {
-		if h := f.pick(f.nodes).host(); f.read(g).removing {
-			hosts = nil
-		} else if err = errors.New("a host is down"); h != nil {
-			hosts, err = f.members(ctx, h, g)
-		}
-		return err
-	})
-	return hosts
-}
-
-// awaitOldMoves waits until no request of an earlier move can still arrive, and undo one in the other direction.
-func (f *fleet) awaitOldMoves(groups ...*group) {
-	if slices.ContainsFunc(groups, func(g *group) bool { return f.read(g).moved }) {
-		f.awaitLastFault()
-	}
 }
 
 func (s *step) moveGroup() {
-	f, g := s.world.fleet, s.group()
-	defer f.claim(g)()
-	if f.read(g).restored != nil { // its name now belongs to another group
+	name := s.selectedName()
+	plain := s.is("from-live") || s.world.Plan.Replicas < 3
+	scope := name
+	if !plain { // all groups lose a host
+		scope = nil
+	}
+	o := s.begin(scope)
+	defer o.end()
+
+	g := o.holder(name)
+	o.membership(g)
+	hosts := o.read(g).hosts
+	if len(hosts) == len(o.nodes) {
 		return
 	}
-	f.awaitOldMoves(g)
-	hosts := f.read(g).hosts
-	from, to := f.pick(hosts), f.pick(without(f.nodes, hosts...))
-	want, at := without(f.nodes, append(without(without(f.nodes, hosts...), to), from)...), f.nodes
-	f.locked(func() { g.moved = true })
-	switch {
-	case f.Plan.Replicas < 3:
-	case s.is("from-dead"):
-		at = without(hosts, from) // an empty host cannot find the group through a dead one
-		defer f.claimDown(from)()
-	case s.is("canceled"): // the target dies, and the move is canceled
-		f.awaitLastFault()
-		want, at = hosts, without(at, to)
-		if h := f.pick(at).host(); h != nil {
-			err := h.call("Move", time.Duration(f.IntN(30))*(f.Plan.Latency+f.Plan.SyncTime), func(ctx context.Context) error {
-				return h.Move(ctx, g.name, from.address(), to.address())
-			})
-			f.Logf("Move(%v, %v, %v) at %v is given up: %v", g, from, to, h.p, err)
-		}
-		time.AfterFunc(s.For, to.down(kill))
-		Sleep(f.Context(), 100*time.Millisecond)
-		from, to = to, from
-	}
-	f.insist(fmt.Sprintf("Move(%v, %v, %v)", g, from, to), at, func(ctx context.Context, h *host) error {
-		known := f.read(g).replicas[h.p.Slot].ran != 0 && slices.Contains(hosts, h.p.node) // another host may not find the group
-		err := h.Move(ctx, g.name, from.address(), to.address())
-		if known || f.read(g).removing {
-			return f.judge(h, g, err)
+	from, to := o.pick(hosts), o.pick(without(o.nodes, hosts...))
+	want := without(o.nodes, append(without(without(o.nodes, hosts...), to), from)...)
+	at := o.nodes
+	call := func(ctx context.Context, h *host) error {
+		known := o.read(g).replicas[h.p.Slot].ran != 0 && slices.Contains(hosts, h.p.node) // another host may not find the group
+		err := o.move(ctx, h, name, from.address(), to.address())
+		if known {
+			return o.accepted(h, err)
 		}
 		return err
-	})
-	f.locked(func() { g.hosts = want })
-	if got := f.place(g); got != nil && !slices.Equal(got, want) {
-		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has moved from %v to %v, and is on %v instead of %v", g, from, to, got, want))
 	}
-}
 
-// claimDown cuts a node's power until release is called. If another procedure keeps a node down, the two could wait for
-// each other, so the outage is then brief.
-func (f *fleet) claimDown(n *node) (release func()) {
-	var first bool
-	f.locked(func() { first, f.outage = !f.outage, true })
-	f.Logf("%v loses power", n)
-	up := n.down(powerOff)
-	if !first {
-		up()
-		return func() {}
+	switch {
+	case plain:
+	case s.is("from-dead"):
+		if len(hosts) > 1 {
+			at = without(hosts, from) // an empty host cannot find the group through a dead one
+		}
+		o.Logf("%v loses power", from)
+		defer from.down(powerOff)()
+	case s.is("canceled"): // the target dies, and the move is canceled
+		if o.faultsRemain() { // they may delay the first request until after the second
+			o.locked(o.overlap)
+		}
+		want = hosts
+		at = without(at, to)
+		_ = o.callAt(o.pick(at), fmt.Sprintf("Move(%v, %v, %v)", name, from, to), o.moment(30), call) // it is given up
+		time.AfterFunc(s.For, to.down(kill))
+		Sleep(o.Context(), 100*time.Millisecond)
+		from, to = to, from
 	}
-	return func() {
-		up()
-		f.locked(func() { f.outage = false })
+
+	moved := o.insist(fmt.Sprintf("Move(%v, %v, %v)", name, from, to), at, call)
+	o.membership(g)
+	if got := o.read(g).hosts; moved && o.alone() && !slices.Equal(got, want) {
+		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has moved from %v to %v, and is on %v instead of %v", g, from, to, got, want))
 	}
 }
 
 func (s *step) drain() {
-	f := s.world.fleet
-	defer f.claim(nil)()
-	f.awaitOldMoves(f.all()...)
-	drained, at := []*node{s.node}, f.nodes
+	o := s.begin(nil)
+	defer o.end()
+	before := map[*group][]*node{}
+	for _, g := range o.live() {
+		before[g] = o.read(g).hosts
+	}
+
+	drained, at := []*node{s.node}, o.nodes
 	switch {
-	case s.is("dead") && f.Plan.Replicas >= 3:
+	case s.is("dead") && o.Plan.Replicas >= 3:
 		at = without(at, s.node)
-		defer f.claimDown(s.node)()
-	case s.is("two-at-once") && len(f.nodes) >= f.Plan.Replicas+2:
-		drained = append(drained, f.pick(without(f.nodes, s.node)))
+		o.Logf("%v loses power", s.node)
+		defer s.node.down(powerOff)()
+	case s.is("two-at-once") && len(o.nodes) >= o.Plan.Replicas+2:
+		drained = append(drained, o.pick(without(o.nodes, s.node)))
 	}
 
 	var calls sync.WaitGroup
 	for _, from := range drained {
 		calls.Go(func() {
-			f.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
-				targets := addresses(without(f.nodes, drained...))
-				if (s.is("without-targets") || s.is("two-at-once")) && f.IntN(2) == 0 {
+			o.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
+				targets := addresses(without(o.nodes, drained...))
+				if (s.is("without-targets") || s.is("two-at-once")) && o.IntN(2) == 0 {
 					targets = nil
 				}
-				return h.Drain(ctx, from.address(), targets...)
+				return o.drain(ctx, h, from.address(), targets...)
 			})
 		})
 	}
 	calls.Wait()
 
-	for _, g := range f.live() {
-		before, got := f.read(g).hosts, f.place(g)
-		if got == nil {
-			continue
+	for _, g := range o.live() {
+		o.membership(g)
+		was, got := before[g], o.read(g).hosts
+		exact := len(got) == len(was) && len(without(got, drained...)) == len(got) &&
+			len(without(without(was, drained...), got...)) == 0
+		if !exact && o.alone() && o.Context().Err() == nil {
+			o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after the drain of %v", g, was, got, drained))
 		}
-		if len(got) != len(before) || len(without(got, drained...)) != len(got) || len(without(without(before, drained...), got...)) > 0 {
-			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after the drain of %v", g, before, got, drained))
-		}
-		f.locked(func() {
-			g.hosts = got
-			g.moved = g.moved || !slices.Equal(got, before)
-		})
 	}
 }
 
 // stopGroup stops a replica for a while. In some forms its host restarts meanwhile, or is cut off and removes the group.
 func (s *step) stopGroup() {
-	f, g := s.world.fleet, s.group()
-	defer f.claim(g)()
-	if f.read(g).restored != nil { // its name now belongs to another group
-		return
-	}
-	n, heal := f.pick(f.read(g).hosts), func() {}
-	f.pause(g, n, func() {
+	name := s.selectedName()
+	o := s.begin(name)
+	defer o.end()
+
+	n := o.pick(o.read(o.holder(name)).hosts)
+	o.pause(name, n, func() {
 		switch {
 		case s.is("across-restart"):
-			n.down(ending(f.IntN(3)))()
-		case s.is("then-removed"):
-			heal = f.impair(n.slot)
-			f.remove(g, n)
+			n.down(ending(o.IntN(3)))()
+		case s.is("then-removed") && o.mayRemove(name):
+			defer o.impair(n.slot)()
+			heal := o.isolate(n)
+			_ = o.callAt(n, fmt.Sprintf("the isolated Remove(%v)", name), 4*time.Second, func(ctx context.Context, h *host) error {
+				return o.remove(ctx, h, name)
+			})
+			Sleep(o.Context(), time.Second)
+			heal()
+			o.removeForGood(name)
 		}
-		Sleep(f.Context(), s.For)
+		Sleep(o.Context(), s.For)
 	})
-	heal()
 }
 
-// pause stops a group's replica at a node, calls meanwhile, and resumes the replica.
-func (f *fleet) pause(g *group, n *node, meanwhile func()) {
-	r := &g.replicas[n.slot]
-	f.locked(func() { r.paused = true })
-	defer f.locked(func() { r.paused = false })
-	f.insist(fmt.Sprintf("Stop(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
-		select {
-		case h.resuming <- struct{}{}:
-			defer func() { <-h.resuming }()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		return f.judge(h, g, h.Stop(ctx, g.name))
+// pause stops a name's replica at a node, calls meanwhile, and resumes the replica.
+func (o *operation) pause(name *groupName, n *node, meanwhile func()) {
+	o.locked(func() { name.pauses[n.slot]++ })
+	o.insist(fmt.Sprintf("Stop(%v)", name), []*node{n}, func(ctx context.Context, h *host) error {
+		return o.accepted(h, o.stop(ctx, h, name))
 	})
-	f.locked(func() { r.stopped = true })
 	meanwhile()
-	f.awaitReport(g, []*node{n}, "stopped", "failed")
-	f.locked(func() { r.stopped = false })
-	f.insist(fmt.Sprintf("Resume(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
-		return f.judge(h, g, h.Resume(ctx, g.name))
+
+	removed := o.readName(name).vacant
+	if !removed {
+		o.awaitReport(name.text, []*node{n}, "stopped", "failed")
+	}
+	o.locked(func() { name.pauses[n.slot]-- })
+	o.insist(fmt.Sprintf("Resume(%v)", name), []*node{n}, func(ctx context.Context, h *host) error {
+		err := o.resume(ctx, h, name)
+		if removed {
+			return nil
+		}
+		return o.accepted(h, err)
 	})
 }
 
@@ -367,105 +224,123 @@ const delayBound = time.Second
 
 // stallGroup floods a group whose state machines are stuck or fail. In calm, it times the others.
 func (s *step) stallGroup() {
-	f, g := s.world.fleet, s.group()
-	timed, halts := s.is("in-calm"), s.is("failing")
+	name := s.selectedName()
+	timed := s.is("in-calm")
+	scope := name
 	if timed {
-		defer f.claim(nil)()
-		f.awaitLastFault()
-		f.await("convergence", f.converged)
-	} else {
-		defer f.claim(g)()
+		scope = nil
 	}
-	if f.read(g).restored != nil { // its name now belongs to another group
-		return
+	o := s.begin(scope)
+	defer o.end()
+	if timed && o.awaitCalm() {
+		o.awaitConvergence(nil)
 	}
-	f.Logf("%v stalls, or halts: %t", g, halts)
-	f.locked(func() { g.stalled, g.halted, g.everHalted = !halts, halts, g.everHalted || halts })
-	defer f.locked(func() { g.stalled, g.halted = false, false })
-	hosts := f.read(g).hosts
-	for range 12 {
-		if h := f.pick(hosts).host(); h != nil {
-			f.Go(func() {
-				_ = h.call("a flood", s.For, func(ctx context.Context) error { return f.submit(ctx, h, g, 32<<10) }) // it may time out
-			})
-		}
-	}
-	for end := f.Now() + s.For; f.Now() < end && Sleep(f.Context(), 300*time.Millisecond); {
-		for _, other := range f.live() {
-			ctx, cancel := context.WithTimeout(f.Context(), delayBound)
-			for err := errors.ErrUnsupported; timed && other != g && err != nil && !f.read(other).removing; {
-				if err = f.probe(ctx, other); err != nil && !Sleep(ctx, 20*time.Millisecond) {
-					f.Fail(plan.Availability, fmt.Sprintf("while only %v is stalled, %v has not served within %v: %v", g, other, delayBound, err))
-					break
-				}
-			}
-			cancel()
-		}
-	}
-	if timed && halts {
-		f.awaitReport(g, hosts[:1], "failed", "no_leader")
-	}
-}
 
-// lose takes a host's journal or its whole disk. The other replicas of its groups have what it has acknowledged.
-func (s *step) lose() {
-	f, n := s.world.fleet, s.node
-	if f.Plan.Replicas < 3 {
-		return
+	reasons := &name.stalls
+	if s.is("failing") {
+		reasons = &name.halts
 	}
-	defer f.claim(nil)()
-	f.await("convergence", f.converged)
-	f.Logf("%s at %v", s.Kind, n)
-	up, disk := n.down(powerOff), n.currentDisk()
-	logs := disk.Logs()
-	switch journal := logs[hardware.JournalPath]; {
-	case s.Kind == plan.LoseDisk:
-		f.wipe(n)
-		clear(logs)
-	case s.is("deleted"):
-		delete(logs, hardware.JournalPath)
-	default:
-		names, _ := journal.Names()
-		name := names[f.IntN(len(names))]
-		if content, _ := journal.Read(name); len(content) > 0 {
-			content[f.IntN(len(content))] ^= 0x10
-			journal.Put(name, content)
-		}
-	}
-	disk.SetLogs(logs)
-	Sleep(f.Context(), s.For/4)
-	up()
-	for _, g := range f.live() {
-		if s.Kind == plan.LoseDisk && slices.Contains(f.read(g).hosts, n) {
-			f.insist(fmt.Sprintf("rebuilding %v", g), without(f.read(g).hosts, n), func(ctx context.Context, h *host) error {
-				if s.is("by-drain") {
-					_ = h.Drain(ctx, n.address(), n.address()) // Move then finds nothing to do, unless a fault has hidden the group
-				}
-				return f.judge(h, g, h.Move(ctx, g.name, n.address(), n.address()))
-			})
-		}
-	}
-	f.await("convergence", f.converged)
-	if s.Kind == plan.LoseJournal {
-		f.awaitRepair(n)
-	}
-}
-
-// awaitRepair waits until a host's replicas miss no entries. They serve reads earlier, but cannot yet stand in for a dead host.
-func (f *fleet) awaitRepair(n *node) {
-	f.awaitLastFault() // a crash could undo a repair that is not yet durable
-	f.await(fmt.Sprint("the repair of ", n), func(ctx context.Context) error {
-		h := n.host()
-		if h == nil {
-			return fmt.Errorf("%v is down", n)
-		}
-		for _, g := range f.live() {
-			if s, err := h.Group(g.name); err == nil {
-				if st, err := s.Status(ctx); err != nil || st.Missing != (core.EntryID{}) {
-					return fmt.Errorf("%v misses entries up to %v (%v)", g, st.Missing, err)
-				}
-			}
-		}
-		return nil
+	o.Logf("%v stalls, or halts: %t", name, s.is("failing"))
+	o.locked(func() {
+		*reasons++
+		name.everHalted = name.everHalted || s.is("failing")
 	})
+	defer o.locked(func() { *reasons-- })
+
+	g := o.holder(name)
+	hosts := o.read(g).hosts
+	for range 12 {
+		if h := o.pick(hosts).host(); h != nil {
+			o.Go(func() {
+				_ = h.call("a flood", s.For, func(ctx context.Context) error { return o.submit(ctx, h, g, 32<<10) }) // it may time out
+			})
+		}
+	}
+
+	for end := o.Now() + s.For; o.Now() < end && Sleep(o.Context(), 300*time.Millisecond); {
+		for _, other := range o.live() {
+			if timed && other != g {
+				o.checkUndelayed(other, g)
+			}
+		}
+	}
+	if timed && s.is("failing") {
+		o.awaitReport(name.text, hosts[:1], "failed", "no_leader")
+	}
+}
+
+func (o *operation) checkUndelayed(g, stalled *group) {
+	ctx, cancel := context.WithTimeout(o.Context(), delayBound)
+	defer cancel()
+	for o.alone() {
+		err := o.probe(ctx, g)
+		if err == nil {
+			return
+		}
+		if !Sleep(ctx, 20*time.Millisecond) && o.alone() {
+			o.Fail(plan.Availability, fmt.Sprintf("while only %v is stalled, %v has not served within %v: %v", stalled, g, delayBound, err))
+			return
+		}
+	}
+}
+
+// overlapCalls is a careless operator, who makes any administrative calls at any hosts, and waits for none. Meanwhile any
+// number of hosts may be wiped, rolled back, copied, moved or lost.
+func (s *step) overlapCalls() {
+	o := s.begin(nil)
+	defer o.end()
+	o.locked(o.overlap)
+
+	mishaps := []plan.Kind{plan.LoseDisk, plan.DegradeHost, plan.CopyHost, plan.Move, plan.LoseHosts, plan.LoseJournal}
+	var calls sync.WaitGroup
+	for range 3 + o.IntN(6) {
+		n := o.pick(o.nodes)
+		if s.is("amid-mishaps") && o.IntN(3) == 0 {
+			kind := anyOf(o.World, mishaps)
+			calls.Go(func() { s.then(kind, n, s.For) })
+		} else {
+			what, call := o.drawCall(n)
+			calls.Go(func() { _ = o.callAt(n, what, s.For+time.Second, call) }) // any may fail
+		}
+		Sleep(o.Context(), anyOf(o.World, []time.Duration{o.moment(10), o.moment(10), s.For / 4}))
+	}
+	calls.Wait()
+}
+
+// drawCall draws an administrative call for a node.
+func (o *operation) drawCall(at *node) (what string, call func(context.Context, *host) error) {
+	name := anyOf(o.World, o.allNames())
+	source, target := o.pick(o.read(o.holder(name)).hosts), o.pick(o.nodes)
+	from, to := source.address(), target.address()
+
+	calls := []struct {
+		name   string
+		weight int
+		call   func(context.Context, *host) error
+	}{
+		{"Move", 5, func(ctx context.Context, h *host) error { return o.move(ctx, h, name, from, to) }},
+		{"Drain", 2, func(ctx context.Context, h *host) error { return o.drain(ctx, h, from) }},
+		{"Drain with a target", 2, func(ctx context.Context, h *host) error { return o.drain(ctx, h, from, to) }},
+		{"Create", 1, func(ctx context.Context, h *host) error { return o.create(ctx, h, name) }},
+		{"Create with other founders", 1, func(ctx context.Context, h *host) error { return o.createRival(ctx, h, name) }},
+		{"Stop", 1, func(ctx context.Context, h *host) error { return o.stop(ctx, h, name) }},
+		{"Resume", 1, func(ctx context.Context, h *host) error { return o.resume(ctx, h, name) }},
+		{"Remove", 1, func(ctx context.Context, h *host) error {
+			if !o.mayRemove(name) {
+				return errors.New("the operator keeps this group")
+			}
+			return o.remove(ctx, h, name)
+		}},
+		{"Restore or Replace", 2, func(ctx context.Context, h *host) error {
+			others := o.pickSome(without(o.nodes, at), o.Plan.Replicas-1)
+			return o.restore(ctx, h, restoration{name, o.latestBackup(name), append(others, at), o.IntN(3) > 0})
+		}},
+	}
+
+	var lots []int
+	for i, c := range calls {
+		lots = append(lots, slices.Repeat([]int{i}, c.weight)...)
+	}
+	chosen := calls[anyOf(o.World, lots)]
+	return fmt.Sprintf("%s(%v, %v, %v)", chosen.name, name, source, target), chosen.call
 }

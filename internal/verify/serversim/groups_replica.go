@@ -2,13 +2,12 @@ package serversim
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -20,33 +19,15 @@ type groupSet struct {
 
 func (s groupSet) members() []*node { return s.f.read(s.g).hosts }
 
-func (s groupSet) replicaAt(n *node) (r *Replica) {
-	h := n.host()
-	if h == nil {
-		return nil
+func (s groupSet) replicaAt(n *node) *Replica {
+	if m := s.f.running(n.host(), s.g.name); m != nil && m.g == s.g && !s.f.read(s.g).void {
+		return m.r
 	}
-	running, err := s.f.replica(h, s.g)
-	if err != nil {
-		return nil
-	}
-
-	// A host does not announce that it has started a replica, so the handle is completed when it is first needed.
-	var first bool
-	s.f.locked(func() {
-		r = h.replicas[hosting.EnvOf(running).Audit]
-		first = r.Server == nil
-		if first {
-			r.Server = running
-		}
-	})
-	if first {
-		r.monitor()
-	}
-	return r
+	return nil
 }
 
 func (s groupSet) converged(ctx context.Context) error {
-	if s.f.read(s.g).removing {
+	if !slices.Contains(s.f.live(), s.g) {
 		return nil
 	}
 	return s.f.groupConverged(ctx, s.g)
@@ -61,41 +42,21 @@ func (s groupSet) fill(ctx context.Context, r *Replica, bytes int) error {
 }
 
 func (s groupSet) checkSnapshot(index core.Index, snapshot io.Reader) error {
-	var got sequenceState
-	err := binary.Read(snapshot, binary.LittleEndian, &got)
+	got, err := readSequence(snapshot)
 	if err != nil {
 		return err
 	}
 
 	s.f.locked(func() {
 		next, written := s.g.indexes[got.Writes+1]
-		if !s.g.hasState(got) || s.g.indexes[got.Writes] > index || written && next <= index {
+		if !s.g.void && (!s.g.hasState(got) || s.g.indexes[got.Writes] > index || written && next <= index) {
 			err = fmt.Errorf("it has the state %+v, which is not that of %v at that entry", got, s.g)
 		}
 	})
 	return err
 }
 
-// newReplica returns the handle of a replica that a host is about to start, and has the replica audited. closed must be
-// called once the host has closed it.
-func (f *fleet) newReplica(h *host, g *group, c *server.Config) (r *Replica, closed func()) {
-	r = &Replica{
-		world:   f.World,
-		process: h.p,
-		set:     groupSet{f, g},
-		name:    fmt.Sprintf("%v at %v", g, h.p),
-		history: fmt.Sprint(g, " ", c.Cluster),
-		config:  *c,
-	}
-	open, cancel := context.WithCancel(h.p.dead)
-	r.open = open
-	endAudit := r.audit(c)
-	f.locked(func() { h.replicas[r.trail] = r })
-
-	h.machines.Add(1)
-	return r, func() {
-		cancel()
-		endAudit()
-		h.machines.Add(-1)
-	}
+func (s groupSet) expectsAlarm(_ *Replica, e *server.Event) bool {
+	g := s.f.read(s.g)
+	return g.void || slices.Contains(g.corrupted, e.Replica) || e.Kind == server.EventDisputed && len(g.corrupted) > 0
 }

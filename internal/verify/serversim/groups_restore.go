@@ -1,162 +1,162 @@
 package serversim
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"slices"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// pin keeps other procedures from removing a group, until unpin. It returns false if one has already begun to.
-func (f *fleet) pin(g *group) (ok bool) {
-	f.locked(func() {
-		ok = !g.removing && g.restored == nil
-		g.pinned = ok
+// backUp takes a backup of a name's group. If it gives up, it returns an older one.
+func (o *operation) backUp(name *groupName) []byte {
+	g := o.holder(name)
+	o.insist(fmt.Sprintf("Backup(%v)", name), o.read(g).hosts, func(ctx context.Context, h *host) error {
+		r := groupSet{o.fleet, g}.replicaAt(h.p.node)
+		if r == nil {
+			return errors.New("it runs no replica")
+		}
+
+		backup, err := r.backUp(ctx, new(backupFile))
+		if err == nil {
+			o.locked(func() { name.backup = backup })
+		}
+		return err
 	})
-	return ok
+	return o.latestBackup(name)
 }
 
-func (f *fleet) unpin(g *group) { f.locked(func() { g.pinned = false }) }
-
-// groupBackup is a backup, and the position that it includes at least.
-type groupBackup struct {
-	content []byte
-	floor   int
-}
-
-// backUp returns a backup of a pinned group.
-func (f *fleet) backUp(g *group) groupBackup {
-	before := f.read(g)
-	backup := groupBackup{floor: before.floor}
-	f.insist(fmt.Sprintf("Backup(%v)", g), before.hosts, func(ctx context.Context, h *host) error {
-		s, err := f.replica(h, g)
-		if err != nil {
-			return err
+// latestBackup returns a backup for a name, which may be that of another one.
+func (f *fleet) latestBackup(name *groupName) (backup []byte) {
+	f.locked(func() {
+		backup = name.backup
+		if backup == nil {
+			backup = f.firstBackup
 		}
-		var b bytes.Buffer
-		if _, err := s.Backup(ctx, &b); err != nil {
-			return err
-		}
-		f.locked(func() { backup.content = b.Bytes() })
-		return nil
 	})
 	return backup
 }
 
 // restoreGroup takes a backup of a group, and restores it under its name while one host may be down.
-func (s *step) restoreGroup(old *group) {
-	f := s.world.fleet
-	defer f.claim(nil)()
-	if !f.pin(old) {
-		return
-	}
-	f.introduce()
-	backup := f.backUp(old)
+func (s *step) restoreGroup(name *groupName) {
+	o := s.begin(nil)
+	defer o.end()
+	o.introduce()
+	r := restoration{name: name, backup: o.backUp(name), replaces: true}
 
-	absent := f.pick(f.nodes)
-	if f.Plan.Replicas >= 3 {
-		time.AfterFunc(time.Duration(1+f.IntN(4))*time.Second, absent.down(kill))
+	absent := o.pick(o.nodes)
+	if o.Plan.Replicas >= 3 {
+		time.AfterFunc(time.Duration(1+o.IntN(4))*time.Second, absent.down(kill))
 	}
 	if s.is("then-restored") {
-		f.unpin(old)
-		if !f.remove(old, nil) {
-			return
-		}
+		r.replaces = !o.removeForGood(name)
 	}
-	f.unpin(f.restore(old, backup, without(f.nodes, absent)))
+	r.hosts = o.pickSome(without(o.nodes, absent), o.Plan.Replicas)
+	o.insistOnRestore(r)
 }
 
-// restore gives a group's name to one that is restored on some of the candidates, and returns that one, pinned.
-func (f *fleet) restore(old *group, backup groupBackup, candidates []*node) *group {
-	g := newGroup(old.founders)
-	g.name = old.name
-	g.original = old
-	g.floor = backup.floor
-	g.pinned = true
-	g.forbidden = f.read(old).forbidden
-	g.hosts = candidates
-	for len(g.hosts) > f.Plan.Replicas {
-		g.hosts = without(g.hosts, f.pick(g.hosts))
-	}
-	f.locked(func() { old.restored = g })
+// restoreTimeout is enough for a restore to wait for the old hosts.
+const restoreTimeout = 15 * time.Second
 
-	// The first attempt may be given up after moments, or be made on all hosts at once.
-	const patient = 15 * time.Second
-	removed := f.read(old).removed
-	n := f.pick(g.hosts)
-	var cluster core.ClusterID
-	switch f.IntN(3) {
+func (o *operation) restoreAt(n *node, r restoration, timeout time.Duration) error {
+	if !o.alone() {
+		timeout = min(timeout, 2*patience)
+	}
+	return o.callAt(n, r.String(), timeout, func(ctx context.Context, h *host) error { return o.restore(ctx, h, r) })
+}
+
+// insistOnRestore restores a group. The first attempt may be given up after moments, or be made on all hosts at once.
+func (o *operation) insistOnRestore(r restoration) {
+	n := o.pick(r.hosts)
+	switch o.IntN(3) {
 	case 0:
-		cluster, _ = f.callRestore(n, g, backup, !removed, time.Duration(f.IntN(100))*(f.Plan.Latency+f.Plan.SyncTime))
+		if o.restoreAt(n, r, o.moment(100)) == nil {
+			return
+		}
 	case 1:
+		r.replaces = false
 		var successes atomic.Int32
 		var calls sync.WaitGroup
-		for _, at := range g.hosts {
+		for _, at := range r.hosts {
 			calls.Go(func() {
-				if _, err := f.callRestore(at, g, backup, false, patient); err == nil && successes.Add(1) > 1 {
-					f.Fail(plan.Forks, fmt.Sprintf("two concurrent restores of %v have succeeded", g))
+				if o.restoreAt(at, r, restoreTimeout) == nil && successes.Add(1) > 1 && o.alone() {
+					o.Fail(plan.Forks, fmt.Sprintf("two concurrent restores of %v have succeeded", r.name))
 				}
 			})
 		}
 		calls.Wait()
 	}
 
-	f.await(fmt.Sprintf("Replace(%v, %v)", g, g.hosts), func(context.Context) (err error) {
-		if cluster == 0 {
-			cluster, err = f.callRestore(n, g, backup, true, patient)
-		}
-		return err
-	})
-	f.locked(func() {
-		g.cluster = cluster
-		old.removing = true
-		f.groups[slices.Index(f.groups, old)] = g
-	})
-	return g
+	r.replaces = true
+	o.await(r.String(), func(context.Context) error { return o.restoreAt(n, r, restoreTimeout) })
 }
 
-// callRestore calls Restore or Replace once, and returns the cluster ID of the new group.
-func (f *fleet) callRestore(n *node, g *group, backup groupBackup, replace bool, timeout time.Duration) (core.ClusterID, error) {
-	h := n.host()
-	if h == nil {
-		return 0, fmt.Errorf("%v is down", n)
-	}
-	what, restore := "Restore", h.Restore
-	if replace {
-		what, restore = "Replace", h.Replace
-	}
-
-	var s *server.Server
-	err := h.call(what, timeout, func(ctx context.Context) error {
-		err := restore(ctx, g.name, bytes.NewReader(backup.content), addresses(g.hosts)...)
-		if err == nil {
-			s, err = h.Group(g.name)
-		}
-		return err
-	})
-	f.Logf("%s(%v, %v) at %v returns %q", what, g, g.hosts, n, fmt.Sprint(err))
-	if err != nil {
-		return 0, err
-	}
-	return s.Cluster(), nil
-}
-
-// introduce waits until every host has heard of every group. Hosts that have never met are separate clusters.
-func (f *fleet) introduce() {
-	for _, n := range f.nodes {
-		f.insist("Placement", []*node{n}, func(ctx context.Context, h *host) error {
-			found, err := h.Placement(ctx, addresses(f.nodes)...)
-			if err == nil && slices.ContainsFunc(f.live(), func(g *group) bool { return found[g.name] == nil }) {
-				return fmt.Errorf("it finds only %v", found)
+// rescue makes a node's replica the only voter of its group, as the manual says. The replicas that it leaves out may go on
+// among themselves, so their checks end. So do those of the rescued group if another operation lets them add members.
+func (o *operation) rescue(old *group, n *node) {
+	name := old.name
+	var g *group
+	o.pause(name, n, func() {
+		inherited := o.membership(old).HighestID()
+		o.locked(func() {
+			if name.stopped[n.slot] == nil || name.stopped[n.slot].g != old || o.incarnations[old.cluster] != old {
+				return
 			}
-			return err
+			g = name.add([]*node{n})
+			g.parent = old
+			g.cluster = old.cluster
+			g.survivor = name.stopped[n.slot].r.config.ID
+			g.inherited = inherited
+			g.digests[0] = 0
+			g.removing = g.removing || old.removing
+			g.confirmed = true
+			name.holder = g
+			o.incarnations[g.cluster] = g
+
+			old.makeVoid()
+			old.ended = true
+			o.rescued = g
+			if o.overlapped {
+				o.overlap()
+			}
 		})
-	}
+		if g == nil {
+			return
+		}
+
+		o.await(fmt.Sprintf("Rescue(%v)", name), func(context.Context) error {
+			return o.callAt(n, "Rescue", attemptTimeout+time.Minute, func(_ context.Context, h *host) error {
+				_, err := server.Rescue(filepath.Join(h.p.Dir(), "groups", name.text), nil)
+				return err
+			})
+		})
+	})
+}
+
+// addVoter adds a voter on a node to a group with one voter. The hosts create its replica.
+func (o *operation) addVoter(g *group, n *node) {
+	o.insist(fmt.Sprintf("adding %v to %v", n, g), o.read(g).hosts, func(ctx context.Context, h *host) error {
+		s, err := o.replica(h, g)
+		if err == nil {
+			err = s.Barrier(ctx)
+		}
+		if err != nil {
+			return err
+		}
+
+		c := o.membership(g)
+		if len(c.Members) > 1 { // an earlier attempt has taken effect
+			return nil
+		}
+		add := core.Operation{Kind: confchange.AddVoter, ID: c.HighestID() + 1, Address: n.address()}
+		_, err = s.SubmitChange(ctx, core.Change{Operations: []core.Operation{add}, If: c.EntryID, IfSet: true})
+		return err
+	})
 }

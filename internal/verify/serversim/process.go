@@ -284,7 +284,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 func (r *Replica) watchAlarms(events <-chan server.Event) {
 	for e := range events {
 		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
-		if alarm && !r.process.expectsAlarm(&e) {
+		if alarm && !r.set.expectsAlarm(r, &e) {
 			r.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
 				r, e.Replica, e.Kind, e.Index))
 		}

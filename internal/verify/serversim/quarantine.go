@@ -37,17 +37,17 @@ func (n *node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
 	}
 }
 
-// serves returns the name of a call that the process has answered from its state, or "".
-func (p *Process) serves(ctx context.Context) string {
+// serves returns the name of a call that the replica has answered from its state, or "".
+func (r *Replica) serves(ctx context.Context) string {
 	for _, level := range []server.Level{server.Stale, server.Lease, server.Linearizable} {
-		if _, err := p.Server.Read(ctx, nil, level); err == nil {
+		if _, err := r.Server.Read(ctx, nil, level); err == nil {
 			return fmt.Sprint("a read at level ", level)
 		}
 	}
-	if p.Server.Barrier(ctx) == nil {
+	if r.Server.Barrier(ctx) == nil {
 		return "a barrier"
 	}
-	if _, err := p.Server.Backup(ctx, io.Discard); err == nil {
+	if _, err := r.Server.Backup(ctx, io.Discard); err == nil {
 		return "a backup"
 	}
 	return ""

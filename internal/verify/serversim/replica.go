@@ -79,6 +79,8 @@ type replicaSet interface {
 	// fill and checkSnapshot are as in Store. fill returns errors.ErrUnsupported if the workload is none.
 	fill(ctx context.Context, r *Replica, bytes int) error
 	checkSnapshot(index core.Index, snapshot io.Reader) error
+	// expectsAlarm reports whether a replica's alarm concerns a state that has been corrupted.
+	expectsAlarm(*Replica, *server.Event) bool
 }
 
 // replicasOf returns the replicas that serve.

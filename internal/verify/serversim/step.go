@@ -51,6 +51,10 @@ func (s *step) run() {
 	case plan.AllMachines:
 		defer w.impairAll()()
 	}
+	if action := groupActions[s.Kind]; action != nil && w.fleet != nil {
+		action(s)
+		return
+	}
 	actions[s.Kind](s)
 }
 

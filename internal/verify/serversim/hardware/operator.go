@@ -2,6 +2,7 @@ package hardware
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
@@ -34,6 +35,13 @@ func (d *Disk) Logs() Logs {
 		logs[path] = log.Clone()
 	}
 	return logs
+}
+
+// LogPaths returns the paths of the logs, in order.
+func (d *Disk) LogPaths() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Sorted(maps.Keys(d.logs))
 }
 
 // SetLogs replaces the logs, and keeps the argument. No process may be running.

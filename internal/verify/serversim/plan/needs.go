@@ -30,6 +30,10 @@ func needRareSnapshots(r *rand.Rand, p *Plan) {
 
 // needOldVersion starts the cluster with an old build, and drops what that build cannot do.
 func needOldVersion(r *rand.Rand, p *Plan) {
+	if p.Groups > 0 { // their state machine has one old build
+		return
+	}
+
 	p.OldVersion = 1 + r.Uint32N(oldVersionMax)
 	able := p.OldVersion
 	if p.Service {

@@ -228,7 +228,7 @@ var (
 		Target: Replica, Version: currentVersion, Needs: preferDurable,
 	})
 	Upgrade = add(Row{
-		Kind: "upgrade", Class: LongProcedure, Weight: 7, NoGroups: otherState,
+		Kind: "upgrade", Class: LongProcedure, Weight: 7, GroupWeight: 2,
 		About: "All members get the current build, and the old one is then refused.",
 		Forms: []Choice{
 			{{"direct", 2}, {"after-trial", 1}},
@@ -254,7 +254,7 @@ var (
 		Forms: []Choice{{{"conditional", 2}, {"unconditional", 1}}},
 	})
 	Move = add(Row{
-		Kind: "move", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		Kind: "move", Class: Procedure, Weight: 2, GroupWeight: 3,
 		About:  "Members restart at new addresses.",
 		Forms:  []Choice{{{"one", 2}, {"all", 1}, {"all-located", 1}}, ending},
 		Causes: []Moment{Handshake},
@@ -355,7 +355,7 @@ var (
 		Target: Everything, Version: currentVersion,
 	})
 	CommandAtStopped = add(Row{
-		Kind: "command-at-stopped", Class: LongProcedure, Weight: 3, NoGroups: hostOwnsFiles,
+		Kind: "command-at-stopped", Class: LongProcedure, Weight: 3, GroupWeight: 3,
 		About:   "An offline command runs at a stopped member.",
 		Forms:   []Choice{{{"mistaken", 1}, {"refetch", 2}, {"detach", 2}, {"needs-state", 1}}},
 		Version: currentVersion, Needs: preferDurable,
@@ -380,7 +380,7 @@ var (
 // Damage to the state.
 var (
 	Corrupt = add(Row{
-		Kind: "corrupt", Class: LongProcedure, Weight: 8, NoGroups: otherState,
+		Kind: "corrupt", Class: LongProcedure, Weight: 8, GroupWeight: 3,
 		About:   "A state becomes wrong, meets other procedures in quarantine, and is repaired.",
 		Forms:   []Choice{{{"diverged", 8}, {"damaged", 3}, {"disputed", 1}}},
 		Version: currentVersion,

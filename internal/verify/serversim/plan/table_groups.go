@@ -1,6 +1,6 @@
 package plan
 
-// The procedures of package multiraft. They overlap, unless they concern the same group.
+// The procedures of package multiraft. All of them overlap.
 var (
 	CreateGroup = add(Row{
 		Kind: "create-group", Class: Procedure, GroupWeight: 3,
@@ -44,8 +44,8 @@ var (
 	})
 	LoseHosts = add(Row{
 		Kind: "lose-hosts", Class: Procedure, GroupWeight: 5,
-		About:  "Any number of hosts are lost, and return. Groups without a quorum are restored meanwhile.",
-		Forms:  []Choice{oneOf("wiped", "down", "cut-off"), oneOf("replaced", "removed-first")},
+		About:  "Any number of hosts are lost, and return. Groups without a quorum are restored or rescued meanwhile.",
+		Forms:  []Choice{oneOf("wiped", "down", "cut-off"), oneOf("replaced", "removed-first", "rescued")},
 		Target: Everything,
 	})
 	DegradeHost = add(Row{
@@ -60,9 +60,20 @@ var (
 		Target: Group,
 	})
 	OverlapCalls = add(Row{
-		Kind: "overlap-calls", Class: Procedure, GroupWeight: 3,
-		About:  "Moves, drains and creations that contradict each other run at once.",
+		Kind: "overlap-calls", Class: Procedure, GroupWeight: 8,
+		About:  "Any administrative calls run at once, while any hosts may be wiped, rolled back, copied, moved or lost.",
+		Forms:  []Choice{{{"calls-only", 1}, {"amid-mishaps", 2}}},
 		Target: Everything,
+	})
+	CopyHost = add(Row{
+		Kind: "copy-host", Class: Procedure, GroupWeight: 3,
+		About: "A copy of a host's disk runs beside it, or takes its place before it returns. The second one must be refused.",
+		Forms: []Choice{oneOf("beside", "current", "outdated")},
+	})
+	ExpireRemoved = add(Row{
+		Kind: "expire-removed", Class: LongProcedure, GroupWeight: 1,
+		About:  "A day passes on a host's clock. Its removed replicas must go, and fenced ones and backups must stay.",
+		Target: Everything, Alone: true,
 	})
 	LoseJournal = add(Row{
 		Kind: "lose-journal", Class: Procedure, GroupWeight: 3,

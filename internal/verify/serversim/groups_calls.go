@@ -1,0 +1,276 @@
+package serversim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft"
+)
+
+// Each function in this file makes one call of a multiraft.Host, and judges the result by the call's documentation. The
+// verdicts hold whatever else happens meanwhile, because they rest on facts that only move one way: a replica ID that has left
+// a group never returns, and neither does an incarnation that has lost its name.
+
+// create calls Create with the name's founders.
+func (f *fleet) create(ctx context.Context, h *host, name *groupName) error {
+	before := f.certain(name)
+	err := h.Create(ctx, name.text, name.founding...)
+	if !h.p.Alive() {
+		return err
+	}
+
+	// A host that has forgotten a group may find only the hosts that are left of it.
+	refused := isPermanent(err) && !strings.Contains(err.Error(), "is being drained")
+	if refused && before != nil && before.number == 0 && before == f.certain(name) && !f.mayFoundAgain(name) {
+		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused to repeat the creation of %v: %v", h.p, name, err))
+	}
+	return err
+}
+
+// createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
+func (f *fleet) createAgain(h *host) {
+	for _, name := range f.allNames() {
+		f.Go(func() {
+			_ = h.call("Create", 4*time.Second, func(ctx context.Context) error { return f.create(ctx, h, name) }) // it may time out
+		})
+	}
+}
+
+// createRival calls Create with other founders, one of which knows the name. fleet.configure fails if that founds a group.
+func (f *fleet) createRival(ctx context.Context, h *host, name *groupName) error {
+	recorded := f.readName(name).recorded
+	witnesses := slices.DeleteFunc(slices.Clone(f.nodes), func(n *node) bool { return !recorded[n.slot] })
+	if len(witnesses) == 0 {
+		return errors.New("no host is known to have the group")
+	}
+
+	first := f.pick(witnesses)
+	founders := []*node{first, f.pick(without(f.nodes, first))}
+	if slices.Equal(without(f.nodes, founders...), without(f.nodes, name.founders...)) {
+		founders = founders[:1]
+	}
+	return h.Create(ctx, name.text, addresses(founders)...)
+}
+
+// departure is the members that a call must remove from a host.
+type departure struct {
+	g       *group
+	members []core.Member
+}
+
+// departure returns the members of a name's incarnation at an address.
+func (f *fleet) departure(name *groupName, from string) departure {
+	g := f.certain(name)
+	if g == nil {
+		return departure{}
+	}
+	members := slices.Clone(f.membership(g).Members)
+	return departure{g, slices.DeleteFunc(members, func(m core.Member) bool { return m.Address != from })}
+}
+
+// checkDeparture reports a violation if one of the members has stayed although a call has succeeded.
+func (f *fleet) checkDeparture(h *host, call string, d departure) {
+	if d.g == nil || f.certain(d.g.name) != d.g || !h.p.Alive() {
+		return
+	}
+
+	c := f.membership(d.g)
+	for _, m := range d.members {
+		if c.Has(m.ID) && c.Member(m.ID).Address == m.Address {
+			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has succeeded at %v, and replica %d of %v is still a member at %q",
+				call, h.p, m.ID, d.g, m.Address))
+		}
+	}
+}
+
+// move calls Move.
+func (f *fleet) move(ctx context.Context, h *host, name *groupName, from, to string) error {
+	leaving := f.departure(name, from)
+	err := h.Move(ctx, name.text, from, to)
+	if err == nil && from != to {
+		f.checkDeparture(h, "Move", leaving)
+	}
+	return err
+}
+
+// drain calls Drain.
+func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) error {
+	var leaving []departure
+	if !slices.Contains(to, from) && !f.machine(h.p.node).amnesic { // such a host may take itself for a new cluster
+		for _, name := range f.allNames() {
+			leaving = append(leaving, f.departure(name, from))
+		}
+	}
+
+	if err := h.Drain(ctx, from, to...); err != nil {
+		return err
+	}
+	for _, d := range leaving {
+		f.checkDeparture(h, "Drain", d)
+	}
+	return nil
+}
+
+// remove calls Remove, which may affect any incarnation that exists, and no later one.
+func (o *operation) remove(ctx context.Context, h *host, name *groupName) error {
+	blind := o.running(h, name) == nil
+	var before []*group
+	o.locked(func() {
+		name.vacant = true
+		before = slices.Clone(name.incarnations)
+		for _, g := range before {
+			g.removing = true
+		}
+		if blind {
+			name.blindRemovals++
+		}
+	})
+
+	err := h.Remove(ctx, name.text)
+
+	var removed *group
+	o.locked(func() {
+		if blind {
+			name.blindRemovals--
+		}
+		if err == nil && h.p.Alive() && len(name.incarnations) == 1 && !name.forgotten {
+			removed = before[0]
+			removed.removed = true
+			removed.ended = true
+		}
+	})
+	if _, err := h.Group(name.text); removed != nil && !errors.Is(err, multiraft.ErrRemoved) && o.alone() {
+		o.Fail(plan.Forks, fmt.Sprintf("%v has removed %v, and then answers %v", h.p, name, err))
+	}
+	return err
+}
+
+// restoration is the arguments of Restore or Replace.
+type restoration struct {
+	name     *groupName
+	backup   []byte
+	hosts    []*node
+	replaces bool
+}
+
+func (r restoration) String() string {
+	if r.replaces {
+		return fmt.Sprintf("Replace(%v, %v)", r.name, r.hosts)
+	}
+	return fmt.Sprintf("Restore(%v, %v)", r.name, r.hosts)
+}
+
+// restore calls Restore or Replace, which must begin a new incarnation with the state of the backup, and end the others.
+func (o *operation) restore(ctx context.Context, h *host, r restoration) error {
+	name, call := r.name, h.Restore
+	if r.replaces {
+		call = h.Replace
+	}
+	var earlier []*group
+	o.locked(func() {
+		name.challenge()
+		earlier = slices.Clone(name.incarnations)
+	})
+
+	err := call(ctx, name.text, bytes.NewReader(r.backup), addresses(r.hosts)...)
+	if err != nil || !h.p.Alive() {
+		return err
+	}
+
+	// Clocks order the restores that know nothing of each other.
+	ordered := !o.Plan.Has(plan.ClockJump) || o.alone()
+	var born []*group
+	o.locked(func() {
+		for _, g := range earlier {
+			g.ended = g.ended || ordered || g.number == 0
+		}
+		born = slices.DeleteFunc(slices.Clone(name.incarnations[len(earlier):]), func(g *group) bool { return g.bornAt != h.p })
+	})
+	switch len(born) {
+	case 0:
+		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has succeeded at %v, which has started no new group", r, h.p))
+	case 1:
+		o.confirmRestore(born[0], r)
+	}
+	return nil
+}
+
+func (o *operation) confirmRestore(g *group, r restoration) {
+	_, snapshot, _ := bytes.Cut(r.backup, []byte("\n"))
+	want, _ := readSequence(bytes.NewReader(snapshot)) // Replica.backUp has checked it
+	voters := len(o.membership(g).Voters)
+	alone := o.alone()
+	if got := o.read(g); got.base != want && !got.void || alone && voters != len(r.hosts) {
+		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has succeeded with %d voters and the state %+v; the backup has %+v",
+			r, voters, got.base, want))
+	}
+
+	o.locked(func() {
+		g.confirmed = true
+		g.name.holder = g
+		g.name.vacant = g.removing
+		if alone {
+			g.size = voters
+		}
+	})
+}
+
+// stop calls Stop, after which the replica must not start until Resume; see fleet.checkStart.
+func (f *fleet) stop(ctx context.Context, h *host, name *groupName) error {
+	return h.inOrder(ctx, func() error {
+		slot := h.p.Slot
+		var before *sequence
+		f.locked(func() {
+			name.everPaused = true
+			before = name.opened[slot]
+		})
+		if err := h.Stop(ctx, name.text); err != nil {
+			return err
+		}
+
+		m := f.running(h, name)
+		f.locked(func() {
+			if h.p.Alive() && name.opened[slot] == before {
+				name.stopped[slot] = before
+			}
+		})
+		if m != nil && m == before && h.p.Alive() {
+			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has stopped %v, and still runs it", h.p, name))
+		}
+		return nil
+	})
+}
+
+// resume calls Resume, unless an operation keeps the replica stopped.
+func (f *fleet) resume(ctx context.Context, h *host, name *groupName) error {
+	return h.inOrder(ctx, func() error {
+		var paused bool
+		f.locked(func() {
+			paused = name.pauses[h.p.Slot] > 0
+			if !paused {
+				name.stopped[h.p.Slot] = nil
+			}
+		})
+		if paused {
+			return errors.New("the operator keeps it stopped")
+		}
+		return h.Resume(ctx, name.text)
+	})
+}
+
+func (h *host) inOrder(ctx context.Context, call func() error) error {
+	select {
+	case h.resuming <- struct{}{}:
+		defer func() { <-h.resuming }()
+		return call()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

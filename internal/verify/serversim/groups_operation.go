@@ -1,0 +1,233 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft"
+)
+
+// An operation is a procedure on one name, or on all. While it is alone in a run, it must succeed, with exactly the
+// intended result. Once another one has touched the same name, the two may contradict each other: each then only tries for a
+// while, and leaves the rest to fleet.repair.
+type operation struct {
+	*fleet
+	name      *groupName // nil if it concerns all
+	undisturb func()
+
+	// The world's lock guards the following fields.
+	overlapped bool
+	rescued    *group // becomes void if the operation is overlapped
+}
+
+// begin begins an operation on a name, or on all if that is nil. The caller must end it.
+func (s *step) begin(name *groupName) *operation {
+	f := s.world.fleet
+	o := &operation{fleet: f, name: name, undisturb: f.disturb(allSlots...)}
+	for {
+		var waits bool
+		f.locked(func() {
+			waits = f.exclusive
+			if waits {
+				return
+			}
+			for _, other := range f.operations {
+				if name == nil || other.name == nil || other.name == name {
+					o.overlap()
+					other.overlap()
+				}
+			}
+			f.operations = append(f.operations, o)
+		})
+		if !waits || !Sleep(f.Context(), restartDelay) {
+			return o
+		}
+	}
+}
+
+// overlap needs the world's lock.
+func (o *operation) overlap() {
+	o.overlapped = true
+	if o.rescued != nil {
+		o.rescued.makeVoid()
+	}
+}
+
+func (o *operation) end() {
+	if o.alone() {
+		o.undisturb()
+		return
+	}
+	o.locked(func() { o.unrepaired.Add(o.undisturb) })
+}
+
+func (o *operation) alone() (alone bool) {
+	o.locked(func() { alone = !o.overlapped })
+	return alone
+}
+
+// contended reports whether any operations have overlapped.
+func (f *fleet) contended() (contended bool) {
+	f.locked(func() {
+		contended = slices.ContainsFunc(f.operations, func(o *operation) bool { return o.overlapped })
+	})
+	return contended
+}
+
+// selectedName returns the name that a step selects.
+func (s *step) selectedName() *groupName {
+	live := s.world.fleet.live()
+	return live[max(s.Target, 0)%len(live)].name
+}
+
+// patience is how long an operation that is not alone repeats an attempt.
+const patience = 3 * time.Second
+
+// await is like World.await while the operation is alone. Otherwise it may give up, and then returns false.
+func (o *operation) await(what string, attempt func(context.Context) error) (ok bool) {
+	began := o.Now()
+	o.World.await(what, func(ctx context.Context) error {
+		err := attempt(ctx)
+		ok = err == nil
+		if !ok && !o.alone() && o.Now()-began >= patience {
+			o.Logf("operator: %s is given up: %q", what, err)
+			return nil
+		}
+		return err
+	})
+	return ok
+}
+
+// awaitCalm is like awaitLastFault, but ends early if the operation is not alone. It reports whether it is.
+func (o *operation) awaitCalm() bool {
+	for o.alone() && o.faultsRemain() && Sleep(o.Context(), restartDelay) {
+	}
+	return o.alone() && Sleep(o.Context(), time.Second) && o.alone()
+}
+
+func (f *fleet) faultsRemain() (remain bool) {
+	f.locked(func() { remain = f.health.planned > 0 })
+	return remain
+}
+
+// moment draws a time after which a call is given up in the middle.
+func (f *fleet) moment(roundTripsMax int) time.Duration {
+	return time.Duration(f.IntN(roundTripsMax)) * (f.Plan.Latency + f.Plan.SyncTime)
+}
+
+// callAt makes an administrative call as a part of a node's process, and logs the result.
+func (f *fleet) callAt(n *node, what string, timeout time.Duration, do func(context.Context, *host) error) error {
+	h := n.host()
+	if h == nil {
+		return fmt.Errorf("%v is down", n)
+	}
+	err := h.call(what, timeout, func(ctx context.Context) error { return do(ctx, h) })
+	f.Logf("%s at %v returns %q", what, n, fmt.Sprint(err))
+	return err
+}
+
+// insist repeats a call at the given hosts until it succeeds, as await does. Some calls are given up after moments, and
+// some are made at two hosts at once.
+func (o *operation) insist(what string, at []*node, do func(context.Context, *host) error) bool {
+	return o.await(what, func(context.Context) error {
+		errs := make([]error, 1+o.IntN(3)/2)
+		var calls sync.WaitGroup
+		for i := range errs {
+			n, timeout := o.pick(at), 8*time.Second
+			if o.IntN(3) == 0 {
+				timeout = o.moment(30)
+			} else if !o.alone() {
+				timeout = patience
+			}
+			calls.Go(func() { errs[i] = o.callAt(n, what, timeout, do) })
+		}
+		calls.Wait()
+
+		if slices.Contains(errs, nil) {
+			return nil
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// isPermanent reports whether an error ends a call.
+func isPermanent(err error) bool {
+	permanent := []error{multiraft.ErrExists, multiraft.ErrRemoved, multiraft.ErrFull, multiraft.ErrInvalid}
+	return slices.ContainsFunc(permanent, func(p error) bool { return errors.Is(err, p) })
+}
+
+// accepted reports a violation if a host has refused a valid call of an operation that is alone. It returns err.
+func (o *operation) accepted(h *host, err error) error {
+	if isPermanent(err) && o.alone() && h.p.Alive() {
+		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused a valid call: %v", h.p, err))
+	}
+	return err
+}
+
+// awaitConvergence waits until a name is healthy, or all are if it is nil.
+func (o *operation) awaitConvergence(name *groupName) bool {
+	if name == nil {
+		return o.await("convergence", o.converged)
+	}
+	return o.await(fmt.Sprint("the convergence of ", name), func(ctx context.Context) error { return o.nameConverged(ctx, name) })
+}
+
+// problems returns what the nodes report about a name.
+func problems(ctx context.Context, name string, at []*node) (all []multiraft.Problem) {
+	for _, n := range at {
+		if h := n.host(); h != nil {
+			all = append(all, h.Status(ctx).Attention...)
+		}
+	}
+	return slices.DeleteFunc(all, func(p multiraft.Problem) bool { return p.Group != name })
+}
+
+// reported returns nil if one of the nodes reports a name with one of the kinds of problem.
+func reported(ctx context.Context, name string, at []*node, kinds ...string) error {
+	all := problems(ctx, name, at)
+	if slices.ContainsFunc(all, func(p multiraft.Problem) bool { return slices.Contains(kinds, p.Kind) }) {
+		return nil
+	}
+	return fmt.Errorf("%v report %+v", at, all)
+}
+
+// awaitReport waits until one of the nodes reports a name with one of the kinds of problem.
+func (o *operation) awaitReport(name string, at []*node, kinds ...string) {
+	o.await(fmt.Sprintf("a report of %v as %v", name, kinds), func(ctx context.Context) error {
+		if !o.alone() {
+			return nil
+		}
+		return reported(ctx, name, at, kinds...)
+	})
+}
+
+// introduce has every host meet all others. Hosts that have never met are separate clusters.
+func (o *operation) introduce() {
+	var calls sync.WaitGroup
+	for _, n := range o.nodes {
+		calls.Go(func() {
+			o.insist("Placement", []*node{n}, func(ctx context.Context, h *host) error {
+				others := addresses(without(o.nodes, n))
+				if _, err := h.Placement(ctx, others...); err != nil {
+					return err
+				}
+
+				links := h.Status(ctx).Links
+				for _, address := range others {
+					peer, _ := server.SplitAddress(address)
+					if !slices.ContainsFunc(links, func(k multiraft.Link) bool { return k.Address == peer && k.Connected }) {
+						return fmt.Errorf("it has not reached %s", peer)
+					}
+				}
+				return nil
+			})
+		})
+	}
+	calls.Wait()
+}

@@ -1,0 +1,395 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft"
+)
+
+// repair must make all names healthy, whatever the operations have left behind.
+func (f *fleet) repair() {
+	o := &operation{fleet: f}
+	if f.contended() {
+		o.introduce()
+	}
+	o.repair()
+
+	var undisturb engine.Undo
+	f.locked(func() {
+		undisturb = f.unrepaired
+		f.unrepaired = nil
+	})
+	undisturb.Run()
+}
+
+// rebuildBackoff is the longest pause before a host replaces a new replica that has failed.
+const rebuildBackoff = 30 * time.Second
+
+// repair applies the manual's remedies until all names are healthy.
+func (o *operation) repair() {
+	var names sync.WaitGroup
+	for _, name := range o.allNames() {
+		names.Go(func() {
+			since := o.Now()
+			o.await(fmt.Sprint("the repair of ", name), func(ctx context.Context) error {
+				err := o.nameConverged(ctx, name)
+				if err == nil {
+					return nil
+				}
+
+				if o.needsBackup(name, o.Now()-since) {
+					hosts := o.pickSome(o.nodes, o.Plan.Replicas)
+					_ = o.restoreAt(o.pick(hosts), restoration{name, o.latestBackup(name), hosts, true}, restoreTimeout)
+					since = o.Now()
+				} else {
+					o.remedy(name)
+				}
+				if o.contended() {
+					return delayedError{err, rebuildBackoff}
+				}
+				return err
+			})
+		})
+	}
+	names.Wait()
+}
+
+// needsBackup reports whether the operator gives up a name that has been unhealthy for some time. That loses writes, so it
+// needs a cause: the product must repair every other group.
+func (f *fleet) needsBackup(name *groupName, unhealthy time.Duration) (needed bool) {
+	f.locked(func() {
+		all := name.candidates()
+		excused := slices.ContainsFunc(all, func(g *group) bool { return g.excused || !g.confirmed })
+		void := len(all) == 1 && all[0].void
+		needed = excused && (void || unhealthy > patience)
+	})
+	return needed
+}
+
+// remedy takes one step to repair a name that some host reports. Each remedy needs a cause that a step has injected.
+func (o *operation) remedy(name *groupName) {
+	ctx, cancel := context.WithTimeout(o.Context(), attemptTimeout)
+	defer cancel()
+
+	for _, n := range o.nodes {
+		if o.readName(name).everPaused && reported(ctx, name.text, []*node{n}, "stopped") == nil {
+			_ = o.callAt(n, fmt.Sprintf("Resume(%v)", name), attemptTimeout, func(ctx context.Context, h *host) error {
+				return o.resume(ctx, h, name)
+			})
+		}
+		if m := o.running(n.host(), name); m != nil && m.r.wrong.Load() {
+			o.repairState(m.r)
+		}
+	}
+
+	holders := o.holders(name)
+	if len(holders) != 1 {
+		return
+	}
+	g := holders[0]
+	for _, member := range o.membership(g).Members {
+		if o.mayNeedRebuild(g, member) && len(problems(o.Context(), name.text, o.nodes)) > 0 {
+			n := o.nodeAt(member.Address)
+			what := fmt.Sprintf("rebuilding replica %d of %v at %v", member.ID, g, n)
+			_ = o.callAt(o.pick(o.read(g).hosts), what, patience, func(ctx context.Context, h *host) error {
+				return o.move(ctx, h, name, member.Address, n.address())
+			})
+		}
+	}
+}
+
+// mayNeedRebuild reports whether a member's host has lost data, or has moved without that member's replica.
+func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
+	n := f.nodeAt(member.Address)
+	if member.Address == n.address() {
+		return slices.Contains(f.read(g).damaged, n)
+	}
+
+	h := n.host()
+	m := f.running(h, g.name)
+	return h != nil && (m == nil || m.r.config.ID != member.ID)
+}
+
+// holders returns the incarnations of a name that run on some host.
+func (f *fleet) holders(name *groupName) (all []*group) {
+	for _, n := range f.nodes {
+		if m := f.running(n.host(), name); m != nil && !slices.Contains(all, m.g) {
+			all = append(all, m.g)
+		}
+	}
+	return all
+}
+
+// converged returns nil if all names are healthy.
+func (f *fleet) converged(ctx context.Context) error {
+	for _, name := range f.allNames() {
+		if err := f.nameConverged(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nameConverged returns nil if one incarnation has a name and is healthy, or none, and the calls so far allow that.
+func (f *fleet) nameConverged(ctx context.Context, name *groupName) error {
+	holders := f.holders(name)
+	switch {
+	case len(holders) == 0:
+		return f.vacated(ctx, name)
+	case len(holders) > 1:
+		return fmt.Errorf("%v run at once", holders)
+	}
+
+	g := holders[0]
+	if f.read(g).ended {
+		return fmt.Errorf("%v runs, although it was removed or replaced", g)
+	}
+	if err := f.groupConverged(ctx, g); err != nil {
+		return err
+	}
+	f.locked(func() {
+		name.holder = g
+		name.vacant = false
+	})
+	return nil
+}
+
+// vacated returns nil if a name may have no group, and every host has left it.
+func (f *fleet) vacated(ctx context.Context, name *groupName) error {
+	var lost bool
+	f.locked(func() {
+		all := name.candidates()
+		lost = slices.ContainsFunc(all, func(g *group) bool { return g.confirmed }) &&
+			!slices.ContainsFunc(all, func(g *group) bool { return g.removing })
+	})
+	if lost || !f.mayRemove(name) {
+		return fmt.Errorf("no host runs %v, which nobody has removed", name)
+	}
+
+	for _, n := range f.nodes {
+		if err := f.hasLeft(n, name); err != nil {
+			return err
+		}
+	}
+	for _, p := range problems(ctx, name.text, f.nodes) {
+		if p.Kind != "fenced" {
+			return fmt.Errorf("no host runs %v, and one reports %+v", name, p)
+		}
+	}
+	f.locked(func() { name.vacant = true })
+	return nil
+}
+
+// hasLeft returns nil if a host has no replica under a name, and has kept the files of those that it had.
+func (f *fleet) hasLeft(n *node, name *groupName) error {
+	h := n.host()
+	if h == nil {
+		return fmt.Errorf("%v is down", n)
+	}
+
+	home := "/groups/" + name.text + "/"
+	isData := func(path string) bool {
+		return strings.HasPrefix(path, home) && !strings.HasPrefix(path, home+"backups/")
+	}
+	if slices.Contains(h.Groups(), name.text) || slices.ContainsFunc(paths(n), isData) {
+		return fmt.Errorf("%v still has a replica of %v", n, name)
+	}
+
+	for _, g := range f.allGroups() {
+		state := f.read(g)
+		placed := state.replicas[n.slot]
+		if g.name != name || placed.ran == 0 || placed.lost {
+			continue
+		}
+		cluster := fmt.Sprintf(".%016x", uint64(state.cluster))
+		if !slices.ContainsFunc(setAside(n), func(item string) bool { return strings.Contains(item, cluster) }) {
+			return fmt.Errorf("%v has not set its replica of %v aside", n, g)
+		}
+	}
+	return nil
+}
+
+// groupConverged returns nil if a group serves on all hosts of its voters, and has left all others.
+func (f *fleet) groupConverged(ctx context.Context, g *group) error {
+	c := f.membership(g)
+	state := f.read(g)
+	switch {
+	case state.void:
+		return fmt.Errorf("%v must be restored", g)
+	case len(c.Voters) == 0 || len(c.Learners)+len(c.Outgoing) > 0:
+		return fmt.Errorf("the membership of %v is still changing: %+v", g, *c)
+	case len(state.hosts) != len(c.Voters) || state.size != 0 && state.size != len(c.Voters):
+		return fmt.Errorf("%v has begun with %d voters, and has %+v", g, state.size, c.Members)
+	}
+
+	for _, n := range without(f.nodes, state.hosts...) {
+		if err := f.hasLeft(n, g.name); err != nil {
+			return err
+		}
+	}
+	for _, member := range c.Members {
+		if err := f.memberConverged(ctx, g, c, member); err != nil {
+			return fmt.Errorf("replica %d of %v at %v: %w", member.ID, g, f.nodeAt(member.Address), err)
+		}
+	}
+	return nil
+}
+
+func (f *fleet) memberConverged(ctx context.Context, g *group, c *core.Configuration, member core.Member) error {
+	n := f.nodeAt(member.Address)
+	h := n.host()
+	switch {
+	case h == nil:
+		return errors.New("its host is down")
+	case member.Address != n.address():
+		return fmt.Errorf("it has the address %q instead of %q", member.Address, n.address())
+	}
+
+	if err := f.query(ctx, h, g, server.Linearizable); err != nil {
+		return err
+	}
+	m := f.running(h, g.name)
+	if m == nil || m.r.wrong.Load() {
+		return errors.New("it has stopped, or its state is corrupted")
+	}
+
+	st, err := m.r.Server.Status(ctx)
+	switch {
+	case err != nil:
+		return err
+	case st.ID != member.ID || st.Configuration.Index != c.Index:
+		return fmt.Errorf("it has the ID %d, and the membership %+v", st.ID, st.Configuration)
+	case st.Lost || st.Missing != core.EntryID{}:
+		return errors.New("it has lost entries")
+	}
+	return nil
+}
+
+// slowDiskTimeouts is the number of election timeouts for which an idle replica may decline leadership after a slow
+// write. The core estimates a write at ten timeouts at most, halves the estimate every twenty, and accepts half of one.
+const slowDiskTimeouts = 5 * 20
+
+// unfitDelay returns how long the leader s may have to wait until its followers accept leadership.
+func unfitDelay(ctx context.Context, s *server.Server) time.Duration {
+	settings, err := s.Settings(ctx)
+	if err != nil {
+		return 0
+	}
+	return slowDiskTimeouts * time.Duration(settings.ElectionTicks) * s.Tick()
+}
+
+// settled returns nil if all groups accept writes, their leaders are spread, and the hosts report exactly that.
+func (f *fleet) settled(ctx context.Context) error {
+	Sleep(ctx, 300*time.Millisecond) // spreading takes seconds
+	if f.contended() {               // the work of a call that was given up may have continued
+		if err := f.converged(ctx); err != nil {
+			return err
+		}
+	}
+
+	var leading [Slots]int
+	for _, n := range f.nodes {
+		h := n.host()
+		if h == nil {
+			return fmt.Errorf("%v is down", n)
+		}
+		st := h.Status(ctx)
+		st.Attention = slices.DeleteFunc(st.Attention, f.isExpectedAlarm)
+		leading[n.slot] = st.Leading
+		if len(st.Attention) > 0 || st.Groups != len(h.Groups()) || st.Running != st.Groups ||
+			st.JournalBypassed && !h.p.system.Faulted() || st.WriteMetrics(io.Discard) != nil {
+			return fmt.Errorf("%v reports %+v", n, st)
+		}
+	}
+
+	for _, g := range f.live() {
+		if err := f.groupSettled(ctx, g, leading); err != nil {
+			return err
+		}
+	}
+
+	want := map[string][]string{}
+	for _, g := range f.live() {
+		if err := f.probe(ctx, g); err != nil {
+			return err
+		}
+		if err := f.refusesFounding(ctx, g); err != nil {
+			return err
+		}
+		want[g.name.text] = slices.Sorted(slices.Values(addresses(f.read(g).hosts)))
+	}
+	return f.callAt(f.pick(f.nodes), "Placement", attemptTimeout+patience, func(ctx context.Context, h *host) error {
+		got, err := h.Placement(ctx, addresses(f.nodes)...)
+		if err != nil || !maps.EqualFunc(got, want, slices.Equal) {
+			return fmt.Errorf("the placement is %v (%v), want %v", got, err, want)
+		}
+		return nil
+	})
+}
+
+// isExpectedAlarm reports whether a problem is the fenced replica of a name that a restore or a rescue has taken.
+func (f *fleet) isExpectedAlarm(p multiraft.Problem) bool {
+	name := f.named(p.Group)
+	return p.Kind == "fenced" && name != nil && slices.ContainsFunc(f.allGroups(), func(g *group) bool {
+		return g.name == name && f.read(g).challenged
+	})
+}
+
+// groupSettled returns nil if a group's replicas hold no memory, and its leader is not on a host with far more than another.
+func (f *fleet) groupSettled(ctx context.Context, g *group, leading [Slots]int) error {
+	hosts := f.read(g).hosts
+	for _, n := range hosts {
+		r := groupSet{f, g}.replicaAt(n)
+		if r == nil {
+			return fmt.Errorf("%v does not run at %v", g, n)
+		}
+		if held := hosting.EnvOf(r.Server).Audit.Held(); len(held) > 0 {
+			return fmt.Errorf("%v still holds memory for %v", r, held)
+		}
+
+		st, _ := r.Server.Status(ctx)
+		if st.Leader == st.ID && slices.ContainsFunc(hosts, func(m *node) bool { return leading[m.slot]+2 <= leading[n.slot] }) {
+			err := fmt.Errorf("the hosts lead %v groups, and %v keeps %v, which is on %v", leading[:len(f.nodes)], n, g, hosts)
+			return delayedError{err, unfitDelay(ctx, r.Server)}
+		}
+	}
+	return nil
+}
+
+// refusesFounding returns nil if Create succeeds for a restored group, and refuses other founders for a founded one.
+func (f *fleet) refusesFounding(ctx context.Context, g *group) error {
+	name, n := g.name, f.pick(f.read(g).hosts)
+	h := n.host()
+	if h == nil {
+		return fmt.Errorf("%v is down", n)
+	}
+
+	for g.parent != nil {
+		g = g.parent
+	}
+	if g.number > 0 {
+		return h.Create(ctx, name.text, name.founding...)
+	}
+
+	err := h.Create(ctx, name.text, addresses(f.nodes)...)
+	switch {
+	case errors.Is(err, multiraft.ErrExists):
+		return nil
+	case ctx.Err() == nil:
+		f.Fail(plan.Refusals, fmt.Sprintf("%v answers the creation of %v with other founders with %v", n, name, err))
+	}
+	return err
+}

@@ -1,0 +1,278 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// This file has the procedures that concern the state machines of groups: corruption, upgrades and offline commands.
+
+// corruptGroup makes the state of one replica wrong, or those of two. Its host must report that, and the replica must serve
+// nothing until it is repaired.
+func (s *step) corruptGroup() {
+	name := s.selectedName()
+	o := s.begin(name)
+	defer o.end()
+	o.awaitConvergence(name)
+
+	g := o.holder(name)
+	hosts := o.read(g).hosts
+	if len(hosts) < 3 { // two voters have no majority against one of them
+		return
+	}
+	count := byForm(s, map[string]int{"diverged": 1, "damaged": 1, "disputed": 2})
+	var victims []*Replica
+	for _, n := range o.pickSome(hosts, count) {
+		r := groupSet{o.fleet, g}.replicaAt(n)
+		if r != nil && o.spoil(r, g, s.is("damaged")) {
+			victims = append(victims, r)
+		}
+	}
+
+	cured := func(r *Replica) bool { return !r.Alive() || !r.wrong.Load() } // by a restart or a snapshot
+	o.await(fmt.Sprint("an alarm about ", victims), func(ctx context.Context) error {
+		if len(victims) < count || slices.ContainsFunc(victims, cured) {
+			return nil
+		}
+
+		_ = o.writeAt(o.pick(hosts), g) // states are compared after entries
+		if !s.is("disputed") && !victims[0].Server.Divergence().Stopped {
+			return fmt.Errorf("%v still serves", victims[0])
+		}
+		return reported(ctx, name.text, hosts, "diverged")
+	})
+	for _, r := range victims {
+		r.checkQuarantined()
+	}
+
+	Sleep(o.Context(), min(s.For, time.Second))
+	o.await(fmt.Sprint("the repair of ", victims), func(ctx context.Context) error {
+		for _, r := range victims {
+			if !cured(r) {
+				o.repairState(r)
+			}
+		}
+		return o.nameConverged(ctx, name)
+	})
+}
+
+// spoil corrupts a replica's digest, or the state behind it, and reports whether it has.
+func (f *fleet) spoil(r *Replica, g *group, behindDigest bool) bool {
+	f.locked(func() { g.corrupted = append(slices.Clone(g.corrupted), r.config.ID) })
+	r.attempt(func(r *Replica, ctx context.Context) error {
+		return r.Server.State(ctx, func(state replica.StateMachine) {
+			m := state.(*sequence)
+			r.wrong.Store(true)
+			if behindDigest {
+				m.damaged = true
+			} else {
+				m.wrongBits = uint64(r.config.ID)
+			}
+		})
+	})
+	f.Logf("the state of %v is corrupted: %t", r, r.wrong.Load())
+	return r.wrong.Load()
+}
+
+// checkQuarantined reports a violation if a replica serves from a state that it has found to be wrong.
+func (r *Replica) checkQuarantined() {
+	if !r.Server.Divergence().Stopped {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(r.open, attemptTimeout)
+	defer cancel()
+	if served := r.serves(ctx); served != "" && r.wrong.Load() && r.Alive() {
+		r.world.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", r, served))
+	}
+}
+
+// repairState calls Repair. Without a majority for one state, or a quorum without the replica, only a restart may help.
+func (o *operation) repairState(r *Replica) {
+	r.attempt(func(r *Replica, ctx context.Context) error {
+		err := r.repair(ctx)
+		r.require(err != nil || !r.wrong.Load(), "Repair has succeeded, and the state is still wrong")
+		return err
+	})
+
+	hopeless := !o.alone() || o.contended() || len(o.read(r.set.(groupSet).g).corrupted) > 1
+	if hopeless && r.wrong.Load() && o.IntN(2) == 0 {
+		r.process.node.down(shutDown)()
+	}
+}
+
+// upgradeHosts installs a build with a second cluster version on one host after the other. The version of each group must
+// rise once all its members allow that, and not before. From then on, the old build must be refused.
+func (s *step) upgradeHosts() {
+	o := s.begin(nil)
+	defer o.end()
+
+	if s.is("after-trial") {
+		o.install(s.node, true)
+		Sleep(o.Context(), time.Second)
+		o.install(s.node, false)
+	}
+
+	deferring := o.pick(o.nodes)
+	if s.is("deferred") {
+		o.locked(func() { o.machines[deferring.slot].versionMax = 1 })
+	}
+	for _, i := range o.NewRandom().Perm(len(o.nodes)) {
+		o.install(o.nodes[i], true)
+		Sleep(o.Context(), min(s.For/4, 500*time.Millisecond))
+	}
+	if s.is("deferred") {
+		Sleep(o.Context(), 2*time.Second)
+		o.locked(func() { o.machines[deferring.slot].versionMax = 0 })
+		o.install(deferring, true)
+	}
+	if !o.await("the upgrade", o.upgradeIsDurable) {
+		return
+	}
+
+	g := anyOf(o.World, o.live())
+	hosts := o.read(g).hosts
+	old := o.pick(hosts)
+	if spare := without(o.nodes, hosts...); s.is("old-joiner") && len(spare) > 0 {
+		from := old
+		old = o.pick(spare)
+		o.install(old, false)
+		Sleep(o.Context(), time.Second)
+		_ = o.callAt(from, fmt.Sprintf("Move(%v, %v, %v)", g, from, old), time.Second, func(ctx context.Context, h *host) error {
+			return o.move(ctx, h, g.name, from.address(), old.address())
+		})
+		o.locked(o.overlap) // the move may or may not continue
+	} else {
+		o.install(old, false)
+		o.awaitReport(g.name.text, []*node{old}, "failed")
+	}
+	o.install(old, true)
+	o.repair()
+}
+
+// install restarts a node with the current build or the old one.
+func (f *fleet) install(n *node, current bool) {
+	f.locked(func() { f.machines[n.slot].upgraded = f.machines[n.slot].upgraded || current })
+	how := shutDown
+	if current {
+		how = ending(f.IntN(3))
+	}
+	n.install(current, how)
+}
+
+// upgradeIsDurable returns nil if all replicas have applied the upgrade, and synced it.
+func (f *fleet) upgradeIsDurable(ctx context.Context) error {
+	if err := f.converged(ctx); err != nil {
+		return err
+	}
+	for _, r := range f.replicas() {
+		st, err := r.Server.Status(ctx)
+		if err != nil || st.Persisted < st.Commit || r.Server.Version().Cluster < 2 {
+			return fmt.Errorf("%v has synced %d of %d entries, and has the version %+v (%v)",
+				r, st.Persisted, st.Commit, r.Server.Version(), err)
+		}
+	}
+	return nil
+}
+
+// upgrade applies an upgrade command. The build must support it, and every member must have allowed it.
+func (m *sequence) upgrade(command []byte) {
+	f, g := m.f, m.g
+	if !m.ApplyUpgrade(command) && m.r.Alive() {
+		f.Fail(plan.Refusals, fmt.Sprintf("%v is given an upgrade that its build lacks", m.r))
+	}
+
+	var first bool
+	f.locked(func() {
+		first = g.version < m.Current
+		g.version = max(g.version, m.Current)
+	})
+	if !first || f.contended() { // a member may have joined since the proposal
+		return
+	}
+
+	// In a trial, a host runs the current build without a limit.
+	tried := slices.ContainsFunc(f.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Upgrade && plan.Is(s, "after-trial") })
+	for _, n := range f.read(g).hosts {
+		if machine := f.machine(n); !machine.upgraded || machine.versionMax == 1 && !tried {
+			f.Fail(plan.Refusals, fmt.Sprintf("the version of %v has risen, although %v does not allow that", g, n))
+		}
+	}
+}
+
+// commandAtStoppedHost stops a host, runs an offline command on one of its replicas, and starts it again. After a crash, the
+// replica's latest entries are in the journal, which the command does not read.
+func (s *step) commandAtStoppedHost() {
+	name := s.selectedName()
+	o := s.begin(name)
+	defer o.end()
+	o.awaitConvergence(name)
+
+	g := o.holder(name)
+	n := o.pick(o.read(g).hosts)
+	if o.IntN(2) == 0 {
+		groupSet{o.fleet, g}.replicaAt(n).attempt((*Replica).takeSnapshot)
+	}
+
+	up := o.handle(n, ending(o.IntN(3)))
+	home := "/groups/" + name.text
+	if n.currentDisk().Files()[home+"/replica.json"] != nil && s.runCommand(o, g, n, home) {
+		image := o.image(n)
+		image.deleteBelow(home + "/" + stateFile)
+		image.copyTo(n.currentDisk())
+	}
+	up()
+	o.awaitConvergence(name)
+}
+
+// runCommand runs the step's command on the directory home, and reports whether it has said that the log does not need the
+// state machine's own files.
+func (s *step) runCommand(o *operation, g *group, n *node, home string) (spare bool) {
+	dir := func(p *Process) string { return filepath.Join(p.Dir(), home) }
+	switch {
+	case s.is("mistaken"):
+		n.mustRefuse("a recovery with a stranger", func(p *Process) error {
+			_, err := server.Rescue(dir(p), []core.ReplicaID{strangerIDMin})
+			return err
+		})
+		n.mustRefuse("an import", func(p *Process) error { return importInto(dir(p), n) })
+		return false
+
+	case s.is("refetch"):
+		for _, other := range o.allGroups() {
+			if other.name == g.name && len(o.read(other).committed.Voters) > 1 {
+				o.loseEntries(other, n)
+			}
+		}
+		return n.command("a refetch", func(p *Process) error { return server.Refetch(dir(p)) })
+
+	case s.is("detach"):
+		return n.command("a detach", func(p *Process) error {
+			m := &sequence{f: o.fleet, g: g, r: &Replica{process: p, config: server.Config{Dir: dir(p)}}}
+			m.Supported = 2
+			if !o.Plan.Durable {
+				return errors.New("there is no state with its own disk")
+			}
+			if err := m.load(); err != nil {
+				return err
+			}
+			return server.Detach(dir(p), m)
+		})
+	}
+
+	var needed bool
+	answered := n.command("the question whether the log needs the state", func(p *Process) (err error) {
+		needed, err = server.NeedsState(dir(p))
+		return err
+	})
+	return answered && !needed
+}
