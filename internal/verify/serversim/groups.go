@@ -290,13 +290,44 @@ func (f *fleet) watch(h *host) {
 		}
 
 		var st multiraft.Status
+		lost := f.rolledBack(h)
 		p.Bounded("Status", time.Second, func(ctx context.Context) { st = h.Status(ctx) })
+		for _, m := range lost {
+			f.checkReported(h, m, st)
+		}
 		for _, problem := range st.Attention {
 			name := f.named(problem.Group)
 			if name != nil && p.terminated.Err() == nil {
 				f.judgeProblem(h, name, problem)
 			}
 		}
+	}
+}
+
+// rolledBack returns the running members on a host which know that they have lost acknowledged data.
+func (f *fleet) rolledBack(h *host) (lost []*sequence) {
+	if !f.machine(h.p.node).tampered {
+		return nil
+	}
+	for _, name := range f.allNames() {
+		m := f.running(h, name)
+		if m == nil || m.env.Seat.Retired.Load() || m.env.Seat.Replica.View().Committed.Retired(m.r.config.ID) {
+			continue
+		}
+		if st, err := m.r.peek(); err == nil && st.Lost {
+			lost = append(lost, m)
+		}
+	}
+	return lost
+}
+
+// checkReported reports a violation if a status does not ask for the rebuild of a replica that has been rolled back throughout.
+func (f *fleet) checkReported(h *host, m *sequence, st multiraft.Status) {
+	reports := func(p multiraft.Problem) bool {
+		return p.Group == m.g.name.text && (p.Kind == "failed" || p.Kind == "stalled")
+	}
+	if !slices.ContainsFunc(st.Attention, reports) && slices.Contains(f.rolledBack(h), m) && h.p.Alive() {
+		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has lost acknowledged data, and its host reports %+v", m.r, st.Attention))
 	}
 }
 

@@ -109,11 +109,24 @@ func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) e
 		}
 	}
 
+	// Only its own host is certain to answer.
+	held := map[string]*sequence{}
+	if !slices.Contains(to, from) && from == h.p.config.Address {
+		for _, name := range f.allNames() {
+			held[name.text] = f.readName(name).opened[h.p.Slot]
+		}
+	}
+
 	if err := h.Drain(ctx, from, to...); err != nil {
 		return err
 	}
 	for _, d := range leaving {
 		f.checkDeparture(h, "Drain", d)
+	}
+	for _, text := range h.Groups() {
+		if m := held[text]; m != nil && m == f.readName(m.g.name).opened[h.p.Slot] && h.p.Alive() {
+			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has drained itself, and still holds its replica of %v", h.p, m.g))
+		}
 	}
 	return nil
 }

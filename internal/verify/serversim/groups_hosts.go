@@ -2,14 +2,17 @@ package serversim
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -332,6 +335,20 @@ func (f *fleet) intrude(original *node, image diskImage, address string) error {
 
 // copySuffix ends the name of a copied directory. fleet.configure fails if a host starts it.
 const copySuffix = "-copy"
+
+// hasOriginal reports whether a host still has the replica whose copy has the settings c.
+func hasOriginal(p *Process, c *server.Config) bool {
+	dir := strings.TrimSuffix(c.Dir, copySuffix)
+	var record struct {
+		State   string
+		Cluster core.ClusterID
+		ID      core.ReplicaID
+	}
+	if json.Unmarshal(p.system.Peek(dir+".json"), &record) != nil || p.system.Peek(filepath.Join(dir, "replica.json")) == nil {
+		return false
+	}
+	return record.Cluster == c.Cluster && record.ID == c.ID && (record.State == "running" || record.State == "stopped")
+}
 
 // copyGroup copies a replica's directory beside it, and deletes the copy once its host has reported it.
 func (s *step) copyGroup() {

@@ -289,6 +289,7 @@ func (m *sequence) Err() error {
 
 func (m *sequence) Close() error {
 	m.noteMembership()
+	m.checkRemoval()
 	m.f.locked(func() {
 		m.g.open = slices.DeleteFunc(m.g.open, func(other *sequence) bool { return other == m })
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
 // groupName is the model of a name, which one incarnation after the other may have.
@@ -273,6 +274,21 @@ func (m *sequence) noteMembership() {
 	})
 }
 
+// checkRemoval reports a violation if a replica is closed because its group was removed, and no call was meant to end that.
+func (m *sequence) checkRemoval() {
+	f, g, h := m.f, m.g, m.r.process.host.Load()
+	if h == nil || !m.r.Alive() || m.env.Seat == nil || m.env.Seat.Replica == nil {
+		return
+	}
+
+	// Of two restores that know nothing of each other, the clocks may prefer the first.
+	state := f.read(g)
+	outranked := g.parent != nil || g.number > 1 && f.Plan.Has(plan.ClockJump)
+	if _, err := h.Group(g.name.text); errors.Is(err, multiraft.ErrRemoved) && !state.removing && !state.challenged && !outranked {
+		f.Fail(plan.NoLoss, fmt.Sprintf("%v is removed, although nobody has removed or replaced that group", m.r))
+	}
+}
+
 // noteReplica notes whether a host has given up its replica, which must then never start again.
 func (f *fleet) noteReplica(h *host, name *groupName) {
 	g := f.holder(name)
@@ -346,7 +362,7 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 	switch {
 	case h.intruder:
 		return errNoGroup
-	case name == nil && strings.HasSuffix(text, copySuffix) && f.contended(): // its original may have left
+	case name == nil && strings.HasSuffix(text, copySuffix) && !hasOriginal(p, c):
 		return errNoGroup
 	case name == nil:
 		f.Fail(plan.Refusals, fmt.Sprintf("%v starts a replica of %q, which nobody has created", p, text))

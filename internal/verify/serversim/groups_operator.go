@@ -149,6 +149,10 @@ func (s *step) drain() {
 
 	var calls sync.WaitGroup
 	for _, from := range drained {
+		at := at
+		if slices.Contains(at, from) && o.IntN(2) == 0 { // as a program does that leaves the cluster before it exits
+			at = []*node{from}
+		}
 		calls.Go(func() {
 			o.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
 				targets := addresses(without(o.nodes, drained...))

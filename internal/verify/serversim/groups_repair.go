@@ -102,7 +102,7 @@ func (o *operation) remedy(name *groupName) {
 	g := holders[0]
 	for _, member := range o.membership(g).Members {
 		if o.mayNeedRebuild(g, member) && len(problems(o.Context(), name.text, o.nodes)) > 0 {
-			n := o.nodeAt(member.Address)
+			n := o.rebuildTarget(g, member)
 			what := fmt.Sprintf("rebuilding replica %d of %v at %v", member.ID, g, n)
 			_ = o.callAt(o.pick(o.read(g).hosts), what, patience, func(ctx context.Context, h *host) error {
 				return o.move(ctx, h, name, member.Address, n.address())
@@ -121,6 +121,17 @@ func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
 	h := n.host()
 	m := f.running(h, g.name)
 	return h != nil && (m == nil || m.r.config.ID != member.ID)
+}
+
+// rebuildTarget returns a member's own node, if possible. A node that was wiped and has changed its address is a new host, and
+// may have been given another member.
+func (f *fleet) rebuildTarget(g *group, member core.Member) *node {
+	n, members := f.nodeAt(member.Address), f.membership(g).Members
+	taken := slices.ContainsFunc(members, func(m core.Member) bool { return m.Address == n.address() })
+	if free := without(f.nodes, f.read(g).hosts...); taken && member.Address != n.address() && len(free) > 0 {
+		return f.pick(free)
+	}
+	return n
 }
 
 // holders returns the incarnations of a name that run on some host.
