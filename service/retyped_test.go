@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math/big"
 	"math/rand/v2"
 	"net/netip"
@@ -378,6 +379,54 @@ func TestFieldsOfAPeer(t *testing.T) {
 		m.Apply(1, 0, c.peer.open().propose(`{"B":77}`), nil)
 		if err := m.Err(); (err != nil) != c.halts {
 			t.Errorf("%s after %s: %v", c.own.name, c.peer.name, err)
+		}
+	}
+}
+
+// idSet is written in map order.
+type idSet map[int]bool
+
+func (s idSet) MarshalJSON() ([]byte, error) { return json.Marshal(slices.Collect(maps.Keys(s))) }
+
+func (s *idSet) UnmarshalJSON(b []byte) error {
+	var ids []int
+	err := json.Unmarshal(b, &ids)
+	*s = idSet{}
+	for _, id := range ids {
+		(*s)[id] = true
+	}
+	return err
+}
+
+// Whatever a client sends, neither the build that has accepted it nor one with an additional field may halt.
+func TestAcceptedArgumentsAreExecuted(t *testing.T) {
+	t.Parallel()
+	type withSet struct {
+		A   int64
+		IDs idSet
+	}
+	type withFloat struct {
+		A      int64
+		IDs    idSet
+		Weight float64
+	}
+	builds := []variant{variantOf[fieldA](), variantOf[withSet](), variantOf[withFloat]()}
+	values := `{"A":1,"A":2} {"a":1,"A":2} {"A":1,"A":1} {"IDs":[10,50,10]} {"IDs":[3,2,1,2]} {"IDs":[7],"IDs":[8,9]}
+		{"Weight":0.10000000000000001} {"Weight":25e-1}`
+
+	for value := range strings.FieldsSeq(strings.Repeat(values+" ", 50)) { // map order varies
+		for i, proposer := range builds {
+			command := proposer.open().propose(value)
+			if command == nil {
+				continue
+			}
+			for _, own := range builds[i:] {
+				m := own.open()
+				m.Apply(1, 0, command, nil)
+				if err := m.Err(); err != nil {
+					t.Fatalf("%s from %s to %s: %v", value, proposer.name, own.name, err)
+				}
+			}
 		}
 	}
 }

@@ -39,7 +39,8 @@ func marshalOrNil(v any) []byte {
 	return text
 }
 
-// DecodesExactly reports whether a strict decoder keeps all data of any JSON that it accepts for type t.
+// DecodesExactly reports whether a strict decoder keeps all data of any JSON that it accepts for type t, unless that
+// repeats a member.
 func DecodesExactly(t reflect.Type) bool { return decodesExactly(t, map[reflect.Type]bool{}) }
 
 func decodesExactly(t reflect.Type, seen map[reflect.Type]bool) bool {
@@ -68,10 +69,11 @@ func decodesExactly(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return true
 }
 
-// ReadBy returns Call.ReadBy for a command whose argument Check has accepted.
+// ReadBy returns Call.ReadBy for a command whose argument Check has accepted. It checks even a type that decodes exactly,
+// because a later build may have one that does not, and would halt at a member that the client has repeated.
 func (d *Definition[S]) ReadBy(c *Call) Build {
 	op := d.Ops[c.Name]
-	if !d.JSON || !op.Exact && op.CheckRead(c.Argument) != nil {
+	if !d.JSON || op.CheckRead(c.Argument) != nil {
 		return Build{}
 	}
 	return Build{d.Version, op.Fields}

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/big"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +14,9 @@ import (
 // Types do not show what an Unmarshal method skips, so this file asks the method. A scalar in a JSON text is kept if it
 // comes back when the decoded value is encoded again, or else if changing it changes the outcome. The second test lets
 // a method rename, move or reformat data.
+//
+// The replica that proposes a call and those that execute it must reach the same verdict. A marshaller may write a set
+// in map order, so nothing here depends on the order of what is encoded again.
 
 // Outcome is what a build makes of a JSON text.
 type Outcome struct {
@@ -34,7 +35,7 @@ const (
 	InValue Standard = iota
 	// InText requires the value's JSON to depend on it, because only that is stored again.
 	InText
-	// InPlace is like InText, but also accepts any other value at its place.
+	// InPlace is like InText, but also accepts other values at its place, if they are as many.
 	InPlace
 )
 
@@ -62,14 +63,22 @@ func CheckKept(text []byte, read Reader, standard Standard, filler Filler) error
 
 	p := prober{text: text, read: read, standard: standard, original: original}
 	examined := map[string]bool{}
-	for s := range scalars(text, parse(original.Text)) {
+	all := places{}
+	back := tallyOf(original.Text, all)
+	var stored tally
+	if standard == InPlace {
+		stored = tallyOf(text, all)
+	}
+
+	for s := range scalars(text, all) {
+		ignored := func(variant any) bool { return p.ignores(s, variant) }
 		switch {
 		case p.spent > probeBytesFree+rereadsMax[standard]*len(text):
 			return nil
-		case isEmpty(s.value) || isSame(s.value, s.counterpart) || filler.has(s):
-		case standard == InPlace && s.counterpart != nil:
+		case isEmpty(s.value) || back.take(s) || filler.has(s):
+		case standard == InPlace && back.totals[s.place] >= stored.totals[s.place]:
 		case p.spent > probeBytesFree && examined[s.path()]:
-		case slices.ContainsFunc(variants(s), func(variant any) bool { return p.ignores(s, variant) }):
+		case slices.ContainsFunc(back.nearest(s), ignored) || slices.ContainsFunc(variants(s), ignored):
 			return fmt.Errorf("the data at %.200s would be skipped or changed", s.path())
 		default:
 			examined[s.path()] = true
@@ -82,7 +91,7 @@ func CheckKept(text []byte, read Reader, standard Standard, filler Filler) error
 func (f *Filler) Add(text []byte, read Reader) {
 	original, err := read(text)
 	p := prober{text: text, read: read, standard: InValue, original: original}
-	for s := range scalars(text, nil) {
+	for s := range scalars(text, places{}) {
 		if zero, ok := s.value.(string); ok && len(s.names) == 0 && !isEmpty(zero) {
 			f.Zeros = append(f.Zeros, zero)
 		}
@@ -128,23 +137,20 @@ func (p *prober) ignores(s scalar, variant any) bool {
 const digitsMax = 100
 
 // variants returns values that a reader must tell from that of s.
-func variants(s scalar) (others []any) {
+func variants(s scalar) []any {
 	switch value := s.value.(type) {
 	case bool:
 		return []any{!value}
 	case string:
 		return stringVariants(value)
 	case json.Number:
-		if rounded, ok := s.counterpart.(json.Number); ok {
-			others = append(others, rounded)
-		}
 		if n, ok := new(big.Int).SetString(string(value[:min(len(value), digitsMax)]), 10); ok {
 			above := new(big.Int).Add(n, big.NewInt(1))
 			below := new(big.Int).Sub(n, big.NewInt(1))
-			return append(others, above, below)
+			return []any{above, below}
 		}
 		x, _ := strconv.ParseFloat(string(value), 64)
-		return append(others, json.Number(strconv.FormatFloat(max(min(x, 1e300), -1e300)/2, 'g', -1, 64)))
+		return []any{json.Number(strconv.FormatFloat(max(min(x, 1e300), -1e300)/2, 'g', -1, 64))}
 	}
 	return []any{"b", 1, true} // of null
 }
@@ -173,117 +179,4 @@ func isEmpty(value any) bool {
 		return strings.Trim(string(number), "-0.") == ""
 	}
 	return value == nil || value == false || value == "" || value == "0" || value == "0001-01-01T00:00:00Z"
-}
-
-// isSame compares a scalar with any value. A number may have another notation.
-func isSame(value, other any) bool {
-	a, isNumber := value.(json.Number)
-	b, _ := other.(json.Number)
-	if !isNumber || b == "" || len(a)+len(b) > digitsMax {
-		return value == other
-	}
-
-	x, _, errA := big.ParseFloat(string(a), 10, 4*digitsMax, big.ToNearestEven)
-	y, _, errB := big.ParseFloat(string(b), 10, 4*digitsMax, big.ToNearestEven)
-	return errA == nil && errB == nil && x.Cmp(y) == 0
-}
-
-// parse returns the tree of a JSON text, or nil.
-func parse(text []byte) (tree any) {
-	in := json.NewDecoder(bytes.NewReader(text))
-	in.UseNumber()
-	_ = in.Decode(&tree)
-	return tree
-}
-
-// scalar is a string, a number, a boolean or null in a JSON text.
-type scalar struct {
-	value       any
-	start, end  int
-	names       []string // of the members that lead to it
-	counterpart any      // what another tree has at its place
-}
-
-var fieldName = regexp.MustCompile(`^[A-Za-z_]{1,32}[0-9]?$`)
-
-// path leaves out the names that are probably keys of a map, and so data.
-func (s scalar) path() string {
-	path := "$"
-	for _, name := range s.names {
-		if !fieldName.MatchString(name) {
-			name = "*"
-		}
-		path += "." + name
-	}
-	return path
-}
-
-// scalars yields the scalars of a JSON text. Their names are valid only until the next one.
-func scalars(text []byte, other any) func(yield func(scalar) bool) {
-	return func(yield func(scalar) bool) {
-		if json.Valid(text) { // which bounds the depth
-			w := scanner{in: json.NewDecoder(bytes.NewReader(text)), text: text, yield: yield}
-			w.in.UseNumber()
-			w.value(other)
-		}
-	}
-}
-
-type scanner struct {
-	in    *json.Decoder
-	text  []byte
-	names []string
-	yield func(scalar) bool
-}
-
-// value reports whether the scan goes on. The text is valid, so reading a token cannot fail.
-func (w *scanner) value(other any) bool {
-	start := len(w.text) - len(bytes.TrimLeft(w.text[w.in.InputOffset():], " \t\r\n,:"))
-	token, _ := w.in.Token()
-
-	switch token {
-	case json.Delim('['):
-		elements, _ := other.([]any)
-		for i := 0; w.in.More(); i++ {
-			var element any
-			if i < len(elements) {
-				element = elements[i]
-			}
-			if !w.value(element) {
-				return false
-			}
-		}
-	case json.Delim('{'):
-		members, _ := other.(map[string]any)
-		for w.in.More() {
-			key, _ := w.in.Token()
-			name, _ := key.(string)
-			w.names = append(w.names, name)
-			if !w.value(memberOf(members, name)) {
-				return false
-			}
-			w.names = w.names[:len(w.names)-1]
-		}
-	default:
-		return w.yield(scalar{token, start, int(w.in.InputOffset()), w.names, other})
-	}
-
-	_, _ = w.in.Token()
-	return true
-}
-
-// memberOf matches a name as encoding/json does, unless the object is too large for a struct.
-func memberOf(members map[string]any, name string) any {
-	const fieldsMax = 64
-	member, ok := members[name]
-	if ok || len(members) > fieldsMax {
-		return member
-	}
-
-	for _, other := range slices.Sorted(maps.Keys(members)) {
-		if strings.EqualFold(other, name) {
-			return members[other]
-		}
-	}
-	return nil
 }
