@@ -113,6 +113,25 @@ func TestBuildThatWouldDropAFieldIsRefused(t *testing.T) {
 	}
 }
 
+// The stored commit index lags, so these commands may look uncommitted. The refusal must still come before any change.
+func TestRollbackIsRefusedBeforeItStarts(t *testing.T) {
+	t.Parallel()
+	for value, builds := range map[string][2]runFunc{
+		`{"B":77}`: {keeping[onlyA](1, false), keeping[fieldAB](1, false)},
+		`777`:      {keeping[int8](1, false), keeping[int64](1, false)},
+	} {
+		l := newLone(t)
+		l.start(builds[0])()
+		stop := l.start(builds[1])
+		l.want("200", "POST /v1/call/put", `{"Value":`+value+`}`)
+		stop()
+
+		if got, refusal := l.tryBuild(builds[0]); refusal == "" {
+			t.Errorf("%s: the earlier build answers %s", value, got)
+		}
+	}
+}
+
 // gobArguments is a codec that knows fields by their Go names. Its results are JSON.
 type gobArguments struct{}
 

@@ -23,7 +23,7 @@ func (d *Definition[S]) Schema() *schema.Schema {
 			continue
 		}
 		command := schema.Command{Since: op.Since, Argument: describe(op.Argument)}
-		if d.JSON && command.Argument.HasOpaque() && !op.Exact {
+		if d.JSON {
 			command.Fields = op.Fields
 		}
 		s.Commands[name] = command

@@ -31,7 +31,7 @@ type Schema struct {
 type Command struct {
 	Since    uint32 `json:"since,omitempty"`
 	Argument Shape  `json:"argument"`
-	// Fields is the CountFields of an argument with Unmarshal methods, whose shape may lack some of its fields.
+	// Fields is the CountFields of a JSON argument. The shape lacks those that are behind Unmarshal methods.
 	Fields uint32 `json:"fields,omitempty"`
 }
 
@@ -86,16 +86,6 @@ func Parse(text []byte) (*Schema, error) {
 		return nil, fmt.Errorf("the schema has format %d, and this build knows only format %d", s.Format, Format)
 	}
 	return s, nil
-}
-
-// HasOpaque reports whether a part of the shape is stored through its own methods.
-func (s *Shape) HasOpaque() bool {
-	for _, t := range s.Types {
-		if t.Kind == Opaque {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *Shape) lookUp(name string) Type {

@@ -48,7 +48,7 @@ const (
 type Check struct {
 	path        string // of the record
 	hasRecord   bool
-	returning   bool // the build has run here before, or is older than one that has
+	unchanged   bool // the build has the schema of the last one
 	dropsFields bool // it lacks a field that logged commands may have used
 	risks       []string
 	next        record
@@ -78,7 +78,7 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 	c.next.FirstVersion = min(last.FirstVersion, build.Version)
 
 	if last.ID() == build.ID() {
-		c.returning = true
+		c.unchanged = true
 		c.next = last
 		c.recorded = true
 		return c, nil
@@ -100,12 +100,10 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 	if author != nil {
 		changes = schema.Compare(author, build)
 	}
-	c.returning = build.Version < last.Version
 	c.dropsFields = changes.DropsFields
 
 	// A rollback undoes changes that were safe, so its schema would look like a loss. Only its data is checked.
 	if at := slices.Index(last.Earlier, build.ID()); at >= 0 {
-		c.returning = true
 		c.next.Earlier = last.Earlier[:at]
 		return c, nil
 	}
@@ -178,9 +176,9 @@ func checkContents[S any](c *Check, contents server.Contents, m *machine.Machine
 	}
 
 	for _, e := range contents.Entries {
-		// The stored commit index lags. A build that has run here before must not be kept out by an entry that a
-		// leader may yet replace, unless the replay would not notice what it loses.
-		uncertain := e.Index > contents.Commit && c.returning && !c.dropsFields
+		// The stored commit index lags. The build that has last run here must not be kept out by an entry that a
+		// leader may yet replace. If another one is, that build still starts.
+		uncertain := e.Index > contents.Commit && c.unchanged
 		if e.Kind != core.EntryCommand || e.Index <= core.Index(applied) || uncertain {
 			continue
 		}
