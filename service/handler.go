@@ -52,9 +52,11 @@ func (r *Replica) serveMounted(w http.ResponseWriter, q *http.Request) {
 
 // checkMounted refuses a request that no replica's Handler could serve.
 func (r *Replica) checkMounted(w http.ResponseWriter, q *http.Request) error {
-	// A ServeMux would redirect an unclean path, to a location without the application's prefix.
+	// A ServeMux would redirect an unclean path, to a location without the application's prefix. A route from Handle
+	// takes precedence if it has a host.
 	_, pattern := r.mounted.Handler(q)
-	if pattern == "" || q.URL.Path != path.Clean("/"+q.URL.Path) {
+	_, served := r.mux.Handler(q)
+	if pattern == "" || served != pattern || q.URL.Path != path.Clean("/"+q.URL.Path) {
 		return node.NewError("not_found", fmt.Sprintf("there is no %.16s %.200q; this handler serves POST %sNAME and "+
 			"GET %sNAME, after http.StripPrefix has removed any prefix", q.Method, q.URL.Path, callPath, streamsPath))
 	}

@@ -38,6 +38,7 @@ func TestHandler(t *testing.T) {
 	s.Setup = func(r *service.Replica) error {
 		go func() { early <- serve(r.Handler(), "GET /v1/call/secret", "") }()
 		r.Handle("GET /own", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		r.Handle("own.example/", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		r.Use(func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 				if q.URL.Path == "/v1/call/secret" {
@@ -71,7 +72,7 @@ func TestHandler(t *testing.T) {
 	want("404", "GET /v1/streams/none", "", events...)
 
 	absent := []string{"GET /own", "GET /metrics", "GET /debug/pprof/", "POST /redis/ping", "GET /v1/call/../backup",
-		"GET /v1/call/%2e%2e%2fbackup", "GET /v1//call/leading"}
+		"GET /v1/call/%2e%2e%2fbackup", "GET /v1//call/leading", "GET http://own.example/v1/call/leading"}
 	for _, route := range new(admin.Handler).Routes() {
 		absent = append(absent, strings.TrimSuffix(route.Pattern, "{$}"))
 	}
