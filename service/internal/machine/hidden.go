@@ -2,12 +2,14 @@ package machine
 
 import (
 	"bytes"
+	"encoding/json"
 	"math"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
@@ -141,6 +143,16 @@ func sample(length, count int) (positions []int) {
 
 // showsInteger reports whether each digit of a number matters. add returns the output for a nearby number.
 func showsInteger(text []byte, magnitude float64, add func(step int64) []byte) bool {
+	// An enumeration may give one of its labels to all numbers that it does not know. The constant with that label is
+	// then next to one that has a label of its own.
+	const constantMax = 64
+	for _, step := range []int64{1, -1} {
+		next := add(step)
+		if magnitude <= constantMax && next != nil && !bytes.Equal(next, text) && !bytes.Equal(next, add(2*step)) {
+			return true
+		}
+	}
+
 	// An enumeration may refuse its neighbors, but so may a long number with a check digit.
 	const enumerationMax = 1 << 16
 	for step := int64(1); step == 1 || step > 0 && float64(step) <= magnitude; step *= 10 {
@@ -160,16 +172,10 @@ func showsContent(text, content []byte, write func(content []byte) []byte) bool 
 		return !bytes.Equal(text, write([]byte("a")))
 	}
 
-	const spellingMax = 3 // bytes of output for one of content
 	spelled := len(text) >= len(content)
 	var others [][]byte
 	for _, i := range sample(len(content), probesMax) {
-		changed := bytes.Clone(content)
-		changed[i] = neighbor(content[i])
-		if changed[i] == content[i] {
-			changed[i] = 'x'
-		}
-
+		changed, spellingMax := changeAt(content, i)
 		other := write(changed)
 		if bytes.Equal(other, text) {
 			return false
@@ -178,12 +184,36 @@ func showsContent(text, content []byte, write func(content []byte) []byte) bool 
 		others = append(others, other)
 	}
 
+	// A change may move the content within the output, as it does in a sorted list.
+	escaped, _ := json.Marshal(string(content)) // a string cannot fail
+	if bytes.Contains(text, escaped) || bytes.Contains(text, marshalOrNil(string(content))) {
+		return true
+	}
+
 	// An enumeration has one answer for all names that it does not know, or repeats them.
 	isName := strings.Trim(strings.ToLower(string(content)), "abcdefghijklmnopqrstuvwxyz_- ") == ""
 	return spelled || isName && !slices.ContainsFunc(others, func(other []byte) bool {
 		repeats := len(other) >= len(content) && differingBytes(other, strconv.AppendQuote(nil, string(content))) == 1
 		return !repeats && (!bytes.Equal(other, others[0]) || !bytes.Equal(other, write([]byte("zzzz"))))
 	})
+}
+
+// changeAt returns content with another character at byte i, and how much of an output that spells it out may change.
+func changeAt(content []byte, i int) (changed []byte, spellingMax int) {
+	changed = bytes.Clone(content)
+	switch c := content[i]; {
+	case c >= utf8.RuneSelf: // a change to the last byte of a character keeps it valid
+		for i+1 < len(content) && !utf8.RuneStart(content[i+1]) {
+			i++
+		}
+		changed[i] ^= 1
+	case neighbor(c) != c:
+		changed[i] = neighbor(c)
+	default:
+		changed[i] = 'x'
+		return changed, len(`\u0026`)
+	}
+	return changed, len("%2F")
 }
 
 // differingBytes returns how much of the longer text lies between the common prefix and the common suffix.
