@@ -220,7 +220,7 @@ func (r *Raft) advanceChange(out *Ready) {
 // quorumActive reports whether a quorum of c is responding and able to commit. A configuration takes effect
 // immediately, so without such a quorum the leader could commit nothing more, and no replica that has the entry could
 // be elected. A replica with missing entries does not count, because it recovers only after something has been
-// committed without it.
+// committed without it. Neither does one that responds but stores nothing.
 func (r *Raft) quorumActive(c *Configuration) bool {
 	// A new leader assumes for one timeout that every peer is there. If that is wrong it steps down, unless a replica
 	// with missing entries completes its quorum. Beside such a replica, only peers that have responded may count.
@@ -231,8 +231,23 @@ func (r *Raft) quorumActive(c *Configuration) bool {
 		if p := r.peer(id); p.Missing || needsProof && p.Boot == 0 && id != r.cfg.ID {
 			return quorum.BallotNo
 		}
+		if r.PeerStuck(id) && !r.cfg.RulesOfV03 {
+			return quorum.BallotNo
+		}
 		return r.activeBallot(id)
 	}) == quorum.Won
+}
+
+// PeerStuck reports whether this replica leads, and a present or planned voter has stopped storing entries, as it does on a
+// full or hung disk. Such a peer may still answer heartbeats. It says that it is unfit, lacks committed entries, and has
+// stored none for an election timeout.
+func (r *Raft) PeerStuck(id ReplicaID) bool {
+	// Other learners always say that they are unfit.
+	if c := r.latestConfiguration(); r.role != RoleLeader || !c.Votes(id) && !c.Promotes(id) {
+		return false
+	}
+	p := r.peer(id)
+	return p.Unfit && p.Match < r.log.commitIndex && r.lead.ticks-p.MatchSince >= uint64(r.cfg.ElectionTicks)
 }
 
 func (r *Raft) allCaughtUp(c *Configuration) bool {

@@ -738,6 +738,27 @@ func TestChangeIsRefusedWhenThoseWhoWouldDecideAreSilent(t *testing.T) {
 	c.mustChange(Operation{Kind: confchange.Remove, ID: other})
 }
 
+// A voter whose disk is full or hung answers heartbeats, but would never store the new configuration.
+func TestChangeDoesNotRelyOnAStuckVoter(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	stuck, other := l%3+1, (l+1)%3+1
+	c.run(3)
+	c.replicas[stuck].auto = false
+	c.propose(l, 1)
+	c.run(200)
+	if r := c.replicas[l]; r.quiet(r.peer(stuck)) {
+		t.Fatalf("the situation was not reached: %+v", r.lead.peers)
+	}
+
+	for _, kind := range []confchange.OperationKind{confchange.Remove, confchange.Demote} {
+		if why := c.change(l, 2, Operation{Kind: kind, ID: other}); why != RefusedQuorumSilent {
+			t.Fatalf("%v: %v", kind, why)
+		}
+	}
+	c.mustChange(Operation{Kind: confchange.Remove, ID: stuck})
+}
+
 // A plan waits as well: two of five voters are down, and it is two others that are
 // to be replaced.
 func TestPlanWaitsForThoseWhoWouldDecide(t *testing.T) {

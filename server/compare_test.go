@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/verdict"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 const twoCheckpoints = 2 * DefaultCompareInterval
@@ -319,6 +320,34 @@ func TestRepairNeverCostsTheQuorum(t *testing.T) {
 			t.Errorf("the repair ends with %v", err)
 		}
 		l.write(leader, 1)
+	})
+}
+
+func TestQuorumIsNotLeftToAVoterWithAFullDisk(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		dir := &scarceDir{}
+		leader := l.startLedBy1(comparing, func(c *Config) {
+			if c.ID == 3 {
+				l.on(dir)(c)
+			}
+		})
+		dir.failure.Store(&vfs.ErrFull)
+		l.write(leader, 1)
+		time.Sleep(5 * time.Second)
+
+		if err := l.servers[2].Repair(l.within(time.Minute)); !errors.Is(err, ErrRepair) {
+			t.Errorf("the repair ends with %v", err)
+		}
+		err := l.reconfigure(leader, core.Operation{Kind: confchange.Remove, ID: 2})
+		if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Reason != core.RefusedQuorumSilent {
+			t.Errorf("the removal of a healthy voter ends with %v", err)
+		}
+		l.write(leader, 1)
+		l.must(l.reconfigure(leader, core.Operation{Kind: confchange.Remove, ID: 3}))
+
+		dir.failure.Store(nil) // so that the replica can close its log
+		time.Sleep(5 * time.Second)
 	})
 }
 

@@ -188,12 +188,13 @@ func (l *loop) serveRepairs() {
 	c.repairing = accepted
 }
 
-// commitsWithout reports whether the responsive voters form a quorum without id and the other repairs.
+// commitsWithout reports whether the working voters form a quorum without id and the other repairs.
 func (l *loop) commitsWithout(id core.ReplicaID, others []repairRequest) bool {
 	present, timeout := []core.ReplicaID{l.s.config.ID}, l.replica.Settings().ElectionTicks
-	l.replica.Core().Peers(func(p *progress.Progress) {
+	c := l.replica.Core()
+	c.Peers(func(p *progress.Progress) {
 		repairing := p.ID == id || slices.ContainsFunc(others, func(r repairRequest) bool { return r.id == p.ID })
-		if !repairing && !p.Lost && p.QuietTicks < timeout {
+		if !repairing && !p.Lost && p.QuietTicks < timeout && !c.PeerStuck(p.ID) {
 			present = append(present, p.ID)
 		}
 	})

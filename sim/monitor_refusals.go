@@ -164,7 +164,9 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		holds = some(func(op core.Operation) bool { return op.Kind == confchange.Remove || op.Kind == confchange.Demote })
 	case core.RefusedQuorumSilent:
 		silent, least := false, min(mon.configured.own.election, mon.configured.agreed.election)
-		raft.Peers(func(p *progress.Progress) { silent = silent || p.QuietTicks >= least || p.Missing || p.Lost })
+		raft.Peers(func(p *progress.Progress) {
+			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || p.Unfit && p.Match < st.Commit
+		})
 		holds = silent || some(adds)
 	}
 	if holds {
