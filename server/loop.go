@@ -326,6 +326,7 @@ func (l *loop) reportChanges() {
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
+		l.s.snapshotIndex.Store(uint64(latest.Index))
 		l.retention.snapshotAt = l.now
 		if !l.s.comparison.stopped() {
 			l.s.offerSnapshot(latest)

@@ -16,8 +16,8 @@ func (s *Server) resume(isNew bool) (options replica.Options, err error) {
 	options.SnapshotData = c.RetainSnapshots > 0
 	s.markers = options.Persistent && !options.SnapshotData
 	if isNew && options.Applied.Index > 0 {
-		return options, fmt.Errorf("%w: %s holds no replica, but the state machine has applied entry %v. For a new replica, "+
-			"remove the state machine's files too", ErrDirectory, c.Dir, options.Applied)
+		return options, fmt.Errorf("%w: %s holds no replica, but the state machine has applied entry %v. If the directory has "+
+			"lost replica.json or its log, put them back. For a new replica, remove the state machine's files too", ErrDirectory, c.Dir, options.Applied)
 	}
 	if err := replica.Failure(c.Machine); err != nil && options.Persistent {
 		return options, fmt.Errorf("server: the state machine has failed: %w", err)

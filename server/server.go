@@ -63,6 +63,8 @@ type Server struct {
 	committed  atomic.Uint64 // the commit index
 	empty      atomic.Bool   // the replica has neither a term nor an entry
 
+	snapshotIndex atomic.Uint64 // of the latest snapshot
+
 	superseded atomic.Pointer[error] // why the replica must stop; see founding.go
 	marked     chan struct{}         // closed once the data directory records that
 
@@ -129,6 +131,7 @@ func Start(c Config) (_ *Server, err error) {
 	st := l.replica.Core().Status()
 	s.empty.Store(st.Term == 0 && st.Last.Index == 0)
 	s.committed.Store(uint64(st.Commit))
+	s.snapshotIndex.Store(uint64(st.Snapshot.Index))
 	if founders := l.replica.Core().Configuration(); s.empty.Load() {
 		s.founding.begin(c.ID, &founders)
 	}

@@ -1,8 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -21,19 +24,58 @@ const savesMax = 1024
 // Snapshot takes a snapshot now and compacts the log. Once the snapshot is durable, Snapshot returns the index of its
 // last entry. Replicas also take snapshots automatically; see Config.SnapshotBytes. For a [replica.Persistent] state
 // machine, the snapshot is a marker without data, and ends one entry before the last applied one.
+//
+// If nothing was applied since the latest snapshot, Snapshot reads that one instead, and fails if it is missing or corrupt.
 func (s *Server) Snapshot(ctx context.Context) (core.Index, error) {
 	at, err := s.awaitSnapshot(ctx, false)
 	return at.Index, err
 }
 
 // awaitSnapshot returns a durable snapshot of everything that this replica has applied, with data if that is set.
-func (s *Server) awaitSnapshot(ctx context.Context, data bool) (at core.Snapshot, err error) {
+func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, error) {
 	out := make(chan core.Snapshot, 1)
-	if _, err = s.execute(ctx, request{kind: requestSnapshot, snapshot: replica.SnapshotRequest{Data: data, Urgent: true},
-		inspect: func(r *replica.Replica) { out <- r.Core().Snapshot() }}); err == nil {
-		at = <-out
+	before := core.Index(s.snapshotIndex.Load())
+	_, err := s.execute(ctx, request{kind: requestSnapshot, snapshot: replica.SnapshotRequest{Data: data, Urgent: true},
+		inspect: func(r *replica.Replica) { out <- r.Core().Snapshot() }})
+	if err != nil {
+		return core.Snapshot{}, err
 	}
-	return at, err
+
+	at := <-out
+	if at.Index == 0 || at.Index != before {
+		return at, nil
+	}
+
+	// This snapshot may be months old. If a newer one has just replaced it, it no longer matters.
+	switch err := s.readSnapshot(ctx, &at); {
+	case err == nil || errors.Is(err, replica.ErrNoSnapshot):
+		return at, nil
+	case ctx.Err() != nil || isClosed(s.closed):
+		return core.Snapshot{}, cmp.Or(ctx.Err(), ErrClosed)
+	default:
+		s.logger.Error("the latest snapshot cannot be read; "+unreadableAdvice, "index", at.Index, "error", err)
+		return core.Snapshot{}, fmt.Errorf("server: the latest snapshot cannot be read: %w; %s", err, unreadableAdvice)
+	}
+}
+
+const unreadableAdvice = "before this replica restarts, make some writes and take another snapshot, which replaces it"
+
+// readSnapshot reads a whole snapshot, so that the storage verifies it.
+func (s *Server) readSnapshot(ctx context.Context, at *core.Snapshot) error {
+	from, err := s.storage.OpenSnapshot(at)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+
+	for ctx.Err() == nil {
+		if _, err := io.CopyN(io.Discard, from, 1<<20); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 func (l *loop) requestSnapshot(r *request) {
