@@ -1,24 +1,47 @@
 package client
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 // Backup streams a backup of the whole store to w, and returns the number of bytes written. The backup includes every
 // write that was acknowledged before the call; "kvd restore" reads it.
 //
-// Backup uses the first replica that is ready, and does not retry once the stream has begun. It fails within about six
-// seconds if that replica hangs, however long ctx lasts. After an error, discard what was written to w.
+// Backup uses the first replica that is ready, or an unfit one if there is no other. It does not retry once the stream has
+// begun. It fails if the stream is incomplete, and within about six seconds if that replica hangs, however long ctx lasts.
+// After an error, discard what was written to w.
 func (c *Client) Backup(ctx context.Context, w io.Writer) (int64, error) {
-	body, err := c.cluster.Stream(ctx, http.MethodGet, "/v1/backup")
+	body, err := c.cluster.StreamFromFit(ctx, http.MethodGet, "/v1/backup")
 	if err != nil {
 		return 0, err
 	}
 	defer body.Close()
-	return io.Copy(w, body)
+
+	// A proxy may end the response cleanly although its replica has failed.
+	in := bufio.NewReader(body)
+	head, err := in.ReadSlice('\n')
+	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
+		return 0, err
+	}
+	length, ok := kvapi.BackupLength(head)
+	if !ok {
+		return 0, errors.New("client: the response is not a backup; check the address, and any proxy")
+	}
+
+	n, err := io.Copy(w, io.MultiReader(bytes.NewReader(head), in))
+	if err == nil && n != length {
+		err = fmt.Errorf("client: the backup has %d bytes instead of %d: %w", n, length, io.ErrUnexpectedEOF)
+	}
+	return n, err
 }
 
 // Snapshot makes the first replica that is ready take a snapshot and compact its log. It returns the index of the

@@ -17,6 +17,8 @@ import (
 func answer(w http.ResponseWriter, q *http.Request) {
 	if q.URL.Path == "/v1/watch" {
 		_, _ = io.WriteString(w, "id: 2\ndata: [{\"index\":2,\"key\":\"k\",\"version\":1}]\n\n")
+	} else if q.URL.Path == "/v1/backup" {
+		_, _ = io.WriteString(w, backupOf(q.Host))
 	} else {
 		reply(w, kv.Reply{Status: kv.StatusOK, Session: 7})
 	}

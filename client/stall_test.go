@@ -78,16 +78,16 @@ func TestBackupEndsIfItsReplicaHangs(t *testing.T) {
 		alive      bool   // it still answers other requests
 		want       string // the backup; empty: an error
 	}{
-		{"before the backup begins", "", false, "from b:1"},
-		{"during the backup", "half", false, ""},
-		{"only its connection", "half", true, ""},
+		{"before the backup begins", "", false, backupOf("b:1")},
+		{"during the backup", backupHead, false, ""},
+		{"only its connection", backupHead, true, ""},
 	} {
 		var hung atomic.Bool
 		inMemory(t, func(w http.ResponseWriter, q *http.Request, hang func()) {
 			switch backup := q.URL.Path == "/v1/backup"; {
 			case q.Host == "b:1" && backup:
 				time.Sleep(time.Hour) // a large store is not a hang
-				_, _ = io.WriteString(w, "from b:1")
+				_, _ = io.WriteString(w, backupOf("b:1"))
 			case q.Host == "a:1" && backup:
 				if hung.Store(!c.alive); c.sent != "" {
 					_, _ = io.WriteString(w, c.sent)

@@ -254,6 +254,22 @@ func TestChecksBeforeTheUpgrade(t *testing.T) {
 	}
 }
 
+// With HTTP/1.0, only the announced length tells a complete backup from one whose replica has failed.
+func TestBackupAnnouncesItsLength(t *testing.T) {
+	t.Parallel()
+	url, _ := serve(t, server.Config{ID: 1, Cluster: 1, Dir: t.TempDir(), Founding: []core.Member{{ID: 1}}, Listener: listen(t)})
+	testkit.Ask(t, url, "PUT /v1/kv/k", nil, strings.Repeat("v", 100_000))
+
+	r, err := http.Get(url + "/v1/backup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	if info, err := server.CheckBackup(r.Body); err != nil || r.ContentLength <= int64(info.Bytes) {
+		t.Errorf("the length is %d for %+v: %v", r.ContentLength, info, err)
+	}
+}
+
 func TestWatchPositionsOfOtherHistories(t *testing.T) {
 	t.Parallel()
 	only := core.Member{ID: 1}

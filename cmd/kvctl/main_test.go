@@ -20,6 +20,8 @@ func kvctl(t *testing.T, args ...string) (code int, output string) {
 	return code, out.String()
 }
 
+const fakeBackup = `{"seaworthy_backup":2,"size":5}` + "\nstate"
+
 // fake is a ready replica that reports a status, and has a backup.
 func fake(t *testing.T, status replica) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -29,7 +31,7 @@ func fake(t *testing.T, status replica) string {
 		case "/v1/cluster":
 			_ = json.NewEncoder(w).Encode(map[string][]replica{"replicas": {status}})
 		case "/v1/backup":
-			_, _ = io.WriteString(w, "backup")
+			_, _ = io.WriteString(w, fakeBackup)
 		}
 	}))
 	t.Cleanup(s.Close)
@@ -70,7 +72,7 @@ func TestBackupOverwritesNothing(t *testing.T) {
 	if err := publish(name+".part", name); err == nil {
 		t.Error("a backup replaces a file that has appeared meanwhile")
 	}
-	for file, want := range map[string]string{name: "backup", name + ".part": "precious"} {
+	for file, want := range map[string]string{name: fakeBackup, name + ".part": "precious"} {
 		if got, err := os.ReadFile(file); string(got) != want {
 			t.Errorf("%s has %q (%v)", file, got, err)
 		}

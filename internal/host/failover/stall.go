@@ -75,13 +75,36 @@ func (c *Client) openGuarded(ctx context.Context, at, method, path string) (io.R
 }
 
 // Stream sends an idempotent request whose duration depends on the size of the state, so it has no timeout per
-// attempt. It tries each replica once, after checking that it is ready.
+// attempt. It tries each replica once, after checking that it is ready. The replica need not be fit.
 func (c *Client) Stream(ctx context.Context, method, path string) (io.ReadCloser, error) {
-	var failed []error
+	return c.stream(ctx, readyEvenIfUnfit, method, path)
+}
+
+// StreamFromFit is like Stream, but turns to unfit replicas last. One whose disk hangs still answers the probes.
+func (c *Client) StreamFromFit(ctx context.Context, method, path string) (io.ReadCloser, error) {
+	return c.stream(ctx, "/readyz", method, path)
+}
+
+const readyEvenIfUnfit = "/readyz?exclude=fitness"
+
+// stream begins with the replicas that pass the given check of readiness.
+func (c *Client) stream(ctx context.Context, ready, method, path string) (io.ReadCloser, error) {
+	type candidate struct{ at, ready string }
+	var candidates []candidate
 	for _, at := range c.addressOrder() {
-		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, "/readyz?exclude=fitness", nil); err != nil {
+		candidates = append(candidates, candidate{at, ready})
+	}
+
+	var failed []error
+	for ; len(candidates) > 0; candidates = candidates[1:] {
+		at, ready := candidates[0].at, candidates[0].ready
+		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, ready, nil); err != nil {
 			c.avoid(at)
-			failed = append(failed, err)
+			if _, answered := errors.AsType[*Error](err); answered && ready != readyEvenIfUnfit {
+				candidates = append(candidates, candidate{at, readyEvenIfUnfit})
+			} else {
+				failed = append(failed, err)
+			}
 			continue
 		}
 		body, err := c.openGuarded(ctx, at, method, path)
