@@ -129,8 +129,9 @@ func (l *workload) Damage(ctx context.Context, p *serversim.Process) error {
 }
 
 func (c *corruptible) flipBit() error {
+	// The names of records begin with k. The totals of a leaf may be named after the canary too, but are only a cache.
 	var name, record []byte
-	if err := c.engine.Descend([]byte{0}, []byte{0xfe}, func(key, value []byte) bool {
+	if err := c.engine.Descend([]byte("k"), []byte("l"), func(key, value []byte) bool {
 		if bytes.HasSuffix(key, []byte(canary)) {
 			name, record = bytes.Clone(key), bytes.Clone(value)
 		}
