@@ -125,6 +125,9 @@ func NewBudgets(logBytes uint64) *Budgets {
 		pressedSaves: make(chan struct{}, SnapshotsMax)}
 }
 
+// Saving reports whether a snapshot holds a turn to be saved.
+func (b *Budgets) Saving() bool { return len(b.saves)+len(b.pressedSaves) > 0 }
+
 // Divide makes the shares small enough for that many groups. It must not be called concurrently with itself.
 func (b *Budgets) Divide(groups int) {
 	b.shift.Store(max(b.shift.Load(), int32(bits.Len(uint(max(groups, 1)-1)))))

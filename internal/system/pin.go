@@ -14,12 +14,15 @@ type Pin struct {
 	info fs.FileInfo
 }
 
-// NewPin pins a directory. The caller keeps a file open in it, so that its identity is not reused. The result is zero for
-// a directory that does not exist, or is simulated.
+// NewPin pins a directory. The caller keeps a file open in it, so that its identity is not reused. A directory that does
+// not exist is not pinned. A simulated System may decide by itself, with a method CheckPin.
 func NewPin(path string) Pin { return Pin{path, identify(path)} }
 
 // Check returns an error if the path no longer leads to the directory.
 func (p Pin) Check() error {
+	if simulated, ok := At(p.path).(interface{ CheckPin(string) error }); ok {
+		return simulated.CheckPin(p.path)
+	}
 	if p.info == nil || os.SameFile(p.info, identify(p.path)) {
 		return nil
 	}

@@ -269,6 +269,7 @@ func (h *Host) launch(g *group, c *server.Config, running record) (err error) {
 	r.seat.Budgets, r.seat.Epoch = h.budgets, h.epoch
 	env := hosting.EnvOf(c)
 	env.Seat = &r.seat
+	h.registerBudgets(env.Audit)
 	if !g.unjournaled {
 		env.Journal = h.journal
 	}

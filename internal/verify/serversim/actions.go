@@ -34,6 +34,7 @@ func init() { // steps start other steps, so an initializer would depend on itse
 		plan.FillQuota:         (*step).fillQuota,
 		plan.FlakyDisks:        (*step).flakyDisks,
 		plan.FlakyNetwork:      (*step).flakyNetwork,
+		plan.FlakyStart:        (*step).flakyStart,
 		plan.Freeze:            (*step).freeze,
 		plan.Garble:            (*step).garble,
 		plan.Hold:              (*step).hold,

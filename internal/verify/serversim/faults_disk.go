@@ -57,8 +57,19 @@ func (s *step) diskError() {
 }
 
 func (s *step) flakyDisks() {
-	odds := 3 << s.world.IntN(3)
+	odds := 4 << s.world.IntN(3)
 	s.last(s.world.injector.Begin(hardware.Failure{Err: s.errno(), Extent: hardware.OtherSites, Odds: odds, Rare: true}))
+}
+
+// flakyStart restarts a machine on a disk that fails. Each start gets further than the one before, because the sites that it
+// has passed become unlikely to fail.
+func (s *step) flakyStart() {
+	f := hardware.Failure{Disk: s.node.currentDisk(), Err: s.errno(), Extent: hardware.OtherSites, Odds: 2 << s.world.IntN(2)}
+	defer s.world.injector.Begin(f)()
+
+	s.node.down(s.ending())()
+	Sleep(s.world.Context(), 10*restartDelay)
+	s.last()
 }
 
 func (s *step) errno() syscall.Errno {

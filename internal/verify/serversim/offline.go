@@ -64,7 +64,7 @@ func (n *node) maybeInterrupt() (cancel func()) {
 	case 0:
 		return n.losePowerSoon()
 	case 1, 2:
-		return w.injector.Begin(hardware.Failure{Disk: disk, Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 8})
+		return w.injector.Begin(hardware.Failure{Disk: disk, Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 4})
 	}
 	return func() {}
 }

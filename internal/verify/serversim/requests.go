@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -13,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
 // transient reports whether an error says nothing about the request itself.
@@ -71,9 +73,52 @@ func (s *step) invalidRequests() {
 		})
 	}
 	r.configureWrongly()
-	if !r.hosted() {
-		r.process.checkConfigs()
-		s.cluster.foundWrongly(s.node)
+	if r.hosted() {
+		r.callHostWrongly()
+		return
+	}
+	r.tuneWrongly()
+	r.process.checkConfigs()
+	s.cluster.foundWrongly(s.node)
+}
+
+// callHostWrongly makes each call of the replica's host with an invalid name or address.
+func (r *Replica) callHostWrongly() {
+	w, h := r.world, r.process.host.Load()
+	name := anyOf(w, []string{"", "Upper", "../up", "nul", strings.Repeat("n", 65)})
+	address := anyOf(w, []string{"", strings.Repeat("a", confchange.AddressBytesMax+1)})
+	own, backup := r.process.config.Address, strings.NewReader("")
+	r.Bounded("invalid calls of a host", attemptTimeout, func(ctx context.Context) {
+		_, placementErr := h.Placement(ctx, address)
+		for i, err := range []error{
+			placementErr,
+			h.Create(ctx, name, own),
+			h.Create(ctx, "unused", own, address),
+			h.Remove(ctx, name),
+			h.Stop(ctx, name),
+			h.Resume(ctx, name),
+			h.Move(ctx, name, own, own),
+			h.Move(ctx, "unused", own, address),
+			h.Drain(ctx, own, address),
+			h.Locate(ctx, own, address),
+			h.Restore(ctx, name, backup, own),
+			h.Replace(ctx, "unused", backup, own, address),
+		} {
+			if !errors.Is(err, multiraft.ErrInvalid) && !transient(err) {
+				w.Fail(plan.Refusals, fmt.Sprintf("%v has answered call %d, with the name %q or the address %.20q, with the error %v",
+					r.process, i, name, address, err))
+			}
+		}
+	})
+}
+
+func (r *Replica) tuneWrongly() {
+	before := r.Server.Tuning()
+	wrong := before
+	wrong.SnapshotBytes++
+	wrong.SnapshotInterval = -1
+	if err := r.Server.Tune(wrong); err == nil || r.Server.Tuning() != before {
+		r.world.Fail(plan.Refusals, fmt.Sprintf("%v has answered %+v with %v, and now has %+v", r, wrong, err, r.Server.Tuning()))
 	}
 }
 

@@ -37,6 +37,7 @@ type acknowledger struct {
 func (r *Replica) audit(c *server.Config) (end func()) {
 	r.trail = audit.NewTrail(&observer{Replica: r})
 	hosting.EnvOf(c).Audit = r.trail
+	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 
 	return func() {
 		if err := r.trail.Unanswered(0); err != nil {

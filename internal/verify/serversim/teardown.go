@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-// tearDown waits for all processes to shut down, and reports the goroutines that remain.
+// tearDown waits for all processes to shut down, and reports the goroutines and budgets that remain in use.
 func (w *World) tearDown() {
 	done := make(chan struct{})
 	go func() {
@@ -27,6 +27,13 @@ func (w *World) tearDown() {
 	if stacks := othersInBubble(); len(stacks) > 0 {
 		w.Fail(plan.NoLeak, fmt.Sprintf("%d goroutines remain after all replicas and clients have stopped:\n%s",
 			len(stacks), strings.Join(stacks[:min(len(stacks), 20)], "\n\n")))
+		return
+	}
+
+	for _, r := range w.audited {
+		if leaked := r.trail.Leaked(); len(leaked) > 0 {
+			w.Fail(plan.NoLeak, fmt.Sprintf("%v has stopped, and has not released %s", r, strings.Join(leaked, ", ")))
+		}
 	}
 }
 

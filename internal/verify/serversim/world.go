@@ -53,6 +53,7 @@ type World struct {
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	replied      map[string]core.Index         // the last entry of each history whose reply has left
 	digests      map[statePoint]witnessedDigest
+	audited      []*Replica // every start of a replica
 	idle         idleness
 	rush         chan struct{} // see Rush
 	upgraded     [Slots]bool   // see Process.OldVersion

@@ -85,6 +85,9 @@ func New(c Config) *Mux {
 	return m
 }
 
+// Unread returns the bytes that wait in all streams.
+func (m *Mux) Unread() int64 { return m.unread.Load() }
+
 // Close closes the listener and all streams.
 func (m *Mux) Close() {
 	m.mu.Lock()

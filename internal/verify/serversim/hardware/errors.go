@@ -30,7 +30,7 @@ type Failure struct {
 	Err    syscall.Errno
 	Extent Extent
 	Odds   int
-	// Rare counts each site's calls from the start of the run, and thereby spares those that are familiar.
+	// Rare also counts each site's calls before the failure, at a discount, and thereby spares those that are familiar.
 	Rare bool
 	// Reads makes only reads from the files of a log fail. Otherwise those never do: the log takes such an error for
 	// corruption, which only a replica with healthy peers survives.
@@ -63,6 +63,10 @@ type Injector struct {
 	calls  map[site]int
 	active []*injection
 }
+
+// familiarCalls is how many earlier calls count as one for Failure.Rare. A site that each replica has passed once, when it
+// started, is not familiar yet.
+const familiarCalls = 16
 
 // site holds enough return addresses to reach beyond the wrappers of a file, into the code that handles its errors.
 type site [10]uintptr
@@ -134,7 +138,7 @@ func (in *Injector) choose(d *Disk, path string, e effect) *injection {
 		i.calls[s]++
 		n := int64(i.calls[s])
 		if i.Rare {
-			n = int64(in.calls[s])
+			n += int64(in.calls[s]-i.calls[s]) / familiarCalls
 		}
 		if in.random.Int64N(int64(i.Odds)*n*n) == 0 {
 			i.first = s

@@ -216,6 +216,9 @@ func (p *Process) OpenLog(path string) (dir system.LogDir, err error) {
 // MakeDir implements system.System. Directories exist only through their content.
 func (p *Process) MakeDir(path string) error { return p.do(path, 0, func() error { return nil }) }
 
+// CheckPin decides system.Pin.Check. No mount changes, but the check can fail like any operation.
+func (p *Process) CheckPin(path string) error { return p.do(path, 0, func() error { return nil }) }
+
 // SyncDir implements system.System.
 func (p *Process) SyncDir(path string) error {
 	return p.do(path, opens|syncs, func() error { return nil })

@@ -132,6 +132,12 @@ var (
 		Forms:  []Choice{errno},
 		Target: Everything, Impairs: AllMachines, Throughout: true,
 	})
+	FlakyStart = add(Row{
+		Kind: "flaky-start", Class: Fault, Weight: 4, DenseWeight: 2, GroupWeight: 8,
+		About:   "The process stops, and starts again and again while file operations fail at ever later call sites.",
+		Forms:   []Choice{ending, errno},
+		Impairs: ItsMachine,
+	})
 	ReadError = add(Row{
 		Kind: "read-error", Class: LongProcedure, Weight: 3, NoGroups: ownSteps,
 		About: "Reads of a member's log and snapshots fail.",
@@ -294,8 +300,8 @@ var (
 // An operator's mistakes.
 var (
 	InvalidRequests = add(Row{
-		Kind: "invalid-requests", Class: Procedure, Weight: 5, DenseWeight: 2, GroupWeight: 1,
-		About:  "Changes, transfers, commands and settings are invalid.",
+		Kind: "invalid-requests", Class: Procedure, Weight: 4, DenseWeight: 2, GroupWeight: 2,
+		About:  "Changes, transfers, commands, settings, names and addresses are invalid.",
 		Target: Replica,
 	})
 	OverlappingCalls = add(Row{
