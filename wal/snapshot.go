@@ -61,12 +61,12 @@ func (l *Log) create(s *core.Snapshot, c *codec) (stored, writer, error) {
 	return k, writer{codec: c, file: f, life: l.state.life, number: k.file, block: block}, err
 }
 
-// drop removes an incomplete snapshot file. If that fails, the next recovery removes it.
+// drop removes an incomplete snapshot file. If that fails, Close or the next recovery removes it.
 func (l *Log) drop(w *writer) {
 	if w.file != nil {
 		_ = w.file.Close()
 	}
-	_ = l.dir.Remove(snapshotName(w.number))
+	_ = l.removeUnpublished(w.number)
 	w.codec.gather = w.block
 }
 
@@ -89,7 +89,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 		return failed
 	}
 	if old != nil { // it was never published, so the log does not depend on it
-		if err := l.dir.Remove(snapshotName(old.file)); err != nil {
+		if err := l.removeUnpublished(old.file); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"io/fs"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -83,19 +84,37 @@ func (l *Log) isForeignSnapshot(n uint64) bool {
 	return err == nil
 }
 
-// dropSavedAhead removes a snapshot beyond the end of the log that was saved but not published, as happens when the log
-// waits for disk space. Nothing depends on it, and after a clean shutdown recovery could not explain it.
-func (l *Log) dropSavedAhead() error {
+// removeUnpublished removes snapshot file n, which this process has written and will not publish. If that fails, Close
+// tries again.
+func (l *Log) removeUnpublished(n uint64) error {
+	err := l.dir.Remove(snapshotName(n))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		defer l.guard()()
+		l.leftovers = append(l.leftovers, n)
+	}
+	return err
+}
+
+// dropUnpublished removes the leftovers, and a snapshot beyond the end of the log that was saved but not published, as
+// happens when the log waits for disk space. Nothing depends on them, and after a clean shutdown recovery could not explain
+// them.
+func (l *Log) dropUnpublished() error {
 	release := l.guard()
-	saved := l.saved
+	files := l.leftovers
+	if l.saved != nil && l.saved.Index > l.image.end().Index {
+		files = append(files, l.saved.file)
+	}
 	l.saved = nil
+	l.leftovers = nil
 	release()
 
-	if saved == nil || saved.Index <= l.image.end().Index {
+	if len(files) == 0 {
 		return nil
 	}
-	if err := l.dir.Remove(snapshotName(saved.file)); err != nil {
-		return err
+	for _, n := range files {
+		if err := l.dir.Remove(snapshotName(n)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return l.dir.Sync()
 }

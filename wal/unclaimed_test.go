@@ -98,3 +98,39 @@ func TestOwnUnpublishedSnapshotIsNotSetAside(t *testing.T) {
 		t.Errorf("after a clean shutdown, the verdict is %+v, %v", v, err)
 	}
 }
+
+// unremovable is a directory whose Remove fails while broken is set.
+type unremovable struct {
+	vfs.Dir
+	broken bool
+}
+
+func (d *unremovable) Remove(name string) error {
+	if d.broken {
+		return errors.New("input/output error")
+	}
+	return d.Dir.Remove(name)
+}
+
+func TestOwnSnapshotThatCouldNotBeRemovedIsNotSetAside(t *testing.T) {
+	for _, brokenAtClose := range []bool{false, true} {
+		files := &unremovable{Dir: vfs.NewMem()}
+		log := New(files, testOptions)
+		must(log.Open())
+		ahead := core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 5}, Configuration: testOptions.Founding}
+		must(nil, log.SaveSnapshot(&ahead, strings.NewReader("state")))
+
+		files.broken = true
+		if log.SaveSnapshot(&ahead, strings.NewReader("state")) == nil {
+			t.Fatal("the earlier snapshot was not to be removed")
+		}
+		files.broken = brokenAtClose
+		if err := log.Close(); (err != nil) != brokenAtClose {
+			t.Errorf("Close returns %v, while removals fail: %t", err, brokenAtClose)
+		}
+
+		if v, err := Verify(files.Dir); err != nil || len(v.Unclaimed) > 0 {
+			t.Errorf("the verdict is %+v, %v", v, err)
+		}
+	}
+}

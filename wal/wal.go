@@ -97,6 +97,7 @@ type Log struct {
 	snapshots         []stored // the readable snapshots; the last one is the latest
 	files             uint64   // the number of the last snapshot file
 	saved             *stored  // waits for its publication
+	leftovers         []uint64 // unpublished snapshot files that could not be removed
 	incoming          *incoming
 	released          []uint64 // snapshot files that the next sync removes
 	sending           *source  // the one that ReadSnapshot reads from
@@ -344,7 +345,7 @@ func (l *Log) Close() error {
 		err = l.sync()
 	}
 	if err == nil {
-		err = l.dropSavedAhead()
+		err = l.dropUnpublished()
 	}
 	if err == nil {
 		l.state.phase, l.state.journal = phaseClosed, 0
