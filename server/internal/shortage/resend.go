@@ -22,6 +22,7 @@ type Resends struct {
 }
 
 type stuckPeer struct {
+	boot        core.Boot
 	match, sent core.Index
 	resends     int
 	pause, next time.Duration
@@ -38,8 +39,9 @@ func (r *Resends) NoteResponse(m *core.Message) {
 	if r.unfit == nil || m.Term != r.term {
 		*r = Resends{m.Term, map[core.ReplicaID]*stuckPeer{}}
 	}
-	if p := r.unfit[m.From]; p == nil || a.Match > p.match {
-		r.unfit[m.From] = &stuckPeer{match: a.Match}
+	// A follower that has restarted may have lost entries, and then makes progress below its earlier match.
+	if p := r.unfit[m.From]; p == nil || m.Boot > p.boot || a.Match > p.match {
+		r.unfit[m.From] = &stuckPeer{boot: m.Boot, match: a.Match}
 	}
 }
 
