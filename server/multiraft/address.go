@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 )
 
@@ -28,13 +29,37 @@ func (h *Host) Locate(ctx context.Context, from, to string) error {
 		if err := h.exchangeWith(ctx, peerOf(to)); err != nil {
 			return err
 		}
-		h.updateHost(from, func(host *catalog.Host) { host.MovedTo = peerOf(to) })
+		h.noteMove(from, peerOf(to), false)
 		return h.exchangeWith(ctx, peerOf(to))
 	})
 }
 
+// noteMove records that the host at from has continued at the peer address to.
+func (h *Host) noteMove(from, to string, reused bool) {
+	h.updateHost(from, func(host *catalog.Host) {
+		host.MovedTo = to
+		host.Reused = reused
+	})
+}
+
+// hasOtherMembers reports whether the catalog has a member at an address whose replica this host has never had.
+func (h *Host) hasOtherMembers(address string) bool {
+	for name, i := range h.catalog.Live() {
+		g := h.group(name)
+		other := func(id core.ReplicaID) bool { return g.Cluster != i.Cluster || g.ID != id }
+		if slices.ContainsFunc(membersAt(&i.Committed, address), other) {
+			return true
+		}
+	}
+	return false
+}
+
 // followMove acts on the news that a host has left its address.
 func (h *Host) followMove(host catalog.Host) {
+	if host.Address == h.address && host.IsVacated() {
+		h.updateHost(h.address, func(host *catalog.Host) { host.Reused = true })
+	}
+
 	for _, g := range h.all() {
 		if g.runs() && hasHost(g.hosts(), host.Address) {
 			h.locateMembers(g.run)
@@ -63,6 +88,16 @@ func (h *Host) movedTo(address, to string) bool {
 		}
 	}
 	return false
+}
+
+// whereabouts returns the peer address of the host that was the last to have the given one.
+func (h *Host) whereabouts(address string) string {
+	var seen []string
+	for !slices.Contains(seen, address) && h.catalog.Host(address).IsVacated() {
+		seen = append(seen, address)
+		address = h.catalog.Host(address).MovedTo
+	}
+	return address
 }
 
 // greetTimeout is how long Start waits for the catalogs of the other hosts.
@@ -94,7 +129,7 @@ func (h *Host) greet() error {
 			return err
 		}
 		h.moved.Store(moved.Moved)
-		h.updateHost(before, func(host *catalog.Host) { host.MovedTo = h.address })
+		h.noteMove(before, h.address, h.hasOtherMembers(before))
 	}
 	h.updateHost(h.address, func(*catalog.Host) {}) // the latest hosts are the last to be forgotten
 	return nil

@@ -114,6 +114,8 @@ type description struct {
 	Voters voters `json:"voters,omitzero"`
 	// Hosts is that of the record, unless Committed has members.
 	Hosts []string `json:"hosts,omitempty"`
+	// Grow is that of the record.
+	Grow []string `json:"grow,omitempty"`
 	// The rest is set only while the replica runs.
 	Runs      bool               `json:"runs,omitempty"`
 	Leader    core.ReplicaID     `json:"leader,omitempty"`
@@ -335,7 +337,7 @@ func (h *Host) checkFounders(founders []core.Member) error {
 
 func (g *group) describe() description {
 	d := description{Name: g.name, State: g.State, Cluster: g.Cluster, ID: g.ID, Runs: g.runs(), Origin: g.Origin,
-		Removed: g.removedClusters()}
+		Removed: g.removedClusters(), Grow: g.Grow}
 	if err := g.failure(); err != nil {
 		d.Failed = true
 		d.Cause = fmt.Sprintf("%.1000v", err)

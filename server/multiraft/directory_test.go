@@ -242,3 +242,32 @@ func TestCopyIsRefusedWhileItsOriginalCannotBeRead(t *testing.T) {
 		w.reports(n, "copy", problemRefused)
 	})
 }
+
+func TestCopyFromAnotherHostIsRefused(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		original, other := w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(original, name, 1)
+		w.introduce()
+		original.stop()
+		other.stop()
+
+		dir := "/groups/" + name
+		other.putFile(dir+"/replica.json", original.disk.Files()[dir+"/replica.json"])
+		logs := other.disk.Logs()
+		logs[dir+"/log"] = original.disk.Logs()[dir+"/log"].Clone()
+		other.disk.SetLogs(logs)
+
+		original.start()
+		other.start()
+		w.reports(other, name, problemFailed)
+		w.refused(other.Resume(w.ctx(), name), server.ErrDirectory)
+		w.counts(original, name, 1)
+
+		// The error's advice works.
+		w.must(errors.Join(other.process.RemoveAll(other.dataDir(name)), other.process.RemoveAll(other.recordFile(name))))
+		w.refused(other.Resume(w.ctx(), name), ErrNoReplica)
+		w.must(other.Move(w.ctx(), name, original.address, other.address))
+		w.counts(other, name, 1)
+	})
+}

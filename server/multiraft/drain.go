@@ -23,6 +23,9 @@ const drainingMax = 16
 // Drain returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. A group that
 // cannot move does not hold up the others, and the error names it. During the call, the host refuses new replicas with
 // [ErrInvalid]. Afterwards it receives one only from a call that names it.
+//
+// If nobody answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has taken
+// replicas to a new one. Drain then also waits for any group with a majority on silent hosts, which may have moved there.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
 		return err
@@ -34,7 +37,6 @@ func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 		d.excluded[d.from] = true
 		_, release, _ := h.hold(ctx, reservation{}, []string{d.from}) // it may be dead
 		defer release()
-		h.updateHost(d.from, func(host *catalog.Host) { host.Drained = true })
 	}
 	return h.retry(ctx, d.pass)
 }
@@ -45,6 +47,7 @@ type drain struct {
 	from     string
 	to       []string
 	rebuilds bool
+	marked   bool             // the catalog has the host as drained
 	finished map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
 	excluded map[string]bool  // the hosts that were being drained at some time during the call
 }
@@ -58,6 +61,7 @@ func (d *drain) pass(ctx context.Context) error {
 		return errAlias(d.from, source.Address)
 	}
 	found := h.placements(replies)
+	d.mark(source, found)
 	if len(found) == 0 && source.err != nil {
 		return fmt.Errorf("%s does not answer, and no other host knows any group; call Drain on a host that does", d.from)
 	}
@@ -76,6 +80,18 @@ func (d *drain) pass(ctx context.Context) error {
 		return fmt.Errorf("still draining: %v", cmp.Or(summarize(errs), errors.New("the last groups have just moved")))
 	}
 	return cmp.Or(ctx.Err(), summarize(errs), d.checkEmpty(source, replies))
+}
+
+// mark notes in the catalog that the host is drained, once there is a sign of it. A mistyped address must stay unknown.
+func (d *drain) mark(source reply, found map[string]*placement) {
+	if d.marked || d.rebuilds {
+		return
+	}
+	listed := slices.ContainsFunc(slices.Collect(maps.Values(found)), func(p *placement) bool { return hasHost(p.hosts, d.from) })
+	if source.err == nil || listed || d.host.catalog.Knows(d.from) {
+		d.host.updateHost(d.from, func(host *catalog.Host) { host.Drained = true })
+		d.marked = true
+	}
 }
 
 // unreachable returns an error for each group that the catalog places on the host, and that a survey has not found.
@@ -111,6 +127,8 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, replie
 			if errs[name] == nil {
 				names = append(names, name)
 			}
+		case hasHost(p.awaited, d.from) && !d.rebuilds:
+			errs[name] = errors.New("its restore has yet to add a voter on the host")
 		case !p.membersKnown && replyOf(replies, d.from).err != nil:
 			errs[name] = fmt.Errorf("its members are unknown, because none of its replicas on %q runs; Resume one", p.holders)
 		}
@@ -205,14 +223,55 @@ func (d *drain) checkEmpty(source reply, replies []reply) error {
 	}
 
 	switch {
-	case source.err != nil || d.rebuilds:
-		// Silent hosts may share groups with it that the others have not heard of.
-		others := slices.DeleteFunc(d.host.catalog.Holders(), func(host string) bool { return host == d.from })
-		return checkAnswered(union(others, answered(replies)), replies)
+	case source.err != nil:
+		return cmp.Or(d.checkOthers(replies), d.checkAddress(replies), d.checkQuorums(replies))
+	case d.rebuilds:
+		return d.checkOthers(replies)
 	case len(source.Groups) > 0:
 		return fmt.Errorf("%s still holds a replica of group %q; its Status tells why", d.from, source.Groups[0].Name)
 	case source.Expects:
 		return fmt.Errorf("%s has agreed to take a replica just before the drain", d.from)
+	}
+	return nil
+}
+
+// checkOthers returns an error unless most other hosts have answered. Silent ones may share groups with the host that the rest
+// have not heard of.
+func (d *drain) checkOthers(replies []reply) error {
+	others := slices.DeleteFunc(d.host.catalog.Holders(), func(host string) bool { return host == d.from })
+	return checkAnswered(union(others, answered(replies)), replies)
+}
+
+// checkAddress returns an error if a silent address has no members only because it is not the host's.
+func (d *drain) checkAddress(replies []reply) error {
+	h := d.host
+	if !h.catalog.Knows(d.from) {
+		return fmt.Errorf("%w: %s does not answer, and no host is known to have had that address; check its spelling",
+			ErrInvalid, d.from)
+	}
+
+	now := h.whereabouts(d.from)
+	if now != d.from && (len(replyOf(replies, now).Groups) > 0 || slices.Contains(h.catalog.Holders(), now)) {
+		return fmt.Errorf("%w: the host at %s has moved to %s, and has replicas; give that address", ErrInvalid, d.from, now)
+	}
+	return nil
+}
+
+// checkQuorums returns an error if silent hosts may have changed a group's membership unnoticed.
+func (d *drain) checkQuorums(replies []reply) error {
+	live := d.host.catalog.Live()
+	for _, name := range slices.Sorted(maps.Keys(live)) {
+		c := live[name].Committed
+		var silent []string
+		for _, id := range c.Voters {
+			if p := replyOf(replies, c.Member(id).Address); p.err != nil {
+				silent = append(silent, p.host)
+			}
+		}
+		if 2*len(silent) > len(c.Voters) {
+			return fmt.Errorf("cannot tell whether group %q has moved to %s, because its voters on %q do not answer; start "+
+				"them, or restore or remove the group", name, d.from, silent)
+		}
 	}
 	return nil
 }

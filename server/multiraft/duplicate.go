@@ -62,6 +62,26 @@ func (h *Host) checkFormerAddress(ctx context.Context) {
 	}
 }
 
+// checkOriginal refuses a replica whose directory was copied from another host, if it runs there.
+func (h *Host) checkOriginal(g *group) error {
+	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
+	at := peerOf(known.Committed.Member(g.ID).Address)
+	if at == "" || at == h.address || h.whereabouts(at) == h.address || h.isObsolete(g) {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(h.context, greetTimeout)
+	defer cancel()
+	a, _ := h.call(ctx, at, &request{Kind: requestList, Groups: []string{g.name}}) // it may be dead
+	for _, d := range a.Groups {
+		if d.Runs && d.Cluster == g.Cluster && d.ID == g.ID {
+			return refusef("%s is a copy of the replica that runs at %s. Delete it and %s, call Resume, and use Move instead",
+				h.dataDir(g.name), at, h.recordFile(g.name))
+		}
+	}
+	return nil
+}
+
 // yieldTo fails all replicas of this host, and keeps others from starting.
 func (h *Host) yieldTo(original *answer) {
 	err := refusef("%s and the directory of the host at %s are copies of each other, and only one may run. Start a new "+

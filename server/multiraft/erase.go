@@ -259,7 +259,7 @@ func (h *Host) listTrash() []trash.Item {
 // needsOperator reports whether a replica that is set aside may hold writes that nobody has decided to give up.
 func (h *Host) needsOperator(item trash.Item) bool {
 	known, _ := h.catalog.Group(item.Group).Find(item.Cluster)
-	return item.Forked || item.Fenced && known.Fate != catalog.Ended
+	return item.Forked || item.Fenced && !known.HasEnded()
 }
 
 // alarms returns the replicas that are set aside and need an operator.

@@ -131,3 +131,26 @@ func TestNewHostsDoNotStandInForOldVoters(t *testing.T) {
 		})
 	}
 }
+
+func TestAbandonedVotersDoNotEndARescuedGroup(t *testing.T) {
+	for _, call := range []string{"Replace", "Remove"} {
+		t.Run(call, func(t *testing.T) {
+			simulate(t, 3, func(w *world) {
+				a, b := w.nodes[0], w.nodes[1]
+				name := w.create(1, 0, 1, 2)[0]
+				backup := w.backup(a, name)
+				heal := w.isolate(a)
+				w.rescue(a, name)
+
+				if call == "Remove" {
+					w.must(b.Remove(w.ctx(), name))
+				}
+				w.must(b.Replace(w.ctx(), name, bytes.NewReader(backup), w.addresses(1, 2)...))
+				w.add(a, name)
+
+				heal()
+				w.keepsFenced(name, 2, a)
+			})
+		})
+	}
+}

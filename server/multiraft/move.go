@@ -118,7 +118,13 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool
 		// It would also find out by itself, but later.
 		tell, cancel := context.WithTimeout(ctx, surveyTimeout)
 		defer cancel()
-		_, _ = h.call(tell, from, &request{Kind: requestRetire, Group: r.name, Cluster: r.Cluster(), Committed: *c})
+		a, _ := h.call(tell, from, &request{Kind: requestRetire, Group: r.name, Cluster: r.Cluster(), Committed: *c})
+		for _, d := range a.Groups {
+			if d.hasReplica() && d.Cluster == r.Cluster() && c.Has(d.ID) {
+				return fmt.Errorf("group %q lists the replica at %s under the address %q; give that", r.name, peerOf(from),
+					c.Member(d.ID).Address)
+			}
+		}
 		return nil
 	case !rebuilds && len(targets) > 0 && len(sources) == 1 && c.Promotes(sources[0]) && isPlanned(c, targets[0]):
 		return change(core.Operation{Kind: confchange.Remove, ID: sources[0]}) // it undoes a move

@@ -18,6 +18,7 @@ type placement struct {
 	hosts     []string           // the addresses of its members, as far as they are known
 	holders   []string           // the hosts that have a replica
 	runners   []string           // those whose replicas run and know a leader, the leader's first
+	awaited   []string           // the hosts of a restore whose voters the membership does not plan yet
 
 	located      map[core.ReplicaID]bool // the replicas that were found at their addresses in committed
 	membersKnown bool
@@ -76,6 +77,9 @@ func (p *placement) add(r *reply, d *description) {
 	p.holders = append(p.holders, r.Address)
 	if peerOf(p.committed.Member(d.ID).Address) == r.host {
 		p.located[d.ID] = true
+	}
+	if p.committed.HighestID() <= 1 {
+		p.awaited = union(p.awaited, d.Grow)
 	}
 	if d.Leader == d.ID {
 		p.runners = slices.Insert(p.runners, 0, r.host)

@@ -53,8 +53,8 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		}
 
 		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
-		if ended && h.catalog.Group(name).Judge(cluster, catalog.Origin{}) == catalog.Remove {
-			h.note(name, catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended})
+		if ended != nil && h.catalog.Group(name).Judge(cluster, catalog.Origin{}) == catalog.Remove {
+			h.note(name, *ended)
 		}
 		each(answered(survey), surveyMax, func(host string) { _, _ = h.ask(ctx, host, []string{name}) }) // or they hear of it later
 		return nil
@@ -106,22 +106,32 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (core.Cluste
 }
 
 // removeReplicas sends the removal of an incarnation to its hosts, given a survey. It returns nil if the group has no quorum
-// left at its members' addresses. ended is set if the hosts that have had its replicas prove that: an empty host may have
-// lost a replica, but it may also have taken the address of a host that still serves.
-func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.ClusterID, survey []reply) (ended bool, _ error) {
+// left at its members' addresses. ended is the fact for the catalog, if the hosts that have had its replicas prove it: an empty
+// host may have lost a replica, but it may also have taken the address of a host that still serves.
+func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.ClusterID,
+	survey []reply) (ended *catalog.Incarnation, _ error) {
+	before, _ := h.catalog.Group(name).Find(cluster)
+	ended = &catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended}
+	if before.Fate != catalog.Ended { // otherwise the catalog has dropped the voters, and this call proves nothing new
+		ended.EndedAfter = before.Rescued
+	}
+
 	// This host's record makes the removal durable, and lets a later call find the members that remain.
 	r := h.removal(name, cluster, survey)
-	if err := h.remove(ctx, r); err != nil || len(r.Hosts) == 0 {
-		return err == nil, err
+	if err := h.remove(ctx, r); err != nil {
+		return nil, err
+	}
+	if len(r.Hosts) == 0 {
+		return ended, nil
 	}
 
 	r.Facts = h.factsOf(name)
 	replies := h.callAll(ctx, r.Hosts, func(int) *request { return r })
-	if known, _ := h.catalog.Group(name).Find(cluster); known.Fate == catalog.Ended {
-		return true, nil
+	if known, _ := h.catalog.Group(name).Find(cluster); known.HasEnded() {
+		return &known, nil
 	}
 	if err := checkRemoved(r, replies); err != nil {
-		return false, err
+		return nil, err
 	}
 
 	member := func(d description) bool { return d.Cluster == cluster && d.ID != 0 }
@@ -131,7 +141,10 @@ func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.Clu
 			replies[i].err = ErrNoReplica
 		}
 	}
-	return checkRemoved(r, replies) == nil, nil
+	if checkRemoved(r, replies) != nil {
+		return nil, nil
+	}
+	return ended, nil
 }
 
 // removal returns the request that removes an incarnation, given a survey. Its Hosts are those that it must be sent to.

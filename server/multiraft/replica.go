@@ -233,6 +233,9 @@ func (h *Host) start(g *group) error {
 	if _, err := datadir.ReadIdentity(h.dataDir(g.name)); errors.Is(err, fs.ErrNotExist) && !isNew {
 		return h.fail(g, refusef("%s is gone, and with it the replica's votes. Put it back", h.dataDir(g.name)))
 	}
+	if err := h.checkOriginal(g); err != nil {
+		return h.fail(g, err)
+	}
 	c, err := h.configure(g, false)
 	if err != nil {
 		return h.fail(g, err)

@@ -84,8 +84,8 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 
 	if r.previous != 0 {
 		round, cancel := context.WithTimeout(ctx, surveyTimeout+closeMax)
-		if ended, _ := h.removeReplicas(round, r.name, r.previous, r.survey); ended { // or the old replicas stay fenced
-			h.note(r.name, catalog.Incarnation{Cluster: r.previous, Fate: catalog.Ended})
+		if ended, _ := h.removeReplicas(round, r.name, r.previous, r.survey); ended != nil { // or the old replicas stay fenced
+			h.note(r.name, *ended)
 		}
 		cancel()
 	}

@@ -22,11 +22,21 @@ type Host struct {
 	Drained bool `json:"drained,omitempty"`
 	// MovedTo is the peer address at which the host has continued.
 	MovedTo string `json:"moved_to,omitempty"`
+	// Reused is set if the address stands for another host too: one that has run there since, or has left members there.
+	Reused bool `json:"reused,omitempty"`
 }
 
+// IsVacated reports whether the last host at the address has moved away.
+func (h Host) IsVacated() bool { return h.MovedTo != "" && !h.Reused }
+
 func (h Host) supersedes(old Host) bool {
-	order := cmp.Or(cmp.Compare(h.Version, old.Version), cmp.Compare(h.MovedTo, old.MovedTo))
-	return order > 0 || order == 0 && h.Drained && !old.Drained
+	if order := cmp.Or(cmp.Compare(h.Version, old.Version), cmp.Compare(h.MovedTo, old.MovedTo)); order != 0 {
+		return order > 0
+	}
+	if h.Drained != old.Drained {
+		return h.Drained
+	}
+	return h.Reused && !old.Reused
 }
 
 // Facts is a part of a catalog.
@@ -146,6 +156,14 @@ func (c *Catalog) Host(address string) Host {
 	h := c.hosts[address].fact
 	h.Address = address
 	return h
+}
+
+// Knows reports whether a peer address has an entry, or is that of a member.
+func (c *Catalog) Knows(address string) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	_, known := c.hosts[address]
+	return known || c.members[address] > 0
 }
 
 // Holders returns the sorted peer addresses of the members of all current incarnations.

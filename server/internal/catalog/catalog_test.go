@@ -28,7 +28,7 @@ func TestCopiesConvergeInAnyOrder(t *testing.T) {
 			index := core.Index(r.IntN(4))
 			f := fact("g", Incarnation{Cluster: core.ClusterID(n), Origin: Origin{Restored: n%3 != 0, Began: int64(n)},
 				Fate: Fate(r.IntN(5) % 3), Started: r.Uint64N(8), Committed: members(index, fmt.Sprint("host", index))})
-			f.Hosts = []Host{{Address: "h", Version: r.Int64N(3), Drained: r.IntN(2) == 0}}
+			f.Hosts = []Host{{Address: "h", Version: r.Int64N(3), Drained: r.IntN(2) == 0, Reused: r.IntN(2) == 0}}
 			facts = append(facts, f)
 		}
 

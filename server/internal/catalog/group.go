@@ -25,7 +25,13 @@ type Incarnation struct {
 	Committed core.Configuration `json:"committed,omitzero"`
 	// Rescued is the index at which the latest recovery from the loss of quorum has continued the log, or zero.
 	Rescued core.Index `json:"rescued,omitempty"`
+	// EndedAfter is Rescued, as the call that has set Fate to Ended knew it.
+	EndedAfter core.Index `json:"ended_after,omitempty"`
 }
+
+// HasEnded reports whether the incarnation is known to have had no quorum left. The voters that a recovery has abandoned
+// prove nothing about the rescued ones.
+func (i Incarnation) HasEnded() bool { return i.Fate == Ended && i.EndedAfter >= i.Rescued }
 
 // Origin is how an incarnation began. v0.3.0 records only Adopted.
 type Origin struct {
@@ -46,7 +52,8 @@ const (
 	Live Fate = iota
 	// Ending means that it was removed or replaced, and may still have a quorum.
 	Ending
-	// Ended means that it had no quorum left when the call that removed or replaced it returned.
+	// Ended means that it had no quorum left when the call that removed or replaced it returned; but see
+	// Incarnation.HasEnded.
 	Ended
 )
 
@@ -101,7 +108,7 @@ func (g Group) IsRemoved() bool {
 func (g Group) Judge(cluster core.ClusterID, origin Origin) Verdict {
 	i, _ := g.Find(cluster)
 	i.Origin = i.Origin.merge(origin)
-	if i.Fate == Ended {
+	if i.HasEnded() {
 		return Remove
 	}
 
@@ -109,12 +116,12 @@ func (g Group) Judge(cluster core.ClusterID, origin Origin) Verdict {
 		if other.Cluster == cluster {
 			continue
 		}
-		if other.succeeds(i.Origin) || other.Fate == Live && (i.Fate == Ending || outranks(other, i)) {
+		if other.succeeds(i.Origin) || other.Fate == Live && (i.Fate != Live || outranks(other, i)) {
 			return Fence
 		}
 	}
 
-	if i.Fate == Ending {
+	if i.Fate != Live {
 		return Remove
 	}
 	return Serve
@@ -184,13 +191,14 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 	i.Started |= other.Started
 	i.Elected = i.Elected || other.Elected
 	i.Rescued = max(i.Rescued, other.Rescued)
+	i.EndedAfter = max(i.EndedAfter, other.EndedAfter)
 	if len(other.Committed.Voters) > 0 && (len(i.Committed.Voters) == 0 || other.Committed.Index > i.Committed.Index) {
 		i.Committed = other.Committed
 	}
 
 	if i.Fate == Ended { // a tombstone keeps only its place in the order, and what fences the other side of a rescue
 		i.Founders = nil
-		return Incarnation{Cluster: i.Cluster, Origin: i.Origin, Fate: Ended, Rescued: i.Rescued}
+		return Incarnation{Cluster: i.Cluster, Origin: i.Origin, Fate: Ended, Rescued: i.Rescued, EndedAfter: i.EndedAfter}
 	}
 	return i
 }

@@ -1,0 +1,110 @@
+package multiraft
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// relocate restarts the node at another address.
+func (n *node) relocate(address string) {
+	n.stop()
+	n.address = address
+	n.start()
+	time.Sleep(5 * time.Second)
+}
+
+func TestDrainNoticesThatItsHostHasMoved(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		a, c, d, e := w.nodes[0], w.nodes[2], w.nodes[3], w.nodes[4]
+		name := w.create(1, 0, 1, 2)[0]
+		w.introduce()
+		d.stop()
+		former := c.address
+		drained := make(chan error, 1)
+		go func() { drained <- a.Drain(w.ctx(), former, d.address) }()
+		time.Sleep(2 * time.Second)
+
+		c.relocate("second:1")
+		w.mentions(<-drained, "has moved to second:1")
+		c.relocate("third:1")
+		w.mentions(a.Drain(w.ctx(), former), "has moved to third:1")
+
+		// The address now stands for the host that has taken it.
+		e.relocate(former)
+		e.stop()
+		w.must(a.Drain(w.ctx(), former))
+
+		d.start()
+		w.must(a.Drain(w.ctx(), c.address, d.address))
+		w.placed(name, 0, 1, 3)
+		w.must(a.Drain(w.ctx(), "second:1"))
+	})
+}
+
+func TestDrainRefusesAnUnknownAddress(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		w.create(1, 0)
+		w.introduce()
+		b.stop()
+		for range 2 {
+			w.refused(a.Drain(w.ctx(), "mistyped:1"), ErrInvalid)
+			w.refused(a.Drain(w.ctx(), "mistyped:1", "mistyped:1"), ErrInvalid)
+			w.must(a.Drain(w.ctx(), b.address))
+		}
+	})
+}
+
+func TestDrainWaitsForAQuorumBehindAPartition(t *testing.T) {
+	simulate(t, 7, func(w *world) {
+		a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.create(1, 4, 5, 6)
+		w.introduce()
+		heal := w.split(a, b, d)
+		w.must(a.Move(w.ctx(), name, c.address, d.address))
+		w.mentions(c.Drain(w.within(20*time.Second), d.address), "cannot tell whether group")
+
+		heal()
+		w.must(c.Drain(w.ctx(), d.address, c.address))
+		w.placed(name, 0, 1, 2)
+	})
+}
+
+func TestDrainWaitsForTheVotersOfARestore(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		backup := w.backup(c, w.create(1, 2)[0])
+		w.introduce()
+		ctx, cancel := context.WithCancel(w.ctx())
+		defer cancel()
+		w.configure = func(*node, string, *server.Config) error {
+			cancel()
+			return nil
+		}
+
+		w.refused(a.Restore(ctx, "g", bytes.NewReader(backup), a.address, b.address), context.Canceled)
+		w.await("it has started", func() bool { return slices.Contains(a.Groups(), "g") })
+		b.stop()
+		a.crash()
+		a.start()
+		w.must(a.Drain(w.ctx(), b.address, c.address))
+		w.reports(a, "g", "")
+		w.placed("g", 0, 2)
+	})
+}
+
+func TestMoveNoticesAReplicaUnderAnEarlierAddress(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.must(c.Stop(w.ctx(), name))
+		c.relocate("new:1")
+		w.mentions(a.Move(w.within(5*time.Second), name, c.address, a.address), "under the address")
+	})
+}
