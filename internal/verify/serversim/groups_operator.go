@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
@@ -143,6 +144,13 @@ func (s *step) drain() {
 		at = without(at, s.node)
 		o.Logf("%v loses power", s.node)
 		defer s.node.down(powerOff)()
+	case s.is("dead"): // its groups have no quorum without it
+		s.drainInVain(o, o.pick(without(at, s.node)), s.node.down(powerOff))
+	case s.is("full"):
+		for _, g := range o.groupsAt(s.node) { // a leader with a full disk cannot admit its successor
+			groupSet{o.fleet, g}.replicaAt(s.node).attempt(func(r *Replica, ctx context.Context) error { return r.Server.Resign(ctx) })
+		}
+		s.drainInVain(o, s.node, s.node.currentDisk().Begin(hardware.FullCopyOnWrite))
 	case s.is("two-at-once") && len(o.nodes) >= o.Plan.Replicas+2:
 		drained = append(drained, o.pick(without(o.nodes, s.node)))
 	}
@@ -174,6 +182,15 @@ func (s *step) drain() {
 			o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after the drain of %v", g, was, got, drained))
 		}
 	}
+}
+
+// drainInVain calls Drain once while the step's host cannot give up its replicas, and then calls heal.
+func (s *step) drainInVain(o *operation, at *node, heal func()) {
+	defer o.impair(s.node.slot)()
+	defer heal()
+	_ = o.callAt(at, fmt.Sprintf("Drain(%v)", s.node), 8*time.Second, func(ctx context.Context, h *host) error {
+		return o.drain(ctx, h, s.node.address(), addresses(without(o.nodes, s.node))...)
+	})
 }
 
 // stopGroup stops a replica for a while. In some forms its host restarts meanwhile, or is cut off and removes the group.

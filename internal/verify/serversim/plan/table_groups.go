@@ -15,7 +15,7 @@ var (
 		Target: Group,
 	})
 	MoveGroup = add(Row{
-		Kind: "move-group", Class: Procedure, GroupWeight: 9,
+		Kind: "move-group", Class: Procedure, GroupWeight: 6,
 		About:  "A replica moves to another host.",
 		Forms:  []Choice{{{"from-live", 7}, {"from-dead", 3}, {"canceled", 2}}},
 		Target: Group,
@@ -33,9 +33,9 @@ var (
 		Target: Group,
 	})
 	Drain = add(Row{
-		Kind: "drain", Class: Procedure, GroupWeight: 3,
-		About: "All replicas leave a host.",
-		Forms: []Choice{{{"live", 1}, {"dead", 2}, {"without-targets", 1}, {"two-at-once", 2}}},
+		Kind: "drain", Class: Procedure, GroupWeight: 7,
+		About: "All replicas leave a host, which may be dead, or have a full disk at first.",
+		Forms: []Choice{{{"live", 1}, {"dead", 2}, {"full", 2}, {"without-targets", 1}, {"two-at-once", 2}}},
 	})
 	LoseDisk = add(Row{
 		Kind: "lose-disk", Class: Procedure, GroupWeight: 3,
@@ -43,13 +43,13 @@ var (
 		Forms: []Choice{oneOf("by-move", "by-drain")},
 	})
 	LoseHosts = add(Row{
-		Kind: "lose-hosts", Class: Procedure, GroupWeight: 5,
+		Kind: "lose-hosts", Class: Procedure, GroupWeight: 7,
 		About:  "Any number of hosts are lost, and return. Groups without a quorum are restored or rescued meanwhile.",
-		Forms:  []Choice{oneOf("wiped", "down", "cut-off"), oneOf("replaced", "removed-first", "rescued")},
+		Forms:  []Choice{oneOf("wiped", "down", "cut-off"), {{"replaced", 1}, {"removed-first", 2}, {"rescued", 1}}},
 		Target: Everything,
 	})
 	DegradeHost = add(Row{
-		Kind: "degrade-host", Class: Procedure, GroupWeight: 3,
+		Kind: "degrade-host", Class: Procedure, GroupWeight: 6,
 		About: "A host's disk hangs or is rolled back, which must be reported.",
 		Forms: []Choice{{{"hung", 1}, {"rolled-back", 2}}},
 	})
