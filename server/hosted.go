@@ -39,5 +39,7 @@ func (s *Server) reportRefusal(theirs *transport.Hello) {
 		s.seat.Retired.Store(true)
 	case theirs.Reason == transport.RefusedCluster:
 		s.seat.Doubted.Store(true)
+	case theirs.Reason == transport.RefusedProcess:
+		s.seat.Outdated.Store(true)
 	}
 }

@@ -25,6 +25,8 @@ type Seat struct {
 	// Retired is set once a peer has refused the replica as a former member. Doubted is set when a peer's host has removed
 	// the group, or has another one of that name. The host verifies both before it gives the replica up.
 	Retired, Doubted atomic.Bool
+	// Outdated is set once a peer has refused the replica because it has met a later start of the same data directory.
+	Outdated atomic.Bool
 
 	pressed atomic.Bool // see NoteLogPressure
 	tie     tie

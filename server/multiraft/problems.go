@@ -54,7 +54,7 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 	switch {
 	case err != nil:
 		return problemStalled, "the replica does not report: " + err.Error()
-	case st.Lost:
+	case g.run.isRolledBack(&st):
 		return problemFailed, fmt.Sprintf("%v; %s", errRolledBack, rebuildAdvice)
 	case st.Divergence.Alarm:
 		return problemDiverged, fmt.Sprintf("the replicas' states differ at entry %d", st.Divergence.Index)
@@ -152,6 +152,10 @@ func (h *Host) lacksReplica(name string, i *catalog.Incarnation) bool {
 
 var errRolledBack = errors.New("the replica has lost data that it had acknowledged, as after a rollback of its disk")
 
+// isRolledBack reports whether a peer has proved that the replica runs on an old copy of its files. The leader notices missing
+// entries, and any peer a missing start, after which it refuses all connections.
+func (r *run) isRolledBack(st *server.Status) bool { return st.Lost || r.seat.Outdated.Load() }
+
 // sample is a replica's commit index at one examination.
 type sample struct {
 	term   core.Term
@@ -164,7 +168,7 @@ func (r *run) examine(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	if st.Lost {
+	if r.isRolledBack(&st) {
 		r.abort(errRolledBack)
 	}
 
@@ -191,7 +195,7 @@ func (r *run) probe(ctx context.Context) error {
 
 	st, err := r.Status(ctx)
 	switch {
-	case st.Lost:
+	case r.isRolledBack(&st):
 		r.abort(errRolledBack)
 		return nil
 	case err != nil || read != nil:

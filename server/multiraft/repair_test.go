@@ -41,6 +41,25 @@ func TestRolledBackHostIsReportedAndRebuilt(t *testing.T) {
 	}
 }
 
+func TestHostThatIsRolledBackPastARestartIsRebuilt(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.lead(a, name)
+		rollBack := c.image(c)
+		c.stop()
+		c.start()
+		w.counts(c, name, 1)
+		c.stop()
+		rollBack()
+
+		c.start()
+		w.reports(c, name, problemFailed)
+		w.must(a.Drain(w.ctx(), c.address, c.address))
+		w.counts(c, name, 1)
+	})
+}
+
 func TestRebuildIsCanceledIfTheReplicaRecovers(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		a, c := w.nodes[0], w.nodes[2]

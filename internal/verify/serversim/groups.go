@@ -314,7 +314,7 @@ func (f *fleet) rolledBack(h *host) (lost []*sequence) {
 		if m == nil || m.env.Seat.Retired.Load() || m.env.Seat.Replica.View().Committed.Retired(m.r.config.ID) {
 			continue
 		}
-		if st, err := m.r.peek(); err == nil && st.Lost {
+		if st, err := m.r.peek(); err == nil && st.Lost || m.env.Seat.Outdated.Load() {
 			lost = append(lost, m)
 		}
 	}
