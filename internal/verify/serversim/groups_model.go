@@ -281,10 +281,10 @@ func (m *sequence) checkRemoval() {
 		return
 	}
 
-	// Of two restores that know nothing of each other, the clocks may prefer the first.
-	state := f.read(g)
-	outranked := g.parent != nil || g.number > 1 && f.Plan.Has(plan.ClockJump)
-	if _, err := h.Group(g.name.text); errors.Is(err, multiraft.ErrRemoved) && !state.removing && !state.challenged && !outranked {
+	// A restore ends a group only after it has begun its own. Of two that know nothing of each other, clocks may prefer either.
+	mayEnd := g.parent != nil || g.number > 1 && f.Plan.Has(plan.ClockJump)
+	f.locked(func() { mayEnd = mayEnd || g.removing || g.number < len(g.name.incarnations)-1 })
+	if _, err := h.Group(g.name.text); errors.Is(err, multiraft.ErrRemoved) && !mayEnd {
 		f.Fail(plan.NoLoss, fmt.Sprintf("%v is removed, although nobody has removed or replaced that group", m.r))
 	}
 }
