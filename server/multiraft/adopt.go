@@ -94,7 +94,8 @@ func (h *Host) originalOf(name, dir string) (string, error) {
 
 	// Unrelated servers may have the same cluster ID and replica ID, so only the logs can tell.
 	for _, other := range h.all() {
-		if other.name == name || !other.hasReplica() || other.Cluster != i.Cluster || other.ID != i.ID {
+		mayMatch := other.Cluster == i.Cluster && other.ID == i.ID || other.Cluster == 0 // its files could not be read
+		if other.name == name || !other.hasReplica() || !mayMatch {
 			continue
 		}
 		ours, err := logID(dir)
@@ -106,7 +107,7 @@ func (h *Host) originalOf(name, dir string) (string, error) {
 		if other.run != nil {
 			theirs = other.run.seat.Replica.LogID()
 		} else if theirs, err = logID(h.dataDir(other.name)); err != nil {
-			return "", err
+			return "", fmt.Errorf("cannot tell whether %s is a copy of the replica of group %q: %w", dir, other.name, err)
 		}
 		if ours == theirs && ours != (wal.Life{}) {
 			return other.name, nil

@@ -54,6 +54,21 @@ func TestCopiedDirectoryIsRefused(t *testing.T) {
 	}
 }
 
+func TestCopyIsRefusedWhileItsOriginalIsUnreadable(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(1, 0)[0]
+		n.stop()
+		n.copyGroup(name, "copy")
+		n.putFile("/groups/"+name+".json", []byte("{"))
+		n.putFile("/groups/"+name+"/replica.json", []byte("{"))
+
+		n.start()
+		w.mentions(n.Resume(w.ctx(), "copy"), "cannot tell whether")
+		w.reports(n, "copy", problemRefused)
+	})
+}
+
 func TestCopyFromAnEarlierReleaseLosesNoWrites(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
