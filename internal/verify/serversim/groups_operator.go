@@ -148,7 +148,8 @@ func (s *step) drain() {
 		s.drainInVain(o, o.pick(without(at, s.node)), s.node.down(powerOff))
 	case s.is("full"):
 		for _, g := range o.groupsAt(s.node) { // a leader with a full disk cannot admit its successor
-			groupSet{o.fleet, g}.replicaAt(s.node).attempt(func(r *Replica, ctx context.Context) error { return r.Server.Resign(ctx) })
+			r := groupSet{o.fleet, g}.replicaAt(s.node)
+			r.attempt(func(r *Replica, ctx context.Context) error { return r.Server.Transfer(ctx, 0) })
 		}
 		s.drainInVain(o, s.node, s.node.currentDisk().Begin(hardware.FullCopyOnWrite))
 	case s.is("two-at-once") && len(o.nodes) >= o.Plan.Replicas+2:
