@@ -146,10 +146,14 @@ func (s *Server) noteOwnAddress(members *core.Configuration) (moved bool, err er
 			return false, nil
 		}
 	}
+	return true, s.announceMove()
+}
 
-	s.addresses.announced[s.config.ID] = peerAddress(own)
+// announceMove has the introductions carry this replica's address, until the membership has it.
+func (s *Server) announceMove() error {
+	s.addresses.announced[s.config.ID] = peerAddress(s.config.Address)
 	// The move may be committed just before a crash. If the replica then returns to its old address, that is a move too.
-	return true, s.dir.Update(func(i *datadir.Identity) { i.Address = addressUnsettled })
+	return s.dir.Update(func(i *datadir.Identity) { i.Address = addressUnsettled })
 }
 
 // addressUnsettled is Identity.Address during a move. It equals no Config.Address that a replica can move to.

@@ -67,7 +67,11 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	founders := s.storage.Founding()
 	s.founders = intro.Founders(&founders)
 	if isNew {
-		// This marks the directory as used. If the log is missing later, the replica has lost its votes.
+		// Either update marks the directory as used. If the log is missing later, the replica has lost its votes.
+		if s.seat != nil && s.seat.Moved {
+			s.moving.Store(true)
+			return r, s.announceMove()
+		}
 		return r, s.dir.Update(func(i *datadir.Identity) { i.Address = c.Address })
 	}
 	members := r.Core().Configuration()

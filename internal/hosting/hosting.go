@@ -20,6 +20,8 @@ type Seat struct {
 	Budgets *Budgets
 	// Epoch is the host's start. Timers that are aligned to it fire together, and their messages share packets.
 	Epoch time.Time
+	// Moved is set if the replica was made a member at an earlier address of its host. Only its first start needs that.
+	Moved bool
 	// Replica is set by server.Start.
 	Replica Replica
 	// Retired is set once a peer has refused the replica as a former member. Doubted is set when a peer's host has removed

@@ -100,6 +100,11 @@ func (h *Host) whereabouts(address string) string {
 	return address
 }
 
+// hasMovedFrom reports whether hosts lists this one only under an earlier address.
+func (h *Host) hasMovedFrom(hosts []string) bool {
+	return !hasHost(hosts, h.address) && slices.ContainsFunc(hosts, func(host string) bool { return h.movedTo(host, h.address) })
+}
+
 // greetTimeout is how long Start waits for the catalogs of the other hosts.
 const greetTimeout = time.Second
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -229,6 +231,27 @@ func TestAllHostsChangeTheirAddresses(t *testing.T) {
 		for _, name := range names {
 			w.counts(w.nodes[2], name, 1)
 		}
+	})
+}
+
+func TestHostChangesItsAddressBeforeAReplicaHasStarted(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		c := w.nodes[2]
+		w.configure = func(n *node, _ string, config *server.Config) error {
+			if n == c && !strings.HasPrefix(n.address, "new") {
+				config.Storage = func(core.Configuration) (replica.Storage, error) { return nil, errors.New("not yet") }
+			}
+			return nil
+		}
+		name := w.create(1, 0, 1, 2)[0]
+		w.reports(c, name, problemFailed)
+
+		c.stop()
+		c.address = "new" + c.address
+		c.start()
+		w.counts(c, name, 1)
+		time.Sleep(5 * time.Second)
+		w.placed(name, 0, 1, 2)
 	})
 }
 

@@ -270,6 +270,7 @@ func (h *Host) launch(g *group, c *server.Config, running record) (err error) {
 	r := &run{name: g.name, id: c.ID, closed: make(chan struct{}), refusals: map[string]int{}}
 	r.machine, _ = c.Machine.(io.Closer)
 	r.seat.Budgets, r.seat.Epoch = h.budgets, h.epoch
+	r.seat.Moved = h.hasMovedFrom(g.Hosts)
 	env := hosting.EnvOf(c)
 	env.Seat = &r.seat
 	h.registerBudgets(env.Audit)
