@@ -111,11 +111,14 @@ func (o *operation) remedy(name *groupName) {
 	}
 }
 
-// mayNeedRebuild reports whether a member's host has lost data, or has moved without that member's replica.
+// mayNeedRebuild reports whether a member's host has lost data, has moved without that member's replica, or has a second member
+// from a rebuild that was given up.
 func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
 	n := f.nodeAt(member.Address)
 	if member.Address == n.address() {
-		return slices.Contains(f.read(g).damaged, n)
+		state := f.read(g)
+		isTwin := func(m core.Member) bool { return m.Address == member.Address && m.ID != member.ID }
+		return slices.Contains(state.damaged, n) || slices.ContainsFunc(state.committed.Members, isTwin)
 	}
 
 	h := n.host()
