@@ -27,11 +27,17 @@ func (f *fleet) create(ctx context.Context, h *host, name *groupName) error {
 	}
 
 	// A host that has forgotten a group may find only the hosts that are left of it.
-	refused := isPermanent(err) && !strings.Contains(err.Error(), "is being drained")
+	refused := isPermanent(err) && !strings.Contains(err.Error(), "is being drained") && !f.blamesCopy(err)
 	if refused && before != nil && before.number == 0 && before == f.certain(name) && !f.mayFoundAgain(name) {
 		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused to repeat the creation of %v: %v", h.p, name, err))
 	}
 	return err
+}
+
+// blamesCopy reports whether an error is that of a host which has yielded to a copy that a step has made.
+func (f *fleet) blamesCopy(err error) bool {
+	tampered := func(n *node) bool { return f.machine(n).tampered }
+	return strings.Contains(err.Error(), "are copies of each other") && slices.ContainsFunc(f.nodes, tampered)
 }
 
 // createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
