@@ -247,6 +247,8 @@ func (f *fleet) groupConverged(ctx context.Context, g *group) error {
 		return fmt.Errorf("the membership of %v is still changing: %+v", g, *c)
 	case len(state.hosts) != len(c.Voters) || state.size != 0 && state.size != len(c.Voters):
 		return fmt.Errorf("%v has begun with %d voters, and has %+v", g, state.size, c.Members)
+	case g.bornAt != nil && c.HighestID() == 1 && reported(ctx, g.name.text, state.hosts, "degraded") == nil:
+		return fmt.Errorf("the restore of %v has yet to add its voters", g)
 	}
 
 	for _, n := range without(f.nodes, state.hosts...) {
@@ -288,6 +290,8 @@ func (f *fleet) memberConverged(ctx context.Context, g *group, c *core.Configura
 		return fmt.Errorf("it has the ID %d, and the membership %+v", st.ID, st.Configuration)
 	case st.Lost || st.Missing != core.EntryID{}:
 		return errors.New("it has lost entries")
+	case m.env.Seat.Outdated.Load(): // its host is about to fail it
+		return errors.New("a peer refuses it as rolled back")
 	}
 	return nil
 }
