@@ -69,6 +69,10 @@ func (f *fleet) image(n *node) diskImage {
 	}
 	i.files = n.currentDisk().Files()
 	i.logs = n.currentDisk().Logs()
+
+	// Another step may be replacing the disk. It checks the backups before it does.
+	all := slices.Collect(maps.Keys(i.files))
+	i.retained = slices.DeleteFunc(slices.Clone(i.retained), func(file string) bool { return !hasFile(all, file) })
 	return i
 }
 
@@ -220,8 +224,13 @@ func setAside(n *node) (items []string) {
 func (f *fleet) checkRetained(n *node) {
 	retained, all := f.machine(n).retained, paths(n)
 	for _, file := range retained {
-		if !slices.ContainsFunc(all, func(path string) bool { return strings.HasSuffix(path, "/"+file) }) {
+		if !hasFile(all, file) {
 			f.Fail(plan.NoLoss, fmt.Sprintf("%v has deleted the retained backup %s", n, file))
 		}
 	}
+}
+
+// hasFile reports whether one of the paths ends in a file name.
+func hasFile(paths []string, name string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool { return strings.HasSuffix(path, "/"+name) })
 }
