@@ -152,7 +152,8 @@ type delayedError struct {
 // await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
 func (w *World) await(what string, attempt func(context.Context) error) bool {
 	bound := recoveryBound
-	for began := w.Now(); w.Context().Err() == nil; Sleep(w.Context(), restartDelay) {
+	const pause = restartDelay + time.Millisecond // attempts must not keep step with the restarts of a replica
+	for began := w.Now(); w.Context().Err() == nil; Sleep(w.Context(), pause) {
 		ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
 		err := attempt(ctx)
 		cancel()

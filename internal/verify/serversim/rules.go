@@ -26,9 +26,10 @@ type observer struct {
 	reported core.SoftState // of the latest iteration
 }
 
-// acknowledger is a replica in one term.
+// acknowledger is a replica in one term. It names the cluster by its ID, because after a rescue that had no effect, the
+// replicas of one cluster count to different histories.
 type acknowledger struct {
-	cluster string
+	cluster core.ClusterID
 	id      core.ReplicaID
 	term    core.Term
 }
@@ -110,7 +111,7 @@ func (o *observer) Persisted(term core.Term, last core.EntryID) {
 
 // acknowledge records a claim that has been checked against the disk.
 func (o *observer) acknowledge(term core.Term, index core.Index) {
-	if w, who := o.world, (acknowledger{o.history, o.config.ID, term}); index > 0 {
+	if w, who := o.world, (acknowledger{o.config.Cluster, o.config.ID, term}); index > 0 {
 		w.locked(func() { w.acknowledged[who] = max(w.acknowledged[who], index) })
 	}
 }
@@ -120,7 +121,7 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 	w.locked(func() {
 		w.replied[o.history] = max(w.replied[o.history], entry.Index)
 		for _, id := range voters {
-			if w.acknowledged[acknowledger{o.history, id, entry.Term}] >= entry.Index {
+			if w.acknowledged[acknowledger{o.config.Cluster, id, entry.Term}] >= entry.Index {
 				durable++
 			}
 		}
