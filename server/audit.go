@@ -1,12 +1,15 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // auditor shows a simulation what the replica claims, and checks the replica's own bookkeeping. It is nil outside a
@@ -168,4 +171,31 @@ func (s *Server) registerBudgets() {
 		return s.inbox.requestBytes != 0 || s.inbox.proposalBytes != 0
 	})
 	trail.Register("forwarded requests", s.peers.Forwarding)
+}
+
+// auditedStorage shows the simulation each snapshot that is saved. Few are ever restored, so a wrong one would go unnoticed.
+type auditedStorage struct {
+	datadir.Storage
+	auditor *auditor
+}
+
+// SaveSnapshot implements replica.Storage.
+func (s auditedStorage) SaveSnapshot(at *core.Snapshot, source io.WriterTo) error {
+	tee := teeSource{source: source}
+	err := s.Storage.SaveSnapshot(at, &tee)
+	if err == nil && !at.IsMarker() {
+		s.auditor.Saved(at.Index, tee.written.Bytes())
+	}
+	return err
+}
+
+// teeSource keeps a copy of what its source writes.
+type teeSource struct {
+	source  io.WriterTo
+	written bytes.Buffer
+}
+
+// WriteTo implements io.WriterTo.
+func (t *teeSource) WriteTo(w io.Writer) (int64, error) {
+	return t.source.WriteTo(io.MultiWriter(w, &t.written))
 }

@@ -49,6 +49,9 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	if s.storage, err = s.dir.Storage(storage); err != nil {
 		return nil, datadir.RefuseDamaged(err)
 	}
+	if a := s.inbox.auditor; a != nil {
+		s.storage = auditedStorage{s.storage, a}
+	}
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
 	if c.Record != "" {

@@ -25,6 +25,8 @@ type Observer interface {
 	// Applied reports that the state machine has applied the entries up to index, or has restored a snapshot of them. It
 	// is called on the state machine's goroutine.
 	Applied(index core.Index)
+	// Saved passes a snapshot with data that the replica has saved. It is called on the goroutine that saves it.
+	Saved(index core.Index, data []byte)
 	// Stopping announces that the loop has run for the last time. It may take a while, in which inputs still arrive.
 	Stopping()
 	// Malformed reports a frame from a peer that cannot be decoded. It is called on the connection's goroutine.

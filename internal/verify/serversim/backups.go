@@ -366,7 +366,7 @@ func (c *Cluster) fillLog() bool {
 	return true
 }
 
-// restoreDamaged checks that a backup with a wrong or a missing byte is refused, as is an intact one for its own
+// restoreDamaged checks that a backup with a wrong, surplus or missing byte is refused, as is an intact one for its own
 // cluster, and that the refusals leave the directory usable.
 func (n *node) restoreDamaged(backup []byte) {
 	c, w := n.cluster, n.cluster.world
@@ -380,7 +380,12 @@ func (n *node) restoreDamaged(backup []byte) {
 		})
 		return err
 	}
-	for _, damaged := range [][]byte{flipped, backup[:w.IntN(len(backup))]} {
+	header := bytes.IndexByte(backup, '\n')
+	all := [][]byte{flipped, append(bytes.Clone(backup), 0)}
+	for _, end := range []int{0, header, header + 1, len(backup) - 1, w.IntN(len(backup))} {
+		all = append(all, backup[:min(end, len(backup)-1)])
+	}
+	for _, damaged := range all {
 		if _, err := server.CheckBackup(bytes.NewReader(damaged)); err == nil || restore(c.id+1, damaged) == nil {
 			w.Fail(plan.Refusals, "a damaged backup has passed CheckBackup or Restore")
 		}

@@ -61,6 +61,20 @@ func (o *observer) Applied(index core.Index) {
 	}
 }
 
+// Saved checks that a snapshot can be restored, and holds the state at its index.
+func (o *observer) Saved(index core.Index, data []byte) {
+	w := o.world
+	var tampered bool
+	w.locked(func() { tampered = o.process.tampered || o.process.node.doomed })
+	if tampered || w.Plan.Has(plan.Corrupt) || !o.Alive() {
+		return
+	}
+
+	if err := o.set.checkSnapshot(index, bytes.NewReader(data)); err != nil {
+		w.Fail(plan.Agreement, fmt.Sprintf("%v has saved a snapshot at index %d, but: %v", o, index, err))
+	}
+}
+
 // statusMonitor is what a subscriber to a replica's events knows.
 type statusMonitor struct {
 	mu     sync.Mutex

@@ -71,6 +71,7 @@ var Limits = []Limit{
 	{Name: "internal/host/node/web.smallBodyBytes", Min: 16, Type: "int64"},
 	{Name: "service/internal/machine.pendingBytesMax", Min: 256},
 	{Name: "service/internal/machine.pendingCommandsMax", Min: 2},
+	{Name: "service/internal/machine.savedBytesMax", Min: 256, Unobserved: true},
 
 	{Name: "kv.leafBytes", Min: 128, Type: "uint64"},
 	{Name: "kv.prefetchKeysMin", Min: 2},

@@ -93,7 +93,10 @@ func (w *watcher) deliver(index uint64, events []Receipt) {
 func (w *watcher) checkCompacted(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if h := w.history; h.parent == nil && !h.cluster.Ended() && !w.at.Entry.Date.IsZero() && !w.world.Plan.Large && h.tip.Count < 2000 {
+	h := w.history
+	_, lowered := w.world.Plan.Limits["service/internal/machine.savedBytesMax"]
+	fits := !lowered && !w.world.Plan.Large && h.tip.Count < 2000
+	if fits && h.parent == nil && !h.cluster.Ended() && !w.at.Entry.Date.IsZero() {
 		w.world.Fail(plan.Watches, fmt.Sprintf("%s has ended after %v, but every replica should have what follows: %s", w.Name, w.at, what))
 	}
 }
