@@ -52,7 +52,8 @@ func (p *Process) NoteState(wrong bool, index uint64) {
 		if i := c.incident; i != nil && !i.sealed && p.node != i.victim {
 			c.suspectAll()
 		}
-		excused = core.Index(index) <= p.node.wrongUntil
+		// The operator may have planted a wrong state, which the replica can refuse only once it has opened it.
+		excused = core.Index(index) <= p.node.wrongUntil || p.tampered && !p.started.Load()
 	})
 	if !excused {
 		w.Fail(plan.Agreement, fmt.Sprintf("at index %d, %v has a state that is known to be wrong: it comes from a "+
