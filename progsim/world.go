@@ -138,7 +138,7 @@ const machinesMax = 250
 // with pointers masked.
 //
 // A machine that has asked signal.Notify for SIGTERM gets it at some restarts and at the end of the run. It must then
-// return from main, or exit with the code 0.
+// return from main, or exit with the code 0 or 143.
 func (w *World) Machine(name string, main func(dir string) error) {
 	kernel.Outside(func() {
 		switch _, taken := w.lookup(name); {
