@@ -61,7 +61,7 @@ func (h *Host) followMove(host catalog.Host) {
 	}
 
 	for _, g := range h.all() {
-		if g.runs() && hasHost(g.hosts(), host.Address) {
+		if g.runs() { // it may list the host under an even earlier address
 			h.locateMembers(g.run)
 		}
 	}
@@ -71,7 +71,7 @@ func (h *Host) followMove(host catalog.Host) {
 func (h *Host) locateMembers(r *run) {
 	for _, m := range r.seat.Replica.View().Latest.Members {
 		if to := h.catalog.Host(peerOf(m.Address)).MovedTo; to != "" && m.ID != r.id {
-			r.Locate(m.ID, to)
+			r.Locate(m.ID, h.whereabouts(to))
 		}
 	}
 }

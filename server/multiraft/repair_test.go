@@ -234,6 +234,28 @@ func TestAllHostsChangeTheirAddresses(t *testing.T) {
 	})
 }
 
+func TestAllHostsChangeTheirAddressesTwice(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		name := w.create(1, 0, 1, 2)[0]
+		var old []string
+		for range 2 {
+			old = w.addresses(0, 1, 2)
+			for _, n := range w.nodes {
+				n.stop()
+			}
+			for _, n := range w.nodes {
+				n.address = "new" + n.address
+				n.start()
+			}
+		}
+
+		for i := 1; i < 3; i++ {
+			w.must(w.nodes[0].Locate(w.ctx(), old[i], w.nodes[i].address))
+		}
+		w.counts(w.nodes[2], name, 1)
+	})
+}
+
 func TestHostChangesItsAddressBeforeAReplicaHasStarted(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		c := w.nodes[2]
