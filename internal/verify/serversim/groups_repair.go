@@ -121,9 +121,10 @@ func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
 		return slices.Contains(state.damaged, n) || slices.ContainsFunc(state.committed.Members, isTwin)
 	}
 
+	// A copy that has started at the old address may have made the others forget the move.
 	h := n.host()
 	m := f.running(h, g.name)
-	return h != nil && (m == nil || m.r.config.ID != member.ID)
+	return h != nil && (m == nil || m.r.config.ID != member.ID || f.machine(n).tampered)
 }
 
 // rebuildTarget returns a member's own node, if possible. A node that was wiped and has changed its address is a new host, and
