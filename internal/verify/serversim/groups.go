@@ -352,7 +352,8 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 	case says("under a new id. To use this directory"): // a restart has preceded its deletion
 	case says("was used before or removed"): // its move was redirected before its first entry
 	case says("the plan refuses"):
-	case h.version == 1 && f.Plan.Has(plan.Upgrade): // the next build starts it
+	case h.version == 1 && f.Plan.Has(plan.Upgrade) && (errors.Is(err, server.ErrDirectory) || !p.system.Faulted()):
+		// The next build starts it.
 	case tampered && (says("rollback") || errors.Is(err, server.ErrDirectory)): // only a rebuild helps
 	case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !state.everHalted && !void:
 		f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
