@@ -15,6 +15,8 @@ type machine struct {
 	queue   queue[work]
 	saving  sync.WaitGroup
 	applied core.Index
+	// broken is set once a task has failed. Later tasks are skipped, so the state is no longer that of any index.
+	broken bool
 	// readBytes is the size of the reads in the queue. Their callers may have given up, so nothing else bounds them.
 	readBytes atomic.Uint64
 	// stateBytes is the latest size of a Sized state machine.
@@ -74,6 +76,7 @@ func (m *machine) runTask(t *replica.Task) {
 	m.applied = t.Index
 	kind, begin := t.Kind, time.Now()
 	s.runTask(t, m.stopping)
+	m.broken = t.Err() != nil
 	switch took := time.Since(begin); kind {
 	case replica.TaskApply:
 		s.measures.Applies.Add(took, 1)
@@ -111,6 +114,11 @@ func (m *machine) query(r *request) {
 		r.done(Result{}, ErrClosed)
 		return
 	}
+	if m.broken {
+		r.done(Result{}, &RefusedError{Reason: core.RefusedHalted})
+		return
+	}
+
 	state := m.s.config.Machine
 	var result Result
 	if r.kind == requestState {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -290,6 +291,31 @@ func TestFailedSyncOfTheStateMachineKeepsTheLog(t *testing.T) {
 		}
 		l.stop(1)
 		l.wantCount(l.start(1, foundedBy(1), new(tallyDisk).open), 3)
+	})
+}
+
+func TestStaleReadBehindAFailedTaskIsRefused(t *testing.T) {
+	inLab(t, func(l *lab) {
+		d := tallyDisk{syncErr: errors.New("no sync")}
+		s := l.start(1, foundedBy(1), d.open)
+		l.count(s, 3)
+
+		// While the state machine is busy, a sync that fails, a command and a read line up for it.
+		ctx := l.within(time.Minute)
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for _, call := range []func(){
+			func() { _ = s.State(ctx, func(replica.StateMachine) { time.Sleep(200 * time.Millisecond) }) },
+			func() { _, _ = s.Snapshot(ctx) },
+			func() { _, _ = s.Propose(ctx, []byte("skipped")) },
+		} {
+			calls.Go(call)
+			time.Sleep(20 * time.Millisecond)
+		}
+
+		if r, err := s.Read(ctx, nil, Stale); err == nil {
+			t.Errorf("the read counts %d commands at index %d", binary.BigEndian.Uint64(r.Reply), r.Index)
+		}
 	})
 }
 
