@@ -173,7 +173,7 @@ func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
 		return nil, full(err)
 	}
 
-	opened := &file{File: f, named: &d.named, stream: flags&os.O_CREATE != 0}
+	opened := &file{File: f, named: d.named, stream: flags&os.O_CREATE != 0}
 	d.named.add(opened, name)
 	return opened, nil
 }
