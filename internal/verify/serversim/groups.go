@@ -45,6 +45,7 @@ type fleet struct {
 type machine struct {
 	handled    bool     // see fleet.handle
 	tampered   bool     // it was rolled back or copied, so its replicas may be refused
+	copies     int      // see fleet.countCopies
 	amnesic    bool     // it has lost what it knew, at some time
 	upgraded   bool     // at some time
 	versionMax uint32   // its ClusterVersionMax

@@ -272,9 +272,8 @@ func (s *step) copyHost() {
 	o, n := s.begin(nil), s.node
 	defer o.end()
 	began := o.Now()
-	n.setTampered(true)
-	defer n.setTampered(false)
-	o.locked(func() { o.machines[n.slot].tampered = true })
+	o.countCopies(n, 1)
+	defer o.countCopies(n, -1)
 
 	image := o.image(n)
 	address := o.newPeerAddress()
@@ -307,6 +306,15 @@ func (s *step) copyHost() {
 		n.down(shutDown)()
 	}
 	o.repair()
+}
+
+// countCopies notes that a step begins or ceases to run a copy of a node. Until the last one has ceased, the node may be refused.
+func (f *fleet) countCopies(n *node, change int) {
+	f.locked(func() {
+		f.machines[n.slot].tampered = true
+		f.machines[n.slot].copies += change
+	})
+	n.setTampered(f.machine(n).copies > 0)
 }
 
 // calmSince reports whether no fault has been in effect since a time, or just before it.
