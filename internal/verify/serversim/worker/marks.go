@@ -55,6 +55,7 @@ var Marks = []runner.Mark{
 	{Name: "snapshot-set-aside", Text: "a snapshot that this log does not name was set aside"},
 	{Name: "generation-not-written", Text: "cannot record this start with the snapshots"},
 	{Name: "directory-moved", Text: "would not find them at its next start"},
+	{Name: "snapshot-unreadable", Text: "the latest snapshot cannot be read"},
 	{Name: "unfit", Text: "this replica is not ready, and avoids leadership"},
 	{Name: "group-not-adopted", Text: "cannot take in a data directory"},
 	{Name: "group-copied", Text: "this replica is a copy, and syncs its own log"},
