@@ -80,7 +80,12 @@ func (c *corruptible) Restore(r io.Reader) error {
 }
 
 func (c *corruptible) report() {
-	c.process.NoteState(c.damaged || c.value() != "" && c.value() != canaryValue, c.Index())
+	wrong := c.damaged
+	if !wrong {
+		value := c.value()
+		wrong = value != "" && value != canaryValue
+	}
+	c.process.NoteState(wrong, c.Index())
 }
 
 func (c *corruptible) value() string {
