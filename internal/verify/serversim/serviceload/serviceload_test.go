@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -68,6 +69,9 @@ type faulty struct {
 	// open makes the replicas serve clients without a token.
 	open bool
 }
+
+// CheckSnapshot accepts any snapshot, so that the checks of the clients must notice the fault.
+func (faulty) CheckSnapshot(*serversim.Cluster, core.Index, io.Reader) error { return nil }
 
 type versioned interface {
 	replica.Versioned
