@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -105,6 +106,28 @@ func (b *logBuffer) has(text string) bool {
 }
 
 func (b *logBuffer) install(c *Config) { c.Logger = slog.New(slog.NewTextHandler(b, nil)) }
+
+func TestSnapshotOnAHungVolumeEndsWithItsContext(t *testing.T) {
+	inLab(t, func(l *lab) {
+		dir := &scarceDir{prefix: "snapshot-"}
+		s := l.start(1, foundedBy(1), running(&hooked{}), l.on(dir))
+		l.write(s, 1)
+		_, err := s.Snapshot(l.within(time.Minute))
+		l.must(err)
+
+		dir.failure.Store(&errHangs)
+		time.AfterFunc(time.Minute, func() { dir.failure.Store(nil) })
+		for range 2 {
+			_, err = s.Snapshot(l.within(time.Second))
+			if !errors.Is(err, context.DeadlineExceeded) || dir.failure.Load() == nil {
+				l.t.Fatalf("Snapshot returns %v, and the volume then fails with %v", err, valueOf(&dir.failure))
+			}
+		}
+
+		_, err = s.Snapshot(l.within(2 * time.Minute))
+		l.must(err)
+	})
+}
 
 func TestShortagesCauseWaiting(t *testing.T) {
 	for want, failure := range map[string]error{

@@ -47,7 +47,7 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 	}
 
 	// This snapshot may be months old. If a newer one has just replaced it, it no longer matters.
-	switch err := s.readSnapshot(ctx, &at); {
+	switch err := s.verifySnapshot(ctx, at); {
 	case err == nil || errors.Is(err, replica.ErrNoSnapshot):
 		return at, nil
 	case ctx.Err() != nil || isClosed(s.closed):
@@ -59,6 +59,28 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 }
 
 const unreadableAdvice = "before this replica restarts, make some writes and take another snapshot, which replaces it"
+
+// verifySnapshot calls readSnapshot, but returns when ctx is done even if the disk hangs. One read runs at a time.
+func (s *Server) verifySnapshot(ctx context.Context, at core.Snapshot) error {
+	select {
+	case s.verifying <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+
+	result := make(chan error, 1)
+	go func() {
+		defer func() { <-s.verifying }()
+		result <- s.readSnapshot(ctx, &at)
+	}()
+
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
 
 // readSnapshot reads a whole snapshot, so that the storage verifies it.
 func (s *Server) readSnapshot(ctx context.Context, at *core.Snapshot) error {
