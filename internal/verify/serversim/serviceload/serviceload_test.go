@@ -125,12 +125,17 @@ func TestViolationsAreReported(t *testing.T) {
 		"untimed": {faulty{wrap: func(m versioned) replica.StateMachine { return untimed{m} }}, []plan.Property{plan.Recovery}},
 		"open":    {faulty{open: true}, []plan.Property{plan.Authentication}},
 	} {
-		p := planWith(plan.BadCredentials)
-		p.Secure, p.Pause = c.open, 20*time.Millisecond
-		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload {
-			c.workload = New(w).(*workload)
-			return c.faulty
-		}, io.Discard)
+		// A missing timer shows only if one is still pending when the clients stop, as in three runs of four.
+		var r plan.Result
+		for seed := uint64(1); seed <= 12 && r.Property == ""; seed++ {
+			p := planWith(plan.BadCredentials)
+			p.Seed = seed
+			p.Secure, p.Pause = c.open, 20*time.Millisecond
+			r = serversim.Run(t, p, func(w *serversim.World) serversim.Workload {
+				c.workload = New(w).(*workload)
+				return c.faulty
+			}, io.Discard)
+		}
 		if r.Property == "" || !strings.Contains(fmt.Sprint(c.want), string(r.Property)) {
 			t.Errorf("%s: want a violation of one of %q, got %+v", name, c.want, r)
 		}
