@@ -32,13 +32,15 @@ func (c *Client) Backup(ctx context.Context, w io.Writer) (int64, error) {
 	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
 		return 0, err
 	}
-	length, ok := kvapi.BackupLength(head)
-	if !ok {
+
+	// A cut header and a proxy's page are refused. Other text passes unchecked, because users' mock servers send it.
+	length, known := kvapi.BackupLength(head)
+	if !known && (len(head) == 0 || head[0] == '{' || head[0] == '<') {
 		return 0, errors.New("client: the response is not a backup; check the address, and any proxy")
 	}
 
 	n, err := io.Copy(w, io.MultiReader(bytes.NewReader(head), in))
-	if err == nil && n != length {
+	if err == nil && known && n != length {
 		err = fmt.Errorf("client: the backup has %d bytes instead of %d: %w", n, length, io.ErrUnexpectedEOF)
 	}
 	return n, err
