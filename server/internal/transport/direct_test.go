@@ -78,11 +78,16 @@ func TestResponsesUseTheLeadersConnection(t *testing.T) {
 		}
 	}
 	var want []byte
-	for len(back.unsent) == 0 {
-		k.next = bytes.Repeat([]byte{byte(len(want))}, 60_001)
-		if want = append(want, k.next...); !k.sendNow() {
-			t.Fatal("an idle connection takes no frames")
+	for { // until the connection is busy with the rest of a partial write
+		frames := bytes.Repeat([]byte{byte(len(want))}, 60_001)
+		k.next = bytes.Clone(frames)
+		if !k.sendNow() {
+			break
 		}
+		want = append(want, frames...)
+	}
+	if len(want) == 0 {
+		t.Fatal("an idle connection takes no frames")
 	}
 	expect(leader, want)
 	_ = back.Close()
