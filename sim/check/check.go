@@ -475,6 +475,9 @@ func (c *Checker) newIncarnation(i int, st *core.Status, chain uint64) incarnati
 	}
 	digests[base] = chain
 	first := c.firstConfiguration(i, base)
+	if first == noConfiguration && st.Snapshot.Index > 0 {
+		first = foundingConfiguration // it has kept its whole log, and its snapshot names the founders or their successors
+	}
 	before := core.Status{ID: st.ID, Vote: st.Vote, First: st.First, Applied: st.Applied, Snapshot: st.Snapshot}
 	before.Term, before.Last.Index = st.Term, base
 	durable := c.replicas[i].disk.Durable()
