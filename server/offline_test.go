@@ -50,7 +50,13 @@ func TestEveryUseOfADirectoryAgainstEveryMark(t *testing.T) {
 	errNotEmpty := errors.New("needs an empty directory")
 	for _, markers := range []bool{false, true} {
 		inLab(t, func(l *lab) {
-			leader, _, disks := l.startTallies()
+			var disks [4]tallyDisk
+			leader, _ := l.startThree(func(c *Config) {
+				if markers { // otherwise even two commands can cause a replica's first snapshot
+					compactsEarly(c)
+				}
+				disks[c.ID].open(c)
+			})
 			id := leader.config.ID%3 + 1
 			if l.count(leader, 2); markers {
 				l.count(leader, 30)
