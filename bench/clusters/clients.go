@@ -9,12 +9,17 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	// warmTime is the warm-up before answers are counted.
 	warmTime = 300 * time.Millisecond
+	// loneTime is the length of a lone client's sustained load, which yields thousands of samples for its p99.
+	loneTime = 3 * time.Second
+	// sustainedTimeMax ends a sustained load whose snapshots do not come.
+	sustainedTimeMax = 30 * time.Second
 	// patience is how much longer than the measurement a client waits for an answer.
 	patience = 10 * time.Second
 	// errorPause is how long clients wait after an error, so that they do not keep the cluster from recovering.
@@ -28,10 +33,15 @@ type load struct {
 	// Operation, if set, is timed instead, while the clients write.
 	Operation operation
 
-	Read    bool
-	Clients int  // the most requests in flight
-	Async   bool // one goroutine drives them all; otherwise each client is a goroutine that makes blocking calls
-	Rate    int  // if not zero, requests arrive at this rate per second, whether or not earlier ones are answered
+	// Sustained makes the measurement last until each replica has taken snapshotsMin snapshots. A lone client would
+	// take minutes for that, and gets loneTime instead.
+	Sustained bool
+
+	Read       bool
+	AtFollower bool // the reads go to a follower
+	Clients    int  // the most requests in flight
+	Async      bool // one goroutine drives them all; otherwise each client is a goroutine that makes blocking calls
+	Rate       int  // if not zero, requests arrive at this rate per second, whether or not earlier ones are answered
 }
 
 // figures are the results of one measurement. All but the error count cover only successful requests.
@@ -39,6 +49,7 @@ type figures struct {
 	PerSecond float64
 	P50, P99  time.Duration
 	Took      time.Duration // by an operation
+	Snapshots float64       // per replica in this process
 	// CPUMicros is the CPU time per request, summed over the three replicas and the clients.
 	CPUMicros float64
 	// Others is the share of all processors that other processes used meanwhile; negative if unknown.
@@ -49,9 +60,21 @@ type figures struct {
 
 // window is the time of a measurement, counted from the start of its warm-up.
 type window struct {
-	start       time.Time
-	from, until time.Duration
+	start time.Time
+	from  time.Duration
+	end   atomic.Int64 // see until
 }
+
+func newWindow(from, until time.Duration) *window {
+	w := &window{start: time.Now(), from: from}
+	w.end.Store(int64(until))
+	return w
+}
+
+// until returns the end of the window, which close may bring forward.
+func (w *window) until() time.Duration { return time.Duration(w.end.Load()) }
+
+func (w *window) close() { w.end.Store(int64(min(w.now(), w.until()))) }
 
 func (w *window) now() time.Duration { return time.Since(w.start) }
 
@@ -73,15 +96,22 @@ func (t *tally) add(w *window, begin, end time.Duration, err error) {
 	if begin >= w.from {
 		t.took = append(t.took, end-begin)
 	}
-	if end >= w.from && end < w.until {
+	if end >= w.from && end < w.until() {
 		t.answered++
 	}
 }
 
-// measure runs a load against the leader.
+// measure runs a load for at least that long.
 func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f figures) {
-	w := &window{time.Now(), warmTime, warmTime + length}
-	deadline := w.start.Add(w.until + patience)
+	awaitsSnapshots := l.Sustained && l.Clients > 1 && c.compacts
+	if l.Sustained && !awaitsSnapshots {
+		length = max(length, loneTime)
+	}
+	w := newWindow(warmTime, warmTime+length)
+	if awaitsSnapshots {
+		w = newWindow(warmTime, warmTime+max(length, sustainedTimeMax))
+	}
+	deadline := w.start.Add(w.until() + patience)
 	seen, run := make([]tally, l.Clients), c.runBlocking
 	if l.Async {
 		seen, run = seen[:1], c.runAsync
@@ -97,7 +127,13 @@ func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f 
 	}
 	pause(ctx, w.from-w.now())
 	cpu, machine, begin := c.cpuTime(), machineTime(), time.Now()
-	pause(ctx, w.until-w.now())
+	taken := snapshots.Load()
+	pause(ctx, w.from+length-w.now())
+	for awaitsSnapshots && snapshots.Load()-taken < founders*snapshotsMin && w.now() < w.until() {
+		pause(ctx, tick)
+	}
+	w.close()
+	f.Snapshots = float64(snapshots.Load()-taken) / founders
 	cpu, machine = c.cpuTime()-cpu, machineTime()-machine
 	f.Others = -1
 	if machine > 0 {
@@ -116,7 +152,7 @@ func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f 
 		return f
 	}
 	slices.Sort(took)
-	f.PerSecond = float64(answered) / length.Seconds()
+	f.PerSecond = float64(answered) / (w.until() - w.from).Seconds()
 	f.P50, f.P99 = took[len(took)/2], took[len(took)*99/100]
 	f.CPUMicros = float64(cpu.Nanoseconds()) / 1e3 / float64(answered)
 	return f
@@ -134,12 +170,13 @@ func (c *cluster) request(l load, n uint64) []byte {
 func (c *cluster) runBlocking(ctx context.Context, l load, w *window, n uint64) (t tally) {
 	ask := c.leader.(replica).write
 	if l.Read {
-		ask = c.leader.(replica).read
+		ask = c.target(l).(replica).read
 	}
-	for begin := w.now(); begin < w.until && ctx.Err() == nil; n++ {
+	for begin := w.now(); begin < w.until() && ctx.Err() == nil; n++ {
 		err := ask(ctx, c.request(l, n))
 		end := w.now()
-		if t.add(w, begin, end, err); err != nil {
+		t.add(w, begin, end, err)
+		if err != nil {
 			pause(ctx, errorPause)
 			end = w.now()
 		}
@@ -158,12 +195,14 @@ type asyncClient struct {
 // runAsync drives all clients. In an open loop, a request's latency counts from when it was due, even if it had to wait
 // for a free client.
 func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t tally) {
+	target := c.target(l)
 	finished := newMailbox[*asyncClient]()
 	free := make([]*asyncClient, l.Clients)
 	for i := range free {
 		a := &asyncClient{call: call{read: l.Read}}
 		a.finish = func(err error) {
-			if a.err = err; l.Rate > 0 { // the driver may be asleep
+			a.err = err
+			if l.Rate > 0 { // the driver may be asleep
 				a.end = w.now()
 			}
 			finished.put(a)
@@ -179,7 +218,7 @@ func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t 
 			if l.Rate > 0 {
 				due = (time.Duration(n-first) * time.Second / time.Duration(l.Rate)).Truncate(arrivalInterval)
 			}
-			if due > now || due >= w.until {
+			if due > now || due >= w.until() {
 				break
 			}
 			a := free[len(free)-1]
@@ -187,12 +226,12 @@ func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t 
 			free, calls = free[:len(free)-1], append(calls, &a.call)
 		}
 		if len(calls) > 0 {
-			c.leader.submit(calls)
+			target.submit(calls)
 		}
 		switch {
-		case due >= w.until && len(free) == l.Clients:
+		case due >= w.until() && len(free) == l.Clients:
 			return t
-		case due > now && due < w.until && ctx.Err() == nil:
+		case due > now && due < w.until() && ctx.Err() == nil:
 			nap(due - w.now())
 		case !finished.wait(ctx):
 			t.add(w, 0, 0, errors.New("requests were never answered"))
@@ -206,7 +245,8 @@ func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t 
 			}
 			t.add(w, a.begin, a.end, a.err)
 		}
-		if free = append(free, answered...); t.errors > errorsBefore {
+		free = append(free, answered...)
+		if t.errors > errorsBefore {
 			pause(ctx, errorPause)
 		}
 	}

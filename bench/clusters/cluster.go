@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,6 +13,13 @@ import (
 
 // startTime is how long a cluster may take to elect a leader.
 const startTime = 20 * time.Second
+
+// All libraries get the same timeouts. These are the defaults of hashicorp/raft and of etcd.
+const (
+	electionTimeout   = time.Second
+	heartbeatInterval = 100 * time.Millisecond
+	tick              = 10 * time.Millisecond
+)
 
 // founders is the number of replicas with which a cluster starts.
 const founders = 3
@@ -23,12 +31,14 @@ type place struct {
 	Addresses []string // where the founders are reached; none if this replica joins later
 	Endpoint  endpoint
 	Shape     shape
+	Distant   bool // the peers are behind proxies
+	TLS       credentials
 }
 
 // call is an asynchronous request.
 type call struct {
 	read bool
-	data []byte // a command or a key, which nobody modifies
+	data []byte // a command or a key, which is never modified
 	// finish is called once, from any goroutine. It does not block.
 	finish func(error)
 }
@@ -46,7 +56,7 @@ type replica interface {
 	member
 	// write returns once the leader has applied the command. The caller does not modify the command afterwards.
 	write(ctx context.Context, command []byte) error
-	// read returns once the leader has served a linearizable read of the key.
+	// read returns once this replica has served a linearizable read of the key.
 	read(ctx context.Context, key []byte) error
 }
 
@@ -56,16 +66,28 @@ type cluster struct {
 	network network
 	members []member
 	leader  member
+	// compacts says that the replicas take snapshots, and that they do so in this process, where they can be counted.
+	compacts bool
 	// startMember starts the next replica, and adds it to members.
 	startMember func() (place, member, error)
 }
 
 // startCluster returns when the cluster has acknowledged a write.
 func startCluster(ctx context.Context, j *job, start func(place) (member, error)) (*cluster, error) {
-	c, started := &cluster{shape: j.Shape, network: j.Network}, 0
+	var secrets credentials
+	if j.TLS {
+		var err error
+		if secrets, err = issueCredentials(j.Dir); err != nil {
+			return nil, err
+		}
+	}
+
+	c := &cluster{shape: j.Shape, network: j.Network, compacts: !j.Apart && j.Contestant != bare.name}
+	started := 0
 	c.startMember = func() (place, member, error) {
 		started++
-		p := place{Dir: filepath.Join(j.Dir, strconv.Itoa(started)), ID: started, Endpoint: j.Endpoints[started-1], Shape: j.Shape}
+		p := place{Dir: filepath.Join(j.Dir, strconv.Itoa(started)), ID: started, Endpoint: j.Endpoints[started-1], Shape: j.Shape,
+			Distant: j.distant(), TLS: secrets}
 		for i := 0; i < founders && started <= founders; i++ {
 			p.Addresses = append(p.Addresses, j.Endpoints[i].Public)
 		}
@@ -97,6 +119,14 @@ func (c *cluster) findLeader(ctx context.Context) error {
 		}
 	}
 	return errors.New("no leader")
+}
+
+// target returns the member that gets the requests of a load.
+func (c *cluster) target(l load) member {
+	if !l.AtFollower {
+		return c.leader
+	}
+	return c.members[slices.IndexFunc(c.members, func(m member) bool { return m != c.leader })]
 }
 
 func (c *cluster) answers(ctx context.Context) bool {

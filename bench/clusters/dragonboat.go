@@ -15,7 +15,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-const dragonboatSettings = "RTTMillisecond 10, ElectionRTT 100, HeartbeatRTT 10, CheckQuorum, PreVote, a concurrent state machine, " +
+const dragonboatSettings = "RTTMillisecond 10, CheckQuorum, PreVote, a concurrent state machine, " +
 	"CompactionOverhead an eighth of SnapshotEntries"
 
 var dragonboatTan = contestant{
@@ -54,7 +54,8 @@ func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 		members[uint64(i+1)] = a
 	}
 	h, err := dragonboat.NewNodeHost(config.NodeHostConfig{
-		NodeHostDir: p.Dir, RaftAddress: p.Endpoint.Public, ListenAddress: p.Endpoint.Listen, RTTMillisecond: 10,
+		NodeHostDir: p.Dir, RaftAddress: p.Endpoint.Public, ListenAddress: p.Endpoint.Listen, RTTMillisecond: uint64(tick.Milliseconds()),
+		MutualTLS: p.TLS != credentials{}, CAFile: p.TLS.CAFile, CertFile: p.TLS.CertFile, KeyFile: p.TLS.KeyFile,
 		Expert: config.ExpertConfig{LogDBFactory: log},
 	})
 	if err != nil {
@@ -66,7 +67,8 @@ func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 	}
 	joins := len(members) == 0
 	if err := h.StartConcurrentReplica(members, joins, machine, config.Config{
-		ShardID: shard, ReplicaID: r.id, ElectionRTT: 100, HeartbeatRTT: 10, CheckQuorum: true, PreVote: true, IsNonVoting: joins,
+		ShardID: shard, ReplicaID: r.id, CheckQuorum: true, PreVote: true, IsNonVoting: joins,
+		ElectionRTT: uint64(electionTimeout / tick), HeartbeatRTT: uint64(heartbeatInterval / tick),
 		SnapshotEntries: p.Shape.snapshotEntries(), CompactionOverhead: p.Shape.snapshotEntries() / 8,
 	}); err != nil {
 		h.Close()

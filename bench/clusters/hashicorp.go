@@ -19,8 +19,10 @@ var hashicorp = contestant{
 	name:    "hashicorp",
 	modules: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/go-metrics"},
 	settings: "MaxAppendEntries 1024, BatchApplyCh, a BatchingFSM, SnapshotInterval 250 ms, TrailingLogs an eighth of " +
-		"SnapshotThreshold, and the log raft-wal with a LogCache of 16,384 entries",
+		"SnapshotThreshold, the log raft-wal with a LogCache of 16,384 entries, and across distance MaxRPCsInFlight 130",
 	start: startHashicorp,
+	// VerifyLeader accepts the response to a heartbeat that was sent before the read began.
+	noReads: true,
 }
 
 type hashicorpReplica struct {
@@ -33,7 +35,7 @@ type hashicorpReplica struct {
 
 func startHashicorp(p place) (_ replica, err error) {
 	r := &hashicorpReplica{machine: &hashicorpMachine{table: newTable(p.Shape)}}
-	r.futures = await(r.wait)
+	r.futures = await(func(_ *call, f raft.Future) error { return f.Error() })
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.close())
@@ -50,9 +52,16 @@ func startHashicorp(p place) (_ replica, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.transport, err = raft.NewTCPTransportWithLogger(p.Endpoint.Listen, public, 3, 10*time.Second, quiet); err != nil {
+	l, dial, err := p.TLS.listen(p.Endpoint.Listen)
+	if err != nil {
 		return nil, err
 	}
+	transport := raft.NetworkTransportConfig{Stream: streamLayer{l, public, dial}, Logger: quiet, MaxPool: 3, Timeout: 10 * time.Second}
+	if p.Distant {
+		transport.MaxRPCsInFlight = 130 // its documentation suggests more than the default for high latency only
+	}
+	r.transport = raft.NewNetworkTransportWithConfig(&transport)
+
 	var members raft.Configuration
 	for i, a := range p.Addresses {
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(strconv.Itoa(i + 1)), Address: raft.ServerAddress(a)})
@@ -60,17 +69,19 @@ func startHashicorp(p place) (_ replica, err error) {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(strconv.Itoa(p.ID))
 	config.Logger = quiet
+	config.HeartbeatTimeout = electionTimeout // a leader sends ten heartbeats in this time
+	config.ElectionTimeout = electionTimeout
 	config.MaxAppendEntries = 1024
 	config.BatchApplyCh = true
 	config.SnapshotThreshold = p.Shape.snapshotEntries()
 	config.SnapshotInterval = 250 * time.Millisecond
 	config.TrailingLogs = p.Shape.snapshotEntries() / 8
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(p.Dir, 1, quiet)
+	files, err := raft.NewFileSnapshotStoreWithLogger(p.Dir, 1, quiet)
 	if err != nil {
 		return nil, err
 	}
 	if len(p.Addresses) > 0 {
-		if err := raft.BootstrapCluster(config, r.log, r.log, snapshots, r.transport, members); err != nil {
+		if err := raft.BootstrapCluster(config, r.log, r.log, files, r.transport, members); err != nil {
 			return nil, err
 		}
 	}
@@ -80,8 +91,23 @@ func startHashicorp(p place) (_ replica, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.raft, err = raft.NewRaft(config, r.machine, cache, r.log, snapshots, r.transport)
+	r.raft, err = raft.NewRaft(config, r.machine, cache, r.log, files, r.transport)
 	return r, err
+}
+
+// streamLayer implements raft.StreamLayer.
+type streamLayer struct {
+	net.Listener
+	public net.Addr
+	dial   dialer
+}
+
+func (s streamLayer) Addr() net.Addr { return s.public }
+
+func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return s.dial(ctx, string(address))
 }
 
 // compactedLog hides compacted entries. raft-wal still returns those of its last segment, and a new member would
@@ -105,31 +131,12 @@ func (r *hashicorpReplica) write(_ context.Context, command []byte) error {
 	return r.raft.Apply(command, 0).Error()
 }
 
-// read gives a weaker guarantee than the others; see the method in table.go.
-func (r *hashicorpReplica) read(_ context.Context, key []byte) error {
-	if err := r.raft.VerifyLeader().Error(); err != nil {
-		return err
-	}
-	r.machine.read(key)
-	return nil
-}
+func (r *hashicorpReplica) read(context.Context, []byte) error { return errors.ErrUnsupported }
 
 func (r *hashicorpReplica) submit(calls []*call) {
 	for _, c := range calls {
-		if c.read {
-			r.futures.add(c, r.raft.VerifyLeader())
-		} else {
-			r.futures.add(c, r.raft.Apply(c.data, 0))
-		}
+		r.futures.add(c, r.raft.Apply(c.data, 0))
 	}
-}
-
-func (r *hashicorpReplica) wait(c *call, f raft.Future) error {
-	err := f.Error()
-	if err == nil && c.read {
-		r.machine.read(c.data)
-	}
-	return err
 }
 
 func (r *hashicorpReplica) snapshot(context.Context) error { return r.raft.Snapshot().Error() }

@@ -8,10 +8,11 @@ import (
 	"os"
 	"runtime/pprof"
 	"runtime/trace"
+	"slices"
 	"time"
 )
 
-// settleTime is how long a new cluster is written to before its first load, so that its heap and its files have grown.
+// settleTime is the shortest warm-up of a new cluster.
 const settleTime = time.Second
 
 // job is the measurement of one new cluster. It has a process of its own, so that no library inherits another's heap.
@@ -67,11 +68,7 @@ func (j job) run() error {
 	if err != nil {
 		return err
 	}
-	if !j.distant() {
-		cluster.measure(ctx, load{Clients: 1024, Async: true}, settleTime-warmTime)
-	} else if j.Loads[0].Operation == "" {
-		cluster.measure(ctx, j.Loads[0], settleTime-warmTime)
-	}
+	j.warmUp(ctx, cluster)
 	if j.Profile != "" {
 		f, err := os.Create(j.Profile)
 		if err != nil {
@@ -94,7 +91,7 @@ func (j job) run() error {
 	}
 	all := make([]figures, len(j.Loads))
 	for i, l := range j.Loads {
-		if l.Read && c.noReads {
+		if !c.runs(j.setup, l) {
 			continue
 		}
 		if err := cluster.findLeader(ctx); err != nil {
@@ -107,4 +104,20 @@ func (j job) run() error {
 		}
 	}
 	return errors.Join(json.NewEncoder(os.Stdout).Encode(all), cluster.close())
+}
+
+// warmUp writes to a new cluster until its heap has stopped growing and it reuses its log files. That takes a number of
+// bytes, not of seconds, so a cluster with a sustained load first goes through several snapshots.
+func (j job) warmUp(ctx context.Context, c *cluster) {
+	l := load{Clients: 1024, Async: true}
+	switch {
+	case j.Loads[0].Operation != "":
+		return
+	case j.distant():
+		l = j.Loads[0]
+	case j.Shape == smallCommands:
+		l.Clients = inFlightMax
+	}
+	l.Sustained = slices.ContainsFunc(j.Loads, func(l load) bool { return l.Sustained })
+	c.measure(ctx, l, settleTime-warmTime)
 }

@@ -14,21 +14,24 @@ const (
 	commandBytesMax = 16 << 10
 )
 
-// snapshotLogBytes is how much log every library writes between snapshots. It is seaworthy's default.
-const snapshotLogBytes = 64 << 20
+// shape describes the commands that a cluster gets, and its state.
+type shape struct {
+	CommandBytes, Keys int
+	// SnapshotBytes is how much log every library writes between snapshots.
+	SnapshotBytes uint64
+}
 
-// shape is the size of the commands that a cluster gets, and the number of its keys.
-type shape struct{ CommandBytes, Keys int }
-
+// The interval of 64 MiB is seaworthy's default, and so is an interval as large as the state. Small commands get a
+// shorter one, so that a measurement can span several snapshots.
 var (
-	smallCommands = shape{16, 100_000}
-	largeCommands = shape{1 << 10, 10_000}
-	hugeCommands  = shape{commandBytesMax, 2 << 10}
-	hugeState     = shape{commandBytesMax, 16 << 10}
+	smallCommands = shape{16, 100_000, 16 << 20}
+	largeCommands = shape{1 << 10, 10_000, 64 << 20}
+	hugeCommands  = shape{commandBytesMax, 2 << 10, 64 << 20}
+	hugeState     = shape{commandBytesMax, 16 << 10, 256 << 20}
 )
 
-// snapshotEntries converts snapshotLogBytes for the libraries that count entries, as seaworthy sizes an entry.
-func (s shape) snapshotEntries() uint64 { return snapshotLogBytes / uint64(s.CommandBytes+80) }
+// snapshotEntries converts SnapshotBytes for the libraries that count entries, as seaworthy sizes an entry.
+func (s shape) snapshotEntries() uint64 { return s.SnapshotBytes / uint64(s.CommandBytes+80) }
 
 // noise keeps large values from being compressed.
 var noise = func() []byte {
@@ -72,9 +75,13 @@ func (t table) get(key, reply []byte) []byte { return append(reply, t.value(key)
 
 func (t table) clone() table { return table{t.valueBytes, slices.Clone(t.values)} }
 
+// snapshots counts the snapshots that the replicas in this process have written.
+var snapshots atomic.Int64
+
 // WriteTo writes a snapshot.
 func (t table) WriteTo(w io.Writer) (int64, error) {
 	n, err := w.Write(t.values)
+	snapshots.Add(1)
 	return int64(n), err
 }
 

@@ -2,8 +2,8 @@
 // a bare replicated log, one after another in a single run. Replicas communicate over TCP on 127.0.0.1, directly or
 // through proxies that add distance, and fsync whatever their libraries fsync.
 //
-//	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 5] [-procs 8]
-//		[-out FILE] [-summary FILE] [-profile FILE] [-trace FILE]
+//	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 3] [-procs 8]
+//		[-out FILE] [-summary FILE] [-picture FILE] [-profile FILE] [-trace FILE]
 package main
 
 import (
@@ -26,10 +26,15 @@ type contestant struct {
 	name     string
 	modules  []string // whose versions are reported
 	settings string   // the settings that differ from the library's defaults
-	noReads  bool
-	nearOnly bool // it is not measured across distance
+	noReads  bool     // it has no linearizable reads
+	nearOnly bool     // it is measured neither across distance nor with TLS
 	// start starts one replica, and does not wait for the others.
 	start func(place) (replica, error)
+}
+
+// runs reports whether the contestant is measured under that load.
+func (c contestant) runs(s setup, l load) bool {
+	return !(l.Read && c.noReads) && !(c.nearOnly && (s.distant() || s.TLS))
 }
 
 var contestants = []contestant{seaworthy, bare, dragonboatTan, dragonboatPebble, hashicorp}
@@ -78,13 +83,14 @@ func compare() error {
 	var r run
 	only := flag.String("only", strings.Join(names, ","), "which clusters")
 	loads := flag.String("loads", "", "only the loads whose titles match this regular expression, such as 'writes, one.*256'")
-	seconds := flag.Float64("seconds", 1.2, "length of each measurement in seconds")
-	flag.IntVar(&r.rounds, "rounds", 5, "number of rounds, each with new clusters; medians are reported")
+	seconds := flag.Float64("seconds", 1.2, "shortest length of a measurement in seconds")
+	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new clusters; medians are reported")
 	flag.IntVar(&r.procs, "procs", 8, "GOMAXPROCS, the same for all")
 	flag.StringVar(&r.profile, "profile", "", "write a CPU profile of the last cluster's client process to this file")
 	flag.StringVar(&r.trace, "trace", "", "write an execution trace of that process to this file")
 	out := flag.String("out", "", "also write a Markdown page to this file")
 	summary := flag.String("summary", "", "also replace the tables of ratios and durations in this Markdown file")
+	picture := flag.String("picture", "", "also draw latency against throughput into this SVG file")
 	flag.Parse()
 	r.length = time.Duration(*seconds * float64(time.Second))
 	if err := r.choose(*only, *loads); err != nil {
@@ -98,6 +104,11 @@ func compare() error {
 	fmt.Print(r.text())
 	if *out != "" {
 		if err := os.WriteFile(*out, []byte(r.page(time.Now())), 0o644); err != nil {
+			return err
+		}
+	}
+	if svg, ok := r.picture(); ok && *picture != "" {
+		if err := os.WriteFile(*picture, []byte(svg), 0o644); err != nil {
 			return err
 		}
 	}
@@ -156,7 +167,7 @@ func (r *run) all(ctx context.Context) error {
 	for round := range r.rounds {
 		for _, s := range r.setups {
 			for _, c := range r.contestants {
-				if s.distant() && (c.nearOnly || round >= distantRoundsMax) {
+				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || s.distant() && round >= distantRoundsMax {
 					continue
 				}
 				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}.runInChild(r.procs)
@@ -168,7 +179,7 @@ func (r *run) all(ctx context.Context) error {
 				}
 				for i, f := range all {
 					k := cell{s.title(s.Loads[i]), c.name}
-					if s.Loads[i].Read && c.noReads {
+					if !c.runs(s, s.Loads[i]) {
 						continue
 					}
 					if s.Loads[i].Operation == "" || f.Errors == 0 {
@@ -200,6 +211,7 @@ func (r *run) medians(k cell) (figures, bool) {
 		P50:       median(rounds, func(f figures) time.Duration { return f.P50 }),
 		P99:       median(rounds, func(f figures) time.Duration { return f.P99 }),
 		Took:      median(rounds, func(f figures) time.Duration { return f.Took }),
+		Snapshots: median(rounds, func(f figures) float64 { return f.Snapshots }),
 		CPUMicros: median(rounds, func(f figures) float64 { return f.CPUMicros }),
 		Others:    median(rounds, func(f figures) float64 { return f.Others }),
 	}, true

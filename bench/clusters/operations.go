@@ -22,7 +22,7 @@ const (
 
 const (
 	// operationTime is how long an operation may take.
-	operationTime = time.Minute
+	operationTime = 30 * time.Second
 	// backlogBytes is the log that is written before a join. It is too short for a snapshot, and longer than what any
 	// library keeps before one.
 	backlogBytes = 16 << 20
@@ -88,7 +88,7 @@ func (c *cluster) join(ctx context.Context, l load) (time.Duration, error) {
 		var writing sync.WaitGroup
 		defer writing.Wait()
 		defer stop()
-		writing.Go(func() { c.runAsync(writes, l, &window{time.Now(), 0, operationTime}, 0) })
+		writing.Go(func() { c.runAsync(writes, l, newWindow(0, operationTime), 0) })
 	}
 	begin, restored := time.Now(), restores.Load()
 	if err := leader.addLearner(ctx, p); err != nil {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"io"
-	"net"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -23,13 +22,14 @@ func startSeaworthy(p place) (replica, error) {
 	for i, a := range p.Addresses {
 		founding = append(founding, core.Member{ID: core.ReplicaID(i + 1), Address: a})
 	}
-	l, err := net.Listen("tcp", p.Endpoint.Listen)
+	l, dial, err := p.TLS.listen(p.Endpoint.Listen)
 	if err != nil {
 		return nil, err
 	}
 	s, err := server.Start(server.Config{
 		ID: core.ReplicaID(p.ID), Cluster: 0x5ea, Dir: p.Dir, Founding: founding,
-		Machine: seaworthyMachine{newTable(p.Shape)}, Listener: l, SnapshotBytes: snapshotLogBytes,
+		Machine: seaworthyMachine{newTable(p.Shape)}, Listener: l, Dial: dial, SnapshotBytes: p.Shape.SnapshotBytes,
+		Tick: tick, ElectionTicks: uint32(electionTimeout / tick), HeartbeatTicks: uint32(heartbeatInterval / tick),
 	})
 	if err != nil {
 		return nil, err
@@ -52,17 +52,17 @@ func (r seaworthyReplica) read(ctx context.Context, key []byte) error {
 	return err
 }
 
+// submit makes one call for each write. ProposeBatch would be faster, but the other libraries have nothing like it.
 func (r seaworthyReplica) submit(calls []*call) {
-	writes, commands := make([]*call, 0, len(calls)), make([][]byte, 0, len(calls))
 	for _, c := range calls {
-		if !c.read {
-			writes, commands = append(writes, c), append(commands, c.data)
-		} else if err := r.ReadAsync(c.data, server.Linearizable, func(_ server.Result, err error) { c.finish(err) }); err != nil {
-			c.finish(err)
+		done := func(_ server.Result, err error) { c.finish(err) }
+		var err error
+		if c.read {
+			err = r.ReadAsync(c.data, server.Linearizable, done)
+		} else {
+			err = r.ProposeAsync(c.data, done)
 		}
-	}
-	if err := r.ProposeBatch(commands, func(i int, _ server.Result, err error) { writes[i].finish(err) }); err != nil {
-		for _, c := range writes {
+		if err != nil {
 			c.finish(err)
 		}
 	}

@@ -8,49 +8,64 @@ import (
 // setup is a kind of cluster, and the loads that it gets one after another.
 type setup struct {
 	Apart   bool // each replica has a process of its own
+	TLS     bool // the replicas use mutual TLS
 	Network network
 	Shape   shape
 	Loads   []load
 }
 
-// openLoopRate is a rate of small writes per second that every library sustains on two cores.
-const openLoopRate = 50_000
-
 // distantRoundsMax keeps a run short. The figures across distance vary little.
 const distantRoundsMax = 3
 
+// snapshotsMin is how many snapshots each replica takes during the warm-up, and again during a sustained load.
+const snapshotsMin = 3
+
 func setups() []setup {
-	all := []setup{
-		{Shape: smallCommands, Loads: []load{
-			{Clients: 1}, {Clients: 256}, {Clients: 1024}, {Clients: 256, Async: true}, {Clients: 1024, Async: true},
-			{Clients: 1024, Async: true, Rate: openLoopRate}, {Clients: 1, Read: true}, {Clients: 256, Read: true}}},
-		{Shape: largeCommands, Loads: []load{{Clients: 256}}},
-		{Shape: hugeCommands, Loads: []load{{Clients: 256}}},
-		{Shape: smallCommands, Apart: true, Loads: []load{
-			{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 1024, Async: true},
-			{Clients: 1, Async: true, Read: true}, {Clients: 256, Async: true, Read: true}}},
+	sustained := load{Clients: 256, Sustained: true}
+	// Every library sustains the rates of the open loops on two cores, so their latencies can be compared.
+	openLoop := func(rate int) load { return load{Clients: inFlightMax, Async: true, Rate: rate} }
+
+	small := setup{Shape: smallCommands, Loads: []load{{Clients: 1, Sustained: true}, sustained, openLoop(20_000)}}
+	for _, clients := range []int{16, 256, 1024, inFlightMax} {
+		small.Loads = append(small.Loads, load{Clients: clients, Async: true})
 	}
+	small.Loads = append(small.Loads, load{Clients: 1, Read: true}, load{Clients: 256, Read: true},
+		load{Clients: 256, Read: true, AtFollower: true})
+
+	all := []setup{
+		small,
+		{Shape: largeCommands, Loads: []load{sustained, openLoop(10_000)}},
+		{Shape: hugeCommands, Loads: []load{sustained, openLoop(1500)}},
+		{Shape: smallCommands, TLS: true, Loads: []load{{Clients: 1}, {Clients: 256}}},
+		{Shape: smallCommands, Apart: true, Loads: []load{
+			{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 256, Async: true, Read: true}}},
+	}
+
 	far := network{RoundTrip: 50 * time.Millisecond}
-	for _, n := range []network{{RoundTrip: time.Millisecond}, {RoundTrip: 10 * time.Millisecond}, far, {10 * time.Millisecond, 200}} {
-		hugeRate := 2000
+	for _, n := range []network{{RoundTrip: 10 * time.Millisecond, Megabits: 200}, far} {
+		hugeRate := 1500
 		if n.Megabits > 0 {
 			hugeRate = 500
 		}
 		all = append(all,
-			setup{Network: n, Shape: smallCommands, Loads: []load{
-				{Clients: inFlightMax, Async: true, Rate: 5000}, {Clients: 256, Read: true}, {Operation: failover}}},
-			setup{Network: n, Shape: hugeCommands, Loads: []load{{Clients: inFlightMax, Async: true, Rate: hugeRate}}},
-			setup{Network: n, Shape: hugeCommands, Loads: []load{{Operation: joinFromLog}, {Operation: joinFromSnapshot}}})
+			setup{Network: n, Shape: smallCommands, Loads: []load{openLoop(5000), {Clients: 256, Read: true},
+				{Clients: 256, Read: true, AtFollower: true}, {Operation: failover}}},
+			setup{Network: n, Shape: hugeCommands, Loads: []load{openLoop(hugeRate)}},
+			setup{Network: n, Shape: hugeCommands, Loads: []load{{Operation: joinFromLog}}})
 	}
-	return append(all, setup{Network: far, Shape: hugeState, Loads: []load{{Operation: joinFromSnapshot},
-		{Operation: joinFromSnapshot, Clients: inFlightMax, Async: true, Rate: 10 << 20 / hugeState.CommandBytes}}})
+
+	joinUnderWrites := openLoop(10 << 20 / hugeState.CommandBytes)
+	joinUnderWrites.Operation = joinFromSnapshot
+	return append(all,
+		setup{Network: far, Shape: hugeState, Loads: []load{{Operation: joinFromSnapshot}}},
+		setup{Network: far, Shape: hugeState, Loads: []load{joinUnderWrites}})
 }
 
 func (s *setup) distant() bool { return s.Network != network{} }
 
 // title names a load of a setup.
 func (s *setup) title(l load) string {
-	what, where, who := "writes", "one process", ", "+thousands(l.Clients)+" clients"
+	what := "writes"
 	switch {
 	case l.Operation == joinFromLog:
 		what = fmt.Sprintf("join from %d MiB of log", backlogBytes>>20)
@@ -58,11 +73,25 @@ func (s *setup) title(l load) string {
 		what = fmt.Sprintf("join from a snapshot of %d MiB", s.Shape.CommandBytes*s.Shape.Keys>>20)
 	case l.Operation != "":
 		what = string(l.Operation)
+	case l.AtFollower:
+		what = "reads at a follower"
 	case l.Read:
 		what = "reads"
 	case s.Shape != smallCommands:
 		what = fmt.Sprintf("%d KiB writes", s.Shape.CommandBytes>>10)
 	}
+
+	where := "one process"
+	switch {
+	case s.Apart:
+		where = "three processes"
+	case s.TLS:
+		where = "one process, TLS"
+	case s.distant():
+		where = s.Network.String()
+	}
+
+	who := ", " + thousands(l.Clients) + " clients"
 	switch {
 	case l.Clients == 0:
 		who = ""
@@ -74,11 +103,6 @@ func (s *setup) title(l load) string {
 		who = ", 1 client"
 	case l.Async && !s.Apart:
 		who += ", asynchronous"
-	}
-	if s.Apart {
-		where = "three processes"
-	} else if s.distant() {
-		where = s.Network.String()
 	}
 	return what + ", " + where + who
 }

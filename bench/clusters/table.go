@@ -19,7 +19,7 @@ type rows [][]string
 
 // details returns all figures.
 func (r *run) details() rows {
-	all := rows{{"load", "cluster", "requests/s", "slowest round", "fastest round", "p50 µs", "p99 µs", "CPU µs", "CPU of others"}}
+	all := rows{{"load", "cluster", "requests/s", "slowest round", "fastest round", "p50 µs", "p99 µs", "snapshots", "CPU µs", "CPU of others"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
@@ -31,8 +31,8 @@ func (r *run) details() rows {
 				}
 				byRate := func(a, b figures) int { return cmp.Compare(a.PerSecond, b.PerSecond) }
 				all = append(all, []string{title, c.name, rate(f), rate(slices.MinFunc(r.results[k], byRate)),
-					rate(slices.MaxFunc(r.results[k], byRate)), micros(f.P50), micros(f.P99), fmt.Sprintf("%.1f", f.CPUMicros),
-					percent(f.Others)})
+					rate(slices.MaxFunc(r.results[k], byRate)), micros(f.P50), micros(f.P99), fmt.Sprintf("%.0f", f.Snapshots),
+					fmt.Sprintf("%.1f", f.CPUMicros), percent(f.Others)})
 				title = ""
 			}
 		}
@@ -41,9 +41,9 @@ func (r *run) details() rows {
 }
 
 // summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
-// column.
+// column. It compares latencies only where the libraries do the same work: at equal rates, and for a lone client.
 func (r *run) summary() rows {
-	all := rows{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p50 ÷ bare log", "p99 ÷ best peer"}}
+	all := rows{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p99 ÷ best peer"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
@@ -59,8 +59,11 @@ func (r *run) summary() rows {
 						P99: min(cmp.Or(best.P99, f.P99), f.P99)}
 				}
 			}
+			if l.Rate == 0 && l.Clients > 1 {
+				best = figures{PerSecond: best.PerSecond}
+			}
 			all = append(all, []string{title, ratio(ours.PerSecond, best.PerSecond), ratio(ours.PerSecond, limit.PerSecond),
-				ratio(ours.P50, best.P50), ratio(ours.P50, limit.P50), ratio(ours.P99, best.P99)})
+				ratio(ours.P50, best.P50), ratio(ours.P99, best.P99)})
 		}
 	}
 	return all
@@ -168,36 +171,39 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
 	fmt.Fprintf(&b, strings.ReplaceAll(`
 ## Method
 
-- The replicas communicate over TCP on 127.0.0.1. Each has its own files on the same disk, and fsyncs whatever its library fsyncs.
+- The replicas communicate over TCP on 127.0.0.1, with mutual TLS where a load says so. Each has its own files on the same disk, and
+  fsyncs whatever its library fsyncs. All have an election timeout of %v and a heartbeat interval of %v.
 - A client sends a request to the leader, and sends the next as soon as it has the answer. In one process, each client is a goroutine
   that makes blocking calls. In the asynchronous loads, one goroutine keeps that many requests in flight through the library's
-  asynchronous API.
+  asynchronous API, with one call for each request.
 - With three processes, the clients run in a fourth. They share one TCP connection, on which requests and responses are batched, and
   the leader uses the asynchronous API. That protocol is the same for all libraries.
-- In the open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
+- In an open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
+  In a closed loop with many clients, latency merely follows from throughput, so the ratios leave it out.
 - A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys, or 16 KiB and one of 2,048 keys. The state
   machine is the same array for all.
-- Every library takes a snapshot after about %d MiB of log: %s small commands or %s large ones.
-- Each round starts new clusters in new processes. After %v of writes, a cluster gets its loads in the order of the table, each for
-  %v after a warm-up of %v. Each figure is the median of %d rounds.
-- Reads are linearizable: ´Read´, dragonboat's ´SyncRead´, and hashicorp's ´VerifyLeader´ followed by a lookup at the leader. The last
-  is weaker: it accepts the response to a heartbeat that was sent before the read began, and does not wait until all committed entries
-  have been applied.
+- Every library takes a snapshot after %s commands of 16 bytes, after about %d MiB of larger ones, and after %d MiB with the
+  state of that size.
+- Each round starts new clusters in new processes. A cluster in one process, without TLS or distance, first gets writes until each
+  replica has taken %d snapshots, and its 256 blocking writers are measured over as many again. The other clusters get %v of writes
+  first. The loads follow in the order of the table, each for at least %v after a warm-up of %v. Each figure is the median of %d rounds.
+- Reads are linearizable: ´Read´, and dragonboat's ´SyncRead´. hashicorp/raft has no such call. Its ´VerifyLeader´ accepts the response
+  to a heartbeat that was sent before the read began, so it returns in less than a round trip, and is not comparable.
 - Where a load names a round trip, the replicas share one process, and a proxy before each delays its connections, without loss. A
-  bandwidth applies to each direction of each proxy. These figures are medians of at most three rounds, without the bare log and
-  dragonboat-pebble.
+  bandwidth applies to each direction of each proxy. The proxies end TCP, so no library waits for TCP's slow start. These figures are
+  medians of at most three rounds, without the bare log and dragonboat-pebble.
 - A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
-  than 100 ms and a round trip behind. A failover lasts from the leader's stop, without a leadership transfer, to the next acknowledged write. It
-  mostly reflects the election timeout, which is 300 ms for seaworthy and 1 s for the others.
-- "CPU µs" is the CPU time per request of the three replicas and the clients. "CPU of others" is the share of the machine that other
-  processes and kernel threads used meanwhile.
+  than 100 ms and a round trip behind. A join fails after %v. A failover lasts from the leader's stop, without a leadership transfer, to the
+  next acknowledged write.
+- "Snapshots" counts those of one replica during the measurement, except with three processes. "CPU µs" is the CPU time per request of
+  the three replicas and the clients. "CPU of others" is the share of the machine that other processes and kernel threads used meanwhile.
 - dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs for it. For the others it does.
 
 ## Results
 
-%s`, "´", "`"), arrivalInterval, thousands(smallCommands.Keys), thousands(largeCommands.Keys), snapshotLogBytes>>20,
-		thousands(int(smallCommands.snapshotEntries())), thousands(int(largeCommands.snapshotEntries())), settleTime, r.length, warmTime, r.rounds,
-		r.details().markdown(2))
+%s`, "´", "`"), electionTimeout, heartbeatInterval, arrivalInterval, thousands(smallCommands.Keys), thousands(largeCommands.Keys),
+		thousands(int(smallCommands.snapshotEntries())), largeCommands.SnapshotBytes>>20, hugeState.SnapshotBytes>>20, snapshotsMin,
+		settleTime, r.length, warmTime, r.rounds, operationTime, r.details().markdown(2))
 	if len(r.complaints) > 0 {
 		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.complaints, "\n- "))
 	}
