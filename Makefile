@@ -20,7 +20,7 @@ PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
-	situations bench profile speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
+	situations bench speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests
 
 all: check test
@@ -200,8 +200,7 @@ states:
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
 # A hunt from one first seed gives up after this much CPU time.
 CPU ?= 20s
-# With profile-guided optimization, building a bug takes longer than finding it.
-BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
+BUGBANK = $(GO) run ./cmd/bugbank
 
 # Hunt each bug from twenty first seeds, with and without a focus, and write the table.
 bugs:
@@ -232,16 +231,11 @@ situations:
 bench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-# Regenerate the profile for profile-guided optimization, which makes simrun 5 to 10 % faster. A stale profile does no
-# harm, so this is needed only after large changes.
-profile:
-	cd sim && GOGC=400 $(GO) test -run '^$$' -bench 'Simulation$$|Seeds$$' -cpu 1 -benchtime 150x -cpuprofile ../cmd/simrun/default.pgo -o /dev/null .
-
-# Measure simulated seconds per CPU second, built as in simrun, alternating with a bare loop of etcd's raft. On a shared
+# Measure simulated seconds per CPU second, alternating with a bare loop of etcd's raft. On a shared
 # machine both figures vary by half from minute to minute, but their ratio varies much less.
 speed:
 	@mkdir -p .cache
-	$(GO) test -c -pgo cmd/simrun/default.pgo -o .cache/sim.test ./sim
+	$(GO) test -c -o .cache/sim.test ./sim
 	cd bench/etcd && $(GO) build -o ../../.cache/bare ./bare
 	@export GOGC=400 GOMAXPROCS=1; for round in 1 2 3 4 5 6 7 8 9; do \
 		{ .cache/sim.test -test.run '^$$' -test.bench 'Simulation$$' -test.benchtime 12x; .cache/bare -rounds 9; } | grep -o '[0-9.]* sim-s/cpu-s' | paste -s -; \

@@ -20,7 +20,7 @@ func TestInstalledBinary(t *testing.T) {
 	}
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "go bin", "simrun")
-	if out, err := exec.Command("go", "build", "-pgo=off", "-o", binary, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	execute := func(wantCode int, name string, args ...string) string {
