@@ -9,7 +9,9 @@ import (
 // sleep for that long and then deliver the ticks in a single input. If another input arrives sooner, the host must
 // deliver the elapsed ticks first; see InputTick.
 func (r *Raft) NextDeadline() uint32 {
-	if l := &r.log; r.restorePending || r.term != r.writtenTerm || l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex {
+	l := &r.log
+	applies := l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex && !r.awaitsReplay()
+	if r.restorePending || r.term != r.writtenTerm || applies {
 		return 1 // the first step after startup delivers the recovered state
 	}
 	d := deadline{next: ^uint32(0)}

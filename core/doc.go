@@ -68,6 +68,7 @@
 //	lost.go                                 detecting a wiped or rolled-back disk
 //	rescue.go                               recovering from permanent loss of quorum
 //	log.go pages.go                         the in-memory log
+//	stored.go fetch.go                      the log that is only in storage; reading it back
 //	invariants.go                           what must hold after every step
 //	inspect.go                              Status, Clone, Hash
 //	show.go                                 formatting messages

@@ -42,6 +42,9 @@ type testReplica struct {
 	chunks   []SnapshotChunk
 	restored []Snapshot
 	jitter   bool
+	fetches  []Fetch // not answered yet
+	keep     Index
+	wanted   Index // the latest Ready.WantSnapshot
 }
 
 // testWrite is a write in flight.
@@ -171,6 +174,11 @@ func (c *testCluster) step(id ReplicaID, in Input) {
 	r.done = append(r.done, out.Done...)
 	r.events = append(r.events, out.Events...)
 	r.reads = append(r.reads, out.Reads...)
+	r.fetches = append(r.fetches, out.Fetches...)
+	r.wanted = max(r.wanted, out.WantSnapshot)
+	if out.KeepSet {
+		r.keep = out.Keep
+	}
 	for _, a := range out.Accepted {
 		if n := len(out.Committed); n > 0 && out.Committed[n-1].Index >= a.ID.Index {
 			c.t.Fatalf("replica %d accepts %v, and has committed it", id, a.ID)

@@ -15,6 +15,8 @@ var follows = []string{
 	".cfg.IgnoresPeerDisks", // from the version of a recording
 	".cfg.RulesOfV03",       // likewise
 	".lead.peers[].Stream.Size", ".lead.peers[].Window",
+	".pages[].entries", ".pages[].prevDigest", // they are committed, so their position identifies them
+	".stored.base.bytes", ".stored.runs[].bytes",
 }
 
 // timeOnly are the parts of a state that matter only when time passes, or only once they reach a threshold.
@@ -43,6 +45,7 @@ func checkCoverage(t *testing.T, hash func(*Raft) uint64, omitted []string) {
 	for _, r := range c.replicas {
 		r := r.Raft.Clone()
 		r.cfg.Limits.SnapshotWindowBytes = 1 << 30 // without a window, its state has no effect
+		r.cfg.Fetches = true
 		fill(reflect.ValueOf(r).Elem())
 		before := hash(r)
 		vary(reflect.ValueOf(r).Elem(), "", func(name string) {

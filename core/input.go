@@ -49,11 +49,16 @@ const (
 	// aborts a transfer or takes its disk for stalled. It is capped at nine election timeouts. A host sends it when it has
 	// itself been delayed, before the ticks that it has missed, or when its peers are distant. It cannot affect safety.
 	InputPatience
+	// InputEvict drops the oldest entries from memory until Bytes remain, as far as they are applied and durable. They
+	// stay in storage. It has no effect without Config.Fetches.
+	InputEvict
+	// InputFetched delivers Fetched, the answer to one of Ready.Fetches.
+	InputFetched
 )
 
 // Input is one event for Raft.Step. The core retains the data of proposals, of entries in messages and of State.Entries
-// indefinitely, so the caller must never modify or reuse those bytes. All other slices are only borrowed for the
-// duration of the call.
+// indefinitely, so the caller must never modify or reuse those bytes. It also retains Fetched.Entries. All other slices
+// are only borrowed for the duration of the call.
 type Input struct {
 	Kind InputKind
 
@@ -84,6 +89,8 @@ type Input struct {
 	Applied   Index
 	Snapshot  Snapshot
 	Settings  Settings
+	Bytes     uint64
+	Fetched   Fetched
 }
 
 // Proposal is a command to append to the log. The caller chooses Tag, and the core returns it exactly once, in

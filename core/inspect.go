@@ -38,8 +38,9 @@ type Status struct {
 	Halted HaltReason
 
 	// The indexes satisfy First-1 <= Snapshot <= Commit <= Last, Applied <= Applying <= Commit, and Persisted <= Last.
-	// Applied is less than First-1 only while a snapshot from the leader is being restored.
-	First      Index // the first entry still in the log; last+1 when there is none
+	// Applied is less than First-1 only while a snapshot from the leader is being restored. With Config.Fetches, First
+	// may also be beyond the snapshot, and beyond Applying after a start.
+	First      Index // the first entry still in memory; last+1 when there is none
 	Last       EntryID
 	LastDigest uint64 // the digest of the whole log
 	Snapshot   EntryID
@@ -61,6 +62,10 @@ type Status struct {
 
 // UnappliedBytes returns the size of the log entries that are not applied yet. Limits.UnappliedBytes bounds it.
 func (r *Raft) UnappliedBytes() uint64 { return r.log.unappliedBytes() }
+
+// FirstStored returns the first entry that this replica could send to a peer. It is Status.First, unless earlier ones can
+// be fetched from storage.
+func (r *Raft) FirstStored() Index { return r.reach() + 1 }
 
 // BytesAfter returns the size of the entries after index i that the log still holds in memory.
 func (r *Raft) BytesAfter(i Index) uint64 { return r.log.bytesAfter(i) }
@@ -159,6 +164,8 @@ func (r *Raft) cloneWithoutEntries() *Raft {
 	c.lead.reads.out = r.lead.reads.out.clone()
 	c.lead.reads.next = r.lead.reads.next.clone()
 	c.configurations = append([]Configuration(nil), r.configurations...)
+	c.stored.runs = append([]storedRun(nil), r.stored.runs...)
+	c.pages = append([]page(nil), r.pages...)
 	c.lead.peers = append([]progress.Progress(nil), r.lead.peers...)
 	for i := range c.lead.peers {
 		c.lead.peers[i].Window = r.lead.peers[i].Window.Clone()
@@ -309,6 +316,9 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.entryID(r.missing)
 	h.entryID(r.writtenMissing)
 	h.log(&r.log)
+	if r.cfg.Fetches {
+		h.stored(r)
+	}
 	h.word(uint64(len(r.configurations)))
 	for i := range r.configurations {
 		h.configuration(&r.configurations[i])
@@ -403,6 +413,27 @@ func (h *hasher) log(l *raftLog) {
 	h.word(uint64(l.applyingIndex))
 	h.word(uint64(l.appliedIndex))
 	h.word(l.unappliedBytes())
+}
+
+func (h *hasher) stored(r *Raft) {
+	s := &r.stored
+	h.word(uint64(s.compacted))
+	h.word(uint64(s.keep))
+	h.word(uint64(r.lead.withheld))
+	h.word(uint64(len(s.runs)))
+	if len(s.runs) > 0 {
+		h.entryID(s.base.EntryID)
+	}
+	for i := range s.runs {
+		h.entryID(s.runs[i].EntryID)
+	}
+	h.set(len(r.pages), func(h *hasher, i int) {
+		g := &r.pages[i]
+		h.id(g.id)
+		h.word(uint64(g.pending))
+		h.entryID(g.prev)
+		h.word(uint64(len(g.entries)))
+	})
 }
 
 func (h *hasher) followerPart(f *follower, cfg *Config) {

@@ -29,13 +29,26 @@ var invariants = [...]struct {
 	{"positions are ordered: base <= applied <= handed <= commit <= last, base <= persisted <= last", func(r *Raft) bool {
 		l := &r.log
 		restoring := r.snapshot.Index > l.appliedIndex // a snapshot waits to be loaded
-		return l.base.Index > l.appliedIndex && !restoring ||
+		replaying := len(r.stored.runs) > 0 && r.stored.base.Index <= l.applyingIndex
+		return l.base.Index > l.appliedIndex && !restoring && !replaying ||
 			l.appliedIndex > l.applyingIndex || l.applyingIndex > l.commitIndex ||
 			l.commitIndex > l.lastIndex() || l.persistedIndex > l.lastIndex() ||
 			l.base.Index > l.persistedIndex
 	}},
-	{"the log reaches back to the snapshot", func(r *Raft) bool {
-		return r.log.base.Index > r.snapshot.Index
+	{"the log reaches back to the snapshot, in memory or in storage", func(r *Raft) bool {
+		s := &r.stored
+		if len(s.runs) == 0 {
+			return r.log.base.Index > r.snapshot.Index
+		}
+		return s.base.Index > s.compacted || s.compacted > r.snapshot.Index || s.runs[len(s.runs)-1].EntryID != r.log.base
+	}},
+	{"there is at most one page for each peer and for this replica, besides those that are being fetched", func(r *Raft) bool {
+		for i := range r.pages {
+			if g := &r.pages[i]; r.pageOf(g.id) != g || g.pending == 0 && g.id != r.cfg.ID && r.peer(g.id) == nil {
+				return true
+			}
+		}
+		return false
 	}},
 	{"no entry has a later term than the replica", func(r *Raft) bool {
 		return r.log.last().Term > r.term || r.log.acceptTerm > r.term

@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// raftLog is the log since the last compaction, all of it in memory. An example:
+// raftLog is the part of the log that is in memory; stored.go describes the rest. An example:
 //
 //	index  term
 //	   40     3   base       the last entry compacted away
@@ -21,8 +21,9 @@ import (
 // What holds after every step:
 //
 //   - Indexes follow each other without a gap, and terms never decrease.
-//   - base <= applied <= applying <= commit <= last, with one exception: while the state machine
-//     restores a snapshot from the leader, applied may be less than base.
+//   - base <= applied <= applying <= commit <= last, with two exceptions. While the state machine
+//     restores a snapshot from the leader, applied may be less than base. While it replays
+//     State.Evicted, applying may be too.
 //   - base <= persisted <= last.
 //   - persisted and commit are independent of each other: a quorum of other replicas may have
 //     made an entry durable before this one has.

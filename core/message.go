@@ -95,7 +95,7 @@ type AppendEntries struct {
 	Prev       EntryID
 	PrevDigest uint64 // chain digest of Prev, see Entry.Digest
 	// Commit is the leader's commit index. Commit and Prev are zero if Lost is set, and in heartbeats to a peer that
-	// needs a snapshot.
+	// needs a snapshot or waits for entries from the leader's storage.
 	Commit Index
 	// Round is the leader's latest ReadIndex round in this term, and is echoed in the response. A read is confirmed
 	// once a quorum has responded to its round or a later one (dissertation §6.4).

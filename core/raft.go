@@ -95,6 +95,10 @@ type Config struct {
 	// RulesOfV03 makes a leader retransmit entries, retain snapshots, change members and continue log time as v0.3.0 and
 	// earlier releases did. It exists so that their recordings can be replayed, and must not be set otherwise.
 	RulesOfV03 bool `json:",omitempty"`
+	// Fetches says that the host can read entries back from storage, and handles Ready.Fetches, Keep and WantSnapshot. A
+	// leader then sends entries that are no longer in memory, instead of a snapshot, and InputEvict bounds the memory
+	// between snapshots.
+	Fetches bool `json:",omitempty"`
 }
 
 // State is the stored state from which a replica starts. After a restart, it is whatever storage recovered. On the
@@ -130,6 +134,9 @@ type State struct {
 	// EntryID atomically with the entry's effects. If a power loss has left it ahead of the log, Ready.Restore rolls it
 	// back to the snapshot.
 	Applied EntryID
+	// Evicted, if not nil, stands for committed entries between the snapshot and Base, which the core fetches when it
+	// applies them. It needs Config.Fetches. Base then follows the snapshot, and is valid even if there are no Entries.
+	Evicted *Evicted `json:",omitempty"`
 }
 
 // ErrBadMessage is returned by Step for a message that no correct replica of this cluster could have sent. The message
@@ -175,7 +182,9 @@ type Raft struct {
 	// writtenMissing the one in the latest write.
 	missing, writtenMissing EntryID
 
-	log raftLog
+	log    raftLog
+	stored storedLog
+	pages  []page
 	// configurations are those in the log, preceded by the one in effect at its base. The
 	// last one is in effect, committed or not; if its entry is truncated, the previous one is
 	// again. There is always at least one.
@@ -249,6 +258,9 @@ func New(cfg Config, st State) (*Raft, error) {
 		return nil, fmt.Errorf("%w: replica %d is not among the founding members: a replica that joins later starts with no configuration",
 			ErrState, cfg.ID)
 	}
+	if st.Evicted != nil && !cfg.Fetches {
+		return nil, fmt.Errorf("%w: entries are evicted, but Config.Fetches is not set", ErrState)
+	}
 	ticks := timing{cfg.ElectionTicks, cfg.HeartbeatTicks}
 	r := &Raft{
 		cfg:            cfg,
@@ -261,11 +273,12 @@ func New(cfg Config, st State) (*Raft, error) {
 		snapshot:       st.Snapshot.clone(),
 		jitter:         cfg.Jitter,
 	}
-	if len(st.Entries) == 0 {
+	if len(st.Entries) == 0 && st.Evicted == nil {
 		r.log = newLog(st.Snapshot.EntryID, st.Snapshot.Digest, st.Snapshot.Time)
 	} else {
 		r.log = newLog(st.Base, st.BaseDigest, st.BaseTime)
 	}
+	r.resumeStored(&st)
 	for i := range st.Entries {
 		e := &st.Entries[i]
 		r.log.append(st.Entries[i:i+1], e.Term)
@@ -285,7 +298,7 @@ func New(cfg Config, st State) (*Raft, error) {
 	r.missing, r.writtenMissing = st.HardState.Missing, st.HardState.Missing
 	r.log.acceptTerm = last.Term
 	r.log.persistedIndex = last.Index
-	r.log.commitIndex = max(min(st.HardState.Commit, last.Index), st.Snapshot.Index)
+	r.log.commitIndex = max(min(st.HardState.Commit, last.Index), st.Snapshot.Index, r.log.base.Index)
 	if err := r.resume(st.Applied); err != nil {
 		return nil, err
 	}
@@ -338,6 +351,10 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.handleResync(in.Target, out)
 	case InputPatience:
 		r.handlePatience(in.Ticks, out)
+	case InputEvict:
+		r.handleEvict(in.Bytes, out)
+	case InputFetched:
+		r.handleFetched(&in.Fetched, out)
 	case InputConfigure:
 		err = r.handleConfigure(&in.Settings, out)
 	default:
@@ -495,6 +512,9 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 			f.Leader = r.leader
 		}
 	}
+	if r.cfg.Fetches {
+		r.trimBacklog(out)
+	}
 	if r.appendedFrom != 0 {
 		out.Entries, _ = r.log.page(r.appendedFrom, r.log.lastIndex(), ^uint64(0))
 	}
@@ -509,9 +529,14 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 		r.restorePending = false
 		out.RestoreSet, out.Restore = true, r.snapshot
 	}
-	if l := &r.log; l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex {
+	if l := &r.log; l.applyingIndex < l.base.Index {
+		r.replay(out)
+	} else if l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex {
 		out.Committed, _ = l.page(l.applyingIndex+1, l.commitIndex, r.cfg.Limits.ApplyBytes)
 		l.applyingIndex += Index(len(out.Committed))
+	}
+	if len(r.pages) > 0 {
+		r.dropPages()
 	}
 	out.LeaderChanged = r.role != before.Role || r.leader != before.Leader || r.term != before.Term
 	out.LostLeadership = before.Role == RoleLeader && r.role != RoleLeader
@@ -630,6 +655,8 @@ const (
 	// HaltSnapshotUnknown: the host reported InputSnapshotInstalled or InputSnapshotFailed for a snapshot other than
 	// the one that was being installed.
 	HaltSnapshotUnknown
+	// HaltFetch: storage cannot return entries of State.Evicted that the state machine needs.
+	HaltFetch
 )
 
 func (h HaltReason) String() string {
@@ -643,6 +670,7 @@ func (h HaltReason) String() string {
 		"the host reported a snapshot whose log time is not the log's",
 		"the host reported a snapshot whose configuration is not the log's",
 		"the host reported on a snapshot that it was never handed",
+		"entries that the state machine needs cannot be read from storage",
 	}
 	if int(h) < len(names) {
 		return names[h]
@@ -707,7 +735,12 @@ func checkState(st *State) error {
 		prev, chain, time = e.EntryID, e.Digest, e.Time
 	}
 	last := st.Snapshot.Index
-	if len(st.Entries) > 0 {
+	if st.Evicted != nil {
+		last = prev.Index
+		if err := checkEvicted(st); err != nil {
+			return err
+		}
+	} else if len(st.Entries) > 0 {
 		last = prev.Index
 		at := st.Base
 		if i := st.Snapshot.Index; i > st.Base.Index && i <= last {

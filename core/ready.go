@@ -35,6 +35,17 @@ type Ready struct {
 	// released, an InstallSnapshot message may need its data. The host must keep a released snapshot while the state
 	// machine is still being restored from it.
 	Released []Snapshot
+	// The next four fields are used only with Config.Fetches, and may be set without WriteSet.
+	//
+	// Keep, if KeepSet is true, is the first compacted entry that peers still need, or zero if they need none. Storage
+	// should keep the entries from there on, as far as it has room, and need not recover them after a restart.
+	KeepSet bool
+	Keep    Index
+	// Fetches lists entries to read from storage, which must reflect this write and all earlier ones.
+	Fetches []Fetch
+	// WantSnapshot, if not zero, asks for a snapshot up to this index or later: a peer needs one, and the entries after
+	// the latest cannot be read. It is repeated with each heartbeat.
+	WantSnapshot Index
 
 	// (2) Messages may be sent immediately. Before it sends an InstallSnapshot, the host must fill in Data with Length
 	// bytes of that snapshot, starting at Offset.
@@ -278,6 +289,8 @@ func (rd *Ready) reset() {
 	rd.LogMark = LogMark{}
 	rd.WriteSet, rd.Reset, rd.Truncate, rd.Compact = false, false, 0, 0
 	rd.Entries, rd.Committed = nil, nil
+	rd.KeepSet, rd.Keep = false, 0
+	rd.Fetches, rd.WantSnapshot = rd.Fetches[:0], 0
 	clear(rd.Released)
 	rd.Released = rd.Released[:0]
 	clearReferences(rd.Messages)

@@ -29,10 +29,11 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 		case progress.Snapshot:
 			return
 		}
-		if p.Next <= r.log.base.Index {
-			if !r.quiet(p) {
-				r.startStream(p, out)
-			}
+		if p.Next <= r.log.base.Index && r.quiet(p) {
+			return
+		}
+		if p.Next <= r.reach() {
+			r.startStream(p, out)
 			return
 		}
 		bytesMax := r.cfg.Limits.MessageBytes
@@ -43,7 +44,10 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 			}
 			bytesMax = min(bytesMax, room)
 		}
-		entries, bytes := r.log.page(p.Next, r.log.lastIndex(), bytesMax)
+		entries, bytes, ok := r.nextEntries(p, bytesMax, out)
+		if !ok {
+			return
+		}
 		r.sendAppend(p, entries, out)
 		if p.State == progress.Probe {
 			p.ProbeSent, p.ProbeLast = true, p.Next-1+Index(len(entries))
@@ -54,10 +58,24 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 	}
 }
 
-// sendAppend sends the entries after p.Next-1, a position that the log must still know.
+// nextEntries returns the entries from p.Next on that fit into bytesMax. ok is false if they must be fetched first.
+func (r *Raft) nextEntries(p *progress.Progress, bytesMax uint64, out *Ready) (entries []Entry, bytes uint64, ok bool) {
+	if p.Next > r.log.base.Index {
+		entries, bytes = r.log.page(p.Next, r.log.lastIndex(), bytesMax)
+		return entries, bytes, true
+	}
+	g := r.fetch(p.ID, p.Next, out)
+	if g == nil {
+		return nil, 0, false
+	}
+	entries, bytes = g.from(p.Next, bytesMax)
+	return entries, bytes, true
+}
+
+// sendAppend sends the entries after p.Next-1, a position that must be in memory.
 func (r *Raft) sendAppend(p *progress.Progress, entries []Entry, out *Ready) {
 	prev := p.Next - 1
-	term, chain, _ := r.log.position(prev)
+	term, chain, _ := r.positionBefore(p)
 	a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
 	a.Prev, a.PrevDigest = EntryID{Term: term, Index: prev}, chain
 	a.Commit, a.Round, a.Sent = r.log.commitIndex, r.lead.reads.round, r.lead.ticks
@@ -76,12 +94,16 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 		case p.Lost:
 			r.sendDiskLost(p, out)
 		case p.State == progress.Snapshot, p.Next <= r.log.base.Index && r.quiet(p):
-			// Only the start of the log is known to match. A quiet peer gets no bytes of a
-			// snapshot until it has answered this.
-			a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
-			a.Round, a.Sent = r.lead.reads.round, r.lead.ticks
-		case p.Next <= r.log.base.Index:
+			// A quiet peer gets neither a snapshot nor stored entries until it has answered this.
+			r.sendBareHeartbeat(p, out)
+		case p.Next <= r.reach():
 			r.startStream(p, out)
+			if p.State != progress.Snapshot {
+				r.sendBareHeartbeat(p, out)
+			}
+		case !r.knowsPosition(p):
+			r.sendBareHeartbeat(p, out)
+			r.fetch(p.ID, p.Next, out)
 		case p.Busy:
 			// The response to entries waits for the follower's disk, but the response to a heartbeat does not.
 			r.sendAppend(p, nil, out)
@@ -94,6 +116,17 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 			}
 		}
 	}
+}
+
+// sendBareHeartbeat sends a heartbeat after the start of the log, which matches every log.
+func (r *Raft) sendBareHeartbeat(p *progress.Progress, out *Ready) {
+	a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
+	a.Round, a.Sent = r.lead.reads.round, r.lead.ticks
+}
+
+func (r *Raft) knowsPosition(p *progress.Progress) bool {
+	_, _, ok := r.positionBefore(p)
+	return ok
 }
 
 // quiet reports whether p has been silent for so long that it may be gone.
@@ -144,7 +177,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		}
 	case progress.Replicate:
 	case progress.Snapshot:
-		if p.Match >= r.log.base.Index {
+		if p.Match >= r.reach() {
 			p.BecomeReplicate() // caught up by other means
 		} else {
 			r.repeatChunk(p, out)
@@ -186,6 +219,9 @@ func (r *Raft) resumeWaiters(p *progress.Progress, out *Ready) {
 // the follower needs a snapshot.
 func (r *Raft) nextAfter(hint EntryID) Index {
 	may := r.log.conflict(hint)
+	if len(r.stored.runs) > 0 && (hint.Index < r.log.base.Index || may.Term > hint.Term) {
+		may = r.stored.conflict(hint)
+	}
 	if may.Term > hint.Term {
 		return may.Index
 	}

@@ -31,6 +31,9 @@ func (r *Raft) resume(applied EntryID) error {
 	}
 	at := EntryID{Index: min(applied.Index, l.lastIndex())}
 	at.Term, _, _ = l.position(at.Index)
+	if at.Index < l.base.Index {
+		at.Term, _ = r.stored.term(at.Index)
+	}
 	switch {
 	case at == applied:
 		l.appliedIndex, l.applyingIndex = applied.Index, applied.Index

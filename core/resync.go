@@ -6,11 +6,12 @@ package core
 func (r *Raft) handleResync(target ReplicaID, out *Ready) {
 	p := r.peer(target)
 	switch {
-	case p == nil || target == r.cfg.ID || p.Match < r.log.base.Index:
+	case p == nil || target == r.cfg.ID || p.Match < r.reach():
 	case p.Match < min(r.snapshot.Index, r.log.appliedIndex):
-		out.Compact = p.Match + 1
-		r.log.compact(out.Compact)
-		r.compactConfigurations(out.Compact)
+		r.compactTo(p.Match+1, out)
+		if r.cfg.Fetches {
+			r.lead.withheld = p.Match + 1
+		}
 	case p.Match == r.log.lastIndex() && !r.transfer.active():
 		r.leaderAppend(EntryNoop, nil)
 		r.replicate(out)

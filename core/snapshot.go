@@ -19,7 +19,7 @@ type incomingSnapshot struct {
 // handleSnapshotTaken drops the log that this replica's own new snapshot covers, except for
 // a tail kept for slow followers.
 func (r *Raft) handleSnapshotTaken(s *Snapshot, out *Ready) {
-	if s.Index < r.log.base.Index {
+	if s.Index < r.log.base.Index && s.Index <= r.snapshot.Index {
 		// A later snapshot came first, so the log no longer holds this position, and the
 		// report cannot be checked. It is obsolete in any case.
 		r.releaseIfObsolete(s, out)
@@ -33,7 +33,11 @@ func (r *Raft) handleSnapshotTaken(s *Snapshot, out *Ready) {
 		return
 	}
 	own := *s
-	own.Configuration = *r.configurationAt(s.Index) // equal, but not borrowed
+	if s.Index < r.log.base.Index {
+		own.Configuration = s.Configuration.Clone()
+	} else {
+		own.Configuration = *r.configurationAt(s.Index) // equal, but not borrowed
+	}
 	r.adoptSnapshot(&own, out)
 	r.compact(out)
 }
@@ -41,11 +45,16 @@ func (r *Raft) handleSnapshotTaken(s *Snapshot, out *Ready) {
 // checkTaken compares the host's report with what this replica knows.
 func (r *Raft) checkTaken(s *Snapshot) HaltReason {
 	term, chain, ok := r.log.position(s.Index)
+	evicted := s.Index < r.log.base.Index // while the snapshot was being saved
+	if evicted {
+		term, ok = r.stored.term(s.Index)
+	}
 	switch {
 	case s.Index > r.log.appliedIndex || !ok:
 		return HaltSnapshotIndex
 	case s.Term != term:
 		return HaltSnapshotTerm
+	case evicted: // nothing else is known
 	case s.Digest != chain:
 		return HaltSnapshotDigest
 	case s.Time != r.PositionTime(s.Index):
@@ -122,19 +131,19 @@ func (r *Raft) compact(out *Ready) {
 			wanted = min(wanted, p.Stream.ID.Index)
 		}
 	}
-	to := min(r.log.tail(end, limits.TrailingBytes), max(wanted, r.log.tail(end, limits.UnappliedBytes)))
-	if to > r.log.base.Index {
-		r.log.compact(to)
-		r.compactConfigurations(to)
-		out.Compact = to
-	}
+	r.compactTo(min(r.log.tail(end, limits.TrailingBytes), max(wanted, r.log.tail(end, limits.UnappliedBytes))), out)
 }
 
-// startStream sends the latest snapshot to a peer from its first byte.
+// startStream sends the latest snapshot to a peer from its first byte, or asks for a better one.
 func (r *Raft) startStream(p *progress.Progress, out *Ready) { r.streamFrom(p, 0, out) }
 
 // streamFrom sends the latest snapshot to a peer that already holds its first offset bytes.
 func (r *Raft) streamFrom(p *progress.Progress, offset uint64, out *Ready) {
+	if r.snapshot.Index < r.reach() { // the peer could not continue after it
+		p.BecomeProbe(min(p.Next, r.reach()))
+		out.WantSnapshot = r.reach()
+		return
+	}
 	s := progress.Stream{ID: r.snapshot.EntryID, Size: r.snapshot.Size, Checksum: r.snapshot.Checksum}
 	s.Offset = min(offset, s.Size)
 	p.BecomeSnapshot(s)
@@ -161,7 +170,7 @@ func (r *Raft) continueStream(p *progress.Progress, a *InstallSnapshotResponse, 
 		r.leaderCommit(out)
 	}
 	if p.State != progress.Snapshot {
-		if p.Next <= r.log.base.Index && a.Snapshot == r.snapshot.EntryID && a.Checksum == r.snapshot.Checksum {
+		if p.Next <= r.reach() && a.Snapshot == r.snapshot.EntryID && a.Checksum == r.snapshot.Checksum {
 			// The peer was quiet for so long that its stream was given up. On a slow link
 			// that may happen with every chunk, and starting over each time would never
 			// end.
@@ -271,7 +280,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 	if r.releaseIfObsolete(s, out) {
 		return
 	}
-	if r.log.matches(s.EntryID) {
+	if r.log.matches(s.EntryID) || s.Index < r.log.base.Index { // evicted entries are committed, so they match too
 		r.commitTo(s.Index, out)
 		r.adoptSnapshot(s, out)
 	} else {
@@ -286,6 +295,9 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		// Earlier configurations, even one with a later index, belong to the log that is
 		// gone.
 		r.log.reset(s, r.term)
+		if r.cfg.Fetches {
+			r.stored = storedLog{compacted: s.Index, keep: r.stored.keep}
+		}
 		if r.latestConfiguration().Has(r.cfg.ID) && !s.Configuration.Has(r.cfg.ID) {
 			out.Events = append(out.Events, Event{EventRemoved, r.cfg.ID})
 		}

@@ -107,6 +107,17 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 		u(uint64(in.Jitter))
 	case core.InputPatience:
 		u(uint64(in.Ticks))
+	case core.InputEvict:
+		u(in.Bytes)
+	case core.InputFetched:
+		f := &in.Fetched
+		u(uint64(f.For))
+		u(uint64(f.First))
+		u(uint64(f.Last))
+		u(f.PrevDigest)
+		for i := range f.Entries {
+			b = wire.AppendEntry(b, &f.Entries[i])
+		}
 	case core.InputMessage:
 		b = wire.AppendMessage(b, in.Message)
 	case core.InputPropose:
@@ -206,6 +217,17 @@ func decodeInput(b []byte) (in core.Input, err error) {
 		in.Ticks, in.Jitter = uint32(r.u()), uint32(r.u())
 	case core.InputPatience:
 		in.Ticks = uint32(r.u())
+	case core.InputEvict:
+		in.Bytes = r.u()
+	case core.InputFetched:
+		f := &in.Fetched
+		f.Fetch = core.Fetch{For: core.ReplicaID(r.u()), First: core.Index(r.u()), Last: core.Index(r.u())}
+		f.PrevDigest = r.u()
+		for len(r.b) > 0 && err == nil {
+			var e core.Entry
+			r.b, err = wire.DecodeEntry(r.b, &e)
+			f.Entries = append(f.Entries, e)
+		}
 	case core.InputMessage:
 		in.Message = new(core.Message)
 		err = wire.DecodeMessage(r.b, in.Message)

@@ -53,6 +53,8 @@ func (o *Options) CheckState(cluster core.ClusterID, st *core.State) error {
 		return fmt.Errorf("%w: the state comes from another cluster", ErrForeignState)
 	case own.Index == at.Index:
 		return own.check(at.EntryID, at.Digest)
+	case st.Evicted != nil && own.Index == st.Base.Index: // for earlier ones, see performFetched
+		return own.check(st.Base, st.BaseDigest)
 	}
 	for i := range st.Entries {
 		// An uncommitted entry of another term may be one that the state's entry has replaced.
@@ -92,6 +94,8 @@ func (p position) checkCommitted(index core.Index) error {
 }
 
 // Confirmed reports whether the log has vouched for the state. It is false only while a Persistent state machine is ahead
-// of the log. The host must not serve stale reads meanwhile: if the state turns out to come from another history, the
-// replica halts with ErrForeignState.
-func (r *Replica) Confirmed() bool { return r.persistence.ahead.Index == 0 || r.confirmed }
+// of the log, or while its last entry is being read back after a start. The host must not serve stale reads meanwhile: if
+// the state turns out to come from another history, the replica halts with ErrForeignState.
+func (r *Replica) Confirmed() bool {
+	return r.persistence.ahead.Index == 0 && !r.persistence.evicted || r.confirmed
+}

@@ -36,7 +36,7 @@
 // Snapshots bound the log. In memory and on disk, it holds the entries since the latest snapshot and
 // core.Limits.TrailingBytes of earlier ones. While a snapshot is being saved, or saves are failing, the log grows with
 // each commit, but nothing else does. Host.SaveFailed reports each failure, and the state machine's snapshot is
-// released immediately.
+// released immediately. With Options.Fetches, a [Retention] bounds the log in memory, however rare snapshots are.
 //
 // # Source files
 //
@@ -49,6 +49,7 @@
 //	pending.go                  pending proposals
 //	reads.go                    pending reads
 //	time.go                     entries that a leader proposes to advance log time
+//	fetch.go                    evicting entries from memory, and reading them back
 //	planner.go                  when to take a snapshot, and whether it has data
 //	snapshot.go                 taking, restoring and releasing snapshots
 //	persistent.go anchor.go     state machines with their own disk, and the history that they belong to

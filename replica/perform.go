@@ -19,8 +19,14 @@ import (
 // perform performs the actions of one step. The numbers are those in the documentation of core.Ready.
 func (r *Replica) perform(rd *core.Ready) {
 	// (1) Storage.
-	if rd.WriteSet || rd.ChunkSet || len(rd.Released) > 0 {
+	if rd.WriteSet || rd.ChunkSet || rd.KeepSet || len(rd.Released) > 0 {
 		r.submitStep(rd)
+	}
+	for _, f := range rd.Fetches {
+		r.submitFetch(f)
+	}
+	if rd.WantSnapshot != 0 {
+		r.snapshots.request(SnapshotRequest{Index: rd.WantSnapshot, Data: true})
 	}
 
 	// (2) Messages that need not wait for the disk.
@@ -147,7 +153,10 @@ func (r *Replica) submitStep(rd *core.Ready) {
 			w.Released = append(w.Released, rd.Released[i])
 		}
 	}
-	if !rd.WriteSet && !rd.ChunkSet && len(w.Released) == 0 {
+	if rd.KeepSet {
+		r.keep = rd.Keep
+	}
+	if !rd.WriteSet && !rd.ChunkSet && !rd.KeepSet && len(w.Released) == 0 {
 		r.putWrite(w) // every release was deferred
 		return
 	}
@@ -157,6 +166,9 @@ func (r *Replica) submitStep(rd *core.Ready) {
 func (r *Replica) submit(w *Write) {
 	r.submitted++
 	w.Seq = r.submitted
+	if r.keep != 0 {
+		w.Keep, w.KeepBytes = r.keep, r.retention.BacklogBytes
+	}
 	*r.writes.push() = w
 	r.host.Submit(w)
 }
@@ -178,6 +190,7 @@ func (r *Replica) performCompleted(seq uint64) {
 			unreported = true
 		}
 		kind, snapshot := r.snapshotInput(w)
+		fetch := w.Fetch
 		r.putWrite(w)
 		if unreported && (kind != 0 || r.writes.len() == 0 || (*r.writes.front()).Seq > seq) {
 			r.in.Kind, r.in.Persisted = core.InputPersisted, persisted
@@ -187,6 +200,9 @@ func (r *Replica) performCompleted(seq uint64) {
 		if kind != 0 {
 			r.in.Kind, r.in.Snapshot = kind, snapshot
 			_ = r.step()
+		}
+		if fetch != nil {
+			r.performFetched(fetch)
 		}
 	}
 }

@@ -73,6 +73,9 @@ type persistence struct {
 	// applied once it is committed, which may be before it is durable locally. The core then starts from the snapshot,
 	// but a marker cannot be restored. So the state stays as it is, and tasks skip what it already includes.
 	ahead position
+	// evicted is set if the state machine has resumed at an entry that the storage did not load. Its anchor is then
+	// checked when the next entry is fetched.
+	evicted bool
 }
 
 // resume prepares a new replica for its state machine and its latest snapshot.
@@ -92,6 +95,10 @@ func (r *Replica) resume(cluster core.ClusterID, st *core.State) error {
 		if e := &st.Entries[i]; e.Index > s.latest && e.Index <= r.handed {
 			s.bytes += e.Bytes()
 		}
+	}
+	if st.Evicted != nil {
+		r.persistence.evicted = o.Persistent && r.handed > st.Snapshot.Index && r.handed < st.Base.Index
+		s.bytes += r.core.LogBytesAfter(s.latest) - r.core.LogBytesAfter(min(r.handed, st.Base.Index))
 	}
 	return nil
 }

@@ -31,6 +31,9 @@ type Options struct {
 	// HostReadsChunks makes the replica pass snapshot chunks to Host.Send without their data, so that it never waits for
 	// the disk. The host calls ReadChunk, on any one goroutine at a time, and reports an error with Replica.ChunkFailed.
 	HostReadsChunks bool
+	// Fetches lets the replica read entries back, if its storage can; see Retention. The host must pass every Write to
+	// Storage.Append, even one that changes nothing.
+	Fetches bool
 }
 
 // Recorder receives the core's initial configuration and state, and then each input before the core handles it. These
@@ -71,6 +74,11 @@ type Replica struct {
 	hardState core.HardState // the last one submitted
 	chunk     []byte         // memory for InstallSnapshot.Data
 
+	// fetches is core.Config.Fetches, and keep the latest core.Ready.Keep.
+	fetches   bool
+	keep      core.Index
+	retention Retention
+
 	// The state machine: the outstanding tasks, in order, and the index of the last entry handed over. That entry has
 	// been applied once those tasks have run.
 	tasks     ring[*Task]
@@ -104,8 +112,8 @@ type Replica struct {
 	unreadable error
 }
 
-// New opens the storage and starts a replica from the recovered state. It ignores cfg.Boot, which comes from the
-// storage. The state machine must be empty unless options.Applied is set. If there is a snapshot, the first task
+// New opens the storage and starts a replica from the recovered state. It sets cfg.Boot and cfg.Fetches
+// itself. The state machine must be empty unless options.Applied is set. If there is a snapshot, the first task
 // restores it. New does not call the host; that task arrives during the host's first call to the Replica.
 func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica, error) {
 	opened, err := storage.Open()
@@ -113,6 +121,7 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 		return nil, fmt.Errorf("replica: open storage: %w", err)
 	}
 	cfg.Boot, opened.State.Applied = opened.Boot, options.Applied
+	cfg.Fetches = options.Fetches && opened.Fetches
 	c, err := core.New(cfg, opened.State)
 	if err := errors.Join(options.CheckState(cfg.Cluster, &opened.State), err); err != nil {
 		return nil, err
@@ -126,6 +135,7 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 		host:           host,
 		options:        options,
 		limits:         cfg.Limits,
+		fetches:        cfg.Fetches,
 		electionTicks:  cfg.ElectionTicks,
 		hardState:      opened.State.HardState,
 		handed:         c.Status().Applied,
@@ -409,7 +419,7 @@ type HaltReason uint8
 const (
 	// HaltStorage: a write or a sync failed. What is durable is unknown.
 	HaltStorage HaltReason = iota + 1
-	// HaltRead: a durable snapshot cannot be read.
+	// HaltRead: a durable snapshot cannot be read, or entries after it that the state machine needs.
 	HaltRead
 	// HaltRestore: the state machine cannot be restored from its snapshot.
 	HaltRestore
@@ -459,6 +469,7 @@ func (r *Replica) step() error {
 	r.in.Persisted, r.in.Applied = core.Persisted{}, 0
 	// Do not keep alive what was borrowed for the call.
 	r.in.Message, r.in.Proposals, r.in.Change.Operations = nil, nil, nil
+	r.in.Fetched.Entries = nil
 	if err == nil {
 		r.perform(&r.out)
 		return nil

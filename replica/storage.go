@@ -73,6 +73,8 @@ type Opened struct {
 	// Repairs lists the corruption that the storage found and how it was handled. If State.HardState.Missing is set,
 	// entries were lost, and the leader will send them again.
 	Repairs []Repair
+	// Fetches says that Append serves Write.Fetch. That is optional; see Retention.
+	Fetches bool
 }
 
 // Repair describes corruption, or a torn write, that a Storage found at startup.
@@ -155,7 +157,8 @@ var (
 )
 
 // Write is one write to the storage: either the output of one core step or the publication of a local snapshot. The
-// replica sets every field except SnapshotFailed and ChunkErr. The host and the storage must not modify them.
+// replica sets every field except SnapshotFailed, ChunkErr and the result of Fetch. The host and the storage must not
+// modify them.
 type Write struct {
 	// Seq numbers the writes consecutively in order of submission. It restarts at 1 after each Open.
 	Seq uint64
@@ -187,6 +190,16 @@ type Write struct {
 	// one is never among them; some may be gone already.
 	Released []core.Snapshot
 
+	// The next three fields are zero unless the storage has set Opened.Fetches.
+	//
+	// Keep, if not zero, is the first compacted entry that may still be fetched, as of this write. The storage should keep
+	// the compacted entries from there on, or as many of the latest as take KeepBytes on its disk. It may give them up
+	// when the disk is full, and need not recover them.
+	Keep      core.Index
+	KeepBytes uint64
+	// Fetch, if not nil, asks Append to read entries. Such a write changes nothing.
+	Fetch *Fetch
+
 	// SnapshotFailed is set by Append when Chunk was the last one and the bytes received do not
 	// match the snapshot's size and checksum.
 	SnapshotFailed bool
@@ -200,7 +213,7 @@ type Write struct {
 }
 
 // ChangesLog reports whether w is a log write, that is, whether it changes entries or snapshots. Log writes survive a
-// power loss in order; see Storage. Other writes contain only a hard state.
+// power loss in order; see Storage. Other writes contain only a hard state, or nothing that must survive.
 func (w *Write) ChangesLog() bool {
 	return w.Reset || w.Truncate != 0 || len(w.Entries) > 0 || w.Compact != 0 ||
 		w.ChunkSet || w.PublishSet || len(w.Released) > 0

@@ -62,7 +62,13 @@ func (d *disk) append(h *host, wr *replica.Write) {
 
 // take appends a write to the log, unless the disk is full.
 func (d *disk) take(h *host, wr *replica.Write) error {
-	if err := d.Append(wr); err != nil {
+	var err error
+	if wr.Fetch != nil {
+		err = d.appendFetch(h, wr)
+	} else {
+		err = d.Append(wr)
+	}
+	if err != nil {
 		return err
 	}
 	h.writes.appended = wr.Seq

@@ -37,7 +37,7 @@ func (d *driller) drillStream(leader int) bool {
 	d.steady = steadyLeader{} // the remaining quorum may be slow
 	term, starts := h.role.term, d.starts()
 	undisturbed := func() bool { return !d.over() && d.starts() == starts && d.leader() == leader && h.role.term == term }
-	behind := func() bool { return away.replica.Core().Status().Last.Index+1 < h.replica.Core().Status().First }
+	behind := func() bool { return away.replica.Core().Status().Last.Index+1 < h.replica.Core().FirstStored() }
 
 	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<away.index))
 	d.emitFault(away.index, uint64(FaultIsolate), 0, 1<<away.index, 0, false, show.Replica(uint64(other)))
@@ -51,7 +51,7 @@ func (d *driller) drillStream(leader int) bool {
 
 	// In half of the drills, the replica restarts in the middle of the transfer, which then begins again.
 	restart := d.scenario.Faults.Has(FaultCrash) && d.source.Chance(d.stream("drill/restart", 0, 0), 1, 2)
-	target, since, size := h.replica.Core().Status().First-1, d.now, uint64(0)
+	target, since, size := h.replica.Core().FirstStored()-1, d.now, uint64(0)
 	for undisturbed() && away.machine.applied.Index < target {
 		stream, alone := d.streamTo(h, other)
 		if size = max(size, stream.Size); !alone {

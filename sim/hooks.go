@@ -156,6 +156,7 @@ type hostMonitor interface {
 	passSaved(t *replica.Task)
 	passTakeSnapshot()
 	passSnapshotRequest()
+	passRetention(t replica.Retention)
 
 	// What else happens on the host.
 	ticksDue(n uint64)           // the clock has advanced by n ticks, which the replica has not seen yet
@@ -165,6 +166,7 @@ type hostMonitor interface {
 	applied(e *core.Entry, time uint64, reply []byte)
 	ranTask(t *replica.Task)
 	skippedTask(t *replica.Task)
+	fetched(f *replica.Fetch, faulty bool)
 	halted(e *replica.HaltError) // for a reason that no fault explains
 	idle(s core.SoftState)       // the replica has finished a turn; host.role is still that of the previous one
 	sleeping()                   // a process of a Sleepy scenario has handled an event

@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A host is one machine of the cluster: a disk, which survives crashes, and a process that runs the replica. It
@@ -164,7 +165,8 @@ func (h *host) start() {
 	config := h.config()
 	config.Jitter = h.drawJitter()
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied,
-		Persistent: h.machineDisk != nil, Anchor: h.machineDisk.anchorAt(h.machine.applied)}
+		Persistent: h.machineDisk != nil, Anchor: h.machineDisk.anchorAt(h.machine.applied),
+		Fetches: w.scenario.Retention != scenario.RetentionScenario{}}
 	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.layered())
 	if errors.Is(err, replica.ErrFull) {
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
@@ -430,6 +432,7 @@ func (h *host) drain() {
 		case !h.work.busy && len(h.work.tasks) > 0 && h.startTask():
 			h.runTask()
 		case h.layer != nil && h.endTurn():
+		case h.replica.Fetches() && h.retain():
 		default:
 			if h.layer != nil {
 				h.checkTurn()

@@ -46,6 +46,7 @@ type observed struct {
 	tenure    tenure
 	senders   senders
 	incoming  incoming
+	backlog   backlog
 	written   core.Persisted // what is durable once the core's last write is
 	found     bool           // a leader has told this process that it holds whatever it was missing
 }
@@ -290,6 +291,7 @@ func (mon *replicaMonitor) Submit(wr *replica.Write) {
 	if wr.ChunkSet && mon.strict {
 		mon.incoming.noteWrite(wr, mon.replica.Core().SoftState().Term)
 	}
+	mon.backlog.keep, mon.backlog.compacted = wr.Keep, max(mon.backlog.compacted, wr.Compact)
 	mon.host.Submit(wr)
 	mon.w.checker.OnSubmit(mon.index, wr)
 }

@@ -118,6 +118,7 @@ func (cm *clusterMonitor) pace() *check.Pace {
 				}
 			})
 			st := c.Status()
+			bytes += c.LogBytesAfter(0) - c.BytesAfter(0)
 			for j := st.First; j <= st.Last.Index; j++ {
 				if e, ok := c.Entry(j); ok {
 					bytes += e.Bytes()

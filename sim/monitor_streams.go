@@ -113,8 +113,9 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	wait := 2*uint64(mon.w.scenario.HeartbeatTicks)<<min(repeats, chunkDoublings) + 2*uint64(s.TripTicks)
 	limits := mon.replica.Core().Settings().Limits
 	switch {
-	case forChunk && p.Match >= s.ID.Index || !forChunk && p.Match+1 >= mon.replica.Core().Status().First:
-		if goesOn || p.State == progress.Probe && !p.ProbeSent {
+	case forChunk && p.Match >= s.ID.Index || !forChunk && p.Match+1 >= mon.replica.Core().FirstStored():
+		fetches := mon.replica.Fetches() && p.Next < mon.replica.Core().Status().First
+		if goesOn || p.State == progress.Probe && !p.ProbeSent && !fetches {
 			mon.fail(PropertySnapshotProgress,
 				"after %v it knows that replica %d no longer needs the snapshot up to %v, but sends no entries", m, m.From, s.ID)
 		}
@@ -143,14 +144,16 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 	var st core.Status
 	mon.replica.Core().ReadStatus(&st)
 	s, now, scenario := &mon.senders, mon.clock.Delivered, mon.w.scenario
+	first := mon.replica.Core().FirstStored()
+	useless := st.Snapshot.Index+1 < first // entries after the snapshot cannot be read, so peers wait for the next
 	// At most two snapshots are kept, so a transfer of the latest must give way if an older one is being sent.
 	crowded, older := s.olderAt > s.at && st.Snapshot.Index > s.latest, false
 	mon.replica.Core().Peers(func(p *progress.Progress) {
 		o, streams := &s.to[p.ID-1], p.State == progress.Snapshot
 		quiet := o.quiet + now - s.at // the longest silence in this turn
 		if o.streams && (!streams || p.Stream.ID != o.stream) {
-			done := p.Match >= min(o.stream.Index, st.First-1)
-			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin()
+			done := p.Match >= min(o.stream.Index, first-1)
+			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin() || useless
 			marker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
 			if !done && !gone && !(streams && (marker || crowded && o.stream.Index == s.latest)) {
 				mon.fail(PropertySnapshotProgress,
@@ -163,7 +166,7 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 				p.ID, p.QuietTicks)
 		}
 		switch {
-		case streams || p.Lost || p.ID == mon.id || p.Next >= st.First || quiet >= mon.electionTicksMin():
+		case streams || p.Lost || p.ID == mon.id || p.Next >= first || useless || quiet >= mon.electionTicksMin():
 			o.needsSince = 0
 		case o.needsSince == 0:
 			o.needsSince = now + 1

@@ -132,6 +132,8 @@ type Result struct {
 	// Story is the timeline of a failed run: the last faults, restarts and elections before the failure and a few after
 	// it, one per line.
 	Story []string
+
+	fetchMarks fetchMarks
 }
 
 // A Tally holds the statistics of a run.

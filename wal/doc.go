@@ -42,6 +42,8 @@
 //	unclaimed.go               which files recovery may remove
 //	repair.go headers.go       rebuilding blocks; finding frames after corruption
 //	journal.go                 sharing fsyncs with the other logs of a host
+//	fetch.go backlog.go        reading entries back; keeping compacted segments for that
+//	evict.go                   bounding the entries that recovery holds in memory
 //	trail.go                   the positions of entries, in memory
 //	verify.go explain.go       read-only inspection
 package wal

@@ -89,6 +89,7 @@ func (l *Log) readTail(id uint64, t *logtail.Tail, lost *lostPart) (redo bool, e
 			What: "the journal shows that more of the log was durable"})
 		return false, nil
 	}
+	l.image.index.at = location{l.state.segments, l.offset}
 	if what := l.image.replay(t.Records, false); what != "" {
 		return false, &DamageError{"journal", 0, what, nextReplace}
 	}

@@ -82,6 +82,7 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 			l.noteRepair(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
 		}
 		f, _ := readFrame(data[at:], l.state.life, n, uint64(at))
+		l.image.index.at = location{n, int64(at)}
 		if what := l.image.replay(content, at == 0); what != "" {
 			l.offset = int64(at)
 			return data, what
@@ -90,7 +91,10 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 			return data, fmt.Sprintf("it has %d bytes, and had %d", len(data), l.image.size)
 		}
 		if at == 0 {
-			l.noteStart(n)
+			l.noteStart(n, l.image.size)
+		}
+		if l.options.LoadBytes != 0 {
+			l.image.evict(l.options.LoadBytes, f.commit)
 		}
 		if f.ballot == l.state.ballot {
 			l.state.hard.Commit = f.commit

@@ -127,8 +127,10 @@ func appendWrite(dst []byte, w *replica.Write) []byte {
 type image struct {
 	base  position
 	trail trail
-	// entries is populated only during recovery.
+	index frameIndex
+	// entries is populated only during recovery. It lacks the first evicted.count entries of the trail.
 	entries []core.Entry
+	evicted evicted
 	latest  stored
 	size    int64 // of the segment
 	begun   bool
@@ -215,8 +217,7 @@ func (m *image) replay(b []byte, first bool) string {
 				case i == 0 || i > m.last().Index+1:
 					return "truncation outside the log"
 				case i > m.base.Index:
-					m.entries = m.entries[:i-m.base.Index-1]
-					m.trail.keep(len(m.entries))
+					m.truncate(int(i - m.base.Index - 1))
 				default:
 					m.beginAt(position{EntryID: core.EntryID{Index: i - 1}}, true)
 				}
@@ -229,6 +230,7 @@ func (m *image) replay(b []byte, first bool) string {
 			}
 			n := le.Uint32(b)
 			b = b[4:]
+			m.index.note(m.last(), int(n))
 			for range n {
 				var e core.Entry
 				rest, err := wire.DecodeEntry(b, &e)
@@ -240,6 +242,7 @@ func (m *image) replay(b []byte, first bool) string {
 					m.entries = slices.Grow(m.entries, len(m.entries))
 				}
 				m.entries = append(m.entries, e)
+				m.evicted.loaded += e.Bytes()
 				m.trail.add(positionOf(&e))
 			}
 		default:
@@ -252,6 +255,8 @@ func (m *image) replay(b []byte, first bool) string {
 // beginAt empties the log and sets its base.
 func (m *image) beginAt(base position, hole bool) {
 	m.base, m.hole, m.entries = base, hole, nil
+	m.evicted = evicted{}
+	m.index.continues = false
 	m.trail.keep(0)
 }
 
@@ -265,6 +270,9 @@ func (m *image) apply(w *replica.Write, latest *stored) {
 	}
 	if w.Truncate != 0 {
 		m.trail.keep(int(w.Truncate - m.base.Index - 1))
+	}
+	if len(w.Entries) > 0 {
+		m.index.note(m.last(), len(w.Entries))
 	}
 	for i := range w.Entries {
 		m.trail.add(positionOf(&w.Entries[i]))
@@ -297,9 +305,58 @@ func (m *image) compact(i core.Index) bool {
 	n := int(i - m.base.Index)
 	m.base, m.hole = m.trail.at(n-1), false
 	m.trail.drop(n)
+	gone := min(n, m.evicted.count)
+	m.evicted.count -= gone
 	if m.entries != nil {
-		clear(m.entries[:n])
-		m.entries = m.entries[n:]
+		m.unload(n - gone)
 	}
 	return true
+}
+
+// entriesIn returns the entries of a frame that its own later records do not remove.
+func entriesIn(b []byte) (entries []core.Entry, ok bool) {
+	for len(b) > 0 {
+		kind, err := record(b[0]), error(nil)
+		fixed := recordFixedBytes(kind)
+		if fixed < 0 || len(b) < 1+fixed {
+			return nil, false
+		}
+		field := b[1:]
+		b = field[fixed:]
+
+		switch kind {
+		case recordBegin, recordSnapshot:
+			b, err = wire.DecodeSnapshot(b, new(core.Snapshot))
+		case recordReset:
+			b, err = wire.DecodeSnapshot(b, new(core.Snapshot))
+			entries = nil
+		case recordTruncate:
+			entries = slices.DeleteFunc(entries, func(e core.Entry) bool { return e.Index >= indexIn(field) })
+		case recordEntries:
+			for n := countIn(field); n > 0 && err == nil; n-- {
+				var e core.Entry
+				b, err = wire.DecodeEntry(b, &e)
+				entries = append(entries, e)
+			}
+		}
+		if err != nil {
+			return nil, false
+		}
+	}
+	return entries, true
+}
+
+// recordFixedBytes returns the size of the fields that precede a record's snapshot or entries, or -1 for an unknown kind.
+func recordFixedBytes(kind record) int {
+	switch kind {
+	case recordBegin:
+		return 40 + 8
+	case recordSnapshot, recordTruncate, recordCompact:
+		return 8
+	case recordEntries:
+		return 4
+	case recordEnd, recordReset:
+		return 0
+	}
+	return -1
 }

@@ -152,11 +152,7 @@ func (l *Log) read(names []string, journal uint64, tail *logtail.Tail) error {
 // recover turns what was read into the state of this boot, and makes that durable.
 func (l *Log) recover(journal uint64) (replica.Opened, error) {
 	m := &l.here
-	o, err := replica.Recover(l.state.boot+1, core.State{
-		HardState: l.state.hard,
-		Snapshot:  m.latest.Snapshot,
-		Base:      m.base.EntryID, BaseDigest: m.base.digest, BaseTime: m.base.time, Entries: m.entries,
-	})
+	o, err := m.recover(l.state.boot+1, l.state.hard)
 	if err != nil {
 		return replica.Opened{}, err
 	}
@@ -183,9 +179,11 @@ func (l *Log) recover(journal uint64) (replica.Opened, error) {
 	}
 	o.State.Entries = slices.Clone(o.State.Entries)
 	o.Repairs = l.repairs
+	o.Fetches = l.options.LoadBytes != 0
 	l.order = replica.NewOrder(&o)
 	l.snapshots = []stored{m.latest}
 	l.here, l.image.entries = image{}, nil
+	l.image.evicted = evicted{}
 	return o, nil
 }
 
@@ -199,7 +197,7 @@ func (l *Log) beginAfter(o *replica.Opened) error {
 		content = appendLatest(nil, &m.latest)
 	}
 	// A log with an unknown base is useless, even if its end is correct.
-	if len(o.State.Entries) == 0 && (l.image.hole || l.image.last() != atSnapshot(&m.latest.Snapshot)) {
+	if len(o.State.Entries) == 0 && o.State.Evicted == nil && (l.image.hole || l.image.last() != atSnapshot(&m.latest.Snapshot)) {
 		w.Reset, w.ResetTo = true, m.latest.Snapshot
 	}
 	if content = appendWrite(content, &w); len(content) == 0 {
@@ -456,7 +454,8 @@ func (l *Log) checkDiscard(lost *lostPart) error {
 	if l.image.latest.Index > m.latest.Index { // the log still describes the unreadable snapshot
 		m = &l.image
 	}
-	return l.options.CheckDiscard(file, &core.State{Snapshot: m.latest.Snapshot, Entries: m.entries})
+	entries := slices.Concat(m.evicted.configurations, m.entries)
+	return l.options.CheckDiscard(file, &core.State{Snapshot: m.latest.Snapshot, Entries: entries})
 }
 
 // inaccessible reports whether err says nothing about a file's contents, such as a permission error or too many open

@@ -16,16 +16,17 @@ import (
 type start struct {
 	segment uint64
 	last    position
+	bytes   int64 // the size of the segment
 }
 
 // noteStart records the start of segment n. If the log has been truncated since an earlier segment started, that
 // segment's position is lowered too, because the entries after it are gone.
-func (l *Log) noteStart(n uint64) {
+func (l *Log) noteStart(n uint64, bytes int64) {
 	last := l.image.last()
 	for i := len(l.starts) - 1; i >= 0 && l.starts[i].last.Index > last.Index; i-- {
 		l.starts[i].last = last
 	}
-	l.starts = append(l.starts, start{n, last})
+	l.starts = append(l.starts, start{n, last, bytes})
 }
 
 func segmentName(n uint64) string {
@@ -60,6 +61,12 @@ func (l *Log) reserve(content int) error {
 	need := frameBytes(content, l.block) + frameBytes(1, l.block) + frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block)
 	size := l.segmentBytes(need)
 	f, name, err := l.prepare(size)
+	if errors.Is(err, vfs.ErrFull) && len(l.backlog.segments) > 0 {
+		l.backlog.bytesMax = 0
+		if err = l.trimBacklog(); err == nil {
+			f, name, err = l.prepare(size)
+		}
+	}
 	if errors.Is(err, vfs.ErrFull) {
 		return fmt.Errorf("%w: no space for another segment of the log: %w", replica.ErrFull, err)
 	}
@@ -122,9 +129,11 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 	return l.dropCompacted()
 }
 
-// dropCompacted records the current segment in the state, and frees the segments whose entries are all compacted away.
+// dropCompacted records the current segment in the state, and removes the segments whose entries are all compacted away
+// from the log.
 func (l *Log) dropCompacted() error {
 	for len(l.starts) > 1 && l.starts[1].last.Index <= l.image.base.Index {
+		l.backlog.add(l.starts[0].segment, l.starts[1].last.Index, l.starts[0].bytes)
 		l.starts = l.starts[1:]
 	}
 	old := l.state.firstSegment
@@ -133,12 +142,7 @@ func (l *Log) dropCompacted() error {
 		return err
 	}
 	l.peak = max(l.peak, int(l.state.segments-old))
-	for ; old < l.state.firstSegment; old++ {
-		if err := l.setFree(old); err != nil {
-			return err
-		}
-	}
-	return nil
+	return l.trimBacklog()
 }
 
 // Trim syncs the log, and returns the space of all segments that it no longer needs to the file system. Otherwise they
@@ -168,7 +172,7 @@ func (l *Log) setFree(n uint64) error {
 // begin writes the first frame of a prepared file and renames it to segment n.
 func (l *Log) begin(f vfs.File, name string, size int64, n uint64) error {
 	l.segment, l.size, l.offset, l.next.segment, l.image.ended = f, size, 0, n, false
-	l.noteStart(n)
+	l.noteStart(n, size)
 	if err := l.writeFrame(appendBegin(nil, size, l.image.last(), &l.image.latest)); err != nil {
 		return err
 	}

@@ -35,9 +35,13 @@ type Options struct {
 	Background func(task func()) (wait func())
 	// CheckDiscard, if set, is called before Open records entries as missing because a segment or the snapshot is
 	// missing or corrupt. Only a leader can end that state afterwards. It gets the file's name, and a state with the latest
-	// known snapshot and the entries before any lost segment. If it returns an error, Open fails with it, and has not
-	// modified the directory.
+	// known snapshot and the entries before any lost segment; of those beyond LoadBytes, only the configurations. If it
+	// returns an error, Open fails with it, and has not modified the directory.
 	CheckDiscard func(file string, st *core.State) error
+	// LoadBytes, if not zero, makes Open set replica.Opened.Fetches, and return only about that many bytes of committed
+	// entries, the latest ones. The others are described by core.State.Evicted, so the replica needs
+	// replica.Options.Fetches.
+	LoadBytes uint64
 }
 
 // Log is a write-ahead log in a directory. It implements replica.Storage. A single owner must call its methods one at a
@@ -59,7 +63,8 @@ type Log struct {
 	size          int64 // of the segment
 	next          frame // the header of the next frame
 	synced        uint64
-	starts        []start  // of the segments, from state.firstSegment on
+	starts        []start // of the segments, from state.firstSegment on
+	backlog       backlog
 	free          []uint64 // obsolete segments that can be recycled
 	peak          int      // the most segments in use at once in this process
 	spare         *spare   // or nil
@@ -143,6 +148,10 @@ func (l *Log) Append(w *replica.Write) error {
 	if err := l.fail(l.checkpointBefore(w)); err != nil {
 		return err
 	}
+	l.backlog.first, l.backlog.bytesMax = w.Keep, w.KeepBytes
+	if err := l.fail(l.trimBacklog()); err != nil {
+		return err
+	}
 	n := writeBytes(w) + latestBytes(w)
 	if n > 0 {
 		if err := l.reserve(len(l.content) + n); err != nil {
@@ -160,7 +169,14 @@ func (l *Log) Append(w *replica.Write) error {
 		l.content = appendLatest(l.content, latest)
 	}
 	l.content = appendWrite(slices.Grow(l.content, n), w)
-	return l.fail(l.append(w, latest))
+	if err := l.fail(l.append(w, latest)); err != nil {
+		return err
+	}
+
+	if w.Fetch != nil {
+		l.fetch(w.Fetch)
+	}
+	return nil
 }
 
 // gatherMax is the number of buffered bytes at which a frame is written without waiting for Sync. A single write may be
@@ -181,6 +197,7 @@ func (l *Log) append(w *replica.Write, latest *stored) error {
 		l.commitChanged = l.commitChanged || commitChanged
 		l.next.commit = h.Commit
 	}
+	l.image.index.at = location{l.next.segment, l.offset}
 	l.image.apply(w, latest)
 	if len(l.content) >= gatherMax {
 		if err := l.flush(); err != nil {

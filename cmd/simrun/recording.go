@@ -149,6 +149,10 @@ func describeInput(s *recording.Step) string {
 		text = fmt.Sprintf("ticks=%d", in.Ticks)
 	case core.InputPatience:
 		text = fmt.Sprintf("patience=%d", in.Ticks)
+	case core.InputEvict:
+		text = fmt.Sprintf("evict bytes=%d", in.Bytes)
+	case core.InputFetched:
+		text = fmt.Sprintf("fetched for=r%d first=%d entries=%d", in.Fetched.For, in.Fetched.First, len(in.Fetched.Entries))
 	case core.InputMessage:
 		text = fmt.Sprintf("from=r%d %v", in.Message.From, in.Message)
 	case core.InputPropose:

@@ -459,6 +459,7 @@ func (c *Checker) checkRestart(i int) *violation {
 	c.termMax = max(c.termMax, st.Term)
 	c.coverage.restarted(c, i, &st)
 	r.incarnation = c.newIncarnation(i, &st, chain)
+	r.upkeep.estimated = base > st.Snapshot.Index
 	v := c.observe(i)
 	r.reports.expected = r.reports.expected[:0] // what was committed before the start has already been reported
 	return v
@@ -475,6 +476,9 @@ func (c *Checker) newIncarnation(i int, st *core.Status, chain uint64) incarnati
 	}
 	digests[base] = chain
 	first := c.firstConfiguration(i, base)
+	if first == foundingConfiguration && st.Snapshot.Index == 0 {
+		first = c.firstConfiguration(i, 0) // the entries up to base are evicted, and no entry names the founders
+	}
 	if first == noConfiguration && st.Snapshot.Index > 0 {
 		first = foundingConfiguration // it has kept its whole log, and its snapshot names the founders or their successors
 	}

@@ -151,7 +151,8 @@ func (c *Checker) checkAppendEntries(i int, m *core.Message) *violation {
 	if n > 0 {
 		last := &a.Entries[n-1]
 		if a.Entries[0].Index != prev+1 || last.Index != prev+core.Index(n) || last.Index > r.st.Last.Index ||
-			last.Index >= r.st.First && last.Digest != r.digests[last.Index] {
+			last.Index >= r.st.First && last.Digest != r.digests[last.Index] ||
+			last.Index < r.st.First && last.Index <= c.top() && last.Digest != c.committed[last.Index].digest {
 			return c.violation(i, PropertyTrueMessages,
 				"it sends entries %v to %v after %v, but its log, which ends in %v, does not have them there",
 				a.Entries[0].EntryID, last.EntryID, a.Prev, r.st.Last)

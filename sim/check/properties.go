@@ -55,7 +55,7 @@ var (
 	PropertySnapshotPace = Property{"Snapshot Pace",
 		"A replica takes a snapshot when SnapshotBytes of entries were applied since the last one, when it is asked for one, or when a failed one is due again, and at no other time."}
 	PropertyCompaction = Property{"Compaction",
-		"With each snapshot of its own a replica drops its log up to there, except for TrailingBytes, and for what a peer needs that is receiving a snapshot."}
+		"With each snapshot of its own a replica drops its log up to there, except for TrailingBytes, and for what a peer needs that is receiving a snapshot. If it evicts entries, those in memory stay within their limit."}
 	PropertyReleased = Property{"Snapshots Released",
 		"A replica keeps its latest snapshot, and others only while a peer is receiving them or it is being restored from them."}
 	PropertySentOnce = Property{"Sent Once",

@@ -28,6 +28,7 @@ type upkeep struct {
 	durable   bool       // that write is durable
 	due       bool       // a snapshot became due in this event, and none has been started since
 	unpaced   bool       // see OnPersistent
+	estimated bool       // it has started with evicted entries, whose size it knows only roughly, and has begun no snapshot since
 	ahead     core.Index // where a persistent state machine has resumed
 	asked     bool       // its host asks for one in this event
 
@@ -56,6 +57,9 @@ type upkeep struct {
 	unneededAt core.Index
 
 	hard core.HardState // as last written
+	// keep and keepBytes are those of the last write.
+	keep      core.Index
+	keepBytes uint64
 }
 
 type keptSnapshot struct {
@@ -95,12 +99,13 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 	case replica.TaskSnapshot:
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
 		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt
-		if !u.unpaced && !u.asked && !due && u.wanted <= c.replicas[i].st.Snapshot.Index && (limit == 0 || size < limit) {
+		if !u.unpaced && !u.estimated && !u.asked && !due && u.wanted <= c.replicas[i].st.Snapshot.Index && (limit == 0 || size < limit) {
 			return c.violation(i, PropertySnapshotPace,
 				"it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
 				t.Snapshot.Index, size, limit)
 		}
 		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, t.Snapshot.Index, true, 0, false, false, 0
+		u.estimated = false
 	}
 	return nil
 }
@@ -117,7 +122,9 @@ func (c *Checker) checkSubmit(i int, w *replica.Write) *violation {
 		u.hard = w.HardState
 	}
 	old.Commit = u.hard.Commit
-	if u.hard != old || w.ChangesLog() {
+	retains := w.Keep != u.keep || w.KeepBytes != u.keepBytes
+	u.keep, u.keepBytes = w.Keep, w.KeepBytes
+	if u.hard != old || w.ChangesLog() || retains || w.Fetch != nil {
 		return nil
 	}
 	if conf := r.core.Configuration(); !spec.Has(&conf, r.id) {
@@ -215,7 +222,7 @@ func (c *Checker) checkUpkeep(i int) *violation {
 	}
 	if u.due {
 		// There may be a later snapshot from the leader, or no members known yet.
-		if u.due = false; !u.unpaced && u.handed > latest && c.knowsMembers(i, u.handed) {
+		if u.due = false; !u.unpaced && !u.estimated && u.handed > latest && c.knowsMembers(i, u.handed) {
 			return c.violation(i, PropertySnapshotPace,
 				"it has handed over %d bytes since its last snapshot, up to entry %d, and begins no other; SnapshotBytes is %d",
 				c.sizeUpTo(u.handed)-c.sizeUpTo(u.since), u.handed, c.view.SnapshotBytes())
@@ -238,9 +245,13 @@ func (c *Checker) checkUpkeep(i int) *violation {
 	return nil
 }
 
-// knowsMembers reports whether a snapshot of replica i up to entry j would have members.
+// knowsMembers reports whether a snapshot of replica i up to entry j would have members. While the replica replays evicted
+// entries, it does not know them.
 func (c *Checker) knowsMembers(i int, j core.Index) bool {
 	r := &c.replicas[i]
+	if r.upkeep.handed < r.st.First && r.st.First > r.st.Snapshot.Index+1 {
+		return false
+	}
 	p := r.configurations[0]
 	for _, next := range r.configurations[1:] {
 		if c.configurations[next].id.Index <= j {
@@ -309,6 +320,9 @@ func (c *Checker) checkCompaction(i int, st *core.Status) *violation {
 		most = max(most, min(limits.UnappliedBytes, c.sizeUpTo(end)-c.sizeUpTo(needed)))
 	}
 	base := st.First - 1
+	if base > end {
+		return nil // it has evicted more than that
+	}
 	if kept := c.sizeUpTo(end) - c.sizeUpTo(base); kept > most {
 		return c.violation(i, PropertyCompaction,
 			"with a snapshot up to entry %d it keeps the log after %d, which is %d bytes before the snapshot; want at most %d",

@@ -43,8 +43,24 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 		d.roughen(&s, focus)
 		d.sizes(&s)
 	}
+	d.retention(&s, rough)
 	out.leaveOut(&s)
 	return s
+}
+
+// retention makes the replicas of a third of the scenarios read entries back from their logs, as servers do.
+func (d draw) retention(s *Scenario, rough bool) {
+	if !d.Chance("retention", 1, 3) {
+		return
+	}
+
+	most := uint64(32 << 10)
+	if rough {
+		most = 2 << 10
+	}
+	s.Retention.MemoryBytes = d.Mostly("retention/memory", 5, 6, 0, 128, most)
+	s.Retention.BacklogBytes = d.Mostly("retention/backlog", 1, 3, 1<<30, 4<<10, 128<<10)
+	s.Retention.Faults = uint32(d.Mostly("retention/faults", 1, 2, 0, 100, 5000))
 }
 
 // oneOf draws one of a few values, each equally likely.

@@ -21,6 +21,8 @@ type Scenario struct {
 	HeartbeatTicks uint32        `json:"heartbeat_ticks"`
 	Limits         LimitScenario `json:"limits"`
 	SnapshotBytes  uint64        `json:"snapshot_bytes"` // bytes applied between snapshots; zero disables them
+	// Retention, if not zero, makes replicas evict entries from memory and read them back from their logs.
+	Retention RetentionScenario `json:"retention,omitzero"`
 	// BatchNanos is how long a host batches proposals before it passes them to its replica. Zero disables batching.
 	BatchNanos uint64 `json:"batch_nanos"`
 
@@ -115,6 +117,14 @@ type LimitScenario struct {
 	Reads            uint32 `json:"reads"`
 
 	SnapshotWindowBytes uint64 `json:"snapshot_window_bytes,omitempty"`
+}
+
+// A RetentionScenario is a replica.Retention, and the faults of the reads that it causes.
+type RetentionScenario struct {
+	MemoryBytes  uint64 `json:"memory_bytes"`
+	BacklogBytes uint64 `json:"backlog_bytes"`
+	// Faults is the number of reads in 10,000 that meet an error, a corrupt segment or the entries of another history.
+	Faults uint32 `json:"faults_per_10000"`
 }
 
 // A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A

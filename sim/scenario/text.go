@@ -46,6 +46,9 @@ func (s *Scenario) String() string {
 	if s.HugeBytes != 0 {
 		p(", snapshots of multiples of %d B", s.HugeBytes)
 	}
+	if r := s.Retention; r != (RetentionScenario{}) {
+		p(", log in memory %d B, backlog %d B, %d faults in 10000 reads", r.MemoryBytes, r.BacklogBytes, r.Faults)
+	}
 	if s.Journal {
 		p(", journals")
 	}

@@ -24,6 +24,7 @@ type IOBudget struct {
 	// The log needs the entries after compact. marks map last indexes to the bytes written at the time; the first mark
 	// is the latest one that compaction covers. most is the largest number of bytes that the log has needed at once.
 	compact core.Index
+	keep    core.Index // of the last write; the log needs the entries from there on too
 	last    core.Index
 	marks   []logMark
 	most    int64
@@ -80,7 +81,7 @@ func (f *IOBudget) Note(w *replica.Write) {
 			f.bytes += 2 * w.Entries[i].Bytes()
 		}
 	}
-	f.compact = max(f.compact, w.Compact)
+	f.compact, f.keep = max(f.compact, w.Compact), w.Keep
 	if w.Reset {
 		f.compact, f.last = w.ResetTo.Index, w.ResetTo.Index
 	}
@@ -123,7 +124,7 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 	if end := f.marks[len(f.marks)-1]; written-end.written >= segment {
 		f.marks = append(f.marks, logMark{f.last, written})
 	}
-	for len(f.marks) > 1 && f.marks[1].last <= f.compact {
+	for len(f.marks) > 1 && f.marks[1].last <= f.compact && (f.keep == 0 || f.marks[1].last < f.keep) {
 		f.marks = f.marks[1:]
 	}
 	f.most = max(f.most, written-f.marks[0].written)

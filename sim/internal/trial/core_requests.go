@@ -62,7 +62,7 @@ func (c *isolatedCore) tryLateReports() error {
 	late := []core.Input{{Kind: core.InputPersisted, Persisted: core.Persisted{Term: st.DurableTerm}},
 		{Kind: core.InputApplied, Applied: st.Applied / 2}}
 	if old := c.Snapshot(); st.First > 2 {
-		old.Index = st.First - 2
+		old.Index = min(st.First-2, old.Index)
 		late = append(late, core.Input{Kind: core.InputSnapshotTaken, Snapshot: old})
 	}
 	for _, in := range late {

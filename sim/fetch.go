@@ -1,0 +1,128 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
+)
+
+// With Scenario.Retention, replicas evict entries from memory and read them back from their logs. A read for a peer may
+// meet one of these faults, none of which may do more than cost that peer a snapshot.
+type fetchFault uint8
+
+const (
+	fetchIntact  fetchFault = iota
+	fetchError              // the disk returns an error
+	fetchCorrupt            // the old segments are corrupt
+	fetchForeign            // the storage returns well-formed entries of another history
+	fetchFaults
+)
+
+// fetchMarks counts the reads of a run by their result, like check.Marks, which is released API and cannot grow.
+type fetchMarks [fetchMarkCount]uint32
+
+const (
+	fetchedEvicted   = iota // for a peer, after the snapshot
+	fetchedCompacted        // for a peer, from the backlog
+	fetchedOwn              // for the state machine, after a start
+	fetchGivenUp            // there was no room for the backlog
+	fetchFailed             // with fetchError
+	fetchedCorrupt          // with fetchCorrupt, and it was noticed
+	fetchedForeign          // with fetchForeign
+	fetchMarkCount
+)
+
+// fetchMark returns the mark of a read that has been answered.
+func (h *host) fetchMark(f *replica.Fetch, fault fetchFault) int {
+	switch {
+	case f.Err != nil && fault == fetchCorrupt:
+		return fetchedCorrupt
+	case f.Err != nil:
+		return fetchFailed
+	case len(f.Entries) == 0:
+		return fetchGivenUp
+	case fault == fetchForeign:
+		return fetchedForeign
+	case f.For == h.id:
+		return fetchedOwn
+	case f.First <= h.replica.Core().Snapshot().Index:
+		return fetchedCompacted
+	}
+	return fetchedEvicted
+}
+
+// retain has the replica evict entries. As a server does, it gives up the backlog while snapshots cannot be saved. It
+// reports whether that has caused a write.
+func (h *host) retain() bool {
+	s := &h.w.scenario.Retention
+	t := replica.Retention{MemoryBytes: s.MemoryBytes, BacklogBytes: s.BacklogBytes}
+	if h.w.now < h.disk.savesFailUntil {
+		t.BacklogBytes = 0
+	}
+	before := h.writes.submitted
+	h.monitor.passRetention(t)
+	return h.writes.submitted != before
+}
+
+// appendFetch appends a write that reads entries, possibly with a fault.
+func (d *disk) appendFetch(h *host, wr *replica.Write) error {
+	w, f, fault := h.w, wr.Fetch, fetchIntact
+	if w.phase == phaseFaults && f.For != h.id && d.log != nil && d.fuse == 0 {
+		if st := w.stream("fetch", h.index, 0); w.source.Chance(st, w.scenario.Retention.Faults, 10_000) {
+			fault = 1 + fetchFault(w.source.Choose(st, int(fetchFaults-1)))
+		}
+	}
+
+	undo := func() {}
+	switch fault {
+	case fetchError:
+		undo = d.log.FailReads()
+	case fetchCorrupt:
+		undo = d.log.CorruptOldSegments()
+	}
+	err := d.Append(wr)
+	undo()
+	if err != nil {
+		return err
+	}
+
+	w.result.fetchMarks[h.fetchMark(f, fault)]++
+	h.monitor.fetched(f, fault != fetchIntact)
+	if fault == fetchForeign {
+		chain := f.PrevDigest
+		for i := range f.Entries {
+			e := &f.Entries[i]
+			e.Term ^= 1
+			e.Digest = e.Chain(chain)
+			chain = e.Digest
+		}
+	}
+	return nil
+}
+
+// Open implements replica.Storage. If entries may be evicted, it returns what the log loads within that limit. The other
+// checks need the whole log, so it opens a copy of the disk for that, and compares the two.
+func (s storage) Open() (replica.Opened, error) {
+	h, limit := s.h, s.h.w.scenario.Retention.MemoryBytes
+	if limit == 0 || h.disk.log == nil {
+		whole, err := s.Storage.Open()
+		whole.Fetches = h.disk.log != nil
+		return whole, err
+	}
+
+	part, partErr := h.disk.log.OpenCopyWithin(limit)
+	whole, err := s.Storage.Open()
+	if err != nil {
+		return whole, err
+	}
+	if partErr == nil {
+		partErr = simdisk.CheckEvicted(&part.State, &whole.State)
+	}
+	if partErr != nil {
+		return whole, h.disk.fail("the storage opens with %s, but with a limit of %d bytes: %v", simdisk.StateText(&whole.State), limit, partErr)
+	}
+	whole.Fetches = part.Fetches
+	if part.State.Evicted != nil {
+		whole.State = part.State
+	}
+	return whole, nil
+}

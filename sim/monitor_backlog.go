@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// A replica that gives up entries too early, or cannot read them back, falls back on a snapshot, and the cluster only
+// gets slower. One that keeps too many fills its memory or its disk. These checks notice both.
+
+// passRetention gives the replica its retention. The checker must see entries before they are evicted.
+func (mon *replicaMonitor) passRetention(t replica.Retention) {
+	r := mon.replica
+	if r.Halted() != nil || !r.Fetches() {
+		return
+	}
+	if t.MemoryBytes != 0 && r.Core().BytesAfter(0) > t.MemoryBytes {
+		mon.w.checker.OnEvict(mon.index)
+	}
+	r.SetRetention(t)
+
+	var st core.Status
+	r.Core().ReadStatus(&st)
+	if bytes := r.Core().BytesAfter(0); t.MemoryBytes != 0 && bytes > t.MemoryBytes && min(st.Applied, st.Persisted) > st.First {
+		mon.fail(check.PropertyCompaction, "it holds %d bytes of entries from %d on in memory, although those up to %d are applied and durable; want at most %d",
+			bytes, st.First, min(st.Applied, st.Persisted), t.MemoryBytes)
+	}
+	mon.backlog.limited = mon.backlog.limited || t.BacklogBytes < unlimitedBacklog || mon.disk.log != nil && mon.disk.log.Files.Room > 0
+	mon.checkBacklog(&st)
+}
+
+// unlimitedBacklog is more than any run writes.
+const unlimitedBacklog = 1 << 30
+
+// backlog is what a monitor knows of the entries that a process keeps for its peers.
+type backlog struct {
+	keep      core.Index // of the latest write
+	compacted core.Index // the highest in any write
+	limited   bool       // its storage may have given up some
+	failed    bool       // a fetch has failed, or was given a fault
+}
+
+// fetched checks the result of a read. Without a fault, only entries that the log had no room to keep may be missing.
+func (mon *replicaMonitor) fetched(f *replica.Fetch, faulty bool) {
+	if faulty || len(f.Entries) == 0 {
+		mon.backlog.failed = true
+	}
+	mon.w.checker.OnFetched(mon.index, f, faulty)
+
+	limited := mon.backlog.limited || mon.disk.log == nil || mon.disk.log.Files.Room > 0
+	if len(f.Entries) == 0 && !faulty && !(limited && f.First <= mon.backlog.compacted && f.Err == nil) {
+		mon.fail(PropertyStorage, "the storage cannot read entry %d for replica %d: %v", f.First, f.For, f.Err)
+	}
+}
+
+// checkBacklog checks that a leader keeps the entries after each snapshot that it is sending, however many it has taken
+// since, and that no replica keeps compacted entries that nobody needs.
+func (mon *replicaMonitor) checkBacklog(st *core.Status) {
+	c, needed := mon.replica.Core(), false
+	c.Peers(func(p *progress.Progress) {
+		needed = needed || p.ID != mon.id && p.Match < st.Snapshot.Index
+		if p.State == progress.Snapshot && p.Stream.ID.Index+1 < c.FirstStored() && !mon.backlog.failed {
+			mon.fail(PropertyCatchUp, "it is sending the snapshot up to %v to replica %d, but keeps only the entries from %d on",
+				p.Stream.ID, p.ID, c.FirstStored())
+		}
+	})
+	if mon.backlog.keep != 0 && !needed {
+		mon.fail(PropertyLeftovers, "it keeps the compacted entries from %d on, but no peer needs them", mon.backlog.keep)
+	}
+}

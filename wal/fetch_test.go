@@ -1,0 +1,236 @@
+package wal
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// backlogLog is a log whose writes all carry the same request to keep compacted entries.
+type backlogLog struct {
+	*workload
+	t         *testing.T
+	keep      core.Index
+	keepBytes uint64
+	all       []core.Entry // all[0] is the position before the log
+}
+
+func newBacklogLog(t *testing.T) *backlogLog {
+	l := &backlogLog{workload: newWorkload(), t: t, all: []core.Entry{{}}}
+	all(t, l.begin)
+	return l
+}
+
+func (l *backlogLog) append(w replica.Write) {
+	l.t.Helper()
+	w.Keep, w.KeepBytes = l.keep, l.keepBytes
+	if err := l.write(w); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// fill appends n frames of two entries, and commits all but those of the last frame. Three frames fill a segment.
+func (l *backlogLog) fill(n int) {
+	l.t.Helper()
+	for range n {
+		h := core.HardState{Term: l.term, Commit: l.tail.Index}
+		entries := l.entries(2, 500)
+		l.all = append(l.all, entries...)
+		l.append(replica.Write{Entries: entries, HardStateSet: true, HardState: h})
+		all(l.t, l.sync)
+	}
+}
+
+// compact compacts the whole log, and goes on into another segment, so that the old ones leave the log.
+func (l *backlogLog) compact() {
+	l.t.Helper()
+	at := l.tail
+	l.fill(1)
+	s := core.Snapshot{EntryID: at.EntryID, Digest: at.Digest, Configuration: storagetest.Founding}
+	must(nil, l.log.SaveSnapshot(&s, strings.NewReader("state")))
+	l.append(replica.Write{PublishSet: true, Publish: s, Compact: at.Index})
+	l.fill(4)
+}
+
+// fetch reads entries, and checks that they are the right ones.
+func (l *backlogLog) fetch(first core.Index, bytesMax uint64) *replica.Fetch {
+	l.t.Helper()
+	f := &replica.Fetch{BytesMax: bytesMax}
+	f.Fetch = core.Fetch{For: 2, First: first, Last: l.tail.Index}
+	l.append(replica.Write{Fetch: f})
+
+	chain, bytes := f.PrevDigest, uint64(0)
+	for i := range f.Entries {
+		e := &f.Entries[i]
+		chain = e.Chain(chain)
+		bytes += e.Bytes()
+		if chain != l.all[int(first)+i].Digest || i > 0 && bytes > bytesMax {
+			l.t.Fatalf("a fetch of %d bytes from entry %d returns %v as number %d", bytesMax, first, e.EntryID, i+1)
+		}
+	}
+	return f
+}
+
+// mustHold checks that each entry from first on can be fetched.
+func (l *backlogLog) mustHold(first core.Index) {
+	l.t.Helper()
+	for i := first; i <= l.tail.Index; i++ {
+		for _, bytesMax := range []uint64{0, 2000} {
+			if f := l.fetch(i, bytesMax); len(f.Entries) == 0 {
+				l.t.Fatalf("entry %d cannot be fetched: %v", i, f.Err)
+			}
+		}
+	}
+	if f := l.fetch(first, 1<<30); len(f.Entries) != len(l.all[first:]) {
+		l.t.Fatalf("a fetch without a limit returns %d of %d entries", len(f.Entries), len(l.all[first:]))
+	}
+}
+
+func TestFetchSkipsTruncatedEntries(t *testing.T) {
+	l := newBacklogLog(t)
+	for term := core.Term(2); term < 8; term++ {
+		l.fill(2)
+		l.term = term
+		l.all = l.all[:len(l.all)-1]
+		l.tail = l.all[len(l.all)-1]
+		l.append(replica.Write{Truncate: l.tail.Index + 1})
+	}
+	l.fill(1)
+	l.mustHold(1)
+
+	l.open(t)
+	l.mustHold(1)
+
+	buffered := l.entries(1, 10)
+	l.all = append(l.all, buffered...)
+	l.append(replica.Write{Entries: buffered})
+	l.mustHold(1)
+}
+
+func TestBacklogIsKeptOnlyWhileItIsNeeded(t *testing.T) {
+	l := newBacklogLog(t)
+	l.keep, l.keepBytes = 9, 1<<30
+	for range 3 {
+		l.fill(10)
+		l.compact()
+	}
+	l.mustHold(9)
+	if f := l.fetch(1, 0); len(f.Entries) > 0 || f.Err != nil {
+		t.Errorf("the first entry, which nobody needs: %d entries, error %v", len(f.Entries), f.Err)
+	}
+
+	// The backlog is no part of the log, so a recovery does not even read it.
+	copied := l.files.Clone()
+	copied.Put(segmentName(l.log.backlog.segments[0].number), []byte("garbage"))
+	if o, err := New(copied, l.options).Open(); err != nil || len(o.Repairs) > 0 {
+		t.Errorf("a recovery with a corrupt backlog: %v, repairs %v", err, o.Repairs)
+	}
+
+	used := l.files.Used()
+	l.keep = 0
+	l.append(replica.Write{})
+	all(t, l.log.Trim)
+	if now := l.files.Used(); now > used/3 {
+		t.Errorf("the files take %d bytes, and took %d with the backlog", now, used)
+	}
+}
+
+func TestBacklogIsBounded(t *testing.T) {
+	l := newBacklogLog(t)
+	l.keep, l.keepBytes = 1, uint64(3*l.options.SegmentBytes)
+	var used []int64
+	for range 8 {
+		l.fill(10)
+		l.compact()
+		used = append(used, l.files.Used())
+	}
+	if slices.Max(used) > used[1]+l.options.SegmentBytes || len(l.log.backlog.segments) != 3 {
+		t.Errorf("the backlog has %d segments, and the files have taken %v bytes", len(l.log.backlog.segments), used)
+	}
+
+	if f := l.fetch(1, 0); len(f.Entries) > 0 || f.Err != nil {
+		t.Errorf("the first entry: %d entries, error %v", len(f.Entries), f.Err)
+	}
+	l.mustHold(l.log.backlog.segments[0].last + 1)
+}
+
+func TestBacklogGivesWayOnAFullDisk(t *testing.T) {
+	l := newBacklogLog(t)
+	l.keep, l.keepBytes = 1, 1<<30
+	l.fill(20)
+	l.compact()
+
+	l.files.Room = l.files.Used() + 100
+	l.fill(9)
+	if n := len(l.log.backlog.segments); n > 0 {
+		t.Errorf("the backlog still has %d segments", n)
+	}
+}
+
+func TestUnreadableSegmentFailsOnlyTheFetch(t *testing.T) {
+	for name, damage := range map[string]func(files *vfs.Mem){
+		"corrupt": func(files *vfs.Mem) {
+			data, _ := files.Read(segmentName(1))
+			for at := frameHeaderBytes + 100; at < len(data); at += vfs.SectorBytes {
+				data[at] ^= 1
+			}
+			files.Put(segmentName(1), data)
+		},
+		"cut short": func(files *vfs.Mem) { files.Put(segmentName(1), []byte("short")) },
+		"missing":   func(files *vfs.Mem) { must(nil, files.Remove(segmentName(1))) },
+		"read error": func(files *vfs.Mem) {
+			files.Fault = func(o vfs.Op) vfs.Fault {
+				if o.Kind == vfs.OpRead && o.Name == segmentName(1) {
+					return vfs.FaultError
+				}
+				return vfs.FaultNone
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newBacklogLog(t)
+			l.fill(10)
+			damage(l.files)
+			if f := l.fetch(1, 1<<20); len(f.Entries) > 0 || f.Err == nil || name == "corrupt" && !errors.Is(f.Err, replica.ErrCorrupt) {
+				t.Errorf("%d entries, error %v", len(f.Entries), f.Err)
+			}
+			l.fill(1)
+			l.mustHold(11)
+		})
+	}
+}
+
+func TestOpenLoadsOnlyTheLatestEntries(t *testing.T) {
+	l := newBacklogLog(t)
+	l.fill(10)
+	all(t, l.publish(l.all[3], 0))
+	l.term = 2
+	l.fill(10)
+
+	l.options.LoadBytes = 3000
+	st := l.open(t).State
+	loaded := uint64(0)
+	for i := range st.Entries {
+		loaded += st.Entries[i].Bytes()
+	}
+	if loaded > l.options.LoadBytes || l.tail.EntryID != l.all[40].EntryID || st.Evicted == nil {
+		t.Fatalf("it has loaded %d bytes up to %v, and evicted %v", loaded, l.tail.EntryID, st.Evicted)
+	}
+	config := core.Config{ID: 1, Cluster: 1, Boot: 2, ElectionTicks: 10, HeartbeatTicks: 1, Limits: core.DefaultLimits(), Fetches: true}
+	if _, err := core.New(config, st); err != nil {
+		t.Error(err)
+	}
+	l.mustHold(4)
+
+	// Entries that are not committed may be truncated, so they stay in memory.
+	l.options.LoadBytes = 1
+	if st := l.open(t).State; len(st.Entries) != 2 {
+		t.Errorf("it has loaded %d entries, want the two uncommitted ones", len(st.Entries))
+	}
+}
