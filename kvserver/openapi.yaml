@@ -858,6 +858,7 @@ components:
         match: {type: integer, format: int64, description: The last entry that the leader knows to be durable on the follower.}
         state: {type: string, enum: [probe, replicate, snapshot]}
         quiet_ticks: {type: integer, format: int64, description: The ticks since the follower's last message.}
+        outpaced: {type: boolean, description: 'The follower responds, but does not catch up, because the writes are faster.'}
     Event:
       type: object
       required: [time, kind]

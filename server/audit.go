@@ -117,6 +117,10 @@ func (a *auditor) iteration(l *loop) {
 	require(unused == len(l.free), "every tag is either free or has a request")
 	require(len(l.saves) <= savesMax, "the requests for a snapshot are within their bound")
 	require(l.retention.heldBytes == sumOf(l.retention.held, (*request).bytes), "the size of the held proposals is right")
+	if st, limits := c.Status(), l.replica.Settings().Limits; l.founded && l.replica.Fetches() && l.replica.Halted() == nil {
+		require(c.BytesAfter(0) <= l.retention.resident(&limits) || min(st.Applied, st.Persisted) <= st.First,
+			"the applied entries in memory are within their bound")
+	}
 	require(l.fitness.restores >= 0 && s.peers.Drifting() >= 0, "the numbers of restores and drifting peers are not negative")
 	require(int64(s.machine.readBytes.Load()) >= 0, "the size of the stale reads is not negative")
 	in.mu.Lock()

@@ -97,6 +97,9 @@ func (l *loop) noteTask(t *replica.Task) {
 		}
 	case t.Kind == replica.TaskApply && c.interval > 0:
 		first := &t.Entries[0]
+		if _, ok := l.replica.Core().Entry(first.Index); !ok { // it was read back after a start
+			return
+		}
 		before, now := l.replica.Core().PositionTime(first.Index-1)/c.periodTicks, first.Time/c.periodTicks
 		// A replica that replays its log passes checkpoints faster than in real time.
 		if bits.Len64(before^now) > c.level() && l.now-c.sampled >= c.cost()*costShare/2 {

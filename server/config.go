@@ -71,20 +71,23 @@ type Config struct {
 	LeaseDriftPPM uint32
 	// Limits bounds memory use and message sizes. The default is core.DefaultLimits, with TrailingBytes set to 1 MiB.
 	Limits core.Limits
-	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If the latest snapshot
-	// is larger, its size is used instead, as far as LogMemoryBytes allows. Startup reads the whole log, so a larger
+	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If twice the size of the
+	// latest snapshot is larger, that is used instead, as far as the disk has room. Startup reads the whole log, so a larger
 	// value makes restarts slower. The first one comes earlier, depending on ID, so that replicas take turns.
 	SnapshotBytes uint64
 	// SnapshotInterval, if not zero, also causes a snapshot when that much time has passed and the state has changed.
 	SnapshotInterval time.Duration
 	// LogMemoryBytes bounds the log in memory, whatever the size of the state. The default is 160 MiB or 2.5 times
-	// SnapshotBytes, whichever is larger. A snapshot is due when new entries fill two fifths of it, and a leader keeps as
-	// much again for followers that are catching up. When it is full, proposals wait for the snapshot for up to three
-	// seconds, and then fail with ErrBusy. A follower may exceed it by an eighth.
+	// SnapshotBytes, whichever is larger. A snapshot is due when new entries amount to two fifths of it, or to the size
+	// of the latest snapshot if that is more. Older entries leave memory, and are read from disk for followers that are
+	// catching up. When the log has grown to 2.5 times that size, proposals wait for the snapshot for up to three seconds,
+	// and then fail with ErrBusy. A follower may exceed the limit by an eighth.
+	//
+	// With a Storage that does not set replica.Opened.Fetches, the whole log is in memory, and stays within this limit.
 	LogMemoryBytes uint64
-	// LogMemoryPercent raises LogMemoryBytes to this percentage of the size of a Sized state machine, so that the cost
-	// of snapshots per command does not grow with the state. A quarter of the usual log then suffices for a snapshot
-	// when writes pause for a second. Use it for a state that is held in memory. Zero keeps the limit fixed.
+	// LogMemoryPercent raises LogMemoryBytes to this percentage of the size of a Sized state machine. A quarter of the
+	// usual log then suffices for a snapshot when writes pause for a second. Use it for a state that is held in memory.
+	// Zero keeps the limit fixed.
 	LogMemoryPercent uint32
 	// CompareInterval, if not zero, makes the replicas compare the digests of their states about that often; see
 	// [Divergence]. It must be the same on all replicas, and [DefaultCompareInterval] suits most. Enable it only if the

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -22,11 +23,14 @@ type disk struct {
 	queue    queue[*replica.Write]
 	recorded [2]uint32 // the cluster version and the revision in the identity file
 	tickKept bool      // the identity file has the tick
-	// A snapshot is due when the log has grown by Config.SnapshotBytes or by the size of the latest snapshot, whichever
-	// is larger. written is the log's byte count when the last snapshot was requested.
+	// written is the log's byte count when the last snapshot was requested; see snapshotIsDue.
 	snapshotBytes atomic.Int64
 	written       int64
 	trim          atomic.Bool // the next compaction returns spare segments to the file system
+
+	free        atomic.Int64 // the free space of the log's disk; zero: unknown
+	measuredAt  int64        // the log's byte count when that was measured
+	fetchLogged time.Time
 
 	history         atomic.Uint64 // see loop.noteHistory
 	historyRecorded uint64
@@ -49,6 +53,7 @@ func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.sn
 // run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
 	d.written = -int64(d.s.headStart(d.s.tuning.Load().SnapshotBytes))
+	d.measureFree()
 	var writes []*replica.Write
 	for open := true; ; {
 		if writes, open = d.queue.take(writes); !open {
@@ -106,7 +111,10 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	s.measures.Syncs.Add(time.Since(begin), 1)
 	now := s.storage.Written()
 	s.measures.LogBytes.Store(now)
-	if grown := now - d.written; grown > int64(s.seat.LogOnDisk(s.tuning.Load().SnapshotBytes)) && (s.markers || grown > d.snapshotBytes.Load()) {
+	if compacts || now-d.measuredAt >= d.usualBytes()/16 {
+		d.measureFree()
+	}
+	if d.snapshotIsDue(now - d.written) {
 		d.written = now
 		s.inbox.takeSnapshot()
 	}
@@ -117,6 +125,30 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 		}
 	}
 	return n, err
+}
+
+// usualBytes returns how much the log on disk grows between the snapshots of a small state.
+func (d *disk) usualBytes() int64 {
+	return int64(min(d.s.seat.LogOnDisk(d.s.tuning.Load().SnapshotBytes), sizeMax))
+}
+
+// snapshotIsDue reports whether the log on disk has grown enough since the last snapshot. Each sync writes whole blocks,
+// so it may take twice the size of a large snapshot, but only a third of the space that the next one leaves free.
+func (d *disk) snapshotIsDue(grown int64) bool {
+	size := d.snapshotBytes.Load()
+	return grown > d.usualBytes() && (d.s.markers || grown > 2*size || d.lacks(uint64(size+2*grown)))
+}
+
+func (d *disk) measureFree() {
+	dir := d.s.config.Dir
+	d.free.Store(system.At(dir).DiskFree(dir))
+	d.measuredAt = d.s.storage.Written()
+}
+
+// lacks reports whether the log's disk had less than that much free space when it was last measured.
+func (d *disk) lacks(bytes uint64) bool {
+	free := d.free.Load()
+	return free > 0 && uint64(free) < bytes
 }
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.
@@ -169,7 +201,11 @@ func (d *disk) append(w *replica.Write) error {
 		if w.PublishSet {
 			d.written = s.storage.Written()
 		}
-		return s.storage.Append(w)
+		err := s.storage.Append(w)
+		if err == nil && w.Fetch != nil {
+			d.reportFetch(w.Fetch)
+		}
+		return err
 	}
 
 	if err := s.storage.Append(w); err != nil {

@@ -18,13 +18,14 @@ type idleLog struct {
 	at    time.Duration
 }
 
-// logIsIdle reports whether writes have paused, with enough log in memory to be worth a snapshot.
-func (l *loop) logIsIdle() bool {
+// logIsIdle reports whether writes have paused, with enough log to be worth a snapshot of a state of that size.
+func (l *loop) logIsIdle(size uint64) bool {
 	r := &l.retention
 	if l.s.tuning.Load().LogMemoryPercent == 0 || l.now-r.idle.at < idleLogTime {
 		return false
 	}
 	before := r.idle.bytes
-	r.idle = idleLog{l.replica.Core().BytesAfter(l.seen.Snapshot.Index), l.now}
-	return before >= r.share()/idleLogFactor && r.idle.bytes >= before && r.idle.bytes-before < idleLogBytes
+	r.idle = idleLog{l.replica.Core().LogBytesAfter(l.seen.Snapshot.Index), l.now}
+	worth := max(r.share()/idleLogFactor, min(r.stateBytes, size/2))
+	return before >= worth && r.idle.bytes >= before && r.idle.bytes-before < idleLogBytes
 }

@@ -78,7 +78,9 @@ type loop struct {
 // begin prepares the first iteration.
 func (l *loop) begin() {
 	l.awaitEarlierCluster()
-	l.retention.first = l.replica.Core().Snapshot().Index
+	latest := l.replica.Core().Snapshot()
+	l.retention.first = latest.Index
+	l.retention.noteSnapshot(&latest)
 	if !l.s.empty.Load() { // the first step yields the restore of the snapshot, which must precede any stale read
 		l.replica.Tick(0, 0, false)
 		l.flush()
@@ -328,6 +330,7 @@ func (l *loop) reportChanges() {
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
 		l.s.snapshotIndex.Store(uint64(latest.Index))
 		l.retention.snapshotAt = l.now
+		l.retention.noteSnapshot(&latest)
 		if !l.s.comparison.stopped() {
 			l.s.offerSnapshot(latest)
 		}

@@ -46,6 +46,11 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 			return nil, err
 		}
 	}
+	options.Fetches = true
+	if c.Storage == nil { // otherwise the write-ahead log is opened only to be copied
+		first := retention{bytesMax: s.seat.LogMemory(s.Tuning().LogMemoryBytes)}
+		storage.LoadBytes = first.resident(&c.Limits)
+	}
 	if s.storage, err = s.dir.Storage(storage); err != nil {
 		return nil, datadir.RefuseDamaged(err)
 	}

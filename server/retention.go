@@ -10,14 +10,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
 
-// The core keeps the whole log since the latest snapshot in memory. Config.LogMemoryBytes is divided like this:
+// Config.LogMemoryBytes is divided like this:
 //
 //	│ kept for lagging followers: 2/5 │ until a snapshot is due: 2/5 │ while it is being saved: 1/5 or more │
 //
-// If a snapshot takes so long that the memory is used up, proposals wait for it.
+// If a snapshot takes so long that the log is full, proposals wait for it.
+//
+// If the storage can read entries back, as the write-ahead log can, applied entries beyond the first share leave memory.
+// The log then grows with a large state, in the same proportions, so that a snapshot is due when the log is as large as
+// the last one. backlog.go decides what stays on disk for followers.
 
 const (
 	logMemoryDefault = 160 << 20
+	// residentBytesMax bounds the applied entries in memory, if they can be read back.
+	residentBytesMax = 256 << 20
+	// sizeMax caps sizes that the application gives, so that small multiples of them cannot overflow.
+	sizeMax = 1 << 60
 	// holdMax is how long a proposal waits for a snapshot before it is refused with ErrBusy.
 	holdMax = fitness.HoldMax
 	// smallCommandBytes is the size up to which a command may use the reserve while snapshots fail. Commands that delete
@@ -48,6 +56,13 @@ type retention struct {
 	idle       idleLog
 	backups    int // the latest value of Config.RetainSnapshots
 
+	dataBytes  uint64 // the size of the latest snapshot with data
+	stateBytes uint64 // that, or with markers the size of a Sized state if it is larger; zero unless the replica fetches
+	// cappedAt is the size that the log had when saves began to fail, or when the disk had no more room for the next
+	// snapshot. The log then stops growing with the state. It is zero otherwise.
+	cappedAt uint64
+	lags     lags
+
 	held      []*request // proposals that wait for memory, oldest first
 	heldBytes uint64
 	limitedAt time.Duration // when a follower last responded to an append whose commands it dropped
@@ -56,7 +71,44 @@ type retention struct {
 func (r *retention) share() uint64   { return r.bytesMax / 5 * 2 }
 func (r *retention) reserve() uint64 { return r.bytesMax / 8 }
 
-// maybeSnapshot requests a snapshot if the log in memory, Config.SnapshotInterval or a smaller state calls for one. The
+// resident returns how much of the log stays in memory after it is applied, if it can be read back.
+func (r *retention) resident(limits *core.Limits) uint64 {
+	return min(r.share(), residentBytesMax) + min(limits.TrailingBytes, sizeMax)
+}
+
+// excess returns by how much the state is larger than a share.
+func (r *retention) excess() uint64 { return max(r.stateBytes, r.share()) - r.share() }
+
+// retain tells the replica how much of the log to keep in memory and on disk. size is that of a Sized state machine.
+func (l *loop) retain(size uint64) {
+	r := &l.retention
+	if !l.replica.Fetches() {
+		return
+	}
+
+	r.stateBytes = r.dataBytes
+	if l.s.markers {
+		r.stateBytes = max(r.dataBytes, min(size, sizeMax))
+	}
+	if l.replica.SnapshotErr(false) == nil && !l.s.disk.lacks(r.stateBytes) {
+		r.cappedAt = 0
+	} else if r.cappedAt == 0 {
+		r.cappedAt = l.replica.Core().LogBytesAfter(l.seen.Snapshot.Index)
+	}
+
+	limits := l.replica.Settings().Limits
+	l.replica.SetRetention(replica.Retention{MemoryBytes: r.resident(&limits), BacklogBytes: l.backlogBytes()})
+}
+
+// noteSnapshot records the size of the latest snapshot.
+func (r *retention) noteSnapshot(latest *core.Snapshot) {
+	r.cappedAt = 0
+	if !latest.IsMarker() {
+		r.dataBytes = latest.Size
+	}
+}
+
+// maybeSnapshot requests a snapshot if the size of the log, Config.SnapshotInterval or a smaller state calls for one. The
 // disk goroutine watches the log on disk.
 func (l *loop) maybeSnapshot() {
 	t := l.s.tuning.Load()
@@ -68,14 +120,24 @@ func (l *loop) maybeSnapshot() {
 	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) {
 		r.peakBytes, r.shrunk = size, l.replica.RequestSnapshot(replica.SnapshotRequest{}).Index
 	}
+	l.retain(size)
+	l.watchLags()
+
 	due := r.share()
+	if !l.s.markers { // a marker costs the same at any size
+		due += r.excess()
+	}
+	if r.cappedAt != 0 { // before the log is full
+		due = min(due, max(r.cappedAt+r.reserve(), r.share()))
+	}
+	pressed := due + r.reserve()
 	if l.seen.Snapshot.Index == r.first {
 		due -= l.s.headStart(due)
 	}
-	recent := l.replica.Core().BytesAfter(l.seen.Snapshot.Index)
-	l.s.seat.NoteLogPressure(recent >= r.share()+r.reserve())
+	recent := l.replica.Core().LogBytesAfter(l.seen.Snapshot.Index)
+	l.s.seat.NoteLogPressure(recent >= pressed)
 	if recent >= due || interval > 0 && l.now-r.snapshotAt >= interval ||
-		l.dataIsSpent() || l.logIsIdle() {
+		l.dataIsSpent() || l.logIsIdle(size) {
 		l.compact()
 	}
 }
@@ -87,15 +149,28 @@ func (s *Server) headStart(usual uint64) uint64 {
 }
 
 // freeMemory returns how many more bytes of entries fit into the log, given an extra allowance. It is never zero unless
-// a snapshot can free some.
+// a snapshot or an eviction can free some.
 func (l *loop) freeMemory(extra uint64) uint64 {
-	c, limit := l.replica.Core(), l.retention.bytesMax+extra
-	all, recent := c.BytesAfter(0), c.BytesAfter(l.seen.Snapshot.Index)
+	c, r := l.replica.Core(), &l.retention
+	limit := r.bytesMax + extra
 	if l.seen.Commit <= l.seen.Snapshot.Index || l.s.markers && l.seen.Commit == l.seen.Snapshot.Index+1 {
 		return limit
 	}
-	used := recent + min(all-recent, l.retention.share()) // core.Limits may keep more
-	return limit - min(limit, used)
+
+	all, resident := c.BytesAfter(0), c.BytesAfter(l.seen.Snapshot.Index)
+	older := min(all-resident, r.share()) // core.Limits may keep more
+	whole := limit + r.excess()/2*5
+	if r.cappedAt != 0 {
+		whole = min(whole, limit+max(r.cappedAt, r.share())-r.share())
+	}
+	free := whole - min(whole, c.LogBytesAfter(l.seen.Snapshot.Index)+older)
+	evictable := min(l.seen.Applied, l.seen.Persisted)
+	if r.excess() == 0 || l.seen.Commit <= evictable {
+		return min(free, limit)
+	}
+
+	// The log may be larger than the memory, which then fills up only with entries that cannot be evicted yet.
+	return min(free, limit-min(limit, c.BytesAfter(evictable)+min(r.share(), residentBytesMax)))
 }
 
 // admit returns the proposals, from earlier iterations or new ones, that may enter the log now. It holds or refuses the
@@ -178,7 +253,7 @@ func (l *loop) neededByFollowers() (bytes uint64) {
 		}
 		if needs := c.BytesAfter(min(has, r.published)) - c.BytesAfter(r.published); needs <= r.share() {
 			bytes = max(bytes, needs)
-		} else {
+		} else if !l.replica.Fetches() {
 			l.s.logger.Warn("a follower lags by more than the log in memory, and will need a snapshot; if this repeats, "+
 				"allow the log more memory or reduce the write rate", "peer", p.ID, "bytes", needs)
 		}

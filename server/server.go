@@ -59,6 +59,7 @@ type Server struct {
 	// Published by the loop.
 	membership atomic.Pointer[membership]
 	leadership atomic.Pointer[leadership]
+	outpaced   atomic.Pointer[[]core.ReplicaID]
 	unfit      atomic.Pointer[string]
 	committed  atomic.Uint64 // the commit index
 	empty      atomic.Bool   // the replica has neither a term nor an entry

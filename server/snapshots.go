@@ -139,7 +139,7 @@ func (l *loop) reportSnapshots() {
 // SaveFailed implements replica.Host.
 func (l *loop) SaveFailed(err error, retryTicks uint64) {
 	l.s.measures.SnapshotsFailed.Add(1)
-	l.s.logger.Error("cannot save a snapshot; the log grows, up to its limit in memory, until a retry succeeds",
+	l.s.logger.Error("cannot save a snapshot; the log grows, up to its limit, until a retry succeeds",
 		"error", err, "retry", time.Duration(retryTicks)*l.tick)
 	for _, r := range l.saves {
 		r.done(Result{}, err)

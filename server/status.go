@@ -45,6 +45,9 @@ type Follower struct {
 	State string `json:"state"`
 	// QuietTicks is the number of ticks since the last message from the peer.
 	QuietTicks uint32 `json:"quiet_ticks"`
+	// Outpaced is set while the peer responds but does not catch up, because writes are faster than its link, disk or state
+	// machine: it has fallen further behind for 15 seconds, or has needed another snapshot right after one.
+	Outpaced bool `json:"outpaced,omitempty"`
 }
 
 // Status returns this replica's current status. It does not contact other replicas.
@@ -53,10 +56,12 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	inspected, err := s.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) {
 		var st Status
 		st.Status, st.Configuration, st.UnappliedBytes = r.Core().Status(), r.Core().Configuration(), r.Core().UnappliedBytes()
+		st.First = min(st.First, st.Snapshot.Index+1) // entries that have only left memory are still in the log
 		if st.DigestTime = s.comparison.cost(); st.Role == core.RoleLeader {
 			r.Core().Peers(func(p *progress.Progress) {
 				if p.ID != s.config.ID && !p.Leaving {
-					st.Followers = append(st.Followers, Follower{p.ID, p.Match, p.State.String(), p.QuietTicks})
+					st.Followers = append(st.Followers, Follower{Replica: p.ID, Match: p.Match, State: p.State.String(),
+						QuietTicks: p.QuietTicks, Outpaced: s.isOutpaced(p.ID)})
 				}
 			})
 		}

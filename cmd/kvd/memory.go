@@ -20,8 +20,8 @@ const (
 	logShare   = 6
 )
 
-// logPercent lets the log in memory grow with a store in memory. A snapshot is due at two fifths of the log's limit, so
-// each byte of log costs about four bytes of snapshot at most. A full store still leaves the log within its share.
+// logPercent lets the log in memory grow with a store in memory, so that less of it is read back from disk. A full store
+// still leaves the log within its share.
 const logPercent = 60
 
 // memoryLimit returns the memory that this process may use, or zero if that is unknown. Unless GOMEMLIMIT is set, it

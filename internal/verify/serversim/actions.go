@@ -9,6 +9,7 @@ var actions map[plan.Kind]func(*step)
 func init() { // steps start other steps, so an initializer would depend on itself
 	actions = map[plan.Kind]func(*step){
 		plan.AbandonedRemoval:  (*step).abandonedRemoval,
+		plan.Backlog:           (*step).backlog,
 		plan.Backups:           (*step).backups,
 		plan.BadCredentials:    (*step).badCredentials,
 		plan.BlackHole:         (*step).blackHole,

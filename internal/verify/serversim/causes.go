@@ -34,6 +34,7 @@ var repairs = []struct {
 	{"the disk is too full", failedIO},
 	{"too many open files; the log waits", failedIO},
 	{"cannot write the identity file", failedIO},
+	{"cannot read the entries that a follower needs", failedIO},
 	{"peer connection closed", disturbance},
 	{"cannot reach a", disturbance},
 }

@@ -94,9 +94,9 @@ func (r *Replica) inspectState(ctx context.Context) error {
 	return err
 }
 
-// checkIndexes checks the order that core.Status documents.
+// checkIndexes checks the order that core.Status documents for a replica that evicts entries.
 func (r *Replica) checkIndexes(st *core.Status) {
-	ordered := slices.IsSorted([]core.Index{st.First - 1, st.Snapshot.Index, st.Commit, st.Last.Index}) &&
+	ordered := slices.IsSorted([]core.Index{max(st.First-1, st.Snapshot.Index), st.Commit, st.Last.Index}) &&
 		slices.IsSorted([]core.Index{st.Applied, st.Applying, st.Commit}) && st.Persisted <= st.Last.Index
 	if !ordered { // this runs in every iteration, and the arguments would allocate
 		r.require(false, "the indexes of the status are out of order: %+v", *st)

@@ -84,6 +84,7 @@ func (r *reports) look(events <-chan server.Event) string {
 	}
 	r.last, r.version = st, r.Server.Version()
 	r.checkIndexes(&st.Status)
+	r.require(st.First-1 <= st.Snapshot.Index, "the log begins at %d, after the snapshot %v", st.First, st.Snapshot)
 	leads := st.Role == core.RoleLeader
 	address, _ := r.Server.Address()
 	switch {

@@ -40,6 +40,8 @@ type StorageOptions struct {
 	SegmentBytes int64
 	Own          func(founding core.Configuration) (replica.Storage, error)
 	Logger       *slog.Logger
+	// LoadBytes is wal.Options.LoadBytes.
+	LoadBytes uint64
 }
 
 // Files returns the directory of the write-ahead log.
@@ -71,7 +73,7 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 func (d *Dir) newLog(o *StorageOptions) *wal.Log { return wal.New(o.Files, d.logOptions(o)) }
 
 func (d *Dir) logOptions(o *StorageOptions) wal.Options {
-	return wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding, CheckDiscard: d.checkDiscard,
+	return wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding, CheckDiscard: d.checkDiscard, LoadBytes: o.LoadBytes,
 		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: journal.Background}
 }
 

@@ -58,6 +58,10 @@ func TestProblems(t *testing.T) {
 			c.Own.Followers = []server.Follower{{Replica: 3, State: "snapshot"}}
 		},
 			[]string{"3 needs a snapshot"}},
+		{func(c *Cluster, _ *node.Status) {
+			c.Own.Followers = []server.Follower{{Replica: 3, State: "replicate", Outpaced: true}}
+		},
+			[]string{"3 does not catch up"}},
 		{func(_ *Cluster, s *node.Status) {
 			s.Peers[0].State, s.Peers[0].Refused = server.LinkBackoff, "bad certificate"
 		},

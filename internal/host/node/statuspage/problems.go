@@ -143,7 +143,9 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 		p.add(warning, name, "lags by", humanize.Comma(uint64(lag)), "entries.")
 	}
 	for _, f := range s.Followers {
-		if f.State == progress.Snapshot.String() {
+		if f.Outpaced {
+			p.add(warning, fmt.Sprintf("Replica %d does not catch up: its link, disk or state machine is slower than the writes.", f.Replica))
+		} else if f.State == progress.Snapshot.String() {
 			p.add(warning, fmt.Sprintf("Replica %d needs a snapshot from the leader to catch up.", f.Replica))
 		}
 	}

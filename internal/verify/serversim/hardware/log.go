@@ -1,6 +1,11 @@
 package hardware
 
-import "github.com/seaworthy-raft/seaworthy/vfs"
+import (
+	"strings"
+	"syscall"
+
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
 
 // logDir subjects a vfs.Mem to the faults of a process.
 type logDir struct {
@@ -65,9 +70,43 @@ type file struct {
 func (f *file) ReadAt(b []byte, offset int64) (n int, err error) {
 	err = f.p.do(f.path, readsLog, func() (err error) {
 		n, err = f.file.ReadAt(b, offset)
+		if broken := f.p.breakRead(f.path, b[:n]); broken != nil {
+			n, err = 0, broken
+		}
 		return err
 	})
 	return n, err
+}
+
+// BreakSegments makes this process's reads of the log's segments fail or return a wrong bit, until end is called. The
+// process must have opened its log, and later ones find the files intact.
+func (p *Process) BreakSegments(corrupt bool) (end func()) {
+	set := func(fail, corrupt bool) {
+		p.disk.mu.Lock()
+		defer p.disk.mu.Unlock()
+		p.segmentsFail = fail
+		p.segmentsCorrupt = corrupt
+	}
+	set(!corrupt, corrupt)
+	return func() { set(false, false) }
+}
+
+// breakRead applies BreakSegments to the bytes that were read from a file. The caller holds the disk's lock.
+func (p *Process) breakRead(path string, read []byte) error {
+	if !p.segmentsFail && !p.segmentsCorrupt || !strings.Contains(path, "/log/log-") || len(read) == 0 {
+		return nil
+	}
+
+	p.ioError = true
+	p.errors++
+	if p.segmentsFail {
+		return syscall.EIO
+	}
+	if p.disk.random.IntN(3) > 0 { // otherwise no read would get past the header of a frame
+		return nil
+	}
+	read[p.disk.random.IntN(len(read))] ^= 1
+	return nil
 }
 
 func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {

@@ -33,6 +33,8 @@ type Process struct {
 	errors       int       // see Errors
 	ioError      bool      // see MetIOError
 	misled       bool      // see Misled
+	// segmentsFail and segmentsCorrupt are set by BreakSegments.
+	segmentsFail, segmentsCorrupt bool
 }
 
 var errDead = errors.New("the process was killed")

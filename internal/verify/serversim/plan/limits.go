@@ -29,12 +29,17 @@ var Limits = []Limit{
 	{Name: "replica.batchEntriesMax", Min: 2, Unobserved: true},
 	{Name: "replica.repliesBytes", Min: 8},
 
+	{Name: "wal.landmarkBytes", Min: 1 << 10},
+
+	{Name: "server.backlogSnapshots", Min: 1, Type: "uint64", Unobserved: true},
 	{Name: "server.chunkBytes", Min: 512, Unobserved: true},
 	{Name: "server.gatherBytesMax", Min: 64, Type: "uint64"},
 	{Name: "server.idleLogBytes", Min: 256},
 	{Name: "server.inboxBytes", Min: 4 << 10, Refuses: true},
+	{Name: "server.lagPeriod", Min: int64(100 * ms)},
 	{Name: "server.queueBytes", Min: 2 << 10, Refuses: true, Unobserved: true},
 	{Name: "server.queuedReadBytes", Min: 4 << 10, Refuses: true},
+	{Name: "server.residentBytesMax", Min: 256, Type: "uint64", Unobserved: true},
 	{Name: "server.resolveEntriesMax", Min: 1, Type: "core.Index"},
 	{Name: "server.savesMax", Min: 2},
 	{Name: "server.smallDataBytes", Min: 16},

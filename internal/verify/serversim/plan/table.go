@@ -271,6 +271,13 @@ var (
 		Forms:  []Choice{oneOf("down", "isolated")},
 		Causes: afterAbsence,
 	})
+	Backlog = add(Row{
+		Kind: "backlog", Class: LongProcedure, Weight: 6, DenseWeight: 1, NoGroups: ownSteps,
+		About:  "A member falls behind the log in memory, and the old segments that it needs may be unreadable.",
+		Forms:  []Choice{oneOf("isolated", "stalled"), {{"intact", 2}, {"read-errors", 1}, {"corrupt-segments", 1}}},
+		Limits: []string{"server.residentBytesMax", "server.backlogSnapshots", "server.lagPeriod", "wal.landmarkBytes"},
+		Needs:  needRareSnapshots,
+	})
 	Restore = add(Row{
 		Kind: "restore", Class: LongProcedure, Weight: 4, NoGroups: ownSteps,
 		About:   "A new cluster is founded from a backup, at the same addresses.",

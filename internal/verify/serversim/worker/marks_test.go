@@ -15,7 +15,7 @@ import (
 func TestMarksMatchWhatTheServerLogs(t *testing.T) {
 	logged := regexp.MustCompile(`[lL]ogger(?:\(\))?\.(?:Warn|Error)\("([^"]*)"`)
 	source := "input/output error" // the text of EIO
-	for _, dir := range []string{"../../../../server", "../../../../replica"} {
+	for _, dir := range []string{"../../../../server", "../../../../replica", "../../../../wal"} {
 		must(t, filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err

@@ -1,0 +1,218 @@
+package server
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+)
+
+// scaledDown divides the default limits by 128.
+func scaledDown(c *Config) {
+	c.SnapshotBytes, c.LogMemoryBytes, c.SegmentBytes = 512<<10, 1280<<10, 128<<10
+	c.Limits = core.DefaultLimits()
+	c.Limits.UnappliedBytes, c.Limits.TrailingBytes = 512<<10, 8<<10
+	c.Limits.ChunkBytes, c.Limits.EntryBytes = 32<<10, 256<<10
+}
+
+// joinCase describes how replica 4 joins a sole voter. Rates are in bytes per second.
+type joinCase struct {
+	state, link, writes int
+	restore             time.Duration
+	limits              func(*Config)
+}
+
+// begin starts the writes, and adds the member. It returns the leader and the member's state machine.
+func (j joinCase) begin(l *lab) (leader *Server, member *hooked, stop func() time.Duration) {
+	leader = l.start(1, foundedBy(1), padded(j.state), j.limits, narrowTo("4", j.link, new(atomic.Int64)))
+	for range 10 {
+		l.write(leader, 128<<10)
+	}
+	_, err := leader.Snapshot(l.t.Context())
+	l.must(err)
+
+	stop = l.writeSteadily(leader, j.writes/4, 250*time.Millisecond)
+	member = &hooked{padding: j.state, restore: func() { time.Sleep(j.restore) }}
+	l.start(4, foundedBy(), running(member), j.limits)
+	op := core.Operation{Kind: confchange.AddLearner, ID: 4, Address: "4"}
+	l.must(leader.Change(l.within(time.Minute), core.Change{Operations: []core.Operation{op}}))
+	return leader, member, stop
+}
+
+func (l *lab) statusOf(s *Server) Status {
+	st, err := s.Status(l.t.Context())
+	l.must(err)
+	return st
+}
+
+// Much more is written during the transfer than the log's memory holds.
+func TestMemberJoinsUnderWritesWithOneSnapshot(t *testing.T) {
+	cases := map[string]joinCase{
+		"slow link":    {state: testsize.Pick(4, 16) << 20, link: testsize.Pick(256, 1024) << 10, writes: 100 << 10, limits: scaledDown},
+		"slow restore": {state: 4 << 20, link: 1 << 20, writes: 100 << 10, restore: 20 * time.Second, limits: scaledDown},
+	}
+	if testsize.Full() {
+		cases["defaults"] = joinCase{state: 384 << 20, link: 25e6, writes: 10 << 20, limits: func(*Config) {}}
+	}
+	for name, j := range cases {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				leader, member, stop := j.begin(l)
+				l.await("the join", 45*time.Second, func() bool {
+					if bytes := l.logInMemory(leader); bytes > leader.Tuning().LogMemoryBytes/2 {
+						t.Fatalf("the leader has %d bytes of log in memory", bytes)
+					}
+					return member.count.Load() >= hookedOf(leader).count.Load()-2
+				})
+				if slowest := stop(); member.restores.Load() != 1 || slowest > 100*time.Millisecond {
+					t.Errorf("%d snapshots were restored, and the slowest write took %v", member.restores.Load(), slowest)
+				}
+			})
+		})
+	}
+}
+
+func TestStatusShowsAMemberThatIsOutpaced(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, member, stop := joinCase{state: 256 << 10, link: 64 << 10, writes: 100 << 10, limits: scaledDown}.begin(l)
+		outpaced := func() bool { return l.statusOf(leader).Followers[0].Outpaced }
+		l.await("the warning", time.Minute, outpaced)
+
+		// Besides the backlog, there are two snapshots, the log, and the segments that it recycles.
+		time.Sleep(time.Minute)
+		usage, err := leader.DiskUsage()
+		l.must(err)
+		if most := int64(backlogSnapshots+5) * 512 << 10; usage.UsedBytes > most {
+			t.Errorf("the leader uses %d bytes of disk, want at most %d", usage.UsedBytes, most)
+		}
+
+		stop()
+		l.await("catching up", 2*time.Minute, func() bool { return member.count.Load() == hookedOf(leader).count.Load() && !outpaced() })
+	})
+}
+
+// smallDisk is a system whose disk has a fixed amount of free space.
+type smallDisk struct {
+	steadySystem
+	free int64
+}
+
+func (d smallDisk) DiskFree(string) int64 { return d.free }
+
+// snapshotsFor returns how many snapshots of a state are taken while three times its size is written.
+func (l *lab) snapshotsFor(state, command int) int64 {
+	var saves atomic.Int64
+	s := l.start(1, foundedBy(1), scaledDown, running(&hooked{padding: state, save: func() { saves.Add(1) }}))
+	l.write(s, 1)
+	_, err := s.Snapshot(l.t.Context())
+	l.must(err)
+
+	for range 3 * state / command {
+		l.write(s, command)
+	}
+	time.Sleep(time.Second)
+	return saves.Load() - 1
+}
+
+func TestSnapshotsAreInProportionToTheState(t *testing.T) {
+	for _, c := range []struct{ state, command int }{{1 << 20, 5 << 10}, {1 << 20, 64 << 10}, {testsize.Pick(4, 16) << 20, 128 << 10}} {
+		inLab(t, func(l *lab) {
+			if n := l.snapshotsFor(c.state, c.command); n < 2 || n > 4 {
+				t.Errorf("%+v: %d snapshots, want about one byte for each that is written", c, n)
+			}
+		})
+	}
+}
+
+func TestSmallDiskKeepsTheLogSmall(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const state = 2 << 20
+		t.Cleanup(system.Mount(l.dirOf(1), smallDisk{free: state - 1}))
+		if n := l.snapshotsFor(state, 64<<10); n < 9 {
+			t.Errorf("%d snapshots, want one for each 512 KiB of log", n)
+		}
+	})
+}
+
+func TestRestartLoadsOnlyAPartOfTheLog(t *testing.T) {
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), scaledDown, padded(4<<20))
+		l.write(s, 1)
+		_, err := s.Snapshot(l.t.Context())
+		l.must(err)
+		for range 48 {
+			l.write(s, 64<<10)
+		}
+		l.stop(1)
+
+		hook, release := blocker()
+		defer release()
+		m := &hooked{padding: 4 << 20, apply: hook}
+		s = l.start(1, foundedBy(1), scaledDown, running(m))
+		if bytes, st := l.logInMemory(s), l.statusOf(s); bytes > 600<<10 || st.Snapshot.Index > 2 || st.First > 3 {
+			t.Errorf("%d bytes are in memory; the log begins at %d, and the snapshot is %v", bytes, st.First, st.Snapshot)
+		}
+		release()
+		l.await("the replay", time.Minute, func() bool { return m.count.Load() == 49 })
+	})
+}
+
+// logText collects what a replica logs.
+type logText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (t *logText) Write(b []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.text.Write(b)
+}
+
+func (t *logText) has(part string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return strings.Contains(t.text.String(), part)
+}
+
+func TestCorruptOldSegmentCostsASnapshot(t *testing.T) {
+	inLab(t, func(l *lab) {
+		logged := &logText{}
+		leader := l.start(1, foundedBy(1), scaledDown, padded(4<<20), narrowTo("4", 4<<20, new(atomic.Int64)),
+			func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(logged, nil)) })
+		l.write(leader, 1)
+		_, err := leader.Snapshot(l.t.Context())
+		l.must(err)
+		for range 48 {
+			l.write(leader, 32<<10)
+		}
+		segments, err := filepath.Glob(filepath.Join(l.dirOf(1), "log", "log-0*"))
+		l.must(err)
+		l.must(os.WriteFile(segments[2], bytes.Repeat([]byte("garbage!"), 16<<10), 0o600))
+
+		member := l.add(leader, confchange.AddLearner, scaledDown)
+		l.await("the fallback", time.Minute, func() bool { return l.statusOf(leader).Followers[0].State == "snapshot" })
+		l.await("the join", time.Minute, func() bool { return member.count.Load() == 49 })
+		if !logged.has("cannot read the entries that a follower needs") || !logged.has(filepath.Base(segments[2])) {
+			t.Error("the leader's log does not name the corrupt segment")
+		}
+
+		// The new snapshot has also made the segment obsolete for the leader itself.
+		l.stop(1)
+		restarted := l.start(1, foundedBy(1), scaledDown, padded(0))
+		l.write(restarted, 1)
+		if n := hookedOf(restarted).count.Load(); n != 50 {
+			t.Errorf("%d commands after a restart", n)
+		}
+	})
+}

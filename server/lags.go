@@ -1,0 +1,88 @@
+package server
+
+import (
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+// lagPeriod is the interval at which a leader compares its followers' progress with the writes.
+const lagPeriod = 5 * time.Second
+
+// lags finds the followers that do not catch up; see Follower.Outpaced.
+type lags struct {
+	at    time.Duration
+	peers []lag
+}
+
+// lag is the latest observation of a follower that is behind the log in memory.
+type lag struct {
+	id       core.ReplicaID
+	match    core.Index
+	entries  core.Index // that it lacked
+	snapshot core.Index // the latest that it was seen to receive, or zero
+	grew     int        // periods in a row in which it took entries, and fell further behind
+	outpaced bool
+}
+
+// next returns the observation that follows g, when the leader's log ends at last.
+func (g lag) next(p *progress.Progress, last core.Index) lag {
+	n := g
+	n.match = p.Match
+	n.entries = last - p.Match
+
+	switch {
+	case p.State == progress.Snapshot:
+		installed := g.snapshot != 0 && p.Match >= g.snapshot
+		n.snapshot = p.Stream.ID.Index
+		n.grew = 0
+		n.outpaced = g.outpaced || installed && n.snapshot > g.snapshot
+	case n.entries < g.entries:
+		n.grew = 0
+		n.outpaced = false
+	case n.match > g.match:
+		n.grew++
+		n.outpaced = g.outpaced || n.grew > 2 // the first period may have begun with a snapshot
+	}
+	return n
+}
+
+// watchLags publishes the followers that are outpaced, and logs when one becomes so.
+func (l *loop) watchLags() {
+	w := &l.retention.lags
+	if l.now-w.at < lagPeriod {
+		return
+	}
+
+	before := w.peers
+	*w = lags{at: l.now}
+	var outpaced []core.ReplicaID
+	l.replica.Core().Peers(func(p *progress.Progress) {
+		if p.ID == l.s.config.ID || p.Lost || p.QuietTicks >= 2*l.s.config.ElectionTicks || p.Match+1 >= l.seen.First {
+			return
+		}
+
+		old := lag{id: p.ID}
+		if i := slices.IndexFunc(before, func(g lag) bool { return g.id == p.ID }); i >= 0 {
+			old = before[i]
+		}
+		g := old.next(p, max(l.seen.Last.Index, p.Match))
+		w.peers = append(w.peers, g)
+		if g.outpaced {
+			outpaced = append(outpaced, p.ID)
+		}
+		if g.outpaced && !old.outpaced {
+			l.s.logger.Warn("a follower does not catch up, because its link, disk or state machine is slower than the writes; "+
+				"make it faster, or reduce the write rate", "peer", p.ID, "lag_entries", g.entries)
+		}
+	})
+	l.s.outpaced.Store(&outpaced)
+}
+
+// isOutpaced reports whether the latest observation has found a follower outpaced.
+func (s *Server) isOutpaced(id core.ReplicaID) bool {
+	all := s.outpaced.Load()
+	return all != nil && slices.Contains(*all, id)
+}
