@@ -38,7 +38,7 @@ core < internal/verify/model < internal/verify/corescript < internal/verify/expl
 internal/cputime, internal/humanize, internal/output < internal/verify/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
-vfs < vfs/osfs
+vfs, internal/unlinked < vfs/osfs
 replica, wire, vfs < internal/journal/logtail < wal < internal/journal/tailstore < sim/internal/simdisk
 internal/journal/tailstore, internal/system < internal/journal < server/internal/datadir
 kv < linearizability < linearizability/recorded < cmd/simrun
@@ -166,7 +166,7 @@ var foreign = map[string][]string{
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
 	"github.com/klauspost/compress":         {"wal"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
-	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources", "cmd/kvctl"},
+	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/unlinked", "internal/resources", "cmd/kvctl"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
 	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/host/node/metrics", "service", "internal/verify/serversim/serviceload"},
 	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/host/node/metrics"},

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/unlinked"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
@@ -103,7 +104,7 @@ func create(name string, mapSize int, durable bool) (*file, error) {
 	}
 	f := newFile(name, durable)
 	f.db, f.handle = db, handle
-	f.countsNames = !osfs.IsDeleted(handle)
+	f.countsNames = !unlinked.Is(handle)
 	if err := f.commit(); err != nil { // which creates the bucket
 		return nil, errors.Join(err, f.close())
 	}
@@ -138,7 +139,7 @@ func (f *file) close() error {
 
 // checkNamed returns an error if another program has deleted the file, so that the next start will not see its commits.
 func (f *file) checkNamed() error {
-	if f.countsNames && osfs.IsDeleted(f.handle) {
+	if f.countsNames && unlinked.Is(f.handle) {
 		return fmt.Errorf("bolt: %s: %w", f.name, osfs.ErrDeleted)
 	}
 	return nil

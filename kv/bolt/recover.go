@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/seaworthy-raft/seaworthy/internal/unlinked"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -164,7 +165,7 @@ func reopen(name string, deferFrom int64) (f *file, err error) {
 				return openError(err)
 			}
 		}
-		f.countsNames = !osfs.IsDeleted(f.handle)
+		f.countsNames = !unlinked.Is(f.handle)
 		if f.unverified != nil {
 			f.unverified.rest.file = f.handle // for both verifiers
 		}

@@ -32,5 +32,3 @@ func (d *Dir) statAt(name string) (regular bool, size int64, err error) {
 	}
 	return s.Mode().IsRegular(), s.Size(), nil
 }
-
-func hasNoLinks(*os.File) bool { return false }

@@ -4,17 +4,14 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
 	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/internal/unlinked"
 )
 
 // ErrDeleted means that a file has lost its last name while it was open. Unix still syncs such a file without an error,
 // although its content ends with the process. Moving a file to another file system has that effect too.
 var ErrDeleted = errors.New("another program has deleted, replaced or moved the file; stop a replica before you change its files")
-
-// IsDeleted reports whether an open file has no name left. It reports false if the system cannot tell. A few file
-// systems do not count names, so ignore the result for a file that seems deleted when it is opened.
-func IsDeleted(f *os.File) bool { return hasNoLinks(f) }
 
 // namedFiles holds the open files of a Dir that should have a name, because the Dir itself has not removed it.
 type namedFiles struct {
@@ -23,7 +20,7 @@ type namedFiles struct {
 }
 
 func (n *namedFiles) add(f *file, name string) {
-	if IsDeleted(f.File) {
+	if unlinked.Is(f.File) {
 		return
 	}
 
@@ -60,7 +57,7 @@ func (n *namedFiles) rename(from, to string) {
 
 // check returns an error if another program has deleted f.
 func (n *namedFiles) check(f *file) error {
-	if !IsDeleted(f.File) {
+	if !unlinked.Is(f.File) {
 		return nil
 	}
 

@@ -29,15 +29,6 @@ func evict(f *os.File, offset, length int64) {
 	_ = control(f, "evict", func(fd int) error { return unix.Fadvise(fd, offset, length, unix.FADV_DONTNEED) })
 }
 
-// hasNoLinks asks only for the link count. A full stat would make recent kernels record the time of every later write.
-func hasNoLinks(f *os.File) bool {
-	var s unix.Statx_t
-	err := control(f, "stat", func(fd int) error {
-		return unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_NLINK, &s)
-	})
-	return err == nil && s.Mask&unix.STATX_NLINK != 0 && s.Nlink == 0
-}
-
 // control makes a system call on the file, and repeats it while it is interrupted.
 func control(f *os.File, op string, call func(fd int) error) error {
 	c, err := f.SyscallConn()

@@ -1,6 +1,6 @@
 //go:build unix && !linux
 
-package osfs
+package unlinked
 
 import (
 	"os"
