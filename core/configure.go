@@ -93,9 +93,18 @@ func (r *Raft) setLimits(l *Limits, out *Ready) {
 	c, f := &r.lead.reads, &r.follower.reads
 	c.next.trim(r, max(0, c.len()-int(l.Reads)), out)
 	c.out.trim(r, max(0, c.len()-int(l.Reads)), out)
-	for _, tags := range [...]*[]uint64{&f.next, &f.sent} {
-		for n := f.len() - int(l.Reads); n > 0 && len(*tags) > 0; n-- {
-			*tags = r.refuseLast(*tags, out)
+	for i := len(c.earlier) - 1; i >= 0; i-- {
+		s := &c.earlier[i].reads
+		s.trim(r, min(len(s.tags), c.len()-int(l.Reads)), out)
+	}
+	for f.len() > int(l.Reads) {
+		if len(f.next) > 0 {
+			f.next = r.refuseLast(f.next, out)
+			continue
+		}
+		f.sent = r.refuseLast(f.sent, out)
+		if len(f.sent) == 0 {
+			f.dropLatest()
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (r *Raft) NextDeadline() uint32 {
 		d.at(r.electionElapsed, r.electionTimeout+r.patience)
 		if f := &r.follower.reads; f.counter != 0 {
 			d.at(f.elapsedTicks, r.cfg.HeartbeatTicks)
-			d.at(f.ageTicks, 2*timeout)
+			d.at(f.oldestTicks(), 2*timeout)
 		}
 	case RolePreCandidate, RoleCandidate:
 		if delay := r.candidate.delayTicks; delay > 0 && r.mayCampaign() {

@@ -61,6 +61,7 @@
 //	replication.go                          sending entries and handling responses
 //	commit.go                               advancing the commit index
 //	read.go                                 linearizable reads: ReadIndex and leases
+//	overlap.go                              several ReadIndex rounds in flight
 //	membership.go                           membership changes and joint consensus
 //	transfer.go                             leadership transfer; detecting a stalled disk
 //	snapshot.go                             snapshot transfer and log compaction

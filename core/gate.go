@@ -327,7 +327,7 @@ func (r *Raft) checkReadIndexResponse(m *Message) error {
 		return fmt.Errorf("%w: answer to a read index request with index %d and refusal reason %d", ErrBadMessage, a.Index, a.Refused)
 	case ours && a.ID.Counter > r.readCounter:
 		return fmt.Errorf("%w: answer to read index request %v, but the latest one sent was %d", ErrBadMessage, a.ID, r.readCounter)
-	case ours && f.counter != 0 && a.ID.Counter == f.counter && m.Term == r.term && m.From != r.leader:
+	case ours && f.awaits(a.ID.Counter) && m.Term == r.term && m.From != r.leader:
 		return fmt.Errorf("%w: replica %d answers a read index request that was sent to replica %d", ErrBadMessage, m.From, r.leader)
 	}
 	return nil

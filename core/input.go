@@ -54,6 +54,10 @@ const (
 	InputEvict
 	// InputFetched delivers Fetched, the answer to one of Ready.Fetches.
 	InputFetched
+	// InputOverlapReads lets the reads that wait behind a ReadIndex round, or behind a follower's request, begin their own
+	// now. It has no effect unless Raft.CanOverlapReads, and cannot affect safety. A host whose peers are distant sends it
+	// many times per round trip, which trades messages for latency. Without it, one round is in flight at a time.
+	InputOverlapReads
 )
 
 // Input is one event for Raft.Step. The core retains the data of proposals, of entries in messages and of State.Entries

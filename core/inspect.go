@@ -161,6 +161,8 @@ func (r *Raft) cloneWithoutEntries() *Raft {
 	c.candidate.promised = append([]ballot(nil), r.candidate.promised...)
 	c.follower.reads.sent = append([]uint64(nil), r.follower.reads.sent...)
 	c.follower.reads.next = append([]uint64(nil), r.follower.reads.next...)
+	c.follower.reads.earlier = cloneRequests(r.follower.reads.earlier)
+	c.lead.reads.earlier = cloneRounds(r.lead.reads.earlier)
 	c.lead.reads.out = r.lead.reads.out.clone()
 	c.lead.reads.next = r.lead.reads.next.clone()
 	c.configurations = append([]Configuration(nil), r.configurations...)
@@ -443,6 +445,11 @@ func (h *hasher) followerPart(f *follower, cfg *Config) {
 	h.word(f.reads.counter)
 	h.timer(f.reads.elapsedTicks, cfg.HeartbeatTicks)
 	h.timer(f.reads.ageTicks, 2*cfg.ElectionTicks)
+	for _, q := range f.reads.earlier { // without any, the hash is that in the recordings from before them
+		h.word(q.counter)
+		h.timer(q.ageTicks, 2*cfg.ElectionTicks)
+		h.tags(q.tags)
+	}
 	h.snapshot(&f.incoming.snapshot)
 	h.word(uint64(f.incoming.term))
 	h.word(f.incoming.received)
@@ -486,7 +493,7 @@ func (h *hasher) leaderPart(r *Raft) {
 		h.word(uint64(p.Next))
 		h.word(uint64(p.Boot))
 		h.timer(p.QuietTicks, cfg.ElectionTicks, 2*cfg.ElectionTicks)
-		h.flag(p.Round == l.reads.round) // only one round is in flight at a time
+		h.flag(p.Round == l.reads.round)
 		h.word(p.Round)
 		h.flag(p.ProbeSent)
 		h.word(uint64(p.ProbeLast))
@@ -536,5 +543,10 @@ func (h *hasher) leaderPart(r *Raft) {
 		h.word(uint64(l.reads.index))
 	}
 	h.sharedReads(&l.reads.next)
+	for _, e := range l.reads.earlier { // see followerPart
+		h.word(e.round)
+		h.word(uint64(e.index))
+		h.sharedReads(&e.reads)
+	}
 	h.snapshot(&l.sending)
 }

@@ -3,6 +3,7 @@ package core
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
@@ -122,6 +123,28 @@ var invariants = [...]struct {
 	{"no read waits for a round that a quorum has answered", func(r *Raft) bool {
 		return r.role == RoleLeader && r.lead.reads.out.len() > 0 &&
 			r.lead.reads.round <= r.voters().Reached(r.roundOf)
+	}},
+	{"earlier rounds are in order, within their limit, and not yet answered by a quorum", func(r *Raft) bool {
+		c := &r.lead.reads
+		later := c.round
+		for _, e := range slices.Backward(c.earlier) {
+			if e.round >= later || e.index > c.index || e.round <= r.voters().Reached(r.roundOf) {
+				return true
+			}
+			later = e.round
+		}
+		return len(c.earlier) >= readRoundsMax
+	}},
+	{"earlier requests are in order, within their limit, and have reads", func(r *Raft) bool {
+		f := &r.follower.reads
+		later := f.counter
+		for _, q := range slices.Backward(f.earlier) {
+			if q.counter >= later || len(q.tags) == 0 {
+				return true
+			}
+			later = q.counter
+		}
+		return len(f.earlier) >= readRoundsMax
 	}},
 	{"a follower's reads wait for a request that is out", func(r *Raft) bool {
 		f := &r.follower.reads

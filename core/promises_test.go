@@ -140,7 +140,7 @@ func TestGeneratedMessages(t *testing.T) {
 	starts := generatedStarts(t)
 	var out Ready
 	var kinds [kindEnd]int
-	var inputs [InputSnapshotFailed + 1]int
+	inputs := map[InputKind]int{}
 	refused, accepted := 0, 0
 	var r *Raft
 	var tags openTags
@@ -269,8 +269,12 @@ func (o *openTags) start(r *Raft) {
 
 // waitingTags are those that r itself remembers.
 func waitingTags(r *Raft) (tags []uint64) {
-	tags = append(tags, r.lead.reads.out.tags...)
-	tags = append(tags, r.lead.reads.next.tags...)
+	for _, s := range r.lead.reads.all() {
+		tags = append(tags, s.tags...)
+	}
+	for _, q := range r.follower.reads.earlier {
+		tags = append(tags, q.tags...)
+	}
 	tags = append(tags, r.follower.reads.sent...)
 	tags = append(tags, r.follower.reads.next...)
 	if r.transfer.tagged {
@@ -448,6 +452,9 @@ func generatedInput(rng *splitmix, r *Raft, tag uint64) Input {
 		_, s.Digest, _ = r.log.position(s.Index)
 		s.Time = r.PositionTime(min(s.Index, r.log.lastIndex())) + rng.below(2)*near(0)
 		return s
+	}
+	if r.CanOverlapReads() && rng.below(2) == 0 {
+		return Input{Kind: InputOverlapReads}
 	}
 	switch rng.below(32) {
 	case 0, 1, 2, 3:

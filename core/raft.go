@@ -355,6 +355,8 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.handleEvict(in.Bytes, out)
 	case InputFetched:
 		r.handleFetched(&in.Fetched, out)
+	case InputOverlapReads:
+		r.handleOverlapReads(out)
 	case InputConfigure:
 		err = r.handleConfigure(&in.Settings, out)
 	default:
@@ -606,7 +608,7 @@ func (r *Raft) refuseAll(in *Input, out *Ready, reason RefusalReason) {
 		r.refuse(out, r.transfer.tag, reason)
 		r.transfer = transfer{}
 	}
-	for _, s := range [...]*sharedReads{&r.lead.reads.out, &r.lead.reads.next} {
+	for _, s := range r.lead.reads.all() {
 		for _, tag := range s.tags {
 			r.refuse(out, tag, reason)
 		}

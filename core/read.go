@@ -1,10 +1,15 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/progress"
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
 
 // Linearizable reads with ReadIndex (dissertation §6.4). The leader records its commit index and confirms with a round
 // of heartbeats that it was still the leader after the read arrived. The read may then be answered once the state
-// machine has applied that index. Reads that arrive during a round share the next one.
+// machine has applied that index. Reads that arrive during a round share the next one, which the host may begin early;
+// see overlap.go.
 //
 // A round is identified by the term and a counter that restarts with each term. A term has one leader, and a replica
 // leads a term at most once, so responses to different rounds cannot be confused.
@@ -15,20 +20,22 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // TimeoutNow holds no lease for the rest of its term. A restarted replica keeps its promise by treating startup as
 // contact with a leader.
 
-// confirmedReads holds the leader's pending reads: out is the round in flight, and next waits for the following round.
-// A new round takes over all waiting reads at once, so there is no per-read work before confirmation.
+// confirmedReads holds the leader's pending reads: out is the latest round in flight, and next waits for the following
+// round. A new round takes over all waiting reads at once, so there is no per-read work before confirmation.
 type confirmedReads struct {
 	round uint64 // the latest round begun
 	index Index  // the commit index at its beginning
 	out   sharedReads
 	next  sharedReads
+	// earlier holds the other rounds in flight, oldest first.
+	earlier []earlierRound
 }
 
 // sharedReads are the reads that share a round.
 type sharedReads struct {
 	tags []uint64 // of reads by this replica's own clients
-	// requests are from followers. There is at most one per follower, because a follower waits only for the response to
-	// its latest.
+	// requests are from followers. There is at most one per follower, because the response to its latest also covers its
+	// earlier ones.
 	requests []ReadID
 }
 
@@ -50,19 +57,52 @@ func (s *sharedReads) of(id ReplicaID) *ReadID {
 	return nil
 }
 
-func (c *confirmedReads) len() int { return c.out.len() + c.next.len() }
-
-// forwardedReads holds a follower's pending reads. One ReadIndex request is in flight at a time, and covers all reads
-// that were waiting when it was first sent.
-type forwardedReads struct {
-	sent         []uint64 // tags of the reads that the request is for
-	next         []uint64 // tags of the reads that came after it
-	counter      uint64   // of the request in flight; zero: none
-	elapsedTicks uint32   // since it was last sent
-	ageTicks     uint32   // since it was first sent
+// len returns what counts towards Limits.Reads. The requests in earlier rounds do not, so that a follower's overlapping
+// requests leave the same room for others as requests in sequence.
+func (c *confirmedReads) len() int {
+	n := c.out.len() + c.next.len()
+	for i := range c.earlier {
+		n += len(c.earlier[i].reads.tags)
+	}
+	return n
 }
 
-func (f *forwardedReads) len() int { return len(f.sent) + len(f.next) }
+// all returns the reads of each round, oldest first, and then those that wait for one.
+func (c *confirmedReads) all() (all []*sharedReads) {
+	for i := range c.earlier {
+		all = append(all, &c.earlier[i].reads)
+	}
+	return append(all, &c.out, &c.next)
+}
+
+// inFlight reports whether a round in flight has this request, or a later one of the same follower.
+func (c *confirmedReads) inFlight(id ReadID) bool {
+	has := func(s *sharedReads) bool {
+		o := s.of(id.Replica)
+		return o != nil && !id.After(*o)
+	}
+	return has(&c.out) || slices.ContainsFunc(c.earlier, func(e earlierRound) bool { return has(&e.reads) })
+}
+
+// forwardedReads holds a follower's pending reads. A ReadIndex request covers all reads that were waiting when it was
+// first sent. Only the latest request is retransmitted.
+type forwardedReads struct {
+	sent         []uint64 // tags of the reads that the latest request is for
+	next         []uint64 // tags of the reads that came after it
+	counter      uint64   // of the latest request; zero: none is in flight
+	elapsedTicks uint32   // since it was last sent
+	ageTicks     uint32   // since it was first sent
+	// earlier holds the other requests in flight, oldest first.
+	earlier []earlierRequest
+}
+
+func (f *forwardedReads) len() int {
+	n := len(f.sent) + len(f.next)
+	for i := range f.earlier {
+		n += len(f.earlier[i].tags)
+	}
+	return n
+}
 
 func (r *Raft) handleRead(in *Input, out *Ready) {
 	tag := in.Tag
@@ -121,14 +161,20 @@ func (r *Raft) startRound(out *Ready) {
 	if reads.next.len() == 0 || reads.out.len() > 0 || r.log.commitIndex < r.lead.termStart {
 		return
 	}
+	r.advanceRound()
+	r.sendHeartbeats(out)
+	r.confirmReads(out)
+}
+
+// advanceRound gives the waiting reads a new round, which the leader itself has answered. out must be empty.
+func (r *Raft) advanceRound() {
+	reads := &r.lead.reads
 	reads.round++
 	reads.index = r.log.commitIndex
 	reads.out, reads.next = reads.next, reads.out
 	if self := r.peer(r.cfg.ID); self != nil {
 		self.Round = reads.round
 	}
-	r.sendHeartbeats(out)
-	r.confirmReads(out)
 }
 
 // noteAnswer records that p, still in this term, has answered a message of that round, sent
@@ -143,19 +189,25 @@ func (r *Raft) noteAnswer(p *progress.Progress, round, sent uint64, out *Ready) 
 
 // confirmReads releases the reads whose round a quorum has answered.
 func (r *Raft) confirmReads(out *Ready) {
+	r.confirmEarlierRounds(out)
+
 	reads := &r.lead.reads
 	if reads.out.len() == 0 || reads.round > r.voters().Reached(r.roundOf) {
 		return
 	}
-	for _, tag := range reads.out.tags {
-		out.Reads = append(out.Reads, ReadReady{tag, reads.index, false})
-	}
-	for _, id := range reads.out.requests {
-		resp := &r.message(out, KindReadIndexResponse, id.Replica, false).ReadIndexResponse
-		resp.ID, resp.Index = id, reads.index
-	}
+	r.grantReads(&reads.out, reads.index, out)
 	reads.out.reset()
 	r.startRound(out)
+}
+
+func (r *Raft) grantReads(s *sharedReads, index Index, out *Ready) {
+	for _, tag := range s.tags {
+		out.Reads = append(out.Reads, ReadReady{tag, index, false})
+	}
+	for _, id := range s.requests {
+		resp := &r.message(out, KindReadIndexResponse, id.Replica, false).ReadIndexResponse
+		resp.ID, resp.Index = id, index
+	}
 }
 
 func (r *Raft) roundOf(id ReplicaID) uint64 { return r.peer(id).Round }
@@ -163,7 +215,7 @@ func (r *Raft) roundOf(id ReplicaID) uint64 { return r.peer(id).Round }
 // refuseReads refuses the reads of a leader that has stepped down: it can no longer be
 // known whether it still led when they came in.
 func (r *Raft) refuseReads(out *Ready) {
-	for _, s := range [...]*sharedReads{&r.lead.reads.out, &r.lead.reads.next} {
+	for _, s := range r.lead.reads.all() {
 		for _, tag := range s.tags {
 			r.refuse(out, tag, RefusedLeadershipLost)
 		}
@@ -182,7 +234,7 @@ func (r *Raft) handleReadIndex(m *Message, out *Ready) {
 		return
 	}
 	r.noteContact(m)
-	if o := reads.out.of(id.Replica); o != nil && !id.After(*o) {
+	if reads.inFlight(id) {
 		return
 	}
 	switch o := reads.next.of(id.Replica); {
@@ -223,8 +275,8 @@ func (r *Raft) sendForwarded(out *Ready) {
 		ReadID{Replica: r.cfg.ID, Boot: r.cfg.Boot, Counter: r.follower.reads.counter}
 }
 
-// tickForwarded retransmits the request, and gives up after twice ElectionTicks: the leader may be able to send but not
-// to receive.
+// tickForwarded retransmits the latest request, and gives up once the oldest has waited for twice ElectionTicks: the
+// leader may be able to send but not to receive.
 func (r *Raft) tickForwarded(n uint32, out *Ready) {
 	f := &r.follower.reads
 	if f.counter == 0 {
@@ -232,38 +284,50 @@ func (r *Raft) tickForwarded(n uint32, out *Ready) {
 	}
 	f.elapsedTicks = saturatingAdd(f.elapsedTicks, n)
 	f.ageTicks = saturatingAdd(f.ageTicks, n)
+	for i := range f.earlier {
+		f.earlier[i].ageTicks = saturatingAdd(f.earlier[i].ageTicks, n)
+	}
 	switch {
-	case f.ageTicks >= 2*r.cfg.ElectionTicks:
+	case f.oldestTicks() >= 2*r.cfg.ElectionTicks:
 		r.refuseForwarded(out, RefusedTimeout)
 	case f.elapsedTicks >= r.cfg.HeartbeatTicks:
 		r.sendForwarded(out)
 	}
 }
 
-// handleReadIndexResponse confirms or refuses the reads of the request in flight. It ignores late responses to other
-// requests.
+// handleReadIndexResponse confirms or refuses the reads of the requests that the response covers. It ignores late
+// responses.
 func (r *Raft) handleReadIndexResponse(m *Message, out *Ready) {
 	a, f := &m.ReadIndexResponse, &r.follower.reads
-	if f.counter == 0 || a.ID.Counter != f.counter || a.ID.Boot != r.cfg.Boot || a.ID.Replica != r.cfg.ID || m.Term < r.term {
+	if f.counter == 0 || a.ID.Boot != r.cfg.Boot || a.ID.Replica != r.cfg.ID || m.Term < r.term {
 		return
 	}
-	for _, tag := range f.sent {
+	r.answerEarlierRequests(a, out)
+	if !covers(a, f.counter) {
+		return
+	}
+	r.answerForwarded(f.sent, a, out)
+	f.dropLatest()
+	r.forwardReads(out)
+}
+
+func (r *Raft) answerForwarded(tags []uint64, a *ReadIndexResponse, out *Ready) {
+	for _, tag := range tags {
 		if a.Refused == RefusedNone {
 			out.Reads = append(out.Reads, ReadReady{tag, a.Index, false})
 		} else {
 			r.refuse(out, tag, a.Refused)
 		}
 	}
-	f.sent, f.counter = f.sent[:0], 0
-	r.forwardReads(out)
 }
 
 func (r *Raft) refuseForwarded(out *Ready, reason RefusalReason) {
 	f := &r.follower.reads
-	for _, tags := range [...][]uint64{f.sent, f.next} {
-		for _, tag := range tags {
-			r.refuse(out, tag, reason)
-		}
+	refusal := ReadIndexResponse{Refused: reason}
+	for _, q := range f.earlier {
+		r.answerForwarded(q.tags, &refusal, out)
 	}
+	r.answerForwarded(f.sent, &refusal, out)
+	r.answerForwarded(f.next, &refusal, out)
 	*f = forwardedReads{sent: f.sent[:0], next: f.next[:0]}
 }

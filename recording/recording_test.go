@@ -18,6 +18,7 @@ var inputs = []core.Input{
 	{Kind: core.InputMessage, Message: &core.Message{Kind: core.KindTimeoutNow, Cluster: 1, From: 2, To: 1, Boot: 3, Term: 4}},
 	{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: 1, Data: []byte("a")}, {Tag: 2, Data: []byte{}}}, Applied: 9},
 	{Kind: core.InputPatience, Ticks: 300},
+	{Kind: core.InputOverlapReads},
 	{Kind: core.InputRead, Tag: 5, Lease: true, LeaseDriftPPM: 100},
 	{Kind: core.InputChange, Tag: 6, Change: core.Change{IfSet: true, If: core.EntryID{Term: 1, Index: 2},
 		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 2, Priority: 1, Address: "a:1"}}}},

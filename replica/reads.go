@@ -11,9 +11,9 @@ const readTag = 1 << 63
 //	Read -> waiting -> Ready.Reads -> confirmed -> a TaskQuery -> answered
 //	           \-> Ready.Refusals -> answered
 //
-// A confirmed read has the index that the state machine must apply before the query may run. These indexes never
-// decrease, so reads are answered in order of confirmation and only the first needs to be checked. If a faulty leader
-// returns an index that is too high, later reads wait until that one times out.
+// A confirmed read has the index that the state machine must apply before the query may run. Reads are answered in
+// order of confirmation, so only the first needs to be checked. That delays few, because these indexes seldom decrease.
+// If a faulty leader returns an index that is too high, later reads wait until that one times out.
 type reads struct {
 	slots     []read
 	free      []uint32

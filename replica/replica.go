@@ -173,6 +173,13 @@ func (r *Replica) SetPatience(ticks uint32) {
 	}
 }
 
+// OverlapReads lets the reads that wait behind a ReadIndex round begin their own now. A host need not call it; see
+// core.InputOverlapReads.
+func (r *Replica) OverlapReads() {
+	r.in.Kind = core.InputOverlapReads
+	_ = r.step()
+}
+
 // refuseOverdue refuses reads that were confirmed a maximum election timeout ago and are still waiting for entries.
 // This replica may be partitioned, and the client can try another.
 func (r *Replica) refuseOverdue(n uint32) {

@@ -123,6 +123,9 @@ func (a *auditor) iteration(l *loop) {
 	}
 	require(l.fitness.restores >= 0 && s.peers.Drifting() >= 0, "the numbers of restores and drifting peers are not negative")
 	require(int64(s.machine.readBytes.Load()) >= 0, "the size of the stale reads is not negative")
+	if c.CanOverlapReads() && l.founded && l.overlap.distant() && s.seat == nil && l.replica.Halted() == nil {
+		require(l.overlap.due > l.now, "reads that wait for distant peers have a time for their round")
+	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	require(in.idle == nil, "the loop runs only while it has the turn")

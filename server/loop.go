@@ -60,6 +60,7 @@ type loop struct {
 	fitness   health
 	patience  patience.Estimator
 	freshness freshness
+	overlap   overlapPace
 	retention retention
 	refusals  refusals
 	resends   shortage.Resends
@@ -120,6 +121,7 @@ func (l *loop) iterate() bool {
 		l.maybePromote()
 		l.maybeRefresh()
 		l.maybeSnapshot()
+		l.maybeOverlapReads()
 	}
 	l.flush()
 	return l.replica.Halted() == nil

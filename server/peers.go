@@ -152,8 +152,11 @@ func (l *loop) sendPostponed() {
 	}
 }
 
-// postponedDeadline returns when sendPostponed next has work, if that is before deadline.
+// postponedDeadline returns when sendPostponed or maybeOverlapReads next has work, if that is before deadline.
 func (l *loop) postponedDeadline(deadline time.Duration) time.Duration {
+	if l.overlap.due != 0 {
+		deadline = min(deadline, l.overlap.due)
+	}
 	for _, k := range l.links {
 		if postponed, due := k.Postponed(); postponed != nil {
 			deadline = min(deadline, due)

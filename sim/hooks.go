@@ -150,6 +150,7 @@ type hostMonitor interface {
 	passTicks(n uint64, jitter uint32, withJitter bool)
 	passMessage(m *core.Message)
 	passRead(tag uint64, q *request)
+	passOverlapReads()
 	passProposals(proposals []core.Proposal)
 	passAdmin(tag uint64, q *request)
 	passCompleted(previous uint64) // the writes up to writes.told are durable

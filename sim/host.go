@@ -26,6 +26,7 @@ type host struct {
 
 	clock    simclock.Clock
 	jitter   choice.Stream
+	overlap  choice.Stream
 	timeouts uint64 // counts the random election timeouts drawn so far
 	disk     disk
 	applier  device // runs the tasks of the state machine
@@ -119,6 +120,9 @@ func (w *world) newHosts() {
 		h := &w.hosts[i]
 		h.w, h.index, h.id = w, i, core.ReplicaID(i+1)
 		h.jitter = w.stream("jitter", i, 0)
+		if s.OverlapReads {
+			h.overlap = w.stream("overlap", i, 0)
+		}
 		h.disk.device = device{DiskScenario: s.Disk, stream: w.stream("disk", i, 0)}
 		if h.index+1 == s.SlowDisk.Replica {
 			h.disk.leastNanos = s.SlowDisk.SyncNanos
@@ -431,6 +435,8 @@ func (h *host) drain() {
 		case h.writes.syncing == h.writes.synced && h.writes.appended != h.writes.synced && h.disk.startSync(h):
 		case !h.work.busy && len(h.work.tasks) > 0 && h.startTask():
 			h.runTask()
+		case h.overlapsReads():
+			h.monitor.passOverlapReads()
 		case h.layer != nil && h.endTurn():
 		case h.replica.Fetches() && h.retain():
 		default:
@@ -441,6 +447,12 @@ func (h *host) drain() {
 			return
 		}
 	}
+}
+
+// overlapsReads decides whether the reads that wait behind a round begin their own now.
+func (h *host) overlapsReads() bool {
+	return h.w.scenario.OverlapReads && h.replica.Core().CanOverlapReads() && h.replica.Halted() == nil &&
+		h.w.source.Chance(h.overlap, 1, 2)
 }
 
 // noteRole records changes in a replica's role, configuration and transfer at the end of its turn.

@@ -17,7 +17,15 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	} else if mon.work.busy && len(m.AppendEntries.Entries) > 0 {
 		unapplied = mon.unappliedMax()
 	}
+	overlaps := mon.w.scenario.OverlapReads && m.Kind == core.KindReadIndexResponse
+	before := 0
+	if overlaps {
+		before = r.Status().ReadsWaiting
+	}
 	err := mon.replica.Receive(m)
+	if overlaps && r.Status().ReadsWaiting < before {
+		mon.reads.asked = mon.clock.Delivered // the oldest request may be answered, with later ones still in flight
+	}
 	switch {
 	case mon.replica.Halted() != nil:
 	case err != nil:
@@ -38,6 +46,9 @@ func (mon *replicaMonitor) react(m *core.Message) {
 func (mon *replicaMonitor) readsAnsweredBy(m *core.Message) int {
 	if mon.layer != nil || m.ReadIndexResponse.ID != mon.reads.request {
 		return 0
+	}
+	if mon.w.scenario.OverlapReads && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
+		return 0 // it may be a duplicate, and earlier requests remain
 	}
 	s := mon.replica.Core().Status()
 	if s.Role != core.RoleFollower || s.Term != m.Term || s.Term != mon.reads.sure {

@@ -67,6 +67,24 @@ func (r *readWaits) noteRequest(m *core.Message, now uint64) {
 	}
 }
 
+// passOverlapReads checks that the waiting reads get their round or request in this step, and that the earlier ones
+// keep waiting.
+func (mon *replicaMonitor) passOverlapReads() {
+	r := mon.replica.Core()
+	leads, asked, results := r.SoftState().Role == core.RoleLeader, mon.reads.asked, mon.results
+	mon.replica.OverlapReads()
+	mon.reads.asked = asked // the oldest read has waited no less than before
+
+	if leads {
+		mon.w.result.RoundsOverlapped++
+	} else {
+		mon.w.result.RequestsOverlapped++
+	}
+	if r.CanOverlapReads() || mon.layer == nil && mon.results != results {
+		mon.fail(PropertyPromises, "it was told to overlap reads, and must begin a round for all that wait and answer none")
+	}
+}
+
 // noteQueries records that reads were handed to the state machine.
 func (r *readWaits) noteQueries(t *replica.Task) {
 	if t.Kind == replica.TaskQuery {

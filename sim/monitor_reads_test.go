@@ -30,3 +30,18 @@ func TestReadsAreRefusedInTime(t *testing.T) {
 		}
 	}
 }
+
+func TestDrawnRunsOverlapReads(t *testing.T) {
+	var rounds, requests int
+	for seed := uint64(1); seed <= 200 && min(rounds, requests) == 0; seed++ {
+		r := Run(&Options{Seed: seed})
+		if r.Failure != nil {
+			t.Fatalf("seed %d: %+v", seed, *r.Failure)
+		}
+		rounds += r.RoundsOverlapped
+		requests += r.RequestsOverlapped
+	}
+	if min(rounds, requests) == 0 {
+		t.Errorf("%d rounds and %d requests overlap", rounds, requests)
+	}
+}

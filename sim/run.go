@@ -147,6 +147,10 @@ type Tally struct {
 	LeaderChanges      int                // including the first election
 	SnapshotsInstalled int
 	UnsyncedLost       int // power losses that lost unsynced writes
+	// RoundsOverlapped counts the ReadIndex rounds that began while another was in flight, and RequestsOverlapped such
+	// requests of followers.
+	RoundsOverlapped   int
+	RequestsOverlapped int
 
 	Operations   int
 	Acknowledged int

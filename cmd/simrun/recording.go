@@ -159,6 +159,8 @@ func describeInput(s *recording.Step) string {
 		text = fmt.Sprintf("proposals=%d", len(in.Proposals))
 	case core.InputRead:
 		text = "read"
+	case core.InputOverlapReads:
+		text = "overlap reads"
 	case core.InputChange:
 		text = fmt.Sprintf("change operations=%d", len(in.Change.Operations))
 	case core.InputTransfer:

@@ -100,6 +100,11 @@ const (
 	// pressedLease is saveLease for a group whose log is filling up. A waiting save checks for that every pressureInterval.
 	pressedLease     = time.Second
 	pressureInterval = 100 * time.Millisecond
+
+	// The groups of a host together begin one overlapping ReadIndex round per readRoundInterval, and may use up the budget
+	// of readRoundBurst in advance.
+	readRoundInterval = 250 * time.Microsecond
+	readRoundBurst    = 8 * time.Millisecond
 )
 
 // Budgets divides a host's resources among its groups. Shares only shrink while the host runs.
@@ -111,6 +116,8 @@ type Budgets struct {
 
 	mu    sync.Mutex
 	sends []transfer
+	// roundsUntil is the time since the epoch up to which the budget of TakeReadRound is spent.
+	roundsUntil time.Duration
 }
 
 // transfer is a snapshot that is being sent.
@@ -167,6 +174,24 @@ func (s *Seat) LogOnDisk(bytes uint64) uint64 {
 		return share * diskFactor
 	}
 	return bytes
+}
+
+// TakeReadRound reports whether the replica may begin a ReadIndex round while another is in flight. Otherwise its reads
+// wait, and share the next round.
+func (s *Seat) TakeReadRound() bool {
+	if s == nil {
+		return true
+	}
+
+	b, now := s.Budgets, time.Since(s.Epoch)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	ahead := max(b.roundsUntil-now, 0)
+	if ahead >= readRoundBurst {
+		return false
+	}
+	b.roundsUntil = now + ahead + readRoundInterval
+	return true
 }
 
 // NoteLogPressure says whether the replica will soon refuse writes unless it saves a snapshot.

@@ -34,6 +34,26 @@ func TestStuckSavesLoseTheirTurns(t *testing.T) {
 	})
 }
 
+func TestGroupsShareTheirReadRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budgets, epoch := NewBudgets(0), time.Now()
+		time.Sleep(time.Hour) // an idle host saves up no more than the burst
+
+		taken := 0
+		for range 1000 {
+			for range 50 {
+				if s := (&Seat{Budgets: budgets, Epoch: epoch}); s.TakeReadRound() {
+					taken++
+				}
+			}
+			time.Sleep(time.Millisecond)
+		}
+		if taken < 4000 || taken > 4032 {
+			t.Errorf("the groups begin %d rounds in a second, want 4,000 and a burst of up to 32", taken)
+		}
+	})
+}
+
 func TestTransfersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Seat{Budgets: NewBudgets(0), Replica: twoHosts{}}

@@ -493,7 +493,7 @@ func (c *Checker) newIncarnation(i int, st *core.Status, chain uint64) incarnati
 		configurations: append(old.configurations[:0], first),
 		lastSeen:       first,
 		reconfigured:   true,
-		contact:        quorumContact{reached: make([]uint64, n), sent: make([]uint64, n), requests: make([]followerRead, n)},
+		contact:        quorumContact{reached: make([]uint64, n), sent: make([]uint64, n), requests: make([][]followerRead, n)},
 		stickiness:     stickiness{since: now, votes: make([]voteRequest, n), preVotes: make([]voteRequest, n)},
 		reports:        reports{expected: old.reports.expected[:0], seen: now, movedAt: now},
 		sendings:       sendings{to: make([]sending, n), from: -1},

@@ -1,6 +1,8 @@
 package check
 
 import (
+	"slices"
+
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -162,12 +164,15 @@ func (c *Checker) leaseLasts(i int, ticks uint64, driftPPM uint32) bool {
 // quorumContact records which replicas have received a leader's messages, in the latest term in which it has sent any.
 type quorumContact struct {
 	term     core.Term
-	round    uint64         // the highest that the leader has sent
-	reached  []uint64       // by position: the highest that each has received
-	ledSince uint64         // the leader's ticks when it began to lead
-	sent     []uint64       // by position: the send time of its latest message, in ticks since ledSince
-	requests []followerRead // by position: the latest request of each follower
+	round    uint64           // the highest that the leader has sent
+	reached  []uint64         // by position: the highest that each has received
+	ledSince uint64           // the leader's ticks when it began to lead
+	sent     []uint64         // by position: the send time of its latest message, in ticks since ledSince
+	requests [][]followerRead // by position: the latest requests of each follower, oldest first
 }
+
+// followerReadsMax is how many requests of a follower are remembered. It has no more than that in flight.
+const followerReadsMax = 64
 
 // followerRead is a follower's request for a read index, with the state of the leader
 // when the request first arrived.
@@ -215,7 +220,10 @@ type forwardedReads struct {
 }
 
 func (f *forwardedReads) noteRequest(m *core.Message) {
-	f.boot, f.sent = m.ReadIndex.ID.Boot, m.ReadIndex.ID.Counter
+	// If the leader refuses the latest request, an earlier one may be retransmitted.
+	if id := m.ReadIndex.ID; id.Boot != f.boot || id.Counter > f.sent {
+		f.boot, f.sent = id.Boot, id.Counter
+	}
 }
 
 func (f *forwardedReads) noteResponse(m *core.Message) {
@@ -232,11 +240,20 @@ func (c *Checker) noteReadRequest(i int, m *core.Message) {
 	if k < 0 || r.st.Role != core.RoleLeader {
 		return
 	}
-	q := &r.contact.requests[k]
-	later := id.Boot > q.id.Boot || id.Boot == q.id.Boot && id.Counter > q.id.Counter
-	if later || q.led.term != r.st.Term {
-		*q = followerRead{id, c.leaderAtRead(i, r.st.Term)}
+	known := r.contact.requests[k]
+	if n := len(known); n > 0 {
+		last := &known[n-1]
+		later := id.Boot > last.id.Boot || id.Boot == last.id.Boot && id.Counter > last.id.Counter
+		if last.led.term != r.st.Term {
+			known = known[:0]
+		} else if !later {
+			return
+		}
 	}
+	if len(known) == followerReadsMax {
+		known = slices.Delete(known, 0, 1)
+	}
+	r.contact.requests[k] = append(known, followerRead{id, c.leaderAtRead(i, r.st.Term)})
 }
 
 // checkReadConfirmed: a leader answers a read only after it has confirmed that it still
@@ -258,8 +275,10 @@ func (c *Checker) checkRequestConfirmed(i int, m *core.Message) *violation {
 	if k < 0 {
 		return nil
 	}
-	if q := &c.replicas[i].contact.requests[k]; q.id == m.ReadIndexResponse.ID && q.led.term == m.Term {
-		return c.checkConfirmed(i, &q.led)
+	for _, q := range slices.Backward(c.replicas[i].contact.requests[k]) {
+		if q.id == m.ReadIndexResponse.ID && q.led.term == m.Term {
+			return c.checkConfirmed(i, &q.led)
+		}
 	}
 	return nil
 }

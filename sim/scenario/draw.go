@@ -152,6 +152,7 @@ func (d draw) devices(s *Scenario, focus Focus) {
 		s.HugeBytes = (s.HugeBytes + block - 1) / block * block
 	}
 	s.Sleepy = d.Chance("sleepy", 1, 4)
+	s.OverlapReads = d.Chance("overlap-reads", 1, 3)
 	s.Attentive = d.Chance("attentive", 1, 4)
 	s.BigBlocks = d.Chance("disk/big-blocks", 1, 8)
 	s.SegmentBytes = d.Mostly("disk/segment", 1, 2, 0, 4<<10, 64<<10)

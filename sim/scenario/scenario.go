@@ -54,6 +54,9 @@ type Scenario struct {
 	// Sleepy makes processes sleep until their replica's next deadline (see Replica.NextDeadline), as servers do. The
 	// missed ticks are then delivered at once, before the next event at the latest.
 	Sleepy bool `json:"sleepy,omitempty"`
+	// OverlapReads makes hosts begin ReadIndex rounds while others are in flight (see Replica.OverlapReads), at random
+	// moments.
+	OverlapReads bool `json:"overlap_reads,omitempty"`
 	// Attentive makes hosts act on what their replicas report: they send only to the addresses in the configuration,
 	// exit when removed, and may restart when their disk stalls.
 	Attentive bool `json:"attentive,omitempty"`

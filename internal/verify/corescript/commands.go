@@ -174,6 +174,10 @@ var commands = map[string]func(c *Cluster, a *arguments){
 		}
 		c.act(id, fmt.Sprintf("%d is to read", id), func(h *model.Node) { c.host.Read(h, in, floor) })
 	},
+	"overlap": func(c *Cluster, a *arguments) {
+		id := a.id()
+		c.do(id, core.Input{Kind: core.InputOverlapReads}, fmt.Sprintf("%d is to overlap reads", id))
+	},
 	"change": func(c *Cluster, a *arguments) {
 		id := a.id()
 		in := core.Input{Kind: core.InputChange, Tag: c.tag(a.label())}

@@ -31,6 +31,7 @@ const (
 	inputApply
 	inputRestart // a model.Torn, times two, plus one if the state machine survives
 	inputCorrupt // the first lost index, times two, plus one if the entries' ids are lost too
+	inputOverlap
 	inputKinds
 )
 
@@ -93,6 +94,9 @@ func (s *space) choices(n *model.Node) (all []choice) {
 	offer(inputExpire, int(core.TimerHeartbeat), Heartbeats)
 	offer(inputExpire, int(core.TimerRequest), Timeouts)
 	offer(inputRead, 0, Reads)
+	if n.Raft.CanOverlapReads() {
+		offer(inputOverlap, 0, Overlaps)
+	}
 	if st.Role != core.RoleLeader {
 		return all
 	}
@@ -134,6 +138,8 @@ func (s *space) perform(h *model.Host, n *model.Node, in input) {
 		h.Do(n, core.Input{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: tag, Data: []byte(command)}}})
 	case inputRead, inputLeaseRead:
 		h.Read(n, core.Input{Kind: core.InputRead, Tag: tag, Lease: in.kind() == inputLeaseRead}, core.Index(x))
+	case inputOverlap:
+		h.Do(n, core.Input{Kind: core.InputOverlapReads})
 	case inputChange:
 		h.Do(n, core.Input{Kind: core.InputChange, Tag: tag, Change: s.changes[x]})
 	case inputTransfer:
@@ -185,6 +191,8 @@ func (s *space) commands(n *model.Node, in input) []string {
 		say("read %d")
 	case inputLeaseRead:
 		say("read %d lease")
+	case inputOverlap:
+		say("overlap %d")
 	case inputChange:
 		lines = []string{fmt.Sprintf("change %d %s", id, s.scope.Changes[x])}
 	case inputTransfer:

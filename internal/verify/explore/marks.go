@@ -28,6 +28,10 @@ var marks = []struct {
 	{"step-down", func(b, a *core.Status, out *core.Ready) bool { return out.LostLeadership && a.Term == b.Term }},
 	{"read", func(_, a *core.Status, out *core.Ready) bool { return a.Role == core.RoleLeader && len(out.Reads) > 0 }},
 	{"follower-read", func(_, a *core.Status, out *core.Ready) bool { return a.Role != core.RoleLeader && len(out.Reads) > 0 }},
+	{"reads-overlap", func(_, a *core.Status, out *core.Ready) bool {
+		// Without overlap, the reads that remain after a confirmation get their round or request in the same step.
+		return len(out.Reads) > 0 && !out.Reads[0].Lease && a.ReadsWaiting > 0 && len(out.Messages)+len(out.Held) == 0
+	}},
 	{"lease-read", func(_, _ *core.Status, out *core.Ready) bool { return len(out.Reads) > 0 && out.Reads[0].Lease }},
 	{"transfer", func(b, a *core.Status, _ *core.Ready) bool { return b.Successor != 0 && a.Leader == b.Successor }},
 	{"transfer-aborted", hasEvent(core.EventTransferAborted)},

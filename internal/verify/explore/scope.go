@@ -27,6 +27,7 @@ const (
 	Transfers
 	Resignations
 	Changes
+	Overlaps
 	boundsEnd
 )
 
@@ -51,6 +52,7 @@ var boundTexts = [boundsEnd]struct{ name, about string }{
 	Transfers:    {"transfers", "leadership transfers to a named replica"},
 	Resignations: {"resignations", "resignations of a leader"},
 	Changes:      {"changes", "membership changes that are accepted"},
+	Overlaps:     {"overlaps", "ReadIndex rounds and requests that begin while another is in flight"},
 }
 
 // String returns the name of the bound, as in flags and in JSON.

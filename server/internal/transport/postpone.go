@@ -8,7 +8,7 @@ import (
 )
 
 // Each round of ReadIndex sends a heartbeat to every peer, although a quorum is enough. When rounds follow each other
-// quickly, a peer that has not answered the previous one is not needed: those that have answered it are a quorum. Its
+// quickly, a peer that has not answered the last confirmed one is not needed: those that have are a quorum. Its
 // heartbeat is therefore postponed, and usually replaced by a later one. To Raft this looks like a network that delays
 // and loses messages. If a peer of that quorum fails, one round takes PostponeMax longer.
 
@@ -40,12 +40,22 @@ func (k *Sender) postpones(m *core.Message, r *core.Raft, now time.Duration) boo
 	t, a := &k.heartbeat, &m.AppendEntries
 	news := heartbeatNews{m.Term, a.Prev, a.Commit}
 	onlyRound := len(a.Entries) == 0 && !a.Lost && a.Found == 0 && news == t.told && a.Round > t.round
-	if onlyRound && now-t.at < PostponeMax && answeredRound(r, m.To)+1 < a.Round {
+	if onlyRound && now-t.at < PostponeMax && behindQuorum(r, m.To, a.Round) {
 		t.postponed = *m
 		return true
 	}
 	t.told, t.round, t.at, t.postponed.Kind = news, a.Round, now, 0
 	return false
+}
+
+// behindQuorum reports whether a quorum has answered a round before the given one that the peer has not.
+func behindQuorum(r *core.Raft, peer core.ReplicaID, round uint64) bool {
+	answered := answeredRound(r, peer)
+	if answered+1 >= round {
+		return false
+	}
+	members := r.Configuration()
+	return answered < members.Joint().Reached(func(id core.ReplicaID) uint64 { return answeredRound(r, id) })
 }
 
 func answeredRound(r *core.Raft, id core.ReplicaID) (round uint64) {

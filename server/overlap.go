@@ -1,0 +1,94 @@
+package server
+
+import (
+	"math"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// Between distant replicas, a read does not wait until the ReadIndex round before it has ended; see
+// core.InputOverlapReads. Between near ones it does, because the processors are the limit there, and reads that wait
+// share their messages with more others.
+
+const (
+	// overlapTripMin is the shortest round trip at which rounds overlap. Pings on a busy loopback seldom reach it.
+	overlapTripMin = 800 * time.Microsecond
+	// overlapRounds is how many rounds begin in the time that one takes, unless that breaks overlapIntervalMin. The latter
+	// keeps the message rate at about that of near replicas.
+	overlapRounds      = 32
+	overlapIntervalMin = 100 * time.Microsecond
+)
+
+// overlapPace decides when the next overlapping round, or request of a follower, begins.
+type overlapPace struct {
+	last time.Duration // when the latest began
+	due  time.Duration // when the loop must wake for the next, or zero
+
+	// trip is the result of confirmationTime. It is valid while loop.ticked is below tripUntil.
+	trip      time.Duration
+	tripUntil int64
+}
+
+// maybeOverlapReads begins a round for the reads that wait, or sets the time for it.
+func (l *loop) maybeOverlapReads() {
+	p := &l.overlap
+	p.due = 0
+	if !l.replica.Core().CanOverlapReads() {
+		return
+	}
+	if l.ticked >= p.tripUntil {
+		p.trip = l.confirmationTime()
+		p.tripUntil = l.ticked + 1
+	}
+	if !p.distant() {
+		return
+	}
+
+	if due := p.last + max(p.trip/overlapRounds, overlapIntervalMin); l.now < due {
+		p.due = due
+		return
+	}
+	// If the host has no round to spare, only another input makes the loop ask again. Timers would cost what this saves.
+	if l.s.seat.TakeReadRound() {
+		p.last = l.now
+		l.replica.OverlapReads()
+	}
+}
+
+func (p *overlapPace) distant() bool { return p.trip >= overlapTripMin }
+
+// confirmationTime estimates how long the network takes to confirm a read: a round trip to a quorum, and at a follower
+// also one to the leader. A follower takes its own distance from a quorum for the leader's. The result is zero if the
+// replicas are near, or their distance is unknown.
+func (l *loop) confirmationTime() time.Duration {
+	members := l.replica.Core().Configuration()
+	// Reached finds the greatest value, so this counts down from the maximum. Zero stands for an unknown distance.
+	nearness := members.Joint().Reached(func(id core.ReplicaID) uint64 {
+		distance := l.distance(id)
+		if distance == 0 && id != l.s.config.ID {
+			return 0
+		}
+		return uint64(math.MaxInt64 - distance)
+	})
+	var toQuorum time.Duration
+	if 0 < nearness && nearness <= math.MaxInt64 {
+		toQuorum = math.MaxInt64 - time.Duration(nearness)
+	}
+
+	toLeader := l.distance(l.replica.Leader())
+	if max(toLeader, toQuorum) < overlapTripMin {
+		return 0
+	}
+	return toLeader + toQuorum
+}
+
+// distance returns the round trip to a peer, or zero if it is unknown. It opens no link.
+func (l *loop) distance(id core.ReplicaID) time.Duration {
+	for _, k := range l.links {
+		if k.Peer() == id {
+			return k.Distance()
+		}
+	}
+	return 0
+}
