@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 """Measures kvd with a large store, on Linux. docs/performance.md has the results.
 
-    large-store.py KVD heap                 fill a bbolt store with 2 GiB, snapshot it, and add a member
+    large-store.py KVD join MIB             fill a bbolt store with so many MiB, and add a member under steady writes
     large-store.py KVD delete btree|bbolt   delete a million keys while another client writes
 
 Replicas listen on loopback ports from $PORT (default 21500) and keep their data under $TMPDIR.
 """
-import concurrent.futures, http.client, json, os, re, socket, subprocess, sys, tempfile, threading, time
+import concurrent.futures, contextlib, http.client, json, os, re, socket, subprocess, sys, tempfile, threading, time
 
 KVD, PORT, MIB = sys.argv[1], int(os.environ.get("PORT", 21500)), 1 << 20
+WRITES = 40  # of 256 KiB per second, during a join
 processes = []
 
 
@@ -49,21 +50,46 @@ def disk(path):
     return int(subprocess.run(["du", "-sm", path], capture_output=True).stdout.split()[0])
 
 
-def heap(root):
+def join(root, size):
     start(root, 1, "bbolt")
-    count, noise = 8192, os.urandom(16 << 10)
-    value = lambda i: (noise[i:] + noise[:i]).ljust(256 << 10, b"x")  # compressible, to spare the disk
+    count, noise = int(size) * 4, os.urandom(16 << 10)
+    value = lambda i: (noise[i % len(noise):] + noise[:i % len(noise)]).ljust(256 << 10, b"x")  # compressible, to spare the disk
+    put = lambda i: must(1, "PUT", "/v1/kv/%05d" % (i % count), value(i % count))
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        for i, _ in enumerate(pool.map(lambda i: must(1, "PUT", "/v1/kv/%05d" % i, value(i)), range(count))):
-            if i % 1024 == 1023:
-                print((i + 1) // 4, "MiB stored", flush=True)
-    must(1, "POST", "/v1/snapshot")
-    start(root, 2, "bbolt", f"--join=127.0.0.1:{PORT + 11}")
-    assert json.loads(must(2, "GET", "/v1/status"))["keys"] == count
-    assert must(2, "GET", "/v1/kv/08000?consistency=stale") == value(8000)
-    for n in 1, 2:
-        cycles = re.findall(r"(\d+)->(\d+)->(\d+) MB", open(f"{root}/{n}.log").read())
-        peak, live = (max(int(c[i]) for c in cycles) for i in (1, 2))
+        list(pool.map(put, range(count)))
+
+    done, writes = threading.Event(), []
+    received = set()  # the member's own snapshots are markers, which have no data
+
+    def write_steadily(i):
+        if not done.wait(began + i / WRITES - time.monotonic()):
+            at = time.monotonic()
+            put(i)
+            writes.append(time.monotonic() - at)
+            with contextlib.suppress(OSError):
+                received.update(f.name for f in os.scandir(f"{root}/2/log") if "snapshot" in f.name and f.stat().st_size > MIB)
+
+    status = lambda n: json.loads(must(n, "GET", "/v1/status"))
+    filled, began = os.path.getsize(f"{root}/1.log"), time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        pool.map(write_steadily, range(WRITES * 900))
+        try:
+            start(root, 2, "bbolt", f"--join=127.0.0.1:{PORT + 11}")
+            while status(1)["commit"] - status(2)["applied"] > WRITES:
+                assert time.monotonic() < began + 900, "the member does not catch up"
+                time.sleep(0.5)
+        finally:
+            done.set()
+    took = time.monotonic() - began
+
+    assert status(2)["keys"] == count
+    assert must(2, "GET", "/v1/kv/%05d?consistency=stale" % (count - 1)) == value(count - 1)
+    logs = open(f"{root}/1.log").read()[filled:], open(f"{root}/2.log").read()
+    print(f"{size} MiB: joined in {took:.0f} s; snapshots received: {len(received)};",
+          f"{len(writes) // 4} MiB written meanwhile, the slowest write {max(writes):.1f} s")
+    for n, log in enumerate(logs, 1):
+        cycles = re.findall(r"(\d+)->(\d+)->(\d+) MB", log)
+        peak, live = (max((int(c[i]) for c in cycles), default=0) for i in (1, 2))
         print(f"replica {n}: heap at most {peak} MiB, of which {live} MiB live; {disk(f'{root}/{n}')} MiB on disk")
 
 
@@ -95,7 +121,7 @@ def delete(root, engine):
 with tempfile.TemporaryDirectory() as root:
     began = time.monotonic()
     try:
-        {"heap": heap, "delete": delete}[sys.argv[2]](root, *sys.argv[3:])
+        {"join": join, "delete": delete}[sys.argv[2]](root, *sys.argv[3:])
     finally:
         for p in processes:
             p.kill()
