@@ -27,13 +27,8 @@ func (s *Checksum) Write(p []byte) (int, error) {
 		p = p[c:]
 	}
 	s.size += uint64(len(p))
-	h := s.h
-	for len(p) >= 8 {
-		h = digest.Word(h, binary.LittleEndian.Uint64(p))
-		p = p[8:]
-	}
-	s.h = h
-	copy(s.tail[:], p)
+	s.h = digest.Words(s.h, p)
+	copy(s.tail[:], p[len(p)&^7:])
 	return n, nil
 }
 

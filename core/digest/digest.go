@@ -32,6 +32,10 @@ func Bytes(h uint64, b []byte) uint64 {
 		return Word(h, short(b))
 	}
 	i := 0
+	if n >= longBytes {
+		i = n &^ 7
+		h = Words(h, b)
+	}
 	for ; i+8 <= n; i += 8 {
 		h = Word(h, binary.LittleEndian.Uint64(b[i:]))
 	}
@@ -39,6 +43,42 @@ func Bytes(h uint64, b []byte) uint64 {
 		h = Word(h, binary.LittleEndian.Uint64(b[n-8:])>>(8*(8-rest)))
 	}
 	return h
+}
+
+// longBytes is the length from which Words is faster than a plain loop.
+const longBytes = 128
+
+// The loop in Words keeps these in registers. As constants, they would be loaded for each word, and the compiler would
+// apply carry last, which lengthens the chain of dependent instructions.
+var (
+	wordMask uint64 = mixB
+	carry           = bits.RotateLeft64(mixA, 29) ^ mixA ^ mixB
+)
+
+// Words folds each whole little-endian word of b into h, as Word does. It ignores the last len(b)%8 bytes.
+func Words(h uint64, b []byte) uint64 {
+	le, mask, k := binary.LittleEndian, wordMask, carry
+	a := h ^ mixA
+	for ; len(b) > 64; b = b[64:] {
+		a = maskedWord(a, le.Uint64(b)^mask, k)
+		a = maskedWord(a, le.Uint64(b[8:])^mask, k)
+		a = maskedWord(a, le.Uint64(b[16:])^mask, k)
+		a = maskedWord(a, le.Uint64(b[24:])^mask, k)
+		a = maskedWord(a, le.Uint64(b[32:])^mask, k)
+		a = maskedWord(a, le.Uint64(b[40:])^mask, k)
+		a = maskedWord(a, le.Uint64(b[48:])^mask, k)
+		a = maskedWord(a, le.Uint64(b[56:])^mask, k)
+	}
+	for ; len(b) >= 8; b = b[8:] {
+		a = maskedWord(a, le.Uint64(b)^mask, k)
+	}
+	return a ^ mixA
+}
+
+// maskedWord returns Word(h, w)^mixA, given h^mixA, w^mixB and carry.
+func maskedWord(h, w, carry uint64) uint64 {
+	hi, lo := bits.Mul64(h, w)
+	return bits.RotateLeft64(h, 29) ^ w ^ carry ^ lo ^ hi
 }
 
 // short returns one to seven bytes as a little-endian word. Its loads overlap, which is faster than reading byte by

@@ -29,3 +29,15 @@ func TestBytesAreFoldedInWords(t *testing.T) {
 		t.Errorf("%#x", got)
 	}
 }
+
+// String has the plain loop.
+func TestLongInputsAreFoldedWordByWord(t *testing.T) {
+	var b []byte
+	for h := uint64(1); len(b) < 4*longBytes; b = append(b, byte(Finish(h))) {
+		want := String(h, string(b))
+		if got := Bytes(h, b); got != want {
+			t.Fatalf("%d bytes: %#x, want %#x", len(b), got, want)
+		}
+		h = want
+	}
+}
