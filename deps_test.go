@@ -39,6 +39,7 @@ internal/cputime, internal/humanize, internal/output < internal/verify/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
 vfs, internal/unlinked < vfs/osfs
+wire < internal/compressed < wal
 replica, wire, vfs < internal/journal/logtail < wal < internal/journal/tailstore < sim/internal/simdisk
 internal/journal/tailstore, internal/system < internal/journal < server/internal/datadir
 kv < linearizability < linearizability/recorded < cmd/simrun
@@ -164,7 +165,7 @@ var foreign = map[string][]string{
 	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
 	"github.com/anishathalye/porcupine":     {"linearizability"},
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
-	"github.com/klauspost/compress":         {"wal"},
+	"github.com/klauspost/compress":         {"internal/compressed"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
 	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/unlinked", "internal/resources", "cmd/kvctl"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
@@ -187,7 +188,7 @@ var kvForModels = []string{"command.go", "reply.go"}
 // deterministic lists the packages in which a seed determines the whole run. It includes
 // all packages below them, except for those in notDeterministic.
 var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice",
-	"internal/session", "internal/journal/logtail", "internal/journal/tailstore"}
+	"internal/session", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
 
 var notDeterministic = []string{"vfs/osfs", "kv/bolt", "kv/kvtest"}
 

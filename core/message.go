@@ -60,7 +60,8 @@ func (m *Message) Clone() Message {
 	c := *m
 	c.AppendEntries.Entries = slices.Clone(m.AppendEntries.Entries)
 	if s := m.InstallSnapshot; s != nil {
-		c.InstallSnapshot = &InstallSnapshot{s.Snapshot.clone(), s.Offset, s.Length, slices.Clone(s.Data), s.Round, s.Sent}
+		c.InstallSnapshot = &InstallSnapshot{s.Snapshot.clone(), s.Offset, s.Length, slices.Clone(s.Data), s.Round, s.Sent,
+			slices.Clone(s.Compressed)}
 	}
 	return c
 }
@@ -144,6 +145,9 @@ type InstallSnapshot struct {
 	Data     []byte
 	Round    uint64
 	Sent     uint64
+	// Compressed is Data in the form in which package wal stores it, or nil. The core only passes it on to
+	// SnapshotChunk.Compressed, and package wire does not encode it.
+	Compressed []byte
 }
 
 // InstallSnapshotResponse reports that the sender has the first Received bytes of a snapshot, which determines the next

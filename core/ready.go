@@ -108,6 +108,8 @@ type SnapshotChunk struct {
 	Offset   uint64
 	Data     []byte
 	Last     bool
+	// Compressed is InstallSnapshot.Compressed, and is borrowed like Data. A storage may ignore it.
+	Compressed []byte
 }
 
 // ReadReady confirms the read identified by Tag. The read is linearizable if it is answered after the state machine has

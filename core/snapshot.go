@@ -219,6 +219,7 @@ func (r *Raft) handleInstallSnapshot(m *Message, out *Ready) {
 		in.installing = in.received == in.snapshot.Size
 		out.ChunkSet = true
 		out.Chunk = SnapshotChunk{Snapshot: in.snapshot, Offset: c.Offset, Data: c.Data, Last: in.installing}
+		out.Chunk.Compressed = c.Compressed
 	}
 	r.answerInstall(m.From, c, in.received, 0, out)
 }

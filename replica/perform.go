@@ -147,6 +147,11 @@ func (r *Replica) submitStep(rd *core.Ready) {
 		w.Chunk = rd.Chunk
 		w.chunkData = append(w.chunkData, rd.Chunk.Data...)
 		w.Chunk.Data = w.chunkData
+		if len(rd.Chunk.Compressed) > 0 {
+			w.chunkData = append(w.chunkData, rd.Chunk.Compressed...)
+			n := len(rd.Chunk.Data)
+			w.Chunk.Data, w.Chunk.Compressed = w.chunkData[:n:n], w.chunkData[n:]
+		}
 	}
 	for i := range rd.Released {
 		if !r.deferRelease(&rd.Released[i]) {

@@ -208,7 +208,7 @@ type Write struct {
 
 	// core is set if the write came from a core step, so that its completion must be reported to the core.
 	core bool
-	// chunkData is the memory of Chunk.Data, reused from write to write.
+	// chunkData is the memory of Chunk.Data and Chunk.Compressed, reused from write to write.
 	chunkData []byte
 }
 

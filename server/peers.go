@@ -66,6 +66,9 @@ func (s peerHandler) Receive(c *transport.Conn, kind transport.FrameKind, frame 
 			return err
 		}
 		a.bytes = len(frame)
+		if chunk := a.message.InstallSnapshot; chunk != nil && chunk.Compressed != nil {
+			a.bytes += len(chunk.Data)
+		}
 		s.inbox.receive(a)
 		return nil
 	case transport.FrameRequest:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 )
 
 // Snapshot implements replica.StateMachine. Two replicas in the same state produce different bytes, which is allowed,
@@ -130,12 +131,21 @@ func (s huge) WriteTo(w io.Writer) (int64, error) {
 // noiseBytes is the number of incompressible bytes in a huge snapshot.
 const noiseBytes = 256 << 10
 
-// filler returns n bytes of padding: noise, followed by zeros. The caller must not modify them.
+// filler returns n bytes of padding: noise, followed by zeros. With Scenario.Compressed, a block of numbered runs precedes
+// the noise. The caller must not modify them.
 func (w *world) filler(n uint64) []byte {
 	if uint64(len(w.padding)) < n {
 		w.padding = make([]byte, n)
-		for i := 0; i+8 <= min(len(w.padding), noiseBytes); i += 8 {
-			binary.LittleEndian.PutUint64(w.padding[i:], digest.Finish(uint64(i)+1))
+		noise := w.padding
+		if w.scenario.Compressed {
+			runs := w.padding[:min(n, compressed.BlockBytes)]
+			for i := range runs {
+				runs[i] = byte(i / 1021)
+			}
+			noise = w.padding[len(runs):]
+		}
+		for i := 0; i+8 <= min(len(noise), noiseBytes); i += 8 {
+			binary.LittleEndian.PutUint64(noise[i:], digest.Finish(uint64(i)+1))
 		}
 	}
 	return w.padding[:n]

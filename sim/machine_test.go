@@ -14,3 +14,12 @@ func TestStateElsewhere(t *testing.T) {
 	s.HugeBytes = hugeBytes
 	passes(t, s, check.MarkSnapshotHuge)
 }
+
+func TestCompressedTransfers(t *testing.T) {
+	for _, chunk := range []uint32{100_000, 256 << 10} {
+		s := Bench()
+		s.Compressed, s.HugeBytes, s.Limits.ChunkBytes = true, 300_000, chunk
+		s.SnapshotBytes, s.Limits.TrailingBytes, s.FaultNanos = 4<<10, 0, 5e9
+		passes(t, s, check.MarkChunkCompressed, check.MarkSnapshotHuge)
+	}
+}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
-	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
 // packets holds the packets in flight, in reusable slots.
@@ -91,7 +90,8 @@ func (h *host) Send(m *core.Message) {
 	}
 	slot := w.packets.take()
 	p := &w.packets.slots[slot]
-	p.bytes = wire.AppendMessage(p.bytes[:0], m)
+	m = h.maybeCompress(m)
+	p.bytes = appendPacket(p.bytes[:0], m)
 	p.kind, p.from = packetMessage, uint8(h.index)
 	if w.scenario.Strict {
 		p.keep(m)
@@ -150,7 +150,7 @@ func (h *host) receive(slot uint32, at uint64) {
 	}
 	w.result.Deliveries++
 	h.callers |= 1 << p.from
-	err := w.decoder.Decode(p.bytes, &w.message)
+	err := w.decode(p.bytes, &w.message)
 	switch {
 	case p.damaged && err == nil:
 		w.failAt(Safety, h.index, PropertyCorruption, fmt.Sprintf("a damaged message from replica %d was not detected",

@@ -28,9 +28,9 @@ func (p *packet) keep(m *core.Message) {
 	s.Message = *m
 	s.AppendEntries.Entries = entries
 	if c := m.InstallSnapshot; c != nil {
-		data := append(s.chunk.Data[:0], c.Data...)
+		data, compressed := append(s.chunk.Data[:0], c.Data...), append(s.chunk.Compressed[:0], c.Compressed...)
 		s.chunk, s.InstallSnapshot = *c, &s.chunk
-		s.chunk.Data = data
+		s.chunk.Data, s.chunk.Compressed = data, compressed
 	}
 }
 
@@ -58,7 +58,8 @@ func sameChunk(a, b *core.InstallSnapshot) bool {
 	s, t := &a.Snapshot, &b.Snapshot
 	c, d := &s.Configuration, &t.Configuration
 	return a.Offset == b.Offset && a.Length == b.Length && a.Round == b.Round && a.Sent == b.Sent &&
-		bytes.Equal(a.Data, b.Data) && s.EntryID == t.EntryID && s.Digest == t.Digest && s.Time == t.Time &&
+		bytes.Equal(a.Data, b.Data) && bytes.Equal(a.Compressed, b.Compressed) &&
+		s.EntryID == t.EntryID && s.Digest == t.Digest && s.Time == t.Time &&
 		s.Size == t.Size && s.Checksum == t.Checksum && c.EntryID == d.EntryID && c.Highest == d.Highest &&
 		slices.Equal(c.Voters, d.Voters) && slices.Equal(c.Outgoing, d.Outgoing) &&
 		slices.Equal(c.Learners, d.Learners) && slices.Equal(c.Planned, d.Planned) && slices.Equal(c.Members, d.Members)

@@ -31,14 +31,15 @@ type world struct {
 	forks      []Fork             // those of Options.Forks that are still to come
 	situations map[Situation]bool // reported to Options.Reached
 
-	hosts     []host
-	installed int    // hosts[:installed] exist or have existed
-	timeouts  timing // what a replica is configured with when it starts
-	network   *netsim.Network
-	packets   packets
-	arrivals  [2]netsim.Delivery // of the message being sent
-	message   core.Message       // the message being delivered
-	decoder   wire.Decoder
+	hosts       []host
+	installed   int    // hosts[:installed] exist or have existed
+	timeouts    timing // what a replica is configured with when it starts
+	network     *netsim.Network
+	packets     packets
+	arrivals    [2]netsim.Delivery // of the message being sent
+	message     core.Message       // the message being delivered
+	decoder     wire.Decoder
+	compression compression
 
 	states      map[core.EntryID][]byte // the shared snapshot store of Scenario.StateElsewhere
 	padding     []byte                  // the padding of huge snapshots

@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wire"
@@ -26,7 +25,7 @@ import (
 // A block is compressed with zstd if that saves at least an eighth. The stored offset is shifted left by one, and its
 // lowest bit marks a compressed block. check is the checksum of everything from the table on.
 const (
-	blockBytes        = 256 << 10
+	blockBytes        = compressed.BlockBytes
 	compressMin       = 16 << 10 // shorter blocks are not compressed
 	snapshotMagic     = 0x31656c6966736e73
 	snapshotTailBytes = 8 + 16 + 4*8
@@ -41,37 +40,17 @@ type block struct {
 	digest     uint64
 }
 
-// codec compresses and decompresses blocks. Its encoder and decoder are created on first use.
+// codec compresses and expands blocks, and holds the buffers for that.
 type codec struct {
-	encoder *zstd.Encoder
-	decoder *zstd.Decoder
-	packed  []byte
-	gather  []byte // reusable buffer for the block being filled
+	compressed.Codec
+	packed []byte
+	gather []byte // reusable buffer for the block being filled
 }
 
-func (c *codec) compress(b []byte) ([]byte, error) {
-	if c.encoder == nil {
-		var err error
-		// The default window would cost 8 MiB, and nothing refers to anything outside its block.
-		c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
-			zstd.WithWindowSize(blockBytes), zstd.WithLowerEncoderMem(true))
-		if err != nil {
-			return nil, err
-		}
-	}
-	c.packed = c.encoder.EncodeAll(b, c.packed[:0])
-	return c.packed, nil
-}
-
-// decompress returns the bytes of a block, which are at most blockBytes.
-func (c *codec) decompress(b []byte) ([]byte, error) {
-	if c.decoder == nil {
-		var err error
-		if c.decoder, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(blockBytes)); err != nil {
-			return nil, err
-		}
-	}
-	return c.decoder.DecodeAll(b, nil)
+// compress returns the compressed form of b, which is valid until the codec is used again.
+func (c *codec) compress(b []byte) (_ []byte, err error) {
+	c.packed, err = c.Compress(c.packed[:0], b)
+	return c.packed, err
 }
 
 // writer writes a stream to a snapshot file.
@@ -93,6 +72,14 @@ func (w *writer) Write(b []byte) (int, error) {
 	n := len(b)
 	_, _ = w.sum.Write(b)
 	for len(b) > 0 {
+		if len(w.block) == 0 && len(b) >= blockBytes {
+			if err := w.writeBlock(b[:blockBytes]); err != nil {
+				return 0, err
+			}
+			b = b[blockBytes:]
+			continue
+		}
+
 		k := min(len(b), blockBytes-len(w.block))
 		w.block = append(w.block, b[:k]...)
 		b = b[k:]
@@ -111,7 +98,13 @@ const backoffBlocksMax = 31
 
 // flush writes the buffered block.
 func (w *writer) flush() error {
-	b, k := w.block, block{offset: w.at}
+	b := w.block
+	w.block = w.block[:0]
+	return w.writeBlock(b)
+}
+
+// writeBlock writes the data of a block, compressed if that pays.
+func (w *writer) writeBlock(b []byte) error {
 	if w.skip > 0 {
 		w.skip--
 	} else if len(b) >= compressMin {
@@ -120,20 +113,23 @@ func (w *writer) flush() error {
 			return err
 		}
 		if packed != nil {
-			b, k.compressed = packed, true
 			w.backoff = 0
-		} else {
-			w.backoff = min(2*w.backoff+1, backoffBlocksMax)
-			w.skip = w.backoff
+			return w.put(packed, true)
 		}
+		w.backoff = min(2*w.backoff+1, backoffBlocksMax)
+		w.skip = w.backoff
 	}
-	k.digest = digest.Bytes(blockSeed(w.life, w.number, len(w.blocks)), b)
+	return w.put(b, false)
+}
+
+// put writes a block in the form in which it is stored.
+func (w *writer) put(b []byte, isCompressed bool) error {
+	k := block{offset: w.at, compressed: isCompressed, digest: digest.Bytes(blockSeed(w.life, w.number, len(w.blocks)), b)}
 	if _, err := w.file.WriteAt(b, w.at); err != nil {
 		return err
 	}
 	w.at += int64(len(b))
 	w.blocks = append(w.blocks, k)
-	w.block = w.block[:0]
 	return nil
 }
 
@@ -248,37 +244,52 @@ func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error)
 	return s, nil
 }
 
-// load reads block i and verifies its checksum.
+// length returns the length of the data in block i.
+func (s *source) length(i int) int { return int(min(s.Size-uint64(i)*blockBytes, blockBytes)) }
+
+// readStored reads block i as it is stored into *buffer, which it enlarges if necessary, and verifies its checksum.
+func (s *source) readStored(i int, buffer *[]byte) ([]byte, error) {
+	k := &s.blocks[i]
+	n, length := s.blocks[i+1].offset-k.offset, int64(s.length(i))
+	if n <= 0 || n > length || k.compressed != (n < length) {
+		return nil, errBlock
+	}
+	if int64(cap(*buffer)) < n {
+		*buffer = make([]byte, length)
+	}
+
+	b := (*buffer)[:n]
+	if _, err := s.file.ReadAt(b, k.offset); err != nil && err != io.EOF {
+		return nil, unreadable(err)
+	}
+	if digest.Bytes(blockSeed(s.life, s.number, i), b) != k.digest {
+		return nil, errBlock
+	}
+	return b, nil
+}
+
+// load puts the data of block i into s.data.
 func (s *source) load(i int) error {
 	if s.held == i {
 		return nil
 	}
 	s.held = -1
-	k := &s.blocks[i]
-	n := s.blocks[i+1].offset - k.offset
-	if n < 0 || n > blockBytes {
-		return errBlock
+	buffer := &s.data
+	if s.blocks[i].compressed {
+		buffer = &s.codec.packed
 	}
-	if int64(cap(s.data)) < n {
-		s.data = make([]byte, n)
+	b, err := s.readStored(i, buffer)
+	if err != nil {
+		return err
 	}
-	s.data = s.data[:n]
-	if _, err := s.file.ReadAt(s.data, k.offset); err != nil && err != io.EOF {
-		return unreadable(err)
-	}
-	if digest.Bytes(blockSeed(s.life, s.number, i), s.data) != k.digest {
-		return errBlock
-	}
-	if k.compressed {
-		b, err := s.codec.decompress(s.data)
+
+	if s.blocks[i].compressed {
+		b, err = s.codec.Expand(s.data[:0], b, s.length(i))
 		if err != nil {
 			return errors.Join(errBlock, err)
 		}
-		s.data = b
 	}
-	if want := min(s.Size-uint64(i)*blockBytes, blockBytes); uint64(len(s.data)) != want {
-		return errBlock
-	}
+	s.data = b
 	s.held = i
 	return nil
 }
@@ -286,13 +297,26 @@ func (s *source) load(i int) error {
 // readAt reads the snapshot's data at offset into p and returns the number of bytes read.
 func (s *source) readAt(p []byte, offset uint64) (n int, err error) {
 	for n < len(p) && offset < s.Size {
-		if err := s.load(int(offset / blockBytes)); err != nil {
+		k, err := s.readBlock(p[n:], int(offset/blockBytes), int(offset%blockBytes))
+		if err != nil {
 			return n, err
 		}
-		k := copy(p[n:], s.data[offset%blockBytes:])
-		n, offset = n+k, offset+uint64(k)
+		n += k
+		offset += uint64(k)
 	}
 	return n, nil
+}
+
+// readBlock reads the data of block i into p, except for its first skip bytes.
+func (s *source) readBlock(p []byte, i, skip int) (int, error) {
+	if skip == 0 && len(p) >= s.length(i) && !s.blocks[i].compressed { // it needs no copy
+		b, err := s.readStored(i, &p)
+		return len(b), err
+	}
+	if err := s.load(i); err != nil {
+		return 0, err
+	}
+	return copy(p, s.data[skip:]), nil
 }
 
 // Read implements io.Reader.

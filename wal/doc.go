@@ -36,6 +36,7 @@
 //	wal.go                     Log: Append, Sync, Close
 //	segment.go spare.go        allocating, rotating and recycling segments
 //	snapshot.go                saving, receiving, reading and releasing snapshots
+//	transfer.go                sending and receiving snapshots in compressed form
 //	format.go record.go        the formats of frames, state files and records
 //	blocks.go founding.go      the formats of snapshot files and of the initial configuration
 //	recover.go read.go         Open, and the rules of recovery

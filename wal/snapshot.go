@@ -164,7 +164,7 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 			replica.ErrWriteOrder, c.Snapshot.EntryID, c.Offset)
 	}
 	if in.failed == nil {
-		_, in.failed = in.to.Write(c.Data)
+		in.failed = in.to.writeChunk(c)
 	}
 	w.ChunkErr = in.failed
 	if !c.Last {
@@ -259,23 +259,33 @@ func (l *Log) openSnapshot(n uint64) (*source, error) {
 
 // ReadSnapshot implements replica.Storage.
 func (l *Log) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error) {
-	from := l.takeSending() // a Sync must not close it meanwhile
-	if from != nil && !from.Same(s) {
-		_ = from.Close()
-		from = nil
+	from, err := l.beginSending(s)
+	if err != nil {
+		return 0, err
 	}
-	if from == nil {
-		var err error
-		if from, err = l.source(s); err != nil {
-			return 0, err
-		}
-	}
-	if offset+uint64(len(p)) >= s.Size && l.isLean() {
-		defer from.Close()
-	} else {
-		defer l.keepSending(from)
-	}
+	defer l.endSending(from, offset+uint64(len(p)))
 	return from.readAt(p, offset)
+}
+
+// beginSending returns the open file of a snapshot, and passes its ownership to the caller.
+func (l *Log) beginSending(s *core.Snapshot) (*source, error) {
+	from := l.takeSending() // a Sync must not close it meanwhile
+	if from != nil && from.Same(s) {
+		return from, nil
+	}
+	if from != nil {
+		_ = from.Close()
+	}
+	return l.source(s)
+}
+
+// endSending takes back a file that has been read up to the offset end.
+func (l *Log) endSending(from *source, end uint64) {
+	if end >= from.Size && l.isLean() {
+		_ = from.Close()
+		return
+	}
+	l.keepSending(from)
 }
 
 // takeSending returns the most recently read snapshot, or nil, and passes its ownership to the caller.

@@ -82,6 +82,7 @@ func sample(kind core.MessageKind) core.Message {
 	m.Kind = kind
 	if s := m.InstallSnapshot; s != nil {
 		s.Length = uint32(len(s.Data))
+		s.Compressed = nil // package compressed encodes it
 	}
 	return m
 }
@@ -648,5 +649,23 @@ func BenchmarkFrameReader(b *testing.B) {
 		if _, err := f.Next(); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+func TestLargeEntriesShareNoMemory(t *testing.T) {
+	sent := sample(core.KindAppendEntries)
+	for i := range sent.AppendEntries.Entries {
+		sent.AppendEntries.Entries[i].Data = []byte(strings.Repeat(fmt.Sprint(i), blockBytes/4))
+	}
+	b := AppendMessage(nil, &sent)
+	var got core.Message
+	if err := DecodeMessage(b, &got); err != nil {
+		t.Fatal(err)
+	}
+
+	clear(b)
+	_ = append(got.AppendEntries.Entries[0].Data, make([]byte, 2*entryHeadBytes)...)
+	if !equal(&sent, &got) {
+		t.Error("the entries share memory with the encoding, or with each other")
 	}
 }

@@ -147,9 +147,13 @@ func (d draw) devices(s *Scenario, focus Focus) {
 	}
 	s.RestoreNanos = d.Mostly("restore", 1, 4, 0, 100e3, timeout*8)
 	s.HugeBytes = d.Mostly("huge", 1, 16, 0, 64<<10, 1<<20)
-	if d.Chance("huge/whole", 1, 2) { // round up to whole blocks of package wal
-		const block = 256 << 10
+	const block = 256 << 10 // of package wal
+	if d.Chance("huge/whole", 1, 2) {
 		s.HugeBytes = (s.HugeBytes + block - 1) / block * block
+	}
+	s.Compressed = d.Chance("compressed", 3, 4)
+	if s.Compressed && s.HugeBytes != 0 && d.Chance("compressed/whole", 1, 2) {
+		s.Limits.ChunkBytes = uint32(d.Between("compressed/blocks", 1, 2)) * block
 	}
 	s.Sleepy = d.Chance("sleepy", 1, 4)
 	s.OverlapReads = d.Chance("overlap-reads", 1, 3)

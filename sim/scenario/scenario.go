@@ -35,6 +35,9 @@ type Scenario struct {
 	// is padded to a multiple of it.
 	RestoreNanos uint64 `json:"restore_nanos,omitempty"`
 	HugeBytes    uint64 `json:"huge_bytes,omitempty"`
+	// Compressed makes hosts send snapshots as their logs store them, except to every third replica, which stands for an
+	// earlier release. The padding of HugeBytes then begins with compressible data. It has no effect on your own disk.
+	Compressed bool `json:"compressed,omitempty"`
 	// KeepsState models state machines that persist their own state, and keep everything that they have applied,
 	// whatever the log loses.
 	KeepsState bool `json:"keeps_state,omitempty"`

@@ -49,6 +49,9 @@ func (s *Scenario) String() string {
 	if r := s.Retention; r != (RetentionScenario{}) {
 		p(", log in memory %d B, backlog %d B, %d faults in 10000 reads", r.MemoryBytes, r.BacklogBytes, r.Faults)
 	}
+	if s.Compressed {
+		p(", compressed transfers")
+	}
 	if s.Journal {
 		p(", journals")
 	}

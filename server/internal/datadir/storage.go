@@ -23,6 +23,7 @@ type Storage interface {
 	replica.Storage
 	Identity() (wal.Life, core.Boot)
 	Founding() core.Configuration
+	ReadCompressed(c *core.InstallSnapshot, buffer *[]byte) error
 	Written() int64
 	Trim() error
 	Close() error
@@ -169,6 +170,9 @@ func (o *ownStorage) Sync(upto uint64) error {
 	o.record.Used = true
 	return o.dir.Update(func(i *Identity) { i.Storage = new(o.record) })
 }
+
+// ReadCompressed implements Storage. The application's storage has only uncompressed data to offer.
+func (o *ownStorage) ReadCompressed(*core.InstallSnapshot, *[]byte) error { return nil }
 
 func (o *ownStorage) Identity() (wal.Life, core.Boot) { return o.record.Life, o.boot }
 func (o *ownStorage) Founding() core.Configuration    { return o.record.Founding }

@@ -5,29 +5,46 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
 // Snapshot chunks bypass the send queue. The loop queues them without their data, and a goroutine reads and writes one
 // at a time. So a slow disk does not delay the loop, a window of chunks takes no memory, and other messages pass
 // between the chunks.
 
+// ChunkStorage is a storage that may hold snapshots compressed; see wal.Log.ReadCompressed.
+type ChunkStorage interface {
+	replica.Storage
+	ReadCompressed(c *core.InstallSnapshot, buffer *[]byte) error
+}
+
 // ChunkSource reads the chunks that one Raft group sends.
 type ChunkSource struct {
-	storage replica.Storage
+	storage ChunkStorage
 	failed  func(s *core.Snapshot, err error)
 	reading chan struct{} // a storage expects one reader; waiting for a Mutex would stop the clock of testing/synctest
 }
 
 // NewChunkSource returns a source that reads from storage. If that fails, it drops the chunk and calls failed.
-func NewChunkSource(storage replica.Storage, failed func(s *core.Snapshot, err error)) *ChunkSource {
+func NewChunkSource(storage ChunkStorage, failed func(s *core.Snapshot, err error)) *ChunkSource {
 	return &ChunkSource{storage: storage, failed: failed, reading: make(chan struct{}, 1)}
 }
 
-func (s *ChunkSource) read(c *core.InstallSnapshot, buffer *[]byte) bool {
+// read fills in the data of a chunk, in a form that a peer with that protocol understands.
+func (s *ChunkSource) read(c *core.InstallSnapshot, protocol uint8, buffer *[]byte) bool {
 	s.reading <- struct{}{}
-	err := replica.ReadChunk(s.storage, c, buffer)
-	if <-s.reading; err != nil {
+	var err error
+	if protocol >= protocolCompressed {
+		err = s.storage.ReadCompressed(c, buffer)
+	}
+	if err == nil && c.Compressed == nil {
+		err = replica.ReadChunk(s.storage, c, buffer)
+	}
+	<-s.reading
+
+	if err != nil {
 		s.failed(&c.Snapshot, err)
 	}
 	return err == nil
@@ -98,15 +115,22 @@ func (k *Sender) writeChunks() {
 		if c == nil {
 			return
 		}
-		if isClosed(c.closed) || !k.Source.read(m.InstallSnapshot, &b.data) {
+		if isClosed(c.closed) || !k.Source.read(m.InstallSnapshot, c.Protocol, &b.data) {
 			k.lost.Add(1)
 			continue
 		}
-		b.frame = appendMessageFrame(b.frame[:0], &m)
+		b.frame = appendChunkFrame(b.frame[:0], &m)
 		if k.sent.Add(uint64(len(b.frame))); c.outdated() || c.send(b.frame) != nil {
 			_ = c.Close()
 		}
 	}
+}
+
+func appendChunkFrame(dst []byte, m *core.Message) []byte {
+	if m.InstallSnapshot.Compressed == nil {
+		return appendMessageFrame(dst, m)
+	}
+	return wire.EndFrame(compressed.AppendChunk(wire.BeginFrame(dst), m), len(dst))
 }
 
 type chunkBuffer struct{ data, frame []byte }
@@ -116,11 +140,34 @@ var chunkBuffers = sync.Pool{New: func() any { return new(chunkBuffer) }}
 // receivedChunks holds empty buffers. Allocating one for each chunk took a sixth of the processor time of a transfer.
 var receivedChunks = sync.Pool{New: func() any { return new([]byte) }}
 
+// decode decodes a FrameMessage. A chunk gets a buffer from receivedChunks, because the frame is valid only until the
+// next one.
+func (c *Conn) decode(frame []byte, m *core.Message) error {
+	if c.Protocol < protocolCompressed || len(frame) == 0 || frame[0] != compressed.Kind {
+		err := c.decoder.Decode(frame, m)
+		if i := m.InstallSnapshot; i != nil {
+			i.Data = append(*receivedChunks.Get().(*[]byte), i.Data...)
+		}
+		return err
+	}
+
+	if err := c.codec.DecodeChunk(frame, m, *receivedChunks.Get().(*[]byte)); err != nil {
+		return err
+	}
+	i := m.InstallSnapshot
+	both := append(i.Data, i.Compressed...)
+	i.Data, i.Compressed = both[:i.Length], both[i.Length:]
+	if i.Offset+uint64(i.Length) == i.Snapshot.Size { // a host may have thousands of connections
+		c.codec = compressed.Codec{}
+	}
+	return nil
+}
+
 // ReleaseChunk lets Conn.DecodeMessage reuse the memory of the chunk that it has decoded into m, if any.
 func ReleaseChunk(m *core.Message) {
 	if c := m.InstallSnapshot; c != nil {
 		receivedChunks.Put(new(c.Data[:0]))
-		c.Data = nil
+		c.Data, c.Compressed = nil, nil
 	}
 }
 

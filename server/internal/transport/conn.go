@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
@@ -53,6 +54,7 @@ type Conn struct {
 
 	// Owned by the reader.
 	decoder  wire.Decoder
+	codec    compressed.Codec
 	begun    bool // a frame has arrived
 	unframed int  // bytes that were read, and belong to no frame yet
 
@@ -235,15 +237,14 @@ func (t *Transport) readFrames(c *Conn) error {
 // DecodeMessage decodes a FrameMessage into m, which then shares no memory with the frame. Only Handler.Receive may
 // call it. See also ReleaseChunk.
 func (c *Conn) DecodeMessage(frame []byte, m *core.Message) error {
-	if err := c.decoder.Decode(frame, m); err != nil {
+	if err := c.decode(frame, m); err != nil {
 		return err
 	}
 	if m.From != c.link.id || m.To != c.ours.From {
 		return fmt.Errorf("unexpected message from %d to %d on the connection of replica %d", m.From, m.To, c.link.id)
 	}
-	if i := m.InstallSnapshot; i != nil {
+	if m.InstallSnapshot != nil {
 		c.link.noteBulk()
-		i.Data = append(*receivedChunks.Get().(*[]byte), i.Data...) // frame is valid only until the next one
 	}
 	if m.Kind == core.KindAppendEntries {
 		c.link.leading.Store(c)

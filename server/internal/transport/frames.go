@@ -27,6 +27,8 @@ const (
 	FrameDigest        FrameKind = 0xf6 // index digest: the sender's state at a checkpoint
 	FrameRepair        FrameKind = 0xf7 // attempt: a follower asks for a snapshot
 	FrameRepairRefusal FrameKind = 0xf8 // attempt: the other voters cannot commit without that follower
+
+	// From protocol 5 on, a FrameMessage that begins with 0xf9 is a snapshot chunk; see package compressed.
 )
 
 // kindOf returns the kind of a frame under the connection's protocol.

@@ -32,7 +32,9 @@ const (
 	protocolClock = 3
 	// ProtocolCompare adds the digests of states, and repairs.
 	ProtocolCompare = 4
-	protocolLatest  = ProtocolCompare
+	// protocolCompressed adds compressed snapshot chunks.
+	protocolCompressed = 5
+	protocolLatest     = protocolCompressed
 )
 
 // Kind is the role of a hello.

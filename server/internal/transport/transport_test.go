@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -113,6 +114,15 @@ func TestLinksAreBoundedExceptForGivenAddresses(t *testing.T) {
 // zeros is a storage whose snapshots consist of zeros.
 type zeros struct{ replica.Storage }
 
+func (zeros) ReadCompressed(c *core.InstallSnapshot, _ *[]byte) error {
+	if c.Length < 100 {
+		return nil
+	}
+	b, err := new(compressed.Codec).Compress(nil, make([]byte, c.Length))
+	c.Compressed = compressed.AppendPiece(nil, compressed.Piece{Length: int(c.Length), Bytes: b})
+	return err
+}
+
 func (zeros) ReadSnapshot(_ *core.Snapshot, _ uint64, p []byte) (int, error) {
 	clear(p)
 	return len(p), nil
@@ -144,4 +154,21 @@ func TestChunkIsRepeatedOnceThePeerHasANewConnection(t *testing.T) {
 		k.NoteChunkAnswered(&core.InstallSnapshotResponse{})
 		wantOneCopy("after the joiner has said that it has nothing")
 	})
+}
+
+func TestChunksAreCompressedOnlyForPeersThatCanExpandThem(t *testing.T) {
+	for protocol := uint8(0); protocol <= protocolLatest; protocol++ {
+		synctest.Test(t, func(t *testing.T) {
+			leader, joiner := startPair(t)
+			k := &Sender{Link: leader.Link(2), Source: NewChunkSource(zeros{}, nil)}
+			k.Conn().Protocol = protocol
+			chunk := &core.InstallSnapshot{Snapshot: core.Snapshot{Size: 1000}, Length: 1000}
+			k.Send(&core.Message{Kind: core.KindInstallSnapshot, From: 1, To: 2, InstallSnapshot: chunk}, nil, time.Second)
+
+			got := (<-joiner.received).InstallSnapshot
+			if string(got.Data) != string(make([]byte, 1000)) || (got.Compressed != nil) != (protocol >= 5) {
+				t.Errorf("with protocol %d the chunk arrives as %+v", protocol, got)
+			}
+		})
+	}
 }

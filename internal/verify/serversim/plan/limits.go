@@ -93,6 +93,8 @@ var Limits = []Limit{
 	{Name: "kvserver/internal/redisapi.flushBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.groupBytesMax", Min: 128},
 	{Name: "kvserver/internal/store.scanMax", Min: 1, Unobserved: true},
+
+	{Name: "wal.compressMin", Min: 64},
 }
 
 // CrossedText returns the line that ends the timeline of a run that has crossed the limit.
