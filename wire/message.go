@@ -188,6 +188,9 @@ type Decoder struct {
 // connection holds little. If the data of a message is more than a quarter of that, it gets memory of its own.
 const blockBytes = 64 << 10
 
+// largeEntryBytes is the mean size of data from which the heads of entries add little to their memory.
+const largeEntryBytes = 16 * entryHeadBytes
+
 // take returns an empty slice with capacity n.
 func (d *Decoder) take(n int) []byte {
 	if d == nil || n > blockBytes/4 {
@@ -358,6 +361,11 @@ func (d *Decoder) appendEntries(b []byte, a *core.AppendEntries, entries []core.
 	}
 	entries = slices.Grow(entries, int(count))[:count]
 	bytes := len(b) - int(count)*entryHeadBytes
+	// Large entries keep a copy of their whole encoding, which unlike new memory need not be zeroed first.
+	copied := bytes > blockBytes/4 && bytes/largeEntryBytes >= int(count) && count > 0
+	if copied {
+		b = slices.Clone(b)
+	}
 	for i := range entries {
 		var err error
 		if b, err = DecodeEntry(b, &entries[i]); err != nil {
@@ -369,7 +377,7 @@ func (d *Decoder) appendEntries(b []byte, a *core.AppendEntries, entries []core.
 		clear(entries)
 		return ErrTrailing
 	}
-	if bytes > 0 {
+	if bytes > 0 && !copied {
 		arena := d.take(bytes)
 		for i := range entries {
 			if n := len(entries[i].Data); n > 0 {
