@@ -261,9 +261,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		return 0, f.failed
 	}
 	if f.stream && f.dirty >= dirtyBytesMax && f.lost == nil {
-		f.lost = writeBack(f.File, 0, 0) // the whole file
-		// A stream this long is a snapshot, which is rarely read. Caching it would claim new memory for every page.
-		evict(f.File, max(off-int64(f.dirty), 0), int64(f.dirty))
+		f.lost = beginWriteBack(f.File)
 		f.dirty = 0
 	}
 	n, err := f.File.WriteAt(p, off)

@@ -8,4 +8,4 @@ func syncData(f *os.File) error { return f.Sync() }
 
 func writeBack(*os.File, int64, int64) error { return nil }
 
-func evict(*os.File, int64, int64) {}
+func beginWriteBack(*os.File) error { return nil }

@@ -12,21 +12,26 @@ import (
 // cost a second disk flush whenever the clock has advanced.
 func syncData(f *os.File) error { return control(f, "sync", syscall.Fdatasync) }
 
-// writeBack sends a range of the file to the disk and waits for that, which does not make it durable. It does nothing
-// where the kernel or a sandbox does not allow it.
+// writeBack sends a range of the file to the disk and waits for that, which does not make it durable.
 func writeBack(f *os.File, offset, length int64) error {
+	return syncRange(f, offset, length, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
+}
+
+// beginWriteBack waits for what it has sent to the disk before, and then sends the rest of the file without waiting. So
+// the caller prepares the next piece while the disk writes this one.
+func beginWriteBack(f *os.File) error {
+	return syncRange(f, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
+}
+
+// syncRange does nothing where the kernel or a sandbox does not allow it.
+func syncRange(f *os.File, offset, length int64, flags int) error {
 	return control(f, "write back", func(fd int) error {
-		err := unix.SyncFileRange(fd, offset, length, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
+		err := unix.SyncFileRange(fd, offset, length, flags)
 		if err == unix.ENOSYS || err == unix.EPERM || err == unix.EINVAL || err == unix.EOPNOTSUPP {
 			return nil
 		}
 		return err
 	})
-}
-
-// evict asks the kernel to drop the clean pages of a range from its cache. It is only a hint, so errors are ignored.
-func evict(f *os.File, offset, length int64) {
-	_ = control(f, "evict", func(fd int) error { return unix.Fadvise(fd, offset, length, unix.FADV_DONTNEED) })
 }
 
 // control makes a system call on the file, and repeats it while it is interrupted.
