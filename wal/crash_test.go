@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -31,6 +32,8 @@ type workload struct {
 	tail    core.Entry
 	term    core.Term
 	seed    uint64 // zero: the usual lengths
+	// markBytes replaces markEvery unless it is zero.
+	markBytes int64
 	// history has the digest of each entry that was ever written, also of those that were truncated.
 	history map[core.EntryID]uint64
 }
@@ -43,6 +46,7 @@ func newWorkload() *workload {
 func (w *workload) begin() error {
 	w.files.Restart()
 	w.log = New(w.files, w.options)
+	w.log.markBytes = cmp.Or(w.markBytes, markEvery)
 	_, err := w.log.Open()
 	return err
 }

@@ -35,6 +35,7 @@
 //
 //	wal.go                     Log: Append, Sync, Close
 //	segment.go spare.go        allocating, rotating and recycling segments
+//	mark.go                    recording in the state files what is durable
 //	snapshot.go                saving, receiving, reading and releasing snapshots
 //	transfer.go                sending and receiving snapshots in compressed form
 //	format.go record.go        the formats of frames, state files and records

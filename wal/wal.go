@@ -30,8 +30,8 @@ type Options struct {
 	// OpenSnapshot concurrently with the owner's calls. It is held only briefly.
 	Lock Locker
 	// Background, if set, runs task on another goroutine, and returns a function that waits for it. The log then
-	// preallocates each new segment while the previous one fills up, instead of stalling a write. The directory must be
-	// safe for concurrent use.
+	// preallocates each new segment while the previous one fills up, and records what is durable, without stalling a
+	// write. The directory must be safe for concurrent use.
 	Background func(task func()) (wait func())
 	// CheckDiscard, if set, is called before Open records entries as missing because a segment or the snapshot is
 	// missing or corrupt. Only a leader can end that state afterwards. It gets the file's name, and a state with the latest
@@ -73,8 +73,11 @@ type Log struct {
 	block         int    // of the disk, bytes
 	content       []byte // of the next frame: the records appended since the last one
 	commitChanged bool   // the commit index has changed since the last frame
-	marked        int64  // the offset at which the state last recorded what is durable
 	bytes         []byte
+
+	markBytes int64        // markEvery, except in tests
+	marked    int64        // the offset at which the state last recorded what is durable
+	marking   *pendingMark // or nil
 
 	journal  logtail.Journal // or nil; see journal.go
 	deferred bool            // the journal may hold a tail of this log
@@ -123,9 +126,9 @@ func New(dir vfs.Dir, o Options) *Log {
 		panic(fmt.Sprintf("wal: BlockBytes is %d, want a multiple of %d up to %d", o.BlockBytes, vfs.SectorBytes, blockBytesMax))
 	}
 	if d, ok := dir.(logtail.Dir); ok {
-		return &Log{dir: d.Dir, journal: d.Journal, options: o}
+		return &Log{dir: d.Dir, journal: d.Journal, options: o, markBytes: markEvery}
 	}
-	return &Log{dir: dir, options: o}
+	return &Log{dir: dir, options: o, markBytes: markEvery}
 }
 
 // fail makes err the error of this write and of all later ones.
@@ -228,6 +231,9 @@ func (l *Log) vote(h *core.HardState) error {
 
 // writeCopy writes the state to one of its files, without a sync.
 func (l *Log) writeCopy(i int) error {
+	if err := l.awaitMark(); err != nil {
+		return err
+	}
 	l.bytes = l.state.encode(l.bytes)
 	_, err := l.copies[i].WriteAt(l.bytes, 0)
 	return err
@@ -235,13 +241,19 @@ func (l *Log) writeCopy(i int) error {
 
 // writeState records how much of the log is durable, and syncs both state files.
 func (l *Log) writeState() error {
-	l.state.number++
-	l.state.durable, l.state.last, l.marked = l.synced, l.image.end(), l.offset
+	l.advanceState()
 	l.voted = true
 	if err := l.writeCopy(0); err != nil {
 		return err
 	}
+	l.marked = l.offset
 	return l.syncState()
+}
+
+// advanceState notes in l.state how much of the log is durable.
+func (l *Log) advanceState() {
+	l.state.number++
+	l.state.durable, l.state.last = l.synced, l.image.end()
 }
 
 func (l *Log) syncState() error {
@@ -322,10 +334,6 @@ func (l *Log) syncFiles() error {
 	return nil
 }
 
-// markEvery is the number of log bytes after which the state again records what is durable. If the whole tail of the
-// log is destroyed, nothing else shows how far it went, so this bounds how much can be lost undetected.
-const markEvery = 1 << 20
-
 func (l *Log) sync() error {
 	if err := l.flush(); err != nil {
 		return err
@@ -333,10 +341,8 @@ func (l *Log) sync() error {
 	if err := l.syncLog(); err != nil {
 		return err
 	}
-	if l.offset-l.marked > markEvery {
-		if err := l.writeState(); err != nil {
-			return err
-		}
+	if err := l.maybeMark(); err != nil {
+		return err
 	}
 	if l.voted {
 		if err := l.syncState(); err != nil {
@@ -373,7 +379,8 @@ func (l *Log) Close() error {
 }
 
 // closeFiles closes all open files.
-func (l *Log) closeFiles() (err error) {
+func (l *Log) closeFiles() error {
+	err := l.awaitMark()
 	files := []vfs.File{l.segment, l.copies[0], l.copies[1]}
 	if s := l.takeSending(); s != nil {
 		files = append(files, s.file)

@@ -95,6 +95,7 @@ var Limits = []Limit{
 	{Name: "kvserver/internal/store.scanMax", Min: 1, Unobserved: true},
 
 	{Name: "wal.compressMin", Min: 64},
+	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64", Unobserved: true},
 }
 
 // CrossedText returns the line that ends the timeline of a run that has crossed the limit.
