@@ -129,10 +129,8 @@ func (l *Log) shed() {
 	if !l.isLean() {
 		return
 	}
-	for _, b := range [...]*[]byte{&l.content, &l.bytes} {
-		if int64(cap(*b)) > l.journal.ShareBytes()/8 {
-			*b = nil
-		}
+	if int64(max(cap(l.content), cap(l.bytes))) > l.journal.ShareBytes()/8 {
+		l.content, l.bytes = nil, nil
 	}
 	if l.incoming == nil {
 		l.receiving = codec{}

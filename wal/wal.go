@@ -73,7 +73,7 @@ type Log struct {
 	block         int    // of the disk, bytes
 	content       []byte // of the next frame: the records appended since the last one
 	commitChanged bool   // the commit index has changed since the last frame
-	bytes         []byte
+	bytes         []byte // for the next frame; content may lie within it, so no other frame may be written first
 
 	markBytes int64        // markEvery, except in tests
 	marked    int64        // the offset at which the state last recorded what is durable
@@ -234,8 +234,7 @@ func (l *Log) writeCopy(i int) error {
 	if err := l.awaitMark(); err != nil {
 		return err
 	}
-	l.bytes = l.state.encode(l.bytes)
-	_, err := l.copies[i].WriteAt(l.bytes, 0)
+	_, err := l.copies[i].WriteAt(l.state.encode(nil), 0)
 	return err
 }
 
@@ -273,7 +272,10 @@ func (l *Log) flush() error {
 		return nil
 	}
 	err := l.writeFrame(l.content)
-	l.content, l.commitChanged = keepSmall(l.content), false
+	l.content, l.commitChanged = nil, false
+	if cap(l.bytes) > frameHeaderBytes { // the next records are gathered where their frame needs them, which saves a copy
+		l.content = l.bytes[frameHeaderBytes:frameHeaderBytes]
+	}
 	return err
 }
 
