@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -236,6 +237,9 @@ func TestDefectsAreFound(t *testing.T) {
 		if run.Property == "" || len(steps) > 2 || !bytes.Contains(run.Timeline, []byte("; written by bbolt.")) {
 			t.Errorf("without syncs, got %q with the steps %v:\n%s", run.Property, steps, run.Timeline)
 		}
+		if !slices.ContainsFunc(run.Spans, func(s engine.Span) bool { return s.Machine == "db" && s.Kind == program.PowerLoss }) {
+			t.Errorf("the report would not show the power loss: %v", run.Spans)
+		}
 	})
 	t.Run("t.Skip", func(t *testing.T) {
 		if run := hunt("skip", 1, false); run.Property != "" || !test.Model.Skipped {
@@ -281,7 +285,7 @@ func TestDefectsAreFound(t *testing.T) {
 		if len(saved.Steps) != 1 || saved.Steps[0].Kind != program.Pause {
 			t.Errorf("the shrunk plan has the steps %v", saved.Steps)
 		}
-		if again := r.Run(&saved.Plan); again.Result != small.Result || !bytes.Equal(again.Timeline, small.Timeline) {
+		if again := r.Run(&saved.Plan); !reflect.DeepEqual(again.Result, small.Result) || !bytes.Equal(again.Timeline, small.Timeline) {
 			t.Errorf("the replay has %+v, and the run had %+v", again.Result, small.Result)
 		}
 	})

@@ -2,9 +2,12 @@ package progsim_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -34,6 +37,94 @@ func mapAndWrite(sync bool) func(string, []byte) error {
 		}
 		return errors.Join(err, unix.Munmap(memory))
 	}
+}
+
+// longMapping returns a setup whose machine keeps one file mapped, and stores a count in each of its pages in turn. Without
+// syncs, a power loss must be able to lose a count, which shows that the simulation has noticed the write.
+func longMapping(store func(memory, count []byte) error, sync bool) func(*progsim.World) {
+	const pages, pageBytes = 8, 4096
+	return func(w *progsim.World) {
+		w.With("power-loss")
+		var acknowledged uint64
+		w.Machine("a", func(dir string) error {
+			f, err := os.OpenFile(filepath.Join(dir, "pages"), os.O_CREATE|os.O_RDWR, 0o600)
+			if err != nil {
+				return err
+			}
+			if err := errors.Join(f.Truncate((1+pages)*pageBytes), f.Sync()); err != nil {
+				return err
+			}
+			memory, err := unix.Mmap(int(f.Fd()), pageBytes, pageBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+			if err != nil {
+				return err
+			}
+			memory, err = unix.Mremap(memory, pages*pageBytes, unix.MREMAP_MAYMOVE)
+			if err := errors.Join(err, unix.Msync(memory, unix.MS_SYNC)); err != nil {
+				return err
+			}
+
+			page := func(count uint64) []byte { return memory[count%pages*pageBytes:][:8] }
+			if found := binary.BigEndian.Uint64(page(acknowledged)); found < acknowledged {
+				w.Failf("Durability", "the page has %d, but %d was acknowledged", found, acknowledged)
+			}
+			w.Repeat(300*time.Millisecond, func(context.Context) error {
+				next := acknowledged + 1
+				if err := store(page(next), binary.BigEndian.AppendUint64(nil, next)); err != nil {
+					w.Failf("Mapping", "cannot write: %v", err)
+				}
+				if !sync || unix.Msync(memory, unix.MS_SYNC) == nil {
+					acknowledged = next
+				}
+				return nil
+			})
+			return nil
+		})
+	}
+}
+
+func storeByCopy(memory, count []byte) error {
+	copy(memory, count)
+	return nil
+}
+
+// storeByRead lets a system call write to the mapping.
+func storeByRead(memory, count []byte) error {
+	if err := os.WriteFile("count", count, 0o600); err != nil {
+		return err
+	}
+	f, err := os.Open("count")
+	if err != nil {
+		return err
+	}
+	_, err = io.ReadFull(f, memory)
+	return errors.Join(err, f.Close())
+}
+
+// secondResult checks the register in which ristretto expects the size after mremap.
+func secondResult(w *progsim.World) error {
+	var both [2]uintptr
+	for i, call := range []func(trap, a1, a2, a3, a4, a5, a6 uintptr) (uintptr, uintptr, syscall.Errno){syscall.Syscall6, syscall.RawSyscall6} {
+		_, both[i], _ = call(syscall.SYS_GETPPID, 1, 2, 3, 0, 0, 0)
+	}
+	if both[0] != both[1] {
+		w.Failf("Results", "the trap returns %d, and Linux %d", both[0], both[1])
+	}
+	return nil
+}
+
+// signalSelf sends a signal that it catches, and then one that it does not.
+func signalSelf(w *progsim.World) error {
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	self, err := os.FindProcess(os.Getpid())
+	if err != nil {
+		return err
+	}
+	if err := self.Signal(syscall.SIGHUP); err != nil {
+		return err
+	}
+	<-hangup
+	return syscall.Kill(syscall.Getpid(), syscall.SIGINT)
 }
 
 // rawLock locks a file without package os, and through a mapping. Like SQLite, it also lists the locked files in a
@@ -105,6 +196,12 @@ func init() {
 	diskPrograms = append(diskPrograms,
 		testProgram{"msync", "", "", counter(mapAndWrite(true), "power-loss")},
 		testProgram{"no-msync", "Durability", "", counter(mapAndWrite(false), "power-loss")},
+		testProgram{"long-mapping", "", "", longMapping(storeByCopy, true)},
+		testProgram{"unsynced-long-mapping", "Durability", "", longMapping(storeByCopy, false)},
+		testProgram{"read-into-mapping", "", "", longMapping(storeByRead, true)},
+		testProgram{"unsynced-read-into-mapping", "Durability", "", longMapping(storeByRead, false)},
+		testProgram{"second-result", "", "", alone(secondResult)},
+		testProgram{"signal-to-self", "No Crash", "exited with code 130", alone(signalSelf)},
 		testProgram{"raw-lock", "", "", rawLock},
 		testProgram{"own-files", "", "", ownFiles})
 }

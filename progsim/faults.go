@@ -1,6 +1,7 @@
 package progsim
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ const aimTime = 5 * time.Second
 func (w *World) injectFaults() bool {
 	e, zero := w.engine, time.Now()
 	w.injecting = true
+	e.BeginSteps()
 	e.Network.SetLoss(w.plan.LossPercent)
 	w.skewClocks()
 
@@ -92,6 +94,7 @@ func (w *World) inject(s engine.Step, at engine.Hit) {
 	case program.Stall:
 		what = w.stall(m, conn, s.Variant, &end)
 	case program.Reset:
+		e.BeginSpan(m.name, s.Kind, "reset of connections")()
 		if conn != nil {
 			e.Logf("reset of the new connection of %s", m.name)
 			conn.Break()
@@ -128,8 +131,9 @@ func (w *World) inject(s engine.Step, at engine.Hit) {
 	}
 
 	e.Logf("%s %s for %v", s.Kind, what, s.For)
-	if s.Kind == program.PowerLoss {
-		for _, m := range victims {
+	for _, m := range victims {
+		end.Add(e.BeginSpan(m.name, s.Kind, fmt.Sprint(s.Kind, " ", what)))
+		if s.Kind == program.PowerLoss {
 			m.losePower(s)
 		}
 	}
@@ -234,7 +238,7 @@ func (w *World) takeDown(machines []*machine, s engine.Step, at engine.Hit, end 
 	}
 	deadline := time.Now().Add(shutdownGrace)
 	for _, b := range stopping {
-		for at.Begun(); !b.stopped && b.current == b && time.Now().Before(deadline); {
+		for at.Begun(); w.running() && !b.stopped && b.current == b && time.Now().Before(deadline); {
 			time.Sleep(10 * time.Millisecond)
 		}
 		b.kill(false)

@@ -52,6 +52,7 @@ type boot struct {
 	// context is canceled when a shutdown begins.
 	context context.Context
 	cancel  context.CancelFunc
+	endSpan func()
 
 	returned bool // from main
 	exited   bool
@@ -135,6 +136,10 @@ func (m *machine) newBoot() *boot {
 		process: kernel.Process{Name: m.name, IP: m.ip, Host: e.Network.NewHost(m.site, m.name), Disk: m.disk, Parent: m.site == 0}}
 	b.process.SetWallClock(m.wallAhead)
 	b.context, b.cancel = context.WithCancel(e.Context())
+	b.endSpan = func() {}
+	if m.site != 0 {
+		b.endSpan = e.BeginSpan(m.name, engine.Running, fmt.Sprint("boot ", m.boots))
+	}
 	m.current = b
 	return b
 }
@@ -239,6 +244,7 @@ func (m *machine) kill(vanish bool) {
 			b.flush()
 			b.process.Host.Kill(vanish)
 			b.process.Kill()
+			b.endSpan()
 			m.current = nil
 			if !b.stopped && !m.world.recovered {
 				m.world.crashes++

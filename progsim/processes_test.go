@@ -9,10 +9,14 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -110,12 +114,16 @@ func ordinaryCalls(w *progsim.World) {
 	w.Machine("a", func(string) error {
 		addrs, _ := net.InterfaceAddrs()
 		expect("net.InterfaceAddrs", fmt.Sprint(addrs) == "[127.0.0.1/8 10.0.0.1/16]")
+		asked := time.Now()
+		_, err := net.LookupTXT("a")
+		missing, ok := errors.AsType[*net.DNSError](err)
+		expect("a lookup of other records", ok && missing.IsNotFound && time.Since(asked) == 0)
 		for began := time.Now(); time.Since(began) < time.Second; {
 		}
 
 		reader, writer, _ := os.Pipe()
 		_ = reader.SetReadDeadline(time.Now().Add(time.Second))
-		_, err := reader.Read(make([]byte, 1))
+		_, err = reader.Read(make([]byte, 1))
 		expect("the deadline of a pipe", errors.Is(err, os.ErrDeadlineExceeded) && reader.SetReadDeadline(time.Time{}) == nil)
 		time.AfterFunc(time.Second, func() {
 			_, _ = writer.Write(make([]byte, 1<<20))
@@ -131,6 +139,43 @@ func ordinaryCalls(w *progsim.World) {
 		expect("backpressure", n > 0 && n < 1<<20 && errors.Is(err, os.ErrDeadlineExceeded))
 		return nil
 	})
+}
+
+// tunedRuntime changes settings of the runtime that would make the schedule differ between runs.
+func tunedRuntime(w *progsim.World) error {
+	runtime.GOMAXPROCS(4)
+	debug.SetGCPercent(1)
+	debug.SetMemoryLimit(1 << 20)
+	for i := range 4 {
+		w.Repeat(time.Second, func(context.Context) error {
+			fmt.Println(i, len(bytes.Repeat([]byte{1}, 1<<20)), rand.Int())
+			return nil
+		})
+	}
+	if runtime.GOMAXPROCS(0) != 1 || debug.SetGCPercent(1) != -1 {
+		w.Failf("Runtime", "a setting has taken effect")
+	}
+	return nil
+}
+
+// ownArguments has machines that set os.Args, and read it after others have run.
+func ownArguments(w *progsim.World) {
+	os.Args = []string{"program"}
+	for _, name := range []string{"a", "b"} {
+		w.Machine(name, func(string) error {
+			os.Args = append(os.Args, name)
+			var mu sync.Mutex
+			w.Repeat(100*time.Millisecond, func(context.Context) error {
+				mu.Lock()
+				defer mu.Unlock()
+				if !slices.Equal(os.Args, []string{"program", name}) {
+					w.Failf("Arguments", "%s has %q", name, os.Args)
+				}
+				return nil
+			})
+			return nil
+		})
+	}
 }
 
 // lease returns a setup whose machine acts on a lease of a minute without checking it.
@@ -248,6 +293,8 @@ var processPrograms = []testProgram{
 		return nil
 	})},
 	{"singletons", "", "", singletons},
+	{"own-arguments", "", "", ownArguments},
+	{"tuned-runtime", "", "", alone(tunedRuntime)},
 	{"ordinary-calls", "", "", ordinaryCalls},
 	{"long-lease", "Lease", "", lease(time.Minute)},
 	{"long-lease-without-scale", "", "", lease(0)},

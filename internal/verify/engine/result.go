@@ -9,6 +9,10 @@ type Result struct {
 	Detail   string   `json:"detail,omitempty"`
 	// Simulated is the length of the run.
 	Simulated time.Duration `json:"simulated"`
+	// StepsBegan is the time from which the times of the plan's steps count.
+	StepsBegan time.Duration `json:"steps_began,omitempty"`
+	// Spans say what has happened to each machine, if the run has failed and the worker records that.
+	Spans []Span `json:"spans,omitempty"`
 	// Hash covers every byte written to the network, with its time, and every line of the timeline.
 	Hash uint64 `json:"hash"`
 	// Exact reports whether the same plan yields the same hash.
@@ -25,6 +29,18 @@ type Result struct {
 	Survey string `json:"survey,omitempty"`
 	Requests
 }
+
+// A Span is a period in which a machine has run, or a fault has affected it. To is -1 if it has lasted to the end.
+type Span struct {
+	Machine string        `json:"machine"`
+	Kind    Kind          `json:"kind"`
+	Text    string        `json:"text"`
+	From    time.Duration `json:"from"`
+	To      time.Duration `json:"to"`
+}
+
+// Running is the Kind of a span in which a machine has a process.
+const Running Kind = "running"
 
 // Requests counts the clients' requests.
 type Requests struct {

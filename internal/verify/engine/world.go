@@ -65,6 +65,9 @@ func Run(t *testing.T, c Config, body func(*World) Requests) (result Result) {
 		defer w.mu.Unlock()
 		result, finished = w.result, true
 		result.Requests, result.Exact, result.Writes = requests, kernel.Exact, writes
+		if result.Property == "" {
+			result.Spans = nil
+		}
 		result.Hash = digest.Finish(digest.Word(result.Hash, traffic))
 	})
 	return result
@@ -107,6 +110,30 @@ func (w *World) Fail(p Property, detail string) {
 	if first {
 		w.write("VIOLATION", string(p)) // the detail may hold addresses, which the hash must not cover
 		w.cancel()
+	}
+}
+
+// BeginSteps records that the times of the plan's steps count from now.
+func (w *World) BeginSteps() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.result.StepsBegan = w.Now()
+}
+
+// BeginSpan records a span for the report, unless the run has failed or ended.
+func (w *World) BeginSpan(machine string, kind Kind, text string) (end func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.context.Err() != nil {
+		return func() {}
+	}
+
+	i := len(w.result.Spans)
+	w.result.Spans = append(w.result.Spans, Span{Machine: machine, Kind: kind, Text: text, From: w.Now(), To: -1})
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.result.Spans[i].To = w.Now()
 	}
 }
 

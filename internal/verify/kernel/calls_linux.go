@@ -3,6 +3,7 @@
 package kernel
 
 import (
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -19,6 +20,8 @@ const (
 	atRemoveDir = 0x200
 	openPath    = 0x200000
 	cloneFile   = 0x40049409 // the ioctl FICLONE
+
+	sysPidfdOpen = 434
 )
 
 // fileState is what the system calls know about a process.
@@ -35,13 +38,20 @@ type fileState struct {
 type call struct {
 	syscall.SimCall
 	process *Process
+	// second is the second result of the real call. It is a register that keeps an argument, and some libraries check it.
+	second uintptr
 }
 
 // systemCall makes a system call of an isolated process.
-func (p *Process) systemCall(raw syscall.SimCall) (uintptr, syscall.Errno) {
-	c := &call{raw, p}
+func (p *Process) systemCall(raw syscall.SimCall) (r1, r2 uintptr, err syscall.Errno) {
+	c := &call{SimCall: raw, process: p}
 	modernize(&c.SimCall)
-	a := c.Args
+	r1, err = c.dispatch()
+	return r1, c.second, err
+}
+
+func (c *call) dispatch() (uintptr, syscall.Errno) {
+	p, a := c.process, c.Args
 	switch c.Number {
 	case syscall.SYS_OPENAT:
 		return c.open()
@@ -51,6 +61,11 @@ func (p *Process) systemCall(raw syscall.SimCall) (uintptr, syscall.Errno) {
 		if a[1] == syscall.F_DUPFD || a[1] == syscall.F_DUPFD_CLOEXEC {
 			return c.duplicate()
 		}
+
+	case syscall.SYS_READ, syscall.SYS_PREAD64: // into a protected page, they would end early
+		unprotect(a[1], a[2])
+	case syscall.SYS_READV, syscall.SYS_PREADV, sysPreadv2:
+		unprotect(0, ^uintptr(0))
 
 	case syscall.SYS_WRITE, syscall.SYS_PWRITE64, syscall.SYS_WRITEV, syscall.SYS_PWRITEV, sysPwritev2:
 		return c.write()
@@ -110,6 +125,14 @@ func (p *Process) systemCall(raw syscall.SimCall) (uintptr, syscall.Errno) {
 		return c.changeDirectory()
 	case syscall.SYS_GETCWD:
 		return c.getDirectory()
+
+	case syscall.SYS_KILL:
+		if pid := int(a[0]); pid == os.Getpid() || pid == syscall.Getpid() {
+			p.signalSelf(syscall.Signal(a[1]))
+			return 0, 0
+		}
+	case sysPidfdOpen: // package os then uses kill
+		return 0, syscall.ENOSYS
 	}
 	return c.perform()
 }
@@ -123,7 +146,12 @@ func (c *call) perform() (uintptr, syscall.Errno) {
 		direct(syscall.SYS_FCHDIR, uintptr(directory), 0, 0)
 		defer direct(syscall.SYS_FCHDIR, uintptr(home), 0, 0)
 	}
-	r1, _, err := c.Perform()
+	r1, r2, err := c.Perform()
+	if err == syscall.EFAULT && len(protected) > 0 {
+		unprotect(0, ^uintptr(0))
+		r1, r2, err = c.Perform()
+	}
+	c.second = r2
 	return r1, err
 }
 

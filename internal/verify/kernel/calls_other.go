@@ -14,13 +14,12 @@ func forgetDescriptor(uintptr) {}
 
 func beginSync(int) (end func() error) { return func() error { return nil } }
 
-func (p *Process) systemCall(c syscall.SimCall) (uintptr, syscall.Errno) {
+func (p *Process) systemCall(c syscall.SimCall) (r1, r2 uintptr, err syscall.Errno) {
 	real, ok := any(&c).(interface {
 		Perform() (r1, r2 uintptr, err syscall.Errno)
 	})
 	if !ok { // only Linux has traps
-		return 0, syscall.ENOSYS
+		return 0, 0, syscall.ENOSYS
 	}
-	r1, _, err := real.Perform()
-	return r1, err
+	return real.Perform()
 }

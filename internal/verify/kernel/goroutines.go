@@ -186,6 +186,7 @@ func unlocked(mutex unsafe.Pointer) {
 	if i := g.find(mutex); i >= 0 {
 		g.forget(i)
 	}
+	g.process().takeArgs() // Unlock may have yielded
 	if p := g.process(); g.reprieved || p != nil && p.killed {
 		g.maybeStop()
 	}
@@ -217,6 +218,7 @@ func (g *goroutine) forget(i int) {
 func woken() {
 	p := Current()
 	p.wakeups++
+	p.takeArgs()
 	if (p.frozen || p.killed) && self().wants == nil {
 		self().maybeStop()
 	}
@@ -236,6 +238,7 @@ func (g *goroutine) maybeStop() {
 		runtime.SimPark()
 	}
 	g.reprieved = false
+	p.takeArgs()
 }
 
 // chainMax bounds the search through goroutines that wait for each other, which may be deadlocked.

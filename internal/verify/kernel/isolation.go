@@ -3,6 +3,7 @@
 package kernel
 
 import (
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 // isolation is what a process does not share with others; see Options.Isolate.
 type isolation struct {
 	environment *environment // nil until it is changed
+	args        []string     // its value of os.Args while another process runs
 	singletons  map[any]any
 	handlers    []handler
 	cleanups    []func()
@@ -53,6 +55,36 @@ func own(key any, inherited bool, create func() any) any {
 		outside(func() { p.singletons[key] = create() })
 	}
 	return p.singletons[key]
+}
+
+// argsOwner is the process whose value os.Args has, and parentArgs is the value with which a process begins.
+var (
+	argsOwner  *Process
+	parentArgs []string
+)
+
+// takeArgs gives os.Args the value of a process whose goroutine is about to run. A variable has no methods to patch.
+//
+//go:norace
+func (p *Process) takeArgs() {
+	if p == argsOwner || p == nil || !options.Isolate {
+		return
+	}
+	if argsOwner == nil || argsOwner.Parent {
+		parentArgs = os.Args
+	} else {
+		argsOwner.args = os.Args
+	}
+
+	argsOwner = p
+	switch {
+	case p.Parent:
+		os.Args = parentArgs
+	case p.args == nil:
+		os.Args = slices.Clone(parentArgs)
+	default:
+		os.Args = p.args
+	}
 }
 
 func adoptCleanup(f func()) bool {

@@ -29,7 +29,7 @@ import (
 type Options struct {
 	// Seed determines the order of goroutines and maps, and the numbers of math/rand and crypto/rand.
 	Seed uint64
-	// Isolate gives each process its own signals, environment, HTTP connections, and singletons of the standard library.
+	// Isolate gives each process its own signals, environment, os.Args, HTTP connections, and singletons of the standard library.
 	// Where Disks is set, it also gets its own working directory and descriptors, and sees simulated file times.
 	Isolate bool
 	// Home, if set, is a name of the working directory that is the same in every run.

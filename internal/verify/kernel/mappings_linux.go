@@ -12,16 +12,22 @@ import (
 // A mapping is a shared mapping of a file on the disk of a process.
 type mapping struct {
 	start, end uintptr
+	offset     int64 // of start in the file
 	writable   bool
 	node       *inode
 	path       string
 	file       *powerloss.File // nil if the disk loses nothing
+
+	watch
 }
 
 func (m *mapping) overlaps(start, size uintptr) bool { return m.start < start+size && start < m.end }
 
 func (c *call) mapFile() (uintptr, syscall.Errno) {
 	p, protection, flags, fd := c.process, c.Args[2], c.Args[3], c.Args[4]
+	if flags&syscall.MAP_FIXED != 0 {
+		unprotect(c.Args[0], c.Args[1])
+	}
 	start, err := c.perform()
 	if err != 0 {
 		return 0, err
@@ -34,11 +40,12 @@ func (c *call) mapFile() (uintptr, syscall.Errno) {
 		return start, 0
 	}
 
-	m := &mapping{start: start, end: start + c.Args[1], node: d.node, path: pathOf(int(fd)), file: d.file}
+	m := &mapping{start: start, end: start + c.Args[1], offset: int64(c.Args[5]), node: d.node, path: pathOf(int(fd)), file: d.file}
 	if m.file != nil {
 		m.file.Hold()
 	}
 	p.mappings = append(p.mappings, m)
+	m.watchable = protection == readWrite
 	if protection&syscall.PROT_WRITE != 0 {
 		p.allowWrites(m)
 	}
@@ -49,13 +56,17 @@ func (p *Process) allowWrites(m *mapping) {
 	if !m.writable {
 		m.writable = true
 		by := callers()
-		p.Disk.use(func(*powerloss.Disk) { m.file.Map(by) })
+		p.Disk.use(func(*powerloss.Disk) {
+			m.file.Map(m, by)
+			m.protect()
+		})
 	}
 }
 
 // changeMapping makes the call munmap, mremap or mprotect.
 func (c *call) changeMapping() (uintptr, syscall.Errno) {
 	p, start, size := c.process, c.Args[0], c.Args[1]
+	unprotect(start, size)
 	result, err := c.perform()
 	if err != 0 {
 		return 0, err
@@ -72,8 +83,11 @@ func (c *call) changeMapping() (uintptr, syscall.Errno) {
 			m.start = result
 			m.end = result + c.Args[2]
 			return result, 0
-		case c.Args[2]&syscall.PROT_WRITE != 0:
-			p.allowWrites(m)
+		default:
+			m.watchable = false // the program has its own use for the protection
+			if c.Args[2]&syscall.PROT_WRITE != 0 {
+				p.allowWrites(m)
+			}
 		}
 	}
 	return result, 0
@@ -81,17 +95,19 @@ func (c *call) changeMapping() (uintptr, syscall.Errno) {
 
 // unmap forgets a range of addresses, which may be a part of a mapping.
 func (p *Process) unmap(start, size uintptr) {
-	page := uintptr(syscall.Getpagesize())
-	end := (start + size + page - 1) / page * page
+	end := (start + size + pageSize - 1) / pageSize * pageSize
 	for _, m := range slices.Clone(p.mappings) {
 		if !m.overlaps(start, size) {
 			continue
 		}
+		watchable := m.watchable
+		m.unwatch()
 		for _, rest := range [][2]uintptr{{m.start, start}, {end, m.end}} {
 			if rest[0] >= rest[1] {
 				continue
 			}
-			part := &mapping{start: rest[0], end: rest[1], node: m.node, path: m.path, file: m.file}
+			part := &mapping{start: rest[0], end: rest[1], offset: m.offset + int64(rest[0]-m.start), node: m.node, path: m.path, file: m.file}
+			part.watchable = watchable
 			p.Disk.use(func(*powerloss.Disk) { part.file.Hold() })
 			p.mappings = append(p.mappings, part)
 			if m.writable {
@@ -102,7 +118,7 @@ func (p *Process) unmap(start, size uintptr) {
 		p.mappings = slices.DeleteFunc(p.mappings, func(other *mapping) bool { return other == m })
 		p.Disk.use(func(*powerloss.Disk) {
 			if m.writable {
-				m.file.Unmap()
+				m.file.Unmap(m)
 			}
 			m.file.Release()
 		})

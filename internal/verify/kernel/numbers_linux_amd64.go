@@ -10,6 +10,7 @@ const (
 	sysSyncfs        = 306
 	sysRenameat2     = 316
 	sysCopyFileRange = 326
+	sysPreadv2       = 327
 	sysPwritev2      = 328
 	sysDup2          = syscall.SYS_DUP2
 )

@@ -10,6 +10,7 @@ const (
 	sysSyncfs        = 267
 	sysRenameat2     = 276
 	sysCopyFileRange = 285
+	sysPreadv2       = 286
 	sysPwritev2      = 287
 	sysDup2          = ^uintptr(0) // there is none
 )

@@ -66,3 +66,14 @@ func (p *Process) Signal(s os.Signal) {
 		}
 	})
 }
+
+// signalSelf replaces the call kill, if a process aims that at itself.
+func (p *Process) signalSelf(s syscall.Signal) {
+	fatal := []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGABRT, syscall.SIGTERM}
+	switch {
+	case s == syscall.SIGKILL, slices.Contains(fatal, s) && !p.Catches(s):
+		exit(128+int(s), "") // a shell's code
+	case !p.killed:
+		p.Signal(s)
+	}
+}

@@ -10,7 +10,7 @@ const setDescriptionLock = 37
 // trapSystemCalls intercepts the calls that programs make with or without packages os and net.
 func trapSystemCalls() {
 	syscall.Sim.Trap = trap
-	for _, number := range []int{syscall.SYS_FSYNC, syscall.SYS_FDATASYNC, syscall.SYS_SOCKET} {
+	for _, number := range []int{syscall.SYS_FSYNC, syscall.SYS_FDATASYNC, syscall.SYS_SOCKET, syscall.SYS_KILL} {
 		syscall.Sim.Always[number] = true
 	}
 }
@@ -26,12 +26,12 @@ func trap(c syscall.SimCall) (r1, r2 uintptr, err syscall.Errno) {
 		forgetDescriptor(c.Args[0])
 		return c.Perform()
 	case p != nil:
-		r1, err = p.systemCall(c)
+		r1, r2, err = p.systemCall(c)
 	default:
 		return c.Perform()
 	}
 	if err != 0 {
 		return ^uintptr(0), 0, err
 	}
-	return r1, 0, 0
+	return r1, r2, 0
 }

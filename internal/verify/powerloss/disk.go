@@ -2,7 +2,7 @@
 //
 // The real files play the part of the page cache, so reads, mappings and locks need no simulation. The caller announces
 // each change, and a Disk remembers how to undo it until a sync has covered it. The cost therefore follows the amount
-// of unsynced data, and not the size of the files. Only a file with a writable mapping is compared whole at each sync.
+// of unsynced data, and not the size of the files. Only a file that gets a writable mapping is read whole, once.
 //
 // # The model
 //
@@ -84,7 +84,7 @@ func (d *Disk) tick() Time {
 // BeginSync returns the time up to which a sync that begins now covers changes. f is nil for a directory.
 func (d *Disk) BeginSync(f *File) Time {
 	if f != nil {
-		f.observe(0, everything, true)
+		f.observeMappings()
 	}
 	return d.clock
 }
@@ -109,7 +109,7 @@ func (d *Disk) EndSync(f *File, path string, began Time) {
 // SyncAll makes everything durable.
 func (d *Disk) SyncAll() {
 	for _, f := range d.mapped() {
-		f.observe(0, everything, true)
+		f.observeMappings()
 	}
 	for len(d.dirty) > 0 {
 		d.dirty[0].commit(len(d.dirty[0].changes))
@@ -120,7 +120,7 @@ func (d *Disk) SyncAll() {
 // mapped returns the files with writable mappings, in any order.
 func (d *Disk) mapped() (all []*File) {
 	for _, f := range d.files {
-		if f.mappings > 0 {
+		if len(f.mappings) > 0 {
 			all = append(all, f)
 		}
 	}

@@ -170,12 +170,12 @@ func TestStatesAfterPowerLoss(t *testing.T) {
 		}, "d/ d/g=|d/ d/g= f=aa|d/ d/g= f=ba"},
 		"mapping": {func(b bench) {
 			b.with("f", func(f *File) {
-				f.Map(nil)
+				f.Map(wholeFile{}, nil)
 				f.writeAt([]byte(sectors("b")), 0)
 				b.sync("f")
 				b.write("f", 0, sectors("c"))
 				f.writeAt([]byte(sectors("d")), 512)
-				f.Unmap()
+				f.Unmap(wholeFile{})
 			})
 		}, "f=ba|f=bd|f=ca|f=cd"},
 	} {
@@ -271,3 +271,8 @@ func TestOldChangesBecomeDurable(t *testing.T) {
 	}
 	b.SyncAll()
 }
+
+// wholeFile is a Mapping that does not know where it was written.
+type wholeFile struct{}
+
+func (wholeFile) Written(visit func(off, end int64)) { visit(0, everything) }

@@ -66,7 +66,7 @@ func (f *File) dropWrites() (first int) {
 
 // FailSync drops the unsynced writes of a file whose sync has failed.
 func (f *File) FailSync() {
-	f.observe(0, everything, true)
+	f.observeMappings()
 	f.dropWrites()
 	f.observe(0, everything, false)
 }

@@ -32,7 +32,7 @@ type File struct {
 	changes []change // oldest first
 
 	// While the file has writable mappings, seen has the pages that were not zero when they were last observed.
-	mappings int
+	mappings []Mapping
 	mappedBy Origin
 	seen     map[int64][]byte
 }
@@ -176,25 +176,38 @@ func (f *File) commit(n int) {
 	}
 }
 
-// Map announces a shared mapping that is writable. It holds the file until Unmap.
-func (f *File) Map(by Origin) {
+// A Mapping is a shared mapping of a file that is writable.
+type Mapping interface {
+	// Written calls visit for ranges of the file that cover all writes through the mapping since the previous call.
+	Written(visit func(off, end int64))
+}
+
+// Map announces a mapping. It holds the file until Unmap.
+func (f *File) Map(m Mapping, by Origin) {
 	f.Hold()
-	f.mappings++
+	f.mappings = append(f.mappings, m)
 	f.mappedBy = by
-	if f.mappings == 1 {
+	if len(f.mappings) == 1 {
 		f.seen = map[int64][]byte{}
 		f.observe(0, everything, false)
 	}
 }
 
 // Unmap announces the end of a mapping.
-func (f *File) Unmap() {
-	f.observe(0, everything, true)
-	f.mappings--
-	if f.mappings == 0 {
+func (f *File) Unmap(m Mapping) {
+	f.observeMappings()
+	f.mappings = slices.DeleteFunc(f.mappings, func(other Mapping) bool { return other == m })
+	if len(f.mappings) == 0 {
 		f.seen = nil
 	}
 	f.Release()
+}
+
+// observeMappings records the writes through all mappings.
+func (f *File) observeMappings() {
+	for _, m := range f.mappings {
+		m.Written(func(off, end int64) { f.observe(off, end, true) })
+	}
 }
 
 // observe updates seen for the pages from off to end. With record, the differences are writes through a mapping.

@@ -26,6 +26,10 @@ var Sim struct {
 	// that waits for the value, if any.
 	Shared func(c *SimChannel, send bool, receiver unsafe.Pointer)
 	Own    func(key any, inherited bool, create func() any) any
+
+	// Fault is called in the handler of SIGSEGV, so it must not allocate, block or write pointers. If it returns true,
+	// the access is retried.
+	Fault func(address uintptr) bool
 }
 
 func init() { Sim.Worker = gogetenv("` + workerVariable + `") != "" }

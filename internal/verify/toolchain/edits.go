@@ -92,9 +92,18 @@ var edits = []edit{
 		insert: "if simulated() { simKept = &simKeep{p, simKept} }"},
 	{file: "sync/pool.go", text: "func poolCleanup() {", insert: "if simOn() { return }"},
 
+	// A program that tunes the runtime must not add processors, or let the collector run at other times.
+	{file: "runtime/debug.go", text: "func GOMAXPROCS(n int) int {", insert: "if Sim.Worker { return 1 }"},
+	{file: "runtime/debug.go", text: "func SetDefaultGOMAXPROCS() {", insert: "if Sim.Worker { return }"},
+	{file: "runtime/mgcpacer.go", text: "func setGCPercent(in int32) (out int32) {", insert: "if Sim.Worker { return -1 }"},
+	{file: "runtime/mgcpacer.go", text: "func setMemoryLimit(in int64) (out int64) {", insert: "if Sim.Worker { return 1<<63 - 1 }"},
+	{file: "runtime/mheap.go", text: "func runtime_debug_freeOSMemory() {", insert: "if simInProcess() { return }"},
+
 	// The operating system: identity, exits, signals, output and files.
 	{file: "runtime/debug.go", text: "func NumCPU() int {", insert: "if Sim.Worker { return 1 }"},
 	{file: "runtime/panic.go", text: "preprintpanics(&p)", replace: "if simInProcess() { Sim.Panic(p.arg) }; preprintpanics(&p)"},
+	{file: "runtime/signal_unix.go", text: "func sighandler(sig uint32, info *siginfo, ctxt unsafe.Pointer, gp *g) {",
+		insert: "if sig == _SIGSEGV && Sim.Fault != nil && Sim.Fault((&sigctxt{info, ctxt}).fault()) { return }"},
 	{file: "os/exec.go", text: "func Getpid() int {", insert: "if simWorker() { return simPID }"},
 	{file: "os/sys.go", text: "func Hostname() (name string, err error) {", insert: "if name := simHostname(); name != \"\" { return name, nil }"},
 	{file: "os/proc.go", text: "func Exit(code int) {", insert: "if Sim.Exit != nil { Sim.Exit(code) }"},
@@ -178,6 +187,8 @@ var edits = []edit{
 	{file: "net/lookup.go", text: "trace, _ := ctx.Value(nettrace.TraceKey{}).(*nettrace.Trace)", insert: "if Sim.Lookup != nil { return simLookupIP(host) }"},
 	{file: "net/lookup_unix.go", text: "lookupHost(ctx context.Context, host string) (addrs []string, err error) {",
 		insert: "if Sim.Lookup != nil { return simLookupHost(host) }"},
+	{file: "net/dnsclient_unix.go", text: "qtype dnsmessage.Type) (dnsmessage.Parser, string, error) {", // there are only addresses
+		insert: "if Sim.Lookup != nil && (r == nil || r.Dial == nil) { return dnsmessage.Parser{}, \"\", newDNSError(errNoSuchHost, name, \"\") }"},
 	{file: "net/ipsock_posix.go", text: "syscall.RawConn) error) (fd *netFD, err error) {", insert: "if Sim.Open != nil { return simOpen(ctx, net, laddr, raddr) }"},
 	{file: "net/interface.go", text: "func (ifi *Interface) Addrs() ([]Addr, error) {", insert: "interfaceAddrTable := simAddrTable"},
 	{file: "net/interface.go", text: "func InterfaceAddrs() ([]Addr, error) {", insert: "interfaceAddrTable := simAddrTable"},

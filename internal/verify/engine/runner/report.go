@@ -5,7 +5,6 @@ import (
 	"html/template"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 )
@@ -16,11 +15,10 @@ var reportText string
 // reportLinesMax is the number of lines, from the end of the timeline, that a report shows.
 const reportLinesMax = 5000
 
-// A bar is a step on the report's time axis. Left and Width are percentages.
-type bar struct {
-	At          time.Duration
-	Text        string
-	Left, Width float64
+// A reportStep is a step of the plan, at its time in the timeline.
+type reportStep struct {
+	At   float64 // seconds
+	Text string
 }
 
 // A reportLine is a line of the timeline. Own marks those of the simulation, as opposed to the machines' logs.
@@ -29,7 +27,8 @@ type reportLine struct {
 	Own  bool
 }
 
-// WriteReport writes a self-contained HTML page with the run's verdict, steps and timeline. command repeats the run.
+// WriteReport writes a self-contained HTML page with the run's verdict, a chart of its faults, its steps and its
+// timeline. command repeats the run.
 func (r *Run) WriteReport(w io.Writer, command string) error {
 	page, err := template.New("").Parse(reportText)
 	if err != nil {
@@ -37,18 +36,9 @@ func (r *Run) WriteReport(w io.Writer, command string) error {
 	}
 
 	seed, steps := r.Plan.Schedule()
-	end := time.Millisecond
+	var planned []reportStep
 	for _, s := range steps {
-		end = max(end, s.At+s.For)
-	}
-	var bars []bar
-	for _, s := range steps {
-		bars = append(bars, bar{
-			At:    s.At.Round(time.Millisecond),
-			Text:  r.Plan.Describe(s),
-			Left:  100 * s.At.Seconds() / end.Seconds(),
-			Width: 100 * s.For.Seconds() / end.Seconds(),
-		})
+		planned = append(planned, reportStep{(r.StepsBegan + s.At).Seconds(), r.Plan.Describe(s)})
 	}
 
 	var lines []reportLine
@@ -62,9 +52,10 @@ func (r *Run) WriteReport(w io.Writer, command string) error {
 		Run              *Run
 		Seed             uint64
 		Meaning, Command string
-		Bars             []bar
+		Chart            chart
+		Steps            []reportStep
 		Omitted          int
 		Lines            []reportLine
 		Code             campaign.Code
-	}{r, seed, r.Plan.Meaning(r.Property), command, bars, omitted, lines[omitted:], campaign.ThisCode()})
+	}{r, seed, r.Plan.Meaning(r.Property), command, r.chart(), planned, omitted, lines[omitted:], campaign.ThisCode()})
 }

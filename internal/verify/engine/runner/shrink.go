@@ -112,7 +112,7 @@ func (s *shrinker) try(steps []engine.Step) bool {
 // dropLateSteps removes the steps after the violation.
 func (s *shrinker) dropLateSteps() {
 	all := s.steps()
-	early := slices.DeleteFunc(all, func(step engine.Step) bool { return step.At > s.best.Simulated })
+	early := slices.DeleteFunc(all, func(step engine.Step) bool { return s.best.StepsBegan+step.At > s.best.Simulated })
 	if len(early) < len(all) {
 		s.try(early)
 	}

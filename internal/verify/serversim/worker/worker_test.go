@@ -45,7 +45,7 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 	saved, err := Load(dir)
 	must(t, err)
 	again := r.Run(&saved.Plan)
-	if again.Result != small.Result || !bytes.Equal(again.Timeline, small.Timeline) {
+	if !reflect.DeepEqual(again.Result, small.Result) || !bytes.Equal(again.Timeline, small.Timeline) {
 		t.Errorf("the replay has %+v, and the run had %+v", again.Result, small.Result)
 	}
 	again.Hash++
