@@ -13,8 +13,10 @@ import (
 
 // A budget is what one run may use. A run usually takes a few seconds and a few hundred megabytes at most.
 type budget struct {
-	time  time.Duration // real time
-	bytes int64         // of resident memory, and likewise of files; measured only on Linux
+	// time is the real time after which a run counts as hung. On Linux, it is extended for a run that is still working
+	// and has had less CPU time than that, because the machine is busy.
+	time  time.Duration
+	bytes int64 // of resident memory, and likewise of files; measured only on Linux
 }
 
 // budgetVariable overrides budget.bytes, in MiB.
@@ -38,6 +40,8 @@ const (
 	pollInterval = 200 * time.Millisecond
 	// stackDumpTime is how long a hung worker may take to print its stacks.
 	stackDumpTime = 10 * time.Second
+	// workingShare is the inverse of the share of a core below which a worker counts as blocked.
+	workingShare = 100
 )
 
 // supervise runs a worker whose files are in scratch. It kills the worker if that exceeds the budget, or once
@@ -56,6 +60,7 @@ func supervise(cmd *exec.Cmd, scratch string, b budget, interrupted func() bool)
 	}
 
 	var hung error
+	var used time.Duration // at the previous timeout
 	timeout, poll := time.After(b.time), time.Tick(pollInterval)
 	for {
 		select {
@@ -67,6 +72,12 @@ func supervise(cmd *exec.Cmd, scratch string, b budget, interrupted func() bool)
 		case <-timeout:
 			if hung != nil {
 				return kill(hung)
+			}
+			before := used
+			used = cpuTime(cmd.Process.Pid)
+			if used < b.time && used-before > b.time/workingShare {
+				timeout = time.After(b.time)
+				continue
 			}
 			hung = fmt.Errorf("the run has not ended within %v of real time; a goroutine may loop without blocking", b.time)
 			timeout = time.After(stackDumpTime)

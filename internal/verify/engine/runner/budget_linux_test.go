@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 )
 
 func TestWorkerIsKilledAtItsBudget(t *testing.T) {
@@ -40,5 +42,15 @@ func TestOutputIsClipped(t *testing.T) {
 	out := c.Bytes()
 	if len(out) > 3*clipBytes+100 || !bytes.HasPrefix(out, []byte("first")) || !bytes.HasSuffix(out, []byte("last")) {
 		t.Errorf("%d bytes, from %q to %q", len(out), out[:5], out[len(out)-4:])
+	}
+}
+
+func TestCPUTimeIsThatOfTheProcess(t *testing.T) {
+	for cputime.Process() < 100*time.Millisecond {
+	}
+	before := cputime.Process()
+	got := cpuTime(os.Getpid())
+	if got < before-30*time.Millisecond || got > cputime.Process()+30*time.Millisecond {
+		t.Errorf("got %v, want about %v", got, before)
 	}
 }

@@ -148,6 +148,8 @@ func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
 	out = out[len(testFraming.Find(out)):]
 	end := bytes.LastIndexByte(bytes.TrimRight(out, "\n"), '\n') + 1
 	switch {
+	case cmd.Process == nil: // that is not the program's fault
+		run.Result = engine.Result{Property: engine.ValidTest, Detail: fmt.Sprint("the worker cannot be started: ", err)}
 	case err != nil:
 		detail := cmp.Or(string(stderr.Bytes()), string(out[max(0, len(out)-2000):]))
 		run.Result = engine.Result{Property: engine.NoCrash, Detail: fmt.Sprintf("%v\n%s", err, detail), Exact: r.Inexact == nil}

@@ -1,11 +1,14 @@
 package runner
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
+	"time"
 )
 
 // residentBytes returns the resident memory of a process, or zero if it has exited.
@@ -19,6 +22,24 @@ func residentBytes(pid int) int64 {
 		return 0
 	}
 	return resident * int64(os.Getpagesize())
+}
+
+// cpuTime returns the CPU time that a process has used, or zero if it has exited.
+func cpuTime(pid int) time.Duration {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0
+	}
+	const userField, tick = 11, 10 * time.Millisecond // the fields count from the end of the program's name
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	if len(fields) < userField+2 {
+		return 0
+	}
+	var user, system time.Duration
+	if _, err := fmt.Sscan(fields[userField]+" "+fields[userField+1], &user, &system); err != nil {
+		return 0
+	}
+	return (user + system) * tick
 }
 
 // diskBytes returns the space that is allocated to the files below dir. It skips those that vanish meanwhile.

@@ -2,7 +2,11 @@
 
 package runner
 
-// Memory and disk space are measured only on Linux.
+import "time"
+
+// Memory, disk space and CPU time are measured only on Linux.
+
+func cpuTime(int) time.Duration { return 0 }
 
 func residentBytes(int) int64 { return 0 }
 
