@@ -101,7 +101,7 @@ func TestEveryCrashPointOfAMark(t *testing.T) {
 		all(t, w.begin)
 		for i := 0; i < 64 && !t.Failed(); i++ {
 			x := replica.Write{Entries: w.entries(1, 10)}
-			if i == 31 { // during the second mark
+			if i == 30 { // during the second mark
 				x.HardStateSet, x.HardState = true, core.HardState{Term: 1, Vote: 2}
 			} else if i == 46 { // beyond the bound while the third is pending
 				x.Entries = append(x.Entries, w.entries(1, markBytes)...)
@@ -109,10 +109,22 @@ func TestEveryCrashPointOfAMark(t *testing.T) {
 			must(nil, w.write(x))
 			all(t, w.sync)
 			acknowledged = append(acknowledged, w.log.offset)
+			wantVoteInBothFiles(t, w)
 		}
 		all(t, w.log.Close)
 		if s.tasks < 4 {
 			t.Errorf("every %d: only %d marks were written in the background", every, s.tasks)
+		}
+	}
+}
+
+// wantVoteInBothFiles fails if a late mark has overwritten a vote.
+func wantVoteInBothFiles(t *testing.T, w *workload) {
+	t.Helper()
+	for _, name := range stateNames {
+		data, _ := w.files.Read(name)
+		if s, _ := latestState(data, state{}); s.ballot != w.log.state.ballot {
+			t.Errorf("%s has ballot %d, want %d", name, s.ballot, w.log.state.ballot)
 		}
 	}
 }
