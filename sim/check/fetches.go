@@ -15,9 +15,13 @@ func (c *Checker) OnEvict(i int) {
 // OnFetched must be called when the disk of replica i has answered f. faulty says that the answer may not reach the
 // replica intact.
 func (c *Checker) OnFetched(i int, f *replica.Fetch, faulty bool) {
-	if !c.off {
-		c.report(c.checkFetched(i, f, faulty))
+	if c.off {
+		return
 	}
+	// A leader may have ended a snapshot transfer because it expects these entries. If they cannot be read, it rightly
+	// starts a new transfer within the same event.
+	c.observeSendings(i)
+	c.report(c.checkFetched(i, f, faulty))
 }
 
 // checkFetched: a storage returns the committed entries that it is asked for, within the limit, or none. In that case the
