@@ -20,7 +20,7 @@ PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
-	situations bench speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
+	situations bench speed peers clusters groups stores performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests
 
 all: check test
@@ -255,8 +255,12 @@ clusters:
 groups:
 	cd bench/groups && $(GO) run . -out ../../docs/results/groups-compared.md
 
-# Measure clusters, and then kvd beside Redis and etcd. Takes about 20 minutes; run it on a quiet machine.
-performance: clusters
+# Benchmark kvd on bbolt against etcd, each through its Go client.
+stores:
+	cd bench/stores && $(GO) run . -out ../../docs/performance.md
+
+# Measure clusters, and then kvd beside etcd and Redis. Takes about 20 minutes; run it on a quiet machine.
+performance: clusters stores
 	cd bench && $(GO) run ./kvd $(KVDFLAGS) -out ../docs/performance.md
 
 # Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.

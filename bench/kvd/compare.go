@@ -2,23 +2,19 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os/exec"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
-// The comparisons use that many connections and keys. A key has 16 bytes and a value 3, as in redis-benchmark.
+// The comparison uses that many connections and keys. A key has 16 bytes and a value 3, as in redis-benchmark.
 const (
 	connections  = 256
 	comparedKeys = 100_000
@@ -133,100 +129,6 @@ func (l *lab) redisBenchmark(test string, pipeline int) func(context.Context, *p
 		estimate, err = run(ctx, at, max(least, int(estimate*l.duration.Seconds())))
 		return estimate, err
 	}
-}
-
-func (l *lab) compareHTTP(ctx context.Context) (string, error) {
-	kvd, err := l.startKvd(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer kvd.stop()
-	etcd, err := l.startEtcd(ctx)
-	if err != nil {
-		return "", fmt.Errorf("install etcd, or set -etcd: %w", err)
-	}
-	defer etcd.stop()
-	roles := [replicas]string{"the leader", "one follower", "the other follower"}
-	var cells []cell
-	for role, name := range roles {
-		cells = append(cells, cell{name: "etcd, " + name, cluster: etcd, role: role, load: l.overHTTP(appendEtcdPut)},
-			cell{name: "kvd, " + name, cluster: kvd, role: role, load: l.overHTTP(appendKvdPut)})
-	}
-	if err := l.measureAll(ctx, cells); err != nil {
-		return "", err
-	}
-	table := fmt.Sprintf("| HTTP writes/s, %d connections to | etcd %s, JSON gateway | `kvd` | ratio |\n|---|--:|--:|--:|\n",
-		connections, versionOf(l.etcd))
-	for role, name := range roles {
-		theirs, ours := median(cells[2*role].seen), median(cells[2*role+1].seen)
-		table += fmt.Sprintf("| %s | %s | %s | %.1f |\n", name, thousands(theirs), thousands(ours), ours/theirs)
-	}
-	return table, nil
-}
-
-func appendKvdPut(dst []byte, host string, key []byte) []byte {
-	return fmt.Appendf(dst, "PUT /v1/kv/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: 3\r\n\r\nxxx", key, host)
-}
-
-func appendEtcdPut(dst []byte, host string, key []byte) []byte {
-	body := `{"key":"` + base64.StdEncoding.EncodeToString(key) + `","value":"eHh4"}`
-	return fmt.Appendf(dst, "POST /v3/kv/put HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", host, len(body), body)
-}
-
-// overHTTP returns a load of persistent connections that each send a write as soon as the last one is answered. The
-// clients do as little work as redis-benchmark does, because they share the processors with the servers.
-func (l *lab) overHTTP(appendPut func(dst []byte, host string, key []byte) []byte) func(context.Context, *procs.Replica) (float64, error) {
-	return func(ctx context.Context, at *procs.Replica) (float64, error) {
-		var written atomic.Int64
-		var stop atomic.Bool
-		wait := startClients(ctx, at.HTTP, connections, func(conn net.Conn, in *bufio.Reader) error {
-			var request, key []byte
-			for !stop.Load() {
-				key = fmt.Appendf(key[:0], "key:%012d", rand.IntN(comparedKeys))
-				request = appendPut(request[:0], at.HTTP, key)
-				if _, err := conn.Write(request); err != nil {
-					return err
-				}
-				if err := readSuccess(in); err != nil {
-					return err
-				}
-				written.Add(1)
-			}
-			return nil
-		})
-		// Connecting is not measured.
-		for begin := time.Now(); written.Load() < 2*connections && ctx.Err() == nil && time.Since(begin) < procs.SettleTime; {
-			sleep(ctx, 10*time.Millisecond)
-		}
-		before, begin := written.Load(), time.Now()
-		sleep(ctx, l.duration)
-		perSecond := float64(written.Load()-before) / time.Since(begin).Seconds()
-		stop.Store(true)
-		return perSecond, wait()
-	}
-}
-
-// readSuccess reads an HTTP response, and returns an error unless its status is 200.
-func readSuccess(in *bufio.Reader) error {
-	line, err := in.ReadSlice('\n')
-	if err == nil && !bytes.HasPrefix(line, []byte("HTTP/1.1 200 ")) {
-		return fmt.Errorf("the server answers %q", line)
-	}
-	length := -1
-	for err == nil && len(line) > len("\r\n") {
-		if text, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok {
-			length, _ = strconv.Atoi(string(bytes.TrimSpace(text)))
-		}
-		line, err = in.ReadSlice('\n')
-	}
-	if err != nil {
-		return err
-	}
-	if length < 0 {
-		return errors.New("the response has no Content-Length")
-	}
-	_, err = in.Discard(length)
-	return err
 }
 
 // clientTimeout ends clients whose server no longer answers.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"strings"
 	"testing"
@@ -16,16 +15,6 @@ func TestKeysAreDistinctAndOfTheStatedSize(t *testing.T) {
 			t.Fatalf("key %q, with a value of %d bytes", key, len(value))
 		}
 		seen[key] = true
-	}
-}
-
-func TestOnlySuccessesCount(t *testing.T) {
-	const ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nDate: today\r\n\r\n{}"
-	in := bufio.NewReader(strings.NewReader(ok + ok + strings.Replace(ok, "200", "503", 1)))
-	for i, success := range []bool{true, true, false} {
-		if err := readSuccess(in); (err == nil) != success {
-			t.Errorf("response %d: %v", i, err)
-		}
 	}
 }
 

@@ -1,10 +1,10 @@
-// Command kvd measures three kvd processes beside one redis-server and three etcd processes, and how kvd's memory, CPU
-// time and latency grow with the number of keys. It prints Markdown tables, and takes about seven minutes on two cores.
+// Command kvd measures three kvd processes beside one redis-server, and how kvd's memory, CPU time and latency grow with
+// the number of keys. It prints Markdown tables, and takes about six minutes on two cores.
 //
-//	cd bench && go run ./kvd [-only redis,http,scale] [-keys 10000000] [-out FILE]
+//	cd bench && go run ./kvd [-only redis,scale] [-keys 10000000] [-out FILE]
 //
-// It needs Linux, redis-server, redis-benchmark and etcd, and for ten million keys about 8 GB of memory and 10 GB of
-// disk. All servers listen on the loopback interface, and sync every write.
+// It needs Linux, redis-server and redis-benchmark, and for ten million keys about 8 GB of memory and 10 GB of disk. All
+// servers listen on the loopback interface, and sync every write. bench/stores compares kvd with etcd.
 package main
 
 import (
@@ -29,12 +29,12 @@ import (
 
 // lab holds the settings of a run.
 type lab struct {
-	kvd, etcd string // programs
-	dir       string
-	port      int // the next one to try
-	rounds    int
-	duration  time.Duration // of one measurement of throughput
-	keys      int
+	kvd      string // the program
+	dir      string
+	port     int // the next one to try
+	rounds   int
+	duration time.Duration // of one measurement of throughput
+	keys     int
 }
 
 type part struct {
@@ -42,25 +42,24 @@ type part struct {
 	measure func(*lab, context.Context) (table string, err error)
 }
 
-var parts = []part{{"redis", (*lab).compareRedis}, {"http", (*lab).compareHTTP}, {"scale", (*lab).scale}}
+var parts = []part{{"redis", (*lab).compareRedis}, {"scale", (*lab).scale}}
 
 func main() {
 	var l lab
 	flag.StringVar(&l.kvd, "kvd", "", "kvd `program` (default: built from this checkout)")
-	flag.StringVar(&l.etcd, "etcd", "etcd", "etcd `program`")
 	flag.StringVar(&l.dir, "dir", "", "`directory` for the servers' data, on the disk to measure (default: the temporary one)")
 	flag.IntVar(&l.port, "port", 23100, "first `port` for the servers, below those that the system gives to clients")
 	flag.IntVar(&l.rounds, "rounds", 5, "`number` of measurements of which the median is reported")
 	flag.DurationVar(&l.duration, "time", 1500*time.Millisecond, "length of one measurement of throughput")
 	flag.IntVar(&l.keys, "keys", 10_000_000, "`number` of keys of the largest store")
-	only := flag.String("only", "redis,http,scale", "comma-separated `parts` to run")
+	only := flag.String("only", "redis,scale", "comma-separated `parts` to run")
 	out := flag.String("out", "", "also replace the tables with the same first heading in this Markdown `file`")
 	flag.Parse()
 	var chosen []part
 	for name := range strings.SplitSeq(*only, ",") {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			usage(fmt.Sprintf("-only %s: want redis, http or scale", name))
+			usage(fmt.Sprintf("-only %s: want redis or scale", name))
 		}
 		chosen = append(chosen, parts[i])
 	}

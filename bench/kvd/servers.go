@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
@@ -77,31 +75,6 @@ func (c *cluster) byRole(ctx context.Context) (procs.Cluster, error) {
 
 func (l *lab) startKvd(ctx context.Context) (*cluster, error) {
 	return l.start(ctx, replicas, (*procs.Replica).Leads, func(all procs.Cluster) { all.Found(l.kvd, "--log-level=warn") })
-}
-
-func (l *lab) startEtcd(ctx context.Context) (*cluster, error) {
-	leads := func(s *procs.Replica, ctx context.Context) bool {
-		var status struct {
-			Header struct {
-				Member string `json:"member_id"`
-			}
-			Leader string
-		}
-		text, err := s.Call(ctx, http.MethodPost, "/v3/maintenance/status", "{}")
-		return err == nil && json.Unmarshal([]byte(text), &status) == nil && status.Leader != "" && status.Leader == status.Header.Member
-	}
-	return l.start(ctx, replicas, leads, func(all procs.Cluster) {
-		var members []string
-		for _, s := range all {
-			members = append(members, fmt.Sprintf("%d=http://%s", s.ID, s.Peers))
-		}
-		for _, s := range all {
-			peer, client := "http://"+s.Peers, "http://"+s.HTTP
-			s.Args = []string{l.etcd, "--name", strconv.Itoa(s.ID), "--data-dir", s.Data, "--logger", "zap", "--log-level", "error",
-				"--initial-cluster", strings.Join(members, ","), "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-				"--listen-client-urls", client, "--advertise-client-urls", client}
-		}
-	})
 }
 
 func (l *lab) startRedis(ctx context.Context) (*cluster, error) {
