@@ -39,6 +39,16 @@ type SuspectEngine interface {
 	Suspect() bool
 }
 
+// BackgroundEngine is a DurableEngine that can save while commands continue. Machine.Commit and Machine.StartSync do that,
+// whereas Machine.Sync always calls Save.
+type BackgroundEngine interface {
+	DurableEngine
+	// StartSave is like Save, but may return before the content is durable. Until then, a crash leaves the content of this
+	// save or of the previous one, and Saved may return either header. wait returns the save's result; any goroutine may
+	// call it, or none. The next Save or StartSave waits too, and fails if this save has.
+	StartSave(header []byte) (wait func() error, err error)
+}
+
 // noteDamage makes the engine, which may be nil, suspect if err reports damage. It returns err, with what follows from it.
 func noteDamage(engine DurableEngine, err error) error {
 	e, ok := engine.(SuspectEngine)
@@ -176,18 +186,58 @@ func (m *Machine) Commit(index, term uint64) error {
 	s.index, s.term, s.saved = index, term, false
 	s.anchor, s.nextAnchor = s.nextAnchor, [2]uint64{}
 	// Each save writes the whole header, so a large one needs as many changes to pay for it.
-	if e := s.durable; s.restored || e.Unsaved() >= max(unsavedBytesMax, len(e.Saved())) {
+	due := s.durable.Unsaved() >= max(unsavedBytesMax, len(s.durable.Saved()))
+	if s.restored || due && m.StartSync() == nil {
 		return m.Sync()
 	}
 	return m.Err()
 }
 
+// StartSync begins a Sync that lets commands continue, and returns a function with which any goroutine can wait for its
+// result. It returns nil if the caller must use Sync instead, as it must unless the engine is a BackgroundEngine. A
+// replica prefers it to Sync, so a wrapper that overrides Sync on such an engine must override StartSync too.
+func (m *Machine) StartSync() (wait func() error) {
+	if !m.needsSave() {
+		return nil
+	}
+	s := m.records.engine
+	e, ok := s.durable.(BackgroundEngine)
+	if !ok || s.restored {
+		return nil
+	}
+
+	var saved func() error
+	m.save(func(header []byte) (err error) { // s.saved stays false, so that a Sync waits for this save
+		saved, err = e.StartSave(header)
+		return err
+	})
+	if s.err != nil {
+		return nil
+	}
+	return func() error { return noteDamage(e, saved()) }
+}
+
+// needsSave reports whether the machine is persistent and intact, and may have a Commit that is not durable.
+func (m *Machine) needsSave() bool {
+	s := m.records.engine
+	_, _, ok := m.Applied()
+	return ok && !s.saved && s.err == nil && s.index != 0
+}
+
 // Sync implements replica.Persistent.
 func (m *Machine) Sync() error {
-	s := m.records.engine
-	if _, _, ok := m.Applied(); !ok || s.saved || s.err != nil || s.index == 0 {
+	if !m.needsSave() {
 		return m.Err()
 	}
+	s := m.records.engine
+	m.save(s.durable.Save)
+	s.saved, s.restored = s.err == nil, false
+	return m.Err()
+}
+
+// save completes the engine's content, and calls store with the header of the last Commit.
+func (m *Machine) save(store func(header []byte) error) {
+	s := m.records.engine
 	header := bytes.NewBuffer(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, s.index), s.term))
 	if e, ok := s.durable.(AnchoredEngine); ok {
 		anchor := binary.LittleEndian.AppendUint64(bytes.Clone(header.Bytes()), s.anchor[0])
@@ -196,10 +246,8 @@ func (m *Machine) Sync() error {
 	w, _ := m.snapshotHeader().writeHeader(header)
 	w.flush(true) // a buffer cannot fail
 	if m.records.saveLeaves(); s.err == nil {
-		s.note(s.durable.Save(header.Bytes()))
+		s.note(store(header.Bytes()))
 	}
-	s.saved, s.restored = s.err == nil, false
-	return m.Err()
 }
 
 // cleared returns the engine records for a restore, which has yet to fill them.

@@ -57,10 +57,24 @@ func (o *Options) Resume(sm StateMachine) {
 // markerData is what the storage holds for a marker. core.Snapshot.IsMarker recognizes its size and checksum.
 const markerData = "seaworthy marker: the state machine has this snapshot on its own disk\n"
 
-type markerSource struct{}
+// backgroundSyncer is a Persistent state machine that can sync while it applies further entries, as kv.Machine can.
+type backgroundSyncer interface {
+	// StartSync begins a Sync, and returns a function that waits for its result. It returns nil if Sync must be called.
+	StartSync() (wait func() error)
+}
+
+// markerSource writes a marker once the state machine has synced.
+type markerSource struct {
+	awaitSync func() error // nil: it has synced already
+}
 
 // WriteTo implements io.WriterTo.
-func (markerSource) WriteTo(w io.Writer) (int64, error) {
+func (s markerSource) WriteTo(w io.Writer) (int64, error) {
+	if s.awaitSync != nil {
+		if err := s.awaitSync(); err != nil {
+			return 0, err
+		}
+	}
 	n, err := io.WriteString(w, markerData)
 	return int64(n), err
 }
@@ -160,12 +174,21 @@ func (t *Task) commit(sm StateMachine, last core.EntryID, digest uint64) error {
 
 // snapshot runs a TaskSnapshot.
 func (t *Task) snapshot(sm StateMachine) error {
+	marker := t.Snapshot.Index < t.Index
+	if syncer, ok := sm.(backgroundSyncer); ok && t.persistence.on && marker {
+		if wait := syncer.StartSync(); wait != nil {
+			t.source = markerSource{wait}
+			t.fallible = true // a failed sync halts the replica
+			return nil
+		}
+	}
+
 	if t.persistence.on {
 		if err := sm.(Persistent).Sync(); err != nil {
 			return err
 		}
 	}
-	if t.Snapshot.Index < t.Index {
+	if marker {
 		t.source = markerSource{}
 		return nil
 	}

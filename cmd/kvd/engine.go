@@ -159,7 +159,7 @@ func resumeBolt(file string) (*kv.Machine, io.Closer, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	m, err := kv.Resume(kv.DefaultLimits(), engine)
+	m, err := kv.Resume(kv.DefaultLimits(), bolt.Background{Durable: engine, MemoryBytes: int64(memoryLimit() / savesShare)})
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", file, err), engine.Close())
 	}

@@ -18,6 +18,7 @@ import (
 const (
 	storeShare = 4
 	logShare   = 6
+	savesShare = 8 // for the changes that bbolt has not saved yet
 )
 
 // logPercent lets the log in memory grow with a store in memory, so that less of it is read back from disk. A full store

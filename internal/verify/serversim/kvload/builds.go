@@ -55,6 +55,14 @@ func (b *build) Sync() error {
 	return b.Machine.Sync()
 }
 
+// StartSync can fail likewise.
+func (b *build) StartSync() (wait func() error) {
+	if err := b.process.SyncError(); err != nil {
+		return func() error { return err }
+	}
+	return b.Machine.StartSync()
+}
+
 func (b *build) Apply(index, time uint64, command, reply []byte) []byte {
 	needed, allowed := b.UpgradeVersion(command), b.supported
 	if needed == 0 && len(command) > 0 { // a command begins with the version of its encoding

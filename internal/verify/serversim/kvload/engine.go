@@ -31,7 +31,8 @@ func (l *workload) openStore(p *serversim.Process, limits kv.Limits) (*kv.Machin
 	if l.world.Plan.Has(plan.SlowSnapshot) {
 		eagerness = 1 << 16
 	}
-	m, engine, err := resume(file, limits, eagerness)
+	background := l.world.NewRandom().IntN(4) != 0 // as kvd does; a program that embeds the store need not
+	m, engine, err := resume(file, limits, eagerness, background)
 	if errors.Is(err, kv.ErrDamaged) {
 		p.NoteDamage(err)
 		if needed, failed := server.NeedsState(p.Dir()); failed != nil {
@@ -43,7 +44,7 @@ func (l *workload) openStore(p *serversim.Process, limits kv.Limits) (*kv.Machin
 		if err := os.Remove(file); err != nil {
 			return nil, nil, err
 		}
-		m, engine, err = resume(file, limits, eagerness)
+		m, engine, err = resume(file, limits, eagerness, background)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -61,12 +62,24 @@ type eager struct {
 
 func (e eager) Unsaved() int { return e.Durable.Unsaved() * e.factor }
 
-func resume(file string, limits kv.Limits, eagerness int) (*kv.Machine, *bolt.Durable, error) {
+// eagerBackground is eager for an engine that saves in the background.
+type eagerBackground struct {
+	bolt.Background
+	factor int
+}
+
+func (e eagerBackground) Unsaved() int { return e.Durable.Unsaved() * e.factor }
+
+func resume(file string, limits kv.Limits, eagerness int, background bool) (*kv.Machine, *bolt.Durable, error) {
 	engine, err := bolt.OpenDurable(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	m, err := kv.Resume(limits, eager{engine, eagerness})
+	var saver kv.DurableEngine = eager{engine, eagerness}
+	if background {
+		saver = eagerBackground{bolt.Background{Durable: engine}, eagerness}
+	}
+	m, err := kv.Resume(limits, saver)
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", file, err), engine.Close())
 	}
