@@ -20,6 +20,11 @@
 // A retry never applies a write twice. Each write carries a session and a serial number, by which the store detects
 // duplicates. The client opens sessions as needed, one per concurrent write.
 //
+// # Concurrency
+//
+// Share one client between goroutines. Concurrent commands then share HTTP exchanges, which makes them several times
+// cheaper. Each keeps its own deadline and outcome, and a lone command is sent at once.
+//
 // # Errors
 //
 // If the error of a write matches [ErrUnknown], the write may or may not take effect. Any other error means that it had
@@ -37,10 +42,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
-	"net/http"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -170,11 +175,26 @@ func pause(ctx context.Context, d time.Duration) { failover.Pause(ctx, d) }
 
 func unknownIf(uncertain bool, err error) error { return failover.UnknownIf(uncertain, err) }
 
-const commandPath = "/v1/command"
+const commandPath = kvapi.CommandPath
+
+// kindOf returns the kind of commands with which one may share an exchange.
+func kindOf(command *kv.Command, consistency string) failover.Kind {
+	switch {
+	case !command.ReadOnly():
+		return failover.Write
+	case command.Session != 0: // a replica takes no read through the log in a batch
+		return failover.Alone
+	case consistency == "stale":
+		return failover.StaleRead
+	case consistency == "lease":
+		return failover.LeaseRead
+	}
+	return failover.Read
+}
 
 // command sends a command, with retries. After an error, Repeatedly reports whether the command may have taken effect.
 func (c *Client) command(ctx context.Context, path string, command *kv.Command) (r Reply, err error) {
-	a, err := c.cluster.Send(ctx, 0, http.MethodPost, path, kv.AppendCommand(nil, command), true)
+	a, err := c.cluster.SendCommand(ctx, 0, kindOf(command, ""), path, kv.AppendCommand(nil, command))
 	if err == nil {
 		err = kv.DecodeReply(a.Body, &r.Reply)
 		a.Uncertain = a.Uncertain || err != nil

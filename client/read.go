@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -34,6 +33,7 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 		return Reply{}, kv.ErrBadCommand
 	}
 	path, body := commandPath, kv.AppendCommand(nil, command)
+	kind := kindOf(command, opts.Consistency)
 	if opts.Consistency != "" {
 		path += "?consistency=" + url.QueryEscape(opts.Consistency)
 	}
@@ -45,7 +45,7 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 	}
 	answers := make(chan answered, 2)
 	ask := func(from int) {
-		a, err := c.cluster.Send(ctx, from, http.MethodPost, path, body, true)
+		a, err := c.cluster.SendCommand(ctx, from, kind, path, body)
 		r := Reply{Index: a.Index, Lives: a.TTL}
 		if err == nil {
 			err = kv.DecodeReply(a.Body, &r.Reply)

@@ -15,7 +15,7 @@ import (
 )
 
 // clientRoutes matches the routes that a client's token may use. Any other route, also a future one, must refuse it.
-var clientRoutes = regexp.MustCompile(`^\w+ /(riot|v1/(kv|scan|watch|txns?|command|sessions))(/|$)|` +
+var clientRoutes = regexp.MustCompile(`^\w+ /(riot|v1/(kv|scan|watch|txns?|command|batch|sessions))(/|$)|` +
 	`^GET /(v1/(status|cluster|leader|members|events)|admin/\{command\}|\{\$\}|metrics|livez|readyz)$`)
 
 func tokens(all ...string) func() []string { return func() []string { return all } }

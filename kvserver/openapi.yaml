@@ -256,6 +256,23 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Bytes"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/batch:
+    post:
+      operationId: executeBatch
+      tags: [keys]
+      summary: Execute several independent calls of /v1/command in one exchange
+      description: >-
+        A batch is not a transaction. Its calls run concurrently, each with its own timeout and outcome, and the response
+        streams their answers as they become ready. A replica that serves this route says so with "Seaworthy-Batch: 1" in
+        the responses of /v1/command. docs/formats.md has the encoding.
+      requestBody:
+        required: true
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        "200":
+          description: The answers. A call that gets none has an unknown outcome.
+          content: {application/vnd.seaworthy.batch: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/Error"}
   /v1/sessions:
     post:
       operationId: openSession

@@ -68,6 +68,10 @@ func keys(t *testing.T, c *ClientWithResponses) {
 	get := []byte{1, 1, 0, 1, 'n'} // version, OpGet, flags, and the key with its length
 	reply := must(c.ExecuteWithBodyWithResponse(ctx, &ExecuteParams{}, binary, bytes.NewReader(get)))
 	want(t, bytes.Contains(reply.Body, []byte("-3")), true)
+
+	batch := append([]byte{0, 1, 0, 16, 0, 0, 0, byte(len(get))}, get...) // the format, 4,096 ms, no query, and the command
+	answers := must(c.ExecuteBatchWithBodyWithResponse(ctx, binary, bytes.NewReader(batch)))
+	want(t, bytes.HasSuffix(answers.Body, reply.Body), true)
 }
 
 func ranges(t *testing.T, c *ClientWithResponses) {

@@ -55,6 +55,7 @@ func newValidator(t *testing.T, urls ...string) *validator {
 	if v.router, err = gorillamux.NewRouter(doc); err != nil {
 		t.Fatal(err)
 	}
+	openapi3filter.RegisterBodyDecoder("application/vnd.seaworthy.batch", openapi3filter.FileBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("text/html", openapi3filter.FileBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("text/event-stream", openapi3filter.FileBodyDecoder)
 	return v

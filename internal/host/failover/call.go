@@ -34,6 +34,14 @@ type Answer struct {
 	Repeated bool
 }
 
+// request is what every attempt of a call sends.
+type request struct {
+	method, path string
+	header       http.Header // further headers, or nil
+	body         []byte
+	kind         Kind
+}
+
 // Send retries a request until it has an answer, starting at position from of addressOrder. Once an attempt may have
 // taken effect, only an idempotent request is retried.
 func (c *Client) Send(ctx context.Context, from int, method, path string, body []byte, idempotent bool) (a Answer, err error) {
@@ -43,6 +51,16 @@ func (c *Client) Send(ctx context.Context, from int, method, path string, body [
 // SendWith is Send with further headers.
 func (c *Client) SendWith(ctx context.Context, header http.Header, from int, method, path string, body []byte,
 	idempotent bool) (a Answer, err error) {
+	return c.send(ctx, from, &request{method: method, path: path, header: header, body: body}, idempotent)
+}
+
+// SendCommand is Send for an idempotent request to kvapi.CommandPath, whose attempts may share an exchange with those of
+// other calls. The answer may have no Header.
+func (c *Client) SendCommand(ctx context.Context, from int, kind Kind, path string, command []byte) (Answer, error) {
+	return c.send(ctx, from, &request{method: http.MethodPost, path: path, body: command, kind: kind}, true)
+}
+
+func (c *Client) send(ctx context.Context, from int, q *request, idempotent bool) (a Answer, err error) {
 	uncertain := false
 	var causes map[string]error // the latest failure at each address, other than a timeout
 	timeout := attemptTimeoutMin
@@ -67,7 +85,7 @@ func (c *Client) SendWith(ctx context.Context, header http.Header, from int, met
 			}
 			attempt := func(ctx context.Context, at string) result {
 				begin := time.Now()
-				a, err := c.attempt(ctx, limit, header, at, method, path, body)
+				a, err := c.attempt(ctx, limit, at, q)
 				return result{a, at, err, time.Since(begin)}
 			}
 			r, ended := result{at: at}, true
@@ -152,7 +170,7 @@ func (c *Client) checkAlive(ctx context.Context, at string) error {
 	if _, ok := ctx.Deadline(); !ok || len(c.addresses) == 1 {
 		return nil
 	}
-	_, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, "/livez", nil)
+	_, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), at, get("/livez"))
 	if _, answered := errors.AsType[*Error](err); answered {
 		return nil
 	}
@@ -227,28 +245,46 @@ func (c *Client) Request(ctx context.Context, at, method, path string, body []by
 	return q, nil
 }
 
+func get(path string) *request { return &request{method: http.MethodGet, path: path} }
+
 // attempt sends a request to one address, with a timeout.
-func (c *Client) attempt(ctx context.Context, timeout time.Duration, header http.Header, at, method, path string,
-	body []byte) (a Answer, err error) {
+func (c *Client) attempt(ctx context.Context, timeout time.Duration, at string, q *request) (a Answer, err error) {
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var connected atomic.Bool // without a connection nothing was sent
-	defer func() {
-		if err != nil && connected.Load() && ctx.Err() != nil && caller.Err() == nil {
-			c.Close() // idle connections may have gone silent too, and each would cost another attempt
-		}
-	}()
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	q, err := c.Request(ctx, at, method, path, body)
+	if l := c.laneOf(ctx, at, q); l != nil {
+		a, err = l.send(ctx, q)
+	} else {
+		a, err = c.exchange(ctx, at, q)
+	}
+	if err != nil && a.Uncertain && ctx.Err() != nil && caller.Err() == nil {
+		c.Close() // idle connections may have gone silent too, and each would cost another attempt
+	}
+	return a, err
+}
+
+// replicaMillis returns the timeout for a replica whose client waits for left. The replica is to time out first, and say
+// why.
+func replicaMillis(left time.Duration) int64 { return left.Milliseconds() * 9 / 10 }
+
+// roundTrip sends a request to one address, and returns the beginning of the response.
+func (c *Client) roundTrip(ctx context.Context, at string, r *request) (*http.Response, error) {
+	q, err := c.Request(ctx, at, r.method, r.path, r.body)
 	if err != nil {
-		return a, err
+		return nil, err
 	}
-	maps.Copy(q.Header, header)
-	if end, ok := ctx.Deadline(); ok { // let the replica time out first, and say why
-		q.Header.Set(kvapi.TimeoutHeader, strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
+	maps.Copy(q.Header, r.header)
+	if end, ok := ctx.Deadline(); ok {
+		q.Header.Set(kvapi.TimeoutHeader, strconv.FormatInt(replicaMillis(time.Until(end)), 10))
 	}
-	r, err := c.HTTP.Do(q)
+	return c.HTTP.Do(q)
+}
+
+// exchange makes an HTTP exchange for one request.
+func (c *Client) exchange(ctx context.Context, at string, q *request) (a Answer, err error) {
+	var connected atomic.Bool // without a connection nothing was sent
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	r, err := c.roundTrip(ctx, at, q)
 	if err != nil {
 		return Answer{Uncertain: connected.Load()}, err
 	}
@@ -257,7 +293,7 @@ func (c *Client) attempt(ctx context.Context, timeout time.Duration, header http
 		return Answer{Uncertain: true}, err
 	}
 	if a.Header = r.Header; r.StatusCode >= http.StatusMultipleChoices {
-		e := refusal(r, a.Body)
+		e := refusal(r.StatusCode, r.Status, a.Body)
 		a.Uncertain = e.Applied != "no"
 		return a, cmp.Or(c.pin.check(r, e), error(e))
 	}
@@ -281,7 +317,7 @@ func (c *Client) Open(q *http.Request) (io.ReadCloser, error) {
 		err = c.pin.check(r, nil)
 	} else {
 		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // if this fails, the status still describes the error
-		e := refusal(r, body)
+		e := refusal(r.StatusCode, r.Status, body)
 		err = cmp.Or(c.pin.check(r, e), error(e))
 	}
 	if err != nil {
@@ -292,16 +328,16 @@ func (c *Client) Open(q *http.Request) (io.ReadCloser, error) {
 }
 
 // refusal decodes an error response.
-func refusal(r *http.Response, body []byte) *Error {
+func refusal(status int, statusText string, body []byte) *Error {
 	e := &Error{}
 	if json.Unmarshal(body, e) != nil || e.Code == "" {
 		// The response is from a proxy, or from a replica that expects TLS. Its first line usually says which.
 		text, _, _ := strings.Cut(string(body[:min(len(body), 200)]), "\n")
-		e = &Error{Code: "http", Message: r.Status + ": " + text, Applied: "no"}
-		if r.StatusCode >= http.StatusInternalServerError {
+		e = &Error{Code: "http", Message: statusText + ": " + text, Applied: "no"}
+		if status >= http.StatusInternalServerError {
 			e.Applied = "unknown"
 		}
 	}
-	e.Status = r.StatusCode
+	e.Status = status
 	return e
 }

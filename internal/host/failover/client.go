@@ -30,7 +30,8 @@ type Client struct {
 	scheme    string
 	transport *bearer.Transport // of HTTP
 
-	pin pin
+	pin   pin
+	lanes [][kinds]lane // by the position of the address
 
 	mu      sync.Mutex
 	current string               // the address to try first
@@ -81,6 +82,13 @@ func New(config Config) (*Client, error) {
 	}
 	if config.CAs != nil {
 		transport.DialTLSContext = dialTrusting(transport.DialContext, config.TLS, config.CAs)
+	}
+
+	c.lanes = make([][kinds]lane, len(addresses))
+	for i, at := range addresses {
+		for kind := range kinds {
+			c.lanes[i][kind] = lane{client: c, at: at}
+		}
 	}
 	return c, nil
 }

@@ -26,7 +26,7 @@ func (c *Client) Poll(ctx context.Context, header http.Header, wait time.Duratio
 			target, limit := path+"?"+params.Encode(), wait+timeout
 			overdue := wait + c.patience(ctx, 2*timeout)/2
 			r, ended := others.try(ctx, at, overdue, func(ctx context.Context, at string) result {
-				a, err := c.attempt(ctx, limit, header, at, http.MethodPost, target, body)
+				a, err := c.attempt(ctx, limit, at, &request{method: http.MethodPost, path: target, header: header, body: body})
 				return result{Answer: a, at: at, err: err}
 			})
 			if !ended {

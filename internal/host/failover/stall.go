@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 )
 
@@ -26,7 +25,7 @@ func (c *Client) awaitWhileAlive(ctx context.Context, cancel context.CancelCause
 	defer stop()
 	defer time.AfterFunc(probeInterval, func() {
 		for ctx.Err() == nil {
-			if _, err := c.attempt(ctx, attemptTimeoutMax, nil, at, http.MethodGet, "/livez", nil); err != nil && ctx.Err() == nil {
+			if _, err := c.attempt(ctx, attemptTimeoutMax, at, get("/livez")); err != nil && ctx.Err() == nil {
 				c.avoid(at)
 				cancel(errStalled)
 			}
@@ -98,7 +97,7 @@ func (c *Client) stream(ctx context.Context, ready, method, path string) (io.Rea
 	var failed []error
 	for ; len(candidates) > 0; candidates = candidates[1:] {
 		at, ready := candidates[0].at, candidates[0].ready
-		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, ready, nil); err != nil {
+		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), at, get(ready)); err != nil {
 			c.avoid(at)
 			if _, answered := errors.AsType[*Error](err); answered && ready != readyEvenIfUnfit {
 				candidates = append(candidates, candidate{at, readyEvenIfUnfit})

@@ -2,9 +2,11 @@ package httpapi
 
 import (
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
@@ -24,13 +26,8 @@ func (h *Handler) command(q *web.Request) error {
 	if err := store.SetSession(q, &c); err != nil {
 		return err
 	}
-	if q.Params.Has("ttl") {
-		if c.Op != kv.OpPut && c.Op != kv.OpPutIfAbsent && c.Op != kv.OpCompareAndSet && c.Op != kv.OpExpire {
-			return web.BadRequest("ttl is allowed only for a command that sets a key or its deadline")
-		}
-		if c.TTL, err = h.ttlParam(q); err != nil {
-			return err
-		}
+	if err := h.setTTL(q.Params, &c); err != nil {
+		return err
 	}
 	if c.ReadOnly() && c.Session != 0 { // a read through the log cannot be repeated, so reserve memory for its reply first
 		if err := q.Share.Wait(q.Context(), kv.ReplyBytesMax); err != nil {
@@ -39,8 +36,23 @@ func (h *Handler) command(q *web.Request) error {
 	}
 	r, err := h.execute(q, &c)
 	if err == nil {
+		q.W.Header().Set(kvapi.BatchHeader, kvapi.BatchFormat)
 		web.WriteBytes(q.W, r.Server.Reply)
 	}
+	return err
+}
+
+var commandParams = []string{"consistency", "max_age", "ttl"}
+
+// setTTL gives a command the time to live in ?ttl, if there is one.
+func (h *Handler) setTTL(params url.Values, c *kv.Command) (err error) {
+	if !params.Has("ttl") {
+		return nil
+	}
+	if c.Op != kv.OpPut && c.Op != kv.OpPutIfAbsent && c.Op != kv.OpCompareAndSet && c.Op != kv.OpExpire {
+		return web.BadRequest("ttl is allowed only for a command that sets a key or its deadline")
+	}
+	c.TTL, err = h.ttlOf(params.Get("ttl"))
 	return err
 }
 

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"net/url"
 	"strconv"
 	"time"
 
@@ -40,18 +41,12 @@ func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 
 // execute executes a command, and sets the response headers that describe the state that answered.
 func (h *Handler) execute(q *web.Request, c *kv.Command) (*store.Result, error) {
-	opts := store.ExecOptions{Share: &q.Share, LeaderOnly: q.LeaderOnly()}
-	var err error
-	if opts.Level, err = server.ParseLevel(q.Params.Get("consistency")); err != nil {
-		return nil, web.BadRequest(err.Error())
+	opts, err := optionsOf(q.Params)
+	if err != nil {
+		return nil, err
 	}
-	if q.Params.Has("max_age") {
-		age, err := time.ParseDuration(q.Params.Get("max_age"))
-		if err != nil || opts.Level != server.Stale {
-			return nil, web.BadRequest("max_age must be a duration, such as 2s, and needs consistency=stale")
-		}
-		opts.MaxAge = &age
-	}
+	opts.Share = &q.Share
+	opts.LeaderOnly = q.LeaderOnly()
 	r, err := h.service.Execute(q.Context(), c, opts)
 	if err != nil {
 		return nil, q.Redirect(err)
@@ -60,8 +55,7 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*store.Result, error) 
 	head, result := q.W.Header(), &r.Server
 	head.Set("Consistency", result.Level.String())
 	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
-	if c.ReadOnly() && c.Session == 0 && r.Deadline > 0 { // log time does not advance in an idle state
-		left := h.service.TimeLeft(r.Deadline, result.Time)
+	if left, ok := h.timeLeft(c, r); ok {
 		head.Set("Ttl-Ms", strconv.FormatInt(left.Milliseconds(), 10))
 	}
 	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
@@ -74,6 +68,29 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*store.Result, error) 
 		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
 	}
 	return r, nil
+}
+
+// optionsOf parses ?consistency and ?max_age.
+func optionsOf(params url.Values) (opts store.ExecOptions, err error) {
+	if opts.Level, err = server.ParseLevel(params.Get("consistency")); err != nil {
+		return opts, web.BadRequest(err.Error())
+	}
+	if params.Has("max_age") {
+		age, err := time.ParseDuration(params.Get("max_age"))
+		if err != nil || opts.Level != server.Stale {
+			return opts, web.BadRequest("max_age must be a duration, such as 2s, and needs consistency=stale")
+		}
+		opts.MaxAge = &age
+	}
+	return opts, nil
+}
+
+// timeLeft returns the remaining life of the key that a read has found, if it has a deadline.
+func (h *Handler) timeLeft(c *kv.Command, r *store.Result) (left time.Duration, ok bool) {
+	if !c.ReadOnly() || c.Session != 0 || r.Deadline == 0 {
+		return 0, false
+	}
+	return h.service.TimeLeft(r.Deadline, r.Server.Time), true // log time does not advance in an idle state
 }
 
 // never is the time to live that removes a key's deadline.

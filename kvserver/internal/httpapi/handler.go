@@ -20,6 +20,8 @@ type Handler struct {
 	service *store.Service
 	txns    openTxns
 	watches watches
+	// observeCall counts a call of a batch as a request of the route command.
+	observeCall admin.Observer
 
 	// byKey holds the routes whose paths end with a key, by pattern. They bypass the ServeMux, which would clean the path.
 	byKey  map[string]http.Handler
@@ -31,6 +33,7 @@ func New(s *store.Service, m *metrics.Metrics, profile bool, others ...web.Route
 	h := &Handler{service: s, watches: newWatches(), byKey: map[string]http.Handler{},
 		Handler: admin.New(s.Node, m, profile, "openapi.yaml lists the routes")}
 	h.Match = h.matchKey
+	h.observeCall = h.Observer("POST /v1/command")
 	trail := hosting.EnvOf(s.Server).Audit
 	trail.Register("transactions and watches", func() bool { return h.txns.leaked() || len(h.watches.large) > 0 })
 	trail.RegisterLasting("open watches", func() bool { return h.watches.open.Load() != 0 })
@@ -70,7 +73,8 @@ func (h *Handler) ownRoutes() []web.Route {
 		route("GET /v1/txns/{txn}/kv/{key}", h.txnGet, 0, "consistency", "max_age"), // it is linearizable, which satisfies any
 		route("PUT /v1/txns/{txn}/kv/{key}", h.txnPut, web.Body|web.Session, "ttl"),
 		route("DELETE /v1/txns/{txn}/kv/{key}", h.txnDelete, web.Session),
-		route("POST /v1/command", h.command, web.Body|web.Session, "consistency", "max_age", "ttl"),
+		route("POST /v1/command", h.command, web.Body|web.Session, commandParams...),
+		route("POST /v1/batch", h.batch, web.Body),
 		route("POST /v1/sessions", h.register, 0),
 		route("DELETE /v1/sessions/{session}", h.closeSession, 0),
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -41,6 +42,7 @@ type Service struct {
 	Changes *Changes // nil: watches are not available
 
 	now        func() time.Time
+	batches    node.Budget // see Batch
 	monitor    monitor
 	starvation starvationWatch
 	caughtUp   atomic.Bool // this replica has once applied everything that was acknowledged
@@ -57,6 +59,8 @@ func New(s *server.Server, o Options) *Service {
 	if v.now = o.Now; v.now == nil {
 		v.now = time.Now
 	}
+	v.batches.Max = batchesBytesMax
+	hosting.EnvOf(s).Audit.Register("batches", func() bool { return v.batches.Used() != 0 })
 	v.monitor.quota, v.monitor.memory, v.monitor.refresh = o.QuotaBytes, o.MemoryBytes, make(chan chan struct{})
 	v.monitor.latest.Store(&kv.Usage{})
 	if s != nil {

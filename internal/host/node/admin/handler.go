@@ -214,22 +214,32 @@ func (h *Handler) Serve(r web.Route) http.Handler {
 
 // Observe measures and logs the requests of a route.
 func (h *Handler) Observe(pattern string, next http.Handler) http.Handler {
-	successes := sync.OnceValue(func() interface{ Observe(float64) } { return h.metrics.Requests.WithLabelValues(pattern, "200") })
+	observe := h.Observer(pattern)
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		begin := time.Now()
 		seen := &statusWriter{ResponseWriter: w, status: http.StatusOK}
 		next.ServeHTTP(seen, q)
-		took := time.Since(begin)
-		if seen.status == http.StatusOK {
+		observe(q, seen.status, time.Since(begin))
+	})
+}
+
+// An Observer measures and logs a request that has been answered.
+type Observer func(q *http.Request, status int, took time.Duration)
+
+// Observer returns the observer of a route.
+func (h *Handler) Observer(pattern string) Observer {
+	successes := sync.OnceValue(func() interface{ Observe(float64) } { return h.metrics.Requests.WithLabelValues(pattern, "200") })
+	return func(q *http.Request, status int, took time.Duration) {
+		if status == http.StatusOK {
 			successes().Observe(took.Seconds())
 		} else {
-			h.metrics.Requests.WithLabelValues(pattern, strconv.Itoa(seen.status)).Observe(took.Seconds())
+			h.metrics.Requests.WithLabelValues(pattern, strconv.Itoa(status)).Observe(took.Seconds())
 		}
 		if h.node.Logger.Enabled(q.Context(), slog.LevelDebug) { // the arguments would be allocated
-			h.node.Logger.Debug("request", "route", pattern, "path", q.URL.Path, "status", seen.status, "took", took,
+			h.node.Logger.Debug("request", "route", pattern, "path", q.URL.Path, "status", status, "took", took,
 				"client", web.Client(q))
 		}
-	})
+	}
 }
 
 // statusWriter remembers the status of a response.

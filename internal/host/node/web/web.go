@@ -131,7 +131,7 @@ func (r *Route) check(q *Request) (err error) {
 		return BadRequest("Content-Encoding is not supported: send the body as it is to be stored")
 	}
 	if r.Traits&AnyParams == 0 {
-		if q.Params, err = parseQuery(q.URL.RawQuery, r.Params); err != nil {
+		if q.Params, err = ParseQuery(q.URL.RawQuery, r.Params); err != nil {
 			return err
 		}
 	}
@@ -144,7 +144,8 @@ func (r *Route) check(q *Request) (err error) {
 // switches are parameters that are on or off: ?all, or ?all=true.
 var switches = []string{"activity", "all", "append", "demote", "keys", "promote", "reverse"}
 
-func parseQuery(query string, names []string) (url.Values, error) {
+// ParseQuery parses the query of a URL, and refuses parameters other than the named ones.
+func ParseQuery(query string, names []string) (url.Values, error) {
 	params, err := url.ParseQuery(query)
 	if err != nil {
 		return nil, BadRequest(err.Error())

@@ -40,7 +40,8 @@ func (c *goClient) request(u *user) {
 	put := func(key string, w *write) kv.TxnWrite {
 		return kv.TxnWrite{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)}
 	}
-	rare := [...]func(*user){c.burst, c.burst, c.tryLock, c.tryLock, c.ownSession, c.refuseLocally, c.refuseRemotely, c.leader, c.snapshot}
+	rare := [...]func(*user){c.burst, c.burst, c.crowd, c.crowd, c.tryLock, c.tryLock, c.ownSession, c.refuseLocally,
+		c.refuseRemotely, c.leader, c.snapshot}
 	if n := u.Random.IntN(50); n < len(rare) {
 		rare[n](u)
 		return
@@ -103,6 +104,28 @@ func (c *goClient) burst(u *user) {
 		w := writer.newPaddedWrite(padding, u.register())
 		all.Go(func() { c.write(writer, w, &kv.Command{Op: kv.OpPut, Key: []byte(w.keys[0]), Value: []byte(w.value)}) })
 		serversim.Sleep(u.world.Context(), time.Duration(u.Random.Int64N(int64(u.world.Plan.SyncTime)/2+1)))
+	}
+	all.Wait()
+}
+
+// crowd makes calls at the same moment, so that they share exchanges. Each has a timeout of its own.
+func (c *goClient) crowd(u *user) {
+	reads := u.Random.IntN(3) == 0
+	var all sync.WaitGroup
+	for range 14 {
+		member := u.newUser(u.history, u.Name)
+		all.Go(func() {
+			switch {
+			case reads:
+				c.read(member, member.readable())
+			case member.Random.IntN(4) == 0:
+				w, key := member.newExpiring()
+				c.write(member, w, &kv.Command{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)})
+			default:
+				w := member.newWrite(member.counter())
+				c.write(member, w, &kv.Command{Op: kv.OpIncrement, Key: []byte(w.keys[0]), Delta: int64(w.number)})
+			}
+		})
 	}
 	all.Wait()
 }

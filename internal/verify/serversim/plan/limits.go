@@ -74,6 +74,8 @@ var Limits = []Limit{
 	{Name: "internal/journal.tailAge", Min: int64(2 * time.Second), Unobserved: true},
 
 	{Name: "internal/host/failover.avoidTime", Min: int64(time.Second)},
+	{Name: "internal/host/failover.batchShare", Min: 1, Unobserved: true},
+	{Name: "internal/host/failover.refusedTime", Min: int64(100 * ms)},
 	{Name: "internal/host/node.smallReplyBytes", Min: 16},
 	{Name: "internal/host/node/web.smallBodyBytes", Min: 16, Type: "int64"},
 	{Name: "service/internal/machine.pendingBytesMax", Min: 256},
@@ -88,10 +90,13 @@ var Limits = []Limit{
 	{Name: "kv/bolt.batchBytes", Min: 128},
 	{Name: "kv/bolt.changesMax", Min: 8},
 	{Name: "kvserver/internal/httpapi.largeBytes", Min: 4},
+	{Name: "kvserver/internal/httpapi.writeBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.batchCallsMax", Min: 2},
 	{Name: "kvserver/internal/redisapi.budgetBytes", Min: 4 << 10, Type: "int64", Refuses: true, Unobserved: true},
 	{Name: "kvserver/internal/redisapi.flushBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.groupBytesMax", Min: 128},
+	{Name: "kvserver/internal/store.batchedReplyBytesMax", Min: 16},
+	{Name: "kvserver/internal/store.batchesBytesMax", Min: 32 << 10, Type: "int64", Refuses: true, Unobserved: true},
 	{Name: "kvserver/internal/store.scanMax", Min: 1, Unobserved: true},
 
 	{Name: "wal.compressMin", Min: 64},

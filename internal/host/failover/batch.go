@@ -1,0 +1,214 @@
+package failover
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+)
+
+// batch is one exchange for several calls. Its lane's mutex guards it and them.
+type batch struct {
+	lane    *lane
+	calls   []*sharedCall
+	body    []byte
+	waiting int // calls that have not ended
+	linger  *time.Timer
+
+	// cancel ends the exchange. It is nil until that has started.
+	cancel context.CancelFunc
+	// connected is set once the exchange has had a connection. Before that nothing was sent, and a call can be withdrawn
+	// without effect.
+	connected bool
+	answered  bool // at least one call
+}
+
+// sharedCall is one attempt in a batch.
+type sharedCall struct {
+	batch    *batch
+	offset   int // in the batch's body
+	deadline time.Time
+	done     chan struct{} // closed when ended is set
+	ended    bool
+
+	// alone means that the batch had no effect for this call, which must now make an exchange of its own.
+	alone  bool
+	answer Answer
+	err    error
+}
+
+// newBatch returns an empty batch, which is flushed after lingerMax at the latest.
+func newBatch(l *lane) *batch {
+	b := &batch{lane: l, body: []byte(kvapi.BatchPrefix)}
+	b.linger = time.AfterFunc(lingerMax, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.flush(b)
+	})
+	return b
+}
+
+// add appends a call. Its timeout stays zero, which keeps it from being executed, until there is a connection.
+func (b *batch) add(query string, command []byte, deadline time.Time) *sharedCall {
+	call := &sharedCall{batch: b, offset: len(b.body), deadline: deadline, done: make(chan struct{})}
+	b.body = kvapi.AppendCall(b.body, &kvapi.Call{Query: query, Command: command})
+	b.calls = append(b.calls, call)
+	b.waiting++
+	return call
+}
+
+// end gives a call its outcome, unless it has one.
+func (b *batch) end(call *sharedCall, a Answer, err error) {
+	if call.ended {
+		return
+	}
+	call.ended = true
+	call.answer = a
+	call.err = err
+	b.waiting--
+	close(call.done)
+}
+
+// endAlone tells a call that has not ended to go alone.
+func (b *batch) endAlone(call *sharedCall) {
+	if !call.ended {
+		call.alone = true
+		b.end(call, Answer{}, nil)
+	}
+}
+
+// sendAlone ends a batch that had no effect.
+func (b *batch) sendAlone() {
+	for _, call := range b.calls {
+		b.endAlone(call)
+	}
+}
+
+// start begins the exchange, which lasts until the last call has ended.
+func (b *batch) start() {
+	var last time.Time
+	for _, call := range b.calls {
+		if call.deadline.After(last) {
+			last = call.deadline
+		}
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), last)
+	b.cancel = cancel
+
+	go func() {
+		defer cancel()
+		trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { b.noteConnected() }}
+		b.finish(ctx, b.exchange(httptrace.WithClientTrace(ctx, trace)))
+	}()
+}
+
+// noteConnected sets the timeouts of the calls that are still waiting. net/http reads the body only afterwards.
+func (b *batch) noteConnected() {
+	b.lane.mu.Lock()
+	defer b.lane.mu.Unlock()
+	if b.connected { // the request is being repeated, with another token for example
+		return
+	}
+	b.connected = true
+
+	now := time.Now()
+	for _, call := range b.calls {
+		if !call.ended {
+			kvapi.SetTimeout(b.body[call.offset:], uint32(max(replicaMillis(call.deadline.Sub(now)), 0)))
+		}
+	}
+}
+
+// exchange sends the batch, and delivers its answers. It returns why there are no more, which is an *Error if the whole
+// batch was refused.
+func (b *batch) exchange(ctx context.Context) error {
+	c := b.lane.client
+	r, err := c.roundTrip(ctx, b.lane.at, &request{method: http.MethodPost, path: kvapi.BatchPath, body: b.body})
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+
+	if r.StatusCode != http.StatusOK || r.Header.Get("Content-Type") != kvapi.BatchType {
+		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // if this fails, the status still describes the error
+		e := refusal(r.StatusCode, r.Status, body)
+		if r.StatusCode < http.StatusMultipleChoices { // whatever has accepted the batch may have passed it on
+			e = &Error{Code: "http", Message: kvapi.ErrBadAnswer.Error(), Applied: "unknown", Status: http.StatusBadGateway}
+		}
+		return e
+	}
+	if err := c.pin.check(r, nil); err != nil {
+		return err
+	}
+
+	for in := bufio.NewReader(r.Body); ; { // to the end, so that the connection can be used again
+		a, err := kvapi.ReadAnswer(in)
+		if err == io.EOF {
+			err = io.ErrUnexpectedEOF // for calls that are still waiting
+		} else if err == nil && a.Call >= len(b.calls) {
+			err = kvapi.ErrBadAnswer
+		}
+		if err != nil {
+			return c.transportError(b.lane.at, err)
+		}
+		b.deliver(b.calls[a.Call], &a)
+	}
+}
+
+func (b *batch) deliver(call *sharedCall, a *kvapi.Answer) {
+	b.lane.mu.Lock()
+	defer b.lane.mu.Unlock()
+	b.answered = true
+	switch a.Status {
+	case kvapi.StatusAlone:
+		b.endAlone(call)
+	case http.StatusOK:
+		b.end(call, Answer{Body: a.Body, Index: a.Index, Leader: a.Leader, TTL: time.Duration(a.TTLMillis) * time.Millisecond}, nil)
+	default:
+		e := refusal(a.Status, http.StatusText(a.Status), a.Body)
+		b.end(call, Answer{Uncertain: e.Applied != "no"}, e)
+	}
+}
+
+// finish ends the calls that the exchange has left without an answer.
+func (b *batch) finish(ctx context.Context, cause error) {
+	l := b.lane
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if b.waiting == 0 {
+		return
+	}
+
+	l.offered = false
+	refused, _ := errors.AsType[*Error](cause)
+	// A proxy may pass the offer on, and yet not know the route, or send batches to an older build.
+	if refused != nil && (refused.Code == "http" || refused.Code == "not_found") {
+		l.refused = time.Now()
+	}
+	switch {
+	case refused != nil && refused.Applied == "no":
+		b.sendAlone() // the replica may be an older build; otherwise each call gets its own error
+		return
+	case ctx.Err() != nil:
+		return // each call's own deadline has passed too
+	}
+
+	for _, call := range b.calls {
+		err := cause
+		if refused != nil {
+			err = new(*refused) // the caller may change it
+		}
+		b.end(call, Answer{Uncertain: b.connected}, err)
+	}
+}
+
+// transportError returns the error with which net/http would report cause for a lone call.
+func (c *Client) transportError(at string, cause error) error {
+	return &url.Error{Op: "Post", URL: c.scheme + at + kvapi.BatchPath, Err: cause}
+}
