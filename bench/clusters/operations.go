@@ -23,12 +23,13 @@ const (
 const (
 	// operationTime is how long an operation may take.
 	operationTime = 30 * time.Second
-	// backlogBytes is the log that is written before a join. It is too short for a snapshot, and longer than what any
-	// library keeps before one.
-	backlogBytes = 16 << 20
 	// steadyTime is how far behind a member may be that has caught up with steady writes, apart from the round trip.
 	steadyTime = 100 * time.Millisecond
 )
+
+// backlogBytes is the log that is written before a join. It is too short for a snapshot, and longer than what any library
+// keeps before one.
+func (s shape) backlogBytes() int { return int(s.SnapshotBytes / 4) }
 
 // reconfigurable is a replica whose cluster can take in members.
 type reconfigurable interface {
@@ -111,7 +112,7 @@ func (c *cluster) writeBacklog(ctx context.Context) error {
 	var all sync.WaitGroup
 	for i := range errs {
 		all.Go(func() {
-			for n := i; n < backlogBytes/c.shape.CommandBytes && errs[i] == nil; n += writers {
+			for n := i; n < c.shape.backlogBytes()/c.shape.CommandBytes && errs[i] == nil; n += writers {
 				errs[i] = c.leader.(replica).write(ctx, c.shape.command(uint64(n)))
 			}
 		})

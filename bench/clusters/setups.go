@@ -68,7 +68,7 @@ func (s *setup) title(l load) string {
 	what := "writes"
 	switch {
 	case l.Operation == joinFromLog:
-		what = fmt.Sprintf("join from %d MiB of log", backlogBytes>>20)
+		what = fmt.Sprintf("join from %d MiB of log", s.Shape.backlogBytes()>>20)
 	case l.Operation == joinFromSnapshot:
 		what = fmt.Sprintf("join from a snapshot of %d MiB", s.Shape.CommandBytes*s.Shape.Keys>>20)
 	case l.Operation != "":
