@@ -9,6 +9,7 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,11 +22,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
+
+// hasDisks is the value of kernel.Disks in a worker. In the test's own process, that is always false.
+const hasDisks = runtime.GOOS == "linux" && (runtime.GOARCH == "amd64" || runtime.GOARCH == "arm64")
 
 // alone returns a setup with one machine.
 func alone(main func(w *progsim.World) error) func(*progsim.World) {
@@ -196,7 +199,7 @@ func TestDefectsAreFound(t *testing.T) {
 		return run
 	}
 	all := slices.Concat(programs, processPrograms)
-	if kernel.Disks {
+	if hasDisks {
 		all = append(all, diskPrograms...)
 	}
 	for _, p := range all {
@@ -226,7 +229,7 @@ func TestDefectsAreFound(t *testing.T) {
 		})
 	}
 	t.Run("bolt", func(t *testing.T) {
-		if !kernel.Disks {
+		if !hasDisks {
 			return
 		}
 		if run := hunt("bolt", 20, true); run.Property != "" {
@@ -247,7 +250,7 @@ func TestDefectsAreFound(t *testing.T) {
 		}
 	})
 	t.Run("t.Cleanup", func(t *testing.T) {
-		run := hunt("cleanup", 1, kernel.Disks)
+		run := hunt("cleanup", 1, hasDisks)
 		inOrder := regexp.MustCompile(`(?s)has not returned.*the cleanup of a machine.*the first cleanup`)
 		if run.Property != "Assertions" || !inOrder.Match(run.Timeline) {
 			t.Errorf("got %q: %s\n%s", run.Property, run.Detail, run.Timeline)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -73,6 +74,8 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 	if os.Getenv("PWD") == engine.StableScratch {
 		c.Kernel.Home = engine.StableScratch
 	}
+
+	c.Kernel.ReadOnly, _ = filepath.EvalSymlinks("testdata") // the package may have none
 
 	survey := os.Getenv(program.SurveyVariable) != ""
 	var vacuous string

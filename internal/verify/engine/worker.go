@@ -54,8 +54,13 @@ func enterScratch() error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(os.Chdir(dir), os.Symlink(testdata, "testdata"), os.Setenv(ScratchVariable, ".")); err != nil {
+	if err := cmp.Or(os.Chdir(dir), os.Setenv(ScratchVariable, ".")); err != nil {
 		return err
+	}
+	if _, err := os.Stat(testdata); err == nil {
+		if err := os.Symlink(testdata, "testdata"); err != nil {
+			return err
+		}
 	}
 
 	if dir == StableScratch {

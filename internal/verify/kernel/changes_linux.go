@@ -166,6 +166,9 @@ func (c *call) changeName(op powerloss.NameOp, target, source int) (_ uintptr, e
 	}
 
 	onDisk := locate()
+	if err := c.checkMounts(change); err != 0 {
+		return 0, err
+	}
 	if onDisk && c.canChange(change) {
 		kind := Change
 		if op == powerloss.Create {

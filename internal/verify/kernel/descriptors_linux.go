@@ -4,6 +4,7 @@ package kernel
 
 import (
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
@@ -18,6 +19,8 @@ type descriptor struct {
 	// disk is nil unless the file is on that of its owner. file is set if it is regular, and the disk can lose data.
 	disk *Disk
 	file *powerloss.File
+	// failuresSeen is the value of node.failedSyncs that has been reported. Duplicates share it.
+	failuresSeen *int
 }
 
 // descriptors is indexed by number. The numbers can differ between runs, so its order must have no effect.
@@ -55,6 +58,9 @@ func (c *call) open() (uintptr, syscall.Errno) {
 	p, flags := c.process, c.Args[2]
 	if p.killed {
 		return 0, syscall.EPERM
+	}
+	if c.opensReadOnly() {
+		return 0, syscall.EROFS
 	}
 
 	// locate returns the path that the call creates or truncates, or "".
@@ -116,12 +122,16 @@ func (p *Process) track(fd, flags uintptr, isNew, changed bool) {
 		return
 	}
 	path := pathOf(int(fd))
+	if isRegular(&s) && s.Nlink == 0 { // Linux names a file of O_TMPFILE after its real number
+		path = filepath.Join(filepath.Dir(path), "a file without a name")
+	}
 	if isNew {
 		created(path)
 		touchParent(path)
 	}
 
 	d := &descriptor{owner: p, node: inodeOf(&s), synchronous: flags&syscall.O_DSYNC != 0}
+	d.failuresSeen = new(d.node.failedSyncs)
 	if changed {
 		d.node.touch()
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
@@ -73,13 +72,7 @@ func (d *Disk) use(f func(*powerloss.Disk)) bool {
 }
 
 // contains takes a path from resolve.
-func (d *Disk) contains(path string) bool {
-	if d == nil {
-		return false
-	}
-	rest, ok := strings.CutPrefix(path, d.root)
-	return ok && (rest == "" || rest[0] == '/')
-}
+func (d *Disk) contains(path string) bool { return d != nil && within(d.root, path) }
 
 // changing precedes a change of the process's disk that writes size bytes. It returns how many of them may be written,
 // or an error. Other goroutines may run meanwhile.
@@ -105,10 +98,30 @@ func (p *Process) admit(call FileCall, size int) (allowed int, err syscall.Errno
 //go:norace
 func beginSync(fd int) (end func() error) {
 	p, d := isolated(), descriptorOf(uintptr(fd))
+	if p != nil && p.killed { // it may still run, and must not acknowledge what a power loss has taken
+		return func() error { return syscall.EPERM }
+	}
 	if p == nil || d == nil || d.disk == nil {
 		return func() error { return nil }
 	}
-	return p.beginSync(d.disk, d.file, pathOf(fd))
+
+	sync := p.beginSync(d.disk, d.file, pathOf(fd))
+	return func() error { return d.reportFailures(sync()) }
+}
+
+// reportFailures takes the result of a sync. A failed one loses the writes of all descriptors, so Linux reports it once
+// to each that was open.
+func (d *descriptor) reportFailures(err error) error {
+	if d.file == nil {
+		return err
+	}
+	if err != nil {
+		d.node.failedSyncs++
+	} else if *d.failuresSeen != d.node.failedSyncs {
+		err = syscall.EIO
+	}
+	*d.failuresSeen = d.node.failedSyncs
+	return err
 }
 
 // beginSync takes a nil file for a directory, and for a disk that loses nothing.

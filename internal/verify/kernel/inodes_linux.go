@@ -12,6 +12,8 @@ import (
 type inode struct {
 	number   uint64
 	modified time.Time
+	// failedSyncs counts the syncs that have lost writes.
+	failedSyncs int
 }
 
 type realInode struct{ device, number uint64 }

@@ -34,6 +34,9 @@ type Options struct {
 	Isolate bool
 	// Home, if set, is a name of the working directory that is the same in every run.
 	Home string
+	// ReadOnly, if set, is a directory whose files isolated processes cannot change where Disks is set. The path must be
+	// absolute, and without symbolic links.
+	ReadOnly string
 	// Lookup resolves host names other than localhost.
 	Lookup func(name string) (netip.Addr, bool)
 	// Pause precedes every lock and channel operation. The goroutine sleeps for the time returned.

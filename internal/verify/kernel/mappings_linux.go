@@ -127,6 +127,9 @@ func (p *Process) unmap(start, size uintptr) {
 
 // syncMapping replaces the call msync. It syncs the whole file.
 func (p *Process) syncMapping(start, size, flags uintptr) syscall.Errno {
+	if p.killed {
+		return syscall.EPERM
+	}
 	i := slices.IndexFunc(p.mappings, func(m *mapping) bool { return m.overlaps(start, size) })
 	if i < 0 || flags&syscall.MS_SYNC == 0 {
 		return 0

@@ -153,7 +153,13 @@ func (d *Disk) LosePower(r *rand.Rand) (lost []Loss) {
 	return lost
 }
 
-func (d *Disk) relative(path string) string { return strings.TrimPrefix(path, d.root+"/") }
+// relative hides the path of the root, which differs between runs.
+func (d *Disk) relative(path string) string {
+	if path == d.root {
+		return "the whole directory"
+	}
+	return strings.TrimPrefix(path, d.root+"/")
+}
 
 // removeIfPresent removes a file that undo may have moved away.
 func removeIfPresent(path string) error {

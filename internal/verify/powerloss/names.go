@@ -64,7 +64,7 @@ func (d *Disk) ChangeName(change NameChange, perform func() bool) {
 		return
 	}
 
-	if f := d.files[c.Inode]; f != nil && c.Op == Rename {
+	if f := d.files[c.Inode]; f != nil && c.Op != Exchange {
 		f.path = c.Path
 	}
 	d.names = append(d.names, c)
@@ -102,6 +102,9 @@ func (d *Disk) forget(c nameChange) {
 
 // undo takes back the latest change that is still in effect.
 func (c nameChange) undo() error {
+	defer allowChanges(c.Path)()
+	defer allowChanges(c.From)()
+
 	var err error
 	switch c.Op {
 	case Create:
@@ -119,10 +122,21 @@ func (c nameChange) undo() error {
 	case c.directory != 0:
 		err = errors.Join(os.Mkdir(c.Path, 0o700), os.Chmod(c.Path, c.directory))
 	}
-	if errors.Is(err, fs.ErrNotExist) { // likewise, or removed them
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) { // likewise, or removed them, or taken the name
 		return nil
 	}
 	return err
+}
+
+// allowChanges makes the directory of a name writable, in case the program has since made it read-only.
+func allowChanges(path string) (restore func()) {
+	dir := filepath.Dir(path)
+	info, err := os.Lstat(dir)
+	if path == "" || err != nil || info.Mode()&0o200 != 0 {
+		return func() {}
+	}
+	_ = os.Chmod(dir, info.Mode()|0o200) // if this fails, so does the change
+	return func() { _ = os.Chmod(dir, info.Mode()) }
 }
 
 func (d *Disk) describe(c NameChange) string {
