@@ -98,12 +98,14 @@ func (b *boot) hasStarted() bool {
 // vacuous returns the reason why the run, which has recovered, has checked nothing, or "".
 func (w *World) vacuous() string {
 	blocked := w.which(func(b *boot) bool { return !b.returned })
+	// These run a workload of the test's own, which can report to Failf.
+	clients := w.which(func(b *boot) bool { return b.dialed && (b.site == 0 || !b.process.Host.HasListened()) })
 	switch r := w.requests; {
 	case r.Operations > 0 && r.Acknowledged == 0 && w.answers == 0:
 		return "no call of Repeat has succeeded"
 	case w.calls > 0 && w.answers == 0:
 		return "no operation of Call has succeeded"
-	case !w.observed && len(blocked) > 0:
+	case !w.observed && len(clients) == 0 && len(blocked) > 0:
 		return fmt.Sprintf("nothing has called Repeat, Eventually or Call, and the main function of %s has not returned", names(blocked))
 	}
 	return ""

@@ -143,7 +143,7 @@ func TestPrograms(t *testing.T) {
 	if os.Getenv(engine.ScratchVariable) == "" {
 		t.Skip("TestDefectsAreFound runs it")
 	}
-	for _, p := range slices.Concat(programs, processPrograms, weakPrograms, diskPrograms) {
+	for _, p := range slices.Concat(programs, processPrograms, verdictPrograms, weakPrograms, diskPrograms) {
 		t.Run(p.name, func(t *testing.T) { progsim.Run(t, 1, p.setup) })
 	}
 	t.Run("bolt", func(t *testing.T) { progsim.Run(t, 1, func(w *progsim.World) { boltCounter(w, nil) }) })
@@ -198,7 +198,7 @@ func TestDefectsAreFound(t *testing.T) {
 		}
 		return run
 	}
-	all := slices.Concat(programs, processPrograms)
+	all := slices.Concat(programs, processPrograms, verdictPrograms)
 	if hasDisks {
 		all = append(all, diskPrograms...)
 	}
@@ -209,8 +209,9 @@ func TestDefectsAreFound(t *testing.T) {
 				seeds = 10
 			}
 			run := hunt(p.name, seeds, p.property == "" || p.property == engine.Determinism)
-			if run.Property != p.property || !strings.Contains(run.Detail, p.says) || run.Inconclusive != "" {
-				t.Errorf("got %q, want %q with %q:\n%s%s", run.Property, p.property, p.says, run.Detail, run.Inconclusive)
+			vacuous := run.Property == "" && run.Vacuous != ""
+			if run.Property != p.property || !strings.Contains(run.Detail, p.says) || run.Inconclusive != "" || vacuous {
+				t.Errorf("got %q, want %q with %q:\n%s%s", run.Property, p.property, p.says, run.Detail, run.Inconclusive+run.Vacuous)
 			}
 		})
 	}

@@ -96,6 +96,9 @@ const fileCallTime = 20 * time.Microsecond
 // moment implements kernel.Options.Moment.
 func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 	b := w.bootOf(p)
+	if b != nil && k.Kind == kernel.Dialed {
+		b.dialed = true
+	}
 	if b == nil || b.site == 0 {
 		return 0
 	}

@@ -82,6 +82,10 @@ func (w *World) inject(s engine.Step, at engine.Hit) {
 		victims, what = all, "of all machines"
 	}
 
+	if s.Kind == program.Partition || s.Kind == program.Freeze {
+		w.outage = outage{end: e.Now() + s.For, length: s.For}
+	}
+
 	var end engine.Undo
 	switch s.Kind {
 	case program.Partition:

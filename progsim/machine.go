@@ -32,6 +32,7 @@ type machine struct {
 	checksMax    int // the most checks that one boot has added
 	calmFailures int // the errors that main has returned after the faults, and its exits
 	failStop     bool
+	dialed       bool // in any boot
 	disk         *kernel.Disk
 	wallAhead    time.Duration
 
@@ -64,6 +65,7 @@ type boot struct {
 	mainEndsStop  bool
 	lastDiskError string
 	freezes       int
+	workloads     int // the calls of World.Repeat
 	calls         int // of Repeat and Eventually, in flight
 	checks        []*recovery
 	stops         []func()

@@ -35,7 +35,8 @@ func (w *World) giveUp(cause string) {
 func (w *World) orphanedChannel() string {
 	for _, m := range w.which(func(*boot) bool { return true }) {
 		for _, g := range m.current.process.Stacks() {
-			if g.Orphaned {
+			// Outside its calls, the client typically waits for reports from the machines.
+			if g.Orphaned && (m.site != 0 || inCall(g.Stack)) {
 				return fmt.Sprintf("%s waits in %s for a channel that a killed process has used", m.name, innermost(g.Stack))
 			}
 		}

@@ -70,6 +70,9 @@ func frames(stack string) string {
 	return b.String()
 }
 
+// inCall reports whether a stack from runtime.Stack is within a call of Repeat or Eventually.
+func inCall(stack string) bool { return strings.Contains(stack, "progsim.(*boot).call(") }
+
 var hexNumber = regexp.MustCompile(`\b0x[0-9a-f]{9,12}\b`)
 
 // heapSpan exceeds the memory of a run.
@@ -114,7 +117,7 @@ func (w *World) stacks(machines ...*machine) string {
 			}
 			if goroutine.MutexWait > 0 {
 				g.rank = 0
-			} else if strings.Contains(goroutine.Stack, "progsim.(*boot).call(") {
+			} else if inCall(goroutine.Stack) {
 				g.rank = 1
 			}
 			if i := slices.IndexFunc(groups, func(o *group) bool { return o.state == g.state && o.frames == g.frames }); i >= 0 {

@@ -49,6 +49,9 @@ type World struct {
 	calm              chan struct{}
 	recovered, ending bool
 
+	// outage is the latest partition or freeze.
+	outage outage
+
 	// These count the visits to each place in the code.
 	pauses                   map[place]int
 	syncing, synced, changes census
@@ -87,6 +90,9 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 			w.checkHistories()
 			w.cleanUp()
 		}
+		if survey {
+			w.awaitSecondMachine()
+		}
 		w.checkTest()
 		e.End()
 		return w.requests
@@ -118,6 +124,15 @@ func (w *World) setUp(setup func(*World)) bool {
 		w.misuse("setup must add a machine")
 	}
 	return w.running()
+}
+
+// lateMachineTime is the shortest duration of a run.
+const lateMachineTime = 10 * time.Second
+
+// awaitSecondMachine lets the survey see a machine that is added after setup. Plans for a single one have no partitions.
+func (w *World) awaitSecondMachine() {
+	deadline := time.Now().Add(lateMachineTime)
+	w.await(func() bool { return len(w.model.Machines) > 1 || time.Now().After(deadline) })
 }
 
 func (w *World) running() bool { return w.engine.Context().Err() == nil }
@@ -165,6 +180,9 @@ const callTimeout = 5 * time.Second
 // timeout of 5 seconds. Errors are expected; they are counted, and logged when they change. The run fails if a call has
 // not returned 2 minutes after the faults, and the test fails if no call succeeds in any seed.
 //
+// If setup calls Repeat more than once, the fault "pause" sometimes keeps one of those workloads idle during most of a
+// partition or freeze, so that it resumes with an outdated idea of who leads.
+//
 //go:noinline
 func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 	w.onCaller("Repeat", f != nil, func(b *boot) {
@@ -174,8 +192,10 @@ func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 		}
 		w.observed = true
 		r, logged := w.engine.NewRandom(), ""
+		b.workloads++
 		b.spawn(func() {
-			for engine.Sleep(b.context, time.Duration(r.Int64N(int64(2*pause)))) && !w.isCalm() {
+			var seen outage
+			for engine.Sleep(b.context, time.Duration(r.Int64N(int64(2*pause)))) && b.maybeIdle(r, &seen) && !w.isCalm() {
 				w.requests.Operations++
 				if err := b.call(f); err == nil {
 					w.requests.Acknowledged++

@@ -69,6 +69,9 @@ func Current() *Process {
 //go:norace
 func (p *Process) Enter() {
 	if g := runtime.SimSelf(); g != nil {
+		if p != nil && options.Isolate && p.began.IsZero() {
+			p.began = time.Now()
+		}
 		g.Process = unsafe.Pointer(p)
 		self().maybeStop()
 	}
@@ -173,8 +176,7 @@ func describe(handle *runtime.SimGoroutine) (d Goroutine) {
 		d.MutexWait = time.Since(g.waitingSince)
 	}
 	handle.Channels(func(c *runtime.SimChannel, inSelect bool) {
-		orphaned := c.Orphaned || killed[c.Maker] != nil
-		d.Orphaned = d.Orphaned || orphaned && !inSelect
+		d.Orphaned = d.Orphaned || isOrphaned(c) && !inSelect
 		d.Global = d.Global || !c.InBubble
 	})
 	return d

@@ -38,6 +38,8 @@ type goroutine struct {
 	clockReads int
 	clockAt    time.Time
 	clockSleep time.Duration
+	// channelAt is the time of its latest channel operation, if processes are isolated.
+	channelAt time.Time
 	// raw is the connection whose RawConn has called it back.
 	raw *conn
 
@@ -135,8 +137,13 @@ func (g *goroutine) holdsNetwork() bool {
 
 //go:norace
 func usingChannel() {
-	if !runtime.SimPinned() {
-		self().maybePause()
+	if runtime.SimPinned() {
+		return
+	}
+	g := self()
+	g.maybePause()
+	if options.Isolate {
+		outside(func() { g.channelAt = time.Now() })
 	}
 }
 

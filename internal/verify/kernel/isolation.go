@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 	"unsafe"
 )
 
@@ -25,12 +26,14 @@ type isolation struct {
 	// foreign are channels that it has used and not made.
 	foreign  []*runtime.SimChannel
 	lostSend []uintptr
+	// began is the time of its first goroutine.
+	began time.Time
 
 	fileState
 }
 
-// killed holds the isolated processes that have been killed, by address.
-var killed map[uintptr]*Process
+// killed holds the isolated processes that have been killed.
+var killed []*Process
 
 // isolated returns the caller's process if processes are isolated, and otherwise nil.
 //
@@ -161,20 +164,53 @@ func usingShared(c *runtime.SimChannel, send bool, receiver unsafe.Pointer) {
 	if len(p.foreign) < foreignMax && !slices.Contains(p.foreign, c) {
 		p.foreign = append(p.foreign, c)
 	}
-	if r := (*Process)(receiver); send && p.lostSend == nil && (r != nil && r.killed || killed[c.Maker] != nil) {
+	if r := (*Process)(receiver); send && p.lostSend == nil && (r != nil && r.killed || madeByKilled(c)) {
 		p.lostSend = callers()
 	}
 }
 
 // orphanChannels marks the channels from which a killed process may have taken something that it never returns.
 func (p *Process) orphanChannels() {
+	p.noteQuietChannels()
 	for _, c := range p.foreign {
 		c.Orphaned = true
 	}
-	if killed == nil {
-		killed = map[uintptr]*Process{}
-	}
-	killed[uintptr(unsafe.Pointer(p))] = p
+	killed = append(killed, p)
+}
+
+// quiet holds the channels for which a healthy process has waited during most of its life, such as one that announces the
+// end of the test. It is no sign of damage if the next process waits for them too. They are found in an order that can
+// differ between runs, so neither this nor killed is a map, which would number their addresses in that order.
+var quiet []*runtime.SimChannel
+
+// quietWaitMin is the shortest wait that makes a channel quiet.
+const quietWaitMin = time.Second
+
+func (p *Process) noteQuietChannels() {
+	now := time.Now()
+	long := max(quietWaitMin, now.Sub(p.began)/2)
+
+	runtime.SimEach(func(_ uint64, handle *runtime.SimGoroutine) {
+		g := (*goroutine)(handle.State)
+		if g == nil || g.process() != p || now.Sub(g.channelAt) < long {
+			return
+		}
+		handle.Channels(func(c *runtime.SimChannel, _ bool) {
+			if !isOrphaned(c) {
+				quiet = append(quiet, c)
+			}
+		})
+	})
+}
+
+// madeByKilled reports whether a killed process has made a channel.
+func madeByKilled(c *runtime.SimChannel) bool {
+	return slices.ContainsFunc(killed, func(p *Process) bool { return uintptr(unsafe.Pointer(p)) == c.Maker })
+}
+
+// isOrphaned reports whether a killed process may have left a channel in a state that blocks others.
+func isOrphaned(c *runtime.SimChannel) bool {
+	return (c.Orphaned || madeByKilled(c)) && !slices.Contains(quiet, c)
 }
 
 // LostSend returns the stack with which the process first sent a value to a killed one, or nil. The channel was in a

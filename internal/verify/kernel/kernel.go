@@ -107,7 +107,8 @@ type Goroutine struct {
 	Stack string
 	// MutexWait is the simulated time for which the goroutine has been waiting for a mutex.
 	MutexWait time.Duration
-	// Orphaned means that it waits for nothing but a channel that a killed process has made or used.
+	// Orphaned means that it waits for nothing but a channel that a killed process has made or used, unless that process
+	// has itself waited for it during most of its life.
 	Orphaned bool
 	// Global means that it waits for a channel that was made before the simulation began, perhaps among others.
 	Global bool

@@ -280,6 +280,13 @@ func (h *Host) Listening(address string) bool {
 	return l != nil && l.host == h
 }
 
+// HasListened reports whether the process has ever listened at any address.
+func (h *Host) HasListened() bool {
+	h.n.mu.Lock()
+	defer h.n.mu.Unlock()
+	return len(h.listeners) > 0
+}
+
 // dialTimeout is how long the operating system tries to connect.
 const dialTimeout = 2 * time.Minute
 

@@ -28,7 +28,7 @@ type Model struct {
 // TimeScaleMax keeps the longest plans below an hour.
 const TimeScaleMax = 5 * time.Minute
 
-// SurveyVariable makes a worker end after setup, with the Model in the Survey of its result.
+// SurveyVariable makes a worker end soon after setup, with the Model in the Survey of its result.
 const SurveyVariable = "SEAWORTHY_SIMULATION_SURVEY"
 
 // Survey runs the test's setup to learn its Model. If that fails, so will the seeds, which then report why.
