@@ -20,6 +20,17 @@ func TestCompressedTransfers(t *testing.T) {
 		s := Bench()
 		s.Compressed, s.HugeBytes, s.Limits.ChunkBytes = true, 300_000, chunk
 		s.SnapshotBytes, s.Limits.TrailingBytes, s.FaultNanos = 4<<10, 0, 5e9
-		passes(t, s, check.MarkChunkCompressed, check.MarkSnapshotHuge)
+
+		reached := false
+		for seed := uint64(0); seed < 6 && !reached; seed++ {
+			r := Run(&Options{Seed: seed, Scenario: &s})
+			if r.Verdict != Passed {
+				t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
+			}
+			reached = r.compressedChunks > 0 && r.Marks[check.MarkSnapshotHuge] > 0
+		}
+		if !reached {
+			t.Errorf("with chunks of %d bytes, no run has installed a large snapshot and sent compressed chunks", chunk)
+		}
 	}
 }

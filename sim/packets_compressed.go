@@ -5,7 +5,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/compressed"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/wal"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
@@ -52,6 +51,6 @@ func (w *world) decode(b []byte, m *core.Message) error {
 		return err
 	}
 	w.compression.received = m.InstallSnapshot.Data
-	w.mark(check.MarkChunkCompressed)
+	w.result.compressedChunks++
 	return nil
 }

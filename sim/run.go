@@ -134,6 +134,8 @@ type Result struct {
 	Story []string
 
 	fetchMarks fetchMarks
+	// compressedChunks counts the chunks of snapshots that have arrived in compressed form.
+	compressedChunks int
 }
 
 // A Tally holds the statistics of a run.

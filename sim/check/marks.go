@@ -239,9 +239,6 @@ const (
 	MarkLeaseVoidAfterTransfer
 	MarkVoteRefusedFresh
 
-	// Set by the simulator.
-	MarkChunkCompressed
-
 	MarkCount
 )
 
@@ -326,7 +323,6 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkSaveFailed:          {"save-failed", "", "a replica could not save a snapshot of its own"},
 	MarkSavedAfterFailure:   {"saved-after-failure", "", "a replica saved a snapshot after an earlier attempt had failed"},
 	MarkRestoreFailed:       {"restore-failed", "", "a state machine could not be restored because its snapshot could not be read"},
-	MarkChunkCompressed:     {"chunk-compressed", "", "a chunk of a snapshot arrived in compressed form"},
 	MarkSnapshotHuge:        {"snapshot-huge", "", "a snapshot of 64 KiB or more was installed"},
 	MarkStateKept:           {"state-kept", "", "a durable state machine resumed from a state later than its snapshot"},
 	MarkStateAhead:          {"state-ahead", "", "a durable state machine had applied entries that its log had lost"},

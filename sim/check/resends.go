@@ -52,6 +52,10 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 	if k < 0 || m.Term != c.replicas[i].st.Term {
 		return
 	}
+	if s.streams != 0 {
+		c.observeSendings(i) // the ticks that precede m in this event may have ended a transfer
+	}
+
 	to := &s.to[k]
 	known := to.retransmissions.boot
 	switch m.Kind {
@@ -173,7 +177,7 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 	return nil
 }
 
-// observeSendings notes after an event which snapshots leader i has given up.
+// observeSendings notes which snapshot transfers leader i has given up.
 func (c *Checker) observeSendings(i int) {
 	s := &c.replicas[i].sendings
 	under := uint64(0)
