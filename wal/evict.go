@@ -47,7 +47,7 @@ func (m *image) evict(bytesMax uint64, commit core.Index) {
 		run.Bytes += e.Bytes()
 		left -= e.Bytes()
 		if e.Kind == core.EntryConfiguration {
-			e.Data = bytes.Clone(e.Data) // it would keep its segment in memory
+			e.Data = bytes.Clone(e.Data) // it would keep its frame in memory
 			v.configurations = append(v.configurations, e)
 		}
 	}

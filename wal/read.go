@@ -83,6 +83,9 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		}
 		f, _ := readFrame(data[at:], l.state.life, n, uint64(at))
 		l.image.index.at = location{n, int64(at)}
+		if l.options.LoadBytes != 0 { // the entries would keep the segment in memory, which may be mostly padding
+			content = bytes.Clone(content)
+		}
 		if what := l.image.replay(content, at == 0); what != "" {
 			l.offset = int64(at)
 			return data, what
