@@ -14,12 +14,12 @@ const backlogSnapshots = 4
 // backlogBytes returns the disk space for those entries. They never take what the log and the next snapshot need.
 func (l *loop) backlogBytes() uint64 {
 	usual := min(l.s.seat.LogOnDisk(l.s.tuning.Load().SnapshotBytes), sizeMax)
-	needed := 2 * usual
+	var snapshot uint64
 	if !l.s.markers {
-		needed += l.retention.stateBytes
+		snapshot = l.retention.stateBytes
 	}
 
-	if l.s.shortages.Any() || l.s.disk.lacks(needed) {
+	if l.s.shortages.Any() || l.s.disk.room.lacks(snapshot, 2*usual) {
 		return 0
 	}
 	return backlogSnapshots * max(l.retention.stateBytes, usual)

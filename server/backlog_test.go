@@ -110,9 +110,10 @@ type smallDisk struct {
 func (d smallDisk) DiskFree(string) int64 { return d.free }
 
 // snapshotsFor returns how many snapshots of a state are taken while three times its size is written.
-func (l *lab) snapshotsFor(state, command int) int64 {
+func (l *lab) snapshotsFor(state, command int, changes ...func(*Config)) int64 {
 	var saves atomic.Int64
-	s := l.start(1, foundedBy(1), scaledDown, running(&hooked{padding: state, save: func() { saves.Add(1) }}))
+	m := &hooked{padding: state, save: func() { saves.Add(1) }}
+	s := l.start(1, append(changes, foundedBy(1), scaledDown, running(m))...)
 	l.write(s, 1)
 	_, err := s.Snapshot(l.t.Context())
 	l.must(err)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -28,8 +27,7 @@ type disk struct {
 	written       int64
 	trim          atomic.Bool // the next compaction returns spare segments to the file system
 
-	free        atomic.Int64 // the free space of the log's disk; zero: unknown
-	measuredAt  int64        // the log's byte count when that was measured
+	room        room
 	fetchLogged time.Time
 
 	history         atomic.Uint64 // see loop.noteHistory
@@ -59,6 +57,13 @@ func (d *disk) run() {
 		if writes, open = d.queue.take(writes); !open {
 			return
 		}
+		if len(writes) == 0 { // a snapshot has lacked space
+			if err := d.makeRoom(); err != nil {
+				d.s.inbox.complete(0, err)
+				return
+			}
+		}
+
 		var pause time.Duration
 		for left := writes; len(left) > 0; {
 			n, err := d.write(left)
@@ -111,18 +116,19 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	s.measures.Syncs.Add(time.Since(begin), 1)
 	now := s.storage.Written()
 	s.measures.LogBytes.Store(now)
-	if compacts || now-d.measuredAt >= d.usualBytes()/16 {
-		d.measureFree()
-	}
+	d.noteWritten(writes[n-1], compacts)
 	if d.snapshotIsDue(now - d.written) {
 		d.written = now
 		s.inbox.takeSnapshot()
 	}
 	s.inbox.complete(seq, nil) // returns ownership of the writes to the replica
 	if compacts && d.trim.Swap(false) {
-		if err := s.storage.Trim(); err != nil {
+		if err := d.trimLog(); err != nil {
 			return 0, err
 		}
+	}
+	if err := d.makeRoom(); err != nil {
+		return 0, err
 	}
 	return n, err
 }
@@ -136,19 +142,7 @@ func (d *disk) usualBytes() int64 {
 // so it may take twice the size of a large snapshot, but only a third of the space that the next one leaves free.
 func (d *disk) snapshotIsDue(grown int64) bool {
 	size := d.snapshotBytes.Load()
-	return grown > d.usualBytes() && (d.s.markers || grown > 2*size || d.lacks(uint64(size+2*grown)))
-}
-
-func (d *disk) measureFree() {
-	dir := d.s.config.Dir
-	d.free.Store(system.At(dir).DiskFree(dir))
-	d.measuredAt = d.s.storage.Written()
-}
-
-// lacks reports whether the log's disk had less than that much free space when it was last measured.
-func (d *disk) lacks(bytes uint64) bool {
-	free := d.free.Load()
-	return free > 0 && uint64(free) < bytes
+	return grown > d.usualBytes() && (d.s.markers || grown > 2*size || d.isCrowded(grown))
 }
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.
@@ -244,6 +238,7 @@ func (d *disk) needsNoSnapshot() {
 type queue[T any] struct {
 	mu       sync.Mutex
 	items    []T
+	woken    bool
 	nonEmpty sync.Cond
 	closed   chan struct{}
 }
@@ -264,16 +259,25 @@ func (q *queue[T]) add(items []T) {
 	q.nonEmpty.Signal()
 }
 
+// wake makes take return even if there are no items.
+func (q *queue[T]) wake() {
+	q.mu.Lock()
+	q.woken = true
+	q.mu.Unlock()
+	q.nonEmpty.Signal()
+}
+
 // take waits for items and returns all of them. The queue takes over spare as its next buffer.
 func (q *queue[T]) take(spare []T) (items []T, open bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.items) == 0 {
+	for len(q.items) == 0 && !q.woken {
 		if isClosed(q.closed) {
 			return nil, false
 		}
 		q.nonEmpty.Wait()
 	}
+	q.woken = false
 	items, q.items = q.items, spare[:0]
 	return items, true
 }

@@ -90,10 +90,12 @@ func (l *loop) retain(size uint64) {
 	if l.s.markers {
 		r.stateBytes = max(r.dataBytes, min(size, sizeMax))
 	}
-	if l.replica.SnapshotErr(false) == nil && !l.s.disk.lacks(r.stateBytes) {
+	// The state may have grown by as much as the log, and a capped log still grows by up to its limit in memory.
+	recent := l.replica.Core().LogBytesAfter(l.seen.Snapshot.Index)
+	if l.replica.SnapshotErr(false) == nil && !l.s.disk.room.lacks(r.stateBytes+recent, min(r.bytesMax, sizeMax)) {
 		r.cappedAt = 0
 	} else if r.cappedAt == 0 {
-		r.cappedAt = l.replica.Core().LogBytesAfter(l.seen.Snapshot.Index)
+		r.cappedAt = recent
 	}
 
 	limits := l.replica.Settings().Limits

@@ -141,6 +141,10 @@ func (l *loop) SaveFailed(err error, retryTicks uint64) {
 	l.s.measures.SnapshotsFailed.Add(1)
 	l.s.logger.Error("cannot save a snapshot; the log grows, up to its limit, until a retry succeeds",
 		"error", err, "retry", time.Duration(retryTicks)*l.tick)
+	if errors.Is(err, vfs.ErrFull) {
+		l.s.shortages.Set(shortage.Save, true)
+		l.s.disk.queue.wake() // see disk.makeRoom
+	}
 	for _, r := range l.saves {
 		r.done(Result{}, err)
 	}
