@@ -15,7 +15,9 @@ import (
 
 // batch is one exchange for several calls. Its lane's mutex guards it and them.
 type batch struct {
-	lane    *lane
+	lane *lane
+	// values is the first call's context, without its end. The dialer gets its values, as it gets those of a lone call.
+	values  context.Context
 	calls   []*sharedCall
 	body    []byte
 	waiting int // calls that have not ended
@@ -44,8 +46,8 @@ type sharedCall struct {
 }
 
 // newBatch returns an empty batch, which is flushed after lingerMax at the latest.
-func newBatch(l *lane) *batch {
-	b := &batch{lane: l, body: []byte(kvapi.BatchPrefix)}
+func newBatch(ctx context.Context, l *lane) *batch {
+	b := &batch{lane: l, values: context.WithoutCancel(ctx), body: []byte(kvapi.BatchPrefix)}
 	b.linger = time.AfterFunc(lingerMax, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -98,7 +100,7 @@ func (b *batch) start() {
 			last = call.deadline
 		}
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), last)
+	ctx, cancel := context.WithDeadline(b.values, last)
 	b.cancel = cancel
 
 	go func() {
@@ -165,6 +167,7 @@ func (b *batch) deliver(call *sharedCall, a *kvapi.Answer) {
 	b.lane.mu.Lock()
 	defer b.lane.mu.Unlock()
 	b.answered = true
+	b.lane.unanswered = 0
 	switch a.Status {
 	case kvapi.StatusAlone:
 		b.endAlone(call)
@@ -185,8 +188,11 @@ func (b *batch) finish(ctx context.Context, cause error) {
 		return
 	}
 
-	l.offered = false
 	refused, _ := errors.AsType[*Error](cause)
+	if refused == nil && !b.answered && b.connected {
+		l.noteUnanswered()
+	}
+	l.offered = false
 	// A proxy may pass the offer on, and yet not know the route, or send batches to an older build.
 	if refused != nil && (refused.Code == "http" || refused.Code == "not_found") {
 		l.refused = time.Now()

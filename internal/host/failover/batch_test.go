@@ -25,7 +25,7 @@ type echo struct {
 	client *Client
 	// onBatch replaces the handling of batches, and onDial runs before each dial. Both may be nil.
 	onBatch http.HandlerFunc
-	onDial  func()
+	onDial  func(context.Context)
 
 	conns chan net.Conn
 	done  chan struct{}
@@ -52,9 +52,9 @@ func withEcho(t *testing.T, test func(*testing.T, *echo)) {
 	})
 }
 
-func (e *echo) dial(context.Context, string, string) (net.Conn, error) {
+func (e *echo) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if e.onDial != nil {
-		e.onDial()
+		e.onDial(ctx)
 	}
 	near, far := net.Pipe()
 	select {
@@ -139,6 +139,9 @@ type outcome struct {
 
 func (o *outcome) succeeded() bool { return o.err == nil && string(o.Body) == o.command }
 
+// commandKey is the key of a call's command in its context.
+type commandKey struct{}
+
 // crowd makes n calls at the same moment. Their commands are the prefixes in turn, followed by a number. One that
 // contains "hasty" is canceled after 100 ms.
 func (e *echo) crowd(n int, prefixes ...string) []outcome {
@@ -148,7 +151,7 @@ func (e *echo) crowd(n int, prefixes ...string) []outcome {
 		o := &outcomes[i]
 		o.command = fmt.Sprint(prefixes[i%len(prefixes)], i)
 		all.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), commandKey{}, o.command), 10*time.Second)
 			defer cancel()
 			if strings.Contains(o.command, "hasty") {
 				defer time.AfterFunc(100*time.Millisecond, cancel).Stop()
@@ -215,7 +218,7 @@ func TestCallsOfABatchAreIndependent(t *testing.T) {
 func TestCallThatGivesUpBeforeAConnectionHasNoEffect(t *testing.T) {
 	withEcho(t, func(t *testing.T, e *echo) {
 		e.client.Close()
-		e.onDial = func() { time.Sleep(200 * time.Millisecond) }
+		e.onDial = func(context.Context) { time.Sleep(200 * time.Millisecond) }
 		withdrawn := 0
 		for _, o := range e.crowd(100, "patient", "hasty") {
 			hasty := strings.HasPrefix(o.command, "hasty")
@@ -230,6 +233,52 @@ func TestCallThatGivesUpBeforeAConnectionHasNoEffect(t *testing.T) {
 			t.Error("no call has left a batch")
 		}
 	})
+}
+
+// A program may pass a route or credentials to its dialer in the context.
+func TestDialGetsTheValuesOfACall(t *testing.T) {
+	withEcho(t, func(t *testing.T, e *echo) {
+		var dials, without atomic.Int32
+		e.onDial = func(ctx context.Context) {
+			dials.Add(1)
+			if ctx.Value(commandKey{}) == nil {
+				without.Add(1)
+			}
+		}
+		e.crowd(40, "call")
+		if len(e.batches) == 0 || without.Load() != 0 {
+			t.Errorf("%d of %d dials had no value, with %d batches", without.Load(), dials.Load(), len(e.batches))
+		}
+	})
+}
+
+// Some proxies block a route without a response, as nginx does with "return 444".
+func TestBatchesPauseIfOnlyLoneCallsAreAnswered(t *testing.T) {
+	for name, onBatch := range map[string]http.HandlerFunc{
+		"a closed connection": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+		"silence":             func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEcho(t, func(t *testing.T, e *echo) {
+				e.onBatch = onBatch
+				e.crowd(40, "first")
+				e.crowd(40, "second")
+				for _, o := range e.crowd(40, "third") {
+					if !o.succeeded() || o.Uncertain || o.took != time.Millisecond {
+						t.Fatalf("%+v", o)
+					}
+				}
+
+				e.onBatch = nil
+				time.Sleep(refusedTime)
+				e.crowd(1, "lone")
+				e.crowd(40, "last")
+				if !e.wasBatched("last20") {
+					t.Error("batches have not resumed")
+				}
+			})
+		})
+	}
 }
 
 func TestCallsSurviveTheFailureOfTheirBatch(t *testing.T) {

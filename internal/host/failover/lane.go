@@ -49,8 +49,10 @@ type lane struct {
 	// offered is set if the latest response to a lone call has offered batches, and none has failed since.
 	offered bool
 	refused time.Time // when a batch was last refused; see refusedTime
-	open    int       // calls between join and leave, including those that go alone
-	next    *batch    // the queue, or nil if it is empty
+	// unanswered counts the offers in a row after which a batch got no answer at all.
+	unanswered int
+	open       int    // calls between join and leave, including those that go alone
+	next       *batch // the queue, or nil if it is empty
 }
 
 // laneOf returns the lane of a request, or nil if it has none.
@@ -102,7 +104,7 @@ func (l *lane) join(ctx context.Context, r *request) *sharedCall {
 	}
 
 	if l.next == nil {
-		l.next = newBatch(l)
+		l.next = newBatch(ctx, l)
 	}
 	_, query, _ := strings.Cut(r.path, "?")
 	deadline, _ := ctx.Deadline()
@@ -157,7 +159,20 @@ func (l *lane) withdraw(call *sharedCall, cause error) {
 	}
 
 	b.cancel()
-	if !b.answered && cause == context.DeadlineExceeded { // a proxy may hold batches back, and pass lone calls on
-		l.offered = false
+	if !b.answered && cause == context.DeadlineExceeded {
+		l.noteUnanswered()
+	}
+}
+
+// noteUnanswered stops batches until the next offer. One silent batch is usually a replica that has failed. If that
+// repeats although a lone call has succeeded in between, a proxy drops batches or holds them back. The caller holds mu.
+func (l *lane) noteUnanswered() {
+	if !l.offered {
+		return
+	}
+	l.offered = false
+	l.unanswered++
+	if l.unanswered > 1 {
+		l.refused = time.Now()
 	}
 }
