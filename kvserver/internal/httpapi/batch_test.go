@@ -111,24 +111,64 @@ func TestBatchesAreBounded(t *testing.T) {
 	if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(get)); w.Code != 429 {
 		t.Errorf("with %d open batches, another has status %d", len(open), w.Code)
 	}
-	for _, b := range open {
-		b.End()
+
+	// One batch of the full size makes room for this one, but not for the replies to its reads.
+	open[0].End()
+	serve(h, http.MethodPut, "/v1/kv/key", make([]byte, 60<<10))
+	gets := slices.Repeat([]kvapi.Call{get}, 100)
+	got := statusesOf(t, serve(h, http.MethodPost, kvapi.BatchPath, batchOf(gets...)), len(gets))
+	if !slices.Contains(got, 200) || !slices.Contains(got, kvapi.StatusAlone) {
+		t.Errorf("statuses %v, want 200 and %d", got, kvapi.StatusAlone)
 	}
 
-	// Each of these replies is small enough to need no memory of the budget if it is alone.
-	serve(h, http.MethodPut, "/v1/kv/key", make([]byte, 40<<10))
-	conflict := callOf(kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}, "")
-	wantStatuses(t, h, []int{200, 200, 200}, get, get, conflict)
-	if !h.service.Replies.TryAcquire(node.RepliesBytesMax) {
-		t.Fatal("a batch has kept its memory")
+	// Writes get their replies all the same, and no batch is admitted until the client has them.
+	conflict := kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}
+	b, err := h.service.BeginBatch(len(gets), 0)
+	for i := 0; i < len(gets) && err == nil; i++ {
+		_, err = b.Execute(t.Context(), &conflict, store.ExecOptions{})
 	}
-	defer h.service.Replies.Release(node.RepliesBytesMax)
-	for without, call := range map[int]kvapi.Call{kvapi.StatusAlone: get, 504: conflict} {
-		got := statusesOf(t, serve(h, http.MethodPost, kvapi.BatchPath, batchOf(call, call)), 2)
-		if !slices.Contains(got, 200) || !slices.Contains(got, without) {
-			t.Errorf("statuses %v, want 200 and %d", got, without)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(get)); w.Code != 429 {
+		t.Errorf("with unread replies, another batch has status %d", w.Code)
+	}
+	b.End()
+	wantStatuses(t, h, []int{200}, get)
+	for _, b := range open[1:] {
+		b.End()
+	}
+}
+
+// Together these replies exceed what the sessions keep, so one that was dropped might be lost permanently.
+func TestWritesOfABatchGetLargeReplies(t *testing.T) {
+	h := newBatchHandler(t)
+	value := make([]byte, 500<<10)
+	serve(h, http.MethodPut, "/v1/kv/key", value)
+	conflict := callOf(kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}, "")
+	n := int(kv.DefaultLimits().SessionBytesMax)/len(value) + 10
+	wantStatuses(t, h, slices.Repeat([]int{200}, n), slices.Repeat([]kvapi.Call{conflict}, n)...)
+}
+
+// A batch ends only with its last call. That may wait for the memory of large replies, so the batch must not hold any.
+func TestBatchesLeaveTheMemoryOfLargeReplies(t *testing.T) {
+	h := newBatchHandler(t)
+	serve(h, http.MethodPut, "/v1/kv/key", make([]byte, 60<<10))
+	b, err := h.service.BeginBatch(2, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.End()
+	for range 2 {
+		if _, err := b.Execute(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("key")}, store.ExecOptions{}); err != nil {
+			t.Fatal(err)
 		}
 	}
+
+	if !h.service.Replies.TryAcquire(node.RepliesBytesMax) {
+		t.Fatal("the batch holds memory of large replies")
+	}
+	h.service.Replies.Release(node.RepliesBytesMax)
 }
 
 // A read that waits for memory does not hold up the answer behind it.

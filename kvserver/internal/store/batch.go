@@ -3,16 +3,15 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
+	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // The limit on connections bounds the memory of lone commands. A batch runs many commands for one connection, so they
-// share a budget, and their replies count together as one.
+// and their replies share a budget. It is not that of large replies, for which a command may wait: its batch would hold
+// that memory meanwhile.
 
 const (
 	// batchesBytesMax is that budget.
@@ -26,25 +25,18 @@ const (
 // ErrAlone means that a command had no effect, and must be sent outside a batch.
 var ErrAlone = errors.New("the command cannot be part of a batch")
 
-var (
-	errBatchBudget  = node.Busy("too many commands are in batches; send them one by one, or try again later")
-	errReplyDropped = fmt.Errorf("%w: there is no memory for the reply", server.ErrUnknown)
-)
+var errBatchBudget = node.Busy("too many commands are in batches; send them one by one, or try again later")
 
 // Batch executes independent commands whose replies go to one client. It is safe for concurrent use.
 type Batch struct {
 	service  *Service
-	reserved int
-
-	mu      sync.Mutex
-	share   node.Share
-	replies int // bytes that Execute has returned
+	reserved atomic.Int64
 }
 
 // BeginBatch admits a number of commands with the given total size. The caller must call End.
 func (s *Service) BeginBatch(commands, bytes int) (*Batch, error) {
-	b := &Batch{service: s, reserved: commands*batchedCallBytes + bytes, share: s.NewShare()}
-	if !s.batches.Take(b.reserved) {
+	b := &Batch{service: s}
+	if !b.reserve(commands*batchedCallBytes + bytes) {
 		return nil, errBatchBudget
 	}
 	return b, nil
@@ -66,27 +58,25 @@ func (b *Batch) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) (*
 
 	size := len(r.Server.Reply)
 	switch {
-	case c.ReadOnly() && (size > batchedReplyBytesMax || !b.hold(size)):
+	case !c.ReadOnly():
+		// A write cannot be repeated, and its session may be evicted with the reply. So the reply may exceed the budget,
+		// which then admits no further batch.
+		b.service.batches.Force(size)
+		b.reserved.Add(int64(size))
+	case size > batchedReplyBytesMax || !b.reserve(size):
 		return nil, ErrAlone
-	case !c.ReadOnly() && !b.hold(size):
-		return nil, errReplyDropped // its session still has it
 	}
 	return r, nil
 }
 
-// hold reserves memory for a reply until End, and reports whether it was available.
-func (b *Batch) hold(reply int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.share.Fits(b.replies + reply) {
+// reserve takes memory from the budget until End, and reports whether it was available.
+func (b *Batch) reserve(bytes int) bool {
+	if !b.service.batches.Take(bytes) {
 		return false
 	}
-	b.replies += reply
+	b.reserved.Add(int64(bytes))
 	return true
 }
 
 // End releases the batch's memory. Call it once all commands have returned, and the client has their replies.
-func (b *Batch) End() {
-	b.share.Release()
-	b.service.batches.Take(-b.reserved)
-}
+func (b *Batch) End() { b.service.batches.Take(-int(b.reserved.Load())) }
