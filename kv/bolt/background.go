@@ -46,7 +46,8 @@ func (b Background) Unsaved() int {
 	if held := int64(p.bytes + changeBytes*len(p.values)); b.used+2*held <= pageParts*part { // new pages are half full
 		unsaved = held
 	}
-	return b.whileUnverified(int(min(unsaved*dueBytes/max(part, dueBytes), math.MaxInt32)))
+	scaled := int(min(unsaved*dueBytes/max(part, dueBytes), math.MaxInt32))
+	return min(scaled, b.Durable.Unsaved()) // which is less while a save would have to wait for the verification
 }
 
 // StartSave implements kv.BackgroundEngine.

@@ -113,6 +113,32 @@ func TestCommandsContinueDuringASave(t *testing.T) {
 	}
 }
 
+// An empty file gets its bucket only with the first save.
+func TestReadsDuringTheFirstSaveToAnEmptyFile(t *testing.T) {
+	dir, disk := t.TempDir(), new(gatedDisk)
+	t.Cleanup(system.Mount(dir, disk))
+	name := filepath.Join(dir, "keys")
+	check(t, os.WriteFile(name, nil, 0o600))
+	b := Background{Durable: openDurable(t, name)}
+	check(t, b.Put([]byte("saving"), []byte("value")))
+
+	disk.gate = make(chan error)
+	wait, err := b.StartSave(nil)
+	check(t, err)
+	value, getErr := b.Get([]byte("absent"))
+	keys := 0
+	scanErr := b.Ascend([]byte{0}, lastKey, func(_, _ []byte) bool {
+		keys++
+		return true
+	})
+	disk.gate <- nil
+	<-disk.gate
+	disk.gate <- nil
+	if err := errors.Join(getErr, scanErr, wait()); err != nil || value != nil || keys != 1 {
+		t.Errorf("value %q, %d keys, error %v", value, keys, err)
+	}
+}
+
 func TestFailedSaveFailsTheMachine(t *testing.T) {
 	b, disk := openGated(t)
 	m, err := kv.Resume(kv.DefaultLimits(), b)
@@ -147,5 +173,20 @@ func TestUnsavedChangesAreBounded(t *testing.T) {
 		if changes < c.changesMin || changes > c.changesMax {
 			t.Errorf("%s: a save is due after %d changes, want %d to %d", name, changes, c.changesMin, c.changesMax)
 		}
+	}
+}
+
+func TestUnsavedChangesAreBoundedDuringTheVerification(t *testing.T) {
+	b := Background{Durable: openDurable(t, filepath.Join(t.TempDir(), "keys"))}
+	b.used = 2 << 30
+	b.engine.verified = make(chan struct{})
+	defer close(b.engine.verified)
+
+	value := make([]byte, 64<<10)
+	for i := 0; b.Unsaved() < dueBytes; i++ {
+		check(t, b.Put(fmt.Append(nil, i), value))
+	}
+	if needed := 2*b.pending.bytes + b.pending.pageBytes; needed > memoryBytesMax { // the changes, and the pages of their save
+		t.Errorf("a save is due when it needs %d MiB", needed>>20)
 	}
 }

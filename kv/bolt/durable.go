@@ -158,9 +158,8 @@ func (d *Durable) Anchor() []byte { return d.anchor }
 
 // Unsaved implements kv.DurableEngine. While Save would have to wait for the verification, it reports an eighth, so that
 // more changes are held in memory first.
-func (d *Durable) Unsaved() int { return d.whileUnverified(d.pending.bytes + d.pending.pageBytes) }
-
-func (d *Durable) whileUnverified(unsaved int) int {
+func (d *Durable) Unsaved() int {
+	unsaved := d.pending.bytes + d.pending.pageBytes
 	if e := d.engine; e.verified != nil && !isClosed(e.verified) {
 		return unsaved / 8
 	}

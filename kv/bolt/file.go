@@ -40,8 +40,8 @@ type file struct {
 
 	// The write transaction. It is committed periodically, to bound its memory, and before each view. bbolt discards
 	// a transaction whose commit fails, so begin replays the changes.
-	tx       *bbolt.Tx // nil after a failed commit
-	keys     *bbolt.Bucket
+	tx       *bbolt.Tx     // nil after a failed commit
+	keys     *bbolt.Bucket // also nil in a read transaction, if the file was empty and has had no commit
 	changes  []change
 	bytes    int  // size of changes
 	deleted  bool // changes delete a key

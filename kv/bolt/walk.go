@@ -86,6 +86,7 @@ func (f *file) scan(from, end []byte, reverse bool, visit func(name, value []byt
 			more = visit(name, value)
 			return more
 		}}, u.root, 1, nil, nil)
+	case f.keys == nil:
 	case reverse:
 		c := f.keys.Cursor()
 		var k, v []byte
@@ -112,7 +113,7 @@ func (f *file) scan(from, end []byte, reverse bool, visit func(name, value []byt
 
 // get returns a copy of the value of a name, or nil.
 func (f *file) get(name []byte) (value []byte, err error) {
-	if f.unverified == nil {
+	if f.unverified == nil && f.keys != nil {
 		return bytes.Clone(f.keys.Get(name)), nil
 	}
 	_, err = f.scan(name, append(slices.Clip(name), 0), false, func(_, v []byte) bool {
