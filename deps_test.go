@@ -167,7 +167,7 @@ var foreign = map[string][]string{
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
 	"github.com/klauspost/compress":         {"internal/compressed"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
-	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/unlinked", "internal/resources", "cmd/kvctl"},
+	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/unlinked", "internal/resources", "cmd/kvctl", "kv/bolt"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
 	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/host/node/metrics", "service", "internal/verify/serversim/serviceload"},
 	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/host/node/metrics"},

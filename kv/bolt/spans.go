@@ -65,6 +65,10 @@ func extentOf(generation uint64, from, end []byte) extent {
 	return x
 }
 
+func (x extent) contains(name []byte) bool {
+	return bytes.Compare(x.from, name) <= 0 && bytes.Compare(name, x.end) < 0
+}
+
 // extent returns where the part of a range that lies in the span at position i is stored.
 func (s spans) extent(i int, from, end []byte) extent {
 	from, end = s.clip(i, from, end)

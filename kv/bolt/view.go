@@ -73,7 +73,9 @@ func (v *view) Ascend(from, end []byte, visit func(key, value []byte) bool) erro
 		return err
 	}
 	var b batch
+	var fetched extent
 	for bytes.Compare(from, end) < 0 {
+		long := len(b.sizes) > 0
 		b.bytes, b.sizes = b.bytes[:0], b.sizes[:0]
 		if err := guarded(v.engine.name, nil, func() error {
 			tx, err := v.begin()
@@ -81,6 +83,9 @@ func (v *view) Ascend(from, end []byte, visit func(key, value []byte) bool) erro
 				return err
 			}
 			defer func() { _ = tx.Rollback() }() // it fails only for a transaction that has ended
+			if name := v.spans.locate(from); long && !fetched.contains(name) {
+				fetched = extent{from: name, end: readAhead(v.file.handle, tx, name, prefetch)}
+			}
 			from = v.read(tx.Bucket(bucket), from, end, &b)
 			return nil
 		}); err != nil {

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package bolt
+
+import "os"
+
+// prefetch does nothing on this system.
+func prefetch(*os.File, int64, int64) {}
