@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/recording"
@@ -62,6 +63,8 @@ func TestLongRecording(t *testing.T) {
 	for i := range 4 { // more than the log keeps
 		do(t, l, kv.Command{Op: kv.OpPut, Key: []byte{byte(i)}, Value: make([]byte, kv.ValueBytesMax)})
 	}
+	testleader.Release(t, c.running()) // the backlog is kept for two of the election timeouts in effect
+
 	for quiet := false; !quiet; time.Sleep(10 * time.Millisecond) { // until then the leader keeps its log for the follower
 		st, err := c.leader().Status(t.Context())
 		quiet = err == nil && slices.ContainsFunc(st.Followers, func(f Follower) bool {
@@ -73,6 +76,7 @@ func TestLongRecording(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	testleader.Hold(t, c.running())
 	config.Record = t.TempDir()
 	s, err := Start(config)
 	if err != nil {
