@@ -21,7 +21,8 @@ type reportStep struct {
 	Text string
 }
 
-// A reportLine is a line of the timeline. Own marks those of the simulation, as opposed to the machines' logs.
+// A reportLine is a line of the timeline. Own marks those of the simulation, as opposed to the machines' logs and
+// the many pauses of single goroutines.
 type reportLine struct {
 	Text string
 	Own  bool
@@ -44,7 +45,8 @@ func (r *Run) WriteReport(w io.Writer, command string) error {
 	var lines []reportLine
 	for text := range strings.Lines(string(r.Timeline)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(text), "  ")
-		lines = append(lines, reportLine{text, strings.HasPrefix(rest, "-- ") || strings.HasPrefix(rest, "VIOLATION")})
+		own := strings.HasPrefix(rest, "-- ") && !strings.Contains(rest, " a goroutine of ") || strings.HasPrefix(rest, "VIOLATION")
+		lines = append(lines, reportLine{text, own})
 	}
 	omitted := max(0, len(lines)-reportLinesMax)
 
