@@ -19,6 +19,7 @@ FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
+	progsim-own progsim-programs progsim-losses progsim-cost \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	situations bench speed peers clusters groups stores performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests
@@ -86,10 +87,42 @@ modules: staticcheck
 progsim-examples:
 	$(GO) test -C examples/peers/hashicorp ./...
 
-# The same for dragonboat and an embedded etcd, which take minutes to build.
+# Simulate the main functions of kvd and of two examples, for a few seeds. The build tag keeps these tests, which need a
+# second build of the server, out of go test ./... SEAWORTHY_FULL=1 runs more seeds.
+OWN = -tags progsim -run TestSimulatedProgram
+progsim-own:
+	$(GO) vet -tags progsim ./cmd/kvd ./examples/sharded
+	$(GO) test $(OWN) ./cmd/kvd ./examples/sharded
+	cd examples/sqlite && $(GO) vet -tags progsim . && $(GO) test $(OWN) .
+
+# The same as progsim-examples for dragonboat and an embedded etcd, which take minutes to build.
 progsim-peers:
 	$(GO) test -C examples/peers/dragonboat ./...
 	$(GO) test -C examples/peers/etcd ./...
+
+# The figures of examples/peers/README.md. Hunt six programs for 200 seeds each, the first 20 of them twice. memberlist and
+# NATS have known failures. Example: make progsim-programs PROGRAMS=bbolt HUNTFLAGS='--jobs 1'
+PROGRAMS ?= bbolt badger sqlite grpc memberlist nats
+HUNT_PROGRAM = cd examples/peers/programs && ../../../.cache/simrun program hunt --out ../../../simrun-out $(HUNTFLAGS)
+progsim-programs:
+	$(GO) build -o .cache/simrun ./cmd/simrun
+	@status=0; for program in $(PROGRAMS); do \
+		($(HUNT_PROGRAM) ./$$program --seeds 20 --twice --failures 20) || status=1; \
+		($(HUNT_PROGRAM) ./$$program --seeds 180 --base 21 --failures 180) || status=1; \
+	done; exit $$status
+
+# Hunt each store without syncs until it loses a write, and shrink that failure. Exit code 1 means a lost write, and
+# 4 a store that no longer opens.
+progsim-losses:
+	$(GO) build -o .cache/simrun ./cmd/simrun
+	@set -e; for program in $(filter bbolt badger sqlite,$(PROGRAMS)); do \
+		(export NO_SYNC=1; $(HUNT_PROGRAM) ./$$program --seeds 200 --failures 1 || echo "exit code $$?") | tee .cache/loss.txt; \
+		grep -qE '^exit code (1|4)$$' .cache/loss.txt; \
+	done
+
+# Measure what the disk model adds to the CPU time of a seed.
+progsim-cost:
+	$(GO) test -C examples/peers/programs -bench DiskModel -benchtime 4x -timeout 1h ./ledger
 
 # A short run of each tool: the two simulators, the model checker, and faults on real processes, the second time with
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.

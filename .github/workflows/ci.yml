@@ -31,6 +31,7 @@ jobs:
         - release-tests
         - adapter
         - sqlite openapi progsim-examples
+        - progsim-own
         - modules
         - arch
         - campaign

@@ -14,8 +14,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	_ "github.com/mattn/go-sqlite3" // registers the driver
-
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
