@@ -112,6 +112,19 @@ func secondResult(w *progsim.World) error {
 	return nil
 }
 
+// rawClock reads a clock that package time does not offer.
+func rawClock(w *progsim.World) error {
+	var before, after unix.Timespec
+	began := time.Now()
+	err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &before)
+	time.Sleep(time.Second)
+	err = errors.Join(err, unix.ClockGettime(unix.CLOCK_BOOTTIME, &after))
+	if passed := time.Duration(after.Nano() - before.Nano()); passed != time.Since(began) {
+		w.Failf("Clock", "%v have passed, want %v", passed, time.Since(began))
+	}
+	return err
+}
+
 // signalSelf sends a signal that it catches, and then one that it does not.
 func signalSelf(w *progsim.World) error {
 	hangup := make(chan os.Signal, 1)
@@ -200,6 +213,7 @@ func init() {
 		testProgram{"unsynced-long-mapping", "Durability", "", longMapping(storeByCopy, false)},
 		testProgram{"read-into-mapping", "", "", longMapping(storeByRead, true)},
 		testProgram{"unsynced-read-into-mapping", "Durability", "", longMapping(storeByRead, false)},
+		testProgram{"raw-clock", "", "", alone(rawClock)},
 		testProgram{"second-result", "", "", alone(secondResult)},
 		testProgram{"signal-to-self", "No Crash", "exited with code 130", alone(signalSelf)},
 		testProgram{"raw-lock", "", "", rawLock},

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
@@ -126,6 +127,8 @@ func (c *call) dispatch() (uintptr, syscall.Errno) {
 	case syscall.SYS_GETCWD:
 		return c.getDirectory()
 
+	case syscall.SYS_CLOCK_GETTIME:
+		return c.readClock()
 	case syscall.SYS_KILL:
 		if pid := int(a[0]); pid == os.Getpid() || pid == syscall.Getpid() {
 			p.signalSelf(syscall.Signal(a[1]))
@@ -187,6 +190,21 @@ func (c *call) getDirectory() (uintptr, syscall.Errno) {
 		return n, 0
 	}
 	return uintptr(copy(unsafe.Slice((*byte)(c.Pointer(0)), len(name)), name)), 0
+}
+
+// readClock makes the call clock_gettime. All clocks but the wall clock count the simulated time since oldFileTime.
+func (c *call) readClock() (uintptr, syscall.Errno) {
+	const realTime, coarseRealTime = 0, 5
+	if _, err := c.perform(); err != 0 {
+		return 0, err
+	}
+
+	now := time.Now().UnixNano()
+	if id := c.Args[0]; id != realTime && id != coarseRealTime {
+		now -= int64(c.process.wallAhead) + oldFileTime.UnixNano()
+	}
+	*(*syscall.Timespec)(c.Pointer(1)) = syscall.NsecToTimespec(now)
+	return 0, 0
 }
 
 // text returns an argument that is a C string.

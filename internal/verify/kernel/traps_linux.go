@@ -13,6 +13,7 @@ func trapSystemCalls() {
 	for _, number := range []int{syscall.SYS_FSYNC, syscall.SYS_FDATASYNC, syscall.SYS_SOCKET, syscall.SYS_KILL} {
 		syscall.Sim.Always[number] = true
 	}
+	syscall.Sim.Always[syscall.SYS_CLOCK_GETTIME] = options.Isolate
 }
 
 //go:norace
