@@ -127,7 +127,7 @@ func separateDescriptors(w *progsim.World) {
 	})
 }
 
-// underSharedMutex saves under a mutex of the test. After a kill, the machine therefore goes on until it has unlocked that.
+// underSharedMutex saves under a mutex of the test. After a kill, the machine therefore keeps running until it has unlocked that.
 func underSharedMutex(w *progsim.World) {
 	w.With("power-loss")
 	var mu sync.Mutex

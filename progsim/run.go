@@ -131,10 +131,10 @@ seed %d violates %s: %s
 %s
 
 to repeat it with the whole timeline, or to save it for shrinking:
-  %s go test %s -run %s
+  %s go test%s %s -run %s
   %s
 `, seed, run.Property, run.Plan.Meaning(run.Property), strings.TrimSpace(strings.Join(detail, "")),
-		testseeds.Select(seed), cmdline.Quote(test.Package), cmdline.Quote(test.Pattern()), test.RunCommand(seed))
+		testseeds.Select(seed), test.TagsFlag(), cmdline.Quote(test.Package), cmdline.Quote(test.Pattern()), test.RunCommand(seed))
 	if rest, ok := strings.CutPrefix(cmdline.Program("simrun"), "go run github.com/"); ok && !strings.Contains(rest, "@") {
 		fmt.Fprintf(t.Output(), "if go.sum lacks the dependencies of simrun, first run: go get -tool github.com/%s\n", rest)
 	}

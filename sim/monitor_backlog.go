@@ -56,7 +56,7 @@ func (mon *replicaMonitor) fetched(f *replica.Fetch, faulty bool) {
 }
 
 // checkBacklog checks that a leader keeps the entries after each snapshot that it is sending, however many it has taken
-// since, and that no replica keeps compacted entries that nobody needs.
+// since, and that no replica keeps compacted entries that no follower needs.
 func (mon *replicaMonitor) checkBacklog(st *core.Status) {
 	c, needed := mon.replica.Core(), false
 	c.Peers(func(p *progress.Progress) {

@@ -47,7 +47,7 @@ func (l *backlogLog) fill(n int) {
 	}
 }
 
-// compact compacts the whole log, and goes on into another segment, so that the old ones leave the log.
+// compact compacts the whole log, and continues in another segment, so that the old ones leave the log.
 func (l *backlogLog) compact() {
 	l.t.Helper()
 	at := l.tail
@@ -122,7 +122,7 @@ func TestBacklogIsKeptOnlyWhileItIsNeeded(t *testing.T) {
 	}
 	l.mustHold(9)
 	if f := l.fetch(1, 0); len(f.Entries) > 0 || f.Err != nil {
-		t.Errorf("the first entry, which nobody needs: %d entries, error %v", len(f.Entries), f.Err)
+		t.Errorf("the first entry, which no follower needs: %d entries, error %v", len(f.Entries), f.Err)
 	}
 
 	// The backlog is no part of the log, so a recovery does not even read it.

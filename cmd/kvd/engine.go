@@ -183,7 +183,7 @@ func waitWhenFull(ctx context.Context, engine io.Closer, logger *slog.Logger) {
 	var logged time.Time
 	e.OnFull(func() bool {
 		if time.Since(logged) > time.Minute {
-			logger.Error("the disk is full; the store applies no commands until space is freed")
+			logger.Error("the disk is full; the store cannot save, and will stop applying commands unless space is freed")
 			logged = time.Now()
 		}
 		select {

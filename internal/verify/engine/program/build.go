@@ -22,7 +22,8 @@ type Test struct {
 	// Name is the full name, with any subtests.
 	Name string `json:"test"`
 	// Model is set by Build.
-	Model Model `json:"-"`
+	Model Model  `json:"-"`
+	tags  string // set by Build
 }
 
 // IdentityPrefix begins the Identity of a Runner from Build.
@@ -47,6 +48,9 @@ func (t *Test) Build(ctx context.Context, tmp string, flags ...string) (*runner.
 		return nil, fmt.Errorf("%s must name one package of the module in the current directory\n%s", t.Package, bytes.TrimSpace(stderr.Bytes()))
 	}
 	t.Package = found[0]
+	if i := slices.Index(flags, "-tags"); i >= 0 {
+		t.tags = flags[i+1]
+	}
 	r, err := runner.Build(ctx, tools, tmp, t.Package, "test", slices.Concat(flags, []string{"-c", "-vet=off", "-ldflags=-w", found[1]})...)
 	if err != nil {
 		return nil, err
@@ -57,6 +61,15 @@ func (t *Test) Build(ctx context.Context, tmp string, flags ...string) (*runner.
 	}
 	r.Identity, r.Args = IdentityPrefix+t.Name+" of "+r.Identity, []string{"-test.v", "-test.run", t.Pattern()}
 	return r, t.Survey(ctx, r)
+}
+
+// TagsFlag returns the build tags of the test as a flag of simrun and of the go command, after a space. Without tags, it
+// is empty.
+func (t Test) TagsFlag() string {
+	if t.tags == "" {
+		return ""
+	}
+	return " --tags " + cmdline.Quote(t.tags)
 }
 
 // OwnTags returns the flag for the build tags of this program, if it has any.
@@ -98,7 +111,8 @@ func (t Test) Pattern() string {
 
 // RunCommand returns the command that runs a seed of the test.
 func (t Test) RunCommand(seed uint64) string {
-	return fmt.Sprintf("%s program run %s --test %s --seed %d", cmdline.Program("simrun"), cmdline.Quote(t.Package), cmdline.Quote(t.Name), seed)
+	return fmt.Sprintf("%s program run %s --test %s --seed %d%s", cmdline.Program("simrun"), cmdline.Quote(t.Package),
+		cmdline.Quote(t.Name), seed, t.TagsFlag())
 }
 
 // Saved is the content of plan.json.
