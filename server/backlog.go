@@ -19,7 +19,7 @@ func (l *loop) backlogBytes() uint64 {
 		snapshot = l.retention.stateBytes
 	}
 
-	if l.s.shortages.Any() || l.s.disk.room.lacks(snapshot, 2*usual) {
+	if l.s.shortages.Any() || l.s.seat.DiskIsShort() || l.s.disk.room.lacks(snapshot, 2*usual) {
 		return 0
 	}
 	return backlogSnapshots * max(l.retention.stateBytes, usual)

@@ -52,13 +52,14 @@ func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.sn
 func (d *disk) run() {
 	d.written = -int64(d.s.headStart(d.s.tuning.Load().SnapshotBytes))
 	d.measureFree()
+	d.room.borrows.Store(d.s.storage.Written() > d.usualBytes()) // an idle group may never write
 	var writes []*replica.Write
 	for open := true; ; {
 		if writes, open = d.queue.take(writes); !open {
 			return
 		}
-		if len(writes) == 0 { // a snapshot has lacked space
-			if err := d.makeRoom(); err != nil {
+		if len(writes) == 0 {
+			if err := d.reviewRoom(); err != nil {
 				d.s.inbox.complete(0, err)
 				return
 			}
@@ -117,10 +118,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	now := s.storage.Written()
 	s.measures.LogBytes.Store(now)
 	d.noteWritten(writes[n-1], compacts)
-	if d.snapshotIsDue(now - d.written) {
-		d.written = now
-		s.inbox.takeSnapshot()
-	}
+	d.maybeRequestSnapshot()
 	s.inbox.complete(seq, nil) // returns ownership of the writes to the replica
 	if compacts && d.trim.Swap(false) {
 		if err := d.trimLog(); err != nil {
@@ -136,6 +134,13 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 // usualBytes returns how much the log on disk grows between the snapshots of a small state.
 func (d *disk) usualBytes() int64 {
 	return int64(min(d.s.seat.LogOnDisk(d.s.tuning.Load().SnapshotBytes), sizeMax))
+}
+
+func (d *disk) maybeRequestSnapshot() {
+	if now := d.s.storage.Written(); d.snapshotIsDue(now - d.written) {
+		d.written = now
+		d.s.inbox.takeSnapshot()
+	}
 }
 
 // snapshotIsDue reports whether the log on disk has grown enough since the last snapshot. Each sync writes whole blocks,

@@ -8,7 +8,8 @@ import (
 )
 
 // The log of a large state takes more than its usual space only where the disk has room. It must never take what the next
-// snapshot needs, because only that snapshot can compact it.
+// snapshot needs, because only that snapshot can compact it. The groups of a host share their disk, so each of them
+// also returns that space when another lacks some, even if it is idle.
 
 // room is what the disk goroutine knows about free space.
 type room struct {
@@ -18,6 +19,8 @@ type room struct {
 
 	trimmed bool // no segment has become obsolete since the log was trimmed
 	backlog bool // the latest write has kept compacted entries
+
+	borrows atomic.Bool // the log may take more than its usual space
 }
 
 // lacks reports whether a snapshot and more log of these sizes did not fit at the last measurement.
@@ -51,18 +54,34 @@ func (d *disk) noteWritten(last *replica.Write, compacts bool) {
 	r.backlog = backlog
 }
 
-// isCrowded reports whether a log that has grown by that much takes a third of the space that the next snapshot leaves.
+// reviewRoom applies the rules on space without a write: after a snapshot has lacked space, and regularly in a host.
+func (d *disk) reviewRoom() error {
+	d.measureFree()
+	if err := d.makeRoom(); err != nil {
+		return err
+	}
+
+	d.maybeRequestSnapshot()
+	if d.room.backlog {
+		d.s.inbox.nudge() // see loop.backlogBytes
+	}
+	return nil
+}
+
+// isCrowded reports whether a log that has grown by that much takes a third of the space that the next snapshot leaves, or
+// a group of the same host lacks space.
 func (d *disk) isCrowded(grown int64) bool {
-	return d.room.lacks(uint64(d.snapshotBytes.Load()), 2*uint64(max(grown, 0)))
+	return d.s.seat.DiskIsShort() || d.room.lacks(uint64(d.snapshotBytes.Load()), 2*uint64(max(grown, 0)))
 }
 
 // makeRoom returns the segments that wait for reuse to the file system if space is short. With a large state they may take
 // twice as much as a snapshot. Those of a small state are a part of the log's usual space.
 func (d *disk) makeRoom() error {
-	if d.room.trimmed || 2*d.snapshotBytes.Load() <= d.usualBytes() {
-		return nil
-	}
-	if !d.s.shortages.Any() && !d.isCrowded(d.s.storage.Written()-d.written) {
+	grown := d.s.storage.Written() - d.written
+	recycles := !d.room.trimmed && 2*d.snapshotBytes.Load() > d.usualBytes()
+	d.room.borrows.Store(recycles || d.room.backlog || grown > d.usualBytes())
+
+	if !recycles || !d.s.shortages.Any() && !d.isCrowded(grown) {
 		return nil
 	}
 	return d.trimLog()

@@ -143,7 +143,7 @@ func (l *loop) SaveFailed(err error, retryTicks uint64) {
 		"error", err, "retry", time.Duration(retryTicks)*l.tick)
 	if errors.Is(err, vfs.ErrFull) {
 		l.s.shortages.Set(shortage.Save, true)
-		l.s.disk.queue.wake() // see disk.makeRoom
+		l.s.disk.queue.wake() // see disk.reviewRoom
 	}
 	for _, r := range l.saves {
 		r.done(Result{}, err)

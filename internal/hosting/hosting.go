@@ -49,6 +49,8 @@ type Replica interface {
 	Take(c net.Conn) bool
 	// CheckConns must be called about once a second, and returns false once the replica is closed.
 	CheckConns() bool
+	// CheckRoom must be called about once a second, so that an idle replica returns disk space that other groups need.
+	CheckRoom()
 }
 
 // View is what a replica has published. The caller must not modify it.
@@ -105,6 +107,9 @@ const (
 	// of readRoundBurst in advance.
 	readRoundInterval = 250 * time.Microsecond
 	readRoundBurst    = 8 * time.Millisecond
+
+	// shortageLease is how long a group's lack of disk space counts after it was last noted.
+	shortageLease = 5 * time.Second
 )
 
 // Budgets divides a host's resources among its groups. Shares only shrink while the host runs.
@@ -113,6 +118,7 @@ type Budgets struct {
 	shift        atomic.Int32 // the binary logarithm of the largest number of groups so far, rounded up
 	saves        chan struct{}
 	pressedSaves chan struct{}
+	shortUntil   atomic.Int64 // since the epoch; see NoteShortage
 
 	mu    sync.Mutex
 	sends []transfer
@@ -192,6 +198,18 @@ func (s *Seat) TakeReadRound() bool {
 	}
 	b.roundsUntil = now + ahead + readRoundInterval
 	return true
+}
+
+// NoteShortage tells the other groups that the replica lacks disk space. It must be repeated while that lasts.
+func (s *Seat) NoteShortage() {
+	if s != nil {
+		s.Budgets.shortUntil.Store(int64(time.Since(s.Epoch) + shortageLease))
+	}
+}
+
+// DiskIsShort reports whether a group of the host has lately lacked disk space.
+func (s *Seat) DiskIsShort() bool {
+	return s != nil && int64(time.Since(s.Epoch)) < s.Budgets.shortUntil.Load()
 }
 
 // NoteLogPressure says whether the replica will soon refuse writes unless it saves a snapshot.

@@ -81,6 +81,7 @@ func (h *Host) reconcile() {
 // what has failed.
 func (h *Host) tend(g group, retries bool) (v hosting.View) {
 	if g.runs() && g.run.seat.Replica.CheckConns() {
+		g.run.seat.Replica.CheckRoom()
 		v = g.run.seat.Replica.View()
 		known, _ := h.catalog.Group(g.name).Find(g.Cluster)
 		if v.Committed.Index > known.Committed.Index || v.Term > 0 && !known.Elected {
