@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // documents is a state machine whose snapshots end with a fixed content, which it checks when it restores one.
@@ -59,6 +60,34 @@ func (l *lab) startJoin(n wan, content []byte, atLeader, atJoiner func(*Config))
 	return leader, joiner
 }
 
+// plainStorage fails the test if it gets a compressed chunk.
+type plainStorage struct {
+	elsewhere
+	t *testing.T
+}
+
+func (s plainStorage) Append(w *replica.Write) error {
+	if w.Chunk.Compressed != nil {
+		s.t.Error("the application's storage gets a compressed chunk")
+	}
+	return s.elsewhere.Append(w)
+}
+
+func plainStorageIn(t *testing.T) func(*Config) {
+	inDir := storageIn(t.TempDir())
+	return func(c *Config) {
+		inDir(c)
+		open := c.Storage
+		c.Storage = func(founding core.Configuration) (replica.Storage, error) {
+			storage, err := open(founding)
+			if err != nil {
+				return nil, err
+			}
+			return plainStorage{storage.(elsewhere), t}, nil
+		}
+	}
+}
+
 func TestSnapshotTravelsCompressed(t *testing.T) {
 	content, usual := repetitiveJSON(1<<20), func(*Config) {}
 	smallChunks := func(c *Config) { c.Limits.ChunkBytes = 40_000 }
@@ -68,7 +97,7 @@ func TestSnapshotTravelsCompressed(t *testing.T) {
 	}{
 		"defaults":             {usual, usual, true},
 		"small chunks":         {smallChunks, usual, true},
-		"to another storage":   {usual, storageIn(t.TempDir()), true},
+		"to another storage":   {usual, plainStorageIn(t), true},
 		"from another storage": {storageIn(t.TempDir()), usual, false},
 	} {
 		inLab(t, func(l *lab) {

@@ -155,6 +155,7 @@ func (o *ownStorage) Open() (replica.Opened, error) {
 
 // Append implements replica.Storage.
 func (o *ownStorage) Append(w *replica.Write) error {
+	w.Chunk.Compressed = nil // a storage that splits chunks for a wal.Log would pass on blocks that no longer match
 	err := o.Storage.Append(w)
 	if err == nil && !w.ChunkSet {
 		o.written += int64(w.Bytes())
