@@ -3,6 +3,8 @@ package plan
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -68,6 +70,9 @@ func (p *Plan) checkVariant(s Step) error {
 	return nil
 }
 
+// unnamedLimits are the limits that the tight plans of earlier formats lowered without naming them.
+var unnamedLimits = []string{"server.inboxBytes", "server.queueBytes", "server.queuedReadBytes", "kvserver/internal/redisapi.budgetBytes"}
+
 // Migrate converts a valid plan to the current format.
 func (p *Plan) Migrate() {
 	if p.Format >= namedFormat {
@@ -77,6 +82,7 @@ func (p *Plan) Migrate() {
 	p.Format = Format
 	p.Options.ExcessDrift = p.Seed%8 == 1 && p.Groups == 0
 	p.Limits = p.refusingLimits()
+	maps.DeleteFunc(p.Limits, func(name string, _ int64) bool { return !slices.Contains(unnamedLimits, name) })
 	p.NoSockets = p.Seed%4 == 0
 	for i, s := range p.Steps {
 		var forms []string

@@ -74,7 +74,7 @@ var Limits = []Limit{
 	{Name: "internal/journal.tailAge", Min: int64(2 * time.Second), Unobserved: true},
 
 	{Name: "internal/host/failover.avoidTime", Min: int64(time.Second)},
-	{Name: "internal/host/failover.batchShare", Min: 1, Unobserved: true},
+	{Name: "internal/host/failover.batchShare", Min: 1},
 	{Name: "internal/host/failover.refusedTime", Min: int64(100 * ms)},
 	{Name: "internal/host/node.smallReplyBytes", Min: 16},
 	{Name: "internal/host/node/web.smallBodyBytes", Min: 16, Type: "int64"},
