@@ -21,7 +21,7 @@ PACKAGES ?= ./...
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	progsim-own progsim-programs progsim-losses progsim-cost \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
-	situations bench speed peers clusters groups stores performance clients clients-libraries clients-hot-key damage \
+	situations bench speed peers clusters groups stores counts performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests
 
 all: check test
@@ -292,8 +292,12 @@ groups:
 stores:
 	cd bench/stores && $(GO) run . -out ../../docs/performance.md
 
-# Measure clusters, and then kvd beside etcd and Redis. Takes about 20 minutes; run it on a quiet machine.
-performance: clusters stores
+# Count round trips and snapshots in virtual time, which does not depend on the machine.
+counts:
+	SEAWORTHY_FULL=1 $(GO) test -count 1 -v ./server -run 'DistantReads|JoinsUnderWritesWithOneSnapshot|InProportionToTheState'
+
+# Measure clusters, and then kvd beside etcd and Redis. Takes up to half an hour; run it on a quiet machine.
+performance: counts clusters stores
 	cd bench && $(GO) run ./kvd $(KVDFLAGS) -out ../docs/performance.md
 
 # Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.

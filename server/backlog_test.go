@@ -128,7 +128,9 @@ func (l *lab) snapshotsFor(state, command int, changes ...func(*Config)) int64 {
 func TestSnapshotsAreInProportionToTheState(t *testing.T) {
 	for _, c := range []struct{ state, command int }{{1 << 20, 5 << 10}, {1 << 20, 64 << 10}, {testsize.Pick(4, 16) << 20, 128 << 10}} {
 		inLab(t, func(l *lab) {
-			if n := l.snapshotsFor(c.state, c.command); n < 2 || n > 4 {
+			n := l.snapshotsFor(c.state, c.command)
+			t.Logf("%+v: %.2f bytes of snapshot per byte written", c, float64(n)/3)
+			if n < 2 || n > 4 {
 				t.Errorf("%+v: %d snapshots, want about one byte for each that is written", c, n)
 			}
 		})
