@@ -31,6 +31,7 @@ var members = map[uint64]dragonboat.Target{1: "a:7000", 2: "b:7000", 3: "c:7000"
 // the last fault. Half of the seeds use the default log, on Pebble, and the others use tan.
 func TestDragonboat(t *testing.T) {
 	progsim.Run(t, 3, func(w *progsim.World) {
+		w.With("power-loss", "disk-error", "clock")
 		expert := config.ExpertConfig{ // few workers and small buffers, since there is only one shard
 			LogDB:  config.GetTinyMemLogDBConfig(),
 			Engine: config.EngineConfig{ExecShards: 1, CommitShards: 1, ApplyShards: 1, SnapshotShards: 2, CloseShards: 1},
