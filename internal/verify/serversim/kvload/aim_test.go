@@ -19,11 +19,13 @@ func TestFaultsWaitForTheirMoments(t *testing.T) {
 			t.Parallel()
 			p := planWith(plan.Step{At: at, Kind: plan.PowerLoss, On: moment, Target: plan.Leader, For: at})
 			if cause != "" {
-				p.Steps = append(p.Steps, plan.Step{At: at + time.Millisecond, Kind: cause, Target: plan.Leader, For: at})
+				// A step may wait for the clients before it takes aim, so its cause must come well after it.
+				p.Steps = append(p.Steps, plan.Step{At: at + 300*time.Millisecond, Kind: cause, Target: plan.Leader, For: at})
 			}
-			_, after, _ := strings.Cut(mustPass(t, p), "has reached the moment "+string(moment))
+			timeline := mustPass(t, p)
+			_, after, _ := strings.Cut(timeline, "has reached the moment "+string(moment))
 			if !strings.Contains(after, "power-loss (at-once)") {
-				t.Errorf("no power loss follows the moment:\n%s", after)
+				t.Errorf("no power loss follows the moment:\n%s", timeline)
 			}
 		})
 	}
