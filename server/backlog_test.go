@@ -41,7 +41,8 @@ func (j joinCase) begin(l *lab) (leader *Server, member *hooked, stop func() tim
 	_, err := leader.Snapshot(l.t.Context())
 	l.must(err)
 
-	stop = l.writeSteadily(leader, j.writes/4, 250*time.Millisecond)
+	command := min(j.writes/4, 512<<10)
+	stop = l.writeSteadily(leader, command, time.Second*time.Duration(command)/time.Duration(j.writes))
 	member = &hooked{padding: j.state, restore: func() { time.Sleep(j.restore) }}
 	l.start(4, foundedBy(), running(member), j.limits)
 	op := core.Operation{Kind: confchange.AddLearner, ID: 4, Address: "4"}
