@@ -281,7 +281,7 @@ peers:
 
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
-	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
+	cd bench/clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
 		-picture ../../docs/throughput.svg
 
 # Benchmark many groups on three hosts against dragonboat.

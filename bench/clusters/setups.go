@@ -14,8 +14,8 @@ type setup struct {
 	Loads   []load
 }
 
-// distantRoundsMax keeps a run short. The figures across distance vary little.
-const distantRoundsMax = 3
+// distantRoundsMax keeps a run short. The figures across distance vary less than those on loopback.
+const distantRoundsMax = 1
 
 // snapshotsMin is how many snapshots each replica takes during the warm-up, and again during a sustained load.
 const snapshotsMin = 3

@@ -158,13 +158,20 @@ func replaceTable(path string, t rows) error {
 
 // page formats the results as Markdown, with the method.
 func (r *run) page(now time.Time) string {
+	var names []string
+	for _, c := range r.contestants {
+		names = append(names, c.name)
+	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Cluster throughput and latency, compared
 
 Each cluster has three replicas. All were measured in rotation, in one run of %[1]smake clusters%[1]s on %[2]s:
 %[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s. [Performance](../performance.md#clusters) has the ratios.
+The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 
-`, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version())
+`, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version(),
+		strings.Join(names, ","), r.length.Seconds(), r.rounds)
 	for _, c := range r.contestants {
 		fmt.Fprintf(&b, "- **%s**: %s.%s\n", c.name, c.settings, versions(c.modules))
 	}
@@ -191,7 +198,7 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
   to a heartbeat that was sent before the read began, so it returns in less than a round trip, and is not comparable.
 - Where a load names a round trip, the replicas share one process, and a proxy before each delays its connections, without loss. A
   bandwidth applies to each direction of each proxy. The proxies end TCP, so no library waits for TCP's slow start. These figures are
-  medians of at most three rounds, without the bare log and dragonboat-pebble.
+  from one round, without the bare log and dragonboat-pebble.
 - A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
   than 100 ms and a round trip behind. A join fails after %v. A failover lasts from the leader's stop, without a leadership transfer, to the
   next acknowledged write.
