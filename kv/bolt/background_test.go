@@ -21,7 +21,8 @@ type startingOften struct {
 }
 
 func (s *startingOften) Put(key, value []byte) error {
-	if s.puts++; s.puts%23 == 0 {
+	s.puts++
+	if s.puts%23 == 0 {
 		if _, err := s.StartSave(nil); err != nil {
 			return err
 		}
