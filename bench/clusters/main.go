@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -96,6 +97,7 @@ func compare() error {
 	if err := r.choose(*only, *loads); err != nil {
 		return err
 	}
+	runtime.GOMAXPROCS(proxyProcs)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt) // the children end, and their files are removed
 	defer stop()
 	if err := r.all(ctx); err != nil {
@@ -167,7 +169,7 @@ func (r *run) all(ctx context.Context) error {
 	for round := range r.rounds {
 		for _, s := range r.setups {
 			for _, c := range r.contestants {
-				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || s.distant() && round >= distantRoundsMax {
+				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || s.joins() && round >= joinRoundsMax {
 					continue
 				}
 				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}.runInChild(r.procs)

@@ -23,6 +23,10 @@ func (n network) String() string {
 	return fmt.Sprintf("%d ms and %d Mbit/s", n.RoundTrip.Milliseconds(), n.Megabits)
 }
 
+// proxyProcs is GOMAXPROCS of the process that runs the proxies. A goroutine that naps keeps its processor until the
+// runtime notices, which takes up to 10 ms. With as few processors as cores, the naps would delay other connections.
+const proxyProcs = 128
+
 // endpoint is where peers reach a replica, and where it listens.
 type endpoint struct{ Public, Listen string }
 

@@ -14,8 +14,8 @@ type setup struct {
 	Loads   []load
 }
 
-// distantRoundsMax keeps a run short. The figures across distance vary less than those on loopback.
-const distantRoundsMax = 1
+// joinRoundsMax keeps a run short, because a join can take half a minute.
+const joinRoundsMax = 1
 
 // snapshotsMin is how many snapshots each replica takes during the warm-up, and again during a sustained load.
 const snapshotsMin = 3
@@ -62,6 +62,10 @@ func setups() []setup {
 }
 
 func (s *setup) distant() bool { return s.Network != network{} }
+
+func (s *setup) joins() bool {
+	return s.Loads[0].Operation == joinFromLog || s.Loads[0].Operation == joinFromSnapshot
+}
 
 // title names a load of a setup.
 func (s *setup) title(l load) string {

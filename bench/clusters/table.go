@@ -197,8 +197,8 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 - Reads are linearizable: ´Read´, and dragonboat's ´SyncRead´. hashicorp/raft has no such call. Its ´VerifyLeader´ accepts the response
   to a heartbeat that was sent before the read began, so it returns in less than a round trip, and is not comparable.
 - Where a load names a round trip, the replicas share one process, and a proxy before each delays its connections, without loss. A
-  bandwidth applies to each direction of each proxy. The proxies end TCP, so no library waits for TCP's slow start. These figures are
-  from one round, without the bare log and dragonboat-pebble.
+  bandwidth applies to each direction of each proxy. The proxies end TCP, so no library waits for TCP's slow start. The bare log and
+  dragonboat-pebble do not run across distance, and each join is measured in one round only.
 - A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
   than 100 ms and a round trip behind. A join fails after %v. A failover lasts from the leader's stop, without a leadership transfer, to the
   next acknowledged write.
