@@ -63,20 +63,23 @@ type backgroundSyncer interface {
 	StartSync() (wait func() error)
 }
 
-// markerSource writes a marker once the state machine has synced.
+// markerSource writes a marker, which must not be stored before the state machine has synced.
 type markerSource struct {
 	awaitSync func() error // nil: it has synced already
 }
 
 // WriteTo implements io.WriterTo.
-func (s markerSource) WriteTo(w io.Writer) (int64, error) {
-	if s.awaitSync != nil {
-		if err := s.awaitSync(); err != nil {
-			return 0, err
-		}
-	}
+func (markerSource) WriteTo(w io.Writer) (int64, error) {
 	n, err := io.WriteString(w, markerData)
 	return int64(n), err
+}
+
+// awaitSync waits for the sync that a TaskSnapshot has left running, if there is one.
+func (t *Task) awaitSync() error {
+	if marker, ok := t.source.(markerSource); ok && marker.awaitSync != nil {
+		return marker.awaitSync()
+	}
+	return nil
 }
 
 // persistence is what tasks need to know about a Persistent state machine. It does not change after startup.
@@ -178,7 +181,6 @@ func (t *Task) snapshot(sm StateMachine) error {
 	if syncer, ok := sm.(backgroundSyncer); ok && t.persistence.on && marker {
 		if wait := syncer.StartSync(); wait != nil {
 			t.source = markerSource{wait}
-			t.fallible = true // a failed sync halts the replica
 			return nil
 		}
 	}

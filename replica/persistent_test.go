@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -61,5 +62,34 @@ func TestBatchesOfAPersistentMachine(t *testing.T) {
 	if b, err := run(core.EntryID{Term: 1, Index: 100}); err == nil || !strings.Contains(err.Error(), "different histories") ||
 		len(b.applied)+len(b.commits) > 0 {
 		t.Errorf("from an entry that was not committed: %+v, %v", b, err)
+	}
+}
+
+// lateFailure is a Persistent state machine whose sync fails in the background.
+type lateFailure struct {
+	batchRecorder
+	err error
+}
+
+func (m *lateFailure) StartSync() (wait func() error) { return func() error { return m.err } }
+
+// unwritable is a Storage that cannot even create a snapshot's file.
+type unwritable struct{ Storage }
+
+func (unwritable) SaveSnapshot(*core.Snapshot, io.WriterTo) error { return errors.New("no space") }
+
+func TestFailedStorageDoesNotHideAFailedSync(t *testing.T) {
+	for _, syncErr := range []error{nil, errors.New("sync failed")} {
+		machine := &lateFailure{err: syncErr}
+		task := Task{Kind: TaskSnapshot, Index: 9, stage: taskHanded, fatalErr: new(error), storage: unwritable{},
+			persistence: &persistence{on: true}}
+		task.Run(machine)
+		task.Kind = TaskSave
+		task.stage = taskHanded
+		task.Run(machine)
+
+		if halts := syncErr != nil; task.broken != halts || task.Err() == nil || halts && task.Err() != syncErr {
+			t.Errorf("the sync returns %v: the task halts the replica: %v, with the error %v", syncErr, task.broken, task.Err())
+		}
 	}
 }

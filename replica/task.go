@@ -59,7 +59,7 @@ type Task struct {
 	scratch  []byte      // buffer for replies that have no waiter
 	source   io.WriterTo // from TaskSnapshot to TaskSave
 	// fallible is set if source belongs to a Fallible state machine. broken is set if its WriteTo then failed without
-	// an error from the storage.
+	// an error from the storage, or if the sync of a marker failed.
 	fallible, broken bool
 	// The result of Timed.Due after a TaskApply or a TaskRestore.
 	due        uint64
@@ -195,6 +195,11 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	case TaskSnapshot:
 		t.err = t.snapshot(sm)
 	case TaskSave:
+		// The sync comes first, because a storage that fails early never reads the source, and would hide its error.
+		if t.err = t.awaitSync(); t.err != nil {
+			t.broken = true
+			return
+		}
 		src := watchedSource{WriterTo: t.source}
 		t.err = t.storage.SaveSnapshot(&t.Snapshot, &src)
 		t.broken = t.fallible && src.failed && !errors.Is(t.err, ErrSnapshotDeclined)
