@@ -139,11 +139,7 @@ func (b *batch) exchange(ctx context.Context) error {
 
 	if r.StatusCode != http.StatusOK || r.Header.Get("Content-Type") != kvapi.BatchType {
 		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // if this fails, the status still describes the error
-		e := refusal(r.StatusCode, r.Status, body)
-		if r.StatusCode < http.StatusMultipleChoices { // whatever has accepted the batch may have passed it on
-			e = &Error{Code: "http", Message: kvapi.ErrBadAnswer.Error(), Applied: "unknown", Status: http.StatusBadGateway}
-		}
-		return e
+		return batchRefusal(r, body)
 	}
 	if err := c.pin.check(r, nil); err != nil {
 		return err
@@ -161,6 +157,20 @@ func (b *batch) exchange(ctx context.Context) error {
 		}
 		b.deliver(b.calls[a.Call], &a)
 	}
+}
+
+// batchRefusal returns the error of a response that has no answers. Either the batch had no effect or the error is
+// retryable, because a call must not fail for a reason that may concern only the route of batches.
+func batchRefusal(r *http.Response, body []byte) *Error {
+	if r.StatusCode < http.StatusMultipleChoices { // whatever has accepted the batch may have passed it on
+		return &Error{Code: "http", Message: kvapi.ErrBadAnswer.Error(), Applied: "unknown", Status: http.StatusBadGateway}
+	}
+
+	e := refusal(r.StatusCode, r.Status, body)
+	if e.Applied == "no" || e.Applied == "unknown" && Retryable(e) {
+		return e
+	}
+	return foreignRefusal(r.StatusCode, r.Status, body) // the JSON of a gateway may have a code too
 }
 
 func (b *batch) deliver(call *sharedCall, a *kvapi.Answer) {

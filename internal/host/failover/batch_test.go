@@ -295,15 +295,18 @@ func TestCallsSurviveTheFailureOfTheirBatch(t *testing.T) {
 		uncertain bool
 		pauses    bool // later calls do not try again
 	}{
-		"an older build":       {respond(http.StatusNotFound, "application/json", `{"code":"not_found","applied":"no"}`), false, true},
-		"a busy replica":       {respond(http.StatusTooManyRequests, "application/json", `{"code":"busy","applied":"no"}`), false, false},
-		"a proxy that refuses": {respond(http.StatusForbidden, "text/html", "no"), false, true},
-		"a proxy that fails":   {respond(http.StatusBadGateway, "text/html", "no"), true, true},
-		"a web page":           {respond(http.StatusOK, "text/html", "hello"), true, true},
-		"no answers":           {respond(http.StatusOK, kvapi.BatchType, ""), true, false},
-		"a stray answer":       {respond(http.StatusOK, kvapi.BatchType, stray), true, false},
-		"a broken connection":  {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, true, false},
-		"silence":              {func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() }, true, false},
+		"an older build":                 {respond(http.StatusNotFound, "application/json", `{"code":"not_found","applied":"no"}`), false, true},
+		"a busy replica":                 {respond(http.StatusTooManyRequests, "application/json", `{"code":"busy","applied":"no"}`), false, false},
+		"a proxy that refuses":           {respond(http.StatusForbidden, "text/html", "no"), false, true},
+		"a proxy that fails":             {respond(http.StatusBadGateway, "text/html", "no"), true, true},
+		"a gateway that refuses in JSON": {respond(http.StatusForbidden, "application/json", `{"code":"denied"}`), false, true},
+		"a gateway without the route":    {respond(http.StatusNotFound, "application/json", `{"code":"not_found"}`), false, true},
+		"a gateway that fails in JSON":   {respond(http.StatusBadGateway, "application/json", `{"code":"upstream"}`), true, true},
+		"a web page":                     {respond(http.StatusOK, "text/html", "hello"), true, true},
+		"no answers":                     {respond(http.StatusOK, kvapi.BatchType, ""), true, false},
+		"a stray answer":                 {respond(http.StatusOK, kvapi.BatchType, stray), true, false},
+		"a broken connection":            {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, true, false},
+		"silence":                        {func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() }, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEcho(t, func(t *testing.T, e *echo) {

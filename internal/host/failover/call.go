@@ -331,13 +331,19 @@ func (c *Client) Open(q *http.Request) (io.ReadCloser, error) {
 func refusal(status int, statusText string, body []byte) *Error {
 	e := &Error{}
 	if json.Unmarshal(body, e) != nil || e.Code == "" {
-		// The response is from a proxy, or from a replica that expects TLS. Its first line usually says which.
-		text, _, _ := strings.Cut(string(body[:min(len(body), 200)]), "\n")
-		e = &Error{Code: "http", Message: statusText + ": " + text, Applied: "no"}
-		if status >= http.StatusInternalServerError {
-			e.Applied = "unknown"
-		}
+		return foreignRefusal(status, statusText, body)
 	}
 	e.Status = status
+	return e
+}
+
+// foreignRefusal describes an error response from a proxy, or from a replica that expects TLS. Its first line usually says
+// which.
+func foreignRefusal(status int, statusText string, body []byte) *Error {
+	text, _, _ := strings.Cut(string(body[:min(len(body), 200)]), "\n")
+	e := &Error{Code: "http", Message: statusText + ": " + text, Applied: "no", Status: status}
+	if status >= http.StatusInternalServerError {
+		e.Applied = "unknown"
+	}
 	return e
 }
