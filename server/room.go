@@ -32,12 +32,21 @@ func (r *room) lacks(snapshot, log uint64) bool {
 func (d *disk) measureFree() {
 	c := &d.s.config
 	free := system.At(c.Dir).DiskFree(c.Dir)
-	d.room.forLog.Store(free)
+	noteFree(&d.room.forLog, free)
 	if c.SnapshotDir != "" {
 		free = system.At(c.SnapshotDir).DiskFree(c.SnapshotDir)
 	}
-	d.room.forSnapshots.Store(free)
+	noteFree(&d.room.forSnapshots, free)
 	d.room.measuredAt = d.s.storage.Written()
+}
+
+// noteFree records a measurement. A full disk reports zero, as does a system that cannot measure. After an earlier
+// measurement has worked, zero therefore means that the disk is full.
+func noteFree(latest *atomic.Int64, free int64) {
+	if latest.Load() > 0 {
+		free = max(free, 1)
+	}
+	latest.Store(free)
 }
 
 // noteWritten is called after each batch of writes, with the last of them.

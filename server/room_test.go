@@ -124,6 +124,26 @@ func TestRecycledSegmentsMakeRoomWithoutWrites(t *testing.T) {
 	})
 }
 
+// A full disk reports the same free space as a system that cannot measure it.
+func TestDiskWithoutAFreeByteLacksRoom(t *testing.T) {
+	inLab(t, func(l *lab) {
+		disk := l.boundDisk(64 << 20)
+		s := l.startSaved(&hooked{padding: 2 << 20})
+		lacksRoom := func() bool {
+			l.write(s, 36<<10) // enough for a measurement
+			return s.disk.room.lacks(0, 1<<20)
+		}
+		if lacksRoom() {
+			t.Fatal("an empty disk lacks room")
+		}
+
+		disk.capacity.Store(0) // another program takes the rest
+		if !lacksRoom() {
+			t.Error("a full disk has room")
+		}
+	})
+}
+
 func TestLogLeavesRoomForASlowSnapshot(t *testing.T) {
 	inLab(t, func(l *lab) {
 		const state = 4 << 20
