@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // scaledDown divides the default limits by 128.
@@ -78,6 +80,47 @@ func TestMemberJoinsUnderWritesWithOneSnapshot(t *testing.T) {
 				if slowest := stop(); member.restores.Load() != 1 || slowest > 100*time.Millisecond {
 					t.Errorf("%d snapshots were restored, and the slowest write took %v", member.restores.Load(), slowest)
 				}
+			})
+		})
+	}
+}
+
+// largeTally is a tallyMachine whose snapshots have padding bytes of noise.
+type largeTally struct {
+	tallyMachine
+	padding int
+}
+
+func (m *largeTally) Snapshot() io.WriterTo {
+	m.disk.snapshots.Add(1)
+	return bytes.NewBuffer(append(m.Query(nil, nil), noise(m.padding)...))
+}
+
+// A marker is due several times during each transfer, and the first member occupies the place of the older snapshot.
+func TestSecondMemberJoinsAPersistentMachineWithOneSnapshot(t *testing.T) {
+	for name, failure := range map[string]*error{"the first joins too": nil, "the first has a full disk": &vfs.ErrFull} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				var disks [4]tallyDisk
+				large := func(c *Config) { c.Machine = &largeTally{tallyMachine{disk: &disks[c.ID]}, 4 << 20} }
+				leader := l.start(1, foundedBy(1), scaledDown, large, narrowTo("", 256<<10, new(atomic.Int64)))
+				l.count(leader, 100)
+				stop := l.writeSteadily(leader, 25<<10, time.Second/4)
+				defer stop()
+
+				dir := &scarceDir{prefix: "snapshot-"}
+				dir.failure.Store(failure)
+				l.start(2, joining, scaledDown, large, l.on(dir))
+				l.must(l.reconfigure(leader, op(confchange.AddLearner, 2, "2")))
+				time.Sleep(6 * time.Second)
+				l.start(3, joining, scaledDown, large)
+				l.must(l.reconfigure(leader, op(confchange.AddLearner, 3, "3")))
+
+				l.await("the join", time.Minute, func() bool { return disks[3].applies.Load() > 0 })
+				if saved := disks[1].snapshots.Load(); saved != 2 {
+					t.Errorf("the leader has saved %d snapshots with data, want one for each member", saved)
+				}
+				l.await("a marker", 10*time.Second, func() bool { return new(l.latestSnapshot(leader)).IsMarker() })
 			})
 		})
 	}

@@ -26,6 +26,8 @@ type disk struct {
 	snapshotBytes atomic.Int64
 	written       int64
 	trim          atomic.Bool // the next compaction returns spare segments to the file system
+	// postponesMarker is the latest result of loop.markerWouldEndTransfer.
+	postponesMarker atomic.Bool
 
 	room        room
 	fetchLogged time.Time
@@ -147,7 +149,8 @@ func (d *disk) maybeRequestSnapshot() {
 // so it may take twice the size of a large snapshot, but only a third of the space that the next one leaves free.
 func (d *disk) snapshotIsDue(grown int64) bool {
 	size := d.snapshotBytes.Load()
-	return grown > d.usualBytes() && (d.s.markers || grown > 2*size || d.isCrowded(grown))
+	cheap := d.s.markers && !d.postponesMarker.Load()
+	return grown > d.usualBytes() && (cheap || grown > 2*size || d.isCrowded(grown))
 }
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.

@@ -71,3 +71,25 @@ func (l *loop) dataIsSpent() bool {
 	}
 	return spent
 }
+
+// markerWouldEndTransfer reports whether a peer is receiving the latest snapshot, and would lose it to a marker. The core
+// keeps only one older snapshot, and another peer may be receiving that, or may be stuck on it with a full disk. Markers
+// are so frequent that each new transfer of a large state would end in the same way.
+func (l *loop) markerWouldEndTransfer() bool {
+	if !l.s.markers || l.seen.Role != core.RoleLeader {
+		return false
+	}
+
+	latest := l.replica.Core().Snapshot()
+	var sendsLatest, sendsOlder bool
+	l.replica.Core().Peers(func(p *progress.Progress) {
+		switch {
+		case p.State != progress.Snapshot:
+		case p.Stream.ID == latest.EntryID:
+			sendsLatest = true
+		default:
+			sendsOlder = true
+		}
+	})
+	return sendsLatest && sendsOlder && !latest.IsMarker()
+}

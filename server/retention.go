@@ -125,9 +125,15 @@ func (l *loop) maybeSnapshot() {
 	l.retain(size)
 	l.watchLags()
 
+	postponed := l.markerWouldEndTransfer()
+	l.s.disk.postponesMarker.Store(postponed)
+
 	due := r.share()
-	if !l.s.markers { // a marker costs the same at any size
+	switch {
+	case !l.s.markers: // a marker costs the same at any size
 		due += r.excess()
+	case postponed: // the log grows while the snapshot is saved, and again while it is sent
+		due += 2 * r.excess()
 	}
 	if r.cappedAt != 0 { // before the log is full
 		due = min(due, max(r.cappedAt+r.reserve(), r.share()))
@@ -138,8 +144,8 @@ func (l *loop) maybeSnapshot() {
 	}
 	recent := l.replica.Core().LogBytesAfter(l.seen.Snapshot.Index)
 	l.s.seat.NoteLogPressure(recent >= pressed)
-	if recent >= due || interval > 0 && l.now-r.snapshotAt >= interval ||
-		l.dataIsSpent() || l.logIsIdle(size) {
+	early := interval > 0 && l.now-r.snapshotAt >= interval || l.dataIsSpent() || l.logIsIdle(size)
+	if recent >= due || early && !postponed {
 		l.compact()
 	}
 }
