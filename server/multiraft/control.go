@@ -204,7 +204,7 @@ func (h *Host) acceptRequest(s *trunk.Stream) trunk.Refusal {
 	default:
 		return trunk.RefusedBusy
 	}
-	h.spawn(func() { // if the host is closed, so is the stream
+	started := h.spawn(func() {
 		defer func() { <-h.serving }()
 		defer s.Close()
 		ctx, cancel := context.WithTimeout(h.context, requestTimeout)
@@ -224,6 +224,9 @@ func (h *Host) acceptRequest(s *trunk.Stream) trunk.Refusal {
 		}
 		_ = json.NewEncoder(s).Encode(&a) // the other host asks again
 	})
+	if !started { // the host is closed, and so is the stream
+		<-h.serving
+	}
 	return 0
 }
 
