@@ -109,7 +109,7 @@ func (r *Raft) answerEarlierRequests(a *ReadIndexResponse, out *Ready) {
 	})
 }
 
-// covers reports whether a response decides the request with that counter. A leader that has no room for one request
+// covers reports whether a response decides the request with that counter. A leader that has no capacity for one request
 // still serves those that it has accepted before.
 func covers(a *ReadIndexResponse, counter uint64) bool {
 	return counter == a.ID.Counter || counter < a.ID.Counter && a.Refused != RefusedReadsFull

@@ -177,7 +177,7 @@ func TestFullLeaderRefusesOnlyTheRequestWithoutRoom(t *testing.T) {
 	c.read(c.follower, 1, 2)
 	requests := c.take(KindReadIndex, c.leader)
 	c.give(requests[0])
-	c.read(c.leader, 10, 11) // the request is in an earlier round, and takes no room
+	c.read(c.leader, 10, 11) // the request is in an earlier round, and takes no capacity
 	c.give(requests[1])
 	responses := c.withhold(KindReadIndexResponse)
 	c.wantConfirmed(c.leader, 10, 11)

@@ -58,7 +58,7 @@ func (s *sharedReads) of(id ReplicaID) *ReadID {
 }
 
 // len returns what counts towards Limits.Reads. The requests in earlier rounds do not, so that a follower's overlapping
-// requests leave the same room for others as requests in sequence.
+// requests leave the same capacity for others as requests in sequence.
 func (c *confirmedReads) len() int {
 	n := c.out.len() + c.next.len()
 	for i := range c.earlier {

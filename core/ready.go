@@ -38,7 +38,7 @@ type Ready struct {
 	// The next four fields are used only with Config.Fetches, and may be set without WriteSet.
 	//
 	// Keep, if KeepSet is true, is the first compacted entry that peers still need, or zero if they need none. Storage
-	// should keep the entries from there on, as far as it has room, and need not recover them after a restart.
+	// should keep the entries from there on, as far as it has space, and need not recover them after a restart.
 	KeepSet bool
 	Keep    Index
 	// Fetches lists entries to read from storage, which must reflect this write and all earlier ones.

@@ -25,7 +25,7 @@ type Fetch struct {
 	// BytesMax bounds the sum of Entry.Bytes. Append may return less, but always at least one entry.
 	BytesMax uint64
 	// Err is set by Append if it cannot read the first entry. That is not an error of Append. If the storage has had no
-	// room to keep that entry, it sets neither Entries nor Err.
+	// space to keep that entry, it sets neither Entries nor Err.
 	Err error
 }
 

@@ -58,7 +58,7 @@ type retention struct {
 
 	dataBytes  uint64 // the size of the latest snapshot with data
 	stateBytes uint64 // that, or with markers the size of a Sized state if it is larger; zero unless the replica fetches
-	// cappedAt is the size that the log had when saves began to fail, or when the disk had no more room for the next
+	// cappedAt is the size that the log had when saves began to fail, or when the disk had no more space for the next
 	// snapshot. The log then stops growing with the state. It is zero otherwise.
 	cappedAt uint64
 	lags     lags

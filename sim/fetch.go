@@ -24,7 +24,7 @@ const (
 	fetchedEvicted   = iota // for a peer, after the snapshot
 	fetchedCompacted        // for a peer, from the backlog
 	fetchedOwn              // for the state machine, after a start
-	fetchGivenUp            // there was no room for the backlog
+	fetchGivenUp            // there was no space for the backlog
 	fetchFailed             // with fetchError
 	fetchedCorrupt          // with fetchCorrupt, and it was noticed
 	fetchedForeign          // with fetchForeign

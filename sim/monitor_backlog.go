@@ -42,7 +42,7 @@ type backlog struct {
 	failed    bool       // a fetch has failed, or was given a fault
 }
 
-// fetched checks the result of a read. Without a fault, only entries that the log had no room to keep may be missing.
+// fetched checks the result of a read. Without a fault, only entries that the log had no space to keep may be missing.
 func (mon *replicaMonitor) fetched(f *replica.Fetch, faulty bool) {
 	if faulty || len(f.Entries) == 0 {
 		mon.backlog.failed = true

@@ -66,7 +66,7 @@ func (l *Log) fetch(f *replica.Fetch) {
 	r := fetcher{Log: l, Fetch: f, budget: 2 * int64(min(f.BytesMax, 1<<40))}
 	landmarks := l.image.index.landmarks
 	k := l.image.index.countBefore(f.First) - 1
-	if k < 0 { // there was no room to keep the entry
+	if k < 0 { // there was no space to keep the entry
 		return
 	}
 

@@ -72,6 +72,17 @@ func (a axis) ticks() []float64 {
 	return slices.DeleteFunc(slices.Clone(ticks), func(tick float64) bool { return tick < a.min || tick > a.max })
 }
 
+// abbreviate returns a label that is short enough to fit between two ticks.
+func abbreviate(tick float64) string {
+	switch {
+	case tick >= 1e6:
+		return fmt.Sprintf("%gM", tick/1e6)
+	case tick >= 1e3:
+		return fmt.Sprintf("%gk", tick/1e3)
+	}
+	return fmt.Sprint(tick)
+}
+
 // strokes tell the curves apart without relying on color alone.
 var strokes = map[string]string{
 	seaworthy.name:        `stroke="#2563eb" stroke-width="3"`,
@@ -110,7 +121,7 @@ func (r *run) picture() (string, bool) {
 
 	for _, tick := range x.ticks() {
 		line(`<path d="M%.0f %.0fV%.0f" stroke="#e6e8eb"/>`, x.pixel(tick), y.from, y.to)
-		line(`<text x="%.0f" y="380" text-anchor="middle">%s</text>`, x.pixel(tick), thousands(int(tick)))
+		line(`<text x="%.0f" y="380" text-anchor="middle">%s</text>`, x.pixel(tick), abbreviate(tick))
 	}
 	for _, tick := range y.ticks() {
 		line(`<path d="M%.0f %.0fH%.0f" stroke="#e6e8eb"/>`, x.from, y.pixel(tick), x.to)

@@ -123,7 +123,7 @@ func (l *lane) leave() {
 // isDue reports whether a queue of n calls is long enough to be sent.
 func (l *lane) isDue(n int) bool { return n >= min(l.open/batchShare, kvapi.BatchCallsMax) }
 
-// maybeFlush sends the queue if it is due, or might have no room for another call.
+// maybeFlush sends the queue if it is due, or might have no capacity for another call.
 func (l *lane) maybeFlush() {
 	b := l.next
 	if b != nil && (l.isDue(len(b.calls)) || len(b.body)+sharedBytesMax+kvapi.CallOverheadMax > kvapi.BatchBytesMax) {

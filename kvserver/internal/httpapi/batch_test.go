@@ -112,7 +112,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		t.Errorf("with %d open batches, another has status %d", len(open), w.Code)
 	}
 
-	// One batch of the full size makes room for this one, but not for the replies to its reads.
+	// One batch of the full size frees enough capacity for this one, but not for the replies to its reads.
 	open[0].End()
 	serve(h, http.MethodPut, "/v1/kv/key", make([]byte, 60<<10))
 	gets := slices.Repeat([]kvapi.Call{get}, 100)
