@@ -23,8 +23,10 @@ type recovery struct {
 var errNoResult = errors.New("the check has not returned")
 
 // await polls a condition. It returns false if the run is still in progress and patience has run out.
-func (w *World) await(done func() bool) bool {
-	deadline := time.Now().Add(w.patience())
+func (w *World) await(done func() bool) bool { return w.awaitWithin(w.patience(), done) }
+
+func (w *World) awaitWithin(limit time.Duration, done func() bool) bool {
+	deadline := time.Now().Add(limit)
 	for pause := time.Millisecond; engine.Sleep(w.engine.Context(), pause) && !done(); pause = min(2*pause, 100*time.Millisecond) {
 		if kernel.Unblock(); time.Now().After(deadline) {
 			return false
@@ -41,15 +43,17 @@ func (w *World) which(meets func(*boot) bool) []*machine {
 // awaitRecovery waits for the checks and then for the calls, and reports whether the run continues.
 func (w *World) awaitRecovery() bool {
 	patience := w.patience()
+	// A program may refuse to work until its clock has passed every time that it has shown.
+	limit := patience + max(0, w.latestWall-w.engine.Now()).Round(time.Second)
 	var err error
-	if !w.await(func() bool {
+	if !w.awaitWithin(limit, func() bool {
 		err = nil
 		for _, m := range w.machines {
 			err = errors.Join(err, m.unrecovered())
 		}
 		return err == nil
 	}) {
-		w.failLiveness(engine.Recovery, fmt.Sprintf("%v after the faults:\n%v\n%s", patience, err, w.stacks(w.machines...)))
+		w.failLiveness(engine.Recovery, fmt.Sprintf("%v after the faults:\n%v\n%s", limit, err, w.stacks(w.machines...)))
 	}
 	w.recovered = true
 	stuck := func(limit time.Duration) []*machine {
@@ -95,14 +99,31 @@ func (b *boot) hasStarted() bool {
 	return b.started
 }
 
+// workloadBursts is the number of different seconds in which a process must write to count as a workload. Fewer may be
+// its initialization.
+const workloadBursts = 5
+
+// noteWrite precedes each change and sync of the process's disk.
+func (b *boot) noteWrite() {
+	if now := b.world.engine.Now(); b.writeBursts == 0 || now-b.burstBegan >= time.Second {
+		b.writeBursts++
+		b.burstBegan = now
+	}
+	b.keepsWriting = b.keepsWriting || b.writeBursts >= workloadBursts
+}
+
 // vacuous returns the reason why the run, which has recovered, has checked nothing, or "".
 func (w *World) vacuous() string {
 	blocked := w.which(func(b *boot) bool { return !b.returned })
 	// These run a workload of the test's own, which can report to Failf.
-	clients := w.which(func(b *boot) bool { return b.dialed && (b.site == 0 || !b.process.Host.HasListened()) })
+	clients := w.which(func(b *boot) bool {
+		return (b.dialed || b.keepsWriting) && (b.site == 0 || !b.process.Host.HasListened())
+	})
 	switch r := w.requests; {
 	case r.Operations > 0 && r.Acknowledged == 0 && w.answers == 0:
 		return "no call of Repeat has succeeded"
+	case w.repeated && r.Operations == 0 && w.answers == 0 && len(clients) == 0:
+		return "no call of Repeat has begun before the end of the faults"
 	case w.calls > 0 && w.answers == 0:
 		return "no operation of Call has succeeded"
 	case !w.observed && len(clients) == 0 && len(blocked) > 0:

@@ -245,6 +245,16 @@ func TestDefectsAreFound(t *testing.T) {
 			t.Errorf("the report would not show the power loss: %v", run.Spans)
 		}
 	})
+	t.Run("recovery waits for the clock", func(t *testing.T) { // few seeds have a jump that exceeds the usual limit
+		choose("serves-after-the-clock")
+		p := test.Draw(1)
+		p.Duration = 2 * time.Minute
+		p.Steps = []engine.Step{{Kind: program.Clock, For: p.Duration, Variant: 4}}
+		jump := program.JumpOf(p.Steps[0])
+		if run := r.Run(p); run.Property != "" || run.Simulated < jump {
+			t.Errorf("after %v with a jump of %v, got %q: %s", run.Simulated, jump, run.Property, run.Detail)
+		}
+	})
 	t.Run("t.Skip", func(t *testing.T) {
 		if run := hunt("skip", 1, false); run.Property != "" || !test.Model.Skipped {
 			t.Errorf("got %q: %s", run.Property, run.Detail)

@@ -106,11 +106,13 @@ func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 	case kernel.Dialed, kernel.Accepted:
 		w.engine.Reach(program.Connected, b.site, k.Conn)
 	case kernel.Changing:
+		b.noteWrite()
 		b.reach(&w.changes, program.Changing, program.RareChanging)
 		return fileCallTime/2 + w.below(fileCallTime)
 	case kernel.Synced:
 		b.reach(&w.synced, program.Synced, program.RareSynced)
 	case kernel.Syncing:
+		b.noteWrite()
 		b.reach(&w.syncing, program.Syncing, program.RareSyncing)
 		d := w.plan.SyncTime/2 + w.below(w.plan.SyncTime)
 		if b.slowDisks > 0 {

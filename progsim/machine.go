@@ -33,6 +33,7 @@ type machine struct {
 	calmFailures int // the errors that main has returned after the faults, and its exits
 	failStop     bool
 	dialed       bool // in any boot
+	keepsWriting bool // likewise; see noteWrite
 	disk         *kernel.Disk
 	wallAhead    time.Duration
 
@@ -70,6 +71,9 @@ type boot struct {
 	checks        []*recovery
 	stops         []func()
 	unfinished    []byte // the last line of output
+	// writeBursts counts its changes of files, but at most one a second. burstBegan is the time of the latest that counts.
+	writeBursts int
+	burstBegan  time.Duration
 }
 
 // add adds a machine that is down.
@@ -136,6 +140,7 @@ func (m *machine) newBoot() *boot {
 	e := m.world.engine
 	b := &boot{machine: m, began: time.Now(),
 		process: kernel.Process{Name: m.name, IP: m.ip, Host: e.Network.NewHost(m.site, m.name), Disk: m.disk, Parent: m.site == 0}}
+	b.process.EarlierBoots = m.boots - 1
 	b.process.SetWallClock(m.wallAhead)
 	b.context, b.cancel = context.WithCancel(e.Context())
 	b.endSpan = func() {}
@@ -148,6 +153,8 @@ func (m *machine) newBoot() *boot {
 
 // moveClock moves the wall clock, also for later boots.
 func (m *machine) moveClock(d time.Duration) {
+	w := m.world
+	w.latestWall = max(w.latestWall, w.engine.Now()+m.wallAhead)
 	m.wallAhead += d
 	if m.current != nil {
 		m.current.process.SetWallClock(m.wallAhead)
@@ -174,7 +181,7 @@ func (b *boot) failed(reason string) {
 	kernel.Outside(func() {
 		w := b.world
 		w.engine.Logf("%s", reason)
-		if w.isCalm() {
+		if w.isCalm() && !b.mayRefuseToStart() {
 			b.calmFailures++
 		}
 		if b.calmFailures == calmFailuresMax || w.recovered {
@@ -184,6 +191,13 @@ func (b *boot) failed(reason string) {
 		b.kill(false)
 		time.AfterFunc(time.Second, b.up)
 	})
+}
+
+// mayRefuseToStart reports whether the process has only just begun, and the faults can still be the reason for a failure:
+// its clock may be behind a time that it has recorded, or a lease may not have expired.
+func (b *boot) mayRefuseToStart() bool {
+	w := b.world
+	return time.Since(b.began) < settleTime && w.engine.Now() < w.latestWall+w.model.TimeScale
 }
 
 // spawn runs the test's code on a goroutine of the process.
@@ -207,7 +221,10 @@ func (b *boot) call(f func(context.Context) error) error {
 // graceful reports whether the process has a graceful shutdown.
 func (b *boot) graceful() bool { return len(b.stops) > 0 || b.terminates() }
 
-func (b *boot) terminates() bool { return b.site != 0 && b.process.Catches(syscall.SIGTERM) }
+// terminates reports whether the shutdown uses SIGTERM. Together with the steps of OnShutdown, it would stop a server twice.
+func (b *boot) terminates() bool {
+	return b.site != 0 && len(b.stops) == 0 && b.process.Catches(syscall.SIGTERM)
+}
 
 // stop begins the graceful shutdown, unless it has begun. That ends when the process exits. Otherwise, it ends with the
 // steps of OnShutdown if there are any, or else with main, or else after shutdownGrace.

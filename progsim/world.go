@@ -38,8 +38,8 @@ type World struct {
 
 	// calls and answers count the operations of Call, and those that have succeeded.
 	calls, answers int
-	// observed means that the test has called Repeat, Eventually or Call.
-	observed bool
+	// observed means that the test has called Repeat, Eventually or Call, and repeated that it has called the first.
+	observed, repeated bool
 	// crashes counts the processes that have ended without a shutdown before the recovery.
 	crashes      int
 	inconclusive string
@@ -48,6 +48,10 @@ type World struct {
 	injecting         bool
 	calm              chan struct{}
 	recovered, ending bool
+
+	// latestWall is the latest time that a wall clock has shown before it was moved, counted like engine.World.Now. All
+	// clocks are moved at the end of the faults.
+	latestWall time.Duration
 
 	// outage is the latest partition or freeze.
 	outage outage
@@ -155,8 +159,8 @@ const machinesMax = 250
 // has opened a socket or added a call or check. What the machine writes to os.Stdout and os.Stderr goes to the timeline,
 // with pointers masked.
 //
-// A machine that has asked signal.Notify for SIGTERM gets it at some restarts and at the end of the run. It must then
-// return from main, or exit with the code 0 or 143.
+// A machine that has asked signal.Notify for SIGTERM gets it at some restarts and at the end of the run, unless it has
+// called [World.OnShutdown]. It must then return from main, or exit with the code 0 or 143.
 func (w *World) Machine(name string, main func(dir string) error) {
 	kernel.Outside(func() {
 		switch _, taken := w.lookup(name); {
@@ -191,6 +195,7 @@ func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 			return
 		}
 		w.observed = true
+		w.repeated = true
 		r, logged := w.engine.NewRandom(), ""
 		b.workloads++
 		b.spawn(func() {
@@ -233,7 +238,7 @@ func (w *World) Eventually(what string, check func(ctx context.Context) error) {
 
 // OnShutdown adds a step to the graceful shutdown of the caller's machine. The steps run in reverse order, at some
 // restarts and at the end of the run. The run fails if any goroutine of the machine remains 2 minutes after that last
-// shutdown. Once a shutdown has begun, main may return an error.
+// shutdown. Once a shutdown has begun, main may return an error. A machine with such steps gets no SIGTERM.
 func (w *World) OnShutdown(stop func()) {
 	w.onCaller("OnShutdown", stop != nil, func(b *boot) { b.stops = append(b.stops, stop) })
 }

@@ -3,6 +3,7 @@
 package kernel
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -23,6 +24,7 @@ const (
 	cloneFile   = 0x40049409 // the ioctl FICLONE
 
 	sysPidfdOpen = 434
+	sysFchmodat2 = 452
 )
 
 // fileState is what the system calls know about a process.
@@ -52,6 +54,10 @@ func (p *Process) systemCall(raw syscall.SimCall) (r1, r2 uintptr, err syscall.E
 }
 
 func (c *call) dispatch() (uintptr, syscall.Errno) {
+	if c.changesReadOnlyAttributes() {
+		return 0, syscall.EROFS
+	}
+
 	p, a := c.process, c.Args
 	switch c.Number {
 	case syscall.SYS_OPENAT:
@@ -218,21 +224,16 @@ func (c *call) text(i int) string {
 
 // base returns an argument that is the directory of a relative path.
 func (c *call) base(i int) uintptr {
-	if int32(c.Args[i]) == -100 && c.process.directory != 0 {
-		return uintptr(c.process.directory)
+	if int32(c.Args[i]) == -100 {
+		return c.workingDirectory()
 	}
 	return c.Args[i]
 }
 
-// place resolves the directory and the path in two arguments, but not the last element. It returns "" on failure.
-func (c *call) place(i int) string {
-	dir, name := filepath.Split(strings.TrimRight(c.text(i+1), "/"))
-	parent := resolve(c.base(i), dir+".")
-	if parent == "" || name == "" {
-		return ""
-	}
-	return filepath.Join(parent, name)
-}
+func (c *call) workingDirectory() uintptr { return cmp.Or(uintptr(c.process.directory), atCurrent) }
+
+// place calls resolveParent with the directory and the path in two arguments.
+func (c *call) place(i int) string { return resolveParent(c.base(i), c.text(i+1)) }
 
 // The following functions make the kernel's own calls, which no trap intercepts.
 
@@ -256,6 +257,16 @@ func resolve(base uintptr, path string) string {
 	}
 	defer direct(syscall.SYS_CLOSE, uintptr(fd), 0, 0)
 	return pathOf(fd)
+}
+
+// resolveParent resolves a path, but not its last element. It returns "" on failure.
+func resolveParent(base uintptr, path string) string {
+	dir, name := filepath.Split(strings.TrimRight(path, "/"))
+	parent := resolve(base, dir+".")
+	if parent == "" || name == "" {
+		return ""
+	}
+	return filepath.Join(parent, name)
 }
 
 func linkTo(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }

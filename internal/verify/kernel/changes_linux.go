@@ -188,6 +188,7 @@ func (c *call) changeName(op powerloss.NameOp, target, source int) (_ uintptr, e
 	}
 	if onDisk && p.Disk.model != nil {
 		change.By = callers()
+		change.Recreated = keepInode(change.Path)
 		p.Disk.use(func(m *powerloss.Disk) { m.ChangeName(change, perform) })
 	} else {
 		perform()

@@ -154,6 +154,10 @@ func (p *Process) track(fd, flags uintptr, isNew, changed bool) {
 }
 
 func (c *call) duplicate() (uintptr, syscall.Errno) {
+	if replaces := c.Number == sysDup2 || c.Number == syscall.SYS_DUP3; replaces && isStandard(c.Args[1]) {
+		return c.Args[1], 0
+	}
+
 	fd, err := c.perform()
 	if err != 0 || fd == c.Args[0] {
 		return fd, err

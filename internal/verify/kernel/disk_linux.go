@@ -4,7 +4,6 @@ package kernel
 
 import (
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -41,20 +40,8 @@ func NewDisk(dir, attic string) (*Disk, error) {
 
 // LosePower undoes a part of the unsynced changes. The disk's process must have been killed.
 func (d *Disk) LosePower(r *rand.Rand) (lost []powerloss.Loss) {
-	d.use(func(m *powerloss.Disk) {
-		lost = m.LosePower(r)
-		directories(d.root, created) // one that has come back may have reused a number
-	})
+	d.use(func(m *powerloss.Disk) { lost = m.LosePower(r) })
 	return lost
-}
-
-func directories(root string, visit func(path string)) {
-	_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() {
-			visit(path)
-		}
-		return nil
-	})
 }
 
 // use calls f with the model, if there is one. It reports whether there is.
@@ -101,12 +88,33 @@ func beginSync(fd int) (end func() error) {
 	if p != nil && p.killed { // it may still run, and must not acknowledge what a power loss has taken
 		return func() error { return syscall.EPERM }
 	}
-	if p == nil || d == nil || d.disk == nil {
+	if p == nil || d == nil {
 		return func() error { return nil }
+	}
+	if d.disk == nil {
+		return p.beginSyncOutside(pathOf(fd))
 	}
 
 	sync := p.beginSync(d.disk, d.file, pathOf(fd))
 	return func() error { return d.reportFailures(sync()) }
+}
+
+// beginSyncOutside begins a sync of a file that is not on the disk, and therefore never fails. The parent of the disk's
+// directory matters, because the process may have removed or created that directory.
+func (p *Process) beginSyncOutside(path string) (end func() error) {
+	if p.Disk == nil || path != filepath.Dir(p.Disk.root) {
+		return func() error { return nil }
+	}
+
+	var began powerloss.Time
+	p.Disk.use(func(m *powerloss.Disk) { began = m.BeginSync(nil) })
+	return func() error {
+		if p.killed {
+			return syscall.EPERM
+		}
+		p.Disk.use(func(m *powerloss.Disk) { m.EndSync(nil, path, began) })
+		return nil
+	}
 }
 
 // reportFailures takes the result of a sync. A failed one loses the writes of all descriptors, so Linux reports it once

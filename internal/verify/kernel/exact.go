@@ -41,12 +41,15 @@ func Start(o Options) {
 	net.Sim.Lookup, net.Sim.Open = lookup, openSocket
 	net.Sim.Interfaces = interfaces
 	testing.SimAdopt = adoptCleanup
+	r.WallAheadOf = wallAheadOf
+	os.Sim.Boots = earlierBoots
 	r.Own = own
 	r.Shared = usingShared
 	os.Sim.Pipe = openPipe
 	signal.Sim.Notify = notify
 	signal.Sim.Stop = stopNotifying
 	signal.Sim.Reset = resetSignals
+	signal.Sim.Ignore = ignoreSignals
 	syscall.Sim.Environment = ownEnvironment
 	syscall.Sim.Read, syscall.Sim.Write = rawRead, rawWrite
 	trapSystemCalls()
@@ -71,6 +74,7 @@ func (p *Process) Enter() {
 	if g := runtime.SimSelf(); g != nil {
 		if p != nil && options.Isolate && p.began.IsZero() {
 			p.began = time.Now()
+			entered = append(entered, p)
 		}
 		g.Process = unsafe.Pointer(p)
 		self().maybeStop()
@@ -118,6 +122,19 @@ func wallAhead() int64 {
 		self().countClock()
 	}
 	return int64(Current().wallAhead)
+}
+
+// entered keeps the isolated processes alive, because the collector does not see the references that channels have to them.
+var entered []*Process
+
+// wallAheadOf implements runtime.Sim.WallAheadOf. A process that is not isolated may have been collected.
+//
+//go:norace
+func wallAheadOf(process unsafe.Pointer) int64 {
+	if !options.Isolate {
+		return 0
+	}
+	return int64((*Process)(process).wallAhead)
 }
 
 // Kill stops the goroutines permanently, and closes the sockets and files, which releases their locks.
@@ -187,6 +204,14 @@ func hostname() string {
 		return p.Name
 	}
 	return ""
+}
+
+//go:norace
+func earlierBoots() int {
+	if p := Current(); p != nil {
+		return p.EarlierBoots
+	}
+	return 0
 }
 
 func output(b []byte) bool {

@@ -50,6 +50,21 @@ func created(path string) {
 	}
 }
 
+// keepInode returns a function that gives a new directory at a path the number and time of the present one. It returns nil
+// if there is no directory.
+func keepInode(path string) (restore func()) {
+	s, ok := statPath(path)
+	if !ok || !isDirectory(&s) {
+		return nil
+	}
+	node := inodeOf(&s)
+	return func() {
+		if s, ok := statPath(path); ok {
+			inodes[realInode{s.Dev, s.Ino}] = node
+		}
+	}
+}
+
 func touchParent(path string) {
 	if s, ok := statIf(path != "", filepath.Dir(path)); ok {
 		inodeOf(&s).touch()

@@ -19,6 +19,7 @@ type isolation struct {
 	args        []string     // its value of os.Args while another process runs
 	singletons  map[any]any
 	handlers    []handler
+	ignored     []os.Signal
 	cleanups    []func()
 	// listens means that it has opened a socket, or asked for a signal.
 	listens bool

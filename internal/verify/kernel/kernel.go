@@ -31,6 +31,7 @@ type Options struct {
 	Seed uint64
 	// Isolate gives each process its own signals, environment, os.Args, HTTP connections, and singletons of the standard library.
 	// Where Disks is set, it also gets its own working directory and descriptors, and sees simulated file times.
+	// Only with Isolate do the values that timers send follow the process's wall clock.
 	Isolate bool
 	// Home, if set, is a name of the working directory that is the same in every run.
 	Home string
@@ -89,6 +90,8 @@ const (
 type Process struct {
 	// Name is the result of os.Hostname.
 	Name string
+	// EarlierBoots counts the earlier processes of the machine. Each has its own result of os.Getpid.
+	EarlierBoots int
 	// IP is the machine's IPv4 address. Loopback and unspecified addresses also mean this machine.
 	IP netip.Addr
 	// Host carries the sockets of package net. If it is nil, they are refused.

@@ -130,6 +130,9 @@ func (p *Process) syncMapping(start, size, flags uintptr) syscall.Errno {
 	if p.killed {
 		return syscall.EPERM
 	}
+	if start%pageSize != 0 {
+		return syscall.EINVAL
+	}
 	i := slices.IndexFunc(p.mappings, func(m *mapping) bool { return m.overlaps(start, size) })
 	if i < 0 || flags&syscall.MS_SYNC == 0 {
 		return 0

@@ -31,6 +31,42 @@ func (c *call) opensReadOnly() bool {
 	return within(options.ReadOnly, path)
 }
 
+// changesReadOnlyAttributes reports whether a call would change the mode, owner, times or extended attributes of a file of
+// Options.ReadOnly.
+func (c *call) changesReadOnlyAttributes() bool {
+	if options.ReadOnly == "" {
+		return false
+	}
+
+	var path string
+	switch c.Number {
+	case syscall.SYS_FCHMOD, syscall.SYS_FCHOWN, syscall.SYS_FSETXATTR, syscall.SYS_FREMOVEXATTR:
+		path = pathOf(int(c.Args[0]))
+	case syscall.SYS_FCHMODAT:
+		path = c.target(0)
+	case sysFchmodat2, syscall.SYS_UTIMENSAT:
+		path = c.target(c.Args[3])
+	case syscall.SYS_FCHOWNAT:
+		path = c.target(c.Args[4])
+	case syscall.SYS_SETXATTR, syscall.SYS_REMOVEXATTR:
+		path = resolve(c.workingDirectory(), c.text(0))
+	case syscall.SYS_LSETXATTR, syscall.SYS_LREMOVEXATTR:
+		path = resolveParent(c.workingDirectory(), c.text(0))
+	}
+	return within(options.ReadOnly, path)
+}
+
+// target returns the file that the first two arguments name. Without a path, that is the descriptor's own.
+func (c *call) target(flags uintptr) string {
+	switch {
+	case c.text(1) == "":
+		return pathOf(int(c.base(0)))
+	case flags&atNoFollow != 0:
+		return c.place(0)
+	}
+	return resolve(c.base(0), c.text(1))
+}
+
 // checkMounts returns the error of a change of names that the mounts do not allow, or zero.
 func (c *call) checkMounts(change powerloss.NameChange) syscall.Errno {
 	const follow = 0x400 // AT_SYMLINK_FOLLOW

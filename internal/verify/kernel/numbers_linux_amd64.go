@@ -42,6 +42,12 @@ func modernize(c *syscall.SimCall) {
 		become(syscall.SYS_LINKAT, atCurrent, a[0], atCurrent, a[1])
 	case syscall.SYS_SYMLINK:
 		become(syscall.SYS_SYMLINKAT, a[0], atCurrent, a[1])
+	case syscall.SYS_CHMOD:
+		become(syscall.SYS_FCHMODAT, atCurrent, a[0], a[1])
+	case syscall.SYS_CHOWN:
+		become(syscall.SYS_FCHOWNAT, atCurrent, a[0], a[1], a[2])
+	case syscall.SYS_LCHOWN:
+		become(syscall.SYS_FCHOWNAT, atCurrent, a[0], a[1], a[2], atNoFollow)
 	case syscall.SYS_RENAME:
 		become(sysRenameat2, atCurrent, a[0], atCurrent, a[1])
 	case syscall.SYS_RENAMEAT:

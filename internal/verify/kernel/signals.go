@@ -17,17 +17,23 @@ type handler struct {
 // signalsMax is the number of the standard signals.
 const signalsMax = 31
 
-func notify(c chan<- os.Signal, signals []os.Signal) {
-	p := isolated()
-	if p == nil {
-		return
-	}
+// orAll returns all signals in place of an empty list.
+func orAll(signals []os.Signal) []os.Signal {
 	if len(signals) == 0 {
 		for s := range syscall.Signal(signalsMax) {
 			signals = append(signals, s+1)
 		}
 	}
-	for _, s := range signals {
+	return signals
+}
+
+func notify(c chan<- os.Signal, signals []os.Signal) {
+	p := isolated()
+	if p == nil {
+		return
+	}
+	for _, s := range orAll(signals) {
+		p.ignored = slices.DeleteFunc(p.ignored, func(other os.Signal) bool { return other == s })
 		if h := (handler{c, s}); !slices.Contains(p.handlers, h) {
 			p.handlers = append(p.handlers, h)
 		}
@@ -44,6 +50,13 @@ func stopNotifying(c chan<- os.Signal) {
 func resetSignals(signals []os.Signal) {
 	if p := isolated(); p != nil {
 		p.handlers = slices.DeleteFunc(p.handlers, func(h handler) bool { return len(signals) == 0 || slices.Contains(signals, h.signal) })
+	}
+}
+
+func ignoreSignals(signals []os.Signal) {
+	resetSignals(signals)
+	if p := isolated(); p != nil {
+		p.ignored = append(p.ignored, orAll(signals)...)
 	}
 }
 
@@ -71,7 +84,7 @@ func (p *Process) Signal(s os.Signal) {
 func (p *Process) signalSelf(s syscall.Signal) {
 	fatal := []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGABRT, syscall.SIGTERM}
 	switch {
-	case s == syscall.SIGKILL, slices.Contains(fatal, s) && !p.Catches(s):
+	case s == syscall.SIGKILL, slices.Contains(fatal, s) && !p.Catches(s) && !slices.Contains(p.ignored, os.Signal(s)):
 		exit(128+int(s), "") // a shell's code
 	case !p.killed:
 		p.Signal(s)

@@ -16,6 +16,10 @@ func trapSystemCalls() {
 	syscall.Sim.Always[syscall.SYS_CLOCK_GETTIME] = options.Isolate
 }
 
+// isStandard reports whether a descriptor is standard input, output or error. All processes share those with the simulation,
+// so none may close or replace them.
+func isStandard(fd uintptr) bool { return fd <= 2 }
+
 //go:norace
 func trap(c syscall.SimCall) (r1, r2 uintptr, err syscall.Errno) {
 	switch p := isolated(); {
@@ -23,6 +27,7 @@ func trap(c syscall.SimCall) (r1, r2 uintptr, err syscall.Errno) {
 		err = syscall.EPERM
 	case c.Number == syscall.SYS_FSYNC || c.Number == syscall.SYS_FDATASYNC:
 		err, _ = syncFile(int(c.Args[0])).(syscall.Errno)
+	case c.Number == syscall.SYS_CLOSE && p != nil && isStandard(c.Args[0]):
 	case c.Number == syscall.SYS_CLOSE && options.Isolate: // whoever closes it
 		forgetDescriptor(c.Args[0])
 		return c.Perform()

@@ -29,6 +29,8 @@ type NameChange struct {
 	// there is none, or if it is a directory.
 	Inode, Victim uint64
 	By            Origin
+	// Recreated, if not nil, is called when a power loss has put a new directory in the place of one that has lost Path.
+	Recreated func()
 }
 
 type nameChange struct {
@@ -121,6 +123,9 @@ func (c nameChange) undo() error {
 		err = os.Rename(c.spare, c.Path)
 	case c.directory != 0:
 		err = errors.Join(os.Mkdir(c.Path, 0o700), os.Chmod(c.Path, c.directory))
+		if err == nil && c.Recreated != nil {
+			c.Recreated()
+		}
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) { // likewise, or removed them, or taken the name
 		return nil

@@ -27,6 +27,9 @@ var Sim struct {
 	Shared func(c *SimChannel, send bool, receiver unsafe.Pointer)
 	Own    func(key any, inherited bool, create func() any) any
 
+	// WallAheadOf is called when a timer fires, perhaps on the system stack, so it must not allocate or block.
+	WallAheadOf func(process unsafe.Pointer) int64
+
 	// Fault is called in the handler of SIGSEGV, so it must not allocate, block or write pointers. If it returns true,
 	// the access is retried.
 	Fault func(address uintptr) bool
@@ -90,6 +93,15 @@ type SimChannel struct {
 	Maker    uintptr // the Process; the collector does not scan all channels
 	InBubble bool
 	Orphaned bool // for the hooks' use
+}
+
+// SimTimerAhead returns how far the wall clock is ahead in the process that has made a timer's channel.
+func SimTimerAhead(channel unsafe.Pointer) int64 {
+	c := (*hchan)(channel)
+	if c.sim.Maker == 0 {
+		return 0
+	}
+	return Sim.WallAheadOf(*(*unsafe.Pointer)(unsafe.Pointer(&c.sim.Maker)))
 }
 
 func simUse(c *hchan, send bool) {
@@ -328,7 +340,22 @@ func (m *Mutex) simUnlocked() {
 
 	"time/simulation.go": `package time
 
-import "runtime"
+import (
+	"runtime"
+	"unsafe"
+)
+
+// simTimerNow returns the time for a timer's channel. A timer fires outside its process, where Now has the true wall clock.
+func simTimerNow(c chan Time) Time {
+	now := Now()
+	ahead := runtime.SimTimerAhead(*(*unsafe.Pointer)(unsafe.Pointer(&c)))
+	if ahead == 0 {
+		return now
+	}
+	moved := now.Add(Duration(ahead))
+	moved.setMono(now.mono())
+	return moved
+}
 
 func simBind(f func()) func() {
 	g := runtime.SimSelf()
@@ -485,6 +512,7 @@ import (
 // Sim holds the hooks. Output reports whether it has handled the call. Pipe returns nil for a real pipe.
 var Sim struct {
 	Hostname func() string
+	Boots    func() int // the earlier ones of the caller's machine
 	Exit     func(code int)
 	Output   func([]byte) bool
 	Sync     func(fd int) error
@@ -507,8 +535,14 @@ func (f *File) simOpened(pipe bool) {
 
 func simReadOnly() bool { return Sim.ReadOnly != nil && Sim.ReadOnly() }
 
-// simPID is above every real ID, so that a signal sent to it reaches no process.
-const simPID = 1<<22 + 1
+// simProcessID is above every real ID, so that a signal sent to it reaches no real process.
+func simProcessID() int {
+	const first = 1<<22 + 1
+	if Sim.Boots == nil {
+		return first
+	}
+	return first + Sim.Boots()
+}
 
 func simWorker() bool { return runtime.Sim.Worker }
 
@@ -541,6 +575,7 @@ var Sim struct {
 	Notify func(chan<- os.Signal, []os.Signal)
 	Stop   func(chan<- os.Signal)
 	Reset  func([]os.Signal)
+	Ignore func([]os.Signal)
 }
 
 func simulated() bool { return runtime.SimSelf() != nil }

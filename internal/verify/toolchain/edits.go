@@ -45,6 +45,7 @@ var edits = []edit{
 	{file: "runtime/proc.go", text: "gp.bubble = nil", insert: "gp.sim = SimGoroutine{}"},
 	{file: "time/sleep.go", text: "func AfterFunc(d Duration, f func()) *Timer {", insert: "f = simBind(f)"},
 	{file: "time/time.go", text: "sec, nsec, mono := runtimeNow()", insert: "sec, nsec, mono = simNow(sec, nsec, mono)"},
+	{file: "time/sleep.go", text: "Now().Add(Duration(-delta))", replace: "simTimerNow(c.(chan Time)).Add(Duration(-delta))"},
 
 	// These are the places at which a goroutine can yield, pause, or stop with its process.
 	{file: "runtime/proc.go", text: "mcall(park_m)", insert: "if reason.isIdleInSynctest() && simInProcess() { Sim.Woken() }"},
@@ -104,12 +105,15 @@ var edits = []edit{
 	{file: "runtime/panic.go", text: "preprintpanics(&p)", replace: "if simInProcess() { Sim.Panic(p.arg) }; preprintpanics(&p)"},
 	{file: "runtime/signal_unix.go", text: "func sighandler(sig uint32, info *siginfo, ctxt unsafe.Pointer, gp *g) {",
 		insert: "if sig == _SIGSEGV && Sim.Fault != nil && Sim.Fault((&sigctxt{info, ctxt}).fault()) { return }"},
-	{file: "os/exec.go", text: "func Getpid() int {", insert: "if simWorker() { return simPID }"},
+	{file: "os/exec.go", text: "func Getpid() int {", insert: "if simWorker() { return simProcessID() }"},
 	{file: "os/sys.go", text: "func Hostname() (name string, err error) {", insert: "if name := simHostname(); name != \"\" { return name, nil }"},
 	{file: "os/proc.go", text: "func Exit(code int) {", insert: "if Sim.Exit != nil { Sim.Exit(code) }"},
 	{file: "os/signal/signal.go", text: "func Notify(c chan<- os.Signal, sig ...os.Signal) {", insert: "if simulated() { Sim.Notify(c, sig); return }"},
 	{file: "os/signal/signal.go", text: "func Stop(c chan<- os.Signal) {", insert: "if simulated() { Sim.Stop(c); return }"},
 	{file: "os/signal/signal.go", text: "func cancel(sigs []os.Signal, action func(int)) {", insert: "if simulated() { Sim.Reset(sigs); return }"},
+	{file: "os/signal/signal.go", text: "func Ignore(sig ...os.Signal) {", insert: "if simulated() { Sim.Ignore(sig); return }"},
+	{file: "os/file_posix.go", text: "func (f *File) Close() error {", // all processes share os.Stdout and os.Stderr
+		insert: "if f != nil && f.stdoutOrErr && Sim.Output != nil && Sim.Output(nil) { return nil }"},
 	{file: "os/file_posix.go", text: "func (f *File) write(b []byte) (n int, err error) {",
 		insert: "if f.stdoutOrErr && Sim.Output != nil && Sim.Output(b) { return len(b), nil }"},
 	{file: "os/file_posix.go", text: "func (f *File) Sync() error {",
