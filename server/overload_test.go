@@ -90,8 +90,9 @@ func TestSharedPauseCostsNoLeadershipButEndsTheLease(t *testing.T) {
 			time.Sleep(12 * time.Second)
 			l.wantLeader(leader, term)
 		}
-		l.stop(1) // the patience has decayed
-		l.await("the failover", time.Second, func() bool { return l.status(l.servers[2]).Leader > 1 })
+		// The patience has decayed, so an election begins after the usual timeout. Its votes may split.
+		l.stop(1)
+		l.await("the next term", time.Second, func() bool { return l.status(l.servers[2]).Term > term })
 	})
 }
 
