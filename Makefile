@@ -21,7 +21,7 @@ PACKAGES ?= ./...
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	progsim-own progsim-programs progsim-losses progsim-cost \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
-	situations bench speed peers clusters groups stores counts performance clients clients-libraries clients-hot-key damage \
+	bugs-long situations bench speed peers clusters groups stores counts performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests
 
 all: check test
@@ -232,16 +232,24 @@ states:
 # The 114 bugs in docs/results/bugs.md: all but the controls and the small mistakes from P6 on.
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
 # A hunt from one first seed gives up after this much CPU time.
-CPU ?= 20s
+CPU ?= 10s
 BUGBANK = $(GO) run ./cmd/bugbank
 
-# Hunt each bug from twenty first seeds, with and without a focus, and write the table.
+# Hunt each bug once from seed 1. Write docs/results/bugs.md, and the detection rates that a hunt's summary uses.
+# Example: make bugs HUNTFLAGS='--parallel 1 --jobs 1'
 bugs:
 	@mkdir -p .cache
-	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs.jsonl
-	$(BUGBANK) shrink $(ROWS) --cpu 10m --json > .cache/small.jsonl
-	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/results/bugs.md
+	$(BUGBANK) hunt $(ROWS) --json --bases 1 --cpu $(CPU) $(HUNTFLAGS) > .cache/bugs.jsonl
+	$(BUGBANK) table .cache/bugs.jsonl > docs/results/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
+
+# Hunt each bug from twenty first seeds, with and without a focus, shrink one failure of each, and print the table.
+# Takes hours.
+bugs-long:
+	@mkdir -p .cache
+	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs-long.jsonl
+	$(BUGBANK) shrink $(ROWS) --cpu 10m --json > .cache/small.jsonl
+	$(BUGBANK) table .cache/bugs-long.jsonl --shrunk .cache/small.jsonl
 
 # Show which bugs a hunt misses without each kind of fault.
 ablation:

@@ -67,7 +67,7 @@ core/digest < simtest/internal/deep
 replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/calls < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 internal/verify/gocmd < campaign/bugbank, internal/cmd/apicheck, internal/cmd/crosscheck, internal/cmd/releasetests
-internal/verify/gocmd < internal/verify/patchset < cmd/bugbank
+internal/verify/gocmd < internal/verify/patchset < campaign/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
 wal, internal/system < cmd/waldump

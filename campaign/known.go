@@ -8,8 +8,7 @@ import (
 )
 
 // knownText has one line per bug in the bank: its ID, the number of unfocused hunts that found it, and the total number
-// of seeds that all its hunts ran. bugbank table --known generates it. It is not renewed with each change to the
-// simulator, so docs/simulator.md names the release that was measured.
+// of seeds that all its hunts ran. make bugs generates it, together with docs/results/bugs.md.
 //
 //go:embed known.txt
 var knownText string

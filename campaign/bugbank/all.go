@@ -85,17 +85,22 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 	return campaign.CheckDir(o.Dir)
 }
 
-// HuntAll builds each bug, hunts it from every first seed, replays its first detection, and returns the results as a
-// table. There must be at least one bug, all from the same bank, and the options must have passed Check. Programs are
-// built in dir.
+// HuntAll hunts each bug from every first seed, replays its first detection, and returns the results as a table. There
+// must be at least one bug, all from the same bank, and the options must have passed Check. Programs are built in dir.
+// The bugs that change only function bodies share one program, in which one of them is turned on at a time.
 //
-// An error with one bug does not stop the others. If the unpatched code cannot be built, HuntAll returns no table. It
-// also returns an error if any seed fails without a bug.
+// An error with one bug does not stop the others. If the unpatched code or the shared program cannot be built, HuntAll
+// returns no table. It also returns an error if any seed fails without a bug.
 func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*Table, error) {
 	unmutated, err := BuildUnmutated(ctx, rows[0].root, dir)
 	if err != nil {
 		return nil, err
 	}
+	merged, err := buildMerged(ctx, rows, dir)
+	if err != nil {
+		return nil, err
+	}
+
 	if o.Parallel <= 0 {
 		o.Parallel = runtime.GOMAXPROCS(0)
 	}
@@ -116,7 +121,7 @@ func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*
 		err   error
 	}
 	pool.Run(ctx, pool.Options{Workers: o.Parallel, Jobs: uint64(len(rows))}, func(n uint64) (h hunted) {
-		h.finds, h.err = o.huntRow(ctx, rows[n], dir, unmutated)
+		h.finds, h.err = o.huntRow(ctx, rows[n], dir, unmutated, merged)
 		return h
 	}, func(n uint64, h hunted) (more bool) {
 		if len(h.finds) > 0 {
@@ -136,13 +141,20 @@ func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*
 	return t, err
 }
 
-// huntRow builds one bug and runs all its hunts. An error in one hunt does not prevent the next.
-func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated string) (finds []*Detection, all error) {
-	program, err := r.Build(ctx, dir)
-	if err != nil {
-		return nil, err
+// huntRow runs all hunts for one bug, which it builds first unless merged has it. An error in one hunt does not prevent
+// the next.
+func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated string, merged mergedBuild) (finds []*Detection, all error) {
+	program := merged.program
+	env, shared := merged.env[r]
+	if !shared {
+		own, err := r.Build(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = os.Remove(own) }()
+		program = own
 	}
-	defer func() { _ = os.Remove(program) }()
+
 	focuses := []bool{o.Focus}
 	if o.Both {
 		focuses = slices.Compact([]bool{r.Needs != "", false})
@@ -150,11 +162,12 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 	for _, focus := range focuses {
 		h, replayed := o.HuntOptions, false
 		h.Focus = focus
+		h.Env = slices.Concat(h.Env, env)
 		for _, base := range o.Bases {
 			h.Base = base
 			f, err := r.Hunt(ctx, program, unmutated, h)
 			if err == nil && f.Found && !replayed {
-				err = r.Replay(ctx, program, f)
+				err = r.replay(ctx, program, env, f)
 				h.Dir, replayed = "", true // Writing a directory takes longer than most hunts.
 			}
 			if all = errors.Join(all, err); ctx.Err() != nil {

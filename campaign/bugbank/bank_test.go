@@ -385,6 +385,34 @@ func TestSeedThatFailsWithoutBug(t *testing.T) {
 	}
 }
 
+// Bugs that change function bodies share a build. A bug that changes anything else gets its own, and is still found.
+func TestMergedBuild(t *testing.T) {
+	rows := fixtureRows(t)
+	renamed := *rows[0]
+	renamed.ID = "B002"
+	renamed.patch = mustParse(t, "--- a/sum/sum.go\n+++ b/sum/sum.go\n@@ -4,2 +4,2 @@\n"+
+		"-func Of(a, b int) int {\n-\treturn a + b\n+func Of(a, _ int) int {\n+\treturn a\n")
+	rows = append(rows, &renamed)
+
+	merged, err := buildMerged(t.Context(), rows, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(merged.env) != 2 || merged.env[&renamed] != nil || !slices.Contains(merged.env[rows[1]], "SEAWORTHY_OVERLAY=C1") {
+		t.Errorf("the merged build has the environments %v", merged.env)
+	}
+
+	found := map[string]bool{}
+	_, err = HuntAll(t.Context(), rows, t.TempDir(), CampaignOptions{
+		HuntOptions: HuntOptions{Seeds: 10},
+		Bases:       []uint64{1},
+		Each:        func(_ *Bug, f *Detection) error { found[f.Bug] = f.Found; return nil },
+	})
+	if want := map[string]bool{"B001": true, "C1": false, "B002": true}; err != nil || !maps.Equal(found, want) {
+		t.Errorf("found %v with the error %v, want %v", found, err, want)
+	}
+}
+
 // TestHuntAll builds and hunts a row and a control.
 func TestHuntAll(t *testing.T) {
 	rows := fixtureRows(t)
@@ -407,6 +435,7 @@ func TestHuntAll(t *testing.T) {
 	want := `# Bug bank: the cost of finding each bug
 
 Each bug was hunted once from each of these first seeds: 1 and 7.
+[Reliability](../reliability.md#the-bug-bank) gives the command and the method.
 
 - "found" is the number of hunts that found the bug, out of all hunts.
 - Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile.

@@ -210,11 +210,16 @@ func (r *Bug) runSeeds(ctx context.Context, program string, o *HuntOptions, focu
 
 // Replay replays a detection from its directory. It returns an error unless the run and its result are the same.
 func (r *Bug) Replay(ctx context.Context, program string, f *Detection) error {
+	return r.replay(ctx, program, nil, f)
+}
+
+// replay is Replay with additional environment variables.
+func (r *Bug) replay(ctx context.Context, program string, env []string, f *Detection) error {
 	if f.Folder == "" {
 		return fmt.Errorf("%s: seed %d left no directory", r.ID, f.Seed)
 	}
 	lines := &lastLines{}
-	code, err := runProgram(ctx, program, []string{"replay", "--json", f.Folder}, nil, lines)
+	code, err := runProgram(ctx, program, []string{"replay", "--json", f.Folder}, env, lines)
 	if err != nil {
 		return fmt.Errorf("%s: replay of %s: %w", r.ID, f.Folder, err)
 	}

@@ -249,7 +249,11 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 			hard, hardFound = hard+1, hardFound+mostly
 		}
 	}
-	fmt.Fprintf(&b, "Bugs found by most of their unfocused hunts: %d of %d, including %d of the %d hard ones.\n", found, bugs, hardFound, hard)
+	total := "Bugs found by most of their unfocused hunts"
+	if len(t.bases) == 1 {
+		total = "Bugs found without a focus"
+	}
+	fmt.Fprintf(&b, "%s: %d of %d, including %d of the %d hard ones.\n", total, found, bugs, hardFound, hard)
 	_ = t.writeFailsWithoutBug(&b, "- `%s` (%s)\n") // a strings.Builder never fails
 	b.WriteString(layersHeading)
 	b.WriteString(layerTable(t.took()))
@@ -322,8 +326,10 @@ func pageHeading(firstSeeds []uint64, shown columns) string {
 	if shown.shrunk {
 		legend = append(legend, `"shrunk" is the size of one failing run after shrinking: the decisions that matter, and the steps.`)
 	}
-	return "# Bug bank: the cost of finding each bug\n\n" + hunts + "\n\n- " + strings.Join(legend, "\n- ") + "\n\n"
+	return "# Bug bank: the cost of finding each bug\n\n" + hunts + method + "\n\n- " + strings.Join(legend, "\n- ") + "\n\n"
 }
+
+const method = "\n[Reliability](../reliability.md#the-bug-bank) gives the command and the method."
 
 const layersHeading = "\n## By layer\n\nMedians over the bugs of each layer, and the bug that took the most seeds.\n\n"
 

@@ -212,9 +212,10 @@ func hunt() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hunt [BUG...]",
 		Short: "Run seeds until each bug is found, and print a table",
-		Long: `hunt builds simrun with each bug and, from each first seed in --bases, runs seeds
+		Long: `hunt plants each bug in simrun and, from each first seed in --bases, runs seeds
 until one fails. The first failure of each bug is written to a directory and
-replayed from there.
+replayed from there. One build holds, behind a switch, all the bugs that change only
+function bodies. Each other bug gets a build of its own.
 
 A seed that also fails without the bug does not count, and the hunt continues. The
 exit code is then 1, because such a seed shows a real bug or a false alarm.

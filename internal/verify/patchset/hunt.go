@@ -2,7 +2,6 @@ package patchset
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"sync"
 	"time"
@@ -75,7 +74,7 @@ func (s *Set) trySeed(ctx context.Context, program Program, index int, seed uint
 		return nil
 	}
 
-	run, err := program(ctx, seed, fmt.Sprintf("%s=%d", onVariable, index), probesVariable+"=")
+	run, err := program(ctx, seed, switchOn(index), probesVariable+"=")
 	if err != nil {
 		return err
 	}

@@ -86,6 +86,26 @@ func Build(ctx context.Context, root, tmp string, patches []Patch, builder Build
 	}
 }
 
+// Merge is like Build, for a caller that runs the program itself. It calls build, with a map from source files to their
+// replacements, until the program compiles. For each patch it returns the environment variable that turns the patch on,
+// as NAME=value, or "" if the patch needs a build of its own.
+func Merge(ctx context.Context, root, tmp string, patches []Patch, build func(map[string]string) error) ([]string, error) {
+	s, err := Build(ctx, root, tmp, patches, func(_ context.Context, _ string, replace map[string]string) (Program, error) {
+		return nil, build(replace)
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	switches := make([]string, len(patches))
+	for i := range patches {
+		if s.unmerged[i] == nil {
+			switches[i] = switchOn(i)
+		}
+	}
+	return switches, nil
+}
+
 // merge returns the contents of the merged files by name, and records which patches it had to leave out.
 func (s *Set) merge(module string) map[string]string {
 	files := map[string]*mergedFile{}

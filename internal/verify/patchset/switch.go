@@ -1,5 +1,7 @@
 package patchset
 
+import "strconv"
+
 // switchDir is the package that merged files import, relative to the module's root. It exists only in the overlay.
 const switchDir = "internal/patchswitch"
 
@@ -9,6 +11,9 @@ const (
 	onVariable     = "SEAWORTHY_PATCH"
 	probesVariable = "SEAWORTHY_PATCH_PROBES"
 )
+
+// switchOn returns the environment variable that turns on the patch with that number.
+func switchOn(number int) string { return onVariable + "=" + strconv.Itoa(number) }
 
 // reach is how close a clean run came to a patch. The values also appear in switchSource.
 type reach byte
