@@ -9,7 +9,7 @@ var (
 	})
 	PowerLoss = add(Row{
 		Kind: "power-loss", Class: Fault, Weight: 3, DenseWeight: 4, GroupWeight: 8,
-		About:   "The machine loses power, and with it unsynced data.",
+		About:   "The machine loses power, and loses the data that was not synced.",
 		Forms:   []Choice{oneOf("at-once", "within-directory-change")},
 		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
 	})
@@ -20,7 +20,7 @@ var (
 	})
 	Freeze = add(Row{
 		Kind: "freeze", Class: Fault, Weight: 2, DenseWeight: 2, GroupWeight: 2,
-		About:   "The process stops for a while, or its network and disk too, as in a paused virtual machine.",
+		About:   "The process stops for a while. In a paused virtual machine, its network and disk stop too.",
 		Forms:   []Choice{oneOf("process", "machine")},
 		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
 	})
@@ -32,7 +32,7 @@ var (
 	})
 	SlowApply = add(Row{
 		Kind: "slow-apply", Class: Fault, Weight: 2, DenseWeight: 6, GroupWeight: 2,
-		About:   "The state machine is stuck.",
+		About:   "The state machine blocks.",
 		Impairs: ItsMachine, Aimable: true,
 	})
 	Elections = add(Row{
@@ -63,7 +63,7 @@ var (
 	})
 	LoseAnswers = add(Row{
 		Kind: "lose-answers", Class: Fault, Weight: 5, DenseWeight: 3, GroupWeight: 1,
-		About:   "Answers to clients break off. A muted machine also loses all else that it sends.",
+		About:   "Answers to clients break off. A muted machine also loses everything else that it sends.",
 		Forms:   []Choice{{{"torn", 3}, {"muted", 1}}},
 		Impairs: AllMachines, Aimable: true,
 	})
@@ -95,7 +95,7 @@ var (
 	})
 	FlakyNetwork = add(Row{
 		Kind: "flaky-network", Class: Fault, Weight: 5, DenseWeight: 4, GroupWeight: 5,
-		About:   "On all machines, dials, accepts, reads, writes and deadlines fail, chosen by call site.",
+		About:   "Dials, accepts, reads, writes and deadlines fail on all machines. Errors are chosen by call site.",
 		Forms:   []Choice{{{"many-sites", 3}, {"same-site", 1}}},
 		Impairs: AllMachines, Causes: []Moment{Handshake},
 	})
@@ -115,13 +115,13 @@ var (
 	})
 	DiskFull = add(Row{
 		Kind: "disk-full", Class: Fault, Weight: 3, DenseWeight: 9, GroupWeight: 3,
-		About:   "Files cannot grow, or cannot even be overwritten.",
+		About:   "Files cannot grow. On a copy-on-write file system, they cannot even be overwritten.",
 		Forms:   []Choice{oneOf("in-place", "copy-on-write"), diskWork},
 		Impairs: ItsMachine, Aimable: true,
 	})
 	DiskError = add(Row{
 		Kind: "disk-error", Class: Fault, Weight: 5, DenseWeight: 10, GroupWeight: 6,
-		About:   "File operations fail, chosen by call site.",
+		About:   "File operations fail. Errors are chosen by call site.",
 		Forms:   []Choice{oneOf("once", "same-site", "from-then-on", "many-sites"), errno, volume, diskWork},
 		Impairs: ItsMachine, Aimable: true,
 		Needs: needVolumes,
@@ -134,7 +134,7 @@ var (
 	})
 	FlakyStart = add(Row{
 		Kind: "flaky-start", Class: Fault, Weight: 4, DenseWeight: 2, GroupWeight: 8,
-		About:   "The process stops, and starts again and again while file operations fail at ever later call sites.",
+		About:   "The process restarts repeatedly on a failing disk. Each start gets further than the one before.",
 		Forms:   []Choice{ending, errno},
 		Impairs: ItsMachine,
 	})
@@ -144,7 +144,7 @@ var (
 	})
 	BrokenPart = add(Row{
 		Kind: "broken-part", Class: LongProcedure, Weight: 7, GroupWeight: 3,
-		About: "One volume of a member stays broken under load, and then a minority is lost too.",
+		About: "One volume of a member stays broken under load. Then a minority of the members is lost too.",
 		Forms: []Choice{
 			volume,
 			{{"failing", 2}, {"full", 1}, {"hung", 1}},
@@ -164,7 +164,7 @@ var (
 var (
 	ReadOnly = add(Row{
 		Kind: "read-only", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
-		About:    "Clients stop writing, so that no entry carries the time.",
+		About:    "Clients stop writing, so that none of their entries advances the log's time.",
 		Target:   Everything,
 		Harmless: true,
 	})
@@ -211,7 +211,7 @@ var (
 	})
 	Snapshot = add(Row{
 		Kind: "snapshot", Class: Procedure, Weight: 2, DenseWeight: 4, GroupWeight: 2,
-		About:  "A replica takes a snapshot, and a healthy one may be repaired.",
+		About:  "A replica takes a snapshot. The operator may then call `Repair`, although the replica is healthy.",
 		Forms:  []Choice{oneOf("alone", "then-repair")},
 		Target: Replica,
 	})
@@ -223,19 +223,19 @@ var (
 	})
 	Backups = add(Row{
 		Kind: "backups", Class: LongProcedure, Weight: 7, NoGroups: otherState,
-		About: "Backups overlap and fail, and then writes fill the log's memory.",
+		About: "Backups overlap and fail. Clients then write more than fits in the log's memory.",
 		Forms: []Choice{{{"while-idle", 5}, {"under-load", 1}}, {{"connected", 3}, {"silenced", 1}}},
 		Late:  true, Needs: needRareSnapshots,
 	})
 	SlowSnapshot = add(Row{
 		Kind: "slow-snapshot", Class: LongProcedure, Weight: 6, DenseWeight: 2, GroupWeight: 1,
-		About:  "A backup's snapshot takes long, and meets writes, a full log or a shutdown.",
+		About:  "The snapshot for a backup is slow. Meanwhile clients write, the log fills up, or the replica shuts down.",
 		Forms:  []Choice{{{"few-writes", 1}, {"full-log", 2}}, oneOf("finished", "interrupted")},
 		Target: Replica, Version: currentVersion, Needs: preferDurable,
 	})
 	Upgrade = add(Row{
 		Kind: "upgrade", Class: LongProcedure, Weight: 7, GroupWeight: 2,
-		About: "All members get the current build, and the old one is then refused.",
+		About: "The members get the current build one by one. The old build must then be refused.",
 		Forms: []Choice{
 			{{"direct", 2}, {"after-trial", 1}},
 			oneOf("immediate", "deferred"),
@@ -267,13 +267,13 @@ var (
 	})
 	CatchUp = add(Row{
 		Kind: "catch-up", Class: Procedure, Weight: 3, GroupWeight: 2,
-		About:  "A machine misses the others' snapshots, and meets a fault while it catches up.",
+		About:  "A machine is away until the others have compacted their logs. A fault occurs while it catches up.",
 		Forms:  []Choice{oneOf("down", "isolated")},
 		Causes: afterAbsence,
 	})
 	Backlog = add(Row{
 		Kind: "backlog", Class: LongProcedure, Weight: 6, DenseWeight: 1, NoGroups: ownSteps,
-		About:  "A member falls behind the log in memory, and the old segments that it needs may be unreadable.",
+		About:  "A member needs entries that the leader must read from disk, where they may be unreadable.",
 		Forms:  []Choice{oneOf("isolated", "stalled"), {{"intact", 2}, {"read-errors", 1}, {"corrupt-segments", 1}}},
 		Limits: []string{"server.residentBytesMax", "server.backlogSnapshots", "server.lagPeriod", "wal.landmarkBytes"},
 		Needs:  needRareSnapshots,
@@ -308,12 +308,12 @@ var (
 var (
 	InvalidRequests = add(Row{
 		Kind: "invalid-requests", Class: Procedure, Weight: 4, DenseWeight: 2, GroupWeight: 2,
-		About:  "Changes, transfers, commands, settings, names and addresses are invalid.",
+		About:  "The operator makes calls with invalid arguments. Each must fail and change nothing.",
 		Target: Replica,
 	})
 	OverlappingCalls = add(Row{
 		Kind: "overlapping-calls", Class: Fault, Weight: 5, DenseWeight: 6, GroupWeight: 5,
-		About:  "Snapshots, backups, repairs and transfers are repeated, overlap, and are given up.",
+		About:  "The operator starts snapshots, backups, repairs and transfers that overlap, and cancels some.",
 		Target: Replica, Impairs: AllMachines, Causes: afterTransfer,
 	})
 	IdleLearner = add(Row{
@@ -324,7 +324,7 @@ var (
 	})
 	AbandonedRemoval = add(Row{
 		Kind: "abandoned-removal", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
-		About:  "A removal is requested from a leader that cannot commit it, and given up.",
+		About:  "The operator asks for a removal that the leader cannot commit, and then gives up.",
 		Target: Everything,
 	})
 	Wipe = add(Row{
@@ -351,7 +351,7 @@ var (
 	})
 	WrongDirectory = add(Row{
 		Kind: "wrong-directory", Class: LongProcedure, Weight: 3, NoGroups: ownSteps,
-		About: "A part of the data directory is lost, old, or another replica's.",
+		About: "A part of the data directory is missing, is outdated, or comes from another replica.",
 		Forms: []Choice{
 			oneOf("no-log", "peer-identity", "foreign-identity", "peer-log", "only-state", "old-identity", "rollback"),
 		},
@@ -359,7 +359,7 @@ var (
 	})
 	CarelessOperator = add(Row{
 		Kind: "careless-operator", Class: LongProcedure, Weight: 6, DenseWeight: 2, NoGroups: ownSteps,
-		About:  "The volumes of a sole voter are copied, rolled back, swapped, detached or left without a file, and then used.",
+		About:  "A sole voter runs on volumes that were copied, rolled back, swapped or detached, or that lack a file.",
 		Target: Everything, Alone: true, Needs: preferDurable,
 	})
 	RestoreEach = add(Row{
@@ -369,7 +369,7 @@ var (
 	})
 	CommandAtStopped = add(Row{
 		Kind: "command-at-stopped", Class: LongProcedure, Weight: 3, GroupWeight: 3,
-		About:   "An offline command runs at a stopped member.",
+		About:   "An offline command runs on the directory of a stopped member.",
 		Forms:   []Choice{{{"mistaken", 1}, {"refetch", 2}, {"detach", 2}, {"needs-state", 1}}},
 		Version: currentVersion, Needs: preferDurable,
 	})
@@ -394,13 +394,13 @@ var (
 var (
 	Corrupt = add(Row{
 		Kind: "corrupt", Class: LongProcedure, Weight: 8, GroupWeight: 3,
-		About:   "A state becomes wrong, meets other procedures in quarantine, and is repaired.",
+		About:   "A member's state is corrupted. It must be quarantined, and is repaired after other procedures have run.",
 		Forms:   []Choice{{{"diverged", 8}, {"damaged", 3}, {"disputed", 1}}},
 		Version: currentVersion,
 	})
 	WrongState = add(Row{
 		Kind: "wrong-state", Class: LongProcedure, Weight: 5, NoGroups: otherState,
-		About: "A state's own files are lost, or come from another time, member or cluster.",
+		About: "The state machine's own files are lost, or come from another time, member or cluster.",
 		Forms: []Choice{
 			{{"lost", 1}, {"earlier", 2}, {"peer", 2}, {"parent", 1}, {"restored", 1}, {"unrelated", 2}, {"namesake", 3}},
 		},
@@ -408,7 +408,7 @@ var (
 	})
 	DamagedState = add(Row{
 		Kind: "damaged-state", Class: LongProcedure, Weight: 4, NoGroups: otherState,
-		About:   "A state's own files are corrupt at a start, in several ways in turn.",
+		About:   "A member restarts three times, each time with corruption in the state machine's own files.",
 		Limits:  []string{"kv.leafBytes", "kv.resumeVerifiedBytes", "kv/bolt.backgroundBytesMin"},
 		Version: currentVersion, Needs: needDurable,
 	})
@@ -425,8 +425,8 @@ var (
 
 // Values of Row.NoGroups.
 const (
-	otherProtocol   = "hosts speak another protocol than single servers"
-	otherState      = "it needs the state machine of the store or of a service"
+	otherProtocol   = "hosts and single servers use different peer protocols"
+	otherState      = "the step needs the state machine of the store or of a service"
 	leadersMove     = "hosts move leaders by themselves"
 	hostOwnsMembers = "the host owns the membership"
 	hostOwnsFiles   = "the host owns the replica's directory and identity"

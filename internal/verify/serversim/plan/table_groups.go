@@ -4,13 +4,13 @@ package plan
 var (
 	CreateGroup = add(Row{
 		Kind: "create-group", Class: Procedure, GroupWeight: 3,
-		About:  "A group is created. One founder may fail to start, and is stopped.",
+		About:  "A group is created. One founder's replica may fail to start, and is then stopped.",
 		Forms:  []Choice{{{"healthy", 2}, {"failing-founder", 1}}},
 		Target: Everything,
 	})
 	RemoveGroup = add(Row{
 		Kind: "remove-group", Class: Procedure, GroupWeight: 3,
-		About:  "A group is removed, or replaced by its backup. Restores are interrupted, or made on all hosts at once.",
+		About:  "A group is removed, or replaced by its backup. A restore may be interrupted, or run on all hosts at once.",
 		Forms:  []Choice{oneOf("for-good", "then-restored", "replaced")},
 		Target: Group,
 	})
@@ -28,13 +28,13 @@ var (
 	})
 	StallGroup = add(Row{
 		Kind: "stall-group", Class: Procedure, GroupWeight: 3,
-		About:  "A group's state machines are stuck or fail, while it is flooded. In calm, the others are timed.",
+		About:  "A group is flooded while its state machines block or fail. The other groups must keep serving.",
 		Forms:  []Choice{{{"stuck", 2}, {"failing", 1}}, oneOf("amid-faults", "in-calm")},
 		Target: Group,
 	})
 	Drain = add(Row{
 		Kind: "drain", Class: Procedure, GroupWeight: 7,
-		About: "All replicas leave a host, which may be dead, or have a full disk at first.",
+		About: "All replicas leave a host. The host may be dead, or its disk may be full at first.",
 		Forms: []Choice{{{"live", 1}, {"dead", 2}, {"full", 2}, {"without-targets", 1}, {"two-at-once", 2}}},
 	})
 	LoseDisk = add(Row{
@@ -44,7 +44,7 @@ var (
 	})
 	LoseHosts = add(Row{
 		Kind: "lose-hosts", Class: Procedure, GroupWeight: 7,
-		About:  "Any number of hosts are lost, and return. Groups without a quorum are restored or rescued meanwhile.",
+		About:  "Some hosts are lost, and later return. Meanwhile, groups without a quorum are restored or rescued.",
 		Forms:  []Choice{oneOf("wiped", "down", "cut-off"), {{"replaced", 1}, {"removed-first", 2}, {"rescued", 1}}},
 		Target: Everything,
 	})
@@ -55,24 +55,24 @@ var (
 	})
 	CopyGroup = add(Row{
 		Kind: "copy-group", Class: Procedure, GroupWeight: 2,
-		About:  "A replica's directory is copied beside it, which must be refused.",
+		About:  "A replica's directory is copied on the same host. The copy must be refused.",
 		Forms:  []Choice{oneOf("killed", "powered-off", "shut-down")},
 		Target: Group,
 	})
 	OverlapCalls = add(Row{
 		Kind: "overlap-calls", Class: Procedure, GroupWeight: 8,
-		About:  "Any administrative calls run at once, while any hosts may be wiped, rolled back, copied, moved or lost.",
+		About:  "Random administrative calls run at once. Hosts may be wiped, rolled back, copied, moved or lost.",
 		Forms:  []Choice{{{"calls-only", 1}, {"amid-mishaps", 2}}},
 		Target: Everything,
 	})
 	CopyHost = add(Row{
 		Kind: "copy-host", Class: Procedure, GroupWeight: 3,
-		About: "A copy of a host's disk runs beside it, or takes its place before it returns. The second one must be refused.",
+		About: "A host and a copy of its disk run at once. The one that starts second must be refused.",
 		Forms: []Choice{oneOf("beside", "current", "outdated")},
 	})
 	ExpireRemoved = add(Row{
 		Kind: "expire-removed", Class: LongProcedure, GroupWeight: 1,
-		About:  "A day passes on a host's clock. Its removed replicas must go, and fenced ones and backups must stay.",
+		About:  "A day passes on a host. It must delete removed replicas, and keep fenced replicas and backups.",
 		Target: Everything, Alone: true,
 	})
 	LoseJournal = add(Row{
