@@ -160,6 +160,7 @@ func TestPrograms(t *testing.T) {
 			return nil
 		}))
 	})
+	t.Run("chdir", func(t *testing.T) { progsim.Run(t, 1, func(w *progsim.World) { changesDirectory(t, w) }) })
 	t.Run("fatal", func(t *testing.T) {
 		progsim.Run(t, 1, alone(func(*progsim.World) error { t.Fatal("oops"); return nil }))
 	})
@@ -264,6 +265,11 @@ func TestDefectsAreFound(t *testing.T) {
 		run := hunt("cleanup", 1, hasDisks)
 		inOrder := regexp.MustCompile(`(?s)has not returned.*the cleanup of a machine.*the first cleanup`)
 		if run.Property != "Assertions" || !inOrder.Match(run.Timeline) {
+			t.Errorf("got %q: %s\n%s", run.Property, run.Detail, run.Timeline)
+		}
+	})
+	t.Run("t.Chdir", func(t *testing.T) {
+		if run := hunt("chdir", 5, hasDisks); run.Property != "" {
 			t.Errorf("got %q: %s\n%s", run.Property, run.Detail, run.Timeline)
 		}
 	})

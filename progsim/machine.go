@@ -106,6 +106,14 @@ func (w *World) bootOf(p *kernel.Process) *boot {
 	return nil
 }
 
+// callerIsDead reports whether the caller's process has ended. Such a goroutine only runs to unlock a mutex that processes
+// share. Its files and sockets are gone, so what it observes says nothing about the program.
+func (w *World) callerIsDead() bool {
+	p := kernel.Current()
+	b := w.bootOf(p)
+	return p != nil && (b == nil || b.exited)
+}
+
 // up removes one reason for the machine to be down, and boots it if that was the last.
 func (m *machine) up() {
 	kernel.Outside(func() {
@@ -123,15 +131,33 @@ func (m *machine) up() {
 		}
 
 		b := m.newBoot()
+		if client := w.machines[0].current; client != nil && b.process.InheritDirectory(&client.process) {
+			dir = filepath.Join(engine.StableScratch, dir)
+		}
 		w.engine.Logf("%s boots at %v", m.name, m.ip)
 		b.spawn(func() {
 			err := m.main(dir)
 			b.returned = true
-			b.stopped = b.stopped || b.mainEndsStop
-			if err != nil && !b.stopping {
+			if b.mainEndsStop {
+				b.endWithMain()
+			} else if err != nil && !b.stopping && b.current == b {
 				b.failed("the main function of " + b.name + " returns: " + err.Error())
 			}
 		})
+	})
+}
+
+// endWithMain ends a process whose main function has returned after SIGTERM. As in a real one, its other goroutines stop
+// at once. At the end of the run, they remain if the process still has to call functions of t.Cleanup.
+func (b *boot) endWithMain() {
+	b.stopped = true
+	if b.current != b || b.world.ending && b.process.HasCleanups() {
+		return
+	}
+	kernel.Outside(func() {
+		b.exited = true
+		b.calls = 0
+		b.process.Kill()
 	})
 }
 

@@ -160,7 +160,8 @@ const machinesMax = 250
 // with pointers masked.
 //
 // A machine that has asked signal.Notify for SIGTERM gets it at some restarts and at the end of the run, unless it has
-// called [World.OnShutdown]. It must then return from main, or exit with the code 0 or 143.
+// called [World.OnShutdown]. It must then return from main, or exit with the code 0 or 143. Either ends its
+// other goroutines.
 func (w *World) Machine(name string, main func(dir string) error) {
 	kernel.Outside(func() {
 		switch _, taken := w.lookup(name); {
@@ -270,12 +271,13 @@ func (w *World) Call(object string, model linearizability.Model, input []byte, s
 	}
 	output, err := send()
 	refused := errors.Is(err, ErrRefused)
+	dead := w.callerIsDead()
 	kernel.Outside(func() {
 		switch now := uint64(w.engine.Now()); {
-		case err == nil:
+		case err == nil && !dead:
 			h.Return(id, now, append([]byte{}, output...))
 			w.answers++
-		case refused:
+		case refused && !dead:
 			h.Refuse(id, now)
 		default:
 			h.GiveUp(id, now)
@@ -287,8 +289,13 @@ func (w *World) Call(object string, model linearizability.Model, input []byte, s
 }
 
 // Failf reports a violation of a property that the test names, such as "Agreement", and ends the run. It returns, and
-// only the first violation counts. Hunts group and shrink failures by their property.
+// only the first violation counts. Hunts group and shrink failures by their property. A report from a process that has
+// already been killed is ignored.
 func (w *World) Failf(property, format string, args ...any) {
+	if w.callerIsDead() {
+		return
+	}
+
 	detail := fmt.Sprintf(format, args...)
 	if !propertyName.MatchString(property) {
 		property, detail = string(engine.ValidTest), fmt.Sprintf("Failf needs the name of a property first, and has %q", property)

@@ -35,6 +35,7 @@ type fileState struct {
 	device   uint64
 	mappings []*mapping
 	syncing  []*powerloss.File
+	locks    []recordLocks
 }
 
 // A call is a system call of an isolated process.
@@ -65,9 +66,17 @@ func (c *call) dispatch() (uintptr, syscall.Errno) {
 	case syscall.SYS_DUP, sysDup2, syscall.SYS_DUP3:
 		return c.duplicate()
 	case syscall.SYS_FCNTL:
-		if a[1] == syscall.F_DUPFD || a[1] == syscall.F_DUPFD_CLOEXEC {
+		switch a[1] {
+		case syscall.F_DUPFD, syscall.F_DUPFD_CLOEXEC:
 			return c.duplicate()
+		case syscall.F_GETLK, syscall.F_SETLK, syscall.F_SETLKW:
+			return 0, c.lockRecord()
+		case awaitDescriptionLock:
+			c.Args[1] = setDescriptionLock
+			return 0, c.awaitLock(a[0], c.attempt)
 		}
+	case syscall.SYS_FLOCK:
+		return 0, c.flock()
 
 	case syscall.SYS_READ, syscall.SYS_PREAD64: // into a protected page, they would end early
 		unprotect(a[1], a[2])
@@ -142,6 +151,8 @@ func (c *call) dispatch() (uintptr, syscall.Errno) {
 		}
 	case sysPidfdOpen: // package os then uses kill
 		return 0, syscall.ENOSYS
+	case syscall.SYS_INOTIFY_INIT1: // a wait for its events would stop the simulated time
+		return 0, syscall.ENOSYS
 	}
 	return c.perform()
 }
@@ -182,6 +193,15 @@ func (c *call) changeDirectory() (uintptr, syscall.Errno) {
 	}
 	p.directory = openName(atCurrent, ".")
 	return 0, 0
+}
+
+// InheritDirectory gives a process that has not begun the working directory of another. It reports whether that may
+// differ from the initial one.
+func (p *Process) InheritDirectory(parent *Process) (moved bool) {
+	if parent.directory != 0 {
+		p.directory = openName(uintptr(parent.directory), ".")
+	}
+	return parent.directory != 0
 }
 
 // getDirectory hides the name of the initial working directory, which differs between runs.

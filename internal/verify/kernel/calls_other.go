@@ -10,6 +10,9 @@ type fileState struct{}
 
 func (p *Process) releaseFiles() {}
 
+// InheritDirectory has no effect, because all processes share one working directory.
+func (p *Process) InheritDirectory(*Process) (moved bool) { return false }
+
 func forgetDescriptor(uintptr) {}
 
 func beginSync(int) (end func() error) { return func() error { return nil } }

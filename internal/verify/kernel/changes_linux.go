@@ -52,8 +52,16 @@ func (c *call) write() (n uintptr, err syscall.Errno) {
 	const syncFlags = 0x2 | 0x4 // RWF_DSYNC and RWF_SYNC
 	if err == 0 && (d.synchronous || c.Number == sysPwritev2 && c.Args[5]&syncFlags != 0) {
 		err, _ = syncFile(int(fd)).(syscall.Errno)
+		if err != 0 && c.movesPosition() && descriptorOf(fd) == d { // Linux only moves it if the whole call succeeds
+			direct(syscall.SYS_LSEEK, fd, -n, io.SeekCurrent)
+		}
 	}
 	return n, err
+}
+
+// movesPosition reports whether a write uses the descriptor's position, and not an offset of its own.
+func (c *call) movesPosition() bool {
+	return c.Number == syscall.SYS_WRITE || c.Number == syscall.SYS_WRITEV || c.Number == sysPwritev2 && int64(c.Args[3]) == -1
 }
 
 func (c *call) writeSize() (size int, vector bool) {
@@ -75,7 +83,7 @@ func (c *call) writeOffset() (off, size int64) {
 	switch {
 	case flags&syscall.O_APPEND != 0 || c.Number == sysPwritev2 && c.Args[5]&appendFlag != 0:
 		return size, size
-	case c.Number == syscall.SYS_WRITE || c.Number == syscall.SYS_WRITEV || c.Number == sysPwritev2 && int64(c.Args[3]) == -1:
+	case c.movesPosition():
 		position, _ := direct(syscall.SYS_LSEEK, fd, 0, io.SeekCurrent)
 		return int64(position), size
 	}

@@ -49,6 +49,7 @@ func forgetDescriptor(fd uintptr) {
 		return
 	}
 	descriptors[fd] = nil
+	d.owner.releaseLocks(d.node)
 	if d.file != nil {
 		outside(d.file.Release)
 	}

@@ -137,7 +137,8 @@ func wallAheadOf(process unsafe.Pointer) int64 {
 	return int64((*Process)(process).wallAhead)
 }
 
-// Kill stops the goroutines permanently, and closes the sockets and files, which releases their locks.
+// Kill stops the goroutines permanently, and closes the sockets and files, which releases their locks. The files of
+// a Parent stay open, because the functions of Cleanup may still use them.
 //
 //go:norace
 func (p *Process) Kill() {
@@ -146,9 +147,13 @@ func (p *Process) Kill() {
 		if p.Host != nil {
 			p.Host.Kill(false)
 		}
-		closeFiles(p)
-		if options.Isolate {
+		if !p.Parent {
+			closeFiles(p)
+		}
+		if options.Isolate && !p.Parent {
 			p.releaseFiles()
+		}
+		if options.Isolate {
 			p.orphanChannels()
 		}
 	})

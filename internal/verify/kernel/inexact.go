@@ -65,3 +65,9 @@ func (p *Process) Wakeups() int { return 0 }
 // Cleanup calls the functions that the process has passed to t.Cleanup, unless they have begun. For a Parent, those
 // include the ones from before the simulation.
 func (p *Process) Cleanup(*testing.T) {}
+
+// HasCleanups reports whether Cleanup has any function left that the process itself has passed to t.Cleanup.
+func (p *Process) HasCleanups() bool { return false }
+
+// InheritDirectory has no effect, because all processes share one working directory.
+func (p *Process) InheritDirectory(*Process) (moved bool) { return false }

@@ -114,6 +114,9 @@ func (p *Process) Cleanup(t *testing.T) {
 	}
 }
 
+// HasCleanups reports whether Cleanup has any function left that the process itself has passed to t.Cleanup.
+func (p *Process) HasCleanups() bool { return len(p.cleanups) > 0 }
+
 // An environment has entries of the form key=value.
 type environment []string
 

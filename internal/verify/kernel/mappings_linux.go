@@ -14,7 +14,7 @@ type mapping struct {
 	start, end uintptr
 	offset     int64 // of start in the file
 	writable   bool
-	node       *inode
+	source     *descriptor // which may have been closed
 	path       string
 	file       *powerloss.File // nil if the disk loses nothing
 
@@ -40,7 +40,7 @@ func (c *call) mapFile() (uintptr, syscall.Errno) {
 		return start, 0
 	}
 
-	m := &mapping{start: start, end: start + c.Args[1], offset: int64(c.Args[5]), node: d.node, path: pathOf(int(fd)), file: d.file}
+	m := &mapping{start: start, end: start + c.Args[1], offset: int64(c.Args[5]), source: d, path: pathOf(int(fd)), file: d.file}
 	if m.file != nil {
 		m.file.Hold()
 	}
@@ -106,7 +106,7 @@ func (p *Process) unmap(start, size uintptr) {
 			if rest[0] >= rest[1] {
 				continue
 			}
-			part := &mapping{start: rest[0], end: rest[1], offset: m.offset + int64(rest[0]-m.start), node: m.node, path: m.path, file: m.file}
+			part := &mapping{start: rest[0], end: rest[1], offset: m.offset + int64(rest[0]-m.start), source: m.source, path: m.path, file: m.file}
 			part.watchable = watchable
 			p.Disk.use(func(*powerloss.Disk) { part.file.Hold() })
 			p.mappings = append(p.mappings, part)
@@ -138,8 +138,9 @@ func (p *Process) syncMapping(start, size, flags uintptr) syscall.Errno {
 		return 0
 	}
 	m := p.mappings[i]
-	m.node.touch()
-	err, _ := takeSyncTime("", p.beginSync(p.Disk, m.file, m.path)).(syscall.Errno)
+	m.source.node.touch()
+	sync := p.beginSync(p.Disk, m.file, m.path)
+	err, _ := takeSyncTime("", func() error { return m.source.reportFailures(sync()) }).(syscall.Errno)
 	return err
 }
 

@@ -14,6 +14,7 @@ func trapSystemCalls() {
 		syscall.Sim.Always[number] = true
 	}
 	syscall.Sim.Always[syscall.SYS_CLOCK_GETTIME] = options.Isolate
+	syscall.Sim.Always[syscall.SYS_INOTIFY_INIT1] = options.Isolate
 }
 
 // isStandard reports whether a descriptor is standard input, output or error. All processes share those with the simulation,
