@@ -3,6 +3,8 @@
 package kernel
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"net"
@@ -46,6 +48,7 @@ func Start(o Options) {
 	r.Own = own
 	r.Shared = usingShared
 	os.Sim.Pipe = openPipe
+	os.Sim.Rank = listingRank
 	signal.Sim.Notify = notify
 	signal.Sim.Stop = stopNotifying
 	signal.Sim.Reset = resetSignals
@@ -55,6 +58,15 @@ func Start(o Options) {
 	trapSystemCalls()
 	runtime.SimSeed(o.Seed)
 	r.HeapSlack, r.On = 64<<20, true
+}
+
+// listingRank orders the entries of a directory for an isolated process. Like ext4, it uses a salted hash of the name.
+func listingRank(name string) uint64 {
+	if !options.Isolate {
+		return 0
+	}
+	sum := sha256.Sum256(append(binary.LittleEndian.AppendUint64(nil, options.Seed), name...))
+	return binary.LittleEndian.Uint64(sum[:])
 }
 
 // Current returns the process of the calling goroutine, or nil.

@@ -520,6 +520,7 @@ var Sim struct {
 	Opened   func(fd int, f *File)
 	Closing  func(fd int)
 	ReadOnly func() bool
+	Rank     func(name string) uint64
 }
 
 type SimPipe interface{ poll.SimSocket }
@@ -557,9 +558,19 @@ func simHostname() (name string) {
 }
 
 func simSort[T any](entries []T, name func(T) string) {
-	if runtime.SimSeeded() {
-		slices.SortFunc(entries, func(a, b T) int { return bytealg.CompareString(name(a), name(b)) })
+	if !runtime.SimSeeded() {
+		return
 	}
+	slices.SortFunc(entries, func(a, b T) int {
+		if Sim.Rank != nil {
+			if x, y := Sim.Rank(name(a)), Sim.Rank(name(b)); x < y {
+				return -1
+			} else if x > y {
+				return 1
+			}
+		}
+		return bytealg.CompareString(name(a), name(b))
+	})
 }
 `,
 
