@@ -144,3 +144,18 @@ func TestLongRecording(t *testing.T) {
 	}
 	t.Logf("%d inputs, compared %d times, hash %016x; %d snapshots installed, leaders %v", r.Inputs, r.Checks, r.Hash, installed, leaders)
 }
+
+func TestRefusedStartLeavesNoRecording(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var disk tallyDisk
+		var anchor replica.Anchor
+		l.count(l.start(1, foundedBy(1), compactsEarly, withAnchor(&disk, &anchor)), 30)
+		l.stop(1)
+
+		record := func(c *Config) { c.Record = l.path("recordings") }
+		stopsWith(l.t, l.config(1, foundedBy(1), record, withAnchor(new(tallyDisk), new(replica.Anchor))))
+		if left := l.glob("recordings/*"); len(left) > 0 {
+			t.Errorf("a start without the state has left %v", left)
+		}
+	})
+}

@@ -149,6 +149,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.running.Go(s.machine.run)
 	s.peers.Start()
 	if s.recorder != nil {
+		s.recorder.Open()
 		s.running.Go(s.recorder.Run)
 	}
 	if s.moving.Load() {

@@ -33,6 +33,7 @@ const (
 type Recorder struct {
 	dir    string
 	prefix string // of the file names; the boot number follows
+	name   string
 	logger *slog.Logger
 	file   *os.File
 
@@ -60,24 +61,34 @@ func New(dir string, logger *slog.Logger) *Recorder {
 // Start implements replica.Recorder.
 func (r *Recorder) Start(config *core.Config, state *core.State) {
 	r.prefix = fmt.Sprintf("recording-%d-", config.ID)
+	r.name = fmt.Sprintf("%s%06d", r.prefix, config.Boot)
+	var err error
+	if r.next, err = recording.AppendStart(nil, system.BootID(), config, state); err != nil {
+		r.stop("it could not be started", err)
+	}
+}
+
+// Open creates the file. Call it before Flush and Run, once the replica is certain to run: a start that is refused must
+// neither delete a recording nor leave an empty one.
+func (r *Recorder) Open() {
+	if r.stopped {
+		return
+	}
 	err := os.MkdirAll(r.dir, 0o700)
 	if err == nil {
-		err = r.removeOld(config.Boot)
+		err = r.removeOld()
 	}
 	if err == nil {
-		r.file, err = os.OpenFile(filepath.Join(r.dir, fmt.Sprintf("%s%06d", r.prefix, config.Boot)), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	}
-	if err == nil {
-		r.next, err = recording.AppendStart(nil, system.BootID(), config, state)
+		r.file, err = os.OpenFile(filepath.Join(r.dir, r.name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	if err != nil {
 		r.stop("it could not be started", err)
 	}
 }
 
-// removeOld deletes the oldest recordings to make space for that of boot. It fails if they were made with another data
+// removeOld deletes the oldest recordings to make space for the new one. It fails if they were made with another data
 // directory.
-func (r *Recorder) removeOld(boot core.Boot) error {
+func (r *Recorder) removeOld() error {
 	files, err := os.ReadDir(r.dir) // sorted
 	if err != nil {
 		return err
@@ -86,7 +97,7 @@ func (r *Recorder) removeOld(boot core.Boot) error {
 		boot, ours := strings.CutPrefix(f.Name(), r.prefix)
 		return !ours || len(boot) < 6 || strings.Trim(boot, "0123456789") != "" || !f.Type().IsRegular()
 	})
-	if n := len(files); n > 0 && files[n-1].Name() >= fmt.Sprintf("%s%06d", r.prefix, boot) {
+	if n := len(files); n > 0 && files[n-1].Name() >= r.name {
 		return fmt.Errorf("%s was recorded with another data directory; move the recordings away", files[n-1].Name())
 	}
 	for ; len(files) >= FilesMax; files = files[1:] {
