@@ -100,7 +100,7 @@ progsim-peers:
 	$(GO) test -C examples/peers/dragonboat ./...
 	$(GO) test -C examples/peers/etcd ./...
 
-# The figures of examples/peers/README.md. Hunt six programs for 200 seeds each, the first 20 of them twice. memberlist and
+# The figures of examples/peers/README.md. Hunt six programs for 200 seeds each, the first 20 of them twice. badger and
 # NATS have known failures. Example: make progsim-programs PROGRAMS=bbolt HUNTFLAGS='--jobs 1'
 PROGRAMS ?= bbolt badger sqlite grpc memberlist nats
 HUNT_PROGRAM = cd examples/peers/programs && ../../../.cache/simrun program hunt --out ../../../simrun-out $(HUNTFLAGS)
