@@ -10,7 +10,8 @@
 # replays it on a patched copy of raft, whose run-time switch hands heartbeats of a newer term to the main loop. Nothing
 # in the simulation names the bug, but its faults and the test's check were designed after reading the report.
 #
-# Seen with github.com/hashicorp/raft v1.7.3 and go1.26.8 on linux/amd64; the output, without the steps, was:
+# Seen with github.com/hashicorp/raft v1.7.3 and go1.26.8 on linux/amd64. The seeds and times are those of this
+# repository's commit 62527120, whose test had fewer kinds of fault. The output, without the steps, was:
 #
 #   seed 18 violates Agreement with 29 of its 127 steps:
 #      8.912  --     a goroutine of b pauses for 933.283ms in raft.(*Raft).setLeader at raft.go:101
