@@ -2,7 +2,7 @@
 // messages that take a millisecond, 100 commands a second, and no disk, faults, clients or checks. It prints simulated
 // seconds per CPU second. make speed compares that with this project's simulator, which has all of these.
 //
-//	cd bench/etcd36 && go run ./bare [-rounds 5]
+//	cd bench/etcd && go run ./bare [-rounds 5]
 package main
 
 import (
