@@ -111,10 +111,10 @@ func (r *run) picture() (string, bool) {
 
 	var b strings.Builder
 	line := func(format string, arguments ...any) { fmt.Fprintf(&b, format+"\n", arguments...) }
-	line(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 420" width="760" height="420" role="img" ` +
+	line(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 450" width="760" height="450" role="img" ` +
 		`font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">`)
 	line(`<title>Latency against throughput of three replicas</title>`)
-	line(`<rect width="760" height="420" rx="6" fill="#fff"/>`)
+	line(`<rect width="760" height="450" rx="6" fill="#fff"/>`)
 	line(`<text x="70" y="26" font-size="15" font-weight="bold">Writes of 16 bytes to three replicas, with fsync</text>`)
 	line(`<text x="70" y="46">The points have %s requests in flight. Lower and further right is better.</text>`,
 		strings.Join(clients, "; "))
@@ -137,12 +137,12 @@ func (r *run) picture() (string, bool) {
 		}
 		line(`<g fill="none" %s>`, strokes[c.name])
 		line(`<polyline points="%s"/>`, strings.Join(points, " "))
-		line(`<path d="M84 %dh36"/>`, 78+19*i)
+		line(`<path d="M%d 430h30"/>`, 15+150*i)
 		for _, f := range c.points {
 			line(`<circle cx="%.0f" cy="%.0f" r="3" fill="#fff" stroke-dasharray="none"/>`, x.pixel(f.PerSecond), y.pixel(millis(f)))
 		}
 		line(`</g>`)
-		line(`<text x="128" y="%d">%s</text>`, 82+19*i, html.EscapeString(c.name))
+		line(`<text x="%d" y="434">%s</text>`, 50+150*i, html.EscapeString(c.name))
 	}
 	line(`</svg>`)
 	return b.String(), true

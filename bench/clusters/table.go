@@ -190,7 +190,7 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 - A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys, or 16 KiB and one of 2,048 keys. The state
   machine is the same array for all.
 - Every library takes a snapshot after %s commands of 16 bytes, after about %d MiB of larger ones, and after %d MiB with the
-  state of that size.
+  state of that size. Seaworthy counts the bytes of its log instead, so it takes snapshots sooner when each fsync covers few commands.
 - Each round starts new clusters in new processes. A cluster in one process, without TLS or distance, first gets writes until each
   replica has taken %d snapshots, and its 256 blocking writers are measured over as many again. The other clusters get %v of writes
   first. The loads follow in the order of the table, each for at least %v after a warm-up of %v. Each figure is the median of %d rounds.
