@@ -130,19 +130,21 @@ func (r *run) picture() (string, bool) {
 	line(`<text x="395" y="405" text-anchor="middle">writes per second</text>`)
 	line(`<text transform="translate(22 210) rotate(-90)" text-anchor="middle">p99 latency, ms</text>`)
 
-	for i, c := range curves {
+	legend := 70
+	for _, c := range curves {
 		var points []string
 		for _, f := range c.points {
 			points = append(points, fmt.Sprintf("%.0f,%.0f", x.pixel(f.PerSecond), y.pixel(millis(f))))
 		}
 		line(`<g fill="none" %s>`, strokes[c.name])
 		line(`<polyline points="%s"/>`, strings.Join(points, " "))
-		line(`<path d="M%d 430h30"/>`, 15+150*i)
+		line(`<path d="M%d 430h30"/>`, legend)
 		for _, f := range c.points {
 			line(`<circle cx="%.0f" cy="%.0f" r="3" fill="#fff" stroke-dasharray="none"/>`, x.pixel(f.PerSecond), y.pixel(millis(f)))
 		}
 		line(`</g>`)
-		line(`<text x="%d" y="434">%s</text>`, 50+150*i, html.EscapeString(c.name))
+		line(`<text x="%d" y="434">%s</text>`, legend+35, html.EscapeString(c.name))
+		legend += 50 + 7*len(c.name)
 	}
 	line(`</svg>`)
 	return b.String(), true
