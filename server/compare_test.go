@@ -15,7 +15,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/verdict"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -451,7 +450,6 @@ func TestComparisonIsOptIn(t *testing.T) {
 }
 
 func TestSlowDigestSkipsCheckpoints(t *testing.T) {
-	testsize.Slow(t)
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader := l.startLedBy1(comparing, func(c *Config) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -113,7 +112,6 @@ func TestSnapshotTravelsCompressed(t *testing.T) {
 // The window counts uncompressed bytes, so it is far too large for the link where the noise begins. Replica 2 is down, so
 // each read needs the follower that is receiving the snapshot.
 func TestSlowTransferSurvivesAnEndOfCompression(t *testing.T) {
-	testsize.Slow(t)
 	const roundTrip, rate, noiseBytes = 20 * time.Millisecond, 1 << 20, 8 << 20
 	content := slices.Concat(make([]byte, 16<<20), noise(noiseBytes))
 	inLab(t, func(l *lab) {
