@@ -10,8 +10,8 @@ import (
 	"unsafe"
 )
 
-// File locks are real, with two exceptions. A real wait for one would stop the whole simulation, including the holder.
-// And a record lock belongs to the real process, which all simulated ones share.
+// File locks are real, with two exceptions. A blocking call polls, because it would otherwise stop the whole simulation,
+// including the holder. Record locks are emulated, because they belong to the real process, which all simulated ones share.
 
 // The commands of fcntl for the locks of an open file description, besides setDescriptionLock.
 const (
@@ -22,7 +22,7 @@ const (
 // lockPoll is the time between two attempts to get a lock.
 const lockPoll = 5 * time.Millisecond
 
-// awaitLock repeats a call that does not wait, until nobody else holds its lock. fd is the program's descriptor.
+// awaitLock retries a non-blocking lock call until the lock is free. fd is the program's descriptor.
 func (c *call) awaitLock(fd uintptr, attempt func() syscall.Errno) syscall.Errno {
 	for d := descriptorOf(fd); descriptorOf(fd) == d; {
 		if err := attempt(); err != syscall.EAGAIN {
