@@ -30,6 +30,12 @@ type Error string
 
 func (e Error) Error() string { return "Protocol error: " + string(e) }
 
+// The errors for a command that exceeds GuestArgsMax or GuestBulkMax.
+const (
+	ErrGuestArgs Error = "unauthenticated multibulk length"
+	ErrGuestBulk Error = "unauthenticated bulk length"
+)
+
 // Reader parses a client's commands. It allocates memory only for bytes that have arrived, never for a declared length.
 type Reader struct {
 	// ArgsMax bounds the number of arguments of a command, and BytesMax its encoded size.
@@ -162,7 +168,7 @@ func (r *Reader) array() (done bool, err error) {
 		case n > int64(r.ArgsMax):
 			return false, Error("invalid multibulk length")
 		case n > GuestArgsMax && r.Guest:
-			return false, Error("unauthenticated multibulk length")
+			return false, ErrGuestArgs
 		case n <= 0:
 			return true, nil
 		}
@@ -180,7 +186,7 @@ func (r *Reader) array() (done bool, err error) {
 			case n < 0 || n > int64(r.BytesMax-r.at):
 				return false, Error("invalid bulk length")
 			case n > GuestBulkMax && r.Guest:
-				return false, Error("unauthenticated bulk length")
+				return false, ErrGuestBulk
 			}
 			r.bulk = int(n)
 		}

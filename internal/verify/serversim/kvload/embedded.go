@@ -113,6 +113,7 @@ func (e embedded) finishProposal(w *write, result server.Result, err error) {
 	case kv.DecodeReply(result.Reply, &reply) != nil || result.Index == 0 || reply.Status != kv.StatusOK && reply.Status != kv.StatusFull:
 		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe command is valid, and its result is %+v", w, result))
 	case reply.Status == kv.StatusFull:
+		w.overQuota = true
 		e.finish(w, refused, reply.Status.String())
 	default:
 		w.index, w.version, w.sum = uint64(result.Index), reply.Version, reply.Number

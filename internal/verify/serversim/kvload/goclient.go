@@ -142,6 +142,7 @@ func (u *user) finishWith(w *write, answer string, err error) {
 	if err != nil {
 		u.checkValid(w.String(), err)
 		answer = err.Error()
+		w.overQuota = blamesQuota(err)
 	}
 	u.finish(w, caller.OfError(err), answer)
 }

@@ -29,6 +29,7 @@ func fieldsOf(r *caller.Response) (f fields) {
 func (u *user) httpWrite(ctx context.Context, slot int, w *write, method, path, body string, header ...string) {
 	r, err := u.Send(ctx, slot, method, path, body, header...)
 	o, answer := caller.OfHTTP(r, err)
+	w.overQuota = o == refused && fieldsOf(r).Code == quotaCode
 	if o == acknowledged {
 		w.version = fieldsOf(r).Version
 		w.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64)
@@ -238,7 +239,9 @@ func (u *user) retriedPut() {
 	}
 	u.serial++
 	u.sendInSession(u.register(), func(w *write) (caller.Outcome, string) {
-		return caller.OfHTTP(attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial)))
+		r, err := attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial))
+		w.overQuota = err == nil && fieldsOf(r).Code == quotaCode
+		return caller.OfHTTP(r, err)
 	})
 }
 

@@ -134,7 +134,8 @@ func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
 	defer u.Disconnect()
 	key := u.register()
 	w := u.newWrite(key)
-	if u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value); w.outcome != acknowledged && !overQuota(w.answer) {
+	u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value)
+	if w.outcome != acknowledged && !w.overQuota {
 		return errors.New("PUT: " + w.answer)
 	}
 	return u.httpRead(ctx, p.Slot, key, "")

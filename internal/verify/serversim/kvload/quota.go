@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
@@ -15,9 +14,6 @@ import (
 )
 
 var _ serversim.Limited = (*workload)(nil)
-
-// overQuota reports whether an answer, in any protocol, blames the quota.
-func overQuota(answer string) bool { return strings.Contains(answer, "quota") }
 
 // Grow implements serversim.Limited.
 func (l *workload) Grow(ctx context.Context, p *serversim.Process, bytes int) (fits bool, err error) {
@@ -86,7 +82,7 @@ func (j *judge) checkQuota() {
 		i = next
 	}
 	for _, w := range j.writes {
-		if w.history != h || w.late || w.outcome != refused || !overQuota(w.answer) {
+		if w.history != h || w.late || w.outcome != refused || !w.overQuota {
 			continue
 		}
 		largest := 0

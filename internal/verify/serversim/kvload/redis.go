@@ -2,6 +2,7 @@ package kvload
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 func (u *user) redisFinish(w *write, reply string) {
 	o, answer := caller.OfRedis(reply)
+	w.overQuota = slices.Contains(redisCodes(reply), redisQuota)
 	if sum, ok := strings.CutPrefix(reply, ":"); ok && w.value == "" {
 		w.sum, _ = strconv.ParseInt(sum, 10, 64)
 	}
@@ -200,7 +202,9 @@ func (u *user) redisOnce() {
 	}
 	u.serial++
 	u.sendInSession(u.counter(), func(w *write) (caller.Outcome, string) {
-		return caller.OfRedis(u.Redis.Pipeline(fmt.Sprint("ONCE ", u.session, " ", u.serial, " ", w.redisCommand()))[0])
+		reply := u.Redis.Pipeline(fmt.Sprint("ONCE ", u.session, " ", u.serial, " ", w.redisCommand()))[0]
+		w.overQuota = slices.Contains(redisCodes(reply), redisQuota)
+		return caller.OfRedis(reply)
 	})
 }
 

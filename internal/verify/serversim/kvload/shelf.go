@@ -11,7 +11,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -245,12 +244,10 @@ func (s *shelf) throughRedis() (story string, known bool) {
 	got := s.Redis.Pipeline(commands...)
 	story = fmt.Sprintf("%s sends %q, until %.3f s: %q", s.Name, commands, s.world.Now().Seconds(), got)
 	for i := range got {
-		switch {
-		case got[i] == want[i]:
+		if got[i] == want[i] {
 			continue
-		case got[i] == respclient.Lost, strings.HasPrefix(got[i], "-") && !strings.HasPrefix(got[i], "-ERR"), strings.Contains(got[i], " -OOM"):
-		case s.world.Plan.Dense && s.world.Plan.Tight && strings.Contains(got[i], "too large"): // for the clients' budget
-		default:
+		}
+		if !mayAnswerValidCommand(s.world.Plan, got[i]) {
 			s.fail(story, fmt.Sprintf("the reply to %s is %q instead of %q", commands[i], got[i], want[i]))
 		}
 		s.Redis.Close()

@@ -39,6 +39,8 @@ type write struct {
 	keys    []string
 	value   string // empty for an increment by number
 	outcome caller.Outcome
+	// overQuota is set if the latest answer has blamed the quota.
+	overQuota bool
 	// index, version and sum are from the answer, or zero.
 	index   uint64
 	version uint64

@@ -152,6 +152,11 @@ func (p *Plan) Lowered(l Limit) int64 {
 	return max(p.Limits[l.Name], l.Min)
 }
 
+// Lowers reports whether the plan lowers the limit with a name.
+func (p *Plan) Lowers(name string) bool {
+	return slices.ContainsFunc(Limits, func(l Limit) bool { return l.Name == name && p.Lowered(l) != 0 })
+}
+
 // fewerLimits returns subsets of the plan's limits: none, and each half.
 func (p *Plan) fewerLimits() (subsets []map[string]int64) {
 	names := slices.Sorted(maps.Keys(p.Limits))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
@@ -14,7 +15,8 @@ const lost = respclient.Lost
 func (u *user) exchange(request []byte) string {
 	reply := u.Redis.Exchange(request, 1)[0]
 	// The token of a connection may be withdrawn. The command has no effect then, which a lost reply allows for.
-	if strings.HasPrefix(reply, "-NOAUTH") || strings.Contains(reply, "unauthenticated") {
+	overGuestLimit := reply == "-ERR "+resp.ErrGuestArgs.Error() || reply == "-ERR "+resp.ErrGuestBulk.Error()
+	if strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit {
 		u.Redis.Close()
 		return lost
 	}

@@ -2,6 +2,7 @@ package serviceload
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -164,10 +165,17 @@ func (u *user) answerOf(receipt Receipt, err error) answer {
 	a := answer{outcome: caller.OfError(err), text: err.Error()}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		a.code = finalCode(e.Status, e.Code)
-	} else if strings.Contains(a.text, " cannot be encoded") || strings.Contains(a.text, " cannot be decoded") {
+	} else if isCodecError(err) {
 		a.code = codeLocal
 	}
 	return a
+}
+
+// isCodecError reports whether the client has failed to encode an argument or to decode a result.
+func isCodecError(err error) bool {
+	_, encoding := errors.AsType[*json.UnsupportedValueError](err)
+	_, decoding := errors.AsType[*json.UnmarshalTypeError](err)
+	return encoding || decoding
 }
 
 // finalCode returns an error's code, or "" if a fault or a procedure can cause it.
