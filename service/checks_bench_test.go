@@ -25,7 +25,7 @@ type records struct{ ByID map[string]*record }
 
 // timed measures what the defaults cost a machine.
 type timed struct {
-	*machine.Machine[records]
+	*machine.Machine
 	blocked, longest, background atomic.Int64
 }
 
@@ -112,9 +112,9 @@ func startRecords(b *testing.B, count int) (machines []*timed, servers []*server
 	for i, l := range listeners {
 		c := server.Config{ID: members[i].ID, Cluster: 1, Dir: b.TempDir(), Listener: l, Founding: members,
 			CompareInterval: server.DefaultCompareInterval}
-		_, err := (&app[records]{service: s}).Open(&c, 0)
+		_, err := (&app{service: s.untyped}).Open(&c, 0)
 		check(err)
-		machines = append(machines, &timed{Machine: c.Machine.(*machine.Machine[records])})
+		machines = append(machines, &timed{Machine: c.Machine.(*machine.Machine)})
 		c.Machine = machines[i]
 		running, err := server.Start(c)
 		check(err)

@@ -65,20 +65,23 @@ func errorType(declared error) reflect.Type {
 	return nil
 }
 
-func (s *Service[S]) errorTypes() map[string]reflect.Type {
+// errorCodes is Service.Errors.
+type errorCodes map[string]error
+
+func (c errorCodes) types() map[string]reflect.Type {
 	types := map[string]reflect.Type{}
-	for code, declared := range s.Errors {
+	for code, declared := range c {
 		types[code] = errorType(declared)
 	}
 	return types
 }
 
-// checkErrors returns the mistakes in Service.Errors.
-func (s *Service[S]) checkErrors() (errs []error) {
-	codes := slices.Sorted(maps.Keys(s.Errors))
+// check returns the mistakes in Service.Errors.
+func (c errorCodes) check() (errs []error) {
+	codes := slices.Sorted(maps.Keys(c))
 	for i, code := range codes {
 		var err error
-		declared := s.Errors[code]
+		declared := c[code]
 		switch t := errorType(declared); {
 		case !validName.MatchString(code):
 			err = errors.New("the code " + nameRule)
@@ -88,7 +91,7 @@ func (s *Service[S]) checkErrors() (errs []error) {
 			err = errors.New("that error describes a call, so an operation needs one of its own")
 		case t == nil && !reflect.ValueOf(declared).Comparable():
 			err = errors.New("the value cannot be compared; declare a type by its zero value")
-		case slices.ContainsFunc(codes[:i], func(other string) bool { return standsFor(s.Errors[other], declared) }):
+		case slices.ContainsFunc(codes[:i], func(other string) bool { return standsFor(c[other], declared) }):
 			err = errors.New("another code stands for that error too")
 		case t != nil:
 			err = cmp.Or(machine.CheckJSON(t, false), machine.CheckEmbedding(t))
@@ -109,12 +112,12 @@ func standsFor(declared, err error) bool {
 	return v.Comparable() && err == declared
 }
 
-// encodeError returns the results of Op.Run for an error of an operation.
-func (s *Service[S]) encodeError(err error) (machine.Status, []byte) {
+// encode returns the results of Op.Run for an error of an operation.
+func (c errorCodes) encode(err error) (machine.Status, []byte) {
 	r := machine.Rejection{Message: err.Error()}
-	if code, found := s.findError(err); found != nil {
-		if r.Reason = code; errorType(s.Errors[code]) != nil {
-			fields := reflect.New(errorType(s.Errors[code])) // addressable, as it is when a client decodes it
+	if code, found := c.find(err); found != nil {
+		if r.Reason = code; errorType(c[code]) != nil {
+			fields := reflect.New(errorType(c[code])) // addressable, as it is when a client decodes it
 			fields.Elem().Set(reflect.Indirect(reflect.ValueOf(found)))
 			fields, _ = machine.ConcealValue(fields)
 			text, _ := jsonCodec{}.Marshal(fields.Interface()) // without fields, clients still get the code and the text
@@ -124,33 +127,33 @@ func (s *Service[S]) encodeError(err error) (machine.Status, []byte) {
 	return r.Encode()
 }
 
-// findError returns the first declared error in err's tree, in the order of errors.As.
-func (s *Service[S]) findError(err error) (code string, found error) {
-	if err == nil || len(s.Errors) == 0 {
+// find returns the first declared error in err's tree, in the order of errors.As.
+func (c errorCodes) find(err error) (code string, found error) {
+	if err == nil || len(c) == 0 {
 		return "", nil
 	}
-	for _, code := range slices.Sorted(maps.Keys(s.Errors)) {
-		if standsFor(s.Errors[code], err) {
+	for _, code := range slices.Sorted(maps.Keys(c)) {
+		if standsFor(c[code], err) {
 			return code, err
 		}
 	}
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, one := range joined.Unwrap() {
-			if code, found = s.findError(one); found != nil {
+			if code, found = c.find(one); found != nil {
 				return code, found
 			}
 		}
 	}
-	return s.findError(errors.Unwrap(err))
+	return c.find(errors.Unwrap(err))
 }
 
-// decodeError gives a rejection the error that its code stands for, and returns err.
-func (s *Service[S]) decodeError(err error) error {
+// decode gives a rejection the error that its code stands for, and returns err.
+func (c errorCodes) decode(err error) error {
 	r, ok := err.(*Rejection)
 	if !ok {
 		return err
 	}
-	declared := s.Errors[r.Reason]
+	declared := c[r.Reason]
 	t := errorType(declared)
 	if t == nil {
 		r.typed = declared

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
@@ -17,13 +18,18 @@ import (
 
 // Op is a command or a query with an argument of type A and a result of type R. Use struct{} for none. An encoded
 // argument or result may have up to 1 MiB.
-type Op[A, R any] struct {
-	name        string
-	read        bool
-	since       *uint32
-	codec       func() Codec
-	decodeError func(error) error
+type Op[A, R any] struct{ operation }
+
+// operation is an Op without its type parameters. It takes arguments and results through pointers.
+type operation struct {
+	name     string
+	read     bool
+	since    *uint32
+	encoding func() encoding // Codec and Errors may be set after the operation has been added
 }
+
+// pointer points to an argument or a result.
+type pointer = exact.Pointer
 
 // Command adds a command, which every replica executes in log order. f must be deterministic: it may use only its
 // arguments, so the date and random numbers come from the [Entry]. If it returns an error, it must have left the state
@@ -31,52 +37,71 @@ type Op[A, R any] struct {
 //
 // The log stores the name, so a command can never be renamed. Command panics if the name is invalid or taken.
 func Command[S, A, R any](s *Service[S], name string, f func(*S, Entry, A) (R, error)) Op[A, R] {
-	return add(s, name, false, f)
+	return add[S, A, R](s, name, false, func(state machine.State, e Entry, argument pointer) (pointer, error) {
+		result, err := f(state.(*S), e, *argument.(*A))
+		return &result, err
+	})
 }
 
 // Query adds a query, which one replica executes. f must not change the state. Query panics if the name is invalid or
 // taken.
 func Query[S, A, R any](s *Service[S], name string, f func(*S, A) (R, error)) Op[A, R] {
-	return add(s, name, true, func(state *S, _ Entry, argument A) (R, error) { return f(state, argument) })
+	return add[S, A, R](s, name, true, func(state machine.State, _ Entry, argument pointer) (pointer, error) {
+		result, err := f(state.(*S), *argument.(*A))
+		return &result, err
+	})
 }
 
-func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A) (R, error)) Op[A, R] {
-	if !validName.MatchString(name) || s.ops[name] != nil {
-		panic(fmt.Sprintf("service: the name %q must be unique, and %s", name, nameRule))
+// body is the function of a command or a query.
+type body func(state machine.State, e Entry, argument pointer) (result pointer, err error)
+
+func add[S, A, R any](s *Service[S], name string, read bool, f body) Op[A, R] {
+	op := &machine.Op{Read: read, Argument: reflect.TypeFor[A](), Result: reflect.TypeFor[R]()}
+	o := operation{name, read, &op.Since, s.encoding}
+	s.ops = o.addTo(s.ops, op, func() pointer { return new(A) }, f)
+	return Op[A, R]{o}
+}
+
+// addTo completes op, and returns ops with it.
+func (o operation) addTo(ops map[string]*machine.Op, op *machine.Op, zero func() pointer, f body) map[string]*machine.Op {
+	if !validName.MatchString(o.name) || ops[o.name] != nil {
+		panic(fmt.Sprintf("service: the name %q must be unique, and %s", o.name, nameRule))
 	}
-	op := &machine.Op[S]{Read: read, Argument: reflect.TypeFor[A](), Result: reflect.TypeFor[R]()}
+
 	op.Check = func(data []byte) error {
-		if s.Codec != nil {
-			return s.Codec.Unmarshal(data, new(A))
+		if own := o.encoding().own; own != nil {
+			return own.Unmarshal(data, zero())
 		}
-		return checkJSON(data, new(A))
+		return checkJSON(data, zero())
 	}
 	op.Decode = func(data []byte, strict bool) (any, error) {
-		argument := new(A)
-		return argument, decodeArgument(s.codec(), data, argument, strict)
+		argument := zero()
+		return argument, o.encoding().decodeArgument(data, argument, strict)
 	}
-	op.CheckRead = machine.CheckRead[A]
+	op.CheckRead = func(data []byte) error { return machine.CheckRead(data, op.Argument) }
 	op.Exact = machine.DecodesExactly(op.Argument)
 	op.Fields = schema.CountFields(op.Argument)
-	op.Run = func(state *S, e machine.Entry, data []byte) (machine.Status, []byte) {
-		var argument A
-		if decodeArgument(s.codec(), data, &argument, e.Strict) != nil {
+	op.Run = func(state machine.State, e machine.Entry, data []byte) (machine.Status, []byte) {
+		encoding := o.encoding()
+		argument := zero()
+		if encoding.decodeArgument(data, argument, e.Strict) != nil {
 			return machine.BadArgument, nil
 		}
 		result, err := f(state, entryOf(e), argument)
 		if err != nil {
-			return s.encodeError(err)
+			return encoding.errors.encode(err)
 		}
-		if data, err = encode(s.codec(), &result, machine.MarshalResult); err != nil {
+		if data, err = encoding.encode(result, machine.MarshalResult); err != nil {
 			return machine.BadResult, []byte("the result cannot be encoded: " + err.Error())
 		}
 		return machine.OK, data
 	}
-	if s.ops == nil {
-		s.ops = map[string]*machine.Op[S]{}
+
+	if ops == nil {
+		ops = map[string]*machine.Op{}
 	}
-	s.ops[name] = op
-	return Op[A, R]{name, read, &op.Since, s.codec, s.decodeError}
+	ops[o.name] = op
+	return ops
 }
 
 // Since declares the version that has introduced the operation, and returns o. Until that version is in effect, replicas
@@ -97,52 +122,67 @@ func (o Op[A, R]) Name() string { return o.name }
 // and never will: it is a [*Rejection] if the operation has returned an error, and a *client.Error if a replica has
 // refused the request.
 func (o Op[A, R]) Call(ctx context.Context, c *Client, argument A) (result R, err error) {
-	data, err := encode(o.codec(), &argument, machine.MarshalArgument)
-	if err != nil {
-		return result, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
-	}
-	if data, err = c.call(ctx, o.name, o.read, data); err != nil {
-		return result, o.decodeError(err)
-	}
-	if err = decodeResult(o.codec(), data, &result); err == nil {
-		return result, nil
-	}
-	if err = fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err); !o.read {
-		err = fmt.Errorf("%w: %w", ErrUnknown, err)
-	}
+	err = o.call(ctx, c, &argument, &result)
 	return result, err
 }
 
-func (s *Service[S]) codec() Codec {
-	if s.Codec != nil {
-		return s.Codec
+func (o operation) call(ctx context.Context, c *Client, argument, result pointer) error {
+	encoding := o.encoding()
+	data, err := encoding.encode(argument, machine.MarshalArgument)
+	if err != nil {
+		return fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
+	}
+	if data, err = c.call(ctx, o.name, o.read, data); err != nil {
+		return encoding.errors.decode(err)
+	}
+
+	err = encoding.decodeResult(data, result)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err)
+	if !o.read { // the command has taken effect
+		err = fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return err
+}
+
+// encoding says how a service sends arguments, results and errors.
+type encoding struct {
+	own    Codec // or nil for JSON
+	errors errorCodes
+}
+
+func (e encoding) codec() Codec {
+	if e.own != nil {
+		return e.own
 	}
 	return jsonCodec{}
 }
 
 // encode uses a custom codec, or else withJSON, which notices a value that JSON would change.
-func encode[T any](c Codec, v *T, withJSON func(*T) ([]byte, error)) ([]byte, error) {
-	if _, isJSON := c.(jsonCodec); isJSON {
+func (e encoding) encode(v pointer, withJSON func(pointer) ([]byte, error)) ([]byte, error) {
+	if e.own == nil {
 		return withJSON(v)
 	}
-	return c.Marshal(v)
+	return e.own.Marshal(v)
 }
 
 // decodeArgument decodes an argument that a replica has accepted. strict refuses unknown fields in JSON.
-func decodeArgument[A any](c Codec, data []byte, argument *A, strict bool) error {
-	if _, isJSON := c.(jsonCodec); !isJSON || !strict || len(data) == 0 {
-		return c.Unmarshal(data, argument)
+func (e encoding) decodeArgument(data []byte, argument pointer, strict bool) error {
+	if e.own != nil || !strict || len(data) == 0 {
+		return e.codec().Unmarshal(data, argument)
 	}
 	in := json.NewDecoder(bytes.NewReader(data))
 	in.DisallowUnknownFields()
 	return in.Decode(argument)
 }
 
-func decodeResult[R any](c Codec, data []byte, result *R) error {
-	if _, isJSON := c.(jsonCodec); isJSON {
+func (e encoding) decodeResult(data []byte, result pointer) error {
+	if e.own == nil {
 		return machine.UnmarshalResult(data, result)
 	}
-	return c.Unmarshal(data, result)
+	return e.own.Unmarshal(data, result)
 }
 
 // jsonCodec takes an empty text for the zero value. It ignores unknown fields, which a newer build may have accepted.
@@ -159,7 +199,7 @@ func (jsonCodec) Unmarshal(data []byte, v any) error {
 
 // checkJSON also refuses unknown fields: ignoring one would do something else than the client has asked for. It
 // keeps an argument out of the log if replicas built with different Go releases would decode it differently.
-func checkJSON[A any](data []byte, argument *A) error {
+func checkJSON(data []byte, argument pointer) error {
 	if len(data) == 0 {
 		return nil
 	}
@@ -177,5 +217,5 @@ func checkJSON[A any](data []byte, argument *A) error {
 	if err := machine.CheckArgument(data, argument); err != nil {
 		return err
 	}
-	return stablejson.CheckText(data, reflect.TypeFor[A]())
+	return stablejson.CheckText(data, reflect.TypeOf(argument).Elem())
 }

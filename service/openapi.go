@@ -10,10 +10,10 @@ import (
 )
 
 // describeRoute returns the route that serves the service's OpenAPI document.
-func (s *Service[S]) describeRoute() web.Route {
+func (s *untyped) describeRoute() web.Route {
 	document := sync.OnceValue(func() *openapi.Document {
 		d := openapi.Service{Name: s.Name, Version: cmp.Or(s.Version, 1), JSON: s.Codec == nil, Ops: map[string]openapi.Op{},
-			Streams: s.streams, Errors: s.errorTypes()}
+			Streams: s.streams, Errors: s.Errors.types()}
 		for name, op := range s.ops {
 			d.Ops[name] = openapi.Op{Read: op.Read, Since: op.Since, Argument: op.Argument, Result: op.Result}
 		}

@@ -30,25 +30,34 @@ import (
 
 // Main runs the service as a program, and exits. The program has the commands start, dev, restore and recover, with the
 // flags and exit codes of kvd, and the command inspect; see its --help.
-func (s *Service[S]) Main() {
-	if err := s.check(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(daemon.ExitFailed)
-	}
-	s.program().Main()
-}
+func (s *Service[S]) Main() { runMain(s.untyped) }
 
 // Run is like [Service.Main], for use within a larger program or a test. args does not include the program's name. Run
 // shuts the replica down when ctx is done, and returns the exit code.
 func (s *Service[S]) Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	if err := s.check(); err != nil {
+	return run(ctx, s.untyped, args, stdout, stderr)
+}
+
+func runMain(current func() *untyped) {
+	if err := current().check(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(daemon.ExitFailed)
+	}
+	programOf(current).Main()
+}
+
+func run(ctx context.Context, current func() *untyped, args []string, stdout, stderr io.Writer) int {
+	if err := current().check(); err != nil {
 		fmt.Fprintln(stderr, err)
 		return daemon.ExitFailed
 	}
-	return s.program().Run(ctx, append([]string{}, args...), stdout, stderr) // given nil, cobra would read os.Args
+	return programOf(current).Run(ctx, append([]string{}, args...), stdout, stderr) // given nil, cobra would read os.Args
 }
 
-func (s *Service[S]) program() *daemon.Program {
+// programOf returns the program of a service. It calls current again after the flags are set, because a flag may set a
+// field of the Service.
+func programOf(current func() *untyped) *daemon.Program {
+	s := current()
 	flagsSet := new(sync.Once)
 	p := &daemon.Program{
 		Name:     s.Name,
@@ -56,7 +65,7 @@ func (s *Service[S]) program() *daemon.Program {
 		Long:     s.Name + " is a replicated service. It stays available while a majority of its replicas\nis up.",
 		Examples: s.examples, CheckSnapshot: s.checkSnapshot,
 		Flags: func(flags *pflag.FlagSet) daemon.App {
-			a := &app[S]{service: s, flagsSet: flagsSet}
+			a := &app{service: current, flagsSet: flagsSet}
 			if s.Flags != nil {
 				s.Flags.VisitAll(func(f *flag.Flag) {
 					own := pflag.PFlagFromGoFlag(f)
@@ -77,16 +86,15 @@ func (s *Service[S]) program() *daemon.Program {
 
 // checkSnapshot restores a snapshot into a state that is then dropped. The command restore has neither the service's
 // flags nor its database, so if the state may need those, only the part that package service has written is checked.
-func (s *Service[S]) checkSnapshot(r io.Reader) error {
+func (s *untyped) checkSnapshot(r io.Reader) error {
 	trial := *s
 	trial.Rebuild = nil
-	open := trial.Machine
-	if _, own := any(new(S)).(Snapshotter); s.Open != nil || own && s.Flags != nil {
-		open = (&Service[unread]{Name: s.Name, Version: s.Version}).Machine
+	if _, own := s.zero().(Snapshotter); s.Open != nil || own && s.Flags != nil {
+		trial = untyped{Name: s.Name, Version: s.Version, state: reflect.TypeFor[unread]()}
 	} else if s.Flags != nil {
 		trial.New = nil
 	}
-	m, err := open("")
+	m, err := trial.machine("", defaultTick, nil)
 	if err != nil {
 		return err
 	}
@@ -103,7 +111,7 @@ func (*unread) Snapshot() io.WriterTo   { return nil }
 func (*unread) Restore(io.Reader) error { return nil }
 func (*unread) Digest() uint64          { return 0 }
 
-func (s *Service[S]) examples(d daemon.Dev) (first, afterKill string) {
+func (s *untyped) examples(d daemon.Dev) (first, afterKill string) {
 	for _, name := range slices.Sorted(maps.Keys(s.ops)) {
 		first += fmt.Sprintf("  curl -d '%s' http://%s%s%s\n", s.exampleOf(name), d.First, callPath, name)
 	}
@@ -112,7 +120,7 @@ func (s *Service[S]) examples(d daemon.Dev) (first, afterKill string) {
 }
 
 // exampleOf returns the JSON of an operation's zero argument.
-func (s *Service[S]) exampleOf(name string) string {
+func (s *untyped) exampleOf(name string) string {
 	text, err := jsonCodec{}.Marshal(reflect.New(s.ops[name].Argument).Interface())
 	if err != nil || s.Codec != nil || strings.Contains(string(text), "'") {
 		return "..."
@@ -143,13 +151,13 @@ func (f *deferredFlag) String() string {
 }
 
 // app implements daemon.App.
-type app[S any] struct {
-	service  *Service[S]
+type app struct {
+	service  func() *untyped
 	flags    []*deferredFlag
 	flagsSet *sync.Once
 }
 
-func (a *app[S]) Check() (err error) {
+func (a *app) Check() (err error) {
 	a.flagsSet.Do(func() {
 		for _, f := range a.flags {
 			for _, text := range f.texts {
@@ -165,57 +173,59 @@ func (a *app[S]) Check() (err error) {
 // stateDir is the directory of a Durable state, within the data directory.
 const stateDir = "state"
 
-func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
-	check, err := stored.Begin(c.Dir, a.service.definition().Schema())
+func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
+	s := a.service()
+	check, err := stored.Begin(c.Dir, s.definition().Schema())
 	if err != nil {
 		return nil, err
 	}
 
 	dir := filepath.Join(c.Dir, stateDir)
-	if a.service.Open != nil {
+	if s.Open != nil {
 		if err := system.At(dir).MakeDir(dir); err != nil {
 			return nil, err
 		}
 	}
-	if c.Machine, err = a.service.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger); err != nil {
+	if c.Machine, err = s.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger); err != nil {
 		return nil, err
 	}
 	if c.LogMemoryBytes == 0 {
 		c.LogMemoryPercent = 500 // a snapshot is due when the log takes twice the size of the last one
 	}
-	m := c.Machine.(*machine.Machine[S])
+	m := c.Machine.(*machine.Machine)
 	if err := stored.CheckData(check, server.Offline{Dir: c.Dir, SnapshotDir: c.SnapshotDir}, m); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
 	m.Live = true
-	return &instance[S]{service: a.service, machine: m, check: check}, nil
+	return &instance{service: s, machine: m, check: check}, nil
 }
 
 // Inspect implements daemon.Inspector. It never opens a Durable state, whose database a replay would change.
-func (a *app[S]) Inspect(dir string, c server.Contents, out io.Writer) error {
-	if a.service.Open != nil {
-		return stored.Print(out, dir, c, a.service.definition(), nil)
+func (a *app) Inspect(dir string, c server.Contents, out io.Writer) error {
+	s := a.service()
+	if s.Open != nil {
+		return stored.Print(out, dir, c, s.definition(), nil)
 	}
 
-	opened, err := a.service.machine("", cmp.Or(c.Tick, defaultTick), nil)
+	opened, err := s.machine("", cmp.Or(c.Tick, defaultTick), nil)
 	if err != nil {
 		return err
 	}
-	m := opened.(*machine.Machine[S])
+	m := opened.(*machine.Machine)
 	return errors.Join(stored.Print(out, dir, c, m.Definition, m), m.Close())
 }
 
 // instance implements daemon.Instance.
-type instance[S any] struct {
-	service *Service[S]
-	machine *machine.Machine[S]
+type instance struct {
+	service *untyped
+	machine *machine.Machine
 	check   *stored.Check
 
 	recordSchema sync.Once // only after the server has accepted the directory as this replica's
 	catchingUp   sync.WaitGroup
 }
 
-func (i *instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
+func (i *instance) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
 	i.recordSchema.Do(func() {
 		i.check.Finish(i.machine.Logger)
 		if i.machine.CatchingUp.Load() {
@@ -240,7 +250,7 @@ func (i *instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon
 const catchUpPause = 100 * time.Millisecond
 
 // catchUp returns when the replica has applied what the cluster has committed, or has stopped.
-func (i *instance[S]) catchUp(running *server.Server) {
+func (i *instance) catchUp(running *server.Server) {
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), node.RequestTime)
 		err := running.Barrier(ctx)
@@ -260,7 +270,7 @@ func (i *instance[S]) catchUp(running *server.Server) {
 }
 
 // Close is called after the server has stopped.
-func (i *instance[S]) Close() error {
+func (i *instance) Close() error {
 	i.catchingUp.Wait()
 	if i.machine.Halted() {
 		return errors.Join(i.check.Halted(), i.machine.Close())
@@ -269,7 +279,7 @@ func (i *instance[S]) Close() error {
 }
 
 // serve serves HTTP clients on l, without TLS or a token, until ctx is done.
-func (s *Service[S]) serve(ctx context.Context, running *server.Server, l net.Listener) error {
+func (s *untyped) serve(ctx context.Context, running *server.Server, l net.Listener) error {
 	r, err := s.newReplica(running, node.Options{Hosts: []string{"*"}}, false)
 	if err != nil {
 		return errors.Join(err, l.Close())

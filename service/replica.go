@@ -50,7 +50,7 @@ type Replica struct {
 	redisClosed []func(ctx context.Context, conn uint64)
 }
 
-func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
+func (s *untyped) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
 	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
 		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
 	serving, drain := context.WithCancel(context.Background())

@@ -101,9 +101,9 @@ type testMachine interface {
 	caughtUp()
 }
 
-type keeper[T any] struct{ *machine.Machine[[]T] }
+type keeper struct{ *machine.Machine }
 
-func (k keeper[T]) propose(value string) []byte {
+func (k keeper) propose(value string) []byte {
 	c := &machine.Call{Name: "put", Argument: []byte(`{"Value":` + value + `}`)}
 	if k.Definition.Ops[c.Name].Check(c.Argument) != nil {
 		return nil
@@ -112,7 +112,7 @@ func (k keeper[T]) propose(value string) []byte {
 	return c.Encode()
 }
 
-func (k keeper[T]) caughtUp() { k.CatchingUp.Store(false) }
+func (k keeper) caughtUp() { k.CatchingUp.Store(false) }
 
 func variantOf[T any]() variant {
 	run := func(version uint32, in place) runFunc {
@@ -122,10 +122,10 @@ func variantOf[T any]() variant {
 		return keeping[T](version, in == inBoth)
 	}
 	open := func() testMachine {
-		m := must(keepingTyped[T](1).Machine("")).(*machine.Machine[[]T])
+		m := must(keepingTyped[T](1).Machine("")).(*machine.Machine)
 		m.StartRevised()
 		m.CatchingUp.Store(true)
-		return keeper[T]{m}
+		return keeper{m}
 	}
 	return variant{reflect.TypeFor[T]().String(), run, open}
 }

@@ -1,17 +1,11 @@
 package service
 
 import (
-	"cmp"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"reflect"
-	"regexp"
-	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -56,7 +50,7 @@ type Service[S any] struct {
 	// Flags become flags of the commands start, dev and inspect. They are set before New, Open and Setup are called.
 	Flags *flag.FlagSet
 
-	ops     map[string]*machine.Op[S]
+	ops     map[string]*machine.Op
 	streams map[string]reflect.Type
 }
 
@@ -131,126 +125,29 @@ type Upgrader interface {
 	Upgrade(Entry)
 }
 
-func hooksOf[S any](state *S) (h machine.Hooks) {
-	if s, ok := any(state).(Snapshotter); ok {
-		h.Snapshot, h.Restore = s.Snapshot, s.Restore
-	}
-	if s, ok := any(state).(interface{ Digest() uint64 }); ok {
-		h.Digest = s.Digest
-	}
-	if s, ok := any(state).(interface{ Scrub([]byte) ([]byte, error) }); ok {
-		h.Scrub = s.Scrub
-	}
-	if s, ok := any(state).(Durable); ok {
-		h.Commit, h.Committed = s.Commit, s.Committed
-	}
-	if s, ok := any(state).(Timer); ok {
-		h.Due, h.Fire = s.Due, func(e machine.Entry) { s.Fire(entryOf(e)) }
-	}
-	if s, ok := any(state).(Upgrader); ok {
-		h.Upgrade = func(e machine.Entry) { s.Upgrade(entryOf(e)) }
-	}
-	if s, ok := any(state).(interface{ Err() error }); ok {
-		h.Err = s.Err
-	}
-	if s, ok := any(state).(io.Closer); ok {
-		h.Close = s.Close
-	}
-	return h
-}
-
 // defaultTick is that of package server, and of the flag --tick.
 const defaultTick = 10 * time.Millisecond
 
 // Machine returns a new state machine of the service, for a host with ticks of 10 ms, such as package simtest. dir is
 // passed to Open. The machine is an io.Closer. Programs call [Service.Main] instead.
 func (s *Service[S]) Machine(dir string) (replica.StateMachine, error) {
-	return s.machine(dir, defaultTick, nil)
+	return s.untyped().machine(dir, defaultTick, nil)
 }
 
-func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger) (replica.StateMachine, error) {
-	if err := s.check(); err != nil {
-		return nil, err
+// untyped returns the service as it is now.
+func (s *Service[S]) untyped() *untyped {
+	u := &untyped{Name: s.Name, Version: s.Version, Codec: s.Codec, Errors: s.Errors, Setup: s.Setup, Flags: s.Flags,
+		state: reflect.TypeFor[S](), ops: s.ops, streams: s.streams}
+	if s.New != nil {
+		u.New = func() machine.State { return s.New() }
 	}
-	fresh := s.New
-	if fresh == nil {
-		fresh = func() *S { return new(S) }
+	if s.Open != nil {
+		u.Open = func(dir string) (machine.State, error) { return s.Open(dir) }
 	}
-	var state *S
-	var err error
-	if s.Open == nil {
-		state = fresh()
-	} else if state, err = s.Open(dir); err != nil {
-		return nil, err
+	if s.Rebuild != nil {
+		u.Rebuild = func(state machine.State) { s.Rebuild(state.(*S)) }
 	}
-	if state == nil {
-		return nil, errors.New("service: New or Open has returned a nil state")
-	}
-	d := s.definition()
-	m, err := machine.New(d, state, fresh, tick)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.CheckEmbedding(); err != nil && logger != nil {
-		logger.Warn("an argument or a result has fields that JSON loses", "error", err)
-	}
-	if logger != nil {
-		m.Logger = logger
-		for _, warning := range d.Warnings() {
-			logger.Warn("the state has a field that snapshots may not keep", "field", warning)
-		}
-	}
-	return m, nil
+	return u
 }
 
-func (s *Service[S]) definition() *machine.Definition[S] {
-	return &machine.Definition[S]{Ops: s.ops, Streams: s.streams, Errors: s.errorTypes(),
-		Version: cmp.Or(s.Version, 1), Marshal: s.codec().Marshal, Hooks: hooksOf[S], Rebuild: s.Rebuild,
-		JSON: s.Codec == nil, Serve: s.serve, Call: callOnce}
-}
-
-var validName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,63}$`)
-
-const nameRule = "must be a letter and up to 63 letters, digits, '-' and '_'"
-
-// check returns all mistakes in the definition.
-func (s *Service[S]) check() error {
-	var errs []error
-	add := func(bad bool, format string, args ...any) {
-		if bad {
-			errs = append(errs, fmt.Errorf("service: "+format, args...))
-		}
-	}
-	var state *S
-	_, snapshots := any(state).(Snapshotter)
-	_, durable := any(state).(Durable)
-	_, timer := any(state).(Timer)
-	_, hasSnapshot := any(state).(interface{ Snapshot() io.WriterTo })
-	_, hasRestore := any(state).(interface{ Restore(io.Reader) error })
-	_, hasDue := any(state).(interface{ Due() (time.Duration, bool) })
-	_, hasFire := any(state).(interface{ Fire(Entry) })
-	add(!validName.MatchString(s.Name), "the Name %q %s", s.Name, nameRule)
-	add(s.New != nil && s.Open != nil, "set New or Open, but not both")
-	add(s.Open != nil && !durable, "Open needs a Durable state, and %T is not one", state)
-	add(s.Open == nil && durable, "%T is Durable, so set Open", state)
-	add((hasSnapshot || hasRestore) && !snapshots, "%T needs all of Snapshot, Restore and Digest; see Snapshotter", state)
-	add((hasDue || hasFire) && !timer, "%T needs both Due and Fire; see Timer", state)
-	if !hasSnapshot && !hasRestore && s.Open == nil {
-		err := machine.CheckState[S]()
-		add(err != nil, "%w (or implement Snapshotter)", err)
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.ops)) {
-		op := s.ops[name]
-		add(op.Since > cmp.Or(s.Version, 1), "%s exists since version %d, so raise Version", name, op.Since)
-		if s.Codec == nil {
-			err := errors.Join(machine.CheckJSON(op.Argument, false), machine.CheckJSON(op.Result, false))
-			add(err != nil, "%s: %w", name, err)
-			add(op.Argument.Kind() == reflect.Pointer, "%s: take the argument by value, or a client can make it nil", name)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.streams)) {
-		err := cmp.Or(machine.CheckJSON(s.streams[name], false), machine.CheckEmbedding(s.streams[name]))
-		add(err != nil, "the stream %s: %w", name, err)
-	}
-	return errors.Join(append(errs, s.checkErrors()...)...)
-}
+func (s *Service[S]) encoding() encoding { return encoding{s.Codec, s.Errors} }

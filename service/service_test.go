@@ -31,7 +31,7 @@ type halfSnapshotter struct{}
 
 func (*halfSnapshotter) Snapshot() io.WriterTo { return nil }
 
-func checkOf[S any]() error { return (&Service[S]{Name: "test"}).check() }
+func checkOf[S any]() error { return (&Service[S]{Name: "test"}).untyped().check() }
 
 // A definition that would lose data or diverge is refused before it runs, with the place and the remedy.
 func TestMistakesInADefinition(t *testing.T) {
@@ -40,7 +40,7 @@ func TestMistakesInADefinition(t *testing.T) {
 	withOp := func(change func(*Service[int])) error {
 		s := &Service[int]{Name: "test"}
 		change(s)
-		return s.check()
+		return s.untyped().check()
 	}
 	for want, err := range map[string]error{
 		".Value is an interface":        checkOf[struct{ Value []any }](),
@@ -99,7 +99,7 @@ func TestExactlyOnceUnderFaults(t *testing.T) {
 			name := []string{"get", "increment", "increment"}[r.IntN(3)]
 			return (&machine.Call{Name: name}).Encode(), name == "get"
 		},
-		Serve: func(ctx context.Context, running *server.Server, l net.Listener) { _ = s.serve(ctx, running, l) },
+		Serve: func(ctx context.Context, running *server.Server, l net.Listener) { _ = s.untyped().serve(ctx, running, l) },
 		Call: func(ctx context.Context, network servertest.Network, input []byte, read bool) ([]byte, error) {
 			call, _ := machine.DecodeCall(input)
 			result, err := callOnce(ctx, failover.Config{Addresses: network.Addresses, Dial: network.Dial}, call, read)
@@ -171,7 +171,7 @@ func TestEarlyCommandIsNotLogged(t *testing.T) {
 	servers := servertest.Start(t, machines...)
 	replicas := make([]*Replica, len(servers))
 	for i, s := range servers {
-		r, err := builds[i].newReplica(s, node.Options{}, false)
+		r, err := builds[i].untyped().newReplica(s, node.Options{}, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +210,7 @@ func (*stuck) Fire(Entry)                 {}
 // A timer that stays due is reported once, and is not proposed again at once.
 func TestStalledTimer(t *testing.T) {
 	var log strings.Builder
-	m, err := (&Service[stuck]{Name: "stuck"}).machine("", defaultTick, slog.New(slog.NewTextHandler(&log, nil)))
+	m, err := (&Service[stuck]{Name: "stuck"}).untyped().machine("", defaultTick, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}

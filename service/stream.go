@@ -26,28 +26,42 @@ type Update[T any] struct {
 // A [*Rejection] is an answer too: pass the Update that comes with it to wait for a different one. With any other
 // error, such as that of ctx, Wait returns last. The encoded argument may have up to 16 KiB.
 func (o Op[A, R]) Wait(ctx context.Context, c *Client, argument A, last Update[R]) (Update[R], error) {
-	if !o.read {
-		return last, fmt.Errorf("service: %s is a command, and only a query can wait", o.name)
-	}
-	data, err := encode(o.codec(), &argument, machine.MarshalArgument)
-	if err != nil {
-		return last, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
-	}
-	a := answer{tag: last.tag}
-	for err == nil && a.tag == last.tag {
-		a, err = c.wait(ctx, &machine.Call{Name: o.name, Argument: data}, c.level, last.tag)
-	}
-	if err != nil {
+	var next Update[R]
+	a, err := o.wait(ctx, c, &argument, &next.Value, last.tag)
+	if a == nil {
 		return last, err
 	}
-	next := Update[R]{Index: uint64(a.Index), tag: a.tag}
+	next.Index = uint64(a.Index)
+	next.tag = a.tag
+	return next, err
+}
+
+// wait returns the first answer with another tag, or nil after an error that is no answer.
+func (o operation) wait(ctx context.Context, c *Client, argument, result pointer, tag string) (*answer, error) {
+	if !o.read {
+		return nil, fmt.Errorf("service: %s is a command, and only a query can wait", o.name)
+	}
+	encoding := o.encoding()
+	data, err := encoding.encode(argument, machine.MarshalArgument)
+	if err != nil {
+		return nil, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
+	}
+
+	a := answer{tag: tag}
+	for err == nil && a.tag == tag {
+		a, err = c.wait(ctx, &machine.Call{Name: o.name, Argument: data}, c.level, tag)
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	if a.rejection != nil {
-		return next, o.decodeError(rejectionIn(a.rejection))
+		return &a, encoding.errors.decode(rejectionIn(a.rejection))
 	}
-	if err := decodeResult(o.codec(), a.Reply, &next.Value); err != nil {
-		return last, fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err)
+	if err := encoding.decodeResult(a.Reply, result); err != nil {
+		return nil, fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err)
 	}
-	return next, nil
+	return &a, nil
 }
 
 // Stream is a sequence of events of type E, which commands emit and clients watch. Events are encoded as JSON.

@@ -64,13 +64,13 @@ func Results[A, R any](past Past, op service.Op[A, R]) (results []R) {
 type calls[S any] struct {
 	service           *service.Service[S]
 	options           *Options[S]
-	definition        *machine.Definition[S]
+	definition        *machine.Definition
 	own               map[string]Generator
 	commands, queries []string
 }
 
 // definitionOf ends the test if the service has a mistake in its definition.
-func definitionOf[S any](t testing.TB, s *service.Service[S]) *machine.Definition[S] {
+func definitionOf[S any](t testing.TB, s *service.Service[S]) *machine.Definition {
 	t.Helper()
 	m, err := open(s, t.TempDir())
 	if err == nil {
@@ -173,8 +173,8 @@ func (c *calls[S]) commandOrUpgrade(r *rand.Rand, m *observed[S]) []byte {
 // tried on a copy of the state, and drawn again if they are rejected. A rejection changes nothing, so one copy is enough.
 func (c *calls[S]) call(r *rand.Rand, m *observed[S], names []string) (call *machine.Call) {
 	const operationsMax, argumentsMax = 2, 12
-	known := c.known(m.State, Past{m.past, c.unmarshal})
-	var trial *machine.Machine[S]
+	known := c.known(m.state(), Past{m.past, c.unmarshal})
+	var trial *machine.Machine
 	if r.IntN(3) > 0 {
 		trial = c.copyOf(m)
 	}
@@ -191,11 +191,11 @@ func (c *calls[S]) call(r *rand.Rand, m *observed[S], names []string) (call *mac
 
 // copyOf returns a copy of m, or nil. It calls no Snapshot of the service, whose mistakes would then be blamed on the
 // generator, and takes no snapshot behind the back of a server.
-func (c *calls[S]) copyOf(m *observed[S]) (trial *machine.Machine[S]) {
-	if _, own := any(m.State).(service.Snapshotter); own || !m.alone {
+func (c *calls[S]) copyOf(m *observed[S]) (trial *machine.Machine) {
+	if _, own := m.State.(service.Snapshotter); own || !m.alone {
 		return nil
 	}
-	if _, closes := any(m.State).(io.Closer); closes {
+	if _, closes := m.State.(io.Closer); closes {
 		return nil
 	}
 	defer func() { _ = recover() }() // The simulation will meet the same panic, and explain it.
@@ -220,7 +220,7 @@ func transplant(from, to replica.StateMachine) error {
 }
 
 // isRejected tries a call on a copy of m. A call that panics is not rejected, so that it gets into the log.
-func (c *calls[S]) isRejected(trial *machine.Machine[S], m *observed[S], call *machine.Call) (rejected bool) {
+func (c *calls[S]) isRejected(trial *machine.Machine, m *observed[S], call *machine.Call) (rejected bool) {
 	defer func() { _ = recover() }()
 	var reply []byte
 	if c.definition.Ops[call.Name].Read {

@@ -77,7 +77,7 @@ func newTally[S any](t *testing.T, c *calls[S]) tally {
 
 // observed is a machine that remembers its commands for the generators, and notices the mistakes of a service.
 type observed[S any] struct {
-	*machine.Machine[S]
+	*machine.Machine
 	applied     int
 	index, time uint64 // of the last command
 	past        []success
@@ -90,10 +90,13 @@ type observed[S any] struct {
 	after func()
 }
 
+// state returns the current state, which a restore replaces.
+func (o *observed[S]) state() *S { return o.State.(*S) }
+
 // observe wraps the machine of a server.
-func observe[S any](m *machine.Machine[S]) *observed[S] {
+func observe[S any](m *machine.Machine) *observed[S] {
 	o := &observed[S]{Machine: m}
-	o.intercept(func(name string, op *machine.Op[S], run func() (machine.Status, []byte), argument []byte) {
+	o.intercept(func(name string, op *machine.Op, run func() (machine.Status, []byte), argument []byte) {
 		if status, result := run(); status == machine.OK && !op.Read {
 			o.past = append(o.past, success{name, bytes.Clone(argument), result})
 		}
@@ -102,20 +105,20 @@ func observe[S any](m *machine.Machine[S]) *observed[S] {
 }
 
 // observeAlone wraps a machine that has no server, and gives it what a server would.
-func observeAlone[S any](m *machine.Machine[S]) *observed[S] {
+func observeAlone[S any](m *machine.Machine) *observed[S] {
 	m.StartRevised()
-	o := observe(m)
+	o := observe[S](m)
 	o.alone = true
 	return o
 }
 
 // intercept has around run each operation.
-func (o *observed[S]) intercept(around func(name string, op *machine.Op[S], run func() (machine.Status, []byte), argument []byte)) {
+func (o *observed[S]) intercept(around func(name string, op *machine.Op, run func() (machine.Status, []byte), argument []byte)) {
 	definition := *o.Definition
 	o.Definition, definition.Ops = &definition, maps.Clone(definition.Ops)
 	for name, plain := range definition.Ops {
 		op := *plain
-		op.Run = func(state *S, e machine.Entry, argument []byte) (status machine.Status, result []byte) {
+		op.Run = func(state machine.State, e machine.Entry, argument []byte) (status machine.Status, result []byte) {
 			around(name, plain, func() (machine.Status, []byte) {
 				status, result = plain.Run(state, e, argument)
 				return status, result
@@ -128,7 +131,7 @@ func (o *observed[S]) intercept(around func(name string, op *machine.Op[S], run 
 
 // judged makes o count its calls, and notice a command that changes the state and then returns an error.
 func (o *observed[S]) judged(counts tally) *observed[S] {
-	o.intercept(func(name string, op *machine.Op[S], run func() (machine.Status, []byte), _ []byte) {
+	o.intercept(func(name string, op *machine.Op, run func() (machine.Status, []byte), _ []byte) {
 		var before uint64
 		if !op.Read {
 			before = o.Digest()

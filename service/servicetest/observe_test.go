@@ -15,7 +15,7 @@ func TestRejectionThatChangesTheState(t *testing.T) {
 		*sum += n
 		return 0, errors.New("no")
 	})
-	m := observeAlone(mustOpen(t, s)).judged(newTally(t, callsOf(t, s, &Options[int]{})))
+	m := observeAlone[int](mustOpen(t, s)).judged(newTally(t, callsOf(t, s, &Options[int]{})))
 	for i, argument := range []string{"0", "1"} {
 		m.Apply(uint64(i+1), 0, (&machine.Call{Name: "add", Argument: []byte(argument)}).Encode(), nil)
 		if (m.mistake != nil) != (argument == "1") {

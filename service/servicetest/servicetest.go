@@ -83,22 +83,22 @@ func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
 			if m.mistake != nil || o.Invariant == nil {
 				return m.mistake
 			}
-			return o.Invariant(m.State)
+			return o.Invariant(m.state())
 		},
 	}
 	if s.Open == nil {
-		spec.New = func() *observed[S] { return observeAlone(mustOpen(t, s)).judged(tally) }
+		spec.New = func() *observed[S] { return observeAlone[S](mustOpen(t, s)).judged(tally) }
 	} else {
 		spec.Open = func(dir string) (*observed[S], error) {
 			m, err := open(s, dir)
 			if err != nil {
 				return nil, err
 			}
-			return observeAlone(m).judged(tally), nil
+			return observeAlone[S](m).judged(tally), nil
 		}
 	}
 	if o.State != nil {
-		spec.State = func(m *observed[S]) any { return o.State(m.State) }
+		spec.State = func(m *observed[S]) any { return o.State(m.state()) }
 	} else if s.Open != nil {
 		spec.State = func(m *observed[S]) any { return m.Digest() }
 		t.Log("not compared: the contents of the state, which is on disk, but only its Digest; set Options.State to read them")
@@ -173,9 +173,9 @@ func serverOf[S any](t *testing.T, calls *calls[S]) servertest.Service {
 	check, requests := calls.options.checker(t), &stock[S]{calls: calls, random: rand.New(rand.NewPCG(1, 1))}
 	return servertest.Service{
 		New: func() replica.StateMachine {
-			m := observe(mustOpen(t, calls.service))
+			m := observe[S](mustOpen(t, calls.service))
 			m.after = func() {
-				check(m.State)
+				check(m.state())
 				requests.refill(m, false)
 			}
 			requests.refill(m, true)
@@ -206,7 +206,7 @@ func serverOf[S any](t *testing.T, calls *calls[S]) servertest.Service {
 func Start[S any](t testing.TB, s *service.Service[S]) (c *service.Client, addresses []string) {
 	t.Helper()
 	var machines []replica.StateMachine
-	var definition *machine.Definition[S]
+	var definition *machine.Definition
 	for range 3 {
 		m, err := open(s, t.TempDir())
 		if err != nil {
@@ -237,19 +237,19 @@ func Start[S any](t testing.TB, s *service.Service[S]) (c *service.Client, addre
 	return c, addresses
 }
 
-func open[S any](s *service.Service[S], dir string) (*machine.Machine[S], error) {
+func open[S any](s *service.Service[S], dir string) (*machine.Machine, error) {
 	opened, err := s.Machine(dir)
 	if err != nil {
 		return nil, err
 	}
-	m := opened.(*machine.Machine[S])
+	m := opened.(*machine.Machine)
 	m.Founded = founded // until a real replica stamps an entry
 	return m, nil
 }
 
 // mustOpen returns an empty machine that does not resume, for a host that cannot give it the same directory again. It
 // cannot end the test, but callsOf has already reported any mistake in the definition.
-func mustOpen[S any](t *testing.T, s *service.Service[S]) *machine.Machine[S] {
+func mustOpen[S any](t *testing.T, s *service.Service[S]) *machine.Machine {
 	dir := ""
 	if s.Open != nil {
 		dir = t.TempDir()

@@ -120,7 +120,7 @@ func successRates(t *testing.T, s *service.Service[shop], own []Generator) (rate
 	c, r := callsOf(t, s, &Options[shop]{Arguments: own}), rand.New(rand.NewPCG(1, 2))
 	counts := newTally(t, c)
 	for range 5 {
-		m := observeAlone(mustOpen(t, s)).judged(counts)
+		m := observeAlone[shop](mustOpen(t, s)).judged(counts)
 		for index := range uint64(150) {
 			command := c.command(r, m)
 			m.Apply(index+1, 0, command, nil)

@@ -45,10 +45,10 @@ type builds[Old, S any] struct {
 func (b builds[Old, S]) spec(t *testing.T) simtest.UpgradeSpec {
 	o, check := b.next.options, b.next.options.checker(t)
 	spec := simtest.UpgradeSpec{
-		Old: func() replica.StateMachine { return nullForEmpty(observeAlone(mustOpen(t, b.old.service)), b.old) },
+		Old: func() replica.StateMachine { return nullForEmpty(observeAlone[Old](mustOpen(t, b.old.service)), b.old) },
 		New: func() replica.StateMachine {
-			m := observeAlone(mustOpen(t, b.next.service))
-			m.after = func() { check(m.State) }
+			m := observeAlone[S](mustOpen(t, b.next.service))
+			m.after = func() { check(m.state()) }
 			return nullForEmpty(m, b.next)
 		},
 		NextCommand: b.command, Agree: b.agree, Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
@@ -75,7 +75,7 @@ func (b builds[Old, S]) command(r *rand.Rand, reference replica.StateMachine, _ 
 	command := b.next.command(r, m)
 	name := oneOf(r, b.old.commands...)
 	if _, own := b.next.own[name]; !own && r.IntN(6) == 0 {
-		if call := b.oldCall(r, name, b.next.known(m.State, Past{m.past, b.next.unmarshal})); call != nil {
+		if call := b.oldCall(r, name, b.next.known(m.state(), Past{m.past, b.next.unmarshal})); call != nil {
 			return machine.StampWith(nextDate(r, m), r.Uint64(), call.Encode())
 		}
 	}
@@ -197,7 +197,7 @@ func (b builds[Old, S]) checkSuccessor(t *testing.T) (err error) {
 		return fmt.Errorf("the new build does not fit the old build's data:\n%w", err)
 	}
 
-	old, next := observeAlone(mustOpen(t, b.old.service)), observeAlone(mustOpen(t, b.next.service))
+	old, next := observeAlone[Old](mustOpen(t, b.old.service)), observeAlone[S](mustOpen(t, b.next.service))
 	defer func() { err = errors.Join(err, old.Close(), next.Close()) }()
 	old.Apply(1, 0, old.UpgradeCommand(old.Supported, 1), nil)
 	r := rand.New(rand.NewPCG(1, 1))

@@ -21,23 +21,23 @@ import (
 // What the encoding leaves out keeps the value that it has in *v, also behind pointers, under the same key of a map, and
 // at the same index of a slice. Decode copies such objects, and does not change them.
 //
-// The encoding may come from another type. Fields are matched by their JSON names, and one that T lacks must be empty. A
+// The encoding may come from another type. Fields are matched by their JSON names, and one that *v lacks must be empty. A
 // number may change its type if it stays the same, a slice may become an array, and a value other than zero a pointer, or
 // the other way round. A type's own methods must keep all data in what they read; see stablejson.CheckKept. No input makes
 // Decode panic, or allocate more than a multiple of its length.
-func Decode[T any](b []byte, v *T) error {
-	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkKept)
+func Decode(b []byte, v Pointer) error {
+	return decode(b, planFor(v), addressOf(v), checkKept)
 }
 
 // DecodeUnverified is Decode for an encoding that need not have passed Verify. A type's own methods may then change a
 // member, but must still write it.
-func DecodeUnverified[T any](b []byte, v *T) error {
-	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkPresent)
+func DecodeUnverified(b []byte, v Pointer) error {
+	return decode(b, planFor(v), addressOf(v), checkPresent)
 }
 
-// Verify is Decode for an encoding of a T. It also checks that each value with its own methods is read as it was written.
-func Verify[T any](b []byte, v *T) error {
-	return decode(b, planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), checkBytes)
+// Verify is Decode for an encoding of the same type. It also checks that each value with its own methods is read as it was written.
+func Verify(b []byte, v Pointer) error {
+	return decode(b, planFor(v), addressOf(v), checkBytes)
 }
 
 // ownCheck says what a decoder checks of a value that its own methods have read.

@@ -19,8 +19,8 @@ const sortedMax = 1 << 14
 //
 // sure reports that Decode will succeed, because that depends on this package alone: not on a type's own methods, the
 // machine's time zones, or the limit on memory. Otherwise, Verify can tell.
-func Save[T any](v *T, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
-	return save(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), sizeHint, checkKeys)
+func Save(v Pointer, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
+	return save(planFor(v), addressOf(v), sizeHint, checkKeys)
 }
 
 func save(p *plan, v unsafe.Pointer, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
@@ -33,10 +33,10 @@ func save(p *plan, v unsafe.Pointer, sizeHint int, checkKeys bool) (b []byte, su
 }
 
 // Equal reports whether *a and *b have the same encoding, apart from the order of maps and the notes.
-func Equal[T any](a, b *T) bool {
-	p := planOf(reflect.TypeFor[T]())
-	x, err1 := encode(p, unsafe.Pointer(a), &encoder{sortable: math.MaxInt})
-	y, err2 := encode(p, unsafe.Pointer(b), &encoder{sortable: math.MaxInt})
+func Equal(a, b Pointer) bool {
+	p := planFor(a)
+	x, err1 := encode(p, addressOf(a), &encoder{sortable: math.MaxInt})
+	y, err2 := encode(planFor(b), addressOf(b), &encoder{sortable: math.MaxInt})
 	return err1 == nil && err2 == nil && bytes.Equal(x, y)
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"math"
-	"reflect"
 	"time"
 	"unsafe"
 
@@ -16,8 +15,8 @@ import (
 //
 // It also ignores two things that differ between correct replicas. One is whether a zone is the machine's local one. The
 // other is whether equal objects are shared: a restored state has its own copy of a package's variable.
-func Hash[T any](v *T, emptyIsNil bool) uint64 {
-	return hash(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), emptyIsNil)
+func Hash(v Pointer, emptyIsNil bool) uint64 {
+	return hash(planFor(v), addressOf(v), emptyIsNil)
 }
 
 func hash(p *plan, v unsafe.Pointer, emptyIsNil bool) uint64 {
@@ -32,10 +31,10 @@ func hash(p *plan, v unsafe.Pointer, emptyIsNil bool) uint64 {
 
 // IsTree reports whether a recursive encoder that copies shared objects can write *v: it has no cycle, is not deeper
 // than encoding/json can read, and unfolds to at most valuesMax values.
-func IsTree[T any](v *T, valuesMax int64) bool {
-	p := planOf(reflect.TypeFor[T]())
+func IsTree(v Pointer, valuesMax int64) bool {
+	p := planFor(v)
 	h := newHasher(p, false)
-	_, err := h.root(p.root, unsafe.Pointer(v))
+	_, err := h.root(p.root, addressOf(v))
 	return err == nil && h.steps <= valuesMax
 }
 

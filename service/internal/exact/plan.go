@@ -93,6 +93,14 @@ type plan struct {
 
 var plans sync.Map // of *plan, by reflect.Type
 
+// Pointer is a pointer, not nil, to a value of any type. A type parameter would have the callers compiled again for each
+// type of state.
+type Pointer = any
+
+func planFor(v Pointer) *plan { return planOf(reflect.TypeOf(v).Elem()) }
+
+func addressOf(v Pointer) unsafe.Pointer { return reflect.ValueOf(v).UnsafePointer() }
+
 func planOf(t reflect.Type) *plan {
 	if p, ok := plans.Load(t); ok {
 		return p.(*plan)
@@ -125,10 +133,8 @@ func (n *node) parts() []field {
 	return n.fields
 }
 
-// Check returns an error that names a part of T whose values cannot be kept, if there is one.
-func Check[T any]() error { return checkType(reflect.TypeFor[T]()) }
-
-func checkType(t reflect.Type) error {
+// Check returns an error that names a part of t whose values cannot be kept, if there is one.
+func Check(t reflect.Type) error {
 	seen := map[*node]bool{}
 	var check func(n *node, path string) error
 	check = func(n *node, path string) error {

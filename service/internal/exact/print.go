@@ -18,7 +18,7 @@ import (
 // and cycles. A type's own marshaller still decides what is shown of it. Equal values give equal text.
 //
 // docs/formats.md describes the text.
-func Print[T any](v *T) (text []byte, err error) {
+func Print(v Pointer) (text []byte, err error) {
 	defer catch(&err)
 	root := reflect.ValueOf(v)
 

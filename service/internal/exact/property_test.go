@@ -203,7 +203,7 @@ func TestDrawnTypesAndValues(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var unfit []string
 		typ := drawType(t, 3, &unfit)
-		if err := checkType(typ); err != nil || len(unfit) > 0 {
+		if err := Check(typ); err != nil || len(unfit) > 0 {
 			if err == nil || !slices.ContainsFunc(unfit, func(name string) bool { return strings.Contains(err.Error(), name) }) {
 				t.Fatalf("%s has the unfit fields %q; error: %v", typ, unfit, err)
 			}

@@ -17,9 +17,9 @@ import (
 // without what its marshaller hides.
 
 // Conceal returns v, or a copy whose JSON has nothing that a marshaller within it hides.
-func Conceal[T any](v *T) *T {
+func Conceal(v exact.Pointer) exact.Pointer {
 	if concealed, ok := ConcealValue(reflect.ValueOf(v)); ok {
-		return concealed.Interface().(*T)
+		return concealed.Interface()
 	}
 	return v
 }

@@ -35,7 +35,7 @@ func (d *disk) note(commandBytes int) {
 }
 
 // resume reads the record of a state that has a disk.
-func (m *Machine[S]) resume() error {
+func (m *Machine) resume() error {
 	if m.hooks.Committed == nil {
 		return nil
 	}
@@ -55,20 +55,20 @@ func (m *Machine[S]) resume() error {
 }
 
 // Applied implements replica.Persistent.
-func (m *Machine[S]) Applied() (index, term uint64, ok bool) {
+func (m *Machine) Applied() (index, term uint64, ok bool) {
 	return m.disk.index, m.disk.term, m.hooks.Commit != nil && !m.Volatile
 }
 
 // Anchor implements replica.Anchored.
-func (m *Machine[S]) Anchor() (cluster, digest uint64) { return m.disk.anchor[0], m.disk.anchor[1] }
+func (m *Machine) Anchor() (cluster, digest uint64) { return m.disk.anchor[0], m.disk.anchor[1] }
 
 // SetAnchor implements replica.Anchored.
-func (m *Machine[S]) SetAnchor(cluster, digest uint64) {
+func (m *Machine) SetAnchor(cluster, digest uint64) {
 	m.disk.nextAnchor = [2]uint64{cluster, digest}
 }
 
 // Commit implements replica.Persistent.
-func (m *Machine[S]) Commit(index, term uint64) error {
+func (m *Machine) Commit(index, term uint64) error {
 	d := &m.disk
 	d.dirty = d.dirty || index != d.index || term != d.term
 	d.index, d.term, d.anchor, d.nextAnchor = index, term, d.nextAnchor, [2]uint64{}
@@ -79,7 +79,7 @@ func (m *Machine[S]) Commit(index, term uint64) error {
 }
 
 // Sync implements replica.Persistent.
-func (m *Machine[S]) Sync() error {
+func (m *Machine) Sync() error {
 	d := &m.disk
 	if err := m.Err(); err != nil || m.hooks.Commit == nil || !d.dirty {
 		return err

@@ -58,7 +58,7 @@ func cutStamp(command []byte) (s stamp, rest []byte) {
 var blankTimer = stamp{}.prepend(TimerCommand)
 
 // StampDue is called by the leader's replica when it proposes the command from Due. It does not use the state.
-func (*Machine[S]) StampDue(command []byte) []byte {
+func (*Machine) StampDue(command []byte) []byte {
 	if _, rest := cutStamp(command); len(rest) < len(command) {
 		return Stamp(rest)
 	}
@@ -142,7 +142,7 @@ func (s *Scope) Emit(index uint64, e Event) {
 }
 
 // begin returns the Entry of a command, and the command without its stamp.
-func (m *Machine[S]) begin(index, now uint64, command []byte) (Entry, []byte) {
+func (m *Machine) begin(index, now uint64, command []byte) (Entry, []byte) {
 	var s stamp
 	if m.Revised() || m.RevisionOf(command) != 0 { // before that, a stamp is as malformed as it is to older builds
 		s, command = cutStamp(command)
@@ -159,7 +159,7 @@ func (m *Machine[S]) begin(index, now uint64, command []byte) (Entry, []byte) {
 }
 
 // end publishes the events of the entry, and wakes the waiting queries.
-func (m *Machine[S]) end() {
+func (m *Machine) end() {
 	if m.unexecuted != nil || len(m.scope.events) > 0 && m.Err() != nil { // the replica halts, and what it has done may be wrong
 		return
 	}
@@ -175,7 +175,7 @@ func (m *Machine[S]) end() {
 const LostEvent = "an event cannot be encoded, so the watchers of its stream are told that it was compacted"
 
 // Emitted returns the events of the last Apply.
-func (m *Machine[S]) Emitted() []Event { return m.scope.events }
+func (m *Machine) Emitted() []Event { return m.scope.events }
 
 // Feed returns what waiting clients observe. It may be used concurrently with the machine.
-func (m *Machine[S]) Feed() *Feed { return m.feed }
+func (m *Machine) Feed() *Feed { return m.feed }

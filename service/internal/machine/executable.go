@@ -14,7 +14,7 @@ import (
 
 // CheckLogged returns an error if this build cannot execute a call that the log has at index, where version is in
 // effect. strict also refuses an argument with a field that this build lacks; see Machine.FirstVersion.
-func (d *Definition[S]) CheckLogged(c *Call, index uint64, version uint32, strict bool) error {
+func (d *Definition) CheckLogged(c *Call, index uint64, version uint32, strict bool) error {
 	op := d.Ops[c.Name]
 	switch {
 	case op == nil || op.Read:
@@ -38,7 +38,7 @@ func (d *Definition[S]) CheckLogged(c *Call, index uint64, version uint32, stric
 }
 
 // halt makes Err report a command that has not been executed.
-func (m *Machine[S]) halt(c *Call, e Entry) {
+func (m *Machine) halt(c *Call, e Entry) {
 	if m.unexecuted == nil {
 		m.unexecuted = m.Definition.CheckLogged(c, e.Index, e.Version, e.Strict)
 	}
@@ -48,7 +48,7 @@ func (m *Machine[S]) halt(c *Call, e Entry) {
 }
 
 // Halted reports whether the log has a command that this build cannot execute.
-func (m *Machine[S]) Halted() bool { return m.unexecuted != nil }
+func (m *Machine) Halted() bool { return m.unexecuted != nil }
 
 func cannotExecute(c *Call, index uint64, why string) error {
 	return fmt.Errorf("%w: this build cannot execute the command %.64q of entry %d: %s. No data is lost: run the "+
@@ -71,7 +71,7 @@ func whyUndecodable(err error) string {
 }
 
 // Executing describes the code of the service that the current Apply has reached, for the message of a panic.
-func (m *Machine[S]) Executing() string {
+func (m *Machine) Executing() string {
 	if m.executing.method != "" {
 		return "the method " + m.executing.method
 	}

@@ -12,8 +12,8 @@ import (
 
 // newEmitter returns a machine whose command emits each word of its argument, and replies with its entry's date and a
 // random number. The word "no" rejects the command, and "bad" cannot be encoded.
-func newEmitter(t *testing.T) *Machine[int] {
-	run := func(_ *int, e Entry, argument []byte) (Status, []byte) {
+func newEmitter(t *testing.T) *Machine {
+	run := func(_ State, e Entry, argument []byte) (Status, []byte) {
 		for word := range strings.FieldsSeq(string(argument)) {
 			event := Event{Stream: "s", Data: []byte(word)}
 			if word == "no" {
@@ -25,8 +25,8 @@ func newEmitter(t *testing.T) *Machine[int] {
 		}
 		return OK, fmt.Appendf(nil, "%s %d %d", e.Date.Format(time.DateTime), e.Scope.Rand(e.Index).Uint64(), e.Scope.Rand(e.Index).Uint64())
 	}
-	m, err := New(&Definition[int]{Ops: map[string]*Op[int]{"emit": {Run: run}}, Version: 1, Hooks: func(*int) Hooks { return Hooks{} },
-		Streams: map[string]reflect.Type{"s": nil}}, new(int), func() *int { return new(int) }, time.Second)
+	m, err := New(&Definition{State: reflect.TypeFor[int](), Ops: map[string]*Op{"emit": {Run: run}}, Version: 1, Hooks: func(State) Hooks { return Hooks{} },
+		Streams: map[string]reflect.Type{"s": nil}}, new(int), func() State { return new(int) }, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func newEmitter(t *testing.T) *Machine[int] {
 
 func emit(words string) []byte { return (&Call{Name: "emit", Argument: []byte(words)}).Encode() }
 
-func copyOfEmitter(t *testing.T, m *Machine[int]) *Machine[int] {
+func copyOfEmitter(t *testing.T, m *Machine) *Machine {
 	var saved bytes.Buffer
 	other := newEmitter(t)
 	_, err := m.Snapshot().WriteTo(&saved)
@@ -45,7 +45,7 @@ func copyOfEmitter(t *testing.T, m *Machine[int]) *Machine[int] {
 	return other
 }
 
-func wantEvents(t *testing.T, m *Machine[int], from uint64, want string) {
+func wantEvents(t *testing.T, m *Machine, from uint64, want string) {
 	t.Helper()
 	got := ""
 	for b, complete, oldest := m.Feed().Stream("s").Next(from); b.Index != 0 || !complete; b, complete, oldest = m.Feed().Stream("s").Next(b.Index + 1) {

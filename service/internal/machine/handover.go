@@ -12,14 +12,13 @@ import (
 )
 
 // asJSON converts a default snapshot for a state that has since become a Snapshotter, and whose Restore expects JSON.
-// It refuses one with data that JSON omits or masks.
-func asJSON[S any](r io.Reader) (io.Reader, error) {
+// It refuses one with data that JSON omits or masks. It uses state, which must be zero, for decoding.
+func asJSON(r io.Reader, state State) (io.Reader, error) {
 	content, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
 
-	state := new(S)
 	if !bytes.HasPrefix(content, []byte(exact.Magic)) {
 		// At revision 0 the snapshot is JSON already, which Restore may read into a type other than S.
 		text, encoding, found := cutBlank(content)
@@ -40,9 +39,9 @@ func asJSON[S any](r io.Reader) (io.Reader, error) {
 }
 
 // checkKept returns an error that names a field of state which text does not have intact.
-func checkKept[S any](state *S, text []byte) (err error) {
+func checkKept(state State, text []byte) (err error) {
 	defer survive(&err)
-	back := new(S)
+	back := newLike(state)
 	_ = json.Unmarshal(text, back) // whatever it cannot read is found missing
 
 	path, lost := findLoss(reflect.ValueOf(state).Elem(), reflect.ValueOf(back).Elem())

@@ -19,7 +19,7 @@ import (
 // decodeState decodes a JSON snapshot into an initial state. The fields that the snapshot has are cleared first,
 // because encoding/json would merge maps. Those that a later build has added keep their initial values, as they do on a
 // replica that replays the whole log.
-func decodeState[S any](text []byte, hash uint64, state *S) error {
+func decodeState(text []byte, hash uint64, state State) error {
 	if v := reflect.ValueOf(state).Elem(); v.Kind() != reflect.Struct || marshals(v.Type(), true) {
 		v.SetZero()
 	} else {
@@ -35,20 +35,19 @@ func decodeState[S any](text []byte, hash uint64, state *S) error {
 	if unknown == nil {
 		return nil
 	}
-	if err := checkNothingLost[S](text, hash, unknown); err != nil {
+	if err := checkNothingLost(text, hash, newLike(state), unknown); err != nil {
 		return err
 	}
 	return json.Unmarshal(text, state)
 }
 
-// checkNothingLost returns an error if the fields of a snapshot that S lacks hold data. During an upgrade a newer build
+// checkNothingLost returns an error if the fields of a snapshot that the zero state known lacks hold data. During an upgrade a newer build
 // may write such fields, but they are empty, and so do not count in its hash.
-func checkNothingLost[S any](text []byte, hash uint64, unknown error) error {
-	var known S
-	if err := json.Unmarshal(text, &known); err != nil {
+func checkNothingLost(text []byte, hash uint64, known State, unknown error) error {
+	if err := json.Unmarshal(text, known); err != nil {
 		return err
 	}
-	if hashOf(reflect.ValueOf(&known).Elem()) != hash {
+	if hashOf(reflect.ValueOf(known).Elem()) != hash {
 		return fmt.Errorf("data would be lost (%w); %s", unknown, lossAdvice)
 	}
 	return nil
@@ -156,7 +155,7 @@ func checkEmbedding(t reflect.Type, path string, seen map[reflect.Type]bool) err
 
 // CheckEmbedding applies the function of that name to arguments and results. Released services may have such types, so
 // the error is only a warning.
-func (d *Definition[S]) CheckEmbedding() error {
+func (d *Definition) CheckEmbedding() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(d.Ops)) {
 		if err := cmp.Or(CheckEmbedding(d.Ops[name].Argument), CheckEmbedding(d.Ops[name].Result)); err != nil && d.JSON {

@@ -28,8 +28,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
+// State is a pointer to the state of a service. Package service restores its type. With a type parameter instead, this
+// package would be compiled again for each type of state.
+type State = any
+
 // Op is a command or a query.
-type Op[S any] struct {
+type Op struct {
 	Read             bool
 	Since            uint32
 	Argument, Result reflect.Type
@@ -44,12 +48,14 @@ type Op[S any] struct {
 	// Fields is the schema.CountFields of the argument.
 	Fields uint32
 	// Run returns a status, and the encoded result or a message.
-	Run func(state *S, e Entry, argument []byte) (Status, []byte)
+	Run func(state State, e Entry, argument []byte) (Status, []byte)
 }
 
-// Definition is a service without its type parameters for arguments and results.
-type Definition[S any] struct {
-	Ops map[string]*Op[S]
+// Definition is a service without its type parameters.
+type Definition struct {
+	// State is the type to which a State points.
+	State reflect.Type
+	Ops   map[string]*Op
 	// Streams has the type of each stream's events, and Errors that of each code's fields, or nil if it has none.
 	Streams, Errors map[string]reflect.Type
 	Version         uint32
@@ -57,14 +63,17 @@ type Definition[S any] struct {
 	// JSON is set if arguments and results have the default encoding.
 	JSON bool
 	// Hooks returns the optional methods of a state.
-	Hooks func(*S) Hooks
+	Hooks func(State) Hooks
 	// Rebuild, if not nil, completes a state that is new or has been restored.
-	Rebuild func(*S)
+	Rebuild func(State)
 	// Serve and Call are for package servicetest. Serve serves HTTP clients until ctx is done, and Call makes one call
 	// through a new client.
 	Serve func(ctx context.Context, s *server.Server, l net.Listener) error
 	Call  func(ctx context.Context, config failover.Config, c Call, read bool) ([]byte, error)
 }
+
+// Zero returns a state with the zero value.
+func (d *Definition) Zero() State { return reflect.New(d.State).Interface() }
 
 // Hooks are the optional methods of a state, which package service describes. Each may be nil.
 type Hooks struct {
@@ -82,10 +91,10 @@ type Hooks struct {
 }
 
 // Machine is the state machine of a service.
-type Machine[S any] struct {
+type Machine struct {
 	replica.ClusterVersion
-	Definition *Definition[S]
-	State      *S
+	Definition *Definition
+	State      State
 	// Volatile makes a state with a disk behave like one without, for a host that gives it a new directory at each start.
 	Volatile bool
 	// Live lets the machine read the clock for the entries of its timer. A deterministic host must not set it.
@@ -105,8 +114,8 @@ type Machine[S any] struct {
 	// Stalled is set while the last Fire has left something due. It only delays proposals, so it is not replicated.
 	Stalled bool
 
-	fired    uint64    // log time of the last Fire
-	fresh    func() *S // returns the initial state, unless the state has its own Restore
+	fired    uint64       // log time of the last Fire
+	fresh    func() State // returns the initial state, unless the state has its own Restore
 	hooks    Hooks
 	tick     time.Duration
 	limits   session.Limits
@@ -138,7 +147,7 @@ var _ interface {
 	replica.Anchored
 	replica.Scrubber
 	server.Sized
-} = (*Machine[int])(nil)
+} = (*Machine)(nil)
 
 // The limits of sessions decide replies, so every build must have the same.
 const (
@@ -148,15 +157,15 @@ const (
 )
 
 // New returns a machine on state. fresh returns an initial state, into which default snapshots are decoded.
-func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration) (*Machine[S], error) {
-	m := &Machine[S]{Definition: d, State: state, fresh: fresh, hooks: d.Hooks(state), tick: tick,
+func New(d *Definition, state State, fresh func() State, tick time.Duration) (*Machine, error) {
+	m := &Machine{Definition: d, State: state, fresh: fresh, hooks: d.Hooks(state), tick: tick,
 		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
 			SessionTicks: uint64(sessionTime / tick)}}
 	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
 	m.FirstVersion = d.Version
 	m.feed = newFeed(slices.Sorted(maps.Keys(d.Streams)))
 	m.section = m.feed
-	m.fitsJSON = CheckJSON(reflect.TypeFor[S](), true) == nil
+	m.fitsJSON = CheckJSON(d.State, true) == nil
 	m.rebuild()
 	if m.hooks.Digest == nil {
 		m.initial = m.exactDigest()
@@ -167,14 +176,14 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 	return m, nil
 }
 
-func (m *Machine[S]) rebuild() {
+func (m *Machine) rebuild() {
 	if m.Definition.Rebuild != nil {
 		m.Definition.Rebuild(m.State)
 	}
 }
 
 // Apply implements replica.StateMachine.
-func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
+func (m *Machine) Apply(index, now uint64, command, reply []byte) []byte {
 	m.disk.note(len(command))
 	m.forked = false
 	e, command := m.begin(index, now, command)
@@ -183,7 +192,7 @@ func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 	return reply
 }
 
-func (m *Machine[S]) apply(e Entry, now uint64, command, reply []byte) []byte {
+func (m *Machine) apply(e Entry, now uint64, command, reply []byte) []byte {
 	m.sessions.Expire(m.limits, now)
 	m.maybeFire(e, now)
 	m.executing = activity{method: "Upgrade"} // unless the entry is a call
@@ -214,7 +223,7 @@ const StalledTimer = "the method Fire has left something due; it must handle eve
 // stalledPause keeps a stalled timer from flooding the log.
 const stalledPause = time.Second
 
-func (m *Machine[S]) maybeFire(e Entry, now uint64) {
+func (m *Machine) maybeFire(e Entry, now uint64) {
 	due := func() bool {
 		m.executing = activity{method: "Due"}
 		at, ok := m.hooks.Due()
@@ -233,7 +242,7 @@ func (m *Machine[S]) maybeFire(e Entry, now uint64) {
 	m.Stalled, m.fired = stalled, now
 }
 
-func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
+func (m *Machine) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 	m.used = true
 	m.executing = activity{command: c.Name}
 	e.Strict = e.Version < m.FirstVersion
@@ -259,7 +268,7 @@ func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 }
 
 // run answers a query of a later version exactly as a build does that lacks it.
-func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
+func (m *Machine) run(c *Call, e Entry, read bool, reply []byte) []byte {
 	op := m.Definition.Ops[c.Name]
 	if op == nil || op.Read != read || op.Since > e.Version {
 		if !read {
@@ -290,7 +299,7 @@ func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 
 // compatibleResult returns a result in a form that all members understand. They pass on each other's replies to
 // commands, but answer queries themselves.
-func (m *Machine[S]) compatibleResult(result []byte, read bool) []byte {
+func (m *Machine) compatibleResult(result []byte, read bool) []byte {
 	if m.inherited() && !m.Revised() {
 		text, _ := CutResult(result)
 		return plainResult(text)
@@ -302,7 +311,7 @@ func (m *Machine[S]) compatibleResult(result []byte, read bool) []byte {
 }
 
 // Query implements replica.StateMachine. A query changes nothing, so the replica survives its panic.
-func (m *Machine[S]) Query(query, reply []byte) (out []byte) {
+func (m *Machine) Query(query, reply []byte) (out []byte) {
 	c, ok := DecodeCall(query)
 	if !ok {
 		return append(reply, byte(Malformed))
@@ -318,7 +327,7 @@ func (m *Machine[S]) Query(query, reply []byte) (out []byte) {
 }
 
 // Digest implements replica.StateMachine. It leaves out the cached replies, so that a build may reword an error.
-func (m *Machine[S]) Digest() uint64 {
+func (m *Machine) Digest() uint64 {
 	version, _ := m.Versions()
 	h := digest.Word(digest.Word(uint64(version), m.HistoryID), m.epoch)
 	m.sessions.Ascend(func(s *session.Session) bool {
@@ -337,7 +346,7 @@ func (m *Machine[S]) Digest() uint64 {
 }
 
 // Scrub implements replica.Scrubber. The default digest needs no scrubbing, because it reads the whole state.
-func (m *Machine[S]) Scrub(from []byte) (next []byte, err error) {
+func (m *Machine) Scrub(from []byte) (next []byte, err error) {
 	if m.hooks.Scrub == nil {
 		return nil, nil
 	}
@@ -348,7 +357,7 @@ func (m *Machine[S]) Scrub(from []byte) (next []byte, err error) {
 var TimerCommand = []byte{kindTimer}
 
 // Due implements replica.Timed.
-func (m *Machine[S]) Due() (uint64, []byte) {
+func (m *Machine) Due() (uint64, []byte) {
 	if m.hooks.Due == nil {
 		return 0, nil
 	}
@@ -367,10 +376,10 @@ func (m *Machine[S]) Due() (uint64, []byte) {
 }
 
 // History implements replica.Versioned.
-func (m *Machine[S]) History() (id, epoch uint64) { return m.HistoryID, m.epoch }
+func (m *Machine) History() (id, epoch uint64) { return m.HistoryID, m.epoch }
 
 // Fork implements replica.Forker. Sessions end, because their commands may have been lost.
-func (m *Machine[S]) Fork(index, history uint64) {
+func (m *Machine) Fork(index, history uint64) {
 	m.HistoryID, m.epoch, m.sessions = cmp.Or(history, m.HistoryID), index, session.NewTable()
 	m.feed.fork(index)
 	m.forked = true
@@ -378,7 +387,7 @@ func (m *Machine[S]) Fork(index, history uint64) {
 }
 
 // Err implements replica.Fallible.
-func (m *Machine[S]) Err() error {
+func (m *Machine) Err() error {
 	if err := cmp.Or(m.unexecuted, m.disk.err); err != nil || m.hooks.Err == nil {
 		return err
 	}
@@ -386,7 +395,7 @@ func (m *Machine[S]) Err() error {
 }
 
 // Close closes the state.
-func (m *Machine[S]) Close() error {
+func (m *Machine) Close() error {
 	if m.hooks.Close == nil {
 		return nil
 	}

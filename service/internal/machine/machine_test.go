@@ -13,10 +13,11 @@ import (
 
 type stock struct{ Items map[string]int }
 
-func newStock(t testing.TB, version uint32) *Machine[stock] {
-	fresh := func() *stock { return &stock{map[string]int{"initial": 1}} }
-	d := &Definition[stock]{Version: version, Hooks: func(*stock) Hooks { return Hooks{} }, Ops: map[string]*Op[stock]{
-		"add": {Run: func(s *stock, _ Entry, name []byte) (Status, []byte) {
+func newStock(t testing.TB, version uint32) *Machine {
+	fresh := func() State { return &stock{map[string]int{"initial": 1}} }
+	d := &Definition{State: reflect.TypeFor[stock](), Version: version, Hooks: func(State) Hooks { return Hooks{} }, Ops: map[string]*Op{
+		"add": {Run: func(state State, _ Entry, name []byte) (Status, []byte) {
+			s := state.(*stock)
 			delete(s.Items, "initial")
 			s.Items[string(name)]++
 			return OK, strconv.AppendInt(nil, int64(s.Items[string(name)]), 10)
@@ -54,7 +55,7 @@ func TestFormats(t *testing.T) {
 	if _, err := snapshot.WriteTo(&b); err != nil || b.String() != goldenSnapshot || sum != goldenDigest {
 		t.Fatalf("snapshot %q (%v), digest %#x", &b, err, sum)
 	}
-	if err := m.Restore(&b); err != nil || m.Digest() != goldenDigest || len(m.State.Items) != 1 {
+	if err := m.Restore(&b); err != nil || m.Digest() != goldenDigest || len(m.State.(*stock).Items) != 1 {
 		t.Errorf("restored %v (%v), digest %#x", m.State, err, m.Digest())
 	}
 	if reply := m.Apply(4, 8, []byte(goldenCall), nil); string(reply) != "=1" {
@@ -180,8 +181,8 @@ func TestHash(t *testing.T) {
 func TestRecordsOfADurableState(t *testing.T) {
 	const format1, format2 = "\x01\x05\x02\x00\x00\x00\x00", "\x02\x06\x02\x07\x0b\x00\x00\x00\x00"
 	record := []byte(format1)
-	open := func() *Machine[stock] {
-		m, err := New(&Definition[stock]{Hooks: func(*stock) Hooks {
+	open := func() *Machine {
+		m, err := New(&Definition{State: reflect.TypeFor[stock](), Hooks: func(State) Hooks {
 			return Hooks{Committed: func() ([]byte, error) { return record, nil },
 				Commit: func(b []byte) error { record = b; return nil }}
 		}}, new(stock), nil, time.Millisecond)
@@ -207,7 +208,7 @@ func TestRecordsOfADurableState(t *testing.T) {
 // v0.3.0 has stored replies whose white space holds what their marshallers omit.
 func TestStoredReplyLosesItsWhiteSpace(t *testing.T) {
 	old := newStock(t, 1)
-	old.Definition.Ops["add"].Run = func(*stock, Entry, []byte) (Status, []byte) {
+	old.Definition.Ops["add"].Run = func(State, Entry, []byte) (Status, []byte) {
 		return OK, appendBlank([]byte(`"***"`), []byte("hunter2"))
 	}
 	old.Apply(1, 1, Register(newHistory), nil)
@@ -224,11 +225,11 @@ func TestStoredReplyLosesItsWhiteSpace(t *testing.T) {
 
 // A running replica halts at a command that it cannot execute, whatever the reason.
 func TestUnexecutableCommand(t *testing.T) {
-	for want, op := range map[string]*Op[stock]{
+	for want, op := range map[string]*Op{
 		"lacks that command": {Read: true},
 		"remove Since":       {Since: 2},
 		"refuses its argument": {
-			Run:    func(*stock, Entry, []byte) (Status, []byte) { return BadArgument, nil },
+			Run:    func(State, Entry, []byte) (Status, []byte) { return BadArgument, nil },
 			Decode: func([]byte, bool) (any, error) { return nil, strconv.ErrSyntax },
 		},
 	} {
@@ -246,7 +247,7 @@ func TestJSONSnapshotIsNotRounded(t *testing.T) {
 		Sum  map[string]float64
 		Pair [2]int
 	}
-	m := &Machine[state]{fresh: func() *state { return new(state) }}
+	m := &Machine{Definition: &Definition{State: reflect.TypeFor[state]()}, fresh: func() State { return new(state) }}
 	for text, fits := range map[string]bool{`{"Sum":{"a":1200,"b":1e-7,"c":0.1,"d":-0}}`: true,
 		`{"Sum":{"a":9007199254740993}}`: false, `{"Pair":[1,2,3]}`: false} {
 		if _, err := m.load([]byte(text), 0); (err == nil) != fits {

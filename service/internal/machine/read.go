@@ -17,19 +17,21 @@ import (
 // fields in the argument.
 type Build struct{ Version, Fields uint32 }
 
-// CheckRead returns an error if decoding a JSON argument into an A skips, rounds or cuts some of its data.
-func CheckRead[A any](argument []byte) error {
-	return stablejson.CheckKept(argument, readJSON[A], stablejson.InValue, stablejson.Filler{})
+// CheckRead returns an error if decoding a JSON argument into a t skips, rounds or cuts some of its data.
+func CheckRead(argument []byte, t reflect.Type) error {
+	return stablejson.CheckKept(argument, readerOf(t), stablejson.InValue, stablejson.Filler{})
 }
 
-// readJSON is the stablejson.Reader of a type.
-func readJSON[T any](text []byte) (outcome stablejson.Outcome, err error) {
-	defer survive(&err)
-	value := new(T)
-	if err := json.Unmarshal(text, value); err != nil {
-		return outcome, err
+// readerOf returns the stablejson.Reader of a type.
+func readerOf(t reflect.Type) stablejson.Reader {
+	return func(text []byte) (outcome stablejson.Outcome, err error) {
+		defer survive(&err)
+		value := reflect.New(t).Interface()
+		if err := json.Unmarshal(text, value); err != nil {
+			return outcome, err
+		}
+		return stablejson.Outcome{Value: value, Text: marshalOrNil(value)}, nil
 	}
-	return stablejson.Outcome{Value: value, Text: marshalOrNil(value)}, nil
 }
 
 // marshalOrNil returns the JSON of v, if it has any.
@@ -71,7 +73,7 @@ func decodesExactly(t reflect.Type, seen map[reflect.Type]bool) bool {
 
 // ReadBy returns Call.ReadBy for a command whose argument Check has accepted. It checks even a type that decodes exactly,
 // because a later build may have one that does not, and would halt at a member that the client has repeated.
-func (d *Definition[S]) ReadBy(c *Call) Build {
+func (d *Definition) ReadBy(c *Call) Build {
 	op := d.Ops[c.Name]
 	if !d.JSON || op.CheckRead(c.Argument) != nil {
 		return Build{}
@@ -81,7 +83,7 @@ func (d *Definition[S]) ReadBy(c *Call) Build {
 
 // mustReadAll reports whether this build may skip nothing of what the proposer of c has read. strict is for a build that
 // has not run beside the proposer. It may have lost the fields in which that seems later, or be a rollback.
-func (d *Definition[S]) mustReadAll(op *Op[S], c *Call, strict bool) bool {
+func (d *Definition) mustReadAll(op *Op, c *Call, strict bool) bool {
 	switch {
 	case !d.JSON || c.ReadBy == Build{}:
 		return false
@@ -92,7 +94,7 @@ func (d *Definition[S]) mustReadAll(op *Op[S], c *Call, strict bool) bool {
 }
 
 // execute runs an operation, or returns BadArgument if this build would lose part of a command.
-func (m *Machine[S]) execute(op *Op[S], c *Call, e Entry) (Status, []byte) {
+func (m *Machine) execute(op *Op, c *Call, e Entry) (Status, []byte) {
 	catchingUp := m.CatchingUp.Load()
 	unvouched := catchingUp && m.Definition.JSON && c.ReadBy == Build{}
 	if op.Read || !unvouched && !m.Definition.mustReadAll(op, c, catchingUp) {

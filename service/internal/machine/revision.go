@@ -16,23 +16,23 @@ const (
 var Revise = []byte{kindRevise, revisionLatest}
 
 // Revised reports whether revision 1 or a later one is in effect.
-func (m *Machine[S]) Revised() bool { return m.revision > 0 }
+func (m *Machine) Revised() bool { return m.revision > 0 }
 
 // StartRevised puts the latest revision into effect on a new machine, for a simulator that does not propose Revise. A
 // snapshot that fails is then an error of the machine, which the simulator reports.
-func (m *Machine[S]) StartRevised() { m.revision, m.least = revisionLatest, revisionLatest }
+func (m *Machine) StartRevised() { m.revision, m.least = revisionLatest, revisionLatest }
 
 // Revisions implements the server's revision.Machine.
-func (m *Machine[S]) Revisions() (current, supported uint32) { return m.revision, revisionLatest }
+func (m *Machine) Revisions() (current, supported uint32) { return m.revision, revisionLatest }
 
 // RevisionCommand implements the server's revision.Machine. Its stamp also dates the commands that were proposed before
 // it, but follow it in the log.
-func (*Machine[S]) RevisionCommand(revision uint32) []byte {
+func (*Machine) RevisionCommand(revision uint32) []byte {
 	return Stamp([]byte{kindRevise, byte(revision)})
 }
 
 // RevisionOf implements the server's revision.Machine.
-func (*Machine[S]) RevisionOf(command []byte) uint32 {
+func (*Machine) RevisionOf(command []byte) uint32 {
 	if _, command = cutStamp(command); len(command) != 2 || command[0] != kindRevise {
 		return 0
 	}
@@ -40,7 +40,7 @@ func (*Machine[S]) RevisionOf(command []byte) uint32 {
 }
 
 // applyRevision applies command if it names a supported revision, and reports whether it did.
-func (m *Machine[S]) applyRevision(command []byte) bool {
+func (m *Machine) applyRevision(command []byte) bool {
 	revision := m.RevisionOf(command)
 	if revision == 0 || revision > revisionLatest {
 		return false
@@ -54,7 +54,7 @@ func (m *Machine[S]) applyRevision(command []byte) bool {
 func NewHistory() uint64 { return rand.Uint64()&^1 | 2 }
 
 // Lacks reports whether a command begins a version or a revision that this build does not support.
-func (d *Definition[S]) Lacks(command []byte) bool {
-	var m Machine[S]
+func (d *Definition) Lacks(command []byte) bool {
+	var m Machine
 	return m.UpgradeVersion(command) > d.Version || m.RevisionOf(command) > revisionLatest
 }

@@ -59,7 +59,7 @@ type header struct {
 	section        func([]byte) []byte // or nil
 }
 
-func (m *Machine[S]) header() header {
+func (m *Machine) header() header {
 	h := header{m.Current, m.HistoryID, m.epoch, m.sessions.Clone(), m.revision, nil}
 	if m.Revised() && m.section != nil {
 		h.section = m.section.capture()
@@ -90,7 +90,7 @@ func (h *header) append(b []byte) []byte {
 var errCorrupt = errors.New("service: the sessions in the snapshot or on the state's disk are corrupt")
 
 // setHeader replaces the header with the encoded one that remains in d. revised says that it has a revision.
-func (m *Machine[S]) setHeader(d *decoder, revised bool) error {
+func (m *Machine) setHeader(d *decoder, revised bool) error {
 	version, history, epoch, count := d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()
 	if count > sessionsMax || version > math.MaxUint32 {
 		return errCorrupt
@@ -136,7 +136,7 @@ type snapshot struct {
 }
 
 // Snapshot implements replica.StateMachine.
-func (m *Machine[S]) Snapshot() io.WriterTo {
+func (m *Machine) Snapshot() io.WriterTo {
 	s := &snapshot{header: m.header(), strict: m.least > 0}
 	if m.hooks.Snapshot == nil {
 		s.finish = m.save().finish
@@ -195,7 +195,7 @@ func (s *snapshot) Close() error {
 }
 
 // Restore implements replica.StateMachine.
-func (m *Machine[S]) Restore(r io.Reader) error {
+func (m *Machine) Restore(r io.Reader) error {
 	if err := m.restore(r); err != nil {
 		return err
 	}
@@ -205,8 +205,8 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 
 // TrySnapshot returns the version in a snapshot, or the error with which Restore would refuse it. It does not change m.
 // Of a state that writes its own snapshots, it checks only the part that this package has written.
-func (m *Machine[S]) TrySnapshot(r io.Reader) (version uint32, err error) {
-	trial := &Machine[S]{Definition: m.Definition, fresh: m.fresh, section: newFeed(nil)}
+func (m *Machine) TrySnapshot(r io.Reader) (version uint32, err error) {
+	trial := &Machine{Definition: m.Definition, fresh: m.fresh, section: newFeed(nil)}
 	trial.Supported = m.Supported
 	if m.hooks.Restore != nil {
 		trial.hooks.Restore = func(io.Reader) error { return nil }
@@ -217,14 +217,14 @@ func (m *Machine[S]) TrySnapshot(r io.Reader) (version uint32, err error) {
 }
 
 // TryHeader is like TrySnapshot, for a state that writes its own snapshots and has not been opened.
-func (d *Definition[S]) TryHeader(r io.Reader) error {
-	m := &Machine[S]{Definition: d, hooks: d.Hooks(new(S))}
+func (d *Definition) TryHeader(r io.Reader) error {
+	m := &Machine{Definition: d, hooks: d.Hooks(d.Zero())}
 	m.Supported = d.Version
 	_, err := m.TrySnapshot(r)
 	return err
 }
 
-func (m *Machine[S]) restore(r io.Reader) error {
+func (m *Machine) restore(r io.Reader) error {
 	m.disk.dirty, m.disk.restored = true, true
 	var prefix [prefixBytes]byte
 	n, err := io.ReadFull(r, prefix[:hashOffset])
@@ -250,7 +250,7 @@ func (m *Machine[S]) restore(r io.Reader) error {
 	}
 	hash := binary.LittleEndian.Uint64(prefix[hashOffset:])
 	if m.hooks.Restore != nil && hash != 0 {
-		if r, err = asJSON[S](r); err != nil {
+		if r, err = asJSON(r, m.Definition.Zero()); err != nil {
 			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
 		}
 	}

@@ -20,25 +20,24 @@ import (
 //     differ in whatever JSON changes. They keep the digest that overlooks those differences, until a restore from a
 //     backup gives all of them one state and a new history ID.
 
-// CheckState returns an error that names a part of S that default snapshots cannot keep, if there is one.
-func CheckState[S any]() error {
-	t := reflect.TypeFor[S]()
+// CheckState returns an error that names a part of t that default snapshots cannot keep, if there is one.
+func CheckState(t reflect.Type) error {
 	// Behind a marshaller, 3456f39 has accepted anything. Definition.Warnings names such a field.
-	if err := exact.Check[S](); err != nil && CheckJSON(t, true) != nil {
+	if err := exact.Check(t); err != nil && CheckJSON(t, true) != nil {
 		return err
 	}
 	return stablejson.CheckType(t)
 }
 
 // inherited reports whether an earlier release has founded the cluster.
-func (m *Machine[S]) inherited() bool { return m.HistoryID%2 == 1 || m.historyless() }
+func (m *Machine) inherited() bool { return m.HistoryID%2 == 1 || m.historyless() }
 
 // historyless reports whether commands have run although the cluster has no history ID, as they did before those IDs.
-func (m *Machine[S]) historyless() bool {
+func (m *Machine) historyless() bool {
 	return m.HistoryID == 0 && m.used && !m.Revised() && m.fitsJSON
 }
 
-func (m *Machine[S]) stateDigest() uint64 {
+func (m *Machine) stateDigest() uint64 {
 	// Nothing tells who has founded a cluster that is still in its initial state.
 	initial := m.HistoryID == 0 && !m.Revised() && m.fitsJSON && !m.used && m.exactDigest() == m.initial
 	if (initial || m.inherited()) && m.least == 0 {
@@ -51,10 +50,11 @@ func (m *Machine[S]) stateDigest() uint64 {
 
 // exactDigest takes nil for empty from version 2 on. Some replicas may have left a new field nil, while others, which
 // were upgraded earlier, have made it empty.
-func (m *Machine[S]) exactDigest() uint64 { return exact.Hash(m.State, m.Supported > 1) }
+func (m *Machine) exactDigest() uint64 { return exact.Hash(m.State, m.Supported > 1) }
 
 // saved is a default snapshot. Only its exact encoding is made while commands wait.
-type saved[S any] struct {
+type saved struct {
+	zero     State // receives the encoding if that is read back
 	encoding []byte
 	sure     bool // it can be read back
 	err      error
@@ -64,8 +64,8 @@ type saved[S any] struct {
 	asJSON, onlyJSON, needsJSON, alwaysExact bool
 }
 
-func (m *Machine[S]) save() *saved[S] {
-	s := &saved[S]{verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
+func (m *Machine) save() *saved {
+	s := &saved{zero: m.Definition.Zero(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
 	s.encoding, s.sure, s.err = exact.Save(m.State, m.stateBytes+m.stateBytes/8, !m.forked)
 	if s.err == nil {
@@ -76,21 +76,21 @@ func (m *Machine[S]) save() *saved[S] {
 
 // StateBytes implements server.Sized, so that a larger state is saved less often. It is the size in the last default
 // snapshot.
-func (m *Machine[S]) StateBytes() uint64 { return uint64(m.stateBytes) }
+func (m *Machine) StateBytes() uint64 { return uint64(m.stateBytes) }
 
 // finish returns the state's part of the snapshot, and the hash for its prefix. If there is any doubt, it reads the encoding
 // back, because the log is about to be dropped.
-func (s *saved[S]) finish() (content []byte, hash uint64, err error) {
-	state := new(S)
+func (s *saved) finish() (content []byte, hash uint64, err error) {
+	state := s.zero
 	if s.err != nil {
 		return nil, 0, fmt.Errorf("%T cannot be saved: %w", state, s.err)
 	}
 	if s.sure && !s.asJSON {
 		return s.encoding, hashOfExact, nil
 	}
-	read := exact.DecodeUnverified[S]
+	read := exact.DecodeUnverified
 	if s.verify {
-		read = exact.Verify[S]
+		read = exact.Verify
 	}
 	if err := read(s.encoding, state); err != nil {
 		return nil, 0, fmt.Errorf("%T could not be read back: %w", state, err)
@@ -113,7 +113,7 @@ func (s *saved[S]) finish() (content []byte, hash uint64, err error) {
 }
 
 // toJSON returns JSON that can be read back, and reports whether that gives the same state.
-func toJSON[S any](state *S, size int) (text []byte, same bool, err error) {
+func toJSON(state State, size int) (text []byte, same bool, err error) {
 	defer survive(&err)
 	if !exact.IsTree(state, 1<<20+64*int64(size)) {
 		return nil, false, errors.New("it has a cycle, or is too deep for JSON")
@@ -121,12 +121,15 @@ func toJSON[S any](state *S, size int) (text []byte, same bool, err error) {
 	if text, err = stablejson.Marshal(state, true); err != nil {
 		return nil, false, err
 	}
-	back := new(S)
+	back := newLike(state)
 	if err := decodeState(text, 0, back); err != nil {
 		return nil, false, err
 	}
 	return text, exact.Equal(state, back), nil
 }
+
+// newLike returns a pointer to a zero value of the type to which v points.
+func newLike(v exact.Pointer) exact.Pointer { return reflect.New(reflect.TypeOf(v).Elem()).Interface() }
 
 // survive turns a panic in a user's method into an error.
 func survive(err *error) {
@@ -136,7 +139,7 @@ func survive(err *error) {
 }
 
 // load decodes the state's part of a default snapshot into a new state.
-func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
+func (m *Machine) load(content []byte, hash uint64) (state State, err error) {
 	defer survive(&err)
 	state = m.fresh()
 	_, encoding, hidden := cutBlank(content)
@@ -147,18 +150,18 @@ func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
 		if err := decodeState(content, hash, state); err != nil || hashOf(reflect.ValueOf(state).Elem()) == hash {
 			return state, err
 		}
-		if err := stablejson.CheckFit(content, reflect.TypeFor[S]()); err != nil {
+		if err := stablejson.CheckFit(content, m.Definition.State); err != nil {
 			return nil, fmt.Errorf("%w; %s", err, schema.StateAdvice)
 		}
-		if err := stablejson.CheckKept(content, readJSON[S], stablejson.InPlace, stablejson.Filler{}); err != nil {
+		if err := stablejson.CheckKept(content, readerOf(m.Definition.State), stablejson.InPlace, stablejson.Filler{}); err != nil {
 			return nil, fmt.Errorf("%w: %w; %s", exact.ErrLoss, err, lossAdvice)
 		}
 		return state, nil
 	}
 	m.used, m.stateBytes = hash == hashOfHistoryless, len(encoding)
-	decode := exact.Decode[S]
+	decode := exact.Decode
 	if m.Definition.Hooks(state).Digest != nil { // see saved.verify
-		decode = exact.DecodeUnverified[S]
+		decode = exact.DecodeUnverified
 	}
 	switch err = decode(encoding, state); {
 	case errors.Is(err, exact.ErrLoss):

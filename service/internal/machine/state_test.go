@@ -36,17 +36,17 @@ type book struct {
 	Rate     float64
 }
 
-func newBook(t *testing.T, history uint64, revised bool, b book) *Machine[book] {
-	fresh := func() *book { return new(book) }
-	m := must(New(&Definition[book]{Hooks: func(*book) Hooks { return Hooks{} }}, fresh(), fresh, time.Millisecond))
+func newBook(t *testing.T, history uint64, revised bool, b book) *Machine {
+	fresh := func() State { return new(book) }
+	m := must(New(&Definition{State: reflect.TypeFor[book](), Hooks: func(State) Hooks { return Hooks{} }}, fresh(), fresh, time.Millisecond))
 	if m.Apply(1, 1, Register(history), nil); revised && string(m.Apply(2, 1, []byte{kindRevise, 1}, nil)) != "=" {
 		t.Fatal("the revision is refused")
 	}
-	*m.State = b
+	*m.State.(*book) = b
 	return m
 }
 
-func snapshotOf[S any](m *Machine[S]) ([]byte, error) {
+func snapshotOf(m *Machine) ([]byte, error) {
 	var b bytes.Buffer
 	_, err := m.Snapshot().WriteTo(&b)
 	return b.Bytes(), err
@@ -71,7 +71,7 @@ func TestSnapshotsAcrossTheRevision(t *testing.T) {
 			for i, b := range []book{plain, lossy} {
 				m, restored := newBook(t, history, revised, b), newBook(t, 1, false, book{})
 				snapshot := must(snapshotOf(m))
-				if err := restored.Restore(bytes.NewReader(snapshot)); err != nil || !reflect.DeepEqual(*restored.State, b) ||
+				if err := restored.Restore(bytes.NewReader(snapshot)); err != nil || !reflect.DeepEqual(*restored.State.(*book), b) ||
 					restored.Digest() != m.Digest() || restored.Revised() != revised {
 					t.Errorf("history %d, revised %t: restored %+v; error: %v", history, revised, restored.State, err)
 				}
@@ -111,7 +111,7 @@ func TestStateWithoutJSON(t *testing.T) {
 			t.Errorf("%+v: %v", b, err)
 		}
 		m.Apply(2, 1, Revise, nil)
-		for _, m := range []*Machine[book]{m, newBook(t, newHistory, false, b)} {
+		for _, m := range []*Machine{m, newBook(t, newHistory, false, b)} {
 			restored := newBook(t, 1, false, book{})
 			if err := restored.Restore(bytes.NewReader(must(snapshotOf(m)))); err != nil || !exact.Equal(restored.State, &b) {
 				t.Errorf("%+v became %+v; error: %v", b, restored.State, err)
@@ -123,7 +123,7 @@ func TestStateWithoutJSON(t *testing.T) {
 // A state that has become a Snapshotter receives its earlier default snapshots as JSON.
 func TestSwitchToASnapshotter(t *testing.T) {
 	var got []byte
-	m := must(New(&Definition[book]{Hooks: func(*book) Hooks {
+	m := must(New(&Definition{State: reflect.TypeFor[book](), Hooks: func(State) Hooks {
 		return Hooks{Restore: func(r io.Reader) (err error) { got, err = io.ReadAll(r); return err }}
 	}}, new(book), nil, time.Millisecond))
 	err := m.Restore(bytes.NewReader(must(snapshotOf(newBook(t, newHistory, true, book{Rate: 2})))))
@@ -142,7 +142,7 @@ func TestGoldenSnapshots(t *testing.T) {
 		if got := must(snapshotOf(m)); !bytes.Equal(got, withNotes) {
 			t.Errorf("%s: got %q", name, got)
 		}
-		if err := restored.Restore(bytes.NewReader(golden)); err != nil || !reflect.DeepEqual(*restored.State, want) {
+		if err := restored.Restore(bytes.NewReader(golden)); err != nil || !reflect.DeepEqual(*restored.State.(*book), want) {
 			t.Errorf("%s: restored %+v; error: %v", name, restored.State, err)
 		}
 	}

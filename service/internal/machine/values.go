@@ -21,16 +21,16 @@ import (
 // Arguments and results are JSON, which can change a value without an error. Their senders therefore read them back.
 
 // MarshalArgument returns the JSON of *v, or an error that names the field that would arrive changed.
-func MarshalArgument[T any](v *T) ([]byte, error) {
+func MarshalArgument(v exact.Pointer) ([]byte, error) {
 	text, c, err := marshalValue(v, false)
 	if err == nil && len(c.corrections) > 0 {
-		err = changeOf[T](c)
+		err = changeOf(v, c)
 	}
 	return text, err
 }
 
 // MarshalResult returns the JSON of *v, with corrections for what that changes; see CutResult.
-func MarshalResult[T any](v *T) ([]byte, error) {
+func MarshalResult(v exact.Pointer) ([]byte, error) {
 	text, c, err := marshalValue(v, true)
 	if err != nil || len(c.corrections) == 0 {
 		return text, err
@@ -39,20 +39,20 @@ func MarshalResult[T any](v *T) ([]byte, error) {
 }
 
 // MarshalEvent returns the JSON of *v on one line, or an error that names the field that would arrive changed.
-func MarshalEvent[T any](v *T) ([]byte, error) {
+func MarshalEvent(v exact.Pointer) ([]byte, error) {
 	text, c, err := marshalValue(v, true)
 	if err == nil && len(c.corrections) > len(c.spelling) {
-		err = changeOf[T](c)
+		err = changeOf(v, c)
 	}
 	return plainResult(text), err
 }
 
-func changeOf[T any](c comparison) error {
-	return fmt.Errorf("%s%.300s %s in JSON", reflect.TypeFor[T](), c.where, c.why)
+func changeOf(v exact.Pointer, c comparison) error {
+	return fmt.Errorf("%s%.300s %s in JSON", reflect.TypeOf(v).Elem(), c.where, c.why)
 }
 
 // UnmarshalResult is the inverse of MarshalResult.
-func UnmarshalResult[T any](data []byte, v *T) error {
+func UnmarshalResult(data []byte, v exact.Pointer) error {
 	text, corrections := CutResult(data)
 	if len(data) == 0 {
 		return nil
@@ -73,19 +73,19 @@ func plainResult(data []byte) []byte {
 }
 
 // marshalValue returns the JSON of *v, and what that changes.
-func marshalValue[T any](v *T, result bool) (text []byte, c comparison, err error) {
+func marshalValue(v exact.Pointer, result bool) (text []byte, c comparison, err error) {
 	defer survive(&err)
 	if result {
 		v = Conceal(v)
 	}
 	text, err = stablejson.Marshal(v, false)
-	if err != nil || isSimple(reflect.TypeFor[T]()) && !hasReplacement(text) {
+	if err != nil || isSimple(reflect.TypeOf(v).Elem()) && !hasReplacement(text) {
 		return text, c, err
 	}
 
 	compare := func(text []byte) comparison {
 		c := comparison{result: result}
-		back := new(T)
+		back := newLike(v)
 		if json.Unmarshal(text, back) == nil { // otherwise the receiver reports it
 			c.compare(reflect.ValueOf(v).Elem(), reflect.ValueOf(back).Elem())
 		}
@@ -161,7 +161,7 @@ func isSimpleWithin(t reflect.Type, depth int) bool {
 
 // CheckArgument returns an error if the JSON text, which has been decoded into *v, has not arrived as it was meant, or
 // cannot be written again.
-func CheckArgument[T any](text []byte, v *T) error {
+func CheckArgument(text []byte, v exact.Pointer) error {
 	if !utf8.Valid(text) {
 		return errors.New("it is not valid UTF-8")
 	}
@@ -178,7 +178,7 @@ func CheckArgument[T any](text []byte, v *T) error {
 			return fmt.Errorf("%s is half of a surrogate pair", rest[i:i+6])
 		}
 	}
-	if isSimple(reflect.TypeFor[T]()) {
+	if isSimple(reflect.TypeOf(v).Elem()) {
 		return nil
 	}
 	var err error

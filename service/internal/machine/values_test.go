@@ -112,7 +112,7 @@ func TestCheckEmbedding(t *testing.T) {
 		reflect.TypeFor[wrapped](): "wrapped.posting embeds time.Time", reflect.TypeFor[sum](): "sum embeds *big.Int",
 		reflect.TypeFor[ledger](): "ledger.Days embeds time.Time",
 	} {
-		d := Definition[int]{JSON: true, Ops: map[string]*Op[int]{"get": {Argument: reflect.TypeFor[int](), Result: typ}}}
+		d := Definition{JSON: true, Ops: map[string]*Op{"get": {Argument: reflect.TypeFor[int](), Result: typ}}}
 		if err := d.CheckEmbedding(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %q", typ, err, want)
 		}

@@ -121,7 +121,7 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 // CheckData returns an error if m could not restore the snapshot or execute the log of a stopped replica. The replica
 // would halt there in any case, but by then it may have helped to raise the version, which locks out the earlier build.
 // CheckData changes no file, and sets m.FirstVersion and m.CatchingUp.
-func CheckData[S any](c *Check, replica server.Offline, m *machine.Machine[S]) error {
+func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
 	m.FirstVersion = c.next.FirstVersion
 	m.CatchingUp.Store(c.next.CatchingUp)
 	if c.next.Settled { // no version is left to be raised, so the log need not be read twice
@@ -163,7 +163,7 @@ func (r *watchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func checkContents[S any](c *Check, contents server.Contents, m *machine.Machine[S]) (err error) {
+func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err error) {
 	version, _ := m.Versions()
 	applied, _, _ := m.Applied()
 	if core.Index(applied) < contents.SnapshotIndex {

@@ -30,8 +30,8 @@ type command struct {
 // Print replays contents on the new machine m, and writes the commands and the final state as one JSON object, which
 // docs/formats.md describes. If m is nil, it only decodes the commands. dir is the data directory, or empty for a backup.
 // Print returns the error with which this build would refuse the data.
-func Print[S any](w io.Writer, dir string, contents server.Contents, d *machine.Definition[S], m *machine.Machine[S]) error {
-	p := printer[S]{out: bufio.NewWriter(w), definition: d, machine: m, check: new(Check)}
+func Print(w io.Writer, dir string, contents server.Contents, d *machine.Definition, m *machine.Machine) error {
+	p := printer{out: bufio.NewWriter(w), definition: d, machine: m, check: new(Check)}
 	var refusal error
 	if dir != "" {
 		var check *Check
@@ -67,14 +67,14 @@ const omittedState = "the state and the results: a Durable state is in the servi
 	"neither opens nor checks; read a copy of the directory state with that database's tools, or restore the backup " +
 	"into a new directory and query it"
 
-type printer[S any] struct {
+type printer struct {
 	out        *bufio.Writer
-	definition *machine.Definition[S]
-	machine    *machine.Machine[S] // or nil
+	definition *machine.Definition
+	machine    *machine.Machine // or nil
 	check      *Check
 }
 
-func (p *printer[S]) replay(contents server.Contents) error {
+func (p *printer) replay(contents server.Contents) error {
 	if p.machine != nil && contents.SnapshotIndex > 0 {
 		if contents.Snapshot == nil {
 			return fmt.Errorf("%w: its state is in the files of a Durable state, and this build has none", server.ErrDirectory)
@@ -109,7 +109,7 @@ func (p *printer[S]) replay(contents server.Contents) error {
 }
 
 // entry applies an entry. It returns the entry's call, if it has one, also with an error.
-func (p *printer[S]) entry(e core.Entry) (*command, error) {
+func (p *printer) entry(e core.Entry) (*command, error) {
 	call, ok := machine.DecodeCall(e.Data)
 	if !ok {
 		_, err := p.apply(e)
@@ -150,7 +150,7 @@ func (p *printer[S]) entry(e core.Entry) (*command, error) {
 	return c, nil
 }
 
-func (p *printer[S]) apply(e core.Entry) (reply []byte, err error) {
+func (p *printer) apply(e core.Entry) (reply []byte, err error) {
 	if p.definition.Lacks(e.Data) {
 		return nil, fmt.Errorf("%w: entry %d begins a version that this build lacks; run a newer build", server.ErrDirectory, e.Index)
 	}
@@ -168,7 +168,7 @@ func (p *printer[S]) apply(e core.Entry) (reply []byte, err error) {
 	return reply, m.Err()
 }
 
-func (p *printer[S]) state() error {
+func (p *printer) state() error {
 	text, err := exact.Print(p.machine.State)
 	if err != nil {
 		return err
