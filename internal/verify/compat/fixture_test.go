@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -60,6 +61,8 @@ func (f fixture) sub(t *testing.T, dir string) fixture {
 	return fixture{sub}
 }
 
+const archivesDir = "testdata/releases"
+
 // lacking lists the directories whose features a release did not have.
 var lacking = map[string][]string{
 	"582866d": {"bbolt", "service", "plans", "programs", "hosts", "separate"},
@@ -68,9 +71,12 @@ var lacking = map[string][]string{
 
 // forEachRelease runs test on the directory dir of each release's archive.
 func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
-	archives, err := filepath.Glob(filepath.Join("testdata", "*.zip"))
-	if err != nil || len(archives) < 3 {
-		t.Fatalf("testdata has only the archives %v (%v)", archives, err)
+	if _, err := os.Stat(archivesDir); errors.Is(err, fs.ErrNotExist) {
+		t.Skip("the archives are only in a clone of the repository")
+	}
+	archives, err := filepath.Glob(filepath.Join(archivesDir, "*.zip"))
+	if err != nil || len(archives) < 4 {
+		t.Fatalf("%s has only the archives %v (%v)", archivesDir, archives, err)
 	}
 	for _, name := range archives {
 		release := strings.TrimSuffix(filepath.Base(name), ".zip")
