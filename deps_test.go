@@ -124,7 +124,8 @@ internal/verify/serversim/probe < internal/cmd/simworker
 internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/engine/runner
 internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun
 internal/verify/engine/program, internal/verify/testseeds < progsim, server/servertest
-internal/verify/serversim/plan, server/multiraft < internal/verify/serversim
+internal/verify/serversim/plan, server < internal/verify/serversim
+internal/verify/serversim, server/multiraft < internal/verify/serversim/groups < internal/cmd/simworker
 internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/toolchain, internal/cmdline, linearizability < server/servertest

@@ -21,9 +21,9 @@ func (w *World) strike(planned plan.Step) {
 	if !plan.Frequent(planned.On) {
 		w.rushClients()
 	}
-	s := w.newStep(planned)
+	s := w.NewStep(planned)
 	if s.On == "" {
-		s.run()
+		s.Run()
 		return
 	}
 
@@ -33,21 +33,21 @@ func (w *World) strike(planned plan.Step) {
 	}
 	w.Strike(planned, site, aimTime, func(h engine.Hit) {
 		s.cluster = w.current()
-		members := s.cluster.members()
-		i := slices.IndexFunc(members, func(n *node) bool { return n.slot == int(h.Site) })
+		members := s.cluster.Members()
+		i := slices.IndexFunc(members, func(n *Node) bool { return n.Slot == int(h.Site) })
 		if i < 0 || w.Context().Err() != nil {
 			return
 		}
 
-		s.node = members[i]
+		s.Node = members[i]
 		s.hit = h
-		w.Logf("%v has reached the moment %s", s.node, s.On)
-		s.run()
+		w.Logf("%v has reached the moment %s", s.Node, s.On)
+		s.Run()
 	})
 }
 
-// reach announces a moment, and returns once any fault that has waited for it is in effect.
-func (p *Process) reach(m plan.Moment) {
+// Reach announces a moment, and returns once any fault that has waited for it is in effect.
+func (p *Process) Reach(m plan.Moment) {
 	if m != "" && p.Alive() {
 		p.world.Reach(m, streams.Site(p.Slot), nil)
 	}

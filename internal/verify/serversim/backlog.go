@@ -10,38 +10,38 @@ import (
 // backlog lets a member fall behind by several segments, which the leader then has to read back. An isolated member needs
 // entries after the leader's snapshot. One with a stalled disk still responds, so the leader keeps compacted entries for
 // it. The member must catch up even while those cannot be read.
-func (s *step) backlog() {
-	w, c, n := s.world, s.cluster, s.node
-	if len(c.members()) < 3 || !w.await("convergence before a backlog", c.converged) {
+func (s *Step) backlog() {
+	w, c, n := s.world, s.cluster, s.Node
+	if len(c.Members()) < 3 || !w.Await("convergence before a backlog", c.Converged) {
 		return
 	}
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 
 	var back func()
-	if s.is("isolated") {
-		back = w.isolate(n)
+	if s.Is("isolated") {
+		back = w.Isolate(n)
 		w.Network.BlackHole(s.site())
 	} else {
-		back = n.currentDisk().Begin(hardware.Stalled)
+		back = n.CurrentDisk().Begin(hardware.Stalled)
 	}
 	Sleep(w.Context(), 1500*time.Millisecond) // it may have been the leader
 
 	pause := 4 * (w.Plan.Latency + w.Plan.SyncTime)
 	s.writeLarge(12, pause)
-	for _, r := range w.replicas() {
-		if s.is("stalled") && r.process.node != n {
-			r.attempt((*Replica).takeSnapshot)
+	for _, r := range w.Replicas() {
+		if s.Is("stalled") && r.Process.Node != n {
+			r.Attempt((*Replica).TakeSnapshot)
 		}
 	}
 	s.writeLarge(6, pause)
 
 	var repair engine.Undo
 	defer repair.Run()
-	for _, r := range w.replicas() {
-		if !s.is("intact") && r.process.node != n {
-			repair.Add(r.process.system.BreakSegments(s.is("corrupt-segments")))
+	for _, r := range w.Replicas() {
+		if !s.Is("intact") && r.Process.Node != n {
+			repair.Add(r.Process.System.BreakSegments(s.Is("corrupt-segments")))
 		}
 	}
 	back()
-	w.await("convergence after a backlog", c.converged)
+	w.Await("convergence after a backlog", c.Converged)
 }

@@ -19,22 +19,22 @@ import (
 
 // backups takes backups of a member that overlap and fail, usually while no client writes. Afterwards the
 // cluster must accept more writes than fit in the log's memory, and a backup must succeed.
-func (s *step) backups() {
-	c, n := s.cluster, s.node
+func (s *Step) backups() {
+	c, n := s.cluster, s.Node
 	w := c.world
-	if s.is("while-idle") {
+	if s.Is("while-idle") {
 		defer w.beginIdle()()
 		n.awaitStillness()
 	}
 	for range 6 {
 		n.overlapPatientCalls()
 	}
-	if _, local := w.admin.(direct); !local && s.is("silenced") {
+	if _, local := w.admin.(direct); !local && s.Is("silenced") {
 		n.silenceBackup()
 	}
 	n.starveBackup(diskTrouble(w.IntN(int(diskTroubles))), s.For, w.IntN(2) == 0)
 	// A follower that is harmed recovers with the leader's next snapshot, so the leader's turn comes last.
-	if w.await("convergence between backups", c.converged) {
+	if w.Await("convergence between backups", c.Converged) {
 		c.target(plan.Leader).starveBackup(nearlyFull, s.For, false)
 	}
 	if w.IntN(8) > 0 { // the replica's own retry finds nothing new
@@ -43,12 +43,12 @@ func (s *step) backups() {
 	if w.IntN(3) == 0 {
 		c.overfillLog()
 	}
-	if !c.fillLog() || !w.await("convergence after a failed backup", c.converged) {
+	if !c.fillLog() || !w.Await("convergence after a failed backup", c.Converged) {
 		return
 	}
 	var backup []byte
 	if c.atAnyMember("a backup after a failed one", func(ctx context.Context, p *Process) (err error) {
-		backup, err = p.backUp(ctx, new(backupFile))
+		backup, err = p.BackUp(ctx)
 		return err
 	}) {
 		n.restoreDamaged(backup)
@@ -77,10 +77,14 @@ func (f *backupFile) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// backUp calls Server.Backup, and checks a backup that it reports as complete.
-func (r *Replica) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
+// BackUp calls Server.Backup, and checks a backup that it reports as complete.
+func (r *Replica) BackUp(ctx context.Context) ([]byte, error) {
+	return r.backUpTo(ctx, new(backupFile))
+}
+
+func (r *Replica) backUpTo(ctx context.Context, f *backupFile) ([]byte, error) {
 	w := r.world
-	committed := knownCommit(r.set)
+	committed := knownCommit(r.Set)
 	index, err := r.Server.Backup(ctx, f)
 	w.Logf("operator: a backup of %v: index %d, error %v", r, index, err)
 	if err == nil && !r.Alive() {
@@ -95,12 +99,12 @@ func (r *Replica) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
 	case f.failed:
 		err = errFileFailed
 	case err != nil:
-	case info.Last.Index != index || info.Cluster != r.config.Cluster || info.Bytes != uint64(len(snapshot)):
+	case info.Last.Index != index || info.Cluster != r.Config.Cluster || info.Bytes != uint64(len(snapshot)):
 		err = fmt.Errorf("it has %d bytes of state, and is described as %+v", len(snapshot), info)
 	case index < committed:
 		err = fmt.Errorf("entry %d was committed before it began", committed)
 	default:
-		err = r.set.checkSnapshot(index, bytes.NewReader(snapshot))
+		err = r.Set.CheckSnapshot(index, bytes.NewReader(snapshot))
 	}
 	if err != nil {
 		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has reported a complete backup up to entry %d, but: %v", r, index, err))
@@ -108,8 +112,8 @@ func (r *Replica) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
 	return f.content, err
 }
 
-// peek returns the status of a replica, unless that takes time, as it does if the process is frozen.
-func (r *Replica) peek() (server.Status, error) {
+// Peek returns the status of a replica, unless that takes time, as it does if the process is frozen.
+func (r *Replica) Peek() (server.Status, error) {
 	ctx, cancel := context.WithTimeout(r.world.Context(), time.Microsecond)
 	defer cancel()
 	return r.Server.Status(ctx)
@@ -132,7 +136,7 @@ func (c *calls) await(what string) {
 		c.running.Wait()
 		close(done)
 	})
-	c.world.await(what, func(ctx context.Context) error {
+	c.world.Await(what, func(ctx context.Context) error {
 		select {
 		case <-done:
 			return nil
@@ -144,17 +148,17 @@ func (c *calls) await(what string) {
 
 // writeOnce tries to append a small entry.
 func (r *Replica) writeOnce() {
-	ctx, cancel := context.WithTimeout(r.world.Context(), attemptTimeout)
+	ctx, cancel := context.WithTimeout(r.world.Context(), AttemptTimeout)
 	defer cancel()
-	if errors.Is(r.set.fill(ctx, r, 1), errors.ErrUnsupported) {
-		_ = r.set.probe(ctx, r)
+	if errors.Is(r.Set.Fill(ctx, r, 1), errors.ErrUnsupported) {
+		_ = r.Set.Probe(ctx, r)
 	}
 }
 
 // overlapPatientCalls makes a few calls without deadlines that involve snapshots, with or without writes between them. All
 // must return, although no further write may come.
-func (n *node) overlapPatientCalls() {
-	w, r := n.cluster.world, n.cluster.replicaAt(n)
+func (n *Node) overlapPatientCalls() {
+	w, r := n.cluster.world, n.cluster.ReplicaAt(n)
 	if r == nil {
 		return
 	}
@@ -164,7 +168,7 @@ func (n *node) overlapPatientCalls() {
 		if i == 0 || w.IntN(2) == 0 {
 			r.writeOnce()
 		}
-		call := anyOf(w, snapshotCalls)
+		call := AnyOf(w, snapshotCalls)
 		all.start(func() { _ = call(r, w.Context()) }) // any error will do
 		Sleep(w.Context(), time.Duration(w.IntN(2)*w.IntN(int(w.CommitTime())+1)))
 	}
@@ -173,14 +177,14 @@ func (n *node) overlapPatientCalls() {
 
 // snapshotCalls are the calls that share a replica's snapshots.
 var snapshotCalls = []func(*Replica, context.Context) error{
-	(*Replica).takeSnapshot,
+	(*Replica).TakeSnapshot,
 	(*Replica).backUpToFile,
 	(*Replica).backUpToFile,
 	(*Replica).backUpToUnrulyFile,
 }
 
 func (r *Replica) backUpToFile(ctx context.Context) error {
-	_, err := r.backUp(ctx, new(backupFile))
+	_, err := r.BackUp(ctx)
 	return err
 }
 
@@ -194,13 +198,13 @@ func (r *Replica) backUpToUnrulyFile(ctx context.Context) error {
 	if how == 0 {
 		defer time.AfterFunc(time.Duration(w.IntN(2*int(w.CommitTime())+1)), cancel).Stop()
 	}
-	_, err := r.backUp(ctx, &backupFile{beforeWrite: func(i int) error {
+	_, err := r.backUpTo(ctx, &backupFile{beforeWrite: func(i int) error {
 		if i == nth && how == 1 {
 			return errFileFailed
 		}
 		if i == nth && how == 2 { // a newer snapshot replaces the one that is being copied
 			r.writeOnce()
-			r.attempt((*Replica).takeSnapshot)
+			r.Attempt((*Replica).TakeSnapshot)
 		}
 		return nil
 	}})
@@ -220,11 +224,11 @@ const (
 )
 
 // trouble begins a trouble of the node's disk, which lasts until end is called.
-func (n *node) trouble(t diskTrouble) (end func()) {
-	w, disk := n.cluster.world, n.currentDisk()
+func (n *Node) trouble(t diskTrouble) (end func()) {
+	w, disk := n.cluster.world, n.CurrentDisk()
 	w.Logf("the disk of %v %s", n, [...]string{"has no room for snapshots", "is full", "is full, also for overwrites",
 		"cannot open files", "is about to fail"}[t])
-	ends := engine.Undo{w.impair(n.slot), func() { w.Logf("the disk of %v is healthy", n) }}
+	ends := engine.Undo{w.Impair(n.Slot), func() { w.Logf("the disk of %v is healthy", n) }}
 	if t == ioError {
 		ends.Add(w.injector.Begin(hardware.Failure{Disk: disk, Err: syscall.EIO, Odds: 4}))
 	} else {
@@ -235,7 +239,7 @@ func (n *node) trouble(t diskTrouble) (end func()) {
 
 // starveBackup takes a backup while the disk cannot hold its snapshot. Often a snapshot precedes it, which for a
 // persistent state machine has no data. If late is set, the fault strikes in the middle of the backup's snapshot.
-func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool) {
+func (n *Node) starveBackup(trouble diskTrouble, length time.Duration, late bool) {
 	w, p := n.cluster.world, n.serving()
 	if p == nil {
 		return
@@ -251,7 +255,7 @@ func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool
 	all := w.newCalls()
 	all.start(func() {
 		Sleep(w.Context(), time.Microsecond)
-		_, _ = p.backUp(w.Context(), new(backupFile))
+		_, _ = p.BackUp(w.Context())
 	})
 	if late {
 		Sleep(w.Context(), 2*w.Plan.Latency+time.Duration(w.IntN(int(3*w.Plan.SyncTime)+1)))
@@ -264,26 +268,26 @@ func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool
 
 // slowSnapshot keeps the snapshot of a backup from being saved, while the state changes. The log's memory may run out
 // meanwhile, so that proposals wait.
-func (s *step) slowSnapshot() {
+func (s *Step) slowSnapshot() {
 	w, r := s.world, s.replica()
 	if r == nil {
 		return
 	}
-	defer w.disturb(allSlots...)()
-	end := s.node.currentDisk().Begin(hardware.SlowSnapshots)
+	defer w.DisturbAll()()
+	end := s.Node.CurrentDisk().Begin(hardware.SlowSnapshots)
 
 	all := w.newCalls()
-	all.start(func() { _, _ = r.backUp(w.Context(), new(backupFile)) })
-	if s.is("full-log") {
+	all.start(func() { _, _ = r.BackUp(w.Context()) })
+	if s.Is("full-log") {
 		all.start(func() {
-			for i := 0; i < fillEntries && s.set.fill(w.Context(), r, fillBytes) == nil; i++ {
+			for i := 0; i < fillEntries && s.set.Fill(w.Context(), r, fillBytes) == nil; i++ {
 			}
 		})
 	}
 
 	Sleep(w.Context(), 300*time.Millisecond+s.For/2)
-	if s.is("interrupted") {
-		r.process.interrupt()
+	if s.Is("interrupted") {
+		r.Process.interrupt()
 		Sleep(w.Context(), 500*time.Millisecond)
 	}
 	end()
@@ -291,7 +295,7 @@ func (s *step) slowSnapshot() {
 }
 
 // silenceBackup cuts a client off from the replica whose backup it waits for. The client must notice.
-func (n *node) silenceBackup() {
+func (n *Node) silenceBackup() {
 	const bound = 12 * time.Second
 	w, p := n.cluster.world, n.serving()
 	if p == nil {
@@ -300,8 +304,8 @@ func (n *node) silenceBackup() {
 	p.writeOnce()
 	var end engine.Undo
 	defer end.Run()
-	end.Add(w.impair(n.slot))
-	resume := n.currentDisk().Begin(hardware.Stalled)
+	end.Add(w.Impair(n.Slot))
+	resume := n.CurrentDisk().Begin(hardware.Stalled)
 	ctx, cancel := context.WithTimeout(w.Context(), bound)
 	defer cancel()
 	all := w.newCalls()
@@ -311,13 +315,13 @@ func (n *node) silenceBackup() {
 		}
 	})
 	Sleep(w.Context(), 100*time.Millisecond)
-	end.Add(w.Network.Cut(streams.Site(n.slot), clientSite))
+	end.Add(w.Network.Cut(streams.Site(n.Slot), clientSite))
 	resume()
 	all.running.Wait()
 }
 
 // fillEntries entries of fillBytes each exceed the log's memory, including a follower's reserve.
-const fillEntries, fillBytes = 11, logMemoryBytes / 8
+const fillEntries, fillBytes = 11, LogMemoryBytes / 8
 
 // overfillLog writes more than the log may hold in memory, all at once or while no member can save a snapshot. The
 // writes may be refused, but must return, and the log must stay within its bound.
@@ -330,7 +334,7 @@ func (c *Cluster) overfillLog() {
 	}
 	all := w.newCalls()
 	if w.IntN(2) == 0 {
-		defer w.disturb(allSlots...)()
+		defer w.DisturbAll()()
 		for range fillEntries {
 			all.start(func() { _ = store.Fill(w.Context(), p, fillBytes) })
 			Sleep(w.Context(), w.Plan.SyncTime/4)
@@ -338,18 +342,18 @@ func (c *Cluster) overfillLog() {
 		all.await("a write to a full log")
 		return
 	}
-	for _, n := range c.members() {
+	for _, n := range c.Members() {
 		defer n.trouble(nearlyFull)()
 	}
-	before, err := p.peek()
+	before, err := p.Peek()
 	for i := 0; err == nil && i < fillEntries; i++ {
-		p.Bounded("a write to a full log", attemptTimeout, func(ctx context.Context) { err = store.Fill(ctx, p, fillBytes) })
+		p.Bounded("a write to a full log", AttemptTimeout, func(ctx context.Context) { err = store.Fill(ctx, p, fillBytes) })
 	}
 	w.Logf("operator: writes without snapshots end: %v", err)
-	if after, failed := p.peek(); err == nil && failed == nil && after.Role == core.RoleLeader && after.Term == before.Term &&
+	if after, failed := p.Peek(); err == nil && failed == nil && after.Role == core.RoleLeader && after.Term == before.Term &&
 		after.Snapshot.Index <= before.Last.Index {
 		w.Fail(plan.NoLeak, fmt.Sprintf("%v has accepted %d bytes without a snapshot, and its log may hold %d", p,
-			fillEntries*fillBytes, logMemoryBytes))
+			fillEntries*fillBytes, LogMemoryBytes))
 	}
 }
 
@@ -368,11 +372,11 @@ func (c *Cluster) fillLog() bool {
 
 // restoreDamaged checks that a backup with a wrong, surplus or missing byte is refused, as is an intact one for its own
 // cluster, and that the refusals leave the directory usable.
-func (n *node) restoreDamaged(backup []byte) {
+func (n *Node) restoreDamaged(backup []byte) {
 	c, w := n.cluster, n.cluster.world
 	flipped := bytes.Clone(backup)
 	flipped[w.IntN([...]int{bytes.IndexByte(backup, '\n'), len(backup)}[w.IntN(2)])] ^= 1
-	spare := &node{cluster: c, id: n.id, slot: n.slot, disk: w.newSpareDisk()}
+	spare := &Node{cluster: c, id: n.id, Slot: n.Slot, disk: w.newSpareDisk()}
 	restore := func(cluster core.ClusterID, backup []byte) error {
 		_, err := spare.offline(func(p *Process) error {
 			_, err := server.Restore(p.Dir(), cluster, n.member(), bytes.NewReader(backup))

@@ -52,7 +52,7 @@ type careless struct {
 	acknowledged    []byte
 }
 
-func (s *step) carelessOperator() {
+func (s *Step) carelessOperator() {
 	w := s.world
 	// The replica records absolute paths, which must lead to the simulated disk.
 	root, err := filepath.Abs(w.newMountPoint())
@@ -60,7 +60,7 @@ func (s *step) carelessOperator() {
 		panic(fmt.Sprint("the simulation needs a working directory: ", err))
 	}
 	injector := hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
-	c := &careless{world: w, disk: w.newDiskWith(injector), root: root, address: w.newPeerAddress()}
+	c := &careless{world: w, disk: w.newDiskWith(injector), root: root, address: w.NewPeerAddress()}
 	c.adopt(mounts{"/a", new(volume), new(volume)})
 
 	err = c.serve(c.original)
@@ -120,9 +120,9 @@ func (c *careless) makeMistake() mounts {
 		if w.IntN(2) == 0 {
 			return new(*copies[len(copies)-1])
 		}
-		return new(*anyOf(w, copies))
+		return new(*AnyOf(w, copies))
 	}
-	m := mounts{anyOf(w, []string{"/a", "/b"}), other(c.data), other(c.snapshots)}
+	m := mounts{AnyOf(w, []string{"/a", "/b"}), other(c.data), other(c.snapshots)}
 	switch w.IntN(6) {
 	case 0:
 		m.data = c.original.data
@@ -132,7 +132,7 @@ func (c *careless) makeMistake() mounts {
 
 	what := "a start"
 	if w.IntN(3) > 0 {
-		what = anyOf(w, []string{"a recovery", "a detach", "a refetch"})
+		what = AnyOf(w, []string{"a recovery", "a detach", "a refetch"})
 	}
 	err := c.run(m, func(p *hardware.Process, paths server.Offline, machine *appender) error {
 		if what == "a start" {
@@ -158,7 +158,7 @@ func (c *careless) makeMistake() mounts {
 // mislayFile starts the replica without one of its segments or snapshots, and puts that back if the replica does not work.
 func (c *careless) mislayFile() {
 	w := c.world
-	v := anyOf(w, []*volume{c.original.data, c.original.snapshots})
+	v := AnyOf(w, []*volume{c.original.data, c.original.snapshots})
 	files := slices.DeleteFunc(v.LogFiles(), func(path string) bool {
 		return !strings.Contains(path, "/log-0") && !strings.Contains(path, "/snapshot-")
 	})
@@ -166,7 +166,7 @@ func (c *careless) mislayFile() {
 		return
 	}
 
-	file, whole := anyOf(w, files), v.Tree
+	file, whole := AnyOf(w, files), v.Tree
 	v.Tree = whole.WithLogFile(file, hardware.Tree{})
 	err := c.run(c.original, func(p *hardware.Process, paths server.Offline, machine *appender) error {
 		return c.start(p, paths, machine, nil)
@@ -211,14 +211,14 @@ func (c *careless) run(m mounts, process func(*hardware.Process, server.Offline,
 func (c *careless) start(p *hardware.Process, paths server.Offline, machine *appender, acknowledged *[]byte) error {
 	w := c.world
 	s, err := server.Start(server.Config{ID: 1, Cluster: 1, Dir: paths.Dir, SnapshotDir: paths.SnapshotDir,
-		Founding: []core.Member{{ID: 1, Address: c.address}}, Machine: machine, Limits: limits(true),
+		Founding: []core.Member{{ID: 1, Address: c.address}}, Machine: machine, Limits: Limits(true),
 		Listener: w.Host.Listen(c.address), Dial: func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }})
 	if err != nil {
 		return err
 	}
 	defer s.Close()
 
-	ctx, cancel := context.WithTimeout(w.Context(), 2*attemptTimeout)
+	ctx, cancel := context.WithTimeout(w.Context(), 2*AttemptTimeout)
 	defer cancel()
 	for range 2 {
 		result, err := s.Submit(ctx, fmt.Appendf(nil, "%d ", w.IntN(1e6)))
@@ -238,8 +238,8 @@ func (c *careless) start(p *hardware.Process, paths server.Offline, machine *app
 		}
 	}
 
-	if how := ending(w.IntN(3)); how != shutDown {
-		p.Kill(how == powerOff)
+	if how := Ending(w.IntN(3)); how != ShutDown {
+		p.Kill(how == PowerOff)
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func (a *appender) Apply(_, _ uint64, command, reply []byte) []byte {
 
 func (a *appender) Query(_, reply []byte) []byte           { return append(reply, a.state...) }
 func (a *appender) Digest() uint64                         { return digest.Bytes(0, a.state) }
-func (a *appender) Snapshot() io.WriterTo                  { return snapshot(a.state) }
+func (a *appender) Snapshot() io.WriterTo                  { return bytes.NewReader(a.state) }
 func (a *appender) Applied() (index, term uint64, ok bool) { return a.index, a.term, a.durable }
 
 func (a *appender) Restore(r io.Reader) (err error) {

@@ -19,7 +19,7 @@ type cause struct {
 
 var (
 	damagedFiles = cause{"nothing has damaged its files", func(p *Process) bool { return p.disk.Damaged() }}
-	failedIO     = cause{"none of its file operations has failed", func(p *Process) bool { return p.system.Faulted() }}
+	failedIO     = cause{"none of its file operations has failed", func(p *Process) bool { return p.System.Faulted() }}
 	disturbance  = cause{"nothing has disturbed the cluster", func(p *Process) bool { return !p.world.undisturbed() }}
 )
 
@@ -63,5 +63,5 @@ const foundingTime = time.Second
 // whose state machine may be slow or fail by itself, and for large values, which can congest a link or a disk.
 func (w *World) undisturbed() bool {
 	_, own := w.workload.(Store)
-	return w.established.Load() && !w.disturbed.Load() && !w.Plan.Large && (own || w.fleet != nil)
+	return w.established.Load() && !w.disturbed.Load() && !w.Plan.Large && (own || w.Plan.Groups > 0)
 }

@@ -38,7 +38,7 @@ type Cluster struct {
 	world *World
 	id    core.ClusterID
 	// The world's lock guards the following fields.
-	nodes    []*node // the members that should be running
+	nodes    []*Node // the members that should be running
 	highest  core.ReplicaID
 	idle     []core.ReplicaID // members that never start
 	ended    bool
@@ -78,15 +78,15 @@ func (c *Cluster) Dial(ctx context.Context, _, address string) (net.Conn, error)
 
 // Slots returns the slots of the members, or of the last members of a cluster that has ended.
 func (c *Cluster) Slots() (slots []int) {
-	for _, n := range c.members() {
-		slots = append(slots, n.slot)
+	for _, n := range c.Members() {
+		slots = append(slots, n.Slot)
 	}
 	return slots
 }
 
 // Processes returns the members' processes that are serving.
 func (c *Cluster) Processes() (all []*Process) {
-	for _, n := range c.members() {
+	for _, n := range c.Members() {
 		if p := n.serving(); p != nil {
 			all = append(all, p)
 		}
@@ -94,7 +94,7 @@ func (c *Cluster) Processes() (all []*Process) {
 	return all
 }
 
-func (c *Cluster) members() []*node {
+func (c *Cluster) Members() []*Node {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
 	return slices.Clone(c.nodes)
@@ -114,9 +114,9 @@ func (w *World) locked(f func()) {
 }
 
 // newNode returns a replica with a new ID and an empty disk. It is not yet a member, and does not run.
-func (c *Cluster) newNode(slot int) *node {
+func (c *Cluster) newNode(slot int) *Node {
 	w := c.world
-	n := &node{cluster: c, slot: slot, disk: w.newDisk(), peerAddress: w.newPeerAddress()}
+	n := &Node{cluster: c, Slot: slot, disk: w.newDisk(), peerAddress: w.NewPeerAddress()}
 	w.locked(func() {
 		c.highest++
 		n.id = c.highest
@@ -124,7 +124,7 @@ func (c *Cluster) newNode(slot int) *node {
 	return n
 }
 
-func (w *World) newPeerAddress() (address string) {
+func (w *World) NewPeerAddress() (address string) {
 	w.locked(func() {
 		w.addresses++
 		address = fmt.Sprintf("10.1.%d.%d:7000", w.addresses/250, 1+w.addresses%250)
@@ -169,34 +169,34 @@ func (c *Cluster) freeSlots() (free []int) {
 	return free
 }
 
-func (c *Cluster) target(selector int) *node { return c.world.target(c, selector) }
+func (c *Cluster) target(selector int) *Node { return c.world.target(c, selector) }
 
-func (c *Cluster) replicaAt(n *node) *Replica {
+func (c *Cluster) ReplicaAt(n *Node) *Replica {
 	if p := n.serving(); p != nil {
 		return &p.Replica
 	}
 	return nil
 }
 
-func (c *Cluster) probe(ctx context.Context, r *Replica) error {
-	return c.world.workload.Probe(ctx, r.process)
+func (c *Cluster) Probe(ctx context.Context, r *Replica) error {
+	return c.world.workload.Probe(ctx, r.Process)
 }
 
-func (c *Cluster) fill(ctx context.Context, r *Replica, bytes int) error {
+func (c *Cluster) Fill(ctx context.Context, r *Replica, bytes int) error {
 	if store, ok := c.world.workload.(Store); ok {
-		return store.Fill(ctx, r.process, bytes)
+		return store.Fill(ctx, r.Process, bytes)
 	}
 	return errors.ErrUnsupported
 }
 
-func (c *Cluster) checkSnapshot(index core.Index, snapshot io.Reader) error {
+func (c *Cluster) CheckSnapshot(index core.Index, snapshot io.Reader) error {
 	if store, ok := c.world.workload.(Store); ok {
 		return store.CheckSnapshot(c, index, snapshot)
 	}
 	return nil
 }
 
-func (w standalone) found() bool {
+func (w standalone) Found() bool {
 	c := w.newCluster(Founded, nil, 1)
 	for slot := range Slots { // idle machines refuse connections
 		_ = w.Network.NewHost(streams.Site(slot), "idle").Listen(ClientAddress(slot)).Close()
@@ -209,8 +209,8 @@ func (w standalone) found() bool {
 	w.locked(func() { w.cluster = c })
 	for _, n := range c.nodes {
 		n.founding = founders
-		n.supervise()
+		n.Supervise()
 		Sleep(w.Context(), time.Duration(w.IntN(50))*time.Millisecond)
 	}
-	return w.await("founding the cluster", c.converged)
+	return w.Await("founding the cluster", c.Converged)
 }

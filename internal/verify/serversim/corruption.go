@@ -34,7 +34,7 @@ const forever = core.Index(math.MaxUint64)
 
 // incident is the corruption of one member, until its repair. The world's lock guards it.
 type incident struct {
-	victim *node
+	victim *Node
 	// spread is set if other members may be wrong too. Until the victim is quarantined, its snapshots can cause that.
 	spread bool
 	// sealed is set once no such snapshot can be on its way.
@@ -43,17 +43,17 @@ type incident struct {
 
 // NoteState records whether the state, which has applied index, is wrong. A Corrupter calls it whenever that may change.
 func (p *Process) NoteState(wrong bool, index uint64) {
-	if p.wrong.Store(wrong); !wrong || !p.Alive() {
+	if p.Wrong.Store(wrong); !wrong || !p.Alive() {
 		return
 	}
 	w, c := p.world, p.Cluster
 	var excused bool
 	w.locked(func() {
-		if i := c.incident; i != nil && !i.sealed && p.node != i.victim {
+		if i := c.incident; i != nil && !i.sealed && p.Node != i.victim {
 			c.suspectAll()
 		}
 		// The operator may have planted a wrong state, which the replica can refuse only once it has opened it.
-		excused = core.Index(index) <= p.node.wrongUntil || p.tampered && !p.started.Load()
+		excused = core.Index(index) <= p.Node.wrongUntil || p.tampered && !p.started.Load()
 	})
 	if !excused {
 		w.Fail(plan.Agreement, fmt.Sprintf("at index %d, %v has a state that is known to be wrong: it comes from a "+
@@ -69,54 +69,54 @@ func (c *Cluster) suspectAll() {
 	}
 }
 
-func (*Cluster) expectsAlarm(r *Replica, e *server.Event) (expected bool) {
-	p := r.process
+func (*Cluster) ExpectsAlarm(r *Replica, e *server.Event) (expected bool) {
+	p := r.Process
 	p.world.locked(func() {
-		wrong := func(n *node) bool { return n.wrongUntil > 0 && e.Index <= n.wrongUntil }
-		named := func(n *node) bool { return n.id == e.Replica && wrong(n) }
-		expected = named(p.node) || slices.ContainsFunc(p.Cluster.nodes, named) ||
-			p.Cluster.incident != nil && named(p.Cluster.incident.victim) || e.Kind == server.EventDisputed && wrong(p.node)
+		wrong := func(n *Node) bool { return n.wrongUntil > 0 && e.Index <= n.wrongUntil }
+		named := func(n *Node) bool { return n.id == e.Replica && wrong(n) }
+		expected = named(p.Node) || slices.ContainsFunc(p.Cluster.nodes, named) ||
+			p.Cluster.incident != nil && named(p.Cluster.incident.victim) || e.Kind == server.EventDisputed && wrong(p.Node)
 	})
 	return expected
 }
 
 // Quarantined reports whether the process has been corrupted on purpose, and has stopped serving for that reason.
 func (p *Process) Quarantined() (suspect bool) {
-	p.world.locked(func() { suspect = p.node.wrongUntil == forever })
+	p.world.locked(func() { suspect = p.Node.wrongUntil == forever })
 	return suspect && p.Server.Divergence().Stopped
 }
 
 // markName is the file that keeps a diverged replica stopped across restarts.
 const markName = "/diverged"
 
-func (n *node) isMarked() bool { return n.currentDisk().Files()[markName] != nil }
+func (n *Node) isMarked() bool { return n.CurrentDisk().Files()[markName] != nil }
 
 // corrupt makes a member's state wrong. That member must be quarantined, meets other procedures, and is then repaired.
-func (s *step) corrupt() {
-	c, n := s.cluster, s.node
+func (s *Step) corrupt() {
+	c, n := s.cluster, s.Node
 	w := c.world
 	corrupter, ok := w.workload.(Corrupter)
 	if !ok {
 		return
 	}
-	if len(c.members()) < 3 { // two voters have no majority against one of them
+	if len(c.Members()) < 3 { // two voters have no majority against one of them
 		c.join(2, true)
 	}
-	if !w.await("convergence before a corruption", c.converged) || !c.comparesStates() {
+	if !w.Await("convergence before a corruption", c.Converged) || !c.comparesStates() {
 		return
 	}
-	defer w.disturb(n.slot)()
-	i, damage := &incident{victim: n}, w.Plan.Durable && s.is("damaged")
+	defer w.disturb(n.Slot)()
+	i, damage := &incident{victim: n}, w.Plan.Durable && s.Is("damaged")
 	w.locked(func() { c.incident, n.wrongUntil = i, forever })
 	spoil := corrupter.Diverge
 	if damage {
-		n.setTampered(true)
+		n.SetTampered(true)
 		spoil = corrupter.Damage
 	}
 	if !c.spoil(n, spoil) {
 		return
 	}
-	if s.is("disputed") {
+	if s.Is("disputed") {
 		c.dispute(n, corrupter)
 	} else if c.awaitQuarantine(i) {
 		n.checkQuarantine(w.Context(), corrupter)
@@ -139,14 +139,14 @@ func (c *Cluster) comparesStates() bool {
 	})
 }
 
-func (c *Cluster) spoil(n *node, how func(context.Context, *Process) error) bool {
-	ok := c.world.await(fmt.Sprint("the corruption of ", n), n.whileServing(how))
+func (c *Cluster) spoil(n *Node, how func(context.Context, *Process) error) bool {
+	ok := c.world.Await(fmt.Sprint("the corruption of ", n), n.whileServing(how))
 	c.world.Logf("the state of %v is corrupted", n)
 	return ok
 }
 
 // whileServing returns a request to the node's current process, which fails while there is none.
-func (n *node) whileServing(request func(context.Context, *Process) error) func(context.Context) error {
+func (n *Node) whileServing(request func(context.Context, *Process) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if p := n.serving(); p != nil {
 			return request(ctx, p)
@@ -159,7 +159,7 @@ func (n *node) whileServing(request func(context.Context, *Process) error) func(
 // has vanished with a restart or a snapshot, if it has spread, or if the victim refuses to start.
 func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 	w, n := c.world, i.victim
-	w.await(fmt.Sprint("the quarantine of ", n), func(ctx context.Context) error {
+	w.Await(fmt.Sprint("the quarantine of ", n), func(ctx context.Context) error {
 		var spread bool
 		if w.locked(func() { spread = i.spread }); spread || n.refusal() != nil {
 			return nil
@@ -168,8 +168,8 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 		switch {
 		case p == nil:
 			return fmt.Errorf("%v is down", n)
-		case !p.wrong.Load():
-			if err := p.Server.Barrier(ctx); err != nil || !p.wrong.Load() { // it may not have restored its snapshot yet
+		case !p.Wrong.Load():
+			if err := p.Server.Barrier(ctx); err != nil || !p.Wrong.Load() { // it may not have restored its snapshot yet
 				return err
 			}
 			return errors.New("it has just restored its snapshot")
@@ -195,60 +195,60 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 	return sealed
 }
 
-func (c *Cluster) others(n *node) []*node {
-	return slices.DeleteFunc(c.members(), func(m *node) bool { return m == n })
+func (c *Cluster) others(n *Node) []*Node {
+	return slices.DeleteFunc(c.Members(), func(m *Node) bool { return m == n })
 }
 
 // dispute corrupts a second member in another way. Among three, no digest then has a majority.
-func (c *Cluster) dispute(first *node, corrupter Corrupter) {
+func (c *Cluster) dispute(first *Node, corrupter Corrupter) {
 	w, second := c.world, c.others(first)[0]
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	w.locked(c.suspectAll)
 	if !c.spoil(second, corrupter.Diverge) {
 		return
 	}
-	w.await("an alarm", func(context.Context) error {
+	w.Await("an alarm", func(context.Context) error {
 		all := c.Processes()
-		if len(all) == len(c.members()) && (slices.ContainsFunc(all, func(p *Process) bool { return p.Server.Divergence().Alarm }) ||
-			!slices.ContainsFunc(all, func(p *Process) bool { return p.wrong.Load() != all[0].wrong.Load() })) {
+		if len(all) == len(c.Members()) && (slices.ContainsFunc(all, func(p *Process) bool { return p.Server.Divergence().Alarm }) ||
+			!slices.ContainsFunc(all, func(p *Process) bool { return p.Wrong.Load() != all[0].Wrong.Load() })) {
 			return nil
 		}
 		return errors.New("states differ, and no member reports it")
 	})
 	Sleep(w.Context(), 3*compareInterval)
-	for _, n := range c.members() { // any result is right, because the leader may be wrong too
+	for _, n := range c.Members() { // any result is right, because the leader may be wrong too
 		w.attempt(n, repair)
 	}
 }
 
-func repair(ctx context.Context, p *Process) error { return p.repair(ctx) }
+func repair(ctx context.Context, p *Process) error { return p.Repair(ctx) }
 
 // heal repairs the cluster as the manual says, and waits until no member reports anything.
 func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 	w, n := c.world, i.victim
 	var spread, sealed bool
 	if w.locked(func() { spread, sealed = i.spread, i.sealed }); spread {
-		defer w.disturb(allSlots...)()
+		defer w.DisturbAll()()
 	}
 	if !sealed {
 		c.overwrite(corrupter)
 	}
 	healthy := func(ctx context.Context) error { return c.agrees(ctx, n, sealed) }
-	if !w.await(fmt.Sprint("the repair of ", n), healthy) {
+	if !w.Await(fmt.Sprint("the repair of ", n), healthy) {
 		return
 	}
 	if n.reconfigure(nil) { // only a restart turns the comparison on again
-		n.down(shutDown)()
-		w.await(fmt.Sprint("the return of ", n), healthy)
+		n.Down(ShutDown)()
+		w.Await(fmt.Sprint("the return of ", n), healthy)
 	}
 	if !sealed { // nothing has had a reason to replace a snapshot with the error
-		for _, m := range c.members() {
-			w.await(fmt.Sprint("a snapshot at ", m), m.whileServing(func(ctx context.Context, p *Process) error {
+		for _, m := range c.Members() {
+			w.Await(fmt.Sprint("a snapshot at ", m), m.whileServing(func(ctx context.Context, p *Process) error {
 				return errors.Join(w.workload.Probe(ctx, p), takeSnapshot(ctx, p))
 			}))
 		}
 	}
-	n.setTampered(false)
+	n.SetTampered(false)
 	until := c.commitIndex()
 	w.locked(func() {
 		for _, m := range c.nodes {
@@ -264,26 +264,26 @@ func (c *Cluster) overwrite(corrupter Corrupter) {
 }
 
 // agrees takes the next step in the repair of n, and returns nil once no member is wrong or raises the alarm.
-func (c *Cluster) agrees(ctx context.Context, n *node, sealed bool) error {
+func (c *Cluster) agrees(ctx context.Context, n *Node, sealed bool) error {
 	if n.refusal() != nil {
 		n.refetch()
 	}
-	if p := n.serving(); p != nil && (p.wrong.Load() || p.config.CompareInterval == 0 && p.Server.Divergence().Stopped) {
+	if p := n.serving(); p != nil && (p.Wrong.Load() || p.Config.CompareInterval == 0 && p.Server.Divergence().Stopped) {
 		err := p.Server.Repair(ctx)
 		if c.world.Logf("operator: the repair of %v: %v", p, err); err != nil {
 			return err
 		}
-		if sealed && p.wrong.Load() && p.Alive() {
+		if sealed && p.Wrong.Load() && p.Alive() {
 			c.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v reports that it is repaired, but is still wrong", p))
 		}
 	}
-	if err := c.converged(ctx); err != nil {
+	if err := c.Converged(ctx); err != nil {
 		return err
 	}
-	for _, m := range c.members() {
+	for _, m := range c.Members() {
 		if err := m.whileServing(func(ctx context.Context, p *Process) error {
-			if d := p.Server.Divergence(); d.Alarm && n.comparing() || d.Stopped || p.wrong.Load() || m.isMarked() {
-				return fmt.Errorf("%v reports %+v; wrong: %t; marked: %t", p, d, p.wrong.Load(), m.isMarked())
+			if d := p.Server.Divergence(); d.Alarm && n.comparing() || d.Stopped || p.Wrong.Load() || m.isMarked() {
+				return fmt.Errorf("%v reports %+v; wrong: %t; marked: %t", p, d, p.Wrong.Load(), m.isMarked())
 			}
 			return m.isDurable(ctx)
 		})(ctx); err != nil {

@@ -32,7 +32,7 @@ type credentials struct {
 	mu       sync.Mutex
 	clients  int // the generation of the clients' token
 	machines [Slots]installed
-	flaws    map[*node]flaw
+	flaws    map[*Node]flaw
 	hosts    map[core.ReplicaID][]string // at which each replica has listened for peers
 	issued   map[certificate]*testca.Pair
 }
@@ -64,10 +64,10 @@ func adminToken(generation int) string { return "admin-" + token(generation) }
 
 // newCredentials returns nil unless the plan is secure and the workload supports that.
 func (w *World) newCredentials() *credentials {
-	if _, ok := w.workload.(Guarded); !ok && w.fleet == nil || !w.Plan.Secure {
+	if _, ok := w.workload.(Guarded); !ok && w.Plan.Groups == 0 || !w.Plan.Secure {
 		return nil
 	}
-	c := &credentials{clients: 1, flaws: map[*node]flaw{}, hosts: map[core.ReplicaID][]string{},
+	c := &credentials{clients: 1, flaws: map[*Node]flaw{}, hosts: map[core.ReplicaID][]string{},
 		issued: map[certificate]*testca.Pair{}}
 	c.admin = w.Plan.Seed%2 == 1
 	for slot := range c.machines {
@@ -131,12 +131,12 @@ func (f secretFiles) ReadFile(path string) (content []byte, err error) {
 func (c *credentials) pair(p *Process, generation int) *testca.Pair {
 	id := certificate{generation: generation}
 	// Peers know a replica that has moved by its old address, until it has told them the new one.
-	if host, _, _ := net.SplitHostPort(p.peerAddress); !slices.Contains(c.hosts[p.node.id], host) {
-		c.hosts[p.node.id] = append(c.hosts[p.node.id], host)
+	if host, _, _ := net.SplitHostPort(p.peerAddress); !slices.Contains(c.hosts[p.Node.id], host) {
+		c.hosts[p.Node.id] = append(c.hosts[p.Node.id], host)
 	}
-	id.peers = strings.Join(c.hosts[p.node.id], " ")
+	id.peers = strings.Join(c.hosts[p.Node.id], " ")
 	id.clients, _, _ = net.SplitHostPort(ClientAddress(p.Slot))
-	switch c.flaws[p.node] {
+	switch c.flaws[p.Node] {
 	case rotatedOut, noCertificate, noTLS: // the last two concern the connections that it dials
 		id.generation--
 	case expired:
@@ -166,7 +166,7 @@ func (p *Process) openSecrets() {
 	// A start between a new key and its certificate is rightly refused, so the operator completes the pair first.
 	c.locked(func() { c.machines[p.Slot].certificate = c.machines[p.Slot].key })
 
-	dir := p.config.Dir + "-secrets"
+	dir := p.Config.Dir + "-secrets"
 	files := secrets.Files{Token: filepath.Join(dir, "token")}
 	if c.admin {
 		files.AdminToken = filepath.Join(dir, "admin-token")
@@ -184,7 +184,7 @@ func (p *Process) openSecrets() {
 	p.Secrets = store
 	w.Go(func() {
 		defer unmount()
-		store.Watch(p.dead.Done())
+		store.Watch(p.Dead.Done())
 	})
 }
 
@@ -197,7 +197,7 @@ func (p *Process) DialTLS(ctx context.Context, address string) (net.Conn, error)
 	}
 	var f flaw
 	c := p.world.credentials
-	switch c.locked(func() { f = c.flaws[p.node] }); f {
+	switch c.locked(func() { f = c.flaws[p.Node] }); f {
 	case noTLS:
 		return conn, nil
 	case noCertificate:

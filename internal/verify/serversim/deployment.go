@@ -7,45 +7,50 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// A deployment is what the machines of a run host: one replica each, or a multiraft.Host each.
-type deployment interface {
-	// found starts the machines, and reports whether all replicas serve.
-	found() bool
-	// runProcess runs a process to its end. It returns the error with which that refused to start or halted, or nil.
-	runProcess(*Process) error
-	// sets returns the current cluster, or the groups that exist.
-	sets() []replicaSet
-	startClients(context.Context)
-	// perform carries out the procedures, each no earlier than its time from now, and returns when all have ended.
-	perform([]plan.Step)
-	// awaitRecovery checks the end state of a run.
-	awaitRecovery()
-	// check checks the history after all clients have stopped.
-	check() plan.Requests
+// A Deployment is what the machines of a run host: one replica each, or a multiraft.Host each.
+type Deployment interface {
+	// Found starts the machines, and reports whether all replicas serve.
+	Found() bool
+	// RunProcess runs a process to its end. It returns the error with which that refused to start or halted, or nil.
+	RunProcess(*Process) error
+	// Sets returns the current cluster, or the groups that exist.
+	Sets() []ReplicaSet
+	// StartClients starts clients that run until the context is done.
+	StartClients(context.Context)
+	// Action returns the function of a kind of step that the deployment carries out in its own way, or nil.
+	Action(plan.Kind) func(*Step)
+	// Perform carries out the procedures, each no earlier than its time from now, and returns when all have ended.
+	Perform([]plan.Step)
+	// AwaitRecovery checks the end state of a run.
+	AwaitRecovery()
+	// Check checks the history after all clients have stopped.
+	Check() plan.Requests
 }
 
 // standalone is the deployment in which each process is one replica of the Workload's service.
 type standalone struct{ *World }
 
-func (standalone) runProcess(p *Process) error { return p.run(func(*server.Config) {}) }
+func (standalone) RunProcess(p *Process) error { return p.run(func(*server.Config) {}) }
 
-func (w standalone) sets() []replicaSet {
+func (w standalone) Sets() []ReplicaSet {
 	if c := w.current(); c != nil {
-		return []replicaSet{c}
+		return []ReplicaSet{c}
 	}
 	return nil
 }
 
-func (w standalone) startClients(ctx context.Context) { w.workload.Clients(ctx, w.current()) }
+func (w standalone) StartClients(ctx context.Context) { w.workload.Clients(ctx, w.current()) }
 
-func (w standalone) perform(procedures []plan.Step) {
+func (standalone) Action(plan.Kind) func(*Step) { return nil }
+
+func (w standalone) Perform(procedures []plan.Step) {
 	began := w.Now()
 	for _, s := range procedures {
 		if Sleep(w.Context(), began+s.At-w.Now()) {
 			w.rushClients()
-			w.newStep(s).run()
+			w.NewStep(s).Run()
 		}
 	}
 }
 
-func (w standalone) check() plan.Requests { return w.workload.Check() }
+func (w standalone) Check() plan.Requests { return w.workload.Check() }

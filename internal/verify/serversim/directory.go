@@ -17,32 +17,32 @@ import (
 const identityName = "/replica.json"
 
 // wrongDirectory starts a member with a part of its data directory missing or replaced.
-func (s *step) wrongDirectory() {
-	c, n := s.cluster, s.node
+func (s *Step) wrongDirectory() {
+	c, n := s.cluster, s.Node
 	w := c.world
-	if len(c.members()) < 3 {
+	if len(c.Members()) < 3 {
 		c.join(2, true)
 	}
-	if !w.await("convergence before a file is replaced", c.converged) {
+	if !w.Await("convergence before a file is replaced", c.Converged) {
 		return
 	}
-	defer w.disturb(n.slot)()
+	defer w.disturb(n.Slot)()
 	other := c.others(n)[0]
-	identityOf := func(owner *node) func(*hardware.Disk) {
-		return func(d *hardware.Disk) { setIdentity(d, owner.currentDisk().Files()[identityName]) }
+	identityOf := func(owner *Node) func(*hardware.Disk) {
+		return func(d *hardware.Disk) { setIdentity(d, owner.CurrentDisk().Files()[identityName]) }
 	}
 	switch {
-	case s.is("no-log"):
+	case s.Is("no-log"):
 		n.mustRefuseDirectory("no log", func(d *hardware.Disk) { d.SetLogs(hardware.Logs{}) })
-	case s.is("peer-identity"):
+	case s.Is("peer-identity"):
 		n.mustRefuseDirectory(fmt.Sprint("the identity of ", other), identityOf(other))
-	case s.is("foreign-identity"):
+	case s.Is("foreign-identity"):
 		for _, stranger := range c.hostUnrelated(c.id+2000, 1, true) {
 			n.mustRefuseDirectory(fmt.Sprint("the identity of ", stranger), identityOf(stranger))
 		}
-	case s.is("peer-log"):
-		n.mustRefuseDirectory(fmt.Sprint("the log of ", other), func(d *hardware.Disk) { d.SetLogs(other.currentDisk().Logs()) })
-	case s.is("only-state"):
+	case s.Is("peer-log"):
+		n.mustRefuseDirectory(fmt.Sprint("the log of ", other), func(d *hardware.Disk) { d.SetLogs(other.CurrentDisk().Logs()) })
+	case s.Is("only-state"):
 		n.savedState()
 		if p := n.serving(); p != nil && p.resumed {
 			n.mustRefuseDirectory("only its state", func(d *hardware.Disk) {
@@ -50,14 +50,14 @@ func (s *step) wrongDirectory() {
 				d.SetFiles(hardware.Files{})
 			})
 		}
-	case s.is("old-identity"): // nothing that changes in the identity file meanwhile is essential
-		earlier := n.currentDisk().Files()[identityName]
+	case s.Is("old-identity"): // nothing that changes in the identity file meanwhile is essential
+		earlier := n.CurrentDisk().Files()[identityName]
 		w.attempt(n, takeSnapshot)
-		start := n.down(kill)
-		setIdentity(n.currentDisk(), earlier)
+		start := n.Down(Kill)
+		setIdentity(n.CurrentDisk(), earlier)
 		start()
-		s.then(plan.CommandAtStopped, n, 0)
-	case s.is("rollback"):
+		s.Then(plan.CommandAtStopped, n, 0)
+	case s.Is("rollback"):
 		c.rollBack(n)
 	}
 }
@@ -69,8 +69,8 @@ func setIdentity(d *hardware.Disk, identity []byte) {
 }
 
 // copyDisk copies the disk of a node that is down. putBack may be called once, while the node is down.
-func (n *node) copyDisk() (putBack func()) {
-	d := n.currentDisk()
+func (n *Node) copyDisk() (putBack func()) {
+	d := n.CurrentDisk()
 	files, logs, state := d.Files(), d.Logs(), d.State()
 	return func() {
 		d.SetFiles(files)
@@ -81,14 +81,14 @@ func (n *node) copyDisk() (putBack func()) {
 
 // mustRefuseDirectory starts the node on a changed directory. It must refuse that before it is ready, and run again once
 // its own files are back.
-func (n *node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
+func (n *Node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 	w := n.cluster.world
-	start, putBack := n.down(ending(w.IntN(3))), n.copyDisk()
-	change(n.currentDisk())
+	start, putBack := n.Down(Ending(w.IntN(3))), n.copyDisk()
+	change(n.CurrentDisk())
 	w.Logf("operator: %v gets %s", n, what)
-	n.setTampered(true)
+	n.SetTampered(true)
 	start()
-	w.await(fmt.Sprint("a refusal of ", what, " by ", n), func(ctx context.Context) error {
+	w.Await(fmt.Sprint("a refusal of ", what, " by ", n), func(ctx context.Context) error {
 		if n.isDurable(ctx) == nil {
 			w.Fail(plan.Refusals, fmt.Sprintf("%v is ready with %s", n, what))
 		}
@@ -97,19 +97,19 @@ func (n *node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 		}
 		return nil
 	})
-	start = n.down(kill)
+	start = n.Down(Kill)
 	putBack()
-	n.setTampered(false)
+	n.SetTampered(false)
 	start()
-	w.await(fmt.Sprint("the return of ", n), n.isDurable)
+	w.Await(fmt.Sprint("the return of ", n), n.isDurable)
 }
 
 // rollBack puts a follower's whole disk back to an earlier time, and then replaces the member. Only a leader to which it
 // has acknowledged later entries can detect that, so no fault may interfere.
-func (c *Cluster) rollBack(n *node) {
+func (c *Cluster) rollBack(n *Node) {
 	w := c.world
-	defer w.disturb(allSlots...)()
-	if w.awaitLastFault(); !w.await("convergence before a rollback", c.converged) {
+	defer w.DisturbAll()()
+	if w.awaitLastFault(); !w.Await("convergence before a rollback", c.Converged) {
 		return
 	}
 	leader := c.target(plan.Leader)
@@ -118,8 +118,8 @@ func (c *Cluster) rollBack(n *node) {
 	}
 	// progress returns the leader's status after a write, and how much of its log it believes n to have.
 	progress := func() (st server.Status, match core.Index) {
-		w.await(fmt.Sprint("a request at ", leader), leader.whileServing(func(ctx context.Context, p *Process) (err error) {
-			if err = w.workload.Probe(ctx, p); err == nil && Sleep(ctx, restartDelay) {
+		w.Await(fmt.Sprint("a request at ", leader), leader.whileServing(func(ctx context.Context, p *Process) (err error) {
+			if err = w.workload.Probe(ctx, p); err == nil && Sleep(ctx, RestartDelay) {
 				st, err = p.Server.Status(ctx)
 			}
 			return err
@@ -131,12 +131,12 @@ func (c *Cluster) rollBack(n *node) {
 		}
 		return st, match
 	}
-	start, putBack := n.down(kill), n.copyDisk()
+	start, putBack := n.Down(Kill), n.copyDisk()
 	copied, _ := progress()
 	start()
-	w.await(fmt.Sprint("the return of ", n), n.isDurable)
+	w.Await(fmt.Sprint("the return of ", n), n.isDurable)
 	progress()
-	start = n.down(kill)
+	start = n.Down(Kill)
 	before, acknowledged := progress()
 	if acknowledged <= copied.Last.Index { // the leader has changed
 		start()
@@ -150,7 +150,7 @@ func (c *Cluster) rollBack(n *node) {
 	if after, match := progress(); after.Term == before.Term && match > acknowledged {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has lost entries that it had acknowledged, but %v counts it again", n, leader))
 	}
-	n.retire(kill)
+	n.retire(Kill)
 	c.expel(n)
 	c.join(1, true)
 }

@@ -13,51 +13,51 @@ import (
 )
 
 // restore takes a backup, destroys the cluster some time later, and founds a new one from the backup.
-func (s *step) restore() {
-	c, n := s.cluster, s.node
+func (s *Step) restore() {
+	c, n := s.cluster, s.Node
 	w := c.world
 	backup, began := c.takeBackup()
 	if backup == nil {
 		return
 	}
 	Sleep(w.Context(), s.For/2)
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	c.end()
 	next := w.newCluster(Restored, c, c.id+1)
 	next.BackupBegan = began
-	first := next.newNode(n.slot)
+	first := next.newNode(n.Slot)
 	first.id, first.peerAddress, next.highest = n.id, n.peerAddress, n.id
 	if first.restoreFrom(backup) {
-		next.begin([]*node{first}, s.is("with-old-flags"))
+		next.begin([]*Node{first}, s.Is("with-old-flags"))
 	}
 }
 
 // recover loses all members but one, and makes that one a cluster again. In one form the others first return with
 // empty disks and their old flags, and must not found the cluster again.
-func (s *step) recover() {
-	c, n := s.cluster, s.node
+func (s *Step) recover() {
+	c, n := s.cluster, s.Node
 	w := c.world
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	// Founders that are all wiped, and all find each other, have nobody to wait for.
-	foundsWithoutIt := func(m *node) bool {
+	foundsWithoutIt := func(m *Node) bool {
 		return len(m.founding) > 1 && !slices.ContainsFunc(m.founding, func(f core.Member) bool { return f.ID == n.id })
 	}
-	wipe := s.is("others-wiped") && len(c.members()) > 1 && !slices.ContainsFunc(c.others(n), foundsWithoutIt)
+	wipe := s.Is("others-wiped") && len(c.Members()) > 1 && !slices.ContainsFunc(c.others(n), foundsWithoutIt)
 	if wipe { // only a reachable survivor can prevent that
 		w.awaitLastFault()
 	}
-	if !w.await("convergence before a disaster", c.converged) {
+	if !w.Await("convergence before a disaster", c.Converged) {
 		return
 	}
 	if wipe {
 		var start engine.Undo
-		others := slices.DeleteFunc(c.members(), func(m *node) bool { return m == n })
+		others := slices.DeleteFunc(c.Members(), func(m *Node) bool { return m == n })
 		for _, m := range others {
-			start.Add(m.down(kill))
+			start.Add(m.Down(Kill))
 			m.wipe()
 		}
-		heal := w.isolate(n) // for longer than an election, but for less than founders wait for their peers
-		if slices.ContainsFunc(others, func(m *node) bool { return len(m.founding) == 1 }) {
+		heal := w.Isolate(n) // for longer than an election, but for less than founders wait for their peers
+		if slices.ContainsFunc(others, func(m *Node) bool { return len(m.founding) == 1 }) {
 			heal() // a sole founder waits only briefly
 			heal = func() {}
 		}
@@ -69,29 +69,29 @@ func (s *step) recover() {
 	c.rescue(0, n)
 }
 
-func (s *step) recoverSeveral() {
+func (s *Step) recoverSeveral() {
 	c := s.cluster
-	if len(c.members()) < 3 {
+	if len(c.Members()) < 3 {
 		c.join(2, true)
 	}
-	survivors := byForm(s, map[string]int{"two": 2, "three": 3})
-	others := c.others(s.node)[:min(survivors-1, len(c.members())/2)]
-	c.recoverSeveral(s.node, others, s.is("behind"))
+	survivors := ByForm(s, map[string]int{"two": 2, "three": 3})
+	others := c.others(s.Node)[:min(survivors-1, len(c.Members())/2)]
+	c.recoverSeveral(s.Node, others, s.Is("behind"))
 }
 
 // recoverSeveral loses all members but n and the others, which must not be a majority without it. The recovery runs on
 // n. If older is set, n is behind the others, which must follow it nevertheless.
-func (c *Cluster) recoverSeveral(n *node, others []*node, older bool) {
+func (c *Cluster) recoverSeveral(n *Node, others []*Node, older bool) {
 	w := c.world
-	defer w.disturb(allSlots...)()
-	if !w.await("convergence before a disaster", c.converged) {
+	defer w.DisturbAll()()
+	if !w.Await("convergence before a disaster", c.Converged) {
 		return
 	}
-	for _, m := range append([]*node{n}, others...) { // each must know the others after a power loss
-		w.await("a durable membership", m.membershipIsDurable)
+	for _, m := range append([]*Node{n}, others...) { // each must know the others after a power loss
+		w.Await("a durable membership", m.membershipIsDurable)
 	}
 	if older {
-		n.retire(kill)
+		n.retire(Kill)
 		for range 2 { // the second entry tells followers that the first is committed
 			c.atAnyMember(fmt.Sprint("a request without ", n), w.workload.Probe)
 		}
@@ -100,7 +100,7 @@ func (c *Cluster) recoverSeveral(n *node, others []*node, older bool) {
 		}
 	}
 	const gap = 1000 // more than the entries in flight, and less than a recovery skips
-	c.rescue(c.commitIndex()+gap, append([]*node{n}, others...)...)
+	c.rescue(c.commitIndex()+gap, append([]*Node{n}, others...)...)
 }
 
 // commitIndex returns an index that covers every entry that was committed before the call.
@@ -118,27 +118,27 @@ func (c *Cluster) commitIndex() (index core.Index) {
 
 // rescue ends the cluster, and recovers the first of its survivors. For the others, the index fork separates the old
 // history from the new one.
-func (c *Cluster) rescue(fork core.Index, survivors ...*node) {
+func (c *Cluster) rescue(fork core.Index, survivors ...*Node) {
 	w := c.world
 	c.end()
 	next := w.newCluster(Recovered, c, c.id)
 	next.highest = c.highest
-	var nodes []*node
+	var nodes []*Node
 	var voters []core.ReplicaID
 	for i, n := range survivors {
-		m := &node{cluster: next, id: n.id, slot: n.slot, disk: n.disk, peerAddress: n.peerAddress, founding: n.founding}
+		m := &Node{cluster: next, id: n.id, Slot: n.Slot, disk: n.disk, peerAddress: n.peerAddress, founding: n.founding}
 		if i > 0 {
 			w.locked(func() { m.follows, m.wrongUntil = fork, min(n.wrongUntil, fork-1) })
 		}
 		nodes, voters = append(nodes, m), append(voters, n.id)
 	}
-	if all := c.members(); w.IntN(4) == 0 { // a second call corrects a wrong list
-		nodes[0].command("a recovery", rescueWith(voters[0], all[len(all)-1].id))
+	if all := c.Members(); w.IntN(4) == 0 { // a second call corrects a wrong list
+		nodes[0].Command("a recovery", rescueWith(voters[0], all[len(all)-1].id))
 		if nodes[0].needsState() {
-			nodes[0].mustRefuse("a refetch after a recovery", func(p *Process) error { return server.Refetch(p.Dir()) })
+			nodes[0].MustRefuse("a refetch after a recovery", func(p *Process) error { return server.Refetch(p.Dir()) })
 		}
 	}
-	if !nodes[0].command("a recovery", rescueWith(voters...)) {
+	if !nodes[0].Command("a recovery", rescueWith(voters...)) {
 		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused a recovery with the voters %v", nodes[0], voters))
 		return
 	}
@@ -148,7 +148,7 @@ func (c *Cluster) rescue(fork core.Index, survivors ...*node) {
 // ClusterAt returns the cluster whose history the process's state belongs to at an index. That is the parent for a
 // survivor of a recovery that has not received the new history yet.
 func (p *Process) ClusterAt(index uint64) *Cluster {
-	if core.Index(index) < p.node.follows {
+	if core.Index(index) < p.Node.follows {
 		return p.Cluster.Parent
 	}
 	return p.Cluster
@@ -156,22 +156,22 @@ func (p *Process) ClusterAt(index uint64) *Cluster {
 
 // end stops all members permanently.
 func (c *Cluster) end() {
-	for _, n := range c.members() {
-		n.retire(kill)
+	for _, n := range c.Members() {
+		n.retire(Kill)
 	}
 	c.world.locked(func() { c.ended = true })
 	c.world.Logf("operator: cluster %s is lost", c.Name)
 }
 
 // begin makes c the current cluster, and grows it from its first members.
-func (c *Cluster) begin(nodes []*node, withMistake bool) {
+func (c *Cluster) begin(nodes []*Node, withMistake bool) {
 	w := c.world
 	w.locked(func() { c.nodes, w.cluster = nodes, c })
 	cancel := nodes[0].maybeInterrupt()
 	for _, n := range nodes {
-		n.supervise()
+		n.Supervise()
 	}
-	started := w.await("the first start of cluster "+c.Name, c.converged)
+	started := w.Await("the first start of cluster "+c.Name, c.Converged)
 	if cancel(); started {
 		w.workload.Clients(w.serving, c)
 		if withMistake {

@@ -11,29 +11,29 @@ import (
 
 // elections causes one election after another. In most forms the same replica wins again, so that requests and messages
 // of its earlier term find it leading.
-func (s *step) elections() {
+func (s *Step) elections() {
 	w := s.world
 	first := w.target(s.set, plan.Leader)
 	ctx, cancel := context.WithTimeout(w.Context(), min(s.For, 2*time.Second))
 	defer cancel()
-	if s.is("reelection") {
+	if s.Is("reelection") {
 		w.reelect(first)
 		return
 	}
 	for ctx.Err() == nil {
-		other := anyOf(w, s.set.members())
+		other := AnyOf(w, s.set.Members())
 		switch {
-		case s.is("rotating"):
+		case s.Is("rotating"):
 			s.requestTransfer(first, other)
 			first = other
-		case s.is("back-and-forth"):
+		case s.Is("back-and-forth"):
 			s.requestTransfer(first, other)
 			s.requestTransfer(other, first)
-		case s.is("late-messages"): // what a third member sends to the leader arrives two terms late
-			late := streams.Site(anyOf(w, s.set.members()).slot)
+		case s.Is("late-messages"): // what a third member sends to the leader arrives two terms late
+			late := streams.Site(AnyOf(w, s.set.Members()).Slot)
 			release := w.Network.Hold(func(conn *streams.Conn) bool {
 				from, to := conn.Sites()
-				return from == late && from != streams.Site(other.slot) && to == streams.Site(first.slot) && conn.OnPort(peerPort)
+				return from == late && from != streams.Site(other.Slot) && to == streams.Site(first.Slot) && conn.OnPort(peerPort)
 			})
 			Sleep(ctx, time.Duration(w.IntN(100))*time.Millisecond)
 			s.requestTransfer(first, other)
@@ -46,28 +46,28 @@ func (s *step) elections() {
 }
 
 // requestTransfer asks a member, which need not lead, to have leadership transferred.
-func (s *step) requestTransfer(at, to *node) {
-	r, target := s.set.replicaAt(at), s.set.replicaAt(to)
+func (s *Step) requestTransfer(at, to *Node) {
+	r, target := s.set.ReplicaAt(at), s.set.ReplicaAt(to)
 	if r == nil || target == nil {
 		return
 	}
 	r.Bounded("a transfer", 300*time.Millisecond, func(ctx context.Context) {
-		_ = r.submitTransfer(ctx, target.config.ID) // any outcome will do
+		_ = r.submitTransfer(ctx, target.Config.ID) // any outcome will do
 	})
 }
 
 // reelect cuts all links until the leader has stepped down, and then restores its links first.
-func (w *World) reelect(leader *node) {
+func (w *World) reelect(leader *Node) {
 	var others engine.Undo
 	defer others.Run()
 	for from := range streams.Site(Slots) {
 		for to := range streams.Site(Slots) {
-			if int(from) != leader.slot && int(to) != leader.slot {
+			if int(from) != leader.Slot && int(to) != leader.Slot {
 				others.Add(w.Network.Cut(from, to))
 			}
 		}
 	}
-	heal := w.isolate(leader)
+	heal := w.Isolate(leader)
 	Sleep(w.Context(), 650*time.Millisecond)
 	heal()
 	Sleep(w.Context(), 500*time.Millisecond)

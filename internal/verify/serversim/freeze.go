@@ -49,21 +49,21 @@ func (p *Process) Froze() bool {
 	return p.execution.froze
 }
 
-// enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
-func (p *Process) enter() (leave func()) {
+// Enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
+func (p *Process) Enter() (leave func()) {
 	p.world.locked(func() { p.execution.goroutines.SetWallClock(p.world.wallClocks[p.Slot]) })
 	p.execution.goroutines.Enter()
 	return (*kernel.Process)(nil).Enter
 }
 
-// moveWallClock moves the wall clock of a node's machine, for its current and later processes.
-func (n *node) moveWallClock(d time.Duration) {
+// MoveWallClock moves the wall clock of a node's machine, for its current and later processes.
+func (n *Node) MoveWallClock(d time.Duration) {
 	w := n.cluster.world
 	w.locked(func() {
-		w.wallClocks[n.slot] += d
-		for _, m := range append([]*node{n}, w.cluster.nodes...) { // another replica may have taken the machine over
-			if m.slot == n.slot && m.process != nil {
-				m.process.execution.goroutines.SetWallClock(w.wallClocks[n.slot])
+		w.wallClocks[n.Slot] += d
+		for _, m := range append([]*Node{n}, w.cluster.nodes...) { // another replica may have taken the machine over
+			if m.Slot == n.Slot && m.process != nil {
+				m.process.execution.goroutines.SetWallClock(w.wallClocks[n.Slot])
 			}
 		}
 	})

@@ -38,7 +38,7 @@ func (w *World) Idle() (idle bool) {
 // is for clients that write in the background, such as lock holders.
 func (w *World) UntilIdle(ctx context.Context) (context.Context, context.CancelFunc) {
 	active, stop := context.WithCancel(ctx)
-	for idle := true; idle; idle = idle && Sleep(ctx, restartDelay) {
+	for idle := true; idle; idle = idle && Sleep(ctx, RestartDelay) {
 		w.locked(func() {
 			if idle = w.idle.reasons > 0; !idle {
 				w.idle.stops = append(w.idle.stops, stop)
@@ -49,7 +49,7 @@ func (w *World) UntilIdle(ctx context.Context) (context.Context, context.CancelF
 }
 
 // awaitStillness waits a few seconds for a node's log to stop growing. Keys still expire after the clients have stopped.
-func (n *node) awaitStillness() {
+func (n *Node) awaitStillness() {
 	w := n.cluster.world
 	var last core.Index
 	for range 4 {

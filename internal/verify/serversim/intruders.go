@@ -24,7 +24,7 @@ type Guarded interface {
 type Write struct{ Method, Path, Body, Redis string }
 
 // rotate replaces the CA, all certificates and the token, by the steps of docs/operating.md.
-func (s *step) rotate() {
+func (s *Step) rotate() {
 	c := s.cluster
 	w, all := c.world, c.world.credentials
 	if all == nil {
@@ -41,20 +41,20 @@ func (s *step) rotate() {
 		}
 	}
 	everywhere(func(m *installed) { m.newest = next })
-	if !w.await("accepting a new token", c.acceptsOnly(token(old), token(next))) {
+	if !w.Await("accepting a new token", c.acceptsOnly(token(old), token(next))) {
 		return
 	}
 	all.locked(func() { all.clients = next })
 	everywhere(func(m *installed) { m.key = next }, func(m *installed) { m.certificate = next })
 	everywhere(func(m *installed) { m.oldest = next })
-	if !w.await("withdrawing the old token", c.acceptsOnly(token(next))) {
+	if !w.Await("withdrawing the old token", c.acceptsOnly(token(next))) {
 		return
 	}
 	w.Logf("operator: the secrets are rotated")
 	c.intrude(token(old))
 	c.intrude(adminToken(old))
 	c.administerAsClient()
-	if n := c.target(s.Target); s.is("then-old-certificate") && len(c.members()) > 1 { // open connections are not authenticated again
+	if n := c.target(s.Target); s.Is("then-old-certificate") && len(c.Members()) > 1 { // open connections are not authenticated again
 		c.startImpostor(n, rotatedOut, s.For/2)
 	}
 }
@@ -62,7 +62,7 @@ func (s *step) rotate() {
 // acceptsOnly returns a function that fails unless all members serve, with valid files and exactly these tokens.
 func (c *Cluster) acceptsOnly(tokens ...string) func(context.Context) error {
 	return func(context.Context) error {
-		for _, n := range c.members() {
+		for _, n := range c.Members() {
 			p := n.serving()
 			if p == nil {
 				return fmt.Errorf("%v is down", n)
@@ -79,8 +79,8 @@ func (c *Cluster) acceptsOnly(tokens ...string) func(context.Context) error {
 }
 
 // badCredentials lets clients and a member try to get in without valid credentials.
-func (s *step) badCredentials() {
-	c, n := s.cluster, s.node
+func (s *Step) badCredentials() {
+	c, n := s.cluster, s.Node
 	all := c.world.credentials
 	if all == nil {
 		return
@@ -89,20 +89,20 @@ func (s *step) badCredentials() {
 	valid := token(generation)
 	c.intrude("")
 	c.administerAsClient()
-	c.intrude(byForm(s, map[string]string{
+	c.intrude(ByForm(s, map[string]string{
 		"old-token": token(generation - 1), "short-token": valid[:len(valid)-1], "long-token": valid + "0",
 	}))
-	if len(c.members()) > 1 {
+	if len(c.Members()) > 1 {
 		flaws := map[string]flaw{"withdrawn-ca": rotatedOut, "expired": expired, "other-host": otherHost,
 			"no-certificate": noCertificate, "no-tls": noTLS}
-		c.startImpostor(n, byForm(s, flaws), s.For)
+		c.startImpostor(n, ByForm(s, flaws), s.For)
 	}
 }
 
 // intrude sends a write and an administrative request to a member, with an invalid token or none.
 func (c *Cluster) intrude(token string) {
 	w, n := c.world, c.target(c.world.IntN(Slots))
-	ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+	ctx, cancel := context.WithTimeout(w.Context(), AttemptTimeout)
 	defer cancel()
 	write := w.workload.(Guarded).Forbidden(c)
 	fail := func(request, answer string) {
@@ -112,7 +112,7 @@ func (c *Cluster) intrude(token string) {
 	defer transport.CloseIdleConnections()
 	admin := [...]Write{{Method: http.MethodGet, Path: "/v1/backup"}, {Method: http.MethodDelete, Path: fmt.Sprint("/v1/members/", n.id)}}
 	for _, r := range []Write{write, admin[w.IntN(len(admin))]} {
-		q, _ := http.NewRequestWithContext(ctx, r.Method, "http://"+ClientAddress(n.slot)+r.Path, strings.NewReader(r.Body))
+		q, _ := http.NewRequestWithContext(ctx, r.Method, "http://"+ClientAddress(n.Slot)+r.Path, strings.NewReader(r.Body))
 		if token != "" && w.IntN(2) == 0 {
 			q.SetBasicAuth("", token)
 		} else if token != "" {
@@ -124,12 +124,12 @@ func (c *Cluster) intrude(token string) {
 			}
 		}
 	}
-	conn, err := c.dialSecurely(ctx, "tcp", RedisAddress(n.slot))
+	conn, err := c.dialSecurely(ctx, "tcp", RedisAddress(n.Slot))
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(attemptTimeout))
+	_ = conn.SetDeadline(time.Now().Add(AttemptTimeout))
 	commands, in := []string{write.Redis}, bufio.NewReader(conn)
 	if token != "" {
 		commands = []string{"AUTH " + token, write.Redis}
@@ -151,7 +151,7 @@ func (c *Cluster) administerAsClient() {
 		return
 	}
 	n := c.target(w.IntN(Slots))
-	ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+	ctx, cancel := context.WithTimeout(w.Context(), AttemptTimeout)
 	defer cancel()
 
 	transport := c.NewTransport()
@@ -160,7 +160,7 @@ func (c *Cluster) administerAsClient() {
 	for _, request := range []string{"GET /v1/backup", "POST /v1/snapshot", "POST /v1/leader", "POST /v1/members",
 		"PUT " + member, "POST " + member + "?demote", "POST " + member + "/repair", "DELETE " + member} {
 		method, path, _ := strings.Cut(request, " ")
-		q, _ := http.NewRequestWithContext(ctx, method, "http://"+ClientAddress(n.slot)+path, nil)
+		q, _ := http.NewRequestWithContext(ctx, method, "http://"+ClientAddress(n.Slot)+path, nil)
 		transport.Authorize(q)
 		response, err := transport.RoundTrip(q)
 		if err != nil {
@@ -172,12 +172,12 @@ func (c *Cluster) administerAsClient() {
 		}
 	}
 
-	conn, err := c.DialRedis(ctx, n.slot)
+	conn, err := c.DialRedis(ctx, n.Slot)
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(attemptTimeout))
+	_ = conn.SetDeadline(time.Now().Add(AttemptTimeout))
 	_, _ = fmt.Fprint(conn, "RAFT SNAPSHOT\r\n") // the read fails too
 	if reply, err := bufio.NewReader(conn).ReadString('\n'); err == nil && reply[0] != '-' {
 		w.Fail(plan.Authentication, fmt.Sprintf("%v has answered a client's RAFT SNAPSHOT with %q", n, reply))
@@ -186,19 +186,19 @@ func (c *Cluster) administerAsClient() {
 
 // startImpostor restarts a member with invalid credentials, with which it must reach no peer. They are then replaced
 // while it runs, and it must return to the cluster.
-func (c *Cluster) startImpostor(n *node, f flaw, d time.Duration) {
+func (c *Cluster) startImpostor(n *Node, f flaw, d time.Duration) {
 	w, all := c.world, c.world.credentials
 	if all.cas == nil {
 		return
 	}
-	defer w.disturb(n.slot)()
+	defer w.disturb(n.Slot)()
 	if f == otherHost { // only a peer that knows the member's address can tell
 		w.awaitLastFault()
 	}
-	if !w.await("convergence before a start with invalid credentials", c.converged) {
+	if !w.Await("convergence before a start with invalid credentials", c.Converged) {
 		return
 	}
-	start := n.down(kill)
+	start := n.Down(Kill)
 	all.locked(func() { all.flaws[n] = f })
 	w.Logf("operator: %v gets %s", n, f)
 	start()
@@ -211,5 +211,5 @@ func (c *Cluster) startImpostor(n *node, f flaw, d time.Duration) {
 		}
 	}
 	all.locked(func() { delete(all.flaws, n) })
-	w.await(fmt.Sprint("the return of ", n, " with valid credentials"), c.converged)
+	w.Await(fmt.Sprint("the return of ", n, " with valid credentials"), c.Converged)
 }

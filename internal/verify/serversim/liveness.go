@@ -21,7 +21,7 @@ const (
 	failoverTimeouts = 12
 	// recoveryBound is how long anything else may take once no fault is in effect.
 	recoveryBound  = 20 * time.Second
-	attemptTimeout = 2 * time.Second
+	AttemptTimeout = 2 * time.Second
 )
 
 // health records which machines are affected by a fault or a procedure.
@@ -40,8 +40,8 @@ func (h *health) noteEnd(began, now time.Duration) {
 	h.longest = max(h.longest, now-began)
 }
 
-// impair marks a slot as affected by a fault, until restore is called.
-func (w *World) impair(slots ...int) (restore func()) {
+// Impair marks a slot as affected by a fault, until restore is called.
+func (w *World) Impair(slots ...int) (restore func()) {
 	undo, h := w.disturb(slots...), &w.health
 	began := w.Now()
 	w.locked(func() { h.faults++ })
@@ -56,15 +56,30 @@ func (w *World) impair(slots ...int) (restore func()) {
 
 // awaitLastFault waits until no fault is in effect or still to come, and connections have had time to recover.
 func (w *World) awaitLastFault() {
-	for remain := true; remain && Sleep(w.Context(), restartDelay); {
-		w.locked(func() { remain = w.health.planned > 0 })
+	for Sleep(w.Context(), RestartDelay) && w.FaultsRemain() {
 	}
 	Sleep(w.Context(), time.Second)
 }
 
+// FaultsRemain reports whether a planned fault is in effect or still to come.
+func (w *World) FaultsRemain() (remain bool) {
+	w.locked(func() { remain = w.health.planned > 0 })
+	return remain
+}
+
+// CalmSince reports whether no fault has been in effect since a time, or just before it.
+func (w *World) CalmSince(t time.Duration) (calm bool) {
+	w.locked(func() { calm = w.health.faults == 0 && (w.health.calm == 0 || w.health.calm+reconnectTime < t) })
+	return calm
+}
+
 var allSlots = []int{0, 1, 2, 3, 4, 5}
 
-func (w *World) impairAll() (restore func()) { return w.impair(allSlots...) }
+// ImpairAll is impair for all machines.
+func (w *World) ImpairAll() (restore func()) { return w.Impair(allSlots...) }
+
+// DisturbAll is disturb for all machines.
+func (w *World) DisturbAll() (restore func()) { return w.disturb(allSlots...) }
 
 // disturb is like impair, for a procedure.
 func (w *World) disturb(slots ...int) (restore func()) {
@@ -81,12 +96,12 @@ func (w *World) disturb(slots ...int) (restore func()) {
 }
 
 // healthySince returns the members that nothing has affected since a time, if they are a majority.
-func (w *World) healthySince(set replicaSet, t time.Duration) (healthy []*node) {
-	members := set.members()
+func (w *World) healthySince(set ReplicaSet, t time.Duration) (healthy []*Node) {
+	members := set.Members()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range members {
-		if w.health.impaired[n.slot] == 0 && w.health.since[n.slot] < t {
+		if w.health.impaired[n.Slot] == 0 && w.health.since[n.Slot] < t {
 			healthy = append(healthy, n)
 		}
 	}
@@ -100,13 +115,13 @@ func (w *World) healthySince(set replicaSet, t time.Duration) (healthy []*node) 
 func (w *World) monitorAvailability(ctx context.Context) {
 	for Sleep(ctx, 500*time.Millisecond) {
 		began := w.Now()
-		set := anyOf(w, w.deployment.sets())
+		set := AnyOf(w, w.deployment.Sets())
 		healthy := w.healthySince(set, began)
 		if healthy == nil || w.ReadOnly() {
 			continue
 		}
 
-		n := anyOf(w, healthy)
+		n := AnyOf(w, healthy)
 		for w.Context().Err() == nil {
 			err := w.probeIn(set, n)
 			if err == nil || !slices.Contains(w.healthySince(set, began), n) {
@@ -116,7 +131,7 @@ func (w *World) monitorAvailability(ctx context.Context) {
 				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
 					"and its majority %v: %v", n, began.Seconds(), w.healthySince(set, began), err))
 			}
-			Sleep(w.Context(), restartDelay)
+			Sleep(w.Context(), RestartDelay)
 		}
 	}
 }
@@ -125,22 +140,22 @@ func (w *World) monitorAvailability(ctx context.Context) {
 // replace a leader.
 func (w *World) availabilityBound() time.Duration {
 	var timeout time.Duration
-	for _, r := range w.replicas() {
+	for _, r := range w.Replicas() {
 		timeout = max(timeout, r.electionTimeout())
 	}
 	return reconnectTime + failoverTimeouts*timeout
 }
 
-func (w *World) probe(n *node) error { return w.probeIn(n.cluster, n) }
+func (w *World) probe(n *Node) error { return w.probeIn(n.cluster, n) }
 
-func (w *World) probeIn(set replicaSet, n *node) error {
-	r := set.replicaAt(n)
+func (w *World) probeIn(set ReplicaSet, n *Node) error {
+	r := set.ReplicaAt(n)
 	if r == nil {
 		return fmt.Errorf("%v is down", n)
 	}
 	ctx, cancel := context.WithTimeout(w.Context(), w.availabilityBound()) // a request that hangs is a failure too
 	defer cancel()
-	return set.probe(ctx, r)
+	return set.Probe(ctx, r)
 }
 
 // A delayedError reports a condition that one of the product's timers may keep up for delay after the last fault.
@@ -149,12 +164,15 @@ type delayedError struct {
 	delay time.Duration
 }
 
-// await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
-func (w *World) await(what string, attempt func(context.Context) error) bool {
+// Delayed returns an error for which await waits longer.
+func Delayed(err error, delay time.Duration) error { return delayedError{err, delay} }
+
+// Await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
+func (w *World) Await(what string, attempt func(context.Context) error) bool {
 	bound := recoveryBound
-	const pause = restartDelay + time.Millisecond // attempts must not keep step with the restarts of a replica
+	const pause = RestartDelay + time.Millisecond // attempts must not keep step with the restarts of a replica
 	for began := w.Now(); w.Context().Err() == nil; Sleep(w.Context(), pause) {
-		ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+		ctx, cancel := context.WithTimeout(w.Context(), AttemptTimeout)
 		err := attempt(ctx)
 		cancel()
 		if err == nil {
@@ -173,10 +191,10 @@ func (w *World) await(what string, attempt func(context.Context) error) bool {
 	return false
 }
 
-// converged returns nil if every member serves, and has the membership that the operator expects.
-func (c *Cluster) converged(ctx context.Context) error {
+// Converged returns nil if every member serves, and has the membership that the operator expects.
+func (c *Cluster) Converged(ctx context.Context) error {
 	var want core.Configuration
-	members := c.members()
+	members := c.Members()
 	for _, n := range members {
 		want.Voters = append(want.Voters, n.id)
 	}
@@ -212,31 +230,31 @@ func (c *Cluster) converged(ctx context.Context) error {
 	return nil
 }
 
-func (w standalone) awaitRecovery() {
+func (w standalone) AwaitRecovery() {
 	c := w.current()
-	ok := w.await("convergence", c.converged)
-	for _, n := range c.members() {
-		ok = ok && w.await(fmt.Sprint("a request at ", n), func(context.Context) error { return w.probe(n) })
+	ok := w.Await("convergence", c.Converged)
+	for _, n := range c.Members() {
+		ok = ok && w.Await(fmt.Sprint("a request at ", n), func(context.Context) error { return w.probe(n) })
 	}
-	ok = ok && w.await("settling", func(context.Context) error { return w.workload.Settled(c) })
-	ok = ok && w.await("the snapshots that the options call for", c.keepsSnapshots)
+	ok = ok && w.Await("settling", func(context.Context) error { return w.workload.Settled(c) })
+	ok = ok && w.Await("the snapshots that the options call for", c.keepsSnapshots)
 	if ok {
 		c.knock()
 	}
 	w.Network.ExpireHalfOpen()
-	w.awaitIdle()
+	w.AwaitIdle()
 }
 
-// awaitIdle waits until all replicas of each set have the same state, and nothing left to do.
-func (w *World) awaitIdle() {
-	for _, set := range w.deployment.sets() {
-		w.await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
+// AwaitIdle waits until all replicas of each set have the same state, and nothing left to do.
+func (w *World) AwaitIdle() {
+	for _, set := range w.deployment.Sets() {
+		w.Await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
 	}
-	w.await("becoming idle", w.idleEverywhere)
+	w.Await("becoming idle", w.idleEverywhere)
 }
 
 // compareStates reports a violation if members differ at the same index. It returns an error while their indexes do.
-func (w *World) compareStates(ctx context.Context, set replicaSet) error {
+func (w *World) compareStates(ctx context.Context, set ReplicaSet) error {
 	var digests []uint64
 	var index core.Index
 	byBuild := map[bool]uint64{}
@@ -245,7 +263,7 @@ func (w *World) compareStates(ctx context.Context, set replicaSet) error {
 		digest := make(chan uint64, 1)
 		before, err := r.Server.Status(ctx)
 		err = errors.Join(err, r.Server.State(ctx, func(m replica.StateMachine) {
-			if !r.wrong.Load() && stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
+			if !r.Wrong.Load() && stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
 				digest <- m.Digest()
 			}
 		}))
@@ -271,7 +289,7 @@ func (w *World) compareStates(ctx context.Context, set replicaSet) error {
 // idleEverywhere returns nil if no member holds memory for requests, or reports anything amiss.
 func (w *World) idleEverywhere(ctx context.Context) error {
 	Sleep(ctx, lookInterval) // otherwise the attempts keep step with the replicas' own periodic reads
-	for _, r := range w.replicas() {
+	for _, r := range w.Replicas() {
 		st, err := r.Server.Status(ctx)
 		switch held := r.trail.Held(); {
 		case err != nil:
@@ -300,4 +318,17 @@ func (w *World) idleEverywhere(ctx context.Context) error {
 func (r *Replica) isMoving() bool {
 	_, moving := r.Server.Address()
 	return moving
+}
+
+// slowDiskTimeouts is the number of election timeouts for which an idle replica may decline leadership after a slow
+// write. The core estimates a write at ten timeouts at most, halves the estimate every twenty, and accepts half of one.
+const slowDiskTimeouts = 5 * 20
+
+// UnfitDelay returns how long the leader s may have to wait until its followers accept leadership.
+func UnfitDelay(ctx context.Context, s *server.Server) time.Duration {
+	settings, err := s.Settings(ctx)
+	if err != nil {
+		return 0
+	}
+	return slowDiskTimeouts * time.Duration(settings.ElectionTicks) * s.Tick()
 }

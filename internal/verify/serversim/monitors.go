@@ -31,14 +31,14 @@ type witnessedDigest struct {
 
 // Applied compares the state with that of the first replica that has stopped at the same entry.
 func (o *observer) Applied(index core.Index) {
-	w, p, m := o.world, o.process, o.config.Machine
+	w, p, m := o.world, o.Process, o.Config.Machine
 	if o.hosted() { // the state machine of a group compares each of its states with a model
 		return
 	}
 	var excused bool
-	w.locked(func() { excused = p.tampered || p.node.doomed || index <= p.node.wrongUntil })
+	w.locked(func() { excused = p.tampered || p.Node.doomed || index <= p.Node.wrongUntil })
 	ahead := stateIndex(m) > uint64(index) // of its log, after a power loss
-	if excused || ahead || o.wrong.Load() || !o.Alive() {
+	if excused || ahead || o.Wrong.Load() || !o.Alive() {
 		return
 	}
 
@@ -65,12 +65,12 @@ func (o *observer) Applied(index core.Index) {
 func (o *observer) Saved(index core.Index, data []byte) {
 	w := o.world
 	var tampered bool
-	w.locked(func() { tampered = o.process.tampered || o.process.node.doomed })
+	w.locked(func() { tampered = o.Process.tampered || o.Process.Node.doomed })
 	if tampered || w.Plan.Has(plan.Corrupt) || !o.Alive() {
 		return
 	}
 
-	if err := o.set.checkSnapshot(index, bytes.NewReader(data)); err != nil {
+	if err := o.Set.CheckSnapshot(index, bytes.NewReader(data)); err != nil {
 		w.Fail(plan.Agreement, fmt.Sprintf("%v has saved a snapshot at index %d, but: %v", o, index, err))
 	}
 }
@@ -140,7 +140,7 @@ func (o *observer) Reported(st *core.Status) {
 	o.reported = st.SoftState
 	o.checkIndexes(st)
 	if st.Term < before.Term || (st.Role == core.RoleLeader) != (st.Leader == st.ID) {
-		o.require(false, "after %+v, the status is %+v", before, *st)
+		o.Require(false, "after %+v, the status is %+v", before, *st)
 	}
 	if st.Leader != before.Leader || st.Term != before.Term {
 		o.noteLeader(st.Term, st.Leader)
@@ -148,7 +148,7 @@ func (o *observer) Reported(st *core.Status) {
 
 	announced, actual := o.status.advance(st), eventStateOf(st)
 	if announced != actual && st.Halted == core.HaltNone {
-		o.require(false, "the events announce %+v, and the status has %+v", announced, actual)
+		o.Require(false, "the events announce %+v, and the status has %+v", announced, actual)
 	}
 }
 
@@ -157,16 +157,16 @@ func (o *observer) Reported(st *core.Status) {
 func (w *World) checkIntroduction(c *streams.Conn, b []byte) {
 	at := bytes.Index(b, []byte(`{"build":`))
 	var introduction struct{ Lives map[core.ReplicaID]string }
-	if at < 0 || w.fleet != nil || json.Unmarshal(b[at:], &introduction) != nil {
+	if at < 0 || w.Plan.Groups > 0 || json.Unmarshal(b[at:], &introduction) != nil {
 		return
 	}
 
 	from, _ := c.Sites()
-	for _, n := range w.current().members() {
-		if n.slot != int(from) || n.cluster.Name != c.Peer().PeerLabel() || n.serving() == nil || n.isSuspect() {
+	for _, n := range w.current().Members() {
+		if n.Slot != int(from) || n.cluster.Name != c.Peer().PeerLabel() || n.serving() == nil || n.isSuspect() {
 			continue
 		}
-		identity := n.currentDisk().Files()[identityName]
+		identity := n.CurrentDisk().Files()[identityName]
 		for _, life := range introduction.Lives {
 			if !bytes.Contains(identity, []byte(life)) {
 				w.Fail(plan.Durability, fmt.Sprintf("%v introduces itself with %s, and its identity file is %s", n, b[at:], identity))

@@ -21,27 +21,27 @@ import (
 
 // offline runs an operator's command on the data directory of a node that is down. Crashes and power losses of the
 // node strike the command. faulted reports whether any fault has.
-func (n *node) offline(command func(*Process) error) (faulted bool, err error) {
+func (n *Node) offline(command func(*Process) error) (faulted bool, err error) {
 	var p *Process
 	n.cluster.world.locked(func() {
 		p = n.boot()
 		n.process = p
 	})
-	defer system.Mount(p.config.Dir, p.system)()
+	defer system.Mount(p.Config.Dir, p.System)()
 	defer p.terminate()
-	defer p.kill(false)
+	defer p.Kill(false)
 	defer p.exit()
-	defer context.AfterFunc(p.terminated, func() { p.kill(false) })()
+	defer context.AfterFunc(p.terminated, func() { p.Kill(false) })()
 	err = command(p)
-	return p.system.Faulted() || !p.Alive(), err
+	return p.System.Faulted() || !p.Alive(), err
 }
 
-// command repeats an offline command until no fault interferes, and reports whether it was accepted. One that is refused
+// Command repeats an offline command until no fault interferes, and reports whether it was accepted. One that is refused
 // must leave the files as they are, except for the log, which counts the times that it is opened.
-func (n *node) command(what string, command func(*Process) error) (accepted bool) {
-	w, disk := n.cluster.world, n.currentDisk()
+func (n *Node) Command(what string, command func(*Process) error) (accepted bool) {
+	w, disk := n.cluster.world, n.CurrentDisk()
 	defer n.maybeInterrupt()()
-	w.await(fmt.Sprint(what, " at ", n), func(context.Context) error {
+	w.Await(fmt.Sprint(what, " at ", n), func(context.Context) error {
 		files := disk.Files()
 		faulted, err := n.offline(command)
 		w.Logf("operator: %s at %v: %v", what, n, err)
@@ -58,8 +58,8 @@ func (n *node) command(what string, command func(*Process) error) (accepted bool
 
 // maybeInterrupt sometimes makes some of the node's next disk operations fail, or cuts its power, until cancel is called.
 // Offline commands and the first start of a new history are too brief for planned faults to strike them.
-func (n *node) maybeInterrupt() (cancel func()) {
-	w, disk := n.cluster.world, n.currentDisk()
+func (n *Node) maybeInterrupt() (cancel func()) {
+	w, disk := n.cluster.world, n.CurrentDisk()
 	switch w.IntN(5) {
 	case 0:
 		return n.losePowerSoon()
@@ -76,55 +76,55 @@ func rescueWith(voters ...core.ReplicaID) func(*Process) error {
 	}
 }
 
-func (n *node) mustRefuse(what string, command func(*Process) error) {
-	if n.command(what, command) {
+func (n *Node) MustRefuse(what string, command func(*Process) error) {
+	if n.Command(what, command) {
 		n.cluster.world.Fail(plan.Refusals, fmt.Sprintf("%v has accepted %s", n, what))
 	}
 }
 
 // commandAtStopped stops a member, runs an offline command there, and starts it again.
-func (s *step) commandAtStopped() {
-	c, n := s.cluster, s.node
+func (s *Step) commandAtStopped() {
+	c, n := s.cluster, s.Node
 	w := c.world
-	defer w.disturb(n.slot)()
-	if !w.await("convergence before an offline command", c.converged) {
+	defer w.disturb(n.Slot)()
+	if !w.Await("convergence before an offline command", c.Converged) {
 		return
 	}
 	if w.IntN(2) == 0 {
 		w.attempt(n, takeSnapshot)
 	}
-	start := n.down(ending(w.IntN(3)))
+	start := n.Down(Ending(w.IntN(3)))
 	// A state machine's own files may be removed once a command has said that the log does not need them.
 	var spare bool
 	switch {
-	case s.is("mistaken"):
-		n.mustRefuse("a recovery without itself", rescueWith(n.id+1))
-		n.mustRefuse("a recovery with a stranger", rescueWith(n.id, n.id+100))
-		n.mustRefuse("an import", func(p *Process) error { return importInto(p.Dir(), n) })
-	case s.is("refetch"):
-		if len(c.members()) != 2 { // the other of two voters could not be elected alone
-			spare = n.command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) })
+	case s.Is("mistaken"):
+		n.MustRefuse("a recovery without itself", rescueWith(n.id+1))
+		n.MustRefuse("a recovery with a stranger", rescueWith(n.id, n.id+100))
+		n.MustRefuse("an import", func(p *Process) error { return ImportInto(p.Dir(), n) })
+	case s.Is("refetch"):
+		if len(c.Members()) != 2 { // the other of two voters could not be elected alone
+			spare = n.Command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) })
 		}
-	case s.is("detach"):
-		spare = n.command("a detach", detach)
-	case s.is("needs-state"):
+	case s.Is("detach"):
+		spare = n.Command("a detach", detach)
+	case s.Is("needs-state"):
 		spare = !n.needsState()
 	}
 	if spare {
-		n.currentDisk().SetState(nil)
+		n.CurrentDisk().SetState(nil)
 	}
 	start()
-	w.await(fmt.Sprint("the return of ", n), n.isDurable)
+	w.Await(fmt.Sprint("the return of ", n), n.isDurable)
 }
 
-func (n *node) needsState() (needed bool) {
-	return !n.command("the question whether the log needs the state", func(p *Process) (err error) {
+func (n *Node) needsState() (needed bool) {
+	return !n.Command("the question whether the log needs the state", func(p *Process) (err error) {
 		needed, err = server.NeedsState(p.Dir())
 		return err
 	}) || needed
 }
 
-func importInto(dir string, n *node) error {
+func ImportInto(dir string, n *Node) error {
 	return server.Import(dir, n.cluster.id+100, n.member(), core.EntryID{Term: 1, Index: 1}, 0, strings.NewReader("state"))
 }
 
@@ -137,16 +137,16 @@ func detach(p *Process) error {
 }
 
 // refetch discards the state of a member that refuses to start with it.
-func (n *node) refetch() {
-	defer n.down(kill)()
-	if !n.command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) }) {
+func (n *Node) refetch() {
+	defer n.Down(Kill)()
+	if !n.Command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) }) {
 		n.cluster.world.Fail(plan.Recovery, fmt.Sprintf("%v refuses both its state and a refetch", n))
 	}
-	n.currentDisk().SetState(nil)
+	n.CurrentDisk().SetState(nil)
 }
 
 // isDurable returns nil if the node is up to date, and has synced what it has applied.
-func (n *node) isDurable(ctx context.Context) error {
+func (n *Node) isDurable(ctx context.Context) error {
 	return n.whileServing(func(ctx context.Context, p *Process) error {
 		if err := p.checkedBarrier(ctx); err != nil {
 			return err
@@ -161,8 +161,8 @@ func (n *node) isDurable(ctx context.Context) error {
 
 // commandsAtRunning runs every offline command, and a second start, on the data directory of a running replica. Each
 // must be refused before it writes anything.
-func (s *step) commandsAtRunning() {
-	w, n := s.world, s.node
+func (s *Step) commandsAtRunning() {
+	w, n := s.world, s.Node
 	running := s.replica()
 	if running == nil {
 		return
@@ -177,15 +177,15 @@ func (s *step) commandsAtRunning() {
 			_, err := server.Rescue(dir, nil)
 			return err
 		}},
-		{"an import", func(dir string) error { return importInto(dir, n) }},
+		{"an import", func(dir string) error { return ImportInto(dir, n) }},
 		{"the question whether the log needs the state", func(dir string) error {
 			_, err := server.NeedsState(dir)
 			return err
 		}},
 		{"a second start", func(dir string) error {
-			config := running.config
+			config := running.Config
 			hosting.EnvOf(&config).Audit = nil
-			config.Dir, config.Machine, config.Listener = dir, emptyMachine{}, w.Host.Listen(w.newPeerAddress())
+			config.Dir, config.Machine, config.Listener = dir, emptyMachine{}, w.Host.Listen(w.NewPeerAddress())
 			defer config.Listener.Close()
 			s, err := server.Start(config)
 			if err == nil {
@@ -195,12 +195,12 @@ func (s *step) commandsAtRunning() {
 		}},
 	} {
 		dir := w.newMountPoint()
-		intruder := running.process.disk.Intrude(dir)
+		intruder := running.Process.disk.Intrude(dir)
 		if intruder == nil || !running.Alive() {
 			return
 		}
 		unmount, stop := system.Mount(dir, intruder), context.AfterFunc(w.Context(), func() { intruder.Kill(false) })
-		err := c.command(dir + strings.TrimPrefix(running.config.Dir, running.process.Dir()))
+		err := c.command(dir + strings.TrimPrefix(running.Config.Dir, running.Process.Dir()))
 		stop()
 		unmount()
 		w.Logf("operator: %s at the running %v: %v", c.what, running, err)

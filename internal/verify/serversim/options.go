@@ -24,7 +24,7 @@ import (
 
 // setOptions adds the plan's options to the configuration of a process.
 func (p *Process) setOptions() {
-	o, c := &p.world.Plan.Options, &p.config
+	o, c := &p.world.Plan.Options, &p.Config
 	c.SnapshotInterval, c.LogMemoryPercent, c.RetainSnapshots = o.SnapshotInterval, o.LogMemoryPercent, o.RetainSnapshots
 	if o.SnapshotDir {
 		c.SnapshotDir = filepath.Join(c.Dir, hardware.SnapshotsName)
@@ -41,25 +41,25 @@ func (p *Process) setOptions() {
 
 // Drifts reports whether the replica knows of a clock that drifts too much for leases.
 func (p *Process) Drifts() bool {
-	if p.config.LeaseDriftPPM != ClockDriftPPM/2 {
+	if p.Config.LeaseDriftPPM != ClockDriftPPM/2 {
 		return false
 	}
-	st, _ := p.peek()
+	st, _ := p.Peek()
 	return slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return k.ClockPPM > ClockDriftPPM/2 })
 }
 
 // checkRecording replays the latest recording of a replica that has been closed.
 func (p *Process) checkRecording() {
-	if p.config.Record == "" || p.Server == nil {
+	if p.Config.Record == "" || p.Server == nil {
 		return
 	}
-	files, err := os.ReadDir(p.config.Record)
+	files, err := os.ReadDir(p.Config.Record)
 	if err == nil && (len(files) == 0 || len(files) > 3) {
 		err = fmt.Errorf("there are %d recordings", len(files))
 	}
 	var content []byte
 	if err == nil {
-		content, err = os.ReadFile(filepath.Join(p.config.Record, files[len(files)-1].Name()))
+		content, err = os.ReadFile(filepath.Join(p.Config.Record, files[len(files)-1].Name()))
 	}
 	var result recording.Result
 	if err == nil {
@@ -112,7 +112,7 @@ func (r *Replica) tuneSnapshots() {
 	}
 	defer r.Server.Tune(usual) // it has been in effect, so it is valid
 	var applied core.Index
-	w.await(fmt.Sprint("a snapshot after a reload at ", r), func(ctx context.Context) error {
+	w.Await(fmt.Sprint("a snapshot after a reload at ", r), func(ctx context.Context) error {
 		if !r.Alive() || r.Server.Err() != nil {
 			return nil
 		}
@@ -130,8 +130,8 @@ func (p *Process) retainsSnapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	Sleep(ctx, restartDelay)
-	dir := filepath.Join(cmp.Or(p.config.SnapshotDir, p.config.Dir), "backups")
+	Sleep(ctx, RestartDelay)
+	dir := filepath.Join(cmp.Or(p.Config.SnapshotDir, p.Config.Dir), "backups")
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -148,7 +148,7 @@ func (p *Process) retainsSnapshot(ctx context.Context) error {
 			return fmt.Errorf("%s holds a backup up to entry %d: %v", f.Name(), last, err)
 		}
 	}
-	if last < index || len(files) > p.config.RetainSnapshots {
+	if last < index || len(files) > p.Config.RetainSnapshots {
 		return fmt.Errorf("it retains %d snapshots up to entry %d, and has taken one up to entry %d", len(files), last, index)
 	}
 	if usage, err := p.Server.DiskUsage(); err != nil || usage.UsedBytes != total || usage.FreeBytes == 0 {

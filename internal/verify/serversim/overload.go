@@ -21,15 +21,15 @@ const (
 
 // overload stops all disks or all processes, several times. In most forms it first waits until nothing else disturbs
 // the cluster, and then checks that the leader is kept, and that it is replaced once only its own disk stalls.
-func (s *step) overload() {
+func (s *Step) overload() {
 	c := s.cluster
 	w := c.world
-	if s.is("amid-faults") {
+	if s.Is("amid-faults") {
 		s.stopAll()
 		return
 	}
 	w.awaitLastFault()
-	if !w.await("convergence", c.converged) {
+	if !w.Await("convergence", c.Converged) {
 		return
 	}
 	leader, term := c.agreedLeader()
@@ -55,12 +55,12 @@ func (s *step) overload() {
 	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
-	if !s.is("then-leader-alone") || len(c.members()) < 3 {
+	if !s.Is("then-leader-alone") || len(c.Members()) < 3 {
 		return
 	}
-	defer w.impair(leader.slot)()
-	defer leader.currentDisk().Begin(hardware.Stalled)()
-	for began := w.Now(); Sleep(w.Context(), restartDelay) && c.target(plan.Leader) == leader; {
+	defer w.Impair(leader.Slot)()
+	defer leader.CurrentDisk().Begin(hardware.Stalled)()
+	for began := w.Now(); Sleep(w.Context(), RestartDelay) && c.target(plan.Leader) == leader; {
 		if w.Now()-began > replacementBound {
 			w.Fail(plan.StableLeadership, fmt.Sprintf("%v still leads, although only its disk has stalled", leader))
 		}
@@ -68,17 +68,17 @@ func (s *step) overload() {
 }
 
 // stopAll stalls the disks of all members, or freezes their processes. They resume one by one.
-func (s *step) stopAll() {
+func (s *Step) stopAll() {
 	c := s.cluster
 	w := c.world
-	defer w.impairAll()()
+	defer w.ImpairAll()()
 	for range 2 {
 		var all []func()
-		for _, n := range c.members() {
-			if p := n.latest(); s.is("processes") && p != nil && Exact {
+		for _, n := range c.Members() {
+			if p := n.latest(); s.Is("processes") && p != nil && Exact {
 				all = append(all, p.execution.freeze())
 			} else {
-				all = append(all, n.currentDisk().Begin(hardware.Stalled))
+				all = append(all, n.CurrentDisk().Begin(hardware.Stalled))
 			}
 		}
 		Sleep(w.Context(), min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
@@ -92,9 +92,9 @@ func (s *step) stopAll() {
 }
 
 // agreedLeader returns the leader that all members follow, and its term, or nil and zero.
-func (c *Cluster) agreedLeader() (leader *node, term core.Term) {
+func (c *Cluster) agreedLeader() (leader *Node, term core.Term) {
 	leader = c.target(plan.Leader)
-	for _, n := range c.members() {
+	for _, n := range c.Members() {
 		p := n.serving()
 		if p == nil || p.Quarantined() {
 			return nil, 0

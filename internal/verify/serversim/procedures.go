@@ -15,39 +15,39 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-func (s *step) restart() {
-	defer s.world.disturb(s.node.slot)()
-	if r := s.replica(); r != nil && s.is("resign-first") {
+func (s *Step) restart() {
+	defer s.world.disturb(s.Node.Slot)()
+	if r := s.replica(); r != nil && s.Is("resign-first") {
 		r.resign(s.For / 4)
 	}
-	defer s.node.down(shutDown)()
+	defer s.Node.Down(ShutDown)()
 	Sleep(s.world.Context(), s.For/4)
 }
 
-func (s *step) snapshot() {
-	s.replica().attempt((*Replica).takeSnapshot)
-	if s.is("then-repair") { // a repair of a healthy replica must do no harm
-		s.set.replicaAt(anyOf(s.world, s.set.members())).attempt((*Replica).repair)
+func (s *Step) snapshot() {
+	s.replica().Attempt((*Replica).TakeSnapshot)
+	if s.Is("then-repair") { // a repair of a healthy replica must do no harm
+		s.set.ReplicaAt(AnyOf(s.world, s.set.Members())).Attempt((*Replica).Repair)
 	}
 }
 
-func (s *step) reload() {
-	s.replica().attempt(func(r *Replica, ctx context.Context) error {
+func (s *Step) reload() {
+	s.replica().Attempt(func(r *Replica, ctx context.Context) error {
 		return r.configure(ctx, func(settings *core.Settings) {
-			settings.Limits = limits(s.is("tight"))
+			settings.Limits = Limits(s.Is("tight"))
 			settings.HeartbeatTicks = 3 + uint32(s.world.IntN(4))
 		})
 	})
-	if r := s.replica(); r != nil && s.is("snapshots-too") {
+	if r := s.replica(); r != nil && s.Is("snapshots-too") {
 		r.tuneSnapshots()
 	}
 }
 
-func (s *step) join() {
-	s.cluster.join(byForm(s, map[string]int{"one": 1, "two": 2}), s.is("started-first"))
+func (s *Step) join() {
+	s.cluster.join(ByForm(s, map[string]int{"one": 1, "two": 2}), s.Is("started-first"))
 }
 
-func (s *step) remove() { s.cluster.remove(s.node, s.is("stopped")) }
+func (s *Step) remove() { s.cluster.remove(s.Node, s.Is("stopped")) }
 
 // anyAdmin returns the service's administrative API, or sometimes the server's own.
 func (w *World) anyAdmin() Administrator {
@@ -58,29 +58,29 @@ func (w *World) anyAdmin() Administrator {
 }
 
 // attempt is like Replica.attempt, for the process of a node.
-func (w *World) attempt(n *node, request func(context.Context, *Process) error) {
-	n.cluster.replicaAt(n).attempt(func(r *Replica, ctx context.Context) error { return request(ctx, r.process) })
+func (w *World) attempt(n *Node, request func(context.Context, *Process) error) {
+	n.cluster.ReplicaAt(n).Attempt(func(r *Replica, ctx context.Context) error { return request(ctx, r.Process) })
 }
 
 // transfer asks a member to transfer leadership. In a cluster that nothing else disturbs, that must succeed eventually.
-func (s *step) transfer() {
-	if s.is("to-anyone") {
-		s.replica().attempt((*Replica).transferToAnyone)
+func (s *Step) transfer() {
+	if s.Is("to-anyone") {
+		s.replica().Attempt((*Replica).transferToAnyone)
 		return
 	}
 
 	w := s.world
-	to := anyOf(w, s.set.members())
+	to := AnyOf(w, s.set.Members())
 	id := to.id
-	if r := s.set.replicaAt(to); r != nil {
-		id = r.config.ID
+	if r := s.set.ReplicaAt(to); r != nil {
+		id = r.Config.ID
 	}
-	s.replica().attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, id) })
-	if w.fleet != nil || w.IntN(2) == 0 { // a host may move the leader back at once
+	s.replica().Attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, id) })
+	if w.Plan.Groups > 0 || w.IntN(2) == 0 { // a host may move the leader back at once
 		return
 	}
 
-	w.await(fmt.Sprint("a transfer to ", to), func(ctx context.Context) error {
+	w.Await(fmt.Sprint("a transfer to ", to), func(ctx context.Context) error {
 		if r := s.replica(); r != nil && w.target(s.set, plan.Leader) != to {
 			return cmp.Or(r.transferTo(ctx, id), errors.New("another member leads"))
 		}
@@ -91,14 +91,14 @@ func (s *step) transfer() {
 // transferTo requests a transfer through any API that the replica has.
 func (r *Replica) transferTo(ctx context.Context, id core.ReplicaID) error {
 	if !r.hosted() {
-		return r.world.anyAdmin().Transfer(ctx, r.process, id)
+		return r.world.anyAdmin().Transfer(ctx, r.Process, id)
 	}
 	return r.submitTransfer(ctx, id)
 }
 
 // atAnyMember retries a request at random members until it succeeds.
 func (c *Cluster) atAnyMember(what string, request func(context.Context, *Process) error) bool {
-	return c.world.await(what, func(ctx context.Context) error {
+	return c.world.Await(what, func(ctx context.Context) error {
 		all := c.Processes()
 		if len(all) == 0 {
 			return errors.New("all members are down")
@@ -143,16 +143,16 @@ func (c *Cluster) interruptChange(op core.Operation) (possible bool) {
 	if p == nil {
 		return false
 	}
-	if st, err := p.peek(); err != nil || reflects(&st.Configuration, op) {
+	if st, err := p.Peek(); err != nil || reflects(&st.Configuration, op) {
 		return false
 	}
-	defer w.impair(p.Slot)()
+	defer w.Impair(p.Slot)()
 	all := w.newCalls()
 	all.start(func() {
 		Sleep(w.Context(), time.Duration(w.IntN(int(2*w.Plan.Latency+w.Plan.SyncTime)+1)))
 		p.interrupt()
 	})
-	p.Bounded("a change", attemptTimeout, func(ctx context.Context) {
+	p.Bounded("a change", AttemptTimeout, func(ctx context.Context) {
 		err := p.Server.Change(ctx, core.Change{Operations: []core.Operation{op}})
 		if possible = err == nil || errors.Is(err, server.ErrUnknown); !possible && Sleep(w.Context(), 2*w.Plan.Latency) {
 			c.checkNoEffect(op, fmt.Sprintf("%v has refused a change while it closed (%v)", p, err))
@@ -174,8 +174,8 @@ func (c *Cluster) checkNoEffect(op core.Operation, refusal string) {
 // join adds up to count voters, in descending order of ID. They start before or after they are added.
 func (c *Cluster) join(count int, startFirst bool) {
 	w := c.world
-	defer w.disturb(allSlots...)()
-	var joining []*node
+	defer w.DisturbAll()()
+	var joining []*Node
 	for _, slot := range c.freeSlots() {
 		if len(joining) < count {
 			joining = append(joining, c.newNode(slot))
@@ -183,90 +183,90 @@ func (c *Cluster) join(count int, startFirst bool) {
 	}
 	for _, n := range slices.Backward(joining) {
 		if startFirst {
-			n.supervise()
+			n.Supervise()
 		}
 		if !c.change(confchange.AddVoter, n.member()) {
 			return
 		}
 		if !startFirst {
-			n.supervise()
+			n.Supervise()
 		}
 		w.locked(func() { c.nodes = append(c.nodes, n) })
 	}
-	w.await("the promotion of new members", c.converged)
+	w.Await("the promotion of new members", c.Converged)
 }
 
 // remove removes a member, which is stopped before or some time after.
-func (c *Cluster) remove(n *node, stopFirst bool) {
+func (c *Cluster) remove(n *Node, stopFirst bool) {
 	w := c.world
-	if len(c.members()) < 3 {
+	if len(c.Members()) < 3 {
 		return
 	}
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	if stopFirst {
-		n.retire(shutDown)
+		n.retire(ShutDown)
 	}
 	c.expel(n)
 }
 
-func (c *Cluster) expel(n *node) {
+func (c *Cluster) expel(n *Node) {
 	w := c.world
 	w.locked(func() { n.doomed = true })
 	if !c.change(confchange.Remove, core.Member{ID: n.id}) {
 		return
 	}
-	w.locked(func() { c.nodes = slices.DeleteFunc(c.nodes, func(m *node) bool { return m == n }) })
-	w.await("the removal", c.converged)
+	w.locked(func() { c.nodes = slices.DeleteFunc(c.nodes, func(m *Node) bool { return m == n }) })
+	w.Await("the removal", c.Converged)
 	if w.IntN(2) == 0 { // it restarts, and dials members that know it as removed
-		n.down(kill)()
+		n.Down(Kill)()
 		Sleep(w.Context(), 300*time.Millisecond)
 	}
-	n.retire(kill)
+	n.retire(Kill)
 }
 
 // idleLearner adds a voter that never starts. It must stay a learner, and block no other change.
-func (s *step) idleLearner() {
+func (s *Step) idleLearner() {
 	c := s.cluster
 	w := c.world
 	n := c.newNode(0)
-	if c.change(confchange.AddVoter, core.Member{ID: n.id, Address: n.peerAddress + " " + w.newPeerAddress()}) {
+	if c.change(confchange.AddVoter, core.Member{ID: n.id, Address: n.peerAddress + " " + w.NewPeerAddress()}) {
 		w.locked(func() { c.idle = append(c.idle, n.id) })
 	}
-	if s.is("then-join") {
+	if s.Is("then-join") {
 		c.join(1, true)
 	}
 }
 
 // catchUp keeps a machine away until the others have compacted their logs, and injects a fault as it returns.
-func (s *step) catchUp() {
-	w, n := s.world, s.node
-	defer w.disturb(n.slot)()
+func (s *Step) catchUp() {
+	w, n := s.world, s.Node
+	defer w.disturb(n.Slot)()
 	var back func()
-	if s.is("down") {
-		back = n.down(kill)
+	if s.Is("down") {
+		back = n.Down(Kill)
 	} else { // its clients stay
-		back = w.isolate(n)
+		back = w.Isolate(n)
 		w.Network.BlackHole(s.site())
 	}
 
 	Sleep(w.Context(), 1500*time.Millisecond)
-	for _, r := range w.replicas() {
-		if r.process.node != n {
-			r.attempt((*Replica).takeSnapshot)
+	for _, r := range w.Replicas() {
+		if r.Process.Node != n {
+			r.Attempt((*Replica).TakeSnapshot)
 		}
 	}
 
 	back()
-	if s.is("down") {
-		Sleep(w.Context(), restartDelay+6*w.Plan.SyncTime) // it opens its log
+	if s.Is("down") {
+		Sleep(w.Context(), RestartDelay+6*w.Plan.SyncTime) // it opens its log
 	}
-	s.then(w.Plan.DrawSudden(w.NewRandom()).Kind, n, min(s.For, 2*time.Second)+time.Second)
+	s.Then(w.Plan.DrawSudden(w.NewRandom()).Kind, n, min(s.For, 2*time.Second)+time.Second)
 }
 
-func takeSnapshot(ctx context.Context, p *Process) error { return p.takeSnapshot(ctx) }
+func takeSnapshot(ctx context.Context, p *Process) error { return p.TakeSnapshot(ctx) }
 
 // membershipIsDurable returns nil if the node will know its peers' addresses after a crash.
-func (n *node) membershipIsDurable(ctx context.Context) error {
+func (n *Node) membershipIsDurable(ctx context.Context) error {
 	p := n.serving()
 	if p == nil {
 		return fmt.Errorf("%v is down", n)
@@ -279,29 +279,29 @@ func (n *node) membershipIsDurable(ctx context.Context) error {
 }
 
 // move restarts one member, or all at once, at new peer addresses.
-func (s *step) move() {
-	c, n := s.cluster, s.node
+func (s *Step) move() {
+	c, n := s.cluster, s.Node
 	w := c.world
-	defer w.disturb(allSlots...)()
-	if !w.await("convergence before a move", c.converged) {
+	defer w.DisturbAll()()
+	if !w.Await("convergence before a move", c.Converged) {
 		return
 	}
-	moving := []*node{n}
-	all, locate := !s.is("one"), s.is("all-located")
+	moving := []*Node{n}
+	all, locate := !s.Is("one"), s.Is("all-located")
 	if all {
-		moving = c.members()
+		moving = c.Members()
 	}
 	for _, n := range moving {
-		if (!all || locate) && !w.await("a durable membership", n.membershipIsDurable) {
+		if (!all || locate) && !w.Await("a durable membership", n.membershipIsDurable) {
 			return
 		}
 	}
 	var start engine.Undo
 	var flags []core.Member
 	for _, n := range moving {
-		start.Add(n.down(s.ending()))
+		start.Add(n.Down(s.Ending()))
 		w.Network.Abandon(n.peerAddress)
-		address := w.newPeerAddress()
+		address := w.NewPeerAddress()
 		w.locked(func() { n.peerAddress = address })
 		flags = append(flags, n.member())
 	}
@@ -314,12 +314,12 @@ func (s *step) move() {
 	}
 	Sleep(w.Context(), min(s.For/4, time.Second))
 	start.Run()
-	w.await("the move", func(ctx context.Context) error {
+	w.Await("the move", func(ctx context.Context) error {
 		for _, p := range c.Processes() {
 			for i := 0; locate && i < len(flags); i++ {
 				p.Server.Locate(flags[i].ID, flags[i].Address)
 			}
 		}
-		return c.converged(ctx)
+		return c.Converged(ctx)
 	})
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// node is a replica across restarts. A supervisor keeps it running, as an init system would.
-type node struct {
+// Node is a replica across restarts. A supervisor keeps it running, as an init system would.
+type Node struct {
 	cluster *Cluster
 	id      core.ReplicaID
-	slot    int
+	Slot    int
 
 	// The world's lock guards the following fields.
 	disk        *hardware.Disk
@@ -44,38 +44,46 @@ type node struct {
 	follows     core.Index           // it has its parent cluster's history below this entry; see recoverSeveral
 }
 
-func (n *node) String() string { return fmt.Sprint(n.cluster.Name, n.id) }
+func (n *Node) String() string { return fmt.Sprint(n.cluster.Name, n.id) }
 
-func (n *node) member() (m core.Member) {
-	n.cluster.world.locked(func() { m = core.Member{ID: n.id, Address: n.peerAddress + " " + ClientAddress(n.slot)} })
+func (n *Node) member() (m core.Member) {
+	n.cluster.world.locked(func() { m = core.Member{ID: n.id, Address: n.peerAddress + " " + ClientAddress(n.Slot)} })
 	return m
 }
 
-func (n *node) latest() (p *Process) {
+func (n *Node) latest() (p *Process) {
 	n.cluster.world.locked(func() { p = n.process })
 	return p
 }
 
-func (n *node) currentDisk() (d *hardware.Disk) {
+func (n *Node) CurrentDisk() (d *hardware.Disk) {
 	n.cluster.world.locked(func() { d = n.disk })
 	return d
 }
 
 // serving returns the node's process if it has started, is alive and is not frozen, or nil.
-func (n *node) serving() *Process {
-	if p := n.latest(); p != nil && p.started.Load() && p.Alive() && !p.execution.frozen() {
+func (n *Node) serving() *Process {
+	if p := n.Running(); p != nil && p.started.Load() {
 		return p
 	}
 	return nil
 }
 
-// restartDelay is how long a supervisor waits before it starts a process again.
-const restartDelay = 100 * time.Millisecond
+// Running returns the node's process if it is alive and is not frozen, or nil.
+func (n *Node) Running() *Process {
+	if p := n.latest(); p != nil && p.Alive() && !p.execution.frozen() {
+		return p
+	}
+	return nil
+}
 
-func (n *node) supervise() {
+// RestartDelay is how long a supervisor waits before it starts a process again.
+const RestartDelay = 100 * time.Millisecond
+
+func (n *Node) Supervise() {
 	w := n.cluster.world
 	w.supervisors.Go(func() {
-		for retired := false; !retired && w.Context().Err() == nil; Sleep(w.Context(), restartDelay) {
+		for retired := false; !retired && w.Context().Err() == nil; Sleep(w.Context(), RestartDelay) {
 			var p *Process
 			w.locked(func() {
 				if retired = n.retired; !retired && n.holds == 0 {
@@ -84,49 +92,49 @@ func (n *node) supervise() {
 				}
 			})
 			if p != nil {
-				p.judgeExit(w.deployment.runProcess(p))
+				p.judgeExit(w.deployment.RunProcess(p))
 			}
 		}
 	})
 }
 
 // hold keeps the node from starting until release is called, and returns its latest process, or nil.
-func (n *node) hold() (p *Process, release func()) {
+func (n *Node) hold() (p *Process, release func()) {
 	w := n.cluster.world
 	w.locked(func() { n.holds, p = n.holds+1, n.process })
 	return p, func() { w.locked(func() { n.holds-- }) }
 }
 
-// An ending is a way to stop a process.
-type ending int
+// An Ending is a way to stop a process.
+type Ending int
 
 const (
-	kill ending = iota
-	powerOff
-	shutDown
+	Kill Ending = iota
+	PowerOff
+	ShutDown
 )
 
-// down stops the node, and keeps it down until release is called. The process has lost its disk and network on return.
-func (n *node) down(how ending) (release func()) {
+// Down stops the node, and keeps it down until release is called. The process has lost its disk and network on return.
+func (n *Node) Down(how Ending) (release func()) {
 	p, release := n.hold()
 	switch {
 	case p == nil:
-	case how == shutDown && (p.started.Load() || p.host.Load() != nil):
+	case how == ShutDown && (p.started.Load() || p.hosting.Load()):
 		p.terminate()
 		select {
-		case <-p.dead.Done():
-			p.kill(false) // the goroutine that ends it may not have reached its disk yet
+		case <-p.Dead.Done():
+			p.Kill(false) // the goroutine that ends it may not have reached its disk yet
 		case <-p.world.Context().Done():
 		}
 	default:
-		p.kill(how == powerOff)
+		p.Kill(how == PowerOff)
 	}
 	return release
 }
 
 // retire stops the node permanently.
-func (n *node) retire(how ending) {
-	n.down(how)
+func (n *Node) retire(how Ending) {
+	n.Down(how)
 	n.cluster.world.locked(func() { n.retired = true })
 }
 
@@ -144,10 +152,10 @@ type Process struct {
 	// Secrets is set before the Workload's serve function is called.
 	Secrets *secrets.Store
 
-	node             *node
+	Node             *Node
 	peerAddress      string
 	disk             *hardware.Disk
-	system           *hardware.Process
+	System           *hardware.Process
 	stateDir         string
 	releaseState     func()
 	abrupt           atomic.Bool // see interrupt
@@ -159,41 +167,41 @@ type Process struct {
 	execution        execution
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
 	started          atomic.Bool
-	host             atomic.Pointer[host] // set instead of started, in a plan with Groups
-	dead, terminated context.Context
+	hosting          atomic.Bool // set instead of started, in a plan with Groups
+	Dead, terminated context.Context
 	die, terminate   context.CancelFunc
 }
 
 // boot prepares a process. The caller holds the world's lock. Each process sees its data directory at another path, so
 // that goroutines of a killed one cannot reach the disk through its successor.
-func (n *node) boot() *Process {
+func (n *Node) boot() *Process {
 	w := n.cluster.world
 	w.starts++
 	dir := filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
-	p := &Process{Cluster: n.cluster, Slot: n.slot, node: n, peerAddress: n.peerAddress, disk: n.disk,
-		Host: w.Network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
-	p.dead, p.die = context.WithCancel(context.Background())
+	p := &Process{Cluster: n.cluster, Slot: n.Slot, Node: n, peerAddress: n.peerAddress, disk: n.disk,
+		Host: w.Network.NewHost(streams.Site(n.Slot), n.cluster.Name), System: n.disk.Start(dir)}
+	p.Dead, p.die = context.WithCancel(context.Background())
 	p.terminated, p.terminate = context.WithCancel(w.Context())
-	p.Replica = Replica{world: w, process: p, set: n.cluster, name: n.String(), history: n.cluster.Name, open: p.dead}
+	p.Replica = Replica{world: w, Process: p, Set: n.cluster, name: n.String(), history: n.cluster.Name, open: p.Dead}
 	p.Logger = p.logger()
 	p.Host.Sockets = !w.Plan.NoSockets
-	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
-		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
-		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
+	p.Config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
+		Address: n.peerAddress + " " + ClientAddress(n.Slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
+		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
 		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax}
 	if p.tampered = n.tampered; n.configure != nil {
-		n.configure(&p.config)
+		n.configure(&p.Config)
 	}
 	return p
 }
 
-// logMemoryBytes is the least that a server accepts.
-const logMemoryBytes = 1 << 20
+// LogMemoryBytes is the least that a server accepts.
+const LogMemoryBytes = 1 << 20
 
 // compareInterval is short, so that each run has many checkpoints.
 const compareInterval = 100 * time.Millisecond
 
-func limits(tight bool) core.Limits {
+func Limits(tight bool) core.Limits {
 	l := core.DefaultLimits()
 	if l.TrailingBytes = 4 << 10; tight {
 		l.MessageBytes, l.InflightMessages, l.UnappliedBytes, l.ApplyBytes = 512, 4, 2<<10, 256
@@ -201,6 +209,9 @@ func limits(tight bool) core.Limits {
 	}
 	return l
 }
+
+// Listen opens the process's port for peers.
+func (p *Process) Listen() net.Listener { return p.Secrets.Listen(p.Host.Listen(p.peerAddress), true) }
 
 func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := p.Host.Dial(ctx, address)
@@ -210,71 +221,71 @@ func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 	return conn, nil
 }
 
-func (p *Process) kill(powerLoss bool) {
+func (p *Process) Kill(powerLoss bool) {
 	p.execution.kill()
 	p.Host.Kill(powerLoss) // first, because what a dead process does is not recorded
 	p.die()
-	p.system.Kill(powerLoss)
+	p.System.Kill(powerLoss)
 }
 
 // AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.
 func (p *Process) AwaitApply() {
-	for p.node.isStuck() && Sleep(p.dead, 20*time.Millisecond) {
+	for p.Node.isStuck() && Sleep(p.Dead, 20*time.Millisecond) {
 	}
 }
 
-func (n *node) isStuck() (stuck bool) {
+func (n *Node) isStuck() (stuck bool) {
 	n.cluster.world.locked(func() { stuck = n.stuck > 0 })
 	return stuck
 }
 
-// drainTime is the timeout of a graceful shutdown.
-const drainTime = time.Second
+// DrainTime is the timeout of a graceful shutdown.
+const DrainTime = time.Second
 
 // run runs the process to its end. It returns the error with which the replica refused to start or halted, or nil.
 func (p *Process) run(change func(*server.Config)) (err error) {
-	w, c := p.world, &p.config
-	defer p.enter()()
+	w, c := p.world, &p.Config
+	defer p.Enter()()
 	p.announceLogEvents()
 	defer p.audit(c)()
-	defer system.Mount(c.Dir, p.system)()
+	defer system.Mount(c.Dir, p.System)()
 	defer p.terminate()
-	defer p.kill(false)
+	defer p.Kill(false)
 	var serve func() func(context.Context)
 	c.Machine, serve = w.workload.Launch(p)
 	defer p.exit()
 	if p.launchErr != nil {
-		return p.unlessKilled(p.launchErr)
+		return p.UnlessKilled(p.launchErr)
 	}
 	p.openSecrets()
-	c.Listener = p.Secrets.Listen(p.Host.Listen(p.peerAddress), true)
+	c.Listener = p.Listen()
 	p.setOptions()
 	defer p.checkRecording()
 	change(c)
 	w.Logf("%v starts", p)
-	p.startedMarked, p.resumed = p.node.isMarked(), stateIndex(c.Machine) > 0
+	p.startedMarked, p.resumed = p.Node.isMarked(), stateIndex(c.Machine) > 0
 	if p.Server, err = server.Start(*c); err != nil {
-		if open := p.system.Open(); open > 0 && p.Alive() {
+		if open := p.System.Open(); open > 0 && p.Alive() {
 			w.Fail(plan.NoLeak, fmt.Sprintf("after a failed start, %v has %d open files or locks: %v", p, open, err))
 		}
-		return p.unlessKilled(err)
+		return p.UnlessKilled(err)
 	}
-	w.locked(func() { p.node.successes++ })
-	p.monitor()
+	w.locked(func() { p.Node.successes++ })
+	p.Monitor()
 	stop := serve()
 	p.started.Store(true)
 	select {
-	case <-p.dead.Done():
+	case <-p.Dead.Done():
 	case <-p.Server.Done():
-		err = p.unlessKilled(p.Server.Err())
-		Sleep(p.dead, time.Duration(w.IntN(30))*time.Millisecond) // requests still arrive until the process exits
+		err = p.UnlessKilled(p.Server.Err())
+		Sleep(p.Dead, time.Duration(w.IntN(30))*time.Millisecond) // requests still arrive until the process exits
 	case <-p.terminated.Done():
 		p.shutDown(stop)
 		return nil
 	}
-	p.kill(false)
+	p.Kill(false)
 	p.terminate()
-	stop(p.dead)
+	stop(p.Dead)
 	p.callWhileClosing()
 	_ = p.Server.Close() // it cannot sync
 	return err
@@ -284,14 +295,14 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 func (r *Replica) watchAlarms(events <-chan server.Event) {
 	for e := range events {
 		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
-		if alarm && !r.set.expectsAlarm(r, &e) {
+		if alarm && !r.Set.ExpectsAlarm(r, &e) {
 			r.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
 				r, e.Replica, e.Kind, e.Index))
 		}
 	}
 }
 
-func (p *Process) unlessKilled(err error) error {
+func (p *Process) UnlessKilled(err error) error {
 	if !p.Alive() {
 		return nil
 	}
@@ -301,12 +312,12 @@ func (p *Process) unlessKilled(err error) error {
 // shutDown stops the process as kvd does on SIGTERM, and checks that it releases everything.
 func (p *Process) shutDown(stop func(context.Context)) {
 	w := p.world
-	p.reach(plan.Shutdown)
+	p.Reach(plan.Shutdown)
 	p.closeDuringShortage()
-	ctx, cancel := context.WithTimeout(p.dead, drainTime)
+	ctx, cancel := context.WithTimeout(p.Dead, DrainTime)
 	defer cancel()
 	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
-	abrupt, limit := (p.abrupt.Load() || w.IntN(4) == 0) && Exact, drainTime+1100*time.Millisecond
+	abrupt, limit := (p.abrupt.Load() || w.IntN(4) == 0) && Exact, DrainTime+1100*time.Millisecond
 	if abrupt { // each call of Shutdown has its own grace period
 		limit += time.Second
 	}
@@ -314,7 +325,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 		if !p.Froze() {
 			w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
 		}
-		p.kill(false)
+		p.Kill(false)
 	})
 	if abrupt {
 		_ = p.Server.Shutdown(p.terminated)
@@ -325,11 +336,11 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	if late.Stop(); err == nil {
 		p.checkClosed()
 	}
-	if err == nil && Sleep(p.dead, time.Millisecond) && !p.Froze() && p.system.Open()+p.Host.Open() > 0 {
+	if err == nil && Sleep(p.Dead, time.Millisecond) && !p.Froze() && p.System.Open()+p.Host.Open() > 0 {
 		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
-			p, p.system.Open(), p.Host.Open()))
+			p, p.System.Open(), p.Host.Open()))
 	}
-	p.kill(false)
+	p.Kill(false)
 	_ = p.Server.Close() // this waits for a Shutdown that has run out of time
 }
 
@@ -349,13 +360,13 @@ func (p *Process) closeDuringShortage() {
 		return
 	}
 	defer p.disk.Begin(shortages[at])()
-	closing, closed := context.WithCancel(p.dead)
+	closing, closed := context.WithCancel(p.Dead)
 	w.Go(func() {
 		defer closed()
 		_ = p.Server.Close() // Shutdown returns the error too
 	})
 	for range 20 {
-		if !Sleep(closing, 50*time.Millisecond) || p.Froze() || p.node.isStuck() ||
+		if !Sleep(closing, 50*time.Millisecond) || p.Froze() || p.Node.isStuck() ||
 			p.disk.Has(hardware.Stalled) || p.disk.Has(hardware.SlowSnapshots) {
 			return
 		}
@@ -365,28 +376,28 @@ func (p *Process) closeDuringShortage() {
 
 // judgeExit reports a violation if the replica has stopped by itself without good reason.
 func (p *Process) judgeExit(err error) {
-	w, injected := p.world, p.system.MetIOError()
+	w, injected := p.world, p.System.MetIOError()
 	if err == nil {
 		return
 	}
 	w.Logf("%v exits: %v", p, err)
 	var doomed, looping bool
-	faulted := injected || p.Server == nil && p.system.Faulted()
+	faulted := injected || p.Server == nil && p.System.Faulted()
 	unexplained := p.Server != nil && !injected && !errors.Is(err, server.ErrDirectory)
 	w.locked(func() {
-		doomed = p.node.doomed || p.tampered
+		doomed = p.Node.doomed || p.tampered
 		if p.tampered && !faulted {
 			p.refusal = err
 		}
 		if p.tampered && unexplained {
-			p.node.halts++
-			looping = p.node.halts > 1
+			p.Node.halts++
+			looping = p.Node.halts > 1
 		}
 	})
 	if looping { // the start after a halt must repair what has caused it, or refuse to run
 		w.Fail(plan.NoHalt, fmt.Sprintf("%v has started and halted again on the same files: %v", p, err))
 	}
-	w.impair(p.Slot)()
+	w.Impair(p.Slot)()
 	// A start may fail during a shortage. The supervisor retries it.
 	if temporary := p.Server == nil && !errors.Is(err, server.ErrDirectory); !doomed && !temporary &&
 		(!injected || errors.Is(err, server.ErrDirectory)) {

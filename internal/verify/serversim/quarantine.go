@@ -14,26 +14,39 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-func (n *node) monitorQuarantine(ctx context.Context, corrupter Corrupter) {
+func (n *Node) monitorQuarantine(ctx context.Context, corrupter Corrupter) {
 	for Sleep(ctx, 2*compareInterval) {
 		n.checkQuarantine(ctx, corrupter)
 	}
 }
 
 // checkQuarantine reports a violation if the node serves from a state that it has found to be wrong.
-func (n *node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
+func (n *Node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
 	p := n.serving()
-	if p == nil || !p.wrong.Load() || !p.startedMarked && !p.Server.Divergence().Stopped {
+	if p == nil || !p.Wrong.Load() || !p.startedMarked && !p.Server.Divergence().Stopped {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
 	served := p.serves(ctx)
 	if served == "" {
 		served = corrupter.Serves(ctx, p)
 	}
-	if served != "" && p.wrong.Load() && p.Alive() {
+	if served != "" && p.Wrong.Load() && p.Alive() {
 		p.world.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", p, served))
+	}
+}
+
+// CheckQuarantined reports a violation if a replica serves from a state that it has found to be wrong.
+func (r *Replica) CheckQuarantined() {
+	if !r.Server.Divergence().Stopped {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(r.open, AttemptTimeout)
+	defer cancel()
+	if served := r.serves(ctx); served != "" && r.Wrong.Load() && r.Alive() {
+		r.world.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", r, served))
 	}
 }
 
@@ -55,14 +68,14 @@ func (r *Replica) serves(ctx context.Context) string {
 
 // duringQuarantine carries out what the operator does before the repair of n. A damaged state halts its replica when it
 // is read, so only a diverged one meets the procedures that need all members.
-func (c *Cluster) duringQuarantine(n *node, s *step, damaged bool) {
+func (c *Cluster) duringQuarantine(n *Node, s *Step, damaged bool) {
 	w, healthy := c.world, c.others(n)[0]
 	if w.IntN(4) != 0 { // the error reaches the disk
 		w.attempt(n, takeSnapshot)
 	}
 	episodes := []func(){
 		func() { Sleep(w.Context(), min(s.For, time.Second)) },
-		func() { n.restartQuarantined(ending(w.IntN(3))) },
+		func() { n.restartQuarantined(Ending(w.IntN(3))) },
 		func() { c.repairWithoutQuorum(n) },
 	}
 	if !damaged {
@@ -71,40 +84,40 @@ func (c *Cluster) duringQuarantine(n *node, s *step, damaged bool) {
 			func() { c.overwrite(w.workload.(Corrupter)) },
 			func() { c.join(1, true) },
 			func() {
-				if c.join(1, true); len(c.members()) > 3 {
+				if c.join(1, true); len(c.Members()) > 3 {
 					c.remove(n, w.IntN(2) == 0)
 				}
 			},
-			func() { s.then(plan.Restore, healthy, s.For) },
-			func() { c.recoverSeveral(healthy, []*node{n}[:w.IntN(2)], false) },
+			func() { s.Then(plan.Restore, healthy, s.For) },
+			func() { c.recoverSeveral(healthy, []*Node{n}[:w.IntN(2)], false) },
 		)
 	}
 	episodes[w.IntN(len(episodes))]()
-	if w.IntN(2) == 0 && !c.Ended() && slices.Contains(c.members(), n) {
+	if w.IntN(2) == 0 && !c.Ended() && slices.Contains(c.Members(), n) {
 		w.Logf("operator: %v restarts without the comparison", n)
 		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
-		n.restartQuarantined(ending(w.IntN(3)))
+		n.restartQuarantined(Ending(w.IntN(3)))
 	}
 }
 
 // restartQuarantined restarts the node. In between, the operator tries to found a new history on its state.
-func (n *node) restartQuarantined(how ending) {
+func (n *Node) restartQuarantined(how Ending) {
 	w := n.cluster.world
-	start := n.down(how)
+	start := n.Down(how)
 	if voters := []core.ReplicaID{n.id, n.cluster.others(n)[0].id}; n.isMarked() {
-		n.mustRefuse("a recovery from a diverged state", rescueWith(voters[:1+w.IntN(2)]...))
+		n.MustRefuse("a recovery from a diverged state", rescueWith(voters[:1+w.IntN(2)]...))
 	}
 	start()
 	Sleep(w.Context(), time.Second)
 }
 
 // repairWithoutQuorum asks for repairs while the cluster needs the node for its quorum, and for two at once.
-func (c *Cluster) repairWithoutQuorum(n *node) {
+func (c *Cluster) repairWithoutQuorum(n *Node) {
 	w := c.world
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	others := c.others(n)
 	for _, other := range others[:len(others)/2] {
-		defer other.down(kill)()
+		defer other.Down(Kill)()
 	}
 	Sleep(w.Context(), time.Second)
 	var both sync.WaitGroup
@@ -115,20 +128,20 @@ func (c *Cluster) repairWithoutQuorum(n *node) {
 
 // leadAsLastResort leaves the node with peers that lack entries which it has compacted. Only the node can win an
 // election then, and it must not send them its state.
-func (c *Cluster) leadAsLastResort(n *node) {
+func (c *Cluster) leadAsLastResort(n *Node) {
 	w := c.world
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	others := c.others(n)
 	behind := others[:len(others)/2]
 	var back engine.Undo
 	for _, other := range behind {
-		back.Add(other.down(kill))
+		back.Add(other.Down(Kill))
 	}
 	Sleep(w.Context(), 2*time.Second)
 	w.attempt(n, takeSnapshot)
 	for _, other := range others {
 		if !slices.Contains(behind, other) {
-			defer other.down(kill)()
+			defer other.Down(Kill)()
 		}
 	}
 	back.Run()

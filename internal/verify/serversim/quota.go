@@ -6,7 +6,7 @@ import (
 )
 
 // fillQuota fills the store to the brim, and keeps it full for a while. Deletes must work then, and writes afterwards.
-func (s *step) fillQuota() {
+func (s *Step) fillQuota() {
 	c := s.cluster
 	w := c.world
 	store, ok := w.workload.(Limited)

@@ -20,15 +20,15 @@ type Replica struct {
 	Server *server.Server
 
 	world   *World
-	process *Process
-	set     replicaSet
+	Process *Process
+	Set     ReplicaSet
 	name    string
 	history string // is shared by the replicas of one Raft cluster
-	config  server.Config
+	Config  server.Config
 	trail   *audit.Trail
 	// open is done once the process is dead, or its host has closed the replica.
 	open   context.Context
-	wrong  atomic.Bool // see NoteState
+	Wrong  atomic.Bool // see NoteState
 	status statusMonitor
 }
 
@@ -38,10 +38,10 @@ func (r *Replica) String() string { return r.name }
 func (r *Replica) Alive() bool { return r.open.Err() == nil }
 
 // hosted reports whether a multiraft.Host runs the replica.
-func (r *Replica) hosted() bool { return r != &r.process.Replica }
+func (r *Replica) hosted() bool { return r != &r.Process.Replica }
 
-// monitor starts the checks that follow a replica from its start.
-func (r *Replica) monitor() {
+// Monitor starts the checks that follow a replica from its start.
+func (r *Replica) Monitor() {
 	alarms := r.Server.Events(r.open)
 	r.world.Go(func() { r.watchAlarms(alarms) })
 
@@ -51,43 +51,47 @@ func (r *Replica) monitor() {
 	r.world.Go(func() { r.checkReports(reported) })
 }
 
-// attempt tries a request once, and records its outcome. It does nothing if r is nil.
-func (r *Replica) attempt(request func(*Replica, context.Context) error) {
+// Attempt tries a request once, and records its outcome. It does nothing if r is nil.
+func (r *Replica) Attempt(request func(*Replica, context.Context) error) {
 	if r == nil {
 		return
 	}
-	r.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) {
+	r.Bounded("an operator's request", AttemptTimeout, func(ctx context.Context) {
 		r.world.Logf("operator: %v answers %v", r, request(r, ctx))
 	})
 }
 
 // electionTimeout returns the least election timeout that the replica was started with.
 func (r *Replica) electionTimeout() time.Duration {
-	return r.Server.Tick() * time.Duration(cmp.Or(r.config.ElectionTicks, 30))
+	return r.Server.Tick() * time.Duration(cmp.Or(r.Config.ElectionTicks, 30))
 }
 
-// A replicaSet is one Raft cluster with its workload: a Cluster, or one group.
-type replicaSet interface {
-	// members returns the machines that should run a replica.
-	members() []*node
-	// replicaAt returns a machine's replica if it has started, is alive and is not frozen, or nil.
-	replicaAt(*node) *Replica
-	// converged returns nil if every member serves, and has the membership that the operator expects.
-	converged(context.Context) error
-	// probe returns nil once it has written and read through a replica.
-	probe(context.Context, *Replica) error
-	// fill and checkSnapshot are as in Store. fill returns errors.ErrUnsupported if the workload is none.
-	fill(ctx context.Context, r *Replica, bytes int) error
-	checkSnapshot(index core.Index, snapshot io.Reader) error
-	// expectsAlarm reports whether a replica's alarm concerns a state that has been corrupted.
-	expectsAlarm(*Replica, *server.Event) bool
+// A ReplicaSet is one Raft cluster with its workload: a Cluster, or one group.
+type ReplicaSet interface {
+	// Members returns the machines that should run a replica.
+	Members() []*Node
+	// ReplicaAt returns a machine's replica if it has started, is alive and is not frozen, or nil.
+	ReplicaAt(*Node) *Replica
+	// Converged returns nil if every member serves, and has the membership that the operator expects.
+	Converged(context.Context) error
+	// Probe returns nil once it has written and read through a replica.
+	Probe(context.Context, *Replica) error
+	// Fill and checkSnapshot are as in Store. fill returns errors.ErrUnsupported if the workload is none.
+	Fill(ctx context.Context, r *Replica, bytes int) error
+	CheckSnapshot(index core.Index, snapshot io.Reader) error
+	// ReportsProblem reports whether an operator who reads the status of a replica, or of its host, sees a problem.
+	ReportsProblem(context.Context, *Replica) bool
+	// CallWrongly makes the invalid calls that only this kind of set has. Each must be refused.
+	CallWrongly(*Replica)
+	// ExpectsAlarm reports whether a replica's alarm concerns a state that has been corrupted.
+	ExpectsAlarm(*Replica, *server.Event) bool
 }
 
 // replicasOf returns the replicas that serve.
-func replicasOf(sets ...replicaSet) (all []*Replica) {
+func replicasOf(sets ...ReplicaSet) (all []*Replica) {
 	for _, set := range sets {
-		for _, n := range set.members() {
-			if r := set.replicaAt(n); r != nil {
+		for _, n := range set.Members() {
+			if r := set.ReplicaAt(n); r != nil {
 				all = append(all, r)
 			}
 		}
@@ -95,11 +99,11 @@ func replicasOf(sets ...replicaSet) (all []*Replica) {
 	return all
 }
 
-func (w *World) replicas() []*Replica { return replicasOf(w.deployment.sets()...) }
+func (w *World) Replicas() []*Replica { return replicasOf(w.deployment.Sets()...) }
 
 // target returns the member that a Step.Target selects.
-func (w *World) target(set replicaSet, selector int) *node {
-	members := set.members()
+func (w *World) target(set ReplicaSet, selector int) *Node {
+	members := set.Members()
 	if selector != plan.Leader {
 		return members[selector%len(members)]
 	}
@@ -109,7 +113,7 @@ func (w *World) target(set replicaSet, selector int) *node {
 	for _, r := range replicasOf(set) {
 		st, err := r.Server.Status(w.Context())
 		if err == nil && st.Role == core.RoleLeader && st.Term > term {
-			leader = r.process.node
+			leader = r.Process.Node
 			term = st.Term
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Replica) checkReports(events <-chan server.Event) {
 	if err != nil {
 		return
 	}
-	if first.Missing != (core.EntryID{}) && !damagedFiles.met(r.process) && r.Alive() {
+	if first.Missing != (core.EntryID{}) && !damagedFiles.met(r.Process) && r.Alive() {
 		r.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v misses entries up to %v, although %s",
 			r, first.Missing, damagedFiles.absence))
 	}
@@ -84,11 +84,11 @@ func (r *reports) look(events <-chan server.Event) string {
 	}
 	r.last, r.version = st, r.Server.Version()
 	r.checkIndexes(&st.Status)
-	r.require(st.First-1 <= st.Snapshot.Index, "the log begins at %d, after the snapshot %v", st.First, st.Snapshot)
+	r.Require(st.First-1 <= st.Snapshot.Index, "the log begins at %d, after the snapshot %v", st.First, st.Snapshot)
 	leads := st.Role == core.RoleLeader
 	address, _ := r.Server.Address()
 	switch {
-	case st.ID != r.config.ID || r.Server.Cluster() != r.config.Cluster || address != r.config.Address:
+	case st.ID != r.Config.ID || r.Server.Cluster() != r.Config.Cluster || address != r.Config.Address:
 		return "it reports another identity than it was started with"
 	case st.Term < before.Term || r.version.Cluster < version.Cluster || r.version.Cluster > r.version.Supported:
 		return fmt.Sprintf("after term %d and the version %+v, it has the version %+v", before.Term, version, r.version)
@@ -121,7 +121,7 @@ func tracksAllFollowers(st *server.Status) bool {
 func (r *reports) contradiction(st *server.Status) string {
 	m := r.Server.Measures()
 	switch {
-	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.process.Froze(): // a backlog arrives all at once
+	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.Process.Froze(): // a backlog arrives all at once
 		return "it knows no leader, but reports no silence"
 	case st.Persisted > r.first.Last.Index && (m.Syncs.Read().Count == 0 || m.LogBytes.Load() == 0):
 		return "it has measured no write to its log"
@@ -159,7 +159,7 @@ func (r *Replica) noteLeader(term core.Term, leader core.ReplicaID) {
 	w.locked(func() {
 		if w.leaders[key] == 0 {
 			w.leaders[key] = leader
-		} else if !r.process.node.doomed {
+		} else if !r.Process.Node.doomed {
 			other = w.leaders[key]
 		}
 	})

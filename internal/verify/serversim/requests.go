@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -14,38 +13,37 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
-// transient reports whether an error says nothing about the request itself.
-func transient(err error) bool {
+// IsTransient reports whether an error says nothing about the request itself.
+func IsTransient(err error) bool {
 	return slices.ContainsFunc([]error{server.ErrNotLeader, server.ErrBusy, server.ErrUnknown, server.ErrClosed, server.ErrRemoved,
 		context.Canceled, context.DeadlineExceeded}, func(t error) bool { return errors.Is(err, t) })
 }
 
 // invalidRequests makes invalid calls at a member. Each must fail for the right reason, and change nothing.
-func (s *step) invalidRequests() {
+func (s *Step) invalidRequests() {
 	w := s.world
-	if !w.await("convergence before invalid requests", s.set.converged) {
+	if !w.Await("convergence before invalid requests", s.set.Converged) {
 		return
 	}
 	r := s.replica()
 	if r == nil {
 		return
 	}
-	st, err := r.peek()
+	st, err := r.Peek()
 	if err != nil {
 		return
 	}
 	// expect makes a call that must be refused for a reason or, if that is RefusedNone, with ErrAddress.
 	expect := func(what string, reason core.RefusalReason, call func(context.Context) error) {
-		r.Bounded(what, attemptTimeout/4, func(ctx context.Context) {
+		r.Bounded(what, AttemptTimeout/4, func(ctx context.Context) {
 			err := call(ctx)
 			refusal, _ := errors.AsType[*server.RefusedError](err)
 			switch {
 			case refusal != nil && refusal.Leader != 0 && refusal.Address != st.Configuration.Member(refusal.Leader).Address && r.Alive():
 				w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has answered %s with a wrong address: %v", r, what, err))
-			case transient(err), reason == core.RefusedNone && errors.Is(err, server.ErrAddress), refusal != nil && refusal.Reason == reason:
+			case IsTransient(err), reason == core.RefusedNone && errors.Is(err, server.ErrAddress), refusal != nil && refusal.Reason == reason:
 			default:
 				w.Fail(plan.Refusals, fmt.Sprintf("%v has answered %s with the error %v", r, what, err))
 			}
@@ -68,48 +66,18 @@ func (s *step) invalidRequests() {
 	})
 	if w.IntN(3) == 0 {
 		expect("an oversized command", core.RefusedTooLarge, func(ctx context.Context) error {
-			_, err := r.Server.Submit(ctx, make([]byte, r.config.Limits.EntryBytes+1))
+			_, err := r.Server.Submit(ctx, make([]byte, r.Config.Limits.EntryBytes+1))
 			return err
 		})
 	}
 	r.configureWrongly()
-	if r.hosted() {
-		r.callHostWrongly()
-		return
-	}
-	r.tuneWrongly()
-	r.process.checkConfigs()
-	s.cluster.foundWrongly(s.node)
+	s.set.CallWrongly(r)
 }
 
-// callHostWrongly makes each call of the replica's host with an invalid name or address.
-func (r *Replica) callHostWrongly() {
-	w, h := r.world, r.process.host.Load()
-	name := anyOf(w, []string{"", "Upper", "../up", "nul", strings.Repeat("n", 65)})
-	address := anyOf(w, []string{"", strings.Repeat("a", confchange.AddressBytesMax+1)})
-	own, backup := r.process.config.Address, strings.NewReader("")
-	r.Bounded("invalid calls of a host", attemptTimeout, func(ctx context.Context) {
-		_, placementErr := h.Placement(ctx, address)
-		for i, err := range []error{
-			placementErr,
-			h.Create(ctx, name, own),
-			h.Create(ctx, "unused", own, address),
-			h.Remove(ctx, name),
-			h.Stop(ctx, name),
-			h.Resume(ctx, name),
-			h.Move(ctx, name, own, own),
-			h.Move(ctx, "unused", own, address),
-			h.Drain(ctx, own, address),
-			h.Locate(ctx, own, address),
-			h.Restore(ctx, name, backup, own),
-			h.Replace(ctx, "unused", backup, own, address),
-		} {
-			if !errors.Is(err, multiraft.ErrInvalid) && !transient(err) {
-				w.Fail(plan.Refusals, fmt.Sprintf("%v has answered call %d, with the name %q or the address %.20q, with the error %v",
-					r.process, i, name, address, err))
-			}
-		}
-	})
+func (c *Cluster) CallWrongly(r *Replica) {
+	r.tuneWrongly()
+	r.Process.checkConfigs()
+	c.foundWrongly(r.Process.Node)
 }
 
 func (r *Replica) tuneWrongly() {
@@ -129,7 +97,7 @@ type invalidChange struct {
 }
 
 func (w *World) invalidChanges(now *core.Configuration) []invalidChange {
-	voter, stranger, free := now.Voters[w.IntN(len(now.Voters))], now.HighestID()+50, w.newPeerAddress()
+	voter, stranger, free := now.Voters[w.IntN(len(now.Voters))], now.HighestID()+50, w.NewPeerAddress()
 	change := func(ops ...core.Operation) core.Change { return core.Change{Operations: ops} }
 	add := func(id core.ReplicaID, address string) core.Operation {
 		return core.Operation{Kind: confchange.AddLearner, ID: id, Address: address}
@@ -166,7 +134,7 @@ func (r *Replica) configure(ctx context.Context, change func(*core.Settings)) er
 	}
 	want := before
 	change(&want)
-	if err = r.Server.Configure(ctx, want); transient(err) {
+	if err = r.Server.Configure(ctx, want); IsTransient(err) {
 		return err
 	} else if err != nil {
 		want = before
@@ -178,7 +146,7 @@ func (r *Replica) configure(ctx context.Context, change func(*core.Settings)) er
 }
 
 func (r *Replica) configureWrongly() {
-	r.Bounded("Configure", attemptTimeout, func(ctx context.Context) {
+	r.Bounded("Configure", AttemptTimeout, func(ctx context.Context) {
 		if r.configure(ctx, func(s *core.Settings) { s.HeartbeatTicks, s.Limits.Reads = s.ElectionTicks, 7 }) == nil {
 			r.world.Fail(plan.Refusals, fmt.Sprintf("%v has accepted a heartbeat interval as long as its election timeout", r))
 		}
@@ -198,11 +166,11 @@ func (p *Process) checkConfigs() {
 		func(c *server.Config) { c.CompareInterval = -1 },
 		func(c *server.Config) { c.SegmentBytes = 64<<10 - 1 },
 		func(c *server.Config) { c.RetainSnapshots = -1 },
-		func(c *server.Config) { c.LogMemoryBytes = logMemoryBytes - 1 },
+		func(c *server.Config) { c.LogMemoryBytes = LogMemoryBytes - 1 },
 		func(c *server.Config) { c.Address = string(make([]byte, confchange.AddressBytesMax+1)) },
 		func(c *server.Config) { c.Founding = []core.Member{{ID: c.ID + 1}} },
 	} {
-		c := p.config
+		c := p.Config
 		if spoil(&c); c.Check() == nil {
 			p.world.Fail(plan.Refusals, fmt.Sprintf("a configuration with mistake %d has passed Config.Check", i))
 		}
@@ -211,9 +179,9 @@ func (p *Process) checkConfigs() {
 
 // foundWrongly starts a replica of an unrelated cluster, either with founding forbidden or with two founders at one
 // address.
-func (c *Cluster) foundWrongly(beside *node) {
+func (c *Cluster) foundWrongly(beside *Node) {
 	w := c.world
-	n := w.newCluster(Unrelated, nil, c.id+2000).newNode(beside.slot)
+	n := w.newCluster(Unrelated, nil, c.id+2000).newNode(beside.Slot)
 	n.disk = w.newSpareDisk()
 	forbidden := w.IntN(2) == 0
 	n.founding = []core.Member{n.member()}
@@ -223,7 +191,7 @@ func (c *Cluster) foundWrongly(beside *node) {
 	}
 	var p *Process
 	w.locked(func() { p = n.boot() })
-	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
+	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
 	if err := p.run(func(c *server.Config) { c.ForbidFounding = forbidden }); !errors.Is(err, want) && w.Context().Err() == nil {
 		w.Fail(plan.Refusals, fmt.Sprintf("a start with the founders %v, and founding forbidden: %t, has returned %v", n.founding, forbidden, err))
 	}

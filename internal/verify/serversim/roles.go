@@ -15,34 +15,34 @@ import (
 // resign makes the replica resign, offers it leadership, and waits. It must not lead again before it restarts.
 func (r *Replica) resign(wait time.Duration) {
 	var err error
-	r.Bounded("Resign", attemptTimeout, func(ctx context.Context) { err = r.Server.Resign(ctx) })
-	before, failed := r.peek()
+	r.Bounded("Resign", AttemptTimeout, func(ctx context.Context) { err = r.Server.Resign(ctx) })
+	before, failed := r.Peek()
 	if err != nil || failed != nil {
 		return
 	}
 
-	r.attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, r.config.ID) })
+	r.Attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, r.Config.ID) })
 	Sleep(r.world.Context(), wait)
-	if st, err := r.peek(); err == nil && st.Role == core.RoleLeader && st.Term > before.Term {
+	if st, err := r.Peek(); err == nil && st.Role == core.RoleLeader && st.Term > before.Term {
 		r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has resigned in term %d, and leads in term %d",
 			r, before.Term, st.Term))
 	}
 }
 
 // demote makes a voter a learner for a while.
-func (s *step) demote() {
-	c, n := s.cluster, s.node
+func (s *Step) demote() {
+	c, n := s.cluster, s.Node
 	w := c.world
 	// A late copy of either request would undo the other. The administrative API has no condition that prevents that,
 	// so it is used only when no fault can delay a request.
-	conditional := s.is("conditional")
+	conditional := s.Is("conditional")
 	if !conditional {
 		w.awaitLastFault()
 	}
-	if len(c.members()) < 2 || !w.await("convergence before a demotion", c.converged) {
+	if len(c.Members()) < 2 || !w.Await("convergence before a demotion", c.Converged) {
 		return
 	}
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	for _, kind := range []confchange.OperationKind{confchange.Demote, confchange.Promote} {
 		op := core.Operation{Kind: kind, ID: n.id}
 		if conditional {
@@ -50,11 +50,11 @@ func (s *step) demote() {
 		} else {
 			c.change(kind, core.Member{ID: n.id})
 		}
-		if kind == confchange.Demote && w.await("the demotion", func(ctx context.Context) error { return c.reflectsEverywhere(ctx, op) }) {
+		if kind == confchange.Demote && w.Await("the demotion", func(ctx context.Context) error { return c.reflectsEverywhere(ctx, op) }) {
 			Sleep(w.Context(), s.For/4)
 		}
 	}
-	w.await("the promotion", c.converged)
+	w.Await("the promotion", c.Converged)
 }
 
 // changeIf makes a change with requests that each name the configuration that they apply to.
@@ -73,7 +73,7 @@ func (c *Cluster) changeIf(op core.Operation) {
 
 // reflectsEverywhere returns nil once every member has committed and synced an operation's effect.
 func (c *Cluster) reflectsEverywhere(ctx context.Context, op core.Operation) error {
-	for _, n := range c.members() {
+	for _, n := range c.Members() {
 		p := n.serving()
 		if p == nil {
 			return fmt.Errorf("%v is down", n)

@@ -50,17 +50,17 @@ func (r *Replica) audit(c *server.Config) (end func()) {
 // keeps returns an error if a power loss at this moment could break a promise of the replica.
 func (r *Replica) keeps(promise hardware.Promise) error {
 	if !r.hosted() {
-		return r.process.system.Keeps(promise)
+		return r.Process.System.Keeps(promise)
 	}
 
 	// Synced headers show that a tail was written, but only a recovery shows that the journal and the log fit together.
 	thorough := promise.Entry.Index != 0 && r.world.IntN(24) == 0
-	return r.process.system.KeepsJournaled(r.config.Dir, promise, thorough)
+	return r.Process.System.KeepsJournaled(r.Config.Dir, promise, thorough)
 }
 
 func (p *Process) announceLogEvents() {
-	p.system.Observe(func(e hardware.LogEvent) {
-		p.reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced}[e])
+	p.System.Observe(func(e hardware.LogEvent) {
+		p.Reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced}[e])
 	})
 }
 
@@ -99,7 +99,7 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 		o.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o, m, err))
 	}
 	o.acknowledge(m.Term, acknowledged.Index)
-	o.process.reach(moment)
+	o.Process.Reach(moment)
 }
 
 func (o *observer) Persisted(term core.Term, last core.EntryID) {
@@ -111,7 +111,7 @@ func (o *observer) Persisted(term core.Term, last core.EntryID) {
 
 // acknowledge records a claim that has been checked against the disk.
 func (o *observer) acknowledge(term core.Term, index core.Index) {
-	if w, who := o.world, (acknowledger{o.config.Cluster, o.config.ID, term}); index > 0 {
+	if w, who := o.world, (acknowledger{o.Config.Cluster, o.Config.ID, term}); index > 0 {
 		w.locked(func() { w.acknowledged[who] = max(w.acknowledged[who], index) })
 	}
 }
@@ -121,7 +121,7 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 	w.locked(func() {
 		w.replied[o.history] = max(w.replied[o.history], entry.Index)
 		for _, id := range voters {
-			if w.acknowledged[acknowledger{o.config.Cluster, id, entry.Term}] >= entry.Index {
+			if w.acknowledged[acknowledger{o.Config.Cluster, id, entry.Term}] >= entry.Index {
 				durable++
 			}
 		}
@@ -129,17 +129,17 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 	if durable <= len(voters)/2 {
 		w.Fail(plan.Durability, fmt.Sprintf("%v replies to entry %v, which only %d of the voters %v have synced", o, entry, durable, voters))
 	}
-	o.process.reach(plan.Reply)
+	o.Process.Reach(plan.Reply)
 }
 
 func (o *observer) Stopping() {
 	if w := o.world; w.Plan.Dense && Exact {
-		Sleep(o.process.dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
+		Sleep(o.Process.Dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
 	}
 }
 
 func (o *observer) Malformed(from core.ReplicaID, err error) {
-	if w := o.world; from < strangerIDMin && !w.Plan.Has(plan.Garble) && o.Alive() {
+	if w := o.world; from < StrangerIDMin && !w.Plan.Has(plan.Garble) && o.Alive() {
 		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o, from, err))
 	}
 }
@@ -181,7 +181,7 @@ func (w *World) lookWhileBlocked() {
 		collect /= 4
 	}
 	for collected := w.Now(); Sleep(w.Context(), lookInterval); {
-		replicas := w.replicas() // first, because it may start monitors
+		replicas := w.Replicas() // first, because it may start monitors
 		synctest.Wait()
 		if w.Now()-collected >= collect {
 			runtime.GC()
@@ -189,7 +189,7 @@ func (w *World) lookWhileBlocked() {
 		}
 		began := w.Now()
 		for _, r := range replicas {
-			if r.process.execution.frozen() {
+			if r.Process.execution.frozen() {
 				continue
 			}
 			if work := r.trail.Overlooked(); work != "" && r.Alive() && w.Now() == began { // a mutex may have taken time
@@ -203,7 +203,7 @@ func (w *World) lookWhileBlocked() {
 // clock are not drift. Pings have no checksum, so a damaged one may look like it.
 func (w *World) monitorClocks(ctx context.Context) {
 	for !w.Plan.Has(plan.Garble) && Sleep(ctx, time.Second) {
-		for _, r := range w.replicas() {
+		for _, r := range w.Replicas() {
 			st, _ := r.Server.Status(ctx)
 			for _, k := range st.Links {
 				if k.ClockPPM > ClockDriftPPM && r.Alive() {

@@ -21,8 +21,8 @@ func (p *Process) StateDir() (string, error) {
 	if p.stateDir != "" {
 		return p.stateDir, nil
 	}
-	dir := filepath.Join(p.world.scratchDir(), filepath.Base(p.config.Dir))
-	release, err := p.system.OpenState(dir)
+	dir := filepath.Join(p.world.scratchDir(), filepath.Base(p.Config.Dir))
+	release, err := p.System.OpenState(dir)
 	if err != nil {
 		return "", err
 	}
@@ -39,7 +39,7 @@ func (p *Process) Commit(write func() error) error {
 
 // SyncError returns an I/O error if the state machine's Sync is to fail. That must halt the replica.
 func (p *Process) SyncError() error {
-	err := p.system.AccessState()
+	err := p.System.AccessState()
 	if err == nil || !p.started.Load() {
 		return err
 	}
@@ -98,7 +98,7 @@ func (w *World) removeScratch() {
 }
 
 // Dir returns the process's data directory, which is simulated.
-func (p *Process) Dir() string { return p.config.Dir }
+func (p *Process) Dir() string { return p.Config.Dir }
 
 // Running returns a context that is done once the process is dead or is shutting down.
 func (p *Process) Running() context.Context { return p.terminated }

@@ -29,8 +29,8 @@ type stranger struct {
 	cluster core.ClusterID
 }
 
-// strangerIDMin is above the ID of every member.
-const strangerIDMin core.ReplicaID = 1000
+// StrangerIDMin is above the ID of every member.
+const StrangerIDMin core.ReplicaID = 1000
 
 // A visit is what a stranger sends on one connection.
 type visit struct {
@@ -145,14 +145,14 @@ func (s *stranger) visits() []visit {
 
 // ghosts returns the visits of processes that have been members: one that was removed, and one that runs on an old copy
 // of a member's data directory.
-func (s *stranger) ghosts(n *node) (visits []visit) {
+func (s *stranger) ghosts(n *Node) (visits []visit) {
 	w := n.cluster.world
 	add := func(what string, edit func([]byte)) {
 		visits = append(visits, visit{what: what, bytes: append(s.hello(edit), introduction(plainIntroduction)...), unwelcome: true})
 	}
-	for _, other := range n.cluster.members() {
+	for _, other := range n.cluster.Members() {
 		var seen []byte
-		w.locked(func() { seen = w.hellos[other.slot] })
+		w.locked(func() { seen = w.hellos[other.Slot] })
 		if seen != nil && other != n && binary.LittleEndian.Uint64(seen[helloFromAt:]) == uint64(other.id) {
 			add(fmt.Sprint("the hello of an earlier start of ", other), func(b []byte) {
 				copy(b, seen)
@@ -175,16 +175,16 @@ func (s *stranger) ghosts(n *node) (visits []visit) {
 }
 
 // strangers has strangers visit a node. A node that only they affect still counts as healthy.
-func (s *step) strangers() {
-	w, n := s.world, s.node
+func (s *Step) strangers() {
+	w, n := s.world, s.Node
 	var address string
 	w.locked(func() { address = n.peerAddress })
-	if s.is("crowd") {
+	if s.Is("crowd") {
 		w.crowd(n, address, s.For)
 		return
 	}
 	r := w.NewRandom()
-	visitor := &stranger{Rand: r, id: strangerIDMin + core.ReplicaID(r.IntN(1000)), to: n.id, cluster: n.cluster.id}
+	visitor := &stranger{Rand: r, id: StrangerIDMin + core.ReplicaID(r.IntN(1000)), to: n.id, cluster: n.cluster.id}
 	visits := append(visitor.visits(), visitor.ghosts(n)...)
 	r.Shuffle(len(visits), func(i, j int) { visits[i], visits[j] = visits[j], visits[i] })
 	for _, v := range visits {
@@ -199,10 +199,10 @@ func (c *Cluster) knock() {
 	w := c.world
 	var visits sync.WaitGroup
 	defer visits.Wait()
-	for _, n := range c.members() {
+	for _, n := range c.Members() {
 		var address string
 		w.locked(func() { address = n.peerAddress })
-		s := &stranger{Rand: w.NewRandom(), id: strangerIDMin, to: n.id, cluster: c.id}
+		s := &stranger{Rand: w.NewRandom(), id: StrangerIDMin, to: n.id, cluster: c.id}
 		for _, v := range append(s.ghosts(n), visit{what: "noise", bytes: s.noise(helloBytes), unwelcome: true}) {
 			visits.Go(func() { w.visit(n, address, v) })
 		}
@@ -210,7 +210,7 @@ func (c *Cluster) knock() {
 }
 
 // dialNode connects to a node's address. It returns nil if that fails, or if another cluster has the address.
-func (w *World) dialNode(n *node, address string) *streams.Conn {
+func (w *World) dialNode(n *Node, address string) *streams.Conn {
 	ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
 	defer cancel()
 	conn, err := w.Host.Dial(ctx, address)
@@ -222,7 +222,7 @@ func (w *World) dialNode(n *node, address string) *streams.Conn {
 }
 
 // visit sends bad bytes, and checks that the replica hangs up.
-func (w *World) visit(n *node, address string, v visit) {
+func (w *World) visit(n *Node, address string, v visit) {
 	began, conn := w.Now(), w.dialNode(n, address)
 	if conn == nil {
 		return
@@ -237,7 +237,7 @@ func (w *World) visit(n *node, address string, v visit) {
 	_, _ = conn.Write(v.bytes) // reading fails too
 	answer, err := io.ReadAll(conn)
 	var undisturbed bool
-	w.locked(func() { undisturbed = w.health.impaired[n.slot] == 0 && w.health.since[n.slot] < began })
+	w.locked(func() { undisturbed = w.health.impaired[n.Slot] == 0 && w.health.since[n.Slot] < began })
 	switch {
 	case !undisturbed:
 	case v.unwelcome && len(answer) >= helloBytes && bytes.HasPrefix(answer, []byte(helloMagic)) && answer[helloKindAt] == helloWelcome:
@@ -254,8 +254,8 @@ func beginsTLSRecord(b []byte) bool {
 }
 
 // crowd opens more silent connections than a replica admits at once, and then has its peers reconnect.
-func (w *World) crowd(n *node, address string, d time.Duration) {
-	defer w.impairAll()()
+func (w *World) crowd(n *Node, address string, d time.Duration) {
+	defer w.ImpairAll()()
 	conns := make(chan *streams.Conn)
 	const count = 270
 	for range count {
@@ -269,5 +269,5 @@ func (w *World) crowd(n *node, address string, d time.Duration) {
 	}
 	Sleep(w.Context(), min(d, time.Second))
 	leave.Run()
-	w.Network.Reset(streams.Site(n.slot))
+	w.Network.Reset(streams.Site(n.Slot))
 }

@@ -15,11 +15,11 @@ import (
 // power right after a last write, and everything that was acknowledged must come back. All replicas have just reported
 // that they are healthy, so any majority must suffice for that.
 func (w *World) checkSurvival() {
-	sets := w.deployment.sets()
+	sets := w.deployment.Sets()
 	var writes sync.WaitGroup
 	for _, set := range sets {
 		writes.Go(func() {
-			w.await("a last write", func(context.Context) error { return w.probeIn(set, anyOf(w, set.members())) })
+			w.Await("a last write", func(context.Context) error { return w.probeIn(set, AnyOf(w, set.Members())) })
 		})
 	}
 	writes.Wait()
@@ -29,35 +29,35 @@ func (w *World) checkSurvival() {
 		committed[i] = knownCommit(set)
 	}
 
-	absent := w.minority(w.current().members())
+	absent := w.minority(w.current().Members())
 	w.Logf("all machines lose power, and %v stay down", absent)
 	var majority, rest engine.Undo
-	for _, n := range w.current().members() {
+	for _, n := range w.current().Members() {
 		if slices.Contains(absent, n) {
-			rest.Add(n.down(powerOff))
+			rest.Add(n.Down(PowerOff))
 		} else {
-			majority.Add(n.down(powerOff))
+			majority.Add(n.Down(PowerOff))
 		}
 	}
 
 	majority.Run()
 	for i, set := range sets {
-		w.checkData(set, anyOf(w, without(set.members(), absent...)), committed[i])
+		w.checkData(set, AnyOf(w, Without(set.Members(), absent...)), committed[i])
 	}
 
 	rest.Run()
 	for _, set := range sets {
-		w.await("convergence after the last power loss", set.converged)
-		w.await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
+		w.Await("convergence after the last power loss", set.Converged)
+		w.Await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
 	}
 }
 
 // minority draws as many of the candidates as leave every set a majority.
-func (w *World) minority(candidates []*node) (chosen []*node) {
+func (w *World) minority(candidates []*Node) (chosen []*Node) {
 	for _, i := range w.NewRandom().Perm(len(candidates)) {
 		more := append(slices.Clone(chosen), candidates[i])
-		losesQuorum := func(set replicaSet) bool { return len(without(set.members(), more...)) <= len(set.members())/2 }
-		if !slices.ContainsFunc(w.deployment.sets(), losesQuorum) {
+		losesQuorum := func(set ReplicaSet) bool { return len(Without(set.Members(), more...)) <= len(set.Members())/2 }
+		if !slices.ContainsFunc(w.deployment.Sets(), losesQuorum) {
 			chosen = more
 		}
 	}
@@ -65,9 +65,9 @@ func (w *World) minority(candidates []*node) (chosen []*node) {
 }
 
 // knownCommit returns the highest commit index among the replicas that answer at once.
-func knownCommit(set replicaSet) (index core.Index) {
+func knownCommit(set ReplicaSet) (index core.Index) {
 	for _, r := range replicasOf(set) {
-		if st, err := r.peek(); err == nil {
+		if st, err := r.Peek(); err == nil {
 			index = max(index, st.Commit)
 		}
 	}
@@ -75,13 +75,13 @@ func knownCommit(set replicaSet) (index core.Index) {
 }
 
 // checkData waits until a member serves, and compares its state with the workload's history, through a backup.
-func (w *World) checkData(set replicaSet, n *node, committed core.Index) {
-	w.await("a backup after the last power loss", func(ctx context.Context) error {
-		r := set.replicaAt(n)
+func (w *World) checkData(set ReplicaSet, n *Node, committed core.Index) {
+	w.Await("a backup after the last power loss", func(ctx context.Context) error {
+		r := set.ReplicaAt(n)
 		if r == nil {
 			return fmt.Errorf("%v is down", n)
 		}
-		if _, err := r.backUp(ctx, new(backupFile)); err != nil {
+		if _, err := r.BackUp(ctx); err != nil {
 			return err
 		}
 

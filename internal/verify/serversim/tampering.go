@@ -13,8 +13,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// setTampered says whether the node's files have been changed behind its back. It may then refuse to start, or halt.
-func (n *node) setTampered(tampered bool) {
+// SetTampered says whether the node's files have been changed behind its back. It may then refuse to start, or halt.
+func (n *Node) SetTampered(tampered bool) {
 	n.cluster.world.locked(func() {
 		n.tampered = tampered
 		n.halts = 0
@@ -25,7 +25,7 @@ func (n *node) setTampered(tampered bool) {
 }
 
 // refusal returns the error with which the node's latest process has rejected files that were tampered with, or nil.
-func (n *node) refusal() (err error) {
+func (n *Node) refusal() (err error) {
 	n.cluster.world.locked(func() {
 		if n.process != nil {
 			err = n.process.refusal
@@ -35,15 +35,15 @@ func (n *node) refusal() (err error) {
 }
 
 // reconfigure changes the configuration of the node's later starts, and reports whether it had been changed before.
-func (n *node) reconfigure(change func(*server.Config)) (was bool) {
+func (n *Node) reconfigure(change func(*server.Config)) (was bool) {
 	n.cluster.world.locked(func() { was, n.configure = n.configure != nil, change })
 	return was
 }
 
 // comparing reports whether the node's latest process takes part in the comparison of states.
-func (n *node) comparing() bool {
+func (n *Node) comparing() bool {
 	p := n.serving()
-	return p == nil || p.config.CompareInterval > 0
+	return p == nil || p.Config.CompareInterval > 0
 }
 
 // checkedBarrier is Server.Barrier, which decides whether a replica is ready. It reports a violation if a ready replica's
@@ -64,7 +64,7 @@ func (p *Process) checkedBarrier(ctx context.Context) error {
 	return err
 }
 
-func (s *step) damagedState() {
+func (s *Step) damagedState() {
 	for range 3 {
 		s.replaceState()
 	}
@@ -72,24 +72,24 @@ func (s *step) damagedState() {
 
 // replaceState starts a member with other files of its state machine. It must refuse them or serve the right state, and
 // the operator then follows the manual.
-func (s *step) replaceState() {
-	c, n := s.cluster, s.node
+func (s *Step) replaceState() {
+	c, n := s.cluster, s.Node
 	w := c.world
 	if !w.Plan.Durable {
 		return
 	}
-	if len(c.members()) < 3 { // a refetch needs a leader
+	if len(c.Members()) < 3 { // a refetch needs a leader
 		c.join(2, true)
 	}
-	if !w.await("convergence before a state is replaced", c.converged) {
+	if !w.Await("convergence before a state is replaced", c.Converged) {
 		return
 	}
-	defer w.disturb(n.slot)()
+	defer w.disturb(n.Slot)()
 	wrong, what := c.otherState(n, s)
 	if w.IntN(3) != 0 {
 		w.attempt(n, takeSnapshot)
 	}
-	start, disk := n.down(ending(w.IntN(3))), n.currentDisk()
+	start, disk := n.Down(Ending(w.IntN(3))), n.CurrentDisk()
 	own := disk.State()
 	corrupter, _ := w.workload.(Corrupter)
 	if s.Kind == plan.DamagedState && corrupter != nil {
@@ -101,8 +101,8 @@ func (s *step) replaceState() {
 	}
 	w.Logf("operator: %v gets %s", n, what)
 	disk.SetState(wrong)
-	if n.setTampered(true); w.IntN(4) == 0 { // it must not put a wrong state into the log
-		n.command("a detach", detach)
+	if n.SetTampered(true); w.IntN(4) == 0 { // it must not put a wrong state into the log
+		n.Command("a detach", detach)
 	}
 	if s.Kind == plan.DamagedState { // a scrub would quarantine the replica, which is the subject of the step corrupt
 		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
@@ -110,30 +110,30 @@ func (s *step) replaceState() {
 	start, started := n.runTampered(start, min(s.For, time.Second)+time.Second)
 	n.reconfigure(nil)
 	if n.isMarked() {
-		n.mustRefuse("a recovery from another cluster's state", rescueWith(n.id))
+		n.MustRefuse("a recovery from another cluster's state", rescueWith(n.id))
 	}
 	if disk.SetState(own); w.IntN(2) == 0 && !started {
 		n.refetch()
 	}
 	// A refused start has changed nothing. A replica that has run may have moved beyond its own files.
-	n.setTampered(started)
+	n.SetTampered(started)
 	start()
-	w.await(fmt.Sprint("the return of ", n), func(ctx context.Context) error {
+	w.Await(fmt.Sprint("the return of ", n), func(ctx context.Context) error {
 		if n.refusal() != nil {
 			n.refetch()
 		}
 		return n.isDurable(ctx)
 	})
-	n.setTampered(false)
+	n.SetTampered(false)
 }
 
 // runTampered lets the node start, watches it for a while, and stops it again. It reports whether any start has succeeded.
-func (n *node) runTampered(start func(), d time.Duration) (restart func(), started bool) {
+func (n *Node) runTampered(start func(), d time.Duration) (restart func(), started bool) {
 	w := n.cluster.world
 	var before, after int
 	w.locked(func() { before = n.successes })
 	start()
-	for until := w.Now() + d; w.Now() < until && Sleep(w.Context(), restartDelay/2); {
+	for until := w.Now() + d; w.Now() < until && Sleep(w.Context(), RestartDelay/2); {
 		ctx, cancel := context.WithTimeout(w.Context(), until-w.Now())
 		_ = n.isDurable(ctx) // it need not become ready
 		cancel()
@@ -141,53 +141,53 @@ func (n *node) runTampered(start func(), d time.Duration) (restart func(), start
 			break
 		}
 	}
-	restart = n.down(kill)
+	restart = n.Down(Kill)
 	w.locked(func() { after = n.successes })
 	return restart, after > before
 }
 
 // otherState returns files that an operator could mistake for those of n's state machine, and describes them.
-func (c *Cluster) otherState(n *node, s *step) (hardware.Files, string) {
+func (c *Cluster) otherState(n *Node, s *Step) (hardware.Files, string) {
 	w := c.world
-	var other *node
+	var other *Node
 	switch {
 	case s.Kind != plan.WrongState:
 		return nil, ""
-	case s.is("lost"):
+	case s.Is("lost"):
 		return nil, "no state"
-	case s.is("earlier"):
+	case s.Is("earlier"):
 		earlier := n.savedState()
 		Sleep(w.Context(), time.Second)
 		return earlier, "its state from an earlier time"
-	case s.is("peer"):
+	case s.Is("peer"):
 		other = c.others(n)[0]
-		defer w.disturb(other.slot)()
-	case s.is("parent") && c.Origin == Restored:
-		other = c.Parent.members()[0]
-		return other.currentDisk().State(), fmt.Sprint("the state of ", other)
+		defer w.disturb(other.Slot)()
+	case s.Is("parent") && c.Origin == Restored:
+		other = c.Parent.Members()[0]
+		return other.CurrentDisk().State(), fmt.Sprint("the state of ", other)
 	default:
 		if other = c.hostRival(n, s); other == nil {
 			return nil, ""
 		}
-		defer other.retire(kill)
+		defer other.retire(Kill)
 	}
 	return other.savedState(), fmt.Sprint("the state of ", other)
 }
 
 // hostRival starts the only replica of another cluster, or returns nil. One that is restored from c is far ahead of it.
 // One that is founded gets about as many entries as n has, and may have c's name too.
-func (c *Cluster) hostRival(n *node, s *step) *node {
+func (c *Cluster) hostRival(n *Node, s *Step) *Node {
 	w, id := c.world, c.id+2000
-	if s.is("namesake") && c.Origin == Founded {
+	if s.Is("namesake") && c.Origin == Founded {
 		id = c.id
 	}
-	others := c.hostUnrelated(id, 1, s.is("parent") || s.is("restored"))
+	others := c.hostUnrelated(id, 1, s.Is("parent") || s.Is("restored"))
 	if len(others) == 0 {
 		return nil
 	}
 	other, margin := others[0], core.Index(w.IntN(60))
-	other.supervise()
-	last := func(ctx context.Context, n *node) (index core.Index) {
+	other.Supervise()
+	last := func(ctx context.Context, n *Node) (index core.Index) {
 		_ = n.whileServing(func(ctx context.Context, p *Process) error {
 			st, err := p.Server.Status(ctx)
 			index = st.Last.Index
@@ -196,7 +196,7 @@ func (c *Cluster) hostRival(n *node, s *step) *node {
 		return index
 	}
 	const entriesMax = 400 // more would take too long
-	w.await(fmt.Sprint("requests at ", other), func(ctx context.Context) error {
+	w.Await(fmt.Sprint("requests at ", other), func(ctx context.Context) error {
 		target := min(last(ctx, n), entriesMax) + margin
 		err := w.probe(other)
 		for i := 0; err == nil && i < entriesMax && last(w.Context(), other)+10 < target; i++ {
@@ -208,10 +208,10 @@ func (c *Cluster) hostRival(n *node, s *step) *node {
 }
 
 // savedState has the node save its state, and copies the files while it is down.
-func (n *node) savedState() hardware.Files {
+func (n *Node) savedState() hardware.Files {
 	w := n.cluster.world
 	w.attempt(n, takeSnapshot)
-	defer w.await(fmt.Sprint("the return of ", n), n.isDurable)
-	defer n.down(kill)()
-	return n.currentDisk().State()
+	defer w.Await(fmt.Sprint("the return of ", n), n.isDurable)
+	defer n.Down(Kill)()
+	return n.CurrentDisk().State()
 }

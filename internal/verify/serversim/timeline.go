@@ -25,7 +25,7 @@ func (l logWriter) Write(line []byte) (int, error) {
 	}
 	if p := l.p; p.Alive() {
 		text := string(bytes.TrimSpace(line))
-		p.world.Log(p.node.String(), text)
+		p.world.Log(p.Node.String(), text)
 		p.checkCause(text)
 	}
 	return len(line), nil

@@ -15,7 +15,7 @@ import (
 
 // hostUnrelated prepares up to count founders of another cluster on free machines, and does not start them. If restored
 // is set, a backup of c is restored on each. The caller retires them.
-func (c *Cluster) hostUnrelated(id core.ClusterID, count int, restored bool) (nodes []*node) {
+func (c *Cluster) hostUnrelated(id core.ClusterID, count int, restored bool) (nodes []*Node) {
 	w, free := c.world, c.freeSlots()
 	var backup []byte
 	if restored {
@@ -52,12 +52,12 @@ func (c *Cluster) takeBackup() (backup []byte, began time.Duration) {
 }
 
 // restoreFrom creates the node's data directory from a backup.
-func (n *node) restoreFrom(backup []byte) bool {
-	w, disk := n.cluster.world, n.currentDisk()
-	if !n.command("a restore", func(p *Process) error {
+func (n *Node) restoreFrom(backup []byte) bool {
+	w, disk := n.cluster.world, n.CurrentDisk()
+	if !n.Command("a restore", func(p *Process) error {
 		_, err := server.Restore(p.Dir(), n.cluster.id, n.member(), bytes.NewReader(backup))
 		if err != nil && disk.Files()[identityName] != nil { // it was interrupted too late to be repeated
-			p.kill(false)
+			p.Kill(false)
 			disk.SetFiles(hardware.Files{})
 			disk.SetLogs(hardware.Logs{})
 		}
@@ -70,20 +70,20 @@ func (n *node) restoreFrom(backup []byte) bool {
 
 // restoreEach restores a backup on several machines, and starts them with all of them as founders, as etcd is restored.
 // That must give one cluster, or be refused.
-func (s *step) restoreEach() {
+func (s *Step) restoreEach() {
 	c := s.cluster
 	w := c.world
 	nodes := c.hostUnrelated(c.id+2000, 3, true)
 	for _, n := range nodes {
-		defer n.retire(kill)
-		n.setTampered(true)
-		n.supervise()
+		defer n.retire(Kill)
+		n.SetTampered(true)
+		n.Supervise()
 	}
-	w.await("the start of restored replicas", func(ctx context.Context) error {
-		var ready []*node
+	w.Await("the start of restored replicas", func(ctx context.Context) error {
+		var ready []*Node
 		for _, n := range nodes {
 			if errors.Is(n.refusal(), server.ErrDirectory) {
-				n.retire(kill)
+				n.retire(Kill)
 				continue
 			}
 			if err := n.whileServing(func(ctx context.Context, p *Process) error {

@@ -24,32 +24,32 @@ func (p *Process) OldVersion() (version uint32) {
 	return version
 }
 
-// install restarts a node with the current build or the old one.
-func (n *node) install(current bool, how ending) {
+// Install restarts a node with the current build or the old one.
+func (n *Node) Install(current bool, how Ending) {
 	w := n.cluster.world
-	defer w.disturb(n.slot)()
-	defer n.down(how)()
-	w.locked(func() { w.upgraded[n.slot] = current })
+	defer w.disturb(n.Slot)()
+	defer n.Down(how)()
+	w.locked(func() { w.upgraded[n.Slot] = current })
 	w.Logf("operator: %v gets the current build: %t", n, current)
 }
 
 // upgrade installs the current build on one member after the other. The cluster version must rise after the last one,
 // and not before, unless a member defers it. From then on, the old build must be refused.
-func (s *step) upgrade() {
+func (s *Step) upgrade() {
 	c := s.cluster
 	w, old := c.world, c.world.Plan.OldVersion
-	if !w.await("convergence before an upgrade", c.converged) || c.version().Supported != old {
+	if !w.Await("convergence before an upgrade", c.Converged) || c.version().Supported != old {
 		return
 	}
-	members := c.members()
-	if first := anyOf(w, members); len(members) > 1 && s.is("after-trial") { // a trial, which is rolled back
+	members := c.Members()
+	if first := AnyOf(w, members); len(members) > 1 && s.Is("after-trial") { // a trial, which is rolled back
 		for _, current := range []bool{true, false} {
-			first.install(current, ending(w.IntN(3)))
-			w.await("convergence during a trial of the current build", c.converged)
+			first.Install(current, Ending(w.IntN(3)))
+			w.Await("convergence during a trial of the current build", c.Converged)
 		}
 	}
-	holder := anyOf(w, members)
-	if s.is("deferred") {
+	holder := AnyOf(w, members)
+	if s.Is("deferred") {
 		w.locked(func() { holder.versionMax = old })
 	}
 	for i, next := range w.NewRandom().Perm(len(members)) {
@@ -57,17 +57,17 @@ func (s *step) upgrade() {
 			w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although only %d of %d members support it",
 				v.Cluster, i, len(members)))
 		}
-		members[next].install(true, ending(w.IntN(3)))
-		if !w.await("convergence during an upgrade", c.converged) {
+		members[next].Install(true, Ending(w.IntN(3)))
+		if !w.Await("convergence during an upgrade", c.Converged) {
 			return
 		}
 		Sleep(w.Context(), min(s.For/8, 500*time.Millisecond))
 	}
-	if s.is("deferred") {
+	if s.Is("deferred") {
 		c.endDeferral(holder, members[w.IntN(len(members))])
 	}
 	if c.version().Cluster > old { // an idle learner prevents that
-		if s.is("old-member") {
+		if s.Is("old-member") {
 			members[w.IntN(len(members))].startOldBuild()
 		} else {
 			c.joinWithOldBuild()
@@ -82,28 +82,28 @@ func (s *step) upgrade() {
 
 // endDeferral checks that one member's ClusterVersionMax holds the version back although all have the current build, so
 // that another can be rolled back, and that the version rises when a reload lifts the limit.
-func (c *Cluster) endDeferral(holder, other *node) {
+func (c *Cluster) endDeferral(holder, other *Node) {
 	w, old := c.world, c.world.Plan.OldVersion
 	Sleep(w.Context(), time.Second)
 	if v := c.version(); v.Cluster > old {
 		w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although %v allows only %d", v.Cluster, holder, old))
 	}
 	for _, current := range []bool{false, true} {
-		other.install(current, shutDown)
-		w.await("convergence during a deferred upgrade", c.converged)
+		other.Install(current, ShutDown)
+		w.Await("convergence during a deferred upgrade", c.Converged)
 	}
 	w.locked(func() { holder.versionMax = 0 })
-	w.await("the end of a deferral", holder.whileServing(func(ctx context.Context, p *Process) error {
+	w.Await("the end of a deferral", holder.whileServing(func(ctx context.Context, p *Process) error {
 		t := p.Server.Tuning()
 		t.ClusterVersionMax = 0
-		return errors.Join(p.Server.Tune(t), c.converged(ctx))
+		return errors.Join(p.Server.Tune(t), c.Converged(ctx))
 	}))
 }
 
 // allowedVersion returns the highest cluster version that all running members support and allow.
 func (c *Cluster) allowedVersion() uint32 {
 	version := c.version().Supported
-	for _, n := range c.members() {
+	for _, n := range c.Members() {
 		c.world.locked(func() { version = min(version, cmp.Or(n.versionMax, version)) })
 	}
 	return version
@@ -121,20 +121,20 @@ func (c *Cluster) version() (all server.Version) {
 }
 
 // startOldBuild starts a member of an upgraded cluster once with the old build.
-func (n *node) startOldBuild() {
+func (n *Node) startOldBuild() {
 	w := n.cluster.world
-	if !w.await("a synced upgrade", n.upgradeIsDurable) {
+	if !w.Await("a synced upgrade", n.upgradeIsDurable) {
 		return
 	}
-	defer w.disturb(n.slot)()
-	defer n.down(shutDown)()
+	defer w.disturb(n.Slot)()
+	defer n.Down(ShutDown)()
 	var p *Process
 	w.locked(func() {
-		p, w.upgraded[n.slot] = n.boot(), false
+		p, w.upgraded[n.Slot] = n.boot(), false
 		n.process = p
 	})
-	defer w.locked(func() { w.upgraded[n.slot] = true })
-	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
+	defer w.locked(func() { w.upgraded[n.Slot] = true })
+	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
 	err := p.run(func(*server.Config) {})
 	if w.Logf("operator: a start with the old build: %v", err); p.Server != nil && !errors.Is(err, server.ErrDirectory) {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has started with a build that lacks its cluster's version", n))
@@ -142,7 +142,7 @@ func (n *node) startOldBuild() {
 }
 
 // upgradeIsDurable returns nil if the node has applied the upgrade, and synced it.
-func (n *node) upgradeIsDurable(ctx context.Context) error {
+func (n *Node) upgradeIsDurable(ctx context.Context) error {
 	p := n.serving()
 	if p == nil {
 		return fmt.Errorf("%v is down", n)
@@ -161,14 +161,14 @@ func (c *Cluster) joinWithOldBuild() {
 	if len(free) == 0 {
 		return
 	}
-	defer w.disturb(allSlots...)()
+	defer w.DisturbAll()()
 	n := c.newNode(free[0])
-	n.supervise()
+	n.Supervise()
 	if !c.change(confchange.AddVoter, n.member()) {
 		return
 	}
 	Sleep(w.Context(), time.Second)
-	n.install(true, shutDown)
+	n.Install(true, ShutDown)
 	w.locked(func() { c.nodes = append(c.nodes, n) })
-	w.await("the promotion of an upgraded member", c.converged)
+	w.Await("the promotion of an upgraded member", c.Converged)
 }

@@ -58,7 +58,7 @@ type direct struct{}
 
 func (direct) Change(ctx context.Context, p *Process, op core.Operation) error {
 	committed, err := p.Server.SubmitChange(ctx, core.Change{Operations: []core.Operation{op}})
-	p.require(err != nil || op.Kind == confchange.Remove || committed.Has(op.ID),
+	p.Require(err != nil || op.Kind == confchange.Remove || committed.Has(op.ID),
 		"SubmitChange returns the configuration %+v for %+v", committed, op)
 	if len(committed.Voters) > 0 && reflects(&committed, op) {
 		return nil

@@ -25,9 +25,8 @@ type World struct {
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
-	deployment  deployment
-	workload    Workload // nil if there is a fleet
-	fleet       *fleet   // nil unless the plan has Groups
+	deployment  Deployment
+	workload    Workload // nil if the plan has Groups
 	admin       Administrator
 	credentials *credentials // nil unless the run is secure
 	injector    *hardware.Injector
@@ -70,9 +69,16 @@ func ClientAddress(slot int) string { return fmt.Sprintf("10.0.0.%d:8000", slot+
 
 var runs atomic.Uint64
 
-// Run executes a valid plan, and writes each step, violation and log line of a replica to timeline. A plan with
-// Groups has its own workload, and does not call newWorkload.
+// Run executes a valid plan without Groups, and writes each step, violation and log line of a replica to timeline.
 func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) plan.Result {
+	return RunDeployment(t, p, func(w *World) Deployment {
+		w.workload = newWorkload(w)
+		return standalone{w}
+	}, timeline)
+}
+
+// RunDeployment is like Run, for machines that run another program than a single replica.
+func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, timeline io.Writer) plan.Result {
 	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
 	network := streams.Options{Delay: p.Latency, Tap: w.tap, Fails: func() bool { return w.injector.FailsCall() }}
 	if Exact {
@@ -90,13 +96,7 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		w.rush = make(chan struct{})
 		w.leaders = map[leadership]core.ReplicaID{}
 		w.Host = w.Network.NewHost(clientSite, "client")
-		if p.Groups > 0 {
-			w.fleet = &fleet{World: w}
-			w.deployment = w.fleet
-		} else {
-			w.workload = newWorkload(w)
-			w.deployment = standalone{w}
-		}
+		w.deployment = deploy(w)
 		w.credentials = w.newCredentials()
 		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
 			w.admin = direct{}
@@ -113,12 +113,12 @@ func (w *World) run() plan.Requests {
 	if Exact {
 		w.Go(w.lookWhileBlocked)
 	}
-	if w.deployment.found() {
+	if w.deployment.Found() {
 		w.execute()
 	}
 	w.End()
 	w.tearDown()
-	return w.deployment.check()
+	return w.deployment.Check()
 }
 
 // execute runs the clients and the steps, and then checks that the deployment recovers.
@@ -126,7 +126,7 @@ func (w *World) execute() {
 	serving, stopClients := context.WithCancel(w.Context())
 	defer stopClients()
 	w.serving = serving
-	w.deployment.startClients(serving)
+	w.deployment.StartClients(serving)
 	time.AfterFunc(foundingTime, func() { w.established.Store(true) })
 
 	var monitors sync.WaitGroup
@@ -140,7 +140,7 @@ func (w *World) execute() {
 		case row.Alone:
 			alone = append(alone, s)
 		case row.Class == plan.Fault:
-			w.schedule(&faults, s, w.strike)
+			w.Schedule(&faults, s, w.strike)
 		default:
 			procedures = append(procedures, s)
 		}
@@ -148,7 +148,7 @@ func (w *World) execute() {
 	operator := make(chan struct{})
 	w.Go(func() {
 		defer close(operator)
-		w.deployment.perform(procedures)
+		w.deployment.Perform(procedures)
 	})
 
 	Sleep(w.Context(), w.Plan.Duration)
@@ -163,11 +163,11 @@ func (w *World) execute() {
 	if w.Context().Err() == nil {
 		w.Logf("all steps have ended")
 		w.disturbed.Store(true) // by the checks themselves
-		w.deployment.awaitRecovery()
+		w.deployment.AwaitRecovery()
 	}
 	for _, s := range alone {
 		if w.Context().Err() == nil {
-			w.newStep(s).run()
+			w.NewStep(s).Run()
 		}
 	}
 	if w.Context().Err() == nil {
@@ -175,8 +175,8 @@ func (w *World) execute() {
 	}
 }
 
-// schedule calls inject at the time of a step, on a goroutine of faults. awaitLastFault waits for it.
-func (w *World) schedule(faults *sync.WaitGroup, s plan.Step, inject func(plan.Step)) {
+// Schedule calls inject at the time of a step, on a goroutine of faults. awaitLastFault waits for it.
+func (w *World) Schedule(faults *sync.WaitGroup, s plan.Step, inject func(plan.Step)) {
 	w.locked(func() { w.health.planned++ })
 	faults.Go(func() {
 		defer w.locked(func() { w.health.planned-- })
@@ -185,6 +185,9 @@ func (w *World) schedule(faults *sync.WaitGroup, s plan.Step, inject func(plan.S
 		}
 	})
 }
+
+// Serving reports whether the clients still run.
+func (w *World) Serving() bool { return w.serving.Err() == nil }
 
 // Go runs f on a goroutine that must have ended by the end of the run.
 func (w *World) Go(f func()) { w.others.Go(f) }
@@ -206,7 +209,7 @@ func (w *World) Bounded(what string, timeout time.Duration, f func(context.Conte
 
 // Bounded is like [World.Bounded], for a call of the replica's own methods. Those can be late if it freezes.
 func (r *Replica) Bounded(what string, timeout time.Duration, f func(context.Context)) {
-	r.world.bounded(what, timeout, f, r.process.Froze)
+	r.world.bounded(what, timeout, f, r.Process.Froze)
 }
 
 func (w *World) bounded(what string, timeout time.Duration, f func(context.Context), excused func() bool) {

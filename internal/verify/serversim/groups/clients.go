@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"cmp"
@@ -15,11 +15,11 @@ import (
 // sendRequests writes to the groups in turn and to several at once, because a single busy log bypasses the journal.
 func (f *fleet) sendRequests(ctx context.Context) {
 	r := f.NewRandom()
-	for turn := 0; Sleep(ctx, f.Pause(r)); {
+	for turn := 0; sleep(ctx, f.Pause(r)); {
 		for range 1 + r.IntN(4) {
 			names := f.allNames()
 			turn++
-			h := f.nodes[r.IntN(len(f.nodes))].host()
+			h := f.host(f.nodes[r.IntN(len(f.nodes))])
 			kind, size := r.IntN(8), r.IntN(1<<r.IntN(13))
 			m := f.running(h, names[turn%len(names)]) // of any incarnation
 			if m == nil || f.Idle() {
@@ -41,7 +41,7 @@ func (f *fleet) sendRequests(ctx context.Context) {
 
 // call calls do as a part of the host's process. An answer counts only if the process outlives it.
 func (h *host) call(what string, timeout time.Duration, do func(context.Context) error) (err error) {
-	defer h.p.enter()()
+	defer h.p.Enter()()
 	if h.p.Bounded(what, timeout, func(ctx context.Context) { err = do(ctx) }); !h.p.Alive() {
 		return fmt.Errorf("%v has died", h.p)
 	}
@@ -51,7 +51,7 @@ func (h *host) call(what string, timeout time.Duration, do func(context.Context)
 // probe returns nil once it has written and read through one of a group's hosts.
 func (f *fleet) probe(ctx context.Context, g *group) error {
 	hosts := f.read(g).hosts
-	h := hosts[f.IntN(len(hosts))].host()
+	h := f.host(hosts[f.IntN(len(hosts))])
 	if h == nil {
 		return fmt.Errorf("a host of %v is down", g)
 	}

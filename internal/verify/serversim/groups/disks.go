@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -17,20 +18,20 @@ import (
 // The functions in this file change a host's disk or address, and tell the model.
 
 // handle stops a node, and keeps it down and other steps away from it until release is called.
-func (f *fleet) handle(n *node, how ending) (release func()) {
-	m := &f.machines[n.slot]
+func (f *fleet) handle(n *node, how serversim.Ending) (release func()) {
+	m := &f.machines[n.Slot]
 	for {
 		var taken bool
 		f.locked(func() {
 			taken = m.handled
 			m.handled = true
 		})
-		if !taken || !Sleep(f.Context(), restartDelay) {
+		if !taken || !sleep(f.Context(), serversim.RestartDelay) {
 			break
 		}
 	}
 
-	up := n.down(how)
+	up := n.Down(how)
 	for _, g := range f.allGroups() {
 		f.membership(g)
 	}
@@ -38,18 +39,6 @@ func (f *fleet) handle(n *node, how ending) (release func()) {
 		up()
 		f.locked(func() { m.handled = false })
 	}
-}
-
-// readdress gives a node that is down a new peer address, and returns the old one.
-func (f *fleet) readdress(n *node) (old string) {
-	address := f.newPeerAddress()
-	f.locked(func() {
-		old = n.peerAddress
-		n.peerAddress = address
-	})
-	f.Network.Abandon(old)
-	f.Logf("%v moves from %s to %s", n, old, address)
-	return old
 }
 
 // diskImage is a copy of a host's disk, and what the model knew of it.
@@ -67,8 +56,8 @@ func (f *fleet) image(n *node) diskImage {
 		f.membership(g)
 		i.groups[g] = f.read(g)
 	}
-	i.files = n.currentDisk().Files()
-	i.logs = n.currentDisk().Logs()
+	i.files = n.CurrentDisk().Files()
+	i.logs = n.CurrentDisk().Logs()
 
 	// Another step may be replacing the disk. It checks the backups before it does.
 	all := slices.Collect(maps.Keys(i.files))
@@ -95,15 +84,15 @@ func (i diskImage) deleteBelow(prefix string) {
 func (f *fleet) wipe(n *node) {
 	f.Logf("%v is wiped", n)
 	f.checkRetained(n)
-	diskImage{files: hardware.Files{}}.copyTo(n.currentDisk())
+	diskImage{files: hardware.Files{}}.copyTo(n.CurrentDisk())
 
 	groups := f.allGroups()
 	f.locked(func() {
 		f.forget(n)
-		f.machines[n.slot].retained = nil
+		f.machines[n.Slot].retained = nil
 		for _, g := range groups {
 			f.damage(g, n)
-			placed := &g.replicas[n.slot]
+			placed := &g.replicas[n.Slot]
 			placed.gone = placed.ran
 			placed.lost = true
 		}
@@ -127,7 +116,7 @@ func (f *fleet) damageFile(dir *vfs.Mem) {
 		return
 	}
 
-	name := anyOf(f.World, names)
+	name := serversim.AnyOf(f.World, names)
 	if content, _ := dir.Read(name); len(content) > 0 {
 		content[f.IntN(len(content))] ^= 0x10
 		dir.Put(name, content)
@@ -153,13 +142,13 @@ func (f *fleet) rollBack(n *node, image diskImage) {
 	for _, name := range f.allNames() { // its step may have ended
 		image.deleteBelow("/groups/" + name.text + copySuffix)
 	}
-	image.copyTo(n.currentDisk())
+	image.copyTo(n.CurrentDisk())
 
 	groups := f.allGroups()
 	f.locked(func() {
 		f.forget(n)
-		f.machines[n.slot].tampered = true
-		f.machines[n.slot].retained = image.retained
+		f.machines[n.Slot].tampered = true
+		f.machines[n.Slot].retained = image.retained
 		for _, g := range groups {
 			if !f.involves(g, n) {
 				continue
@@ -170,9 +159,9 @@ func (f *fleet) rollBack(n *node, image diskImage) {
 				g.makeVoid()
 			}
 
-			placed := &g.replicas[n.slot]
-			placed.ran = image.groups[g].replicas[n.slot].ran
-			placed.gone = image.groups[g].replicas[n.slot].gone
+			placed := &g.replicas[n.Slot]
+			placed.ran = image.groups[g].replicas[n.Slot].ran
+			placed.gone = image.groups[g].replicas[n.Slot].gone
 			placed.lost = true
 		}
 	})
@@ -187,7 +176,7 @@ func (f *fleet) outlasts(g *group, n *node, earlier groupState) bool {
 		return false
 	}
 
-	for end := f.Now() + 2*patience; f.Now() < end && Sleep(f.Context(), restartDelay); {
+	for end := f.Now() + 2*patience; f.Now() < end && sleep(f.Context(), serversim.RestartDelay); {
 		if f.writeAt(f.pick(without(f.nodes, n)), g) == nil {
 			c := f.membership(g)
 			return int(c.HighestID()) <= len(c.Members)+1
@@ -199,13 +188,13 @@ func (f *fleet) outlasts(g *group, n *node, earlier groupState) bool {
 // rebuildHost calls Drain once, to have a host's damaged replicas rebuilt.
 func (f *fleet) rebuildHost(n, at *node) {
 	_ = f.callAt(at, fmt.Sprintf("Drain(%v, %[1]v)", n), patience+time.Second, func(ctx context.Context, h *host) error {
-		return f.drain(ctx, h, n.address(), n.address())
+		return f.drain(ctx, h, n.Address(), n.Address())
 	})
 }
 
 // paths returns those of all files and logs on a node's disk, in order.
 func paths(n *node) []string {
-	disk := n.currentDisk()
+	disk := n.CurrentDisk()
 	return slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(disk.Files())), disk.LogPaths()...)))
 }
 

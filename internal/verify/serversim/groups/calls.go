@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"bytes"
@@ -52,7 +52,7 @@ func (f *fleet) createAgain(h *host) {
 // createRival calls Create with other founders, one of which knows the name. fleet.configure fails if that founds a group.
 func (f *fleet) createRival(ctx context.Context, h *host, name *groupName) error {
 	recorded := f.readName(name).recorded
-	witnesses := slices.DeleteFunc(slices.Clone(f.nodes), func(n *node) bool { return !recorded[n.slot] })
+	witnesses := slices.DeleteFunc(slices.Clone(f.nodes), func(n *node) bool { return !recorded[n.Slot] })
 	if len(witnesses) == 0 {
 		return errors.New("no host is known to have the group")
 	}
@@ -109,7 +109,7 @@ func (f *fleet) move(ctx context.Context, h *host, name *groupName, from, to str
 // drain calls Drain.
 func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) error {
 	var leaving []departure
-	if !slices.Contains(to, from) && !f.machine(h.p.node).amnesic { // such a host may take itself for a new cluster
+	if !slices.Contains(to, from) && !f.machine(h.p.Node).amnesic { // such a host may take itself for a new cluster
 		for _, name := range f.allNames() {
 			leaving = append(leaving, f.departure(name, from))
 		}
@@ -117,7 +117,7 @@ func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) e
 
 	// Only its own host is certain to answer.
 	held := map[string]*sequence{}
-	if !slices.Contains(to, from) && from == h.p.config.Address {
+	if !slices.Contains(to, from) && from == h.p.Config.Address {
 		for _, name := range f.allNames() {
 			held[name.text] = f.readName(name).opened[h.p.Slot]
 		}

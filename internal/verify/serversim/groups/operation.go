@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -21,15 +22,15 @@ type operation struct {
 	name      *groupName // nil if it concerns all
 	undisturb func()
 
-	// The world's lock guards the following fields.
+	// The fleet's lock guards the following fields.
 	overlapped bool
 	rescued    *group // becomes void if the operation is overlapped
 }
 
 // begin begins an operation on a name, or on all if that is nil. The caller must end it.
 func (s *step) begin(name *groupName) *operation {
-	f := s.world.fleet
-	o := &operation{fleet: f, name: name, undisturb: f.disturb(allSlots...)}
+	f := s.fleet
+	o := &operation{fleet: f, name: name, undisturb: f.DisturbAll()}
 	for {
 		var waits bool
 		f.locked(func() {
@@ -45,13 +46,13 @@ func (s *step) begin(name *groupName) *operation {
 			}
 			f.operations = append(f.operations, o)
 		})
-		if !waits || !Sleep(f.Context(), restartDelay) {
+		if !waits || !sleep(f.Context(), serversim.RestartDelay) {
 			return o
 		}
 	}
 }
 
-// overlap needs the world's lock.
+// overlap needs the fleet's lock.
 func (o *operation) overlap() {
 	o.overlapped = true
 	if o.rescued != nil {
@@ -82,7 +83,7 @@ func (f *fleet) contended() (contended bool) {
 
 // selectedName returns the name that a step selects.
 func (s *step) selectedName() *groupName {
-	live := s.world.fleet.live()
+	live := s.fleet.live()
 	return live[max(s.Target, 0)%len(live)].name
 }
 
@@ -92,7 +93,7 @@ const patience = 3 * time.Second
 // await is like World.await while the operation is alone. Otherwise it may give up, and then returns false.
 func (o *operation) await(what string, attempt func(context.Context) error) (ok bool) {
 	began := o.Now()
-	o.World.await(what, func(ctx context.Context) error {
+	o.World.Await(what, func(ctx context.Context) error {
 		err := attempt(ctx)
 		ok = err == nil
 		if !ok && !o.alone() && o.Now()-began >= patience {
@@ -106,14 +107,9 @@ func (o *operation) await(what string, attempt func(context.Context) error) (ok 
 
 // awaitCalm is like awaitLastFault, but ends early if the operation is not alone. It reports whether it is.
 func (o *operation) awaitCalm() bool {
-	for o.alone() && o.faultsRemain() && Sleep(o.Context(), restartDelay) {
+	for o.alone() && o.FaultsRemain() && sleep(o.Context(), serversim.RestartDelay) {
 	}
-	return o.alone() && Sleep(o.Context(), time.Second) && o.alone()
-}
-
-func (f *fleet) faultsRemain() (remain bool) {
-	f.locked(func() { remain = f.health.planned > 0 })
-	return remain
+	return o.alone() && sleep(o.Context(), time.Second) && o.alone()
 }
 
 // moment draws a time after which a call is given up in the middle.
@@ -123,7 +119,7 @@ func (f *fleet) moment(roundTripsMax int) time.Duration {
 
 // callAt makes an administrative call as a part of a node's process, and logs the result.
 func (f *fleet) callAt(n *node, what string, timeout time.Duration, do func(context.Context, *host) error) error {
-	h := n.host()
+	h := f.host(n)
 	if h == nil {
 		return fmt.Errorf("%v is down", n)
 	}
@@ -179,9 +175,9 @@ func (o *operation) awaitConvergence(name *groupName) bool {
 }
 
 // problems returns what the nodes report about a name.
-func problems(ctx context.Context, name string, at []*node) (all []multiraft.Problem) {
+func (f *fleet) problems(ctx context.Context, name string, at []*node) (all []multiraft.Problem) {
 	for _, n := range at {
-		if h := n.host(); h != nil {
+		if h := f.host(n); h != nil {
 			all = append(all, h.Status(ctx).Attention...)
 		}
 	}
@@ -189,8 +185,8 @@ func problems(ctx context.Context, name string, at []*node) (all []multiraft.Pro
 }
 
 // reported returns nil if one of the nodes reports a name with one of the kinds of problem.
-func reported(ctx context.Context, name string, at []*node, kinds ...string) error {
-	all := problems(ctx, name, at)
+func (f *fleet) reported(ctx context.Context, name string, at []*node, kinds ...string) error {
+	all := f.problems(ctx, name, at)
 	if slices.ContainsFunc(all, func(p multiraft.Problem) bool { return slices.Contains(kinds, p.Kind) }) {
 		return nil
 	}
@@ -203,7 +199,7 @@ func (o *operation) awaitReport(name string, at []*node, kinds ...string) {
 		if !o.alone() {
 			return nil
 		}
-		return reported(ctx, name, at, kinds...)
+		return o.reported(ctx, name, at, kinds...)
 	})
 }
 

@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
@@ -16,10 +17,10 @@ import (
 
 // createGroup creates a group. One founder's replica may fail to start, and is then stopped before it ever has.
 func (s *step) createGroup() {
-	name := s.world.fleet.newName()
+	name := s.fleet.newName()
 	o := s.begin(name)
 	defer o.end()
-	if !s.is("failing-founder") || o.Plan.Replicas < 3 {
+	if !s.Is("failing-founder") || o.Plan.Replicas < 3 {
 		o.found(name)
 		return
 	}
@@ -29,7 +30,7 @@ func (s *step) createGroup() {
 	o.found(name)
 	o.pause(name, failing, func() {
 		o.locked(func() { name.unstartable = nil })
-		failing.down(ending(o.IntN(3)))()
+		failing.Down(serversim.Ending(o.IntN(3)))()
 	})
 }
 
@@ -44,7 +45,7 @@ func (o *operation) found(name *groupName) {
 	}
 
 	replicas := o.read(g).replicas
-	missing := slices.DeleteFunc(slices.Clone(name.founders), func(n *node) bool { return replicas[n.slot].opened != 0 })
+	missing := slices.DeleteFunc(slices.Clone(name.founders), func(n *node) bool { return replicas[n.Slot].opened != 0 })
 	if 2*len(missing) >= len(name.founders) && o.alone() {
 		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v is created, and its founders %v have no replicas", name, missing))
 	}
@@ -56,7 +57,7 @@ func (o *operation) found(name *groupName) {
 
 func (s *step) removeGroup() {
 	name := s.selectedName()
-	if !s.is("for-good") {
+	if !s.Is("for-good") {
 		s.restoreGroup(name)
 		return
 	}
@@ -77,7 +78,7 @@ func (o *operation) removeForGood(name *groupName) bool {
 
 func (s *step) moveGroup() {
 	name := s.selectedName()
-	plain := s.is("from-live") || s.world.Plan.Replicas < 3
+	plain := s.Is("from-live") || s.fleet.Plan.Replicas < 3
 	scope := name
 	if !plain { // all groups lose a host
 		scope = nil
@@ -95,8 +96,8 @@ func (s *step) moveGroup() {
 	want := without(o.nodes, append(without(without(o.nodes, hosts...), to), from)...)
 	at := o.nodes
 	call := func(ctx context.Context, h *host) error {
-		known := o.read(g).replicas[h.p.Slot].ran != 0 && slices.Contains(hosts, h.p.node) // another host may not find the group
-		err := o.move(ctx, h, name, from.address(), to.address())
+		known := o.read(g).replicas[h.p.Slot].ran != 0 && slices.Contains(hosts, h.p.Node) // another host may not find the group
+		err := o.move(ctx, h, name, from.Address(), to.Address())
 		if known {
 			return o.accepted(h, err)
 		}
@@ -105,21 +106,21 @@ func (s *step) moveGroup() {
 
 	switch {
 	case plain:
-	case s.is("from-dead"):
+	case s.Is("from-dead"):
 		if len(hosts) > 1 {
 			at = without(hosts, from) // an empty host cannot find the group through a dead one
 		}
 		o.Logf("%v loses power", from)
-		defer from.down(powerOff)()
-	case s.is("canceled"): // the target dies, and the move is canceled
-		if o.faultsRemain() { // they may delay the first request until after the second
+		defer from.Down(serversim.PowerOff)()
+	case s.Is("canceled"): // the target dies, and the move is canceled
+		if o.FaultsRemain() { // they may delay the first request until after the second
 			o.locked(o.overlap)
 		}
 		want = hosts
 		at = without(at, to)
 		_ = o.callAt(o.pick(at), fmt.Sprintf("Move(%v, %v, %v)", name, from, to), o.moment(30), call) // it is given up
-		time.AfterFunc(s.For, to.down(kill))
-		Sleep(o.Context(), 100*time.Millisecond)
+		time.AfterFunc(s.For, to.Down(serversim.Kill))
+		sleep(o.Context(), 100*time.Millisecond)
 		from, to = to, from
 	}
 
@@ -138,22 +139,22 @@ func (s *step) drain() {
 		before[g] = o.read(g).hosts
 	}
 
-	drained, at := []*node{s.node}, o.nodes
+	drained, at := []*node{s.Node}, o.nodes
 	switch {
-	case s.is("dead") && o.Plan.Replicas >= 3:
-		at = without(at, s.node)
-		o.Logf("%v loses power", s.node)
-		defer s.node.down(powerOff)()
-	case s.is("dead"): // its groups have no quorum without it
-		s.drainInVain(o, o.pick(without(at, s.node)), s.node.down(powerOff))
-	case s.is("full"):
-		for _, g := range o.groupsAt(s.node) { // a leader with a full disk cannot admit its successor
-			r := groupSet{o.fleet, g}.replicaAt(s.node)
-			r.attempt(func(r *Replica, ctx context.Context) error { return r.Server.Transfer(ctx, 0) })
+	case s.Is("dead") && o.Plan.Replicas >= 3:
+		at = without(at, s.Node)
+		o.Logf("%v loses power", s.Node)
+		defer s.Node.Down(serversim.PowerOff)()
+	case s.Is("dead"): // its groups have no quorum without it
+		s.drainInVain(o, o.pick(without(at, s.Node)), s.Node.Down(serversim.PowerOff))
+	case s.Is("full"):
+		for _, g := range o.groupsAt(s.Node) { // a leader with a full disk cannot admit its successor
+			r := groupSet{o.fleet, g}.ReplicaAt(s.Node)
+			r.Attempt(func(r *serversim.Replica, ctx context.Context) error { return r.Server.Transfer(ctx, 0) })
 		}
-		s.drainInVain(o, s.node, s.node.currentDisk().Begin(hardware.FullCopyOnWrite))
-	case s.is("two-at-once") && len(o.nodes) >= o.Plan.Replicas+2:
-		drained = append(drained, o.pick(without(o.nodes, s.node)))
+		s.drainInVain(o, s.Node, s.Node.CurrentDisk().Begin(hardware.FullCopyOnWrite))
+	case s.Is("two-at-once") && len(o.nodes) >= o.Plan.Replicas+2:
+		drained = append(drained, o.pick(without(o.nodes, s.Node)))
 	}
 
 	var calls sync.WaitGroup
@@ -165,10 +166,10 @@ func (s *step) drain() {
 		calls.Go(func() {
 			o.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
 				targets := addresses(without(o.nodes, drained...))
-				if (s.is("without-targets") || s.is("two-at-once")) && o.IntN(2) == 0 {
+				if (s.Is("without-targets") || s.Is("two-at-once")) && o.IntN(2) == 0 {
 					targets = nil
 				}
-				return o.drain(ctx, h, from.address(), targets...)
+				return o.drain(ctx, h, from.Address(), targets...)
 			})
 		})
 	}
@@ -187,10 +188,10 @@ func (s *step) drain() {
 
 // drainInVain calls Drain once while the step's host cannot give up its replicas, and then calls heal.
 func (s *step) drainInVain(o *operation, at *node, heal func()) {
-	defer o.impair(s.node.slot)()
+	defer o.Impair(s.Node.Slot)()
 	defer heal()
-	_ = o.callAt(at, fmt.Sprintf("Drain(%v)", s.node), 8*time.Second, func(ctx context.Context, h *host) error {
-		return o.drain(ctx, h, s.node.address(), addresses(without(o.nodes, s.node))...)
+	_ = o.callAt(at, fmt.Sprintf("Drain(%v)", s.Node), 8*time.Second, func(ctx context.Context, h *host) error {
+		return o.drain(ctx, h, s.Node.Address(), addresses(without(o.nodes, s.Node))...)
 	})
 }
 
@@ -203,25 +204,25 @@ func (s *step) stopGroup() {
 	n := o.pick(o.read(o.holder(name)).hosts)
 	o.pause(name, n, func() {
 		switch {
-		case s.is("across-restart"):
-			n.down(ending(o.IntN(3)))()
-		case s.is("then-removed") && o.mayRemove(name):
-			defer o.impair(n.slot)()
-			heal := o.isolate(n)
+		case s.Is("across-restart"):
+			n.Down(serversim.Ending(o.IntN(3)))()
+		case s.Is("then-removed") && o.mayRemove(name):
+			defer o.Impair(n.Slot)()
+			heal := o.Isolate(n)
 			_ = o.callAt(n, fmt.Sprintf("the isolated Remove(%v)", name), 4*time.Second, func(ctx context.Context, h *host) error {
 				return o.remove(ctx, h, name)
 			})
-			Sleep(o.Context(), time.Second)
+			sleep(o.Context(), time.Second)
 			heal()
 			o.removeForGood(name)
 		}
-		Sleep(o.Context(), s.For)
+		sleep(o.Context(), s.For)
 	})
 }
 
 // pause stops a name's replica at a node, calls meanwhile, and resumes the replica.
 func (o *operation) pause(name *groupName, n *node, meanwhile func()) {
-	o.locked(func() { name.pauses[n.slot]++ })
+	o.locked(func() { name.pauses[n.Slot]++ })
 	o.insist(fmt.Sprintf("Stop(%v)", name), []*node{n}, func(ctx context.Context, h *host) error {
 		return o.accepted(h, o.stop(ctx, h, name))
 	})
@@ -231,7 +232,7 @@ func (o *operation) pause(name *groupName, n *node, meanwhile func()) {
 	if !removed {
 		o.awaitReport(name.text, []*node{n}, "stopped", "failed")
 	}
-	o.locked(func() { name.pauses[n.slot]-- })
+	o.locked(func() { name.pauses[n.Slot]-- })
 	o.insist(fmt.Sprintf("Resume(%v)", name), []*node{n}, func(ctx context.Context, h *host) error {
 		err := o.resume(ctx, h, name)
 		if removed {
@@ -247,7 +248,7 @@ const delayBound = time.Second
 // stallGroup floods a group whose state machines are stuck or fail. In calm, it times the others.
 func (s *step) stallGroup() {
 	name := s.selectedName()
-	timed := s.is("in-calm")
+	timed := s.Is("in-calm")
 	scope := name
 	if timed {
 		scope = nil
@@ -259,34 +260,34 @@ func (s *step) stallGroup() {
 	}
 
 	reasons := &name.stalls
-	if s.is("failing") {
+	if s.Is("failing") {
 		reasons = &name.halts
 	}
-	o.Logf("%v stalls, or halts: %t", name, s.is("failing"))
+	o.Logf("%v stalls, or halts: %t", name, s.Is("failing"))
 	o.locked(func() {
 		*reasons++
-		name.everHalted = name.everHalted || s.is("failing")
+		name.everHalted = name.everHalted || s.Is("failing")
 	})
 	defer o.locked(func() { *reasons-- })
 
 	g := o.holder(name)
 	hosts := o.read(g).hosts
 	for range 12 {
-		if h := o.pick(hosts).host(); h != nil {
+		if h := o.host(o.pick(hosts)); h != nil {
 			o.Go(func() {
 				_ = h.call("a flood", s.For, func(ctx context.Context) error { return o.submit(ctx, h, g, 32<<10) }) // it may time out
 			})
 		}
 	}
 
-	for end := o.Now() + s.For; o.Now() < end && Sleep(o.Context(), 300*time.Millisecond); {
+	for end := o.Now() + s.For; o.Now() < end && sleep(o.Context(), 300*time.Millisecond); {
 		for _, other := range o.live() {
 			if timed && other != g {
 				o.checkUndelayed(other, g)
 			}
 		}
 	}
-	if timed && s.is("failing") {
+	if timed && s.Is("failing") {
 		o.awaitReport(name.text, hosts[:1], "failed", "no_leader")
 	}
 }
@@ -299,7 +300,7 @@ func (o *operation) checkUndelayed(g, stalled *group) {
 		if err == nil {
 			return
 		}
-		if !Sleep(ctx, 20*time.Millisecond) && o.alone() {
+		if !sleep(ctx, 20*time.Millisecond) && o.alone() {
 			o.Fail(plan.Availability, fmt.Sprintf("while only %v is stalled, %v has not served within %v: %v", stalled, g, delayBound, err))
 			return
 		}
@@ -317,23 +318,23 @@ func (s *step) overlapCalls() {
 	var calls sync.WaitGroup
 	for range 3 + o.IntN(6) {
 		n := o.pick(o.nodes)
-		if s.is("amid-mishaps") && o.IntN(3) == 0 {
-			kind := anyOf(o.World, mishaps)
-			calls.Go(func() { s.then(kind, n, s.For) })
+		if s.Is("amid-mishaps") && o.IntN(3) == 0 {
+			kind := serversim.AnyOf(o.World, mishaps)
+			calls.Go(func() { s.Then(kind, n, s.For) })
 		} else {
 			what, call := o.drawCall(n)
 			calls.Go(func() { _ = o.callAt(n, what, s.For+time.Second, call) }) // any may fail
 		}
-		Sleep(o.Context(), anyOf(o.World, []time.Duration{o.moment(10), o.moment(10), s.For / 4}))
+		sleep(o.Context(), serversim.AnyOf(o.World, []time.Duration{o.moment(10), o.moment(10), s.For / 4}))
 	}
 	calls.Wait()
 }
 
 // drawCall draws an administrative call for a node.
 func (o *operation) drawCall(at *node) (what string, call func(context.Context, *host) error) {
-	name := anyOf(o.World, o.allNames())
+	name := serversim.AnyOf(o.World, o.allNames())
 	source, target := o.pick(o.read(o.holder(name)).hosts), o.pick(o.nodes)
-	from, to := source.address(), target.address()
+	from, to := source.Address(), target.Address()
 
 	calls := []struct {
 		name   string
@@ -363,6 +364,6 @@ func (o *operation) drawCall(at *node) (what string, call func(context.Context, 
 	for i, c := range calls {
 		lots = append(lots, slices.Repeat([]int{i}, c.weight)...)
 	}
-	chosen := calls[anyOf(o.World, lots)]
+	chosen := calls[serversim.AnyOf(o.World, lots)]
 	return fmt.Sprintf("%s(%v, %v, %v)", chosen.name, name, source, target), chosen.call
 }

@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -29,32 +30,32 @@ func (s *step) corruptGroup() {
 	if len(hosts) < 3 { // two voters have no majority against one of them
 		return
 	}
-	count := byForm(s, map[string]int{"diverged": 1, "damaged": 1, "disputed": 2})
-	var victims []*Replica
+	count := serversim.ByForm(s.Step, map[string]int{"diverged": 1, "damaged": 1, "disputed": 2})
+	var victims []*serversim.Replica
 	for _, n := range o.pickSome(hosts, count) {
-		r := groupSet{o.fleet, g}.replicaAt(n)
-		if r != nil && o.spoil(r, g, s.is("damaged")) {
+		r := groupSet{o.fleet, g}.ReplicaAt(n)
+		if r != nil && o.spoil(r, g, s.Is("damaged")) {
 			victims = append(victims, r)
 		}
 	}
 
-	cured := func(r *Replica) bool { return !r.Alive() || !r.wrong.Load() } // by a restart or a snapshot
+	cured := func(r *serversim.Replica) bool { return !r.Alive() || !r.Wrong.Load() } // by a restart or a snapshot
 	o.await(fmt.Sprint("an alarm about ", victims), func(ctx context.Context) error {
 		if len(victims) < count || slices.ContainsFunc(victims, cured) {
 			return nil
 		}
 
 		_ = o.writeAt(o.pick(hosts), g) // states are compared after entries
-		if !s.is("disputed") && !victims[0].Server.Divergence().Stopped {
+		if !s.Is("disputed") && !victims[0].Server.Divergence().Stopped {
 			return fmt.Errorf("%v still serves", victims[0])
 		}
-		return reported(ctx, name.text, hosts, "diverged")
+		return o.reported(ctx, name.text, hosts, "diverged")
 	})
 	for _, r := range victims {
-		r.checkQuarantined()
+		r.CheckQuarantined()
 	}
 
-	Sleep(o.Context(), min(s.For, time.Second))
+	sleep(o.Context(), min(s.For, time.Second))
 	o.await(fmt.Sprint("the repair of ", victims), func(ctx context.Context) error {
 		for _, r := range victims {
 			if !cured(r) {
@@ -66,47 +67,34 @@ func (s *step) corruptGroup() {
 }
 
 // spoil corrupts a replica's digest, or the state behind it, and reports whether it has.
-func (f *fleet) spoil(r *Replica, g *group, behindDigest bool) bool {
-	f.locked(func() { g.corrupted = append(slices.Clone(g.corrupted), r.config.ID) })
-	r.attempt(func(r *Replica, ctx context.Context) error {
+func (f *fleet) spoil(r *serversim.Replica, g *group, behindDigest bool) bool {
+	f.locked(func() { g.corrupted = append(slices.Clone(g.corrupted), r.Config.ID) })
+	r.Attempt(func(r *serversim.Replica, ctx context.Context) error {
 		return r.Server.State(ctx, func(state replica.StateMachine) {
 			m := state.(*sequence)
-			r.wrong.Store(true)
+			r.Wrong.Store(true)
 			if behindDigest {
 				m.damaged = true
 			} else {
-				m.wrongBits = uint64(r.config.ID)
+				m.wrongBits = uint64(r.Config.ID)
 			}
 		})
 	})
-	f.Logf("the state of %v is corrupted: %t", r, r.wrong.Load())
-	return r.wrong.Load()
-}
-
-// checkQuarantined reports a violation if a replica serves from a state that it has found to be wrong.
-func (r *Replica) checkQuarantined() {
-	if !r.Server.Divergence().Stopped {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(r.open, attemptTimeout)
-	defer cancel()
-	if served := r.serves(ctx); served != "" && r.wrong.Load() && r.Alive() {
-		r.world.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", r, served))
-	}
+	f.Logf("the state of %v is corrupted: %t", r, r.Wrong.Load())
+	return r.Wrong.Load()
 }
 
 // repairState calls Repair. Without a majority for one state, or a quorum without the replica, only a restart may help.
-func (o *operation) repairState(r *Replica) {
-	r.attempt(func(r *Replica, ctx context.Context) error {
-		err := r.repair(ctx)
-		r.require(err != nil || !r.wrong.Load(), "Repair has succeeded, and the state is still wrong")
+func (o *operation) repairState(r *serversim.Replica) {
+	r.Attempt(func(r *serversim.Replica, ctx context.Context) error {
+		err := r.Repair(ctx)
+		r.Require(err != nil || !r.Wrong.Load(), "Repair has succeeded, and the state is still wrong")
 		return err
 	})
 
-	hopeless := !o.alone() || o.contended() || len(o.read(r.set.(groupSet).g).corrupted) > 1
-	if hopeless && r.wrong.Load() && o.IntN(2) == 0 {
-		r.process.node.down(shutDown)()
+	hopeless := !o.alone() || o.contended() || len(o.read(r.Set.(groupSet).g).corrupted) > 1
+	if hopeless && r.Wrong.Load() && o.IntN(2) == 0 {
+		r.Process.Node.Down(serversim.ShutDown)()
 	}
 }
 
@@ -116,39 +104,39 @@ func (s *step) upgradeHosts() {
 	o := s.begin(nil)
 	defer o.end()
 
-	if s.is("after-trial") {
-		o.install(s.node, true)
-		Sleep(o.Context(), time.Second)
-		o.install(s.node, false)
+	if s.Is("after-trial") {
+		o.install(s.Node, true)
+		sleep(o.Context(), time.Second)
+		o.install(s.Node, false)
 	}
 
 	deferring := o.pick(o.nodes)
-	if s.is("deferred") {
-		o.locked(func() { o.machines[deferring.slot].versionMax = 1 })
+	if s.Is("deferred") {
+		o.locked(func() { o.machines[deferring.Slot].versionMax = 1 })
 	}
 	for _, i := range o.NewRandom().Perm(len(o.nodes)) {
 		o.install(o.nodes[i], true)
-		Sleep(o.Context(), min(s.For/4, 500*time.Millisecond))
+		sleep(o.Context(), min(s.For/4, 500*time.Millisecond))
 	}
-	if s.is("deferred") {
-		Sleep(o.Context(), 2*time.Second)
-		o.locked(func() { o.machines[deferring.slot].versionMax = 0 })
+	if s.Is("deferred") {
+		sleep(o.Context(), 2*time.Second)
+		o.locked(func() { o.machines[deferring.Slot].versionMax = 0 })
 		o.install(deferring, true)
 	}
 	if !o.await("the upgrade", o.upgradeIsDurable) {
 		return
 	}
 
-	g := anyOf(o.World, o.live())
+	g := serversim.AnyOf(o.World, o.live())
 	hosts := o.read(g).hosts
 	old := o.pick(hosts)
-	if spare := without(o.nodes, hosts...); s.is("old-joiner") && len(spare) > 0 {
+	if spare := without(o.nodes, hosts...); s.Is("old-joiner") && len(spare) > 0 {
 		from := old
 		old = o.pick(spare)
 		o.install(old, false)
-		Sleep(o.Context(), time.Second)
+		sleep(o.Context(), time.Second)
 		_ = o.callAt(from, fmt.Sprintf("Move(%v, %v, %v)", g, from, old), time.Second, func(ctx context.Context, h *host) error {
-			return o.move(ctx, h, g.name, from.address(), old.address())
+			return o.move(ctx, h, g.name, from.Address(), old.Address())
 		})
 		o.locked(o.overlap) // the move may or may not continue
 	} else {
@@ -161,12 +149,12 @@ func (s *step) upgradeHosts() {
 
 // install restarts a node with the current build or the old one.
 func (f *fleet) install(n *node, current bool) {
-	f.locked(func() { f.machines[n.slot].upgraded = f.machines[n.slot].upgraded || current })
-	how := shutDown
+	f.locked(func() { f.machines[n.Slot].upgraded = f.machines[n.Slot].upgraded || current })
+	how := serversim.ShutDown
 	if current {
-		how = ending(f.IntN(3))
+		how = serversim.Ending(f.IntN(3))
 	}
-	n.install(current, how)
+	n.Install(current, how)
 }
 
 // upgradeIsDurable returns nil if all replicas have applied the upgrade, and synced it.
@@ -174,7 +162,7 @@ func (f *fleet) upgradeIsDurable(ctx context.Context) error {
 	if err := f.converged(ctx); err != nil {
 		return err
 	}
-	for _, r := range f.replicas() {
+	for _, r := range f.Replicas() {
 		st, err := r.Server.Status(ctx)
 		if err != nil || st.Persisted < st.Commit || r.Server.Version().Cluster < 2 {
 			return fmt.Errorf("%v has synced %d of %d entries, and has the version %+v (%v)",
@@ -220,15 +208,15 @@ func (s *step) commandAtStoppedHost() {
 	g := o.holder(name)
 	n := o.pick(o.read(g).hosts)
 	if o.IntN(2) == 0 {
-		groupSet{o.fleet, g}.replicaAt(n).attempt((*Replica).takeSnapshot)
+		groupSet{o.fleet, g}.ReplicaAt(n).Attempt((*serversim.Replica).TakeSnapshot)
 	}
 
-	up := o.handle(n, ending(o.IntN(3)))
+	up := o.handle(n, serversim.Ending(o.IntN(3)))
 	home := "/groups/" + name.text
-	if n.currentDisk().Files()[home+"/replica.json"] != nil && s.runCommand(o, g, n, home) {
+	if n.CurrentDisk().Files()[home+"/replica.json"] != nil && s.runCommand(o, g, n, home) {
 		image := o.image(n)
 		image.deleteBelow(home + "/" + stateFile)
-		image.copyTo(n.currentDisk())
+		image.copyTo(n.CurrentDisk())
 	}
 	up()
 	o.awaitConvergence(name)
@@ -237,27 +225,27 @@ func (s *step) commandAtStoppedHost() {
 // runCommand runs the step's command on the directory home, and reports whether it has said that the log does not need the
 // state machine's own files.
 func (s *step) runCommand(o *operation, g *group, n *node, home string) (spare bool) {
-	dir := func(p *Process) string { return filepath.Join(p.Dir(), home) }
+	dir := func(p *serversim.Process) string { return filepath.Join(p.Dir(), home) }
 	switch {
-	case s.is("mistaken"):
-		n.mustRefuse("a recovery with a stranger", func(p *Process) error {
-			_, err := server.Rescue(dir(p), []core.ReplicaID{strangerIDMin})
+	case s.Is("mistaken"):
+		n.MustRefuse("a recovery with a stranger", func(p *serversim.Process) error {
+			_, err := server.Rescue(dir(p), []core.ReplicaID{serversim.StrangerIDMin})
 			return err
 		})
-		n.mustRefuse("an import", func(p *Process) error { return importInto(dir(p), n) })
+		n.MustRefuse("an import", func(p *serversim.Process) error { return serversim.ImportInto(dir(p), n) })
 		return false
 
-	case s.is("refetch"):
+	case s.Is("refetch"):
 		for _, other := range o.allGroups() {
 			if other.name == g.name && len(o.read(other).committed.Voters) > 1 {
 				o.loseEntries(other, n)
 			}
 		}
-		return n.command("a refetch", func(p *Process) error { return server.Refetch(dir(p)) })
+		return n.Command("a refetch", func(p *serversim.Process) error { return server.Refetch(dir(p)) })
 
-	case s.is("detach"):
-		return n.command("a detach", func(p *Process) error {
-			m := &sequence{f: o.fleet, g: g, r: &Replica{process: p, config: server.Config{Dir: dir(p)}}}
+	case s.Is("detach"):
+		return n.Command("a detach", func(p *serversim.Process) error {
+			m := &sequence{f: o.fleet, g: g, r: &serversim.Replica{Process: p, Config: server.Config{Dir: dir(p)}}}
 			m.Supported = 2
 			if !o.Plan.Durable {
 				return errors.New("there is no state with its own disk")
@@ -270,7 +258,7 @@ func (s *step) runCommand(o *operation, g *group, n *node, home string) (spare b
 	}
 
 	var needed bool
-	answered := n.command("the question whether the log needs the state", func(p *Process) (err error) {
+	answered := n.Command("the question whether the log needs the state", func(p *serversim.Process) (err error) {
 		needed, err = server.NeedsState(dir(p))
 		return err
 	})

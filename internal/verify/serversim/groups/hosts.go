@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -24,15 +25,15 @@ import (
 
 // loseDisk restarts a host on an empty disk.
 func (s *step) loseDisk() {
-	o, n := s.begin(nil), s.node
+	o, n := s.begin(nil), s.Node
 	defer o.end()
 
-	up := o.handle(n, powerOff)
+	up := o.handle(n, serversim.PowerOff)
 	o.wipe(n)
-	Sleep(o.Context(), s.For/4)
+	sleep(o.Context(), s.For/4)
 	up()
 
-	if s.is("by-drain") { // whatever it misses is left to Move
+	if s.Is("by-drain") { // whatever it misses is left to Move
 		o.rebuildHost(n, o.pick(o.nodes))
 	}
 	o.repair()
@@ -40,25 +41,25 @@ func (s *step) loseDisk() {
 
 // loseJournal deletes or damages a host's journal after a power loss.
 func (s *step) loseJournal() {
-	o, n := s.begin(nil), s.node
+	o, n := s.begin(nil), s.Node
 	defer o.end()
 	if o.Plan.Replicas < 3 {
 		return
 	}
 
-	up := o.handle(n, powerOff)
+	up := o.handle(n, serversim.PowerOff)
 	for _, g := range o.allGroups() {
 		o.loseEntries(g, n)
 	}
-	disk := n.currentDisk()
+	disk := n.CurrentDisk()
 	logs := disk.Logs()
-	if journal := logs[hardware.JournalPath]; journal != nil && s.is("damaged") {
+	if journal := logs[hardware.JournalPath]; journal != nil && s.Is("damaged") {
 		o.damageFile(journal)
 	} else {
 		delete(logs, hardware.JournalPath)
 	}
 	disk.SetLogs(logs)
-	Sleep(o.Context(), s.For/4)
+	sleep(o.Context(), s.For/4)
 	up()
 	o.repair()
 }
@@ -91,7 +92,7 @@ func (s *step) loseHosts() {
 		})
 	}
 	restores.Wait()
-	Sleep(o.Context(), s.For)
+	sleep(o.Context(), s.For)
 	bringBack()
 	close(back)
 	returns.Wait()
@@ -102,35 +103,35 @@ func (s *step) loseHosts() {
 func (s *step) takeAway(o *operation, lost []*node) (bringBack func()) {
 	survivors := without(o.nodes, lost...)
 	var undo engine.Undo
-	if s.is("cut-off") {
+	if s.Is("cut-off") {
 		for _, n := range lost {
 			for _, other := range survivors {
-				undo.Add(o.Network.Cut(streams.Site(n.slot), streams.Site(other.slot)))
-				undo.Add(o.Network.Cut(streams.Site(other.slot), streams.Site(n.slot)))
+				undo.Add(o.Network.Cut(streams.Site(n.Slot), streams.Site(other.Slot)))
+				undo.Add(o.Network.Cut(streams.Site(other.Slot), streams.Site(n.Slot)))
 			}
 		}
 		return undo.Run
 	}
 
 	for _, n := range lost {
-		undo.Add(n.down(powerOff))
+		undo.Add(n.Down(serversim.PowerOff))
 	}
-	if s.is("down") {
+	if s.Is("down") {
 		return undo.Run
 	}
 
 	// The wiped hosts repeat every Create while nobody can tell them better.
-	defer o.impairAll()()
+	defer o.ImpairAll()()
 	for _, n := range survivors {
-		defer n.down(kill)()
+		defer n.Down(serversim.Kill)()
 	}
 	for _, n := range lost {
-		release := o.handle(n, powerOff)
+		release := o.handle(n, serversim.PowerOff)
 		o.wipe(n)
 		release()
 	}
 	undo.Run()
-	Sleep(o.Context(), s.For+2*time.Second)
+	sleep(o.Context(), s.For+2*time.Second)
 	return func() {}
 }
 
@@ -143,7 +144,7 @@ func (s *step) recoverGroup(o *operation, old *group, lost []*node, awaitReturn 
 		return
 	}
 
-	if s.is("rescued") && len(left) > 0 {
+	if s.Is("rescued") && len(left) > 0 {
 		o.rescue(old, left[0])
 		awaitReturn()
 		o.addVoter(o.holder(name), o.pick(without(o.nodes, left[0])))
@@ -152,8 +153,8 @@ func (s *step) recoverGroup(o *operation, old *group, lost []*node, awaitReturn 
 
 	var removal sync.WaitGroup
 	var away atomic.Bool // the old majority cannot be reached
-	away.Store(!s.is("wiped"))
-	if s.is("removed-first") && len(left) > 0 && o.mayRemove(name) {
+	away.Store(!s.Is("wiped"))
+	if s.Is("removed-first") && len(left) > 0 && o.mayRemove(name) {
 		removal.Go(func() {
 			err := o.callAt(left[0], fmt.Sprintf("Remove(%v)", name), 20*time.Second, func(ctx context.Context, h *host) error {
 				return o.remove(ctx, h, name)
@@ -162,12 +163,12 @@ func (s *step) recoverGroup(o *operation, old *group, lost []*node, awaitReturn 
 				o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has removed %v without reaching its majority", left[0], old))
 			}
 		})
-		Sleep(o.Context(), s.For)
+		sleep(o.Context(), s.For)
 	}
 	survivors := o.pickSome(without(o.nodes, lost...), o.Plan.Replicas)
 	o.insistOnRestore(restoration{name: name, backup: o.latestBackup(name), hosts: survivors, replaces: true})
 
-	forked := s.is("cut-off") && o.writeAt(o.pick(without(hosts, left...)), old) == nil
+	forked := s.Is("cut-off") && o.writeAt(o.pick(without(hosts, left...)), old) == nil
 	away.Store(false)
 	awaitReturn()
 	removal.Wait()
@@ -189,25 +190,25 @@ func (f *fleet) groupsAt(n *node) []*group {
 
 // degradeHost makes a host fall behind while it stays connected, which must be reported.
 func (s *step) degradeHost() {
-	o, n := s.begin(nil), s.node
+	o, n := s.begin(nil), s.Node
 	defer o.end()
-	if s.is("hung") {
+	if s.Is("hung") {
 		o.hang(n)
 		return
 	}
 
 	image := o.image(n)
-	Sleep(o.Context(), s.For/2)
+	sleep(o.Context(), s.For/2)
 	for _, g := range o.groupsAt(n) {
 		_ = o.writeAt(n, g) // the clients may have written nothing
 	}
-	up := o.handle(n, powerOff)
+	up := o.handle(n, serversim.PowerOff)
 	o.rollBack(n, image)
 	up()
 
 	for _, g := range o.groupsAt(n) {
 		o.await(fmt.Sprintf("a report of %v, or its recovery", g), func(ctx context.Context) error {
-			if !o.alone() || o.read(g).void || reported(ctx, g.name.text, []*node{n}, "failed") == nil {
+			if !o.alone() || o.read(g).void || o.reported(ctx, g.name.text, []*node{n}, "failed") == nil {
 				return nil
 			}
 			return o.groupConverged(ctx, g)
@@ -225,14 +226,14 @@ func (o *operation) hang(n *node) {
 		o.awaitConvergence(nil)
 	}
 
-	defer n.currentDisk().Begin(hardware.Stalled)()
+	defer n.CurrentDisk().Begin(hardware.Stalled)()
 	for _, g := range o.groupsAt(n) {
 		o.await(fmt.Sprint("a write to ", g), func(context.Context) error { return o.writeAt(o.pick(without(o.nodes, n)), g) })
 	}
 	for _, g := range o.groupsAt(n) {
 		o.awaitReport(g.name.text, o.nodes, "stalled", "degraded", "member_down", "refusing_writes")
 	}
-	Sleep(o.Context(), time.Second)
+	sleep(o.Context(), time.Second)
 }
 
 // moveHosts restarts one host, or all at once, at new addresses. One alone must announce that by itself.
@@ -240,27 +241,27 @@ func (s *step) moveHosts() {
 	o := s.begin(nil)
 	defer o.end()
 	moving := o.nodes
-	if s.is("one") {
-		moving = []*node{s.node}
+	if s.Is("one") {
+		moving = []*node{s.Node}
 	}
 
 	before := addresses(moving)
 	var start engine.Undo
 	for _, n := range moving {
-		start.Add(o.handle(n, s.ending()))
-		o.readdress(n)
+		start.Add(o.handle(n, s.Ending()))
+		n.Readdress()
 	}
-	Sleep(o.Context(), min(s.For/4, time.Second))
+	sleep(o.Context(), min(s.For/4, time.Second))
 	start.Run()
 
 	switch {
-	case s.is("all"):
+	case s.Is("all"):
 		o.introduce()
-	case s.is("all-located"):
+	case s.Is("all-located"):
 		at := o.pick(moving)
 		for _, n := range without(moving, at) {
 			o.insist(fmt.Sprintf("Locate(%v)", n), []*node{at}, func(ctx context.Context, h *host) error {
-				return o.accepted(h, h.Locate(ctx, before[n.slot], n.address()))
+				return o.accepted(h, h.Locate(ctx, before[n.Slot], n.Address()))
 			})
 		}
 	}
@@ -269,41 +270,41 @@ func (s *step) moveHosts() {
 
 // copyHost runs a host and a copy of its disk at once. The one that comes second must be refused.
 func (s *step) copyHost() {
-	o, n := s.begin(nil), s.node
+	o, n := s.begin(nil), s.Node
 	defer o.end()
 	began := o.Now()
 	o.countCopies(n, 1)
 	defer o.countCopies(n, -1)
 
 	image := o.image(n)
-	address := o.newPeerAddress()
-	if !s.is("beside") { // the copy becomes the host, and the original returns
-		Sleep(o.Context(), s.For/4)
-		up := o.handle(n, shutDown)
+	address := o.NewPeerAddress()
+	if !s.Is("beside") { // the copy becomes the host, and the original returns
+		sleep(o.Context(), s.For/4)
+		up := o.handle(n, serversim.ShutDown)
 		original := o.image(n)
-		if s.is("outdated") {
+		if s.Is("outdated") {
 			o.rollBack(n, image)
 		}
 		image = original
-		address = o.readdress(n)
+		address = n.Readdress()
 		up()
-		Sleep(o.Context(), time.Second+s.For/4)
+		sleep(o.Context(), time.Second+s.For/4)
 	}
 
 	known := len(o.groupsAt(n)) > 0 && o.Plan.Replicas > 1
 	err := o.intrude(n, image, address)
 	refused := errors.Is(err, server.ErrDirectory)
-	if !refused && known && o.alone() && o.calmSince(began) && o.Context().Err() == nil {
+	if !refused && known && o.alone() && o.CalmSince(began) && o.Context().Err() == nil {
 		o.Fail(plan.Refusals, fmt.Sprintf("a second process on a copy of %v was not refused: %v", n, err))
 	}
 
-	if !refused && s.is("beside") { // the copy has taken the host's place, and has been given up
-		up := o.handle(n, powerOff)
+	if !refused && s.Is("beside") { // the copy has taken the host's place, and has been given up
+		up := o.handle(n, serversim.PowerOff)
 		o.wipe(n)
-		o.readdress(n)
+		n.Readdress()
 		up()
 	} else if !o.alone() { // it may have met the other process as an older copy
-		n.down(shutDown)()
+		n.Down(serversim.ShutDown)()
 	}
 	o.repair()
 }
@@ -311,48 +312,30 @@ func (s *step) copyHost() {
 // countCopies notes that a step begins or ceases to run a copy of a node. Until the last one has ceased, the node may be refused.
 func (f *fleet) countCopies(n *node, change int) {
 	f.locked(func() {
-		f.machines[n.slot].tampered = true
-		f.machines[n.slot].copies += change
+		f.machines[n.Slot].tampered = true
+		f.machines[n.Slot].copies += change
 	})
-	n.setTampered(f.machine(n).copies > 0)
-}
-
-// calmSince reports whether no fault has been in effect since a time, or just before it.
-func (f *fleet) calmSince(t time.Duration) (calm bool) {
-	f.locked(func() { calm = f.health.faults == 0 && (f.health.calm == 0 || f.health.calm+reconnectTime < t) })
-	return calm
+	n.SetTampered(f.machine(n).copies > 0)
 }
 
 // intrude runs a second process on an image of a node's disk for a while, and returns the error of its start. It is given no
 // state machines: nothing is promised about a group in which two replicas have the same ID.
 func (f *fleet) intrude(original *node, image diskImage, address string) error {
-	n := &node{cluster: original.cluster, id: original.id + 100, slot: original.slot, disk: f.newSpareDisk(), peerAddress: address}
-	image.copyTo(n.disk)
-	defer f.Network.Abandon(address)
-
-	var p *Process
-	f.locked(func() {
-		p = n.boot()
-		n.process = p
-	})
-	defer time.AfterFunc(2*time.Second, func() { p.kill(false) }).Stop()
-	err := f.runProcess(p)
-	f.Logf("operator: %v, on a copy of %v at %s, returns %v", n, original, address, err)
-	return err
+	return original.RunTwin(address, 2*time.Second, image.copyTo)
 }
 
 // copySuffix ends the name of a copied directory. fleet.configure fails if a host starts it.
 const copySuffix = "-copy"
 
 // hasOriginal reports whether a host still has the replica whose copy has the settings c.
-func hasOriginal(p *Process, c *server.Config) bool {
+func hasOriginal(p *serversim.Process, c *server.Config) bool {
 	dir := strings.TrimSuffix(c.Dir, copySuffix)
 	var record struct {
 		State   string
 		Cluster core.ClusterID
 		ID      core.ReplicaID
 	}
-	if json.Unmarshal(p.system.Peek(dir+".json"), &record) != nil || p.system.Peek(filepath.Join(dir, "replica.json")) == nil {
+	if json.Unmarshal(p.System.Peek(dir+".json"), &record) != nil || p.System.Peek(filepath.Join(dir, "replica.json")) == nil {
 		return false
 	}
 	return record.Cluster == c.Cluster && record.ID == c.ID && (record.State == "running" || record.State == "stopped")
@@ -369,10 +352,10 @@ func (s *step) copyGroup() {
 	from := "/groups/" + name.text
 	to := from + copySuffix
 	edit := func(change func(*diskImage)) {
-		defer o.handle(n, s.ending())()
+		defer o.handle(n, s.Ending())()
 		image := o.image(n)
 		change(&image)
-		image.copyTo(n.currentDisk())
+		image.copyTo(n.CurrentDisk())
 	}
 
 	edit(func(i *diskImage) {
@@ -382,23 +365,23 @@ func (s *step) copyGroup() {
 		}
 	})
 	o.awaitReport(name.text+copySuffix, []*node{n}, "refused")
-	Sleep(o.Context(), s.For)
+	sleep(o.Context(), s.For)
 	edit(func(i *diskImage) { i.deleteBelow(to) })
 }
 
 // expireRemoved lets a day pass on a host's wall clock. The replicas that it has set aside must be deleted, except those that
 // it reports as fenced, and its backups must stay.
 func (s *step) expireRemoved() {
-	f := s.world.fleet
-	if !Exact || f.Plan.Secure { // the wall clock is real, or certificates would expire
+	f := s.fleet
+	if !serversim.Exact || f.Plan.Secure { // the wall clock is real, or certificates would expire
 		return
 	}
 	keeping := func() []*node {
 		return slices.DeleteFunc(slices.Clone(f.nodes), func(n *node) bool { return len(setAside(n)) == 0 })
 	}
 	if len(keeping()) == 0 {
-		s.then(plan.MoveGroup, s.node, s.For)
-		f.awaitRecovery()
+		s.Then(plan.MoveGroup, s.Node, s.For)
+		f.AwaitRecovery()
 	}
 	if len(keeping()) == 0 {
 		return
@@ -406,20 +389,20 @@ func (s *step) expireRemoved() {
 
 	n := f.pick(keeping())
 	alarms := slices.DeleteFunc(f.allNames(), func(name *groupName) bool {
-		return reported(f.Context(), name.text, []*node{n}, "fenced") != nil
+		return f.reported(f.Context(), name.text, []*node{n}, "fenced") != nil
 	})
 	for _, g := range f.allGroups() {
-		f.locked(func() { g.replicas[n.slot].lost = true })
+		f.locked(func() { g.replicas[n.Slot].lost = true })
 	}
 
 	const day, sweepInterval = 25 * time.Hour, 30 * time.Second
-	n.moveWallClock(day)
-	defer n.moveWallClock(-day)
-	f.await(fmt.Sprint("the expiry of the removed replicas at ", n), func(context.Context) error {
+	n.MoveWallClock(day)
+	defer n.MoveWallClock(-day)
+	f.Await(fmt.Sprint("the expiry of the removed replicas at ", n), func(context.Context) error {
 		for _, item := range setAside(n) {
 			text, _, _ := strings.Cut(item, ".")
 			if !strings.HasSuffix(item, ".fenced") || !slices.Contains(alarms, f.named(text)) {
-				return delayedError{fmt.Errorf("it still has %s", item), sweepInterval}
+				return serversim.Delayed(fmt.Errorf("it still has %s", item), sweepInterval)
 			}
 		}
 		return nil

@@ -1,8 +1,7 @@
-package serversim
+package groups
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -24,7 +24,7 @@ import (
 type sequence struct {
 	f         *fleet
 	g         *group
-	r         *Replica
+	r         *serversim.Replica
 	env       *hosting.Env
 	disregard func() // ends the checks of the replica
 	closed    func()
@@ -53,22 +53,13 @@ type sequenceFile struct {
 
 // newSequence returns the state machine of a replica that a host is about to start, and has the replica audited.
 func (f *fleet) newSequence(h *host, g *group, c *server.Config) *sequence {
-	r := &Replica{
-		world:   f.World,
-		process: h.p,
-		set:     groupSet{f, g},
-		name:    fmt.Sprintf("%v at %v", g, h.p),
-		history: g.String(),
-		config:  *c,
-	}
-	m := &sequence{f: f, g: g, r: r}
+	r, disregard, endAudit := h.p.NewReplica(groupSet{f, g}, g.String(), c)
+	m := &sequence{f: f, g: g, r: r, disregard: disregard}
 	m.Supported = h.version
-	r.open, m.disregard = context.WithCancel(h.p.dead)
-	endAudit := r.audit(c)
 	m.env = hosting.EnvOf(c)
 
 	f.locked(func() {
-		h.replicas[r.trail] = m
+		h.replicas[m.env.Audit] = m
 		g.open = append(g.open, m)
 		if h.p.Alive() {
 			g.name.opened[h.p.Slot] = m
@@ -86,7 +77,7 @@ func (f *fleet) newSequence(h *host, g *group, c *server.Config) *sequence {
 	return m
 }
 
-// hasState reports whether the group has ever had a state. The caller holds the world's lock.
+// hasState reports whether the group has ever had a state. The caller holds the fleet's lock.
 func (g *group) hasState(s sequenceState) bool {
 	hash, known := g.digests[s.Writes]
 	return known && hash == s.Hash
@@ -104,9 +95,9 @@ func (m *sequence) setState(s sequenceState) {
 }
 
 func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
-	f, g, p := m.f, m.g, m.r.process
+	f, g, p := m.f, m.g, m.r.Process
 	p.AwaitApply()
-	for f.readName(g.name).stalls > 0 && Sleep(p.dead, 100*time.Millisecond) {
+	for f.readName(g.name).stalls > 0 && sleep(p.Dead, 100*time.Millisecond) {
 	}
 	if m.UpgradeVersion(command) != 0 {
 		m.upgrade(command)
@@ -133,8 +124,8 @@ func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
 			g.indexes[m.writes] = core.Index(index)
 		}
 		if placed := &g.replicas[p.Slot]; p.Alive() {
-			first = placed.ran != m.r.config.ID
-			placed.ran = m.r.config.ID
+			first = placed.ran != m.r.Config.ID
+			placed.ran = m.r.Config.ID
 		}
 	})
 	if property != "" {
@@ -142,7 +133,7 @@ func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
 	}
 	m.check()
 
-	if first && f.serving.Err() == nil && f.IntN(2) == 0 {
+	if first && f.Serving() && f.IntN(2) == 0 {
 		m.retainBackup()
 	}
 	return m.Query(nil, reply)
@@ -158,9 +149,9 @@ func (m *sequence) check() {
 
 // retainBackup puts a file where Config.RetainSnapshots would, which itself writes only to real directories.
 func (m *sequence) retainBackup() {
-	f, p := m.f, m.r.process
-	file := fmt.Sprintf("%v-%d-%d.backup", m.g, m.r.config.ID, f.Now())
-	if p.system.ReplaceFile(filepath.Join(m.r.config.Dir, "backups", file), []byte(file)) != nil {
+	f, p := m.f, m.r.Process
+	file := fmt.Sprintf("%v-%d-%d.backup", m.g, m.r.Config.ID, f.Now())
+	if p.System.ReplaceFile(filepath.Join(m.r.Config.Dir, "backups", file), []byte(file)) != nil {
 		return
 	}
 	f.locked(func() {
@@ -191,12 +182,8 @@ func (m *sequence) Snapshot() io.WriterTo {
 		word = digest.Finish(word + 1)
 		b = binary.LittleEndian.AppendUint64(b, word)
 	}
-	return snapshot(b)
+	return bytes.NewReader(b)
 }
-
-type snapshot []byte
-
-func (s snapshot) WriteTo(w io.Writer) (int64, error) { return bytes.NewReader(s).WriteTo(w) }
 
 // readSequence reads a snapshot to its end.
 func readSequence(r io.Reader) (s sequenceState, _ error) {
@@ -219,7 +206,7 @@ func (m *sequence) Restore(r io.Reader) error {
 	m.setState(s)
 	m.wrongBits = 0
 	m.damaged = false
-	m.r.wrong.Store(false)
+	m.r.Wrong.Store(false)
 	m.inherit()
 	m.check()
 	return nil
@@ -245,7 +232,7 @@ const stateFile = "state/sequence"
 
 // load resumes from the file, if there is one. It meets no fault, because an error of Configure is a permanent refusal.
 func (m *sequence) load() error {
-	content := m.r.process.system.Peek(filepath.Join(m.r.config.Dir, stateFile))
+	content := m.r.Process.System.Peek(filepath.Join(m.r.Config.Dir, stateFile))
 	if content == nil {
 		return nil
 	}
@@ -276,7 +263,7 @@ func (m *sequence) Sync() error {
 	if err != nil {
 		return err
 	}
-	return m.r.process.system.ReplaceFile(filepath.Join(m.r.config.Dir, stateFile), content)
+	return m.r.Process.System.ReplaceFile(filepath.Join(m.r.Config.Dir, stateFile), content)
 }
 
 // Err implements replica.Fallible.

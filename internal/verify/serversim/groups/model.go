@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -21,7 +22,7 @@ type groupName struct {
 	founders []*node
 	founding []string // their addresses at that time
 
-	// The world's lock guards the following fields.
+	// The fleet's lock guards the following fields.
 	nameState
 	incarnations []*group // the founded one first
 }
@@ -32,11 +33,11 @@ type nameState struct {
 	vacant bool   // it is believed to have none
 	backup []byte // the latest
 
-	recorded  [Slots]bool // the host has a record of the founding
-	forgotten bool        // some host has lost its memory since the name was chosen
+	recorded  [serversim.Slots]bool // the host has a record of the founding
+	forgotten bool                  // some host has lost its memory since the name was chosen
 
-	opened, stopped [Slots]*sequence // the latest replica, and the one that Stop has stopped
-	pauses          [Slots]int       // operations that are going to resume the replica
+	opened, stopped [serversim.Slots]*sequence // the latest replica, and the one that Stop has stopped
+	pauses          [serversim.Slots]int       // operations that are going to resume the replica
 	everPaused      bool
 	unstartable     *node // where its replica fails to start
 
@@ -50,14 +51,14 @@ func (name *groupName) String() string { return name.text }
 // group is the model of an incarnation. Its state is the sequence of its writes, and every reply is a position in that.
 type group struct {
 	name   *groupName
-	number int      // counts the incarnations of the name
-	bornAt *Process // where it was restored, or nil
+	number int                // counts the incarnations of the name
+	bornAt *serversim.Process // where it was restored, or nil
 
 	// A rescued group shares its cluster ID with its parent. Of the replica IDs up to inherited, it has only survivor.
 	parent              *group
 	survivor, inherited core.ReplicaID
 
-	// The world's lock guards the following fields.
+	// The fleet's lock guards the following fields.
 	groupState
 	open    []*sequence
 	digests map[uint64]uint64     // of the state after each number of writes
@@ -72,7 +73,7 @@ type groupState struct {
 	committed core.Configuration // the latest that any replica has shown; see fleet.membership
 	hosts     []*node            // of its voters, in the order of their slots
 	size      int                // the number of voters that it must keep, or zero if that is unknown
-	replicas  [Slots]placedReplica
+	replicas  [serversim.Slots]placedReplica
 	floor     int           // the highest position in any answer
 	base      sequenceState // with which a restored group has begun
 	version   uint32        // the highest that any replica has applied
@@ -120,7 +121,7 @@ func (f *fleet) newName() *groupName {
 	return name
 }
 
-// add adds an incarnation. The caller holds the world's lock.
+// add adds an incarnation. The caller holds the fleet's lock.
 func (name *groupName) add(hosts []*node) *group {
 	name.challenge()
 	g := &group{
@@ -138,7 +139,7 @@ func (name *groupName) add(hosts []*node) *group {
 }
 
 // challenge notes that a restore may set the existing replicas aside, whether or not it then succeeds. The caller holds the
-// world's lock.
+// fleet's lock.
 func (name *groupName) challenge() {
 	for _, g := range name.incarnations {
 		g.challenged = true
@@ -146,7 +147,7 @@ func (name *groupName) challenge() {
 	}
 }
 
-// candidates returns the incarnations that may have the name in the end. The caller holds the world's lock.
+// candidates returns the incarnations that may have the name in the end. The caller holds the fleet's lock.
 func (name *groupName) candidates() []*group {
 	return slices.DeleteFunc(slices.Clone(name.incarnations), func(g *group) bool { return g.ended })
 }
@@ -232,7 +233,7 @@ func (f *fleet) running(h *host, name *groupName) (m *sequence) {
 		}
 	})
 	if first {
-		m.r.monitor()
+		m.r.Monitor()
 	}
 	return m
 }
@@ -240,7 +241,7 @@ func (f *fleet) running(h *host, name *groupName) (m *sequence) {
 // membership returns the latest membership of a group that any replica has known to be committed.
 func (f *fleet) membership(g *group) *core.Configuration {
 	for _, n := range f.nodes {
-		f.running(n.host(), g.name)
+		f.running(f.host(n), g.name)
 	}
 
 	var started []*sequence
@@ -276,7 +277,7 @@ func (m *sequence) noteMembership() {
 
 // checkRemoval reports a violation if a replica is closed because its group was removed, and no call was meant to end that.
 func (m *sequence) checkRemoval() {
-	f, g, h := m.f, m.g, m.r.process.host.Load()
+	f, g, h := m.f, m.g, m.f.hostIn(m.r.Process)
 	if h == nil || !m.r.Alive() || m.env.Seat == nil || m.env.Seat.Replica == nil {
 		return
 	}
@@ -305,13 +306,13 @@ func (f *fleet) noteReplica(h *host, name *groupName) {
 	})
 }
 
-// involves reports whether a group has had a replica or a member on a node. The caller holds the world's lock.
+// involves reports whether a group has had a replica or a member on a node. The caller holds the fleet's lock.
 func (f *fleet) involves(g *group, n *node) bool {
-	return g.replicas[n.slot].opened != 0 || slices.Contains(g.hosts, n) ||
+	return g.replicas[n.Slot].opened != 0 || slices.Contains(g.hosts, n) ||
 		slices.ContainsFunc(g.committed.Members, func(m core.Member) bool { return f.nodeAt(m.Address) == n })
 }
 
-// damage notes that a node loses data of a group. Three voters tolerate that on one host. The caller holds the world's lock.
+// damage notes that a node loses data of a group. Three voters tolerate that on one host. The caller holds the fleet's lock.
 func (f *fleet) damage(g *group, n *node) {
 	if !f.involves(g, n) {
 		return
@@ -326,7 +327,7 @@ func (f *fleet) damage(g *group, n *node) {
 	}
 }
 
-// makeVoid ends the checks of a group. The caller holds the world's lock.
+// makeVoid ends the checks of a group. The caller holds the fleet's lock.
 func (g *group) makeVoid() {
 	g.void = true
 	g.excused = true
@@ -335,13 +336,13 @@ func (g *group) makeVoid() {
 	}
 }
 
-// forget notes that a node no longer knows what has happened to the names. The caller holds the world's lock.
+// forget notes that a node no longer knows what has happened to the names. The caller holds the fleet's lock.
 func (f *fleet) forget(n *node) {
-	f.machines[n.slot].amnesic = true
+	f.machines[n.Slot].amnesic = true
 	for _, name := range f.names {
 		name.forgotten = true
-		name.recorded[n.slot] = false
-		name.stopped[n.slot] = nil
+		name.recorded[n.Slot] = false
+		name.stopped[n.Slot] = nil
 		for _, g := range name.incarnations {
 			g.ended = false // it may have been the only one to know
 		}
@@ -351,7 +352,7 @@ func (f *fleet) forget(n *node) {
 // mayFoundAgain reports whether nothing but ForbidFounding keeps the founders from founding a name a second time.
 func (f *fleet) mayFoundAgain(name *groupName) bool {
 	state := f.readName(name)
-	return state.forgotten && !slices.ContainsFunc(name.founders, func(n *node) bool { return state.recorded[n.slot] })
+	return state.forgotten && !slices.ContainsFunc(name.founders, func(n *node) bool { return state.recorded[n.Slot] })
 }
 
 var errNoGroup = errors.New("the plan refuses this group")
@@ -381,17 +382,17 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 	if len(c.Founding) == 0 || !c.ForbidFounding {
 		f.checkStart(p, g, c)
 	}
-	if f.readName(name).unstartable == p.node {
+	if f.readName(name).unstartable == p.Node {
 		c.Storage = func(core.Configuration) (replica.Storage, error) {
 			return nil, errors.New("the plan refuses this start")
 		}
 	}
 
 	c.SnapshotBytes = f.Plan.SnapshotBytes
-	c.Limits = limits(f.Plan.Tight)
-	c.LeaseDriftPPM = ClockDriftPPM
+	c.Limits = serversim.Limits(f.Plan.Tight)
+	c.LeaseDriftPPM = serversim.ClockDriftPPM
 	c.CompareInterval = time.Second
-	c.ClusterVersionMax = f.machine(p.node).versionMax
+	c.ClusterVersionMax = f.machine(p.Node).versionMax
 	if f.Plan.Tight {
 		c.Tick = 20 * time.Millisecond
 	}
@@ -402,7 +403,7 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 }
 
 // incarnation returns the model of a replica that is about to start, or nil if it founds a second group.
-func (f *fleet) incarnation(p *Process, name *groupName, c *server.Config) (g *group) {
+func (f *fleet) incarnation(p *serversim.Process, name *groupName, c *server.Config) (g *group) {
 	f.locked(func() {
 		g = f.incarnations[c.Cluster]
 		switch founded := name.incarnations[0]; {
@@ -412,7 +413,7 @@ func (f *fleet) incarnation(p *Process, name *groupName, c *server.Config) (g *g
 			}
 			return
 		case len(c.Founding) == 0:
-			g = name.add([]*node{p.node})
+			g = name.add([]*node{p.Node})
 			g.bornAt = p
 		case founded.cluster == 0:
 			g = founded
@@ -426,7 +427,7 @@ func (f *fleet) incarnation(p *Process, name *groupName, c *server.Config) (g *g
 }
 
 // checkStart reports a violation if a replica starts that its host has given up or stopped.
-func (f *fleet) checkStart(p *Process, g *group, c *server.Config) {
+func (f *fleet) checkStart(p *serversim.Process, g *group, c *server.Config) {
 	var before placedReplica
 	var revived bool
 	f.locked(func() {
@@ -436,7 +437,7 @@ func (f *fleet) checkStart(p *Process, g *group, c *server.Config) {
 		before = g.replicas[p.Slot]
 		stopped := g.name.stopped[p.Slot]
 		revived = !g.void && (c.ID <= before.gone || c.ID < before.ran ||
-			stopped != nil && stopped.g == g && stopped.r.config.ID == c.ID)
+			stopped != nil && stopped.g == g && stopped.r.Config.ID == c.ID)
 		g.replicas[p.Slot].opened = c.ID
 	})
 	if revived {

@@ -1,39 +1,51 @@
-package serversim
+package groups
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
-// fleet is a run with Plan.Groups, in which each node is a machine with a multiraft.Host. This file runs the hosts.
-//
-// No procedure waits for another one. Three mechanisms judge whatever results from that:
-//
-//   - groups_model.go follows each group's incarnations, and what the loss of data excuses.
-//   - groups_calls.go judges each administrative call when it returns.
-//   - groups_repair.go follows the manual until the hosts are healthy, and uses no remedy without a cause.
+// These names of package serversim appear on most pages.
+type node = serversim.Node
+
+var (
+	without = serversim.Without
+	sleep   = serversim.Sleep
+)
+
+// Run executes a valid plan with Groups, and writes each step, violation and log line of a replica to timeline.
+func Run(t *testing.T, p *plan.Plan, timeline io.Writer) plan.Result {
+	return serversim.RunDeployment(t, p, func(w *serversim.World) serversim.Deployment {
+		return &fleet{World: w, hosts: map[*serversim.Process]*host{}, incarnations: map[core.ClusterID]*group{}}
+	}, timeline)
+}
+
+// fleet is the serversim.Deployment in which each node is a machine with a multiraft.Host. This file runs the hosts.
 type fleet struct {
-	*World
+	*serversim.World
 	nodes []*node // by slot
 
-	// The world's lock guards the following fields.
+	mu           sync.Mutex                   // never held while waiting
+	hosts        map[*serversim.Process]*host // all that have started
 	names        []*groupName
 	incarnations map[core.ClusterID]*group
-	machines     [Slots]machine
+	machines     [serversim.Slots]machine
 	operations   []*operation // all that have begun
 	unrepaired   engine.Undo  // ends the disturbance that overlapped operations have left
 	exclusive    bool         // see performShared
@@ -55,35 +67,31 @@ type machine struct {
 // host is a process that has started its multiraft.Host.
 type host struct {
 	*multiraft.Host
-	p        *Process
+	p        *serversim.Process
 	intruder bool                       // it runs on a copy of a node's disk, beside that node
 	version  uint32                     // the highest cluster version that its build supports
-	replicas map[*audit.Trail]*sequence // all that it has configured; the world's lock guards it
+	replicas map[*audit.Trail]*sequence // all that it has configured; the fleet's lock guards it
 	machines atomic.Int32               // those that are open
 	resuming chan struct{}              // a lock, which orders the calls of Stop and Resume
 }
 
-func (f *fleet) newHost(p *Process) *host {
+func (f *fleet) newHost(p *serversim.Process) *host {
 	h := &host{
 		p:        p,
-		intruder: p.node != f.nodes[p.Slot],
+		intruder: p.Node != f.nodes[p.Slot],
 		version:  1,
 		replicas: map[*audit.Trail]*sequence{},
 		resuming: make(chan struct{}, 1),
 	}
-	f.locked(func() {
-		if f.upgraded[p.Slot] {
-			h.version = 2
-		}
-	})
+	if p.Upgraded() {
+		h.version = 2
+	}
 	return h
 }
 
-func (n *node) address() string { return n.member().Address }
-
 func addresses(nodes []*node) (all []string) {
 	for _, n := range nodes {
-		all = append(all, n.address())
+		all = append(all, n.Address())
 	}
 	return all
 }
@@ -91,27 +99,36 @@ func addresses(nodes []*node) (all []string) {
 // nodeAt returns the node that has, or has had, an address.
 func (f *fleet) nodeAt(address string) *node {
 	_, client := server.SplitAddress(address)
-	return f.nodes[slices.IndexFunc(f.nodes, func(n *node) bool { return ClientAddress(n.slot) == client })]
+	return f.nodes[slices.IndexFunc(f.nodes, func(n *node) bool { return serversim.ClientAddress(n.Slot) == client })]
 }
 
 // host returns the node's host if it is alive and is not frozen, or nil.
-func (n *node) host() *host {
-	if p := n.latest(); p != nil && p.Alive() && !p.execution.frozen() {
-		return p.host.Load()
+func (f *fleet) host(n *node) *host {
+	if p := n.Running(); p != nil {
+		return f.hostIn(p)
 	}
 	return nil
 }
 
+// hostIn returns the host of a process, or nil if that has not started.
+func (f *fleet) hostIn(p *serversim.Process) (h *host) {
+	f.locked(func() { h = f.hosts[p] })
+	return h
+}
+
+// locked calls do under the fleet's lock.
+func (f *fleet) locked(do func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	do()
+}
+
 func (f *fleet) machine(n *node) (m machine) {
-	f.locked(func() { m = f.machines[n.slot] })
+	f.locked(func() { m = f.machines[n.Slot] })
 	return m
 }
 
-func without(nodes []*node, some ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(some, n) })
-}
-
-func (f *fleet) pick(nodes []*node) *node { return anyOf(f.World, nodes) }
+func (f *fleet) pick(nodes []*node) *node { return serversim.AnyOf(f.World, nodes) }
 
 // pickSome returns up to count of the nodes, in their order.
 func (f *fleet) pickSome(nodes []*node, count int) []*node {
@@ -121,18 +138,10 @@ func (f *fleet) pickSome(nodes []*node, count int) []*node {
 	return nodes
 }
 
-func (f *fleet) found() bool {
-	f.incarnations = map[core.ClusterID]*group{}
-	c := f.newCluster(Founded, nil, 1)
-	for slot := range f.Plan.Hosts() {
-		c.nodes = append(c.nodes, c.newNode(slot))
-	}
-	f.locked(func() {
-		f.cluster = c
-		f.nodes = c.nodes
-	})
+func (f *fleet) Found() bool {
+	f.nodes = f.NewHosts(f.Plan.Hosts())
 	for _, n := range f.nodes {
-		n.supervise()
+		n.Supervise()
 	}
 
 	o := &operation{fleet: f}
@@ -142,7 +151,7 @@ func (f *fleet) found() bool {
 		creations.Go(func() { o.found(name) })
 	}
 	creations.Wait()
-	if !f.await("founding the groups", f.converged) {
+	if !f.Await("founding the groups", f.converged) {
 		return false
 	}
 
@@ -154,43 +163,70 @@ func (f *fleet) found() bool {
 	return f.Context().Err() == nil
 }
 
-func (f *fleet) sets() (all []replicaSet) {
+func (f *fleet) Sets() (all []serversim.ReplicaSet) {
 	for _, g := range f.live() {
 		all = append(all, groupSet{f, g})
 	}
 	return all
 }
 
-func (f *fleet) startClients(ctx context.Context) { f.Go(func() { f.sendRequests(ctx) }) }
+func (f *fleet) StartClients(ctx context.Context) { f.Go(func() { f.sendRequests(ctx) }) }
 
-// groupActions replaces the actions of the procedures that groups carry out in their own way.
-var groupActions = map[plan.Kind]func(*step){
+// step is a step that is carried out as an operation.
+type step struct {
+	*serversim.Step
+	fleet *fleet
+}
+
+// operations has the functions of the steps that need groups, and of those that groups carry out in their own way.
+var operations = map[plan.Kind]func(*step){
 	plan.CommandAtStopped: (*step).commandAtStoppedHost,
 	plan.Corrupt:          (*step).corruptGroup,
 	plan.Move:             (*step).moveHosts,
 	plan.Upgrade:          (*step).upgradeHosts,
+
+	plan.CopyGroup:     (*step).copyGroup,
+	plan.CopyHost:      (*step).copyHost,
+	plan.ExpireRemoved: (*step).expireRemoved,
+	plan.DegradeHost:   (*step).degradeHost,
+	plan.LoseHosts:     (*step).loseHosts,
+	plan.OverlapCalls:  (*step).overlapCalls,
+	plan.CreateGroup:   (*step).createGroup,
+	plan.Drain:         (*step).drain,
+	plan.LoseDisk:      (*step).loseDisk,
+	plan.LoseJournal:   (*step).loseJournal,
+	plan.MoveGroup:     (*step).moveGroup,
+	plan.RemoveGroup:   (*step).removeGroup,
+	plan.StallGroup:    (*step).stallGroup,
+	plan.StopGroup:     (*step).stopGroup,
+}
+
+func (f *fleet) Action(kind plan.Kind) func(*serversim.Step) {
+	operate := operations[kind]
+	if operate == nil {
+		return nil
+	}
+	return func(s *serversim.Step) { operate(&step{s, f}) }
 }
 
 // isOperation reports whether a kind of step is carried out as an operation.
-func isOperation(kind plan.Kind) bool {
-	return plan.RowOf(kind).Weight == 0 || groupActions[kind] != nil
-}
+func isOperation(kind plan.Kind) bool { return operations[kind] != nil }
 
-func (f *fleet) perform(procedures []plan.Step) {
-	var shared, operations sync.WaitGroup
+func (f *fleet) Perform(procedures []plan.Step) {
+	var shared, running sync.WaitGroup
 	for _, s := range procedures {
 		if !isOperation(s.Kind) {
-			f.schedule(&shared, s, f.performShared)
+			f.Schedule(&shared, s, f.performShared)
 			continue
 		}
-		operations.Go(func() {
-			if Sleep(f.Context(), s.At) {
-				f.newStep(s).run()
+		running.Go(func() {
+			if sleep(f.Context(), s.At) {
+				f.NewStep(s).Run()
 			}
 		})
 	}
 
-	operations.Wait()
+	running.Wait()
 	if f.contended() { // a shared procedure may be waiting for that
 		f.repair()
 	}
@@ -199,7 +235,7 @@ func (f *fleet) perform(procedures []plan.Step) {
 
 // performShared carries out a procedure that single clusters have too. To the operations it is a fault.
 func (f *fleet) performShared(planned plan.Step) {
-	s := f.newStep(planned)
+	s := f.NewStep(planned)
 	if s.Kind == plan.InvalidRequests { // its requests might be valid for another membership
 		var first bool
 		f.locked(func() {
@@ -212,53 +248,48 @@ func (f *fleet) performShared(planned plan.Step) {
 		defer f.locked(func() { f.exclusive = false })
 	}
 
-	defer f.impair(s.node.slot)()
-	s.run()
+	defer f.Impair(s.Node.Slot)()
+	s.Run()
 }
 
-func (f *fleet) awaitRecovery() {
+func (f *fleet) AwaitRecovery() {
 	f.repair()
 	f.Network.ExpireHalfOpen()
-	f.await("settling", f.settled)
-	f.awaitIdle()
+	f.Await("settling", f.settled)
+	f.AwaitIdle()
 	for _, n := range f.nodes {
 		f.checkRetained(n)
 	}
 }
 
-func (f *fleet) check() (requests plan.Requests) {
+func (f *fleet) Check() (requests plan.Requests) {
 	f.locked(func() { requests = f.requests })
 	return requests
 }
 
-func (f *fleet) runProcess(p *Process) (err error) {
-	defer p.enter()()
-	defer system.Mount(p.Dir(), p.system)()
-	defer p.terminate()
-	defer p.kill(false)
-	p.announceLogEvents()
-	p.openSecrets()
-	f.Logf("%v starts", p)
+func (f *fleet) RunProcess(p *serversim.Process) (err error) {
+	defer p.BeginHost()()
 	h := f.newHost(p)
-	h.Host, err = multiraft.Start(multiraft.Config{Cluster: p.config.Cluster, Dir: p.Dir(), Address: p.config.Address,
-		Listener: p.Secrets.Listen(p.Host.Listen(p.peerAddress), true), Dial: p.DialTLS, Logger: p.Logger,
-		LogMemoryBytes: logMemoryBytes, Configure: func(name string, c *server.Config) error { return f.configure(h, name, c) }})
+	h.Host, err = multiraft.Start(multiraft.Config{Cluster: p.Config.Cluster, Dir: p.Dir(), Address: p.Config.Address,
+		Listener: p.Listen(), Dial: p.DialTLS, Logger: p.Logger,
+		LogMemoryBytes: serversim.LogMemoryBytes, Configure: func(name string, c *server.Config) error { return f.configure(h, name, c) }})
 	if err != nil {
 		f.checkReleased(h, "a failed start")
-		return p.unlessKilled(err)
+		return p.UnlessKilled(err)
 	}
-	p.host.Store(h)
+	f.locked(func() { f.hosts[p] = h })
+	p.HostStarted()
 	if !h.intruder {
 		f.Go(func() { f.watch(h) })
 		f.Go(func() { f.createAgain(h) })
 	}
 	select {
-	case <-p.dead.Done():
-	case <-p.terminated.Done():
-		p.reach(plan.Shutdown)
-		ctx, cancel := context.WithTimeout(p.dead, time.Duration(min(f.IntN(4), 1))*drainTime)
+	case <-p.Dead.Done():
+	case <-p.Running().Done():
+		p.Reach(plan.Shutdown)
+		ctx, cancel := context.WithTimeout(p.Dead, time.Duration(min(f.IntN(4), 1))*serversim.DrainTime)
 		defer cancel()
-		late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
+		late := time.AfterFunc(serversim.DrainTime+1100*time.Millisecond, func() {
 			if p.Alive() && !p.Froze() {
 				f.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
 			}
@@ -268,7 +299,7 @@ func (f *fleet) runProcess(p *Process) (err error) {
 			f.checkReleased(h, "its shutdown")
 		}
 	}
-	p.kill(false)
+	p.Kill(false)
 	if _ = h.Close(); h.machines.Load() != 0 { // it cannot sync
 		f.Fail(plan.NoLeak, fmt.Sprintf("%v is closed, and %d of its state machines are not", p, h.machines.Load()))
 	}
@@ -276,16 +307,16 @@ func (f *fleet) runProcess(p *Process) (err error) {
 }
 
 func (f *fleet) checkReleased(h *host, after string) {
-	if p := h.p; Sleep(p.dead, time.Millisecond) && !p.Froze() && p.system.Open()+p.Host.Open() > 0 {
-		f.Fail(plan.NoLeak, fmt.Sprintf("after %s, %v has %d open files and %d open connections", after, p, p.system.Open(), p.Host.Open()))
+	if p := h.p; sleep(p.Dead, time.Millisecond) && !p.Froze() && p.System.Open()+p.Host.Open() > 0 {
+		f.Fail(plan.NoLeak, fmt.Sprintf("after %s, %v has %d open files and %d open connections", after, p, p.System.Open(), p.Host.Open()))
 	}
 }
 
 // watch checks a host's status while it runs, and resumes the replicas that have failed, as an operator would.
 func (f *fleet) watch(h *host) {
 	p := h.p
-	defer p.enter()()
-	for Sleep(p.terminated, 400*time.Millisecond) {
+	defer p.Enter()()
+	for sleep(p.Running(), 400*time.Millisecond) {
 		for _, name := range f.allNames() {
 			f.noteReplica(h, name)
 		}
@@ -298,7 +329,7 @@ func (f *fleet) watch(h *host) {
 		}
 		for _, problem := range st.Attention {
 			name := f.named(problem.Group)
-			if name != nil && p.terminated.Err() == nil {
+			if name != nil && p.Running().Err() == nil {
 				f.judgeProblem(h, name, problem)
 			}
 		}
@@ -307,15 +338,15 @@ func (f *fleet) watch(h *host) {
 
 // rolledBack returns the running members on a host which know that they have lost acknowledged data.
 func (f *fleet) rolledBack(h *host) (lost []*sequence) {
-	if !f.machine(h.p.node).tampered {
+	if !f.machine(h.p.Node).tampered {
 		return nil
 	}
 	for _, name := range f.allNames() {
 		m := f.running(h, name)
-		if m == nil || m.env.Seat.Retired.Load() || m.env.Seat.Replica.View().Committed.Retired(m.r.config.ID) {
+		if m == nil || m.env.Seat.Retired.Load() || m.env.Seat.Replica.View().Committed.Retired(m.r.Config.ID) {
 			continue
 		}
-		if st, err := m.r.peek(); err == nil && st.Lost || m.env.Seat.Outdated.Load() {
+		if st, err := m.r.Peek(); err == nil && st.Lost || m.env.Seat.Outdated.Load() {
 			lost = append(lost, m)
 		}
 	}
@@ -342,7 +373,7 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 		void = slices.ContainsFunc(name.incarnations, func(g *group) bool { return g.void })
 		corrupted = slices.ContainsFunc(name.incarnations, func(g *group) bool { return len(g.corrupted) > 0 })
 	})
-	tampered := void || f.machine(p.node).tampered
+	tampered := void || f.machine(p.Node).tampered
 	says := func(text string) bool { return strings.Contains(problem.Detail, text) }
 
 	_, err := h.Group(name.text)
@@ -353,10 +384,10 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 	case says("under a new id. To use this directory"): // a restart has preceded its deletion
 	case says("was used before or removed"): // its move was redirected before its first entry
 	case says("the plan refuses"):
-	case h.version == 1 && f.Plan.Has(plan.Upgrade) && (errors.Is(err, server.ErrDirectory) || !p.system.Faulted()):
+	case h.version == 1 && f.Plan.Has(plan.Upgrade) && (errors.Is(err, server.ErrDirectory) || !p.System.Faulted()):
 		// The next build starts it.
 	case tampered && (says("rollback") || errors.Is(err, server.ErrDirectory)): // only a rebuild helps
-	case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !state.everHalted && !void:
+	case errors.Is(err, server.ErrDirectory) || !p.System.Faulted() && !state.everHalted && !void:
 		f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
 	case state.halts == 0:
 		p.Bounded("Resume", time.Second, func(ctx context.Context) {

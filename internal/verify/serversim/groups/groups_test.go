@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"bytes"
@@ -9,6 +9,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
+
+func TestEveryRowOfGroupsHasAFunction(t *testing.T) {
+	for _, row := range plan.Table {
+		if row.Weight == 0 && operations[row.Kind] == nil {
+			t.Errorf("%s has no function in operations", row.Kind)
+		}
+	}
+}
 
 // These runs do not repeat exactly, but they let the race detector see the hosts and their model.
 func TestEveryOperationOnGroups(t *testing.T) {
@@ -26,7 +34,7 @@ func TestEveryOperationOnGroups(t *testing.T) {
 				Steps: []plan.Step{s}}
 
 			var timeline bytes.Buffer
-			r := Run(t, p, nil, &timeline)
+			r := Run(t, p, &timeline)
 			if r.Property != "" || r.Acknowledged < 10 || !strings.Contains(timeline.String(), plan.Name(s)) {
 				t.Errorf("%+v\n%s", r, &timeline)
 			}

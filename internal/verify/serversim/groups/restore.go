@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -19,12 +20,12 @@ import (
 func (o *operation) backUp(name *groupName) []byte {
 	g := o.holder(name)
 	o.insist(fmt.Sprintf("Backup(%v)", name), o.read(g).hosts, func(ctx context.Context, h *host) error {
-		r := groupSet{o.fleet, g}.replicaAt(h.p.node)
+		r := groupSet{o.fleet, g}.ReplicaAt(h.p.Node)
 		if r == nil {
 			return errors.New("it runs no replica")
 		}
 
-		backup, err := r.backUp(ctx, new(backupFile))
+		backup, err := r.BackUp(ctx)
 		if err == nil {
 			o.locked(func() { name.backup = backup })
 		}
@@ -53,9 +54,9 @@ func (s *step) restoreGroup(name *groupName) {
 
 	absent := o.pick(o.nodes)
 	if o.Plan.Replicas >= 3 {
-		time.AfterFunc(time.Duration(1+o.IntN(4))*time.Second, absent.down(kill))
+		time.AfterFunc(time.Duration(1+o.IntN(4))*time.Second, absent.Down(serversim.Kill))
 	}
-	if s.is("then-restored") {
+	if s.Is("then-restored") {
 		r.replaces = !o.removeForGood(name)
 	}
 	r.hosts = o.pickSome(without(o.nodes, absent), o.Plan.Replicas)
@@ -106,13 +107,13 @@ func (o *operation) rescue(old *group, n *node) {
 	o.pause(name, n, func() {
 		inherited := o.membership(old).HighestID()
 		o.locked(func() {
-			if name.stopped[n.slot] == nil || name.stopped[n.slot].g != old || o.incarnations[old.cluster] != old {
+			if name.stopped[n.Slot] == nil || name.stopped[n.Slot].g != old || o.incarnations[old.cluster] != old {
 				return
 			}
 			g = name.add([]*node{n})
 			g.parent = old
 			g.cluster = old.cluster
-			g.survivor = name.stopped[n.slot].r.config.ID
+			g.survivor = name.stopped[n.Slot].r.Config.ID
 			g.inherited = inherited
 			g.digests[0] = 0
 			g.removing = g.removing || old.removing
@@ -132,7 +133,7 @@ func (o *operation) rescue(old *group, n *node) {
 		}
 
 		o.await(fmt.Sprintf("Rescue(%v)", name), func(context.Context) error {
-			return o.callAt(n, "Rescue", attemptTimeout+time.Minute, func(_ context.Context, h *host) error {
+			return o.callAt(n, "Rescue", serversim.AttemptTimeout+time.Minute, func(_ context.Context, h *host) error {
 				_, err := server.Rescue(filepath.Join(h.p.Dir(), "groups", name.text), nil)
 				return err
 			})
@@ -155,7 +156,7 @@ func (o *operation) addVoter(g *group, n *node) {
 		if len(c.Members) > 1 { // an earlier attempt has taken effect
 			return nil
 		}
-		add := core.Operation{Kind: confchange.AddVoter, ID: c.HighestID() + 1, Address: n.address()}
+		add := core.Operation{Kind: confchange.AddVoter, ID: c.HighestID() + 1, Address: n.Address()}
 		_, err = s.SubmitChange(ctx, core.Change{Operations: []core.Operation{add}, If: c.EntryID, IfSet: true})
 		return err
 	})

@@ -1,4 +1,4 @@
-package serversim
+package groups
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -58,7 +59,7 @@ func (o *operation) repair() {
 					o.remedy(name)
 				}
 				if o.contended() {
-					return delayedError{err, rebuildBackoff}
+					return serversim.Delayed(err, rebuildBackoff)
 				}
 				return err
 			})
@@ -81,16 +82,16 @@ func (f *fleet) needsBackup(name *groupName, unhealthy time.Duration) (needed bo
 
 // remedy takes one step to repair a name that some host reports. Each remedy needs a cause that a step has injected.
 func (o *operation) remedy(name *groupName) {
-	ctx, cancel := context.WithTimeout(o.Context(), attemptTimeout)
+	ctx, cancel := context.WithTimeout(o.Context(), serversim.AttemptTimeout)
 	defer cancel()
 
 	for _, n := range o.nodes {
-		if o.readName(name).everPaused && reported(ctx, name.text, []*node{n}, "stopped") == nil {
-			_ = o.callAt(n, fmt.Sprintf("Resume(%v)", name), attemptTimeout, func(ctx context.Context, h *host) error {
+		if o.readName(name).everPaused && o.reported(ctx, name.text, []*node{n}, "stopped") == nil {
+			_ = o.callAt(n, fmt.Sprintf("Resume(%v)", name), serversim.AttemptTimeout, func(ctx context.Context, h *host) error {
 				return o.resume(ctx, h, name)
 			})
 		}
-		if m := o.running(n.host(), name); m != nil && m.r.wrong.Load() {
+		if m := o.running(o.host(n), name); m != nil && m.r.Wrong.Load() {
 			o.repairState(m.r)
 		}
 	}
@@ -101,11 +102,11 @@ func (o *operation) remedy(name *groupName) {
 	}
 	g := holders[0]
 	for _, member := range o.membership(g).Members {
-		if o.mayNeedRebuild(g, member) && len(problems(o.Context(), name.text, o.nodes)) > 0 {
+		if o.mayNeedRebuild(g, member) && len(o.problems(o.Context(), name.text, o.nodes)) > 0 {
 			n := o.rebuildTarget(g, member)
 			what := fmt.Sprintf("rebuilding replica %d of %v at %v", member.ID, g, n)
 			_ = o.callAt(o.pick(o.read(g).hosts), what, patience, func(ctx context.Context, h *host) error {
-				return o.move(ctx, h, name, member.Address, n.address())
+				return o.move(ctx, h, name, member.Address, n.Address())
 			})
 		}
 	}
@@ -115,24 +116,24 @@ func (o *operation) remedy(name *groupName) {
 // from a rebuild that was given up.
 func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
 	n := f.nodeAt(member.Address)
-	if member.Address == n.address() {
+	if member.Address == n.Address() {
 		state := f.read(g)
 		isTwin := func(m core.Member) bool { return m.Address == member.Address && m.ID != member.ID }
 		return slices.Contains(state.damaged, n) || slices.ContainsFunc(state.committed.Members, isTwin)
 	}
 
 	// A copy that has started at the old address may have made the others forget the move.
-	h := n.host()
+	h := f.host(n)
 	m := f.running(h, g.name)
-	return h != nil && (m == nil || m.r.config.ID != member.ID || f.machine(n).tampered)
+	return h != nil && (m == nil || m.r.Config.ID != member.ID || f.machine(n).tampered)
 }
 
 // rebuildTarget returns a member's own node, if possible. A node that was wiped and has changed its address is a new host, and
 // may have been given another member.
 func (f *fleet) rebuildTarget(g *group, member core.Member) *node {
 	n, members := f.nodeAt(member.Address), f.membership(g).Members
-	taken := slices.ContainsFunc(members, func(m core.Member) bool { return m.Address == n.address() })
-	if free := without(f.nodes, f.read(g).hosts...); taken && member.Address != n.address() && len(free) > 0 {
+	taken := slices.ContainsFunc(members, func(m core.Member) bool { return m.Address == n.Address() })
+	if free := without(f.nodes, f.read(g).hosts...); taken && member.Address != n.Address() && len(free) > 0 {
 		return f.pick(free)
 	}
 	return n
@@ -141,7 +142,7 @@ func (f *fleet) rebuildTarget(g *group, member core.Member) *node {
 // holders returns the incarnations of a name that run on some host.
 func (f *fleet) holders(name *groupName) (all []*group) {
 	for _, n := range f.nodes {
-		if m := f.running(n.host(), name); m != nil && !slices.Contains(all, m.g) {
+		if m := f.running(f.host(n), name); m != nil && !slices.Contains(all, m.g) {
 			all = append(all, m.g)
 		}
 	}
@@ -199,7 +200,7 @@ func (f *fleet) vacated(ctx context.Context, name *groupName) error {
 			return err
 		}
 	}
-	for _, p := range problems(ctx, name.text, f.nodes) {
+	for _, p := range f.problems(ctx, name.text, f.nodes) {
 		if p.Kind != "fenced" {
 			return fmt.Errorf("no host runs %v, and one reports %+v", name, p)
 		}
@@ -210,7 +211,7 @@ func (f *fleet) vacated(ctx context.Context, name *groupName) error {
 
 // hasLeft returns nil if a host has no replica under a name, and has kept the files of those that it had.
 func (f *fleet) hasLeft(n *node, name *groupName) error {
-	h := n.host()
+	h := f.host(n)
 	if h == nil {
 		return fmt.Errorf("%v is down", n)
 	}
@@ -225,7 +226,7 @@ func (f *fleet) hasLeft(n *node, name *groupName) error {
 
 	for _, g := range f.allGroups() {
 		state := f.read(g)
-		placed := state.replicas[n.slot]
+		placed := state.replicas[n.Slot]
 		if g.name != name || placed.ran == 0 || placed.lost {
 			continue
 		}
@@ -248,7 +249,7 @@ func (f *fleet) groupConverged(ctx context.Context, g *group) error {
 		return fmt.Errorf("the membership of %v is still changing: %+v", g, *c)
 	case len(state.hosts) != len(c.Voters) || state.size != 0 && state.size != len(c.Voters):
 		return fmt.Errorf("%v has begun with %d voters, and has %+v", g, state.size, c.Members)
-	case g.bornAt != nil && c.HighestID() == 1 && reported(ctx, g.name.text, state.hosts, "degraded") == nil:
+	case g.bornAt != nil && c.HighestID() == 1 && f.reported(ctx, g.name.text, state.hosts, "degraded") == nil:
 		return fmt.Errorf("the restore of %v has yet to add its voters", g)
 	}
 
@@ -267,19 +268,19 @@ func (f *fleet) groupConverged(ctx context.Context, g *group) error {
 
 func (f *fleet) memberConverged(ctx context.Context, g *group, c *core.Configuration, member core.Member) error {
 	n := f.nodeAt(member.Address)
-	h := n.host()
+	h := f.host(n)
 	switch {
 	case h == nil:
 		return errors.New("its host is down")
-	case member.Address != n.address():
-		return fmt.Errorf("it has the address %q instead of %q", member.Address, n.address())
+	case member.Address != n.Address():
+		return fmt.Errorf("it has the address %q instead of %q", member.Address, n.Address())
 	}
 
 	if err := f.query(ctx, h, g, server.Linearizable); err != nil {
 		return err
 	}
 	m := f.running(h, g.name)
-	if m == nil || m.r.wrong.Load() {
+	if m == nil || m.r.Wrong.Load() {
 		return errors.New("it has stopped, or its state is corrupted")
 	}
 
@@ -297,39 +298,26 @@ func (f *fleet) memberConverged(ctx context.Context, g *group, c *core.Configura
 	return nil
 }
 
-// slowDiskTimeouts is the number of election timeouts for which an idle replica may decline leadership after a slow
-// write. The core estimates a write at ten timeouts at most, halves the estimate every twenty, and accepts half of one.
-const slowDiskTimeouts = 5 * 20
-
-// unfitDelay returns how long the leader s may have to wait until its followers accept leadership.
-func unfitDelay(ctx context.Context, s *server.Server) time.Duration {
-	settings, err := s.Settings(ctx)
-	if err != nil {
-		return 0
-	}
-	return slowDiskTimeouts * time.Duration(settings.ElectionTicks) * s.Tick()
-}
-
 // settled returns nil if all groups accept writes, their leaders are spread, and the hosts report exactly that.
 func (f *fleet) settled(ctx context.Context) error {
-	Sleep(ctx, 300*time.Millisecond) // spreading takes seconds
+	sleep(ctx, 300*time.Millisecond) // spreading takes seconds
 	if f.contended() {               // the work of a call that was given up may have continued
 		if err := f.converged(ctx); err != nil {
 			return err
 		}
 	}
 
-	var leading [Slots]int
+	var leading [serversim.Slots]int
 	for _, n := range f.nodes {
-		h := n.host()
+		h := f.host(n)
 		if h == nil {
 			return fmt.Errorf("%v is down", n)
 		}
 		st := h.Status(ctx)
 		st.Attention = slices.DeleteFunc(st.Attention, f.isExpectedAlarm)
-		leading[n.slot] = st.Leading
+		leading[n.Slot] = st.Leading
 		if len(st.Attention) > 0 || st.Groups != len(h.Groups()) || st.Running != st.Groups ||
-			st.JournalBypassed && !h.p.system.Faulted() || st.WriteMetrics(io.Discard) != nil {
+			st.JournalBypassed && !h.p.System.Faulted() || st.WriteMetrics(io.Discard) != nil {
 			return fmt.Errorf("%v reports %+v", n, st)
 		}
 	}
@@ -350,7 +338,7 @@ func (f *fleet) settled(ctx context.Context) error {
 		}
 		want[g.name.text] = slices.Sorted(slices.Values(addresses(f.read(g).hosts)))
 	}
-	return f.callAt(f.pick(f.nodes), "Placement", attemptTimeout+patience, func(ctx context.Context, h *host) error {
+	return f.callAt(f.pick(f.nodes), "Placement", serversim.AttemptTimeout+patience, func(ctx context.Context, h *host) error {
 		got, err := h.Placement(ctx, addresses(f.nodes)...)
 		if err != nil || !maps.EqualFunc(got, want, slices.Equal) {
 			return fmt.Errorf("the placement is %v (%v), want %v", got, err, want)
@@ -368,10 +356,10 @@ func (f *fleet) isExpectedAlarm(p multiraft.Problem) bool {
 }
 
 // groupSettled returns nil if a group's replicas hold no memory, and its leader is not on a host with far more than another.
-func (f *fleet) groupSettled(ctx context.Context, g *group, leading [Slots]int) error {
+func (f *fleet) groupSettled(ctx context.Context, g *group, leading [serversim.Slots]int) error {
 	hosts := f.read(g).hosts
 	for _, n := range hosts {
-		r := groupSet{f, g}.replicaAt(n)
+		r := groupSet{f, g}.ReplicaAt(n)
 		if r == nil {
 			return fmt.Errorf("%v does not run at %v", g, n)
 		}
@@ -380,9 +368,9 @@ func (f *fleet) groupSettled(ctx context.Context, g *group, leading [Slots]int) 
 		}
 
 		st, _ := r.Server.Status(ctx)
-		if st.Leader == st.ID && slices.ContainsFunc(hosts, func(m *node) bool { return leading[m.slot]+2 <= leading[n.slot] }) {
+		if st.Leader == st.ID && slices.ContainsFunc(hosts, func(m *node) bool { return leading[m.Slot]+2 <= leading[n.Slot] }) {
 			err := fmt.Errorf("the hosts lead %v groups, and %v keeps %v, which is on %v", leading[:len(f.nodes)], n, g, hosts)
-			return delayedError{err, unfitDelay(ctx, r.Server)}
+			return serversim.Delayed(err, serversim.UnfitDelay(ctx, r.Server))
 		}
 	}
 	return nil
@@ -391,7 +379,7 @@ func (f *fleet) groupSettled(ctx context.Context, g *group, leading [Slots]int) 
 // refusesFounding returns nil if Create succeeds for a restored group, and refuses other founders for a founded one.
 func (f *fleet) refusesFounding(ctx context.Context, g *group) error {
 	name, n := g.name, f.pick(f.read(g).hosts)
-	h := n.host()
+	h := f.host(n)
 	if h == nil {
 		return fmt.Errorf("%v is down", n)
 	}
