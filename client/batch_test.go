@@ -66,7 +66,7 @@ func concurrently(call func(caller int)) {
 
 func TestConcurrentCallsShareExchanges(t *testing.T) {
 	tokens := func() []string { return []string{"new"} }
-	inCluster(t, kvserver.Options{Tokens: tokens}, func(t *testing.T, c *cluster) {
+	inCluster(t, kvserver.Options{OfferBatches: true, Tokens: tokens}, func(t *testing.T, c *cluster) {
 		p := c.proxy((c.leader() + 1) % 3)
 		cl, _ := c.client(client.Config{Addresses: []string{p.address}, Tokens: tokens})
 		const rounds = 10
@@ -98,8 +98,29 @@ func TestConcurrentCallsShareExchanges(t *testing.T) {
 	})
 }
 
-func TestConcurrentReadsOfLargeValues(t *testing.T) {
+// Middleware on /v1/command sees every command, unless its program has asked for batches.
+func TestBatchesNeedAnOffer(t *testing.T) {
 	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		p := c.proxy(c.leader())
+		cl, _ := c.client(client.Config{Addresses: []string{p.address}})
+		concurrently(func(caller int) {
+			key := fmt.Sprint("key", caller)
+			for range 5 {
+				_, putErr := cl.Put(t.Context(), key, nil)
+				_, _, getErr := cl.Get(t.Context(), key)
+				if err := errors.Join(putErr, getErr); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		if n := p.batches.Load(); n != 0 {
+			t.Errorf("the client has sent %d batches", n)
+		}
+	})
+}
+
+func TestConcurrentReadsOfLargeValues(t *testing.T) {
+	inCluster(t, kvserver.Options{OfferBatches: true}, func(t *testing.T, c *cluster) {
 		large := bytes.Repeat([]byte("x"), 100<<10)
 		if _, err := c.operator.Put(t.Context(), "large", large); err != nil {
 			t.Fatal(err)
@@ -121,7 +142,7 @@ func TestSharedCallsAreAppliedOnce(t *testing.T) {
 		"a rollback": func(_ *cluster, p *proxy, _ int) { p.rolledBack.Store(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+			inCluster(t, kvserver.Options{OfferBatches: true}, func(t *testing.T, c *cluster) {
 				leader := c.leader()
 				p := c.proxy(leader)
 				cl, _ := c.client(client.Config{Addresses: []string{p.address, c.addresses[(leader+1)%3]}})
@@ -149,7 +170,7 @@ func TestSharedCallsAreAppliedOnce(t *testing.T) {
 func TestSharedCallsNeedTheToken(t *testing.T) {
 	var token atomic.Pointer[string]
 	token.Store(new("old"))
-	inCluster(t, kvserver.Options{Tokens: func() []string { return []string{*token.Load()} }}, func(t *testing.T, c *cluster) {
+	inCluster(t, kvserver.Options{OfferBatches: true, Tokens: func() []string { return []string{*token.Load()} }}, func(t *testing.T, c *cluster) {
 		stale, _ := c.client(client.Config{Token: "old"})
 		rotating, _ := c.client(client.Config{Tokens: func() []string { return []string{"old", "new"} }})
 		increment := func(cl *client.Client) error {

@@ -46,6 +46,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Changes feeds watches. If it is nil, watches are refused.
 	Changes *Changes
+	// OfferBatches tells Go clients that they may send concurrent commands together to /v1/batch, which raises their
+	// throughput. Middleware that inspects /v1/command does not see those commands. The route is served either way.
+	OfferBatches bool
 	// Profile serves pprof under /debug/pprof/.
 	Profile bool
 	// QuotaBytes bounds the size of the store, as kv.Usage.Bytes counts it; zero means no bound. A write through this
@@ -96,11 +99,17 @@ func (o *Options) service(s *server.Server) *store.Service {
 	return store.New(s, options)
 }
 
+func (o *Options) handler(v *store.Service, m *metrics.Metrics) http.Handler {
+	h := httpapi.New(v, m, o.Profile, riotapi.Routes(v)...)
+	h.OfferBatches = o.OfferBatches
+	return h
+}
+
 // New returns the HTTP API of a replica whose state machine is a kv.Machine. Each member's address must be its peer
 // address and its client address, separated by a space, as in "10.0.0.4:7000 10.0.0.4:8000".
 func New(s *server.Server, o Options) http.Handler {
 	v := o.service(s)
-	return httpapi.New(v, o.metrics(v), o.Profile, riotapi.Routes(v)...)
+	return o.handler(v, o.metrics(v))
 }
 
 // Redis serves the store to Redis clients.
@@ -114,7 +123,7 @@ type Redis struct {
 func NewRedis(s *server.Server, o Options) *Redis {
 	v := o.service(s)
 	m := o.metrics(v)
-	r := &Redis{redisapi.New(v), httpapi.New(v, m, o.Profile, riotapi.Routes(v)...)}
+	r := &Redis{redisapi.New(v), o.handler(v, m)}
 	m.Registry.MustRegister(r.server.Collector())
 	return r
 }

@@ -263,7 +263,7 @@ paths:
       summary: Execute several independent calls of /v1/command in one exchange
       description: >-
         A batch is not a transaction. Its calls run concurrently, each with its own timeout and outcome, and the response
-        streams their answers as they become ready. A replica that serves this route says so with "Seaworthy-Batch: 1" in
+        streams their answers as they become ready. A replica invites clients to use this route with "Seaworthy-Batch: 1" in
         the responses of /v1/command. docs/formats.md has the encoding.
       requestBody:
         required: true

@@ -57,7 +57,7 @@ func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &store{engine, kvserver.Options{Changes: kvserver.NewChanges(machine)}, o}
+	s := &store{engine, kvserver.Options{Changes: kvserver.NewChanges(machine), OfferBatches: true}, o}
 	o.limit(c, &s.options)
 	c.Machine = machine
 	return s, nil

@@ -35,11 +35,15 @@ func (h *Handler) command(q *web.Request) error {
 		}
 	}
 	r, err := h.execute(q, &c)
-	if err == nil {
-		q.W.Header().Set(kvapi.BatchHeader, kvapi.BatchFormat)
-		web.WriteBytes(q.W, r.Server.Reply)
+	if err != nil {
+		return err
 	}
-	return err
+
+	if h.OfferBatches {
+		q.W.Header().Set(kvapi.BatchHeader, kvapi.BatchFormat)
+	}
+	web.WriteBytes(q.W, r.Server.Reply)
+	return nil
 }
 
 var commandParams = []string{"consistency", "max_age", "ttl"}

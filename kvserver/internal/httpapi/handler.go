@@ -17,6 +17,9 @@ import (
 // Handler serves the HTTP clients of one replica.
 type Handler struct {
 	*admin.Handler
+	// OfferBatches is as in kvserver.Options. Set it before the first request.
+	OfferBatches bool
+
 	service *store.Service
 	txns    openTxns
 	watches watches
