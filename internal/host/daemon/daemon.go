@@ -74,7 +74,7 @@ type Frontend struct {
 	Drain func()
 	// Wait, if not nil, follows Drain. It waits for the work that neither server knows of, until its context is done.
 	Wait func(context.Context) error
-	// Stop, if not nil, is called before the replica is closed.
+	// Stop, if not nil, is called before the replica is closed. It may be called again.
 	Stop func()
 	// Limit, if not nil, adjusts a reloaded configuration as App.Open has adjusted the first.
 	Limit func(*server.Config)

@@ -99,9 +99,6 @@ func Serve(running *server.Server, instance Instance, setup *Setup, l, redisList
 	}
 	p.HTTP = NewHTTPServer(p.frontend.HTTP, logger)
 	p.HTTP.ConnState = limit.ConnState
-	if p.frontend.Drain != nil {
-		p.HTTP.RegisterOnShutdown(p.frontend.Drain)
-	}
 	p.done.Go(func() {
 		if err := p.HTTP.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			logger.Error("the HTTP server has stopped", "error", err)
@@ -151,36 +148,78 @@ func (p *Process) ready(ctx context.Context) bool {
 	return false
 }
 
-// drainTime bounds the leadership transfer and the in-flight requests at shutdown.
-const drainTime = 5 * time.Second
+// Each step of a shutdown has its own time, so that a slow one cannot use up that of the next.
+const (
+	// resignTime bounds the leadership transfer, which the core aborts after one election timeout.
+	resignTime = 3 * time.Second
+	// drainTime is how long the replica keeps running for the requests in flight.
+	drainTime = 5 * time.Second
+	// answerTime is how long connections stay open after that, for the errors of the requests that have not finished.
+	answerTime = time.Second
+)
 
 // shutdown transfers leadership, drains in-flight requests, which may need the new leader, and stops.
+//
+// Some clients resend a command if its connection breaks. So if the drain runs out of time, the replica stops before the
+// connections do, and the remaining commands are answered with its errors.
 func (p *Process) shutdown() error {
-	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
-	defer cancel()
-	for _, err := range []error{p.resign(ctx), p.Drain(ctx)} {
-		if err != nil && ctx.Err() == nil { // running out of time is not an error
-			return p.abort(err)
-		}
+	if err := p.resign(); err != nil {
+		return p.abort(err)
 	}
-	return p.Kill()
+
+	ctx, cancel := context.WithTimeout(context.Background(), drainTime+answerTime)
+	defer cancel()
+	drained := make(chan error, 1)
+	go func() { drained <- p.Drain(ctx) }()
+
+	var drainErr, closeErr error
+	select {
+	case drainErr = <-drained:
+	case <-time.After(drainTime):
+		p.stopFrontend()
+		closeErr = p.Replica.Close()
+		drainErr = <-drained
+	}
+	if drainErr != nil && ctx.Err() == nil { // running out of time is not an error
+		return errors.Join(p.abort(drainErr), closeErr)
+	}
+	return errors.Join(p.Kill(), closeErr)
 }
 
-// resign lets a sole voter go on leading, because nobody else could answer the requests in flight.
-func (p *Process) resign(ctx context.Context) error {
-	if s, err := p.Replica.Status(ctx); err == nil && len(s.Configuration.Voters) == 1 && len(s.Configuration.Outgoing) == 0 {
+// resign transfers leadership, or gives up after resignTime. A sole voter keeps it, because no other replica could answer
+// the requests in flight.
+func (p *Process) resign() error {
+	ctx, cancel := context.WithTimeout(context.Background(), resignTime)
+	defer cancel()
+	s, err := p.Replica.Status(ctx)
+	if err == nil && len(s.Configuration.Voters) == 1 && len(s.Configuration.Outgoing) == 0 {
 		return nil
 	}
-	return p.Replica.Resign(ctx)
-}
 
-// Drain stops accepting clients, and waits for their requests until ctx is done.
-func (p *Process) Drain(ctx context.Context) error {
-	err := errors.Join(p.HTTP.Shutdown(ctx), p.frontend.Redis.Shutdown(ctx))
-	if p.frontend.Wait != nil {
-		err = errors.Join(err, p.frontend.Wait(ctx))
+	err = p.Replica.Resign(ctx)
+	if ctx.Err() != nil { // the other replicas hold an election instead
+		return nil
 	}
 	return err
+}
+
+// Drain stops accepting clients, and waits for their requests until ctx is done. All protocols drain at the same time.
+func (p *Process) Drain(ctx context.Context) error {
+	if p.frontend.Drain != nil {
+		p.frontend.Drain()
+	}
+
+	steps := []func(context.Context) error{p.HTTP.Shutdown, p.frontend.Redis.Shutdown}
+	if p.frontend.Wait != nil {
+		steps = append(steps, p.frontend.Wait)
+	}
+	errs := make([]error, len(steps))
+	var draining sync.WaitGroup
+	for i, step := range steps {
+		draining.Go(func() { errs[i] = step(ctx) })
+	}
+	draining.Wait()
+	return errors.Join(errs...)
 }
 
 // abort stops the process after err, and returns the cause. A failing replica answers requests with server.ErrClosed
@@ -197,10 +236,14 @@ func (p *Process) Kill() error {
 
 // Disconnect closes the listeners and connections of clients, and leaves the replica running.
 func (p *Process) Disconnect() error {
-	if p.frontend.Stop != nil {
-		p.frontend.Stop()
-	}
+	p.stopFrontend()
 	err := errors.Join(p.HTTP.Close(), p.frontend.Redis.Close())
 	p.done.Wait()
 	return err
+}
+
+func (p *Process) stopFrontend() {
+	if p.frontend.Stop != nil {
+		p.frontend.Stop()
+	}
 }

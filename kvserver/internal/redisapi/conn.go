@@ -3,7 +3,6 @@ package redisapi
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"runtime/debug"
 	"sync"
@@ -29,8 +28,6 @@ const (
 	bufferKept = 16 << 10
 	// ioTimeout bounds the arrival of a partly sent command, the reading of a reply, and authentication.
 	ioTimeout = time.Minute
-	// lingerTime is how long a closing connection keeps discarding the client's input.
-	lingerTime = time.Second
 	// If a write blocks for writeStallTime, the connection resumes executing commands, and buffers up to unreadBytesMax
 	// of replies.
 	writeStallTime = 20 * time.Millisecond
@@ -152,10 +149,8 @@ func (c *clientConn) close() {
 		u.drained.Wait()
 	}
 	u.Unlock()
-	if half, ok := c.conn.(interface{ CloseWrite() error }); ok && c.closing && half.CloseWrite() == nil {
-		// Closing with unread input would reset the connection, and the client could lose the last reply.
-		_ = c.conn.SetReadDeadline(time.Now().Add(lingerTime))
-		_, _ = io.Copy(io.Discard, c.conn)
+	if c.closing || c.server.closing.Load() {
+		node.Linger(c.conn)
 	}
 	_ = c.conn.Close()
 	c.server.drop(c)

@@ -126,6 +126,9 @@ func (s *Server) serve(conn net.Conn) {
 	held, c := 0, Command{Client: conn.RemoteAddr().String()}
 	defer func() {
 		s.Budget.Take(-held)
+		if !s.unlessClosing(func() {}) {
+			node.Linger(conn)
+		}
 		s.mu.Lock()
 		delete(s.conns, conn)
 		s.mu.Unlock()
