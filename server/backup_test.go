@@ -133,9 +133,12 @@ func TestEvents(t *testing.T) {
 	for range eventsBuffered {
 		<-late
 	}
+	if e := <-late; e.Kind != EventLost || e.Lost != 1 {
+		t.Errorf("%+v, want the notice of a loss", e)
+	}
 	l.observers.emit(Event{Kind: EventConnected})
-	if e := <-late; e.Lost != 11 {
-		t.Errorf("%d events lost, want 11", e.Lost)
+	if e := <-late; e.Lost != 10 {
+		t.Errorf("%d more events lost, want 10", e.Lost)
 	}
 	cancel()
 	for end := time.After(10 * time.Second); ; {

@@ -36,11 +36,12 @@ const (
 	EventDisputed     EventKind = "disputed"     // Replica differs from this one at Index, and there is no majority
 	EventDamaged      EventKind = "damaged"      // this replica's state contradicts its digest; see replica.Scrubber
 	EventAgreed       EventKind = "agreed"       // the state of Replica agrees again at Index
+	EventLost         EventKind = "lost"         // the subscriber's channel was full; see Server.Events
 )
 
 const (
-	// eventsBuffered is the capacity of a subscriber's channel, and eventsKept the number of events that Status
-	// returns.
+	// eventsBuffered is the number of events that a subscriber's channel holds besides an EventLost, and eventsKept the
+	// number that Status returns.
 	eventsBuffered = 64
 	eventsKept     = 16
 )
@@ -55,15 +56,33 @@ type observers struct {
 
 type observer struct {
 	events chan Event
-	lost   uint64
+	lost   uint64 // dropped events that no Lost field has counted yet
+	warned bool   // the last event sent was an EventLost
+}
+
+// send delivers or drops an event. The caller holds the lock, so the channel can only get emptier meanwhile.
+func (o *observer) send(e Event) {
+	switch {
+	case len(o.events) < eventsBuffered:
+		e.Lost = o.lost
+		o.events <- e
+		o.lost = 0
+		o.warned = false
+	case !o.warned:
+		o.events <- Event{Time: e.Time, Kind: EventLost, Lost: 1}
+		o.warned = true
+	default: // the subscriber has yet to read the EventLost
+		o.lost++
+	}
 }
 
 // Events subscribes to the replica's events. The channel is closed when ctx is done or the server is closed.
 //
-// The replica never blocks on a subscriber. The channel buffers 64 events; further ones are dropped, and counted in the
-// Lost field of the next event that is delivered.
+// The replica never blocks on a subscriber. The channel buffers 64 events. Further ones are dropped: an [EventLost] takes
+// the place of the first, and the Lost field of the next event counts the others. Events report only the changes after the
+// call, so use [Server.Leadership] to learn whether this replica leads.
 func (s *Server) Events(ctx context.Context) <-chan Event {
-	o := &observer{events: make(chan Event, eventsBuffered)}
+	o := &observer{events: make(chan Event, eventsBuffered+1)}
 	e := &s.observers
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -92,13 +111,7 @@ func (o *observers) emit(e Event) {
 	}
 	o.latest = append(o.latest, e)
 	for _, one := range o.all {
-		e.Lost = one.lost
-		select {
-		case one.events <- e:
-			one.lost = 0
-		default:
-			one.lost++
-		}
+		one.send(e)
 	}
 }
 

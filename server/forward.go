@@ -60,13 +60,6 @@ func (s *Server) SubmitTransfer(ctx context.Context, target core.ReplicaID) (cor
 	return r.Leader, err
 }
 
-// leadership is the leader and term that this replica currently knows.
-type leadership struct {
-	leader core.ReplicaID // zero: none
-	term   core.Term
-	ended  chan struct{} // closed when either changes
-}
-
 // submit executes a request at the leader, and retries as long as it provably had no effect.
 func (s *Server) submit(ctx context.Context, r request) (Result, error) {
 	if err := ctx.Err(); err != nil {

@@ -323,10 +323,10 @@ func (l *loop) silence() time.Duration {
 func (l *loop) reportChanges() {
 	st := l.replica.Core().Status()
 	before := &l.seen
+	l.publish(&st) // first, so that a subscriber finds what an event announces
 	if st.Leader != before.Leader || st.Leader != 0 && st.Term != before.Term {
 		l.s.observers.emit(Event{Kind: EventLeader, Replica: st.Leader, Term: st.Term})
 	}
-	l.publish(&st)
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
@@ -356,10 +356,7 @@ func (l *loop) publish(st *core.Status) {
 	if m := s.membership.Load(); m.committed.EntryID != m.latest.EntryID && st.Commit != l.seen.Commit {
 		s.noteMembers(l.replica.Core())
 	}
-	if old := s.leadership.Load(); old.leader != st.Leader || old.term != st.Term {
-		s.leadership.Store(&leadership{st.Leader, st.Term, make(chan struct{})})
-		close(old.ended)
-	}
+	s.setLeadership(st.Leader, st.Term)
 }
 
 // flush hands the replica's outputs to the links, the disk and the state machine.

@@ -195,6 +195,7 @@ func (s *Server) Err() error {
 
 // loopExited is called by the loop as its last action.
 func (s *Server) loopExited(halted error) {
+	s.forgetLeader(halted != nil)
 	if s.superseded.Load() != nil { // the process may exit as soon as Done is closed
 		<-s.marked
 	}
