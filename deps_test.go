@@ -99,7 +99,7 @@ core < server/internal/trunk < server/multiraft
 server/internal/membercheck < server/internal/catalog < server/multiraft
 server/internal/datadir < server/internal/trash < server/multiraft
 server < server/multiraft < examples/sharded
-internal/verify/loopback < cmd/kvd, kvserver, nemesis
+internal/verify/loopback < cmd/kvd, kvserver, nemesis, internal/verify/nginx
 recording < cmd/simrun
 internal/cmdline, internal/cputime < cmd/kvd
 internal/textfile < internal/strictjson < kv

@@ -315,7 +315,7 @@ func (r *Replica) serveStream(q *web.Request) error {
 	}
 	defer r.endWaiting()
 	r.admin.NameCluster(q.W)
-	out := &watch.Writer{W: q.W, Timeout: watch.WriteTimeout}
+	out := watch.NewWriter(q, watch.WriteTimeout)
 	if watch.WantsEvents(q) {
 		c.sendEvents(q.Context(), out)
 		return nil

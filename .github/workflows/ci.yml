@@ -47,7 +47,7 @@ jobs:
         go-version: 1.26.x
         check-latest: true
     - if: matrix.targets == 'test'
-      run: sudo apt-get update && sudo apt-get install -y redis-server
+      run: sudo apt-get update && sudo apt-get install -y redis-server nginx-light
     - if: matrix.targets == 'arch'
       run: sudo apt-get update && sudo apt-get install -y qemu-user-static
     - run: make ${{ matrix.targets }}

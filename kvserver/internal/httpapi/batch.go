@@ -58,8 +58,7 @@ func (h *Handler) batch(q *web.Request) error {
 
 // writeAnswers receives n answers, even if the client has disconnected, and writes those that are ready together.
 func (h *Handler) writeAnswers(w http.ResponseWriter, answers <-chan kvapi.Answer, n int) {
-	w.Header().Set("Content-Type", kvapi.BatchType)
-	w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	web.BeginStream(w, kvapi.BatchType)
 
 	var named *node.Identity
 	var ready []byte

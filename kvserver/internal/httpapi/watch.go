@@ -71,7 +71,7 @@ func (h *Handler) watch(q *web.Request) error {
 		return err
 	}
 	h.NameCluster(q.W)
-	s := &watchWriter{Writer: watch.Writer{W: q.W, Timeout: h.watches.writeTimeout}, watches: &h.watches, done: q.Context().Done()}
+	s := &watchWriter{Writer: watch.NewWriter(q, h.watches.writeTimeout), watches: &h.watches, done: q.Context().Done()}
 	if watch.WantsEvents(q) {
 		h.sendEvents(s, q, r)
 		return nil
@@ -218,7 +218,7 @@ func (h *Handler) sendPoll(s *watchWriter, q *web.Request, r *store.Reader, wait
 
 // watchWriter writes changes to a client.
 type watchWriter struct {
-	watch.Writer
+	*watch.Writer
 	watches *watches
 	done    <-chan struct{}
 }

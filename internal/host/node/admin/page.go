@@ -73,7 +73,7 @@ const (
 
 // events streams a few updates. The browser then reconnects.
 func (h *Handler) events(q *web.Request) error {
-	q.W.Header().Set("Content-Type", "text/event-stream")
+	web.BeginStream(q.W, web.EventsType)
 	out := http.NewResponseController(q.W)
 	if _, err := fmt.Fprint(q.W, "retry: 200\n\n"); err != nil {
 		return nil // the client has disconnected

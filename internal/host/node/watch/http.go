@@ -2,6 +2,7 @@ package watch
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 const (
@@ -35,7 +37,7 @@ var ErrTooMany = node.Busy("there are " + strconv.Itoa(OpenMax) + " watches at t
 
 // WantsEvents reports whether a request asks for server-sent events instead of a long poll.
 func WantsEvents(q *web.Request) bool {
-	return strings.Contains(q.Header.Get("Accept"), "text/event-stream")
+	return strings.Contains(q.Header.Get("Accept"), web.EventsType)
 }
 
 // WaitOf returns how long a long poll may wait.
@@ -87,6 +89,19 @@ type Writer struct {
 	Timeout time.Duration
 	Sent    int // bytes
 	Err     error
+
+	brief   bool // see kvapi.BriefHeader
+	resumes bool // the request names its starting index
+	known   int  // the bytes of Sent that have told the client nothing new
+}
+
+// errBrief ends a brief stream.
+var errBrief = errors.New("the client has asked for a brief stream")
+
+// NewWriter returns the writer of the response to a request.
+func NewWriter(q *web.Request, timeout time.Duration) *Writer {
+	from, _ := FromOf(q) // the route has checked it
+	return &Writer{W: q.W, Timeout: timeout, brief: q.Header.Get(kvapi.BriefHeader) != "", resumes: from != 0}
 }
 
 // Write writes a piece.
@@ -98,18 +113,24 @@ func (w *Writer) Write(text string) {
 	}
 }
 
-// Flush sends what has been written.
+// Flush sends what has been written. It sets Err if the stream must end.
 func (w *Writer) Flush() {
 	if w.Err == nil {
 		w.Err = http.NewResponseController(w.W).Flush()
+	}
+	if w.Err == nil && w.brief && w.Sent > w.known {
+		w.Err = errBrief
 	}
 }
 
 // BeginEvents begins a stream of server-sent events at an index.
 func (w *Writer) BeginEvents(from uint64) {
-	w.W.Header().Set("Content-Type", "text/event-stream")
+	web.BeginStream(w.W, web.EventsType)
 	w.Write("retry: 200\n")
 	w.Progress(from)
+	if w.resumes {
+		w.known = w.Sent
+	}
 }
 
 // Progress tells a client to resume at an index. The event has data because some clients, such as npm's eventsource,

@@ -235,3 +235,13 @@ func WriteBytes(w http.ResponseWriter, b []byte) {
 	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
 	_, _ = w.Write(b) // the client has disconnected
 }
+
+// EventsType is the content type of server-sent events.
+const EventsType = "text/event-stream"
+
+// BeginStream sets the headers of a response whose parts must reach the client as soon as they are flushed. Every
+// streaming route uses it.
+func BeginStream(w http.ResponseWriter, contentType string) {
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("X-Accel-Buffering", "no") // nginx buffers responses by default
+}
