@@ -96,7 +96,7 @@ core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
 internal/audit, internal/journal, internal/system < internal/hosting < server/internal/transport
 core < server/internal/trunk < server/multiraft
-server/internal/membercheck < server/internal/catalog < server/multiraft
+server/internal/membercheck < server/internal/catalog < server/multiraft/internal/rules < server/multiraft
 server/internal/datadir < server/internal/trash < server/multiraft
 server < server/multiraft < examples/sharded
 internal/verify/loopback < cmd/kvd, kvserver, nemesis, internal/verify/nginx

@@ -44,8 +44,8 @@ func (h *Host) noteMove(from, to string, reused bool) {
 
 // hasOtherMembers reports whether the catalog has a member at an address whose replica this host has never had.
 func (h *Host) hasOtherMembers(address string) bool {
-	for name, i := range h.catalog.Live() {
-		g := h.group(name)
+	for _, i := range h.live() {
+		g := h.group(i.name)
 		other := func(id core.ReplicaID) bool { return g.Cluster != i.Cluster || g.ID != id }
 		if slices.ContainsFunc(membersAt(&i.Committed, address), other) {
 			return true
@@ -118,9 +118,17 @@ func (h *Host) greet() error {
 	var checks sync.WaitGroup
 	checks.Go(func() { h.checkOwnAddress(ctx) })
 	checks.Go(func() { h.checkFormerAddress(ctx) })
-	each(h.otherHosts(), surveyMax, func(address string) {
-		_ = h.exchangeWith(ctx, address) // the groups must serve without it
-	})
+	var greeted []string
+	for ctx.Err() == nil { // the answers may name further hosts, such as a copy of this one
+		next := slices.DeleteFunc(h.otherHosts(), func(address string) bool { return slices.Contains(greeted, address) })
+		if len(next) == 0 {
+			break
+		}
+		each(next, surveyMax, func(address string) {
+			_ = h.exchangeWith(ctx, address) // the groups must serve without it
+		})
+		greeted = append(greeted, next...)
+	}
 	checks.Wait()
 	if err := h.duplicate.Load(); err != nil {
 		return *err

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 // This file decides whether a host takes a new replica.
@@ -48,8 +50,8 @@ func (h *Host) expect(name string) error {
 func (h *Host) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID, founder bool) error {
 	known, _ := h.catalog.Group(g.name).Find(cluster)
 	switch at := h.address; {
-	case h.duplicate.Load() != nil:
-		return fmt.Errorf("%w: %s: %w", ErrInvalid, at, *h.duplicate.Load())
+	case founder && h.runningCopy() != "": // both would create the replica of their directory
+		return fmt.Errorf("the directories of %s and %s are copies of each other; stop one of them", at, h.runningCopy())
 	case g.isUnreadable():
 		return g.err
 	case g.State == stateDamaged && g.Cluster == 0:
@@ -65,7 +67,7 @@ func (h *Host) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID, fo
 		return fmt.Errorf("%w: replica %d of group %q has left %s, and never returns", ErrInvalid, id, g.name, at)
 	case known.Committed.Retired(id):
 		return fmt.Errorf("replica %d is no longer a member of group %q", id, g.name)
-	case id > g.ID && g.hasReplica() && g.failure() == nil:
+	case id > g.ID && g.hasReplica() && (g.failure() == nil || known.Refounded):
 		return fmt.Errorf("%s still has replica %d of group %q", at, g.ID, g.name)
 	}
 	return nil
@@ -121,20 +123,18 @@ func (h *Host) create(g group, r *request) error {
 		return h.retryFirstStart(&g)
 	}
 
-	if founds {
-		if err := h.checkFirstLife(r); err != nil {
-			return err
-		}
+	known := h.catalog.Group(g.name).With(r.Cluster, r.Origin)
+	if founds && !rules.IsFirstLife(known, r.ID, h.identity.ID) {
+		return fmt.Errorf("%s may have lost replica %d of group %q; rebuild it with Move", h.address, r.ID, g.name)
 	}
 	// A group may need the vote of a late founder even to move it away.
-	known, _ := h.catalog.Group(g.name).Find(r.Cluster)
 	draining := h.expect(g.name)
 	if draining != nil && !known.Committed.Votes(r.ID) {
 		return draining
 	}
 
 	if g.hasReplica() { // the group has committed a member that replaces it
-		if err := h.erase(&g, stateLeft, unfenced, nil); err != nil {
+		if err := h.erase(&g, stateLeft, rules.Expires, nil); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,11 @@ func (h *Host) create(g group, r *request) error {
 	g.noteAttempt()
 	g = group{name: g.name, createdAt: g.createdAt, backoff: g.backoff, record: record{State: stateNew, Cluster: r.Cluster,
 		ID: r.ID, Founding: r.Founding, Hosts: r.Hosts, Voters: r.Voters, Origin: r.Origin, Removed: g.removedClusters()}}
-	c, err := h.register(&g, founds && !known.Elected)
+	founds = founds && !known.Elected
+	if founds {
+		g.Origin = rules.Born(g.Origin, g.ID, rand.Uint32()|1)
+	}
+	c, err := h.register(&g, founds)
 	if err != nil {
 		return err
 	}

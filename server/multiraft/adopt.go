@@ -67,13 +67,13 @@ func (h *Host) adopt(g *group) error {
 func (h *Host) checkAdoption(g *group, i *datadir.Identity) error {
 	dir := h.dataDir(g.name)
 	all := h.catalog.Group(g.name)
-	known, _ := all.Find(i.Cluster)
+	known, ok := all.Find(i.Cluster)
 	if g.isTombstone() && g.Cluster == i.Cluster || slices.Contains(g.Removed, i.Cluster) ||
 		known.Fate != catalog.Live || known.Committed.Retired(i.ID) {
 		return refusef("%s is left alone, because %w. To use its data, give the directory a new name, and call Resume "+
 			"with that", dir, errPutBack)
 	}
-	if current, ok := all.Current(); ok && current.Cluster != i.Cluster {
+	if !ok && len(all.Claimants()) > 0 {
 		return refusef("%s does not belong to the existing group %q; move it away, or give it another name", dir, g.name)
 	}
 
@@ -152,7 +152,7 @@ func (h *Host) separateCopies() {
 			continue
 		}
 		original, _ := h.originalOf(g.name, h.dataDir(g.name)) // the journal itself refuses a copy that is missed here
-		if original != "" && (g.Adopted || !h.group(original).Adopted) {
+		if original != "" && (g.IsImported() || !h.group(original).IsImported()) {
 			h.config.Logger.Warn("this replica is a copy, and syncs its own log", "group", g.name, "original", original)
 			g.unjournaled = true
 			h.publish(&g)

@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 // foundingMax is the number of groups that one host founds at once.
@@ -30,27 +29,27 @@ const foundingMax = 32
 // instead of founding. After [ErrFull] or [ErrInvalid] the group may exist on some hosts: repeat the call, or remove the group.
 func (h *Host) Create(ctx context.Context, name string, hosts ...string) error {
 	hosts = slices.Sorted(slices.Values(hosts))
-	founding := numbered(hosts)
-	if err := errors.Join(checkName(name), h.checkFounders(founding)); err != nil {
+	founders := numbered(hosts)
+	if err := errors.Join(checkName(name), h.checkFounders(founders)); err != nil {
 		return err
 	}
 
-	// Groups of one name with other founders must never mix.
-	cluster := digest.Bytes(uint64(h.config.Cluster), []byte(name))
+	var peers []string
 	for _, host := range hosts {
-		cluster = digest.Bytes(cluster, []byte(" "+peerOf(host)))
+		peers = append(peers, peerOf(host))
 	}
-	r := request{Group: name, Cluster: core.ClusterID(digest.Finish(cluster) | 1), Founding: founding, Hosts: hosts,
+	f := founding{host: h, charter: rules.NewCharter(h.config.Cluster, name, peers)}
+	f.request = request{Group: name, Cluster: core.ClusterID(f.charter), Founding: founders, Hosts: hosts,
 		Voters: voters{Sets: []voterSet{{Hosts: hosts}}}}
 
 	return h.retry(ctx, func(ctx context.Context) error {
-		if g := h.group(name); r.establishes(g.describe()) && h.verdict(&g) == catalog.Serve {
+		if g := h.group(name); f.establishes(g.describe()) && h.judge(&g).Order != rules.Removed {
 			return nil
 		}
 		select {
 		case h.founding <- struct{}{}:
 			defer hosting.Lease(h.founding, surveyTimeout)()
-			return h.found(ctx, r)
+			return f.attempt(ctx)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -65,77 +64,95 @@ func numbered(hosts []string) (members []core.Member) {
 	return members
 }
 
-// founderBit returns a founder's bit in catalog.Incarnation.Started.
-func founderBit(id core.ReplicaID) uint64 { return 1 << (id - 1) }
+// founding is a call of Create.
+type founding struct {
+	host    *Host
+	charter rules.Charter
+	request request // without a Kind, and with the charter as its Cluster
+}
 
-// establishes reports whether d shows that the group of this request must not be founded. Once a group has held an election,
+// establishes reports whether d shows that the group must not be founded. Once a group has held an election,
 // a founder without a replica may have lost it.
-func (r *request) establishes(d description) bool {
-	if d.Adopted && d.hasReplica() {
-		return true
+func (f *founding) establishes(d description) bool {
+	i := f.host.catalog.Group(d.Name).With(d.Cluster, d.Origin)
+	if i.IsImported() {
+		return d.hasReplica()
 	}
-	if d.Cluster != r.Cluster || d.State == stateRemoved {
+	if !f.charter.HasFounded(i) || d.State == stateRemoved {
 		return false
 	}
-	return d.Term > 0 || d.ID > core.ReplicaID(len(r.Hosts)) || d.State == stateRunning && d.Failed ||
+	return d.Term > 0 || d.ID > core.ReplicaID(len(f.request.Hosts)) || d.State == stateRunning && d.Failed ||
 		d.State == stateLeft || d.State == stateStopped || d.State == stateDamaged
 }
 
-// found makes one attempt at Create. docs/design.md explains its conditions.
-func (h *Host) found(ctx context.Context, r request) error {
+// attempt makes one attempt at Create. docs/design.md explains its conditions.
+func (f *founding) attempt(ctx context.Context) error {
+	h, r := f.host, f.request
 	replies := h.survey(ctx, []string{r.Group}, r.Hosts)
-	if used, err := h.continueFounding(ctx, r, replies); used {
+	if used, err := f.resume(ctx, replies); used {
 		return err
 	}
 
 	r.Kind = requestCheck
 	checks := h.callFounders(ctx, r, replies)
-	if err := checkMajority(checks); err != nil {
-		return err
+	refusal := checkMajority(checks)
+	if errors.Is(refusal, ErrExists) { // a concurrent call may just have founded the group
+		if used, err := f.resume(ctx, h.survey(ctx, []string{r.Group}, r.Hosts)); used {
+			return err
+		}
+	}
+	if refusal != nil {
+		return refusal
 	}
 	directories, err := vouchedDirectories(r.Group, checks)
 	if err != nil {
 		return err
 	}
-	if err := checkAnswered(union(h.catalog.Holders(), hostsOf(checks)), replies); err != nil {
+	if err := checkAnswered(union(h.holders(), hostsOf(checks)), replies); err != nil {
 		return fmt.Errorf("cannot tell whether group %q exists: %w", r.Group, err)
 	}
 	if err := checkSettled(r.Hosts, replies); err != nil {
 		return err
 	}
 
-	replies, release, err := h.hold(ctx, reservation{Group: r.Group, Cluster: r.Cluster}, answered(replies))
+	founded := f.charter.Found(directories)
+	replies, release, err := h.hold(ctx, reservation{Group: r.Group, Cluster: founded.Cluster}, answered(replies))
 	defer release()
 	if err != nil {
 		return err
 	}
-	if used, err := h.continueFounding(ctx, r, replies); used {
+	if used, err := f.resume(ctx, replies); used {
 		return err
 	}
 
 	r.Kind = requestCreate
-	r.Origin = catalog.Origin{Began: time.Now().UnixMicro(), Founders: directories}
+	r.Cluster = founded.Cluster
+	r.Origin = founded.Origin
+	r.Began = time.Now().UnixMicro()
 	return checkMajority(h.callFounders(ctx, r, replies))
 }
 
-// continueFounding reports whether a survey shows that the name is used. If so, it returns the result of Create, after it
-// has completed a founding that is still in progress.
-func (h *Host) continueFounding(ctx context.Context, r request, replies []reply) (used bool, _ error) {
-	current, exists := h.current(r.Group, replies)
-	for _, i := range h.catalog.Group(r.Group).Claimants() {
-		if i.Cluster == r.Cluster {
-			current = i
-		}
+// resume reports whether a survey shows that the name is used. If so, it returns the result of Create, after it has
+// completed a founding that is still in progress.
+func (f *founding) resume(ctx context.Context, replies []reply) (used bool, _ error) {
+	h, r := f.host, f.request
+	known := h.catalog.Group(r.Group)
+	if len(known.Claimants()) == 0 {
+		known = withReplicas(known, replies)
 	}
-	established := anyGroup(replies, func(d description) bool { return d.Cluster == r.Cluster && r.establishes(d) })
+	use, current := f.charter.Lookup(known, h.contests.found(r.Group))
+	established := anyGroup(replies, func(d description) bool {
+		return (use == rules.Unused || d.Cluster == current.Cluster) && f.establishes(d)
+	})
+
 	switch {
-	case !exists && h.catalog.Group(r.Group).IsRemoved():
-		return true, fmt.Errorf("%w: %q; choose another name, or restore a backup", ErrRemoved, r.Group)
-	case !exists:
+	case use == rules.Unused:
 		return established, nil
-	case current.Adopted:
+	case use == rules.Ended:
+		return true, fmt.Errorf("%w: %q; choose another name, or restore a backup", ErrRemoved, r.Group)
+	case use == rules.Imported:
 		return true, nil
-	case current.Cluster != r.Cluster:
+	case use == rules.Taken:
 		return true, fmt.Errorf("%w: %q was founded on other hosts", ErrExists, r.Group)
 	case current.Elected || established:
 		if h.lateFounder(r.Group) != nil {
@@ -147,6 +164,7 @@ func (h *Host) continueFounding(ctx context.Context, r request, replies []reply)
 	}
 
 	r.Kind = requestCreate
+	r.Cluster = current.Cluster
 	r.Origin = current.Origin
 	r.Facts = h.factsOf(r.Group)
 	return true, checkMajority(h.callFounders(ctx, r, replies))
@@ -189,32 +207,14 @@ func vouchedDirectories(name string, checks []reply) (directories []uint64, _ er
 	return directories, nil
 }
 
-// checkFirstLife refuses to create a founder's replica on a host that may have had it before.
-func (h *Host) checkFirstLife(r *request) error {
-	known, _ := h.catalog.Group(r.Group).Find(r.Cluster)
-	var directory uint64
-	if r.ID <= core.ReplicaID(len(r.Founders)) {
-		directory = r.Founders[r.ID-1]
-	}
-	if known.Started&founderBit(r.ID) != 0 || directory != 0 && directory != h.identity.ID {
-		return fmt.Errorf("%s may have lost replica %d of group %q; rebuild it with Move", h.address, r.ID, r.Group)
-	}
-	return nil
-}
-
 // lateFounder returns the request that creates this host's replica, if it has missed the founding of a group, or nil.
 func (h *Host) lateFounder(name string) *request {
-	claimants := h.catalog.Group(name).Claimants()
-	if len(claimants) != 1 {
-		return nil
-	}
-	current := claimants[0]
-	id := core.ReplicaID(slices.Index(current.Founders, h.identity.ID) + 1)
-	c := &current.Committed
-	if h.group(name).State != "" || !c.Has(id) || current.Started&founderBit(id) != 0 {
+	current, id := rules.LateFounder(h.catalog.Group(name), h.identity.ID)
+	if id == 0 || h.group(name).State != "" {
 		return nil
 	}
 
+	c := &current.Committed
 	r := &request{Group: name, Cluster: current.Cluster, ID: id, Origin: current.Origin, Hosts: addresses(c),
 		Voters: votersOf(c, c)}
 	if c.Index == 0 {

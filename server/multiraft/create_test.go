@@ -83,18 +83,6 @@ func TestMinorityFoundsNothing(t *testing.T) {
 	})
 }
 
-func TestLaterFoundingIsFencedOnContact(t *testing.T) {
-	simulate(t, 2, func(w *world) {
-		a, stranger := w.nodes[0], w.nodes[1]
-		name := w.create(1, 0)[0]
-		w.must(stranger.Create(w.ctx(), name, stranger.address))
-		w.introduce()
-		w.reports(stranger, name, problemFenced)
-		w.empty(stranger)
-		w.counts(a, name, 1)
-	})
-}
-
 func TestForbidFounding(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		a, late := w.nodes[0], w.nodes[2]

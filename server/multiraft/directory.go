@@ -100,7 +100,7 @@ func (r *record) removedClusters() []core.ClusterID {
 	return r.Removed
 }
 
-// removedMax bounds record.Removed. The catalog fences older incarnations.
+// removedMax bounds record.Removed. The catalog remembers older removals.
 const removedMax = 16
 
 // withCluster returns a record.Removed that includes cluster.

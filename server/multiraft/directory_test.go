@@ -110,13 +110,9 @@ func TestCopiedHostIsRefused(t *testing.T) {
 		original.stop()
 		clone.start()
 		w.counts(clone, name, 1)
-		original.Host, err = Start(original.boot())
-		if err == nil {
-			w.reports(original, name, problemFailed)
-		} else {
-			w.refused(err, server.ErrDirectory)
-			original.unmount()
-		}
+		_, err = Start(original.boot())
+		w.refused(err, server.ErrDirectory)
+		original.unmount()
 		w.counts(clone, name, 1)
 	})
 }
@@ -142,7 +138,7 @@ func TestOnlyFencedReplicasOutliveADay(t *testing.T) {
 		n := w.nodes[0]
 		names := w.create(2, 0)
 		w.must(n.Remove(w.ctx(), names[0]))
-		n.note(names[1], catalog.Incarnation{Cluster: 1, Origin: catalog.Origin{Restored: true}})
+		n.note(names[1], catalog.Incarnation{Cluster: 1}, catalog.Incarnation{Cluster: n.group(names[1]).Cluster, Fate: catalog.Ending})
 		w.reports(n, names[1], problemFenced)
 
 		for _, want := range []int{2, 1} {

@@ -22,7 +22,8 @@ const drainingMax = 16
 //
 // Drain returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. A group that
 // cannot move does not hold up the others, and the error names it. During the call, the host refuses new replicas with
-// [ErrInvalid]. Afterwards it receives one only from a call that names it.
+// [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself waits until another
+// host answers, and returns ErrInvalid if it knows none.
 //
 // If nobody answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has taken
 // replicas to a new one. Drain then also waits for any group with a majority on silent hosts, which may have moved there.
@@ -97,9 +98,15 @@ func (d *drain) mark(source reply, found map[string]*placement) {
 // unreachable returns an error for each group that the catalog places on the host, and that a survey has not found.
 func (d *drain) unreachable(ctx context.Context, found map[string]*placement) map[string]error {
 	errs := map[string]error{}
-	for name, i := range d.host.catalog.Live() {
-		if p := newPlacement(&i); found[name] == nil && d.addressIn(p) != "" {
-			errs[name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove the group", p.hosts)
+	for _, i := range d.host.live() {
+		p := newPlacement(&i.Incarnation)
+		switch {
+		case d.addressIn(p) == "":
+		case found[i.name] == nil:
+			errs[i.name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove the "+
+				"group", p.hosts)
+		case found[i.name].cluster != i.Cluster:
+			errs[i.name] = errors.New("its name is contested; call Remove on a host of the group to give up")
 		}
 	}
 	if len(errs) > 0 { // a v0.3.0 host mentions a removal only if it is asked for the name
@@ -225,6 +232,8 @@ func (d *drain) checkEmpty(source reply, replies []reply) error {
 	switch {
 	case source.err != nil:
 		return cmp.Or(d.checkOthers(replies), d.checkAddress(replies), d.checkQuorums(replies))
+	case len(answered(replies)) == 1:
+		return d.errAlone()
 	case d.rebuilds:
 		return d.checkOthers(replies)
 	case len(source.Groups) > 0:
@@ -235,10 +244,22 @@ func (d *drain) checkEmpty(source reply, replies []reply) error {
 	return nil
 }
 
+// errAlone is the error of a host that drains itself, and has reached no other. It may have lost its disk, and with it
+// all knowledge of the groups that list it.
+func (d *drain) errAlone() error {
+	h := d.host
+	others := slices.DeleteFunc(h.otherHosts(), func(host string) bool { return h.catalog.Host(host).Drained })
+	if len(others) == 0 {
+		return fmt.Errorf("%w: %s knows no other host, so it cannot tell which groups have a member on it; call Placement "+
+			"with another host first", ErrInvalid, d.from)
+	}
+	return fmt.Errorf("cannot tell which groups have a member on %s, because none of the hosts %q answers", d.from, others)
+}
+
 // checkOthers returns an error unless most other hosts have answered. Silent ones may share groups with the host that the rest
 // have not heard of.
 func (d *drain) checkOthers(replies []reply) error {
-	others := slices.DeleteFunc(d.host.catalog.Holders(), func(host string) bool { return host == d.from })
+	others := slices.DeleteFunc(d.host.holders(), func(host string) bool { return host == d.from })
 	return checkAnswered(union(others, answered(replies)), replies)
 }
 
@@ -251,7 +272,7 @@ func (d *drain) checkAddress(replies []reply) error {
 	}
 
 	now := h.whereabouts(d.from)
-	if now != d.from && (len(replyOf(replies, now).Groups) > 0 || slices.Contains(h.catalog.Holders(), now)) {
+	if now != d.from && (len(replyOf(replies, now).Groups) > 0 || slices.Contains(h.holders(), now)) {
 		return fmt.Errorf("%w: the host at %s has moved to %s, and has replicas; give that address", ErrInvalid, d.from, now)
 	}
 	return nil
@@ -259,9 +280,8 @@ func (d *drain) checkAddress(replies []reply) error {
 
 // checkQuorums returns an error if silent hosts may have changed a group's membership unnoticed.
 func (d *drain) checkQuorums(replies []reply) error {
-	live := d.host.catalog.Live()
-	for _, name := range slices.Sorted(maps.Keys(live)) {
-		c := live[name].Committed
+	for _, i := range d.host.live() {
+		c := i.Committed
 		var silent []string
 		for _, id := range c.Voters {
 			if p := replyOf(replies, c.Member(id).Address); p.err != nil {
@@ -270,7 +290,7 @@ func (d *drain) checkQuorums(replies []reply) error {
 		}
 		if 2*len(silent) > len(c.Voters) {
 			return fmt.Errorf("cannot tell whether group %q has moved to %s, because its voters on %q do not answer; start "+
-				"them, or restore or remove the group", name, d.from, silent)
+				"them, or restore or remove the group", i.name, d.from, silent)
 		}
 	}
 	return nil

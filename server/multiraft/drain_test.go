@@ -108,3 +108,32 @@ func TestMoveNoticesAReplicaUnderAnEarlierAddress(t *testing.T) {
 		w.mentions(a.Move(w.within(5*time.Second), name, c.address, a.address), "under the address")
 	})
 }
+
+func TestHostThatHasReachedNoOtherIsNotDrained(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		c := w.nodes[2]
+		w.introduce()
+		c.stop()
+		rollBack := c.image(c)
+		c.start()
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(c, name, 1)
+		heal := w.isolate(c)
+
+		for _, test := range []struct {
+			lose func()
+			want error
+		}{{rollBack, context.DeadlineExceeded}, {c.wipe, ErrInvalid}} {
+			c.stop()
+			test.lose()
+			c.start()
+			w.refused(c.Drain(w.within(20*time.Second), c.address), test.want)
+			w.refused(c.Drain(w.within(20*time.Second), c.address, c.address), test.want)
+		}
+
+		heal()
+		w.reports(c, name, problemLost)
+		w.must(c.Drain(w.ctx(), c.address, c.address))
+		w.counts(c, name, 1)
+	})
+}

@@ -2,20 +2,20 @@ package multiraft
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"time"
 )
 
-// This file keeps two processes from running on copies of one directory, where each replica would vote twice.
+// This file deals with two processes on copies of one directory, where each replica would vote twice. A host that finds
+// the other while it starts is refused. One that already runs continues, and reports its groups as contested.
 
-// checkDuplicate stops this host's replicas if the answer is from a process on a copy of its directory. A host that is still
-// starting at a new address yields, and otherwise the one that was left behind by a move.
+// checkDuplicate refuses this host's start if the answer is from a process on a copy of its directory, and this host is
+// either new at its address, or was left behind by a move.
 func (h *Host) checkDuplicate(a *answer) {
-	if !h.sharesDirectory(a) {
-		return
-	}
-	arriving := h.identity.Address != h.address && h.moved.Load() == h.identity.Moved
-	if arriving || a.Moved > h.moved.Load() {
-		h.yieldTo(a)
+	if h.sharesDirectory(a) && (h.identity.Address != h.address || a.Moved > h.identity.Moved) {
+		h.refuseStart(a)
 	}
 }
 
@@ -28,15 +28,8 @@ func (h *Host) checkOwnAddress(ctx context.Context) {
 	if len(h.Groups()) == 0 {
 		return
 	}
-	s, hangUp, err := h.mux.OpenOnce(ctx, h.address, controlStream)
-	if err != nil { // a host need not be able to reach itself
-		return
-	}
-	defer hangUp()
-
-	a, err := roundTrip(ctx, s, &request{Kind: requestList, Groups: []string{controlStream}})
-	if err == nil && h.sharesDirectory(&a) {
-		h.yieldTo(&a)
+	if a, found := h.answersAt(ctx, h.address); found { // a host need not be able to reach itself
+		h.refuseStart(&a)
 	}
 }
 
@@ -57,7 +50,7 @@ func (h *Host) checkFormerAddress(ctx context.Context) {
 	}
 	for _, p := range h.callAll(ctx, hosts, func(int) *request { return &request{Kind: requestList, Groups: names} }) {
 		if p.Process != h.process && slices.ContainsFunc(p.Groups, runsOurs) {
-			h.yieldTo(&p.answer)
+			h.refuseStart(&p.answer)
 		}
 	}
 }
@@ -82,14 +75,75 @@ func (h *Host) checkOriginal(g *group) error {
 	return nil
 }
 
-// yieldTo fails all replicas of this host, and keeps others from starting.
-func (h *Host) yieldTo(original *answer) {
+// refuseStart makes Start fail, if that is still exchanging catalogs. Later calls have no effect.
+func (h *Host) refuseStart(original *answer) {
 	err := refusef("%s and the directory of the host at %s are copies of each other, and only one may run. Start a new "+
 		"host on an empty directory, and move replicas to it", h.config.Dir, peerOf(original.Address))
 	h.duplicate.CompareAndSwap(nil, &err)
-	for _, g := range h.all() {
-		if g.runs() {
-			g.run.abort(err)
+}
+
+// runningCopy returns the address of a process that runs on a copy of this host's directory, or "".
+func (h *Host) runningCopy() string {
+	contacts := h.contacts()
+	for _, address := range slices.Sorted(maps.Keys(contacts)) {
+		if contacts[address].isCopy {
+			return address
 		}
 	}
+	return ""
+}
+
+// answersAt reports whether a process on a copy of this host's directory answers at an address. It dials anew, because
+// an earlier attempt may be stuck in a partition that has since healed.
+func (h *Host) answersAt(ctx context.Context, address string) (answer, bool) {
+	s, hangUp, err := h.mux.OpenOnce(ctx, address, controlStream)
+	if err != nil {
+		return answer{}, false
+	}
+	defer hangUp()
+
+	a, err := roundTrip(ctx, s, &request{Kind: requestList, Groups: []string{controlStream}})
+	return a, err == nil && h.sharesDirectory(&a)
+}
+
+// originalTimeout is how long a replica that has moved waits for an answer from its former address.
+const originalTimeout = 500 * time.Millisecond
+
+// originalCheck is the latest result of answersAt for a former address.
+type originalCheck struct {
+	address string
+	began   time.Time
+	runs    bool
+}
+
+// checkMoved returns an error if a replica must not dial the host at address, because its original still runs at the
+// address that the membership has for it. A peer would take the copy for a restart, and refuse the original from then on.
+func (h *Host) checkMoved(ctx context.Context, r *run, address string) error {
+	former := peerOf(r.seat.Replica.View().Latest.Member(r.id).Address)
+	if former == "" || former == h.address {
+		return nil
+	}
+	// The original's silence means nothing while this host is cut off.
+	if err := h.exchangeWith(ctx, address); err != nil {
+		return err
+	}
+
+	asked := time.Now()
+	var last originalCheck
+	select {
+	case last = <-h.original:
+		defer func() { h.original <- last }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if last.address != former || last.began.Before(asked) { // otherwise the replicas share the answer
+		asking, cancel := context.WithTimeout(h.context, originalTimeout)
+		defer cancel()
+		last = originalCheck{address: former, began: time.Now()}
+		_, last.runs = h.answersAt(asking, former)
+	}
+	if last.runs {
+		return fmt.Errorf("this replica is a copy of the one that runs at %s", former)
+	}
+	return nil
 }

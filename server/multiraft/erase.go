@@ -12,60 +12,29 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 // This file gives up replicas. Their files go to the trash, and only sweep deletes them.
 
-// isObsolete reports whether the catalog proves that this host must give up its replica.
+// judge returns the verdict on this host's replica.
+func (h *Host) judge(g *group) rules.Verdict {
+	isOwn := func(address string) bool { return peerOf(address) == h.address || h.movedTo(address, h.address) }
+	return rules.Judge(h.catalog.Group(g.name), g.facts(), isOwn)
+}
+
+// facts returns what the rules need to know of a replica.
+func (g *group) facts() rules.Replica {
+	r := rules.Replica{Cluster: g.Cluster, ID: g.ID, Origin: g.Origin, Committed: g.Voters.Committed}
+	if g.run != nil {
+		r.Committed = max(r.Committed, g.run.seat.Replica.View().Committed.Index)
+	}
+	return r
+}
+
+// isObsolete reports whether a call has ordered this host to give up its replica.
 func (h *Host) isObsolete(g *group) bool {
-	if !g.hasReplica() || g.Cluster == 0 {
-		return false
-	}
-	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
-	return h.verdict(g) != catalog.Serve || known.Committed.Retired(g.ID) || h.isLeftBehind(g, &known)
-}
-
-// isLeftBehind reports whether a replica belongs to the history that a Rescue has abandoned. That history may have gone on
-// to add members, whose IDs the rescued one has not retired, or has given to other hosts.
-func (h *Host) isLeftBehind(g *group, known *catalog.Incarnation) bool {
-	if known.Committed.Index < known.Rescued || !g.predatesRescue(known) {
-		return false
-	}
-	address := known.Committed.Member(g.ID).Address
-	return peerOf(address) != h.address && !h.movedTo(address, h.address)
-}
-
-// predatesRescue reports whether the replica's incarnation was rescued, and its own membership is older than that.
-func (g *group) predatesRescue(known *catalog.Incarnation) bool {
-	return known.Rescued != 0 && g.voters().Committed < known.Rescued
-}
-
-// fencing is whether a replica that is given up may hold writes that its group lacks, and why.
-type fencing uint8
-
-const (
-	unfenced fencing = iota
-	// fencedByRestore lasts until the restore proves that it has ended the replica's group.
-	fencedByRestore
-	// fencedByFork lasts until an operator deletes the files. No call has ended that history, whatever becomes of its rival.
-	fencedByFork
-)
-
-// fencingOf returns the fencing of a replica whose incarnation was removed, or has lost its name.
-func (h *Host) fencingOf(g *group) fencing {
-	all := h.catalog.Group(g.name)
-	known, _ := all.Find(g.Cluster)
-	restored := func(i catalog.Incarnation) bool { return i.Restored && i.Cluster != g.Cluster }
-
-	switch {
-	case g.predatesRescue(&known):
-		return fencedByFork
-	case all.Judge(g.Cluster, g.Origin) != catalog.Fence:
-		return unfenced
-	case slices.ContainsFunc(all.Incarnations, restored):
-		return fencedByRestore
-	}
-	return fencedByFork
+	return g.hasReplica() && g.Cluster != 0 && h.judge(g).Order != rules.Serve
 }
 
 // enforce begins to give up a replica if it is obsolete. It does not block.
@@ -74,7 +43,7 @@ func (h *Host) enforce(g group) {
 	if g.starting || !h.isObsolete(&g) {
 		return
 	}
-	if g.run != nil && h.verdict(&g) != catalog.Serve {
+	if g.run != nil && h.judge(&g).Order == rules.Removed {
 		g.run.beginClose() // even if the disk is full or hung
 	}
 	h.try(g.name, func(g group) error { return h.eraseIfObsolete(&g) })
@@ -84,23 +53,27 @@ func (h *Host) eraseIfObsolete(g *group) error {
 	if !h.isObsolete(g) {
 		return nil
 	}
-	if h.verdict(g) != catalog.Serve {
-		return h.erase(g, stateRemoved, h.fencingOf(g), nil)
+	v := h.judge(g)
+	switch v.Order {
+	case rules.Serve: // a second founding has just come to light
+		return nil
+	case rules.Removed:
+		return h.erase(g, stateRemoved, v.Retention, nil)
 	}
 
 	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
 	c := &known.Committed
-	fence := unfenced
-	if h.isLeftBehind(g, &known) || h.hasForked(g, c) {
-		fence = fencedByFork
+	if v.Retention == rules.Expires && h.hasForked(g, c) {
+		v.Retention = rules.Forever
 	}
 	g.Voters = g.Voters.merge(votersOf(c, c))
 	g.ID = min(g.ID, c.HighestID()) // the rescued history may still give a higher one to this host
-	return h.erase(g, stateLeft, fence, addresses(c))
+	return h.erase(g, stateLeft, v.Retention, addresses(c))
 }
 
 // hasForked reports whether a replica that a committed membership has removed belongs to a quorum that knows nothing of
-// that. This happens after a second founding, and after a Rescue on a v0.3.0 host.
+// that. No recorded fact shows this if copies of the hosts have changed the membership, or v0.3.0 has rescued or founded
+// the group. The answer can only prolong the life of the files.
 func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
 	if !g.runs() {
 		return false
@@ -120,18 +93,19 @@ func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
 
 // erase gives up a replica, if there is one, and leaves a record in the given state. hosts, if any, are where the group
 // continues.
-func (h *Host) erase(g *group, why state, fence fencing, hosts []string) error {
+func (h *Host) erase(g *group, why state, retention rules.Retention, hosts []string) error {
 	if g.isTombstone() && (g.State == why || why == stateLeft) {
 		return h.finishErase(g)
 	}
 
-	fenced := fence != unfenced
+	fenced := retention != rules.Expires
 	g.noteMembers()
 	if len(hosts) > 0 {
 		g.Hosts = hosts
 	}
 	if g.hasReplica() {
-		item := trash.Item{Group: g.name, At: time.Now(), Cluster: g.Cluster, Fenced: fenced, Forked: fence == fencedByFork}
+		item := trash.Item{Group: g.name, At: time.Now(), Cluster: g.Cluster, Fenced: fenced}
+		item.Forked = retention == rules.Forever
 		g.SetAside = item.String()
 		level := slog.LevelInfo
 		if fenced {
@@ -258,8 +232,14 @@ func (h *Host) listTrash() []trash.Item {
 
 // needsOperator reports whether a replica that is set aside may hold writes that nobody has decided to give up.
 func (h *Host) needsOperator(item trash.Item) bool {
-	known, _ := h.catalog.Group(item.Group).Find(item.Cluster)
-	return item.Forked || item.Fenced && !known.HasEnded()
+	retention := rules.Expires
+	switch {
+	case item.Forked:
+		retention = rules.Forever
+	case item.Fenced:
+		retention = rules.UntilEnded
+	}
+	return !rules.MayExpire(h.catalog.Group(item.Group), item.Cluster, retention)
 }
 
 // alarms returns the replicas that are set aside and need an operator.

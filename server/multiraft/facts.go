@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 // This file connects a host to its copy of the catalog. gossip.go exchanges that with the other hosts.
@@ -127,7 +128,7 @@ func (h *Host) observe(d description) {
 	if d.Runs {
 		i := catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin, Elected: d.Term > 0, Committed: d.Committed}
 		if d.ID <= core.ReplicaID(len(d.Founders)) {
-			i.Started = founderBit(d.ID)
+			i.Started = rules.FounderBit(d.ID)
 		}
 		all = append(all, i)
 	}
@@ -166,9 +167,4 @@ func (h *Host) updateHost(address string, change func(*catalog.Host)) {
 	change(&host)
 	host.Version = max(host.Version+1, time.Now().UnixMicro())
 	h.learn(catalog.Facts{Hosts: []catalog.Host{host}})
-}
-
-// verdict returns what the catalog says about the incarnation of this host's replica.
-func (h *Host) verdict(g *group) catalog.Verdict {
-	return h.catalog.Group(g.name).Judge(g.Cluster, g.Origin)
 }

@@ -79,23 +79,6 @@ func TestOtherSideOfARescueOutlivesTheGroup(t *testing.T) {
 	}
 }
 
-func TestRepeatedRemovalSparesAFencedFounding(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
-		w.must(a.Create(w.ctx(), "g", a.address))
-		w.must(b.Create(w.ctx(), "g", b.address, c.address))
-		w.add(b, "g")
-		w.introduce()
-		w.reports(b, "g", problemFenced)
-		w.reports(c, "g", problemFenced)
-
-		for range 2 {
-			w.must(a.Remove(w.ctx(), "g"))
-		}
-		w.keepsFenced("g", 1, b, c)
-	})
-}
-
 func TestNewHostsDoNotStandInForOldVoters(t *testing.T) {
 	for _, call := range []string{"Replace", "Remove"} {
 		t.Run(call, func(t *testing.T) {

@@ -44,7 +44,7 @@ type peer struct {
 type contact struct {
 	directory   uint64    // its identity.ID, once its whole catalog was received
 	silentSince time.Time // zero while it answers, and before the first attempt
-	rivals      []string  // the groups of which it runs a fenced incarnation, because its build has no catalog
+	isCopy      bool      // it runs on a copy of this host's directory
 }
 
 // exchange is the outcome of an exchange, once done is closed.
@@ -156,7 +156,8 @@ func (h *Host) exchangePages(p *peer) (contact, error) {
 			p.sent = h.catalog.Version()
 			p.received = cursor{}
 			h.noteHosts(append(a.Hosts, a.Address)...)
-			return contact{rivals: h.fenceLegacy(p.address, a.Groups)}, nil
+			h.forwardRemovals(p.address, a.Groups)
+			return contact{}, nil
 		}
 		h.checkDuplicate(&a)
 
@@ -167,27 +168,19 @@ func (h *Host) exchangePages(p *peer) (contact, error) {
 		if resend {
 			p.sent = 0
 		} else if !page.More && !a.More {
-			return contact{directory: a.Directory}, nil
+			return contact{directory: a.Directory, isCopy: h.sharesDirectory(&a)}, nil
 		}
 	}
 }
 
-// fenceLegacy tells a v0.3.0 host which of its groups were removed or replaced. It can only delete them, so the groups
-// that have merely lost their names are returned instead.
-func (h *Host) fenceLegacy(address string, groups []description) (rivals []string) {
+// forwardRemovals tells a v0.3.0 host, which has no catalog, which of its groups were removed or replaced.
+func (h *Host) forwardRemovals(address string, groups []description) {
 	for _, d := range groups {
-		known := h.catalog.Group(d.Name)
-		if !d.Runs || known.Judge(d.Cluster, d.Origin) == catalog.Serve {
-			continue
+		if i, _ := h.catalog.Group(d.Name).Find(d.Cluster); d.Runs && i.Fate != catalog.Live {
+			// After an error, the next exchange repeats the request.
+			_, _ = h.call(h.context, address, &request{Kind: requestRemove, Group: d.Name, Cluster: d.Cluster})
 		}
-		if i, _ := known.Find(d.Cluster); i.Fate != catalog.Live {
-			if _, err := h.call(h.context, address, &request{Kind: requestRemove, Group: d.Name, Cluster: d.Cluster}); err == nil {
-				continue
-			}
-		}
-		rivals = append(rivals, d.Name)
 	}
-	return rivals
 }
 
 // contacts returns the state of each host with which this one keeps in touch, by peer address.

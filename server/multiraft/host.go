@@ -153,7 +153,9 @@ type Host struct {
 	catalogSaved    uint64        // the version on disk
 	reservations    reservations
 	moved           atomic.Int64          // the current identity.Moved
-	duplicate       atomic.Pointer[error] // see checkDuplicate
+	duplicate       atomic.Pointer[error] // see refuseStart
+	original        chan originalCheck    // holds the latest, unless a check is in progress
+	contests        contests
 
 	leading atomic.Uint32 // the number of groups that this host leads, as of the last round
 	leaving atomic.Bool   // it takes no more leaders
@@ -241,6 +243,8 @@ func newHost(c Config) *Host {
 		busy:          map[string]chan struct{}{},
 	}
 	h.context, h.cancel = context.WithCancel(context.Background())
+	h.original = make(chan originalCheck, 1)
+	h.original <- originalCheck{}
 
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {

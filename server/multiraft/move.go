@@ -118,7 +118,8 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool
 		// It would also find out by itself, but later.
 		tell, cancel := context.WithTimeout(ctx, surveyTimeout)
 		defer cancel()
-		a, _ := h.call(tell, from, &request{Kind: requestRetire, Group: r.name, Cluster: r.Cluster(), Committed: *c})
+		a, _ := h.call(tell, from, &request{Kind: requestRetire, Group: r.name, Cluster: r.Cluster(), Committed: *c,
+			Facts: h.factsOf(r.name)})
 		for _, d := range a.Groups {
 			if d.hasReplica() && d.Cluster == r.Cluster() && c.Has(d.ID) {
 				return fmt.Errorf("group %q lists the replica at %s under the address %q; give that", r.name, peerOf(from),

@@ -1,7 +1,6 @@
 package multiraft
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -24,8 +23,8 @@ type placement struct {
 	membersKnown bool
 }
 
-// placements merges the replies to a survey. It leaves out the incarnations that were removed or fenced. Of several that
-// claim a name, it prefers one with a leader.
+// placements merges the replies to a survey. It leaves out the incarnations that were removed. Of several that claim a
+// name, it prefers one with a leader, then that of this host's replica, and then the earliest.
 func (h *Host) placements(replies []reply) map[string]*placement {
 	type key struct {
 		name    string
@@ -36,14 +35,14 @@ func (h *Host) placements(replies []reply) map[string]*placement {
 	for _, r := range replies {
 		for _, d := range r.Groups {
 			known := h.catalog.Group(d.Name)
-			if !d.hasReplica() || checkName(d.Name) != nil || d.Cluster == 0 || known.Judge(d.Cluster, d.Origin) != catalog.Serve {
+			i, ok := known.Find(d.Cluster)
+			if !d.hasReplica() || checkName(d.Name) != nil || d.Cluster == 0 || i.Fate != catalog.Live {
 				continue
 			}
 			k := key{d.Name, d.Cluster}
 			if found[k] == nil {
 				// The catalog lacks a group none of whose replicas has run since v0.3.0, or at all.
-				i, ok := known.Find(d.Cluster)
-				if _, taken := known.Current(); !ok && taken {
+				if !ok && len(known.Claimants()) > 0 {
 					continue
 				}
 				if !ok {
@@ -59,8 +58,7 @@ func (h *Host) placements(replies []reply) map[string]*placement {
 	all := map[string]*placement{}
 	for _, k := range order {
 		p, rival := found[k], all[k.name]
-		current, _ := h.catalog.Group(k.name).Current()
-		if rival == nil || p.isLed() && !rival.isLed() || p.isLed() == rival.isLed() && p.cluster == current.Cluster {
+		if rival == nil || p.isPreferredTo(rival, h.group(k.name).Cluster) {
 			all[k.name] = p
 		}
 	}
@@ -95,23 +93,28 @@ func (p *placement) add(r *reply, d *description) {
 
 func (p *placement) isLed() bool { return len(p.runners) > 0 }
 
-// current returns the incarnation that has a name, after a survey of that name. Of several that claim it, current returns
-// that of this host's replica, or else that of the placement.
-func (h *Host) current(name string, replies []reply) (catalog.Incarnation, bool) {
-	if claimants := h.catalog.Group(name).Claimants(); len(claimants) > 0 {
-		var preferred core.ClusterID
-		if g := h.group(name); g.hasReplica() {
-			preferred = g.Cluster
-		} else if len(claimants) > 1 {
-			preferred = cmp.Or(h.placements(replies)[name], new(placement)).cluster
+func (p *placement) isPreferredTo(rival *placement, own core.ClusterID) bool {
+	switch {
+	case p.isLed() != rival.isLed():
+		return p.isLed()
+	case p.cluster == own || rival.cluster == own:
+		return p.cluster == own
+	}
+	return p.origin.Began < rival.origin.Began
+}
+
+// withReplicas adds to g the incarnations of which a survey of its name has found replicas. The catalog lacks those none
+// of whose replicas has run since v0.3.0, or at all.
+func withReplicas(g catalog.Group, replies []reply) catalog.Group {
+	found := catalog.Group{Name: g.Name}
+	for _, r := range replies {
+		for _, d := range r.Groups {
+			if d.hasReplica() && d.Name == g.Name && d.Cluster != 0 {
+				found.Incarnations = append(found.Incarnations, catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin})
+			}
 		}
-		at := slices.IndexFunc(claimants, func(i catalog.Incarnation) bool { return i.Cluster == preferred })
-		return claimants[max(at, 0)], true
 	}
-	if p := h.placements(replies)[name]; p != nil {
-		return catalog.Incarnation{Cluster: p.cluster, Origin: p.origin}, true
-	}
-	return catalog.Incarnation{}, false
+	return g.Merge(found)
 }
 
 // Placement returns the addresses of the members of every group, as in their hosts' Config.Address. It asks the given hosts,

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -122,26 +121,17 @@ func (h *Host) otherProblems() (all []Problem) {
 	}
 
 	contacts := h.contacts()
-	for _, address := range slices.Sorted(maps.Keys(contacts)) {
-		for _, name := range contacts[address].rivals {
-			add(name, problemFenced, "%s still runs another group of this name, and cannot be fenced; upgrade it", address)
-		}
-	}
-	for name, i := range h.catalog.Live() {
-		hosts := addresses(&i.Committed)
-		claimants := h.catalog.Group(name).Claimants()
+	for _, i := range h.live() {
+		name, hosts := i.name, addresses(&i.Committed)
 		switch {
-		case len(claimants) > 1:
-			add(name, problemContested, "v0.3.0 has left several groups of this name, such as those on %q and on %q. Call "+
-				"Remove on a host of the one to give up", addresses(&claimants[0].Committed), addresses(&claimants[1].Committed))
-		case h.lacksReplica(name, &i) && i.Elected:
+		case h.lacksReplica(name, &i.Incarnation) && i.Elected:
 			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group", rebuildAdvice)
 		case h.group(name).run == nil && len(hosts) > 0 &&
 			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[peerOf(host)].isDown() }):
 			add(name, problemUnreachable, "none of its hosts %q answers; start them, or Replace the group", hosts)
 		}
 	}
-	return all
+	return append(all, h.contested()...)
 }
 
 // lacksReplica reports whether the catalog has a voter on this host, which has no replica.

@@ -156,8 +156,9 @@ func (h *Host) recordMembers(g group) error {
 // review asks the other hosts about the replicas that have lost their groups, those that this host lacks, and contested names.
 // The answers go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
 func (h *Host) review(names []string) {
-	for name, i := range h.catalog.Live() {
-		if h.lacksReplica(name, &i) || len(h.catalog.Group(name).Claimants()) > 1 {
+	defer func() { h.contests.log(h.config.Logger, h.contested()) }()
+	for name, claimants := range h.catalog.Live() {
+		if len(claimants) > 1 || h.lacksReplica(name, &claimants[0]) {
 			names = append(names, name)
 		}
 	}

@@ -1,7 +1,6 @@
 package multiraft
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 // Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove returns
@@ -20,7 +20,7 @@ import (
 //
 // Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then, or
 // has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports the name as
-// "contested", Remove ends the group that has a replica on this host.
+// "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that has none.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -33,12 +33,21 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	cluster, err := h.chooseRemoval(before, replies)
+	order, err := h.chooseRemoval(before, replies)
 	if errors.Is(err, ErrNoReplica) && h.isUnusedAfterRestore(ctx, name) {
 		return nil
 	}
 	if err != nil {
 		return err
+	}
+
+	cluster := order.Cluster
+	if len(order.Spared) > 0 {
+		// This must be durable before the removal is, or a call that is repeated after a crash would name a rival.
+		h.note(name, catalog.Incarnation{Cluster: cluster, Spared: order.Spared})
+		if err := h.retry(ctx, func(context.Context) error { return h.saveCatalog() }); err != nil {
+			return err
+		}
 	}
 
 	return h.retry(ctx, func(ctx context.Context) error {
@@ -53,7 +62,7 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		}
 
 		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
-		if ended != nil && h.catalog.Group(name).Judge(cluster, catalog.Origin{}) == catalog.Remove {
+		if ended != nil && !rules.IsSucceeded(h.catalog.Group(name), cluster) {
 			h.note(name, *ended)
 		}
 		each(answered(survey), surveyMax, func(host string) { _, _ = h.ask(ctx, host, []string{name}) }) // or they hear of it later
@@ -61,48 +70,69 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// chooseRemoval returns the incarnation that a call of Remove means, given what the host knew at the call, and a survey.
-func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (core.ClusterID, error) {
+// chooseRemoval returns the incarnation that a call of Remove names, given what the host knew at the call, and a survey.
+func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (none catalog.Incarnation, _ error) {
 	name := before.Name
-	current, exists := h.current(name, replies)
-	if !exists { // the call is repeated, or only former members answer
-		if all := h.catalog.Group(name).Incarnations; len(all) > 0 {
-			return slices.MinFunc(all, func(a, b catalog.Incarnation) int { return cmp.Compare(b.Began, a.Began) }).Cluster, nil
-		}
-		for _, r := range replies {
-			for _, d := range r.Groups {
-				if d.ID != 0 {
-					return d.Cluster, nil
-				}
-			}
-		}
+	all := h.catalog.Group(name)
+	if len(all.Claimants()) == 0 {
+		all = withReplicas(all, replies)
 	}
-
-	reached := anyGroup(replies, func(d description) bool { return d.Cluster == current.Cluster }) ||
-		slices.ContainsFunc(answered(replies), func(host string) bool { return hasHost(addresses(&current.Committed), host) })
-	members := addresses(&current.Committed)
-	mayReturn := len(members) == 0 || slices.ContainsFunc(members, func(a string) bool { return !h.catalog.Host(peerOf(a)).Drained })
-	if !exists || !reached && mayReturn {
-		return 0, fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
+	found := h.contests.found(name)
+	for _, i := range withReplicas(catalog.Group{Name: name}, replies).Incarnations {
+		found = append(found, i.Cluster)
 	}
 
 	own := h.group(name)
-	if len(h.catalog.Group(name).Claimants()) > 1 && (!own.hasReplica() || own.Cluster != current.Cluster) {
-		return 0, fmt.Errorf("%w: several groups claim the name %q; call Remove on a host of the one to give up", ErrExists, name)
+	order, err := rules.Removal(all, own.Cluster, own.hasReplica() && own.Cluster != 0, found)
+	switch {
+	case err != nil:
+		return none, fmt.Errorf("%w: %q: %w", ErrExists, name, err)
+	case order.Cluster == 0:
+		return repeatedRemoval(all, replies)
 	}
+
+	current, _ := all.Find(order.Cluster)
+	members := addresses(&current.Committed)
+	reached := anyGroup(replies, func(d description) bool { return d.Cluster == current.Cluster }) ||
+		slices.ContainsFunc(answered(replies), func(host string) bool { return hasHost(members, host) })
+	mayReturn := len(members) == 0 || slices.ContainsFunc(members, func(a string) bool { return !h.catalog.Host(peerOf(a)).Drained })
+	if !reached && mayReturn {
+		return none, errNotReached(name)
+	}
+
 	if own.Cluster != current.Cluster {
 		for _, item := range h.alarms() {
 			if item.Group == name {
-				return 0, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove the group that "+
-					"has replaced it, call Remove on one of that group's hosts", ErrExists, name, h.trash.Path(item))
+				return none, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove the group "+
+					"that has replaced it, call Remove on one of that group's hosts", ErrExists, name, h.trash.Path(item))
+			}
+		}
+		if _, knew := before.Find(current.Cluster); !knew && len(before.Incarnations) > 0 {
+			return none, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to remove the "+
+				"restored group", ErrExists, name)
+		}
+	}
+	return order, nil
+}
+
+// repeatedRemoval returns the incarnation that Remove names if no group claims the name: the call is repeated, or only
+// former members answer.
+func repeatedRemoval(g catalog.Group, replies []reply) (catalog.Incarnation, error) {
+	if len(g.Incarnations) > 0 {
+		return catalog.Incarnation{Cluster: g.Incarnations[0].Cluster}, nil
+	}
+	for _, r := range replies {
+		for _, d := range r.Groups {
+			if d.ID != 0 {
+				return catalog.Incarnation{Cluster: d.Cluster}, nil
 			}
 		}
 	}
-	if _, knew := before.Find(current.Cluster); !knew && len(before.Incarnations) > 0 {
-		return 0, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to remove the "+
-			"restored group", ErrExists, name)
-	}
-	return current.Cluster, nil
+	return catalog.Incarnation{}, errNotReached(g.Name)
+}
+
+func errNotReached(name string) error {
+	return fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
 }
 
 // removeReplicas sends the removal of an incarnation to its hosts, given a survey. It returns nil if the group has no quorum
@@ -231,7 +261,7 @@ func (h *Host) remove(ctx context.Context, r *request) error {
 
 		g.Cluster = r.Cluster
 		g.Voters = g.Voters.merge(r.Voters)
-		err := h.erase(&g, stateRemoved, h.fencingOf(&g), r.Hosts)
+		err := h.erase(&g, stateRemoved, rules.RetentionAfterRemoval(h.catalog.Group(g.name), g.facts()), r.Hosts)
 		if errors.Is(err, errStuck) && isClosed(g.run.Done()) { // it no longer votes, and Status reports the rest
 			return nil
 		}

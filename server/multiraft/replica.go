@@ -226,9 +226,6 @@ func closeMachine(c *server.Config) error {
 
 // start starts the replica that a record describes.
 func (h *Host) start(g *group) error {
-	if err := h.duplicate.Load(); err != nil {
-		return h.fail(g, *err)
-	}
 	isNew := g.State == stateNew || g.State == stateHeld
 	if _, err := datadir.ReadIdentity(h.dataDir(g.name)); errors.Is(err, fs.ErrNotExist) && !isNew {
 		return h.fail(g, refusef("%s is gone, and with it the replica's votes. Put it back", h.dataDir(g.name)))

@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,15 +16,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backupfile"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 // Restore creates a group from a backup that server.Server.Backup has written, with a voter on each of the given hosts,
 // which must include this one. It waits for all of them to be up, and returns when all vote.
 //
 // If any host that answers has a replica of a group with this name, the error is [ErrExists]; see [Host.Replace]. Of several
-// concurrent calls, one succeeds. A group whose hosts are all silent is fenced as by Replace.
+// concurrent calls, one succeeds. Restore stops no group. If one whose hosts were all silent returns, both run, and
+// [Status] reports the name as "contested".
 //
 // Nothing changes until the whole backup is verified, and the state machine has restored it. From then on the group serves,
 // and its other voters are added even if ctx is done; [Status] reports it until they are. If ctx is done first, one Read
@@ -32,8 +37,8 @@ func (h *Host) Restore(ctx context.Context, name string, backup io.Reader, hosts
 	return r.run(ctx, backup)
 }
 
-// Replace is like [Host.Restore], but takes the name from an existing group, whether or not that has a quorum. If the backup
-// cannot be restored, that group continues.
+// Replace is like [Host.Restore], but takes the name from the existing groups, whether or not they have a quorum: those
+// that this host can find or has heard of, and the one that made the backup. If the backup cannot be restored, they continue.
 //
 // Each host stops its old replica as soon as it hears of the new group, and sets the files aside. Until then, old hosts that
 // form a quorum keep serving, and the new group lacks their writes. So unless Replace has reached a majority of the old
@@ -52,10 +57,11 @@ type restoration struct {
 
 	cluster  core.ClusterID // of the new incarnation
 	began    time.Time
-	known    catalog.Group  // what this host knew of the name at the call
-	previous core.ClusterID // the incarnation that had the name at the call, or zero
-	survey   []reply        // the latest of a settled host
-	others   []string       // the hosts but this one, as in their Config.Address
+	known    catalog.Group    // what this host knew of the name at the call
+	previous []core.ClusterID // the incarnations that claimed the name at the call
+	source   core.ClusterID   // the incarnation that made the backup
+	survey   []reply          // the latest of a settled host
+	others   []string         // the hosts but this one, as in their Config.Address
 }
 
 func (r *restoration) run(ctx context.Context, backup io.Reader) error {
@@ -82,12 +88,8 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 		return err
 	}
 
-	if r.previous != 0 {
-		round, cancel := context.WithTimeout(ctx, surveyTimeout+closeMax)
-		if ended, _ := h.removeReplicas(round, r.name, r.previous, r.survey); ended != nil { // or the old replicas stay fenced
-			h.note(r.name, *ended)
-		}
-		cancel()
+	if r.replaces {
+		r.removePrevious(ctx)
 	}
 
 	if err := h.retry(ctx, func(ctx context.Context) error { return h.grow(ctx, r.name, r.cluster) }); err != nil {
@@ -97,6 +99,17 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 		return fmt.Errorf("%w: group %q was restored, but another call has changed its voters", ErrInvalid, r.name)
 	}
 	return nil
+}
+
+// removePrevious tries once to prove that the replaced groups have no quorum left. Otherwise their replicas stay fenced.
+func (r *restoration) removePrevious(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout+closeMax)
+	defer cancel()
+	each(r.previous, surveyMax, func(cluster core.ClusterID) {
+		if ended, _ := r.host.removeReplicas(ctx, r.name, cluster, r.survey); ended != nil {
+			r.host.note(r.name, *ended)
+		}
+	})
 }
 
 // noteFailedRestore serves programs that call Remove after a failed Restore, as v0.3.0 required.
@@ -126,8 +139,8 @@ func (h *Host) isUnusedAfterRestore(ctx context.Context, name string) bool {
 func (r *restoration) prepare(ctx context.Context) error {
 	h := r.host
 	survey := h.survey(ctx, []string{r.name}, r.hosts)
-	if r.survey == nil && r.previous == 0 {
-		r.previous = r.predecessor(survey)
+	if r.survey == nil && r.previous == nil {
+		r.previous = r.predecessors(survey)
 	}
 	if err := checkSettled(r.hosts, survey); err != nil {
 		return err
@@ -155,21 +168,24 @@ func (r *restoration) prepare(ctx context.Context) error {
 	return nil
 }
 
-// predecessor returns the incarnation that has the name, unless a concurrent call has begun it.
-func (r *restoration) predecessor(survey []reply) core.ClusterID {
-	current, _ := r.host.current(r.name, survey)
-	if _, knew := r.known.Find(current.Cluster); !knew && current.Began > r.began.UnixMicro() {
-		return 0
+// predecessors returns the incarnations that claim the name, except those that a concurrent call has begun.
+func (r *restoration) predecessors(survey []reply) (all []core.ClusterID) {
+	for _, i := range withReplicas(r.host.catalog.Group(r.name), survey).Claimants() {
+		if _, knew := r.known.Find(i.Cluster); knew || i.Began <= r.began.UnixMicro() {
+			all = append(all, i.Cluster)
+		}
 	}
-	return current.Cluster
+	return all
 }
 
 func (r *restoration) checkName(replies []reply) error {
 	if p := r.host.placements(replies)[r.name]; p != nil && !r.replaces {
 		return fmt.Errorf("%w: %q is on %q; use Replace, or choose another name", ErrExists, r.name, p.holders)
 	}
-	if current, ok := r.host.current(r.name, replies); ok && current.Cluster != r.previous {
-		return fmt.Errorf("%w: %q was created or restored during this call", ErrExists, r.name)
+	for _, i := range withReplicas(r.host.catalog.Group(r.name), replies).Claimants() {
+		if !slices.Contains(r.previous, i.Cluster) {
+			return fmt.Errorf("%w: %q was created or restored during this call", ErrExists, r.name)
+		}
 	}
 	return nil
 }
@@ -179,8 +195,7 @@ func (r *restoration) begin(ctx context.Context, backup io.Reader) error {
 	h := r.host
 	staged := filepath.Join(h.groupsDir(), stagingName, fmt.Sprintf("%s.%016x", r.name, uint64(r.cluster)))
 	defer h.system.RemoveAll(staged) // it holds only a copy of the backup; Start repeats this
-	first := core.Member{ID: 1, Address: h.config.Address}
-	if _, err := server.Restore(staged, r.cluster, first, contextReader{ctx, backup}); err != nil {
+	if err := r.stage(staged, contextReader{ctx, backup}); err != nil {
 		return fmt.Errorf("multiraft: restore group %q: %w", r.name, err)
 	}
 
@@ -206,6 +221,20 @@ func (r *restoration) begin(ctx context.Context, backup io.Reader) error {
 	return cmp.Or(err, installed)
 }
 
+// stage makes a data directory from the backup.
+func (r *restoration) stage(dir string, backup io.Reader) error {
+	var read bytes.Buffer
+	head, err := backupfile.ReadHead(bufio.NewReader(io.TeeReader(backup, &read)))
+	if err != nil {
+		return err
+	}
+	r.source = head.Cluster
+
+	first := core.Member{ID: 1, Address: r.host.config.Address}
+	_, err = server.Restore(dir, r.cluster, first, io.MultiReader(&read, backup))
+	return err
+}
+
 // contextReader fails once its context is done.
 type contextReader struct {
 	ctx context.Context
@@ -225,7 +254,7 @@ func (r *restoration) install(g group, staged string) error {
 	if err := h.refresh(&g); err != nil {
 		return err
 	}
-	if g.hasReplica() && (!r.replaces || g.Cluster != r.previous) {
+	if g.hasReplica() && (!r.replaces || !slices.Contains(r.previous, g.Cluster)) {
 		return fmt.Errorf("%w: %q at %s", ErrExists, r.name, h.address)
 	}
 	if g.run != nil {
@@ -280,8 +309,11 @@ func (r *restoration) start(old group, staged string) error {
 
 	running := record{State: stateRunning, Cluster: r.cluster, ID: 1, Removed: g.Removed, Grow: r.others}
 	running.Origin = catalog.Origin{Adopted: true, Restored: true, Began: h.catalog.Group(r.name).Stamp(time.Now().UnixMicro())}
-	if r.previous != 0 {
-		running.Removed = withCluster(g.Removed, r.previous)
+	if r.replaces {
+		running.Removed = withCluster(running.Removed, r.source)
+		for _, cluster := range r.previous {
+			running.Removed = withCluster(running.Removed, cluster)
+		}
 	}
 	c, err := h.configure(&group{name: r.name, record: running}, false)
 	if err != nil {
@@ -320,7 +352,7 @@ func (r *restoration) undo(before group, old trash.Item) error {
 func (h *Host) grow(ctx context.Context, name string, cluster core.ClusterID) error {
 	g := h.group(name)
 	switch {
-	case g.Cluster != cluster || h.verdict(&g) != catalog.Serve:
+	case g.Cluster != cluster || h.judge(&g).Order == rules.Removed:
 		return fmt.Errorf("%w: %q, during its restore", ErrRemoved, name)
 	case g.State == stateLeft: // it has been moved, which waits for the other voters
 		return nil

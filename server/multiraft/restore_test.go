@@ -95,7 +95,7 @@ func TestRestoreRefusesBadInput(t *testing.T) {
 	})
 }
 
-func TestRestoreFencesHostsThatWereCutOff(t *testing.T) {
+func TestReplaceFencesHostsThatWereCutOff(t *testing.T) {
 	simulate(t, 2, func(w *world) {
 		old, b := w.nodes[0], w.nodes[1]
 		w.introduce()
@@ -103,7 +103,7 @@ func TestRestoreFencesHostsThatWereCutOff(t *testing.T) {
 		backup := w.backup(old, name)
 		heal := w.isolate(old)
 		w.refused(b.Remove(w.ctx(), name), ErrNoReplica)
-		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+		w.must(b.Replace(w.ctx(), name, bytes.NewReader(backup), b.address))
 		w.add(old, name)
 
 		heal()

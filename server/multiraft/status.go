@@ -50,8 +50,8 @@ type Problem struct {
 	//   - "degraded": a voter is connected, but does not have the group's data, or a restore still lacks voters.
 	//   - "lost": this host is a voter, and has no replica.
 	//   - "unreachable": none of the group's hosts answers.
-	//   - "fenced": another history has taken the name, and this host keeps the files of the old one.
-	//   - "contested": v0.3.0 has left several groups of this name, and nothing tells which one is obsolete.
+	//   - "fenced": a restore or a rescue has taken the name, and this host keeps the files of the old one.
+	//   - "contested": several groups have replicas under this name, or a copy of this host runs. Both sides keep running.
 	//   - "refused": Dir/groups has a directory that the host does not take in.
 	Kind string `json:"kind"`
 	// Detail gives the cause and the remedy.

@@ -20,7 +20,11 @@ func (h *Host) dial(ctx context.Context, r *run, address string) (net.Conn, erro
 	if r.Server == nil {
 		return nil, server.ErrClosed
 	}
-	s, err := h.mux.Open(ctx, address, r.name, hostPatience)
+	var s *trunk.Stream
+	err := h.checkMoved(ctx, r, address)
+	if err == nil {
+		s, err = h.mux.Open(ctx, address, r.name, hostPatience)
+	}
 	if errors.Is(err, trunk.RefusedAbsent) || errors.Is(err, trunk.RefusedRemoved) {
 		if errors.Is(err, trunk.RefusedRemoved) {
 			r.seat.Doubted.Store(true)

@@ -61,6 +61,7 @@ func (h *Host) survey(ctx context.Context, names, hosts []string) (replies []rep
 			hosts = append(hosts, r.Hosts...)
 		}
 	}
+	h.contests.sight(h.catalog, replies)
 	return replies
 }
 

@@ -54,8 +54,8 @@ type Catalog struct {
 	version uint64 // counts the changes since New
 	groups  map[string]entry[Group]
 	hosts   map[string]entry[Host]
-	live    map[string]Incarnation // the current one of each name that has one
-	members map[string]int         // the number of members of those at each peer address
+	live    map[string][]Incarnation // the claimants of each name that has any
+	members map[string]int           // the number of their members at each peer address
 }
 
 // entry is a fact, with its encoding and the version of the catalog at which it last changed.
@@ -75,7 +75,7 @@ func New() *Catalog {
 	return &Catalog{
 		groups:  map[string]entry[Group]{},
 		hosts:   map[string]entry[Host]{},
-		live:    map[string]Incarnation{},
+		live:    map[string][]Incarnation{},
 		members: map[string]int{},
 	}
 }
@@ -87,7 +87,7 @@ func (c *Catalog) Merge(f Facts) (changed Facts) {
 
 	for _, g := range f.Groups {
 		old := c.groups[g.Name].fact
-		merged := old.merge(g)
+		merged := old.Merge(g)
 		if len(merged.Incarnations) == 0 || reflect.DeepEqual(merged, old) {
 			continue
 		}
@@ -120,11 +120,16 @@ func (c *Catalog) index(g Group) {
 		}
 	}
 
-	count(c.live[g.Name], -1)
-	delete(c.live, g.Name)
-	if current, ok := g.Current(); ok {
-		c.live[g.Name] = current
-		count(current, 1)
+	for _, i := range c.live[g.Name] {
+		count(i, -1)
+	}
+	claimants := g.Claimants()
+	for _, i := range claimants {
+		count(i, 1)
+	}
+	c.live[g.Name] = claimants
+	if len(claimants) == 0 {
+		delete(c.live, g.Name)
 	}
 }
 
@@ -142,8 +147,8 @@ func (c *Catalog) Group(name string) Group {
 	return Group{Name: name, Incarnations: c.groups[name].fact.Incarnations}
 }
 
-// Live returns the current incarnation of every name that has one.
-func (c *Catalog) Live() map[string]Incarnation {
+// Live returns the claimants of every name that has any. The caller must not modify the slices.
+func (c *Catalog) Live() map[string][]Incarnation {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return maps.Clone(c.live)
@@ -166,7 +171,7 @@ func (c *Catalog) Knows(address string) bool {
 	return known || c.members[address] > 0
 }
 
-// Holders returns the sorted peer addresses of the members of all current incarnations.
+// Holders returns the sorted peer addresses of the members of all claimants.
 func (c *Catalog) Holders() []string {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

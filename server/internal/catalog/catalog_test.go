@@ -24,10 +24,12 @@ func TestCopiesConvergeInAnyOrder(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var facts []Facts
 		for range 30 {
-			n := 1 + r.IntN(2*historyMax)
+			n := 1 + r.IntN(16)
 			index := core.Index(r.IntN(4))
 			f := fact("g", Incarnation{Cluster: core.ClusterID(n), Origin: Origin{Restored: n%3 != 0, Began: int64(n)},
 				Fate: Fate(r.IntN(5) % 3), Started: r.Uint64N(8), Committed: members(index, fmt.Sprint("host", index))})
+			f.Groups[0].Incarnations[0].Births = []uint32{r.Uint32N(3), r.Uint32N(2)}
+			f.Groups[0].Incarnations[0].Spared = []core.ClusterID{core.ClusterID(r.IntN(3))}
 			f.Hosts = []Host{{Address: "h", Version: r.Int64N(3), Drained: r.IntN(2) == 0, Reused: r.IntN(2) == 0}}
 			facts = append(facts, f)
 		}
@@ -41,27 +43,40 @@ func TestCopiesConvergeInAnyOrder(t *testing.T) {
 			t.Fatalf("seed %d: %+v differs from %+v", seed, a.Group("g"), b.Group("g"))
 		}
 
-		serving := 0
-		for _, i := range a.Group("g").Incarnations {
-			if a.Group("g").Judge(i.Cluster, Origin{}) == Serve {
-				serving++
-			}
-		}
-		if serving > 1 || !a.Merge(facts[0]).IsZero() {
-			t.Fatalf("seed %d: %d incarnations serve, or a known fact is news", seed, serving)
+		if !a.Merge(facts[0]).IsZero() {
+			t.Fatalf("seed %d: a known fact is news", seed)
 		}
 	}
 }
 
-func TestForgottenIncarnationsStayFenced(t *testing.T) {
+func TestOnlyRemovedIncarnationsAreForgotten(t *testing.T) {
 	c := New()
-	for n := range core.ClusterID(100) {
+	c.Merge(fact("g", Incarnation{Cluster: 1}))
+	for n := range core.ClusterID(3 * historyMax) {
 		origin := Origin{Restored: true, Began: c.Group("g").Stamp(5)} // the clock does not advance
-		c.Merge(fact("g", Incarnation{Cluster: n + 1, Origin: origin, Fate: Ended}))
+		c.Merge(fact("g", Incarnation{Cluster: n + 2, Origin: origin, Fate: Ended}))
 	}
 	g := c.Group("g")
-	if len(g.Incarnations) != historyMax || !g.IsRemoved() || g.Judge(1, Origin{Restored: true, Began: 5}) != Fence {
+	if len(g.Incarnations) != historyMax+1 || g.IsRemoved() || g.Incarnations[0].Cluster != 3*historyMax+1 {
 		t.Errorf("the catalog has %+v", g)
+	}
+}
+
+func TestSecondFoundingIsRecognized(t *testing.T) {
+	first := Origin{Began: 1, Founders: []uint64{1, 2, 3}, Births: []uint32{7, 8, 0}}
+	for name, test := range map[string]struct {
+		other Origin
+		want  bool
+	}{
+		"a concurrent Create":         {Origin{Began: 2, Founders: []uint64{1, 2, 3}, Births: []uint32{0, 0, 9}}, false},
+		"a record of v0.3.0":          {Origin{}, false},
+		"one founder wiped meanwhile": {Origin{Began: 2, Founders: []uint64{1, 5, 3}}, false},
+		"wiped founders on v0.4.0":    {Origin{Began: 2, Founders: []uint64{4, 5, 6}}, true},
+		"rolled-back founders":        {Origin{Began: 2, Founders: []uint64{1, 2, 3}, Births: []uint32{0, 6, 0}}, true},
+	} {
+		if first.merge(test.other).Refounded != test.want || test.other.merge(first).Refounded != test.want {
+			t.Errorf("%s: want Refounded to be %t", name, test.want)
+		}
 	}
 }
 

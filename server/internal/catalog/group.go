@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Group holds the incarnations of one name. Its slices are replaced, never modified.
+// Group holds the incarnations of one name, the latest first. Its slices are replaced, never modified.
 type Group struct {
 	Name         string        `json:"name"`
 	Incarnations []Incarnation `json:"incarnations"`
@@ -18,6 +18,8 @@ type Incarnation struct {
 	Cluster core.ClusterID `json:"cluster"`
 	Origin
 	Fate Fate `json:"fate,omitempty"`
+	// Spared lists, in ascending order, the other incarnations that claimed the name when Remove ended this one.
+	Spared []core.ClusterID `json:"spared,omitempty"`
 	// Started has bit ID-1 set for each founder whose replica has run. Elected is set once the group has had a term.
 	Started uint64 `json:"started,omitempty"`
 	Elected bool   `json:"elected,omitempty"`
@@ -29,44 +31,44 @@ type Incarnation struct {
 	EndedAfter core.Index `json:"ended_after,omitempty"`
 }
 
-// HasEnded reports whether the incarnation is known to have had no quorum left. The voters that a recovery has abandoned
-// prove nothing about the rescued ones.
+// HasEnded reports whether the incarnation is known to have had no quorum left. The voters that a recovery has
+// abandoned prove nothing about the rescued ones.
 func (i Incarnation) HasEnded() bool { return i.Fate == Ended && i.EndedAfter >= i.Rescued }
 
-// Origin is how an incarnation began. v0.3.0 records only Adopted.
+// Origin is how an incarnation began. It accompanies every report of a membership. v0.3.0 records only Adopted, and
+// v0.4.0 lacks Births and Refounded.
 type Origin struct {
-	// Adopted is set if the group began with a backup or a data directory, and Restored if it was a backup.
+	// Adopted is set unless the cluster ID follows from the name and the founders' addresses alone. The Create of
+	// v0.3.0 and v0.4.0 accepts no other ID without it. Restored is set if the group began with a backup.
 	Adopted  bool `json:"adopted,omitempty"`
 	Restored bool `json:"restored,omitempty"`
-	// Began is in microseconds since the Unix epoch; see Group.Stamp.
+	// Began is in microseconds since the Unix epoch; see Group.Stamp. Concurrent calls of Create record different times
+	// for one group, so it does not identify anything.
 	Began int64 `json:"began,omitempty"`
 	// Founders are the IDs of the founders' directories, in the order of their replicas. An unknown one is zero.
 	Founders []uint64 `json:"founders,omitempty"`
+	// Births has the random number that each founder drew when it created its replica, or zero if that is unknown.
+	Births []uint32 `json:"births,omitempty"`
+	// Refounded is set once two different foundings with this cluster ID have been merged. The other facts of the
+	// incarnation may then belong to either.
+	Refounded bool `json:"refounded,omitempty"`
 }
 
-// Fate is how far the removal of an incarnation has come. It never decreases.
+// IsImported reports whether the group began with a backup or a data directory, and not with Create.
+func (o Origin) IsImported() bool { return o.Adopted && len(o.Founders) == 0 }
+
+// Fate is how far the removal of an incarnation has come. It never decreases, and only a call that names the
+// incarnation raises it.
 type Fate uint8
 
 const (
-	// Live means that nobody has removed it.
+	// Live means that no call has removed it.
 	Live Fate = iota
 	// Ending means that it was removed or replaced, and may still have a quorum.
 	Ending
 	// Ended means that it had no quorum left when the call that removed or replaced it returned; but see
 	// Incarnation.HasEnded.
 	Ended
-)
-
-// Verdict is what a host must do with a replica of an incarnation.
-type Verdict uint8
-
-const (
-	// Serve means that the incarnation has the name, or may have it; see Group.Claimants.
-	Serve Verdict = iota
-	// Remove means that the replica is obsolete.
-	Remove
-	// Fence means that another incarnation has taken the name, and may lack writes that this one has acknowledged.
-	Fence
 )
 
 // Find returns an incarnation, and whether it is known.
@@ -79,19 +81,17 @@ func (g Group) Find(cluster core.ClusterID) (Incarnation, bool) {
 	return Incarnation{Cluster: cluster}, false
 }
 
-// Current returns the incarnation that has the name, if there is one, or the first of several Claimants.
-func (g Group) Current() (Incarnation, bool) {
-	if all := g.Claimants(); len(all) > 0 {
-		return all[0], true
-	}
-	return Incarnation{}, false
+// With returns an incarnation, which need not be known, together with the origin that one of its replicas records.
+func (g Group) With(cluster core.ClusterID, origin Origin) Incarnation {
+	i, _ := g.Find(cluster)
+	i.Origin = i.Origin.merge(origin)
+	return i
 }
 
-// Claimants returns the incarnations that may serve. There are several only if v0.3.0 has begun one of them without a date,
-// and nothing else orders them. Either might then be the one that clients use, so an operator has to decide.
+// Claimants returns the incarnations that no call has removed, the latest first.
 func (g Group) Claimants() (all []Incarnation) {
 	for _, i := range g.Incarnations {
-		if g.Judge(i.Cluster, i.Origin) == Serve {
+		if i.Fate == Live {
 			all = append(all, i)
 		}
 	}
@@ -99,78 +99,15 @@ func (g Group) Claimants() (all []Incarnation) {
 }
 
 // IsRemoved reports whether the name has had a group, and has none now.
-func (g Group) IsRemoved() bool {
-	_, ok := g.Current()
-	return !ok && len(g.Incarnations) > 0
-}
+func (g Group) IsRemoved() bool { return len(g.Incarnations) > 0 && len(g.Claimants()) == 0 }
 
-// Judge returns the verdict on an incarnation, which need not be known.
-func (g Group) Judge(cluster core.ClusterID, origin Origin) Verdict {
-	i, _ := g.Find(cluster)
-	i.Origin = i.Origin.merge(origin)
-	if i.HasEnded() {
-		return Remove
-	}
-
-	for _, other := range g.Incarnations {
-		if other.Cluster == cluster {
-			continue
-		}
-		if other.succeeds(i.Origin) || other.Fate == Live && (i.Fate != Live || outranks(other, i)) {
-			return Fence
-		}
-	}
-
-	if i.Fate != Live {
-		return Remove
-	}
-	return Serve
-}
-
-// Stamp returns Origin.Began for an incarnation that begins now. It follows all known ones, whatever the clock says.
+// Stamp returns Origin.Began for an incarnation that begins now. It follows all known ones, whatever the clock says,
+// because a v0.4.0 host stops a group that seems to be older than a restore.
 func (g Group) Stamp(nowMicros int64) int64 {
 	for _, i := range g.Incarnations {
 		nowMicros = max(nowMicros, i.Began+1)
 	}
 	return nowMicros
-}
-
-// The ranks of incarnations. A directory that an operator has put into place ranks like a founded group, so that it cannot
-// displace one.
-const (
-	rankFounded = iota
-	rankUndated // restored or adopted by v0.3.0
-	rankRestored
-)
-
-func (o Origin) rank() int {
-	switch {
-	case o.Restored:
-		return rankRestored
-	case o.Adopted && o.Began == 0:
-		return rankUndated
-	}
-	return rankFounded
-}
-
-// succeeds reports whether o is a restore that came after earlier. That holds even once o is removed.
-func (o Origin) succeeds(earlier Origin) bool {
-	return o.Restored && o.Began > earlier.Began && earlier.rank() != rankUndated
-}
-
-// outranks reports whether a is known to take the name from b.
-func outranks(a, b Incarnation) bool {
-	ordered := a.Restored || a.Began != 0 && b.Began != 0
-	return ordered && compare(a, b) > 0
-}
-
-// compare is positive if a comes before b in a Group.
-func compare(a, b Incarnation) int {
-	age := cmp.Compare(b.Began, a.Began)
-	if a.Restored {
-		age = -age
-	}
-	return cmp.Or(cmp.Compare(a.rank(), b.rank()), age, cmp.Compare(a.Cluster, b.Cluster))
 }
 
 func (o Origin) merge(other Origin) Origin {
@@ -179,15 +116,48 @@ func (o Origin) merge(other Origin) Origin {
 	if o.Began == 0 || other.Began != 0 && other.Began < o.Began { // a rebuilt record must not make it younger
 		o.Began = other.Began
 	}
+
+	// A founding creates each founder's replica once. v0.4.0 may record different directories for a founder that was
+	// wiped during the founding, but not for a majority.
+	o.Refounded = o.Refounded || other.Refounded || conflicts(o.Births, other.Births) > 0 ||
+		2*conflicts(o.Founders, other.Founders) > len(o.Founders)
 	if slices.Compare(other.Founders, o.Founders) > 0 {
 		o.Founders = other.Founders
 	}
+	o.Births = mergeBirths(o.Births, other.Births)
 	return o
+}
+
+// conflicts counts the positions at which both lists have a value, and disagree.
+func conflicts[T uint32 | uint64](a, b []T) (count int) {
+	for n := range min(len(a), len(b)) {
+		if a[n] != 0 && b[n] != 0 && a[n] != b[n] {
+			count++
+		}
+	}
+	return count
+}
+
+// mergeBirths returns the maximum at each position. It allocates only if that differs from the longer list.
+func mergeBirths(a, b []uint32) []uint32 {
+	if len(a) < len(b) {
+		a, b = b, a
+	}
+	for n, birth := range b {
+		if birth > a[n] {
+			a = slices.Clone(a)
+			a[n] = birth
+		}
+	}
+	return a
 }
 
 func (i Incarnation) merge(other Incarnation) Incarnation {
 	i.Origin = i.Origin.merge(other.Origin)
 	i.Fate = max(i.Fate, other.Fate)
+	if len(other.Spared) > 0 {
+		i.Spared = slices.Compact(slices.Sorted(slices.Values(slices.Concat(i.Spared, other.Spared))))
+	}
 	i.Started |= other.Started
 	i.Elected = i.Elected || other.Elected
 	i.Rescued = max(i.Rescued, other.Rescued)
@@ -196,17 +166,21 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 		i.Committed = other.Committed
 	}
 
-	if i.Fate == Ended { // a tombstone keeps only its place in the order, and what fences the other side of a rescue
+	if i.Fate == Ended { // a tombstone keeps only what decides about the files of replicas that return
 		i.Founders = nil
-		return Incarnation{Cluster: i.Cluster, Origin: i.Origin, Fate: Ended, Rescued: i.Rescued, EndedAfter: i.EndedAfter}
+		i.Started = 0
+		i.Elected = false
+		i.Committed = core.Configuration{}
 	}
 	return i
 }
 
-// historyMax is the number of incarnations beyond which a name forgets those that a restore fences anyway.
-const historyMax = 8
+// historyMax is the number of incarnations beyond which a name forgets removed ones, so that its entry fits into a
+// request. A replica of a forgotten incarnation that returns contests the name.
+const historyMax = 32
 
-func (g Group) merge(other Group) Group {
+// Merge returns what both know. The result has the name of other.
+func (g Group) Merge(other Group) Group {
 	all := slices.Clone(g.Incarnations)
 	for _, i := range other.Incarnations {
 		at := slices.IndexFunc(all, func(known Incarnation) bool { return known.Cluster == i.Cluster })
@@ -216,10 +190,12 @@ func (g Group) merge(other Group) Group {
 		}
 		all[at] = all[at].merge(i)
 	}
-	slices.SortFunc(all, func(a, b Incarnation) int { return compare(b, a) })
+	slices.SortFunc(all, func(a, b Incarnation) int {
+		return cmp.Or(cmp.Compare(b.Began, a.Began), cmp.Compare(b.Cluster, a.Cluster))
+	})
 
 	if len(all) > historyMax {
-		rest := slices.DeleteFunc(all[historyMax:], func(i Incarnation) bool { return all[0].succeeds(i.Origin) })
+		rest := slices.DeleteFunc(all[historyMax:], func(i Incarnation) bool { return i.Fate != Live })
 		all = all[:historyMax+len(rest)]
 	}
 	return Group{Name: other.Name, Incarnations: all}

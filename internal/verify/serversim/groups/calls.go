@@ -186,12 +186,14 @@ func (r restoration) String() string {
 	return fmt.Sprintf("Restore(%v, %v)", r.name, r.hosts)
 }
 
-// restore calls Restore or Replace, which must begin a new incarnation with the state of the backup, and end the others.
+// restore calls Restore or Replace, which must begin a new incarnation with the state of the backup. Replace
+// must end the others that its host knows.
 func (o *operation) restore(ctx context.Context, h *host, r restoration) error {
 	name, call := r.name, h.Restore
 	if r.replaces {
 		call = h.Replace
 	}
+	own := o.running(h, name)
 	var earlier []*group
 	o.locked(func() {
 		name.challenge()
@@ -203,12 +205,12 @@ func (o *operation) restore(ctx context.Context, h *host, r restoration) error {
 		return err
 	}
 
-	// Clocks order the restores that know nothing of each other.
-	ordered := !o.Plan.Has(plan.ClockJump) || o.alone()
+	// An operation that is alone introduces the hosts, and calls Remove before a Restore or Replace after it.
+	alone := o.alone()
 	var born []*group
 	o.locked(func() {
 		for _, g := range earlier {
-			g.ended = g.ended || ordered || g.number == 0
+			g.ended = g.ended || alone || r.replaces && own != nil && own.g == g
 		}
 		born = slices.DeleteFunc(slices.Clone(name.incarnations[len(earlier):]), func(g *group) bool { return g.bornAt != h.p })
 	})

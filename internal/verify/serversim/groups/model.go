@@ -282,8 +282,8 @@ func (m *sequence) checkRemoval() {
 		return
 	}
 
-	// A restore ends a group only after it has begun its own. Of two that know nothing of each other, clocks may prefer either.
-	mayEnd := g.parent != nil || g.number > 1 && f.Plan.Has(plan.ClockJump)
+	// A restore ends a group only after it has begun its own.
+	mayEnd := g.parent != nil
 	f.locked(func() { mayEnd = mayEnd || g.removing || g.number < len(g.name.incarnations)-1 })
 	if _, err := h.Group(g.name.text); errors.Is(err, multiraft.ErrRemoved) && !mayEnd {
 		f.Fail(plan.NoLoss, fmt.Sprintf("%v is removed, although nobody has removed or replaced that group", m.r))

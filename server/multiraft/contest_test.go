@@ -1,0 +1,280 @@
+package multiraft
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+)
+
+// passDay lets the time pass after which replicas that are set aside expire. The hosts are down for most of it.
+func (w *world) passDay() {
+	for _, n := range w.nodes {
+		n.stop()
+	}
+	time.Sleep(trash.AgeMax)
+	for _, n := range w.nodes {
+		n.start()
+	}
+	time.Sleep((sweepRounds + 5) * roundInterval)
+}
+
+// allReport waits until every node reports the given kind of problem.
+func (w *world) allReport(group, kind string) {
+	w.Helper()
+	for _, n := range w.nodes {
+		w.reports(n, group, kind)
+	}
+}
+
+// resolves checks that a Remove on the loser ends a contest, and that no repetition affects the winner.
+func (w *world) resolves(group string, winner *node, count uint64, losers ...*node) {
+	w.Helper()
+	w.must(losers[0].Remove(w.ctx(), group))
+	w.allReport(group, "")
+	w.empty(losers...)
+	for _, n := range losers {
+		w.refused(n.Remove(w.ctx(), group), ErrExists)
+	}
+	w.counts(winner, group, count)
+}
+
+func TestIgnorantHostStopsNoGroup(t *testing.T) {
+	restore := func(w *world, n *node, name string, backup []byte) {
+		w.must(n.Restore(w.ctx(), name, bytes.NewReader(backup), n.address))
+	}
+	for title, begin := range map[string]func(w *world, n *node, name string, backup []byte){
+		"Restore": restore,
+		"Restore behind a partition": func(w *world, n *node, name string, backup []byte) {
+			w.introduce()
+			defer w.isolate(n)()
+			restore(w, n, name, backup)
+		},
+		"Create": func(w *world, n *node, name string, _ []byte) {
+			w.must(n.Create(w.ctx(), name, n.address))
+			w.add(n, name)
+		},
+	} {
+		for _, givesUp := range []string{"before they meet", "the new group", "the old group"} {
+			t.Run(title+"/"+givesUp, func(t *testing.T) {
+				simulate(t, 4, func(w *world) {
+					a, b, spare, third := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+					name := w.create(1, 0, 1)[0]
+					begin(w, spare, name, w.backup(a, name))
+					w.add(a, name)
+					if givesUp == "before they meet" {
+						w.must(spare.Remove(w.ctx(), name))
+						w.introduce()
+						w.counts(a, name, 2)
+						w.allReport(name, "")
+						return
+					}
+
+					w.introduce()
+					w.allReport(name, problemContested)
+					w.counts(a, name, 2)
+					w.counts(spare, name, 1)
+					w.refused(third.Remove(w.ctx(), name), ErrExists)
+					if givesUp == "the new group" {
+						w.resolves(name, a, 2, spare)
+					} else {
+						w.resolves(name, spare, 1, a, b)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestReplaceNamesTheGroupOfItsBackup(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		old, stranger := w.nodes[0], w.nodes[1]
+		names := w.create(2, 0)
+		backup := w.backup(old, names[0])
+		w.add(old, names[0])
+		for _, name := range names {
+			w.must(stranger.Replace(w.ctx(), name, bytes.NewReader(backup), stranger.address))
+		}
+
+		w.introduce()
+		w.allReport(names[1], problemContested)
+		w.counts(old, names[1], 1)
+		w.must(old.Replace(w.ctx(), names[1], bytes.NewReader(backup), old.address))
+		w.allReport(names[1], "")
+		if slices.Contains(stranger.Groups(), names[1]) {
+			w.Error("Replace has spared one of the claimants")
+		}
+		w.keepsFenced(names[0], 2, old)
+	})
+}
+
+func TestDeadGroupContestsNothing(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		dead, b := w.nodes[:2], w.nodes[2]
+		name := w.create(1, 0, 1)[0]
+		backup := w.backup(dead[0], name)
+		w.introduce()
+		for _, n := range dead {
+			n.stop()
+		}
+
+		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+		w.must(b.Drain(w.ctx(), dead[0].address))
+		w.must(b.Create(w.ctx(), "new", b.address))
+		time.Sleep(2 * downAfter)
+		if kind := b.problem(name); kind != "" {
+			w.Errorf("the name is %s", kind)
+		}
+
+		for _, n := range dead {
+			n.start()
+		}
+		w.allReport(name, problemContested)
+		dead[1].stop()
+		w.mentions(b.Drain(w.within(10*time.Second), dead[1].address), "contested")
+	})
+}
+
+// A catalog goes out of date while its host runs v0.3.0, which removes one group and restores another.
+func TestOutdatedCatalogStopsNoGroup(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		backup := w.backup(a, name)
+		w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), a.address))
+		w.introduce()
+		b.stop()
+		outdated := b.disk.Files()["/"+catalogName]
+		b.start()
+
+		w.must(a.Remove(w.ctx(), name))
+		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+		w.add(b, name)
+		a.stopAsV030()
+		b.stopAsV030()
+		b.putFile("/"+catalogName, outdated)
+
+		b.start()
+		w.counts(b, name, 2)
+		if own, _ := b.catalog.Group(name).Find(b.group(name).Cluster); own.Fate != catalog.Live {
+			w.Errorf("the host publishes %+v", own)
+		}
+		a.start()
+		w.allReport(name, "")
+		w.counts(b, name, 2)
+	})
+}
+
+func TestSecondFoundingKeepsItsWrites(t *testing.T) {
+	for _, rolledBack := range []bool{false, true} {
+		t.Run(fmt.Sprint("rolledBack=", rolledBack), func(t *testing.T) {
+			simulate(t, 2, func(w *world) {
+				founder, heir := w.nodes[0], w.nodes[1]
+				lose := founder.wipe
+				if rolledBack {
+					lose = founder.image(founder)
+				}
+				name := w.create(1, 0)[0]
+				w.must(founder.Move(w.ctx(), name, founder.address, heir.address))
+				founder.stop()
+				lose()
+				heal := w.isolate(founder)
+				founder.start()
+				w.create(1, 0)
+				w.add(founder, name)
+
+				founder.stop()
+				heal()
+				w.passDay()
+				w.allReport(name, problemContested)
+				w.counts(founder, name, 2)
+				w.counts(heir, name, 1)
+				if !rolledBack {
+					w.resolves(name, heir, 1, founder)
+					return
+				}
+
+				w.refused(founder.Remove(w.ctx(), name), ErrExists)
+				w.must(heir.Replace(w.ctx(), name, bytes.NewReader(w.backup(heir, name)), heir.address))
+				w.counts(heir, name, 1)
+				w.keepsFenced(name, 2, founder)
+			})
+		})
+	}
+}
+
+func TestConcurrentFoundersRaiseNoAlarm(t *testing.T) {
+	simulate(t, 6, func(w *world) {
+		w.introduce()
+		each(w.nodes, len(w.nodes), func(n *node) {
+			time.Sleep(time.Duration(n.site) * time.Millisecond)
+			if err := n.Create(w.ctx(), "g", w.addresses(0, 1, 2)...); err != nil {
+				w.Error(err)
+			}
+		})
+		for i, n := range w.nodes[:3] {
+			w.counts(n, "g", 0)
+			w.must(n.Drain(w.ctx(), n.address, w.nodes[3+i].address))
+		}
+
+		w.passDay()
+		w.allReport("g", "")
+		for _, n := range w.nodes {
+			if items := n.listTrash(); len(items) > 0 {
+				w.Errorf("%s keeps %v", n.address, items)
+			}
+		}
+	})
+}
+
+func TestRunningHostsDoNotYieldToTheirCopies(t *testing.T) {
+	simulate(t, 6, func(w *world) {
+		originals, copies := w.nodes[:3], w.nodes[3:]
+		name := w.create(1, 0, 1, 2)[0]
+		heal := w.split(copies...)
+		for i, n := range copies {
+			w.counts(originals[i], name, 1)
+			n.stop()
+			originals[i].image(n)()
+			n.start()
+		}
+
+		heal()
+		w.allReport(name, problemContested)
+		time.Sleep(30 * time.Second)
+		for i, n := range originals {
+			w.add(n, name)
+			w.counts(n, name, uint64(2+i))
+		}
+
+		for _, n := range copies {
+			n.stop()
+		}
+		for _, n := range originals {
+			w.reports(n, name, "")
+			n.stop()
+			n.start()
+			w.counts(n, name, 4)
+		}
+		w.placed(name, 0, 1, 2)
+	})
+}
+
+func TestContestIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	var c contests
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	alarms := []Problem{{Group: "g", Detail: "several groups"}}
+	for _, now := range [][]Problem{alarms, alarms, nil, alarms} {
+		c.log(logger, now)
+	}
+	if got := strings.Count(log.String(), "contested"); got != 2 {
+		t.Errorf("two contests are logged as:\n%s", &log)
+	}
+}
