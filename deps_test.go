@@ -42,7 +42,8 @@ vfs, internal/unlinked < vfs/osfs
 wire < internal/compressed < wal
 replica, wire, vfs < internal/journal/logtail < wal < internal/journal/tailstore < sim/internal/simdisk
 internal/journal/tailstore, internal/system < internal/journal < server/internal/datadir
-kv < linearizability < linearizability/recorded < cmd/simrun
+core/digest < linearizability/internal/register < linearizability/internal/search, linearizability/internal/confirm
+kv, linearizability/internal/search, linearizability/internal/confirm < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
 kv, internal/system < kv/bolt < cmd/kvd, internal/verify/serversim/kvload
 core < sim/internal/spec
@@ -164,7 +165,7 @@ var foreign = map[string][]string{
 	"github.com/yuin/gopher-lua":            {"kvserver/internal/lua"},
 	"github.com/bluekeyes/go-gitdiff":       {"campaign/bugbank"},
 	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
-	"github.com/anishathalye/porcupine":     {"linearizability"},
+	"github.com/anishathalye/porcupine":     {"linearizability", "linearizability/internal/confirm"},
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
 	"github.com/klauspost/compress":         {"internal/compressed"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
@@ -897,7 +898,7 @@ func TestImportTableFires(t *testing.T) {
 		{"sim/check/liveness.go", module + "/netsim", "sim/check imports netsim"},
 		{"sim/check/check.go", module + "/internal/choice", "sim/check imports internal/choice"},
 		{"server/server.go", module + "/sim", "server imports sim"},
-		{"sim/run.go", "github.com/anishathalye/porcupine", "for linearizability only"},
+		{"sim/run.go", "github.com/anishathalye/porcupine", "for linearizability, linearizability/internal/confirm only"},
 		{"cmd/simrun/main.go", module + "/campaign", ""},
 		{"campaign/pool.go", module + "/cmd/simrun", "campaign imports cmd/simrun"},
 		{"simtest/seeds.go", "pgregory.net/rapid", ""},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"math/bits"
 	"reflect"
 	"runtime/debug"
 	"slices"
@@ -75,6 +74,10 @@ type Result struct {
 // and must not be used by several goroutines at the same time. The same history always
 // gets the same result.
 type Checker struct {
+	// Progress, unless it is nil, is called from time to time during a long search, with the operation that the search
+	// has reached. The calls do not overlap, but may come from another goroutine.
+	Progress func(reached OpID)
+
 	model  Model
 	points []pointed
 	batch  []porcupine.Operation
@@ -366,86 +369,6 @@ func (c *Checker) describe(h *History, id OpID) string {
 // seconds formats a time with all its digits, so that it can be searched for in a trace.
 func seconds(nanos uint64) string { return fmt.Sprintf("%d.%09d s", nanos/1e9, nanos%1e9) }
 
-// WholeStepsMax is a budget for Whole that is enough for small histories (4 clients, 300
-// operations, one in five of them of unknown outcome), and that takes a second or two to
-// use up with a model as cheap as KV.
-const WholeStepsMax = 1_000_000
-
-const (
-	// comparisonsPerStep is how many comparisons of states are allowed for each step of the
-	// budget. A model that is a Hasher needs about one. Without a hash, each new state is
-	// compared with all states that the same operations led to in other orders, of which
-	// there may be as many as there are orders.
-	comparisonsPerStep = 8
-	// opsPerStep is how many operations a history may have before each step takes more than
-	// one from the budget. Each step that succeeds keeps two sets of operations, with a bit
-	// for each operation.
-	opsPerStep = 1024
-)
-
-// Whole checks a history without its points, by searching for an order that explains it. It
-// costs at most stepsMax steps of the model and eight times as many comparisons of states;
-// if they do not suffice, the verdict is Unknown. Each step that succeeds keeps a state of
-// the model and two sets of operations, with a bit for each operation: with small states it
-// allocated 150 to 300 bytes per step in histories of up to 1,024 operations, and a million
-// steps took 260 MB from the system. In longer histories, a step takes one more from the
-// budget for each 1,024 operations. How long a step takes and how large a state is depends
-// on the model alone, and nothing bounds it. The cost is exponential in the number of
-// operations that overlap, so Whole is for few clients.
-//
-// An operation of unknown outcome never returns, so porcupine may place it anywhere after
-// its call, but it has to place it somewhere. Operations that never took effect go after
-// the end: an extra operation, called when all known ones have returned, after which
-// everything is allowed. Before the end, an unknown operation is placed only where it
-// changes the state. Neither rule changes the verdict: in any order that explains the
-// history, an unknown operation that changes nothing can be moved after the end, and so can
-// all operations after the last known one. Without these rules, each operation that never
-// took effect would double the search.
-func (c *Checker) Whole(h *History, stepsMax uint64) (Result, error) {
-	price := 1 + uint64(len(h.ops))/opsPerStep
-	s := &search{stepper: stepper{model: c.model, budget: stepsMax / price, comparisonsMax: saturatedProduct(stepsMax, comparisonsPerStep)}}
-	if m, ok := c.model.(interface{ newPruner([]Operation) *pruner }); ok {
-		s.pruner = m.newPruner(h.ops)
-	}
-	s.ops = make([]searchOp, 0, len(h.ops)+1)
-	c.batch = c.batch[:0]
-	last := int64(h.events)
-	for i := range h.ops {
-		op := &h.ops[i]
-		end := int64(op.Return.Event)
-		switch op.Outcome {
-		case OutcomeRefused:
-			continue
-		case OutcomeUnknown:
-			if s.pruner != nil && s.pruner.never(op) {
-				continue
-			}
-			end = last + 3 + int64(i)
-		}
-		s.ops = append(s.ops, searchOp{op, OpID(i)})
-		c.batch = append(c.batch, porcupine.Operation{Input: &s.ops[len(s.ops)-1], Call: int64(op.Call.Event), Return: end})
-	}
-	c.batch = append(c.batch, porcupine.Operation{Input: theEnd, Call: last + 1, Return: last + 2})
-	ok := porcupine.CheckOperations(s.porcupine(), c.batch)
-	switch {
-	case s.err != nil:
-		return Result{Steps: s.steps}, s.err
-	case ok:
-		return Result{Verdict: Ok, Steps: s.steps}, nil
-	case s.exhausted:
-		return Result{Verdict: Unknown, Steps: s.steps}, nil
-	}
-	return c.illegal(h, Violation{Kind: ViolationHistory, First: -1, Second: -1}, s.steps), nil
-}
-
-func saturatedProduct(a, b uint64) uint64 {
-	high, low := bits.Mul64(a, b)
-	if high != 0 {
-		return math.MaxUint64
-	}
-	return low
-}
-
 // stepper is a Model as porcupine sees it. It counts the steps and comparisons, and turns
 // an error or a panic of the model into the end of the search; in porcupine's own goroutine
 // a panic would end the process.
@@ -520,80 +443,4 @@ func (r *stepper) catch(op *Operation) {
 		r.err = fmt.Errorf("linearizability: the model panics at the operation of c%d called at %s: %v\n%s",
 			op.Client, seconds(op.Call.Nanos), p, debug.Stack())
 	}
-}
-
-// search is the search that Whole gives to porcupine.
-type search struct {
-	stepper
-	ops    []searchOp
-	pruner *pruner // nil if the model has none
-}
-
-type searchOp struct {
-	*Operation
-	id OpID
-}
-
-// searchState is a state of the model and, for the pruner, the operations that led to it.
-// It never changes.
-type searchState struct {
-	state any
-	done  []uint64 // a bit for each OpID
-	ended bool
-}
-
-// theEnd is the operation after which unknown operations have no effect.
-var theEnd = &searchOp{id: -1}
-
-func (s *search) porcupine() porcupine.Model {
-	init := &searchState{state: s.model.Init()}
-	if s.pruner != nil {
-		init.done = make([]uint64, (len(s.pruner.ops)+63)/64)
-	}
-	m := porcupine.Model{
-		Init: func() any { return init },
-		Step: func(state, input, _ any) (bool, any) {
-			next := s.search(state.(*searchState), input.(*searchOp))
-			return next != nil, next
-		},
-		Equal: func(a, b any) bool {
-			x, y := a.(*searchState), b.(*searchState)
-			return x.ended == y.ended && (x.ended || s.equal(x.state, y.state))
-		},
-	}
-	if hasher, ok := s.model.(Hasher); ok {
-		m.Hash = func(state any) uint64 {
-			x := state.(*searchState)
-			if x.ended {
-				return 0
-			}
-			defer s.catch(nil)
-			return hasher.Hash(x.state)
-		}
-	}
-	return m
-}
-
-// search does one step of the search; it returns nil if the step is not possible.
-func (s *search) search(state *searchState, op *searchOp) *searchState {
-	switch {
-	case op == theEnd:
-		return &searchState{ended: true}
-	case state.ended:
-		return state
-	}
-	inner, ok := s.step(state.state, op.Operation)
-	if !ok || (op.Outcome == OutcomeUnknown && s.equal(state.state, inner)) {
-		return nil
-	}
-	next := &searchState{state: inner}
-	if s.pruner != nil {
-		done := func(id OpID) bool { return state.done[id/64]&(1<<(id%64)) != 0 }
-		if !s.pruner.allows(op.id, done, inner.(*kvState)) {
-			return nil
-		}
-		next.done = slices.Clone(state.done)
-		next.done[op.id/64] |= 1 << (op.id % 64)
-	}
-	return next
 }

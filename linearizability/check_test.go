@@ -473,19 +473,19 @@ func TestKVRefusals(t *testing.T) {
 	}
 }
 
-// register is one value that is set ("w…") or read ("r").
-type register struct{}
+// lastWrite is one value that is set ("w…") or read ("r").
+type lastWrite struct{}
 
-func (register) Init() any { return "" }
+func (lastWrite) Init() any { return "" }
 
-func (register) Step(state any, input, output []byte) (any, bool, error) {
+func (lastWrite) Step(state any, input, output []byte) (any, bool, error) {
 	if input[0] == 'w' {
 		return string(input), true, nil
 	}
 	return state, string(output) == state.(string), nil
 }
 
-func (register) Equal(a, b any) bool { return a == b }
+func (lastWrite) Equal(a, b any) bool { return a == b }
 
 // Whole says Unknown, and soon, when its budget is too small.
 func TestBudget(t *testing.T) {
@@ -497,12 +497,12 @@ func TestBudget(t *testing.T) {
 		h.Return(OpID(i), 2, nil)
 	}
 	h.Return(h.Call(0, 3, []byte("r")), 4, []byte("w16"))
-	r, err := NewChecker(register{}).Whole(&h, 5000)
+	r, err := NewChecker(lastWrite{}).Whole(&h, 5000)
 	if err != nil || r.Verdict != Unknown || r.Steps != 5000 {
 		t.Errorf("%v after %d steps, %v", r.Verdict, r.Steps, err)
 	}
 	var page bytes.Buffer
-	if v, err := NewChecker(register{}).Picture(&page, &h, r.Violation, 5000); v != Unknown || err != nil || page.Len() == 0 {
+	if v, err := NewChecker(lastWrite{}).Picture(&page, &h, r.Violation, 5000); v != Unknown || err != nil || page.Len() == 0 {
 		t.Errorf("picture: %v, %v, %d bytes", v, err, page.Len())
 	}
 }

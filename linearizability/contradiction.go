@@ -1,23 +1,40 @@
 package linearizability
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability/internal/search"
+)
 
 // Contradiction is a small subset of a history's answers that no order of the operations explains.
 type Contradiction struct {
-	// Last is the operation whose answer completes the contradiction. All earlier answers can be explained.
+	// Last is the operation whose answer completes the contradiction.
 	Last OpID
 	// Ops lists, in call order, the operations whose answers contradict each other, including Last. The contradiction
-	// holds whatever the other operations called before Last's answer did or returned.
+	// holds whatever the other operations returned, and whether each of them took effect between its call and its
+	// return, or never.
 	Ops []OpID
 	// Sure reports whether Ops is minimal. It is false if the budget ran out before that was established.
 	Sure bool
+	// Source helps to read the contradiction, but is no part of it. It is the last operation called before Last's answer
+	// that may have written the value that Last found. It is -1 if there is none, if it is in Ops, or if it is not known.
+	Source OpID
 }
 
-// Contradiction minimizes a history that Whole found Illegal, using at most stepsMax model steps.
+// Contradiction minimizes a history that Whole found Illegal. The budget stepsMax has the same meaning as in Whole.
+func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, error) {
+	report, _ := c.checkRegister(h, stepsMax, search.Propose)
+	if report.Verdict == Illegal {
+		return report.Contradiction, nil
+	}
+	return c.discardAnswers(h, stepsMax)
+}
+
+// discardAnswers minimizes a history of any model, using at most stepsMax model steps.
 //
 // Ignoring an answer makes a history easier to explain, never harder. If the history is still Illegal after some
 // answers are ignored, the remaining answers therefore contradict each other.
-func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, error) {
+func (c *Checker) discardAnswers(h *History, stepsMax uint64) (Contradiction, error) {
 	s := smaller{checker: c, history: h, left: stepsMax, counts: make([]bool, len(h.ops)), sure: true}
 	var returns []OpID // of known operations, in this order
 	for i := range h.ops {
@@ -39,7 +56,7 @@ func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, err
 			lo = middle + 1
 		}
 	}
-	found := Contradiction{Last: returns[hi]}
+	found := Contradiction{Last: returns[hi], Source: -1}
 	s.end = h.ops[found.Last].Return.Event
 
 	// Then ignore as many earlier answers as possible, trying large pieces first.

@@ -8,10 +8,12 @@
 //   - [Checker.Points] is for histories of any size in which the log index of each operation is known, as it is in the
 //     simulator. The indexes give one order of all operations, and Points checks that this order agrees with real time
 //     and with the model. It takes linear time, and Ok is a proof.
-//   - [Checker.Whole] is for small histories. It ignores the indexes and searches all orders.
+//   - [Checker.Whole] ignores the indexes and searches for an order. It handles long histories of [Register] without
+//     appends, and small ones of any other model. [Checker.Check] also lists the answers that contradict each other.
 //
-// [Checker.Excerpt], [Checker.Contradiction] and [Checker.Picture] explain a violation.
+// [Checker.Excerpt] and [Checker.Picture] show the surroundings of a violation.
 //
-// The search is done by porcupine, which only this package imports. There is no wall-clock timeout: the cost of a check
-// is bounded in model steps, so the verdict is the same on every machine.
+// Every verdict rests on the model or on porcupine. A faster search for registers only proposes verdicts, which they
+// then confirm. There is no wall-clock timeout: the cost of a check is bounded in steps, so the verdict is the same on
+// every machine.
 package linearizability

@@ -1,11 +1,8 @@
 package linearizability
 
 import (
-	"bufio"
 	"cmp"
-	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 )
@@ -232,181 +229,21 @@ func (h *History) point(id OpID, p Point) {
 	}
 }
 
-// keepBytes is how much memory keep allocates at once.
-const keepBytes = 64 << 10
+// keep allocates memory in blocks that grow by the factor keepGrowth, so that a file with many keys does not need a full
+// block for each.
+const (
+	keepBytesMin = 64
+	keepBytesMax = 64 << 10
+	keepGrowth   = 4
+)
 
 // keep copies b. The result is never nil.
 func (h *History) keep(b []byte) []byte {
 	if cap(h.bytes)-len(h.bytes) < len(b) || h.bytes == nil {
-		h.bytes = make([]byte, 0, max(keepBytes, len(b)))
+		block := min(keepGrowth*cap(h.bytes), keepBytesMax)
+		h.bytes = make([]byte, 0, max(block, keepBytesMin, len(b)))
 	}
 	n := len(h.bytes)
 	h.bytes = append(h.bytes, b...)
 	return h.bytes[n:len(h.bytes):len(h.bytes)]
-}
-
-// The file has one operation per line, so that tools such as grep can search it. "text" is only for display, and is
-// ignored when the file is read.
-//
-//	{"version":1,"operations":[
-//	{"client":0,"call":[1000,1],"return":[2000,2],"outcome":"known","write":7,"input":"…","output":"…","text":"…"},
-//	…
-//	]}
-const historyVersion = 1
-
-type jsonHistory struct {
-	Version    int             `json:"version"`
-	Operations []jsonOperation `json:"operations"`
-}
-
-type jsonOperation struct {
-	Client  int        `json:"client"`
-	Call    [2]uint64  `json:"call"` // nanoseconds, event
-	Return  *[2]uint64 `json:"return,omitempty"`
-	Outcome string     `json:"outcome"`
-	Write   *uint64    `json:"write,omitempty"`
-	Read    *uint64    `json:"read,omitempty"`
-	Time    uint64     `json:"log_time_ticks,omitempty"`
-	Again   uint64     `json:"again,omitempty"`
-	Input   []byte     `json:"input"`
-	Output  []byte     `json:"output,omitempty"`
-	Text    string     `json:"text,omitempty"`
-}
-
-// Write writes the history as JSON. ReadHistory reads it back, and every check gives the same verdict for the copy. If
-// m is a Describer, each operation also gets a description. m may be nil.
-func (h *History) Write(w io.Writer, m Model) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	describer, _ := m.(Describer)
-	buf := bufio.NewWriter(w)
-	fmt.Fprintf(buf, "{\"version\":%d,\"operations\":[", historyVersion)
-	for i := range h.ops {
-		line, err := json.Marshal(h.jsonOperation(&h.ops[i], describer))
-		if err != nil {
-			return err
-		}
-		if i > 0 {
-			buf.WriteByte(',')
-		}
-		buf.WriteByte('\n')
-		buf.Write(line)
-	}
-	buf.WriteString("\n]}\n")
-	return buf.Flush() // reports the first error of all the writes before
-}
-
-func (h *History) jsonOperation(op *Operation, describer Describer) *jsonOperation {
-	j := &jsonOperation{
-		Client:  op.Client,
-		Call:    [2]uint64{op.Call.Nanos, op.Call.Event},
-		Outcome: op.Outcome.String(),
-		Time:    op.Point.Time,
-		Again:   op.Again,
-		Input:   op.Input,
-		Output:  op.Output,
-	}
-	if op.Return.Event != 0 {
-		j.Return = &[2]uint64{op.Return.Nanos, op.Return.Event}
-	}
-	switch op.Point.Kind {
-	case PointWrite:
-		j.Write = &op.Point.Index
-	case PointRead:
-		j.Read = &op.Point.Index
-	}
-	if describer != nil {
-		j.Text = describer.Describe(op.Input, op.Output)
-	}
-	return j
-}
-
-// ReadHistory reads what Write wrote. It validates its input, and returns an error if the events are not in a valid
-// order.
-func ReadHistory(r io.Reader) (*History, error) {
-	var file jsonHistory
-	if err := json.NewDecoder(r).Decode(&file); err != nil {
-		return nil, fmt.Errorf("linearizability: reading history: %w", err)
-	}
-	if file.Version != historyVersion {
-		return nil, fmt.Errorf("linearizability: history of version %d, want %d", file.Version, historyVersion)
-	}
-	h := &History{ops: make([]Operation, 0, len(file.Operations))}
-	events := uint64(2 * len(file.Operations))
-	nanos := make([]uint64, events+1) // by event; MaxUint64 where there is none
-	for i := range nanos {
-		nanos[i] = ^uint64(0)
-	}
-	moment := func(m [2]uint64) error {
-		if m[1] == 0 || m[1] > events || nanos[m[1]] != ^uint64(0) || m[0] == ^uint64(0) {
-			return fmt.Errorf("event %d is out of bounds or occurs twice", m[1])
-		}
-		nanos[m[1]] = m[0]
-		h.events = max(h.events, m[1])
-		h.nanos = max(h.nanos, m[0])
-		return nil
-	}
-	for i := range file.Operations {
-		op, err := file.Operations[i].operation(moment)
-		if err == nil && i > 0 && op.Call.Event <= h.ops[i-1].Call.Event {
-			err = fmt.Errorf("called before the previous operation")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("linearizability: operation %d: %w", i, err)
-		}
-		h.points = h.points || op.Point.Kind != PointNone
-		h.ops = append(h.ops, op)
-	}
-	last := uint64(0)
-	for event, at := range nanos {
-		if at == ^uint64(0) {
-			continue
-		}
-		if at < last {
-			return nil, fmt.Errorf("linearizability: time goes back at event %d", event)
-		}
-		last = at
-	}
-	return h, nil
-}
-
-func (j *jsonOperation) operation(moment func([2]uint64) error) (Operation, error) {
-	op := Operation{Client: j.Client, Again: j.Again, Input: j.Input}
-	for op.Outcome = 0; op.Outcome.String() != j.Outcome; op.Outcome++ {
-		if op.Outcome >= outcomeEnd {
-			return op, fmt.Errorf("invalid outcome %q", j.Outcome)
-		}
-	}
-	if err := moment(j.Call); err != nil {
-		return op, err
-	}
-	op.Call = Moment{j.Call[0], j.Call[1]}
-	if j.Return != nil {
-		if err := moment(*j.Return); err != nil {
-			return op, err
-		}
-		op.Return = Moment{j.Return[0], j.Return[1]}
-		if op.Return.Event < op.Call.Event {
-			return op, fmt.Errorf("returns before it is called")
-		}
-	} else if op.Outcome != OutcomeUnknown {
-		return op, fmt.Errorf("outcome %s but no return", op.Outcome)
-	}
-	switch {
-	case j.Write != nil && j.Read != nil:
-		return op, fmt.Errorf("both a write and a read")
-	case j.Write != nil:
-		op.Point = Point{PointWrite, *j.Write, j.Time}
-	case j.Read != nil:
-		op.Point = Point{PointRead, *j.Read, j.Time}
-	}
-	if op.Input == nil {
-		op.Input = []byte{}
-	}
-	if op.Outcome == OutcomeKnown {
-		op.Output = append([]byte{}, j.Output...)
-	} else if j.Output != nil {
-		return op, fmt.Errorf("outcome %s but an output", op.Outcome)
-	}
-	return op, nil
 }

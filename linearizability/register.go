@@ -45,8 +45,15 @@ func (c *RegisterCall) Input() []byte {
 	return append(append(b, c.A...), c.B...)
 }
 
+// registerCall decodes an input. It returns the zero call for a malformed one, which may come from a file.
 func registerCall(input []byte) RegisterCall {
+	if len(input) == 0 || int(input[0]) >= len(registerOps) {
+		return RegisterCall{}
+	}
 	n, size := binary.Uvarint(input[1:])
+	if size <= 0 || n > uint64(len(input)-1-size) {
+		return RegisterCall{}
+	}
 	rest := string(input[1+size:])
 	return RegisterCall{RegisterOp(input[0]), rest[:n], rest[n:]}
 }
@@ -148,7 +155,7 @@ func (Register) Step(state any, input, output []byte) (any, bool, error) {
 		}
 		return now, true, nil
 	}
-	return nil, false, fmt.Errorf("not a register operation: %d", c.Op)
+	return nil, false, fmt.Errorf("not a register operation: %.40q", input)
 }
 
 // Equal implements Equaler. It compares 64-bit digests, as that of KV does.

@@ -18,6 +18,7 @@ import (
 
 func (p *program) check() *cobra.Command {
 	picture := ""
+	steps := uint64(0)
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Check a recorded history of any key-value store for linearizability",
@@ -27,16 +28,21 @@ not, check lists the few answers that contradict each other.
 
 check reads these formats; docs/checking-histories.md has examples.
   JSON     one object per operation, with call, return, op, key and value
-  Jepsen   history.edn, history.txt, or Jepsen's log
+  Jepsen   history.edn, history.txt, Jepsen's log, or its events in JSON
   simrun   history.json from the directory of a failing seed
 
-A FILE of - means standard input.`,
+A FILE of - means standard input. The exit code is 0 for a linearizable history,
+1 for a violation, 2 for an unreadable file, and 6 if there is no verdict.`,
 		Example: `  simrun check history.jsonl
-  simrun check --picture why.html store/latest/history.edn`,
+  simrun check --picture why.html store/latest/history.edn
+  simrun check --steps 30000000 hard.jsonl`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, names []string) error {
 			if picture != "" && len(names) > 1 {
 				return errors.New("--picture is for a single file")
+			}
+			if steps == 0 {
+				return errors.New("--steps must be at least 1")
 			}
 			if picture != "" {
 				if err := checkPictureFile(picture); err != nil {
@@ -44,7 +50,7 @@ A FILE of - means standard input.`,
 				}
 			}
 			for _, name := range names {
-				if err := p.checkFile(name, picture); err != nil {
+				if err := p.checkFile(name, picture, steps); err != nil {
 					return err
 				}
 			}
@@ -52,6 +58,7 @@ A FILE of - means standard input.`,
 		},
 	}
 	cmd.Flags().StringVar(&picture, "picture", "", "also draw the violation as an HTML page in this `file`")
+	cmd.Flags().Uint64Var(&steps, "steps", recorded.StepsMax, "give up on a key after this `number` of search steps")
 	return cmd
 }
 
@@ -65,7 +72,15 @@ type historyLine struct {
 	Key        *string      `json:"key,omitempty"`
 	Detail     string       `json:"detail,omitempty"`
 	Answers    []answerLine `json:"answers,omitempty"`
+	Source     *answerLine  `json:"source,omitempty"`
+	Undecided  []stallLine  `json:"undecided,omitempty"`
 	Exit       int          `json:"exit_code"`
+}
+
+// stallLine is a key without a verdict, and the line at which the search stalled.
+type stallLine struct {
+	Key  string `json:"key"`
+	Line int    `json:"line"`
 }
 
 // answerLine is one of the answers that contradict each other.
@@ -76,7 +91,7 @@ type answerLine struct {
 }
 
 // checkFile checks one file. The first file that does not pass determines the exit code.
-func (p *program) checkFile(name, picture string) error {
+func (p *program) checkFile(name, picture string, steps uint64) error {
 	in := io.Reader(os.Stdin)
 	if name != "-" {
 		f, err := os.Open(name)
@@ -86,36 +101,15 @@ func (p *program) checkFile(name, picture string) error {
 		defer f.Close()
 		in = f
 	}
-	parts, err := recorded.Read(in)
+	parts, j, err := p.judge(name, in, steps)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	j, err := recorded.Judge(parts, recorded.StepsMax)
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	line := historyLine{Type: "history", File: name, Verdict: j.Verdict.String(), Keys: len(parts)}
-	for i := range parts {
-		line.Operations += parts[i].History.Len()
-	}
-	switch j.Verdict {
-	case linearizability.Unknown:
-		line.Exit = sim.Unknown.ExitCode()
-	case linearizability.Illegal:
-		line.Exit = sim.Linearizability.ExitCode()
-		line.Key = &j.Part.Key
-		if line.Detail = j.Violation.Text; len(j.Contradiction.Ops) > 0 {
-			line.Detail = ""
-		}
-		for _, id := range j.Contradiction.Ops {
-			op := j.Part.History.Op(id)
-			text := j.Part.Model.(linearizability.Describer).Describe(op.Input, op.Output)
-			line.Answers = append(line.Answers, answerLine{op.Client, j.Part.Lines[id], text})
-		}
-		if picture != "" {
-			if err := drawHistory(&j, picture); err != nil {
-				return err
-			}
+
+	line := newHistoryLine(name, parts, &j)
+	if picture != "" && j.Verdict == linearizability.Illegal {
+		if err := drawViolation(picture, &line, &j); err != nil {
+			return err
 		}
 	}
 	if p.code == 0 {
@@ -124,12 +118,67 @@ func (p *program) checkFile(name, picture string) error {
 	if p.json {
 		return internal(campaign.WriteLine(p.stdout, &line))
 	}
-	_, err = io.WriteString(p.stdout, line.text(&j))
+	_, err = io.WriteString(p.stdout, line.text(&j, steps))
 	return internal(err)
 }
 
+// judge reads and checks a history, and shows its progress meanwhile.
+func (p *program) judge(name string, in io.Reader, steps uint64) ([]recorded.Part, recorded.Judgement, error) {
+	progress := &checkProgress{name: name, in: in}
+	stop := progress.show(newStatusLine(p.stderr, false))
+	defer stop()
+
+	parts, err := recorded.Read(progress)
+	if err != nil {
+		return nil, recorded.Judgement{}, err
+	}
+	j, err := recorded.JudgeWithProgress(parts, steps, progress.reach)
+	return parts, j, err
+}
+
+func newHistoryLine(name string, parts []recorded.Part, j *recorded.Judgement) historyLine {
+	line := historyLine{Type: "history", File: name, Verdict: j.Verdict.String(), Keys: len(parts)}
+	for i := range parts {
+		line.Operations += parts[i].History.Len()
+	}
+
+	switch j.Verdict {
+	case linearizability.Unknown:
+		line.Exit = sim.Unknown.ExitCode()
+		for _, place := range j.Undecided {
+			line.Undecided = append(line.Undecided, stallLine{Key: place.Part.Key, Line: place.Line()})
+		}
+	case linearizability.Illegal:
+		line.Exit = sim.Linearizability.ExitCode()
+		line.Key = &j.Part.Key
+		for _, id := range j.Contradiction.Ops {
+			line.Answers = append(line.Answers, newAnswerLine(j.Part, id))
+		}
+		if len(line.Answers) == 0 {
+			line.Detail = j.Violation.Text
+		} else if j.Contradiction.Source >= 0 {
+			line.Source = new(newAnswerLine(j.Part, j.Contradiction.Source))
+		}
+	}
+	return line
+}
+
+func newAnswerLine(part *recorded.Part, id linearizability.OpID) answerLine {
+	op := part.History.Op(id)
+	text := part.Model.(linearizability.Describer).Describe(op.Input, op.Output)
+	return answerLine{Client: op.Client, Lines: part.Lines[id], Text: text}
+}
+
+// place names the lines and the client of the operation.
+func (a *answerLine) place() string {
+	if a.Lines[1] == a.Lines[0] || a.Lines[1] == 0 {
+		return fmt.Sprintf("line %d, client %d", a.Lines[0], a.Client)
+	}
+	return fmt.Sprintf("lines %d and %d, client %d", a.Lines[0], a.Lines[1], a.Client)
+}
+
 // text formats the result for a terminal.
-func (l *historyLine) text(j *recorded.Judgement) string {
+func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
 	size := fmt.Sprintf("%d operations on %d keys", l.Operations, l.Keys)
 	switch {
 	case l.Operations == 1:
@@ -137,39 +186,64 @@ func (l *historyLine) text(j *recorded.Judgement) string {
 	case l.Keys == 1:
 		size = fmt.Sprintf("%d operations on one key", l.Operations)
 	}
-	switch j.Verdict {
-	case linearizability.Ok:
+	switch {
+	case j.Verdict == linearizability.Ok:
 		return fmt.Sprintf("%s: linearizable; %s\n", l.File, size)
-	case linearizability.Unknown:
-		return fmt.Sprintf("%s: no verdict; %s. Too many operations overlap to try every order; record with fewer clients or more keys\n", l.File, size)
-	}
-	if len(l.Answers) == 0 {
+	case j.Verdict == linearizability.Unknown:
+		return fmt.Sprintf("%s: no verdict; %s\n%s", l.File, size, l.stallsText(steps))
+	case len(l.Answers) == 0:
 		return fmt.Sprintf("%s: not linearizable in the order of its log; %s\n%s\n", l.File, size, l.Detail)
 	}
-	text := fmt.Sprintf("%s: not linearizable; %s\n", l.File, size)
-	if *l.Key != "" {
-		text += fmt.Sprintf("key %s: ", keyText(*l.Key))
-	}
-	answers := "these answers"
-	if len(l.Answers) == 1 {
-		answers = "this answer"
-	}
-	others := "whatever the other operations did"
-	if slices.ContainsFunc(j.Part.History.Operations(), func(op linearizability.Operation) bool { return op.Outcome == linearizability.OutcomeRefused }) {
-		others += " (refused operations had no effect)"
-	}
-	text += fmt.Sprintf("no order explains %s, %s:\n", answers, others)
+
+	text := fmt.Sprintf("%s: not linearizable; %s\n%s:\n", l.File, size, l.claim(j))
 	for _, a := range l.Answers {
-		lines := fmt.Sprintf("line %d", a.Lines[0])
-		if a.Lines[0] != a.Lines[1] {
-			lines = fmt.Sprintf("lines %d and %d", a.Lines[0], a.Lines[1])
-		}
-		text += fmt.Sprintf("  %s, client %d: %s\n", lines, a.Client, a.Text)
+		text += fmt.Sprintf("  %s: %s\n", a.place(), a.Text)
+	}
+	if l.Source != nil {
+		text += fmt.Sprintf("The latest write of the value found at line %d is at %s: %s\n",
+			j.Part.Lines[j.Contradiction.Last][1], l.Source.place(), l.Source.Text)
 	}
 	if !j.Contradiction.Sure {
 		text += "The search ran out of steps, so this list may not be minimal.\n"
 	}
 	return text
+}
+
+// claim says what the listed answers prove.
+func (l *historyLine) claim(j *recorded.Judgement) string {
+	answers := "these answers"
+	if len(l.Answers) == 1 {
+		answers = "this answer"
+	}
+	text := fmt.Sprintf("%sno order explains %s, whichever other operations took effect", keyPrefix(*l.Key), answers)
+
+	isRefused := func(op linearizability.Operation) bool { return op.Outcome == linearizability.OutcomeRefused }
+	if slices.ContainsFunc(j.Part.History.Operations(), isRefused) {
+		text += " (refused operations had no effect)"
+	}
+	return text
+}
+
+// stallsShown is how many keys without a verdict a terminal lists.
+const stallsShown = 10
+
+func (l *historyLine) stallsText(steps uint64) string {
+	text := ""
+	for _, s := range l.Undecided[:min(len(l.Undecided), stallsShown)] {
+		text += fmt.Sprintf("%sthe search stalled at line %d\n", keyPrefix(s.Key), s.Line)
+	}
+	if more := len(l.Undecided) - stallsShown; more > 0 {
+		text += fmt.Sprintf("(and %d more; --json lists all keys)\n", more)
+	}
+	return text + fmt.Sprintf("Raise --steps above %d, or see \"Hard cases\" in docs/checking-histories.md.\n", steps)
+}
+
+// keyPrefix returns the start of a line about a key. It is empty for a history without keys.
+func keyPrefix(key string) string {
+	if key == "" {
+		return ""
+	}
+	return "key " + keyText(key) + ": "
 }
 
 // keyText returns key, quoted if it contains control characters or anything else that needs escaping.
@@ -178,18 +252,4 @@ func keyText(key string) string {
 		return quoted
 	}
 	return key
-}
-
-// drawHistory draws the history up to the first answer that no order explains.
-func drawHistory(j *recorded.Judgement, name string) error {
-	h, v := j.Part.History, j.Violation
-	if len(j.Contradiction.Ops) > 0 {
-		h, v.First = h.Until(j.Contradiction.Last), j.Contradiction.Last
-	}
-	f, err := os.Create(name)
-	if err != nil {
-		return err
-	}
-	_, err = linearizability.NewChecker(j.Part.Model).Picture(f, h, v, linearizability.PictureStepsMax)
-	return errors.Join(err, f.Close())
 }

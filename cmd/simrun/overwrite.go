@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,13 +15,6 @@ var reportFooter = regexp.MustCompile(`<p>Made by [^<]* Trace hash [0-9a-f]{16}\
 
 func checkReportFile(name string) error {
 	return output.CheckFile(name, "a simrun report", reportFooter.Match)
-}
-
-func checkPictureFile(name string) error {
-	return output.CheckFile(name, "a picture of a history", func(content []byte) bool {
-		return bytes.HasPrefix(content, []byte("<!doctype html>")) &&
-			bytes.Contains(content, []byte("<title>Porcupine</title>"))
-	})
 }
 
 // checkShrinkDir returns an error unless the result of shrinking the run in the directory input may be written to dir.

@@ -22,6 +22,22 @@ const (
 	ednDelimiters = ednSpace + `()[]{}";\`
 )
 
+// These tables are much faster than the functions of package strings on the short tokens of a history.
+var (
+	isEDNSpace     = byteSet(ednSpace)
+	isEDNDelimiter = byteSet(ednDelimiters)
+)
+
+func byteSet(members string) (set [256]bool) {
+	for i := range len(members) {
+		set[members[i]] = true
+	}
+	return set
+}
+
+// eventItems is the number of keys and values in a usual event. They are allocated at once.
+const eventItems = 12
+
 func ednErrorf(format string, text string) error {
 	return fmt.Errorf("invalid EDN: "+format, text[:min(len(text), 40)])
 }
@@ -34,10 +50,12 @@ var (
 // skip consumes whitespace, comments, and the values that #_ discards.
 func (e *edn) skip(depth int) error {
 	for discards := 0; ; {
-		e.rest = strings.TrimLeft(e.rest, ednSpace)
+		for e.rest != "" && isEDNSpace[e.rest[0]] {
+			e.rest = e.rest[1:]
+		}
 		switch {
 		case e.consume(";"):
-			_, e.rest, _ = strings.Cut(e.rest, "\n")
+			e.rest = strings.TrimLeftFunc(e.rest, func(r rune) bool { return r != '\n' && r != '\r' })
 		case e.consume("#_"):
 			discards++
 		case discards == 0:
@@ -142,9 +160,9 @@ func (e *edn) namespacedMap(namespace string, depth int) (value, error) {
 
 // word consumes the text up to the next delimiter.
 func (e *edn) word() string {
-	end := strings.IndexAny(e.rest, ednDelimiters)
-	if end < 0 {
-		end = len(e.rest)
+	end := 0
+	for end < len(e.rest) && !isEDNDelimiter[e.rest[end]] {
+		end++
 	}
 	word := e.rest[:end]
 	e.rest = e.rest[end:]
@@ -154,6 +172,9 @@ func (e *edn) word() string {
 // collection reads values up to the closing bracket end.
 func (e *edn) collection(kind valueKind, end string, depth int) (value, error) {
 	all := value{kind: kind}
+	if kind == kindMap && depth <= 1 {
+		all.items = make([]value, 0, eventItems)
+	}
 	for {
 		if err := e.skip(depth); err != nil {
 			return value{}, err

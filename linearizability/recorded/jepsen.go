@@ -3,8 +3,6 @@ package recorded
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -21,143 +19,119 @@ type note struct {
 	key, value       value // key is nil if there is none besides the value
 }
 
-// edn reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value is a
-// pair of key and value. The maps may be enclosed in a vector, and a map may span several lines.
-func (r *reader) edn() error {
-	e := edn{r.text}
-	for {
-		err := e.skip(0)
-		r.goTo(len(r.text) - len(e.rest))
-		switch {
-		case err != nil:
-			return err
-		case e.rest == "":
-			return r.jepsen()
-		case strings.IndexByte("[]()", e.rest[0]) >= 0:
-			e.rest = e.rest[1:]
-			continue
-		}
-		v, err := e.value(0)
-		if err != nil {
-			return err
-		}
-		n, err := noteOf(v)
-		if err != nil {
-			return err
-		}
-		n.line = r.number
-		r.notes = append(r.notes, n)
+// jepsen converts events into operations as they are read.
+//
+// If the values of all invocations are pairs, they are keys and values. That is known only at the end of the file, so
+// both readings proceed together. Usually the first read rules out one of them.
+type jepsen struct {
+	plain  reading
+	paired *reading // nil once an invocation has had no pair
+	events uint64   // their count serves as the time
+}
+
+// reading is one interpretation of the events.
+type reading struct {
+	ops      operations
+	inFlight map[int]invocation // by process
+	err      error              // the first error, after which events are ignored
+}
+
+type invocation struct {
+	op   *operation
+	call linearizability.RegisterCall
+}
+
+func newJepsen() *jepsen {
+	return &jepsen{plain: reading{inFlight: map[int]invocation{}}, paired: &reading{inFlight: map[int]invocation{}}}
+}
+
+// add takes the next event. It returns false if the result is an error, whatever follows.
+func (j *jepsen) add(n note) bool {
+	now := j.events
+	j.events++
+	process, err := strconv.Atoi(n.process)
+	if err != nil {
+		// This is an event of the nemesis.
+		return true
+	}
+
+	j.plain.add(&n, process, now)
+	if n.kind == ":invoke" && !n.pair() {
+		j.paired = nil
+	}
+	if j.paired == nil {
+		return j.plain.err == nil
+	}
+	if n.pair() {
+		n.splitPair()
+	}
+	j.paired.add(&n, process, now)
+	return true
+}
+
+func (j *jepsen) result() (*operations, error) {
+	if j.paired != nil {
+		return &j.paired.ops, j.paired.err
+	}
+	return &j.plain.ops, j.plain.err
+}
+
+func (r *reading) add(n *note, process int, now uint64) {
+	if r.err != nil {
+		return
+	}
+	var err error
+	switch n.kind {
+	case ":invoke":
+		err = r.invoke(n, process, now)
+	case ":ok":
+		err = r.complete(n, process, now, linearizability.OutcomeKnown)
+	case ":fail":
+		err = r.complete(n, process, now, linearizability.OutcomeRefused)
+	case ":info":
+		err = r.complete(n, process, now, linearizability.OutcomeUnknown)
+	default:
+		err = fmt.Errorf("unknown type %s; there are :invoke, :ok, :fail and :info", printable(n.kind))
+	}
+	if err != nil {
+		r.err = atLine(n.line, err)
 	}
 }
 
-// noteOf converts a map, or a record such as #jepsen.history.Op{...}.
-func noteOf(m value) (note, error) {
-	if m.kind == kindTagged {
-		m = m.items[0]
+func (r *reading) invoke(n *note, process int, now uint64) error {
+	if _, busy := r.inFlight[process]; busy {
+		return fmt.Errorf("process %s already has an operation in flight", n.process)
 	}
-	if m.kind != kindMap {
-		return note{}, errors.New("not an operation: expected a map")
+	call, err := n.call()
+	if err != nil {
+		return err
 	}
-	fields := make(map[string]value, 8)
-	for entry := range slices.Chunk(m.items, 2) {
-		name := entry[0].String()
-		if _, twice := fields[name]; twice {
-			return note{}, fmt.Errorf("the map has the key %q twice", name)
-		}
-		fields[name] = entry[1]
-	}
-	if fields[":process"].isNil() && !fields[":type"].isNil() { // to skip it could change the verdict
-		return note{}, errors.New("the operation has no :process")
-	}
-	return note{process: fields[":process"].plain(), kind: fields[":type"].plain(), f: fields[":f"].plain(),
-		key: fields[":key"], value: fields[":value"]}, nil
-}
 
-// logEvent matches an event up to its value: a process, a type and a function. They begin a line of history.txt. In
-// Jepsen's log they follow the name of the logger, which was jepsen.util until March 2026.
-var logEvent = regexp.MustCompile(`^(?:.*?\bjepsen\.(?:print|util)[\s:-]*)??\s*(\d+|:\S+)\s+(:\S+)\s+(\S+)`)
-
-// log reads the lines that hold an event, and ignores the others.
-func (r *reader) log() error {
-	for at := 0; at < len(r.text); {
-		r.goTo(at)
-		line, _, _ := strings.Cut(r.text[at:], "\n")
-		at += len(line) + 1
-		m := logEvent.FindStringSubmatch(line)
-		if m == nil || m[1][0] == ':' { // the nemesis
-			continue
-		}
-		n := note{line: r.number, process: m[1], kind: m[2], f: m[3]}
-		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text
-			var err error
-			if n.value, err = (&edn{line[len(m[0]):]}).value(0); err != nil {
-				return err
-			}
-		}
-		r.notes = append(r.notes, n)
+	key := ""
+	if !n.key.isNil() {
+		key = n.key.plain()
 	}
-	return r.jepsen()
-}
-
-// jepsen converts the notes into operations.
-func (r *reader) jepsen() error {
-	pairs := true // all values are pairs of key and value
-	for i := range r.notes {
-		n := &r.notes[i]
-		if _, err := strconv.Atoi(n.process); err == nil && n.kind == ":invoke" {
-			pairs = pairs && n.pair()
-		}
-	}
-	open := map[string]*operation{} // by process
-	for i := range r.notes {
-		n := &r.notes[i]
-		r.number = n.line
-		client, err := strconv.Atoi(n.process)
-		if err != nil {
-			continue
-		}
-		if pairs && n.pair() {
-			pair := n.value.items
-			n.key, n.value = pair[0], pair[1]
-			if len(pair) > 2 {
-				n.value = value{kind: kindSequence, items: pair[1:]}
-			}
-		}
-		o := open[n.process]
-		e := event{nanos: uint64(i), line: n.line, opened: o}
-		switch n.kind {
-		case ":invoke":
-			if o != nil {
-				return fmt.Errorf("process %s already has an operation in flight", n.process)
-			}
-			if o, err = n.invoked(); err != nil {
-				return err
-			}
-			o.client = client
-			open[n.process], e.opened = o, o
-			r.events = append(r.events, e)
-			continue
-		case ":ok":
-			e.kind = eventReturn
-		case ":fail":
-			e.kind = eventRefused
-		case ":info":
-			e.kind = eventGivenUp
-		default:
-			return fmt.Errorf("unknown type %s", n.kind)
-		}
-		if o == nil {
-			return fmt.Errorf("process %s has no operation in flight", n.process)
-		}
-		delete(open, n.process)
-		if e.kind == eventReturn {
-			if err := n.answered(o); err != nil {
-				return err
-			}
-		}
-		r.events = append(r.events, e)
-	}
+	o := &operation{client: process, call: now, lines: [2]int{n.line}, input: call.Input()}
+	r.ops.add(key, o)
+	r.inFlight[process] = invocation{op: o, call: call}
 	return nil
+}
+
+func (r *reading) complete(n *note, process int, now uint64, outcome linearizability.Outcome) (err error) {
+	invoked, busy := r.inFlight[process]
+	if !busy {
+		return fmt.Errorf("process %s has no operation in flight", n.process)
+	}
+	delete(r.inFlight, process)
+
+	o := invoked.op
+	o.end = now
+	o.lines[1] = n.line
+	o.outcome = outcome
+	if outcome == linearizability.OutcomeKnown {
+		o.output, err = n.output(invoked.call)
+	}
+	return err
 }
 
 // pair reports whether the value could be a key followed by a value, or by two values for a cas.
@@ -175,49 +149,64 @@ func (n *note) pair() bool {
 	return len(v) == 3
 }
 
-func (n *note) invoked() (*operation, error) {
-	op := registerOps[strings.TrimPrefix(n.f, ":")]
-	if op == 0 {
-		return nil, fmt.Errorf("unknown function %s; there are :read, :write, :append, :delete and :cas", n.f)
+// splitPair moves the first element of the value to the key.
+func (n *note) splitPair() {
+	pair := n.value.items
+	n.key = pair[0]
+	n.value = pair[1]
+	if len(pair) > 2 {
+		n.value = value{kind: kindSequence, items: pair[1:]}
 	}
-	o := &operation{call: linearizability.RegisterCall{Op: op}}
-	if !n.key.isNil() {
-		o.key = n.key.plain()
-	}
-	switch op {
+}
+
+// call returns what an invocation asks for.
+func (n *note) call() (linearizability.RegisterCall, error) {
+	call := linearizability.RegisterCall{Op: registerOps[strings.TrimPrefix(n.f, ":")]}
+	switch call.Op {
+	case 0:
+		return call, fmt.Errorf("unknown function %s; there are :read, :write, :append, :delete and :cas", printable(n.f))
 	case linearizability.RegisterRead:
 		if n.value.kind == kindSequence {
-			return nil, errors.New("this :read is a transaction; only operations on one key are supported")
+			return call, errors.New("this :read is a transaction; only operations on one key are supported")
 		}
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
 		if n.value.isNil() {
-			return nil, fmt.Errorf("a %s needs a value", n.f)
+			return call, fmt.Errorf("a %s needs a value", n.f)
 		}
-		o.call.A = n.value.plain()
+		call.A = n.value.plain()
 	case linearizability.RegisterCompareAndSet:
 		pair := n.value.items
 		if n.value.kind != kindSequence || len(pair) != 2 || pair[1].isNil() {
-			return nil, errors.New("a :cas needs two values")
+			return call, errors.New("a :cas needs two values")
 		}
-		o.call.A, o.call.B = pair[0].plain(), pair[1].plain()
 		if pair[0].isNil() {
-			o.call = linearizability.RegisterCall{Op: linearizability.RegisterCreate, A: o.call.B}
+			return linearizability.RegisterCall{Op: linearizability.RegisterCreate, A: pair[1].plain()}, nil
 		}
+		call.A = pair[0].plain()
+		call.B = pair[1].plain()
 	}
-	return o, nil
+	return call, nil
 }
 
-// answered records the answer to o.
-func (n *note) answered(o *operation) error {
-	o.output = linearizability.Done(true)
-	switch o.call.Op {
+// output returns the answer that an event of type :ok gives to a call.
+func (n *note) output(call linearizability.RegisterCall) ([]byte, error) {
+	switch call.Op {
 	case linearizability.RegisterRead:
-		o.output = linearizability.Found(n.value.plain(), !n.value.isNil())
+		return linearizability.Found(n.value.plain(), !n.value.isNil()), nil
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
 		// Some Jepsen tests add the new version to the value, which reads then return too. That is not supported.
-		if !n.value.isNil() && n.value.plain() != o.call.A {
-			return fmt.Errorf("the %s of %s was answered with another value, %s", n.f, o.call.A, n.value.plain())
+		if !n.value.isNil() && n.value.plain() != call.A {
+			return nil, fmt.Errorf("the %s of %s was answered with another value, %s",
+				n.f, printable(call.A), printable(n.value.plain()))
 		}
 	}
-	return nil
+	return linearizability.Done(true), nil
+}
+
+// printable returns text from a file, quoted if it has characters that a terminal would not simply show.
+func printable(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return text
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
@@ -41,7 +40,9 @@ func (t *text) UnmarshalJSON(b []byte) error {
 		*t = text(b)
 		return nil
 	}
-	return json.Unmarshal(b, (*string)(t))
+	content, err := unquote(b)
+	*t = text(content)
+	return err
 }
 
 var registerOps = map[string]linearizability.RegisterOp{
@@ -50,53 +51,52 @@ var registerOps = map[string]linearizability.RegisterOp{
 	"append": linearizability.RegisterAppend, "delete": linearizability.RegisterDelete, "cas": linearizability.RegisterCompareAndSet,
 }
 
-// json reads operations one after another, or an array of them.
-func (r *reader) json() error {
-	in := json.NewDecoder(strings.NewReader(r.text))
-	in.DisallowUnknownFields()
-	if strings.HasPrefix(strings.TrimSpace(r.text), "[") {
-		if _, err := in.Token(); err != nil {
-			return err
-		}
-	}
+// readOperations reads objects that are operations.
+func readOperations(s *jsonStream) (*operations, error) {
+	s.decoder.DisallowUnknownFields()
+	ops := &operations{}
 	for {
-		for in.More() {
-			at := int(in.InputOffset())
-			r.goTo(len(r.text) - len(strings.TrimLeft(r.text[at:], ", \t\r\n")))
-			var l line
-			err := in.Decode(&l)
-			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-				kind := "a whole number (times cannot be negative)"
-				switch wrong.Type.Kind() {
-				case reflect.Bool:
-					kind = "true or false"
-				case reflect.String:
-					kind = "text"
-				}
-				err = fmt.Errorf("%s must be %s, but is a %s", wrong.Field, kind, wrong.Value)
-			}
-			if err == nil {
-				err = r.add(&l)
-			}
-			if err != nil {
-				return err
-			}
+		var l line
+		number, err := s.next(&l)
+		if errors.Is(err, io.EOF) {
+			return ops, nil
 		}
-		if _, err := in.Token(); errors.Is(err, io.EOF) { // otherwise the array ends
-			return nil
-		} else if err != nil {
-			r.goTo(len(r.text))
-			return err
+		if err != nil {
+			return nil, atLine(number, explainType(err))
 		}
+		o, err := l.operation(number)
+		if err != nil {
+			return nil, atLine(number, err)
+		}
+		ops.add(string(l.Key), o)
 	}
 }
 
-// add records the call of an operation and its completion.
-func (r *reader) add(l *line) error {
-	o := &operation{key: string(l.Key), client: l.Client, call: linearizability.RegisterCall{Op: registerOps[l.Op]}, output: linearizability.Done(true)}
-	switch o.call.Op {
+// explainType rewords an error about the type of a JSON value without Go's terms.
+func explainType(err error) error {
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return err
+	}
+	kind := "a whole number (times cannot be negative)"
+	switch wrong.Type.Kind() {
+	case reflect.Struct:
+		return fmt.Errorf("not an operation: expected an object, but found a JSON %s", wrong.Value)
+	case reflect.Bool:
+		kind = "true or false"
+	case reflect.String:
+		kind = "text"
+	}
+	return fmt.Errorf("%s must be %s, but is a %s", wrong.Field, kind, wrong.Value)
+}
+
+// operation converts the object that begins on the line with this number.
+func (l *line) operation(number int) (*operation, error) {
+	o := &operation{client: l.Client, lines: [2]int{number}, output: linearizability.Done(true)}
+	call := linearizability.RegisterCall{Op: registerOps[l.Op]}
+	switch call.Op {
 	case 0:
-		return fmt.Errorf("unknown op %q; there are read, write, append, delete and cas", l.Op)
+		return nil, fmt.Errorf("unknown op %q; there are read, write, append, delete and cas", l.Op)
 	case linearizability.RegisterRead:
 		o.output = linearizability.Found("", false)
 		if l.Value != nil {
@@ -104,49 +104,57 @@ func (r *reader) add(l *line) error {
 		}
 	case linearizability.RegisterCompareAndSet:
 		if l.From == nil || l.To == nil {
-			return errors.New("a cas needs from and to")
+			return nil, errors.New("a cas needs from and to")
 		}
 		if string(l.From) == "null" {
-			o.call = linearizability.RegisterCall{Op: linearizability.RegisterCreate, A: string(*l.To)}
+			call = linearizability.RegisterCall{Op: linearizability.RegisterCreate, A: string(*l.To)}
 		} else {
 			var from text
-			if err := json.Unmarshal(l.From, &from); err != nil {
-				return err
+			if err := from.UnmarshalJSON(l.From); err != nil {
+				return nil, err
 			}
-			o.call.A, o.call.B = string(from), string(*l.To)
+			call.A = string(from)
+			call.B = string(*l.To)
 		}
 		o.output = linearizability.Done(l.OK == nil || *l.OK)
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
 		if l.Value == nil {
-			return fmt.Errorf("a %s needs a value", l.Op)
+			return nil, fmt.Errorf("a %s needs a value", l.Op)
 		}
-		o.call.A = string(*l.Value)
+		call.A = string(*l.Value)
 	}
+
 	switch {
 	case l.OK != nil && !*l.OK && l.Op != "cas":
-		return fmt.Errorf(`only a cas can have "ok":false; a %s that surely took no effect has "refused":true, and one that perhaps did has no return`, l.Op)
+		return nil, fmt.Errorf(`only a cas can have "ok":false; a %s that surely took no effect has "refused":true, and one that perhaps did has no return`, l.Op)
 	case l.Write != nil && l.Read != nil:
-		return errors.New("an operation cannot have both write and read")
+		return nil, errors.New("an operation cannot have both write and read")
 	case l.Write != nil:
-		o.point = linearizability.Point{Kind: linearizability.PointWrite, Index: *l.Write}
+		o.point = linearizability.PointWrite
+		o.index = *l.Write
 	case l.Read != nil:
-		o.point = linearizability.Point{Kind: linearizability.PointRead, Index: *l.Read}
+		o.point = linearizability.PointRead
+		o.index = *l.Read
 	}
+
 	switch {
 	case l.Call == nil:
-		return errors.New("it has no call, the time at which the client asked")
+		return nil, errors.New("it has no call, the time at which the client asked")
 	case l.Return == nil && l.Refused:
-		return errors.New("a refused operation needs the time at which it was refused, as return")
+		return nil, errors.New("a refused operation needs the time at which it was refused, as return")
 	case l.Return != nil && *l.Return < *l.Call:
-		return errors.New("it returns before it is called")
+		return nil, errors.New("it returns before it is called")
 	}
-	r.events = append(r.events, event{*l.Call, r.number, eventCall, o})
-	switch {
-	case l.Return == nil:
-	case l.Refused:
-		r.events = append(r.events, event{*l.Return, r.number, eventRefused, o})
-	default:
-		r.events = append(r.events, event{*l.Return, r.number, eventReturn, o})
+
+	o.call = *l.Call
+	o.input = call.Input()
+	if l.Return != nil {
+		o.end = *l.Return
+		o.lines[1] = number
+		o.outcome = linearizability.OutcomeKnown
 	}
-	return nil
+	if l.Refused {
+		o.outcome = linearizability.OutcomeRefused
+	}
+	return o, nil
 }

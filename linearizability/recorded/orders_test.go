@@ -16,7 +16,8 @@ type tried struct {
 	client, call, end int
 	op, a, b, answer  string
 	known, refused    bool
-	write, read       int // its position in the log
+	optional          bool // it is known, but may also have had no effect
+	write, read       int  // its position in the log
 }
 
 // takes returns the value after an operation, and its answer.
@@ -41,7 +42,7 @@ func (o *tried) takes(value string) (after, answer string) {
 func explained(ops []tried, done uint, value string) bool {
 	open := false
 	for i := range ops {
-		open = open || ops[i].known && done&(1<<i) == 0
+		open = open || ops[i].known && !ops[i].optional && done&(1<<i) == 0
 	}
 	if !open {
 		return true
@@ -53,6 +54,9 @@ func explained(ops []tried, done uint, value string) bool {
 		}
 		if slices.ContainsFunc(ops, func(p tried) bool { return p.known && p.end < o.call && done&(1<<slices.Index(ops, p)) == 0 }) {
 			continue
+		}
+		if o.optional && explained(ops, done|1<<i, value) {
+			return true
 		}
 		after, answer := o.takes(value)
 		if (!o.known || answer == o.answer) && explained(ops, done|1<<i, after) {
@@ -143,7 +147,7 @@ func lines(ops []tried, positions func(o *tried) bool) string {
 	return b.String()
 }
 
-// The verdicts match an exhaustive search. Each contradiction holds with all other answers ignored, and is minimal.
+// The verdicts match an exhaustive search. Each contradiction holds with all other operations optional, and is minimal.
 func TestAllOrders(t *testing.T) {
 	verdicts := map[linearizability.Verdict]int{}
 	for seed := range uint64(3000) {
@@ -182,11 +186,13 @@ func TestAllOrders(t *testing.T) {
 
 func contradicts(t *testing.T, ops []tried, j *Judgement, text string) {
 	t.Helper()
+	// An answer that is not listed is optional. To forget it as well can only help to explain the others.
 	without := func(forgotten int) []tried {
 		less := slices.Clone(ops)
 		for i := range less {
 			if i == forgotten || !slices.ContainsFunc(j.Contradiction.Ops, func(id linearizability.OpID) bool { return j.Part.Lines[id][0] == i+1 }) {
-				less[i].known = false
+				less[i].optional = true
+				less[i].known = less[i].known && forgotten < 0
 			}
 		}
 		return less

@@ -1,17 +1,18 @@
 // Package recorded reads histories that other tools have recorded from any key-value store, and checks them for
-// linearizability. It detects four formats from the start of the file: operations in JSON, Jepsen's EDN, Jepsen's log,
-// and the output of linearizability.History.Write. In the first three, operations on different keys are independent, so
-// each key gets its own history.
+// linearizability. It detects the format from the start of the file: operations in JSON, Jepsen's events in EDN, in JSON
+// or in its log, and the output of linearizability.History.Write. In all but the last, operations on different keys are
+// independent, so each key gets its own history.
 package recorded
 
 import (
-	"cmp"
+	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -27,145 +28,85 @@ type Part struct {
 	Placed bool
 }
 
-// Read parses a whole file. Syntax errors include the line number.
+// bufferBytes is how much of a file is read at a time. The first bufferBytes decide its format.
+const bufferBytes = 64 << 10
+
+// Read parses a file as a stream, and keeps only its operations. Syntax errors include the line number.
 func Read(in io.Reader) ([]Part, error) {
-	var all strings.Builder
-	if _, err := io.Copy(&all, in); err != nil {
-		return nil, err
-	}
-	text := strings.TrimPrefix(all.String(), "\ufeff") // Some editors write a byte order mark.
-	if strings.HasPrefix(text, ownHistory) {
-		return readOwn(text)
-	}
-	r := reader{text: text, number: 1}
-	if err := formatOf(text)(&r); err != nil {
-		return nil, fmt.Errorf("line %d: %w", r.number, err)
-	}
-	if len(r.events) == 0 {
-		return nil, errors.New("it has no operations in any supported format")
-	}
-	return r.parts()
-}
-
-// ownHistory is the start of a file written by linearizability.History. After its first line, such a file has one line
-// per operation.
-const ownHistory = `{"version":`
-
-func readOwn(text string) ([]Part, error) {
-	h, err := linearizability.ReadHistory(strings.NewReader(text))
+	text, start, err := decode(in)
 	if err != nil {
 		return nil, err
 	}
-	p := Part{Model: linearizability.KV{}, History: h, Placed: true}
-	for i := range h.Len() {
-		p.Lines = append(p.Lines, [2]int{i + 2, i + 2})
+	if strings.HasPrefix(start, ownHistory) {
+		return readOwn(text, start)
 	}
-	return []Part{p}, nil
+
+	ops, err := formatOf(start)(text)
+	if err != nil {
+		return nil, err
+	}
+	if len(ops.keys) == 0 {
+		return nil, errors.New("it has no operations in any supported format")
+	}
+	return ops.parts(), nil
+}
+
+// decode returns the text of a file in UTF-8 and without a byte order mark, and a copy of its start.
+func decode(in io.Reader) (text *bufio.Reader, start string, err error) {
+	text = bufio.NewReaderSize(in, bufferBytes)
+	head, err := text.Peek(bufferBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, "", err
+	}
+
+	if bytes.HasPrefix(head, []byte{0xff, 0xfe}) || bytes.HasPrefix(head, []byte{0xfe, 0xff}) {
+		// UTF-16, which Windows PowerShell writes, is rare enough to be converted in memory.
+		all, err := io.ReadAll(text)
+		all = textfile.Decode(all)
+		return bufio.NewReader(bytes.NewReader(all)), string(all[:min(len(all), bufferBytes)]), err
+	}
+	start = strings.TrimPrefix(string(head), "\ufeff")
+	_, err = text.Discard(len(head) - len(start))
+	return text, start, err
 }
 
 // formatOf decides by the first character inside any enclosing brackets, since a log may begin with one too.
-func formatOf(text string) func(*reader) error {
-	first := strings.TrimLeft(text, "[("+ednSpace)
+func formatOf(start string) func(io.Reader) (*operations, error) {
+	first := strings.TrimLeft(start, "[("+ednSpace)
 	switch {
 	case strings.HasPrefix(strings.TrimLeft(first, "{"+ednSpace), `"`):
-		return (*reader).json
+		return readJSON
 	case strings.IndexAny(first, "{#;^") == 0:
-		return (*reader).edn
+		return readEDN
 	}
-	return (*reader).log
+	return readLog
 }
 
-// event is the call or the completion of an operation.
-type event struct {
-	nanos  uint64
-	line   int
-	kind   eventKind
-	opened *operation
+// errTruncated is for a file that ends between two operations, but inside the brackets around them.
+var errTruncated = errors.New("the file ends before the closing bracket, so operations may be missing; " +
+	"add the bracket to check those that it has")
+
+func atLine(line int, err error) error { return fmt.Errorf("line %d: %w", line, err) }
+
+// lineCounter counts the lines of a text that arrives in pieces. A line ends with LF, CR LF or CR.
+type lineCounter struct {
+	ends    int
+	afterCR bool
 }
 
-type eventKind uint8
+// line returns the number of the line in which the text so far ends.
+func (c *lineCounter) line() int { return c.ends + 1 }
 
-const (
-	eventCall eventKind = iota
-	eventReturn
-	eventGivenUp
-	eventRefused
-)
-
-// operation is an operation under construction.
-type operation struct {
-	key    string
-	client int
-	call   linearizability.RegisterCall
-	output []byte
-	point  linearizability.Point
-	part   *Part // once it has been called
-	id     linearizability.OpID
-}
-
-// reader gathers the events of a file.
-type reader struct {
-	text   string
-	at     int // offset up to which lines have been counted
-	number int // line number at that offset
-	events []event
-	notes  []note // Jepsen's events
-}
-
-// goTo advances the line count to the offset at.
-func (r *reader) goTo(at int) {
-	r.number += strings.Count(r.text[r.at:at], "\n")
-	r.at = at
-}
-
-// parts builds a history for each key, in order of first use. Events with the same time are concurrent, so the calls
-// among them come first.
-func (r *reader) parts() ([]Part, error) {
-	slices.SortStableFunc(r.events, func(a, b event) int {
-		return cmp.Or(cmp.Compare(a.nanos, b.nanos), cmp.Compare(min(a.kind, eventReturn), min(b.kind, eventReturn)))
-	})
-	var all []*Part
-	byKey := map[string]*Part{}
-	for i := range r.events {
-		e := &r.events[i]
-		o := e.opened
-		if e.kind == eventCall {
-			if o.part = byKey[o.key]; o.part == nil {
-				o.part = &Part{Key: o.key, Model: linearizability.Register{}, History: new(linearizability.History), Placed: true}
-				byKey[o.key] = o.part
-				all = append(all, o.part)
-			}
-			o.id = o.part.History.Call(o.client, e.nanos, o.call.Input())
-			o.part.Lines = append(o.part.Lines, [2]int{e.line})
-			continue
-		}
-		h := o.part.History
-		o.part.Lines[o.id][1] = e.line
-		switch e.kind {
-		case eventReturn:
-			h.Return(o.id, e.nanos, o.output)
-		case eventGivenUp:
-			h.GiveUp(o.id, e.nanos)
-		case eventRefused:
-			h.Refuse(o.id, e.nanos)
-		}
+func (c *lineCounter) add(text string) {
+	if text == "" {
+		return
 	}
-	for i := range r.events {
-		if o := r.events[i].opened; r.events[i].kind == eventCall {
-			h := o.part.History
-			switch o.point.Kind {
-			case linearizability.PointWrite:
-				h.Wrote(o.id, o.point.Index)
-			case linearizability.PointRead:
-				h.Read(o.id, o.point.Index)
-			case linearizability.PointNone:
-				o.part.Placed = o.part.Placed && h.Op(o.id).Outcome == linearizability.OutcomeRefused
-			}
-		}
+	c.ends += strings.Count(text, "\n")
+	if returns := strings.Count(text, "\r"); returns > 0 {
+		c.ends += returns - strings.Count(text, "\r\n")
 	}
-	parts := make([]Part, len(all))
-	for i, p := range all {
-		parts[i] = *p
+	if c.afterCR && text[0] == '\n' {
+		c.ends--
 	}
-	return parts, nil
+	c.afterCR = text[len(text)-1] == '\r'
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -42,7 +43,7 @@ func TestFormats(t *testing.T) {
 		"JSON, stale": {`{"client":1,"call":10,"return":20,"op":"write","key":"a","value":1}
 			{"client":1,"call":21,"return":29,"op":"write","key":"a","value":2}
 			{"client":1,"call":21,"return":29,"op":"write","key":"b","value":2}
-			{"client":2,"call":30,"return":40,"op":"read","key":"a","value":1}`, "illegal [1 1] [2 2] [4 4]"},
+			{"client":2,"call":30,"return":40,"op":"read","key":"a","value":1}`, "illegal [2 2] [4 4]"},
 		"JSON, at one moment": {`{"client":1,"call":10,"return":20,"op":"write","key":"a","value":1}
 			{"client":2,"call":20,"return":40,"op":"read","key":"a"}`, "ok"},
 		"JSON, unknown and refused": {`{"client":1,"call":10,"op":"write","key":"a","value":1}
@@ -73,6 +74,26 @@ func TestFormats(t *testing.T) {
 			"INFO  jepsen.util - 0\t:info\t:write\t:timed-out\n" +
 			"INFO  jepsen.util - 1\t:invoke\t:read\tnil\n" +
 			"INFO  jepsen.util - 1\t:ok\t:read\t1\n", "ok"},
+		"Jepsen's JSON": {`[{"index":0,"process":0,"type":"invoke","f":"write","value":["x",1],"time":3},
+			{"process":1,"type":"invoke","f":"cas","value":["x",[1,2]]},
+			{"process":0,"type":"ok","f":"write","value":["x",1]},
+			{"process":"nemesis","type":"info","f":"start","value":{"a":[1,2]}},
+			{"process":1,"type":"ok","f":"cas","value":["x",[1,2]]},
+			{"process":1,"type":"invoke","f":"read","value":["x",null]},
+			{"process":1,"type":"ok","f":"read","value":["x",1]}]`, "illegal [2 5] [6 7]"},
+		"Jepsen's JSON, by line": {`{"process":0,"type":":invoke","f":":write","key":"x","value":{"a":1.50,"b":"\u00e9"}}
+			{"process":0,"type":":info","f":":write","key":"x","error":"timeout"}
+			{"process":1,"type":":invoke","f":":read","key":"x","value":null}
+			{"process":1,"type":":ok","f":":read","key":"x","value":{"b":"é","a":1.5}}`, "ok"},
+		"Jepsen's JSON, a transaction": {`{"process":0,"type":"invoke","f":"txn","value":[["r",9,null]]}`,
+			"line 1: unknown function :txn; there are :read, :write, :append, :delete and :cas"},
+		"Jepsen's JSON, then an operation": {`{"process":0,"type":"invoke","f":"read"}
+			{"call":1,"return":2,"op":"read"}`, `line 2: the file begins with Jepsen's events, but this object has no "process"`},
+		"control characters": {`{"process":0,"type":"\u001b[2J","f":"read"}`,
+			`line 1: unknown type ":\x1b[2J"; there are :invoke, :ok, :fail and :info`},
+		"half an array":    {`[{"call":1,"return":2,"op":"read","key":"a"}`, "line 1: " + errTruncated.Error()},
+		"half a vector":    {"[{:process 0, :type :invoke, :f :read}\n", "line 2: " + errTruncated.Error()},
+		"not an object":    {`[{"call":1,"return":2,"op":"read"},3]`, "line 1: not an operation: expected an object, but found a JSON number"},
 		"an array of JSON": {"\ufeff[\r\n{ \"call\":1,\"return\":2,\"op\":\"write\",\"key\":\"a\",\"value\":1} ,\r\n{\n \"call\":3,\n \"return\":4,\"op\":\"read\",\"key\":\"a\"}]", "illegal [2 2] [3 3]"},
 		"two on a line":    {`{"call":1,"return":2,"op":"write","key":"a","value":1} {"call":3,"return":4,"op":"read","key":"a"}`, "illegal [1 1] [1 1]"},
 		"JSON, a cas from nothing": {`{"call":1,"return":2,"op":"cas","key":"a","from":null,"to":1}
@@ -137,7 +158,36 @@ func TestOwnHistory(t *testing.T) {
 	}
 }
 
-// porcupine's test histories, some of them recorded by Jepsen, get their known verdicts.
+// lamp is the model of a user's own state machine.
+type lamp struct{ linearizability.Register }
+
+// A file written by History is checked against its own model or not at all.
+func TestOwnHistoryOfAnotherModel(t *testing.T) {
+	write := linearizability.RegisterCall{Op: linearizability.RegisterWrite, A: "on"}
+	read := linearizability.RegisterCall{Op: linearizability.RegisterRead}
+	var h linearizability.History
+	h.Return(h.Call(1, 1, write.Input()), 2, linearizability.Done(true))
+	h.Return(h.Call(1, 3, read.Input()), 4, linearizability.Found("off", true))
+
+	for _, tt := range []struct {
+		model linearizability.Model
+		want  string
+	}{
+		{linearizability.Register{}, "illegal [3 3]"},
+		{lamp{}, `this is the history of your own state machine, with the model "recorded.lamp"; ` + ownModelRemedy},
+		{nil, "this is the history of another state machine than the key-value store; " + ownModelRemedy},
+	} {
+		var b bytes.Buffer
+		if err := h.Write(&b, tt.model); err != nil {
+			t.Fatal(err)
+		}
+		if got := judge(t, b.String()); got != tt.want {
+			t.Errorf("%T: %s\nwant %s", tt.model, got, tt.want)
+		}
+	}
+}
+
+// porcupine's test histories, some of them recorded by Jepsen, get their known verdicts with short counterexamples.
 func TestPublicHistories(t *testing.T) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/anishathalye/porcupine").Output()
 	if err != nil {
@@ -158,6 +208,7 @@ func TestPublicHistories(t *testing.T) {
 	if len(known) < 100 {
 		t.Errorf("only %d verdicts are known", len(known))
 	}
+	answersMax := map[string]int{"jepsen": 8, "kv": 12}
 	for i, name := range slices.Sorted(maps.Keys(known)) {
 		if i%testsize.Pick(10, 1) != 0 {
 			continue
@@ -167,8 +218,12 @@ func TestPublicHistories(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := judge(t, string(text)); (got == "ok") != (ok == "true") || strings.HasPrefix(got, "unknown") {
+		got := judge(t, string(text))
+		if (got == "ok") != (ok == "true") || strings.HasPrefix(got, "unknown") {
 			t.Errorf("%s: %s, but it is linearizable: %s", name, got, ok)
+		}
+		if strings.Count(got, "[") > answersMax[path.Dir(name)] {
+			t.Errorf("%s: the counterexample is too long: %s", name, got)
 		}
 	}
 }
@@ -181,6 +236,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte("INFO  jepsen.util - 0\t:invoke\t:write\t1\nINFO  jepsen.util - 0\t:fail\t:write\t\"\\u00e9\""))
 	f.Add([]byte(writeThenRead(`#_#{\] ##Inf} ^:a #:b{:c #"\d"}`, `#a ("\ud83d\ude00\12" 1.50 +1N \o12)`)))
 	f.Add([]byte(`{"version":1,"operations":[{"client":0,"call":[5,1],"outcome":"unknown","input":"AA=="}]}`))
+	f.Add([]byte(`[{"process":0,"type":"invoke","f":"cas","value":["x",[1,{"a":2}]]},{"process":0,"type":"ok","f":"cas"}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		parts, err := Read(bytes.NewReader(b))
 		if err != nil {

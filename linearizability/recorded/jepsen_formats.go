@@ -1,0 +1,246 @@
+package recorded
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var errNoProcess = errors.New("the operation has no :process")
+
+// readEDN reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value is a
+// pair of key and value. The maps may be enclosed in a vector, and a map may span several lines.
+func readEDN(in io.Reader) (*operations, error) {
+	s := ednStream{in: in}
+	j := newJepsen()
+	brackets := 0 // that are open
+	for {
+		err := s.parse(func(e *edn) error { return e.skip(0) })
+		line := s.lines.line()
+		switch {
+		case err != nil:
+			return nil, atLine(line, err)
+		case s.rest == "" && brackets > 0:
+			return nil, atLine(line, errTruncated)
+		case s.rest == "":
+			return j.result()
+		case s.rest[0] == '[' || s.rest[0] == '(':
+			brackets++
+			s.rest = s.rest[1:]
+			continue
+		case s.rest[0] == ']' || s.rest[0] == ')':
+			brackets--
+			s.rest = s.rest[1:]
+			continue
+		}
+
+		var n note
+		err = s.parse(func(e *edn) error {
+			v, err := e.value(0)
+			if err == nil {
+				n, err = noteOf(v)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, atLine(line, err)
+		}
+		n.line = line
+		if !j.add(n) {
+			return j.result()
+		}
+	}
+}
+
+// ednStream feeds a file to the parser in pieces.
+type ednStream struct {
+	in    io.Reader
+	rest  string // read, but not yet parsed
+	ended bool   // rest reaches to the end of the file
+	lines lineCounter
+}
+
+// ednLookahead is how many bytes the parser needs to see to tell #_ from the start of a value.
+const ednLookahead = 2
+
+// parse calls step on the rest of the text, and consumes what step consumes. If step comes to the end of what has been
+// read, its result may be due to a token that was cut in two, so parse reads more and calls it again.
+func (s *ednStream) parse(step func(*edn) error) error {
+	for {
+		e := edn{s.rest}
+		err := step(&e)
+		if s.ended || len(e.rest) >= ednLookahead && !errors.Is(err, errEDNEnd) {
+			s.lines.add(s.rest[:len(s.rest)-len(e.rest)])
+			s.rest = e.rest
+			return err
+		}
+
+		// Doubling keeps the cost linear in the size of a value.
+		more := int64(max(bufferBytes, len(s.rest)))
+		var text strings.Builder
+		text.Grow(len(s.rest) + int(more))
+		text.WriteString(s.rest)
+		_, err = io.CopyN(&text, s.in, more)
+		s.rest = text.String()
+		s.ended = errors.Is(err, io.EOF)
+		if err != nil && !s.ended {
+			return err
+		}
+	}
+}
+
+// noteOf converts a map, or a record such as #jepsen.history.Op{...}.
+func noteOf(m value) (note, error) {
+	if m.kind == kindTagged {
+		m = m.items[0]
+	}
+	if m.kind != kindMap {
+		return note{}, errors.New("not an operation: expected a map")
+	}
+
+	var n note
+	var process, kind, f value
+	seen := make(map[string]bool, 8)
+	for entry := range slices.Chunk(m.items, 2) {
+		name := entry[0].String()
+		if seen[name] {
+			return note{}, fmt.Errorf("the map has the key %q twice", name)
+		}
+		seen[name] = true
+		switch name {
+		case ":process":
+			process = entry[1]
+		case ":type":
+			kind = entry[1]
+		case ":f":
+			f = entry[1]
+		case ":key":
+			n.key = entry[1]
+		case ":value":
+			n.value = entry[1]
+		}
+	}
+	if process.isNil() && !kind.isNil() { // to skip it could change the verdict
+		return note{}, errNoProcess
+	}
+	n.process = process.plain()
+	n.kind = kind.plain()
+	n.f = f.plain()
+	return n, nil
+}
+
+// jsonEvent is a Jepsen event in JSON, where keywords are strings. Its other fields, such as time, do not matter.
+type jsonEvent struct {
+	Process value `json:"process"`
+	Type    value `json:"type"`
+	F       value `json:"f"`
+	Key     value `json:"key"`
+	Value   value `json:"value"`
+}
+
+// readJepsenJSON reads objects such as {"process":0,"type":"invoke","f":"write","value":3}.
+func readJepsenJSON(s *jsonStream) (*operations, error) {
+	keyword := func(v value) string { return ":" + strings.TrimPrefix(v.plain(), ":") }
+	j := newJepsen()
+	for {
+		var e jsonEvent
+		line, err := s.next(&e)
+		switch {
+		case errors.Is(err, io.EOF):
+			return j.result()
+		case err != nil:
+			return nil, atLine(line, explainType(err))
+		case e.Process.isNil():
+			return nil, atLine(line, errors.New(`the file begins with Jepsen's events, but this object has no "process"`))
+		}
+
+		n := note{line: line, process: e.Process.plain(), kind: keyword(e.Type), f: keyword(e.F), key: e.Key, value: e.Value}
+		if !j.add(n) {
+			return j.result()
+		}
+	}
+}
+
+// UnmarshalJSON implements json.Unmarshaler. An array becomes a vector, and an object a map.
+func (v *value) UnmarshalJSON(b []byte) (err error) {
+	switch b[0] {
+	case 'n':
+		*v = value{}
+	case '"':
+		*v = value{kind: kindString}
+		v.text, err = unquote(b)
+	case '[', '{':
+		*v, err = jsonCollection(b)
+	default:
+		*v = atom(canonicalNumber(string(b)))
+	}
+	return err
+}
+
+func jsonCollection(b []byte) (value, error) {
+	if b[0] == '[' {
+		v := value{kind: kindSequence}
+		err := json.Unmarshal(b, &v.items)
+		return v, err
+	}
+
+	var fields map[string]value
+	err := json.Unmarshal(b, &fields)
+	v := value{kind: kindMap}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		v.items = append(v.items, value{kind: kindString, text: name}, fields[name])
+	}
+	return v, err
+}
+
+// logEvent matches an event up to its value: a process, a type and a function. They begin a line of history.txt. In
+// Jepsen's log they follow the name of the logger, which was jepsen.util until March 2026.
+var logEvent = regexp.MustCompile(`^(?:.*?\bjepsen\.(?:print|util)[\s:-]*)??\s*(\d+|:\S+)\s+(:\S+)\s+(\S+)`)
+
+// readLog reads the lines that hold an event, and ignores the others.
+func readLog(in io.Reader) (*operations, error) {
+	lines := bufio.NewScanner(in)
+	lines.Buffer(make([]byte, bufferBytes), math.MaxInt)
+	lines.Split(scanLines)
+	j := newJepsen()
+	for number := 1; lines.Scan(); number++ {
+		line := lines.Text()
+		m := logEvent.FindStringSubmatch(line)
+		if m == nil || m[1][0] == ':' { // the nemesis
+			continue
+		}
+
+		n := note{line: number, process: m[1], kind: m[2], f: m[3]}
+		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text
+			var err error
+			n.value, err = (&edn{line[len(m[0]):]}).value(0)
+			if err != nil {
+				return nil, atLine(number, err)
+			}
+		}
+		if !j.add(n) {
+			break
+		}
+	}
+	if err := lines.Err(); err != nil {
+		return nil, err
+	}
+	return j.result()
+}
+
+// scanLines is bufio.ScanLines, but also ends a line at a CR without an LF.
+func scanLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	end := bytes.IndexAny(data, "\r\n")
+	if end >= 0 && end+1 < len(data) && data[end] == '\r' && data[end+1] != '\n' {
+		return end + 1, data[:end], nil
+	}
+	return bufio.ScanLines(data, atEOF)
+}

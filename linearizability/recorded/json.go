@@ -1,0 +1,96 @@
+package recorded
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+)
+
+// jsonStream reads JSON objects one after another or in arrays, and knows the line of each.
+type jsonStream struct {
+	decoder *json.Decoder
+	inArray bool
+
+	// uncounted has the bytes that the decoder has read, from the offset counted on.
+	uncounted bytes.Buffer
+	counted   int64
+	lines     lineCounter
+}
+
+// jsonSpace may precede an object.
+const jsonSpace = ", \t\r\n"
+
+// readJSON reads operations, or Jepsen's events if the first object is one.
+func readJSON(in io.Reader) (*operations, error) {
+	var start bytes.Buffer
+	var first map[string]json.RawMessage
+	_, _ = newJSONStream(io.TeeReader(in, &start)).next(&first) // Either reader reports an error itself.
+
+	s := newJSONStream(io.MultiReader(&start, in))
+	if first["process"] != nil || first["f"] != nil {
+		return readJepsenJSON(s)
+	}
+	return readOperations(s)
+}
+
+func newJSONStream(in io.Reader) *jsonStream {
+	s := &jsonStream{}
+	s.decoder = json.NewDecoder(io.TeeReader(in, &s.uncounted))
+	return s
+}
+
+// next decodes the next object into a pointer, and returns the line on which it begins. At the end of the file, the error
+// is io.EOF.
+func (s *jsonStream) next(into any) (line int, err error) {
+	err = s.skipBrackets()
+	offset := s.decoder.InputOffset()
+	if err == nil {
+		err = s.decoder.Decode(into)
+	}
+	if errors.Is(err, io.EOF) && s.inArray {
+		err = errTruncated
+	}
+
+	rest := bytes.TrimLeft(s.uncounted.Bytes()[offset-s.counted:], jsonSpace)
+	passed := s.uncounted.Next(s.uncounted.Len() - len(rest))
+	s.lines.add(string(passed))
+	s.counted += int64(len(passed))
+	return s.lines.line(), err
+}
+
+// skipBrackets consumes the brackets of enclosing arrays up to the next object.
+func (s *jsonStream) skipBrackets() error {
+	for {
+		more := s.decoder.More()
+		if more && (s.inArray || s.peek() != '[') {
+			return nil
+		}
+		_, err := s.decoder.Token()
+		if err != nil {
+			return err
+		}
+		s.inArray = more
+	}
+}
+
+// peek returns the byte that the decoder's method More has found.
+func (s *jsonStream) peek() byte {
+	rest := bytes.TrimLeft(s.uncounted.Bytes()[s.decoder.InputOffset()-s.counted:], jsonSpace)
+	if len(rest) == 0 {
+		return 0
+	}
+	return rest[0]
+}
+
+// unquote returns the content of a valid JSON string.
+func unquote(quoted []byte) (string, error) {
+	content := string(quoted[1 : len(quoted)-1])
+	if !strings.ContainsFunc(content, func(r rune) bool { return r == '\\' || r > '~' }) {
+		return content, nil
+	}
+	var decoded string
+	err := json.Unmarshal(quoted, &decoded)
+	return decoded, err
+}

@@ -1,0 +1,126 @@
+package recorded
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+)
+
+// operations gathers the operations of a file by key. A file need not be sorted, so the histories are built at its end.
+type operations struct {
+	keys  []*keyOperations
+	byKey map[string]*keyOperations
+	count int
+}
+
+type keyOperations struct {
+	key string
+	ops []*operation
+}
+
+// operation is an operation as the file has it.
+type operation struct {
+	number    int // its position among the operations of the file
+	client    int
+	call, end uint64
+	lines     [2]int // of the call and the end; the second is 0 if it has no end
+	// input and output are those of linearizability.Register.
+	input, output []byte
+
+	index   uint64
+	point   linearizability.PointKind
+	outcome linearizability.Outcome
+}
+
+// add adds an operation, which the caller may complete later.
+func (s *operations) add(key string, o *operation) {
+	k := s.byKey[key]
+	if k == nil {
+		k = &keyOperations{key: strings.Clone(key)} // The key may be part of a large buffer.
+		if s.byKey == nil {
+			s.byKey = map[string]*keyOperations{}
+		}
+		s.byKey[k.key] = k
+		s.keys = append(s.keys, k)
+	}
+	o.number = s.count
+	s.count++
+	k.ops = append(k.ops, o)
+}
+
+// parts builds a history for each key, in order of first use. It consumes the operations.
+func (s *operations) parts() []Part {
+	for _, k := range s.keys {
+		slices.SortFunc(k.ops, compareCalls)
+	}
+	slices.SortFunc(s.keys, func(a, b *keyOperations) int { return compareCalls(a.ops[0], b.ops[0]) })
+
+	parts := make([]Part, len(s.keys))
+	for i, k := range s.keys {
+		parts[i] = k.part()
+		k.ops = nil
+	}
+	return parts
+}
+
+func compareCalls(a, b *operation) int {
+	return cmp.Or(cmp.Compare(a.call, b.call), cmp.Compare(a.number, b.number))
+}
+
+// part builds the history from operations in call order, so that their indexes become their IDs.
+func (k *keyOperations) part() Part {
+	h := new(linearizability.History)
+	h.Grow(len(k.ops))
+	p := Part{Key: k.key, Model: linearizability.Register{}, History: h, Lines: make([][2]int, len(k.ops)), Placed: true}
+
+	ends := k.byEnd()
+	for i, o := range k.ops {
+		// Events with the same time are concurrent, so the calls among them come first.
+		for len(ends) > 0 && k.ops[ends[0]].end < o.call {
+			k.ops[ends[0]].recordEnd(h, ends[0])
+			ends = ends[1:]
+		}
+		id := h.Call(o.client, o.call, o.input)
+		p.Lines[i] = o.lines
+		switch o.point {
+		case linearizability.PointWrite:
+			h.Wrote(id, o.index)
+		case linearizability.PointRead:
+			h.Read(id, o.index)
+		case linearizability.PointNone:
+			p.Placed = p.Placed && o.outcome == linearizability.OutcomeRefused
+		}
+	}
+	for _, id := range ends {
+		k.ops[id].recordEnd(h, id)
+	}
+	return p
+}
+
+// byEnd returns the operations that have an end, in that order.
+func (k *keyOperations) byEnd() []linearizability.OpID {
+	ids := make([]linearizability.OpID, 0, len(k.ops))
+	for i, o := range k.ops {
+		if o.lines[1] != 0 {
+			ids = append(ids, linearizability.OpID(i))
+		}
+	}
+	slices.SortFunc(ids, func(i, j linearizability.OpID) int {
+		a, b := k.ops[i], k.ops[j]
+		return cmp.Or(cmp.Compare(a.end, b.end), cmp.Compare(a.number, b.number))
+	})
+	return ids
+}
+
+func (o *operation) recordEnd(h *linearizability.History, id linearizability.OpID) {
+	switch o.outcome {
+	case linearizability.OutcomeKnown:
+		h.Return(id, o.end, o.output)
+	case linearizability.OutcomeRefused:
+		h.Refuse(id, o.end)
+	case linearizability.OutcomeUnknown:
+		h.GiveUp(id, o.end)
+	}
+}

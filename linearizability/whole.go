@@ -1,0 +1,257 @@
+package linearizability
+
+import (
+	"math"
+	"math/bits"
+	"slices"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability/internal/search"
+)
+
+// WholeStepsMax is a budget for Whole that is enough for small histories (4 clients, 300
+// operations, one in five of them of unknown outcome), and that takes a second or two to
+// use up with a model as cheap as KV.
+const WholeStepsMax = 1_000_000
+
+const (
+	// comparisonsPerStep is how many comparisons of states are allowed for each step of the
+	// budget. A model that is a Hasher needs about one. Without a hash, each new state is
+	// compared with all states that the same operations led to in other orders, of which
+	// there may be as many as there are orders.
+	comparisonsPerStep = 8
+	// opsPerStep is how many operations a history may have before each step takes more than
+	// one from the budget. Each step that succeeds keeps two sets of operations, with a bit
+	// for each operation.
+	opsPerStep = 1024
+)
+
+// Report is the result of Check.
+type Report struct {
+	Result
+	// Contradiction lists the conflicting answers if the verdict is Illegal.
+	Contradiction Contradiction
+	// Stalled is the operation that the search could not get past if the verdict is Unknown. Otherwise it is -1.
+	Stalled OpID
+}
+
+// Check is Whole, but also explains its verdict. It is faster than a call of Whole followed by one of Contradiction.
+func (c *Checker) Check(h *History, stepsMax uint64) (Report, error) {
+	report, err := c.decide(h, stepsMax, search.Propose)
+	if err != nil || report.Verdict != Illegal {
+		return report, err
+	}
+	if len(report.Contradiction.Ops) == 0 {
+		report.Contradiction, err = c.discardAnswers(h, stepsMax)
+	}
+	for _, id := range report.Contradiction.Ops {
+		report.Violation.Text += "\n" + c.describe(h, id)
+	}
+	return report, err
+}
+
+// Whole checks a history without its points, by searching for an order that explains it. If the budget stepsMax does not
+// suffice, the verdict is Unknown.
+//
+// A history of the Register model without appends goes to a specialized search, which handles a million operations of
+// 50 clients. It draws on the budget only where it stalls. The order that it finds is replayed against the model, and
+// its counterexample is confirmed by porcupine.
+//
+// All other histories, and those that this search leaves undecided, go to porcupine. That costs at most stepsMax steps
+// of the model and eight times as many comparisons of states. Each step that succeeds keeps a state of the model and two
+// sets of operations, with a bit for each operation: with small states it allocated 150 to 300 bytes per step in
+// histories of up to 1,024 operations, and a million steps took 260 MB from the system. In longer histories, a step takes
+// one more from the budget for each 1,024 operations. How long a step takes and how large a state is depends on the
+// model alone, and nothing bounds it. The cost is exponential in the number of operations that overlap, so it is for
+// few clients.
+func (c *Checker) Whole(h *History, stepsMax uint64) (Result, error) {
+	report, err := c.decide(h, stepsMax, search.Propose)
+	return report.Result, err
+}
+
+// decide tries the search for registers, and then porcupine. Only the former provides a contradiction.
+func (c *Checker) decide(h *History, stepsMax uint64, propose proposer) (Report, error) {
+	fast, supported := c.checkRegister(h, stepsMax, propose)
+	if !supported {
+		return c.searchAllOrders(h, stepsMax)
+	}
+	if fast.Verdict != Unknown {
+		return fast, nil
+	}
+	if stepsMax/stepPrice(h) < uint64(len(h.ops)) {
+		// Porcupine could not even visit each operation once.
+		return fast, nil
+	}
+
+	report, err := c.searchAllOrders(h, stepsMax)
+	report.Steps += fast.Steps
+	if report.Verdict == Unknown && fast.Stalled >= 0 {
+		report.Stalled = fast.Stalled
+	}
+	return report, err
+}
+
+// stepPrice returns how much of the budget one of porcupine's steps takes.
+func stepPrice(h *History) uint64 { return 1 + uint64(len(h.ops))/opsPerStep }
+
+// searchAllOrders has porcupine search the whole history.
+//
+// An operation of unknown outcome never returns, so porcupine may place it anywhere after
+// its call, but it has to place it somewhere. Operations that never took effect go after
+// the end: an extra operation, called when all known ones have returned, after which
+// everything is allowed. Before the end, an unknown operation is placed only where it
+// changes the state. Neither rule changes the verdict: in any order that explains the
+// history, an unknown operation that changes nothing can be moved after the end, and so can
+// all operations after the last known one. Without these rules, each operation that never
+// took effect would double the search.
+func (c *Checker) searchAllOrders(h *History, stepsMax uint64) (Report, error) {
+	s := &orderSearch{placed: make([]bool, len(h.ops)), progress: c.Progress}
+	s.stepper = stepper{
+		model:          c.model,
+		budget:         stepsMax / stepPrice(h),
+		comparisonsMax: saturatedProduct(stepsMax, comparisonsPerStep),
+	}
+	if m, ok := c.model.(interface{ newPruner([]Operation) *pruner }); ok {
+		s.pruner = m.newPruner(h.ops)
+	}
+	s.ops = make([]searchOp, 0, len(h.ops)+1)
+	c.batch = c.batch[:0]
+	last := int64(h.events)
+	for i := range h.ops {
+		op := &h.ops[i]
+		end := int64(op.Return.Event)
+		switch op.Outcome {
+		case OutcomeRefused:
+			continue
+		case OutcomeUnknown:
+			if s.pruner != nil && s.pruner.never(op) {
+				continue
+			}
+			end = last + 3 + int64(i)
+		}
+		s.ops = append(s.ops, searchOp{op, OpID(i)})
+		c.batch = append(c.batch, porcupine.Operation{Input: &s.ops[len(s.ops)-1], Call: int64(op.Call.Event), Return: end})
+	}
+	c.batch = append(c.batch, porcupine.Operation{Input: theEnd, Call: last + 1, Return: last + 2})
+	ok := porcupine.CheckOperations(s.porcupine(), c.batch)
+
+	report := Report{Result: Result{Steps: s.steps}, Stalled: -1}
+	switch {
+	case s.err != nil:
+	case ok:
+		report.Verdict = Ok
+	case s.exhausted:
+		report.Stalled = s.stalled()
+	default:
+		report.Result = c.illegal(h, Violation{Kind: ViolationHistory, First: -1, Second: -1}, s.steps)
+	}
+	return report, s.err
+}
+
+func saturatedProduct(a, b uint64) uint64 {
+	high, low := bits.Mul64(a, b)
+	if high != 0 {
+		return math.MaxUint64
+	}
+	return low
+}
+
+// orderSearch is the search that searchAllOrders gives to porcupine.
+type orderSearch struct {
+	stepper
+	ops    []searchOp
+	pruner *pruner // nil if the model has none
+
+	// placed reports, by OpID, whether any order that was tried has included the operation.
+	placed   []bool
+	progress func(OpID)
+}
+
+// stalled returns the first answer that no order has included. If each was in some order, it returns the last operation.
+func (s *orderSearch) stalled() OpID {
+	var first *searchOp
+	for i := range s.ops {
+		op := &s.ops[i]
+		if op.Outcome == OutcomeKnown && !s.placed[op.id] && (first == nil || op.Return.Event < first.Return.Event) {
+			first = op
+		}
+	}
+	if first == nil {
+		return OpID(len(s.placed) - 1)
+	}
+	return first.id
+}
+
+type searchOp struct {
+	*Operation
+	id OpID
+}
+
+// searchState is a state of the model and, for the pruner, the operations that led to it.
+// It never changes.
+type searchState struct {
+	state any
+	done  []uint64 // a bit for each OpID
+	ended bool
+}
+
+// theEnd is the operation after which unknown operations have no effect.
+var theEnd = &searchOp{id: -1}
+
+func (s *orderSearch) porcupine() porcupine.Model {
+	init := &searchState{state: s.model.Init()}
+	if s.pruner != nil {
+		init.done = make([]uint64, (len(s.pruner.ops)+63)/64)
+	}
+	m := porcupine.Model{
+		Init: func() any { return init },
+		Step: func(state, input, _ any) (bool, any) {
+			next := s.search(state.(*searchState), input.(*searchOp))
+			return next != nil, next
+		},
+		Equal: func(a, b any) bool {
+			x, y := a.(*searchState), b.(*searchState)
+			return x.ended == y.ended && (x.ended || s.equal(x.state, y.state))
+		},
+	}
+	if hasher, ok := s.model.(Hasher); ok {
+		m.Hash = func(state any) uint64 {
+			x := state.(*searchState)
+			if x.ended {
+				return 0
+			}
+			defer s.catch(nil)
+			return hasher.Hash(x.state)
+		}
+	}
+	return m
+}
+
+// search does one step of the search; it returns nil if the step is not possible.
+func (s *orderSearch) search(state *searchState, op *searchOp) *searchState {
+	switch {
+	case op == theEnd:
+		return &searchState{ended: true}
+	case state.ended:
+		return state
+	}
+	inner, ok := s.step(state.state, op.Operation)
+	if !ok || (op.Outcome == OutcomeUnknown && s.equal(state.state, inner)) {
+		return nil
+	}
+	next := &searchState{state: inner}
+	if s.pruner != nil {
+		done := func(id OpID) bool { return state.done[id/64]&(1<<(id%64)) != 0 }
+		if !s.pruner.allows(op.id, done, inner.(*kvState)) {
+			return nil
+		}
+		next.done = slices.Clone(state.done)
+		next.done[op.id/64] |= 1 << (op.id % 64)
+	}
+	if s.progress != nil && !s.placed[op.id] {
+		s.progress(op.id)
+	}
+	s.placed[op.id] = true
+	return next
+}
