@@ -109,14 +109,14 @@ func (w *redisWork) key() redisKey {
 func (w *redisWork) check() (redisKey, error) {
 	checker := linearizability.NewChecker(linearizability.Register{})
 	for _, k := range w.keys {
-		r, err := checker.Whole(k.history, linearizability.WholeStepsMax)
+		r, err := checker.Check(k.history, linearizability.WholeStepsMax)
 		switch {
 		case err != nil:
 			return k, err
 		case r.Verdict == linearizability.Unknown:
-			return k, fmt.Errorf("%s: the linearizability check has exceeded its budget", k.name)
+			return k, fmt.Errorf("%s: the linearizability check has stalled at operation %d", k.name, r.Stalled)
 		case r.Verdict != linearizability.Ok:
-			return k, fmt.Errorf("%s: the replies to Redis clients are not linearizable", k.name)
+			return k, fmt.Errorf("%s: the replies to Redis clients are %s", k.name, r.Violation.Text)
 		}
 	}
 	return redisKey{}, nil

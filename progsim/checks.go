@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
 // patience returns how long the run waits for recovery, for calls, for a shutdown, and for goroutines to end. It exceeds the
@@ -208,14 +209,25 @@ func (w *World) runCleanups(machines []*machine) {
 	}
 }
 
-func (w *World) checkHistories() {
+// checkHistories checks the history of each object. If some were too hard to check, and no other had an answer, it
+// returns the reason why the run is vacuous.
+func (w *World) checkHistories() (vacuous string) {
+	isAnswered := func(op linearizability.Operation) bool { return op.Outcome == linearizability.OutcomeKnown }
+	decided := false
 	for _, o := range w.objects {
 		if w.running() && !w.engine.CheckHistory(fmt.Sprintf("the calls on %q", o.name), o.model, &o.history) {
 			w.engine.Logf("the history of %q is too hard to check", o.name)
 			w.requests.Unchecked = true
+		} else if slices.ContainsFunc(o.history.Operations(), isAnswered) {
+			decided = true
 		}
 		time.Sleep(time.Nanosecond) // garbage is collected only while all goroutines are blocked
 	}
+
+	if w.requests.Unchecked && !decided {
+		return "every history of Call is too hard to check; use more objects, or ErrRefused where it applies"
+	}
+	return ""
 }
 
 // checkTest turns a call of t.Error or t.Fatal into a violation, and ends the run after one of t.Skip.

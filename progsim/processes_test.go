@@ -320,6 +320,7 @@ var (
 
 // weakPrograms never fail, but some of their seeds prove nothing. says is a part of the reason.
 var weakPrograms = []testProgram{
+	{"hard-history", "", "every history of Call is too hard to check", hardHistory},
 	{"shared-semaphore", "", "for a channel that a killed process has used", alone(func(w *progsim.World) error {
 		w.Repeat(10*time.Millisecond, func(context.Context) error {
 			tokens <- true

@@ -134,6 +134,34 @@ func steadyClient(without ...string) func(*progsim.World) {
 	}
 }
 
+// journal is a model whose state depends on the order of all inputs. The input "?" has no valid answer.
+type journal struct{}
+
+func (journal) Init() any { return "" }
+
+func (journal) Step(state any, input, _ []byte) (any, bool, error) {
+	return state.(string) + string(input), string(input) != "?", nil
+}
+
+// hardHistory records a violation after too many concurrent calls for the search to establish it. Its other object has
+// no answer, so the verdict on that one proves nothing.
+func hardHistory(w *progsim.World) {
+	w.Without("pause")
+	w.Machine("a", func(string) error { return nil })
+	call := func(input string, after time.Duration) {
+		time.Sleep(after)
+		_ = w.Call("hard", journal{}, []byte(input), func() ([]byte, error) {
+			time.Sleep(time.Second)
+			return nil, nil
+		})
+	}
+	for i := range 12 {
+		go call(fmt.Sprint(i, " "), 0)
+	}
+	go call("?", 2*time.Second)
+	_ = w.Call("empty", journal{}, nil, func() ([]byte, error) { return nil, progsim.ErrRefused })
+}
+
 // verdictPrograms must be neither inconclusive nor vacuous.
 var verdictPrograms = []testProgram{
 	{"waits-for-a-channel", engine.Recovery, "down", neverRecovers(awaitChannel)},

@@ -1,6 +1,7 @@
 package progsim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -91,7 +92,8 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 		if w.setUp(setup) && !survey && w.injectFaults() && w.awaitRecovery() {
 			vacuous = w.vacuous()
 			w.shutDown()
-			w.checkHistories()
+			undecided := w.checkHistories()
+			vacuous = cmp.Or(vacuous, undecided)
 			w.cleanUp()
 		}
 		if survey {
@@ -250,8 +252,9 @@ var ErrRefused = errors.New("the call had no effect")
 // Call records an operation on an object, such as a key, and returns the error of send. At the end of the run, each
 // object's history must be linearizable against the model of its first call.
 //
-// An error means that the operation may still take effect, unless it matches ErrRefused. Each such operation can double
-// the cost of the check, so a failed read should return ErrRefused too. Histories that are too hard to check are counted.
+// An error means that the operation may still take effect, unless it matches ErrRefused. Unless the model is
+// [linearizability.Register] without appends, each such operation can double the cost of the check, so a failed read
+// should return ErrRefused too. Histories that are too hard to check are counted, and a test fails if all of them are.
 func (w *World) Call(object string, model linearizability.Model, input []byte, send func() (output []byte, err error)) error {
 	var h *linearizability.History
 	var id linearizability.OpID

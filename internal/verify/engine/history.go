@@ -11,24 +11,23 @@ import (
 // CheckHistory reports a violation unless a history is linearizable. what names its operations, such as "the requests".
 // The result is false if the search gave up.
 func (w *World) CheckHistory(what string, model linearizability.Model, h *linearizability.History) (checked bool) {
-	checker := linearizability.NewChecker(model)
-	result, err := checker.Whole(h, linearizability.WholeStepsMax)
-	if err != nil {
+	report, err := linearizability.NewChecker(model).Check(h, linearizability.WholeStepsMax)
+	switch {
+	case err != nil && report.Verdict == linearizability.Illegal:
+		// The model has failed only while the contradiction was being minimized.
+		w.Fail(Linearizability, "no order of "+what+" explains their replies")
+	case err != nil:
 		w.Fail(Linearizability, fmt.Sprintf("the model cannot check %s: %v", what, err))
-	} else if result.Verdict == linearizability.Illegal {
-		w.Fail(Linearizability, "no order of "+what+" explains "+contradiction(checker, model, h))
+	case report.Verdict == linearizability.Illegal:
+		w.Fail(Linearizability, "no order of "+what+" explains "+contradiction(report.Contradiction, model, h))
 	}
-	return err != nil || result.Verdict != linearizability.Unknown
+	return err != nil || report.Verdict != linearizability.Unknown
 }
 
 const explainedMax = 16
 
 // contradiction lists the requests whose replies contradict each other.
-func contradiction(checker *linearizability.Checker, model linearizability.Model, h *linearizability.History) string {
-	c, err := checker.Contradiction(h, linearizability.WholeStepsMax)
-	if err != nil {
-		return "their replies"
-	}
+func contradiction(c linearizability.Contradiction, model linearizability.Model, h *linearizability.History) string {
 	lines := []string{"the marked reply:"}
 	if earlier := len(c.Ops) - explainedMax; earlier > 0 {
 		c.Ops, lines = c.Ops[earlier:], append(lines, fmt.Sprintf("  (%d earlier requests)", earlier))
