@@ -73,6 +73,8 @@ func TestIgnorantHostStopsNoGroup(t *testing.T) {
 						w.introduce()
 						w.counts(a, name, 2)
 						w.allReport(name, "")
+						w.must(a.Remove(w.ctx(), name))
+						w.allReport(name, "")
 						return
 					}
 

@@ -18,7 +18,7 @@ type Incarnation struct {
 	Cluster core.ClusterID `json:"cluster"`
 	Origin
 	Fate Fate `json:"fate,omitempty"`
-	// Spared lists, in ascending order, the other incarnations that claimed the name when Remove ended this one.
+	// Spared lists, in ascending order, the rivals that the call of Remove for this incarnation knew of.
 	Spared []core.ClusterID `json:"spared,omitempty"`
 	// Started has bit ID-1 set for each founder whose replica has run. Elected is set once the group has had a term.
 	Started uint64 `json:"started,omitempty"`

@@ -72,8 +72,8 @@ func Removal(g catalog.Group, own core.ClusterID, holds bool, found []core.Clust
 	}
 
 	order := catalog.Incarnation{Cluster: named.Cluster, Fate: catalog.Ending}
-	for _, rival := range claimants {
-		if rival.Cluster != named.Cluster {
+	for _, rival := range g.Incarnations {
+		if maySucceed(rival, named) {
 			order.Spared = append(order.Spared, rival.Cluster)
 		}
 	}

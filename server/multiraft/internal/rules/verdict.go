@@ -86,16 +86,19 @@ func RetentionAfterRemoval(g catalog.Group, r Replica) Retention {
 	return Expires
 }
 
-// IsSucceeded reports whether another incarnation may have begun while a removed one still had a quorum. The rivals
-// that its removal has spared do not count, because the operator chose between them.
+// IsSucceeded reports whether another incarnation may have begun while a removed one still had a quorum. Those that its
+// removal has spared do not count, because they came before the call.
 func IsSucceeded(g catalog.Group, cluster core.ClusterID) bool {
 	i, _ := g.Find(cluster)
 	return slices.ContainsFunc(g.Incarnations, func(other catalog.Incarnation) bool {
-		if other.Cluster == cluster || slices.Contains(i.Spared, other.Cluster) {
-			return false
-		}
-		return other.Fate == catalog.Live || other.Restored && other.Began > i.Began
+		return maySucceed(other, i) && !slices.Contains(i.Spared, other.Cluster)
 	})
+}
+
+// maySucceed reports whether other has, or may have had, the name after i.
+func maySucceed(other, i catalog.Incarnation) bool {
+	earlier := i.Restored && other.Began < i.Began
+	return other.Cluster != i.Cluster && (other.Fate == catalog.Live || other.Restored && !earlier)
 }
 
 // MayExpire reports whether the files of a stopped replica may be deleted once they are old enough.

@@ -1,0 +1,38 @@
+package rules
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+)
+
+func TestVerdicts(t *testing.T) {
+	type all = []catalog.Incarnation
+	restore := func(fate catalog.Fate, began int64) catalog.Incarnation {
+		return catalog.Incarnation{Cluster: 2, Fate: fate, Origin: catalog.Origin{Restored: true, Began: began}}
+	}
+	ending := catalog.Incarnation{Cluster: 1, Fate: catalog.Ending}
+	spares := catalog.Incarnation{Cluster: 1, Fate: catalog.Ending, Spared: []core.ClusterID{2}}
+
+	for name, test := range map[string]struct {
+		known all
+		want  Verdict
+	}{
+		"unknown":                           {nil, Verdict{}},
+		"contested":                         {all{restore(catalog.Live, 9)}, Verdict{}},
+		"removed":                           {all{ending}, Verdict{Removed, Expires}},
+		"removed in favor of a rival":       {all{spares, restore(catalog.Live, 9)}, Verdict{Removed, Expires}},
+		"replaced":                          {all{ending, restore(catalog.Live, 9)}, Verdict{Removed, UntilEnded}},
+		"founded after its ID was replaced": {all{ending, restore(catalog.Ended, 1)}, Verdict{Removed, UntilEnded}},
+		"moved":                             {all{{Cluster: 1, Committed: membership(2, 1)}}, Verdict{Retired, Expires}},
+		"abandoned by a rescue":             {all{{Cluster: 1, Rescued: 1, Committed: membership(2, 1)}}, Verdict{Retired, Forever}},
+		"removed after a rescue":            {all{{Cluster: 1, Rescued: 1, Fate: catalog.Ended}}, Verdict{Removed, Forever}},
+	} {
+		r := Replica{Cluster: 1, ID: 1, Origin: catalog.Origin{Began: 5}}
+		got := Judge(catalog.Group{Incarnations: test.known}, r, func(address string) bool { return address == "a" })
+		if got != test.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
+		}
+	}
+}
