@@ -58,6 +58,14 @@ func (r *Replica) SetRetention(t Retention) {
 
 // submitFetch queues a read behind the writes. It is large enough to fill half of a peer's window.
 func (r *Replica) submitFetch(f core.Fetch) {
+	// A step can ask for a peer's entries, and then drop that peer and release them. The storage would report them as
+	// lost for lack of space. The core still expects an answer, which it gets once the release is complete.
+	released := f.For != r.core.Status().ID && f.First < r.core.FirstStored()
+	if released && r.completed < r.submitted {
+		r.canceled = append(r.canceled, f)
+		return
+	}
+
 	bytes := r.limits.InflightBytes / 2
 	if m := r.retention.MemoryBytes; m != 0 {
 		bytes = min(bytes, m/4)
@@ -66,6 +74,17 @@ func (r *Replica) submitFetch(f core.Fetch) {
 	w := r.takeWrite()
 	w.Fetch = &Fetch{Fetched: core.Fetched{Fetch: f}, BytesMax: bytes}
 	r.submit(w)
+}
+
+// answerCanceled answers the canceled fetches without entries.
+func (r *Replica) answerCanceled() {
+	canceled := r.canceled
+	r.canceled = nil
+	for _, f := range canceled {
+		if r.halted == nil {
+			r.performFetched(&Fetch{Fetched: core.Fetched{Fetch: f}})
+		}
+	}
 }
 
 // performFetched passes the result of a read to the core.

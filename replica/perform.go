@@ -210,6 +210,9 @@ func (r *Replica) performCompleted(seq uint64) {
 			r.performFetched(fetch)
 		}
 	}
+	if len(r.canceled) > 0 {
+		r.answerCanceled()
+	}
 }
 
 // performApplied continues what was waiting for a task.

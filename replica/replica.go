@@ -78,6 +78,8 @@ type Replica struct {
 	fetches   bool
 	keep      core.Index
 	retention Retention
+	// canceled holds the fetches of entries that the core has given up; see submitFetch.
+	canceled []core.Fetch
 
 	// The state machine: the outstanding tasks, in order, and the index of the last entry handed over. That entry has
 	// been applied once those tasks have run.
