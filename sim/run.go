@@ -222,6 +222,7 @@ func (w *world) build() {
 	if w.source == nil {
 		w.source = choice.New(o.Seed)
 	}
+	choice.SetClock(w.source, &w.now)
 	s := &w.result.Scenario
 	if o.Scenario != nil {
 		*s = *o.Scenario

@@ -35,6 +35,7 @@ func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 	// Try each change only once, because two may undo each other: setting the default request rate, and halving the
 	// rate.
 	for _, change := range s.plainer() {
+		s.maybeThin()
 		s.each(1+s.chances, func(from, most int) (all []attempt) {
 			one := s.best.Scenario
 			if change(&one); !fair(&s.best.Scenario, &one) || reflect.DeepEqual(&one, &s.best.Scenario) {

@@ -4,7 +4,8 @@
 // A run consists of a scenario and a tape of decisions. The shrinker simplifies both step by step, and keeps each
 // change that still violates the same property. A decision that is missing from the tape, or whose alternatives have
 // changed, takes its benign value (no fault), so every attempt is a valid run. When nothing more can be removed, the
-// shrinker tries random variations of the run, and other seeds.
+// shrinker tries random variations of the run, and other seeds. A large run whose failure other seeds lack is
+// thinned by replays that match its decisions by time.
 package shrink
 
 import (
@@ -136,12 +137,18 @@ type shrinker struct {
 	steps    uint64
 
 	runStepsMax uint64
+
+	// See thin.go.
+	seedsInVain  int      // the fresh seeds since the last one that had the failure
+	thinnedRound uint64   // the latest round that has thinned the run
+	timed        timedRun // of the best run, or of an earlier one
 }
 
 // attempt is a candidate run, which may fail like the best one.
 type attempt struct {
 	scenario sim.Scenario
 	tape     *choice.Tape // nil: the decisions follow from seed
+	times    []uint64     // of the tape's decisions, if they are to be replayed by time
 	seed     uint64
 }
 
@@ -152,16 +159,23 @@ func (s *shrinker) hasBudget() bool {
 	return s.attempts < s.Runs && s.steps < stepsMax && s.ctx.Err() == nil
 }
 
-// run executes an attempt. It stops an attempt that takes much longer than the best run, because that cannot be better.
+// run executes an attempt.
 func (s *shrinker) run(a *attempt) *sim.Result {
-	o := s.Run
-	o.Focus, o.Scenario, o.Until = "", &a.scenario, min(2*s.best.Steps+1000, s.runStepsMax)
-	o.Stop = func() bool { return s.ctx.Err() != nil }
-	if a.tape != nil {
-		o.Source = choice.Replay(a.tape)
-	} else {
-		o.Source = choice.NewRecording(a.seed)
+	switch {
+	case a.times != nil:
+		return s.runWith(&a.scenario, choice.ReplayByTime(a.tape, a.times))
+	case a.tape != nil:
+		return s.runWith(&a.scenario, choice.Replay(a.tape))
 	}
+	return s.runWith(&a.scenario, choice.NewRecording(a.seed))
+}
+
+// runWith runs a scenario. It stops a run that takes much longer than the best one, because that cannot be better.
+func (s *shrinker) runWith(scenario *sim.Scenario, source *choice.Source) *sim.Result {
+	o := s.Run
+	o.Focus, o.Scenario, o.Until = "", scenario, min(2*s.best.Steps+1000, s.runStepsMax)
+	o.Stop = func() bool { return s.ctx.Err() != nil }
+	o.Source = source
 	return sim.Run(&o)
 }
 
@@ -205,13 +219,21 @@ func (s *shrinker) each(inRow int, list func(from, most int) []attempt, better f
 			all.Go(func() { results[k] = s.run(&next[k]) })
 		}
 		all.Wait()
-		for _, r := range results {
+		for k, r := range results {
 			if !s.hasBudget() {
 				return
 			}
 			s.attempts++
 			s.steps += r.Steps
-			kept := Same(s.best, r) && better(r)
+			same := Same(s.best, r)
+			if next[k].tape == nil {
+				s.seedsInVain++
+				if same {
+					s.seedsInVain = 0
+				}
+			}
+
+			kept := same && better(r)
 			if kept {
 				s.best = r
 			}

@@ -102,9 +102,10 @@ func (s *shrinker) groups(of func(choice.Decision) choice.Name) func(from, most 
 	}
 }
 
-// live returns the positions of the decisions that are not benign.
-func (s *shrinker) live() (all []int) {
-	t := s.best.Tape
+// live returns the positions of the best run's decisions that are not benign.
+func (s *shrinker) live() []int { return liveOn(s.best.Tape) }
+
+func liveOn(t *choice.Tape) (all []int) {
 	for i := range t.Len() {
 		if t.At(i).Value != 0 {
 			all = append(all, i)

@@ -72,6 +72,12 @@ type Source struct {
 	// after them, or nil.
 	bytes []byte
 	more  func() byte
+
+	// See timed.go.
+	now        *uint64
+	keepsTimes bool
+	times      []uint64     // of the decisions in log
+	timed      *timedReplay // takes the place of replay, if it is not nil
 }
 
 // record is one decision as it was taken.
@@ -201,6 +207,9 @@ func below(word, n uint64) uint64 { return (word >> 32) * n >> 32 }
 
 func (s *Source) record(st Stream, n, v int, fuzz byte) {
 	s.log = append(s.log, record{st, uint16(n), uint8(v), fuzz})
+	if s.keepsTimes {
+		s.times = append(s.times, *s.now)
+	}
 }
 
 func (s *Source) recordChance(st Stream, num uint32, hit bool) {

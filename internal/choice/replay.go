@@ -121,6 +121,9 @@ func (s *Source) recall(st Stream, n int) int {
 	x := &s.streams[st-1]
 	occurrence := x.next
 	x.next++
+	if s.timed != nil {
+		return s.recallByTime(st, n)
+	}
 
 	r := &s.replay
 	l := &r.reading[st-1]
