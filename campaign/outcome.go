@@ -65,6 +65,11 @@ type Outcome struct {
 // Failed reports whether the run has a nonzero exit code.
 func (o *Outcome) Failed() bool { return o.ExitCode != ExitPassed }
 
+// recovered reports whether the cluster has recovered from the faults, which takes at least one tick.
+func (o *Outcome) recovered() bool {
+	return o.RecoveryTicks > 0 && (o.Failure == nil || o.Failure.Property != sim.PropertyRecovery.Name)
+}
+
 // misused reports whether the run could not start because of invalid options. There is then nothing to replay, and
 // other seeds would fail in the same way.
 func (o *Outcome) misused() bool { return o.Verdict == sim.Misuse.String() }

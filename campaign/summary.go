@@ -166,7 +166,7 @@ func (s *Summary) add(o *Outcome) {
 	if o.UnsyncedLost > 0 {
 		s.UnsyncedLost++
 	}
-	if o.RecoveryBoundTicks > 0 {
+	if o.recovered() {
 		s.recovery.add(o.RecoveryTicks)
 		s.noteNearest(o.Seed, o.RecoveryTicks, o.RecoveryBoundTicks)
 	}

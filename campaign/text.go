@@ -235,7 +235,7 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	}
 	fmt.Fprintf(&b, "  %s steps, %s message deliveries in %s; %s operations, %s acknowledged\n",
 		humanize.Comma(o.Steps), humanize.Comma(o.Deliveries), nanosText(o.SimulatedNanos), humanize.Comma(uint64(o.Operations)), humanize.Comma(uint64(o.Acknowledged)))
-	if o.RecoveryBoundTicks > 0 {
+	if o.recovered() {
 		fmt.Fprintf(&b, "  recovered in %d ticks (limit %d)\n", o.RecoveryTicks, o.RecoveryBoundTicks)
 	}
 	fmt.Fprintf(&b, "  trace hash %s\n", hashText(o.TraceHash))

@@ -10,14 +10,30 @@ const (
 	drawnStepsMax = 5_000_000
 	// idleStepNanos adds the ticks and heartbeats of a cluster that waits, perhaps for hours, for a slow device.
 	idleStepNanos = 200_000
+	// actionsPerEvent is how many actions cost as much as one event. With devices that take no time, an event leads to
+	// a sync, its completion, a task and an eviction.
+	actionsPerEvent = 4
 )
+
+// countAction charges the run for work that a host does within an event, such as a sync that takes no time. A replica
+// that always answers such work with more of it would otherwise never reach the next event.
+func (w *world) countAction() {
+	w.actions++
+	if w.actionRate.count(w.now) > actionsPerEvent*eventsPerSecondMax {
+		w.fail(Liveness, PropertyLivelock, "more than 4,000,000 writes and tasks within a simulated second")
+	}
+	if w.actions%(actionsPerEvent*budgetIntervalSteps) == 0 {
+		w.checkBudget()
+	}
+}
 
 // checkBudget ends a run that has exceeded its budget, or that Options.Stop abandons.
 func (w *world) checkBudget() {
+	spent := max(w.steps, w.actions/actionsPerEvent)
 	switch {
 	case len(w.queue.far) > pendingEventsMax:
 		w.fail(Liveness, PropertyLivelock, "more than 500,000 events are pending")
-	case w.steps > drawnStepsMax+w.now/idleStepNanos && w.options.Scenario == nil:
+	case spent > drawnStepsMax+w.now/idleStepNanos && w.options.Scenario == nil:
 		w.fail(Liveness, PropertyLivelock, "more than 5,000,000 events, plus 5,000 for each simulated second")
 	case w.options.Stop != nil && w.options.Stop():
 		w.result.Abandoned = true

@@ -27,3 +27,22 @@ func TestStop(t *testing.T) {
 		t.Errorf("abandoned: %t, after %d steps, with %+v", r.Abandoned, r.Steps, r.Failure)
 	}
 }
+
+// forgetful undoes each report of a sync, so that a host has work without end, none of which takes time.
+type forgetful struct {
+	hostMonitor
+	h *host
+}
+
+func (f forgetful) passCompleted(before uint64) { f.h.writes.reported = before }
+
+func TestEndlessWorkWithinOneEventIsALivelock(t *testing.T) {
+	w, _ := quietWorld(t, 1, nil)
+	h := &w.hosts[0]
+	h.monitor = forgetful{h.monitor, h}
+	h.writes.reported--
+	h.drain()
+	if w.failure == nil || w.failure.Property != PropertyLivelock.Name {
+		t.Errorf("the failure is %+v", w.failure)
+	}
+}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -19,5 +20,22 @@ func TestRunsReachTheFetchMarks(t *testing.T) {
 	}
 	if slices.Contains(seeds[:], 0) {
 		t.Errorf("the number of seeds that reach each mark is %v", seeds)
+	}
+}
+
+func TestTraceShowsFetchesAndBoots(t *testing.T) {
+	s := slowReplay()
+	var boots []uint64
+	fetches := 0
+	Run(&Options{Seed: 1, Scenario: &s, MaxNanos: s.FaultNanos, Trace: func(e *TraceEvent) {
+		if e.Kind == TraceStart && e.Replica == 2 {
+			boots = append(boots, e.Field("boot"))
+		}
+		if e.Kind == TraceSubmit && strings.Contains(e.Text(), "reads up to 100 bytes of the entries") {
+			fetches++
+		}
+	}})
+	if !slices.Equal(boots, []uint64{1, 2}) || fetches == 0 {
+		t.Errorf("replica 3 has the boots %d, and %d reads are shown", boots, fetches)
 	}
 }

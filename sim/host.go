@@ -192,7 +192,7 @@ func (h *host) start() {
 	if s.DurableTerm < s.Term { // it waits for a write from its first tick on, however late that tick comes
 		h.writes.busyTicksMax = never
 	}
-	w.emit(TraceStart, h.index, uint64(h.incarnation), uint64(s.Last.Index), uint64(s.Term), uint64(s.Snapshot.Index))
+	h.emitStart(&s)
 	h.monitor.afterStart()
 	if at := h.machine.applied; at.Index > s.Snapshot.Index {
 		if s.Applied == at.Index {
@@ -446,6 +446,7 @@ func (h *host) drain() {
 			h.w.noteRole(h)
 			return
 		}
+		h.w.countAction()
 	}
 }
 
@@ -520,7 +521,8 @@ func (h *host) Submit(wr *replica.Write) {
 	if n := len(wr.Entries); n > 0 {
 		last = uint64(wr.Entries[n-1].Index)
 	}
-	w.emit(TraceSubmit, h.index, wr.Seq, uint64(len(wr.Entries)), last, uint64(wr.HardState.Term))
+	w.emitWith(TraceSubmit, h.index, wr.Seq, uint64(len(wr.Entries)), last, uint64(wr.HardState.Term),
+		func() string { return fetchText(wr.Fetch) })
 	for _, d := range w.faults.writes {
 		d.sawWrite(h, wr)
 	}

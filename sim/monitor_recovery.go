@@ -11,12 +11,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // awaitRecovery runs the healed cluster until it has recovered, and fails the run if that takes too long.
 func (cm *clusterMonitor) awaitRecovery() {
 	p := cm.pace()
-	bound := p.BoundNanos()
+	bound := min(p.BoundNanos(), never/4) + cm.fetchNanos(p)
 	cm.result.RecoveryBoundTicks = p.Ticks(bound)
 	deadline := cm.now + min(bound, never/4)
 	for !cm.over() && cm.now < deadline {
@@ -35,8 +36,8 @@ func (cm *clusterMonitor) awaitRecovery() {
 	if cm.recovery.Done() {
 		missing = "a client was not answered"
 	}
-	cm.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended at %s",
-		missing, p.Ticks(bound), show.Seconds(cm.recovery.HealedAt)))
+	cm.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended at %s%s",
+		missing, p.Ticks(bound), show.Seconds(cm.recovery.HealedAt), cm.unrecoveredText()))
 }
 
 // settled reports whether the leader has nothing left to finish: no joint or uncommitted configuration, no transfer,
@@ -129,9 +130,7 @@ func (cm *clusterMonitor) pace() *check.Pace {
 	}
 	// A snapshot that has yet to be taken may be padded too.
 	p.OwedBytes = owed + s.HugeBytes
-	// A round trip includes a sync and a task at either end, and one write of the slow disk if there is one, because
-	// each chunk of a snapshot waits for the previous one.
-	trip := heartbeatNanos(s) + 4*s.TickNanos + p.SyncNanos
+	trip := cm.tripNanos()
 	l := &s.Limits
 	window := min(l.InflightBytes, uint64(l.InflightMessages)*l.MessageBytes, uint64(l.ChunkBytes), l.ApplyBytes)
 	p.BytesPerSecond = max(simclock.MulDiv(max(window, 64), 1e9, trip), 1)
@@ -139,4 +138,52 @@ func (cm *clusterMonitor) pace() *check.Pace {
 		p.BytesPerSecond = min(p.BytesPerSecond, b)
 	}
 	return p
+}
+
+// tripNanos bounds a round trip in the healed cluster. It includes a sync and a task at either end, and one write of the
+// slow disk if there is one, because each chunk of a snapshot waits for the previous one.
+func (cm *clusterMonitor) tripNanos() uint64 {
+	s := cm.scenario
+	return heartbeatNanos(s) + 4*s.TickNanos + s.SlowDisk.SyncNanos
+}
+
+// fetchNanos bounds the time for reading entries back from disk, either for a replica's own state machine or for a
+// lagging peer. The reads for one replica are sequential, and each is queued among the writes of its disk.
+func (cm *clusterMonitor) fetchNanos(p *check.Pace) uint64 {
+	s := cm.scenario
+	if s.Retention == (scenario.RetentionScenario{}) {
+		return 0
+	}
+
+	// Only the entries that some replica has yet to apply can be needed.
+	applied, last, blockBytes := core.Index(never), core.Index(0), uint64(0)
+	for i := range cm.hosts {
+		h := &cm.hosts[i]
+		if h.replica == nil || h.disk.log == nil {
+			continue
+		}
+		st := h.replica.Core().Status()
+		applied = min(applied, st.Applied)
+		last = max(last, st.Last.Index)
+		blockBytes = uint64(h.disk.log.Options.BlockBytes)
+	}
+	if applied >= last {
+		return 0
+	}
+	entries := uint64(last - applied)
+
+	// This is the size of a read that replica.Retention documents.
+	pageBytes := s.Limits.InflightBytes / 2
+	if s.Retention.MemoryBytes != 0 {
+		pageBytes = min(pageBytes, s.Retention.MemoryBytes/4)
+	}
+
+	// A read returns at least one entry. It ends when the next entry does not fit, so that two reads in a row return
+	// more than a page. It also ends after two pages of the file, in which each entry may be padded to a block.
+	full := 2 * p.OwedBytes
+	padded := (p.OwedBytes + entries*blockBytes) / 2
+	reads := min(entries, 1+(full+padded)/max(pageBytes, 1))
+
+	// Each read waits for the write in flight, and its entries then make a round trip.
+	return reads * (p.SyncNanos + cm.tripNanos())
 }

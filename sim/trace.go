@@ -164,6 +164,14 @@ func (w *world) emitFault(replica int, a, b, c, d uint64, lasts bool, what strin
 	w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{a, b, c, d}, Lasts: lasts, Detail: what})
 }
 
+// emitStart emits a TraceStart. The hash covers the host's incarnation in place of the boot number, because that is what
+// the hashes of saved failures contain.
+func (h *host) emitStart(s *core.Status) {
+	last, term, snapshot := uint64(s.Last.Index), uint64(s.Term), uint64(s.Snapshot.Index)
+	h.w.fold(TraceStart, h.index, uint64(h.incarnation), last, term, snapshot)
+	h.w.publish(TraceEvent{Kind: TraceStart, Replica: h.index, Words: [4]uint64{uint64(h.disk.boot), last, term, snapshot}})
+}
+
 func (w *world) fold(kind TraceKind, replica int, a, b, c, d uint64) {
 	h := digest.Word(w.hash, uint64(kind)|uint64(uint8(replica))<<8|w.now<<16)
 	h = digest.Word(h, a)

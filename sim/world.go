@@ -71,6 +71,8 @@ type world struct {
 	probeAnswered  bool        // the healed cluster has answered a client
 	links          check.Links // the links that are open after healing
 	livelock       livelock
+	actions        uint64   // counts the work that has taken no virtual time; see countAction
+	actionRate     livelock // the same, for each second
 
 	verdict Verdict
 	failure *Failure

@@ -177,7 +177,11 @@ func sentence(run *Run, what string) string {
 	}
 	when, hit := seconds(cmp.Or(f.To, f.At))+" into the run", fmt.Sprintf("Replica %d", f.Replica+1)
 	violated := fmt.Sprintf("“%s” was violated", f.Property)
-	if words, _ := split(f.Detail); len(words) <= headlineBytes && !strings.Contains(words, "\n") {
+	words, _ := split(f.Detail)
+	if f.Property == sim.PropertyRecovery.Name { // The other lines describe single replicas.
+		words, _, _ = strings.Cut(words, "\n")
+	}
+	if len(words) <= headlineBytes && !strings.Contains(words, "\n") {
 		violated = strings.TrimPrefix(words, strings.ToLower(hit)+": ")
 	}
 	switch run.Verdict {

@@ -155,6 +155,8 @@ type incarnation struct {
 	electedAt uint64
 	sentTick  uint64
 	contact   quorumContact
+	// readers is the bit set of followers whose read requests it may still have to answer.
+	readers uint64
 
 	// Leadership transfer. transferFrom is its clock when the current transfer began, and aborted is set if it has
 	// since reported that transfer as aborted. resigning is set once it is asked to resign, and resigned once it
@@ -266,6 +268,9 @@ func (c *Checker) checkAfterEvent(i int) *violation {
 	}
 	if v := c.observe(i); v != nil {
 		return v
+	}
+	if r.st.ReadsWaiting == 0 {
+		r.readers = 0
 	}
 	// Most checks have nothing to do in most events, and calling them anyway would take 2 % of a run.
 	if r.upkeep.asked = false; r.upkeep.pending() {

@@ -27,6 +27,8 @@ func (c *Checker) forget(i int, memberless bool) {
 //     may have voted.
 //   - All voters have the same configuration, which is committed and not joint, and every other replica is a member of
 //     it or knows no configuration.
+//   - No leader still holds one of its read requests. The replica may reuse its boot number, and would take the answer
+//     for that of a new request.
 //
 // The caller must ensure that no message from or to the replica is in flight.
 func (c *Checker) MayForget(i int, before *replica.Durable) bool {
@@ -46,6 +48,8 @@ func (c *Checker) MayForget(i int, before *replica.Durable) bool {
 		config := r.configurations[len(r.configurations)-1]
 		switch {
 		case k == i:
+		case r.core != nil && r.readers>>i&1 != 0:
+			return false
 		case !slices.Contains(conf.Voters, r.id):
 			if config != noConfiguration && c.view.Installed(k) {
 				return false

@@ -240,6 +240,8 @@ func (c *Checker) noteReadRequest(i int, m *core.Message) {
 	if k < 0 || r.st.Role != core.RoleLeader {
 		return
 	}
+	r.readers |= 1 << k
+
 	known := r.contact.requests[k]
 	if n := len(known); n > 0 {
 		last := &known[n-1]
