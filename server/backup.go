@@ -15,8 +15,10 @@ import (
 )
 
 // Backup writes a snapshot of the state to w, in the format that [Restore] reads, and returns the index of its last
-// entry. The backup includes every write that was acknowledged before the call. Any replica can make one. Once the
-// first byte is written, canceling ctx has no effect.
+// entry. The backup includes every write that was acknowledged before the call. Any replica can make one.
+//
+// If ctx is done before the first byte is written, Backup returns its error, even if the disk hangs. After that,
+// canceling ctx has no effect.
 func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 	if err := s.Barrier(ctx); err != nil {
 		return 0, err
@@ -26,18 +28,47 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 		if err != nil {
 			return 0, err
 		}
-		// A newer snapshot may have replaced this one, in which case nothing has been written yet.
-		if err := s.writeBackup(w, &at); !errors.Is(err, replica.ErrNoSnapshot) || ctx.Err() != nil {
+
+		var from *snapshotReader
+		open := func() (err error) {
+			from, err = s.openSnapshot(&at)
+			return err
+		}
+		err = s.awaitRead(ctx, open, func() { _ = from.Close() })
+		if errors.Is(err, replica.ErrNoSnapshot) && ctx.Err() == nil { // a newer snapshot has replaced this one
+			continue
+		}
+		if err != nil {
 			return at.Index, err
 		}
+		return at.Index, s.writeBackup(w, &at, from)
 	}
 }
 
-func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
-	from, err := s.storage.OpenSnapshot(at)
+// snapshotReader reads the data of a snapshot.
+type snapshotReader struct {
+	*bufio.Reader
+	io.Closer
+}
+
+// openSnapshot opens a snapshot and reads its beginning, so that a disk which hangs or fails does so before a backup
+// has begun.
+func (s *Server) openSnapshot(at *core.Snapshot) (*snapshotReader, error) {
+	file, err := s.storage.OpenSnapshot(at)
 	if err != nil {
-		return err
+		return nil, err
 	}
+
+	from := &snapshotReader{bufio.NewReader(file), file}
+	if _, err := from.Peek(1); err != nil && err != io.EOF {
+		_ = file.Close()
+		return nil, err
+	}
+	return from, nil
+}
+
+// writeBackup writes the snapshot at as a backup, and closes from.
+func (s *Server) writeBackup(w io.Writer, at *core.Snapshot, from *snapshotReader) error {
 	defer from.Close()
 	return backupfile.Write(w, s.config.Cluster, s.config.Tick, at, from)
 }
@@ -162,7 +193,13 @@ func (s *Server) retainSnapshots() {
 			if at.IsMarker() { // Tune has turned retention on; the snapshot with data is offered in its turn
 				_, err = s.awaitSnapshot(s.context, true)
 			} else if keep := s.Tuning().RetainSnapshots; keep > 0 { // otherwise the existing files stay
-				err = backups.Retain(at.Index, keep, func(w io.Writer) error { return s.writeBackup(w, &at) })
+				err = backups.Retain(at.Index, keep, func(w io.Writer) error {
+					from, err := s.openSnapshot(&at)
+					if err != nil {
+						return err
+					}
+					return s.writeBackup(w, &at, from)
+				})
 			}
 			if err != nil && !errors.Is(err, replica.ErrNoSnapshot) && !isClosed(s.closed) {
 				s.logger.Error("cannot retain a snapshot as a backup file", "index", at.Index, "error", err)

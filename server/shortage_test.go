@@ -23,6 +23,8 @@ type scarceDir struct {
 	system.LogDir
 	prefix  string
 	failure atomic.Pointer[error]
+	// hangsAfter counts down the files that are opened or created. The one that reaches zero sets failure to errHangs.
+	hangsAfter atomic.Int32
 }
 
 // errHangs is a failure that blocks the calls instead.
@@ -39,6 +41,9 @@ func (d *scarceDir) err(name string) error {
 }
 
 func (d *scarceDir) open(name string, open func(string) (vfs.File, error)) (vfs.File, error) {
+	if strings.HasPrefix(name, d.prefix) && d.hangsAfter.Add(-1) == 0 {
+		d.failure.Store(&errHangs)
+	}
 	if err := d.err(name); err != nil && err != vfs.ErrFull {
 		return nil, err
 	}
@@ -107,26 +112,53 @@ func (b *logBuffer) has(text string) bool {
 
 func (b *logBuffer) install(c *Config) { c.Logger = slog.New(slog.NewTextHandler(b, nil)) }
 
-func TestSnapshotOnAHungVolumeEndsWithItsContext(t *testing.T) {
-	inLab(t, func(l *lab) {
-		dir := &scarceDir{prefix: "snapshot-"}
-		s := l.start(1, foundedBy(1), running(&hooked{}), l.on(dir))
-		l.write(s, 1)
-		_, err := s.Snapshot(l.within(time.Minute))
-		l.must(err)
+func TestCallsOnAHungVolumeEndWithTheirContext(t *testing.T) {
+	snapshot := func(ctx context.Context, s *Server) error {
+		_, err := s.Snapshot(ctx)
+		return err
+	}
+	backup := func(ctx context.Context, s *Server) error {
+		var file bytes.Buffer
+		if _, err := s.Backup(ctx, &file); err != nil {
+			return err
+		}
+		_, err := CheckBackup(&file)
+		return err
+	}
 
-		dir.failure.Store(&errHangs)
-		time.AfterFunc(time.Minute, func() { dir.failure.Store(nil) })
-		for range 2 {
-			_, err = s.Snapshot(l.within(time.Second))
-			if !errors.Is(err, context.DeadlineExceeded) || dir.failure.Load() == nil {
-				l.t.Fatalf("Snapshot returns %v, and the volume then fails with %v", err, valueOf(&dir.failure))
+	for name, call := range map[string]func(context.Context, *Server) error{"Snapshot": snapshot, "Backup": backup} {
+		// The call saves a new snapshot or verifies the latest one, and a backup then opens it. The volume begins to hang
+		// at each of these steps in turn.
+		for _, saved := range []bool{false, true} {
+			for hung, opens := true, int32(1); hung; opens++ {
+				inLab(t, func(l *lab) {
+					dir := &scarceDir{prefix: "snapshot-"}
+					s := l.start(1, foundedBy(1), running(&hooked{}), l.on(dir))
+					l.write(s, 1)
+					if saved {
+						l.must(snapshot(l.within(time.Minute), s))
+					}
+
+					dir.hangsAfter.Store(opens)
+					recovery := time.AfterFunc(time.Minute, func() { dir.failure.Store(nil) })
+					defer recovery.Stop()
+					err := call(l.within(time.Second), s)
+					if hung = dir.hangsAfter.Load() <= 0; !hung {
+						l.must(err)
+						return
+					}
+
+					again := call(l.within(time.Second), s)
+					if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(again, context.DeadlineExceeded) ||
+						dir.failure.Load() == nil {
+						l.t.Fatalf("at open %d, %s returns %v and then %v; the volume still hangs: %t", opens, name, err, again,
+							dir.failure.Load() != nil)
+					}
+					l.must(call(l.within(2*time.Minute), s))
+				})
 			}
 		}
-
-		_, err = s.Snapshot(l.within(2 * time.Minute))
-		l.must(err)
-	})
+	}
 }
 
 func TestShortagesCauseWaiting(t *testing.T) {

@@ -47,7 +47,8 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 	}
 
 	// This snapshot may be months old. If a newer one has just replaced it, it no longer matters.
-	switch err := s.verifySnapshot(ctx, at); {
+	err = s.awaitRead(ctx, func() error { return s.readSnapshot(ctx, &at) }, func() {})
+	switch {
 	case err == nil || errors.Is(err, replica.ErrNoSnapshot):
 		return at, nil
 	case ctx.Err() != nil || isClosed(s.closed):
@@ -60,18 +61,26 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 
 const unreadableAdvice = "before this replica restarts, make some writes and take another snapshot, which replaces it"
 
-// verifySnapshot calls readSnapshot, but returns when ctx is done even if the disk hangs. One read runs at a time.
-func (s *Server) verifySnapshot(ctx context.Context, at core.Snapshot) error {
+// awaitRead calls read, but returns when ctx is done even if the disk hangs. If read succeeds after that, awaitRead calls
+// release. One read runs at a time, so that a hung disk does not collect goroutines.
+func (s *Server) awaitRead(ctx context.Context, read func() error, release func()) error {
 	select {
-	case s.verifying <- struct{}{}:
+	case s.reading <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 
-	result := make(chan error, 1)
+	result := make(chan error) // unbuffered, so that either the caller or release owns what read has opened
 	go func() {
-		defer func() { <-s.verifying }()
-		result <- s.readSnapshot(ctx, &at)
+		defer func() { <-s.reading }()
+		err := read()
+		select {
+		case result <- err:
+		case <-ctx.Done():
+			if err == nil {
+				release()
+			}
+		}
 	}()
 
 	select {
