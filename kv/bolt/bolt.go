@@ -49,7 +49,7 @@ func Open(file string) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{name: file, closed: make(chan struct{}), reclaim: reclaimer{settle: settleTime}}
-	for size := mapBytes(); ; size >>= 4 {
+	for size := mapBytes(file); ; size >>= 4 {
 		var err error
 		if e.file, err = create(file, size, false); err == nil {
 			return e, nil

@@ -111,12 +111,19 @@ func create(name string, mapSize int, durable bool) (*file, error) {
 	return f, nil
 }
 
-// mapBytes returns the initial size of the memory map. When a file outgrows its map, commands wait while bbolt maps it
-// again. A large map costs address space but no memory; if it fails, Open tries a smaller one. Windows grows the file
-// to the size of the map, and 32-bit systems lack the address space.
-func mapBytes() int {
+// simulatedMapBytes is more than the files of a simulation take, and fits any address space in which one runs. If the map
+// had to be retried, the limits of the real process would change the simulated run.
+const simulatedMapBytes = 32 << 20
+
+// mapBytes returns the initial size of a file's memory map. When a file outgrows its map, commands wait while bbolt maps
+// it again. A large map costs address space but no memory; if it fails, the caller tries a smaller one. Windows grows the
+// file to the size of the map, and 32-bit systems lack the address space.
+func mapBytes(name string) int {
 	if runtime.GOOS == "windows" || bits.UintSize == 32 {
 		return 0
+	}
+	if system.At(name).SegmentBytes() != 0 {
+		return simulatedMapBytes
 	}
 	return 1 << (bits.UintSize - 26) // 256 GiB
 }

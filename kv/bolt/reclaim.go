@@ -157,7 +157,7 @@ func (e *Engine) beginCompaction() {
 		if err = dir.Check(); err != nil {
 			return
 		}
-		if next, err = create(name, mapBytes(), durable); err != nil {
+		if next, err = create(name, mapBytes(name), durable); err != nil {
 			next, err = create(name, 0, durable) // a middling map could take the address space that the heap needs
 		}
 	})

@@ -153,7 +153,7 @@ func reopen(name string, deferFrom int64) (f *file, err error) {
 		if f.unverified, err = verifyFile(name, deferFrom); err != nil {
 			return err
 		}
-		for size := mapBytes(); ; size >>= 4 {
+		for size := mapBytes(name); ; size >>= 4 {
 			o := durableOptions(size)
 			o.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
 				f.handle, err = os.OpenFile(name, flag&^os.O_CREATE, mode)

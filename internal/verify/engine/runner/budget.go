@@ -13,8 +13,8 @@ import (
 
 // A budget is what one run may use. A run usually takes a few seconds and a few hundred megabytes at most.
 type budget struct {
-	// time is the real time after which a run counts as hung. On Linux, it is extended for a run that is still working
-	// and has had less CPU time than that, because the machine is busy.
+	// time is how long a run may compute or sleep before it counts as hung. The time in which the hunt is suspended does
+	// not count. On Linux, neither does the time in which the worker is stopped, or waits for a core or for the disk.
 	time  time.Duration
 	bytes int64 // of resident memory, and likewise of files; measured only on Linux
 }
@@ -34,14 +34,16 @@ func readBudget() (budget, error) {
 	return b, nil
 }
 
-var errInterrupted = errors.New("the run was interrupted")
+// These errors say nothing about the simulated program.
+var (
+	errInterrupted = errors.New("the run was interrupted")
+	errKilled      = errors.New("the worker was killed from outside, perhaps for lack of memory; the run has no verdict")
+)
 
 const (
 	pollInterval = 200 * time.Millisecond
 	// stackDumpTime is how long a hung worker may take to print its stacks.
 	stackDumpTime = 10 * time.Second
-	// workingShare is the inverse of the share of a core below which a worker counts as blocked.
-	workingShare = 100
 )
 
 // supervise runs a worker whose files are in scratch. It kills the worker if that exceeds the budget, or once
@@ -59,39 +61,40 @@ func supervise(cmd *exec.Cmd, scratch string, b budget, interrupted func() bool)
 		return reason
 	}
 
-	var hung error
-	var used time.Duration // at the previous timeout
-	timeout, poll := time.After(b.time), time.Tick(pollInterval)
+	// Sleep is counted in polls, because the clock also advances while the hunt is suspended.
+	var asleep time.Duration
+	pid, poll := cmd.Process.Pid, time.Tick(pollInterval)
 	for {
 		select {
 		case err := <-exited:
-			if hung != nil {
-				return hung
+			if wasKilled(cmd.ProcessState) {
+				return errKilled
 			}
 			return err
-		case <-timeout:
-			if hung != nil {
-				return kill(hung)
-			}
-			before := used
-			used = cpuTime(cmd.Process.Pid)
-			if used < b.time && used-before > b.time/workingShare {
-				timeout = time.After(b.time)
-				continue
-			}
-			hung = fmt.Errorf("the run has not ended within %v of real time; a goroutine may loop without blocking", b.time)
-			timeout = time.After(stackDumpTime)
+		case <-poll:
+		}
+
+		if isAsleep(pid) {
+			asleep += pollInterval
+		}
+		switch {
+		case interrupted():
+			return kill(errInterrupted)
+		case residentBytes(pid) > b.bytes:
+			return kill(fmt.Errorf("the run uses more than %d MiB of memory; %s raises the limit", b.bytes>>20, budgetVariable))
+		case diskBytes(scratch) > b.bytes:
+			return kill(fmt.Errorf("the run uses more than %d MiB of disk; %s raises the limit", b.bytes>>20, budgetVariable))
+		case cpuTime(pid)+asleep > b.time:
+			// At this signal, the Go runtime prints all stacks and exits.
+			hung := fmt.Errorf("the run has not ended within %v of real time; a goroutine may loop without blocking", b.time)
 			if cmd.Process.Signal(syscall.SIGQUIT) != nil {
 				return kill(hung)
 			}
-		case <-poll:
-			switch {
-			case interrupted():
-				return kill(errInterrupted)
-			case residentBytes(cmd.Process.Pid) > b.bytes:
-				return kill(fmt.Errorf("the run uses more than %d MiB of memory; %s raises the limit", b.bytes>>20, budgetVariable))
-			case diskBytes(scratch) > b.bytes:
-				return kill(fmt.Errorf("the run uses more than %d MiB of disk; %s raises the limit", b.bytes>>20, budgetVariable))
+			select {
+			case <-exited:
+				return hung
+			case <-time.After(stackDumpTime):
+				return kill(hung)
 			}
 		}
 	}

@@ -2,14 +2,17 @@ package runner
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 )
 
 func TestWorkerIsKilledAtItsBudget(t *testing.T) {
@@ -52,5 +55,59 @@ func TestCPUTimeIsThatOfTheProcess(t *testing.T) {
 	got := cpuTime(os.Getpid())
 	if got < before-30*time.Millisecond || got > cputime.Process()+30*time.Millisecond {
 		t.Errorf("got %v, want about %v", got, before)
+	}
+}
+
+// superviseScript supervises a shell script, which may use so much time.
+func superviseScript(t *testing.T, script string, limit time.Duration, interrupted func(pid int) bool) error {
+	cmd := exec.Command("sh", "-c", script)
+	cmd.Dir = t.TempDir() // for a core file
+	return supervise(cmd, cmd.Dir, budget{limit, 1 << 30}, func() bool { return interrupted(cmd.Process.Pid) })
+}
+
+func TestLoopingWorkerIsHung(t *testing.T) {
+	err := superviseScript(t, "while :; do :; done", 20*time.Millisecond, func(int) bool { return false })
+	if err == nil || !strings.Contains(err.Error(), "has not ended") {
+		t.Errorf("the run ends with %v", err)
+	}
+}
+
+// The worker stops itself, and is continued after several times its budget.
+func TestStoppedWorkerIsNotHung(t *testing.T) {
+	polls := 0
+	err := superviseScript(t, "kill -STOP $$", 2*pollInterval, func(pid int) bool {
+		polls++
+		if polls >= 6 {
+			_ = syscall.Kill(pid, syscall.SIGCONT) // it may have exited
+		}
+		return false
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// The supervisor itself stalls for longer than the budget, as in a hunt that is suspended.
+func TestSuspendedHuntFindsNoHang(t *testing.T) {
+	const limit = 4 * pollInterval
+	polls := 0
+	err := superviseScript(t, "exec sleep 600", limit, func(int) bool {
+		polls++
+		if polls == 1 {
+			time.Sleep(limit + pollInterval)
+		}
+		return polls == 3
+	})
+	if !errors.Is(err, errInterrupted) {
+		t.Errorf("the run ends with %v before its third poll", err)
+	}
+}
+
+func TestKilledWorkerHasNotCrashed(t *testing.T) {
+	for script, want := range map[string]engine.Property{"kill -KILL $$": engine.ValidTest, "exit 2": engine.NoCrash} {
+		r := &Runner{Program: "sh", Args: []string{"-c", script}, budget: budget{time.Hour, 1 << 30}}
+		if run := r.Run(nil); run.Property != want {
+			t.Errorf("%s: %q (%s), want %q", script, run.Property, run.Detail, want)
+		}
 	}
 }

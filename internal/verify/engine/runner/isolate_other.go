@@ -2,6 +2,11 @@
 
 package runner
 
-import "os/exec"
+import (
+	"os"
+	"os/exec"
+)
 
 func isolate(*exec.Cmd) {}
+
+func wasKilled(*os.ProcessState) bool { return false }

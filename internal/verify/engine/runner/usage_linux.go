@@ -26,12 +26,8 @@ func residentBytes(pid int) int64 {
 
 // cpuTime returns the CPU time that a process has used, or zero if it has exited.
 func cpuTime(pid int) time.Duration {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0
-	}
-	const userField, tick = 11, 10 * time.Millisecond // the fields count from the end of the program's name
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	const userField, tick = 11, 10 * time.Millisecond
+	fields := statFields(fmt.Sprintf("/proc/%d/stat", pid))
 	if len(fields) < userField+2 {
 		return 0
 	}
@@ -40,6 +36,27 @@ func cpuTime(pid int) time.Duration {
 		return 0
 	}
 	return (user + system) * tick
+}
+
+// isAsleep reports whether all threads of a process wait for an event or a timer. One that is stopped, or that waits for a
+// core or for the disk, is not asleep.
+func isAsleep(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
+	for _, thread := range threads {
+		if fields := statFields(thread); len(fields) > 0 && fields[0] != "S" {
+			return false
+		}
+	}
+	return true
+}
+
+// statFields returns the fields after the program's name in a stat file of /proc, or none if the thread has exited.
+func statFields(name string) []string {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil
+	}
+	return strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 }
 
 // diskBytes returns the space that is allocated to the files below dir. It skips those that vanish meanwhile.

@@ -4,7 +4,9 @@ package runner
 
 import "time"
 
-// Memory, disk space and CPU time are measured only on Linux.
+// Memory, disk space and CPU time are measured only on Linux. Elsewhere, all of a worker's time counts as sleep.
+
+func isAsleep(int) bool { return true }
 
 func cpuTime(int) time.Duration { return 0 }
 
