@@ -76,7 +76,7 @@ server < cmd/kvctl
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
-internal/verify/testsize
+internal/system < internal/verify/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output, internal/cputime < campaign
 internal/humanize < campaign/report
@@ -131,7 +131,7 @@ internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/toolchain, internal/cmdline, linearizability < server/servertest
 internal/verify/serversim, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
-internal/verify/serversim/plan, internal/verify/engine/runner < internal/verify/serversim/worker < cmd/simrun, cmd/bugbank
+internal/verify/serversim/plan, internal/verify/engine/runner, internal/verify/gocmd < internal/verify/serversim/worker < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
 server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/host/node < internal/host/node/web, internal/host/node/metrics, kvserver/internal/store

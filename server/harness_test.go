@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -150,6 +151,6 @@ func stopsWith(t *testing.T, c Config) string {
 }
 
 // steadySystem keeps the jitter of the real clocks out of simulated time.
-type steadySystem struct{ system.OS }
+type steadySystem struct{ testsize.Machine }
 
 func (steadySystem) ClockOffset() time.Duration { return 0 }

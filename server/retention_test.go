@@ -89,9 +89,12 @@ func TestSnapshotIntervalAndRetention(t *testing.T) {
 	})
 }
 
+// defaultSegments gives the log the segments that it has outside tests, each of which holds many large commands.
+func defaultSegments(c *Config) { c.SegmentBytes = 16 << 20 }
+
 func TestSnapshotReturnsDiskSpace(t *testing.T) {
 	inLab(t, func(l *lab) {
-		s := l.start(1, foundedBy(1), padded(0))
+		s := l.start(1, foundedBy(1), padded(0), defaultSegments)
 		for range 40 {
 			l.write(s, 1_000_000)
 		}
@@ -124,7 +127,7 @@ func TestShrinkingStateCausesASnapshot(t *testing.T) {
 	inLab(t, func(l *lab) {
 		var saves atomic.Int64
 		m := &sized{hooked: hooked{save: func() { saves.Add(1); time.Sleep(time.Second) }}}
-		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = m })
+		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = m }, defaultSegments)
 		for range 20 {
 			l.write(s, 1_000_000)
 		}
