@@ -22,7 +22,7 @@ PACKAGES ?= ./...
 	progsim-own progsim-programs progsim-losses progsim-cost \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	bugs-long situations bench speed peers clusters groups stores counts performance clients clients-libraries clients-hot-key damage \
-	damage-page syncs release-tests
+	damage-page syncs release-tests installed
 
 all: check test
 
@@ -149,6 +149,10 @@ release:
 DIRS = service client
 release-tests:
 	$(GO) run ./internal/cmd/releasetests $(DIRS)
+
+# Install the programs as a user would, and run each of their commands outside a checkout. make release includes this.
+installed:
+	cd adapter && $(GO) test -count 1 -timeout 1h -v ./internal/installtest -run InstalledPrograms -programs
 
 # Create the tags of earlier releases in a clone that lacks them.
 tags:

@@ -133,7 +133,7 @@ fresh sample.`,
 			}
 			reasons, err := readReasons(equalsName)
 			if err != nil {
-				return err
+				return fmt.Errorf("%w (run bugbank at the root of the module)", err)
 			}
 			s, done, err := mutate(cmd)
 			if err != nil {

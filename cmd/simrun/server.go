@@ -26,7 +26,8 @@ func (p *program) server() *cobra.Command {
 A seed determines a plan of faults and of operator procedures, mistakes included.
 
 These commands build the simulation from source, against a Go runtime that is
-patched to schedule goroutines by the seed. The installed Go is not changed. The
+patched to schedule goroutines by the seed. The installed Go is not changed.
+Outside a checkout, the go command downloads the source of this version. The
 first build takes about a minute. With a Go release that cannot be patched, seeds
 still fix the plan, but runs do not repeat exactly.`
 	cmd.Example = c.examples(`hunt --seeds 200
@@ -81,6 +82,9 @@ func (s *serverSubject) note(run *runner.Run) {
 
 func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {
 	r, err := worker.Build(ctx, tmp, nil)
+	if errors.Is(err, worker.ErrNoSource) {
+		return nil, err // the user can remedy that
+	}
 	if err == nil && s.groups { // shards must agree on it
 		r.Identity += " and --groups"
 	}
@@ -130,6 +134,9 @@ servertest.Simulate then repeat exactly. The exit code is that of go test.`,
 			}
 			return p.withTemporaryDir(func(ctx context.Context, tmp string) error {
 				tools, err := toolchain.Prepare(ctx, ".", tmp, nil)
+				if errors.Is(err, toolchain.ErrNoGo) {
+					return err
+				}
 				if err != nil {
 					return internal(err)
 				}

@@ -1,6 +1,6 @@
-// Package installtest checks that users can install the library and the adapters. It publishes the working tree in a
-// scratch repository, and builds new modules against that. It needs no network once the module cache has the
-// third-party dependencies.
+// Package installtest checks that users can install the library, the adapters and the programs. It publishes the
+// working tree in a scratch repository, and builds new modules against that. It needs no network once the module cache
+// has the third-party dependencies.
 package installtest
 
 import (
@@ -45,21 +45,11 @@ func TestOneGoGetIsEnough(t *testing.T) {
 	repository := publish(t)
 	commit := run(t, repository, nil, "git", "rev-parse", "HEAD")
 
-	// Each route has a module cache of its own, which starts empty. With -trimpath they share the build cache.
-	common := []string{"GOFLAGS=-modcacherw -trimpath", "GOSUMDB=off", "GOWORK=off", "GONOPROXY=", "SEAWORTHY_SEEDS=2"}
-	p := &proxy{dir: t.TempDir(), cache: run(t, ".", nil, "go", "env", "GOMODCACHE")}
-	server := httptest.NewServer(p)
-	defer server.Close()
-	p.git = slices.Concat(common, []string{
-		"GOMODCACHE=" + t.TempDir(), "GOPROXY=" + server.URL, "GOPRIVATE=" + module, "GONOPROXY=" + module,
-		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1",
-		"GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
-	})
-	proxied := slices.Concat(common, []string{"GOMODCACHE=" + t.TempDir(), "GOPROXY=" + server.URL, "GONOPROXY=none"})
+	routes := serve(t, repository, "-trimpath") // so that the routes share the build cache
 
 	install := func(name, version string, check func(t *testing.T, library string)) {
 		for _, u := range users {
-			for route, env := range map[string][]string{"git": p.git, "proxy": proxied} {
+			for route, env := range routes {
 				t.Run(name+"/"+u.name+"/"+route, func(t *testing.T) { check(t, u.install(t, env, version)) })
 			}
 		}
@@ -75,6 +65,23 @@ func TestOneGoGetIsEnough(t *testing.T) {
 			t.Errorf("the library has version %s, want %s", library, release)
 		}
 	})
+}
+
+// serve returns the environments in which the go command gets the module from the repository: "git" directly, and "proxy"
+// as a zip file. Each has a module cache of its own, which starts empty.
+func serve(t *testing.T, repository, goFlags string) map[string][]string {
+	common := []string{"GOFLAGS=-modcacherw " + goFlags, "GOSUMDB=off", "GOWORK=off", "GONOPROXY=", "SEAWORTHY_SEEDS=2"}
+	p := &proxy{dir: t.TempDir(), cache: run(t, ".", nil, "go", "env", "GOMODCACHE")}
+	server := httptest.NewServer(p)
+	t.Cleanup(server.Close)
+
+	p.git = slices.Concat(common, []string{
+		"GOMODCACHE=" + t.TempDir(), "GOPROXY=" + server.URL, "GOPRIVATE=" + module, "GONOPROXY=" + module,
+		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1",
+		"GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
+	})
+	proxied := slices.Concat(common, []string{"GOMODCACHE=" + t.TempDir(), "GOPROXY=" + server.URL, "GONOPROXY=none"})
+	return map[string][]string{"git": p.git, "proxy": proxied}
 }
 
 // install creates the user's module, runs go get and the test, and returns the version of the library in that module.

@@ -21,6 +21,9 @@ var RunEnvironment = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=off", "GOD
 
 const workerVariable = "SEAWORTHY_SIMULATION"
 
+// ErrNoGo means that the go command is missing, or does not work.
+var ErrNoGo = errors.New("the go command is needed to build the simulation")
+
 // Toolchain runs the go command with an overlay.
 type Toolchain struct {
 	// Inexact is the reason why the runtime is not patched, or nil. It matches ErrUnsupported.
@@ -43,9 +46,10 @@ func Prepare(ctx context.Context, dir, tmp string, replace map[string]string) (*
 		err = json.Unmarshal(out, &env)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the go command is needed to build the simulation; install Go %s: %w", releases[0][2:], err)
+		return nil, fmt.Errorf("%w; install Go %s: %w", ErrNoGo, releases[0][2:], err)
 	}
-	t := &Toolchain{program: "go", dir: dir, env: os.Environ()}
+	// This environment names dir in PWD, so that the overlay's paths also match below a symbolic link.
+	t := &Toolchain{program: "go", dir: dir, env: cmd.Environ()}
 	overlay := map[string]string{}
 	maps.Copy(overlay, replace)
 	version, _, _ := strings.Cut(env.GOVERSION, " ")
