@@ -16,8 +16,9 @@ type Contradiction struct {
 	Ops []OpID
 	// Sure reports whether Ops is minimal. It is false if the budget ran out before that was established.
 	Sure bool
-	// Source helps to read the contradiction, but is no part of it. It is the last operation called before Last's answer
-	// that may have written the value that Last found. It is -1 if there is none, if it is in Ops, or if it is not known.
+	// Source helps to read the contradiction, but is no part of it. It is the last operation called before Last's
+	// answer that may have written the value that Last found. It is -1 if there is none, if it is in Ops, or if it is
+	// not known.
 	Source OpID
 }
 
@@ -30,7 +31,7 @@ func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, err
 	return c.discardAnswers(h, stepsMax)
 }
 
-// discardAnswers minimizes a history of any model, using at most stepsMax model steps.
+// discardAnswers minimizes a history of any model with porcupine alone, using at most stepsMax model steps.
 //
 // Ignoring an answer makes a history easier to explain, never harder. If the history is still Illegal after some
 // answers are ignored, the remaining answers therefore contradict each other.
@@ -113,7 +114,7 @@ func (s *smaller) illegal() bool {
 			part.ops[i].forget()
 		}
 	}
-	r, err := s.checker.Whole(part, s.left/partOfSteps)
+	r, err := s.checker.searchAllOrders(part, s.left/partOfSteps)
 	s.left -= min(s.left, r.Steps)
 	s.err = err
 	if r.Verdict == Unknown {

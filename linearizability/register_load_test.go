@@ -27,7 +27,8 @@ func (l registerLoad) String() string {
 	if l.values > 0 {
 		values = strconv.Itoa(l.values)
 	}
-	return fmt.Sprintf("ops=%d,clients=%d,timeouts=%d,values=%s,cas=%t", l.ops, l.clients, l.timeoutPercent, values, l.cas)
+	return fmt.Sprintf("ops=%d,clients=%d,timeouts=%d,values=%s,cas=%t",
+		l.ops, l.clients, l.timeoutPercent, values, l.cas)
 }
 
 // timedOp is an operation on a register. The empty string stands for no value.
@@ -108,7 +109,9 @@ func (l registerLoad) generate(r *rand.Rand) []timedOp {
 
 // smallRegisterHistory returns up to 14 operations of all kinds, from a register that often gives wrong answers.
 func smallRegisterHistory(r *rand.Rand) []timedOp {
-	kinds := []RegisterOp{RegisterRead, RegisterWrite, RegisterCompareAndSet, RegisterRead, RegisterCreate, RegisterDelete}
+	kinds := []RegisterOp{
+		RegisterRead, RegisterWrite, RegisterCompareAndSet, RegisterRead, RegisterCreate, RegisterDelete,
+	}
 	kinds = kinds[:2+r.IntN(len(kinds)-1)]
 	values := 1 + r.IntN(5)
 	unique := r.IntN(4) == 0
@@ -206,8 +209,8 @@ func (o *timedOp) explains(value string) (after string, ok bool) {
 	return after, o.outcome != OutcomeKnown || failed == o.failed && (o.Op != RegisterRead || o.found == value)
 }
 
-// barePorcupine checks the operations without any code of this package. It gives up once the CPU time cpuMax has passed,
-// unless that is 0.
+// barePorcupine checks the operations without any code of this package. It gives up once the CPU time cpuMax has
+// passed, unless that is 0.
 func barePorcupine(ops []timedOp, cpuMax time.Duration) Verdict {
 	const stepsPerLook = 1024 // Reading the CPU time is a system call.
 	deadline := cputime.Process() + cpuMax

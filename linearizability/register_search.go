@@ -43,7 +43,8 @@ func (c *Checker) checkRegister(h *History, stepsMax uint64, propose proposer) (
 	confirmed, steps := confirm.Contradiction(ops, p.Answers, max(stepsMax, confirmStepsMin))
 	report.Steps += steps
 	if !confirmed {
-		report.Stalled = OpID(p.Stalled)
+		// A search that has proposed a wrong order names no operation.
+		report.Stalled = OpID(max(p.Stalled, 0))
 		return report, true
 	}
 	report.Result = c.illegal(h, Violation{Kind: ViolationHistory, First: -1, Second: -1}, report.Steps)

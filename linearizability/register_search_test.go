@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/linearizability/internal/confirm"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/register"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/search"
 )
@@ -74,10 +75,10 @@ func TestWrongRulesFalsifyNoVerdict(t *testing.T) {
 				o.To = register.None
 			}
 		}),
-		"an operation takes effect at its call": withRule(func(o *register.Op) { o.Return = min(o.Return, o.Call+1) }),
-		"an operation may take effect late":     withRule(func(o *register.Op) { o.Return = max(o.Return, o.Call+8) }),
-		"a write may be lost":                   withRule(func(o *register.Op) { o.Optional = o.Optional || o.Writes() }),
-		"a failed comparison has succeeded":     withRule(func(o *register.Op) { o.Differs = false }),
+		"every effect is at the call":       withRule(func(o *register.Op) { o.Return = min(o.Return, o.Call+1) }),
+		"an effect may be late":             withRule(func(o *register.Op) { o.Return = max(o.Return, o.Call+8) }),
+		"a write may be lost":               withRule(func(o *register.Op) { o.Optional = o.Optional || o.Writes() }),
+		"a failed comparison has succeeded": withRule(func(o *register.Op) { o.Differs = false }),
 		"a compare-and-set is a write": withRule(func(o *register.Op) {
 			if o.Writes() {
 				o.From = register.None
@@ -90,8 +91,11 @@ func TestWrongRulesFalsifyNoVerdict(t *testing.T) {
 			for seed := range testsize.Pick(uint64(1000), 20_000) {
 				ops := smallRegisterHistory(rand.New(rand.NewPCG(seed, 1)))
 				h := registerHistory(ops)
-				if fastCheck(t, h, propose).Verdict == Unknown {
+				if fast := fastCheck(t, h, propose); fast.Verdict == Unknown {
 					rejected++
+					if fast.Stalled < 0 {
+						t.Fatalf("seed %d: there is no verdict, and no operation at which it stalled", seed)
+					}
 				}
 				got, err := NewChecker(Register{}).decide(h, WholeStepsMax, propose)
 				if want := barePorcupine(ops, 0); err != nil || got.Verdict != want {
@@ -122,6 +126,29 @@ func targetLoads(ops int) []registerLoad {
 	return loads
 }
 
+// No answers of a linearizable history are confirmed as a counterexample, however many values and operations their
+// window has.
+func TestNoProofAgainstLinearizableHistories(t *testing.T) {
+	const budget = 2000 // A false proof would be a short one.
+	for i, load := range targetLoads(600) {
+		r := rand.New(rand.NewPCG(uint64(i), 5))
+		ops, _ := numberValues(registerHistory(load.generate(r)))
+		for range testsize.Pick(30, 1000) {
+			gapMax := 1 << r.IntN(7)
+			count := 1 + r.IntN(1<<r.IntN(7))
+			var answers []register.ID
+			for id := r.IntN(len(ops)); id < len(ops) && len(answers) < count; id += 1 + r.IntN(gapMax) {
+				if !ops[id].Optional {
+					answers = append(answers, register.ID(id))
+				}
+			}
+			if confirmed, _ := confirm.Contradiction(ops, answers, budget); confirmed {
+				t.Fatalf("%v: the answers %v are confirmed", load, answers)
+			}
+		}
+	}
+}
+
 // plant adds a violation with values of its own to the middle of a history, among the other operations.
 func plant(ops []timedOp, violation []timedOp) []timedOp {
 	start := ops[len(ops)/2].call
@@ -139,7 +166,8 @@ func plantedWrite(call, end int, value string, outcome Outcome) timedOp {
 }
 
 func plantedRead(call, end int, value string) timedOp {
-	return timedOp{RegisterCall: RegisterCall{Op: RegisterRead}, call: call, end: end, outcome: OutcomeKnown, found: value}
+	c := RegisterCall{Op: RegisterRead}
+	return timedOp{RegisterCall: c, call: call, end: end, outcome: OutcomeKnown, found: value}
 }
 
 func plantedCAS(call, end int, from, to string, failed bool) timedOp {

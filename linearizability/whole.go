@@ -51,20 +51,20 @@ func (c *Checker) Check(h *History, stepsMax uint64) (Report, error) {
 	return report, err
 }
 
-// Whole checks a history without its points, by searching for an order that explains it. If the budget stepsMax does not
-// suffice, the verdict is Unknown.
+// Whole checks a history without its points, by searching for an order that explains it. If the budget stepsMax does
+// not suffice, the verdict is Unknown.
 //
 // A history of the Register model without appends goes to a specialized search, which handles a million operations of
 // 50 clients. It draws on the budget only where it stalls. The order that it finds is replayed against the model, and
 // its counterexample is confirmed by porcupine.
 //
 // All other histories, and those that this search leaves undecided, go to porcupine. That costs at most stepsMax steps
-// of the model and eight times as many comparisons of states. Each step that succeeds keeps a state of the model and two
-// sets of operations, with a bit for each operation: with small states it allocated 150 to 300 bytes per step in
-// histories of up to 1,024 operations, and a million steps took 260 MB from the system. In longer histories, a step takes
-// one more from the budget for each 1,024 operations. How long a step takes and how large a state is depends on the
-// model alone, and nothing bounds it. The cost is exponential in the number of operations that overlap, so it is for
-// few clients.
+// of the model and eight times as many comparisons of states. Each step that succeeds keeps a state of the model and
+// two sets of operations, with a bit for each operation: with small states it allocated 150 to 300 bytes per step in
+// histories of up to 1,024 operations, and a million steps took 260 MB from the system. In longer histories, a step
+// takes one more from the budget for each 1,024 operations. How long a step takes and how large a state is depends on
+// the model alone, and nothing bounds it. The cost is exponential in the number of operations that overlap, so it is
+// for few clients.
 func (c *Checker) Whole(h *History, stepsMax uint64) (Result, error) {
 	report, err := c.decide(h, stepsMax, search.Propose)
 	return report.Result, err
@@ -86,7 +86,7 @@ func (c *Checker) decide(h *History, stepsMax uint64, propose proposer) (Report,
 
 	report, err := c.searchAllOrders(h, stepsMax)
 	report.Steps += fast.Steps
-	if report.Verdict == Unknown && fast.Stalled >= 0 {
+	if report.Verdict == Unknown {
 		report.Stalled = fast.Stalled
 	}
 	return report, err
@@ -168,7 +168,8 @@ type orderSearch struct {
 	progress func(OpID)
 }
 
-// stalled returns the first answer that no order has included. If each was in some order, it returns the last operation.
+// stalled returns the first answer that no order has included. If each was in some order, it returns the last
+// operation.
 func (s *orderSearch) stalled() OpID {
 	var first *searchOp
 	for i := range s.ops {

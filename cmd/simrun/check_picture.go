@@ -26,8 +26,8 @@ func checkPictureFile(name string) error {
 	})
 }
 
-// drawViolation draws the answers that contradict each other. For a violation of log order, which has none, it draws the
-// orders that porcupine tries around it.
+// drawViolation draws the answers that contradict each other. For a violation of log order, which has none, it draws
+// the orders that porcupine tries around it.
 func drawViolation(name string, line *historyLine, j *recorded.Judgement) error {
 	f, err := os.Create(name)
 	if err != nil {
@@ -86,7 +86,8 @@ func drawContradiction(w io.Writer, line *historyLine, j *recorded.Judgement) er
 	for _, id := range ids {
 		op := j.Part.History.Op(id)
 		answer := newAnswerLine(j.Part, id)
-		row := contradictionRow{Place: answer.place(), Text: answer.Text, From: gridLine(op.Call.Event), To: len(events) + 1}
+		row := contradictionRow{Place: answer.place(), Text: answer.Text, From: gridLine(op.Call.Event)}
+		row.To = len(events) + 1 // without an answer
 		if op.Outcome == linearizability.OutcomeKnown {
 			row.To = gridLine(op.Return.Event)
 		}

@@ -71,5 +71,6 @@ func (c *checkProgress) text(elapsed time.Duration) string {
 		return fmt.Sprintf("%s: reading, %s MB so far; %v", c.name, humanize.Comma(c.bytes/1e6), elapsed)
 	}
 	percent := 100 * int(c.place.Op) / part.History.Len()
-	return fmt.Sprintf("%s: %schecking line %d, %d%%; %v", c.name, keyPrefix(part.Key), c.place.Line(), percent, elapsed)
+	key := keyPrefix(part.Key)
+	return fmt.Sprintf("%s: %schecking line %d, %d%%; %v", c.name, key, c.place.Line(), percent, elapsed)
 }

@@ -164,7 +164,8 @@ func (n *note) call() (linearizability.RegisterCall, error) {
 	call := linearizability.RegisterCall{Op: registerOps[strings.TrimPrefix(n.f, ":")]}
 	switch call.Op {
 	case 0:
-		return call, fmt.Errorf("unknown function %s; there are :read, :write, :append, :delete and :cas", printable(n.f))
+		name := printable(n.f)
+		return call, fmt.Errorf("unknown function %s; there are :read, :write, :append, :delete and :cas", name)
 	case linearizability.RegisterRead:
 		if n.value.kind == kindSequence {
 			return call, errors.New("this :read is a transaction; only operations on one key are supported")

@@ -14,10 +14,13 @@ import (
 	"strings"
 )
 
-var errNoProcess = errors.New("the operation has no :process")
+var (
+	errNoProcess     = errors.New("the operation has no :process")
+	errNoJSONProcess = errors.New(`the file begins with Jepsen's events, but this object has no "process"`)
+)
 
-// readEDN reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value is a
-// pair of key and value. The maps may be enclosed in a vector, and a map may span several lines.
+// readEDN reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value
+// is a pair of key and value. The maps may be enclosed in a vector, and a map may span several lines.
 func readEDN(in io.Reader) (*operations, error) {
 	s := ednStream{in: in}
 	j := newJepsen()
@@ -159,10 +162,12 @@ func readJepsenJSON(s *jsonStream) (*operations, error) {
 		case err != nil:
 			return nil, atLine(line, explainType(err))
 		case e.Process.isNil():
-			return nil, atLine(line, errors.New(`the file begins with Jepsen's events, but this object has no "process"`))
+			return nil, atLine(line, errNoJSONProcess)
 		}
 
-		n := note{line: line, process: e.Process.plain(), kind: keyword(e.Type), f: keyword(e.F), key: e.Key, value: e.Value}
+		n := note{line: line, process: e.Process.plain(), key: e.Key, value: e.Value}
+		n.kind = keyword(e.Type)
+		n.f = keyword(e.F)
 		if !j.add(n) {
 			return j.result()
 		}

@@ -41,8 +41,8 @@ func newJSONStream(in io.Reader) *jsonStream {
 	return s
 }
 
-// next decodes the next object into a pointer, and returns the line on which it begins. At the end of the file, the error
-// is io.EOF.
+// next decodes the next object into a pointer, and returns the line on which it begins. At the end of the file, the
+// error is io.EOF.
 func (s *jsonStream) next(into any) (line int, err error) {
 	err = s.skipBrackets()
 	offset := s.decoder.InputOffset()

@@ -63,7 +63,8 @@ func JudgeWithProgress(parts []Part, stepsMax uint64, progress func(Place)) (Jud
 		case err != nil:
 			return Judgement{}, err
 		case r.Verdict == linearizability.Illegal:
-			return Judgement{Verdict: r.Verdict, Part: a.part, Violation: r.Violation, Contradiction: r.Contradiction}, nil
+			j := Judgement{Verdict: r.Verdict, Part: a.part, Violation: r.Violation, Contradiction: r.Contradiction}
+			return j, nil
 		case r.Verdict == linearizability.Ok:
 		case a.steps == stepsMax:
 			undecided = append(undecided, Place{Part: a.part, Op: r.Stalled})

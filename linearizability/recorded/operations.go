@@ -73,7 +73,8 @@ func compareCalls(a, b *operation) int {
 func (k *keyOperations) part() Part {
 	h := new(linearizability.History)
 	h.Grow(len(k.ops))
-	p := Part{Key: k.key, Model: linearizability.Register{}, History: h, Lines: make([][2]int, len(k.ops)), Placed: true}
+	p := Part{Key: k.key, Model: linearizability.Register{}, History: h, Placed: true}
+	p.Lines = make([][2]int, len(k.ops))
 
 	ends := k.byEnd()
 	for i, o := range k.ops {

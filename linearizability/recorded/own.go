@@ -43,13 +43,15 @@ func modelOf(start string, h *linearizability.History) (linearizability.Model, e
 		// Files up to v0.4.0 name no model.
 		return linearizability.KV{}, nil
 	case named == nil:
-		return nil, errors.New("this is the history of another state machine than the key-value store; " + ownModelRemedy)
+		return nil, errors.New("this is the history of another state machine than the key-value store; " +
+			ownModelRemedy)
 	case named[1] == "kv":
 		return linearizability.KV{}, nil
 	case named[1] == "register":
 		return linearizability.Register{}, nil
 	}
-	return nil, fmt.Errorf("this is the history of your own state machine, with the model %.80q; %s", named[1], ownModelRemedy)
+	return nil, fmt.Errorf("this is the history of your own state machine, with the model %.80q; %s",
+		named[1], ownModelRemedy)
 }
 
 // hasKVAnswers reports whether some answered operation is a command of package kv, or no operation was answered.

@@ -1,7 +1,7 @@
 // Package recorded reads histories that other tools have recorded from any key-value store, and checks them for
-// linearizability. It detects the format from the start of the file: operations in JSON, Jepsen's events in EDN, in JSON
-// or in its log, and the output of linearizability.History.Write. In all but the last, operations on different keys are
-// independent, so each key gets its own history.
+// linearizability. It detects the format from the start of the file: operations in JSON, Jepsen's events in EDN, in
+// JSON or in its log, and the output of linearizability.History.Write. In all but the last, operations on different
+// keys are independent, so each key gets its own history.
 package recorded
 
 import (

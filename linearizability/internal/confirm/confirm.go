@@ -1,5 +1,5 @@
-// Package confirm has porcupine check that some answers of a register's history contradict each other. It trusts nothing
-// about the answers that it is given, and shares no rule with the search that proposes them.
+// Package confirm has porcupine check that some answers of a register's history contradict each other. It trusts
+// nothing about the answers that it is given, and shares no rule with the search that proposes them.
 //
 // The window of the answers runs from their first call to their last return. In it,
 //
@@ -15,8 +15,8 @@
 // more permissive than the window in two ways, and a model that permits more keeps the proof valid:
 //
 //   - It tells only some values apart. A comparison with any other value may succeed on all of those.
-//   - Only a few of the other operations are counted, that is, limited to one effect. The rest may take effect any number
-//     of times, so that the model needs to know only which values they can reach.
+//   - Only a few of the other operations are counted, that is, limited to one effect. The rest may take effect any
+//     number of times, so that the model needs to know only which values they can reach.
 //
 // The choice of these values and operations decides whether a proof is found, but not whether it is valid.
 package confirm
@@ -160,8 +160,8 @@ func (w *window) accepted(o *register.Op) valueSet {
 	return w.set(o.From)
 }
 
-// group holds the other operations that write one value, and either all timed out or all returned. A long window has too
-// many of the latter to count, but they can take effect again only for a moment.
+// group holds the other operations that write one value, and either all timed out or all returned. A long window has
+// too many of the latter to count, but they can take effect again only for a moment.
 type group struct {
 	members  []int // indexes of window.others
 	distance int

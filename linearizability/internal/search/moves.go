@@ -80,8 +80,8 @@ func (w *walk) expand(f *frame) {
 	}
 }
 
-// markWanted finds the values that operations in flight need, directly or through timed-out compare-and-sets. It reports
-// whether a failed compare-and-set is pending, which wants any other value than the current one.
+// markWanted finds the values that operations in flight need, directly or through timed-out compare-and-sets. It
+// reports whether a failed compare-and-set is pending, which wants any other value than the current one.
 //
 // Rule: a write takes effect before it is due only if its value is wanted. Otherwise no operation in flight can observe
 // it, so it can as well take effect later, hide, or, if it timed out, be omitted.
@@ -125,8 +125,8 @@ func (w *walk) nextOf(p *position, pool poolID) opID {
 
 // canSkip reports whether the search can pass the return of id without a change to the register.
 //
-// Rule: a blind write can hide just before another blind write that took effect after its call. Its value is replaced at
-// once, so no answer changes. The search therefore need not guess early which writes were never seen.
+// Rule: a blind write can hide just before another blind write that took effect after its call. Its value is replaced
+// at once, so no answer changes. The search therefore need not guess early which writes were never seen.
 func (w *walk) canSkip(p *position, id opID) bool { return w.ops[id].Optional || w.canHide(p, id) }
 
 func (w *walk) canHide(p *position, id opID) bool {

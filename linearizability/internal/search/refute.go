@@ -11,8 +11,8 @@ type refuter struct {
 const (
 	// opsPerStep is how many operations can be sifted for a window in about the time of one step.
 	opsPerStep = 64
-	// These are the least budget for minimizing, and the least patience for each attempt. A small budget must not turn a
-	// short proof into a long one.
+	// These are the least budget for minimizing, and the least patience for each attempt. A small budget must not turn
+	// a short proof into a long one.
 	minimizeStepsMin    = 1 << 20
 	minimizePatienceMin = 5 * windowSteps
 )
