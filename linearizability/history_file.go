@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,13 @@ import (
 //	…
 //	]}
 const historyVersion = 1
+
+// jsonHistory is the whole file. Write and ReadHistory handle its operations one at a time.
+type jsonHistory struct {
+	Version    int             `json:"version"`
+	Model      string          `json:"model,omitempty"`
+	Operations []jsonOperation `json:"operations"`
+}
 
 type jsonOperation struct {
 	Client  int        `json:"client"`
@@ -39,13 +47,13 @@ func (h *History) Write(w io.Writer, m Model) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	describer, _ := m.(Describer)
-	buf := bufio.NewWriter(w)
-	fmt.Fprintf(buf, `{"version":%d,`, historyVersion)
-	if m != nil {
-		name, _ := json.Marshal(modelName(m)) // A string always has an encoding.
-		fmt.Fprintf(buf, `"model":%s,`, name)
+	empty, err := json.Marshal(jsonHistory{Version: historyVersion, Model: modelName(m), Operations: []jsonOperation{}})
+	if err != nil {
+		return err
 	}
-	buf.WriteString(`"operations":[`)
+
+	buf := bufio.NewWriter(w)
+	buf.Write(bytes.TrimSuffix(empty, []byte("]}")))
 	for i := range h.ops {
 		line, err := json.Marshal(h.jsonOperation(&h.ops[i], describer))
 		if err != nil {
@@ -64,6 +72,8 @@ func (h *History) Write(w io.Writer, m Model) error {
 // modelName returns "kv" or "register" for the models of this package, and the Go type of any other.
 func modelName(m Model) string {
 	switch m.(type) {
+	case nil:
+		return ""
 	case KV, *KV:
 		return "kv"
 	case Register, *Register:
