@@ -95,7 +95,7 @@ core < server/internal/fitness < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
-internal/audit, internal/journal, internal/system < internal/hosting < server/internal/transport
+internal/audit, internal/journal, internal/logqueue, internal/system < internal/hosting < server/internal/transport
 core < server/internal/trunk < server/multiraft
 server/internal/membercheck < server/internal/catalog < server/multiraft/internal/rules < server/multiraft
 server/internal/datadir < server/internal/trash < server/multiraft

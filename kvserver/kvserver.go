@@ -42,7 +42,8 @@ type Options struct {
 	DialTLS func(ctx context.Context, address string) (net.Conn, error)
 	// Secrets reports the state of the certificate and the tokens, for /metrics and the status. It may be nil.
 	Secrets func() SecretsStatus
-	// Logger receives membership changes, leadership transfers and, at debug level, every request. It may be nil.
+	// Logger receives membership changes, leadership transfers and, at debug level, every request. It may be nil. Like
+	// server.Config.Logger, it delays no request.
 	Logger *slog.Logger
 	// Changes feeds watches. If it is nil, watches are refused.
 	Changes *Changes

@@ -442,7 +442,7 @@ paths:
     get:
       operationId: checkLive
       tags: [monitoring]
-      summary: Liveness check; succeeds unless the replica has failed
+      summary: Liveness check; succeeds unless the replica has failed or is stuck
       security: []
       responses:
         "200": {$ref: "#/components/responses/Text"}

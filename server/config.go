@@ -104,7 +104,9 @@ type Config struct {
 	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
 	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
 	Record string
-	// Logger receives operational messages. The default discards them.
+	// Logger receives operational messages. The default discards them. The replica never waits for the handler's Handle,
+	// which runs on a goroutine of its own. If that falls 1 MiB behind, the oldest lines are dropped; see
+	// Measures.LogLinesDropped. A replica that stops waits up to a second for its last lines.
 	Logger *slog.Logger
 
 	env hosting.Env
@@ -157,9 +159,6 @@ func (c *Config) setDefaults() {
 	if c.Address == "" {
 		founders := c.founding()
 		c.Address = founders.Member(c.ID).Address
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
 	}
 }
 

@@ -1,6 +1,9 @@
 package server
 
-import "github.com/seaworthy-raft/seaworthy/internal/hosting"
+import (
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+)
 
 func init() {
 	hosting.EnvOf = func(configOrServer any) *hosting.Env {
@@ -9,7 +12,7 @@ func init() {
 		case !ok:
 			return &configOrServer.(*Config).env
 		case s == nil: // a front end can be built without a server
-			return new(hosting.Env)
+			return &hosting.Env{Log: new(logqueue.Queue)}
 		}
 		return &s.config.env
 	}

@@ -103,6 +103,8 @@ func (l *loop) iterate() bool {
 	}
 	l.now = l.clock.now()
 	l.idle += l.now - l.restedAt
+	l.s.iterating.Store(int64(max(time.Since(l.s.clock.start), 1)))
+	defer l.s.iterating.Store(0)
 	// The order matters: a handshake that ends the founding requests its halt first.
 	founded := l.founded || l.s.founding.over(l.now)
 	if why := l.s.superseded.Load(); why != nil {

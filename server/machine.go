@@ -23,6 +23,8 @@ type machine struct {
 	stateBytes atomic.Uint64
 	// failure is the error of a state machine that has failed outside a task.
 	failure atomic.Pointer[error]
+	// callsBegun and callsEnded count commands and queries, some of them in batches. They differ while one is in progress.
+	callsBegun, callsEnded atomic.Uint64
 }
 
 // queuedReadBytes bounds machine.readBytes; one read always fits.
@@ -47,6 +49,7 @@ func (m *machine) run() {
 			} else {
 				m.runTask(t)
 			}
+			m.callsEnded.Store(m.callsBegun.Load())
 			todo[i] = work{}
 		}
 	}
@@ -71,11 +74,21 @@ func (m *machine) save(t *replica.Task) {
 // stopping reports whether the remaining work can be dropped, because the next start repeats it.
 func (m *machine) stopping() bool { return isClosed(m.s.closed) }
 
+// beginCall is called before each command or batch of queries. It reports whether to stop instead.
+func (m *machine) beginCall() (stop bool) {
+	m.callsEnded.Store(m.callsBegun.Add(1) - 1)
+	return m.stopping()
+}
+
 func (m *machine) runTask(t *replica.Task) {
 	s := m.s
 	m.applied = t.Index
 	kind, begin := t.Kind, time.Now()
-	s.runTask(t, m.stopping)
+	stop := m.stopping // other tasks take as long as the state is large
+	if kind == replica.TaskApply || kind == replica.TaskQuery {
+		stop = m.beginCall
+	}
+	s.runTask(t, stop)
 	m.broken = t.Err() != nil
 	switch took := time.Since(begin); kind {
 	case replica.TaskApply:
@@ -110,7 +123,7 @@ func (m *machine) reserve(r *request) bool {
 // query answers a read that is not a task of the replica.
 func (m *machine) query(r *request) {
 	m.readBytes.Add(-r.queuedBytes())
-	if m.stopping() {
+	if m.beginCall() {
 		r.done(Result{}, ErrClosed)
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 )
 
 // Measures holds a replica's latency histograms and counters, accumulated since it started. They are safe for
@@ -31,6 +32,7 @@ type Measures struct {
 
 	busy     atomic.Int64
 	refusing atomic.Int64 // Status.RefusingWrites
+	log      *logqueue.Queue
 }
 
 // Measures returns the replica's live metrics, which keep changing after the call.
@@ -39,6 +41,15 @@ func (s *Server) Measures() *Measures { return &s.measures }
 // Busy returns the total time that the event loop has spent working. Every message and command passes through that one
 // goroutine, so a replica whose Busy grows as fast as wall time is saturated.
 func (m *Measures) Busy() time.Duration { return time.Duration(m.busy.Load()) }
+
+// LogLinesDropped returns the number of messages that were dropped because the handler of Config.Logger was too slow. The
+// groups of a multiraft.Host that use its logger share one count.
+func (m *Measures) LogLinesDropped() uint64 {
+	if m.log == nil { // these are not the measures of a server
+		return 0
+	}
+	return m.log.Dropped()
+}
 
 // proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
 type proposalBatches []proposalBatch

@@ -9,6 +9,11 @@ import (
 // runTask runs a task on the state machine until stop returns true.
 func (s *Server) runTask(t *replica.Task, stop func() bool) {
 	returned := false
+	defer func() {
+		if !returned { // the process is about to end
+			s.config.env.Log.Flush()
+		}
+	}()
 	defer s.namePanic(t, &returned)
 	t.RunUntil(s.config.Machine, stop)
 	returned = true

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
@@ -24,6 +25,7 @@ import (
 type Server struct {
 	config   Config
 	logger   *slog.Logger
+	ownLog   *logqueue.Queue // stays empty if Config.Logger has a queue, which its owner then flushes
 	dir      *datadir.Dir
 	files    *shortage.Dir // wraps the files of the log
 	dialsTCP bool          // Config.Dial is the default
@@ -61,6 +63,8 @@ type Server struct {
 	leadership atomic.Pointer[leadership]
 	outpaced   atomic.Pointer[[]core.ReplicaID]
 	unfit      atomic.Pointer[string]
+	stuck      atomic.Bool   // see fitness.Verdict
+	iterating  atomic.Int64  // when the current iteration began, as the time since clock.start; zero between iterations
 	committed  atomic.Uint64 // the commit index
 	empty      atomic.Bool   // the replica has neither a term nor an entry
 
@@ -95,7 +99,11 @@ func Start(c Config) (_ *Server, err error) {
 	dialsTCP := c.Dial == nil
 	c.setDefaults()
 	c.env.System = system.At(c.Dir)
+	ownLog := new(logqueue.Queue)
+	c.Logger = ownLog.Wrap(c.Logger)
+	c.env.Log = logqueue.Of(c.Logger)
 	s := &Server{
+		ownLog:   ownLog,
 		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1), prune: make(chan struct{}, 1),
 		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(c.env.System),
 		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
@@ -104,6 +112,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.context, s.stop = context.WithCancel(context.Background())
 	_ = s.Tune(c.Tuning()) // Check has accepted it
 	s.shortages.Logger = s.logger
+	s.measures.log = c.env.Log
 	s.addresses.init(c.Founding)
 	s.seat = c.env.Seat
 	s.inbox.seat = s.seat
@@ -126,6 +135,7 @@ func Start(c Config) (_ *Server, err error) {
 		if s.dir != nil {
 			_ = s.dir.Close()
 		}
+		s.ownLog.Flush()
 		return nil, err
 	}
 	_, boot := s.storage.Identity()
@@ -209,6 +219,7 @@ func (s *Server) loopExited(halted error) {
 	if halted != nil {
 		s.err = fmt.Errorf("server: replica %d has failed: %w", s.config.ID, halted)
 		s.logger.Error("the replica has failed", "error", halted)
+		s.ownLog.Flush()
 	}
 	close(s.done)
 }
@@ -294,6 +305,7 @@ func (s *Server) Close() (err error) {
 		s.running.Wait()
 		s.observers.close()
 		err = errors.Join(s.storage.Close(), s.dir.Close())
+		s.ownLog.Flush()
 	})
 	return err
 }

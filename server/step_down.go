@@ -40,6 +40,7 @@ func (l *loop) checkFitness() {
 	f, st, in := &l.fitness, &l.seen, l.condition()
 	f.verdict = f.judge.Step(&in)
 	l.publishFitness()
+	l.s.stuck.Store(f.verdict.Stuck)
 
 	if st.Role != core.RoleLeader || st.Successor != 0 || !f.verdict.Resigns || l.now-f.tried < in.ElectionTimeout/2 {
 		return
@@ -73,6 +74,7 @@ func (l *loop) condition() fitness.Input {
 		ReceiveErr:      valueOf(&s.disk.receiveErr),
 		SendErr:         l.sendErr(),
 	}
+	in.MachineCalls = fitness.Work{Ended: s.machine.callsEnded.Load(), Begun: s.machine.callsBegun.Load()}
 	in.SnapshotIO.Begun, in.SnapshotIO.Ended = s.files.SnapshotCalls()
 	return in
 }

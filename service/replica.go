@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
@@ -175,8 +176,8 @@ func (r *Replica) Client() *Client { return r.client }
 // Server returns the replica's server, for its status and events. Its Done channel ends background work.
 func (r *Replica) Server() *server.Server { return r.node.Server }
 
-// Logger returns the replica's logger.
-func (r *Replica) Logger() *slog.Logger { return r.node.Logger }
+// Logger returns the replica's logger, which queues its lines. Only an error waits to be written, for up to 50 ms.
+func (r *Replica) Logger() *slog.Logger { return logqueue.ForProgram(r.node.Logger) }
 
 // Metrics returns the registry that /metrics exports.
 func (r *Replica) Metrics() prometheus.Registerer { return r.metrics.Registry }

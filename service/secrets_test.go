@@ -183,14 +183,18 @@ func TestNothingHiddenLeavesTheServer(t *testing.T) {
 	for seed := range testsize.Pick[uint64](40, 1000) {
 		var seen [2]string
 		for i := range secrets {
-			logged := len(log.String())
 			argument := fmt.Sprintf("[%d,%d]", seed, i)
 			for _, name := range []string{"get", "fail", "emit"} {
 				seen[i] += l.ask("POST /v1/call/"+name, argument, accept) + "\n"
 			}
-			seen[i] += l.ask("GET /v1/streams/dossiers?wait=1s&from="+l.ask("GET /v1/call/last", "")[len("200 "):], "")
+			last := l.ask("GET /v1/call/last", "")[len("200 "):]
+			seen[i] += l.ask("GET /v1/streams/dossiers?wait=1s&from="+last, "")
 			seen[i] += l.redis("AUTH "+token, "CALL get "+argument, "MASKS"+strings.Repeat(" x", i)) // with its length
-			seen[i] += lostEvents.FindString(log.String()[logged:])
+			if strings.Contains(seen[i], `"compacted"`) {
+				lost := regexp.MustCompile(`.*stream=dossiers index=` + last + ` .*`)
+				eventually(t, "the log's line about a lost event", func() bool { return lost.MatchString(log.String()) })
+				seen[i] += lost.FindString(log.String())
+			}
 			seen[i] = indexes.ReplaceAllString(seen[i], "")
 		}
 		if seen[0] != seen[1] || !strings.Contains(seen[0], `"corrections"`) {

@@ -4,6 +4,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
@@ -21,6 +22,8 @@ type Env struct {
 	// CheckMove, if not nil, returns an error if Config.Address has changed to one that must stay out of the membership.
 	// The server itself understands only the part that peers dial.
 	CheckMove func(members *core.Configuration) error
+	// Log is the queue of the server's log, which its front ends share. server.Start sets it.
+	Log *logqueue.Queue
 	// Audit is nil outside a simulation.
 	Audit *audit.Trail
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
@@ -198,6 +199,7 @@ func Start(c Config) (*Host, error) {
 	if err := h.open(); err != nil {
 		h.cancel()
 		_ = c.Listener.Close()
+		logqueue.Of(h.config.Logger).Flush()
 		return nil, err
 	}
 
@@ -251,7 +253,7 @@ func newHost(c Config) *Host {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}
 	}
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Logger = new(logqueue.Queue).Wrap(c.Logger)
 	h.config = c
 	return h
 }
@@ -416,6 +418,7 @@ func (h *Host) beginClose() {
 		h.mu.Unlock()
 		go func() {
 			defer close(h.closed)
+			defer logqueue.Of(h.config.Logger).Flush()
 			h.mux.Close()
 			var mu sync.Mutex
 			each(h.all(), GroupsMax, func(g group) { // an operation that is stuck delays only its own group

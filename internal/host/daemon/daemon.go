@@ -19,6 +19,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -104,6 +105,10 @@ func noArgs(cmd *cobra.Command, args []string) error {
 
 // Run runs the command and returns its exit code.
 func (p *Program) Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	// A replica's log and the final error pass through a queue, so that a blocked stderr prevents neither work nor an exit.
+	log := new(logqueue.Queue)
+	defer log.Flush()
+
 	root := &cobra.Command{
 		Use:   p.Name,
 		Short: p.Short,
@@ -119,7 +124,7 @@ Exit codes:
 		SilenceUsage:  true,
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usage(err) })
-	root.AddCommand(p.dev(), (&startOptions{program: p}).command(), p.restore(), p.recover())
+	root.AddCommand(p.dev(log), (&startOptions{program: p, log: log}).command(), p.restore(), p.recover())
 	if p.StateDir != "" {
 		root.AddCommand(p.refetch())
 	}
@@ -134,12 +139,12 @@ Exit codes:
 	case err == nil:
 		return 0
 	case cli.IsUsage(err) || cmd == root:
-		fmt.Fprintf(stderr, "%s: %v\nrun '%s --help' for usage\n", p.Name, err, cmd.CommandPath())
+		log.Print(stderr, fmt.Sprintf("%s: %v\nrun '%s --help' for usage\n", p.Name, err, cmd.CommandPath()))
 		return ExitUsage
 	}
-	fmt.Fprintf(stderr, "%s: %v\n", p.Name, err)
+	log.Print(stderr, fmt.Sprintf("%s: %v\n", p.Name, err))
 	if p.StateDir != "" && cmd.Name() == "start" && (errors.Is(err, replica.ErrStateLost) || errors.Is(err, replica.ErrForeignState)) {
-		fmt.Fprintf(stderr, "see '%s refetch --help'\n", p.Name)
+		log.Print(stderr, fmt.Sprintf("see '%s refetch --help'\n", p.Name))
 	}
 	if errors.Is(err, server.ErrDirectory) {
 		return ExitRefused

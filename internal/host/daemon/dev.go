@@ -20,6 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/connlimit"
 	"github.com/seaworthy-raft/seaworthy/internal/host/origin"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -39,13 +40,14 @@ type devCluster struct {
 	dir      string
 	port     int // the control port; the HTTP, peer and Redis ports follow
 	founding []core.Member
+	log      *logqueue.Queue // of standard error
 
 	mu      sync.Mutex
 	running map[core.ReplicaID]*Process
 }
 
-func (p *Program) dev() *cobra.Command {
-	d := &devCluster{program: p, running: map[core.ReplicaID]*Process{}}
+func (p *Program) dev(log *logqueue.Queue) *cobra.Command {
+	d := &devCluster{program: p, log: log, running: map[core.ReplicaID]*Process{}}
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run three replicas in one process, for development",
@@ -128,7 +130,7 @@ func (d *devCluster) start(id core.ReplicaID) error {
 	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
 		Founding: d.founding, CompareInterval: server.DefaultCompareInterval}
 	setup := &Setup{Peers: d.at(devReplicas + int(id)), Clients: d.at(int(id)), Redis: d.at(2*devReplicas + int(id)),
-		Secrets: new(secrets.Store), Profile: true, ClientsMax: connlimit.Max() / devReplicas, Logger: quiet()}
+		Secrets: new(secrets.Store), Profile: true, ClientsMax: connlimit.Max() / devReplicas, Logger: quiet(d.log)}
 	p, err := launch(c, setup, d.app, devReplicas)
 	if err == nil {
 		d.running[id] = p

@@ -3,6 +3,7 @@ package daemon
 import (
 	"net"
 	"os"
+	"time"
 )
 
 // notify sends a state to systemd, if it listens (sd_notify(3)): READY=1, RELOADING=1 or STOPPING=1.
@@ -15,6 +16,7 @@ func notify(state string) {
 	if err != nil {
 		return // systemd reports the missing notification
 	}
+	_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // a listener that does not read must not prevent a shutdown
 	_, _ = c.Write([]byte(state))
 	_ = c.Close()
 }

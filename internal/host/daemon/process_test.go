@@ -16,6 +16,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spf13/pflag"
+
+	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -160,6 +163,60 @@ func TestShutdownAnswersUnfinishedCommands(t *testing.T) {
 		}
 		if err := <-stopped; err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// blockedWriter blocks each write until it is closed.
+type blockedWriter chan struct{}
+
+func (w blockedWriter) Write(p []byte) (int, error) {
+	<-w
+	return len(p), nil
+}
+
+func TestBlockedStderrPreventsNoExit(t *testing.T) {
+	t.Parallel()
+	stderr := make(blockedWriter)
+	defer close(stderr)
+	program := &Program{Name: "test", Flags: func(*pflag.FlagSet) App { return plainStore{} }}
+	both := addresses(t)
+	args := []string{"start", "--id=1", "--dir=" + t.TempDir(), "--member=1=" + both, "--log-level=debug"}
+
+	ctx, stop := context.WithCancel(t.Context())
+	exited := make(chan int)
+	go func() { exited <- program.Run(ctx, args, io.Discard, stderr) }()
+	_, clients, _ := strings.Cut(both, ",")
+	c, err := client.New(client.Config{Addresses: []string{clients}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Put(ctx, "k", nil); err != nil {
+		t.Error(err)
+	}
+
+	if code := program.Run(ctx, args, io.Discard, stderr); code != ExitFailed { // its ports are taken
+		t.Errorf("a second start has exited with %d", code)
+	}
+	stop()
+	if code := <-exited; code != 0 {
+		t.Errorf("the replica has exited with %d", code)
+	}
+}
+
+func TestLivenessProbeFailsWhileTheReplicaIsStuck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := startLone(t, discard)
+		if err := l.Replica.ProposeAsync([]byte{0}, func(server.Result, error) { time.Sleep(time.Minute) }); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []int{http.StatusServiceUnavailable, http.StatusOK} {
+			time.Sleep(40 * time.Second)
+			_, in := l.send(httpAt, "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			if r, err := http.ReadResponse(in, nil); err != nil || r.StatusCode != want {
+				t.Errorf("%+v, error %v; want status %d", r, err, want)
+			}
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
@@ -28,7 +29,9 @@ func TestReloadTakesEffect(t *testing.T) {
 	config, tokenFile := filepath.Join(dir, "kvd.toml"), filepath.Join(dir, "token")
 	write(t, config, "")
 	write(t, tokenFile, "first\n")
-	o := &startOptions{program: &Program{Name: "test", Flags: func(*pflag.FlagSet) App { return plainStore{} }}}
+	o := &startOptions{program: &Program{Name: "test", Flags: func(*pflag.FlagSet) App { return plainStore{} }},
+		log: new(logqueue.Queue)}
+	defer o.log.Flush()
 	cmd := o.command()
 	flags := []string{"--id=1", "--dir", filepath.Join(dir, "data"), "--member=1=" + addresses(t), "--config", config, "--token-file", tokenFile}
 	if err := errors.Join(cmd.ParseFlags(flags), o.loadSettings(cmd.Flags())); err != nil {

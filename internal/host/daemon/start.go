@@ -26,6 +26,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -53,6 +54,7 @@ type startOptions struct {
 	lines    map[string]int // of the settings that configFile has supplied
 	self     node.Member    // this replica's advertised addresses
 	logLevel slog.LevelVar
+	log      *logqueue.Queue // of standard error
 }
 
 // command returns the command start.
@@ -200,9 +202,9 @@ func (o *startOptions) logger(to io.Writer) (*slog.Logger, error) {
 	opts := &slog.HandlerOptions{Level: &o.logLevel, ReplaceAttr: nameInLog(o.clusterNames())}
 	switch o.logFormat {
 	case "text":
-		return slog.New(slog.NewTextHandler(to, opts)), err
+		return o.log.Open(to, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, opts) }), err
 	case "json":
-		return slog.New(slog.NewJSONHandler(to, opts)), err
+		return o.log.Open(to, func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, opts) }), err
 	}
 	return nil, fmt.Errorf("--log-format %s: want text or json", o.logFormat)
 }
@@ -399,6 +401,8 @@ func checkMember(m core.Member, earlier []core.Member) error {
 }
 
 // quiet returns a logger that shows only errors, for a cluster whose replicas are stopped on purpose.
-func quiet() *slog.Logger {
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+func quiet(log *logqueue.Queue) *slog.Logger {
+	return log.Open(os.Stderr, func(w io.Writer) slog.Handler {
+		return slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelError})
+	})
 }

@@ -72,7 +72,7 @@ type Node struct {
 
 // New returns the node of a running replica.
 func New(s *server.Server, o Options) *Node {
-	v := &Node{Server: s, Logger: o.Logger, Replies: semaphore.NewWeighted(RepliesBytesMax),
+	v := &Node{Server: s, Logger: hosting.EnvOf(s).Log.Wrap(o.Logger), Replies: semaphore.NewWeighted(RepliesBytesMax),
 		Hosts: o.Hosts, tokens: o.Tokens, adminTokens: o.AdminTokens, secrets: o.Secrets, scheme: "http"}
 	v.transport = &bearer.Transport{Tokens: o.Tokens,
 		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS}}
@@ -93,9 +93,6 @@ func New(s *server.Server, o Options) *Node {
 	trail.Register("long uploads", inUse(v.longUploads.bytes, LongUploadsBytesMax))
 	if o.TLS != nil || o.DialTLS != nil {
 		v.scheme = "https"
-	}
-	if v.Logger == nil {
-		v.Logger = slog.New(slog.DiscardHandler)
 	}
 	return v
 }

@@ -23,6 +23,9 @@ const (
 	stallElections = 10
 	// hangMin is how long one operation on a snapshot file may take. It may be the fsync of a whole snapshot.
 	hangMin = 10 * time.Second
+	// stuckAfter is how long one call to the state machine, or one write to the log, may take before a restart is the likely
+	// remedy. It is generous, because a restart would run a slow command again.
+	stuckAfter = 5 * time.Minute
 	// yieldInterval is the time between two leaderships that a replica gives up for the sake of a peer. The next leader
 	// may be no better.
 	yieldInterval = time.Minute
@@ -42,7 +45,7 @@ type Input struct {
 	// MachineErr is the failure of the state machine, if a read has met one.
 	MachineErr error
 
-	LogWrites, SnapshotIO Work
+	LogWrites, SnapshotIO, MachineCalls Work
 	// DiskFull is set while the log waits for disk space or a file descriptor.
 	DiskFull bool
 	// LogFull is set while the log has used up its memory, which only a snapshot can free.
@@ -58,6 +61,8 @@ type Verdict struct {
 	Declines, Resigns bool
 	// Unfit means that it cannot serve its clients. It implies the other two.
 	Unfit bool
+	// Stuck means that the replica is unlikely to recover without a restart.
+	Stuck bool
 
 	problem string
 	cause   error
@@ -75,6 +80,7 @@ func (v Verdict) Reason() string {
 type Judge struct {
 	target                              core.Index // the commit index when the state machine last reached its target
 	lag, logWrites, snapshotIO, logFull stopwatch
+	machineCalls                        stopwatch
 
 	yieldTerm core.Term
 	nextYield time.Duration
@@ -82,6 +88,15 @@ type Judge struct {
 
 // Step returns the verdict on the current condition. It does not allocate.
 func (j *Judge) Step(in *Input) Verdict {
+	stall := j.logWrites.read(in.Now, in.LogWrites.Begun != in.LogWrites.Ended, in.LogWrites.Ended)
+	call := j.machineCalls.read(in.Now, in.MachineCalls.Begun != in.MachineCalls.Ended, in.MachineCalls.Ended)
+	v := j.judgeFitness(in, stall)
+	v.Stuck = call >= stuckAfter || stall >= stuckAfter && !in.DiskFull // a restart frees no space
+	return v
+}
+
+// judgeFitness returns all of the verdict but Stuck. stall is for how long a write to the log has been in progress.
+func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	if in.Applied >= j.target && !in.Restoring {
 		j.target = in.Commit
 	}
@@ -89,7 +104,6 @@ func (j *Judge) Step(in *Input) Verdict {
 	if in.Restoring { // a restore that is not over at once may take minutes
 		lag *= 2 * LagElections
 	}
-	stall := j.logWrites.read(in.Now, in.LogWrites.Begun != in.LogWrites.Ended, in.LogWrites.Ended)
 	hang := j.snapshotIO.read(in.Now, in.SnapshotIO.Begun != in.SnapshotIO.Ended, in.SnapshotIO.Ended)
 	full := j.logFull.read(in.Now, in.LogFull, 0)
 

@@ -133,9 +133,9 @@ func (h *Handler) transfer(q *web.Request) (err error) {
 	return respond(q, m, err)
 }
 
-// live succeeds as long as the replica has not failed.
+// live succeeds unless the replica has failed or is stuck.
 func (h *Handler) live(q *web.Request) error {
-	if err := h.node.Server.Err(); err != nil {
+	if err := h.node.Server.Live(); err != nil {
 		return node.NewError("stopped", err.Error())
 	}
 	fmt.Fprintln(q.W, "ok")

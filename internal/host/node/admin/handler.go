@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/host/origin"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -169,6 +170,7 @@ func (h *Handler) adminOnly(next http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		next(w, q)
+		logqueue.Of(h.node.Logger).Settle() // so that an operator who has the response finds the request in the log
 	}
 }
 

@@ -105,6 +105,7 @@ var (
 	snapshotsFailed  = Describe("snapshots_failed_total", "Snapshots that could not be saved.")
 	divergences      = Describe("divergences_total", "Times that this replica has raised the divergence alarm.")
 	logBytes         = Describe("log_written_bytes_total", "Bytes written to the log, including its size at startup.")
+	linesDropped     = Describe("log_lines_dropped_total", "Log messages dropped because their reader was too slow.")
 	busy             = Describe("busy_seconds_total",
 		"Time that the event loop has spent working; a rate of 1 is saturation.")
 )
@@ -131,7 +132,7 @@ func (c replicaCollector) Describe(out chan<- *prometheus.Desc) {
 		out <- t.Desc
 	}
 	for _, d := range []*prometheus.Desc{role, peerUp, peerRoundTrip, peerClock, peerSent, peerLost, peerLag, peerSnapshot, snapshotsFailed, logBytes, busy,
-		buildInfo, clusterVersion, supportedVersion, divergences} {
+		buildInfo, clusterVersion, supportedVersion, divergences, linesDropped} {
 		out <- d
 	}
 }
@@ -152,6 +153,7 @@ func (c replicaCollector) Collect(out chan<- prometheus.Metric) {
 	emit(snapshotsFailed, prometheus.CounterValue, float64(m.SnapshotsFailed.Load()))
 	emit(divergences, prometheus.CounterValue, float64(m.Divergences.Load()))
 	emit(logBytes, prometheus.CounterValue, float64(m.LogBytes.Load()))
+	emit(linesDropped, prometheus.CounterValue, float64(m.LogLinesDropped()))
 	emit(busy, prometheus.CounterValue, m.Busy().Seconds())
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

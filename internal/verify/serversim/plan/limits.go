@@ -66,6 +66,7 @@ var Limits = []Limit{
 	{Name: "internal/hosting.readRoundBurst", Min: int64(ms / 10)},
 	{Name: "internal/hosting.saveLease", Min: int64(100 * ms), Unobserved: true},
 	{Name: "internal/hosting.sendLease", Min: int64(100 * ms)},
+	{Name: "internal/logqueue.bytesMax", Min: 16 << 10},
 	{Name: "internal/journal.aloneStores", Min: 1},
 	{Name: "internal/journal.compactSegments", Min: 1, Type: "int64", Unobserved: true},
 	{Name: "internal/journal.fullPause", Min: int64(100 * ms), Unobserved: true},
