@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strconv"
 
@@ -15,6 +16,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability/recorded"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
+
+// checkGCPercent replaces gcPercent, because a check retains its whole history. It keeps a million operations below
+// 1 GB.
+const checkGCPercent = 150
 
 func (p *program) check() *cobra.Command {
 	picture := ""
@@ -48,6 +53,9 @@ A FILE of - means standard input. The exit code is 0 for a linearizable history,
 				if err := checkPictureFile(picture); err != nil {
 					return err
 				}
+			}
+			if os.Getenv("GOGC") == "" {
+				defer debug.SetGCPercent(debug.SetGCPercent(checkGCPercent))
 			}
 			for _, name := range names {
 				if err := p.checkFile(name, picture, steps); err != nil {
