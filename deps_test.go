@@ -117,6 +117,8 @@ kvserver/internal/riotapi < kvserver
 kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 core < internal/audit < server
+internal/cause < internal/journal/tailstore, internal/system, server/internal/shortage
+internal/verify/serversim/damage < internal/verify/serversim/hardware
 internal/system, internal/journal/tailstore, wal < internal/verify/serversim/hardware < internal/verify/serversim
 core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/engine < internal/verify/serversim/plan
 linearizability < internal/verify/engine

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
@@ -67,7 +68,7 @@ func (s peerHandler) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 	if s.membership.Load().has(h.From) {
 		switch same, err := s.dir.RecordPeer(h.From, h.Life); {
 		case err != nil:
-			s.logger.Error("cannot write the identity file", "error", err)
+			s.logger.ErrorContext(cause.FileNotWritten.Context(), "cannot write the identity file", "error", err)
 			return transport.RefusedIdentity
 		case !same:
 			return transport.RefusedLife

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
@@ -105,6 +106,7 @@ func (a *auditor) iteration(l *loop) {
 		a.term, a.persisted = st.Term, st.Persisted
 		a.Persisted(st.Term, entryAt(c, st.Persisted))
 	}
+	a.SetGauges(l.gauges())
 	require := func(ok bool, want string) { a.Require(audit.Accounting, ok, want) }
 	lead := s.leadership.Load()
 	require(lead.leader == l.seen.Leader && lead.term == l.seen.Term, "requests are forwarded to the known leader, in its term")
@@ -139,6 +141,34 @@ func (a *auditor) iteration(l *loop) {
 	}
 	require(in.now.messageBytes == messageBytes, "the size of the queued messages is right")
 	require(messageBytes-lastBytes <= inboxBytes, "the queued messages are within their bound")
+}
+
+func (l *loop) gauges() audit.Gauges {
+	g := audit.Gauges{
+		PatienceTicks: l.patience.Ticks(),
+		LogFull:       l.freeMemory(0) == 0,
+		LogCapped:     l.retention.cappedAt != 0,
+		HeldProposals: len(l.retention.held),
+	}
+
+	c := l.replica.Core()
+	members := c.Configuration()
+	c.Peers(func(p *progress.Progress) {
+		if p.ID == l.s.config.ID || !members.Votes(p.ID) {
+			return
+		}
+		g.InflightMessages = max(g.InflightMessages, p.Window.Len())
+		if withheld, _ := p.Window.Withheld(); withheld > 0 {
+			g.Narrowed++
+		}
+		if p.Busy {
+			g.Throttled++
+		}
+		if p.Unfit {
+			g.Declining++
+		}
+	})
+	return g
 }
 
 // overlooked implements audit.Trail.Overlooked. The next tick or ping hides a lost wakeup, so that a client would see

@@ -3,6 +3,7 @@ package server
 import (
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -34,7 +35,8 @@ func (d *disk) reportFetch(f *replica.Fetch) {
 	switch {
 	case f.For == d.s.config.ID: // a failure halts the replica
 	case f.Err != nil:
-		logger.Warn("cannot read the entries that a follower needs; it gets a snapshot instead", "peer", f.For,
+		logger.WarnContext(cause.EntriesUnreadable.Context(),
+			"cannot read the entries that a follower needs; it gets a snapshot instead", "peer", f.For,
 			"index", f.First, "error", f.Err)
 	case len(f.Entries) == 0:
 		logger.Warn("a follower lags by more than the log that is kept on disk, and gets a snapshot; if this repeats, "+

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
@@ -88,13 +89,13 @@ func (s *Server) checkOwnLife(theirs *transport.Hello, intro *introduction, c ne
 	known := intro.Lives[s.config.ID]
 	switch empty := s.empty.Load(); {
 	case refused == transport.RefusedLife || known != "" && known != datadir.LifeText(life):
-		s.supersede(fmt.Sprintf("replica %d knows replica %d with another data directory, so this one has lost its data "+
+		s.supersede("", fmt.Sprintf("replica %d knows replica %d with another data directory, so this one has lost its data "+
 			"and votes. %s", theirs.From, s.config.ID, datadir.ReplaceAdvice))
 	case empty && refused == transport.RefusedRemoved:
-		s.supersede(fmt.Sprintf("replica %d reports that id %d was used before or removed. Join the cluster under a new id",
-			theirs.From, s.config.ID))
+		s.supersede(cause.IDRetired, fmt.Sprintf("replica %d reports that id %d was used before or removed. Join the cluster "+
+			"under a new id", theirs.From, s.config.ID))
 	case empty && !intro.Empty && (s.otherFounders(theirs) || foundersDiffer(intro.Founders, s.founders)):
-		s.supersede(fmt.Sprintf("replica %d belongs to a running cluster of this name with other founding members, as after "+
+		s.supersede("", fmt.Sprintf("replica %d belongs to a running cluster of this name with other founding members, as after "+
 			"a restore or a change to the list of members. Start this replica on an empty directory and join that cluster "+
 			"instead of founding one", theirs.From))
 	}
@@ -130,9 +131,9 @@ func (s *Server) credible(theirs *transport.Hello, c net.Conn) bool {
 		!s.dir.Contradicts(theirs.From, theirs.Life) && (s.empty.Load() || !s.removed(theirs.From))
 }
 
-// supersede stops the replica.
-func (s *Server) supersede(why string) {
-	err := fmt.Errorf("%w: %s", ErrDirectory, why)
+// supersede stops the replica. c may be empty.
+func (s *Server) supersede(c cause.Cause, why string) {
+	err := c.Mark(fmt.Errorf("%w: %s", ErrDirectory, why))
 	if !s.superseded.CompareAndSwap(nil, &err) {
 		return
 	}

@@ -54,6 +54,7 @@ type Trail struct {
 	Overlooked func() string
 
 	mu      sync.Mutex
+	gauges  Gauges
 	budgets []budget
 	tickets Ticket
 	open    map[Ticket]accepted

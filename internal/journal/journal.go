@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/tailstore"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
@@ -116,7 +117,8 @@ func open(path string, logger *slog.Logger, o tailstore.Options, age time.Durati
 		return nil, errors.Join(fmt.Errorf("open the journal in %s: %w", path, err), dir.Close())
 	}
 	if j.file.Damage != nil {
-		logger.Warn("the journal is damaged; groups that were not stopped cleanly get their latest entries from their leaders",
+		logger.WarnContext(cause.JournalDamaged.Context(),
+			"the journal is damaged; groups that were not stopped cleanly get their latest entries from their leaders",
 			"path", path, "copy", aside, "error", j.file.Damage)
 	}
 	for _, r := range j.file.Repairs {
@@ -203,7 +205,8 @@ func (j *Journal) run() {
 		case err == nil && wasFull:
 			j.logger.Info("the journal is being written again")
 		case err != nil && !(full && wasFull):
-			j.logger.Error("the journal cannot be written; each group syncs its own log, which is slower", "error", err)
+			j.logger.ErrorContext(cause.JournalBypassed.Context(),
+				"the journal cannot be written; each group syncs its own log, which is slower", "error", err)
 		}
 		if err != nil && !(full && j.pause()) {
 			return

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 )
@@ -140,7 +141,8 @@ func (h *Host) lacksReplica(name string, i *catalog.Incarnation) bool {
 	return !g.hasReplica() && slices.ContainsFunc(membersAt(&i.Committed, h.address), i.Committed.Votes)
 }
 
-var errRolledBack = errors.New("the replica has lost data that it had acknowledged, as after a rollback of its disk")
+var errRolledBack = cause.RolledBack.Mark(
+	errors.New("the replica has lost data that it had acknowledged, as after a rollback of its disk"))
 
 // isRolledBack reports whether a peer has proved that the replica runs on an old copy of its files. The leader notices missing
 // entries, and any peer a missing start, after which it refuses all connections.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -117,7 +118,7 @@ func (g *group) whyNotRunning() error {
 	case !g.hasReplica() || g.isLeaving():
 		return errors.New("Placement tells which hosts have one")
 	case g.failure() != nil:
-		return g.failure()
+		return cause.ReplicaFailed.Mark(g.failure())
 	}
 	return errors.New("it is stopped, or still starting")
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -169,7 +170,8 @@ func (f *File) Write(batch []byte) error {
 	if len(batch) == 0 {
 		return nil
 	} else if f.grown() >= 2*f.compactBytes {
-		return fmt.Errorf("%w: the journal has not been compacted for %d bytes", replica.ErrFull, f.grown())
+		err := fmt.Errorf("%w: the journal has not been compacted for %d bytes", replica.ErrFull, f.grown())
+		return cause.JournalOutrun.Mark(err)
 	}
 	before := f.last[0]
 	e := &f.last[0]

@@ -1,67 +1,127 @@
 package serversim
 
 import (
+	"errors"
 	"fmt"
-	"strings"
-	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // The product heals itself, which hides its own mistakes from clients: a replica that ruins its log gets it back from the
-// leader. So each repair or fallback needs a cause that the simulation has injected.
+// leader. So every failure, refusal and fallback has a typed cause, and each cause needs a fact in the record of damage.
+//
+// To correct a false alarm, let a disk, the network or a process record the fact that is missing, or change a row below.
 
-// A cause is a kind of fault that a process may have met.
-type cause struct {
-	absence string
-	met     func(*Process) bool
+// These causes need no mark in the product, because its API shows them.
+const (
+	// Warning is any warning or error that a server logs without a more specific cause.
+	Warning cause.Cause = "warning"
+	// Election is one that no transfer has asked for.
+	Election         cause.Cause = "election"
+	DiskStalled      cause.Cause = "report of a stalled disk"
+	EntriesMissing   cause.Cause = "loss of entries"
+	MalformedFrame   cause.Cause = "malformed frame"
+	StateCorrupt     cause.Cause = "corruption of the state machine's files"
+	DirectoryRefused cause.Cause = "refusal of the data directory"
+	// StartFailed and Halted are all other errors before and after a replica has started.
+	StartFailed cause.Cause = "failed start"
+	Halted      cause.Cause = "halt"
+	// HostDeclines is a host's refusal to take a replica in a valid call.
+	HostDeclines cause.Cause = "refusal of a new replica"
+)
+
+const (
+	failedOperation = damage.IOError | damage.NoSpace | damage.NoDescriptors | damage.Unreadable
+	slowDisk        = failedOperation | damage.Stalled | damage.Saturated | damage.Frozen
+	alteredFiles    = damage.Replaced | damage.Corrupted | damage.Wiped | damage.RolledBack | damage.Copied
+	// settings last as long as their process, and disturb nothing by themselves.
+	settings = damage.TightLeases | damage.SmallJournal | damage.Downgraded
+	// disturbance has the facts that can delay or confuse a replica, wherever they occur.
+	disturbance = ^(damage.Starting | settings | damage.Drained)
+)
+
+func inProcess(kinds damage.Kinds) damage.Query {
+	return damage.Query{Kinds: kinds, Where: damage.InProcess, When: damage.Lately}
+}
+
+func onDisk(kinds damage.Kinds, when damage.When) damage.Query {
+	return damage.Query{Kinds: kinds, Where: damage.OnDisk, When: when}
+}
+
+func anywhere(kinds damage.Kinds, when damage.When) damage.Query {
+	return damage.Query{Kinds: kinds, Where: damage.Anywhere, When: when}
 }
 
 var (
-	damagedFiles = cause{"nothing has damaged its files", func(p *Process) bool { return p.disk.Damaged() }}
-	failedIO     = cause{"none of its file operations has failed", func(p *Process) bool { return p.System.Faulted() }}
-	disturbance  = cause{"nothing has disturbed the cluster", func(p *Process) bool { return !p.world.undisturbed() }}
+	// foreignFiles means that a replica may have files that are not its own, or not current.
+	foreignFiles = onDisk(damage.Replaced|damage.Corrupted|damage.Usurped, damage.Now)
+	// damagedState is apart from that, because only a read of the state finds it.
+	damagedState = onDisk(damage.StateDamaged, damage.Lately)
+	// oldDisk outlasts every calm, because a host may not need the affected replica until later.
+	oldDisk   = onDisk(damage.RolledBack|damage.Copied, damage.Ever)
+	disturbed = []damage.Query{anywhere(disturbance, damage.Lately), anywhere(damage.Starting, damage.Now)}
 )
 
-// repairs lists the log messages that report a repair or a fallback.
-var repairs = []struct {
-	message string
-	cause   cause
-}{
-	{"the journal is damaged", damagedFiles},
-	{"the journal cannot be written", failedIO},
-	{"the disk is full", failedIO},
-	{"the disk is too full", failedIO},
-	{"too many open files; the log waits", failedIO},
-	{"cannot write the identity file", failedIO},
-	{"cannot read the entries that a follower needs", failedIO},
-	{"peer connection closed", disturbance},
-	{"cannot reach a", disturbance},
+// permitted has, for each cause, the facts of which it needs one.
+var permitted = map[cause.Cause][]damage.Query{
+	// The log also reports a full disk if it lacks a descriptor for the identity file.
+	cause.DiskFull:          {inProcess(damage.NoSpace | damage.NoDescriptors)},
+	cause.SnapshotUnneeded:  {inProcess(damage.NoSpace)},
+	cause.NoDescriptors:     {inProcess(damage.NoDescriptors)},
+	cause.FileNotWritten:    {inProcess(failedOperation)},
+	cause.EntriesUnreadable: {inProcess(failedOperation)},
+	cause.JournalBypassed:   {inProcess(failedOperation)},
+	cause.JournalOutrun:     {onDisk(slowDisk|damage.SmallJournal, damage.Lately)},
+	cause.JournalDamaged:    {onDisk(alteredFiles, damage.Ever)},
+	EntriesMissing:          {onDisk(alteredFiles|damage.Unreadable, damage.Ever)},
+	DiskStalled:             {onDisk(slowDisk, damage.Lately)},
+
+	cause.ClockDrift: {inProcess(damage.TightLeases), anywhere(damage.Garbled, damage.Ever)},
+	MalformedFrame:   {anywhere(damage.Garbled, damage.Lately)},
+
+	cause.ConnectionLost: disturbed,
+	Election:             disturbed,
+	Warning:              disturbed,
+
+	StateCorrupt: {foreignFiles, damagedState},
+	Halted:       {foreignFiles, damagedState, inProcess(damage.IOError | damage.Unreadable)},
+	StartFailed: {foreignFiles, damagedState, inProcess(failedOperation | damage.MachineFailed),
+		anywhere(damage.UserMachine, damage.Now)},
+	DirectoryRefused: {foreignFiles, damagedState, oldDisk,
+		inProcess(damage.Unreadable | damage.Misconfigured | damage.Downgraded)},
+	cause.Superseded: {foreignFiles, oldDisk, onDisk(damage.Misconfigured|damage.Removed, damage.Ever)},
+	cause.IDRetired:  {foreignFiles, inProcess(damage.Removed)},
+	cause.RolledBack: {oldDisk},
+	HostDeclines:     {anywhere(damage.Copied|damage.Drained, damage.Ever)},
 }
 
-// checkCause reports a violation if a line of the process's log reports a repair that has no cause.
-func (p *Process) checkCause(line string) {
-	if strings.Contains(line, "has not been compacted") { // load alone can outrun the compaction of a small journal
+// CauseOf returns the cause of the error with which a replica has failed. started says whether it had started.
+func CauseOf(err error, started bool) cause.Cause {
+	switch c := cause.Of(err); {
+	case c != "" && c != cause.ReplicaFailed:
+		return c
+	case errors.Is(err, server.ErrDirectory):
+		return DirectoryRefused
+	case started:
+		return Halted
+	}
+	return StartFailed
+}
+
+// Permits reports whether the record has a fact that permits a cause in the process.
+func (p *Process) Permits(c cause.Cause) bool { return p.Damage.Has(permitted[c]...) }
+
+// Justify reports a violation of a property unless a fact permits a cause. The format describes what has happened.
+func (p *Process) Justify(property plan.Property, c cause.Cause, format string, args ...any) {
+	if p.Permits(c) || p.world.Context().Err() != nil { // the end of a run stops everything, in no order
 		return
 	}
-
-	_, message, _ := strings.Cut(line, ` msg="`)
-	if strings.HasPrefix(message, "disk stalled") { // load alone can do that to a slow disk with small segments
-		p.world.disturbed.Store(true)
-	}
-	for _, r := range repairs {
-		if strings.HasPrefix(message, r.message) && !r.cause.met(p) && p.terminated.Err() == nil {
-			p.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v logs %s, although %s", p, line, r.cause.absence))
-		}
-	}
+	p.world.Fail(property, fmt.Sprintf("%s\nthe cause is %q, which needs one of these facts: %v",
+		fmt.Sprintf(format, args...), c, permitted[c]))
 }
 
-// foundingTime is how long after the founding its redundant connections may still be closed.
-const foundingTime = time.Second
-
-// undisturbed reports whether the clients run, and only harmless steps have begun. It is false for a user's workload,
-// whose state machine may be slow or fail by itself, and for large values, which can congest a link or a disk.
-func (w *World) undisturbed() bool {
-	_, own := w.workload.(Store)
-	return w.established.Load() && !w.disturbed.Load() && !w.Plan.Large && (own || w.Plan.Groups > 0)
-}
+// isSuspect reports whether the process may run on files that are not its own, so that its state proves nothing.
+func (p *Process) isSuspect() bool { return p.Damage.Has(foreignFiles) }

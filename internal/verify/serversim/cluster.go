@@ -156,7 +156,7 @@ func (w *World) newDiskWith(injector *hardware.Injector) *hardware.Disk {
 		segmentBytes <<= r.IntN(3)
 	}
 	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes,
-		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact, Injector: injector})
+		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact, Injector: injector, Damage: w.damage.NewDisk()})
 }
 
 // freeSlots returns the slots without a member.

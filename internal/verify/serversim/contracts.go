@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -45,6 +46,7 @@ func (r *Replica) barrier(ctx context.Context) error {
 		return err
 	}
 
+	r.Process.Damage.End(damage.Replaced) // the replica has accepted its files
 	st, err := r.Peek()
 	r.Require(err != nil || st.Applied >= replied, "Barrier returns at entry %d, and entry %d was acknowledged",
 		st.Applied, replied)
@@ -144,8 +146,8 @@ func (s *Step) overlappingCalls() {
 // callTime is the longest timeout of an overlapping call.
 const callTime = 500 * time.Millisecond
 
-// isSuspect reports whether a procedure has given the node wrong files or a wrong state, and judges it by itself.
+// isSuspect reports whether the node has wrong files or a wrong state. The procedure that has caused that judges it.
 func (n *Node) isSuspect() (suspect bool) {
-	n.cluster.world.locked(func() { suspect = n.tampered || n.doomed || n.wrongUntil == forever })
-	return suspect
+	n.cluster.world.locked(func() { suspect = n.mistaken || n.wrongUntil == forever })
+	return suspect || n.CurrentDisk().Damage().Has(foreignFiles)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -19,7 +20,8 @@ import (
 type Corrupter interface {
 	// Diverge commits a command that only p applies wrongly, so that its digest differs from all others.
 	Diverge(ctx context.Context, p *Process) error
-	// Damage changes p's state behind its digest. It is called only if the state has its own disk.
+	// Damage changes p's state behind its digest. It is called only if the state has its own disk, and
+	// records damage.StateDamaged.
 	Damage(ctx context.Context, p *Process) error
 	// Overwrite commits a command that undoes every Diverge.
 	Overwrite(ctx context.Context, p *Process) error
@@ -46,6 +48,7 @@ func (p *Process) NoteState(wrong bool, index uint64) {
 	if p.Wrong.Store(wrong); !wrong || !p.Alive() {
 		return
 	}
+	p.Damage.Note(damage.WrongState)
 	w, c := p.world, p.Cluster
 	var excused bool
 	w.locked(func() {
@@ -53,7 +56,7 @@ func (p *Process) NoteState(wrong bool, index uint64) {
 			c.suspectAll()
 		}
 		// The operator may have planted a wrong state, which the replica can refuse only once it has opened it.
-		excused = core.Index(index) <= p.Node.wrongUntil || p.tampered && !p.started.Load()
+		excused = core.Index(index) <= p.Node.wrongUntil || p.isSuspect() && !p.started.Load()
 	})
 	if !excused {
 		w.Fail(plan.Agreement, fmt.Sprintf("at index %d, %v has a state that is known to be wrong: it comes from a "+
@@ -106,11 +109,10 @@ func (s *Step) corrupt() {
 		return
 	}
 	defer w.disturb(n.Slot)()
-	i, damage := &incident{victim: n}, w.Plan.Durable && s.Is("damaged")
+	i, behindDigest := &incident{victim: n}, w.Plan.Durable && s.Is("damaged")
 	w.locked(func() { c.incident, n.wrongUntil = i, forever })
 	spoil := corrupter.Diverge
-	if damage {
-		n.SetTampered(true)
+	if behindDigest {
 		spoil = corrupter.Damage
 	}
 	if !c.spoil(n, spoil) {
@@ -123,7 +125,7 @@ func (s *Step) corrupt() {
 		watching, stop := context.WithCancel(w.Context())
 		defer stop()
 		w.Go(func() { n.monitorQuarantine(watching, corrupter) })
-		c.duringQuarantine(n, s, damage)
+		c.duringQuarantine(n, s, behindDigest)
 		if c.Ended() {
 			return
 		}
@@ -248,7 +250,6 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 			}))
 		}
 	}
-	n.SetTampered(false)
 	until := c.commitIndex()
 	w.locked(func() {
 		for _, m := range c.nodes {

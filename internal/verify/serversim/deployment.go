@@ -23,6 +23,8 @@ type Deployment interface {
 	Perform([]plan.Step)
 	// AwaitRecovery checks the end state of a run.
 	AwaitRecovery()
+	// Conclude carries out one more procedure once all is calm. It must succeed.
+	Conclude()
 	// Check checks the history after all clients have stopped.
 	Check() plan.Requests
 }

@@ -86,7 +86,6 @@ func (n *Node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 	start, putBack := n.Down(Ending(w.IntN(3))), n.copyDisk()
 	change(n.CurrentDisk())
 	w.Logf("operator: %v gets %s", n, what)
-	n.SetTampered(true)
 	start()
 	w.Await(fmt.Sprint("a refusal of ", what, " by ", n), func(ctx context.Context) error {
 		if n.isDurable(ctx) == nil {
@@ -99,7 +98,6 @@ func (n *Node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 	})
 	start = n.Down(Kill)
 	putBack()
-	n.SetTampered(false)
 	start()
 	w.Await(fmt.Sprint("the return of ", n), n.isDurable)
 }
@@ -144,7 +142,6 @@ func (c *Cluster) rollBack(n *Node) {
 	}
 	putBack()
 	w.Logf("operator: the disk of %v is rolled back", n)
-	w.locked(func() { n.doomed = true })
 	start()
 	Sleep(w.Context(), time.Second)
 	if after, match := progress(); after.Term == before.Term && match > acknowledged {

@@ -137,7 +137,6 @@ func (s *Step) readError() {
 	}
 	defer w.disturb(n.Slot)()
 
-	n.SetTampered(true)
 	end := w.injector.Begin(hardware.Failure{
 		Disk: n.CurrentDisk(), Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 5, Reads: true,
 	})
@@ -151,7 +150,6 @@ func (s *Step) readError() {
 	end()
 
 	n.Down(Kill)() // the process may be about to halt
-	n.SetTampered(false)
 	w.Await(fmt.Sprint("the return of ", n), n.isDurable)
 }
 

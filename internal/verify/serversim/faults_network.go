@@ -45,7 +45,7 @@ func (s *Step) cutLink() {
 
 func (s *Step) reset() {
 	if s.hit.Conn != nil {
-		s.hit.Conn.Break()
+		s.world.Network.Break(s.hit.Conn)
 		return
 	}
 

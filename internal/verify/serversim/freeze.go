@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 )
 
 // Exact reports whether the Go runtime is patched, so that runs repeat exactly.
@@ -13,10 +14,10 @@ const Exact = kernel.Exact
 // execution is the state of a process that the operating system controls.
 type execution struct {
 	goroutines kernel.Process
+	damage     damage.Subject
 
 	mu      sync.Mutex
-	freezes int  // in effect
-	froze   bool // at any time
+	freezes int // in effect
 	killed  bool
 }
 
@@ -30,8 +31,12 @@ func (e *execution) change(f func()) {
 
 // freeze stops the goroutines and timers of the process, until thaw is called.
 func (e *execution) freeze() (thaw func()) {
-	e.change(func() { e.freezes, e.froze = e.freezes+1, true })
-	return func() { e.change(func() { e.freezes-- }) }
+	end := e.damage.Begin(damage.Frozen)
+	e.change(func() { e.freezes++ })
+	return func() {
+		e.change(func() { e.freezes-- })
+		end()
+	}
 }
 
 func (e *execution) kill() { e.change(func() { e.killed = true }) }
@@ -44,9 +49,7 @@ func (e *execution) frozen() bool {
 
 // Froze reports whether the process has ever been frozen, so that it may have missed any of its own deadlines.
 func (p *Process) Froze() bool {
-	p.execution.mu.Lock()
-	defer p.execution.mu.Unlock()
-	return p.execution.froze
+	return p.Damage.Has(damage.Query{Kinds: damage.Frozen, Where: damage.InProcess, When: damage.Ever})
 }
 
 // Enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
@@ -59,6 +62,7 @@ func (p *Process) Enter() (leave func()) {
 // MoveWallClock moves the wall clock of a node's machine, for its current and later processes.
 func (n *Node) MoveWallClock(d time.Duration) {
 	w := n.cluster.world
+	n.CurrentDisk().Damage().Note(damage.ClockJumped)
 	w.locked(func() {
 		w.wallClocks[n.Slot] += d
 		for _, m := range append([]*Node{n}, w.cluster.nodes...) { // another replica may have taken the machine over

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -73,7 +74,10 @@ func (p *Process) BeginHost() (end func()) {
 }
 
 // HostStarted announces that the process can shut down gracefully from now on.
-func (p *Process) HostStarted() { p.hosting.Store(true) }
+func (p *Process) HostStarted() {
+	p.Damage.End(damage.Replaced)
+	p.hosting.Store(true)
+}
 
 // Upgraded reports whether the process's machine has the current build.
 func (p *Process) Upgraded() (upgraded bool) {

@@ -32,7 +32,6 @@ func (s *Step) wipe() {
 		return
 	}
 	known := n.isKnownToAFounder()
-	n.SetTampered(true)
 	n.wipe()
 	w.forbidLeading(s.For, n)
 	if known {
@@ -61,7 +60,7 @@ func (n *Node) wipe() {
 	w := n.cluster.world
 	defer n.Down(Kill)()
 	disk := w.newDisk()
-	w.locked(func() { n.disk, n.doomed = disk, true })
+	w.locked(func() { n.disk = disk })
 	w.Logf("operator: the disk of %v is wiped", n)
 }
 
@@ -91,7 +90,7 @@ func (c *Cluster) startWithOldFlags(first *Node) {
 		knows := slices.ContainsFunc(old.founding, func(m core.Member) bool { return m.Address == first.member().Address })
 		if old.Slot != first.Slot && knows {
 			n := &Node{cluster: c, id: old.id, Slot: old.Slot, disk: w.newDisk(), peerAddress: old.peerAddress,
-				founding: old.founding, doomed: true}
+				founding: old.founding}
 			n.Supervise()
 			mistaken = append(mistaken, n)
 		}
@@ -176,7 +175,7 @@ func (s *Step) secondCluster() {
 	}
 	defer n.Down(Kill)()
 	other := w.newCluster(Unrelated, nil, c.id+ByForm(s, map[string]core.ClusterID{"same-id": 0, "other-id": 1000}))
-	second := &Node{cluster: other, id: n.id, Slot: n.Slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
+	second := &Node{cluster: other, id: n.id, Slot: n.Slot, disk: w.newDisk(), peerAddress: n.peerAddress}
 	second.founding = []core.Member{second.member()}
 	second.Supervise()
 	Sleep(w.Context(), s.For+time.Second)
@@ -206,12 +205,11 @@ func (s *Step) wrongMembers() {
 	w.Logf("operator: %v gets the members %v", n, flags)
 	said := &mentions{text: []byte(wrong)}
 	start := n.Down(s.Ending())
-	n.reconfigure(func(config *server.Config) {
+	n.misconfigure(func(config *server.Config) {
 		config.Founding = flags
 		config.Logger = slog.New(slog.NewMultiHandler(config.Logger.Handler(), slog.NewTextHandler(said,
 			&slog.HandlerOptions{ReplaceAttr: withoutTime})))
 	})
-	n.SetTampered(true)
 	start()
 	w.Await(fmt.Sprint("a refusal or a message about the members of ", n), func(ctx context.Context) error {
 		if errors.Is(n.refusal(), server.ErrDirectory) {
@@ -224,7 +222,6 @@ func (s *Step) wrongMembers() {
 	})
 	start = n.Down(Kill)
 	n.reconfigure(nil)
-	n.SetTampered(false)
 	start()
 	w.Await("convergence after a wrong start", c.Converged)
 }

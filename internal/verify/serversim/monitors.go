@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -36,9 +38,9 @@ func (o *observer) Applied(index core.Index) {
 		return
 	}
 	var excused bool
-	w.locked(func() { excused = p.tampered || p.Node.doomed || index <= p.Node.wrongUntil })
+	w.locked(func() { excused = index <= p.Node.wrongUntil })
 	ahead := stateIndex(m) > uint64(index) // of its log, after a power loss
-	if excused || ahead || o.Wrong.Load() || !o.Alive() {
+	if excused || ahead || p.isSuspect() || o.Wrong.Load() || !o.Alive() {
 		return
 	}
 
@@ -64,9 +66,7 @@ func (o *observer) Applied(index core.Index) {
 // Saved checks that a snapshot can be restored, and holds the state at its index.
 func (o *observer) Saved(index core.Index, data []byte) {
 	w := o.world
-	var tampered bool
-	w.locked(func() { tampered = o.Process.tampered || o.Process.Node.doomed })
-	if tampered || w.Plan.Has(plan.Corrupt) || !o.Alive() {
+	if p := o.Process; p.isSuspect() || p.Damage.Has(anywhere(damage.WrongState, damage.Ever)) || !o.Alive() {
 		return
 	}
 
@@ -139,9 +139,11 @@ func (o *observer) Reported(st *core.Status) {
 	before := o.reported
 	o.reported = st.SoftState
 	o.checkIndexes(st)
+	o.checkQueues(st)
 	if st.Term < before.Term || (st.Role == core.RoleLeader) != (st.Leader == st.ID) {
 		o.Require(false, "after %+v, the status is %+v", before, *st)
 	}
+	o.noteChanges(&before, st)
 	if st.Leader != before.Leader || st.Term != before.Term {
 		o.noteLeader(st.Term, st.Leader)
 	}
@@ -149,6 +151,23 @@ func (o *observer) Reported(st *core.Status) {
 	announced, actual := o.status.advance(st), eventStateOf(st)
 	if announced != actual && st.Halted == core.HaltNone {
 		o.Require(false, "the events announce %+v, and the status has %+v", announced, actual)
+	}
+}
+
+// startingTime is how long after a replica has found its leader its redundant connections may still be closed.
+const startingTime = time.Second
+
+// noteChanges records the facts that a new status shows.
+func (o *observer) noteChanges(before *core.SoftState, st *core.Status) {
+	if st.Leader != 0 && o.endStart != nil {
+		time.AfterFunc(startingTime, o.endStart)
+		o.endStart = nil
+	}
+	if st.Configuration.Index != before.Configuration.Index && before.Term != 0 {
+		o.Process.Damage.Note(damage.Reconfigured)
+	}
+	if st.Successor != 0 {
+		o.Process.Damage.Note(damage.Transferred)
 	}
 }
 

@@ -211,7 +211,6 @@ func (c *Cluster) remove(n *Node, stopFirst bool) {
 
 func (c *Cluster) expel(n *Node) {
 	w := c.world
-	w.locked(func() { n.doomed = true })
 	if !c.change(confchange.Remove, core.Member{ID: n.id}) {
 		return
 	}

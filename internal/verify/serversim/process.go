@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,11 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -33,12 +36,11 @@ type Node struct {
 	process     *Process             // the latest
 	holds       int                  // reasons to stay down
 	retired     bool                 // the supervisor exits
-	doomed      bool                 // it may refuse to run, because it was wiped or removed
 	stuck       int                  // reasons for the state machine to wait
 	successes   int                  // starts that have succeeded
 	configure   func(*server.Config) // changes the configuration of each start, if set
-	tampered    bool                 // see setTampered
-	halts       int                  // since then, without an I/O error and without refusing the directory
+	mistaken    bool                 // configure contradicts its directory
+	haltedAt    time.Time            // the latest halt that only its files can explain
 	wrongUntil  core.Index           // the last entry at which its state may be wrong; see corrupt
 	versionMax  uint32               // its ClusterVersionMax
 	follows     core.Index           // it has its parent cluster's history below this entry; see recoverSeveral
@@ -136,6 +138,7 @@ func (n *Node) Down(how Ending) (release func()) {
 func (n *Node) retire(how Ending) {
 	n.Down(how)
 	n.cluster.world.locked(func() { n.retired = true })
+	n.CurrentDisk().Damage().End(damage.Replaced | damage.Corrupted | damage.Usurped) // no replica will run on it
 }
 
 // Process is one start of a machine's program.
@@ -148,7 +151,10 @@ type Process struct {
 	Cluster *Cluster
 	Slot    int
 	Host    *streams.Host
-	Logger  *slog.Logger
+	// Logger is for the workload. Unlike that in Config, it may log warnings without a cause.
+	Logger *slog.Logger
+	// Damage is the process in the record of damage.
+	Damage damage.Subject
 	// Secrets is set before the Workload's serve function is called.
 	Secrets *secrets.Store
 
@@ -161,15 +167,14 @@ type Process struct {
 	abrupt           atomic.Bool // see interrupt
 	startedMarked    bool        // as diverged
 	resumed          bool        // its state machine had a state at the start
-	tampered         bool        // the world's lock guards this and refusal
-	refusal          error
+	refusal          error       // see Node.refusal; the world's lock guards it
 	launchErr        error
 	execution        execution
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
 	started          atomic.Bool
 	hosting          atomic.Bool // set instead of started, in a plan with Groups
 	Dead, terminated context.Context
-	die, terminate   context.CancelFunc
+	die, cancel      context.CancelFunc
 }
 
 // boot prepares a process. The caller holds the world's lock. Each process sees its data directory at another path, so
@@ -181,16 +186,21 @@ func (n *Node) boot() *Process {
 	p := &Process{Cluster: n.cluster, Slot: n.Slot, Node: n, peerAddress: n.peerAddress, disk: n.disk,
 		Host: w.Network.NewHost(streams.Site(n.Slot), n.cluster.Name), System: n.disk.Start(dir)}
 	p.Dead, p.die = context.WithCancel(context.Background())
-	p.terminated, p.terminate = context.WithCancel(w.Context())
+	p.Damage = p.System.Damage
+	p.execution.damage = p.Damage
+	p.terminated, p.cancel = context.WithCancel(w.Context())
 	p.Replica = Replica{world: w, Process: p, Set: n.cluster, name: n.String(), history: n.cluster.Name, open: p.Dead}
 	p.Logger = p.logger()
 	p.Host.Sockets = !w.Plan.NoSockets
-	p.Config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
+	p.Config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: slog.New(judgedLog{p.Logger.Handler(), p}),
 		Address: n.peerAddress + " " + ClientAddress(n.Slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
 		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax}
-	if p.tampered = n.tampered; n.configure != nil {
+	if n.configure != nil {
 		n.configure(&p.Config)
+	}
+	if n.mistaken {
+		p.Damage.Note(damage.Misconfigured)
 	}
 	return p
 }
@@ -215,13 +225,24 @@ func (p *Process) Listen() net.Listener { return p.Secrets.Listen(p.Host.Listen(
 
 func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := p.Host.Dial(ctx, address)
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.ETIMEDOUT) { // no machine has answered
+		p.world.Network.damage.Note(damage.NetworkFault)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return conn, nil
 }
 
+// terminate asks the process to shut down.
+func (p *Process) terminate() {
+	p.Damage.Note(damage.Stopped)
+	p.cancel()
+}
+
+// Kill ends the process at once.
 func (p *Process) Kill(powerLoss bool) {
+	p.Damage.Note(damage.Stopped)
 	p.execution.kill()
 	p.Host.Kill(powerLoss) // first, because what a dead process does is not recorded
 	p.die()
@@ -230,7 +251,11 @@ func (p *Process) Kill(powerLoss bool) {
 
 // AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.
 func (p *Process) AwaitApply() {
-	for p.Node.isStuck() && Sleep(p.Dead, 20*time.Millisecond) {
+	for p.Node.isStuck() {
+		p.Damage.Note(damage.MachineStuck)
+		if !Sleep(p.Dead, 20*time.Millisecond) {
+			return
+		}
 	}
 }
 
@@ -247,6 +272,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	w, c := p.world, &p.Config
 	defer p.Enter()()
 	p.announceLogEvents()
+	p.claimAddress()
 	defer p.audit(c)()
 	defer system.Mount(c.Dir, p.System)()
 	defer p.terminate()
@@ -291,9 +317,25 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	return err
 }
 
-// watchAlarms reports a violation if the replica finds that states differ, unless a step has corrupted one.
+// claimAddress records whether the process starts without data at an address where a replica has had some.
+func (p *Process) claimAddress() {
+	w := p.world
+	var owner *hardware.Disk
+	w.locked(func() {
+		owner = cmp.Or(w.owners[p.peerAddress], p.disk)
+		w.owners[p.peerAddress] = owner
+	})
+	if owner != p.disk && p.disk.Files()[identityName] == nil {
+		p.Damage.Begin(damage.Usurped)
+	}
+}
+
+// watchAlarms reports a violation if the replica finds a stalled disk or different states without a cause.
 func (r *Replica) watchAlarms(events <-chan server.Event) {
 	for e := range events {
+		if e.Kind == server.EventKind(core.EventDiskStalled.String()) && r.Alive() {
+			r.Process.Justify(plan.CausedRepairs, DiskStalled, "%v reports that its disk has stalled", r)
+		}
 		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
 		if alarm && !r.Set.ExpectsAlarm(r, &e) {
 			r.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
@@ -374,33 +416,32 @@ func (p *Process) closeDuringShortage() {
 	w.Fail(plan.Deadlines, fmt.Sprintf("%v waits for disk space or a descriptor a second after it was closed", p))
 }
 
-// judgeExit reports a violation if the replica has stopped by itself without good reason.
+// judgeExit reports a violation if the replica has stopped by itself without a cause.
 func (p *Process) judgeExit(err error) {
-	w, injected := p.world, p.System.MetIOError()
 	if err == nil {
 		return
 	}
+	w, c := p.world, CauseOf(err, p.Server != nil)
 	w.Logf("%v exits: %v", p, err)
-	var doomed, looping bool
-	faulted := injected || p.Server == nil && p.System.Faulted()
-	unexplained := p.Server != nil && !injected && !errors.Is(err, server.ErrDirectory)
+	w.Impair(p.Slot)()
+	p.Justify(plan.NoHalt, c, "%v has stopped: %v", p, err)
+
+	// The next start may not meet the same fault.
+	if p.Damage.Has(inProcess(damage.IOError|damage.Unreadable)) || p.Server == nil && p.System.Faulted() {
+		return
+	}
+
+	// The start after a halt must repair what has caused it, or refuse to run.
+	changed, _ := p.Damage.Latest(onDisk(damage.Replaced|damage.Usurped|damage.StateDamaged, damage.Ever))
+	var looping bool
 	w.locked(func() {
-		doomed = p.Node.doomed || p.tampered
-		if p.tampered && !faulted {
-			p.refusal = err
-		}
-		if p.tampered && unexplained {
-			p.Node.halts++
-			looping = p.Node.halts > 1
+		p.refusal = err
+		if c == Halted {
+			looping = p.Node.haltedAt.After(changed)
+			p.Node.haltedAt = time.Now()
 		}
 	})
-	if looping { // the start after a halt must repair what has caused it, or refuse to run
+	if looping {
 		w.Fail(plan.NoHalt, fmt.Sprintf("%v has started and halted again on the same files: %v", p, err))
-	}
-	w.Impair(p.Slot)()
-	// A start may fail during a shortage. The supervisor retries it.
-	if temporary := p.Server == nil && !errors.Is(err, server.ErrDirectory); !doomed && !temporary &&
-		(!injected || errors.Is(err, server.ErrDirectory)) {
-		w.Fail(plan.NoHalt, fmt.Sprintf("%v has stopped: %v", p, err))
 	}
 }

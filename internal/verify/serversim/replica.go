@@ -27,9 +27,10 @@ type Replica struct {
 	Config  server.Config
 	trail   *audit.Trail
 	// open is done once the process is dead, or its host has closed the replica.
-	open   context.Context
-	Wrong  atomic.Bool // see NoteState
-	status statusMonitor
+	open     context.Context
+	Wrong    atomic.Bool // see NoteState
+	status   statusMonitor
+	loosened atomic.Bool // a reload has raised its limits
 }
 
 func (r *Replica) String() string { return r.name }

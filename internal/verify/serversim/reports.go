@@ -30,9 +30,8 @@ func (r *Replica) checkReports(events <-chan server.Event) {
 	if err != nil {
 		return
 	}
-	if first.Missing != (core.EntryID{}) && !damagedFiles.met(r.Process) && r.Alive() {
-		r.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v misses entries up to %v, although %s",
-			r, first.Missing, damagedFiles.absence))
+	if first.Missing != (core.EntryID{}) && r.Alive() {
+		r.Process.Justify(plan.CausedRepairs, EntriesMissing, "%v misses entries up to %v", r, first.Missing)
 	}
 
 	checker := &reports{
@@ -159,7 +158,7 @@ func (r *Replica) noteLeader(term core.Term, leader core.ReplicaID) {
 	w.locked(func() {
 		if w.leaders[key] == 0 {
 			w.leaders[key] = leader
-		} else if !r.Process.Node.doomed {
+		} else if !r.Process.isSuspect() {
 			other = w.leaders[key]
 		}
 	})

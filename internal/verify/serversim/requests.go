@@ -134,6 +134,9 @@ func (r *Replica) configure(ctx context.Context, change func(*core.Settings)) er
 	}
 	want := before
 	change(&want)
+	if want.Limits.MessageBytes > r.Config.Limits.MessageBytes {
+		r.loosened.Store(true)
+	}
 	if err = r.Server.Configure(ctx, want); IsTransient(err) {
 		return err
 	} else if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -24,6 +25,7 @@ type observer struct {
 	*Replica
 	led      core.Term      // the latest term in which the process has led
 	reported core.SoftState // of the latest iteration
+	endStart func()         // ends damage.Starting; nil once that is scheduled
 }
 
 // acknowledger is a replica in one term. It names the cluster by its ID, because after a rescue that had no effect, the
@@ -36,11 +38,13 @@ type acknowledger struct {
 
 // audit has the replica that starts with c audited, until end is called. By then it must be closed.
 func (r *Replica) audit(c *server.Config) (end func()) {
-	r.trail = audit.NewTrail(&observer{Replica: r})
+	endStart := r.Process.Damage.Begin(damage.Starting)
+	r.trail = audit.NewTrail(&observer{Replica: r, endStart: endStart})
 	hosting.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 
 	return func() {
+		endStart()
 		if err := r.trail.Unanswered(0); err != nil {
 			r.trail.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
 		}
@@ -82,8 +86,8 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 	switch vote := &m.RequestVoteResponse; {
 	case m.Kind == core.KindRequestVote && !m.RequestVote.Pre:
 		promise.Vote, moment = m.From, plan.Campaign
-		if !m.RequestVote.Transfer && !o.hosted() && o.world.undisturbed() { // hosts move leaders by themselves
-			o.world.Fail(plan.CausedRepairs, fmt.Sprintf("%v starts an election, although %s", o, disturbance.absence))
+		if !m.RequestVote.Transfer && o.Alive() {
+			o.Process.Justify(plan.CausedRepairs, Election, "%v starts an election", o)
 		}
 	case m.Kind == core.KindRequestVoteResponse && vote.Granted && !vote.Pre:
 		promise.Vote, moment = m.To, plan.Vote
@@ -95,6 +99,7 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindInstallSnapshotResponse:
 		moment = plan.Chunk
 	}
+	o.checkBounds(m)
 	if err := o.keeps(promise); err != nil {
 		o.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o, m, err))
 	}
@@ -133,14 +138,15 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 }
 
 func (o *observer) Stopping() {
+	o.Process.Damage.Note(damage.Stopped)
 	if w := o.world; w.Plan.Dense && Exact {
 		Sleep(o.Process.Dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
 	}
 }
 
 func (o *observer) Malformed(from core.ReplicaID, err error) {
-	if w := o.world; from < StrangerIDMin && !w.Plan.Has(plan.Garble) && o.Alive() {
-		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o, from, err))
+	if from < StrangerIDMin && o.Alive() {
+		o.Process.Justify(plan.Accounting, MalformedFrame, "%v cannot read a frame from replica %d: %v", o, from, err)
 	}
 }
 
@@ -202,7 +208,7 @@ func (w *World) lookWhileBlocked() {
 // monitorClocks reports a violation if a replica finds more drift than there is. Delays, freezes and jumps of the wall
 // clock are not drift. Pings have no checksum, so a damaged one may look like it.
 func (w *World) monitorClocks(ctx context.Context) {
-	for !w.Plan.Has(plan.Garble) && Sleep(ctx, time.Second) {
+	for Sleep(ctx, time.Second) && !w.Network.damage.Has(anywhere(damage.Garbled, damage.Ever)) {
 		for _, r := range w.Replicas() {
 			st, _ := r.Server.Status(ctx)
 			for _, k := range st.Links {

@@ -105,8 +105,7 @@ func (p *Process) Running() context.Context { return p.terminated }
 
 // NoteDamage reports that Launch has found the state machine's files corrupt.
 func (p *Process) NoteDamage(err error) {
-	var tampered bool
-	if p.world.locked(func() { tampered = p.tampered }); p.Alive() && !tampered {
-		p.world.Fail(plan.NoHalt, fmt.Sprintf("%v has found its state corrupt: %v", p, err))
+	if p.Alive() {
+		p.Justify(plan.NoHalt, StateCorrupt, "%v has found its state corrupt: %v", p, err)
 	}
 }

@@ -43,9 +43,6 @@ func (s *Step) Run() {
 	w.Logf("%s for %v", name, s.For)
 	defer w.Logf("%s ends", name)
 
-	if !row.Harmless {
-		w.disturbed.Store(true)
-	}
 	switch row.Impairs {
 	case plan.ItsMachine:
 		defer w.Impair(s.Node.Slot)()

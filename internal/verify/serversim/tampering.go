@@ -13,18 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// SetTampered says whether the node's files have been changed behind its back. It may then refuse to start, or halt.
-func (n *Node) SetTampered(tampered bool) {
-	n.cluster.world.locked(func() {
-		n.tampered = tampered
-		n.halts = 0
-		if p := n.process; p != nil && p.Alive() {
-			p.tampered = tampered
-		}
-	})
-}
-
-// refusal returns the error with which the node's latest process has rejected files that were tampered with, or nil.
+// refusal returns the error with which the node's latest process has stopped although no operation had failed, or nil.
 func (n *Node) refusal() (err error) {
 	n.cluster.world.locked(func() {
 		if n.process != nil {
@@ -36,8 +25,18 @@ func (n *Node) refusal() (err error) {
 
 // reconfigure changes the configuration of the node's later starts, and reports whether it had been changed before.
 func (n *Node) reconfigure(change func(*server.Config)) (was bool) {
-	n.cluster.world.locked(func() { was, n.configure = n.configure != nil, change })
+	n.cluster.world.locked(func() {
+		was = n.configure != nil
+		n.configure = change
+		n.mistaken = false
+	})
 	return was
+}
+
+// misconfigure is like reconfigure, for a change that contradicts the node's directory. The node must be down.
+func (n *Node) misconfigure(change func(*server.Config)) {
+	n.reconfigure(change)
+	n.cluster.world.locked(func() { n.mistaken = true })
 }
 
 // comparing reports whether the node's latest process takes part in the comparison of states.
@@ -100,8 +99,12 @@ func (s *Step) replaceState() {
 		return
 	}
 	w.Logf("operator: %v gets %s", n, what)
-	disk.SetState(wrong)
-	if n.SetTampered(true); w.IntN(4) == 0 { // it must not put a wrong state into the log
+	if s.Kind == plan.DamagedState {
+		disk.CorruptState(wrong)
+	} else {
+		disk.SetState(wrong)
+	}
+	if w.IntN(4) == 0 { // it must not put a wrong state into the log
 		n.Command("a detach", detach)
 	}
 	if s.Kind == plan.DamagedState { // a scrub would quarantine the replica, which is the subject of the step corrupt
@@ -115,16 +118,14 @@ func (s *Step) replaceState() {
 	if disk.SetState(own); w.IntN(2) == 0 && !started {
 		n.refetch()
 	}
-	// A refused start has changed nothing. A replica that has run may have moved beyond its own files.
-	n.SetTampered(started)
 	start()
 	w.Await(fmt.Sprint("the return of ", n), func(ctx context.Context) error {
-		if n.refusal() != nil {
+		// A refused start has changed nothing. A replica that has run may have moved beyond its own files.
+		if n.refusal() != nil && started {
 			n.refetch()
 		}
 		return n.isDurable(ctx)
 	})
-	n.SetTampered(false)
 }
 
 // runTampered lets the node start, watches it for a while, and stops it again. It reports whether any start has succeeded.

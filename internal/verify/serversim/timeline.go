@@ -2,7 +2,11 @@ package serversim
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
 // logger returns the logger of a process, which writes to the timeline.
@@ -20,13 +24,51 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 type logWriter struct{ p *Process }
 
 func (l logWriter) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("no longer waiting for space")) {
-		l.p.spared.Store(true)
-	}
 	if p := l.p; p.Alive() {
-		text := string(bytes.TrimSpace(line))
-		p.world.Log(p.Node.String(), text)
-		p.checkCause(text)
+		p.world.Log(p.Node.String(), string(bytes.TrimSpace(line)))
 	}
 	return len(line), nil
+}
+
+// judgedLog is the log of a server or a host, in which each warning and each fallback needs a cause.
+type judgedLog struct {
+	slog.Handler
+	p *Process
+}
+
+func (l judgedLog) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return judgedLog{l.Handler.WithAttrs(attrs), l.p}
+}
+
+func (l judgedLog) WithGroup(name string) slog.Handler {
+	return judgedLog{l.Handler.WithGroup(name), l.p}
+}
+
+func (l judgedLog) Handle(ctx context.Context, r slog.Record) error {
+	err := l.Handler.Handle(ctx, r)
+	c := causeOfRecord(ctx, &r)
+	if c == cause.SnapshotUnneeded {
+		l.p.spared.Store(true)
+	}
+	if c != "" && l.p.Alive() {
+		l.p.Justify(plan.CausedRepairs, c, "%v logs %q", l.p, r.Message)
+	}
+	return err
+}
+
+// causeOfRecord returns the cause of a log record, which is empty if it reports nothing amiss.
+func causeOfRecord(ctx context.Context, r *slog.Record) cause.Cause {
+	c := cause.OfRecord(ctx)
+	if c == "" && r.Level >= slog.LevelWarn {
+		return Warning
+	}
+
+	// The record's error may be more specific.
+	r.Attrs(func(a slog.Attr) bool {
+		if err, ok := a.Value.Any().(error); ok && c != "" && cause.Of(err) != "" {
+			c = cause.Of(err)
+		}
+		return true
+	})
+	return c
 }

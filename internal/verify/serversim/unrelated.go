@@ -76,7 +76,7 @@ func (s *Step) restoreEach() {
 	nodes := c.hostUnrelated(c.id+2000, 3, true)
 	for _, n := range nodes {
 		defer n.retire(Kill)
-		n.SetTampered(true)
+		n.misconfigure(func(c *server.Config) { c.Founding = n.founding }) // a restored replica has founded its cluster alone
 		n.Supervise()
 	}
 	w.Await("the start of restored replicas", func(ctx context.Context) error {

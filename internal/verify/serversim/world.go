@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -22,9 +23,12 @@ import (
 type World struct {
 	*engine.World
 	Plan *plan.Plan
+	// Network replaces that of the engine.
+	Network network
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
+	damage      damage.Record
 	deployment  Deployment
 	workload    Workload // nil if the plan has Groups
 	admin       Administrator
@@ -33,10 +37,10 @@ type World struct {
 	root        string          // of the data directories
 	serving     context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
-	supervisors, others    sync.WaitGroup
-	established, disturbed atomic.Bool // see undisturbed
-	readOnly               atomic.Int32
-	tearing                atomic.Int32 // reasons for answers to break off
+	supervisors, others sync.WaitGroup
+	ending              atomic.Bool
+	readOnly            atomic.Int32
+	tearing             atomic.Int32 // reasons for answers to break off
 
 	mu        sync.Mutex // never held while waiting
 	cluster   *Cluster   // the current one
@@ -46,8 +50,9 @@ type World struct {
 	scratch   string // see scratchDir
 	health    health
 
-	hellos       [Slots][]byte        // the latest that each slot has sent in the clear
-	wallClocks   [Slots]time.Duration // how far ahead they are
+	owners       map[string]*hardware.Disk // the disk that each peer address has first been served from
+	hellos       [Slots][]byte             // the latest that each slot has sent in the clear
+	wallClocks   [Slots]time.Duration      // how far ahead they are
 	acknowledged map[acknowledger]core.Index
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	replied      map[string]core.Index         // the last entry of each history whose reply has left
@@ -80,14 +85,11 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 // RunDeployment is like Run, for machines that run another program than a single replica.
 func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, timeline io.Writer) plan.Result {
 	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
-	network := streams.Options{Delay: p.Latency, Tap: w.tap, Fails: func() bool { return w.injector.FailsCall() }}
-	if Exact {
-		if network.BufferBytes = 64 << 10; p.Dense && p.Tight {
-			network.BufferBytes = 1 << 10
-		}
-	}
-	return engine.Run(t, engine.Config{Seed: p.Seed, Network: network, Timeline: timeline}, func(e *engine.World) plan.Requests {
+	options := streams.Options{Delay: p.Latency, BufferBytes: w.bufferBytes(), Tap: w.tap, Fails: w.failsCall}
+	return engine.Run(t, engine.Config{Seed: p.Seed, Network: options, Timeline: timeline}, func(e *engine.World) plan.Requests {
 		w.World = e
+		w.Network = network{e.Network, w.damage.Network()}
+		w.owners = map[string]*hardware.Disk{}
 		w.replied = map[string]core.Index{}
 		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
 		w.injector.Counting = p.Has(plan.FlakyDisks)
@@ -97,6 +99,9 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		w.leaders = map[leadership]core.ReplicaID{}
 		w.Host = w.Network.NewHost(clientSite, "client")
 		w.deployment = deploy(w)
+		if w.hasUserWorkload() {
+			w.Network.damage.Begin(damage.UserMachine)
+		}
 		w.credentials = w.newCredentials()
 		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
 			w.admin = direct{}
@@ -107,6 +112,12 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		}
 		return w.run()
 	})
+}
+
+// hasUserWorkload reports whether the workload comes from package servertest, and not from the simulation itself.
+func (w *World) hasUserWorkload() bool {
+	_, own := w.workload.(Store)
+	return w.workload != nil && !own
 }
 
 func (w *World) run() plan.Requests {
@@ -127,7 +138,6 @@ func (w *World) execute() {
 	defer stopClients()
 	w.serving = serving
 	w.deployment.StartClients(serving)
-	time.AfterFunc(foundingTime, func() { w.established.Store(true) })
 
 	var monitors sync.WaitGroup
 	monitors.Go(func() { w.monitorAvailability(serving) })
@@ -157,18 +167,21 @@ func (w *World) execute() {
 	case <-operator: // each of its waits is bounded
 	case <-w.Context().Done():
 	}
+	w.ending.Store(true)
 	stopClients()
 	monitors.Wait()
 
 	if w.Context().Err() == nil {
 		w.Logf("all steps have ended")
-		w.disturbed.Store(true) // by the checks themselves
 		w.deployment.AwaitRecovery()
 	}
 	for _, s := range alone {
 		if w.Context().Err() == nil {
 			w.NewStep(s).Run()
 		}
+	}
+	if w.Context().Err() == nil {
+		w.endInCalm()
 	}
 	if w.Context().Err() == nil {
 		w.checkSurvival()
@@ -186,8 +199,8 @@ func (w *World) Schedule(faults *sync.WaitGroup, s plan.Step, inject func(plan.S
 	})
 }
 
-// Serving reports whether the clients still run.
-func (w *World) Serving() bool { return w.serving.Err() == nil }
+// Ending reports whether the clients have stopped. A workload must inject no fault of its own from then on.
+func (w *World) Ending() bool { return w.ending.Load() }
 
 // Go runs f on a goroutine that must have ended by the end of the run.
 func (w *World) Go(f func()) { w.others.Go(f) }

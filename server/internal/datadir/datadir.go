@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -218,7 +219,8 @@ func (d *Dir) admit(u use, c *Claim) error {
 	}
 	switch {
 	case d.superseded != "" && (u == useStart || u == useRewrite):
-		return refusef("%s. To use this directory nevertheless, delete %s", d.superseded, d.name(supersededName))
+		err := refusef("%s. To use this directory nevertheless, delete %s", d.superseded, d.name(supersededName))
+		return cause.Superseded.Mark(err)
 	case d.diverged != 0 && (u == useRescue || u == useStart && i.Fork != nil):
 		return refusef("the state of replica %d has diverged from the majority's at entry %d, so a recovery must not "+
 			"begin with it. Recover another survivor, even one with an older log, or restore a backup. If there is "+

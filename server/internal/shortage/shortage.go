@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -35,6 +36,13 @@ var texts = [kinds]struct{ begins, ends string }{
 		"the leader's snapshot is no longer waiting for space"},
 }
 
+func (k Kind) cause() cause.Cause {
+	if k == descriptors {
+		return cause.NoDescriptors
+	}
+	return cause.DiskFull
+}
+
 // Tracker tracks the current shortages, and logs when each begins and ends.
 type Tracker struct {
 	Logger *slog.Logger
@@ -46,7 +54,9 @@ func (s *Tracker) Set(kind Kind, active bool) {
 	switch {
 	case s.active[kind].Load() == active || s.active[kind].Swap(active) == active:
 	case active:
-		s.Logger.Error(texts[kind].begins)
+		s.Logger.ErrorContext(kind.cause().Context(), texts[kind].begins)
+	case kind == Receive:
+		s.Logger.InfoContext(cause.SnapshotUnneeded.Context(), texts[kind].ends)
 	default:
 		s.Logger.Info(texts[kind].ends)
 	}

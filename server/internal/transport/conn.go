@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/wire"
@@ -293,6 +294,6 @@ func (t *Transport) continueConn(c *Conn) {
 			t.logger.Warn("a peer has refused this replica", "peer", c.link.id, "error", t.public(err))
 		}
 	default:
-		t.logger.Info("peer connection closed", "peer", c.link.id, "error", err)
+		t.logger.InfoContext(cause.ConnectionLost.Context(), "peer connection closed", "peer", c.link.id, "error", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 )
 
 // A connection is closed after silentPingsMax ping intervals in which nothing arrives.
@@ -315,8 +316,9 @@ func (k *Link) handleEcho(boot core.Boot, m clockSample) {
 	switch {
 	case now && !before:
 		k.t.drifting.Add(1)
-		k.t.logger.Error("clock drift exceeds LeaseDriftPPM; lease reads fall back to the slower ReadIndex. "+
-			"Fix the clock, or raise LeaseDriftPPM",
+		k.t.logger.ErrorContext(cause.ClockDrift.Context(),
+			"clock drift exceeds LeaseDriftPPM; lease reads fall back to the slower ReadIndex. "+
+				"Fix the clock, or raise LeaseDriftPPM",
 			"peer", k.id, "ppm", ppm, "allowed", k.t.config.DriftPPM)
 	case before && !now:
 		k.t.drifting.Add(-1)

@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
@@ -27,17 +28,18 @@ func (f *fleet) create(ctx context.Context, h *host, name *groupName) error {
 	}
 
 	// A host that has forgotten a group may find only the hosts that are left of it.
-	refused := isPermanent(err) && !strings.Contains(err.Error(), "is being drained") && !f.blamesCopy(err)
-	if refused && before != nil && before.number == 0 && before == f.certain(name) && !f.mayFoundAgain(name) {
-		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused to repeat the creation of %v: %v", h.p, name, err))
+	exists := before != nil && before.number == 0 && before == f.certain(name) && !f.mayFoundAgain(name)
+	if !exists || !isPermanent(err) {
+		return err
+	}
+
+	const format = "%v has refused to repeat the creation of %v: %v"
+	if errors.Is(err, multiraft.ErrInvalid) {
+		h.p.Justify(plan.TruthfulAnswers, serversim.HostDeclines, format, h.p, name, err)
+	} else {
+		f.Fail(plan.TruthfulAnswers, fmt.Sprintf(format, h.p, name, err))
 	}
 	return err
-}
-
-// blamesCopy reports whether an error is that of a host which has yielded to a copy that a step has made.
-func (f *fleet) blamesCopy(err error) bool {
-	tampered := func(n *node) bool { return f.machine(n).tampered }
-	return strings.Contains(err.Error(), "are copies of each other") && slices.ContainsFunc(f.nodes, tampered)
 }
 
 // createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
@@ -109,7 +111,9 @@ func (f *fleet) move(ctx context.Context, h *host, name *groupName, from, to str
 // drain calls Drain.
 func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) error {
 	var leaving []departure
-	if !slices.Contains(to, from) && !f.machine(h.p.Node).amnesic { // such a host may take itself for a new cluster
+	h.p.Damage.Note(damage.Drained)
+	amnesic := hasHad(h.p.Node, damage.Wiped|damage.RolledBack) // such a host may take itself for a new cluster
+	if !slices.Contains(to, from) && !amnesic {
 		for _, name := range f.allNames() {
 			leaving = append(leaving, f.departure(name, from))
 		}

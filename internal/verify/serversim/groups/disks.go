@@ -43,8 +43,7 @@ func (f *fleet) handle(n *node, how serversim.Ending) (release func()) {
 
 // diskImage is a copy of a host's disk, and what the model knew of it.
 type diskImage struct {
-	files    hardware.Files
-	logs     hardware.Logs
+	hardware.Image
 	retained []string
 	groups   map[*group]groupState
 }
@@ -56,35 +55,34 @@ func (f *fleet) image(n *node) diskImage {
 		f.membership(g)
 		i.groups[g] = f.read(g)
 	}
-	i.files = n.CurrentDisk().Files()
-	i.logs = n.CurrentDisk().Logs()
+	i.Image = n.CurrentDisk().Image()
 
 	// Another step may be replacing the disk. It checks the backups before it does.
-	all := slices.Collect(maps.Keys(i.files))
+	all := slices.Collect(maps.Keys(i.Files))
 	i.retained = slices.DeleteFunc(slices.Clone(i.retained), func(file string) bool { return !hasFile(all, file) })
 	return i
 }
 
-func (i diskImage) copyTo(disk *hardware.Disk) {
-	logs := hardware.Logs{}
-	for path, log := range i.logs {
-		logs[path] = log.Clone()
-	}
-	disk.SetFiles(i.files)
-	disk.SetLogs(logs)
+// edit changes the files of a node that is down.
+func edit(n *node, change func(diskImage)) {
+	disk := n.CurrentDisk()
+	image := diskImage{Image: disk.Image()}
+	change(image)
+	disk.SetFiles(image.Files)
+	disk.SetLogs(image.Logs)
 }
 
 // deleteBelow deletes the files whose paths have a prefix.
 func (i diskImage) deleteBelow(prefix string) {
-	maps.DeleteFunc(i.files, func(path string, _ []byte) bool { return strings.HasPrefix(path, prefix) })
-	maps.DeleteFunc(i.logs, func(path string, _ *vfs.Mem) bool { return strings.HasPrefix(path, prefix) })
+	maps.DeleteFunc(i.Files, func(path string, _ []byte) bool { return strings.HasPrefix(path, prefix) })
+	maps.DeleteFunc(i.Logs, func(path string, _ *vfs.Mem) bool { return strings.HasPrefix(path, prefix) })
 }
 
 // wipe empties the disk of a node that is down.
 func (f *fleet) wipe(n *node) {
 	f.Logf("%v is wiped", n)
 	f.checkRetained(n)
-	diskImage{files: hardware.Files{}}.copyTo(n.CurrentDisk())
+	n.CurrentDisk().Wipe()
 
 	groups := f.allGroups()
 	f.locked(func() {
@@ -142,12 +140,11 @@ func (f *fleet) rollBack(n *node, image diskImage) {
 	for _, name := range f.allNames() { // its step may have ended
 		image.deleteBelow("/groups/" + name.text + copySuffix)
 	}
-	image.copyTo(n.CurrentDisk())
+	n.CurrentDisk().Load(image.Image)
 
 	groups := f.allGroups()
 	f.locked(func() {
 		f.forget(n)
-		f.machines[n.Slot].tampered = true
 		f.machines[n.Slot].retained = image.retained
 		for _, g := range groups {
 			if !f.involves(g, n) {

@@ -2,11 +2,9 @@ package groups
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -46,7 +45,7 @@ type fleet struct {
 	names        []*groupName
 	incarnations map[core.ClusterID]*group
 	machines     [serversim.Slots]machine
-	operations   []*operation // all that have begun
+	operations   []*operation // those that have not finished
 	unrepaired   engine.Undo  // ends the disturbance that overlapped operations have left
 	exclusive    bool         // see performShared
 	firstBackup  []byte
@@ -56,9 +55,6 @@ type fleet struct {
 // machine is what the operator has done to a node.
 type machine struct {
 	handled    bool     // see fleet.handle
-	tampered   bool     // it was rolled back or copied, so its replicas may be refused
-	copies     int      // see fleet.countCopies
-	amnesic    bool     // it has lost what it knew, at some time
 	upgraded   bool     // at some time
 	versionMax uint32   // its ClusterVersionMax
 	retained   []string // the file names of the backups on its disk
@@ -85,6 +81,11 @@ func (f *fleet) newHost(p *serversim.Process) *host {
 	}
 	if p.Upgraded() {
 		h.version = 2
+	} else if f.machine(p.Node).upgraded {
+		p.Damage.Begin(damage.Downgraded)
+	}
+	if f.Plan.Lowers("internal/journal.compactSegments") {
+		p.Damage.Begin(damage.SmallJournal)
 	}
 	return h
 }
@@ -127,6 +128,14 @@ func (f *fleet) machine(n *node) (m machine) {
 	f.locked(func() { m = f.machines[n.Slot] })
 	return m
 }
+
+// hasHad reports whether one of some kinds of fact has ever been recorded about a node's disk.
+func hasHad(n *node, kinds damage.Kinds) bool {
+	return n.CurrentDisk().Damage().Has(damage.Query{Kinds: kinds, Where: damage.OnDisk, When: damage.Ever})
+}
+
+// mayBeOutdated reports whether a node's disk has been rolled back, or has had a copy that may have overtaken it.
+func mayBeOutdated(n *node) bool { return hasHad(n, damage.RolledBack|damage.Copied) }
 
 func (f *fleet) pick(nodes []*node) *node { return serversim.AnyOf(f.World, nodes) }
 
@@ -262,6 +271,24 @@ func (f *fleet) AwaitRecovery() {
 	}
 }
 
+// lastProcedures are those that work on any healthy groups, whatever their sizes are.
+var lastProcedures = []plan.Step{
+	{Kind: plan.MoveGroup, Form: "from-live"},
+	{Kind: plan.MoveGroup, Form: "from-live"},
+	{Kind: plan.CreateGroup, Form: "healthy"},
+	{Kind: plan.StopGroup, Form: "briefly"},
+	{Kind: plan.RemoveGroup, Form: "for-good"},
+}
+
+// Conclude carries out one more operation. All earlier ones have finished, so this one is alone, and may not give up.
+func (f *fleet) Conclude() {
+	f.locked(func() { f.operations = nil })
+
+	last := serversim.AnyOf(f.World, lastProcedures)
+	last.Target = f.IntN(len(f.live()))
+	f.NewStep(last).Run()
+}
+
 func (f *fleet) Check() (requests plan.Requests) {
 	f.locked(func() { requests = f.requests })
 	return requests
@@ -271,7 +298,7 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 	defer p.BeginHost()()
 	h := f.newHost(p)
 	h.Host, err = multiraft.Start(multiraft.Config{Cluster: p.Config.Cluster, Dir: p.Dir(), Address: p.Config.Address,
-		Listener: p.Listen(), Dial: p.DialTLS, Logger: p.Logger,
+		Listener: p.Listen(), Dial: p.DialTLS, Logger: p.Config.Logger,
 		LogMemoryBytes: serversim.LogMemoryBytes, Configure: func(name string, c *server.Config) error { return f.configure(h, name, c) }})
 	if err != nil {
 		f.checkReleased(h, "a failed start")
@@ -309,89 +336,5 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 func (f *fleet) checkReleased(h *host, after string) {
 	if p := h.p; sleep(p.Dead, time.Millisecond) && !p.Froze() && p.System.Open()+p.Host.Open() > 0 {
 		f.Fail(plan.NoLeak, fmt.Sprintf("after %s, %v has %d open files and %d open connections", after, p, p.System.Open(), p.Host.Open()))
-	}
-}
-
-// watch checks a host's status while it runs, and resumes the replicas that have failed, as an operator would.
-func (f *fleet) watch(h *host) {
-	p := h.p
-	defer p.Enter()()
-	for sleep(p.Running(), 400*time.Millisecond) {
-		for _, name := range f.allNames() {
-			f.noteReplica(h, name)
-		}
-
-		var st multiraft.Status
-		lost := f.rolledBack(h)
-		p.Bounded("Status", time.Second, func(ctx context.Context) { st = h.Status(ctx) })
-		for _, m := range lost {
-			f.checkReported(h, m, st)
-		}
-		for _, problem := range st.Attention {
-			name := f.named(problem.Group)
-			if name != nil && p.Running().Err() == nil {
-				f.judgeProblem(h, name, problem)
-			}
-		}
-	}
-}
-
-// rolledBack returns the running members on a host which know that they have lost acknowledged data.
-func (f *fleet) rolledBack(h *host) (lost []*sequence) {
-	if !f.machine(h.p.Node).tampered {
-		return nil
-	}
-	for _, name := range f.allNames() {
-		m := f.running(h, name)
-		if m == nil || m.env.Seat.Retired.Load() || m.env.Seat.Replica.View().Committed.Retired(m.r.Config.ID) {
-			continue
-		}
-		if st, err := m.r.Peek(); err == nil && st.Lost || m.env.Seat.Outdated.Load() {
-			lost = append(lost, m)
-		}
-	}
-	return lost
-}
-
-// checkReported reports a violation if a status does not ask for the rebuild of a replica that has been rolled back throughout.
-func (f *fleet) checkReported(h *host, m *sequence, st multiraft.Status) {
-	reports := func(p multiraft.Problem) bool {
-		return p.Group == m.g.name.text && (p.Kind == "failed" || p.Kind == "stalled")
-	}
-	if !slices.ContainsFunc(st.Attention, reports) && slices.Contains(f.rolledBack(h), m) && h.p.Alive() {
-		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has lost acknowledged data, and its host reports %+v", m.r, st.Attention))
-	}
-}
-
-// judgeProblem reports a violation if a replica has failed or diverged without a cause, and resumes one that has failed.
-func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem) {
-	p := h.p
-	var void, corrupted bool
-	var state nameState
-	f.locked(func() {
-		state = name.nameState
-		void = slices.ContainsFunc(name.incarnations, func(g *group) bool { return g.void })
-		corrupted = slices.ContainsFunc(name.incarnations, func(g *group) bool { return len(g.corrupted) > 0 })
-	})
-	tampered := void || f.machine(p.Node).tampered
-	says := func(text string) bool { return strings.Contains(problem.Detail, text) }
-
-	_, err := h.Group(name.text)
-	switch {
-	case problem.Kind == "diverged" && !void && !corrupted:
-		f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
-	case problem.Kind != "failed" || err == nil:
-	case says("under a new id. To use this directory"): // a restart has preceded its deletion
-	case says("was used before or removed"): // its move was redirected before its first entry
-	case says("the plan refuses"):
-	case h.version == 1 && f.Plan.Has(plan.Upgrade) && (errors.Is(err, server.ErrDirectory) || !p.System.Faulted()):
-		// The next build starts it.
-	case tampered && (says("rollback") || errors.Is(err, server.ErrDirectory)): // only a rebuild helps
-	case errors.Is(err, server.ErrDirectory) || !p.System.Faulted() && !state.everHalted && !void:
-		f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
-	case state.halts == 0:
-		p.Bounded("Resume", time.Second, func(ctx context.Context) {
-			f.Logf("%v resumes %v: %v", p, name, f.resume(ctx, h, name))
-		})
 	}
 }

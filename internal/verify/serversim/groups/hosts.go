@@ -273,8 +273,6 @@ func (s *step) copyHost() {
 	o, n := s.begin(nil), s.Node
 	defer o.end()
 	began := o.Now()
-	o.countCopies(n, 1)
-	defer o.countCopies(n, -1)
 
 	image := o.image(n)
 	address := o.NewPeerAddress()
@@ -309,19 +307,10 @@ func (s *step) copyHost() {
 	o.repair()
 }
 
-// countCopies notes that a step begins or ceases to run a copy of a node. Until the last one has ceased, the node may be refused.
-func (f *fleet) countCopies(n *node, change int) {
-	f.locked(func() {
-		f.machines[n.Slot].tampered = true
-		f.machines[n.Slot].copies += change
-	})
-	n.SetTampered(f.machine(n).copies > 0)
-}
-
 // intrude runs a second process on an image of a node's disk for a while, and returns the error of its start. It is given no
 // state machines: nothing is promised about a group in which two replicas have the same ID.
 func (f *fleet) intrude(original *node, image diskImage, address string) error {
-	return original.RunTwin(address, 2*time.Second, image.copyTo)
+	return original.RunTwin(address, 2*time.Second, func(d *hardware.Disk) { d.Load(image.Image) })
 }
 
 // copySuffix ends the name of a copied directory. fleet.configure fails if a host starts it.
@@ -351,22 +340,20 @@ func (s *step) copyGroup() {
 	n := o.pick(o.read(o.holder(name)).hosts)
 	from := "/groups/" + name.text
 	to := from + copySuffix
-	edit := func(change func(*diskImage)) {
+	restartWith := func(change func(diskImage)) {
 		defer o.handle(n, s.Ending())()
-		image := o.image(n)
-		change(&image)
-		image.copyTo(n.CurrentDisk())
+		edit(n, change)
 	}
 
-	edit(func(i *diskImage) {
-		if i.files[from+"/replica.json"] != nil && i.logs[from+"/log"] != nil {
-			i.files[to+"/replica.json"] = i.files[from+"/replica.json"]
-			i.logs[to+"/log"] = i.logs[from+"/log"]
+	restartWith(func(i diskImage) {
+		if i.Files[from+"/replica.json"] != nil && i.Logs[from+"/log"] != nil {
+			i.Files[to+"/replica.json"] = i.Files[from+"/replica.json"]
+			i.Logs[to+"/log"] = i.Logs[from+"/log"].Clone()
 		}
 	})
 	o.awaitReport(name.text+copySuffix, []*node{n}, "refused")
 	sleep(o.Context(), s.For)
-	edit(func(i *diskImage) { i.deleteBelow(to) })
+	restartWith(func(i diskImage) { i.deleteBelow(to) })
 }
 
 // expireRemoved lets a day pass on a host's wall clock. The replicas that it has set aside must be deleted, except those that

@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -98,6 +99,7 @@ func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
 	f, g, p := m.f, m.g, m.r.Process
 	p.AwaitApply()
 	for f.readName(g.name).stalls > 0 && sleep(p.Dead, 100*time.Millisecond) {
+		p.Damage.Note(damage.MachineStuck)
 	}
 	if m.UpgradeVersion(command) != 0 {
 		m.upgrade(command)
@@ -133,7 +135,7 @@ func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
 	}
 	m.check()
 
-	if first && f.Serving() && f.IntN(2) == 0 {
+	if first && !f.Ending() && f.IntN(2) == 0 {
 		m.retainBackup()
 	}
 	return m.Query(nil, reply)
@@ -200,7 +202,7 @@ func (m *sequence) Restore(r io.Reader) error {
 		return err
 	}
 	if s.Version > m.Supported {
-		return fmt.Errorf("the snapshot has version %d", s.Version)
+		return inject(m.r.Process, fmt.Errorf("the snapshot has version %d: %w", s.Version, errRefused))
 	}
 
 	m.setState(s)
@@ -263,13 +265,19 @@ func (m *sequence) Sync() error {
 	if err != nil {
 		return err
 	}
-	return m.r.Process.System.ReplaceFile(filepath.Join(m.r.Config.Dir, stateFile), content)
+
+	// Unlike the log, this state machine does not wait for space or descriptors.
+	p := m.r.Process
+	if err := p.System.ReplaceFile(filepath.Join(m.r.Config.Dir, stateFile), content); err != nil {
+		return inject(p, fmt.Errorf("%w: %w", errInjected, err))
+	}
+	return nil
 }
 
 // Err implements replica.Fallible.
 func (m *sequence) Err() error {
 	if m.f.readName(m.g.name).halts > 0 {
-		return errors.New("the plan halts this group")
+		return inject(m.r.Process, fmt.Errorf("the group halts with %w", errInjected))
 	}
 	return nil
 }

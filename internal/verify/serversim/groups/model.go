@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -43,7 +44,6 @@ type nameState struct {
 
 	blindRemovals int // calls of Remove in progress at hosts that may not know the name
 	stalls, halts int
-	everHalted    bool
 }
 
 func (name *groupName) String() string { return name.text }
@@ -338,7 +338,6 @@ func (g *group) makeVoid() {
 
 // forget notes that a node no longer knows what has happened to the names. The caller holds the fleet's lock.
 func (f *fleet) forget(n *node) {
-	f.machines[n.Slot].amnesic = true
 	for _, name := range f.names {
 		name.forgotten = true
 		name.recorded[n.Slot] = false
@@ -355,19 +354,30 @@ func (f *fleet) mayFoundAgain(name *groupName) bool {
 	return state.forgotten && !slices.ContainsFunc(name.founders, func(n *node) bool { return state.recorded[n.Slot] })
 }
 
-var errNoGroup = errors.New("the plan refuses this group")
+var (
+	// errInjected is wrapped by the errors that the simulation itself gives to a host. Those need no other cause.
+	errInjected = errors.New("an injected error")
+	// errRefused is such an error that a second attempt would meet again.
+	errRefused = fmt.Errorf("the simulation refuses this start with %w", errInjected)
+)
+
+// inject records that a state machine or a callback returns an error to its host, and returns that error.
+func inject(p *serversim.Process, err error) error {
+	p.Damage.Note(damage.MachineFailed)
+	return err
+}
 
 // configure is multiraft.Config.Configure.
 func (f *fleet) configure(h *host, text string, c *server.Config) error {
 	p, name := h.p, f.named(text)
 	switch {
 	case h.intruder:
-		return errNoGroup
+		return inject(p, errRefused)
 	case name == nil && strings.HasSuffix(text, copySuffix) && !hasOriginal(p, c):
-		return errNoGroup
+		return inject(p, errRefused)
 	case name == nil:
 		f.Fail(plan.Refusals, fmt.Sprintf("%v starts a replica of %q, which nobody has created", p, text))
-		return errNoGroup
+		return inject(p, errRefused)
 	}
 
 	g := f.incarnation(p, name, c)
@@ -375,7 +385,7 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 		if !f.readName(name).forgotten {
 			f.Fail(plan.Forks, fmt.Sprintf("%v founds a second group %q", p, name))
 		}
-		return errNoGroup
+		return inject(p, errRefused)
 	}
 
 	c.ForbidFounding = f.mayFoundAgain(name)
@@ -384,7 +394,7 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 	}
 	if f.readName(name).unstartable == p.Node {
 		c.Storage = func(core.Configuration) (replica.Storage, error) {
-			return nil, errors.New("the plan refuses this start")
+			return nil, inject(p, errRefused)
 		}
 	}
 

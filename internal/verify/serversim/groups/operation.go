@@ -14,9 +14,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
-// An operation is a procedure on one name, or on all. While it is alone in a run, it must succeed, with exactly the
-// intended result. Once another one has touched the same name, the two may contradict each other: each then only tries for a
-// while, and leaves the rest to fleet.repair.
+// An operation is a procedure on one name, or on all. While it is alone, it must succeed, with exactly the intended result.
+// Two that run at once on the same name may contradict each other: each then only tries for a while, and leaves the rest to
+// fleet.repair. Such operations remain unfinished until then, because their calls may still take effect.
 type operation struct {
 	*fleet
 	name      *groupName // nil if it concerns all
@@ -60,12 +60,25 @@ func (o *operation) overlap() {
 	}
 }
 
+// end finishes an operation that is alone, once its names are healthy. It then has no bearing on later ones.
 func (o *operation) end() {
-	if o.alone() {
-		o.undisturb()
-		return
+	// The replicas that a rescue has left out may still run, and only the final repair deals with them.
+	var finished bool
+	o.locked(func() { finished = !o.overlapped && o.rescued == nil })
+	if finished {
+		o.awaitConvergence(o.name)
 	}
-	o.locked(func() { o.unrepaired.Add(o.undisturb) })
+
+	o.locked(func() {
+		if o.overlapped {
+			o.unrepaired.Add(o.undisturb)
+			return
+		}
+		o.undisturb()
+		if finished {
+			o.operations = slices.DeleteFunc(o.operations, func(other *operation) bool { return other == o })
+		}
+	})
 }
 
 func (o *operation) alone() (alone bool) {
@@ -73,7 +86,7 @@ func (o *operation) alone() (alone bool) {
 	return alone
 }
 
-// contended reports whether any operations have overlapped.
+// contended reports whether any unfinished operations have overlapped.
 func (f *fleet) contended() (contended bool) {
 	f.locked(func() {
 		contended = slices.ContainsFunc(f.operations, func(o *operation) bool { return o.overlapped })

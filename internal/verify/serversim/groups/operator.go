@@ -264,10 +264,7 @@ func (s *step) stallGroup() {
 		reasons = &name.halts
 	}
 	o.Logf("%v stalls, or halts: %t", name, s.Is("failing"))
-	o.locked(func() {
-		*reasons++
-		name.everHalted = name.everHalted || s.Is("failing")
-	})
+	o.locked(func() { *reasons++ })
 	defer o.locked(func() { *reasons-- })
 
 	g := o.holder(name)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
@@ -125,7 +126,7 @@ func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
 	// A copy that has started at the old address may have made the others forget the move.
 	h := f.host(n)
 	m := f.running(h, g.name)
-	return h != nil && (m == nil || m.r.Config.ID != member.ID || f.machine(n).tampered)
+	return h != nil && (m == nil || m.r.Config.ID != member.ID || mayBeOutdated(n))
 }
 
 // rebuildTarget returns a member's own node, if possible. A node that was wiped and has changed its address is a new host, and
@@ -317,7 +318,7 @@ func (f *fleet) settled(ctx context.Context) error {
 		st.Attention = slices.DeleteFunc(st.Attention, f.isExpectedAlarm)
 		leading[n.Slot] = st.Leading
 		if len(st.Attention) > 0 || st.Groups != len(h.Groups()) || st.Running != st.Groups ||
-			st.JournalBypassed && !h.p.System.Faulted() || st.WriteMetrics(io.Discard) != nil {
+			st.JournalBypassed && !h.p.Permits(cause.JournalBypassed) || st.WriteMetrics(io.Discard) != nil {
 			return fmt.Errorf("%v reports %+v", n, st)
 		}
 	}

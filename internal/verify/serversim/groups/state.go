@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -72,6 +73,7 @@ func (f *fleet) spoil(r *serversim.Replica, g *group, behindDigest bool) bool {
 	r.Attempt(func(r *serversim.Replica, ctx context.Context) error {
 		return r.Server.State(ctx, func(state replica.StateMachine) {
 			m := state.(*sequence)
+			r.Process.Damage.Note(damage.WrongState)
 			r.Wrong.Store(true)
 			if behindDigest {
 				m.damaged = true
@@ -214,9 +216,7 @@ func (s *step) commandAtStoppedHost() {
 	up := o.handle(n, serversim.Ending(o.IntN(3)))
 	home := "/groups/" + name.text
 	if n.CurrentDisk().Files()[home+"/replica.json"] != nil && s.runCommand(o, g, n, home) {
-		image := o.image(n)
-		image.deleteBelow(home + "/" + stateFile)
-		image.copyTo(n.CurrentDisk())
+		edit(n, func(i diskImage) { i.deleteBelow(home + "/" + stateFile) })
 	}
 	up()
 	o.awaitConvergence(name)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -26,6 +27,8 @@ type Options struct {
 	WaitAnywhere bool
 	// Injector, if not nil, can make operations fail.
 	Injector *Injector
+	// Damage receives the faults that take effect. It may be zero.
+	Damage damage.Subject
 }
 
 // A Shortage is a condition in which some operations fail until it ends.
@@ -60,9 +63,9 @@ type Disk struct {
 	state    Files                 // the state machine's own
 	locks    map[*vfs.Mem]*Process // the latest holder of each log's lock
 	short    [shortages]int
-	resumed  chan struct{} // closed when a stall ends
-	relieved time.Time     // the end of the latest shortage
-	damaged  bool          // see Damaged
+	resumed  chan struct{}                // closed when a stall ends
+	relieved time.Time                    // the end of the latest shortage
+	busy     struct{ from, to time.Time } // the latest period without a gap between syncs
 	trap     func()
 	trapIn   int // operations until trap is called
 }
@@ -101,6 +104,24 @@ func (d *Disk) Trap(n int, f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.trap, d.trapIn = f, n
+}
+
+// saturationTime is how long syncs must follow each other without a gap for the disk to count as saturated. It is a
+// third of the shortest delay that a replica reports as a stall, because the replica's work also has other waits.
+const saturationTime = 100 * time.Millisecond
+
+// noteSync accounts for a sync that begins now. The caller holds the disk's lock.
+func (d *Disk) noteSync(duration time.Duration) {
+	now := time.Now()
+	if now.After(d.busy.to) {
+		d.busy.from = now
+	}
+	if end := now.Add(duration); end.After(d.busy.to) {
+		d.busy.to = end
+	}
+	if d.busy.to.Sub(d.busy.from) >= saturationTime {
+		d.options.Damage.Note(damage.Saturated)
+	}
 }
 
 // losePower drops some or all of the unsynced data.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -203,6 +204,7 @@ func (p *Process) inject(path string, e effect) (late bool, err error) {
 
 	switch i.Err {
 	case 0:
+		p.Damage.Note(damage.Stalled)
 		d.mu.Unlock()
 		select {
 		case <-i.ended:
@@ -219,25 +221,8 @@ func (p *Process) inject(path string, e effect) (late bool, err error) {
 		return false, i.Err
 	}
 
-	p.ioError = true
-	d.damaged = d.damaged || i.Reads
 	late = e&closes != 0 || e&(overwrites|syncs|syncsLog) != 0 && d.random.IntN(3) == 0
-	p.misled = p.misled || late
 	return late, i.Err
-}
-
-// MetIOError reports whether one of the process's operations has failed with EIO, after which it may halt.
-func (p *Process) MetIOError() bool {
-	p.disk.mu.Lock()
-	defer p.disk.mu.Unlock()
-	return p.ioError
-}
-
-// Misled reports whether one of the process's operations has taken effect although it returned an error.
-func (p *Process) Misled() bool {
-	p.disk.mu.Lock()
-	defer p.disk.mu.Unlock()
-	return p.misled
 }
 
 // Values of Failure.Volume.

@@ -97,8 +97,7 @@ func (p *Process) breakRead(path string, read []byte) error {
 		return nil
 	}
 
-	p.ioError = true
-	p.errors++
+	p.noteError(0, syscall.EIO) // the files are intact, so the log must not count as unreadable
 	if p.segmentsFail {
 		return syscall.EIO
 	}

@@ -3,7 +3,9 @@ package hardware
 import (
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -20,7 +22,7 @@ func (d *Disk) SetFiles(files Files) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.files = maps.Clone(files)
-	d.damaged = true
+	d.options.Damage.Begin(damage.Replaced)
 }
 
 // Logs holds the log directories of a disk, by path.
@@ -49,15 +51,70 @@ func (d *Disk) SetLogs(logs Logs) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.logs = logs
-	d.damaged = true
+	d.options.Damage.Begin(damage.Replaced)
 }
 
-// Damaged reports whether files have ever been changed behind the replica's back.
-func (d *Disk) Damaged() bool {
+// Usage returns the bytes of all segments, and the number of snapshots, in the logs below a path.
+func (d *Disk) Usage(below string) (segmentBytes int64, snapshots int) {
+	for path, log := range d.Logs() {
+		if !strings.HasPrefix(path, below+"/") {
+			continue
+		}
+
+		names, _ := log.Names() // a copy has no faults
+		for _, name := range names {
+			if strings.HasPrefix(name, "snapshot-") {
+				snapshots++
+				_ = log.Remove(name)
+			}
+		}
+		segmentBytes += log.Used()
+	}
+	return segmentBytes, snapshots
+}
+
+// An Image is a copy of a disk's files and logs, as a snapshot of its volume would be.
+type Image struct {
+	Files Files
+	Logs  Logs
+
+	origin *Disk
+}
+
+// Image copies the disk.
+func (d *Disk) Image() Image { return Image{d.Files(), d.Logs(), d} }
+
+// Load replaces the disk's content with a copy of an image. No process may be running.
+func (d *Disk) Load(image Image) {
+	logs := Logs{}
+	for path, log := range image.Logs {
+		logs[path] = log.Clone()
+	}
+	d.replace(maps.Clone(image.Files), logs)
+
+	if image.origin == d {
+		d.options.Damage.Note(damage.RolledBack)
+		return
+	}
+	d.options.Damage.Note(damage.Copied)
+	image.origin.options.Damage.Note(damage.Copied)
+}
+
+// Wipe deletes all files and logs. No process may be running.
+func (d *Disk) Wipe() {
+	d.replace(Files{}, Logs{})
+	d.options.Damage.Note(damage.Wiped)
+}
+
+func (d *Disk) replace(files Files, logs Logs) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.damaged
+	d.files = files
+	d.logs = logs
 }
+
+// Damage returns the disk's subject in the record of damage.
+func (d *Disk) Damage() damage.Subject { return d.options.Damage }
 
 // Intrude starts a second process beside one that has locked a log, and returns nil if there is none. For the new
 // process the log stays locked, whatever happens to the first one.

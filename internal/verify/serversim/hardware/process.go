@@ -12,11 +12,15 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // Process is one process's view of its machine. After Kill, all its operations fail and change nothing.
 type Process struct {
+	// Damage is the process in the record of damage.
+	Damage damage.Subject
+
 	disk *Disk
 	dir  string
 	dead chan struct{}
@@ -31,8 +35,6 @@ type Process struct {
 	stateRefused time.Time // when a Commit last did
 	changed      bool      // see Changed
 	errors       int       // see Errors
-	ioError      bool      // see MetIOError
-	misled       bool      // see Misled
 	// segmentsFail and segmentsCorrupt are set by BreakSegments.
 	segmentsFail, segmentsCorrupt bool
 }
@@ -46,7 +48,7 @@ func (d *Disk) Start(dir string) *Process {
 	for _, log := range d.logs {
 		log.Restart()
 	}
-	return &Process{disk: d, dir: dir, dead: make(chan struct{})}
+	return &Process{Damage: d.options.Damage.NewProcess(), disk: d, dir: dir, dead: make(chan struct{})}
 }
 
 // Kill ends the process, with or without a power loss. Only the first call has an effect.
@@ -145,18 +147,36 @@ func (p *Process) do(path string, e effect, op func() error) error {
 		_ = op() // the injected error replaces its own
 	}
 	if err != nil {
-		p.errors++
+		p.noteError(e, err)
 		return &fs.PathError{Op: "access", Path: path, Err: err}
 	}
 	p.changed = p.changed || e&(allocates|overwrites|renames) != 0
 	return op()
 }
 
+// noteError records a failed operation. The caller holds the disk's lock.
+func (p *Process) noteError(e effect, err error) {
+	p.errors++
+	switch {
+	case errors.Is(err, errDead):
+	case errors.Is(err, syscall.ENOSPC):
+		p.Damage.Note(damage.NoSpace)
+	case errors.Is(err, syscall.EMFILE):
+		p.Damage.Note(damage.NoDescriptors)
+	case e&readsLog != 0:
+		p.Damage.Note(damage.Unreadable)
+	default:
+		p.Damage.Note(damage.IOError)
+	}
+}
+
 // wait releases the lock for the duration of an operation.
 func (p *Process) wait(e effect, snapshot bool) {
 	d := p.disk
 	if e&(syncs|syncsLog) != 0 {
-		timer := time.NewTimer(d.options.SyncTime/2 + time.Duration(d.random.Int64N(int64(d.options.SyncTime)+1)))
+		duration := d.options.SyncTime/2 + time.Duration(d.random.Int64N(int64(d.options.SyncTime)+1))
+		d.noteSync(duration)
+		timer := time.NewTimer(duration)
 		defer timer.Stop()
 		d.mu.Unlock()
 		select {
@@ -166,6 +186,7 @@ func (p *Process) wait(e effect, snapshot bool) {
 		d.mu.Lock()
 	}
 	for (d.short[Stalled] > 0 || snapshot && d.short[SlowSnapshots] > 0) && !p.isDead() {
+		p.Damage.Note(damage.Stalled)
 		resumed := d.resumed
 		d.mu.Unlock()
 		select {
@@ -193,6 +214,7 @@ func (p *Process) DiskFree(string) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.short[Full]+d.short[FullCopyOnWrite] > 0 || d.options.Injector.fills(d) {
+		p.Damage.Note(damage.NoSpace)
 		return 1
 	}
 	return 1 << 30

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -33,7 +34,14 @@ func (d *Disk) SetState(files Files) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.state = files
-	d.damaged = true
+	d.options.Damage.End(damage.Corrupted)
+	d.options.Damage.Begin(damage.Replaced)
+}
+
+// CorruptState is like SetState, for files with content that no state machine has written.
+func (d *Disk) CorruptState(files Files) {
+	d.SetState(files)
+	d.options.Damage.Begin(damage.Corrupted)
 }
 
 // OpenState creates the real directory dir with the state machine's own files, and mounts it, so that

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -145,6 +146,7 @@ func (c *corruptible) flipBit() error {
 		return errors.Join(err, errors.New("the engine has no canary"))
 	}
 	record[len(record)-1] ^= 1
+	c.process.Damage.Note(damage.StateDamaged)
 	c.damaged = true
 	c.report()
 	return c.engine.Put(name, record)

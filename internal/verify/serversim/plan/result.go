@@ -22,6 +22,8 @@ const (
 	Durability       Property = "Durable Before Sent"
 	NoLoss           Property = "No Loss"
 	CausedRepairs    Property = "Caused Repairs"
+	Calm             Property = "Calm Ending"
+	Bounds           Property = "Configured Bounds"
 	Backoff          Property = "Backoff"
 	OneAnswer        Property = "One Answer"
 	Accounting       Property = "Accounting"
@@ -49,6 +51,8 @@ var meanings = map[Property]string{
 	Durability:       "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
 	NoLoss:           "acknowledged data survives a power loss everywhere, and the product never destroys its last copy",
 	CausedRepairs:    "a replica repairs, reconnects or falls back only after a fault that explains it",
+	Calm:             "once a cluster has recovered, requests and procedures succeed at the first attempt",
+	Bounds:           "messages and queues stay within the configured limits",
 	Backoff:          "a replica whose disk keeps failing does not retry in a tight loop",
 	OneAnswer:        "every request that a replica has accepted gets exactly one answer",
 	Accounting:       "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",

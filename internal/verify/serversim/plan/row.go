@@ -25,7 +25,7 @@ type Row struct {
 	Target Target
 	// Impairs says which machines need not serve during a fault. A procedure decides that as it goes.
 	Impairs Reach
-	// Harmless is set if the step is no cause for an election, a new connection or any other repair.
+	// Harmless is set if the step may be part of a plan without faults.
 	Harmless bool
 	// Aimable is set if the fault takes effect at once, so that it can wait for a moment.
 	Aimable bool

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -138,7 +139,10 @@ func (b *build) Restore(r io.Reader) error {
 
 // Snapshot implements replica.StateMachine.
 func (b *build) Snapshot() io.WriterTo {
-	b.failed = !b.failed && b.random.IntN(8) == 0
+	b.failed = !b.failed && b.random.IntN(8) == 0 && !b.tap.load.world.Ending()
+	if b.failed {
+		b.tap.process.Damage.Note(damage.MachineFailed)
+	}
 	b.tap.failing = b.failed
 	defer func() { b.tap.failing = false }()
 	return b.machine.Snapshot()

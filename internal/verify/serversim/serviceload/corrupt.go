@@ -11,6 +11,7 @@ import (
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -69,6 +70,7 @@ func (l *workload) Damage(ctx context.Context, p *serversim.Process) error {
 	t := l.tapOf(p)
 	return errors.Join(p.Server.State(ctx, func(replica.StateMachine) {
 		if ctx.Err() == nil {
+			p.Damage.Note(damage.StateDamaged)
 			t.damaged.Store(true)
 			p.NoteState(true, 0)
 		}

@@ -64,6 +64,7 @@ var Marks = []runner.Mark{
 	{Name: "unfit", Text: "this replica is not ready, and avoids leadership"},
 	{Name: "group-not-adopted", Text: "cannot take in a data directory"},
 	{Name: "group-copied", Text: "this replica is a copy, and syncs its own log"},
+	{Name: "group-contested", Text: "a group is contested"},
 	{Name: "host-id-not-written", Text: "cannot record the directory's ID"},
 	{Name: "removed-not-listed", Text: "cannot list the replicas that are set aside"},
 	{Name: "removed-not-deleted", Text: "cannot delete a replica that has expired"},

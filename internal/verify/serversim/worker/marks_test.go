@@ -13,7 +13,7 @@ import (
 )
 
 func TestMarksMatchWhatTheServerLogs(t *testing.T) {
-	logged := regexp.MustCompile(`[lL]ogger(?:\(\))?\.(?:Warn|Error)\("([^"]*)"`)
+	logged := regexp.MustCompile(`[lL]ogger(?:\(\))?\.(?:Warn|Error)(?:\(|Context\([^,]*,\s*)"([^"]*)"`)
 	source := "input/output error" // the text of EIO
 	for _, dir := range []string{"../../../../server", "../../../../replica", "../../../../wal"} {
 		must(t, filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
