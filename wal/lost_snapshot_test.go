@@ -48,3 +48,43 @@ func TestLostFrameReplacedTheBase(t *testing.T) {
 		t.Errorf("the log begins after %v (%v), want %v", w.log.here.base.EntryID, err, s.EntryID)
 	}
 }
+
+// The state files store a commit index together with a new term, and no frame follows. If the last frame is then
+// destroyed, that index must not be applied to the entry that the frame has replaced.
+func TestCommitIndexOfALostFrame(t *testing.T) {
+	w := newWorkload()
+	var kept core.Entry
+	var lastFrame int64
+	all(t, w.begin,
+		func() error {
+			entries := w.entries(3, 10)
+			kept = entries[1]
+			return w.write(replica.Write{Entries: entries, HardStateSet: true, HardState: core.HardState{Term: 1, Commit: 2}})
+		},
+		w.sync,
+		func() error {
+			w.term, w.tail, lastFrame = 2, kept, w.log.offset
+			return w.write(replica.Write{Truncate: 3, Entries: w.entries(1, 10), HardStateSet: true,
+				HardState: core.HardState{Term: 2, Commit: 2}})
+		},
+		w.sync,
+		func() error {
+			return w.write(replica.Write{HardStateSet: true, HardState: core.HardState{Term: 3, Commit: 3}})
+		},
+		func() error { return w.log.syncState() }, // the power fails before the next frame is written
+		func() error {
+			_, err := w.log.segment.WriteAt(make([]byte, w.log.offset-lastFrame), lastFrame)
+			return err
+		},
+		func() error { return w.log.segment.Sync() })
+
+	for start := range 2 {
+		got := w.open(t).State
+		if len(got.Entries) != 3 || got.Entries[2].Term != 1 {
+			t.Fatalf("start %d: the log has %v, want the replaced entry at its end", start, got.Entries)
+		}
+		if h := got.HardState; h.Commit > 2 || h.Missing == (core.EntryID{}) {
+			t.Errorf("start %d: %+v, want at most entry 2 committed, and entries missing", start, h)
+		}
+	}
+}

@@ -32,8 +32,8 @@ import (
 //
 // Otherwise the frame is a torn write from a power loss, and the log ends before it. One case is indistinguishable from
 // that: corruption of several blocks of a frame that nothing readable records as durable, because it was the last frame
-// or everything after it is destroyed too. The state records what is durable after every MiB (markEvery) and when the
-// log is closed, which bounds that window.
+// or everything after it is destroyed too. The state records what is durable after every MiB (markEvery), with every
+// vote or commit index that it stores, and when the log is closed, which bounds that window.
 //
 // The latest snapshot. If it is unreadable, recovery uses another snapshot or none, and reports its entries as missing.
 //

@@ -221,7 +221,9 @@ func (l *Log) changesBallot(h *core.HardState) bool {
 // vote writes a new term, vote or missing entry to the first state file. The next sync writes the second, so one of
 // them is always intact.
 func (l *Log) vote(h *core.HardState) error {
-	l.state.number++
+	// The commit index describes the frames that are durable now. If recovery took the loss of one for a torn write, it
+	// would apply that index to the entries that the frame has replaced.
+	l.advanceState()
 	// Including the boot number keeps the ballot unique even if a power loss discarded the latest one.
 	l.state.ballot = max(l.state.ballot, uint64(l.state.boot)<<32) + 1
 	l.state.hard, l.next.ballot = *h, l.state.ballot
