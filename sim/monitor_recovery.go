@@ -17,7 +17,7 @@ import (
 // awaitRecovery runs the healed cluster until it has recovered, and fails the run if that takes too long.
 func (cm *clusterMonitor) awaitRecovery() {
 	p := cm.pace()
-	bound := min(p.BoundNanos(), never/4) + cm.fetchNanos(p)
+	bound := min(p.BoundNanos(), never/4) + cm.backlogNanos(p)
 	cm.result.RecoveryBoundTicks = p.Ticks(bound)
 	deadline := cm.now + min(bound, never/4)
 	for !cm.over() && cm.now < deadline {
@@ -147,30 +147,64 @@ func (cm *clusterMonitor) tripNanos() uint64 {
 	return heartbeatNanos(s) + 4*s.TickNanos + s.SlowDisk.SyncNanos
 }
 
-// fetchNanos bounds the time for reading entries back from disk, either for a replica's own state machine or for a
-// lagging peer. The reads for one replica are sequential, and each is queued among the writes of its disk.
-func (cm *clusterMonitor) fetchNanos(p *check.Pace) uint64 {
-	s := cm.scenario
-	if s.Retention == (scenario.RetentionScenario{}) {
+// backlogNanos bounds the time for the work on lagging replicas that takes a round trip for each few entries, instead of
+// one for each window.
+func (cm *clusterMonitor) backlogNanos(p *check.Pace) uint64 {
+	entries := cm.unappliedEntries()
+	if entries == 0 {
 		return 0
 	}
 
-	// Only the entries that some replica has yet to apply can be needed.
-	applied, last, blockBytes := core.Index(never), core.Index(0), uint64(0)
+	// Each read waits for the write in flight, and its entries then make a round trip.
+	trip := cm.tripNanos()
+	return cm.lockstepAppends(entries, p.OwedBytes)*trip + cm.fetches(entries, p.OwedBytes)*(p.SyncNanos+trip)
+}
+
+// unappliedEntries returns how far the replica that has applied least is behind the longest log. A replica whose removal is
+// committed does not count, because it need not catch up.
+func (cm *clusterMonitor) unappliedEntries() uint64 {
+	var committed core.Configuration // the latest one that some replica knows to be committed
+	for i := range cm.hosts {
+		if r := cm.hosts[i].replica; r != nil {
+			c := r.Core().Configuration()
+			if c.Index > committed.Index && c.Index <= r.Core().Status().Commit {
+				committed = c
+			}
+		}
+	}
+
+	applied, last := core.Index(never), core.Index(0)
 	for i := range cm.hosts {
 		h := &cm.hosts[i]
-		if h.replica == nil || h.disk.log == nil {
+		if h.replica == nil || committed.Retired(h.id) {
 			continue
 		}
 		st := h.replica.Core().Status()
 		applied = min(applied, st.Applied)
 		last = max(last, st.Last.Index)
-		blockBytes = uint64(h.disk.log.Options.BlockBytes)
 	}
-	if applied >= last {
+	return uint64(last - min(applied, last))
+}
+
+// lockstepAppends bounds the appends that each take a round trip of their own, for entries of that total size. Jitter
+// still reorders messages after healing, and a follower rejects an append that has overtaken another. Of all that are
+// in flight, only the first is then sure to be accepted.
+func (cm *clusterMonitor) lockstepAppends(entries, bytes uint64) uint64 {
+	s := cm.scenario
+	if s.Links.JitterNanos == 0 {
 		return 0
 	}
-	entries := uint64(last - applied)
+	// An append has at least one entry, and two in a row have more than the limit for one.
+	return min(entries, 1+2*bytes/max(s.Limits.MessageBytes, 1))
+}
+
+// fetches bounds the reads that bring entries of that total size back from disk, either for a replica's own state machine
+// or for a lagging peer. The reads for one replica are sequential, and each is queued among the writes of its disk.
+func (cm *clusterMonitor) fetches(entries, bytes uint64) uint64 {
+	s, log := cm.scenario, cm.hosts[0].disk.log
+	if s.Retention == (scenario.RetentionScenario{}) || log == nil {
+		return 0
+	}
 
 	// This is the size of a read that replica.Retention documents.
 	pageBytes := s.Limits.InflightBytes / 2
@@ -180,10 +214,7 @@ func (cm *clusterMonitor) fetchNanos(p *check.Pace) uint64 {
 
 	// A read returns at least one entry. It ends when the next entry does not fit, so that two reads in a row return
 	// more than a page. It also ends after two pages of the file, in which each entry may be padded to a block.
-	full := 2 * p.OwedBytes
-	padded := (p.OwedBytes + entries*blockBytes) / 2
-	reads := min(entries, 1+(full+padded)/max(pageBytes, 1))
-
-	// Each read waits for the write in flight, and its entries then make a round trip.
-	return reads * (p.SyncNanos + cm.tripNanos())
+	full := 2 * bytes
+	padded := (bytes + entries*uint64(log.Options.BlockBytes)) / 2
+	return min(entries, 1+(full+padded)/max(pageBytes, 1))
 }

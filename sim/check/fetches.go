@@ -29,6 +29,7 @@ func (c *Checker) OnFetched(i int, f *replica.Fetch, faulty bool) {
 func (c *Checker) checkFetched(i int, f *replica.Fetch, faulty bool) *violation {
 	if u := &c.replicas[i].upkeep; faulty || len(f.Entries) == 0 {
 		u.wanted = max(u.wanted, f.First)
+		u.unreadable = max(u.unreadable, f.First)
 	}
 
 	chain, bytes := f.PrevDigest, uint64(0)

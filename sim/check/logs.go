@@ -351,8 +351,11 @@ func (c *Checker) checkRejection(i int) *violation {
 		return nil
 	}
 	r.core.Peers(late.look)
+
+	// A leader that could not read entries back stops streaming them at any response, and waits for a snapshot.
+	unreadable := before.Next <= r.upkeep.unreadable
 	if p := &late.found; p.ID != 0 && !p.Lost && p.State == progress.Probe &&
-		(before.State != progress.Probe || p.Next != before.Next) {
+		(before.State != progress.Probe && !unreadable || p.Next != before.Next) {
 		return c.violation(i, PropertyLateRejections,
 			"it acted on a late rejection by replica %d of an append after index %d: the next entry to send was %d, and is now %d",
 			late.from, late.prev, before.Next, p.Next)

@@ -43,6 +43,9 @@ type upkeep struct {
 	failures uint32
 	retryAt  uint64
 	before   core.Index
+	// owed follows the snapshot that was the latest when a save failed. If there is nothing to save when the retry is due,
+	// the retry comes with the next entry, unless a snapshot from the leader covers owed by then.
+	owed core.Index
 
 	// kept lists the snapshots that the disk must keep according to the replica's writes; the last is the latest.
 	// restoring lists, in order, those that its state machine has yet to be restored from. stirred is set when the
@@ -57,6 +60,8 @@ type upkeep struct {
 	unneededAt core.Index
 
 	hard core.HardState // as last written
+	// unreadable is the highest index at which a fetch has failed.
+	unreadable core.Index
 	// keep and keepBytes are those of the last write.
 	keep      core.Index
 	keepBytes uint64
@@ -98,7 +103,7 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		u.restoring = append(u.restoring, keeps(&t.Snapshot))
 	case replica.TaskSnapshot:
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
-		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt
+		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt || u.retryAt == 0 && u.owed > c.replicas[i].st.Snapshot.Index
 		if !u.unpaced && !u.estimated && !u.asked && !due && u.wanted <= c.replicas[i].st.Snapshot.Index && (limit == 0 || size < limit) {
 			return c.violation(i, PropertySnapshotPace,
 				"it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
@@ -106,6 +111,7 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		}
 		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, t.Snapshot.Index, true, 0, false, false, 0
 		u.estimated = false
+		u.owed = 0
 	}
 	return nil
 }
@@ -182,6 +188,7 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 			"after %d failed saves it waits for %d ticks, want %d election timeouts", u.failures, ticks, factor)
 	}
 	u.underWay, u.retryAt, u.before = false, c.view.Ticks(i)+ticks, u.handed
+	u.owed = c.replicas[i].core.Status().Snapshot.Index + 1
 	return nil
 }
 
