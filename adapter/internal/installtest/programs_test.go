@@ -20,7 +20,10 @@ import (
 
 var programs = flag.Bool("programs", false, "install the programs and run all their commands, which takes minutes")
 
-const exitUsage = 2
+const (
+	exitUsage = 2
+	exitDrift = 7
+)
 
 func TestInstalledPrograms(t *testing.T) {
 	if !*programs {
@@ -212,7 +215,7 @@ func trySimrun(m *machine, repository string) {
 	m.expect(1, "repeats the recorded run exactly", "simrun replay failed/seed-1")
 	m.expect(1, "decisions that matter", "simrun shrink failed/seed-1 --runs 20")
 	m.expect(1, "report.html", "simrun report failed/seed-1")
-	m.expect(1, "", "simrun fate failed/seed-1")
+	m.expect(0, "runs that still failed", "simrun fate failed/seed-1")
 	m.expect(0, "", "simrun diff failed/seed-1/trace.jsonl failed/seed-1")
 	m.expect(0, "linearizable", "simrun check failed/seed-1/history.json")
 	m.expect(0, "all passed", "simrun hunt --seeds 4 --shard 1/1 --out shards")
@@ -222,7 +225,7 @@ func trySimrun(m *machine, repository string) {
 	m.expect(0, "", "simrun connectivity --size 3 --seeds 1")
 	m.expect(0, "disk-wiped", "simrun marks")
 
-	// The plans of a release were saved without a failure.
+	// The plans of a release pass, and their hashes are made up.
 	archive, err := zip.OpenReader(filepath.Join(repository, "internal/verify/compat/testdata/releases/v0.4.0.zip"))
 	m.must(err)
 	defer archive.Close()
@@ -232,8 +235,8 @@ func trySimrun(m *machine, repository string) {
 	m.must(err)
 	m.write("plan.json", string(plan))
 	m.expect(0, "passed", "simrun server run --seed 1")
-	m.expect(0, "passed", "simrun server replay plan.json")
-	m.expect(exitUsage, "does not fail", "simrun server shrink plan.json")
+	m.expect(exitDrift, "passed", "simrun server replay plan.json")
+	m.expect(exitUsage, "nothing to shrink", "simrun server shrink plan.json")
 
 	user := *m
 	user.dir = m.t.TempDir()
@@ -280,7 +283,7 @@ func tryStore(m *machine) {
 		m.expect(0, text, "kvctl "+command+" --at "+clients(1)+" "+rest)
 	}
 
-	stopFirst := m.start("leader", "kvd start --id 1 --dir first "+member(1))
+	stopFirst := m.start("this replica runs", "kvd start --id 1 --dir first "+member(1))
 	kvctl("version", "put ship Fram")
 	kvctl("Fram", "get ship")
 	kvctl("Fram", "scan")
@@ -293,10 +296,10 @@ func tryStore(m *machine) {
 	m.start("Fram", "kvctl watch --from 1 --at "+clients(1))()
 	kvctl("", "bench --for 100ms --clients 1")
 	kvctl("leader", "status")
-	m.expect(exitUsage, "service", "kvctl call --at "+clients(1))
+	m.expect(1, "not built on package service", "kvctl call --at "+clients(1))
 
 	kvctl("learner", fmt.Sprintf("members add 2 %s %s --learner", peers(2), clients(2)))
-	stopSecond := m.start("leader", "kvd start --id 2 --dir second --join "+clients(1)+" "+member(2))
+	stopSecond := m.start("this replica runs", "kvd start --id 2 --dir second --join "+clients(1)+" "+member(2))
 	kvctl("voter", "members promote 2")
 	kvctl("", "transfer 2")
 	kvctl("", "transfer 1")
