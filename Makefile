@@ -58,7 +58,7 @@ race:
 NEWER_GO = GOTOOLCHAIN=go1.27.3 $(GO)
 newer-go:
 	@if ! $(NEWER_GO) version; then echo "that release cannot be fetched; the tests with it are skipped"; exit; fi; set -ex; \
-	$(NEWER_GO) test ./internal/strictjson ./service/internal/stablejson ./service/internal/machine ./sim/scenario \
+	$(NEWER_GO) test ./internal/strictjson ./service/internal/values ./service/internal/machine ./sim/scenario \
 		./linearizability/recorded; \
 	$(NEWER_GO) test -run 'Golden|Format|Ambiguous|StoreAgrees' ./kv ./service ./internal/verify/compat; \
 	$(NEWER_GO) test -run 'TestPatched|TestRegisters' ./internal/verify/kernel ./progsim; \

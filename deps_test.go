@@ -145,7 +145,7 @@ internal/host/node/web < kvserver/internal/store < kvserver/internal/riotapi, kv
 internal/kvapi, internal/host/bearer < internal/host/failover < client
 internal/host/node, internal/host/failover, internal/host/secrets, internal/host/connlimit, internal/cli, internal/cmdline, internal/host/origin < internal/host/daemon < cmd/kvd
 server, internal/host/failover, internal/session < service/internal/machine < service
-service/internal/stablejson < service/internal/schema
+service/internal/values < service/internal/schema
 core/digest, service/internal/schema < service/internal/exact < service/internal/machine < service/internal/stored < service
 internal/host/node, internal/resp < service/internal/redis < service
 internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue, cmd/kvctl

@@ -27,9 +27,10 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 	leader := s.leadership.Load().leader
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
 		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick, VersionMax: s.Tuning().ClusterVersionMax,
-		Revision: s.versions.revision.Offer(),
-		Founders: identity.Founders,
-		Moves:    s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
+		Revision:     s.versions.revision.Offer(),
+		Founders:     identity.Founders,
+		Announcement: s.config.env.Announcement,
+		Moves:        s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
 }
 
 // Greet implements transport.Handler.
@@ -106,7 +107,8 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 	s.addresses.learn(peer, s.config.ID, theirs.Moves, s.membership.Load())
 	s.addresses.learnLeader(theirs.Leader, theirs.LeaderAt, s.membership.Load())
 	return transport.Build{Name: theirs.Build, Supported: theirs.Supported, VersionMax: theirs.VersionMax,
-		Revision: theirs.Revision.Supported, Underrates: theirs.Capable == 0 && s.announcedVersion() < s.versions.supported}, nil
+		Announcement: theirs.Announcement,
+		Revision:     theirs.Revision.Supported, Underrates: theirs.Capable == 0 && s.announcedVersion() < s.versions.supported}, nil
 }
 
 func (s *Server) otherFounders(h *transport.Hello) bool {

@@ -126,22 +126,20 @@ func (l *loop) maybeUpgrade() {
 	v := &l.s.versions
 	now := v.applied.Load()
 	if g := &v.revision; now.Revision < g.Supported {
-		l.maybeRaise(&l.revise, "revision", now.Revision, g.Required(), g.Machine.RevisionCommand, func(b transport.Build) uint32 {
-			if b.VersionMax != 0 { // the operator wants to be able to roll back
-				return 0
-			}
-			return b.Revision
-		})
+		l.maybeRaise(&l.revise, "revision", now.Revision, g.Required(), g.Machine.RevisionCommand, allowedRevision,
+			builds{l.s}.holdsBackRevision)
 	}
 	if now.Cluster < v.supported {
 		l.maybeRaise(&l.upgrade, "version", now.Cluster, v.required.Load(),
 			func(target uint32) []byte { return v.machine.UpgradeCommand(target, newHistory()) },
-			func(b transport.Build) uint32 { return allowedVersion(b.Supported, b.VersionMax) })
+			func(b transport.Build) uint32 { return allowedVersion(b.Supported, b.VersionMax) },
+			func(core.ReplicaID, *transport.Link) bool { return true })
 	}
 }
 
+// maybeRaise proposes what builds.allowed returns for allowed and matters, if that is above current.
 func (l *loop) maybeRaise(u *upgrade, what string, current, required uint32, command func(uint32) []byte,
-	allowed func(transport.Build) uint32) {
+	allowed func(transport.Build) uint32, matters func(core.ReplicaID, *transport.Link) bool) {
 	s := l.s
 	target := allowed(transport.Build{Supported: s.versions.supported, Revision: s.versions.revision.Supported,
 		VersionMax: s.tuning.Load().ClusterVersionMax})
@@ -152,16 +150,7 @@ func (l *loop) maybeRaise(u *upgrade, what string, current, required uint32, com
 	if u.term != st.Term {
 		*u = upgrade{term: st.Term, opened: st.Last.Index}
 	}
-	s.membership.Load().latest.Each(func(id core.ReplicaID) {
-		if id == s.config.ID {
-			return
-		}
-		if c := s.peers.Link(id).Conn(); c != nil {
-			target = min(target, allowed(c.Build))
-		} else {
-			target = 0
-		}
-	})
+	target = builds{s}.allowed(allowed, matters)
 	replaying := required >= target && st.Applied < u.opened // the log may hold the upgrade already
 	if target <= max(current, u.proposed) || replaying {
 		return

@@ -26,29 +26,34 @@ func mountAPI(mux *http.ServeMux, r *service.Replica, site string) error {
 		return err
 	}
 
-	calls := forgery.Handler(http.StripPrefix("/api", r.Handler()))
+	calls := forgery.Handler(http.StripPrefix("/api", r.HandlerFor(userOf)))
 	api := func(w http.ResponseWriter, q *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", site)
 		w.Header().Set("Access-Control-Allow-Credentials", "true")
-		w.Header().Set("Access-Control-Allow-Headers", "Content-Type, Last-Event-ID")
+		w.Header().Set("Access-Control-Allow-Headers", "Content-Type, Last-Event-ID, Session, Serial")
 		w.Header().Set("Access-Control-Expose-Headers", "Index, Tag")
 		switch {
 		case q.Method == http.MethodOptions: // a preflight has no credentials
-		case !signedIn(q) || q.Header.Get("Session") != "":
+		case userOf(q) == "":
 			http.Error(w, "not allowed", http.StatusForbidden)
 		default:
 			calls.ServeHTTP(w, q)
 		}
 	}
+	mux.HandleFunc("/api/v1/sessions", api)
 	mux.HandleFunc("/api/v1/call/place", api)
 	mux.HandleFunc("/api/v1/call/leading", api)
 	mux.HandleFunc("/api/v1/streams/bids", api)
 	return nil
 }
 
-func signedIn(q *http.Request) bool {
+// userOf stands for the application's authentication.
+func userOf(q *http.Request) string {
 	cookie, err := q.Cookie("user")
-	return err == nil && cookie.Value == "ada"
+	if err != nil {
+		return ""
+	}
+	return cookie.Value
 }
 
 // bidsPage places the first bid, and reports each bid that it sees to its own server.

@@ -2,12 +2,11 @@ package service_test
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
+	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -15,83 +14,39 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
-// These types have only a marshaller, which hides nothing.
+// These types have only a marshaller.
 type (
-	suit    int
-	weekday uint8
-	grade   string
-	hexID   []byte
-	tagList []string
-	power   int
-	ranking []string
-	money   struct {
+	suit  int
+	hexID []byte
+	pin   int
+	Money struct {
 		Cents    int64
 		Currency string
 	}
-	Period struct{ From time.Time }
 )
 
 func (s suit) MarshalText() ([]byte, error) {
 	return []byte([]string{"clubs", "hearts"}[s]), nil
 }
 
-func (w weekday) MarshalJSON() ([]byte, error) { return json.Marshal(time.Weekday(w).String()) }
-func (h hexID) MarshalText() ([]byte, error)   { return hex.AppendEncode(nil, h), nil }
-func (l tagList) MarshalText() ([]byte, error) { return []byte(strings.Join(l, ",")), nil }
-func (p Period) MarshalJSON() ([]byte, error)  { return json.Marshal(p.From.Unix()) }
+func (h hexID) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h), nil }
+func (pin) MarshalText() ([]byte, error)     { return []byte("****"), nil }
 
-func (r ranking) MarshalJSON() ([]byte, error) { return json.Marshal(slices.Sorted(slices.Values(r))) }
-
-func (p power) MarshalText() ([]byte, error) {
-	if p == 0 {
-		return []byte("off"), nil
-	}
-	return []byte("on"), nil
-}
-
-func (g grade) MarshalText() ([]byte, error) {
-	if g != "ok" {
-		return nil, errors.New("unknown grade")
-	}
-	return []byte("satisfactory"), nil
-}
-
-func (m money) MarshalJSON() ([]byte, error) {
+func (m Money) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, `"%d.%02d %s"`, m.Cents/100, m.Cents%100, m.Currency), nil
 }
 
-// These hide all or a part.
-type (
-	pin         int
-	account     int64
-	fingerprint string
-	prefixed    string
-	decade      int
-)
-
-func (pin) MarshalText() ([]byte, error)        { return []byte("****"), nil }
-func (a account) MarshalText() ([]byte, error)  { return fmt.Append(nil, "*", int64(a%10000)), nil }
-func (d decade) MarshalText() ([]byte, error)   { return fmt.Append(nil, int(d/10), "x"), nil }
-func (p prefixed) MarshalText() ([]byte, error) { return []byte(p[:3] + "..."), nil }
-
-func (f fingerprint) MarshalText() ([]byte, error) {
-	return fmt.Appendf(nil, "%.4x", sha256.Sum256([]byte(f))), nil
-}
-
-// The replies without a secret are those of v0.3.0.
+// A reply is plain if its JSON reads back, and otherwise what its marshaller writes.
 func TestRedisRepliesWithMarshallers(t *testing.T) {
 	t.Parallel()
 	cases := []struct {
 		reply any
 		want  string
 	}{
-		{suit(0), ":0"}, {suit(1), ":1"}, {weekday(6), ":6"}, {[]suit{1}, "*1 :1"}, {span(time.Hour), ":3600000000000"},
-		{grade("ok"), "$2 ok"}, {lowered("Ada"), "$3 Ada"}, {hexID("id7"), "$3 id7"}, {tagList{"a", "bc"}, "*2 $1 a $2 bc"},
-		{power(0), ":0"}, {power(1), ":1"}, {ranking{"b2", "b1"}, "*2 $2 b2 $2 b1"}, {lowered("Ada’s"), "$7 Ada’s"},
+		{span(time.Hour), ":3600000000000"}, {[]span{1}, "*1 :1"}, {lowered("ada"), "$3 ada"}, {slog.LevelWarn, ":4"},
 
-		{pin(0), `$6 "****"`}, {[]pin{1234}, `*1 $6 "****"`}, {account(55551234), `$7 "*1234"`},
-		{maskedString(""), `$5 "***"`}, {prefixed("hunter"), `$8 "hun..."`}, {fingerprint("hunter"), `$10 "e9a63a4e"`},
-		{decade(20), `$4 "2x"`}, {decade(29), `$4 "2x"`}, {power(7), `$4 "on"`},
+		{suit(1), `$8 "hearts"`}, {lowered("Ada"), `$5 "ada"`}, {hexID("id7"), `$8 "696437"`}, {pin(0), `$6 "****"`},
+		{[]pin{1234}, `*1 $6 "****"`}, {maskedString(""), `$5 "***"`}, {map[int]nulled{1: {"a"}}, `$10 {"1":null}`},
 	}
 	s := &service.Service[int]{Name: "replies", Setup: func(r *service.Replica) error {
 		r.HandleRedis("case", func(_ context.Context, args []string) (any, error) { return cases[len(args)].reply, nil })
@@ -107,49 +62,58 @@ func TestRedisRepliesWithMarshallers(t *testing.T) {
 	}
 }
 
-type lamp struct {
-	Name  string
-	Power power
+type invoice struct {
+	Total float64
+	Env   []string
 }
 
-func (l *lamp) MarshalJSON() ([]byte, error) {
-	return json.Marshal(map[string]any{"label": "Lamp " + l.Name, "state": l.Power})
+func (i *invoice) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]any{"Total": fmt.Sprintf("%.2f", i.Total), "Env": i.Env[:len(i.Env)-1]})
 }
 
-// JSON does not call this marshaller, which hides nothing, whatever the characters of the name.
-func TestValueInAnInterface(t *testing.T) {
+type invoiceError struct{ Details any }
+
+func (*invoiceError) Error() string { return "unpaid" }
+
+func TestMarshallerWithAPointerReceiver(t *testing.T) {
 	t.Parallel()
-	s := &service.Service[int]{Name: "bypass"}
-	service.Query(s, "lamp", func(_ *int, name string) ([]any, error) { return []any{lamp{name, 1}}, nil })
+	all := map[string]invoice{"a": {100.0 / 3, []string{"A=1", "PASSWORD=hunter2"}}}
+	s := &service.Service[int]{Name: "bypass", Errors: map[string]error{"unpaid": &invoiceError{}}}
+	events := service.Events[any](s, "invoices")
+	service.Query(s, "typed", func(*int, struct{}) (map[string]invoice, error) { return all, nil })
+	service.Query(s, "failed", func(*int, struct{}) (int, error) { return 0, &invoiceError{all} })
+	service.Command(s, "untyped", func(_ *int, e service.Entry, _ struct{}) (map[string]any, error) {
+		events.Emit(e, all)
+		return map[string]any{"a": all["a"]}, nil
+	})
 	l := newLone(t)
 	l.start(s.Run)
 
-	for _, name := range []string{`"Ada"`, `"Tom & Jerry"`, `"Ada’s"`, `"東京"`} {
-		l.want(`200 [{"Name":`+name+`,"Power":"on"}]`, "POST /v1/call/lamp", name)
+	for _, request := range []string{"GET /v1/call/typed", "GET /v1/call/failed", "POST /v1/call/untyped", "GET /v1/streams/invoices?from=1"} {
+		l.want(`{"a":{"Env":["A=1"],"Total":"33.33"}}`, request, "")
 	}
 }
 
-// Such a struct keeps the JSON that it has always had, except for what its marshallers hide.
+// Such a struct keeps the members that it has always had, with the values that the marshallers give them.
 func TestStructThatEmbedsTwoMarshallers(t *testing.T) {
 	t.Parallel()
 	type both struct {
 		redacted
-		money
-		*Period
+		*Money
 		Note string
 	}
-	s := &service.Service[both]{Name: "bypass", New: func() *both {
-		return &both{redacted{"ada", "hunter2"}, money{1250, "EUR"}, nil, "paid"}
-	}}
+	s := &service.Service[both]{Name: "bypass", New: func() *both { return &both{redacted{"ada", "hunter2"}, nil, "paid"} }}
 	service.Query(s, "both", func(b *both, _ struct{}) (*both, error) { return b, nil })
-	service.Query(s, "dated", func(*both, struct{}) (any, error) {
-		return both{Period: &Period{time.Unix(86400, 0).UTC()}}, nil
-	})
+	service.Query(s, "priced", func(*both, struct{}) (any, error) { return both{Money: &Money{1250, "EUR"}}, nil })
 	service.Query(s, "secret", func(b *both, _ struct{}) (string, error) { return b.Secret, nil })
+	var log output
 	l := newLone(t)
-	l.start(s.Run)
+	l.start(func(ctx context.Context, args []string, out, _ io.Writer) int { return s.Run(ctx, args, out, &log) })
 
-	l.want(`200 {"Name":"ada","Secret":"***","Cents":1250,"Currency":"EUR","Note":"paid"}`, "GET /v1/call/both", "")
-	l.want(`"From":"1970-01-02T00:00:00Z"`, "GET /v1/call/dated", "")
+	l.want(`200 {"Name":"ada","Secret":"***","Note":"paid"}`, "GET /v1/call/both", "")
+	l.want(`embeds *service_test.Money, whose marshaller does not write an object; give`, "GET /v1/call/priced", "")
 	l.want(`200 "hunter2"`, "GET /v1/call/secret", "")
+	if !strings.Contains(log.String(), "give the field a name") {
+		t.Errorf("the replica has not warned: %s", &log)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
@@ -55,9 +56,8 @@ func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Lev
 			result, err = r.node.Read(ctx, query, level, share)
 			return err
 		})
-	} else if err = r.checkInEffect(ctx, c.Name, op); err == nil {
-		r.ensureHistory(ctx)
-		result, err = r.submitCall(ctx, *c)
+	} else {
+		result, err = r.submitCall(ctx, *c, op)
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
 		r.node.Record(op.read, time.Since(began), err)
@@ -77,9 +77,9 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 	switch rest := reply[1:]; machine.Status(reply[0]) {
 	case machine.OK:
 		return rest, nil
-	case machine.Rejected, machine.Refused:
+	case machine.Rejected, machine.Refused, machine.Wrapping:
 		e, _ := machine.RejectionOf(machine.Status(reply[0]), rest)
-		return nil, (&Rejection{Message: e.Message, Reason: e.Reason, fields: e.Fields}).response()
+		return nil, (&Rejection{Message: e.Message, Reason: e.Reason, fields: e.Fields, wraps: e.Wraps}).response()
 	case machine.NoSuchOp:
 		if version, err := strconv.ParseUint(string(rest), 10, 32); err != nil || uint64(op.since) <= version {
 			return nil, buildsDiffer("the leader's build has no command " + name)
@@ -103,48 +103,73 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 
 // buildsDiffer returns the error for a command that the leader has refused, and that this replica's build executes.
 func buildsDiffer(what string) *node.Error {
-	return node.WithStatus(&node.Error{Code: "refused", Applied: node.Unknown, Message: what + ", but this replica executes it, " +
-		"so their states may now differ; a build that adds or changes a command must raise Service.Version and use Op.Since"},
+	return node.WithStatus(&node.Error{Code: "refused", Applied: node.Unknown, Message: what + ", but this replica executes it. " +
+		"Unless it rejects the call until its Service.Version is in effect, their states now differ"},
 		http.StatusConflict)
 }
 
-// submitCall proposes a call. If all members understand that, it says whether this build has read the whole argument.
-func (r *Replica) submitCall(ctx context.Context, c machine.Call) (server.Result, error) {
-	r.awaitRevision(ctx)
-	if r.node.Server.Version().Revision >= machine.RevisionReadBy {
-		c.ReadBy = r.readBy(&c)
+// submitCall proposes a call, unless the version in effect does not allow it.
+func (r *Replica) submitCall(ctx context.Context, c machine.Call, op signature) (server.Result, error) {
+	if err := r.checkAllowed(ctx, &c, op); err != nil {
+		return server.Result{}, err
+	}
+	if err := r.awaitRevision(ctx); err != nil {
+		return server.Result{}, err
+	}
+	r.ensureHistory(ctx)
+
+	if v := r.node.Server.Version(); v.Revision >= machine.RevisionAcceptedBy {
+		c.AcceptedBy = r.acceptedBy(v.Cluster)
 	}
 	return r.submit(ctx, c.Encode())
 }
 
-// submit proposes a command, with the date and a seed if all members understand those.
+// submit proposes a command, with the date and a seed if all members understand those. Call awaitRevision first.
 func (r *Replica) submit(ctx context.Context, command []byte) (server.Result, error) {
-	if r.awaitRevision(ctx); r.node.Server.Version().Revision > 0 {
+	if r.node.Server.Version().Revision > 0 {
 		command = machine.Stamp(command)
 	}
 	return r.node.Server.Submit(ctx, command)
 }
 
-// revisionWait is how long the first commands of a new cluster wait for its revision, without which they have no date.
+// revisionWait is how long the first commands wait for the revision if a member seems to hold it back. The leader may
+// know more about that member.
 const revisionWait = time.Second
 
-// awaitRevision waits for the revision, at most once, unless commit 3456f39 has founded the cluster.
-func (r *Replica) awaitRevision(ctx context.Context) {
+// awaitRevision waits for the first revision, without which a command has no date and no seed. A new cluster waits as
+// long as the revision is due, any other at most once, and one that commit 3456f39 has founded not at all.
+func (r *Replica) awaitRevision(ctx context.Context) error {
+	running := r.node.Server
 	expected := func() bool {
-		v, until := r.node.Server.Version(), r.revisionDue.Load()
-		return v.Revision == 0 && v.History%2 == 0 && (until == nil || time.Now().Before(*until))
+		v := running.Version()
+		if v.Revision > 0 || v.History%2 == 1 {
+			return false
+		}
+		until := r.revisionDue.Load()
+		return until == nil || time.Now().Before(*until) || v.History == 0 && hosting.BuildsOf(running).RevisionDue()
 	}
-	if !expected() || r.node.Barrier(ctx) != nil {
-		return
+	if !expected() {
+		return nil
 	}
+	if err := r.node.Barrier(ctx); err != nil {
+		return err
+	}
+
 	r.revisionDue.CompareAndSwap(nil, new(time.Now().Add(revisionWait)))
-	for expected() && node.Pause(ctx) {
+	for expected() {
+		if !node.Pause(ctx) {
+			return node.Busy("the new cluster is not ready for commands yet")
+		}
 	}
+	return nil
 }
 
-// register opens a session.
-func (r *Replica) register(ctx context.Context) (uint64, error) {
-	result, err := r.submit(ctx, machine.Register(machine.NewHistory()))
+// register opens a session. user is its machine.Call.User.
+func (r *Replica) register(ctx context.Context, user uint64) (uint64, error) {
+	if err := r.awaitRevision(ctx); err != nil {
+		return 0, err
+	}
+	result, err := r.submit(ctx, machine.RegisterFor(machine.NewHistory(), user))
 	if err != nil {
 		return 0, err
 	}
@@ -162,25 +187,8 @@ func (r *Replica) register(ctx context.Context) (uint64, error) {
 func (r *Replica) ensureHistory(ctx context.Context) {
 	unknown := func() bool { return r.node.Server.Version().History == 0 }
 	if unknown() && r.node.Barrier(ctx) == nil && unknown() {
-		_, _ = r.register(ctx)
+		_, _ = r.register(ctx, 0)
 	}
-}
-
-// checkInEffect keeps a command of a later version out of the log, where every future build would have to know it.
-func (r *Replica) checkInEffect(ctx context.Context, name string, op signature) error {
-	inEffect := func() bool { return op.since <= r.node.Server.Version().Cluster }
-	if inEffect() {
-		return nil
-	}
-	if err := r.node.Barrier(ctx); err != nil || inEffect() { // this replica may lag behind the upgrade
-		return err
-	}
-	return notInEffect(name, op)
-}
-
-func notInEffect(name string, op signature) error {
-	return node.NewError("refused", fmt.Sprintf(
-		"%s needs version %d, which takes effect once every member runs a build that has it", name, op.since))
 }
 
 // registered is the response to POST /v1/sessions.
@@ -244,6 +252,11 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	if c.Session, c.Serial, err = q.Session(); err != nil {
 		return err
 	}
+	if c.Session != 0 && known && !op.read {
+		if c.User, err = r.sessionUser(q.Request); err != nil {
+			return err
+		}
+	}
 	limit := int64(machine.BytesMax)
 	if q.Params.Has("wait") {
 		limit = waitBytesMax
@@ -271,7 +284,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 		result.Result, err = execute(q.Context())
 	}
 	if err != nil {
-		return err
+		return withWraps(q.W, err)
 	}
 	r.admin.NameCluster(q.W)
 	head := q.W.Header()
@@ -288,14 +301,26 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 		q.W.WriteHeader(http.StatusNoContent)
 		return nil
 	} else if result.rejection != nil {
-		return result.rejection
+		return withWraps(q.W, result.rejection)
 	}
 	r.writeResult(q.W, q.Header.Get("Accept"), result.Reply)
 	return nil
 }
 
+// withWraps sets the header that belongs to an error, and returns the error.
+func withWraps(w http.ResponseWriter, err error) error {
+	if e, ok := errors.AsType[*node.Error](err); ok && e.Wraps != "" {
+		w.Header().Set(wrapsHeader, e.Wraps)
+	}
+	return err
+}
+
 func (r *Replica) serveRegister(q *web.Request) error {
-	session, err := r.register(q.Context())
+	user, err := r.sessionUser(q.Request)
+	if err != nil {
+		return err
+	}
+	session, err := r.register(q.Context(), user)
 	if err == nil {
 		r.admin.NameCluster(q.W)
 		web.WriteJSON(q.W, http.StatusOK, registered{session})

@@ -108,6 +108,7 @@ func rejectionOf(a failover.Answer, err error) (e *node.Error) {
 	if codeOf(err) != codeRejected || json.Unmarshal(a.Body, &e) != nil {
 		return nil
 	}
+	e.Wraps = a.Header.Get(wrapsHeader)
 	return e
 }
 
@@ -239,7 +240,7 @@ func (l *local) follow(ctx context.Context, stream string, from uint64, deliver 
 
 func (l *local) register(ctx context.Context) (session uint64, err error) {
 	_, _, err = retry(ctx, func() (err error) {
-		session, err = l.replica.register(ctx)
+		session, err = l.replica.register(ctx, 0)
 		return err
 	})
 	return session, err

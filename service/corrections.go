@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
-	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // correctedType is the media type of a result together with the plain values in it that JSON has changed, such as a
@@ -26,7 +26,7 @@ func (r *Replica) writeResult(w http.ResponseWriter, accept string, result []byt
 		return
 	}
 
-	text, corrections := machine.CutResult(result)
+	text, corrections := values.CutResult(result)
 	if len(corrections) > 0 {
 		w.Header().Add("Vary", "Accept")
 		if strings.Contains(accept, correctedType) {
@@ -44,5 +44,5 @@ func readResult(a failover.Answer) []byte {
 	if !strings.HasPrefix(a.Header.Get("Content-Type"), correctedType) || json.Unmarshal(a.Body, &body) != nil {
 		return a.Body // the caller reports a malformed one
 	}
-	return machine.JoinResult(body.Result, body.Corrections)
+	return values.JoinResult(body.Result, body.Corrections)
 }

@@ -3,6 +3,8 @@ package service
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Rejection is the error that a command or a query has returned. Its text crosses the network. If it is or wraps one of
@@ -25,6 +28,7 @@ type Rejection struct {
 
 	// The tags let a Rejection be part of a result or of the state.
 	fields string `json:"-"` // JSON
+	wraps  string `json:"-"` // the textID of some wrapped errors; see wrapsOf
 	typed  error  `json:"-"`
 }
 
@@ -34,10 +38,67 @@ func (r *Rejection) Error() string { return r.Message }
 // Unwrap returns the error that Reason stands for, or nil if this build does not know it.
 func (r *Rejection) Unwrap() error { return r.typed }
 
-// Is makes errors.Is match the service's own error values, by their text. The operation may have wrapped one between
-// colons, as fmt.Errorf does with "%w: ...", "...: %w" or "...: %w: ...".
+// Is makes errors.Is match the service's own error values, by their text. It finds each error that the operation has
+// wrapped and whose text is part of Message; any other needs a code in [Service].Errors. It also matches a text that
+// stands between colons in Message, even if the operation has only quoted it.
 func (r *Rejection) Is(target error) bool {
-	return !describesCall(target) && strings.Contains(": "+r.Message+": ", ": "+target.Error()+": ")
+	if describesCall(target) {
+		return false
+	}
+	text := target.Error()
+	return isBetweenColons(text, r.Message) || slices.Contains(strings.Fields(r.wraps), textID(text))
+}
+
+func isBetweenColons(text, message string) bool {
+	return strings.Contains(": "+message+": ", ": "+text+": ")
+}
+
+// wrapsHeader carries Rejection.wraps; see docs/formats.md.
+const wrapsHeader = "Wraps"
+
+// wrapsMax bounds the different errors in wrapsHeader, which proxies limit to a few KiB.
+const wrapsMax = 128
+
+// textID identifies the text of an error.
+func textID(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:8])
+}
+
+// wrapsOf returns Rejection.wraps for an error with this message. It leaves out the errors whose text the message does
+// not show, because that text may be secret, and those that clients find between colons.
+func wrapsOf(err error, message string) string {
+	var ids []string
+	for pending := []error{err}; len(pending) > 0 && len(ids) < wrapsMax; pending = pending[1:] {
+		var causes []error
+		switch err := pending[0].(type) {
+		case interface{ Unwrap() error }:
+			causes = []error{err.Unwrap()}
+		case interface{ Unwrap() []error }:
+			causes = err.Unwrap()
+		}
+
+		for _, cause := range causes {
+			if cause == nil {
+				continue
+			}
+			pending = append(pending, cause)
+			text := textOf(cause)
+			if !strings.Contains(message, text) || isBetweenColons(text, message) {
+				continue
+			}
+			if len(ids) < wrapsMax && !slices.Contains(ids, textID(text)) {
+				ids = append(ids, textID(text))
+			}
+		}
+	}
+	return strings.Join(ids, " ")
+}
+
+// textOf survives a nil pointer in an error, as package fmt does. A panic would halt every replica.
+func textOf(err error) string {
+	defer func() { _ = recover() }()
+	return err.Error()
 }
 
 // describesCall reports whether an error must never match a rejection, whose message may quote a client.
@@ -49,12 +110,13 @@ func describesCall(err error) bool {
 func (r *Rejection) response() *node.Error {
 	e := node.NewError(codeRejected, r.Message)
 	e.Reason, e.Fields = r.Reason, json.RawMessage(r.fields)
+	e.Wraps = r.wraps
 	return node.WithStatus(e, http.StatusUnprocessableEntity)
 }
 
 // rejectionIn is the inverse of response.
 func rejectionIn(e *node.Error) *Rejection {
-	return &Rejection{Message: e.Message, Reason: e.Reason, fields: string(e.Fields)}
+	return &Rejection{Message: e.Message, Reason: e.Reason, fields: string(e.Fields), wraps: e.Wraps}
 }
 
 // errorType returns the struct type for which a value of Service.Errors stands, or nil if it stands for itself.
@@ -94,7 +156,7 @@ func (c errorCodes) check() (errs []error) {
 		case slices.ContainsFunc(codes[:i], func(other string) bool { return standsFor(c[other], declared) }):
 			err = errors.New("another code stands for that error too")
 		case t != nil:
-			err = cmp.Or(machine.CheckJSON(t, false), machine.CheckEmbedding(t))
+			err = cmp.Or(values.CheckJSON(t, false), values.CheckEmbedding(t, false))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("service: Errors[%q]: %w", code, err))
@@ -115,12 +177,11 @@ func standsFor(declared, err error) bool {
 // encode returns the results of Op.Run for an error of an operation.
 func (c errorCodes) encode(err error) (machine.Status, []byte) {
 	r := machine.Rejection{Message: err.Error()}
+	r.Wraps = wrapsOf(err, r.Message)
 	if code, found := c.find(err); found != nil {
 		if r.Reason = code; errorType(c[code]) != nil {
-			fields := reflect.New(errorType(c[code])) // addressable, as it is when a client decodes it
-			fields.Elem().Set(reflect.Indirect(reflect.ValueOf(found)))
-			fields, _ = machine.ConcealValue(fields)
-			text, _ := jsonCodec{}.Marshal(fields.Interface()) // without fields, clients still get the code and the text
+			// Without fields, clients still get the code and the text.
+			text, _ := values.MarshalFields(reflect.Indirect(reflect.ValueOf(found)))
 			r.Fields = string(text)
 		}
 	}

@@ -2,6 +2,8 @@ package service
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"net/http"
 	"path"
@@ -13,11 +15,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/host/origin"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
 
 // Handler returns a handler for your own HTTP server. It serves /v1/call/, /v1/streams/, /v1/sessions and
-// /v1/openapi.json through this replica and the middleware of [Replica.Use]. It has no route that monitors or administers
-// the cluster, and none from [Replica.Handle]. To mount it under a prefix, use http.StripPrefix.
+// /v1/openapi.json through this replica and the middleware of [Replica.Use]. It has no route that monitors or
+// administers the cluster, and none from [Replica.Handle]. To mount it under a prefix, use http.StripPrefix.
 //
 // It checks neither a token nor the origin of a request. Your server must authenticate callers, decide which operations
 // they may use, and handle CORS and cross-site request forgery.
@@ -25,10 +28,78 @@ import (
 // Requests wait until Setup has returned. Once the replica is stopping, streams end and new requests get status 503.
 // A browser's EventSource gives up after any error status, so a request for server-sent events that fails only for
 // the moment gets an empty stream instead, and the browser reconnects.
-func (r *Replica) Handler() http.Handler { return http.HandlerFunc(r.serveMounted) }
+//
+// Any caller can use a session that was opened through Handler or at the replica's own port, and so read the last reply
+// to another client. The replica warns when Handler serves a session. Use [Replica.HandlerFor] unless you trust all
+// callers.
+func (r *Replica) Handler() http.Handler { return r.HandlerFor(nil) }
 
-// mountedKey marks the context of a request that has come through Handler.
+// HandlerFor is like [Replica.Handler], but ties each session to the user who has opened it. user returns the identity
+// that your server has authenticated for a request, which must be the same at every replica. It is called concurrently,
+// for each request that opens or uses a session. If it returns "", that request gets status 403.
+//
+// To other users, and at other handlers and ports, such a session does not exist. Sessions get status 409 until all
+// members have run together on a release that has HandlerFor, without --max-cluster-version.
+func (r *Replica) HandlerFor(user func(*http.Request) string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		r.serveMounted(w, q.WithContext(context.WithValue(q.Context(), mountedKey{}, mount{q, user})))
+	})
+}
+
+// mountedKey is the context key of the mount of a request that has come through Handler or HandlerFor.
 type mountedKey struct{}
+
+type mount struct {
+	request *http.Request              // before the middleware
+	user    func(*http.Request) string // nil for Handler
+}
+
+// sessionUser returns the machine.Call.User for a request that opens or uses a session.
+func (r *Replica) sessionUser(q *http.Request) (uint64, error) {
+	m, mounted := q.Context().Value(mountedKey{}).(mount)
+	if !mounted {
+		return 0, nil
+	}
+	if m.user == nil {
+		r.warnOfSessions()
+		return 0, nil
+	}
+
+	user := m.user(m.request)
+	if user == "" {
+		return 0, node.NewError("forbidden", "only a user who is signed in can have a session")
+	}
+	if err := r.checkUsersInEffect(q.Context()); err != nil {
+		return 0, err
+	}
+	sum := sha256.Sum256([]byte(user))
+	return max(binary.LittleEndian.Uint64(sum[:]), 1), nil
+}
+
+// checkUsersInEffect returns an error unless all members keep the users of sessions.
+func (r *Replica) checkUsersInEffect(ctx context.Context) error {
+	inEffect := func() bool { return r.node.Server.Version().Revision >= machine.RevisionUsers }
+	if err := r.awaitRevision(ctx); err != nil || inEffect() {
+		return err
+	}
+	if err := r.node.Barrier(ctx); err != nil || inEffect() { // this replica may lag behind the upgrade
+		return err
+	}
+	return node.NewError("refused", "sessions for users begin once every member runs this release of seaworthy, "+
+		"without --max-cluster-version; until then, call without a session")
+}
+
+// sessionWarningPause is the time between the warnings of warnOfSessions.
+const sessionWarningPause = 10 * time.Minute
+
+func (r *Replica) warnOfSessions() {
+	last := r.warnedAt.Load()
+	if last != nil && time.Since(*last) < sessionWarningPause || !r.warnedAt.CompareAndSwap(last, new(time.Now())) {
+		return
+	}
+	r.node.Logger.Warn("Replica.Handler serves sessions that belong to no user, so a caller can disturb another's calls " +
+		"and read the last reply; use Replica.HandlerFor")
+}
 
 func isMounted(q *http.Request) bool { return q.Context().Value(mountedKey{}) != nil }
 
@@ -47,7 +118,7 @@ func (r *Replica) serveMounted(w http.ResponseWriter, q *http.Request) {
 	defer r.tasks.Release(1)
 
 	r.admin.NameCluster(w)
-	r.mounted.ServeHTTP(w, q.WithContext(context.WithValue(q.Context(), mountedKey{}, true)))
+	r.mounted.ServeHTTP(w, q)
 }
 
 // checkMounted refuses a request that no replica's Handler could serve.

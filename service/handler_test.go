@@ -100,6 +100,66 @@ func TestHandler(t *testing.T) {
 	want("200 retry: 1000\nunavailable: stopped\n", "GET /v1/streams/bids", "", events...)
 }
 
+func TestSessionsBelongToUsers(t *testing.T) {
+	t.Parallel()
+	replicas := make(chan *service.Replica, 1)
+	s := *Service
+	s.Setup = func(r *service.Replica) error { replicas <- r; return nil }
+	var log output
+	run := func(ctx context.Context, args []string, out, _ io.Writer) int { return s.Run(ctx, args, out, &log) }
+	l := newLone(t)
+
+	var r *service.Replica
+	want := func(want, user, request, session, serial string) string {
+		t.Helper()
+		header := []string{"Cookie", "user=" + user}
+		argument := ""
+		if session != "" {
+			header = append(header, "Session", session, "Serial", serial)
+			argument = `{"from":"mint","to":"ada","amount":5}`
+		}
+		got := serve(r.HandlerFor(userOf), request, argument, header...)
+		if !strings.HasPrefix(got, want) {
+			t.Fatalf("%s by %q: got %s, want %s", request, user, got, want)
+		}
+		return got
+	}
+	const open, pay, unknown = "POST /v1/sessions", "POST /v1/call/pay", `410 {"code":"session_unknown"`
+
+	stop := l.start(run, "--max-cluster-version=1")
+	r = <-replicas
+	want("409", "ada", open, "", "")
+	want("409", "ada", pay, "1", "1")
+	stop()
+
+	stop = l.start(run)
+	r = <-replicas
+	eventually(t, "the revision", func() bool { return r.Server().Version().Revision > 0 })
+	want("403", "", open, "", "")
+	session := strings.Trim(want("200", "ada", open, "", ""), "{}\n")[len(`200 {"session":`):]
+	want("200 999995", "ada", pay, session, "1")
+	l.want("200", "POST /v1/snapshot", "")
+	stop()
+
+	l.start(run)
+	r = <-replicas
+	want(unknown, "eve", pay, session, "1")
+	want(unknown, "eve", pay, session, "9")
+	want("403", "", pay, session, "1")
+	l.want(unknown, pay, "", "Session: "+session, "Serial: 9")
+	want(unknown, "eve", pay, strings.TrimPrefix(l.session(), "Session: "), "1")
+	want("200 999995", "ada", pay, session, "1")
+	want("200 999990", "ada", pay, session, "2")
+
+	for warnings := range 2 {
+		if got := strings.Count(log.String(), "use Replica.HandlerFor"); got != warnings {
+			t.Errorf("%d warnings, want %d", got, warnings)
+		}
+		serve(r.Handler(), open, "")
+		serve(r.Handler(), open, "")
+	}
+}
+
 func TestAdminToken(t *testing.T) {
 	t.Parallel()
 	l := newLone(t)

@@ -117,7 +117,7 @@ func TestBuildThatWouldDropAFieldIsRefused(t *testing.T) {
 func TestRollbackIsRefusedBeforeItStarts(t *testing.T) {
 	t.Parallel()
 	for value, builds := range map[string][2]runFunc{
-		`{"B":77}`: {keeping[onlyA](1, false), keeping[fieldAB](1, false)},
+		`{"B":77}`: {keeping[fieldA](1, false), keeping[fieldAB](1, false)},
 		`777`:      {keeping[int8](1, false), keeping[int64](1, false)},
 	} {
 		l := newLone(t)
@@ -192,9 +192,10 @@ func TestMaskIsNotSentAsAnArgument(t *testing.T) {
 	l.start(s.Run)
 
 	for field, a := range map[string]account{
+		"Name":     {Name: "Ada", Password: "***"},
 		"Password": {Password: "hunter2"},
-		"Key":      {Key: maskedBytes("hunter2")},
-		"Card":     {Card: &cardNumber{"hunter2"}},
+		"Key":      {Password: "***", Key: maskedBytes("hunter2")},
+		"Card":     {Password: "***", Card: &cardNumber{"hunter2"}},
 	} {
 		_, err := put.Call(t.Context(), l.client, struct{ Value account }{a})
 		if err == nil || !strings.Contains(err.Error(), "Value."+field) || strings.Contains(err.Error(), "hunter") {
@@ -202,8 +203,8 @@ func TestMaskIsNotSentAsAnArgument(t *testing.T) {
 		}
 	}
 
-	// A marshaller may normalize, and a client may send back the mask that it has received.
-	must(put.Call(t.Context(), l.client, struct{ Value account }{account{Name: "Ada", Password: "***"}}))
+	// A client may send a string that is normalized already, or the mask that it has received.
+	must(put.Call(t.Context(), l.client, struct{ Value account }{account{Name: "ada", Password: "***"}}))
 }
 
 type expiring struct {

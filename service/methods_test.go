@@ -30,6 +30,12 @@ type redacted credentials
 
 func (r redacted) MarshalJSON() ([]byte, error) { return json.Marshal(credentials{r.Name, "***"}) }
 
+// sealed is like redacted, but has methods in both directions, which decide what snapshots keep.
+type sealed credentials
+
+func (s sealed) MarshalJSON() ([]byte, error)     { return redacted(s).MarshalJSON() }
+func (s *sealed) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, (*credentials)(s)) }
+
 func TestChangesBehindMethods(t *testing.T) {
 	t.Parallel()
 	type (
@@ -51,8 +57,8 @@ func TestChangesBehindMethods(t *testing.T) {
 		"tag":           {keeping[optional[item]], keeping[optional[tagged]], `{"A":7}`, ""},
 		"state":         {storing[optional[item]], storing[optional[renamed]], `{"A":7}`, ".A is gone"},
 		"state's list":  {storing[oneOrMany[item]], storing[oneOrMany[renamed]], `[{"A":7}]`, ".A is gone"},
-		"only Marshal":  {storing[displayed[int64]], storing[displayed[float64]], `{"A":` + large + "}", "to float64"},
-		"new mask":      {storing[credentials], storing[redacted], `{"Secret":"hunter2"}`, `"Secret"`},
+		"only Marshal":  {storing[displayed[int64]], storing[displayed[float64]], `{"A":` + large + "}", "type float64"},
+		"new mask":      {storing[credentials], storing[sealed], `{"Secret":"hunter2"}`, `"Secret"`},
 		"new Marshal":   {storing[item], storing[displayed[int64]], `{"A":7}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

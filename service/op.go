@@ -10,10 +10,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
-	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Op is a command or a query with an argument of type A and a result of type R. Use struct{} for none. An encoded
@@ -29,7 +27,7 @@ type operation struct {
 }
 
 // pointer points to an argument or a result.
-type pointer = exact.Pointer
+type pointer = values.Pointer
 
 // Command adds a command, which every replica executes in log order. f must be deterministic: it may use only its
 // arguments, so the date and random numbers come from the [Entry]. If it returns an error, it must have left the state
@@ -74,13 +72,10 @@ func (o operation) addTo(ops map[string]*machine.Op, op *machine.Op, zero func()
 		}
 		return checkJSON(data, zero())
 	}
-	op.Decode = func(data []byte, strict bool) (any, error) {
+	op.Decode = func(data []byte) (pointer, error) {
 		argument := zero()
-		return argument, o.encoding().decodeArgument(data, argument, strict)
+		return argument, o.encoding().decodeArgument(data, argument, false)
 	}
-	op.CheckRead = func(data []byte) error { return machine.CheckRead(data, op.Argument) }
-	op.Exact = machine.DecodesExactly(op.Argument)
-	op.Fields = schema.CountFields(op.Argument)
 	op.Run = func(state machine.State, e machine.Entry, data []byte) (machine.Status, []byte) {
 		encoding := o.encoding()
 		argument := zero()
@@ -91,7 +86,7 @@ func (o operation) addTo(ops map[string]*machine.Op, op *machine.Op, zero func()
 		if err != nil {
 			return encoding.errors.encode(err)
 		}
-		if data, err = encoding.encode(result, machine.MarshalResult); err != nil {
+		if data, err = encoding.encode(result, values.MarshalResult); err != nil {
 			return machine.BadResult, []byte("the result cannot be encoded: " + err.Error())
 		}
 		return machine.OK, data
@@ -128,7 +123,7 @@ func (o Op[A, R]) Call(ctx context.Context, c *Client, argument A) (result R, er
 
 func (o operation) call(ctx context.Context, c *Client, argument, result pointer) error {
 	encoding := o.encoding()
-	data, err := encoding.encode(argument, machine.MarshalArgument)
+	data, err := encoding.encode(argument, values.MarshalArgument)
 	if err != nil {
 		return fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
 	}
@@ -153,11 +148,9 @@ type encoding struct {
 	errors errorCodes
 }
 
-func (e encoding) codec() Codec {
-	if e.own != nil {
-		return e.own
-	}
-	return jsonCodec{}
+// marshal encodes a value without any check.
+func (e encoding) marshal(v pointer) ([]byte, error) {
+	return e.encode(v, func(v pointer) ([]byte, error) { return values.Marshal(v, false) })
 }
 
 // encode uses a custom codec, or else withJSON, which notices a value that JSON would change.
@@ -170,34 +163,25 @@ func (e encoding) encode(v pointer, withJSON func(pointer) ([]byte, error)) ([]b
 
 // decodeArgument decodes an argument that a replica has accepted. strict refuses unknown fields in JSON.
 func (e encoding) decodeArgument(data []byte, argument pointer, strict bool) error {
-	if e.own != nil || !strict || len(data) == 0 {
-		return e.codec().Unmarshal(data, argument)
+	switch {
+	case e.own != nil:
+		return e.own.Unmarshal(data, argument)
+	case len(data) == 0: // it stands for the zero value
+		return nil
+	case !strict: // a later build may have accepted fields that this one lacks
+		return json.Unmarshal(data, argument)
 	}
-	in := json.NewDecoder(bytes.NewReader(data))
-	in.DisallowUnknownFields()
-	return in.Decode(argument)
+	return values.UnmarshalStrictly(data, argument)
 }
 
 func (e encoding) decodeResult(data []byte, result pointer) error {
 	if e.own == nil {
-		return machine.UnmarshalResult(data, result)
+		return values.UnmarshalResult(data, result)
 	}
 	return e.own.Unmarshal(data, result)
 }
 
-// jsonCodec takes an empty text for the zero value. It ignores unknown fields, which a newer build may have accepted.
-type jsonCodec struct{}
-
-func (jsonCodec) Marshal(v any) ([]byte, error) { return stablejson.Marshal(v, false) }
-
-func (jsonCodec) Unmarshal(data []byte, v any) error {
-	if len(data) == 0 {
-		return nil
-	}
-	return json.Unmarshal(data, v)
-}
-
-// checkJSON also refuses unknown fields: ignoring one would do something else than the client has asked for. It
+// checkJSON refuses unknown fields: ignoring one would do something else than the client has asked for. It
 // keeps an argument out of the log if replicas built with different Go releases would decode it differently.
 func checkJSON(data []byte, argument pointer) error {
 	if len(data) == 0 {
@@ -214,8 +198,8 @@ func checkJSON(data []byte, argument pointer) error {
 	if _, err := in.Token(); err != io.EOF {
 		return errors.New("there is more than one JSON value")
 	}
-	if err := machine.CheckArgument(data, argument); err != nil {
+	if err := values.CheckArgument(data, argument); err != nil {
 		return err
 	}
-	return stablejson.CheckText(data, reflect.TypeOf(argument).Elem())
+	return values.CheckText(data, reflect.TypeOf(argument).Elem())
 }

@@ -15,12 +15,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
@@ -30,28 +30,28 @@ import (
 
 // Main runs the service as a program, and exits. The program has the commands start, dev, restore and recover, with the
 // flags and exit codes of kvd, and the command inspect; see its --help.
-func (s *Service[S]) Main() { runMain(s.untyped) }
+func (s *Service[S]) Main() {
+	if !s.untyped().isValid(os.Stderr) {
+		os.Exit(daemon.ExitFailed)
+	}
+	programOf(s.untyped).Main()
+}
 
 // Run is like [Service.Main], for use within a larger program or a test. args does not include the program's name. Run
 // shuts the replica down when ctx is done, and returns the exit code.
 func (s *Service[S]) Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	return run(ctx, s.untyped, args, stdout, stderr)
-}
-
-func runMain(current func() *untyped) {
-	if err := current().check(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(daemon.ExitFailed)
-	}
-	programOf(current).Main()
-}
-
-func run(ctx context.Context, current func() *untyped, args []string, stdout, stderr io.Writer) int {
-	if err := current().check(); err != nil {
-		fmt.Fprintln(stderr, err)
+	if !s.untyped().isValid(stderr) {
 		return daemon.ExitFailed
 	}
-	return programOf(current).Run(ctx, append([]string{}, args...), stdout, stderr) // given nil, cobra would read os.Args
+	return programOf(s.untyped).Run(ctx, append([]string{}, args...), stdout, stderr) // given nil, cobra would read os.Args
+}
+
+func (s *untyped) isValid(stderr io.Writer) bool {
+	err := s.check()
+	if err != nil {
+		fmt.Fprintln(stderr, err)
+	}
+	return err == nil
 }
 
 // programOf returns the program of a service. It calls current again after the flags are set, because a flag may set a
@@ -90,7 +90,7 @@ func (s *untyped) checkSnapshot(r io.Reader) error {
 	trial := *s
 	trial.Rebuild = nil
 	if _, own := s.zero().(Snapshotter); s.Open != nil || own && s.Flags != nil {
-		trial = untyped{Name: s.Name, Version: s.Version, state: reflect.TypeFor[unread]()}
+		return s.definition().TryHeader(r)
 	} else if s.Flags != nil {
 		trial.New = nil
 	}
@@ -104,13 +104,6 @@ func (s *untyped) checkSnapshot(r io.Reader) error {
 	return m.Restore(r)
 }
 
-// unread is a state that takes any snapshot.
-type unread struct{}
-
-func (*unread) Snapshot() io.WriterTo   { return nil }
-func (*unread) Restore(io.Reader) error { return nil }
-func (*unread) Digest() uint64          { return 0 }
-
 func (s *untyped) examples(d daemon.Dev) (first, afterKill string) {
 	for _, name := range slices.Sorted(maps.Keys(s.ops)) {
 		first += fmt.Sprintf("  curl -d '%s' http://%s%s%s\n", s.exampleOf(name), d.First, callPath, name)
@@ -121,7 +114,7 @@ func (s *untyped) examples(d daemon.Dev) (first, afterKill string) {
 
 // exampleOf returns the JSON of an operation's zero argument.
 func (s *untyped) exampleOf(name string) string {
-	text, err := jsonCodec{}.Marshal(reflect.New(s.ops[name].Argument).Interface())
+	text, err := encoding{}.marshal(reflect.New(s.ops[name].Argument).Interface())
 	if err != nil || s.Codec != nil || strings.Contains(string(text), "'") {
 		return "..."
 	}
@@ -175,7 +168,9 @@ const stateDir = "state"
 
 func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	s := a.service()
-	check, err := stored.Begin(c.Dir, s.definition().Schema())
+	build := s.definition().Schema()
+	hosting.EnvOf(c).Announcement = announcementOf(build)
+	check, err := stored.Begin(c.Dir, build)
 	if err != nil {
 		return nil, err
 	}
@@ -222,18 +217,23 @@ type instance struct {
 	check   *stored.Check
 
 	recordSchema sync.Once // only after the server has accepted the directory as this replica's
-	catchingUp   sync.WaitGroup
+	transition   sync.WaitGroup
 }
 
 func (i *instance) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
 	i.recordSchema.Do(func() {
 		i.check.Finish(i.machine.Logger)
-		if i.machine.CatchingUp.Load() {
-			i.catchingUp.Go(func() { i.catchUp(running) })
+		if t := i.machine.Transition.Load(); t != nil {
+			i.transition.Go(func() {
+				if awaitTransition(t, running) {
+					i.machine.Transition.Store(nil)
+					i.check.EndTransition(i.machine.Logger)
+				}
+			})
 		}
 	})
 
-	r, err := i.service.newReplica(running, setup.Options(), setup.Profile)
+	r, err := i.service.newReplica(running, setup.Options(), setup.Profile, &i.machine.Transition)
 	if err != nil {
 		return daemon.Frontend{}, err
 	}
@@ -246,32 +246,9 @@ func (i *instance) Serve(running *server.Server, setup *daemon.Setup) (daemon.Fr
 	}}, nil
 }
 
-// catchUpPause is the time between the attempts of catchUp.
-const catchUpPause = 100 * time.Millisecond
-
-// catchUp returns when the replica has applied what the cluster has committed, or has stopped.
-func (i *instance) catchUp(running *server.Server) {
-	for {
-		ctx, cancel := context.WithTimeout(context.Background(), node.RequestTime)
-		err := running.Barrier(ctx)
-		cancel()
-		if err == nil {
-			i.machine.CatchingUp.Store(false)
-			i.check.CaughtUp(i.machine.Logger)
-			return
-		}
-
-		select {
-		case <-running.Done():
-			return
-		case <-time.After(catchUpPause):
-		}
-	}
-}
-
 // Close is called after the server has stopped.
 func (i *instance) Close() error {
-	i.catchingUp.Wait()
+	i.transition.Wait()
 	if i.machine.Halted() {
 		return errors.Join(i.check.Halted(), i.machine.Close())
 	}
@@ -280,7 +257,7 @@ func (i *instance) Close() error {
 
 // serve serves HTTP clients on l, without TLS or a token, until ctx is done.
 func (s *untyped) serve(ctx context.Context, running *server.Server, l net.Listener) error {
-	r, err := s.newReplica(running, node.Options{Hosts: []string{"*"}}, false)
+	r, err := s.newReplica(running, node.Options{Hosts: []string{"*"}}, false, nil)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}

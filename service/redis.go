@@ -11,14 +11,14 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
-	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // RedisFunc executes a Redis command. args does not include the command's name, and ctx expires after ten seconds.
 //
 // The reply may be nil, a string or []byte, an integer or a bool, or a slice of replies. Any other value is sent as a
-// string of JSON, and so is one of which its own marshaller hides a part.
+// string of JSON, and so is a value with its own marshaller, unless decoding that JSON gives the same value again.
 // An error that matches [ErrUnknown] is sent with the prefix UNKNOWN, and any other with ERR.
 type RedisFunc func(ctx context.Context, args []string) (reply any, err error)
 
@@ -113,7 +113,7 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 	switch k := v.Kind(); {
 	case k == reflect.Invalid || k == reflect.Pointer && v.IsNil():
 		out.Null()
-	case machine.IsHidden(v):
+	case values.EncodesItself(v.Type()) && !values.IsStandard(v.Type().PkgPath()) && !values.ReadsBack(v):
 		appendMarshalled(out, v)
 	case k == reflect.String:
 		out.Text(v.String())
@@ -138,18 +138,10 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 }
 
 func appendMarshalled(out *resp.Reply, v reflect.Value) {
-	text, err := marshalCopy(v)
+	text, err := values.MarshalFields(v)
 	if err != nil {
 		out.Error("UNKNOWN the reply cannot be encoded: " + err.Error())
 		return
 	}
 	out.Bulk(text)
-}
-
-// marshalCopy encodes a copy of v that has an address, so that marshallers with pointer receivers are called too.
-func marshalCopy(v reflect.Value) ([]byte, error) {
-	p := reflect.New(v.Type())
-	p.Elem().Set(v)
-	p, _ = machine.ConcealValue(p)
-	return jsonCodec{}.Marshal(p.Interface())
 }

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -20,8 +21,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 )
 
 // Replica is a running replica, as [Service].Setup sees it. Call Use, Handle, HandleRedis, OnRedisClose and Worker only
@@ -32,7 +33,8 @@ type Replica struct {
 	metrics     *metrics.Metrics
 	calls       *prometheus.HistogramVec // see execute
 	ops         map[string]signature
-	readBy      func(*machine.Call) machine.Build
+	acceptedBy  func(version uint32) uint32
+	transition  *atomic.Pointer[schema.Transition] // the machine's
 	contentType string
 	client      *Client
 	setUp       chan struct{}   // closed when Setup has succeeded
@@ -42,6 +44,7 @@ type Replica struct {
 	workers     map[string]func(context.Context) error
 	waiting     waiting
 	revisionDue atomic.Pointer[time.Time] // see awaitRevision
+	warnedAt    atomic.Pointer[time.Time] // see warnOfSessions
 
 	mux         *http.ServeMux // the routes that are subject to middleware
 	middleware  []func(http.Handler) http.Handler
@@ -51,7 +54,9 @@ type Replica struct {
 	redisClosed []func(ctx context.Context, conn uint64)
 }
 
-func (s *untyped) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
+// newReplica returns a replica that has been set up. transition is its machine's, or nil in a test.
+func (s *untyped) newReplica(running *server.Server, o node.Options, profile bool,
+	transition *atomic.Pointer[schema.Transition]) (*Replica, error) {
 	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
 		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
 	serving, drain := context.WithCancel(context.Background())
@@ -75,7 +80,8 @@ func (s *untyped) newReplica(running *server.Server, o node.Options, profile boo
 	for name, op := range s.ops {
 		r.ops[name] = signature{op.Read, op.Since, op.Check}
 	}
-	r.readBy = s.definition().ReadBy
+	r.acceptedBy = s.definition().AcceptedBy
+	r.transition = cmp.Or(transition, new(atomic.Pointer[schema.Transition]))
 	r.admin = admin.New(r.node, r.metrics, profile, "commands and queries are at "+callPath+"NAME")
 	r.client = &Client{transport: &local{replica: r}}
 	for _, route := range append(r.routes(), s.describeRoute()) {

@@ -11,7 +11,6 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"net/netip"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,39 +19,18 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 )
 
 // Nothing but their methods shows what these types store.
 type (
 	onlyA    struct{ a int64 }
-	onlyB    struct{ b int64 }
-	bothAB   struct{ a, b int64 }
-	floatA   struct{ a float64 }
-	host     struct{ name string }
 	endpoint struct{ name, port string }
-	// A shade takes a name that it does not know for the first.
-	shade[Names ~[2]bool | ~[3]bool] int
 )
 
-func (v onlyA) MarshalJSON() ([]byte, error)  { return json.Marshal(struct{ A int64 }{v.a}) }
-func (v onlyB) MarshalJSON() ([]byte, error)  { return json.Marshal(struct{ B int64 }{v.b}) }
-func (v bothAB) MarshalJSON() ([]byte, error) { return json.Marshal(struct{ A, B int64 }{v.a, v.b}) }
-func (v floatA) MarshalJSON() ([]byte, error) { return json.Marshal(struct{ A float64 }{v.a}) }
+func (v onlyA) MarshalJSON() ([]byte, error) { return json.Marshal(struct{ A int64 }{v.a}) }
 
-func (v *onlyA) UnmarshalJSON(b []byte) error  { return json.Unmarshal(b, &struct{ A *int64 }{&v.a}) }
-func (v *onlyB) UnmarshalJSON(b []byte) error  { return json.Unmarshal(b, &struct{ B *int64 }{&v.b}) }
-func (v *floatA) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &struct{ A *float64 }{&v.a}) }
-
-func (v *bothAB) UnmarshalJSON(b []byte) error {
-	return json.Unmarshal(b, &struct{ A, B *int64 }{&v.a, &v.b})
-}
-
-func (h host) MarshalText() ([]byte, error) { return []byte(h.name), nil }
-
-func (h *host) UnmarshalText(b []byte) error {
-	h.name, _, _ = strings.Cut(string(b), ":")
-	return nil
-}
+func (v *onlyA) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &struct{ A *int64 }{&v.a}) }
 
 func (e endpoint) MarshalText() ([]byte, error) {
 	return []byte(strings.TrimSuffix(e.name+":"+e.port, ":")), nil
@@ -60,16 +38,6 @@ func (e endpoint) MarshalText() ([]byte, error) {
 
 func (e *endpoint) UnmarshalText(b []byte) error {
 	e.name, e.port, _ = strings.Cut(string(b), ":")
-	return nil
-}
-
-var shades = []string{"", "office", "home"}
-
-func (s shade[Names]) MarshalText() ([]byte, error) { return []byte(shades[s]), nil }
-
-func (s *shade[Names]) UnmarshalText(b []byte) error {
-	var names Names
-	*s = shade[Names](max(slices.Index(shades[:len(names)], string(b)), 0))
 	return nil
 }
 
@@ -98,7 +66,8 @@ type testMachine interface {
 	Err() error
 	// propose returns the command that a replica logs for a value, or nil if it refuses that.
 	propose(value string) []byte
-	caughtUp()
+	// follow makes the machine take over from a build of a lower version.
+	follow(old testMachine)
 }
 
 type keeper struct{ *machine.Machine }
@@ -108,11 +77,13 @@ func (k keeper) propose(value string) []byte {
 	if k.Definition.Ops[c.Name].Check(c.Argument) != nil {
 		return nil
 	}
-	c.ReadBy = k.Definition.ReadBy(c)
 	return c.Encode()
 }
 
-func (k keeper) caughtUp() { k.CatchingUp.Store(false) }
+func (k keeper) follow(old testMachine) {
+	k.Definition.Version = 2
+	k.Transition.Store(schema.NewTransition(old.(keeper).Definition.Schema(), k.Definition.Schema()))
+}
 
 func variantOf[T any]() variant {
 	run := func(version uint32, in place) runFunc {
@@ -124,7 +95,6 @@ func variantOf[T any]() variant {
 	open := func() testMachine {
 		m := must(keepingTyped[T](1).Machine("")).(*machine.Machine)
 		m.StartRevised()
-		m.CatchingUp.Store(true)
 		return keeper{m}
 	}
 	return variant{reflect.TypeFor[T]().String(), run, open}
@@ -139,7 +109,7 @@ type (
 	}
 )
 
-// Each family has types that one programmer might use in turn, and values for them.
+// Each family has types that one programmer might use in turn, and values for them. Their shapes show what they store.
 var families = []struct {
 	variants []variant
 	values   string
@@ -148,12 +118,11 @@ var families = []struct {
 		variantOf[string](), variantOf[optional[int64]](), variantOf[optional[float64]]()},
 	`0 7 -300 16777217 9007199254740993 0.5 "office"`,
 }, {
-	[]variant{variantOf[string](), variantOf[netip.Addr](), variantOf[host](), variantOf[endpoint](),
-		variantOf[struct{ endpoint }](), variantOf[shade[[2]bool]](), variantOf[shade[[3]bool]]()},
+	[]variant{variantOf[string](), variantOf[netip.Addr](), variantOf[endpoint](), variantOf[struct{ endpoint }]()},
 	`"" "192.0.2.1" "office" "home" "office:631"`,
 }, {
 	[]variant{variantOf[[]int64](), variantOf[[2]int64](), variantOf[oneOrMany[int64]](), variantOf[oneOrMany[float32]](),
-		variantOf[optional[[2]int64]](), variantOf[optional[[]int64]]()},
+		variantOf[optional[[]int64]]()},
 	`[1] [1,2] [1,2,3] [16777217]`,
 }, {
 	[]variant{variantOf[fieldA](), variantOf[fieldB](), variantOf[fieldAB](), variantOf[taggedA](),
@@ -161,13 +130,14 @@ var families = []struct {
 			fieldA
 			fieldB
 		}](),
-		variantOf[onlyA](), variantOf[onlyB](), variantOf[bothAB](), variantOf[floatA](), variantOf[struct{ onlyA }](),
-		variantOf[struct{ bothAB }](), variantOf[optional[fieldA]](), variantOf[optional[fieldAB]](),
-		variantOf[optional[onlyA]](), variantOf[displayed[int64]](), variantOf[map[string]int64]()},
+		variantOf[optional[fieldA]](), variantOf[optional[fieldAB]](), variantOf[displayed[int64]]()},
 	`{"A":1} {"B":2} {"A":3,"B":4} {"A":9007199254740993}`,
 }, {
+	[]variant{variantOf[fieldA](), variantOf[fieldAB](), variantOf[map[string]int64]()},
+	`{"A":1} {"A":3,"B":4} {"A":9007199254740993}`,
+}, {
 	[]variant{variantOf[validated[fieldA]](), variantOf[validated[fieldAB]](), variantOf[unvalidated[fieldAB]](),
-		variantOf[validated[onlyA]](), variantOf[unvalidated[bothAB]](), variantOf[struct{ validated[fieldB] }]()},
+		variantOf[struct{ validated[fieldB] }]()},
 	`{"In":{"A":1}} {"In":{"B":2}} {"In":{"A":3,"B":4}}`,
 }}
 
@@ -204,13 +174,14 @@ func dataIn(answer string) (data []string) {
 	return data
 }
 
-// For every pair of types and every value, a build that has no schema gets the same data from a log or a snapshot, or
+func dataOf(m testMachine) []string {
+	return dataIn(string(m.Query((&machine.Call{Name: "all"}).Encode(), nil)[1:]))
+}
+
+// For every pair of types and every value, the next build gets the same data from a log or a snapshot, or
 // refuses it. It never refuses its own.
 func TestRetypedMachines(t *testing.T) {
 	t.Parallel()
-	all := func(m testMachine) []string {
-		return dataIn(string(m.Query((&machine.Call{Name: "all"}).Encode(), nil)[1:]))
-	}
 	for _, family := range families {
 		for value := range strings.FieldsSeq(family.values) {
 			for _, old := range family.variants {
@@ -220,7 +191,7 @@ func TestRetypedMachines(t *testing.T) {
 					continue
 				}
 				writer.Apply(1, 0, command, nil)
-				want := all(writer)
+				want := dataOf(writer)
 				var snapshot bytes.Buffer
 				must(writer.Snapshot().WriteTo(&snapshot))
 
@@ -231,14 +202,16 @@ func TestRetypedMachines(t *testing.T) {
 					}
 
 					replayed := next.open()
+					replayed.follow(writer)
 					replayed.Apply(1, 0, command, nil)
 					restored := next.open()
+					restored.follow(writer)
 					errs := map[testMachine]error{replayed: replayed.Err(), restored: restored.Restore(bytes.NewReader(snapshot.Bytes()))}
 
 					for m, err := range errs {
-						if err == nil && !slices.Equal(all(m), want) || err != nil && old.name == next.name {
+						if err == nil && !slices.Equal(dataOf(m), want) || err != nil && old.name == next.name {
 							t.Errorf("%s from %s to %s, replayed %t: %q has become %q; error: %v", value, old.name, next.name,
-								m == replayed, want, all(m), err)
+								m == replayed, want, dataOf(m), err)
 						}
 					}
 				}
@@ -251,7 +224,7 @@ func TestRetypedMachines(t *testing.T) {
 // the other build still has it.
 func TestRetypedBuilds(t *testing.T) {
 	t.Parallel()
-	ways := []string{"upgrade", "rollback", "join"}
+	ways := []string{"upgrade", "rollback"}
 	refusals := map[string]int{}
 	seeds := testsize.Pick(24, 600)
 	for seed := range seeds {
@@ -277,13 +250,9 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 	first := family.variants[order[0]]
 	second := family.variants[order[1]]
 	in := place(r.IntN(3))
-	if way == "join" && in == inState { // the leader may send its log instead of its snapshot; see below
-		in = inBoth
-	}
 	writer := first.run(1, in)
 	reader := second.run(1+r.Uint32N(2), in)
-	forgetsSchema := r.IntN(2) == 0
-	t.Logf("from %s to %s, in place %d; the schema is deleted: %t", first.name, second.name, in, forgetsSchema)
+	t.Logf("from %s to %s, in place %d", first.name, second.name, in)
 
 	l := newLone(t)
 	if way == "rollback" {
@@ -301,7 +270,8 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 	for i, at := range r.Perm(len(values)) {
 		probe := first.open()
 		if command := probe.propose(values[at]); command != nil && r.IntN(4) > 0 {
-			if c, _ := machine.DecodeCall(command); c.ReadBy != (machine.Build{}) {
+			probe.Apply(1, 0, command, nil)
+			if c, _ := machine.DecodeCall(command); slices.Equal(dataOf(probe), dataIn("["+values[at]+"]")) {
 				l.want("200", "POST /v1/call/put", string(c.Argument))
 			}
 		}
@@ -311,21 +281,13 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 	}
 	want := l.ask("GET /v1/call/all", "")
 
-	var got, refusal string
-	if way == "join" {
-		got, refusal = newLone(t).tryJoining(l, reader, held)
-	} else {
-		stop()
-		if forgetsSchema {
-			must(0, os.Remove(l.dir+"/data/schema.json"))
-		}
-		got, refusal = l.tryBuild(reader, held)
-	}
+	stop()
+	got, refusal := l.tryBuild(reader, held)
 
 	if refusal == "" && !slices.Equal(dataIn(got), dataIn(want)) {
 		t.Errorf("the second build has %s, and the first one had %s", got, want)
 	}
-	if refusal != "" && way != "join" {
+	if refusal != "" {
 		if got, refusal := l.tryBuild(writer); got != want {
 			t.Errorf("the first build now has %s, and had %s; %s", got, want, refusal)
 		}
@@ -342,7 +304,7 @@ func (l *lone) tryJoining(cluster *lone, run runFunc, flags ...string) (answer, 
 	return l.tryChanging(joining)
 }
 
-// A joiner cannot rely on a schema, nor on the proposer's word while the library's revision is held back.
+// A joiner cannot rely on a schema, whichever revision of the library is in effect.
 func TestJoinerWithARenamedField(t *testing.T) {
 	t.Parallel()
 	for _, flags := range [][]string{nil, {"--max-cluster-version=1"}} {
@@ -361,22 +323,22 @@ func TestJoinerWithARenamedField(t *testing.T) {
 	}
 }
 
-// A running replica ignores the new field of a later build, as it always has, but not a renamed one.
-func TestFieldsOfAPeer(t *testing.T) {
+// While a build takes over, it halts at a call of the earlier build whose data it would lose, and at no other.
+func TestCallsOfTheEarlierBuild(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		peer, own variant
+		value     string
 		halts     bool
 	}{
-		{variantOf[fieldAB](), variantOf[fieldA](), false},
-		{variantOf[bothAB](), variantOf[onlyA](), false},
-		{variantOf[fieldB](), variantOf[fieldA](), true},
-		{variantOf[onlyB](), variantOf[onlyA](), true},
-		{variantOf[onlyA](), variantOf[onlyA](), false}, // the client has sent B without effect
+		{variantOf[fieldAB](), variantOf[fieldA](), `{"A":77,"B":0}`, false},
+		{variantOf[fieldAB](), variantOf[fieldA](), `{"B":77}`, true},
+		{variantOf[validated[fieldB]](), variantOf[validated[fieldA]](), `{"In":{"B":77}}`, true},
+		{variantOf[onlyA](), variantOf[onlyA](), `{"B":77}`, false}, // the client has sent B without effect
 	} {
 		m := c.own.open()
-		m.caughtUp()
-		m.Apply(1, 0, c.peer.open().propose(`{"B":77}`), nil)
+		m.follow(c.peer.open())
+		m.Apply(1, 0, c.peer.open().propose(c.value), nil)
 		if err := m.Err(); (err != nil) != c.halts {
 			t.Errorf("%s after %s: %v", c.own.name, c.peer.name, err)
 		}
@@ -481,7 +443,6 @@ func TestMethodsMayChangeWithoutALoss(t *testing.T) {
 	}{
 		{variantOf[onlyA](), variantOf[migrating](), `{"A":7}`, `[["70"]]`},
 		{variantOf[extended](), variantOf[onlyA](), `{"A":7}`, `[{"A":7}]`},
-		{variantOf[extended](), variantOf[onlyA](), `{"A":7,"Wait":"5s"}`, "$.Wait would be skipped"},
 	} {
 		writer := c.old.open()
 		writer.Apply(1, 0, writer.propose(c.value), nil)

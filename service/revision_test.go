@@ -73,7 +73,7 @@ func TestRevisionWaitsForAllMembers(t *testing.T) {
 	Command(s, "add", func(n *int, _ Entry, _ struct{}) (int, error) { *n++; return *n, nil })
 	current := servertest.Start(t, machineOf(t, s), machineOf(t, s), machineOf(t, s))
 	mixed := servertest.Start(t, machineOf(t, s), machineOf(t, s), struct{ replica.Versioned }{machineOf(t, s).(replica.Versioned)})
-	eventually(t, "the revision", func() bool { return current[2].Version().Revision == 2 })
+	eventually(t, "the revision", func() bool { return current[2].Version().Revision == 3 })
 	for _, member := range mixed {
 		if submit(t, member, "add", ""); member.Barrier(t.Context()) == nil && member.Version().Revision != 0 {
 			t.Error("the revision has risen without a member")

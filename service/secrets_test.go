@@ -33,7 +33,7 @@ type (
 		credentials
 		Secret *struct{} `json:",omitempty"`
 	}
-	// JSON bypasses the marshallers of these, and that of a nulled in an interface.
+	// encoding/json bypasses the marshallers of these, and that of a nulled in an interface.
 	stacked struct {
 		redacted
 		*LastDigits
@@ -54,7 +54,7 @@ func (*nulled) MarshalJSON() ([]byte, error)         { return []byte("null"), ni
 func (omitted) IsZero() bool                         { return true }
 
 func (l LastDigits) MarshalJSON() ([]byte, error) {
-	return json.Marshal("*" + l.Card[max(len(l.Card)-4, 0):])
+	return json.Marshal(map[string]string{"Card": "*" + l.Card[max(len(l.Card)-4, 0):]})
 }
 
 func (p profile) MarshalJSON() ([]byte, error) {

@@ -15,8 +15,9 @@ import (
 // Service defines a replicated service whose state is an S. Only Name is required. Add commands and queries with
 // [Command] and [Query] before you run it.
 //
-// By default, snapshots keep all of S exactly, except for fields tagged `json:"-"`. The service refuses to start if S has
-// an interface, a function or a channel. *S may implement [Snapshotter], [Durable], [Timer] and [Upgrader], and have these methods:
+// By default, snapshots keep all of S exactly, except for fields tagged `json:"-"`. The service refuses to start if S
+// has an interface, a function or a channel. *S may implement [Snapshotter], [Durable], [Timer] and [Upgrader], and
+// have these methods:
 //
 //	Digest() uint64  // replaces the default hash of the state, which visits all of it
 //	Err() error      // reports that the state is unusable, which halts the replica before it replies
@@ -63,7 +64,8 @@ type Entry struct {
 	// Version is the version in effect.
 	Version uint32
 	// Date is the date and time in UTC at the replica that has proposed the entry, or that of the previous entry if that
-	// is later by up to an hour. It is zero until all members have been up together with a library that has dates.
+	// is later by up to an hour. It is zero only while a member runs a library without dates, or --max-cluster-version
+	// keeps a rollback to one possible.
 	Date time.Time `json:",omitzero"`
 
 	entryScope machine.ScopeRef `json:"-"`

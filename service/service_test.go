@@ -99,7 +99,9 @@ func TestExactlyOnceUnderFaults(t *testing.T) {
 			name := []string{"get", "increment", "increment"}[r.IntN(3)]
 			return (&machine.Call{Name: name}).Encode(), name == "get"
 		},
-		Serve: func(ctx context.Context, running *server.Server, l net.Listener) { _ = s.untyped().serve(ctx, running, l) },
+		Serve: func(ctx context.Context, running *server.Server, l net.Listener) {
+			_ = s.untyped().serve(ctx, running, l)
+		},
 		Call: func(ctx context.Context, network servertest.Network, input []byte, read bool) ([]byte, error) {
 			call, _ := machine.DecodeCall(input)
 			result, err := callOnce(ctx, failover.Config{Addresses: network.Addresses, Dial: network.Dial}, call, read)
@@ -171,7 +173,7 @@ func TestEarlyCommandIsNotLogged(t *testing.T) {
 	servers := servertest.Start(t, machines...)
 	replicas := make([]*Replica, len(servers))
 	for i, s := range servers {
-		r, err := builds[i].untyped().newReplica(s, node.Options{}, false)
+		r, err := builds[i].untyped().newReplica(s, node.Options{}, false, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Update is a value as of a log index: the answer of a query, or the events of one entry.
@@ -42,7 +43,7 @@ func (o operation) wait(ctx context.Context, c *Client, argument, result pointer
 		return nil, fmt.Errorf("service: %s is a command, and only a query can wait", o.name)
 	}
 	encoding := o.encoding()
-	data, err := encoding.encode(argument, machine.MarshalArgument)
+	data, err := encoding.encode(argument, values.MarshalArgument)
 	if err != nil {
 		return nil, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
 	}
@@ -82,7 +83,7 @@ func Events[E, S any](s *Service[S], name string) Stream[E] {
 // Emit adds a copy of an event to the entry that a command, Fire or Upgrade has received. Watchers get it once the
 // entry has been applied, unless the command returns an error.
 func (s Stream[E]) Emit(e Entry, event E) {
-	data, err := machine.MarshalEvent(&event)
+	data, err := values.MarshalEvent(&event)
 	e.entryScope.Scope().Emit(e.Index, machine.Event{Stream: s.name, Data: data, Err: err})
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // untyped is a Service without its type parameter. All logic belongs here and not on Service, whose methods the
@@ -89,13 +90,10 @@ func (s *untyped) machine(dir string, tick time.Duration, logger *slog.Logger) (
 	if err != nil {
 		return nil, err
 	}
-	if err := d.CheckEmbedding(); err != nil && logger != nil {
-		logger.Warn("an argument or a result has fields that JSON loses", "error", err)
-	}
 	if logger != nil {
 		m.Logger = logger
 		for _, warning := range d.Warnings() {
-			logger.Warn("the state has a field that snapshots may not keep", "field", warning)
+			logger.Warn("the service has a field that JSON or snapshots may not keep", "field", warning)
 		}
 	}
 	return m, nil
@@ -103,7 +101,7 @@ func (s *untyped) machine(dir string, tick time.Duration, logger *slog.Logger) (
 
 func (s *untyped) definition() *machine.Definition {
 	return &machine.Definition{State: s.state, Ops: s.ops, Streams: s.streams, Errors: s.Errors.types(),
-		Version: cmp.Or(s.Version, 1), Marshal: encoding{own: s.Codec}.codec().Marshal, Hooks: hooksOf, Rebuild: s.Rebuild,
+		Version: cmp.Or(s.Version, 1), Marshal: encoding{own: s.Codec}.marshal, Hooks: hooksOf, Rebuild: s.Rebuild,
 		JSON: s.Codec == nil, Serve: s.serve, Call: callOnce}
 }
 
@@ -141,13 +139,13 @@ func (s *untyped) check() error {
 		op := s.ops[name]
 		add(op.Since > cmp.Or(s.Version, 1), "%s exists since version %d, so raise Version", name, op.Since)
 		if s.Codec == nil {
-			err := errors.Join(machine.CheckJSON(op.Argument, false), machine.CheckJSON(op.Result, false))
+			err := errors.Join(values.CheckJSON(op.Argument, false), values.CheckJSON(op.Result, false))
 			add(err != nil, "%s: %w", name, err)
 			add(op.Argument.Kind() == reflect.Pointer, "%s: take the argument by value, or a client can make it nil", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.streams)) {
-		err := cmp.Or(machine.CheckJSON(s.streams[name], false), machine.CheckEmbedding(s.streams[name]))
+		err := cmp.Or(values.CheckJSON(s.streams[name], false), values.CheckEmbedding(s.streams[name], false))
 		add(err != nil, "the stream %s: %w", name, err)
 	}
 	return errors.Join(append(errs, s.Errors.check()...)...)

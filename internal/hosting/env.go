@@ -24,6 +24,8 @@ type Env struct {
 	CheckMove func(members *core.Configuration) error
 	// Log is the queue of the server's log, which its front ends share. server.Start sets it.
 	Log *logqueue.Queue
+	// Announcement describes the program to its peers, in up to AnnouncementBytesMax. The server does not interpret it.
+	Announcement string
 	// Audit is nil outside a simulation.
 	Audit *audit.Trail
 }

@@ -24,6 +24,7 @@ type Session struct {
 	Active      uint64 // log time of its last command, even a refused one, ticks
 	Reply       []byte // encoded reply to Serial; empty exactly if Serial is 0
 	Fingerprint uint64 // of the command with that serial; 0: unknown
+	User        uint64 // identifies the only user who may use the session; 0: none. Digest leaves it out.
 
 	digest uint64 // the result of Digest
 	listed uint64 // its time in Table.byActive: Active, or earlier

@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/service"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Generator draws the arguments of one operation.
@@ -31,7 +32,8 @@ func Arguments[A, R any](op service.Op[A, R], draw func(r *rand.Rand) A) Generat
 }
 
 // ArgumentsFrom is like [Arguments] for an operation that needs something that exists, such as an ID. draw must not
-// change the state, and must sort the keys of a map before it chooses one. Other commands may be applied before this one.
+// change the state, and must sort the keys of a map before it chooses one. Other commands may be applied before this
+// one.
 func ArgumentsFrom[S, A, R any](op service.Op[A, R], draw func(r *rand.Rand, state *S, past Past) A) Generator {
 	return Generator{op.Name(), reflect.TypeFor[*S](), func(r *rand.Rand, state any, past Past) any {
 		return new(draw(r, state.(*S), past))
@@ -108,9 +110,6 @@ func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S
 // warn logs what the test or the service's types may overlook.
 func (c *calls[S]) warn(t *testing.T) {
 	t.Helper()
-	if err := c.definition.CheckEmbedding(); err != nil {
-		t.Log("warning:", err)
-	}
 	for _, warning := range c.definition.Warnings() {
 		t.Log("warning:", warning)
 	}
@@ -128,7 +127,7 @@ func (c *calls[S]) unmarshal(data []byte, v any) error {
 	if codec := c.service.Codec; codec != nil {
 		return codec.Unmarshal(data, v)
 	}
-	text, _ := machine.CutResult(data)
+	text, _ := values.CutResult(data)
 	return json.Unmarshal(text, v)
 }
 
@@ -151,7 +150,7 @@ func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
 	if op := c.definition.Ops[call.Name]; op.Since > version || op.Check(call.Argument) != nil {
 		return machine.TimerCommand
 	}
-	call.ReadBy = c.definition.ReadBy(call)
+	call.AcceptedBy = c.definition.AcceptedBy(version)
 	return machine.StampWith(date, seed, call.Encode())
 }
 
@@ -170,7 +169,8 @@ func (c *calls[S]) commandOrUpgrade(r *rand.Rand, m *observed[S]) []byte {
 // call draws one of some operations, and its argument.
 //
 // No guess is sure to find the ID that an operation needs, and often there is none yet. So two calls in three are first
-// tried on a copy of the state, and drawn again if they are rejected. A rejection changes nothing, so one copy is enough.
+// tried on a copy of the state, and drawn again if they are rejected. A rejection changes nothing, so one copy is
+// enough.
 func (c *calls[S]) call(r *rand.Rand, m *observed[S], names []string) (call *machine.Call) {
 	const operationsMax, argumentsMax = 2, 12
 	known := c.known(m.state(), Past{m.past, c.unmarshal})

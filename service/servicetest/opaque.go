@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Reflection cannot make a valid value of a type such as a decimal, whose fields are private. Such a type is offered
@@ -33,7 +33,7 @@ type notations struct{ usual, odd []string }
 var knownNotations sync.Map // of notations, by reflect.Type
 
 func notationsOf(t reflect.Type) notations {
-	if !stablejson.DecodesItself(t) {
+	if !values.DecodesItself(t) {
 		return notations{}
 	}
 	if known, ok := knownNotations.Load(t); ok {
@@ -64,7 +64,7 @@ func decodeInto(v reflect.Value, text string) (ok bool) {
 
 // isOpaque reports whether a struct has fields, but none that reflection may set.
 func isOpaque(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct && t.Size() > 0 && len(stablejson.Members(t)) == 0
+	return t.Kind() == reflect.Struct && t.Size() > 0 && len(values.Members(t)) == 0
 }
 
 // fillOpaque fills a value through its own methods, and reports whether it has. A type that reflection can fill too
@@ -117,7 +117,7 @@ func (c *calls[S]) undrawn(name string) (parts []string) {
 // innermost field and its type.
 func visitOpaque(v reflect.Value, field string, visit func(part string, v reflect.Value)) {
 	switch t, k := v.Type(), v.Kind(); {
-	case isOpaque(t) || stablejson.DecodesItself(t) && k != reflect.Struct || k == reflect.Interface && t.NumMethod() > 0:
+	case isOpaque(t) || values.DecodesItself(t) && k != reflect.Struct || k == reflect.Interface && t.NumMethod() > 0:
 		visit(fmt.Sprintf("%s (%s)", field, t), v)
 	case k == reflect.Struct:
 		for f, part := range v.Fields() {

@@ -21,7 +21,8 @@ const updateVariable = "SEAWORTHY_UPDATE_SCHEMA"
 // fields are in the state.
 //
 // With SEAWORTHY_UPDATE_SCHEMA=1 in the environment, Schema writes the file. It still fails, and names the field, for a
-// change with which a replica would refuse to start. If the recorded build was never deployed, delete the file.
+// change that would lose or alter some values. A replica refuses such a build only if it finds one of them. If you
+// know that there is none, or the recorded build was never deployed, delete the file.
 func Schema[S any](t testing.TB, s *service.Service[S], file string) {
 	t.Helper()
 	definition := definitionOf(t, s)

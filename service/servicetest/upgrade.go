@@ -51,7 +51,7 @@ func (b builds[Old, S]) spec(t *testing.T) simtest.UpgradeSpec {
 			m.after = func() { check(m.state()) }
 			return nullForEmpty(m, b.next)
 		},
-		NextCommand: b.command, Agree: b.agree, Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
+		NextCommand: b.command(), Agree: b.agree, Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
 	}
 	if len(b.next.queries) > 0 {
 		spec.NextQuery = b.query
@@ -68,18 +68,27 @@ func nullForEmpty[S any](m *observed[S], c *calls[S]) *observed[S] {
 	return m
 }
 
-// command draws from the new build's types, and now and then from the old one's. An operation with a generator gets
-// only the arguments from that, because it may not be meant for others.
-func (b builds[Old, S]) command(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
-	m := reference.(*observed[S])
-	command := b.next.command(r, m)
-	name := oneOf(r, b.old.commands...)
-	if _, own := b.next.own[name]; !own && r.IntN(6) == 0 {
-		if call := b.oldCall(r, name, b.next.known(m.state(), Past{m.past, b.next.unmarshal})); call != nil {
-			return machine.StampWith(nextDate(r, m), r.Uint64(), call.Encode())
+// command returns a generator that draws from the new build's types, and now and then from the old one's. An operation
+// with a generator of its own gets only the arguments from that, because it may not be meant for others.
+func (b builds[Old, S]) command() func(*rand.Rand, replica.StateMachine, []simtest.Exchange) []byte {
+	transition := schema.NewTransition(b.old.definition.Schema(), b.next.definition.Schema())
+	return func(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
+		m := reference.(*observed[S])
+		command := b.next.command(r, m)
+		name := oneOf(r, b.old.commands...)
+		if _, own := b.next.own[name]; !own && r.IntN(6) == 0 {
+			if call := b.oldCall(r, name, b.next.known(m.state(), Past{m.past, b.next.unmarshal})); call != nil {
+				return machine.StampWith(nextDate(r, m), r.Uint64(), call.Encode())
+			}
 		}
+
+		version, _ := m.Versions()
+		call, ok := machine.DecodeCall(command)
+		if ok && version <= transition.Old.Version && transition.CheckCall(call.Name, call.Argument) != nil {
+			return machine.TimerCommand // a replica would refuse the call
+		}
+		return command
 	}
-	return command
 }
 
 // oldCall draws a call from the types of the old build. It returns nil if that build would not accept it.
@@ -102,7 +111,7 @@ func (b builds[Old, S]) checkOldArguments() error {
 			if call == nil {
 				continue
 			}
-			if _, err := b.next.definition.Ops[name].Decode(call.Argument, true); err != nil {
+			if _, err := b.next.definition.Ops[name].Decode(call.Argument); err != nil {
 				return fmt.Errorf("it cannot replay %.300s: %w", machine.Describe(call.Encode()), err)
 			}
 		}
@@ -144,6 +153,9 @@ func (b builds[Old, S]) agree(input, older, newer []byte) bool {
 		return false
 	}
 	status, newStatus := machine.Status(older[0]), machine.Status(newer[0])
+	if _, rejected := machine.RejectionOf(newStatus, newer[1:]); rejected && status == machine.BadArgument {
+		return true // The old build has skipped an argument that only the new one can decode.
+	}
 	if was, rejected := machine.RejectionOf(status, older[1:]); rejected {
 		is, rejected := machine.RejectionOf(newStatus, newer[1:])
 		return rejected && (was.Reason == "" || was.Reason == is.Reason)

@@ -28,6 +28,8 @@ type Error struct {
 	// Reason and Fields are the code and the JSON of a service's own error, if the code is "rejected".
 	Reason string          `json:"reason,omitempty"`
 	Fields json.RawMessage `json:"fields,omitempty"`
+	// Wraps identifies the errors that a rejection wraps. Package service sends it in a header.
+	Wraps string `json:"-"`
 
 	status int
 	retry  time.Duration

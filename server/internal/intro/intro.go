@@ -27,6 +27,8 @@ type Text struct {
 	// VersionMax is Config.ClusterVersionMax.
 	VersionMax uint32         `json:"version_max,omitempty"`
 	Revision   revision.Offer `json:"revision,omitzero"`
+	// Announcement is hosting.Env.Announcement.
+	Announcement string `json:"announcement,omitempty"`
 	// Empty is set while the sender has neither a term nor an entry.
 	Empty bool `json:"empty,omitempty"`
 	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.

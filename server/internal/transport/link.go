@@ -349,3 +349,10 @@ func (k *Link) Status() LinkStatus {
 		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.driftPPM), Build: k.build.Name,
 		SupportedVersion: k.build.Supported, ElectionTicksWanted: k.wantedTicks}
 }
+
+// LastBuild returns the peer's build as of the latest handshake, and false if this process has had none with the peer.
+func (k *Link) LastBuild() (Build, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.build, k.build != Build{}
+}

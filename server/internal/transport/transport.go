@@ -46,6 +46,8 @@ type Handler interface {
 type Build struct {
 	Name                            string
 	Supported, VersionMax, Revision uint32
+	// Announcement is the hosting.Env.Announcement of the peer.
+	Announcement string
 	// Underrates is set if the peer takes this replica for a build that supports less than it does.
 	Underrates bool
 }

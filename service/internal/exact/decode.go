@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Decode replaces *v with the encoded value. After an error, *v is unusable.
@@ -21,33 +21,28 @@ import (
 // What the encoding leaves out keeps the value that it has in *v, also behind pointers, under the same key of a map, and
 // at the same index of a slice. Decode copies such objects, and does not change them.
 //
-// The encoding may come from another type. Fields are matched by their JSON names, and one that *v lacks must be empty. A
-// number may change its type if it stays the same, a slice may become an array, and a value other than zero a pointer, or
-// the other way round. A type's own methods must keep all data in what they read; see stablejson.CheckKept. No input makes
-// Decode panic, or allocate more than a multiple of its length.
-func Decode(b []byte, v Pointer) error {
-	return decode(b, planFor(v), addressOf(v), checkKept)
+// The encoding may come from another type. Fields are matched by their JSON names, and one that *v lacks must be empty.
+// A number may change its type if it stays the same, a slice may become an array, and a value other than zero a
+// pointer, or the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
+func Decode(b []byte, v values.Pointer) error { return DecodeChecked(b, v, nil) }
+
+// DecodeChecked is like Decode, but first passes the JSON that a type's own methods are about to read to check, unless
+// that is nil.
+func DecodeChecked(b []byte, v values.Pointer, check func(t reflect.Type, text []byte) error) error {
+	return decode(b, planFor(v), addressOf(v), ownCheck{before: check})
 }
 
-// DecodeUnverified is Decode for an encoding that need not have passed Verify. A type's own methods may then change a
-// member, but must still write it.
-func DecodeUnverified(b []byte, v Pointer) error {
-	return decode(b, planFor(v), addressOf(v), checkPresent)
+// Verify is Decode for an encoding of the same type. It also checks that each value with its own methods is read as it
+// was written.
+func Verify(b []byte, v values.Pointer) error {
+	return decode(b, planFor(v), addressOf(v), ownCheck{sameBytes: true})
 }
 
-// Verify is Decode for an encoding of the same type. It also checks that each value with its own methods is read as it was written.
-func Verify(b []byte, v Pointer) error {
-	return decode(b, planFor(v), addressOf(v), checkBytes)
+// ownCheck says what a decoder checks of a value that its own methods read.
+type ownCheck struct {
+	before    func(t reflect.Type, text []byte) error // see DecodeChecked
+	sameBytes bool                                    // see Verify
 }
-
-// ownCheck says what a decoder checks of a value that its own methods have read.
-type ownCheck uint8
-
-const (
-	checkKept    ownCheck = iota // see Decode
-	checkPresent                 // see DecodeUnverified
-	checkBytes                   // see Verify
-)
 
 // A decoder may allocate bytesFree, and bytesPerByte for each byte of input. Zero values take one byte, and fields that
 // are left out take none.
@@ -78,8 +73,7 @@ type decoder struct {
 	end         uint64 // the offset at which the values end
 	extras      []byte // see noteExtras
 	lastExtra   uint64
-	filler      stablejson.Filler // see noteFiller
-	spareBudget uint64            // in bytes, for the capacity of slices beyond their lengths
+	spareBudget uint64 // in bytes, for the capacity of slices beyond their lengths
 	// repointed has the sites that were written as a pointer and are read as a value, or the other way round.
 	repointed map[site]bool
 }
@@ -206,6 +200,9 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	case n.kind == kindPointer && tag != tagPointer && tag != tagLater && tag != tagAgain:
 		d.repointed[site{d.at, n}] = true
 		d.value(n.elem, d.allocate(n, p), depth+1)
+		return
+	case n.kind == kindOwn && n.methods == onlyMarshal && tag == tagStruct:
+		d.value(n.plain, p, depth)
 		return
 	case n.kind == kindOwn && tag >= tagSlice && tag <= tagStruct:
 		d.adopt(n, p, depth)
@@ -380,7 +377,7 @@ func keepLeftOut(decoded, initial reflect.Value) {
 	for f, part := range decoded.Fields() {
 		from := initial.Field(f.Index[0])
 		if isLeftOut(f) && part.IsZero() {
-			addressable(part).Set(addressable(from))
+			values.Open(part).Set(values.Open(from))
 		} else if !isLeftOut(f) && f.Type.Kind() == reflect.Struct {
 			keepLeftOut(part, from)
 		}
@@ -586,17 +583,27 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
 	}
 	b := d.bytes()
 	d.want(n, tag == tagBinary || n.kind != kindBinary || len(b) <= digitsMax, "a long text")
+	if tag == tagJSON && !empty {
+		d.checkText(n, b)
+	}
 	n.prepare(b, p)
 	if err := n.unmarshal(tag, bytes.Clone(b), p); err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
 	}
-	if d.check != checkBytes && !empty && tag != tagBinary && n.kind != kindUnkept {
-		d.requireKept(n, p, tag, b)
-	}
-	if d.check == checkBytes && n.kind == kindOwn {
+	if d.check.sameBytes && n.kind == kindOwn {
 		if again, err := n.marshal(p); err != nil || !bytes.Equal(again, b) {
 			d.fail("the methods of %s write %.100q, but read that as %.100q", n.t, b, again)
 		}
+	}
+}
+
+// checkText applies the check of DecodeChecked.
+func (d *decoder) checkText(n *node, text []byte) {
+	if d.check.before == nil {
+		return
+	}
+	if err := d.check.before(n.t, text); err != nil {
+		d.fail("%w: in a stored %s, %w", ErrLoss, n.t, err)
 	}
 }
 

@@ -8,32 +8,41 @@ import (
 	"slices"
 	"time"
 	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // sortedMax is how many map entries Save puts in order. Simulations need equal bytes from equal states, and those are
 // small. Sorting a large state would take longer than encoding it.
 const sortedMax = 1 << 14
 
-// Save returns the encoding of *v, or an error that names a field. sizeHint is the expected length. checkKeys refuses the
-// keys of a map that would not be found after a restore; see zones.go.
+// Options configures Save.
+type Options struct {
+	// SizeHint is the expected length of the encoding.
+	SizeHint int
+	// CheckKeys refuses the keys of a map that would not be found after a restore; see zones.go.
+	CheckKeys bool
+	// ByFields is set if no reader is from v0.4.0 or earlier; see encoder.displayed.
+	ByFields bool
+}
+
+// Save returns the encoding of *v, or an error that names a field.
 //
 // sure reports that Decode will succeed, because that depends on this package alone: not on a type's own methods, the
 // machine's time zones, or the limit on memory. Otherwise, Verify can tell.
-func Save(v Pointer, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
-	return save(planFor(v), addressOf(v), sizeHint, checkKeys)
-}
-
-func save(p *plan, v unsafe.Pointer, sizeHint int, checkKeys bool) (b []byte, sure bool, err error) {
-	e := &encoder{b: make([]byte, 0, sizeHint), sortable: sortedMax, saving: true, arrayEnds: map[uintptr]bool{}}
-	if checkKeys {
-		e.keyZones = declaredZones(p.root, v)
+func Save(v values.Pointer, o Options) (b []byte, sure bool, err error) {
+	p := planFor(v)
+	e := &encoder{b: make([]byte, 0, o.SizeHint), sortable: sortedMax, saving: true, byFields: o.ByFields,
+		arrayEnds: map[uintptr]bool{}}
+	if o.CheckKeys {
+		e.keyZones = declaredZones(p.root, addressOf(v))
 	}
-	b, err = encode(p, v, e)
+	b, err = encode(p, addressOf(v), e)
 	return b, !e.doubtful && e.memory <= bytesFree+bytesPerByte*uint64(len(b)), err
 }
 
 // Equal reports whether *a and *b have the same encoding, apart from the order of maps and the notes.
-func Equal(a, b Pointer) bool {
+func Equal(a, b values.Pointer) bool {
 	p := planFor(a)
 	x, err1 := encode(p, addressOf(a), &encoder{sortable: math.MaxInt})
 	y, err2 := encode(planFor(b), addressOf(b), &encoder{sortable: math.MaxInt})
@@ -55,6 +64,7 @@ type encoder struct {
 	names    map[name][]byte
 
 	saving    bool // the encoding is to be decoded, and so has notes
+	byFields  bool // see Options
 	extras    []byte
 	lastExtra int              // the offset of the last value in extras
 	arrayEnds map[uintptr]bool // see noteCapacity
@@ -179,7 +189,11 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 	case kindTime:
 		e.time((*time.Time)(p))
 	case kindBinary, kindOwn, kindUnkept:
-		e.opaque(n, p)
+		if e.saving && n.kind == kindOwn && n.methods == onlyMarshal {
+			e.displayed(n, p, depth)
+		} else {
+			e.opaque(n, p)
+		}
 	}
 	if len(e.b) == before {
 		e.b = append(e.b, tagZero)
@@ -204,7 +218,8 @@ func (e *encoder) number(n *node, p unsafe.Pointer) {
 	}
 }
 
-// named writes a constant by its name if that leads back to it, because a later build may number its constants otherwise.
+// named writes a constant by its name if that leads back to it, because a later build may number its constants
+// otherwise.
 func (e *encoder) named(n *node, p unsafe.Pointer, x uint64) bool {
 	b, known := e.names[name{n, x}]
 	if !known {
@@ -258,6 +273,24 @@ func (e *encoder) opaque(n *node, p unsafe.Pointer) {
 		e.shape(tagBinary, n)
 		e.b = appendString(e.b, b)
 	}
+}
+
+// displayed writes a struct that has MarshalJSON, but no method to read that. The method is for display, so the fields
+// are what is kept. Earlier releases store the JSON, and refuse fields that it lacks, so they still get the JSON of each
+// value that they could have saved themselves.
+func (e *encoder) displayed(n *node, p unsafe.Pointer, depth int) {
+	if n.value(p).IsZero() {
+		return
+	}
+	if !e.byFields || !n.byFields {
+		text, err := n.marshal(p)
+		if err == nil && n.isRestoredBy(text) {
+			e.b = n.appendOwn(e.b, text, bytes.Equal(text, n.zero))
+			e.doubtful = true
+			return
+		}
+	}
+	e.value(n.plain, p, depth)
 }
 
 // unkept writes a value whose type Check refuses. v0.2.0 has accepted such types behind a marshaller, so they get what

@@ -85,14 +85,14 @@ func TestDrawnChangesOfAState(t *testing.T) {
 		before := reflect.New(old)
 		after := reflect.New(next)
 		drawValue(t, before.Elem(), 0)
-		b, _, err := save(planOf(old), before.UnsafePointer(), 0, true)
+		b, _, err := Save(before.Interface(), Options{CheckKeys: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		changes := schema.Compare(&schema.Schema{State: new(Shape(old))}, &schema.Schema{State: new(Shape(next))})
 		accepted := len(changes.Losses)+len(changes.Risks) == 0
-		err = decode(b, planOf(next), after.UnsafePointer(), checkKept)
+		err = decode(b, planOf(next), after.UnsafePointer(), ownCheck{})
 		if err != nil && accepted {
 			t.Fatalf("%s to %s: the schemas agree, but: %v", old, next, err)
 		}
@@ -105,7 +105,7 @@ func TestDrawnChangesOfAState(t *testing.T) {
 // An argument that the schemas accept gives the new type the same JSON.
 func TestDrawnChangesOfAnArgument(t *testing.T) {
 	schemaOf := func(t reflect.Type) *schema.Schema {
-		return &schema.Schema{Commands: map[string]schema.Command{"put": {Argument: schema.DescribeArgument(t)}}}
+		return &schema.Schema{Commands: map[string]schema.Command{"put": {Argument: *schema.DescribeArgument(t)}}}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		old, next := drawChange(t, rapid.IntRange(0, 3).Draw(t, "depth"))
@@ -157,9 +157,9 @@ func TestPrivateFieldsOfADependency(t *testing.T) {
 	}
 
 	state := reflect.New(old)
-	empty, _, _ := save(planOf(old), state.UnsafePointer(), 0, true)
+	empty, _, _ := Save(state.Interface(), Options{CheckKeys: true})
 	writable(state.Elem().Field(0).Field(0)).SetInt(3)
-	filled, _, _ := save(planOf(old), state.UnsafePointer(), 0, true)
+	filled, _, _ := Save(state.Interface(), Options{CheckKeys: true})
 	for change, next := range map[string]reflect.Type{
 		"added":     stateWith("count", int32(0), "spare", 0, "min", 0),
 		"removed":   stateWith("count", int32(0)),
@@ -167,14 +167,14 @@ func TestPrivateFieldsOfADependency(t *testing.T) {
 		"retyped":   stateWith("count", int64(0), "spare", 0),
 		"reordered": stateWith("spare", 0, "count", int32(0)),
 	} {
-		atRestore := decode(filled, planOf(next), reflect.New(next).UnsafePointer(), checkKept)
+		atRestore := decode(filled, planOf(next), reflect.New(next).UnsafePointer(), ownCheck{})
 		atStart := schema.Compare(&schema.Schema{State: new(Shape(old))}, &schema.Schema{State: new(Shape(next))}).Err()
 		for _, err := range []error{atRestore, atStart} {
 			if (err == nil) != (change == "reordered") || err != nil && !strings.Contains(err.Error(), "Waiting") {
 				t.Errorf("%s: %v", change, err)
 			}
 		}
-		if err := decode(empty, planOf(next), reflect.New(next).UnsafePointer(), checkKept); err != nil {
+		if err := decode(empty, planOf(next), reflect.New(next).UnsafePointer(), ownCheck{}); err != nil {
 			t.Errorf("%s, without data: %v", change, err)
 		}
 	}

@@ -32,7 +32,7 @@ func must[T any](v T, err error) T {
 }
 
 func encoded[T any](v *T) ([]byte, error) {
-	b, _, err := Save(v, 0, true)
+	b, _, err := Save(v, Options{CheckKeys: true})
 	return b, err
 }
 
@@ -238,7 +238,7 @@ func TestFailuresNameTheField(t *testing.T) {
 		if _, err := through[state](&s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
-		if _, sure, err := Save(&s, 0, true); sure && err == nil {
+		if _, sure, err := Save(&s, Options{CheckKeys: true}); sure && err == nil {
 			t.Errorf("case %d is sure to be read", i)
 		}
 		Hash(&s, false)
@@ -257,7 +257,7 @@ func TestWhatSaveCannotVouchFor(t *testing.T) {
 }
 
 func doubts[T any](t *testing.T, v T) {
-	if b, sure, err := Save(&v, 0, true); sure || err != nil || Verify(b, new(T)) == nil {
+	if b, sure, err := Save(&v, Options{CheckKeys: true}); sure || err != nil || Verify(b, new(T)) == nil {
 		t.Errorf("%T: sure: %t; error: %v", v, sure, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Hash returns a hash of what Save keeps of *v. It ignores the order of maps and of fields, and fields with zero
@@ -15,23 +16,20 @@ import (
 //
 // It also ignores two things that differ between correct replicas. One is whether a zone is the machine's local one. The
 // other is whether equal objects are shared: a restored state has its own copy of a package's variable.
-func Hash(v Pointer, emptyIsNil bool) uint64 {
-	return hash(planFor(v), addressOf(v), emptyIsNil)
-}
-
-func hash(p *plan, v unsafe.Pointer, emptyIsNil bool) uint64 {
-	sum, err := newHasher(p, emptyIsNil).root(p.root, v)
+func Hash(v values.Pointer, emptyIsNil bool) uint64 {
+	p := planFor(v)
+	sum, err := newHasher(p, emptyIsNil).root(p.root, addressOf(v))
 	if err == nil {
 		return sum
 	}
 	// A cycle has no bottom to begin at, but an encoding with sorted maps is the same on all replicas.
-	b, _ := encode(p, v, &encoder{sortable: math.MaxInt, hasher: newHasher(p, emptyIsNil)}) // Save fails too
+	b, _ := encode(p, addressOf(v), &encoder{sortable: math.MaxInt, hasher: newHasher(p, emptyIsNil)}) // Save fails too
 	return digest.Bytes(1, b)
 }
 
 // IsTree reports whether a recursive encoder that copies shared objects can write *v: it has no cycle, is not deeper
 // than encoding/json can read, and unfolds to at most valuesMax values.
-func IsTree(v Pointer, valuesMax int64) bool {
+func IsTree(v values.Pointer, valuesMax int64) bool {
 	p := planFor(v)
 	h := newHasher(p, false)
 	_, err := h.root(p.root, addressOf(v))

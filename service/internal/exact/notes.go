@@ -2,23 +2,20 @@ package exact
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"reflect"
 	"strings"
 	"unsafe"
 )
 
 // Notes say what the values of an encoding do not. They are the fields of a last shape to which no value refers, so that
-// v0.3.0, which writes none, skips them. The name of such a field is one of these, and its path is the content.
+// v0.3.0, which writes none, skips them. The name of such a field is one of these, and its path is the content. A
+// third note, which v0.4.0 may have written, is ignored.
 const (
 	// noteOutlines has the outline of the root, and then of each field of each shape, each followed by a space.
 	noteOutlines = "\x00outlines"
 	// noteExtras has a pair for some values: uvarint(offset - previous offset) uvarint(extra). The extra of a slice is
 	// its capacity beyond its length, and that of a number in an interface is its reflect.Kind.
 	noteExtras = "\x00extras"
-	// noteFiller has the JSON of a stablejson.Filler, for the types with their own methods. It is absent if that is empty.
-	// It lets an earlier build tell a new member that is still unused from one with data.
-	noteFiller = "\x00filler"
 )
 
 // outline describes a type down to its first struct or leaf: '*' for each pointer, '[' for each list or map, and then
@@ -50,9 +47,6 @@ func (e *encoder) notes(p *plan) {
 	}
 
 	notes := []storedField{{name: noteOutlines, path: outlines.String()}, {name: noteExtras, path: string(e.extras)}}
-	if filler := p.filler(); filler != nil {
-		notes = append(notes, storedField{name: noteFiller, path: string(filler)})
-	}
 	e.uvarint(len(notes))
 	for _, note := range notes {
 		e.b = appendString(appendString(e.b, note.name), note.path)
@@ -101,9 +95,6 @@ func (d *decoder) readNotes(root *node) {
 	notes := d.shapes[last]
 	d.shapes = d.shapes[:last]
 	d.extras = []byte(notes[1].path)
-	if len(notes) > 2 && notes[2].name == noteFiller {
-		d.require(json.Unmarshal([]byte(notes[2].path), &d.filler) == nil)
-	}
 
 	outline, rest, _ := strings.Cut(notes[0].path, " ")
 	d.compareOutline(nil, root, outline)

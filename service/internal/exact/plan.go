@@ -3,9 +3,9 @@
 // It keeps unexported fields, keys of any plain type, the bits of floats, the bytes of strings, nil as distinct from
 // empty, capacities, time zones, and which pointers and maps are the same object, so also cycles.
 //
-// It leaves out mutexes and fields tagged `json:"-"`. A struct with its own JSON or text methods is whatever those write,
-// because they may leave out a cache or rebuild an index. Slices that share an array, and pointers into other values,
-// come back as copies.
+// It leaves out mutexes and fields tagged `json:"-"`. A struct with JSON or text methods in both directions is whatever
+// those write, because they may leave out a cache or rebuild an index. Slices that share an array, and pointers into
+// other values, come back as copies.
 //
 // No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
 // objects, gob also confuses nil with empty, and none can tell whether a field that the reader lacks holds data.
@@ -25,6 +25,7 @@ import (
 	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // kind says how a type is encoded.
@@ -65,6 +66,7 @@ type node struct {
 	plain     *node        // of kindOwn: the same type without its methods
 	self      *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
 	problem   string       // why the type is not fit for a state
+	byFields  bool         // of onlyMarshal: all of its fields can be kept
 	whole     bool         // the encoding has everything that == compares
 	finite    bool         // the type bounds the depth of its values
 }
@@ -88,18 +90,13 @@ type plan struct {
 	root   *node
 	nodes  []*node
 	byType map[reflect.Type]*node
-	filler func() []byte // caches findFiller
 }
 
 var plans sync.Map // of *plan, by reflect.Type
 
-// Pointer is a pointer, not nil, to a value of any type. A type parameter would have the callers compiled again for each
-// type of state.
-type Pointer = any
+func planFor(v values.Pointer) *plan { return planOf(reflect.TypeOf(v).Elem()) }
 
-func planFor(v Pointer) *plan { return planOf(reflect.TypeOf(v).Elem()) }
-
-func addressOf(v Pointer) unsafe.Pointer { return reflect.ValueOf(v).UnsafePointer() }
+func addressOf(v values.Pointer) unsafe.Pointer { return reflect.ValueOf(v).UnsafePointer() }
 
 func planOf(t reflect.Type) *plan {
 	if p, ok := plans.Load(t); ok {
@@ -107,7 +104,6 @@ func planOf(t reflect.Type) *plan {
 	}
 	p := &plan{byType: map[reflect.Type]*node{}}
 	p.root = p.nodeOf(t)
-	p.filler = sync.OnceValue(p.findFiller)
 	for changed := true; changed; {
 		changed = false
 		for _, n := range p.nodes {
@@ -117,6 +113,9 @@ func planOf(t reflect.Type) *plan {
 					!slices.ContainsFunc(n.parts(), func(part field) bool { return !part.whole })
 			}
 		}
+	}
+	for _, n := range p.nodes {
+		n.byFields = n.kind == kindOwn && n.methods == onlyMarshal && checkNode(n.plain) == nil
 	}
 	plans.Store(t, p)
 	return p
@@ -134,7 +133,9 @@ func (n *node) parts() []field {
 }
 
 // Check returns an error that names a part of t whose values cannot be kept, if there is one.
-func Check(t reflect.Type) error {
+func Check(t reflect.Type) error { return checkNode(planOf(t).root) }
+
+func checkNode(root *node) error {
 	seen := map[*node]bool{}
 	var check func(n *node, path string) error
 	check = func(n *node, path string) error {
@@ -152,7 +153,7 @@ func Check(t reflect.Type) error {
 		}
 		return nil
 	}
-	return check(planOf(t).root, t.String())
+	return check(root, root.t.String())
 }
 
 func (p *plan) add(t reflect.Type) *node {
@@ -201,7 +202,7 @@ func classify(t reflect.Type) (k kind, as reflect.Type, m methods) {
 		}
 		return kindStruct, nil, m
 	}
-	if m != 0 && !IsStandard(t.PkgPath()) {
+	if m != 0 && !values.IsStandard(t.PkgPath()) {
 		return kindOwn, nil, m
 	}
 	if t.ConvertibleTo(reflect.TypeFor[time.Time]()) {
@@ -213,7 +214,7 @@ func classify(t reflect.Type) (k kind, as reflect.Type, m methods) {
 	for f := range t.Fields() {
 		// Private fields of the standard library may change with any release. These two packages have only plain values.
 		switch {
-		case f.Name == "_" || !IsStandard(f.PkgPath) || f.PkgPath == "net/url" || f.PkgPath == "sync/atomic":
+		case f.Name == "_" || !values.IsStandard(f.PkgPath) || f.PkgPath == "net/url" || f.PkgPath == "sync/atomic":
 		case reflect.PointerTo(t).Implements(reflect.TypeFor[binaryCodec]()):
 			return kindBinary, t, 0
 		case m != 0:
@@ -228,17 +229,6 @@ func classify(t reflect.Type) (k kind, as reflect.Type, m methods) {
 // IsMutex reports whether t is one of the locks that are never data.
 func IsMutex(t reflect.Type) bool {
 	return t == reflect.TypeFor[sync.Mutex]() || t == reflect.TypeFor[sync.RWMutex]()
-}
-
-// IsStandard reports whether a package belongs to the standard library. It looks for known names, because a user's
-// module needs no dot in its path.
-func IsStandard(path string) bool {
-	switch first, _, _ := strings.Cut(path, "/"); first {
-	case "bufio", "bytes", "container", "context", "crypto", "database", "encoding", "hash", "io", "log", "math", "net", "os",
-		"reflect", "regexp", "strings", "sync", "text", "time", "unique", "weak":
-		return true
-	}
-	return false
 }
 
 // isFlat reports whether t consists of numbers and strings, and so has nothing that its methods could hide.

@@ -11,14 +11,14 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Print returns *v as JSON for people, with what encoding/json would skip or refuse: unexported fields, keys of any type
 // and cycles. A type's own marshaller still decides what is shown of it. Equal values give equal text.
 //
 // docs/formats.md describes the text.
-func Print(v Pointer) (text []byte, err error) {
+func Print(v values.Pointer) (text []byte, err error) {
 	defer catch(&err)
 	root := reflect.ValueOf(v)
 
@@ -54,33 +54,23 @@ func (w *printer) separate() {
 
 // marshal writes the JSON of v, and reports whether it has any.
 func (w *printer) marshal(v any) (ok bool) {
-	defer survive(new(error))
-	text, err := stablejson.Marshal(v, false)
+	defer values.Survive(new(error))
+	text, err := values.Marshal(v, false)
 	w.b = append(w.b, text...)
 	return err == nil
-}
-
-// addressable returns v or a copy, without the restrictions of an unexported field.
-func addressable(v reflect.Value) reflect.Value {
-	if v.CanAddr() {
-		return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
-	}
-	p := reflect.New(v.Type()).Elem()
-	p.Set(v)
-	return p
 }
 
 func (w *printer) value(v reflect.Value, depth int) {
 	if depth > 4*depthMax {
 		w.fail("a %s is nested too deeply to be printed", v.Type())
 	}
-	v = addressable(v)
+	v = values.Open(v)
 	t := v.Type()
 
 	switch k := v.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		w.marshal(v.Interface().(time.Time).Format(time.RFC3339Nano))
-	case isMarshalled(t):
+	case values.HasOwnMarshaller(t):
 		if !w.marshal(v.Addr().Interface()) {
 			w.marshal("(the marshaller of " + t.String() + " has failed)")
 		}
@@ -110,22 +100,12 @@ func (w *printer) value(v reflect.Value, depth int) {
 	}
 }
 
-// isMarshalled reports whether a type is printed by a marshaller. One that it has only from embedding a type of the
-// standard library, such as time.Time, would drop the other fields by accident.
-func isMarshalled(t reflect.Type) bool {
-	if !stablejson.EncodesItself(t) {
-		return false
-	}
-	_, accidental := PromotedFromStandard(t)
-	return !accidental
-}
-
 func (w *printer) fields(v reflect.Value, prefix string, taken map[string]bool, depth int) {
 	for f, part := range v.Fields() {
 		name, tagged := storedName(f)
 		switch {
 		case isLeftOut(f):
-		case f.Anonymous && !tagged && f.Type.Kind() == reflect.Struct && !stablejson.EncodesItself(f.Type):
+		case f.Anonymous && !tagged && f.Type.Kind() == reflect.Struct && !values.EncodesItself(f.Type):
 			w.fields(part, prefix+f.Name+".", taken, depth)
 		default:
 			if taken[name] {
@@ -143,7 +123,7 @@ func (w *printer) fields(v reflect.Value, prefix string, taken map[string]bool, 
 // object writes a pointer or a map. Whether leaves are shared means nothing, and may change with a restore.
 func (w *printer) object(v reflect.Value, depth int) {
 	elem := v.Type().Elem()
-	leaf := v.Kind() == reflect.Pointer && (elem.Size() == 0 || isMarshalled(elem))
+	leaf := v.Kind() == reflect.Pointer && (elem.Size() == 0 || values.HasOwnMarshaller(elem))
 	o := identity{v.Type(), v.UnsafePointer()}
 
 	switch {

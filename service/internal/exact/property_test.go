@@ -212,21 +212,21 @@ func TestDrawnTypesAndValues(t *testing.T) {
 		p, value, other := planOf(typ), reflect.New(typ), reflect.New(typ)
 		drawValue(t, value.Elem(), 0)
 		drawValue(t, other.Elem(), 0)
-		sameHash := func() bool { return hash(p, value.UnsafePointer(), false) == hash(p, other.UnsafePointer(), false) }
+		sameHash := func() bool { return Hash(value.Interface(), false) == Hash(other.Interface(), false) }
 		want := describe(value.Elem())
 		if got := describe(other.Elem()); sameHash() != (got == want) {
 			t.Fatalf("%s: the hashes are wrong for\n%s\n%s", typ, want, got)
 		}
 		b, err := encode(p, value.UnsafePointer(), &encoder{sortable: rapid.IntRange(0, 8).Draw(t, "sortable")})
 		if err == nil {
-			err = decode(b, p, other.UnsafePointer(), checkBytes)
+			err = decode(b, p, other.UnsafePointer(), ownCheck{sameBytes: true})
 		}
 		if got := describe(other.Elem()); err != nil || got != want || !sameHash() {
 			t.Fatalf("%s: error: %v\nwant %s\ngot  %s", typ, err, want, got)
 		}
 		b[rapid.IntRange(0, len(b)-1).Draw(t, "damaged")] = rapid.Byte().Draw(t, "with")
-		if decode(b, p, other.UnsafePointer(), checkBytes) == nil { // neither may panic
-			hash(p, other.UnsafePointer(), false)
+		if decode(b, p, other.UnsafePointer(), ownCheck{sameBytes: true}) == nil { // neither may panic
+			Hash(other.Interface(), false)
 		}
 	})
 }

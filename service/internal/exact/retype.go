@@ -9,11 +9,10 @@ import (
 	"strings"
 	"time"
 	"unsafe"
-
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
-// This file has the rules for reading what another type has written. Its errors never quote a value, which may be secret.
+// This file has the rules for reading what another type has written. Its errors never quote a value, which may be
+// secret.
 
 var (
 	// ErrLoss is the error for data in a field that the type lacks.
@@ -89,6 +88,7 @@ func convert[T bool | int64 | uint64 | float64 | string | time.Time](d *decoder,
 	v.SetZero()
 	text, err := json.Marshal(x)
 	if err == nil {
+		d.checkText(n, text)
 		err = n.unmarshal(tagJSON, text, p)
 	}
 
@@ -98,10 +98,6 @@ func convert[T bool | int64 | uint64 | float64 | string | time.Time](d *decoder,
 		fits = is == nil || is.Cmp(was) == 0
 	}
 	d.want(n, fits, "a stored "+reflect.TypeFor[T]().String())
-
-	if stablejson.DecodesItself(n.t) {
-		d.requireKept(n, p, tagJSON, text)
-	}
 }
 
 // numberOf returns the exact value of a finite number, or nil.

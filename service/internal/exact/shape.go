@@ -10,12 +10,13 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Shape describes what the encoding keeps of a type.
 func Shape(t reflect.Type) schema.Shape {
 	p := planOf(t)
-	return schema.Describe(t, func(t reflect.Type) (members []schema.Member, opaque bool) {
+	return schema.Describe(t, false, func(t reflect.Type) (members []schema.Member, opaque bool) {
 		n := p.byType[t]
 		for _, f := range n.fields {
 			members = append(members, schema.Member{Name: f.name, Type: f.t, PrivateTo: f.privateTo})
@@ -53,7 +54,7 @@ func (p *plan) privateTo(t reflect.Type, f reflect.StructField) string {
 	if pkg == "" && (!token.IsExported(t.Name()) || strings.Contains(t.PkgPath()+"/", "/internal/")) {
 		pkg = t.PkgPath()
 	}
-	if pkg == "" || pkg == "main" || IsStandard(pkg) {
+	if pkg == "" || pkg == "main" || values.IsStandard(pkg) {
 		return ""
 	}
 

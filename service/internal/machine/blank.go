@@ -4,13 +4,15 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Bytes can follow a JSON text as white space, which readers of JSON skip: blankMark, and then four of blankDigits for
 // each byte, the lowest bits first. Only the snapshots of revision 0 use this; see state.go.
 const (
 	blankMark   = "\t\r\t\n"
-	blankDigits = " \t\r\n"
+	blankDigits = values.Blanks
 )
 
 func appendBlank(text, b []byte) []byte {

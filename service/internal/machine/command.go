@@ -5,13 +5,16 @@ import (
 	"math"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // A command in the log is one of:
 //
 //	'c' uvarint(session) uvarint(serial) uvarint(len(name)) name argument    a call; session 0 is none
-//	'w' uvarint(version) uvarint(fields) call                               a call with Call.ReadBy; from revision 2 on
+//	'w' uvarint(version) uvarint(fields) call                               a call with Call.AcceptedBy; from revision 2 on
+//	'u' u64(user) call                                                      a call with Call.User, within any 'w'; from revision 3 on
 //	'r' u64(history)                                                        opens a session
+//	'r' u64(history) u64(user)                                              opens a user's session; from revision 3 on
 //	't'                                                                     advances log time for a Timer
 //	'v' u8(revision)                                                        puts a revision into effect; see revision.go
 //	'd' i64(date) u64(seed) u64(seed) command                               a command with a stamp; see entry.go
@@ -20,16 +23,17 @@ import (
 // A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection,
 // u64(session), or for NoSuchOp the version in effect as a decimal number.
 const (
-	kindCall     = 'c'
-	kindReadBy   = 'w'
-	kindRegister = 'r'
-	kindTimer    = 't'
-	kindStamp    = 'd'
-	kindRevise   = 'v'
+	kindCall       = 'c'
+	kindAcceptedBy = 'w'
+	kindUser       = 'u'
+	kindRegister   = 'r'
+	kindTimer      = 't'
+	kindStamp      = 'd'
+	kindRevise     = 'v'
 )
 
 // BytesMax bounds an encoded argument, a result, and the message of a rejection.
-const BytesMax = 1 << 20
+const BytesMax = values.BytesMax
 
 // Status is the first byte of a reply. Snapshots contain replies, so the values must not change. They are printable
 // because the simulator's reports quote replies.
@@ -40,6 +44,7 @@ const (
 	OK             Status = '='
 	Rejected       Status = '!'
 	Refused        Status = 'E' // a Rejection with a reason
+	Wrapping       Status = 'W' // a Rejection with Wraps; for a command, from revision 3 on
 	NoSuchOp       Status = '?'
 	BadArgument    Status = 'A'
 	BadResult      Status = 'R' // the result is too large or cannot be encoded, or a query has panicked
@@ -54,16 +59,25 @@ type Call struct {
 	Session, Serial uint64
 	Name            string
 	Argument        []byte
-	// ReadBy is the proposer's build, if that has read all data in Argument, and otherwise zero; see read.go.
-	ReadBy Build
+	// AcceptedBy is the version of the proposer's build, or zero if that version is in effect; see executable.go.
+	AcceptedBy uint32
+	// User identifies the user whose session this is, or is zero.
+	User uint64
 }
+
+// fieldsUnknown keeps v0.4.0 from examining an argument. That release wrote the number of the argument's fields, and
+// leaves the argument alone if the number is higher than its own.
+const fieldsUnknown = math.MaxUint32
 
 // Encode returns the call as a command or a query.
 func (c *Call) Encode() []byte {
 	b := make([]byte, 0, 32+len(c.Name)+len(c.Argument))
-	if c.ReadBy != (Build{}) {
-		b = binary.AppendUvarint(append(b, kindReadBy), uint64(c.ReadBy.Version))
-		b = binary.AppendUvarint(b, uint64(c.ReadBy.Fields))
+	if c.AcceptedBy != 0 {
+		b = binary.AppendUvarint(append(b, kindAcceptedBy), uint64(c.AcceptedBy))
+		b = binary.AppendUvarint(b, fieldsUnknown)
+	}
+	if c.User != 0 {
+		b = binary.LittleEndian.AppendUint64(append(b, kindUser), c.User)
 	}
 	b = append(b, kindCall)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.Session), c.Serial)
@@ -74,15 +88,19 @@ func (c *Call) Encode() []byte {
 // DecodeCall is the inverse of Encode, and skips a stamp. The argument shares b's memory.
 func DecodeCall(b []byte) (c Call, ok bool) {
 	_, b = cutStamp(b)
-	if len(b) > 0 && b[0] == kindReadBy {
+	if len(b) > 0 && b[0] == kindAcceptedBy {
 		d := decoder{rest: b[1:]}
 		version := d.uvarint()
 		fields := d.uvarint()
 		if version == 0 || max(version, fields) > math.MaxUint32 {
 			return c, false
 		}
-		c.ReadBy = Build{uint32(version), uint32(fields)}
+		c.AcceptedBy = uint32(version)
 		b = d.rest
+	}
+	if len(b) > 8 && b[0] == kindUser {
+		c.User = binary.LittleEndian.Uint64(b[1:])
+		b = b[9:]
 	}
 
 	if len(b) == 0 || b[0] != kindCall {
@@ -102,6 +120,14 @@ func (c *Call) fingerprint() uint64 {
 // it, so that no client holds a session without knowing which cluster has issued it.
 func Register(history uint64) []byte {
 	return binary.LittleEndian.AppendUint64([]byte{kindRegister}, history)
+}
+
+// RegisterFor is like Register, for a session that only calls with this Call.User can use. user may be zero.
+func RegisterFor(history, user uint64) []byte {
+	if user == 0 {
+		return Register(history)
+	}
+	return binary.LittleEndian.AppendUint64(Register(history), user)
 }
 
 // decoder reads from a slice. After a failure it returns zeros.

@@ -1,20 +1,32 @@
 package machine
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 )
 
 // A replica proposes only commands that its own build can execute, so a client may have been told that any command in
 // the log has taken effect. A build that cannot execute one must halt: to skip it would lose that effect silently.
+//
+// The exception is an argument that only a later build can decode, such as a new constant. That build must reject the
+// command until its version is in effect, so the earlier one has the same state if it skips the command.
 
-// CheckLogged returns an error if this build cannot execute a call that the log has at index, where version is in
-// effect. strict also refuses an argument with a field that this build lacks; see Machine.FirstVersion.
-func (d *Definition) CheckLogged(c *Call, index uint64, version uint32, strict bool) error {
+// AcceptedBy returns Call.AcceptedBy for a call that this build proposes while a version is in effect.
+func (d *Definition) AcceptedBy(version uint32) uint32 {
+	if version >= d.Version {
+		return 0
+	}
+	return d.Version
+}
+
+// CheckLogged returns an error if this build would halt at a call that the log has at index, where version is in effect.
+// t may be nil.
+func (d *Definition) CheckLogged(c *Call, index uint64, version uint32, t *schema.Transition) error {
 	op := d.Ops[c.Name]
 	switch {
 	case op == nil || op.Read:
@@ -23,32 +35,83 @@ func (d *Definition) CheckLogged(c *Call, index uint64, version uint32, strict b
 	case op.Since > version:
 		return cannotExecute(c, index, fmt.Sprintf("it was logged at version %d, and this build has it only since "+
 			"version %d; remove Since, which is only for a new command", version, op.Since))
+	case c.AcceptedBy > d.Version:
+		return nil
 	}
 
-	if _, err := op.Decode(c.Argument, strict); err != nil {
+	if _, err := op.Decode(c.Argument); err != nil {
 		return cannotExecute(c, index, whyUndecodable(err)+"; keep the argument's old type, and add a field or a "+
 			"command for the new one")
 	}
-	if _, err := op.Decode(c.Argument, true); d.mustReadAll(op, c, strict) && (err != nil || !op.Exact) {
-		if err := op.CheckRead(c.Argument); err != nil {
-			return cannotRead(c, index, err)
-		}
+	return checkRead(c, index, t)
+}
+
+// checkRead returns an error if this build would lose part of an argument. t may be nil.
+func checkRead(c *Call, index uint64, t *schema.Transition) error {
+	if t == nil {
+		return nil
+	}
+	if err := t.CheckLogged(c.Name, c.Argument, c.AcceptedBy); err != nil {
+		return cannotExecute(c, index, "in its argument, "+err.Error()+"; keep each field with its stored name and its type")
 	}
 	return nil
 }
 
+// execute runs an operation. During a Transition, it halts at a command whose data this build would lose.
+func (m *Machine) execute(op *Op, c *Call, e Entry) (Status, []byte) {
+	t := m.Transition.Load()
+	if t == nil || op.Read || c.AcceptedBy > m.Supported || !t.MayLose(c.Name) {
+		return op.Run(m.State, e, c.Argument)
+	}
+
+	// Without a new version, the call may come from this build. Only a field that this build lacks shows that it does not.
+	if !t.IsUpgrade() || e.Version > t.Old.Version {
+		strict := e
+		strict.Strict = true
+		if status, result := op.Run(m.State, strict, c.Argument); status != BadArgument {
+			return status, result
+		}
+	}
+
+	if err := checkRead(c, e.Index, t); err != nil {
+		m.unexecuted = cmp.Or(m.unexecuted, err)
+		return BadArgument, nil
+	}
+	return op.Run(m.State, e, c.Argument)
+}
+
+// MaySkip reports whether a call may come from a later build than this one.
+func (m *Machine) MaySkip(c *Call) bool {
+	if m.revision >= RevisionAcceptedBy {
+		return c.AcceptedBy > m.Supported
+	}
+	// Calls do not name their proposers yet. A build that has just taken over is more likely at fault itself.
+	version, _ := m.Versions()
+	return version == max(m.Supported, 1) && m.Transition.Load() == nil
+}
+
+// skipOrHalt handles a command whose argument this build cannot decode.
+func (m *Machine) skipOrHalt(c *Call, e Entry) {
+	if m.unexecuted != nil || !m.MaySkip(c) {
+		m.halt(c, e)
+		return
+	}
+	m.Logger.Warn("a command is skipped, because only a later build can decode its argument; that build must reject it "+
+		"until its version is in effect", "command", c.Name, "index", e.Index)
+}
+
+// Halted reports whether the log has a command that this build cannot execute.
+func (m *Machine) Halted() bool { return m.unexecuted != nil }
+
 // halt makes Err report a command that has not been executed.
 func (m *Machine) halt(c *Call, e Entry) {
 	if m.unexecuted == nil {
-		m.unexecuted = m.Definition.CheckLogged(c, e.Index, e.Version, e.Strict)
+		m.unexecuted = m.Definition.CheckLogged(c, e.Index, e.Version, nil)
 	}
 	if m.unexecuted == nil {
 		m.unexecuted = cannotExecute(c, e.Index, "its argument decodes only sometimes; decoding must be deterministic")
 	}
 }
-
-// Halted reports whether the log has a command that this build cannot execute.
-func (m *Machine) Halted() bool { return m.unexecuted != nil }
 
 func cannotExecute(c *Call, index uint64, why string) error {
 	return fmt.Errorf("%w: this build cannot execute the command %.64q of entry %d: %s. No data is lost: run the "+
@@ -63,9 +126,6 @@ func whyUndecodable(err error) string {
 		return fmt.Sprintf("the field %.200s of its argument does not fit the type %v", mismatch.Field, mismatch.Type)
 	} else if ok {
 		return fmt.Sprintf("its argument does not fit the type %v", mismatch.Type)
-	}
-	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		return fmt.Sprintf("its argument has the field %.200s, which this build lacks", name)
 	}
 	return "the codec, or an Unmarshal method, refuses its argument"
 }

@@ -190,6 +190,7 @@ func (s *Stream) latest(bytes int) (floor uint64, batches []Batch) {
 	return s.floor, slices.Clone(s.batches)
 }
 
+// capture returns a function that appends the section as it is now. That may run later, in another goroutine.
 func (f *Feed) capture() func([]byte) []byte {
 	calendar, floors, batches := f.calendar, make([]uint64, len(f.streams)), make([][]Batch, len(f.streams))
 	for i, s := range f.streams {
@@ -216,6 +217,7 @@ func (f *Feed) capture() func([]byte) []byte {
 
 var errFeedCorrupt = errors.New("service: the events in the snapshot or on the state's disk are corrupt")
 
+// restore replaces the section, or resets it if b is empty. It does not retain b.
 func (f *Feed) restore(b []byte) error {
 	type saved struct {
 		floor   uint64

@@ -17,7 +17,7 @@ func newEmitter(t *testing.T) *Machine {
 		for word := range strings.FieldsSeq(string(argument)) {
 			event := Event{Stream: "s", Data: []byte(word)}
 			if word == "no" {
-				return Rejection{"code", `{"a":"b c"}`, "two\nlines"}.Encode()
+				return Rejection{"code", `{"a":"b c"}`, "two\nlines", ""}.Encode()
 			} else if word == "bad" {
 				event.Err = errors.New(word)
 			}
@@ -81,7 +81,7 @@ func TestStreamsHaveNoSilentGaps(t *testing.T) {
 	m.Apply(3, 0, Revise, nil)
 	m.Apply(5, 0, emit("5"), nil)
 	reply := m.Apply(6, 0, emit("6 no"), nil)
-	if r, _ := RejectionOf(Status(reply[0]), reply[1:]); r != (Rejection{"code", `{"a":"b c"}`, "two\nlines"}) {
+	if r, _ := RejectionOf(Status(reply[0]), reply[1:]); r != (Rejection{"code", `{"a":"b c"}`, "two\nlines", ""}) {
 		t.Errorf("the rejection is %q", r)
 	}
 	wantEvents(t, copyOfEmitter(t, m), 1, "1[1,2] 5[5]")

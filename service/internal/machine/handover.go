@@ -8,7 +8,7 @@ import (
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // asJSON converts a default snapshot for a state that has since become a Snapshotter, and whose Restore expects JSON.
@@ -22,13 +22,13 @@ func asJSON(r io.Reader, state State) (io.Reader, error) {
 	if !bytes.HasPrefix(content, []byte(exact.Magic)) {
 		// At revision 0 the snapshot is JSON already, which Restore may read into a type other than S.
 		text, encoding, found := cutBlank(content)
-		if found && exact.DecodeUnverified(encoding, state) == nil {
+		if found && exact.Decode(encoding, state) == nil {
 			err = checkKept(state, text)
 		}
 		return bytes.NewReader(content), err
 	}
 
-	if err := exact.DecodeUnverified(content, state); err != nil {
+	if err := exact.Decode(content, state); err != nil {
 		return nil, err
 	}
 	text, same, err := toJSON(state, len(content))
@@ -40,7 +40,7 @@ func asJSON(r io.Reader, state State) (io.Reader, error) {
 
 // checkKept returns an error that names a field of state which text does not have intact.
 func checkKept(state State, text []byte) (err error) {
-	defer survive(&err)
+	defer values.Survive(&err)
 	back := newLike(state)
 	_ = json.Unmarshal(text, back) // whatever it cannot read is found missing
 
@@ -55,21 +55,21 @@ func checkKept(state State, text []byte) (err error) {
 // findLoss returns the path of a part of was that differs in is, which must have no cycle. It overlooks what nobody
 // expects of JSON: capacities, shared pointers, the names of zones, and the difference between nil and empty.
 func findLoss(was, is reflect.Value) (path string, lost bool) {
-	was = open(was)
-	is = open(is)
+	was = values.Open(was)
+	is = values.Open(is)
 
 	switch t := was.Type(); {
 	case was.IsZero() || t.Kind() == reflect.Interface:
-	case t.Kind() == reflect.Struct && exact.WritesItself(t) && stablejson.DecodesItself(t):
+	case t.Kind() == reflect.Struct && values.WritesItself(t) && values.DecodesItself(t):
 		// Its methods decide what is kept of it, unless JSON has not called them.
-		wasText, _ := stablejson.Marshal(was.Addr().Interface(), false)
-		isText, _ := stablejson.Marshal(is.Addr().Interface(), false)
+		wasText, _ := values.Marshal(was.Addr().Interface(), false)
+		isText, _ := values.Marshal(is.Addr().Interface(), false)
 		return "", is.IsZero() && !bytes.Equal(wasText, isText)
 	case t.Kind() == reflect.Struct:
-		for _, f := range fieldsOf(t) {
-			path, lost = findLoss(was.Field(f.index), is.Field(f.index))
+		for _, f := range values.FieldsOf(t) {
+			path, lost = findLoss(was.Field(f.Index), is.Field(f.Index))
 			if lost {
-				return "." + t.Field(f.index).Name + path, true
+				return "." + t.Field(f.Index).Name + path, true
 			}
 		}
 	case t.Kind() == reflect.Pointer:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // hashOf is the default digest of commit 3456f39; see state.go. It covers what a JSON snapshot holds, and ignores the
@@ -41,7 +41,7 @@ type typeInfo struct {
 }
 
 type hashedField struct {
-	field
+	values.Field
 	seed uint64
 	info *typeInfo
 }
@@ -51,7 +51,7 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 	if info != nil {
 		return info
 	}
-	info = &typeInfo{marshals: marshals(t, true)}
+	info = &typeInfo{marshals: values.Marshals(t, true)}
 	h.types[t] = info
 	switch k := t.Kind(); {
 	case info.marshals:
@@ -61,9 +61,9 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 	case k == reflect.Pointer || k == reflect.Slice || k == reflect.Array:
 		info.elem = h.infoOf(t.Elem())
 	case k == reflect.Struct:
-		for _, f := range fieldsOf(t) {
-			if ft := t.Field(f.index).Type; !exact.IsMutex(ft) {
-				info.fields = append(info.fields, hashedField{f, digest.String(1, f.name), h.infoOf(ft)})
+		for _, f := range values.FieldsOf(t) {
+			if ft := t.Field(f.Index).Type; !exact.IsMutex(ft) {
+				info.fields = append(info.fields, hashedField{f, digest.String(1, f.Name), h.infoOf(ft)})
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 // zeroJSON returns nil if the zero value cannot be encoded, as that of a type with a constructor may not.
 func zeroJSON(t reflect.Type) (text []byte) {
 	defer func() { _ = recover() }()
-	text, _ = stablejson.Marshal(reflect.New(t).Interface(), true)
+	text, _ = values.Marshal(reflect.New(t).Interface(), true)
 	return text
 }
 
@@ -123,11 +123,11 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 		}
 	case k == reflect.Struct:
 		for _, f := range info.fields {
-			part := v.Field(f.index)
-			if !f.inline && !part.CanInterface() {
-				part = open(part)
+			part := v.Field(f.Index)
+			if !f.Inline && !part.CanInterface() {
+				part = values.Open(part)
 			}
-			if one := h.hash(part, f.info, depth+1); f.inline {
+			if one := h.hash(part, f.info, depth+1); f.Inline {
 				sum += one
 			} else if one != 0 {
 				sum += mix(f.seed, one)
@@ -146,8 +146,8 @@ func (h *hasher) json(v reflect.Value) []byte {
 		}
 	}
 	var err error
-	defer survive(&err)
-	text, _ := stablejson.Marshal(v.Interface(), true) // the next snapshot reports an error
+	defer values.Survive(&err)
+	text, _ := values.Marshal(v.Interface(), true) // the next snapshot reports an error
 	return text
 }
 

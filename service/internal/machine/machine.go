@@ -26,6 +26,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/session"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // State is a pointer to the state of a service. Package service restores its type. With a type parameter instead, this
@@ -39,14 +41,8 @@ type Op struct {
 	Argument, Result reflect.Type
 	// Check validates an encoded argument before it enters the log.
 	Check func(argument []byte) error
-	// Decode returns a pointer to the argument that Run would get, or the reason for its BadArgument. strict refuses
-	// unknown fields.
-	Decode func(argument []byte, strict bool) (any, error)
-	// CheckRead is the function of that name for the argument, and Exact is its DecodesExactly. Both are only for JSON.
-	CheckRead func(argument []byte) error
-	Exact     bool
-	// Fields is the schema.CountFields of the argument.
-	Fields uint32
+	// Decode returns the argument that Run would get, or the reason for its BadArgument.
+	Decode func(argument []byte) (values.Pointer, error)
 	// Run returns a status, and the encoded result or a message.
 	Run func(state State, e Entry, argument []byte) (Status, []byte)
 }
@@ -71,9 +67,6 @@ type Definition struct {
 	Serve func(ctx context.Context, s *server.Server, l net.Listener) error
 	Call  func(ctx context.Context, config failover.Config, c Call, read bool) ([]byte, error)
 }
-
-// Zero returns a state with the zero value.
-func (d *Definition) Zero() State { return reflect.New(d.State).Interface() }
 
 // Hooks are the optional methods of a state, which package service describes. Each may be nil.
 type Hooks struct {
@@ -101,13 +94,8 @@ type Machine struct {
 	Live bool
 	// Founded, if set, is the date at log time zero, for a host that does not stamp commands.
 	Founded time.Time
-	// FirstVersion is the lowest version of which this build is known to have all fields of all arguments. From there
-	// on, an unknown field comes from a newer build, which ignores it too until its own version is in effect. In an
-	// entry of a lower version, the field may have been renamed or removed, so the machine halts.
-	FirstVersion uint32
-	// CatchingUp is set while nothing shows that this build has the fields of the commands that were logged before it came.
-	// The machine then halts at an unknown field that has data, unless that comes from a higher version; see read.go.
-	CatchingUp atomic.Bool
+	// Transition is set while the log may still bring data of another build; see executable.go.
+	Transition atomic.Pointer[schema.Transition]
 
 	// Logger receives the mistakes of the service.
 	Logger *slog.Logger
@@ -122,8 +110,7 @@ type Machine struct {
 	sessions session.Table
 	epoch    uint64
 	revision uint32
-	least    uint32  // the revision of an empty state
-	section  section // or nil
+	least    uint32 // the revision of an empty state
 	feed     *Feed
 	scope    Scope // of the last entry
 	disk     disk
@@ -162,10 +149,8 @@ func New(d *Definition, state State, fresh func() State, tick time.Duration) (*M
 		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
 			SessionTicks: uint64(sessionTime / tick)}}
 	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
-	m.FirstVersion = d.Version
 	m.feed = newFeed(slices.Sorted(maps.Keys(d.Streams)))
-	m.section = m.feed
-	m.fitsJSON = CheckJSON(d.State, true) == nil
+	m.fitsJSON = values.CheckJSON(d.State, true) == nil
 	m.rebuild()
 	if m.hooks.Digest == nil {
 		m.initial = m.exactDigest()
@@ -200,9 +185,12 @@ func (m *Machine) apply(e Entry, now uint64, command, reply []byte) []byte {
 		return m.call(&c, e, now, reply)
 	}
 	switch {
-	case len(command) == 9 && command[0] == kindRegister:
+	case (len(command) == 9 || len(command) == 17 && m.revision >= RevisionUsers) && command[0] == kindRegister:
 		m.HistoryID = cmp.Or(m.HistoryID, binary.LittleEndian.Uint64(command[1:]))
 		m.sessions.Register(m.limits, e.Index, now)
+		if len(command) == 17 {
+			m.sessions.SetUser(e.Index, binary.LittleEndian.Uint64(command[9:]))
+		}
 		return binary.LittleEndian.AppendUint64(append(reply, byte(OK)), e.Index)
 	case len(command) == 1 && command[0] == kindTimer:
 	case m.applyRevision(command):
@@ -245,11 +233,14 @@ func (m *Machine) maybeFire(e Entry, now uint64) {
 func (m *Machine) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 	m.used = true
 	m.executing = activity{command: c.Name}
-	e.Strict = e.Version < m.FirstVersion
 	execute := func(reply []byte) []byte { return m.run(c, e, false, reply) }
 	if c.Session == 0 {
 		return execute(reply)
 	}
+	if m.sessions.UserOf(c.Session) != c.User { // the caller must not learn that the session exists
+		return append(reply, byte(SessionUnknown))
+	}
+
 	request := session.Request{Session: c.Session, Serial: c.Serial, Fingerprint: c.fingerprint()}
 	start := len(reply)
 	reply, outcome := m.sessions.Apply(m.limits, request, now, reply, execute)
@@ -262,7 +253,7 @@ func (m *Machine) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 		return append(reply, byte(SerialReused))
 	}
 	if m.Definition.JSON && len(reply) > start && Status(reply[start]) == OK {
-		return bytes.TrimRight(reply, blankDigits) // v0.3.0 may have stored the reply; see CutResult
+		return bytes.TrimRight(reply, blankDigits) // v0.3.0 may have stored the reply; see values.CutResult
 	}
 	return reply
 }
@@ -279,12 +270,15 @@ func (m *Machine) run(c *Call, e Entry, read bool, reply []byte) []byte {
 	emitted := len(m.scope.events)
 	status, result := m.execute(op, c, e)
 	if status == BadArgument && !read {
-		m.halt(c, e)
+		m.skipOrHalt(c, e)
 	}
 	if r, rejected := RejectionOf(status, result); rejected && !read {
 		if m.scope.events = m.scope.events[:emitted]; !m.Revised() { // older builds would get the reply from a session
 			status, result = Rejection{Message: r.Message}.Encode()
 		}
+	}
+	if !read && m.revision < revisionWraps {
+		status, result = WithoutWraps(status, result)
 	}
 	if status == OK && m.Definition.JSON {
 		result = m.compatibleResult(result, read)
@@ -301,11 +295,11 @@ func (m *Machine) run(c *Call, e Entry, read bool, reply []byte) []byte {
 // commands, but answer queries themselves.
 func (m *Machine) compatibleResult(result []byte, read bool) []byte {
 	if m.inherited() && !m.Revised() {
-		text, _ := CutResult(result)
-		return plainResult(text)
+		text, _ := values.CutResult(result)
+		return values.PlainResult(text)
 	}
 	if !read && m.revision < revisionCorrections {
-		result, _ = CutResult(result)
+		result, _ = values.CutResult(result)
 	}
 	return result
 }
@@ -335,9 +329,7 @@ func (m *Machine) Digest() uint64 {
 		return true
 	})
 	if m.Revised() {
-		if h = digest.Word(h, uint64(m.revision)); m.section != nil {
-			h = digest.Word(h, m.section.digest())
-		}
+		h = digest.Word(digest.Word(h, uint64(m.revision)), m.feed.digest())
 	}
 	if m.hooks.Digest != nil {
 		return digest.Finish(digest.Word(h, m.hooks.Digest()))

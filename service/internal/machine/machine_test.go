@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"math/big"
+	"os"
 	"reflect"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 type stock struct{ Items map[string]int }
@@ -217,7 +220,7 @@ func TestStoredReplyLosesItsWhiteSpace(t *testing.T) {
 	m := newStock(t, 1)
 	m.Definition.JSON = true
 	must(0, m.Restore(bytes.NewReader(must(snapshotOf(old)))))
-	forwarded, _ := CutResult(stored)
+	forwarded, _ := values.CutResult(stored)
 	if retry := m.Apply(3, 1, []byte(goldenCall), nil); string(retry) != `="***"` || !bytes.Equal(forwarded, retry) {
 		t.Errorf("a retry gets %q, and a client of a follower %q", retry, forwarded)
 	}
@@ -230,7 +233,7 @@ func TestUnexecutableCommand(t *testing.T) {
 		"remove Since":       {Since: 2},
 		"refuses its argument": {
 			Run:    func(State, Entry, []byte) (Status, []byte) { return BadArgument, nil },
-			Decode: func([]byte, bool) (any, error) { return nil, strconv.ErrSyntax },
+			Decode: func([]byte) (any, error) { return nil, strconv.ErrSyntax },
 		},
 	} {
 		m := newStock(t, 2)
@@ -253,5 +256,33 @@ func TestJSONSnapshotIsNotRounded(t *testing.T) {
 		if _, err := m.load([]byte(text), 0); (err == nil) != fits {
 			t.Errorf("%s: %v", text, err)
 		}
+	}
+}
+
+// These bytes must never change.
+func TestFormatsOfRevision3(t *testing.T) {
+	const (
+		register = goldenRegister + "\x07\x00\x00\x00\x00\x00\x00\x00"
+		call     = "w\x02\xff\xff\xff\xff\x0fu\x07\x00\x00\x00\x00\x00\x00\x00c\x02\x01\x03addrope"
+		rejected = "ab cd\nEcode {}\nmessage"
+	)
+	c := Call{Session: 2, Serial: 1, Name: "add", Argument: []byte("rope"), AcceptedBy: 2, User: 7}
+	status, text := Rejection{"code", "{}", "message", "ab cd"}.Encode()
+	if string(RegisterFor(9, 7)) != register || string(c.Encode()) != call || status != 'W' || string(text) != rejected {
+		t.Errorf("got %q, %q and %c%q", RegisterFor(9, 7), c.Encode(), status, text)
+	}
+
+	m := newStock(t, 2)
+	for i, command := range []string{"v\x03", register, call} {
+		m.Apply(uint64(i+1), 1, []byte(command), nil)
+	}
+	golden := must(os.ReadFile("testdata/revision3.bin"))
+	if got := must(snapshotOf(m)); !bytes.Equal(got, golden) {
+		t.Errorf("the snapshot is %q", got)
+	}
+	restored := newStock(t, 2)
+	must(0, restored.Restore(bytes.NewReader(golden)))
+	if reply := restored.Apply(4, 1, []byte(call), nil); string(reply) != "=1" {
+		t.Errorf("a retry after a restore gets %q", reply)
 	}
 }

@@ -4,12 +4,17 @@ import "math/rand/v2"
 
 // The cluster version belongs to the service's author, so this package gates its own formats with a revision. Package
 // server raises it once every member supports it. At revision 0, a replica proposes and saves only what commit 3456f39
-// understands. Revision 1 adds stamps, typed errors and snapshot format 3. From revision 2 on, the reply to a command may
-// have corrections, which v0.3.0 would pass on to its clients as part of the result, and a call may have ReadBy.
+// understands. Revision 1 adds stamps, typed errors and snapshot format 3. From revision 2 on, the reply to a command
+// may have corrections, which v0.3.0 would pass on to its clients as part of the result, and a call may have
+// AcceptedBy. Revision 3 adds the users of sessions and Rejection.Wraps, and snapshots keep the fields of a struct that
+// has only MarshalJSON.
 const (
 	revisionCorrections = 2
-	RevisionReadBy      = 2
-	revisionLatest      = 2
+	RevisionAcceptedBy  = 2
+	RevisionUsers       = 3
+	revisionWraps       = 3
+	revisionByFields    = 3
+	revisionLatest      = 3
 )
 
 // Revise is the command that puts the latest revision into effect. It must not be modified.

@@ -1,8 +1,14 @@
 package machine
 
 import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Schema describes what this build stores.
@@ -20,20 +26,24 @@ func (d *Definition) Schema() *schema.Schema {
 		if op.Read {
 			continue
 		}
-		command := schema.Command{Since: op.Since, Argument: describe(op.Argument)}
-		if d.JSON {
-			command.Fields = op.Fields
-		}
-		s.Commands[name] = command
+		s.Commands[name] = schema.Command{Since: op.Since, Argument: *describe(op.Argument)}
 	}
 	return s
 }
 
-// Warnings describes the parts of the state that default snapshots keep only with a risk.
+// Warnings describes the types that JSON or default snapshots keep only with a risk. Released services may have them, so
+// they are no errors.
 func (d *Definition) Warnings() (warnings []string) {
-	if !d.hasDefaultSnapshots() {
-		return nil
+	for _, name := range slices.Sorted(maps.Keys(d.Ops)) {
+		err := cmp.Or(values.CheckEmbedding(d.Ops[name].Argument, false), values.CheckEmbedding(d.Ops[name].Result, true))
+		if err != nil && d.JSON {
+			warnings = append(warnings, name+": "+err.Error())
+		}
 	}
+	if !d.hasDefaultSnapshots() {
+		return warnings
+	}
+
 	for _, part := range exact.Dependencies(d.State) {
 		warnings = append(warnings, part+", so an update of that module can make snapshots and backups unreadable; keep "+
 			"the data in plain fields, tag this one `json:\"-\"`, and fill it in Service.Rebuild")
@@ -44,4 +54,6 @@ func (d *Definition) Warnings() (warnings []string) {
 	return warnings
 }
 
-func (d *Definition) hasDefaultSnapshots() bool { return d.Hooks(d.Zero()).Snapshot == nil }
+func (d *Definition) hasDefaultSnapshots() bool {
+	return d.Hooks(reflect.New(d.State).Interface()).Snapshot == nil
+}

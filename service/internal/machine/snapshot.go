@@ -7,17 +7,20 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/internal/session"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // A snapshot is:
 //
 //	"SWSV" u8(2) u32(len(header)) u64(hash) header state
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
-//	         and in format 3, from revision 1 on: uvarint(revision) section
+//	         and in format 3, from revision 1 on: uvarint(revision) users section
+//	users:   from revision 3 on, uvarint(user) for each session
 //
 // state is an encoding of package exact, JSON (see state.go), or whatever the state's own Snapshot writes. hash is
 // hashOfExact, hashOf (see checkNothingLost), or zero. Format 1 has no hash. The log's checksums cover all of it.
@@ -32,15 +35,6 @@ const (
 	headerBytesMax    = sessionBytesMax + BytesMax + 64*(sessionsMax+1) + sectionBytesMax
 	sectionBytesMax   = 32 << 20
 )
-
-// section is a part of the replicated state that exists from revision 1 on.
-type section interface {
-	// capture returns a function that appends the section as it is now. That may run later, in another goroutine.
-	capture() func(b []byte) []byte
-	// restore replaces the section, or resets it if b is empty. It must not retain b.
-	restore(b []byte) error
-	digest() uint64
-}
 
 // StateIn returns the state's part of a snapshot that Snapshot has written, or has begun to write.
 func StateIn(snapshot []byte) []byte {
@@ -61,8 +55,8 @@ type header struct {
 
 func (m *Machine) header() header {
 	h := header{m.Current, m.HistoryID, m.epoch, m.sessions.Clone(), m.revision, nil}
-	if m.Revised() && m.section != nil {
-		h.section = m.section.capture()
+	if m.Revised() {
+		h.section = m.feed.capture()
 	}
 	return h
 }
@@ -81,6 +75,12 @@ func (h *header) append(b []byte) []byte {
 	if h.revision > 0 {
 		b = binary.AppendUvarint(b, uint64(h.revision))
 	}
+	if h.revision >= RevisionUsers {
+		h.sessions.Ascend(func(s *session.Session) bool {
+			b = binary.AppendUvarint(b, s.User)
+			return true
+		})
+	}
 	if h.section != nil {
 		b = h.section(b)
 	}
@@ -96,6 +96,7 @@ func (m *Machine) setHeader(d *decoder, revised bool) error {
 		return errCorrupt
 	}
 	sessions, before := session.NewTable(), uint64(0)
+	var ids []uint64
 	for range count {
 		s := &session.Session{ID: d.uvarint(), Serial: d.uvarint(), Active: d.uvarint(), Fingerprint: d.uvarint(),
 			Reply: bytes.Clone(d.bytes())}
@@ -104,6 +105,7 @@ func (m *Machine) setHeader(d *decoder, revised bool) error {
 		}
 		before = s.ID
 		sessions.Add(s)
+		ids = append(ids, s.ID)
 	}
 	var revision uint64
 	if revised {
@@ -113,7 +115,12 @@ func (m *Machine) setHeader(d *decoder, revised bool) error {
 		return fmt.Errorf("%w: the state has revision %d of the seaworthy library, and this build has only %d; run a newer build",
 			server.ErrDirectory, revision, revisionLatest)
 	}
-	if d.failed || len(d.rest) > 0 && (revision == 0 || m.section == nil) {
+	if revision >= RevisionUsers {
+		for _, id := range ids {
+			sessions.SetUser(id, d.uvarint())
+		}
+	}
+	if d.failed || len(d.rest) > 0 && revision == 0 {
 		return errCorrupt
 	}
 	if version > uint64(m.Supported) {
@@ -121,10 +128,8 @@ func (m *Machine) setHeader(d *decoder, revised bool) error {
 			server.ErrDirectory, version, m.Supported)
 	}
 	m.Current, m.HistoryID, m.epoch, m.sessions = uint32(version), history, epoch, sessions
-	if m.revision = max(uint32(revision), m.least); m.section != nil {
-		return m.section.restore(d.rest)
-	}
-	return nil
+	m.revision = max(uint32(revision), m.least)
+	return m.feed.restore(d.rest)
 }
 
 type snapshot struct {
@@ -163,7 +168,7 @@ type declined struct{ error }
 func (d declined) Unwrap() []error { return []error{d.error, replica.ErrSnapshotDeclined} }
 
 func (s *snapshot) write(w io.Writer) (_ int64, err error) {
-	defer survive(&err)
+	defer values.Survive(&err)
 	state, hash := s.state, uint64(0)
 	if s.finish != nil {
 		var content []byte
@@ -206,23 +211,26 @@ func (m *Machine) Restore(r io.Reader) error {
 // TrySnapshot returns the version in a snapshot, or the error with which Restore would refuse it. It does not change m.
 // Of a state that writes its own snapshots, it checks only the part that this package has written.
 func (m *Machine) TrySnapshot(r io.Reader) (version uint32, err error) {
-	trial := &Machine{Definition: m.Definition, fresh: m.fresh, section: newFeed(nil)}
+	trial := &Machine{Definition: m.Definition, fresh: m.fresh, feed: newFeed(nil)}
 	trial.Supported = m.Supported
+	trial.Transition.Store(m.Transition.Load())
 	if m.hooks.Restore != nil {
-		trial.hooks.Restore = func(io.Reader) error { return nil }
+		trial.hooks.Restore = ignore
 	}
 	err = trial.restore(r)
 	version, _ = trial.Versions()
 	return version, err
 }
 
-// TryHeader is like TrySnapshot, for a state that writes its own snapshots and has not been opened.
+// TryHeader is like TrySnapshot, but checks only the part that this package has written, and needs no state.
 func (d *Definition) TryHeader(r io.Reader) error {
-	m := &Machine{Definition: d, hooks: d.Hooks(d.Zero())}
+	m := &Machine{Definition: d, hooks: Hooks{Restore: ignore}}
 	m.Supported = d.Version
 	_, err := m.TrySnapshot(r)
 	return err
 }
+
+func ignore(io.Reader) error { return nil }
 
 func (m *Machine) restore(r io.Reader) error {
 	m.disk.dirty, m.disk.restored = true, true
@@ -250,7 +258,7 @@ func (m *Machine) restore(r io.Reader) error {
 	}
 	hash := binary.LittleEndian.Uint64(prefix[hashOffset:])
 	if m.hooks.Restore != nil && hash != 0 {
-		if r, err = asJSON(r, m.Definition.Zero()); err != nil {
+		if r, err = asJSON(r, reflect.New(m.Definition.State).Interface()); err != nil {
 			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
 		}
 	}

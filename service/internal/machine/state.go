@@ -8,11 +8,11 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
-// This file has the default snapshot and the default digest. Both are those of package exact, except where commit 3456f39
-// may still be a member, or has been one:
+// This file has the default snapshot and the default digest. Both are those of package exact, except where commit
+// 3456f39 may still be a member, or has been one:
 //
 //   - At revision 0, a snapshot is the JSON that 3456f39 restores. The exact encoding follows as white space, unless
 //     3456f39 has founded the cluster and the JSON loses nothing.
@@ -23,10 +23,10 @@ import (
 // CheckState returns an error that names a part of t that default snapshots cannot keep, if there is one.
 func CheckState(t reflect.Type) error {
 	// Behind a marshaller, 3456f39 has accepted anything. Definition.Warnings names such a field.
-	if err := exact.Check(t); err != nil && CheckJSON(t, true) != nil {
+	if err := exact.Check(t); err != nil && values.CheckJSON(t, true) != nil {
 		return err
 	}
-	return stablejson.CheckType(t)
+	return values.CheckType(t)
 }
 
 // inherited reports whether an earlier release has founded the cluster.
@@ -65,9 +65,10 @@ type saved struct {
 }
 
 func (m *Machine) save() *saved {
-	s := &saved{zero: m.Definition.Zero(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
+	s := &saved{zero: reflect.New(m.Definition.State).Interface(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
-	s.encoding, s.sure, s.err = exact.Save(m.State, m.stateBytes+m.stateBytes/8, !m.forked)
+	s.encoding, s.sure, s.err = exact.Save(m.State, exact.Options{SizeHint: m.stateBytes + m.stateBytes/8,
+		CheckKeys: !m.forked, ByFields: m.revision >= revisionByFields})
 	if s.err == nil {
 		m.stateBytes = len(s.encoding)
 	}
@@ -78,8 +79,8 @@ func (m *Machine) save() *saved {
 // snapshot.
 func (m *Machine) StateBytes() uint64 { return uint64(m.stateBytes) }
 
-// finish returns the state's part of the snapshot, and the hash for its prefix. If there is any doubt, it reads the encoding
-// back, because the log is about to be dropped.
+// finish returns the state's part of the snapshot, and the hash for its prefix. If there is any doubt, it reads the
+// encoding back, because the log is about to be dropped.
 func (s *saved) finish() (content []byte, hash uint64, err error) {
 	state := s.zero
 	if s.err != nil {
@@ -88,7 +89,7 @@ func (s *saved) finish() (content []byte, hash uint64, err error) {
 	if s.sure && !s.asJSON {
 		return s.encoding, hashOfExact, nil
 	}
-	read := exact.DecodeUnverified
+	read := exact.Decode
 	if s.verify {
 		read = exact.Verify
 	}
@@ -114,33 +115,26 @@ func (s *saved) finish() (content []byte, hash uint64, err error) {
 
 // toJSON returns JSON that can be read back, and reports whether that gives the same state.
 func toJSON(state State, size int) (text []byte, same bool, err error) {
-	defer survive(&err)
+	defer values.Survive(&err)
 	if !exact.IsTree(state, 1<<20+64*int64(size)) {
 		return nil, false, errors.New("it has a cycle, or is too deep for JSON")
 	}
-	if text, err = stablejson.Marshal(state, true); err != nil {
+	if text, err = values.Marshal(state, true); err != nil {
 		return nil, false, err
 	}
 	back := newLike(state)
-	if err := decodeState(text, 0, back); err != nil {
+	if err := decodeState(text, hashOf(reflect.ValueOf(state).Elem()), back); err != nil {
 		return nil, false, err
 	}
 	return text, exact.Equal(state, back), nil
 }
 
-// newLike returns a pointer to a zero value of the type to which v points.
-func newLike(v exact.Pointer) exact.Pointer { return reflect.New(reflect.TypeOf(v).Elem()).Interface() }
-
-// survive turns a panic in a user's method into an error.
-func survive(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("panic: %v", p)
-	}
-}
+// newLike returns a zero state of the same type as v.
+func newLike(v State) State { return reflect.New(reflect.TypeOf(v).Elem()).Interface() }
 
 // load decodes the state's part of a default snapshot into a new state.
 func (m *Machine) load(content []byte, hash uint64) (state State, err error) {
-	defer survive(&err)
+	defer values.Survive(&err)
 	state = m.fresh()
 	_, encoding, hidden := cutBlank(content)
 	if bytes.HasPrefix(content, []byte(exact.Magic)) {
@@ -150,20 +144,17 @@ func (m *Machine) load(content []byte, hash uint64) (state State, err error) {
 		if err := decodeState(content, hash, state); err != nil || hashOf(reflect.ValueOf(state).Elem()) == hash {
 			return state, err
 		}
-		if err := stablejson.CheckFit(content, m.Definition.State); err != nil {
+		if err := schema.CheckFit(content, schema.DescribeArgument(m.Definition.State)); err != nil {
 			return nil, fmt.Errorf("%w; %s", err, schema.StateAdvice)
-		}
-		if err := stablejson.CheckKept(content, readerOf(m.Definition.State), stablejson.InPlace, stablejson.Filler{}); err != nil {
-			return nil, fmt.Errorf("%w: %w; %s", exact.ErrLoss, err, lossAdvice)
 		}
 		return state, nil
 	}
 	m.used, m.stateBytes = hash == hashOfHistoryless, len(encoding)
-	decode := exact.Decode
-	if m.Definition.Hooks(state).Digest != nil { // see saved.verify
-		decode = exact.DecodeUnverified
+	var check func(reflect.Type, []byte) error
+	if t := m.Transition.Load(); t != nil {
+		check = t.CheckStored
 	}
-	switch err = decode(encoding, state); {
+	switch err = exact.DecodeChecked(encoding, state, check); {
 	case errors.Is(err, exact.ErrLoss):
 		err = fmt.Errorf("%w; %s", err, lossAdvice)
 	case errors.Is(err, exact.ErrRetyped):

@@ -1,21 +1,25 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 )
 
 // Changes are the differences between two builds that need attention. Each names its field and says what to do.
 type Changes struct {
-	// Losses would lose or change data, perhaps without any error.
+	// Losses would lose or change some values of the old types, perhaps without any error.
 	Losses []string
 	// Risks are safe only for some data, or only if the builds never run together.
 	Risks []string
-	// DropsFields is set if decoding may skip a field, as one of the losses or behind an Unmarshal method.
-	DropsFields bool
+
+	lossyCommands map[string]bool
+	// changedTexts has the earlier shapes of the state's types that read JSON, by their new names.
+	changedTexts map[string][]*Shape
 }
 
 // Err returns the losses as an error, or nil.
@@ -37,7 +41,7 @@ const (
 
 // Compare returns what endangers the data of the old build if the next one takes it over.
 func Compare(old, next *Schema) Changes {
-	var c Changes
+	c := Changes{lossyCommands: map[string]bool{}, changedTexts: map[string][]*Shape{}}
 	if old.State != nil && next.State != nil {
 		w := walk{Changes: &c, old: old.State, next: next.State, seen: map[[2]string]bool{}}
 		w.compare("state", old.State.Root, next.State.Root)
@@ -56,15 +60,16 @@ func Compare(old, next *Schema) Changes {
 		if is.Since > max(was.Since, 1) {
 			c.risk("the command %q has gained Since(%d), so a replica halts if its log has an earlier call", name, is.Since)
 		}
-		c.DropsFields = c.DropsFields || is.Fields < was.Fields
+		losses := len(c.Losses)
 		w := walk{Changes: &c, old: &was.Argument, next: &is.Argument, argument: true, seen: map[[2]string]bool{}}
 		w.sameVersion = old.Version == next.Version
 		w.compare(fmt.Sprintf("the command %q: argument", name), was.Argument.Root, is.Argument.Root)
+		c.lossyCommands[name] = len(c.Losses) > losses
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(next.Commands)) {
 		if _, ok := old.Commands[name]; !ok && next.Commands[name].Since <= old.Version {
-			c.risk("the command %q is new, so its first call halts the replicas of the earlier build; add it with "+
+			c.risk("the command %q is new, so replicas refuse it while a member may run the earlier build; add it with "+
 				"Since(%d), and give the service that Version", name, old.Version+1)
 		}
 	}
@@ -99,6 +104,10 @@ func (w *walk) compare(path, oldName, nextName string) {
 	}
 	change := fmt.Sprintf("%s has changed from %s to %s", path, label(oldName, was), label(nextName, is))
 
+	if !reflect.DeepEqual(was.JSON, is.JSON) {
+		stored := cmp.Or(was.JSON, &Shape{Root: oldName, Types: w.old.Types})
+		w.changedTexts[nextName] = append(w.changedTexts[nextName], stored)
+	}
 	if was.JSON != nil && is.JSON != nil {
 		inner := walk{Changes: w.Changes, old: was.JSON, next: is.JSON, argument: true, seen: map[[2]string]bool{}}
 		inner.compare(path, was.JSON.Root, is.JSON.Root)
@@ -106,9 +115,8 @@ func (w *walk) compare(path, oldName, nextName string) {
 	}
 	if (was.Kind == Opaque || is.Kind == Opaque) && was.Fields != nil && is.Fields != nil {
 		w.compareFields(path, was.Fields, is.Fields)
-	}
-	if was.Held != nil || is.Held != nil {
-		w.compareHeld(path, was.contents(), is.contents())
+	} else if was.Held != nil || is.Held != nil {
+		w.compareHeld(path, viewOf(w.old, oldName, false), viewOf(w.next, nextName, false))
 	}
 
 	switch {
@@ -129,11 +137,13 @@ func (w *walk) compare(path, oldName, nextName string) {
 	case was.Kind == is.Kind && is.Elem == "" && (is.Kind != Opaque || unqualified(oldName) == unqualified(nextName)):
 	case holdsNumber(is.Kind, was.Kind):
 		if w.argument && !holdsNumber(was.Kind, is.Kind) {
-			w.risk("%s, so a value that fits only the new type halts the replicas of the earlier build", change)
+			w.risk("%s, so replicas refuse a value that fits only the new type during the upgrade", change)
 		}
+	case w.argument && is.Kind == "interface" && (was.Kind == "string" || was.Kind == "bool"):
+		w.risk("%s, so replicas refuse a value that fits only the new type during the upgrade", change)
 	case !w.argument && was.Kind == "struct" && is.Kind == Opaque:
-		w.risk("%s, so snapshots keep only what its methods write, and a replica halts at a stored value that they "+
-			"would change; put a mask on a string type, not on a struct", change)
+		w.risk("%s; if it has methods in both directions, snapshots keep only what those write, and a replica halts at "+
+			"a stored value that they would change", change)
 	case is.Kind == Opaque && was.Kind != "ptr", was.Kind == Opaque && (is.Kind == "string" || is.Kind == "struct"):
 		w.risk("%s, so a replica halts at a value that only the other build can decode", change)
 	case w.argument:
@@ -177,7 +187,6 @@ func (w *walk) compareFields(path string, old, next []Field) {
 			w.compare(path+"."+f.Name, f.Type, unmatched[i].Type)
 			unmatched = slices.Delete(unmatched, i, i+1)
 		case w.argument:
-			w.DropsFields = true
 			w.loss("%s.%s is gone, so its stored values would be lost; keep the field, and give a renamed one its old "+
 				"name in a json tag", path, f.Name)
 		default:

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // A wrapper or a container with UnmarshalJSON, such as Optional[T], lets encoding/json decode its contents. That skips
@@ -94,7 +94,7 @@ func isContent(owner, t reflect.Type) bool {
 	_, arguments, generic := strings.Cut(owner.Name(), "[")
 	if !generic {
 		public := token.IsExported(t.Name()) && !strings.Contains(t.String(), "[") || t.PkgPath() == "main"
-		return public && t.Kind() == reflect.Struct && len(stablejson.Members(t)) > 0
+		return public && t.Kind() == reflect.Struct && len(values.Members(t)) > 0
 	}
 
 	// Package reflect has type arguments only in the name. There, a middle dot follows the name of a local type.
@@ -103,54 +103,18 @@ func isContent(owner, t reflect.Type) bool {
 	return slices.Contains(names, strings.TrimPrefix(t.PkgPath()+"."+name, "."))
 }
 
-// contents returns Held, or what Held would be if a collection or a number had UnmarshalJSON.
-func (t Type) contents() []Field {
-	switch t.Kind {
-	case "slice", "array":
-		return []Field{{Name: heldElement, Type: t.Elem}}
-	case "map":
-		return []Field{{Name: heldKey, Type: t.Key}, {Name: heldValue, Type: t.Elem}}
-	}
-	if numbers[t.Kind].bits > 0 {
-		return []Field{{Type: t.Kind}}
-	}
-	return t.Held
-}
-
-// compareHeld compares the contents of two types. Their private layout may change freely, so only numbers and structs
-// that have a counterpart count. Any other misfit makes decoding fail, which the check of the data notices.
-func (w *walk) compareHeld(path string, old, next []Field) {
-	for _, f := range old {
-		i := slices.IndexFunc(next, func(g Field) bool { return g.Type == f.Type })
-		if i < 0 {
-			i = slices.IndexFunc(next, func(g Field) bool { return g.Name == f.Name })
-		}
-		if len(old) == 1 && len(next) == 1 {
-			i = 0
-		}
-		if i < 0 {
-			continue
-		}
-
-		oldName, was := w.old.innermost(f.Type)
-		nextName, is := w.next.innermost(next[i].Type)
-		if was.hasParts() && is.hasParts() || numbers[was.Kind].bits > 0 && numbers[is.Kind].bits > 0 {
-			w.compare(path+f.Name, oldName, nextName)
+// compareHeld compares the contents of two types, of which one has an Unmarshal method. Their private layout may change
+// freely, so only numbers and structs count.
+func (w *walk) compareHeld(path string, was, is view) {
+	for range len(w.old.Types) + len(w.next.Types) { // a collection may contain itself
+		if was.Elem != "" || is.Elem != "" {
+			was = was.item()
+			is = is.item()
 		}
 	}
-}
-
-func (t Type) hasParts() bool { return t.Fields != nil || t.Held != nil }
-
-// innermost returns the type within pointers and collections.
-func (s *Shape) innermost(name string) (string, Type) {
-	t := s.lookUp(name)
-	for range len(s.Types) { // a collection may contain itself
-		if t.Elem == "" {
-			break
-		}
-		name = t.Elem
-		t = s.lookUp(name)
+	if was.Fields != nil && is.Fields != nil {
+		w.compareFields(path, was.Fields, is.Fields)
+	} else if numbers[was.Kind].bits > 0 && numbers[is.Kind].bits > 0 {
+		w.compare(path, was.Kind, is.Kind)
 	}
-	return name, t
 }

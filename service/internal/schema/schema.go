@@ -8,9 +8,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"time"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Format is the version of a schema's JSON.
@@ -31,8 +30,6 @@ type Schema struct {
 type Command struct {
 	Since    uint32 `json:"since,omitempty"`
 	Argument Shape  `json:"argument"`
-	// Fields is the CountFields of a JSON argument. The shape lacks those that are behind Unmarshal methods.
-	Fields uint32 `json:"fields,omitempty"`
 }
 
 // Shape describes a type and the types in it. They refer to each other by their Go names.
@@ -71,7 +68,7 @@ type Field struct {
 
 // ID returns a hash of the schema.
 func (s *Schema) ID() string {
-	text, _ := stablejson.Marshal(s, false) // it has only plain values
+	text, _ := values.Marshal(s, false) // it has only plain values
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:12])
 }
@@ -103,13 +100,9 @@ type Member struct {
 	PrivateTo string
 }
 
-// Describe returns the shape of a state in its encoding. For each type, layout reports whether it is opaque, and returns
-// the stored fields of a struct.
-func Describe(root reflect.Type, layout func(reflect.Type) (members []Member, opaque bool)) Shape {
-	return describeAs(root, false, layout)
-}
-
-func describeAs(root reflect.Type, argument bool, layout func(reflect.Type) (members []Member, opaque bool)) Shape {
+// Describe returns the shape of an argument, or of a state in its encoding. For each type, layout reports whether it is
+// opaque, and returns the stored fields of a struct.
+func Describe(root reflect.Type, argument bool, layout func(reflect.Type) (members []Member, opaque bool)) Shape {
 	types := map[string]Type{}
 	names := map[reflect.Type]string{}
 	uses := map[string]int{}
@@ -142,9 +135,9 @@ func describeAs(root reflect.Type, argument bool, layout func(reflect.Type) (mem
 			}
 		case opaque:
 			described.Kind = Opaque
-			hasMethods := stablejson.DecodesItself(t) || stablejson.EncodesItself(t)
+			hasMethods := values.DecodesItself(t) || values.EncodesItself(t)
 			if hasMethods && len(jsonMembers(t))+len(heldTypes(t)) > 0 {
-				described.JSON = new(DescribeArgument(t))
+				described.JSON = describeArgument(t, false)
 			}
 		case k == reflect.Map:
 			described.Key = describe(t.Key())
@@ -161,62 +154,34 @@ func describeAs(root reflect.Type, argument bool, layout func(reflect.Type) (mem
 	return Shape{Root: describe(root), Types: types}
 }
 
-// DescribeArgument returns the shape of an argument in JSON.
-func DescribeArgument(t reflect.Type) Shape {
-	return describeAs(t, true, func(t reflect.Type) (members []Member, opaque bool) {
-		for _, m := range jsonMembers(t) {
-			members = append(members, Member{Name: m.Name, Type: m.Type})
-		}
-		return members, stablejson.DecodesItself(t)
-	})
-}
+// DescribeArgument returns the shape of an argument in JSON. The result must not be modified.
+var DescribeArgument = values.Cached(func(t reflect.Type) *Shape { return describeArgument(t, false) })
 
 // DescribeEncoded returns the shape of an argument in a service's own codec.
-func DescribeEncoded(t reflect.Type) Shape {
-	return describeAs(t, true, func(t reflect.Type) (members []Member, opaque bool) {
+func DescribeEncoded(t reflect.Type) *Shape { return describeArgument(t, true) }
+
+func describeArgument(t reflect.Type, goNames bool) *Shape {
+	return new(Describe(t, true, func(t reflect.Type) (members []Member, opaque bool) {
 		for _, m := range jsonMembers(t) {
-			members = append(members, Member{Name: m.Name, GoName: m.Path, Type: m.Type})
-		}
-		return members, stablejson.DecodesItself(t)
-	})
-}
-
-// CountFields returns the number of fields in a type and in its parts, private ones too, because methods may fill those.
-// The same type counts again at each place, unless it contains itself.
-func CountFields(t reflect.Type) uint32 {
-	counts := map[reflect.Type]uint32{reflect.TypeFor[time.Time](): 0}
-	var count func(t reflect.Type) uint32
-	count = func(t reflect.Type) (fields uint32) {
-		if known, ok := counts[t]; ok {
-			return known
-		}
-		counts[t] = 0
-
-		switch t.Kind() {
-		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-			fields = count(t.Elem())
-		case reflect.Struct:
-			for f := range t.Fields() {
-				if f.Tag.Get("json") != "-" {
-					fields += 1 + count(f.Type)
-				}
+			member := Member{Name: m.Name, Type: m.Type}
+			if goNames {
+				member.GoName = m.Path
 			}
+			members = append(members, member)
 		}
-		counts[t] = fields
-		return fields
-	}
-	return count(t)
+		return members, values.DecodesItself(t)
+	}))
 }
 
 // jsonMembers returns the fields that JSON can fill. They count despite an UnmarshalJSON, because most such methods
 // only add a check or a default to encoding/json, which then skips the data of a missing field without an error.
-func jsonMembers(t reflect.Type) (members []stablejson.Member) {
-	fromText := stablejson.DecodesItself(t) && !reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+func jsonMembers(t reflect.Type) (members []values.Member) {
+	fromText := values.DecodesItself(t) && !reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 	if t.Kind() != reflect.Struct || fromText {
 		return nil
 	}
 
-	for _, m := range stablejson.Members(t) {
+	for _, m := range values.Members(t) {
 		if !m.Ambiguous {
 			members = append(members, m)
 		}

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -27,40 +26,35 @@ const recordName = "schema.json"
 // record describes the build that has last run in a data directory.
 type record struct {
 	schema.Schema
-	// Earlier has the IDs of its predecessors' schemas, oldest first.
-	Earlier []string `json:"earlier,omitempty"`
 	// Lower has the last schema of each lower version, oldest first, for the case that an upgrade is abandoned.
 	Lower []schema.Schema `json:"lower,omitempty"`
-	// FirstVersion is the lowest version among these builds; see machine.Machine.
-	FirstVersion uint32 `json:"first_version"`
+	// Previous is the schema of a build that other members may still run.
+	Previous *schema.Schema `json:"previous,omitempty"`
 	// Settled is set once a start has found the build's version in the log or the snapshot.
 	Settled bool `json:"settled,omitempty"`
-	// CatchingUp is set if the build has found no record, and has not applied the cluster's log since; see machine.Machine.
+	// CatchingUp is set if the build has found no record, and has not applied the cluster's log since.
 	CatchingUp bool `json:"catching_up,omitempty"`
 }
 
-const (
-	earlierMax = 100
-	lowerMax   = 4
-)
+const lowerMax = 4
 
 // Check is a build's way into a data directory: Begin, CheckData, and once the replica has started, Finish.
 type Check struct {
-	path        string // of the record
-	hasRecord   bool
-	unchanged   bool // the build has the schema of the last one
-	dropsFields bool // it lacks a field that logged commands may have used
-	risks       []string
-	next        record
-	recorded    bool // the file holds next
+	path string // of the record
+	// change is from the build that has written the data. It is nil if that has the schema of this one.
+	change   *schema.Transition
+	findings []string
+	next     record
+	recorded bool // the file holds next
 }
 
 // Begin compares the schema of a build with the one that dir records. It changes nothing.
 func Begin(dir string, build *schema.Schema) (*Check, error) {
-	c := &Check{path: filepath.Join(dir, recordName), next: record{Schema: *build, FirstVersion: build.Version}}
+	c := &Check{path: filepath.Join(dir, recordName), next: record{Schema: *build}}
 	text, err := system.At(dir).ReadFile(c.path)
 	if errors.Is(err, fs.ErrNotExist) { // the directory is new, restored, or from an earlier release
 		c.next.CatchingUp = true
+		c.change = schema.NewTransition(nil, build)
 		return c, nil
 	}
 	if err != nil {
@@ -74,11 +68,7 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 			server.ErrDirectory, c.path, err)
 	}
 
-	c.hasRecord = true
-	c.next.FirstVersion = min(last.FirstVersion, build.Version)
-
 	if last.ID() == build.ID() {
-		c.unchanged = true
 		c.next = last
 		c.recorded = true
 		return c, nil
@@ -96,37 +86,38 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 		}
 	}
 	c.next.Lower = c.next.Lower[max(len(c.next.Lower)-lowerMax, 0):]
-	var changes schema.Changes
-	if author != nil {
-		changes = schema.Compare(author, build)
-	}
-	c.dropsFields = changes.DropsFields
+	c.change = schema.NewTransition(author, build)
 
-	// A rollback undoes changes that were safe, so its schema would look like a loss. Only its data is checked.
-	if at := slices.Index(last.Earlier, build.ID()); at >= 0 {
-		c.next.Earlier = last.Earlier[:at]
+	// An abandoned upgrade returns to a build beside which the other members have already run.
+	if last.Previous != nil && last.Previous.ID() == build.ID() {
 		return c, nil
 	}
 
-	if err := changes.Err(); err != nil {
-		return nil, fmt.Errorf("%w: the types of this build do not fit its data:\n%w\nNothing has been changed, so "+
-			"the earlier build still starts. If you are sure that no stored or future value is affected, delete %s",
-			server.ErrDirectory, err, c.path)
+	c.findings = c.change.Findings()
+	c.next.Previous = author
+	if last.Previous != nil && last.Previous.Version <= build.Version { // the last upgrade has not been finished
+		c.next.Previous = last.Previous
 	}
-	c.risks = changes.Risks
-	c.next.Earlier = append(last.Earlier[max(len(last.Earlier)-earlierMax, 0):], last.ID())
 	return c, nil
+}
+
+// transition returns the change that the running replica must still watch, or nil.
+func (c *Check) transition() *schema.Transition {
+	if c.next.Previous == nil && !c.next.CatchingUp {
+		return nil
+	}
+	return schema.NewTransition(c.next.Previous, new(c.next.Schema))
 }
 
 // CheckData returns an error if m could not restore the snapshot or execute the log of a stopped replica. The replica
 // would halt there in any case, but by then it may have helped to raise the version, which locks out the earlier build.
-// CheckData changes no file, and sets m.FirstVersion and m.CatchingUp.
+// CheckData changes no file, and sets m.Transition.
 func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
-	m.FirstVersion = c.next.FirstVersion
-	m.CatchingUp.Store(c.next.CatchingUp)
+	defer func() { m.Transition.Store(c.transition()) }()
 	if c.next.Settled { // no version is left to be raised, so the log need not be read twice
 		return nil
 	}
+	m.Transition.Store(c.change)
 
 	var misfit error
 	err := replica.Inspect(func(contents server.Contents) error {
@@ -141,8 +132,9 @@ func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil: // server.Start repairs the directory, or refuses it with better advice
 		m.Logger.Warn("the log cannot be checked before the start, so its commands are checked as they are replayed", "error", err)
-	case misfit != nil && len(c.risks) > 0:
-		return fmt.Errorf("%w. Since the last start here:\n%s", misfit, strings.Join(c.risks, "\n"))
+		c.next.CatchingUp = c.next.CatchingUp || c.change != nil
+	case misfit != nil && len(c.findings) > 0:
+		return fmt.Errorf("%w. Since the last start here:\n%s", misfit, strings.Join(c.findings, "\n"))
 	default:
 		return misfit
 	}
@@ -177,8 +169,8 @@ func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err 
 
 	for _, e := range contents.Entries {
 		// The stored commit index lags. The build that has last run here must not be kept out by an entry that a
-		// leader may yet replace. If another one is, that build still starts.
-		uncertain := e.Index > contents.Commit && c.unchanged
+		// leader may yet replace, or that it has skipped. If another build is kept out, that one still starts.
+		uncertain := c.change == nil && (e.Index > contents.Commit || version == m.Supported)
 		if e.Kind != core.EntryCommand || e.Index <= core.Index(applied) || uncertain {
 			continue
 		}
@@ -187,7 +179,7 @@ func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err 
 			return nil
 		}
 		if call, ok := machine.DecodeCall(e.Data); ok {
-			if err := m.Definition.CheckLogged(&call, uint64(e.Index), version, c.isStrict(version)); err != nil {
+			if err := m.Definition.CheckLogged(&call, uint64(e.Index), version, c.change); err != nil {
 				return err
 			}
 		}
@@ -200,30 +192,26 @@ func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err 
 	return nil
 }
 
-// isStrict reports whether the build must know all fields in the arguments that were logged at a version.
-func (c *Check) isStrict(version uint32) bool {
-	return !c.hasRecord || c.dropsFields || version < c.next.FirstVersion
-}
-
 // Finish records the build. A replica must be able to start on a full disk, so a failure is only logged: the next build
 // is then compared with the one before this.
 func (c *Check) Finish(logger *slog.Logger) {
-	for _, risk := range c.risks {
-		logger.Warn("this build differs from the one that has last run here", "change", risk)
+	for _, finding := range c.findings {
+		logger.Warn("this build differs from the one that has last run here", "change", finding)
 	}
 	if !c.recorded {
 		c.write(logger)
 	}
 }
 
-// CaughtUp records that the build has executed all commands from before its first start.
-func (c *Check) CaughtUp(logger *slog.Logger) {
+// EndTransition records that the build has executed all commands that another one has accepted.
+func (c *Check) EndTransition(logger *slog.Logger) {
 	c.next.CatchingUp = false
+	c.next.Previous = nil
 	c.write(logger)
 }
 
-// Halted is for a build that has met a command which it cannot execute. If it has never caught up, its schema is not that
-// of the data, and must not keep out the right build.
+// Halted is for a build that has met a command which it cannot execute. If it has never caught up, its schema is not
+// that of the data, and must not be held against the right build.
 func (c *Check) Halted() error {
 	if !c.next.CatchingUp {
 		return nil

@@ -8,12 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // command is a logged call in the output of Print.
@@ -28,10 +30,11 @@ type command struct {
 }
 
 // Print replays contents on the new machine m, and writes the commands and the final state as one JSON object, which
-// docs/formats.md describes. If m is nil, it only decodes the commands. dir is the data directory, or empty for a backup.
-// Print returns the error with which this build would refuse the data.
+// docs/formats.md describes. If m is nil, it only decodes the commands. dir is the data directory, or empty for a
+// backup. Print returns the error with which this build would refuse the data.
 func Print(w io.Writer, dir string, contents server.Contents, d *machine.Definition, m *machine.Machine) error {
-	p := printer{out: bufio.NewWriter(w), definition: d, machine: m, check: new(Check)}
+	p := printer{out: bufio.NewWriter(w), definition: d, machine: m}
+	p.check = &Check{change: schema.NewTransition(nil, d.Schema())}
 	var refusal error
 	if dir != "" {
 		var check *Check
@@ -39,7 +42,7 @@ func Print(w io.Writer, dir string, contents server.Contents, d *machine.Definit
 		p.check = cmp.Or(check, p.check)
 	}
 	if m != nil {
-		m.FirstVersion = p.check.next.FirstVersion
+		m.Transition.Store(p.check.change)
 	}
 
 	fmt.Fprintf(p.out, "{\n\"snapshot_index\": %d,\n\"commit_index\": %d,\n\"commands\": [", contents.SnapshotIndex, contents.Commit)
@@ -55,8 +58,12 @@ func Print(w io.Writer, dir string, contents server.Contents, d *machine.Definit
 		err = errors.New("the log has lost entries through corruption, so this is not all of the data; inspect another replica")
 	}
 
+	if warnings := slices.Concat(p.check.findings, d.Warnings()); len(warnings) > 0 {
+		text, _ := values.Marshal(warnings, false) // strings cannot fail
+		fmt.Fprintf(p.out, ",\n\"warnings\": %s", text)
+	}
 	if err = errors.Join(refusal, err); err != nil {
-		text, _ := stablejson.Marshal(err.Error(), false) // a string cannot fail
+		text, _ := values.Marshal(err.Error(), false) // a string cannot fail
 		fmt.Fprintf(p.out, ",\n\"error\": %s", text)
 	}
 	fmt.Fprint(p.out, "\n}\n")
@@ -97,7 +104,7 @@ func (p *printer) replay(contents server.Contents) error {
 		}
 		c, err := p.entry(e)
 		if c != nil {
-			text, _ := stablejson.Marshal(c, false) // its parts are valid JSON
+			text, _ := values.Marshal(c, false) // its parts are valid JSON
 			fmt.Fprintf(p.out, "%s%s", separator, text)
 			separator = ",\n"
 		}
@@ -121,14 +128,14 @@ func (p *printer) entry(e core.Entry) (*command, error) {
 	if p.machine != nil {
 		version, _ = p.machine.Versions()
 	}
-	if err := p.definition.CheckLogged(&call, uint64(e.Index), version, p.check.isStrict(version)); err != nil {
+	op := p.definition.Ops[call.Name]
+	skippable := op != nil && p.machine != nil && p.machine.MaySkip(&call) // apply has the last word on those
+	if err := p.definition.CheckLogged(&call, uint64(e.Index), version, p.check.change); err != nil && !skippable {
 		return c, err
 	}
-	argument, err := p.definition.Ops[call.Name].Decode(call.Argument, false)
-	if err == nil {
-		c.Argument, err = exact.Print(&argument)
-	}
-	if err != nil {
+	if argument, err := op.Decode(call.Argument); err != nil {
+		c.Rejected = "(only a later build can decode its argument)"
+	} else if c.Argument, err = exact.Print(&argument); err != nil {
 		return c, err
 	}
 
@@ -139,9 +146,9 @@ func (p *printer) entry(e core.Entry) (*command, error) {
 	switch status := machine.Status(reply[0]); status {
 	case machine.OK:
 		if p.definition.JSON {
-			c.Result, _ = machine.CutResult(reply[1:])
+			c.Result, _ = values.CutResult(reply[1:])
 		}
-	case machine.Rejected, machine.Refused:
+	case machine.Rejected, machine.Refused, machine.Wrapping:
 		rejection, _ := machine.RejectionOf(status, reply[1:])
 		c.Rejected = rejection.Message
 	case machine.SessionUnknown, machine.SerialOld, machine.SerialReused:

@@ -2,6 +2,7 @@ package serviceload
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -13,6 +14,9 @@ import (
 
 // mountPath is the prefix under which a process serves Replica.Handler, without a token.
 const mountPath = "/app"
+
+// userHeader names the user of a request to the application, whose sessions then belong to that user.
+const userHeader = "User"
 
 // application stands for the user's own HTTP server. It shares the replica's port, and so its faults.
 type application struct {
@@ -26,7 +30,9 @@ func (a application) Serve(running *server.Server, setup *daemon.Setup) (daemon.
 	own := frontend.HTTP
 	mounted := http.StripPrefix(mountPath, a.tap.mounted)
 	frontend.HTTP = http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		if strings.HasPrefix(q.URL.Path, mountPath) {
+		if q.Header.Get(userHeader) != "" {
+			http.StripPrefix(mountPath, a.tap.forUsers).ServeHTTP(w, q)
+		} else if strings.HasPrefix(q.URL.Path, mountPath) {
 			mounted.ServeHTTP(w, q)
 		} else {
 			own.ServeHTTP(w, q)
@@ -37,7 +43,10 @@ func (a application) Serve(running *server.Server, setup *daemon.Setup) (daemon.
 
 // useApplication makes a request through the mounted handler.
 func (u *user) useApplication(ctx context.Context, slot int) {
-	switch pick(u.Random, "write", "write", "read", "administer", "stream") {
+	switch pick(u.Random, "write", "write", "read", "administer", "stream", "session") {
+	case "session":
+		u.useSessionOfAnother(ctx, slot)
+
 	case "write":
 		u.httpWrite(ctx, slot, u.newVariedWrite(), mountPath+"/v1/call/append")
 
@@ -60,4 +69,20 @@ func (u *user) useApplication(ctx context.Context, slot int) {
 				u.Name, r.Status, r.Body))
 		}
 	}
+}
+
+// useSessionOfAnother opens a session as one user, and sends a write in it as another, or as none. That must
+// have no effect, also on the owner's next write.
+func (u *user) useSessionOfAnother(ctx context.Context, slot int) {
+	r, err := u.Send(ctx, slot, http.MethodPost, mountPath+"/v1/sessions", "", userHeader, "ada")
+	var opened struct{ Session uint64 }
+	if err != nil || r.Status != http.StatusOK || json.Unmarshal([]byte(r.Body), &opened) != nil {
+		return // a fault has struck, or a member is an old build
+	}
+
+	const path = mountPath + "/v1/call/append"
+	session := fmt.Sprint(opened.Session)
+	thief := pick(u.Random, "eve", "")
+	u.httpWrite(ctx, slot, u.newWrite().expect("session_unknown"), path, "Session", session, "Serial", "2", userHeader, thief)
+	u.httpWrite(ctx, slot, u.newWrite(), path, "Session", session, "Serial", "1", userHeader, "ada")
 }

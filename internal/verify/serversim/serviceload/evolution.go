@@ -7,13 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -65,32 +64,39 @@ func otherBuildOn[A, S any](l *workload, args []string, s *service.Service[S]) (
 }
 
 // tryOtherBuilds inspects the directory of a process that is about to start, in whatever state the faults have left it,
-// and offers it to a build that would lose part of each order. The right build must still start afterwards.
+// and offers it to a build that cannot decode an order. The right build must still start afterwards.
 func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	// A damaged directory cannot be inspected, which is no violation.
+	hasOrders := false
 	_ = server.Offline{Dir: p.Dir()}.Inspect(func(c server.Contents) error {
-		if err := l.checkInspection(c, args); err != nil {
+		orders, err := l.checkInspection(c, args)
+		if err != nil {
 			l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("inspecting the directory of %v: %v", p, err))
 		}
+		hasOrders = orders > 0 && (c.SnapshotIndex == 0 || c.Snapshot != nil) // otherwise the other build has no state
 		return nil
 	})
-
-	if _, err := system.At(p.Dir()).ReadFile(filepath.Join(p.Dir(), "schema.json")); err != nil {
+	if !hasOrders {
 		return
 	}
-	if _, err := otherBuild[struct{ Number int8 }](l, args).Open(&server.Config{Dir: p.Dir()}, 1); err == nil {
-		l.world.Fail(plan.Refusals, fmt.Sprintf("a build with a narrower argument has accepted the directory of %v", p))
+
+	// A build that cannot read the log warns, and checks the commands as it replays them.
+	var warnings strings.Builder
+	config := &server.Config{Dir: p.Dir(), Logger: slog.New(slog.NewTextHandler(&warnings, nil))}
+	_, err := otherBuild[struct{ Number bool }](l, args).Open(config, 1)
+	if err == nil && !strings.Contains(warnings.String(), "the log cannot be checked") {
+		l.world.Fail(plan.Refusals, fmt.Sprintf("a build that cannot decode the orders has accepted the directory of %v", p))
 	}
 }
 
 // checkInspection checks that inspect prints only orders that clients have sent, and that a build which cannot decode
-// them says so.
-func (l *workload) checkInspection(c server.Contents, args []string) error {
+// them says so. It returns the number of those orders.
+func (l *workload) checkInspection(c server.Contents, args []string) (orders int, _ error) {
 	again := c
 	if c.Snapshot != nil {
 		snapshot, err := io.ReadAll(c.Snapshot)
 		if err != nil {
-			return nil // it is damaged, or a fault has struck the read
+			return 0, nil // it is damaged, or a fault has struck the read
 		}
 		c.Snapshot = bytes.NewReader(snapshot)
 		again.Snapshot = bytes.NewReader(snapshot)
@@ -98,7 +104,7 @@ func (l *workload) checkInspection(c server.Contents, args []string) error {
 
 	var text bytes.Buffer
 	if err := otherBuild[Order](l, args).(daemon.Inspector).Inspect("", c, &text); (err != nil) != c.Incomplete {
-		return fmt.Errorf("the log is incomplete: %t; error: %v", c.Incomplete, err)
+		return 0, fmt.Errorf("the log is incomplete: %t; error: %v", c.Incomplete, err)
 	}
 	var printed struct {
 		Commands []struct {
@@ -107,7 +113,7 @@ func (l *workload) checkInspection(c server.Contents, args []string) error {
 		}
 	}
 	if err := json.Unmarshal(text.Bytes(), &printed); err != nil {
-		return err
+		return 0, err
 	}
 	refusal := otherBuild[string](l, args).(daemon.Inspector).Inspect("", again, io.Discard)
 
@@ -119,13 +125,14 @@ func (l *workload) checkInspection(c server.Contents, args []string) error {
 		}
 		var order struct{ Number int }
 		if json.Unmarshal(command.Argument, &order) != nil || order.Number < 1 || order.Number > len(l.writes) {
-			return fmt.Errorf("no client has sent %.200s", command.Argument)
+			return 0, fmt.Errorf("no client has sent %.200s", command.Argument)
 		}
 		if !errors.Is(refusal, server.ErrDirectory) {
-			return fmt.Errorf("a build that cannot decode write w%d reports: %v", order.Number, refusal)
+			return 0, fmt.Errorf("a build that cannot decode write w%d reports: %v", order.Number, refusal)
 		}
+		orders++
 	}
-	return nil
+	return orders, nil
 }
 
 // masked never leaves a replica.

@@ -80,6 +80,7 @@ type tap struct {
 	history    *history
 	local      *service.Client // set once the process serves
 	mounted    http.Handler    // likewise
+	forUsers   http.Handler    // likewise
 	setupFails bool
 
 	busy, closed    atomic.Bool
@@ -138,6 +139,16 @@ func (l *workload) writeOf(k *link) *request {
 	return l.writes[k.Number-1]
 }
 
+// mustHaveDates reports whether every member is known to have a library with dates. After a restart, a replica does not
+// know that of a founder which is down. The caller holds the lock.
+func (l *workload) mustHaveDates() bool {
+	slots := map[int]bool{}
+	for p := range l.taps {
+		slots[p.Slot] = true
+	}
+	return l.world.Plan.OldVersion == 0 && !l.hidesRevisions && len(slots) == len(l.taps)
+}
+
 // checkLink checks what package service promises about a change and its Entry.
 func (l *workload) checkLink(k *link, w *request) {
 	fail := func(p plan.Property, what string) {
@@ -154,6 +165,8 @@ func (l *workload) checkLink(k *link, w *request) {
 		fail(plan.Forks, "the index or the log time has not advanced")
 	case now.Date.IsZero() && !before.Date.IsZero(), wrongDate && !l.world.Plan.Has(plan.ClockJump):
 		fail(plan.TimeBounds, fmt.Sprintf("the date has gone from %v to %v", before.Date, now.Date))
+	case now.Date.IsZero() && k.isWrite() && l.mustHaveDates():
+		fail(plan.TimeBounds, "a command has no date, although no member is an old build")
 	case now.Version != version:
 		fail(plan.Agreement, "the version has not risen by one with each upgrade")
 	case k.change == stamped && now.Version < 2:

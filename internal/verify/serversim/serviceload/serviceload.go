@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -29,7 +30,8 @@ import (
 
 type workload struct {
 	simclient.Operator
-	world *serversim.World
+	world          *serversim.World
+	hidesRevisions bool // a test has wrapped the state machines, which then count as old builds
 	// The seed decides how the service is written.
 	ownSnapshots bool
 	codec        service.Codec // nil: JSON
@@ -89,6 +91,7 @@ func complete[S any, P state[S]](t *tap, s *service.Service[S]) program {
 		}
 		t.local = r.Client()
 		t.mounted = r.Handler()
+		t.forUsers = r.HandlerFor(func(q *http.Request) string { return q.Header.Get(userHeader) })
 		if t.load.hasWorker {
 			r.Worker("only", t.work)
 		}

@@ -133,6 +133,7 @@ func TestViolationsAreReported(t *testing.T) {
 			p.Secure, p.Pause = c.open, 20*time.Millisecond
 			r = serversim.Run(t, p, func(w *serversim.World) serversim.Workload {
 				c.workload = New(w).(*workload)
+				c.hidesRevisions = !c.open
 				return c.faulty
 			}, io.Discard)
 		}

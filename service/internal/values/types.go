@@ -1,12 +1,12 @@
-package stablejson
+package values
 
 import (
 	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
+	"sync"
 	"unicode"
 )
 
@@ -36,10 +36,10 @@ func difference(t reflect.Type, path string, seen map[reflect.Type]bool) string 
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return difference(t.Elem(), path, seen)
 	case reflect.Struct:
-		for _, f := range fieldsOf(t) {
-			at := path + "." + f.Name
-			if strings.ContainsFunc(f.key, invalidInName) {
-				return fmt.Sprintf("%s has the JSON name %q", at, f.key)
+		for _, f := range Members(t) {
+			at := path + "." + f.Path
+			if name, _, _ := strings.Cut(f.tag, ","); strings.ContainsFunc(name, invalidInName) {
+				return fmt.Sprintf("%s has the JSON name %q", at, name)
 			}
 			for _, option := range f.options {
 				name, _, _ := strings.Cut(option, ":")
@@ -88,37 +88,21 @@ func isInteger(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind()
 
 func isNumber(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Float64 }
 
-// A field is a member of a struct's JSON object.
-type field struct {
-	reflect.StructField
-	key     string
-	options []string
-}
-
 // quotesMethods reports whether the option "string" would change what the type's own methods are given.
-func (f *field) quotesMethods() bool {
+func (f *Member) quotesMethods() bool {
 	t := dereference(f.Type)
 	scalar := t.Kind() == reflect.Bool || t.Kind() == reflect.String || isNumber(t)
 	return DecodesItself(t) && (scalar || f.Type.Kind() == reflect.Pointer)
 }
 
-// fieldsOf returns the fields of a struct and of the structs that it embeds, the least deep ones first.
-func fieldsOf(t reflect.Type) (fields []field) {
-	structs := []reflect.Type{t}
-	for i := 0; i < len(structs); i++ {
-		for f := range structs[i].Fields() {
-			tag, inner := f.Tag.Get("json"), dereference(f.Type)
-			parts, embedded := strings.Split(tag, ","), f.Anonymous && inner.Kind() == reflect.Struct
-			switch {
-			case tag == "-" || !f.IsExported() && !embedded:
-			case parts[0] != "":
-				fields = append(fields, field{f, parts[0], parts[1:]})
-			case !embedded:
-				fields = append(fields, field{f, f.Name, parts[1:]})
-			case !slices.Contains(structs, inner):
-				structs = append(structs, inner)
-			}
+// Cached returns a function that calls f once for each key, such as a type, or a few times if calls overlap.
+func Cached[K comparable, V any](f func(K) V) func(K) V {
+	var known sync.Map
+	return func(key K) V {
+		v, ok := known.Load(key)
+		if !ok {
+			v, _ = known.LoadOrStore(key, f(key))
 		}
+		return v.(V)
 	}
-	return fields
 }

@@ -1,11 +1,10 @@
-package stablejson
+package values
 
 import (
 	"cmp"
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // Member is an exported field of a struct, or of a struct that it embeds.
@@ -18,18 +17,16 @@ type Member struct {
 	// Ambiguous is set if another member has an equal claim to the name, so that encoding/json drops both.
 	Ambiguous bool
 
-	tagged bool
+	tagged  bool
+	tag     string
+	options []string
 }
-
-var members sync.Map // of []Member, by reflect.Type
 
 // Members returns the members of a struct, without those that a tag or another member hides. It ignores the struct's
 // methods. The result must not be modified.
-func Members(t reflect.Type) []Member {
-	if known, ok := members.Load(t); ok {
-		return known.([]Member)
-	}
+var Members = Cached(findMembers)
 
+func findMembers(t reflect.Type) []Member {
 	all := appendMembers(nil, []reflect.Type{t}, "", nil)
 	var visible []Member
 	for _, m := range all {
@@ -44,8 +41,45 @@ func Members(t reflect.Type) []Member {
 			visible = append(visible, m)
 		}
 	}
-	members.Store(t, visible)
 	return visible
+}
+
+// omits reports whether an option leaves out the member with this value. v must have an address.
+func (m *Member) omits(v reflect.Value) bool {
+	if m.OmitZero && isZero(v) {
+		return true
+	}
+	omitEmpty := slices.Contains(m.options, "omitempty")
+	switch v.Kind() {
+	case reflect.Array, reflect.Map, reflect.Slice, reflect.String:
+		return omitEmpty && v.Len() == 0
+	}
+	return omitEmpty && v.Kind() != reflect.Struct && v.IsZero()
+}
+
+// isZero is the test of the option omitzero. v must have an address.
+func isZero(v reflect.Value) bool {
+	if v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
+		if own, ok := reflect.TypeAssert[zeroer](v.Addr()); ok {
+			return own.IsZero()
+		}
+	}
+	if v.IsZero() {
+		return true
+	}
+	return v.Type().Implements(reflect.TypeFor[zeroer]()) && v.Interface().(zeroer).IsZero()
+}
+
+type zeroer interface{ IsZero() bool }
+
+// isQuoted reports whether the member has the option "string", and that has an effect on its type.
+func (m *Member) isQuoted() bool {
+	t := m.Type
+	if t.Kind() == reflect.Pointer && t.Name() == "" {
+		t = t.Elem()
+	}
+	return slices.Contains(m.options, "string") && !EncodesItself(t) &&
+		(t.Kind() == reflect.Bool || t.Kind() == reflect.String || isNumber(t))
 }
 
 // isPlaceholder reports whether a member has a type such as *struct{}, whose purpose is to hide another of its name.
@@ -64,6 +98,9 @@ func appendMembers(all []Member, chain []reflect.Type, prefix string, index []in
 	for f := range chain[len(chain)-1].Fields() {
 		tag := f.Tag.Get("json")
 		parts := strings.Split(tag, ",")
+		if strings.ContainsFunc(parts[0], invalidInName) {
+			parts[0] = ""
+		}
 		inner := dereference(f.Type)
 		embedded := f.Anonymous && inner.Kind() == reflect.Struct
 		at := slices.Concat(index, f.Index)
@@ -72,7 +109,7 @@ func appendMembers(all []Member, chain []reflect.Type, prefix string, index []in
 		case tag == "-" || !f.IsExported() && !embedded:
 		case !embedded || parts[0] != "":
 			all = append(all, Member{Name: cmp.Or(parts[0], f.Name), Path: prefix + f.Name, Index: at, Type: f.Type,
-				OmitZero: slices.Contains(parts[1:], "omitzero"), tagged: parts[0] != ""})
+				OmitZero: slices.Contains(parts[1:], "omitzero"), tag: tag, options: parts[1:], tagged: parts[0] != ""})
 		case !slices.Contains(chain, inner):
 			all = appendMembers(all, append(chain, inner), prefix+f.Name+".", at)
 		}

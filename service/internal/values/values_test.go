@@ -1,4 +1,4 @@
-package machine
+package values_test
 
 import (
 	"encoding/json"
@@ -10,20 +10,40 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+type posting struct {
+	time.Time
+	Amount int
+}
+
+type everything struct {
+	Text string
+	Time time.Time
+	Big  big.Int
+	Next *everything
+}
 
 // travels checks that v is refused as an argument with the given words, or arrives; and that it arrives as a result.
 func travels[T any](t *testing.T, v T, refusal string) {
 	t.Helper()
 	var argument, result T
-	text, err := MarshalArgument(&v)
+	text, err := values.MarshalArgument(&v)
 	if refusal != "" && (err == nil || !strings.Contains(err.Error(), refusal)) {
 		t.Errorf("%+v: got %v, want %s", v, err, refusal)
-	} else if refusal == "" && (err != nil || json.Unmarshal(text, &argument) != nil || CheckArgument(text, &argument) != nil || !exact.Equal(&v, &argument)) {
+	} else if refusal == "" && (err != nil || json.Unmarshal(text, &argument) != nil || values.CheckArgument(text, &argument) != nil || !exact.Equal(&v, &argument)) {
 		t.Errorf("the argument %+v has arrived as %s; error: %v", v, text, err)
 	}
-	text = append(must(MarshalResult(&v)), '\n')
-	if err := UnmarshalResult(text, &result); err != nil || !exact.Equal(&v, &result) {
+	text = append(must(values.MarshalResult(&v)), '\n')
+	if err := values.UnmarshalResult(text, &result); err != nil || !exact.Equal(&v, &result) {
 		t.Errorf("the result %+v has arrived as %+v; error: %v", v, result, err)
 	}
 }
@@ -61,18 +81,18 @@ func TestArgumentsAndResults(t *testing.T) {
 		Raw   json.RawMessage
 		Extra map[string]any
 	}{time.Now(), []string{}, nil, map[string]any{"n": 1, "at": time.Now(), "list": []accounts{{1}}}}
-	if _, err := MarshalArgument(&usual); err != nil {
+	if _, err := values.MarshalArgument(&usual); err != nil {
 		t.Error(err)
 	}
-	if _, err := MarshalArgument(&[]any{int64(1<<53 + 1)}); err == nil {
+	if _, err := values.MarshalArgument(&[]any{int64(1<<53 + 1)}); err == nil {
 		t.Error("an integer that a float64 lacks is accepted in an interface")
 	}
 	var untyped []any
-	err := UnmarshalResult(must(MarshalResult(&[]any{&struct{ A string }{"\xff"}})), &untyped)
+	err := values.UnmarshalResult(must(values.MarshalResult(&[]any{&struct{ A string }{"\xff"}})), &untyped)
 	if err != nil || !reflect.DeepEqual(untyped, []any{map[string]any{"A": "\xff"}}) {
 		t.Errorf("a result in an interface has arrived as %q; error: %v", untyped, err)
 	}
-	if err := UnmarshalResult(must(MarshalResult(new(strings.Repeat("a", BytesMax/2)+"\xff"))), new(string)); err == nil {
+	if err := values.UnmarshalResult(must(values.MarshalResult(new(strings.Repeat("a", values.BytesMax/2)+"\xff"))), new(string)); err == nil {
 		t.Error("a changed result without room for its corrections is accepted")
 	}
 }
@@ -84,7 +104,7 @@ func TestCheckArgument(t *testing.T) {
 		var v everything
 		err := json.Unmarshal([]byte(text), &v)
 		if err == nil {
-			err = CheckArgument([]byte(text), &v)
+			err = values.CheckArgument([]byte(text), &v)
 		}
 		if (err == nil) != ok {
 			t.Errorf("%s: %v", text, err)
@@ -112,8 +132,7 @@ func TestCheckEmbedding(t *testing.T) {
 		reflect.TypeFor[wrapped](): "wrapped.posting embeds time.Time", reflect.TypeFor[sum](): "sum embeds *big.Int",
 		reflect.TypeFor[ledger](): "ledger.Days embeds time.Time",
 	} {
-		d := Definition{JSON: true, Ops: map[string]*Op{"get": {Argument: reflect.TypeFor[int](), Result: typ}}}
-		if err := d.CheckEmbedding(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := values.CheckEmbedding(typ, false); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %q", typ, err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package stablejson
+package values
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package stablejson
+package values
 
 import (
 	"bytes"
@@ -9,18 +9,13 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
 // CheckText returns an error if the releases disagree on what text means for a value of type t. This release must have
 // decoded the text. No encoder of encoding/json writes such a text.
 func CheckText(text []byte, t reflect.Type) error {
-	cached, ok := shapes.Load(t)
-	if !ok {
-		cached, _ = shapes.LoadOrStore(t, rootShape(t))
-	}
-	s := cached.(*shape)
+	s := shapeFor(t)
 	if s == nil {
 		return nil
 	}
@@ -29,8 +24,7 @@ func CheckText(text []byte, t reflect.Type) error {
 	return w.value(s)
 }
 
-// shapes maps a reflect.Type to its rootShape.
-var shapes sync.Map
+var shapeFor = Cached(rootShape)
 
 // A shape says where the JSON of a type has strings that need a check. Nothing in a nil shape does.
 type shape struct {
@@ -88,8 +82,8 @@ func (b *builder) shapeOf(t reflect.Type) *shape {
 			s.checkKey = b.use(checkIntegerKey)
 		}
 	case k == reflect.Struct:
-		for _, f := range fieldsOf(t) {
-			m := member{f.key, b.shapeOf(f.Type)}
+		for _, f := range Members(t) {
+			m := member{f.Name, b.shapeOf(f.Type)}
 			if check := quotedCheck(dereference(f.Type)); check != nil && slices.Contains(f.options, "string") {
 				m.shape = &shape{check: b.use(check)}
 			}
@@ -129,7 +123,7 @@ func quotedCheck(t reflect.Type) stringCheck {
 		valid = func(content string) bool { return content == "true" || content == "false" }
 	case t.Kind() == reflect.String:
 		valid = func(content string) bool {
-			return content != "null" && json.Valid([]byte(content)) && !hasLoneSurrogate(content)
+			return content != "null" && json.Valid([]byte(content)) && checkSurrogates([]byte(content)) == nil
 		}
 	case isNumber(t):
 		valid = startsNumber
@@ -147,14 +141,6 @@ func quotedCheck(t reflect.Type) stringCheck {
 // startsNumber is the test that Go 1.26 applies before it parses a quoted number. Go 1.27 also accepts "+1" and "NaN".
 func startsNumber(content string) bool {
 	return content != "" && (content[0] == '-' || '0' <= content[0] && content[0] <= '9')
-}
-
-// hasLoneSurrogate reports whether decoding a valid JSON string replaces one of its escapes by U+FFFD.
-func hasLoneSurrogate(quoted string) bool {
-	var s string
-	quoted = strings.NewReplacer(`\\`, "?", "\ufffd", "?", `\ufffd`, "?").Replace(strings.ToLower(quoted))
-	_ = json.Unmarshal([]byte(quoted), &s) // it is still valid
-	return strings.Contains(s, "\ufffd")
 }
 
 // A walker applies the checks of a shape to a text.

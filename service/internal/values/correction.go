@@ -1,4 +1,4 @@
-package machine
+package values
 
 import (
 	"bytes"
@@ -13,8 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // It is too late to refuse a command whose result JSON changes. In a reply, such a result is
@@ -43,7 +41,7 @@ const (
 // v0.3.0 appended the value, including what marshallers had omitted. Sessions and older leaders still have such replies.
 func CutResult(result []byte) (text, corrections []byte) {
 	text, corrections, _ = bytes.Cut(result, []byte(correctionsMark))
-	return bytes.TrimRight(text, blankDigits), corrections
+	return bytes.TrimRight(text, Blanks), corrections
 }
 
 // JoinResult is the inverse of CutResult.
@@ -59,7 +57,7 @@ func JoinResult(text, corrections []byte) []byte {
 func encodeCorrections(corrections []correction, bytesMax int) []byte {
 	// A part comes before the parts within it, because its path is a prefix of theirs.
 	slices.SortStableFunc(corrections, func(a, b correction) int { return strings.Compare(a.Path, b.Path) })
-	text, err := stablejson.Marshal(corrections, false)
+	text, err := Marshal(corrections, false)
 	if err != nil || len(text) > bytesMax {
 		return []byte(`[{"path":""}]`)
 	}
@@ -70,7 +68,7 @@ var errUncorrectable = errors.New("JSON would change it, for example because a l
 
 // applyCorrections corrects a decoded result.
 func applyCorrections(text []byte, result reflect.Value) (err error) {
-	defer survive(&err)
+	defer Survive(&err)
 	var corrections []correction
 	if err := json.Unmarshal(text, &corrections); err != nil {
 		return err
@@ -106,7 +104,7 @@ func (c *correction) apply(v reflect.Value, steps []string) error {
 		if v.IsNil() {
 			return errUncorrectable
 		}
-		content := open(v.Elem())
+		content := Open(v.Elem())
 		err := c.apply(content, steps)
 		v.Set(content)
 		return err
@@ -130,15 +128,15 @@ func (c *correction) applyWithin(v reflect.Value, name string, steps []string) e
 	switch v.Kind() {
 	case reflect.Struct:
 		members := membersOf(v.Type())
-		i := slices.IndexFunc(members, func(m stablejson.Member) bool { return stepName(&m) == name })
+		i := slices.IndexFunc(members, func(m Member) bool { return stepName(&m) == name })
 		if i < 0 {
-			i = slices.IndexFunc(members, func(m stablejson.Member) bool { return strings.EqualFold(m.Name, name) })
+			i = slices.IndexFunc(members, func(m Member) bool { return strings.EqualFold(m.Name, name) })
 		}
 		if i < 0 {
 			return nil
 		}
 		for _, index := range members[i].Index {
-			v = open(allocated(v).Field(index))
+			v = Open(allocated(v).Field(index))
 		}
 		return c.apply(v, steps)
 
@@ -212,7 +210,7 @@ func escapeStep(name string) string {
 	return url.PathEscape(name)
 }
 
-func stepName(m *stablejson.Member) string {
+func stepName(m *Member) string {
 	if m.Ambiguous {
 		return m.Path
 	}
@@ -220,7 +218,7 @@ func stepName(m *stablejson.Member) string {
 }
 
 func isPlainString(t reflect.Type) bool {
-	return t.Kind() == reflect.String && !stablejson.EncodesItself(t)
+	return t.Kind() == reflect.String && !EncodesItself(t)
 }
 
 // keyName returns a map's key as its JSON has it, except that a plain string keeps its bytes.
@@ -231,7 +229,7 @@ func keyName(key reflect.Value) string {
 
 	one := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
 	one.SetMapIndex(key, reflect.ValueOf(true))
-	text, _ := stablejson.Marshal(one.Interface(), false) // it has been encoded before
+	text, _ := Marshal(one.Interface(), false) // it has been encoded before
 	var names map[string]bool
 	_ = json.Unmarshal(text, &names)
 	for name := range names {
@@ -242,12 +240,12 @@ func keyName(key reflect.Value) string {
 
 // parseKey is the inverse of keyName.
 func parseKey(name string, t reflect.Type) (reflect.Value, error) {
-	if t.Kind() == reflect.String && !stablejson.DecodesItself(t) {
+	if t.Kind() == reflect.String && !DecodesItself(t) {
 		return reflect.ValueOf(name).Convert(t), nil
 	}
 
 	one := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
-	text, _ := stablejson.Marshal(map[string]bool{name: true}, false) // it cannot fail
+	text, _ := Marshal(map[string]bool{name: true}, false) // it cannot fail
 	if err := json.Unmarshal(text, one.Interface()); err != nil {
 		return reflect.Value{}, err
 	}

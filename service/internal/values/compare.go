@@ -1,4 +1,4 @@
-package machine
+package values
 
 import (
 	"bytes"
@@ -13,9 +13,6 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // comparison finds the places in which an argument, a result or an event differs from what its JSON decodes to.
@@ -40,7 +37,7 @@ type comparison struct {
 // step leads from a value to one of its parts.
 type step struct {
 	kind   reflect.Kind // of the value; Slice also stands for an array
-	member *stablejson.Member
+	member *Member
 	index  int
 	key    reflect.Value
 }
@@ -92,8 +89,8 @@ func (c *comparison) within(s step, visit func(sent, back reflect.Value), sent, 
 	}
 }
 
-// open returns a copy of v that has an address, or v itself without the restrictions of an unexported field.
-func open(v reflect.Value) reflect.Value {
+// Open returns a copy of v that has an address, or v itself without the restrictions of an unexported field.
+func Open(v reflect.Value) reflect.Value {
 	if v.CanAddr() {
 		return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
 	}
@@ -105,26 +102,26 @@ func open(v reflect.Value) reflect.Value {
 // compare compares a value with its decoded copy. Where there is no such copy, as inside an interface, back is sent
 // itself. That still finds what JSON cannot represent at all.
 func (c *comparison) compare(sent, back reflect.Value) {
-	sent = open(sent)
-	back = open(back)
+	sent = Open(sent)
+	back = Open(back)
 	if c.compareKnown(sent, back) {
 		return
 	}
 
 	t := sent.Type()
 	if t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface {
-		if _, promoted := exact.PromotedFromStandard(t); promoted {
+		if _, promoted := PromotedFromStandard(t); promoted {
 			c.compareMembers(sent, back)
 			return
 		}
-		if stablejson.EncodesItself(t) {
-			if !c.result && isMasked(sent) {
-				c.differs("needs a type without a mask, because its marshaller hides it", correction{})
+		if EncodesItself(t) {
+			if !c.result && replacesString(sent) {
+				c.differs(fmt.Sprintf("needs a plain type, because the marshaller of %s would change a string", t), correction{})
 			}
 			c.checkOwnText(sent)
 			return
 		}
-		if stablejson.DecodesItself(t) { // it may change the value on purpose
+		if DecodesItself(t) { // it may change the value on purpose
 			back = sent
 		}
 	}
@@ -160,9 +157,9 @@ func exceedsFloat(v reflect.Value) bool {
 
 // resend records the JSON of a part that has not arrived at all, and then whatever that JSON changes.
 func (c *comparison) resend(sent, _ reflect.Value) {
-	sent = open(sent)
+	sent = Open(sent)
 	back := reflect.New(sent.Type())
-	text, err := stablejson.Marshal(sent.Addr().Interface(), false)
+	text, err := encode(sent.Addr(), c.result)
 	c.differs(changes, correction{JSON: text})
 	if err == nil && json.Unmarshal(text, back.Interface()) == nil {
 		c.compare(sent, back.Elem())
@@ -175,7 +172,7 @@ func (c *comparison) comparePointers(sent, back reflect.Value) {
 		c.compare(sent.Elem(), sent.Elem())
 	case !back.IsNil():
 		c.within(step{kind: reflect.Pointer}, c.compare, sent.Elem(), back.Elem())
-	case !stablejson.EncodesItself(sent.Type().Elem()):
+	case !EncodesItself(sent.Type().Elem()):
 		c.within(step{kind: reflect.Pointer}, c.resend, sent.Elem(), back)
 	}
 }
@@ -196,7 +193,7 @@ func (c *comparison) compareMaps(sent, back reflect.Value) {
 		}
 	}
 
-	ownKeys := stablejson.EncodesItself(keyType) || stablejson.DecodesItself(keyType)
+	ownKeys := EncodesItself(keyType) || DecodesItself(keyType)
 	if ownKeys && !isPlainString(keyType) && sent.Len() != back.Len() { // their methods have merged some entries
 		return
 	}
@@ -210,13 +207,16 @@ func (c *comparison) compareMaps(sent, back reflect.Value) {
 }
 
 func (c *comparison) compareMembers(sent, back reflect.Value) {
-	_, promoted := exact.PromotedFromStandard(sent.Type())
+	_, promoted := PromotedFromStandard(sent.Type())
 	members := membersOf(sent.Type())
 	for i := range members {
 		m := &members[i]
 		part, err := sent.FieldByIndexErr(m.Index)
-		if err != nil || part.IsZero() && !part.CanFloat() || m.OmitZero && omitsItself(open(part)) {
+		if err != nil || part.IsZero() && !part.CanFloat() || m.OmitZero && isZero(Open(part)) {
 			continue
+		}
+		if _, marshalled := embeddedMarshaller(sent.Type(), m); marshalled && c.result && !promoted {
+			continue // that marshaller has decided what is sent
 		}
 		other, err := back.FieldByIndexErr(m.Index)
 		if err != nil {
@@ -231,15 +231,6 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 			c.within(step{kind: reflect.Struct, member: m}, c.resend, part, other)
 		}
 	}
-}
-
-// omitsItself reports whether the method IsZero keeps a field with the option omitzero out of the JSON.
-func omitsItself(v reflect.Value) bool {
-	if v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
-		v = v.Addr()
-	}
-	own, ok := reflect.TypeAssert[interface{ IsZero() bool }](v)
-	return ok && own.IsZero()
 }
 
 // checkOwnText checks that JSON can carry what a value's MarshalText writes.
@@ -266,8 +257,8 @@ func (c *comparison) compareKnown(sent, back reflect.Value) bool {
 			c.differs("would be rounded", correction{Bytes: encoding})
 		}
 	case *json.RawMessage:
-		text := bytes.Trim(*a, blankDigits)
-		if len(text) > 0 && !bytes.Equal(text, bytes.Trim(back.Bytes(), blankDigits)) {
+		text := bytes.Trim(*a, Blanks)
+		if len(text) > 0 && !bytes.Equal(text, bytes.Trim(back.Bytes(), Blanks)) {
 			c.spelling = append(c.spelling, [2]string{string(back.Bytes()), string(text)})
 			c.differs("has a json.RawMessage that would lose its spaces", correction{Bytes: text})
 		}
@@ -282,14 +273,14 @@ func offsetOf(t time.Time) int {
 	return offset
 }
 
-// membersOf returns the members of a struct. The field that exact.PromotedFromStandard finds comes first.
-func membersOf(t reflect.Type) []stablejson.Member {
-	embedded, promoted := exact.PromotedFromStandard(t)
+// membersOf returns the members of a struct. The field that PromotedFromStandard finds comes first.
+func membersOf(t reflect.Type) []Member {
+	embedded, promoted := PromotedFromStandard(t)
 	if !promoted {
-		return stablejson.Members(t)
+		return Members(t)
 	}
-	members := []stablejson.Member{embedded}
-	for _, m := range stablejson.Members(t) {
+	members := []Member{embedded}
+	for _, m := range Members(t) {
 		if !slices.Equal(m.Index, embedded.Index) {
 			members = append(members, m)
 		}

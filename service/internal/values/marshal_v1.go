@@ -1,6 +1,6 @@
 //go:build !(go1.27 && goexperiment.jsonv2)
 
-package stablejson
+package values
 
 // isReference reports whether encoding/json is the implementation of Go 1.26.
 const isReference = true

@@ -1,4 +1,4 @@
-package machine
+package values
 
 import (
 	"bytes"
@@ -10,18 +10,26 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode/utf16"
 	"unicode/utf8"
-
-	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
-	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
+
+// BytesMax bounds an encoded argument, a result, and the message of a rejection.
+const BytesMax = 1 << 20
+
+// Blanks are the characters that JSON takes for white space.
+const Blanks = " \t\r\n"
+
+// depthMax is the depth that encoding/json can decode.
+const depthMax = 10_000
+
+// Pointer is a pointer, not nil, to a value of any type.
+type Pointer = any
 
 // Arguments and results are JSON, which can change a value without an error. Their senders therefore read them back.
 
 // MarshalArgument returns the JSON of *v, or an error that names the field that would arrive changed.
-func MarshalArgument(v exact.Pointer) ([]byte, error) {
+func MarshalArgument(v Pointer) ([]byte, error) {
 	text, c, err := marshalValue(v, false)
 	if err == nil && len(c.corrections) > 0 {
 		err = changeOf(v, c)
@@ -30,7 +38,7 @@ func MarshalArgument(v exact.Pointer) ([]byte, error) {
 }
 
 // MarshalResult returns the JSON of *v, with corrections for what that changes; see CutResult.
-func MarshalResult(v exact.Pointer) ([]byte, error) {
+func MarshalResult(v Pointer) ([]byte, error) {
 	text, c, err := marshalValue(v, true)
 	if err != nil || len(c.corrections) == 0 {
 		return text, err
@@ -39,20 +47,20 @@ func MarshalResult(v exact.Pointer) ([]byte, error) {
 }
 
 // MarshalEvent returns the JSON of *v on one line, or an error that names the field that would arrive changed.
-func MarshalEvent(v exact.Pointer) ([]byte, error) {
+func MarshalEvent(v Pointer) ([]byte, error) {
 	text, c, err := marshalValue(v, true)
 	if err == nil && len(c.corrections) > len(c.spelling) {
 		err = changeOf(v, c)
 	}
-	return plainResult(text), err
+	return PlainResult(text), err
 }
 
-func changeOf(v exact.Pointer, c comparison) error {
+func changeOf(v Pointer, c comparison) error {
 	return fmt.Errorf("%s%.300s %s in JSON", reflect.TypeOf(v).Elem(), c.where, c.why)
 }
 
 // UnmarshalResult is the inverse of MarshalResult.
-func UnmarshalResult(data []byte, v exact.Pointer) error {
+func UnmarshalResult(data []byte, v Pointer) error {
 	text, corrections := CutResult(data)
 	if len(data) == 0 {
 		return nil
@@ -63,29 +71,26 @@ func UnmarshalResult(data []byte, v exact.Pointer) error {
 	return applyCorrections(corrections, reflect.ValueOf(v).Elem())
 }
 
-// plainResult returns JSON on one line, as commit 3456f39 writes it.
-func plainResult(data []byte) []byte {
+// PlainResult returns JSON on one line, as commit 3456f39 writes it.
+func PlainResult(data []byte) []byte {
 	var b bytes.Buffer
-	if !bytes.ContainsAny(data, blankDigits) || json.Compact(&b, data) != nil {
+	if !bytes.ContainsAny(data, Blanks) || json.Compact(&b, data) != nil {
 		return data
 	}
 	return b.Bytes()
 }
 
 // marshalValue returns the JSON of *v, and what that changes.
-func marshalValue(v exact.Pointer, result bool) (text []byte, c comparison, err error) {
-	defer survive(&err)
-	if result {
-		v = Conceal(v)
-	}
-	text, err = stablejson.Marshal(v, false)
+func marshalValue(v Pointer, result bool) (text []byte, c comparison, err error) {
+	defer Survive(&err)
+	text, err = encode(reflect.ValueOf(v), result)
 	if err != nil || isSimple(reflect.TypeOf(v).Elem()) && !hasReplacement(text) {
 		return text, c, err
 	}
 
 	compare := func(text []byte) comparison {
 		c := comparison{result: result}
-		back := newLike(v)
+		back := reflect.New(reflect.TypeOf(v).Elem()).Interface()
 		if json.Unmarshal(text, back) == nil { // otherwise the receiver reports it
 			c.compare(reflect.ValueOf(v).Elem(), reflect.ValueOf(back).Elem())
 		}
@@ -99,10 +104,17 @@ func marshalValue(v exact.Pointer, result bool) (text []byte, c comparison, err 
 	// encoding/json has only removed the spaces from a json.RawMessage. They can be put back, unless its text also
 	// occurs elsewhere.
 	spaced := respell(text, c.spelling)
-	if bytes.Equal(plainResult(spaced), text) && len(compare(spaced).corrections) == 0 {
+	if bytes.Equal(PlainResult(spaced), text) && len(compare(spaced).corrections) == 0 {
 		return spaced, comparison{}, nil
 	}
 	return text, c, nil
+}
+
+// Survive turns a panic in a user's method into an error.
+func Survive(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+	}
 }
 
 // hasReplacement reports whether JSON may have replaced invalid UTF-8. With Go 1.27, the replacement character stays
@@ -121,20 +133,11 @@ func respell(text []byte, spelling [][2]string) []byte {
 	return []byte(strings.NewReplacer(pairs...).Replace(string(text)))
 }
 
-var simpleTypes sync.Map // of bool, by reflect.Type
-
 // isSimple reports whether JSON keeps all values of a type, except for strings that are not valid UTF-8.
-func isSimple(t reflect.Type) bool {
-	if known, ok := simpleTypes.Load(t); ok {
-		return known.(bool)
-	}
-	simple := isSimpleWithin(t, 8)
-	simpleTypes.Store(t, simple)
-	return simple
-}
+var isSimple = Cached(func(t reflect.Type) bool { return isSimpleWithin(t, 8) })
 
 func isSimpleWithin(t reflect.Type, depth int) bool {
-	if depth == 0 || reflect.PointerTo(t).NumMethod() > 0 && (marshals(t, true) || exact.HasMethods(t)) {
+	if depth == 0 || Marshals(t, true) {
 		return false
 	}
 	switch t.Kind() {
@@ -148,9 +151,9 @@ func isSimpleWithin(t reflect.Type, depth int) bool {
 	case reflect.Map:
 		return isSimpleWithin(t.Key(), depth-1) && isSimpleWithin(t.Elem(), depth-1)
 	case reflect.Struct:
-		for _, f := range fieldsOf(t) {
-			info := t.Field(f.index)
-			if info.Anonymous || !info.IsExported() || f.optional && info.Type.Kind() >= reflect.Float32 && info.Type.Kind() != reflect.String ||
+		for _, f := range FieldsOf(t) {
+			info := t.Field(f.Index)
+			if info.Anonymous || !info.IsExported() || f.Optional && info.Type.Kind() >= reflect.Float32 && info.Type.Kind() != reflect.String ||
 				!isSimpleWithin(info.Type, depth-1) {
 				return false
 			}
@@ -161,14 +164,30 @@ func isSimpleWithin(t reflect.Type, depth int) bool {
 
 // CheckArgument returns an error if the JSON text, which has been decoded into *v, has not arrived as it was meant, or
 // cannot be written again.
-func CheckArgument(text []byte, v exact.Pointer) error {
+func CheckArgument(text []byte, v Pointer) error {
 	if !utf8.Valid(text) {
 		return errors.New("it is not valid UTF-8")
 	}
+	if err := checkSurrogates(text); err != nil {
+		return err
+	}
+	if isSimple(reflect.TypeOf(v).Elem()) {
+		return nil
+	}
+	_, err := MarshalFields(reflect.ValueOf(v).Elem())
+	// Other types may be meant only to be read.
+	if err != nil && strings.Contains(err.Error(), "Time.Marshal") {
+		return err
+	}
+	return nil
+}
+
+// checkSurrogates returns an error if decoding valid JSON replaces one of its escapes by U+FFFD.
+func checkSurrogates(text []byte) error {
 	for rest := text; ; {
 		i := bytes.IndexByte(rest, '\\')
 		if i < 0 {
-			break
+			return nil
 		}
 		if r := escapedRune(rest[i:]); !utf16.IsSurrogate(r) {
 			rest = rest[i+2:]
@@ -178,19 +197,6 @@ func CheckArgument(text []byte, v exact.Pointer) error {
 			return fmt.Errorf("%s is half of a surrogate pair", rest[i:i+6])
 		}
 	}
-	if isSimple(reflect.TypeOf(v).Elem()) {
-		return nil
-	}
-	var err error
-	func() {
-		defer survive(&err)
-		_, err = stablejson.Marshal(v, false)
-	}()
-	// Other types may be meant only to be read.
-	if err != nil && strings.Contains(err.Error(), "Time.Marshal") {
-		return err
-	}
-	return nil
 }
 
 // escapedRune returns the value of the \uXXXX at the start of text, or zero.

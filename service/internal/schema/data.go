@@ -1,0 +1,309 @@
+package schema
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file holds a JSON text against the shapes of two builds. It calls no method of their types. Its errors quote no
+// value and no key of a map, which may be secret.
+
+// node is a decoded part of a JSON text, with json.Number for numbers.
+type node = any
+
+// view is the type that one build has for a node. Its Kind is empty if the shape does not show that type.
+type view struct {
+	Type
+	shape   *Shape
+	pointer bool // an empty value differs from an absent one
+	wrapped bool // an Unmarshal method comes first, and may accept more than Type
+}
+
+// viewOf looks through pointers, and through wrappers and collections that have an Unmarshal method.
+func viewOf(s *Shape, name string, wrapped bool) view {
+	v := view{Type: s.lookUp(name), shape: s, wrapped: wrapped}
+	for range len(s.Types) { // a wrapper may contain itself
+		v.wrapped = v.wrapped || v.Kind == Opaque
+		switch {
+		case v.Kind == "ptr":
+			v.pointer = true
+			v.Type = s.lookUp(v.Elem)
+		case v.Kind != Opaque || v.Fields != nil || len(v.Held) == 0:
+			return v
+		case v.Held[0].Name == heldElement:
+			v.Type = Type{Kind: "slice", Elem: v.Held[0].Type}
+		case v.Held[0].Name == heldKey && len(v.Held) == 2:
+			v.Type = Type{Kind: "map", Key: v.Held[0].Type, Elem: v.Held[1].Type}
+		case len(v.Held) == 1:
+			v.Type = s.lookUp(v.Held[0].Type)
+		}
+	}
+	return v
+}
+
+func (v view) hasFields() bool { return v.Kind == "struct" || v.Fields != nil }
+
+// element returns the view of a list's or a map's values.
+func (v view) element() view {
+	switch {
+	case v.Kind == "interface":
+		return v
+	case v.Elem == "":
+		return view{}
+	}
+	return viewOf(v.shape, v.Elem, v.wrapped)
+}
+
+// item is like element, for a list. The shape of a wrapper omits the lists around its contents.
+func (v view) item() view {
+	if v.wrapped && v.Elem == "" {
+		return v
+	}
+	return v.element()
+}
+
+// member returns the view of an object's member, and false if the type has fields but not that one.
+func (v view) member(name string) (view, bool) {
+	if !v.hasFields() {
+		return v.element(), true
+	}
+	i := slices.IndexFunc(v.Fields, func(f Field) bool { return f.Name == name })
+	if i < 0 {
+		i = slices.IndexFunc(v.Fields, func(f Field) bool { return strings.EqualFold(f.Name, name) })
+	}
+	if i < 0 {
+		return view{}, false
+	}
+	return viewOf(v.shape, v.Fields[i].Type, v.wrapped), true
+}
+
+// A visitor judges one node, for which the old build has the type was, and the next one the type is.
+type visitor func(n node, was, is view, path string) error
+
+// visitAll visits each node that both builds read. old may be nil. A text that is not JSON is left to the decoder.
+func visitAll(text []byte, old, next *Shape, visit visitor) error {
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.UseNumber()
+	var root node
+	if in.Decode(&root) != nil {
+		return nil
+	}
+
+	var was view
+	if old != nil {
+		was = viewOf(old, old.Root, false)
+	}
+	return visit.descend(root, was, viewOf(next, next.Root, false), "$")
+}
+
+func (visit visitor) descend(n node, was, is view, path string) error {
+	if err := visit(n, was, is, path); err != nil || is.Kind == "" {
+		return err
+	}
+
+	switch n := n.(type) {
+	case []node:
+		for _, element := range n {
+			if err := visit.descend(element, was.item(), is.item(), path); err != nil {
+				return err
+			}
+		}
+	case map[string]node:
+		for _, name := range slices.Sorted(maps.Keys(n)) {
+			wasPart, had := was.member(name)
+			isPart, has := is.member(name)
+			if !had || !has {
+				continue
+			}
+			inner := path
+			if is.hasFields() {
+				inner += "." + name
+			}
+			if err := visit.descend(n[name], wasPart, isPart, inner); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// CheckKnown returns an error if text has data in a member for which a plain struct of the shape has no field.
+func CheckKnown(text []byte, s *Shape) error { return checkKept(text, nil, s) }
+
+// CheckFit returns an error if the plain types of a shape would round a number or shorten a list, as encoding/json does
+// silently. It is for a text that an encoder has written, and that therefore has no needless digits.
+func CheckFit(text []byte, s *Shape) error {
+	return visitAll(text, nil, s, func(n node, _, is view, path string) error {
+		number, isNumber := n.(json.Number)
+		list, _ := n.([]node)
+		switch {
+		case is.wrapped:
+		case isNumber && numbers[is.Kind].fractions && isRounded(string(number), floatBits[is.Kind]):
+			return fmt.Errorf("%.200s has a number that a %s would round", path, is.Kind)
+		case is.capacity(len(list)) < len(list):
+			return fmt.Errorf("%.200s has %d elements, which do not fit an array of %d", path, len(list), is.Length)
+		}
+		return nil
+	})
+}
+
+// isRounded reports whether the nearest float has other significant digits than a number.
+func isRounded(number string, bits int) bool {
+	digits := func(text string) string {
+		mantissa, _, _ := strings.Cut(strings.ToLower(text), "e")
+		return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
+	}
+	x, err := strconv.ParseFloat(number, bits)
+	return err != nil || digits(number) != digits(strconv.FormatFloat(x, 'e', -1, bits))
+}
+
+// checkKept returns an error if next drops or changes data that old reads from text.
+func checkKept(text []byte, old, next *Shape) error {
+	return visitAll(text, old, next, func(n node, was, is view, path string) error {
+		switch n := n.(type) {
+		case map[string]node:
+			return checkMembers(n, was, is, path)
+		case []node:
+			shorter := min(was.capacity(len(n)), is.capacity(len(n)))
+			longer := max(was.capacity(len(n)), is.capacity(len(n)))
+			hasData := func(element node) bool { return !isEmpty(element, was.element()) }
+			if was.Kind != "" && slices.ContainsFunc(n[shorter:longer], hasData) {
+				return fmt.Errorf("the list at %.200s would be cut to another length", path)
+			}
+		case json.Number:
+			before := was.number(string(n))
+			after := is.number(string(n))
+			if before != nil && after != nil && before.Cmp(after) != 0 {
+				return fmt.Errorf("the number at %.200s differs between %s and %s", path, was.Kind, is.Kind)
+			}
+		}
+		return nil
+	})
+}
+
+func checkMembers(object map[string]node, was, is view, path string) error {
+	// An Unmarshal method may have been meant to skip a member, unless the earlier build had a field for it.
+	if is.wrapped && !was.hasFields() {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		part, had := was.member(name)
+		if _, has := is.member(name); had && !has && !isEmpty(object[name], part) {
+			if was.Kind == "map" {
+				name = "*"
+			}
+			return fmt.Errorf("the field %.64q has data at %.200s.%.64[1]s, and this build lacks it", name, path)
+		}
+	}
+	return nil
+}
+
+// capacity returns how many elements of a list the type keeps.
+func (v view) capacity(length int) int {
+	if v.Kind == "array" {
+		return min(v.Length, length)
+	}
+	return length
+}
+
+// number returns the value that the type makes of a JSON number, or nil if it makes none or the shape does not show
+// that.
+func (v view) number(text string) *big.Float {
+	x := new(big.Float)
+	var err error
+	switch kind := numbers[v.Kind]; {
+	case kind.fractions || v.Kind == "interface":
+		var f float64
+		f, err = strconv.ParseFloat(text, cmp.Or(floatBits[v.Kind], 64))
+		if math.IsNaN(f) { // the text is from a string
+			return nil
+		}
+		x.SetFloat64(f)
+	case kind.negative:
+		var i int64
+		i, err = strconv.ParseInt(text, 10, kind.bits+1)
+		x.SetInt64(i)
+	case kind.bits > 0:
+		var u uint64
+		u, err = strconv.ParseUint(text, 10, kind.bits)
+		x.SetUint64(u)
+	}
+	if err != nil || x.Prec() == 0 {
+		return nil
+	}
+	return x
+}
+
+var floatBits = map[string]int{"float32": 32, "float64": 64}
+
+// isEmpty reports whether a node stands for the zero value, or for an empty collection.
+func isEmpty(n node, v view) bool {
+	if n == nil || v.pointer {
+		return n == nil
+	}
+	switch n := n.(type) {
+	case []node:
+		hasData := func(element node) bool { return !isEmpty(element, v.element()) }
+		return len(n) == 0 || v.Kind == "array" && !slices.ContainsFunc(n, hasData)
+	case map[string]node:
+		for name, member := range n {
+			if part, _ := v.member(name); v.Kind == "map" || !isEmpty(member, part) {
+				return false
+			}
+		}
+		return true
+	case json.Number:
+		return strings.Trim(string(n), "-0.") == ""
+	case string:
+		// Decimals, UUIDs, durations and times write their zero values as text.
+		isZeroText := strings.Trim(n, "-0.") == "" || n == "0s" || n == "0001-01-01T00:00:00Z"
+		return n == "" || isZeroText && v.Kind != "string"
+	}
+	return n == false
+}
+
+// checkAccepted returns an error if the plain types of old cannot decode a text that next has accepted.
+func checkAccepted(text []byte, old, next *Shape) error {
+	return visitAll(text, old, next, func(n node, was, is view, path string) error {
+		if was.Kind == "" || was.Kind == "interface" || was.wrapped || was.accepts(n, is) {
+			return nil
+		}
+		return fmt.Errorf("the value at %.200s does not fit its type %s", path, was.Kind)
+	})
+}
+
+// accepts reports whether a plain type decodes a node, apart from the node's parts. other is known to decode it.
+func (v view) accepts(n node, other view) bool {
+	switch n := n.(type) {
+	case map[string]node:
+		if v.Kind != "map" {
+			return v.Kind == "struct"
+		}
+		key := viewOf(v.shape, v.Key, false)
+		for name := range n {
+			if numbers[key.Kind].bits > 0 && !key.wrapped && key.number(name) == nil {
+				return false
+			}
+		}
+	case []node:
+		return v.Kind == "slice" || v.Kind == "array"
+	case json.Number:
+		return v.number(string(n)) != nil || v.Kind == "string" && other.Kind == "string" // a json.Number
+	case bool:
+		return v.Kind == "bool"
+	case string:
+		if numbers[other.Kind].bits > 0 { // the field has the option "string"
+			return v.Kind == "string" || v.number(n) != nil
+		}
+		return v.Kind == "string" || v.Kind == other.Kind || v.Kind == "slice" && v.element().Kind == "uint8"
+	}
+	return true
+}

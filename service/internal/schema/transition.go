@@ -1,0 +1,93 @@
+package schema
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+)
+
+// Transition is the change from one build to the next. A change of types is no reason to refuse a build, so a Transition
+// judges the data: the stored values, and the calls that arrive while both builds run. It is safe for concurrent use.
+type Transition struct {
+	// Old is nil if nothing is known about the earlier build.
+	Old, Next *Schema
+	changes   Changes
+	changed   map[string]bool // the commands whose arguments have other shapes
+}
+
+// NewTransition returns the transition between two builds. old may be nil.
+func NewTransition(old, next *Schema) *Transition {
+	t := &Transition{Old: old, Next: next, changed: map[string]bool{}}
+	if old == nil {
+		return t
+	}
+
+	t.changes = Compare(old, next)
+	for name, was := range old.Commands {
+		is := next.Commands[name].Argument
+		t.changed[name] = was.Argument.Root != is.Root || len(is.Types) > 0 && !reflect.DeepEqual(was.Argument, is)
+	}
+	return t
+}
+
+// Findings describes the changes that can affect some data.
+func (t *Transition) Findings() []string { return slices.Concat(t.changes.Losses, t.changes.Risks) }
+
+// IsUpgrade reports whether the next build has a higher version than a known earlier one.
+func (t *Transition) IsUpgrade() bool { return t.Old != nil && t.Old.Version < t.Next.Version }
+
+// MayLose reports whether the next build might not read all of a JSON argument that the earlier one has accepted.
+func (t *Transition) MayLose(command string) bool {
+	return !t.Next.OwnCodec && (t.Old == nil || t.changed[command])
+}
+
+// CheckLogged returns an error if the next build would skip or change data in a logged argument. acceptedBy is the
+// version of the build that has accepted it, or zero if that is unknown.
+func (t *Transition) CheckLogged(command string, argument []byte, acceptedBy uint32) error {
+	is := t.Next.Commands[command].Argument
+	switch {
+	case acceptedBy > t.Next.Version: // no command may use the new fields of that build yet
+		return nil
+	case t.Old == nil && !t.Next.OwnCodec:
+		return CheckKnown(argument, &is)
+	case t.Old == nil || acceptedBy > t.Old.Version || !t.changed[command]:
+		return nil
+	case t.Next.OwnCodec && t.changes.lossyCommands[command]:
+		return errors.New("the types have changed, and Service.Codec does not show which data that affects")
+	case t.Next.OwnCodec:
+		return nil
+	}
+	was := t.Old.Commands[command].Argument
+	return checkKept(argument, &was, &is)
+}
+
+// CheckCall returns an error if the earlier build would not execute a call as the next one does.
+func (t *Transition) CheckCall(command string, argument []byte) error {
+	if t.Old == nil {
+		return nil
+	}
+	old, ok := t.Old.Commands[command]
+	if !ok {
+		return errors.New("it lacks the command")
+	}
+	if t.Old.OwnCodec || t.Next.OwnCodec || !t.changed[command] {
+		return nil
+	}
+
+	is := t.Next.Commands[command].Argument
+	if err := checkAccepted(argument, &old.Argument, &is); err != nil {
+		return err
+	}
+	return checkKept(argument, &old.Argument, &is)
+}
+
+// CheckStored returns an error if the methods of a type in the state would skip or change data in JSON that the earlier
+// build has stored.
+func (t *Transition) CheckStored(typ reflect.Type, text []byte) error {
+	for _, was := range t.changes.changedTexts[typ.String()] {
+		if err := checkKept(text, was, DescribeArgument(typ)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

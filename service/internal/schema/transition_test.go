@@ -1,0 +1,105 @@
+package schema
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Only the presence of these methods matters, because no check may call one.
+type (
+	checked[T any]  struct{ In T }
+	optional[T any] struct{ value *T }
+)
+
+func (*checked[T]) UnmarshalJSON([]byte) error    { panic("called") }
+func (o *optional[T]) UnmarshalJSON([]byte) error { panic(o.value) }
+
+func edit[Old, Next any]() *Transition {
+	of := func(version uint32, t reflect.Type) *Schema {
+		return &Schema{Version: version, Commands: map[string]Command{"put": {Argument: *DescribeArgument(t)}}}
+	}
+	return NewTransition(of(1, reflect.TypeFor[Old]()), of(2, reflect.TypeFor[Next]()))
+}
+
+type (
+	a           struct{ A int64 }
+	b           struct{ B int64 }
+	with[T any] struct {
+		A int64
+		B T
+	}
+)
+
+// Each edit is harmless for some arguments, and refused for others.
+func TestLoggedArguments(t *testing.T) {
+	const large = "9007199254740993"
+	for i, c := range []struct {
+		edit       *Transition
+		kept, lost string
+	}{
+		{edit[with[string], a](), `{"A":1} {"B":""} {"C":1}`, `{"B":"secret"} {"b":"0"}`},
+		{edit[with[*bool], a](), `{"B":null}`, `{"B":false}`},
+		{edit[with[time.Time], a](), `{"B":"0001-01-01T00:00:00Z"}`, `{"B":"2030-01-01T00:00:00Z"}`},
+		{edit[with[with[[2]int]], a](), `{"B":{"A":0,"B":[0,0]}}`, `{"B":{"B":[0,1]}}`},
+		{edit[with[[]int], a](), `{"B":[]}`, `{"B":[0]}`},
+		{edit[with[map[string]int], a](), `{"B":{}}`, `{"B":{"secret":0}}`},
+		{edit[map[string]int64, a](), `{"A":1}`, `{"secret":1}`},
+		{edit[map[string][]a, map[string][]*b](), `{"secret":[{"A":0}]}`, `{"secret":[{},{"A":1}]}`},
+		{edit[int64, float64](), `7 -9007199254740992`, large},
+		{edit[map[string]int64, map[string]any](), `{"secret":7}`, `{"secret":` + large + `}`},
+		{edit[float32, float64](), `0.5`, `0.1`},
+		{edit[[]int, [2]int](), `[1] [1,2]`, `[1,2,3]`},
+		{edit[[2]int, []int](), `[1,2]`, `[1,2,3]`},
+		{edit[checked[a], checked[b]](), `{"In":{"A":0},"Other":1}`, `{"In":{"A":1}}`},
+		{edit[optional[a], optional[b]](), `null {"A":0}`, `{"A":1}`},
+		{edit[optional[int64], optional[float64]](), `7`, large},
+		{edit[map[string]string, map[string]any](), `{"a":"b"}`, ``},
+		{edit[a, json.RawMessage](), `{"A":1}`, ``},
+		{NewTransition(nil, edit[a, with[checked[a]]]().Next), `{"C":0} {"B":{"C":1}}`, `{"C":1}`},
+	} {
+		for text := range strings.FieldsSeq(c.kept) {
+			if err := c.edit.CheckLogged("put", []byte(text), 0); err != nil {
+				t.Errorf("edit %d, %s: %v", i, text, err)
+			}
+		}
+		for text := range strings.FieldsSeq(c.lost) {
+			if err := c.edit.CheckLogged("put", []byte(text), 0); err == nil || strings.Contains(err.Error(), "secret") {
+				t.Errorf("edit %d, %s: %v", i, text, err)
+			}
+			if err := c.edit.CheckLogged("put", []byte(text), 3); err != nil {
+				t.Errorf("edit %d, %s from a later build: %v", i, text, err)
+			}
+		}
+	}
+}
+
+func TestCallsDuringAnUpgrade(t *testing.T) {
+	for i, c := range []struct {
+		edit             *Transition
+		allowed, refused string
+	}{
+		{edit[int32, int64](), `-2147483648 null`, `2147483648`},
+		{edit[uint8, float64](), `255`, `256 -1 0.5`},
+		{edit[float32, float64](), `0.5`, `0.1`},
+		{edit[map[string]string, map[string]any](), `{"a":"b"}`, `{"a":1} {"a":true} {"a":[]} {"a":{}}`},
+		{edit[map[int8]bool, map[string]bool](), `{"7":true}`, `{"a":true}`},
+		{edit[with[int8], with[int64]](), `{"B":"7"}`, `{"B":"777"}`}, // with the option "string"
+		{edit[with[[]byte], with[string]](), `{"B":"YQ=="}`, ``},
+		{edit[a, with[string]](), `{"A":1,"B":"new"}`, ``},
+		{edit[optional[int8], optional[int64]](), `7`, ``},
+	} {
+		for allowed, texts := range map[bool]string{true: c.allowed, false: c.refused} {
+			for text := range strings.FieldsSeq(texts) {
+				if err := c.edit.CheckCall("put", []byte(text)); (err == nil) != allowed {
+					t.Errorf("edit %d, %s: %v", i, text, err)
+				}
+			}
+		}
+	}
+	if edit[a, a]().CheckCall("new", nil) == nil {
+		t.Error("a new command is allowed")
+	}
+}

@@ -1,0 +1,165 @@
+package values_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
+)
+
+// byPointer and byValue differ only in their receivers.
+type (
+	byPointer struct{ N int }
+	byValue   struct{ N int }
+)
+
+func (p *byPointer) MarshalJSON() ([]byte, error) { return fmt.Appendf(nil, `"<%d>"`, p.N), nil }
+func (v byValue) MarshalJSON() ([]byte, error)    { return fmt.Appendf(nil, `"<%d>"`, v.N), nil }
+
+type Inner[T any] struct {
+	Deep     T
+	Shadowed int
+}
+
+type outer[T any] struct {
+	*Inner[T]
+	Shadowed string
+	Named    T              `json:"a b"`
+	Skipped  T              `json:"-"`
+	Empty    []T            `json:",omitempty"`
+	Zero     T              `json:",omitzero"`
+	At       time.Time      `json:",omitzero"`
+	Number   int64          `json:",string"`
+	Text     string         `json:",string"`
+	Nil      *int           `json:",string"`
+	ByKey    map[int][1]T   `json:",omitempty"`
+	Mixed    map[string]any `json:",omitempty"`
+	private  T
+}
+
+func placesOf[T any](v T) []any {
+	full := outer[T]{&Inner[T]{v, 1}, "<", v, v, []T{v}, v, time.Unix(5, 0).UTC(), 7, `"`, nil, map[int][1]T{10: {v}, 9: {v}},
+		map[string]any{"nil": nil, "v": v, "bytes": []byte("a")}, v}
+	return []any{v, &v, []any{nil, 1, v}, map[string]T{"b": v, "a": v}, [1]T{v}, full, outer[T]{Empty: []T{}}, []T(nil)}
+}
+
+// Wherever a value is, its JSON is what encoding/json would write if the marshaller had a value receiver.
+func TestReceiverMakesNoDifference(t *testing.T) {
+	want := placesOf(byValue{3})
+	for i, place := range placesOf(byPointer{3}) {
+		for _, marshal := range []func(values.Pointer) ([]byte, error){values.MarshalResult, values.MarshalArgument} {
+			got, err := marshal(&place)
+			if want := must(values.Marshal(want[i], false)); string(got) != string(want) || err != nil {
+				t.Errorf("got  %s, %v\nwant %s", got, err, want)
+			}
+		}
+	}
+}
+
+func TestCycleIsAnError(t *testing.T) {
+	cycle := map[string]any{"v": byPointer{}}
+	cycle["a"] = cycle
+	cycle["b"] = cycle
+	if _, err := values.MarshalResult(&cycle); err == nil || !strings.Contains(err.Error(), "cycle") {
+		t.Error(err)
+	}
+}
+
+type (
+	// Login omits a field, Badge masks one, and Price moves its data.
+	Login struct{ Name, Hash string }
+	Badge struct {
+		Code  string
+		Score float64
+	}
+	Price struct{ Cents int }
+)
+
+func (l Login) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]string{"name": l.Name}) }
+func (Badge) MarshalJSON() ([]byte, error) {
+	return []byte(`{"Code":"***","Score":0,"label":"gold"}`), nil
+}
+func (p Price) MarshalJSON() ([]byte, error) {
+	return fmt.Appendf(nil, `{"euros":%d}`, p.Cents/100), nil
+}
+
+func TestEmbeddedMarshallers(t *testing.T) {
+	type all struct {
+		Login
+		*Badge
+		Price
+		byValue
+		Note string
+	}
+	for want, v := range map[string]all{
+		`{"Name":"ada","Code":"***","Score":0,"Cents":0,"N":0,"Note":"a"}`: {
+			Login: Login{"ada", "secret\xff"}, Badge: &Badge{"secret\xff", 0.5}, Note: "a"},
+		"embeds values_test.Price, whose marshaller does not write its fields":  {Price: Price{250}},
+		"embeds values_test.byValue, whose marshaller does not write an object": {byValue: byValue{1}},
+	} {
+		text, err := values.MarshalResult(&v)
+		if err != nil && !strings.Contains(err.Error(), want) || err == nil && string(text) != want {
+			t.Errorf("got %q, %v; want %s", text, err, want)
+		}
+
+		// The replica decodes the fields of an argument without the embedded types' methods.
+		var back all
+		v.Login.Hash = ""
+		v.Badge = nil
+		if must(0, json.Unmarshal(must(values.MarshalArgument(&v)), &back)); !reflect.DeepEqual(back, v) {
+			t.Errorf("the argument %+v has arrived as %+v", v, back)
+		}
+	}
+}
+
+type (
+	card     string
+	twoWay   string // a mask with methods in both directions
+	verbatim string // only its Unmarshal method changes it
+	rawText  []byte
+	sorted   []string
+	settings struct{ Env []string }
+	optional struct {
+		Text  string
+		Valid bool
+	}
+)
+
+func (c card) MarshalText() ([]byte, error)       { return []byte(c[:6] + "*" + c[7:]), nil }
+func (twoWay) MarshalText() ([]byte, error)       { return []byte("***"), nil }
+func (w *twoWay) UnmarshalText(text []byte) error { *w = twoWay(text); return nil }
+func (v verbatim) MarshalText() ([]byte, error)   { return []byte(v), nil }
+func (v *verbatim) UnmarshalText(text []byte) error {
+	*v = verbatim(strings.ToLower(string(text)))
+	return nil
+}
+func (r rawText) MarshalJSON() ([]byte, error)     { return r, nil }
+func (r *rawText) UnmarshalJSON(text []byte) error { *r = slices.Clone(text); return nil }
+func (s sorted) MarshalJSON() ([]byte, error)      { return json.Marshal(slices.Sorted(slices.Values(s))) }
+func (optional) MarshalJSON() ([]byte, error)      { return []byte("null"), nil }
+
+func (s *settings) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string][]string{"Env": append(slices.Clip(s.Env[:len(s.Env)-1]), "PASSWORD=***")})
+}
+
+func TestChangedStringIsRefusedInAnArgument(t *testing.T) {
+	for refused, arguments := range map[bool][]any{
+		true: {card("4111111111111111"), twoWay("secret"), twoWay(""), settings{[]string{"A=1", "PASSWORD=secret"}},
+			map[string]card{"a": "4111111111111111"}},
+		false: {card("411111*111111111"), twoWay("***"), verbatim("Ada & Bob"), rawText(`{"a": 1}`), sorted{"b", "a"},
+			optional{Text: "unset"}, net.IPv4(192, 0, 2, 1).To4()},
+	} {
+		for _, argument := range arguments {
+			_, err := values.MarshalArgument(&argument)
+			if (err != nil) != refused || refused && (!strings.Contains(err.Error(), "plain type") || strings.Contains(err.Error(), "secret")) {
+				t.Errorf("%T: %v", argument, err)
+			}
+		}
+	}
+}
