@@ -88,8 +88,17 @@ func NewChecker(m Model) *Checker { return &Checker{model: m} }
 
 // pointed is an operation and its place in the order of the log.
 type pointed struct {
-	key uint64 // 2 × index, plus 1 for reads
-	id  OpID
+	index uint64
+	kind  PointKind // a write sorts before the reads at its index
+	id    OpID
+}
+
+// comparePointed orders operations as the log does, and otherwise by call.
+func comparePointed(a, b pointed) int {
+	if a.index != b.index {
+		return cmp.Compare(a.index, b.index)
+	}
+	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.id, b.id))
 }
 
 // Points passes rowOps consecutive operations to porcupine as one operation, and at most chunkRows of those per call.
@@ -280,21 +289,11 @@ func (c *Checker) order(h *History) Violation {
 		case op.Again != 0:
 			return Violation{Kind: ViolationAppliedTwice, First: OpID(i), Second: -1}
 		}
-		key := 2 * op.Point.Index
-		if op.Point.Kind == PointRead {
-			key++
-		}
-		c.points = append(c.points, pointed{key, OpID(i)})
+		c.points = append(c.points, pointed{op.Point.Index, op.Point.Kind, OpID(i)})
 	}
-	// The order of ids is the order of calls.
-	slices.SortFunc(c.points, func(a, b pointed) int {
-		if a.key != b.key {
-			return cmp.Compare(a.key, b.key)
-		}
-		return cmp.Compare(a.id, b.id)
-	})
+	slices.SortFunc(c.points, comparePointed)
 	for i := 1; i < len(c.points); i++ {
-		if a, b := c.points[i-1], c.points[i]; a.key == b.key && a.key%2 == 0 {
+		if a, b := c.points[i-1], c.points[i]; a.index == b.index && b.kind == PointWrite {
 			return Violation{Kind: ViolationSharedIndex, First: a.id, Second: b.id}
 		}
 	}

@@ -11,8 +11,8 @@ type Contradiction struct {
 	// Last is the operation whose answer completes the contradiction.
 	Last OpID
 	// Ops lists, in call order, the operations whose answers contradict each other, including Last. The contradiction
-	// holds whatever the other operations returned, and whether each of them took effect between its call and its
-	// return, or never.
+	// holds whether each other operation took effect between its call and its return, or never. It assumes only that
+	// those which reported no effect had none: refused operations, and a Register's failed comparisons.
 	Ops []OpID
 	// Sure reports whether Ops is minimal. It is false if the budget ran out before that was established.
 	Sure bool

@@ -153,27 +153,21 @@ func (c *Checker) groups(h *History) ([][]bool, error) {
 // approximateOrder returns the operations that may have taken effect, in the order of the
 // log as far as they have points, otherwise by call.
 func (c *Checker) approximateOrder(h *History) []OpID {
-	type placed struct {
-		key uint64
-		id  OpID
-	}
-	var list []placed
-	key := uint64(0)
+	var list []pointed
+	var latest Point // An operation without a point follows the previous call that has one.
 	for i := range h.ops {
 		op := &h.ops[i]
 		switch {
 		case op.Outcome == OutcomeRefused:
 			continue
-		case op.Point.Kind == PointWrite:
-			key = 2 * op.Point.Index
-		case op.Point.Kind == PointRead:
-			key = 2*op.Point.Index + 1
+		case op.Point.Kind != PointNone:
+			latest = op.Point
 		case op.Outcome == OutcomeUnknown && h.points:
 			continue
 		}
-		list = append(list, placed{key, OpID(i)})
+		list = append(list, pointed{latest.Index, latest.Kind, OpID(i)})
 	}
-	slices.SortStableFunc(list, func(a, b placed) int { return cmp.Compare(a.key, b.key) })
+	slices.SortFunc(list, comparePointed)
 	order := make([]OpID, len(list))
 	for i := range list {
 		order[i] = list[i].id

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -224,12 +225,33 @@ func (l *historyLine) claim(j *recorded.Judgement) string {
 		answers = "this answer"
 	}
 	text := fmt.Sprintf("%sno order explains %s, whichever other operations took effect", keyPrefix(*l.Key), answers)
-
-	isRefused := func(op linearizability.Operation) bool { return op.Outcome == linearizability.OutcomeRefused }
-	if slices.ContainsFunc(j.Part.History.Operations(), isRefused) {
-		text += " (refused operations had no effect)"
+	if assumed := withoutEffect(j.Part); len(assumed) > 0 {
+		text += fmt.Sprintf(" (%s had no effect)", strings.Join(assumed, " and "))
 	}
 	return text
+}
+
+// withoutEffect names the kinds of operation in a part that a counterexample assumes to have had no effect.
+func withoutEffect(part *recorded.Part) []string {
+	isRefused := func(op linearizability.Operation) bool { return op.Outcome == linearizability.OutcomeRefused }
+	isFailed := func(op linearizability.Operation) bool {
+		if op.Outcome != linearizability.OutcomeKnown || len(op.Output) > 0 || len(op.Input) == 0 {
+			return false
+		}
+		kind := linearizability.RegisterOp(op.Input[0])
+		return kind == linearizability.RegisterCompareAndSet || kind == linearizability.RegisterCreate
+	}
+
+	var kinds []string
+	ops := part.History.Operations()
+	if slices.ContainsFunc(ops, isRefused) {
+		kinds = append(kinds, "refused operations")
+	}
+	_, isRegister := part.Model.(linearizability.Register)
+	if isRegister && slices.ContainsFunc(ops, isFailed) {
+		kinds = append(kinds, "failed comparisons")
+	}
+	return kinds
 }
 
 // stallsShown is how many keys without a verdict a terminal lists.

@@ -209,27 +209,38 @@ func (e *edn) quoted() (string, error) {
 	return "", errEDNEnd
 }
 
-var ednEscapes = map[byte]byte{'t': '\t', 'r': '\r', 'n': '\n', 'b': '\b', 'f': '\f', '\\': '\\', '"': '"'}
+// escapes has the escapes of one letter in EDN and JSON.
+var escapes = map[byte]byte{'t': '\t', 'r': '\r', 'n': '\n', 'b': '\b', 'f': '\f', '\\': '\\', '"': '"', '/': '/'}
 
 // text reads the rest of a string, which may span several lines.
 func (e *edn) text() (value, error) {
-	rest, err := e.quoted()
+	content, err := e.quoted()
+	if err != nil {
+		return value{}, err
+	}
+	content, err = unescape(content)
+	return value{kind: kindString, text: content}, err
+}
+
+// unescape decodes the text between the quotes of a string in EDN or JSON. Different strings stay different, even if
+// they are not valid Unicode.
+func unescape(rest string) (string, error) {
 	if !strings.Contains(rest, `\`) {
-		return value{kind: kindString, text: rest}, err
+		return rest, nil
 	}
 	var out []byte
 	for {
 		plain, escape, found := strings.Cut(rest, `\`)
 		if out = append(out, plain...); !found {
-			return value{kind: kindString, text: string(out)}, nil
+			return string(out), nil
 		}
-		if c, ok := ednEscapes[escape[0]]; ok {
+		if c, ok := escapes[escape[0]]; ok {
 			out, rest = append(out, c), escape[1:]
 			continue
 		}
 		r, n := codeUnit(escape)
 		if n == 0 {
-			return value{}, ednErrorf("unknown escape at %q", `\`+escape)
+			return "", ednErrorf("unknown escape at %q", `\`+escape)
 		}
 		if rest = escape[n:]; !utf16.IsSurrogate(r) {
 			out = utf8.AppendRune(out, r)

@@ -38,6 +38,7 @@ type reading struct {
 
 type invocation struct {
 	op   *operation
+	key  string
 	call linearizability.RegisterCall
 }
 
@@ -113,7 +114,7 @@ func (r *reading) invoke(n *note, process int, now uint64) error {
 	}
 	o := &operation{client: process, call: now, lines: [2]int{n.line}, input: call.Input()}
 	r.ops.add(key, o)
-	r.inFlight[process] = invocation{op: o, call: call}
+	r.inFlight[process] = invocation{op: o, key: key, call: call}
 	return nil
 }
 
@@ -129,7 +130,7 @@ func (r *reading) complete(n *note, process int, now uint64, outcome linearizabi
 	o.lines[1] = n.line
 	o.outcome = outcome
 	if outcome == linearizability.OutcomeKnown {
-		o.output, err = n.output(invoked.call)
+		o.output, err = n.output(&invoked)
 	}
 	return err
 }
@@ -189,8 +190,15 @@ func (n *note) call() (linearizability.RegisterCall, error) {
 	return call, nil
 }
 
-// output returns the answer that an event of type :ok gives to a call.
-func (n *note) output(call linearizability.RegisterCall) ([]byte, error) {
+// output returns the answer that an event of type :ok gives to an invocation. The event need not repeat the key.
+func (n *note) output(invoked *invocation) ([]byte, error) {
+	if !n.key.isNil() && n.key.plain() != invoked.key {
+		// This is also how a version looks that a test without keys has paired with the value.
+		return nil, fmt.Errorf("the %s on the key %q was answered for another key or with a version, %q",
+			printable(n.f), invoked.key, n.key.plain())
+	}
+
+	call := invoked.call
 	switch call.Op {
 	case linearizability.RegisterRead:
 		return linearizability.Found(n.value.plain(), !n.value.isNil()), nil

@@ -197,13 +197,38 @@ func jsonCollection(b []byte) (value, error) {
 		return v, err
 	}
 
-	var fields map[string]value
-	err := json.Unmarshal(b, &fields)
+	fields, err := jsonFields(b)
 	v := value{kind: kindMap}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		v.items = append(v.items, value{kind: kindString, text: name}, fields[name])
 	}
 	return v, err
+}
+
+// jsonFields decodes a valid object. It takes the names from the text, for the reason given at unquote.
+func jsonFields(object []byte) (map[string]value, error) {
+	fields := map[string]value{}
+	d := json.NewDecoder(bytes.NewReader(object))
+	if _, err := d.Token(); err != nil {
+		return nil, err
+	}
+	for d.More() {
+		start := d.InputOffset()
+		if _, err := d.Token(); err != nil {
+			return nil, err
+		}
+		name, err := unquote(bytes.TrimLeft(object[start:d.InputOffset()], jsonSpace))
+		if err != nil {
+			return nil, err
+		}
+
+		var v value
+		if err := d.Decode(&v); err != nil {
+			return nil, err
+		}
+		fields[name] = v
+	}
+	return fields, nil
 }
 
 // logEvent matches an event up to its value: a process, a type and a function. They begin a line of history.txt. In

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"strings"
 )
 
 // jsonStream reads JSON objects one after another or in arrays, and knows the line of each.
@@ -84,13 +83,6 @@ func (s *jsonStream) peek() byte {
 	return rest[0]
 }
 
-// unquote returns the content of a valid JSON string.
-func unquote(quoted []byte) (string, error) {
-	content := string(quoted[1 : len(quoted)-1])
-	if !strings.ContainsFunc(content, func(r rune) bool { return r == '\\' || r > '~' }) {
-		return content, nil
-	}
-	var decoded string
-	err := json.Unmarshal(quoted, &decoded)
-	return decoded, err
-}
+// unquote returns the content of a valid JSON string. Package json would replace each invalid byte and each half of a
+// surrogate pair by U+FFFD, and so make different keys or values equal.
+func unquote(quoted []byte) (string, error) { return unescape(string(quoted[1 : len(quoted)-1])) }

@@ -1,10 +1,13 @@
 package recorded
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"unicode"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -19,11 +22,18 @@ var ownModel = regexp.MustCompile(`^\{"version":\d+,"model":"([^"]*)"`)
 
 const ownModelRemedy = "only a program that has its model can check it, with linearizability.ReadHistory and a Checker"
 
-func readOwn(text io.Reader, start string) ([]Part, error) {
-	h, err := linearizability.ReadHistory(text)
+var errAfterHistory = errors.New("there is more text after the end of the history; give each history its own file")
+
+func readOwn(text *bufio.Reader, start string) ([]Part, error) {
+	h, err := linearizability.ReadHistory(braceReader{text})
 	if err != nil {
 		return nil, err
 	}
+	err = expectEnd(text)
+	if err != nil {
+		return nil, err
+	}
+
 	model, err := modelOf(start, h)
 	if err != nil {
 		return nil, err
@@ -33,6 +43,37 @@ func readOwn(text io.Reader, start string) ([]Part, error) {
 		p.Lines[i] = [2]int{i + 2, i + 2}
 	}
 	return []Part{p}, nil
+}
+
+// braceReader ends each read at a closing brace, so that a JSON decoder consumes nothing after its object.
+type braceReader struct{ text *bufio.Reader }
+
+// Read implements io.Reader.
+func (r braceReader) Read(b []byte) (int, error) {
+	_, err := r.text.Peek(1)
+	if err != nil {
+		return 0, err
+	}
+	ahead, _ := r.text.Peek(min(len(b), r.text.Buffered())) // Peeking at buffered bytes cannot fail.
+	if brace := bytes.IndexByte(ahead, '}'); brace >= 0 {
+		b = b[:brace+1]
+	}
+	return r.text.Read(b)
+}
+
+// expectEnd returns an error unless only white space remains.
+func expectEnd(text *bufio.Reader) error {
+	for {
+		r, _, err := text.ReadRune()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case !unicode.IsSpace(r):
+			return errAfterHistory
+		}
+	}
 }
 
 // modelOf returns the model that a file names. A wrong model would give a false verdict.

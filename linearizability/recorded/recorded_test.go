@@ -123,6 +123,18 @@ func TestFormats(t *testing.T) {
 		"Jepsen's history.txt": {"0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n:nemesis\t:info\t:start\t\"Cut\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t2\n", "illegal [4 5]"},
 		"EDN, with versions": {`{:process 0, :type :invoke, :f :write, :value [0 [nil 3]]}
 			{:process 0, :type :ok, :f :write, :value [0 [1 3]]}`, "line 2: the :write of [nil 3] was answered with another value, [1 3]"},
+		"EDN, with versions and without keys": {`{:process 0, :type :invoke, :f :write, :value [nil 3]}
+			{:process 0, :type :ok, :f :write, :value [1 3]}`,
+			`line 2: the :write on the key "" was answered for another key or with a version, "1"`},
+		"EDN, an answer for another key": {`{:process 0, :type :invoke, :f :read, :key :a}
+			{:process 0, :type :ok, :f :read, :key :b}`,
+			`line 2: the :read on the key ":a" was answered for another key or with a version, ":b"`},
+		"EDN, an answer without its key": {`{:process 0, :type :invoke, :f :write, :value [a 1]}
+			{:process 0, :type :ok, :f :write}
+			{:process 0, :type :invoke, :f :read, :value [a nil]}
+			{:process 0, :type :ok, :f :read, :value 1}`, "ok"},
+		"JSON, large indexes": {`{"call":1,"return":2,"op":"write","value":1,"write":9223372036854775807}
+			{"call":3,"return":4,"op":"write","value":2,"write":9223372036854775808}`, "ok"},
 		"EDN, a transaction": {`{:process 0, :type :invoke, :f :read, :value [[:r 9 nil]]}`,
 			"line 1: this :read is a transaction; only operations on one key are supported"},
 		"a write that is not ok": {`{"call":1,"return":2,"op":"write","key":"a","value":1,"ok":false}`,
@@ -155,6 +167,42 @@ func TestOwnHistory(t *testing.T) {
 	}
 	if got := judge(t, b.String()); got != "ok" {
 		t.Error(got)
+	}
+	for _, first := range []string{b.String(), strings.TrimSpace(b.String())} {
+		if got := judge(t, first+b.String()); got != errAfterHistory.Error() {
+			t.Errorf("two histories in one file: %s", got)
+		}
+	}
+}
+
+// The spellings in one row are the same string, and different rows are different strings, valid Unicode or not.
+func TestJSONStrings(t *testing.T) {
+	rows := [][]string{
+		{`\udc80`, `\uDC80`}, {`\udc81`}, {`\ud83d`}, {"\xe4"}, {"\xf6"}, {"\ufffd", `\ufffd`}, {"ä", `\u00e4`},
+		{"😀", `\ud83d\ude00`}, {`/`, `\/`},
+		{`\\\"\b\f\n\r\t`, `\u005c\u0022\u0008\u000c\u000a\u000d\u0009`}, {`\\u00e4`},
+	}
+	const events = `{"process":0,"type":"invoke","f":"write","value":%s} {"process":0,"type":"ok","f":"write"}
+		{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","value":%s}`
+	for place, format := range map[string]string{
+		"value": `{"call":1,"return":2,"op":"write","value":"%s"} {"call":3,"return":4,"op":"read","value":"%s"}`,
+		"key": `{"call":1,"return":2,"op":"write","key":"%s","value":1}
+			{"call":3,"return":4,"op":"read","key":"%s","value":1}`,
+		"event's value": strings.ReplaceAll(events, "%s", `"%s"`),
+		"field's name":  strings.ReplaceAll(events, "%s", `{ "a" : null , "%s" : 1 }`),
+	} {
+		for i, row := range rows {
+			for k, other := range rows {
+				read := other[len(other)-1]
+				want := "illegal"
+				if i == k {
+					want = "ok"
+				}
+				if got := judge(t, fmt.Sprintf(format, row[0], read)); !strings.HasPrefix(got, want) {
+					t.Errorf("%s: %q is written and %q is read: %s, want %s", place, row[0], read, got, want)
+				}
+			}
+		}
 	}
 }
 
