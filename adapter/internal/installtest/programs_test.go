@@ -326,8 +326,9 @@ func tryTools(m *machine) {
 	m.expect(0, "", "nemesis --for 5s --faults kill --quiet --kvd "+filepath.Join(m.bin, "kvd"))
 
 	// bugbank patches the source, so it needs a checkout.
-	for _, args := range []string{"ablate", "branches", "build B072", "check", "hunt B072", "mutants", "replay failed/seed-1",
-		"server", "shrink B072", "table hunts.jsonl"} {
+	m.expect(exitUsage, "use simrun replay", "bugbank replay failed/seed-1")
+	for _, args := range []string{"ablate", "branches", "build B072", "check", "hunt B072", "mutants", "server",
+		"shrink B072", "table hunts.jsonl"} {
 		m.expect(exitUsage, "run bugbank at the root of the module", "bugbank "+args)
 	}
 }
