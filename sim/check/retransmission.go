@@ -19,14 +19,24 @@ const (
 
 // retransmissions counts the appends that a leader has wasted on one peer in its term.
 type retransmissions struct {
-	boot      core.Boot
-	inflight  []core.Index // the last index of each unacknowledged append, in ascending order
-	wasted    uint64
-	windowMax uint64 // the highest Limits.InflightMessages so far
+	boot     core.Boot
+	inflight []core.Index // the last index of each unacknowledged append, in ascending order
+	wasted   uint64
+	// window is the latest Limits.InflightMessages, and windowMax the highest so far.
+	window, windowMax uint64
 }
 
 func (r *retransmissions) drain(appends int) {
 	r.wasted -= min(r.wasted, wastePerProgress*uint64(appends))
+}
+
+// noteWindow records the leader's Limits.InflightMessages. Capacity that an operator adds has not been backed off yet, so
+// it may be wasted twice, like the first window.
+func (r *retransmissions) noteWindow(messages uint64) {
+	added := messages - min(messages, r.window)
+	r.wasted -= min(r.wasted, 2*added)
+	r.window = messages
+	r.windowMax = max(r.windowMax, messages)
 }
 
 // noteResponse records a response of the peer, to an append or a chunk.
@@ -44,6 +54,8 @@ func (r *retransmissions) noteResponse(boot core.Boot, match core.Index) {
 // checkRetransmission counts an append that leader i sends.
 func (c *Checker) checkRetransmission(i int, m *core.Message) *violation {
 	r := &c.replicas[i].sendings.to[c.position(m.To)].retransmissions
+	r.noteWindow(uint64(c.replicas[i].core.Settings().Limits.InflightMessages))
+
 	a := &m.AppendEntries
 	if len(a.Entries) == 0 {
 		r.drain(1)
@@ -54,7 +66,6 @@ func (c *Checker) checkRetransmission(i int, m *core.Message) *violation {
 	r.wasted += uint64(len(r.inflight) - kept)
 	r.inflight = append(r.inflight[:kept], a.Prev.Index+core.Index(len(a.Entries)))
 
-	r.windowMax = max(r.windowMax, uint64(c.replicas[i].core.Settings().Limits.InflightMessages))
 	if limit := 2*r.windowMax + wasteFree; r.wasted > limit {
 		return c.violation(i, PropertyRetransmission,
 			"on replica %d, it has wasted %d more appends than that replica's progress explains; the limit is %d",
