@@ -151,9 +151,15 @@ func (h *History) decode(d *json.Decoder) (version int, err error) {
 }
 
 func (h *History) decodeOperations(d *json.Decoder) error {
-	if err := expectToken(d, '['); err != nil {
+	start, err := d.Token()
+	if err != nil || start == nil {
+		// Package json writes null for a nil slice.
 		return err
 	}
+	if start != json.Delim('[') {
+		return errors.New("the operations are not an array")
+	}
+
 	for d.More() {
 		var j jsonOperation
 		if err := d.Decode(&j); err != nil {

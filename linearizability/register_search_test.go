@@ -225,6 +225,33 @@ func TestLengthNeedsNoBudget(t *testing.T) {
 	}
 }
 
+// Porcupine finds an early violation that the search leaves undecided, however long the rest of the history is.
+func TestEarlyViolationNeedsNoBudgetForTheRest(t *testing.T) {
+	const (
+		increments = 70 // The confirmation tells fewer values apart.
+		writes     = 2000
+	)
+	var h History
+	for i := range increments {
+		increment := RegisterCall{Op: RegisterCompareAndSet, A: fmt.Sprint(i), B: fmt.Sprint(i + 1)}
+		h.GiveUp(h.Call(0, 0, increment.Input()), 0)
+	}
+	read := RegisterCall{Op: RegisterRead}
+	h.Return(h.Call(0, 0, read.Input()), 0, Found(fmt.Sprint(increments), true))
+	write := RegisterCall{Op: RegisterWrite, A: "later"}
+	for range writes {
+		h.Return(h.Call(0, 0, write.Input()), 0, Done(true))
+	}
+
+	if got := fastCheck(t, &h, search.Propose); got.Verdict != Unknown {
+		t.Fatalf("the search alone says %v, so this test needs a harder history", got.Verdict)
+	}
+	got, err := NewChecker(Register{}).Whole(&h, writes/2)
+	if err != nil || got.Verdict != Illegal {
+		t.Errorf("%v, %v, want illegal", got.Verdict, err)
+	}
+}
+
 // A read of the empty string may have found that string or no value, which only porcupine's search can express.
 func TestEmptyStringHasTwoReadings(t *testing.T) {
 	write := RegisterCall{Op: RegisterWrite}

@@ -79,11 +79,8 @@ func (c *Checker) decide(h *History, stepsMax uint64, propose proposer) (Report,
 	if fast.Verdict != Unknown {
 		return fast, nil
 	}
-	if stepsMax/stepPrice(h) < uint64(len(h.ops)) {
-		// Porcupine could not even visit each operation once.
-		return fast, nil
-	}
 
+	// Even a budget that cannot take porcupine through the whole history may suffice for an early violation.
 	report, err := c.searchAllOrders(h, stepsMax)
 	report.Steps += fast.Steps
 	if report.Verdict == Unknown {

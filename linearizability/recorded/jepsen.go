@@ -1,6 +1,7 @@
 package recorded
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -31,9 +32,12 @@ type jepsen struct {
 
 // reading is one interpretation of the events.
 type reading struct {
+	pairs    bool // values are read as key and value
 	ops      operations
 	inFlight map[int]invocation // by process
 	err      error              // the first error, after which events are ignored
+	// soleKey is the key that the answers name in a file whose invocations name none. Such a file has one register.
+	soleKey string
 }
 
 type invocation struct {
@@ -43,7 +47,10 @@ type invocation struct {
 }
 
 func newJepsen() *jepsen {
-	return &jepsen{plain: reading{inFlight: map[int]invocation{}}, paired: &reading{inFlight: map[int]invocation{}}}
+	return &jepsen{
+		plain:  reading{inFlight: map[int]invocation{}},
+		paired: &reading{pairs: true, inFlight: map[int]invocation{}},
+	}
 }
 
 // add takes the next event. It returns false if the result is an error, whatever follows.
@@ -112,6 +119,9 @@ func (r *reading) invoke(n *note, process int, now uint64) error {
 	if !n.key.isNil() {
 		key = n.key.plain()
 	}
+	if key != "" && r.soleKey != "" {
+		return fmt.Errorf("this invocation has a key, but an earlier one for the key %q has none", r.soleKey)
+	}
 	o := &operation{client: process, call: now, lines: [2]int{n.line}, input: call.Input()}
 	r.ops.add(key, o)
 	r.inFlight[process] = invocation{op: o, key: key, call: call}
@@ -129,10 +139,37 @@ func (r *reading) complete(n *note, process int, now uint64, outcome linearizabi
 	o.end = now
 	o.lines[1] = n.line
 	o.outcome = outcome
-	if outcome == linearizability.OutcomeKnown {
-		o.output, err = n.output(&invoked)
+	if outcome != linearizability.OutcomeKnown {
+		return nil
 	}
+
+	err = r.match(n, &invoked)
+	if err != nil {
+		return err
+	}
+	o.output, err = n.output(invoked.call)
 	return err
+}
+
+// match returns an error if an event of type :ok names another function or key than its invocation. It may omit both.
+func (r *reading) match(n *note, invoked *invocation) error {
+	op := n.op()
+	if op != 0 && op.String() != invoked.call.Op.String() {
+		return fmt.Errorf("process %s has a :%s in flight, but this answers a %s", n.process, invoked.call.Op, n.f)
+	}
+	if n.key.isNil() || n.key.plain() == invoked.key {
+		return nil
+	}
+
+	key := n.key.plain()
+	keyless := !r.pairs && invoked.key == "" && len(r.ops.keys) == 1
+	if keyless && (r.soleKey == "" || r.soleKey == key) {
+		r.soleKey = key
+		return nil
+	}
+	// This is also how a version looks that a test without keys has paired with the value.
+	return fmt.Errorf("the %s on the key %q was answered for another key or with a version, %q",
+		printable(n.f), cmp.Or(invoked.key, r.soleKey), key)
 }
 
 // pair reports whether the value could be a key followed by a value, or by two values for a cas.
@@ -160,9 +197,12 @@ func (n *note) splitPair() {
 	}
 }
 
+// op returns the event's function, or 0 if it is missing or unknown.
+func (n *note) op() linearizability.RegisterOp { return registerOps[strings.TrimPrefix(n.f, ":")] }
+
 // call returns what an invocation asks for.
 func (n *note) call() (linearizability.RegisterCall, error) {
-	call := linearizability.RegisterCall{Op: registerOps[strings.TrimPrefix(n.f, ":")]}
+	call := linearizability.RegisterCall{Op: n.op()}
 	switch call.Op {
 	case 0:
 		name := printable(n.f)
@@ -190,15 +230,8 @@ func (n *note) call() (linearizability.RegisterCall, error) {
 	return call, nil
 }
 
-// output returns the answer that an event of type :ok gives to an invocation. The event need not repeat the key.
-func (n *note) output(invoked *invocation) ([]byte, error) {
-	if !n.key.isNil() && n.key.plain() != invoked.key {
-		// This is also how a version looks that a test without keys has paired with the value.
-		return nil, fmt.Errorf("the %s on the key %q was answered for another key or with a version, %q",
-			printable(n.f), invoked.key, n.key.plain())
-	}
-
-	call := invoked.call
+// output returns the answer that an event of type :ok gives to a call.
+func (n *note) output(call linearizability.RegisterCall) ([]byte, error) {
 	switch call.Op {
 	case linearizability.RegisterRead:
 		return linearizability.Found(n.value.plain(), !n.value.isNil()), nil

@@ -78,6 +78,29 @@ func TestEDNStructure(t *testing.T) {
 	}
 }
 
+// An :ok may omit the function and the key of its invocation, and may name the key of a file's only register.
+func TestAnswerMatchesInvocation(t *testing.T) {
+	const events = `{:process 0 :type :invoke :f :cas :value [nil 1] %s}
+		{:process 0 :type :ok %s}
+		{:process 0 :type :invoke :f :read %s}
+		{:process 0 :type :ok :value 1 %s}`
+	const otherKey = `line 4: the :read on the key %q was answered for another key or with a version, %q`
+	for _, tt := range []struct{ cas, casOK, read, readOK, want string }{
+		{"", "", "", "", "ok"},
+		{"", ":f :cas", "", ":f :get", "ok"},
+		{"", ":f :read :value 7", "", "", "line 2: process 0 has a :cas in flight, but this answers a :read"},
+		{"", ":key a", "", ":key a", "ok"},
+		{"", ":key a", "", ":f :read :key b", fmt.Sprintf(otherKey, "a", "b")},
+		{":key a", "", "", ":f :read :key a", fmt.Sprintf(otherKey, "", "a")},
+		{"", ":key a", ":key a", "", `line 3: this invocation has a key, but an earlier one for the key "a" has none`},
+	} {
+		text := fmt.Sprintf(events, tt.cas, tt.casOK, tt.read, tt.readOK)
+		if got := judge(t, text); got != tt.want {
+			t.Errorf("%s: %s\nwant %s", text, got, tt.want)
+		}
+	}
+}
+
 // Every layout of Jepsen's log gives the same operations, whatever the other lines and the error texts hold.
 func TestJepsenLogs(t *testing.T) {
 	for _, prefix := range []string{

@@ -168,6 +168,9 @@ func TestOwnHistory(t *testing.T) {
 	if got := judge(t, b.String()); got != "ok" {
 		t.Error(got)
 	}
+	if got := judge(t, `{"version":1,"operations":null}`); got != "ok" {
+		t.Errorf("no operations: %s", got)
+	}
 	for _, first := range []string{b.String(), strings.TrimSpace(b.String())} {
 		if got := judge(t, first+b.String()); got != errAfterHistory.Error() {
 			t.Errorf("two histories in one file: %s", got)
