@@ -72,16 +72,25 @@ func (w *World) isNormal(ctx context.Context, set ReplicaSet) error {
 			}
 		}
 		if errors.Is(err, errNeedsSnapshot) {
-			// Small trailing entries can each hold a segment, so one large entry displaces them.
-			_ = set.Fill(ctx, r, int(r.loosest().TrailingBytes)+1) // the next attempt repeats it
-			r.writeOnce()                                          // a snapshot without data omits the last entry
-			r.Attempt((*Replica).TakeSnapshot)
+			r.reclaimSpace(ctx)
 		}
 		if err != nil {
 			return fmt.Errorf("%v: %w", r, err)
 		}
 	}
 	return nil
+}
+
+// reclaimSpace takes a snapshot that may return obsolete segments. Snapshot does that only if it has to save something.
+func (r *Replica) reclaimSpace(ctx context.Context) {
+	// Small trailing entries keep their segments, so one large entry displaces them.
+	_ = r.Set.Fill(ctx, r, int(r.loosest().TrailingBytes)+1) // the next attempt repeats it
+
+	// With a fixed number of writes, an automatic snapshot could cover the last one in every attempt.
+	for range 1 + r.world.IntN(4) {
+		r.writeOnce()
+	}
+	r.Attempt((*Replica).TakeSnapshot)
 }
 
 func (r *Replica) isNormal(ctx context.Context) error {
