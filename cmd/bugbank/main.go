@@ -209,6 +209,7 @@ func isSimrun(content []byte) bool {
 func hunt() *cobra.Command {
 	o := bugbank.CampaignOptions{}
 	var asJSON bool
+	var bank *string
 	cmd := &cobra.Command{
 		Use:   "hunt [BUG...]",
 		Short: "Run seeds until each bug is found, and print a table",
@@ -224,6 +225,7 @@ Several bugs are hunted concurrently, one per core. Each hunt has one worker, so
 that their CPU times are comparable.`,
 		Example: `  bugbank hunt
   bugbank hunt B040 B041 --bases 1,100001 --seeds 500
+  bugbank hunt --bank my-patches --bases 1 --cpu 20s
   bugbank hunt --json > finds.jsonl`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			for _, name := range []string{"seeds", "cpu"} {
@@ -245,7 +247,7 @@ that their CPU times are comparable.`,
 				}
 				return nil
 			}
-			return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
+			return withAnyBank(*bank, names, func(bugs []*bugbank.Bug, tmp string) error {
 				if err := o.Check(bugs); err != nil {
 					return err
 				}
@@ -259,6 +261,7 @@ that their CPU times are comparable.`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
+	bank = bankFlag(cmd)
 	o.Bases = []uint64{1, 100_001, 200_001, 300_001, 400_001}
 	f.Var((*seeds)(&o.Bases), "bases", "comma-separated first `seeds`, one for each hunt")
 	f.Uint64Var(&o.Seeds, "seeds", 0, "maximum number of `seeds` per hunt (default: the bug's own limit)")
@@ -342,7 +345,8 @@ func table() *cobra.Command {
 }
 
 func replay() *cobra.Command {
-	return &cobra.Command{
+	var bank *string
+	cmd := &cobra.Command{
 		Use:   "replay DIR [-- FLAG...]",
 		Short: "Replay a failing seed with the bug that it was found with",
 		Example: `  bugbank replay simrun-out/B040-seed-17
@@ -356,7 +360,7 @@ func replay() *cobra.Command {
 			if repro.Overlay == "" {
 				return fmt.Errorf("%s was made without an overlay; use simrun replay %s", args[0], args[0])
 			}
-			return withBugs([]string{repro.Overlay}, func(bugs []*bugbank.Bug, tmp string) error {
+			return withAnyBank(*bank, []string{repro.Overlay}, func(bugs []*bugbank.Bug, tmp string) error {
 				program, err := bugs[0].Build(cmd.Context(), tmp)
 				if err != nil {
 					return internal(err)
@@ -367,4 +371,6 @@ func replay() *cobra.Command {
 			})
 		},
 	}
+	bank = bankFlag(cmd)
+	return cmd
 }

@@ -47,6 +47,7 @@ func TestExitCodes(t *testing.T) {
 		{atRoot, "hunt --limit -1s", campaign.ExitUsage, "must not be negative"},
 		{atRoot, "hunt --out go.mod/below", campaign.ExitUsage, "cannot be written"},
 		{atRoot, "hunt B999999", campaign.ExitUsage, `no row "B999999"`},
+		{atRoot, "hunt --bank docs", campaign.ExitUsage, "no files named *.patch"},
 		{atRoot, "check B999999", campaign.ExitUsage, `no row "B999999"`},
 		{atRoot, "server B999999", campaign.ExitUsage, `no row "B999999"`},
 		{atRoot, "server --sample -1", campaign.ExitUsage, "must not be negative"},
