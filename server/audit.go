@@ -40,6 +40,12 @@ func (a *auditor) accept(r *request) {
 	done, forwarded := r.done, r.term != 0
 	ticket := a.Accept(fmt.Sprintf("a request of kind %d (forwarded: %t)", r.kind, forwarded))
 	r.unanswered = true
+	switch r.kind {
+	case requestPropose, requestRead:
+		a.Requested(r.data, nil)
+	case requestChange:
+		a.Requested(nil, &r.change)
+	}
 	r.done = func(result Result, err error) {
 		if r.kind == requestPropose && err == nil {
 			a.Require(audit.Accounting, ticket > a.applied, "proposals are applied in the order in which they were queued")
@@ -48,7 +54,10 @@ func (a *auditor) accept(r *request) {
 		if a.Answer(ticket); !forwarded { // it may be reused; see deliver
 			r.done = done
 		}
-		done(result, err)
+		audit.Lend(result.Reply, func(reply []byte) { // it is valid only during the call
+			result.Reply = reply
+			done(result, err)
+		})
 	}
 }
 
@@ -234,5 +243,5 @@ type teeSource struct {
 
 // WriteTo implements io.WriterTo.
 func (t *teeSource) WriteTo(w io.Writer) (int64, error) {
-	return t.source.WriteTo(io.MultiWriter(w, &t.written))
+	return t.source.WriteTo(io.MultiWriter(audit.LendingWriter{W: w}, &t.written))
 }

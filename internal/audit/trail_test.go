@@ -34,3 +34,24 @@ func TestEveryRequestNeedsOneAnswer(t *testing.T) {
 		}
 	})
 }
+
+// keeper wrongly keeps what it is given.
+type keeper struct {
+	kept []byte
+	seen string
+}
+
+func (k *keeper) Write(b []byte) (int, error) {
+	k.kept = b
+	k.seen = string(b)
+	return len(b), nil
+}
+
+func TestLentBytesAreOverwrittenAfterTheCall(t *testing.T) {
+	var k keeper
+	own := []byte("data")
+	n, err := LendingWriter{&k}.Write(own)
+	if n != 4 || err != nil || k.seen != "data" || string(own) != "data" || string(k.kept) != "\xdb\xdb\xdb\xdb" {
+		t.Errorf("wrote %d bytes (%v): saw %q, kept %q, and the lender has %q", n, err, k.seen, k.kept, own)
+	}
+}

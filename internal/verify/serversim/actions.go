@@ -2,8 +2,8 @@ package serversim
 
 import "github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 
-// actions has the function of each row of plan.Table that a single cluster can run. The rows cannot hold them, because package plan must not link the
-// code under test.
+// actions has the function of each row of plan.Table that a single cluster can run. The rows cannot hold them, because
+// package plan must not link the code under test.
 var actions map[plan.Kind]func(*Step)
 
 func init() { // steps start other steps, so an initializer would depend on itself

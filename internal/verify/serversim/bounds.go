@@ -24,7 +24,8 @@ func (o *observer) checkBounds(m *core.Message) {
 func (o *observer) checkQueues(st *core.Status) {
 	g, limits := o.trail.Gauges(), o.loosest()
 	if g.InflightMessages > int(limits.InflightMessages) || st.ReadsWaiting > int(limits.Reads) {
-		o.world.Fail(plan.Bounds, fmt.Sprintf("%v has %d appends in flight to one peer and %d pending reads, and its limits are %+v",
+		o.world.Fail(plan.Bounds, fmt.Sprintf("%v has %d appends in flight to one peer and %d pending reads; "+
+			"its limits are %+v",
 			o, g.InflightMessages, st.ReadsWaiting, limits))
 	}
 }

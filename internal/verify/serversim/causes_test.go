@@ -55,9 +55,11 @@ func TestCausesNeedTheirOwnFacts(t *testing.T) {
 		{"an I/O error", func(_ *damage.Record, _, p damage.Subject) { p.Note(damage.IOError) }, Halted, true},
 		{"an I/O error", func(_ *damage.Record, _, p damage.Subject) { p.Note(damage.IOError) }, DirectoryRefused, false},
 		{"a full disk", func(_ *damage.Record, _, p damage.Subject) { p.Note(damage.NoSpace) }, Halted, false},
-		{"another process's error", func(_ *damage.Record, d, _ damage.Subject) { d.NewProcess().Note(damage.IOError) }, Halted, false},
+		{"another process's error", func(_ *damage.Record, d, _ damage.Subject) { d.NewProcess().Note(damage.IOError) },
+			Halted, false},
 		{"load", func(_ *damage.Record, d, _ damage.Subject) { d.Note(damage.Saturated) }, DiskStalled, true},
-		{"load elsewhere", func(r *damage.Record, _, _ damage.Subject) { r.NewDisk().Note(damage.Saturated) }, DiskStalled, false},
+		{"load elsewhere", func(r *damage.Record, _, _ damage.Subject) { r.NewDisk().Note(damage.Saturated) },
+			DiskStalled, false},
 		{"a removal", func(_ *damage.Record, _, p damage.Subject) { p.Note(damage.Removed) }, cause.IDRetired, true},
 		{"a wipe", func(_ *damage.Record, d, _ damage.Subject) { d.Note(damage.Wiped) }, cause.IDRetired, false},
 		{"a copy", func(_ *damage.Record, d, _ damage.Subject) { d.Note(damage.Copied) }, HostDeclines, true},
@@ -67,7 +69,8 @@ func TestCausesNeedTheirOwnFacts(t *testing.T) {
 			r.Calm()
 		}, Election, false},
 		{"replaced files", func(_ *damage.Record, d, _ damage.Subject) { d.Begin(damage.Replaced) }, DirectoryRefused, true},
-		{"accepted files", func(_ *damage.Record, d, _ damage.Subject) { d.Begin(damage.Replaced)() }, DirectoryRefused, false},
+		{"accepted files", func(_ *damage.Record, d, _ damage.Subject) { d.Begin(damage.Replaced)() },
+			DirectoryRefused, false},
 	} {
 		var r damage.Record
 		disk := r.NewDisk()

@@ -109,6 +109,7 @@ func (r *Replica) tuneSnapshots() {
 	usual := r.Server.Tuning()
 	eager := usual
 	eager.SnapshotInterval, eager.SnapshotBytes = 300*time.Millisecond, 16<<10
+	NoteFields(w, &eager)
 	if err := r.Server.Tune(eager); err != nil {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", r, eager, err))
 	}

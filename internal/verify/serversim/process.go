@@ -288,6 +288,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	p.setOptions()
 	defer p.checkRecording()
 	change(c)
+	NoteFields(w, c)
 	w.Logf("%v starts", p)
 	p.startedMarked, p.resumed = p.Node.isMarked(), stateIndex(c.Machine) > 0
 	if p.Server, err = server.Start(*c); err != nil {

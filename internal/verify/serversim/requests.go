@@ -134,6 +134,7 @@ func (r *Replica) configure(ctx context.Context, change func(*core.Settings)) er
 	}
 	want := before
 	change(&want)
+	NoteFields(r.world, &want)
 	if want.Limits.MessageBytes > r.Config.Limits.MessageBytes {
 		r.loosened.Store(true)
 	}

@@ -29,6 +29,7 @@ type World struct {
 	Host *streams.Host
 
 	damage      damage.Record
+	fields      fieldSet
 	deployment  Deployment
 	workload    Workload // nil if the plan has Groups
 	admin       Administrator
@@ -110,7 +111,9 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		if p.Options.RetainSnapshots > 0 { // they are real files within the data directory
 			w.root = filepath.Join(w.scratchDir(), "data")
 		}
-		return w.run()
+		requests := w.run()
+		fmt.Fprintf(timeline, "fields set:%v\n", &w.fields)
+		return requests
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -79,7 +80,9 @@ func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) erro
 	var id uint64
 	f.locked(func() { f.requests.Operations++; id = uint64(f.requests.Operations) })
 	before := f.read(g)
-	result, err := s.Submit(ctx, append(binary.LittleEndian.AppendUint64(nil, id), make([]byte, padding)...))
+	command := append(binary.LittleEndian.AppendUint64(nil, id), make([]byte, padding)...)
+	result, err := s.Submit(ctx, command)
+	audit.Overwrite(command)
 	unknown := errors.Is(err, server.ErrUnknown) || !h.p.Alive()
 	var position int
 	f.locked(func() {

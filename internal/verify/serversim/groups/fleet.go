@@ -297,9 +297,12 @@ func (f *fleet) Check() (requests plan.Requests) {
 func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 	defer p.BeginHost()()
 	h := f.newHost(p)
-	h.Host, err = multiraft.Start(multiraft.Config{Cluster: p.Config.Cluster, Dir: p.Dir(), Address: p.Config.Address,
+	config := multiraft.Config{Cluster: p.Config.Cluster, Dir: p.Dir(), Address: p.Config.Address,
 		Listener: p.Listen(), Dial: p.DialTLS, Logger: p.Config.Logger,
-		LogMemoryBytes: serversim.LogMemoryBytes, Configure: func(name string, c *server.Config) error { return f.configure(h, name, c) }})
+		LogMemoryBytes: serversim.LogMemoryBytes,
+		Configure:      func(name string, c *server.Config) error { return f.configure(h, name, c) }}
+	serversim.NoteFields(f.World, &config)
+	h.Host, err = multiraft.Start(config)
 	if err != nil {
 		f.checkReleased(h, "a failed start")
 		return p.UnlessKilled(err)

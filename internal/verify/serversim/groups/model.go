@@ -409,6 +409,7 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 
 	m := f.newSequence(h, g, c)
 	c.Machine = m
+	serversim.NoteFields(f.World, c)
 	return m.load()
 }
 

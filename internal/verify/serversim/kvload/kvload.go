@@ -54,8 +54,10 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, machine: machine, history: l.historyOf(p.Cluster), next: changes})
 	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
-		redis := kvserver.NewRedis(p.Server, secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
-			QuotaBytes: l.world.Plan.QuotaBytes}))
+		options := secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
+			QuotaBytes: l.world.Plan.QuotaBytes})
+		serversim.NoteFields(l.world, &options)
+		redis := kvserver.NewRedis(p.Server, options)
 		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
 			ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelWarn)}

@@ -23,6 +23,8 @@ type shelf struct {
 	client   *goClient
 	prefix   string
 	model    *kv.Machine
+	version  uint32            // the cluster version of the model
+	ttls     int               // see anyTTL
 	versions map[string]uint64 // in the cluster, not in the model
 }
 
@@ -30,6 +32,8 @@ type shelf struct {
 const (
 	shelfTTL   = 1000 * time.Hour
 	shelfTicks = uint64(shelfTTL / (10 * time.Millisecond))
+	// shelfSlack is by how much the time that a key has left may differ from that.
+	shelfSlack = shelfTicks / 1000
 )
 
 // shelfRequests returns the requests of a client that works on shelves.
@@ -42,6 +46,8 @@ func (c *goClient) shelfRequests() func(*user) {
 			prefix := u.key(shelved, u.shelves) + ":"
 			u.mu.Unlock()
 			s = &shelf{user: u, client: c, prefix: prefix, model: kv.New(kv.DefaultLimits())}
+			_, s.version = s.model.Versions()
+			s.model.Apply(1, 0, s.model.UpgradeCommand(s.version, 1), nil)
 		}
 		if !s.request() {
 			s = nil
@@ -56,11 +62,13 @@ func (s *shelf) request() bool {
 	var story string
 	var written kv.Item
 	known := false
-	switch s.Random.IntN(4) {
+	switch s.Random.IntN(5) {
 	case 0:
-		story, written, known = s.perform(ctx, s.throughClient)
+		story, written, known = s.perform(ctx, s.newTask(), s.throughClient)
 	case 1:
-		story, written, known = s.perform(ctx, s.throughHTTP)
+		story, written, known = s.perform(ctx, s.newTask(), s.throughHTTP)
+	case 2:
+		story, written, known = s.perform(ctx, s.generate(), s.throughServer)
 	default:
 		story, known = s.throughRedis()
 	}
@@ -95,11 +103,10 @@ func summary(op kv.Op, r *kv.Reply) string {
 	return text
 }
 
-// perform sends a new task. It returns what has happened, the key that was written with the version in the answer, and
+// perform sends a task. It returns what has happened, the key that was written with the version in the answer, and
 // whether the outcome is known. send returns acknowledged if the store has replied, whatever the status.
-func (s *shelf) perform(ctx context.Context, send func(context.Context, *task) (kv.Reply, caller.Outcome, string)) (
+func (s *shelf) perform(ctx context.Context, t task, send func(context.Context, *task) (kv.Reply, caller.Outcome, string)) (
 	story string, written kv.Item, known bool) {
-	t := s.newTask()
 	got, o, request := send(ctx, &t)
 	if story = fmt.Sprintf("%s, until %.3f s", request, s.world.Now().Seconds()); o != acknowledged || got.Status == kv.StatusFull {
 		return story, written, o != unknown
@@ -133,10 +140,9 @@ func (s *shelf) compare(ctx context.Context, story string, written kv.Item) bool
 	}
 	s.versions = map[string]uint64{}
 	for i, item := range got.Items {
-		const slack = shelfTicks / 1000
 		s.versions[string(item.Key)] = item.Version
 		if left := item.Deadline - result.Time; (item.Deadline == 0) != (want.Items[i].Deadline == 0) ||
-			item.Deadline != 0 && (left < shelfTicks-slack || left > shelfTicks+slack) {
+			item.Deadline != 0 && (left < shelfTicks-shelfSlack || left > shelfTicks+shelfSlack) {
 			s.fail(story, fmt.Sprintf("afterwards, %s has the deadline %d at log time %d, and should have a TTL of %d",
 				item.Key, item.Deadline, result.Time, want.Items[i].Deadline))
 		}

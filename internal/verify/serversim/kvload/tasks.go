@@ -33,11 +33,13 @@ func (s *shelf) held(key string) kv.Reply {
 	return predict(s.model, kv.Command{Op: kv.OpGet, Key: []byte(key)})
 }
 
+// wrongVersion is one that no key has.
+const wrongVersion = 1 << 50
+
 // anyVersion returns a key's version or a wrong one, in the cluster and in the model.
 func (s *shelf) anyVersion(key string) (actual, modelled uint64) {
-	const wrong = 1 << 50
 	if s.Random.IntN(3) == 0 {
-		return wrong, wrong
+		return wrongVersion, wrongVersion
 	}
 	return s.versions[key], s.held(key).Version
 }

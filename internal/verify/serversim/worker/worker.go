@@ -29,10 +29,14 @@ func Build(ctx context.Context, tmp string, replace map[string]string) (*runner.
 	if err != nil {
 		return nil, err
 	}
+	usage, err := usageMarks(dir)
+	if err != nil {
+		return nil, err
+	}
 	const link = "-ldflags=-w -X testing.testBinary=1" // only a test binary may seed crypto/rand
 	r, err := runner.Build(ctx, tools, tmp, "the server", "build", append(flags, link, workerPackage)...)
 	if err == nil {
-		r.ScratchRoot, r.Marks = plan.ScratchRoot(), slices.Concat(Marks, LimitMarks())
+		r.ScratchRoot, r.Marks = plan.ScratchRoot(), slices.Concat(Marks, LimitMarks(), usage)
 	} else if strings.Contains(err.Error(), "simprobe.") {
 		err = fmt.Errorf("%w\na constant is used as another type than serversim/plan/limits.go gives it", err)
 	}

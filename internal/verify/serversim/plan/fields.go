@@ -1,0 +1,25 @@
+package plan
+
+// RequestTypes lists the types of the API whose fields a hunt should set, each as its package's directory, a dot and its
+// name. A hunt's summary names the exported fields that no run has set.
+var RequestTypes = []string{
+	"client.Config",
+	"client.ReadOptions",
+	"core.Change",
+	"core.Limits",
+	"core.Settings",
+	"core/confchange.Operation",
+	"kv.Command",
+	"kv.Condition",
+	"kv.TxnWrite",
+	"kvserver.Options",
+	"server.Config",
+	"server.Tuning",
+	"server/multiraft.Config",
+}
+
+// FieldText returns what the timeline of a run contains if the run has set a field, such as "kv.Command.TTL".
+func FieldText(field string) string { return " +" + field + ";" }
+
+// LoweredText is like FieldText, for a limit that a run has lowered.
+func (l Limit) LoweredText() string { return " -" + l.Name + ";" }
