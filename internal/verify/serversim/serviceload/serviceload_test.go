@@ -119,7 +119,7 @@ func TestViolationsAreReported(t *testing.T) {
 		want []plan.Property
 	}{
 		"repeating": {faulty{wrap: func(m versioned) replica.StateMachine { return repeating{m} }},
-			[]plan.Property{plan.ExactlyOnce, plan.TruthfulAnswers}},
+			[]plan.Property{plan.ExactlyOnce, plan.TruthfulAnswers, plan.Watches}},
 		"caching": {faulty{wrap: func(m versioned) replica.StateMachine { return caching{m, map[string][]byte{}} }},
 			[]plan.Property{plan.Linearizability, plan.TimeBounds, plan.Watches, plan.Recovery}},
 		"untimed": {faulty{wrap: func(m versioned) replica.StateMachine { return untimed{m} }}, []plan.Property{plan.Recovery}},
