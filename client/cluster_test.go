@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -43,7 +44,7 @@ func inCluster(t *testing.T, options kvserver.Options, test func(*testing.T, *cl
 			host, machine := c.network.NewHost(streams.Site(i), "replica"), kv.New(kv.DefaultLimits())
 			changes := kvserver.NewChanges(machine)
 			peers, _ := server.SplitAddress(m.Address)
-			s, err := server.Start(server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Machine: machine,
+			s, err := server.Start(server.Config{ID: m.ID, Cluster: 1, Dir: testsize.TempDir(t), Founding: members, Machine: machine,
 				Listener: host.Listen(peers), Dial: func(ctx context.Context, at string) (net.Conn, error) { return dialFrom(ctx, host, at) }})
 			if err != nil {
 				t.Fatal(err)

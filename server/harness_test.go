@@ -29,7 +29,7 @@ type lab struct {
 
 func inLab(t *testing.T, f func(*lab)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{t, &pipes{listeners: map[string]*pipeListener{}}, t.TempDir(), map[core.ReplicaID]*Server{}, nil}
+		l := &lab{t, &pipes{listeners: map[string]*pipeListener{}}, testsize.TempDir(t), map[core.ReplicaID]*Server{}, nil}
 		t.Cleanup(system.Mount(l.dir, steadySystem{}))
 		defer func() {
 			for id := range l.servers {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/kvtest"
 )
@@ -32,7 +33,7 @@ func (s *startingOften) Put(key, value []byte) error {
 
 func TestBackgroundEngine(t *testing.T) {
 	kvtest.TestEngine(t, func(t *testing.T) kv.Engine {
-		d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+		d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 		d.engine.file.db.NoSync = true
 		return &startingOften{Background: Background{Durable: d}}
 	})
@@ -57,7 +58,7 @@ func (g *gatedDisk) Commit(_ string, write func() error) error {
 }
 
 func openGated(t *testing.T) (Background, *gatedDisk) {
-	dir, disk := t.TempDir(), new(gatedDisk)
+	dir, disk := testsize.TempDir(t), new(gatedDisk)
 	t.Cleanup(system.Mount(dir, disk))
 	d := openDurable(t, filepath.Join(dir, "keys"))
 	d.engine.reclaim.running = true // so that only saves commit
@@ -116,7 +117,7 @@ func TestCommandsContinueDuringASave(t *testing.T) {
 
 // An empty file gets its bucket only with the first save.
 func TestReadsDuringTheFirstSaveToAnEmptyFile(t *testing.T) {
-	dir, disk := t.TempDir(), new(gatedDisk)
+	dir, disk := testsize.TempDir(t), new(gatedDisk)
 	t.Cleanup(system.Mount(dir, disk))
 	name := filepath.Join(dir, "keys")
 	check(t, os.WriteFile(name, nil, 0o600))
@@ -165,7 +166,7 @@ func TestUnsavedChangesAreBounded(t *testing.T) {
 		"a small file": {0, memory / memoryParts / 400, memory / memoryParts / len(value)},
 		"a large file": {memory, memory / memoryParts / 5000, memory / memoryParts / pageBytes},
 	} {
-		b := Background{Durable: openDurable(t, filepath.Join(t.TempDir(), "keys")), MemoryBytes: memory}
+		b := Background{Durable: openDurable(t, filepath.Join(testsize.TempDir(t), "keys")), MemoryBytes: memory}
 		b.used = c.fileBytes
 		changes := 0
 		for ; b.Unsaved() < dueBytes && changes <= c.changesMax; changes++ {
@@ -178,7 +179,7 @@ func TestUnsavedChangesAreBounded(t *testing.T) {
 }
 
 func TestUnsavedChangesAreBoundedDuringTheVerification(t *testing.T) {
-	b := Background{Durable: openDurable(t, filepath.Join(t.TempDir(), "keys"))}
+	b := Background{Durable: openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))}
 	b.used = 2 << 30
 	b.engine.verified = make(chan struct{})
 	defer close(b.engine.verified)

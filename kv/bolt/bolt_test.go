@@ -9,12 +9,13 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/kvtest"
 )
 
 func open(t *testing.T) *Engine {
-	e, err := Open(filepath.Join(t.TempDir(), "keys"))
+	e, err := Open(filepath.Join(testsize.TempDir(t), "keys"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +83,7 @@ func TestDamage(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "keys")
+			file := filepath.Join(testsize.TempDir(t), "keys")
 			e, err := Open(file)
 			if err != nil {
 				t.Fatal(err)
@@ -149,7 +150,7 @@ func TestOpenTwice(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the second Open fails, because an open file cannot be removed")
 	}
-	file := filepath.Join(t.TempDir(), "keys")
+	file := filepath.Join(testsize.TempDir(t), "keys")
 	var stores []*kv.Machine
 	for i := range 2 {
 		e, err := Open(file)

@@ -28,7 +28,7 @@ func openDurable(t *testing.T, file string) *Durable {
 // crash returns an engine on a copy of the files, as they are between two transactions.
 func crash(t *testing.T, d *Durable) *Durable {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "keys")
+	file := filepath.Join(testsize.TempDir(t), "keys")
 	d.engine.mu.Lock()
 	for _, suffix := range []string{CompactSuffix, ""} { // the order in which a rename loses neither
 		if data, err := os.ReadFile(d.engine.name + suffix); err == nil {
@@ -56,7 +56,7 @@ func (s *savingOften) Put(key, value []byte) error {
 
 func TestDurableEngine(t *testing.T) {
 	kvtest.TestEngine(t, func(t *testing.T) kv.Engine {
-		d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+		d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 		d.engine.file.db.NoSync = true
 		return &savingOften{Durable: d}
 	})
@@ -76,7 +76,7 @@ func TestCrashLeavesTheLastSave(t *testing.T) {
 	testsize.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	key := func() []byte { return fmt.Appendf(nil, "%02d", random.IntN(60)) }
-	d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+	d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 	now, saved, header := map[string]string{}, map[string]string{}, ""
 	for step := range testsize.Pick(600, 6000) {
 		switch n := random.IntN(100); {
@@ -127,7 +127,7 @@ func TestCrashLeavesTheLastSave(t *testing.T) {
 
 // A crash may come at any point of a compaction. The steps are taken by hand.
 func TestCrashDuringACompaction(t *testing.T) {
-	d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+	d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 	e := d.engine
 	e.reclaim.running = true
 	save := func(value string) {
@@ -159,7 +159,7 @@ func TestCrashDuringACompaction(t *testing.T) {
 }
 
 func TestGarbageOfAnEarlierProcessIsCollected(t *testing.T) {
-	d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+	d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 	for _, key := range []string{"a", "b", "c", "d"} {
 		check(t, d.Put([]byte(key), []byte("old")))
 	}
@@ -191,7 +191,7 @@ func snapshotOf(t *testing.T, m *kv.Machine) *bytes.Buffer {
 }
 
 func TestStoreResumes(t *testing.T) {
-	d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+	d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 	m, want := resume(t, d), kv.New(kv.DefaultLimits())
 	log := [][]byte{m.UpgradeCommand(3, 7), kv.AppendCommand(nil, &kv.Command{Op: kv.OpRegister})}
 	for i := range uint64(3000) {
@@ -246,7 +246,7 @@ func TestCrashDuringARestore(t *testing.T) {
 	for i := range 2500 { // more than the engine may hold in memory
 		put(t, source, fmt.Append(nil, i), []byte("value"))
 	}
-	d := openDurable(t, filepath.Join(t.TempDir(), "keys"))
+	d := openDurable(t, filepath.Join(testsize.TempDir(t), "keys"))
 	m := resume(t, d)
 	put(t, m, []byte("old"), []byte("value"))
 	check(t, errors.Join(m.Commit(1, 1), m.Sync(), m.Restore(snapshotOf(t, source))))
@@ -260,7 +260,7 @@ func TestCrashDuringARestore(t *testing.T) {
 }
 
 func TestDamagedDurableFileIsRefused(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "keys")
+	file := filepath.Join(testsize.TempDir(t), "keys")
 	d := openDurable(t, file)
 	m := resume(t, d)
 	for i := range 300 {
@@ -278,7 +278,7 @@ func TestDamagedDurableFileIsRefused(t *testing.T) {
 	for page := 2 * os.Getpagesize(); page < used; page += os.Getpagesize() {
 		data := bytes.Clone(intact)
 		copy(data[page+16:], bytes.Repeat([]byte{0x7f}, 64))
-		name := filepath.Join(t.TempDir(), "keys")
+		name := filepath.Join(testsize.TempDir(t), "keys")
 		check(t, os.WriteFile(name, data, 0o600))
 		var found *kv.Machine
 		e, err := OpenDurable(name)
@@ -303,7 +303,7 @@ func TestFileOfFormat1(t *testing.T) {
 	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
 		t.Skip("a bbolt file has the byte order of its machine")
 	}
-	dir := t.TempDir()
+	dir := testsize.TempDir(t)
 	check(t, os.CopyFS(dir, os.DirFS("testdata")))
 	m := resume(t, openDurable(t, filepath.Join(dir, "format-1.db")))
 	if index, term, _ := m.Applied(); index != 5 || term != 2 || m.Sessions() != 1 || m.DigestFull() != 0x7c01a18dbce4732c {

@@ -34,7 +34,7 @@ type specimen struct {
 
 // newSpecimen saves a store twice. With many keys, its file has three levels, overflow pages and free pages.
 func newSpecimen(t *testing.T, keys int) *specimen {
-	name := filepath.Join(t.TempDir(), "keys")
+	name := filepath.Join(testsize.TempDir(t), "keys")
 	d := openDurable(t, name)
 	m, s := resume(t, d), &specimen{pageSize: os.Getpagesize()}
 	for save := range 2 {
@@ -159,7 +159,7 @@ func TestEveryDamageIsRefusedOrHarmless(t *testing.T) {
 	testsize.Slow(t)
 	for name, keys := range map[string]int{"inline": 2, "three levels": 48} {
 		t.Run(name, func(t *testing.T) {
-			r := &trial{specimen: newSpecimen(t, keys), t: t, name: filepath.Join(t.TempDir(), "keys")}
+			r := &trial{specimen: newSpecimen(t, keys), t: t, name: filepath.Join(testsize.TempDir(t), "keys")}
 			draw, last := rand.New(rand.NewPCG(1, uint64(keys))), r.digests[0]
 			if r.try("nothing", r.data, last); r.accepted != 1 {
 				t.Fatal("the intact file is refused")
@@ -207,7 +207,7 @@ func TestEveryDamageIsRefusedOrHarmless(t *testing.T) {
 func TestDamageToAnOpenFileStopsTheCommit(t *testing.T) {
 	s := newSpecimen(t, 48)
 	for _, at := range s.used {
-		name := filepath.Join(t.TempDir(), "keys")
+		name := filepath.Join(testsize.TempDir(t), "keys")
 		check(t, os.WriteFile(name, s.data, 0o600))
 		d := openDurable(t, name)
 		_, err := d.engine.file.handle.WriteAt(native.AppendUint32(nil, 1<<16), int64(at+12))
@@ -220,7 +220,7 @@ func TestDamageToAnOpenFileStopsTheCommit(t *testing.T) {
 
 // bbolt stores the length of a long free list apart from the header.
 func TestLongFreeList(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "keys")
+	name := filepath.Join(testsize.TempDir(t), "keys")
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{PageSize: 128, NoSync: true, FreelistType: bbolt.FreelistMapType})
 	check(t, err)
 	for _, size := range []int{(longFreeList + 5000) * 128, 0, 1, 2} {

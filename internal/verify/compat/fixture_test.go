@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -27,7 +28,7 @@ type fixture struct{ fs.FS }
 // extract returns the path of a fresh copy of a directory or file.
 func (f fixture) extract(t *testing.T, name string) string {
 	t.Helper()
-	target := filepath.Join(t.TempDir(), path.Base(name))
+	target := filepath.Join(testsize.TempDir(t), path.Base(name))
 	info, err := fs.Stat(f, name)
 	if err != nil {
 		t.Fatal(err)
