@@ -122,7 +122,8 @@ func (r *reading) invoke(n *note, process int, now uint64) error {
 	if key != "" && r.soleKey != "" {
 		return fmt.Errorf("this invocation has a key, but an earlier one for the key %q has none", r.soleKey)
 	}
-	o := &operation{client: process, call: now, lines: [2]int{n.line}, input: call.Input()}
+	o := &operation{client: process, call: now, lines: [2]int{n.line}}
+	o.setCall(&call)
 	r.ops.add(key, o)
 	r.inFlight[process] = invocation{op: o, key: key, call: call}
 	return nil
@@ -240,6 +241,14 @@ func (n *note) output(call linearizability.RegisterCall) ([]byte, error) {
 		if !n.value.isNil() && n.value.plain() != call.A {
 			return nil, fmt.Errorf("the %s of %s was answered with another value, %s",
 				n.f, printable(call.A), printable(n.value.plain()))
+		}
+	case linearizability.RegisterCompareAndSet, linearizability.RegisterCreate:
+		answer := n.value
+		if answer.kind == kindSequence && len(answer.items) == 2 {
+			answer = answer.items[1] // It follows a key.
+		}
+		if answer.plain() == "false" && call.A != "false" && call.B != "false" {
+			return nil, errors.New("the :cas was answered with false; record a failed comparison as :fail")
 		}
 	}
 	return linearizability.Done(true), nil

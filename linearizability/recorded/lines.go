@@ -147,7 +147,7 @@ func (l *line) operation(number int) (*operation, error) {
 	}
 
 	o.call = *l.Call
-	o.input = call.Input()
+	o.setCall(&call)
 	if l.Return != nil {
 		o.end = *l.Return
 		o.lines[1] = number

@@ -32,6 +32,25 @@ type operation struct {
 	index   uint64
 	point   linearizability.PointKind
 	outcome linearizability.Outcome
+	// storesCollection reports whether the value that it stores may be a list or a set, or the start of one.
+	storesCollection bool
+}
+
+func (o *operation) setCall(call *linearizability.RegisterCall) {
+	o.input = call.Input()
+	stored := call.A
+	if call.Op == linearizability.RegisterCompareAndSet {
+		stored = call.B
+	}
+	o.storesCollection = mayBeginCollection(stored)
+}
+
+// found returns the value that a read has found. It is empty for all other operations.
+func (o *operation) found() []byte {
+	if o.outcome != linearizability.OutcomeKnown || len(o.output) == 0 {
+		return nil
+	}
+	return o.output[1:]
 }
 
 // add adds an operation, which the caller may complete later.

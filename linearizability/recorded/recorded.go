@@ -48,6 +48,10 @@ func Read(in io.Reader) ([]Part, error) {
 	if len(ops.keys) == 0 {
 		return nil, errors.New("it has no operations in any supported format")
 	}
+	err = ops.checkNotCollections()
+	if err != nil {
+		return nil, err
+	}
 	return ops.parts(), nil
 }
 
