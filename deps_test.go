@@ -96,8 +96,11 @@ core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
 internal/audit, internal/journal, internal/logqueue, internal/system < internal/hosting < server/internal/transport
-core < server/internal/trunk < server/multiraft
-server/internal/membercheck < server/internal/catalog < server/multiraft/internal/rules < server/multiraft
+core < server/internal/trunk < server/multiraft/internal/exchange
+server/internal/membercheck < server/internal/catalog < server/multiraft/internal/rules < server/multiraft/internal/exchange
+server/internal/membercheck < server/multiraft/internal/addrs < server/multiraft/internal/records
+server, server/internal/catalog < server/multiraft/internal/records < server/multiraft/internal/exchange
+server < server/multiraft/internal/tasks < server/multiraft/internal/exchange < server/multiraft
 server/internal/datadir < server/internal/trash < server/multiraft
 server < server/multiraft < examples/sharded
 internal/verify/loopback < cmd/kvd, kvserver, nemesis, internal/verify/nginx

@@ -9,13 +9,12 @@ func (h *Host) registerBudgets(trail *audit.Trail) {
 	}
 
 	trail.RegisterLasting("the host's unread bytes", func() bool { return h.mux.Unread() != 0 })
-	trail.RegisterLasting("the host's turns to save snapshots", h.budgets.Saving)
+	trail.RegisterLasting("the host's turns to save snapshots", h.table.budgets.Saving)
 	trail.RegisterLasting("the host's slots", func() bool {
-		return len(h.syncing)+len(h.serving)+len(h.founding)+len(h.listing)+len(h.catalogSaving) > 0
+		return len(h.table.syncing)+len(h.founding)+len(h.eraser.listing) > 0 || h.peers.IsServing() ||
+			h.catalog.IsSaving()
 	})
 	trail.RegisterLasting("the host's locks on groups", func() bool {
-		h.mu.RLock()
-		defer h.mu.RUnlock()
-		return len(h.busy)+len(h.configuring) > 0
+		return h.table.isBusy() || h.launcher.isConfiguring()
 	})
 }

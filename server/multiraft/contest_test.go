@@ -11,6 +11,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // passDay lets the time pass after which replicas that are set aside expire. The hosts are down for most of it.
@@ -129,7 +131,7 @@ func TestDeadGroupContestsNothing(t *testing.T) {
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
 		w.must(b.Drain(w.ctx(), dead[0].address))
 		w.must(b.Create(w.ctx(), "new", b.address))
-		time.Sleep(2 * downAfter)
+		time.Sleep(2 * exchange.DownAfter)
 		if kind := b.problem(name); kind != "" {
 			w.Errorf("the name is %s", kind)
 		}
@@ -164,7 +166,7 @@ func TestOutdatedCatalogStopsNoGroup(t *testing.T) {
 
 		b.start()
 		w.counts(b, name, 2)
-		if own, _ := b.catalog.Group(name).Find(b.group(name).Cluster); own.Fate != catalog.Live {
+		if own, _ := b.catalog.Group(name).Find(b.table.group(name).Cluster); own.Fate != catalog.Live {
 			w.Errorf("the host publishes %+v", own)
 		}
 		a.start()
@@ -214,7 +216,7 @@ func TestSecondFoundingKeepsItsWrites(t *testing.T) {
 func TestConcurrentFoundersRaiseNoAlarm(t *testing.T) {
 	simulate(t, 6, func(w *world) {
 		w.introduce()
-		each(w.nodes, len(w.nodes), func(n *node) {
+		tasks.Each(w.nodes, len(w.nodes), func(n *node) {
 			time.Sleep(time.Duration(n.site) * time.Millisecond)
 			if err := n.Create(w.ctx(), "g", w.addresses(0, 1, 2)...); err != nil {
 				w.Error(err)
@@ -228,7 +230,7 @@ func TestConcurrentFoundersRaiseNoAlarm(t *testing.T) {
 		w.passDay()
 		w.allReport("g", "")
 		for _, n := range w.nodes {
-			if items := n.listTrash(); len(items) > 0 {
+			if items := n.eraser.listTrash(); len(items) > 0 {
 				w.Errorf("%s keeps %v", n.address, items)
 			}
 		}
@@ -270,7 +272,7 @@ func TestRunningHostsDoNotYieldToTheirCopies(t *testing.T) {
 
 func TestContestIsLoggedOnce(t *testing.T) {
 	var log strings.Builder
-	var c contests
+	var c contestLog
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	alarms := []Problem{{Group: "g", Detail: "several groups"}}
 	for _, now := range [][]Problem{alarms, alarms, nil, alarms} {

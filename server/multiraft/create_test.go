@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 func TestWipedFoundersDoNotFoundAgain(t *testing.T) {
@@ -60,7 +61,7 @@ func TestOtherFoundersAreRefused(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		w.introduce()
 		var successes atomic.Int32
-		each(w.nodes, 3, func(n *node) {
+		tasks.Each(w.nodes, 3, func(n *node) {
 			if err := n.Create(w.ctx(), "g", n.address); err == nil {
 				successes.Add(1)
 			} else if !errors.Is(err, ErrExists) {

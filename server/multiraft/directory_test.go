@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 )
 
 // copyGroup copies a data directory on a stopped node's disk.
@@ -73,7 +74,7 @@ func TestCopyFromAnEarlierReleaseLosesNoWrites(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
 		name := w.create(2, 0)[0]
-		adopted := fmt.Appendf(nil, `{"format":1,"state":"running","cluster":%d,"id":1,"adopted":true}`, n.group(name).Cluster)
+		adopted := fmt.Appendf(nil, `{"format":1,"state":"running","cluster":%d,"id":1,"adopted":true}`, n.table.group(name).Cluster)
 		n.stop()
 		n.copyGroup(name, "copy")
 		n.putFile("/groups/copy.json", adopted)
@@ -122,7 +123,7 @@ func TestRemovedReplicaCanBeBroughtBack(t *testing.T) {
 		n := w.nodes[0]
 		name := w.create(1, 0)[0]
 		w.must(n.Remove(w.ctx(), name))
-		w.must(n.process.Rename(n.trash.Path(n.listTrash()[0]), n.dataDir(name)))
+		w.must(n.process.Rename(n.eraser.trash.Path(n.eraser.listTrash()[0]), n.dataDir(name)))
 		n.stop()
 
 		n.start()
@@ -138,7 +139,7 @@ func TestOnlyFencedReplicasOutliveADay(t *testing.T) {
 		n := w.nodes[0]
 		names := w.create(2, 0)
 		w.must(n.Remove(w.ctx(), names[0]))
-		n.note(names[1], catalog.Incarnation{Cluster: 1}, catalog.Incarnation{Cluster: n.group(names[1]).Cluster, Fate: catalog.Ending})
+		n.catalog.Note(names[1], catalog.Incarnation{Cluster: 1}, catalog.Incarnation{Cluster: n.table.group(names[1]).Cluster, Fate: catalog.Ending})
 		w.reports(n, names[1], problemFenced)
 
 		for _, want := range []int{2, 1} {
@@ -146,7 +147,7 @@ func TestOnlyFencedReplicasOutliveADay(t *testing.T) {
 			time.Sleep(trash.AgeMax - time.Hour)
 			n.start()
 			time.Sleep(time.Minute)
-			if items := n.listTrash(); len(items) != want || n.problem(names[1]) != problemFenced {
+			if items := n.eraser.listTrash(); len(items) != want || n.problem(names[1]) != problemFenced {
 				w.Fatalf("%v are set aside, want %d, and the problem is %q", items, want, n.problem(names[1]))
 			}
 		}
@@ -157,7 +158,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
 		for i := range 2 * tombstonesMax {
-			w.must(writeJSON(n.recordFile(fmt.Sprint("g", i)), &record{Format: format, State: stateRemoved, Cluster: 1, ID: 1}))
+			w.must(n.Host.dir.Write(fmt.Sprint("g", i), records.Record{State: records.Removed, Cluster: 1, ID: 1}))
 		}
 		for range 2 {
 			n.stop()
@@ -165,7 +166,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 
-		if got := len(n.all()); got != tombstonesMax || n.group("g99").State != "" {
+		if got := len(n.table.all()); got != tombstonesMax || n.table.group("g99").State != "" {
 			w.Errorf("%d records remain", got)
 		}
 		w.refused(n.Create(w.ctx(), "g99", n.address), ErrRemoved)

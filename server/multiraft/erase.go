@@ -6,75 +6,81 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
-// This file gives up replicas. Their files go to the trash, and only sweep deletes them.
+// eraser carries out the verdicts of package rules. The files of a replica that it gives up go to the trash, and only
+// sweep deletes them.
+type eraser struct {
+	*environment
+	table   *table
+	trash   trash.Bin
+	listing chan struct{} // a lock for listTrash
 
-// judge returns the verdict on this host's replica.
-func (h *Host) judge(g *group) rules.Verdict {
-	isOwn := func(address string) bool { return peerOf(address) == h.address || h.movedTo(address, h.address) }
-	return rules.Judge(h.catalog.Group(g.name), g.facts(), isOwn)
+	mu     sync.RWMutex
+	fenced []trash.Item // as of the last listTrash
 }
 
-// facts returns what the rules need to know of a replica.
-func (g *group) facts() rules.Replica {
-	r := rules.Replica{Cluster: g.Cluster, ID: g.ID, Origin: g.Origin, Committed: g.Voters.Committed}
-	if g.run != nil {
-		r.Committed = max(r.Committed, g.run.seat.Replica.View().Committed.Index)
+// judge returns the verdict on this host's replica.
+func (e *eraser) judge(g *group) rules.Verdict {
+	isOwn := func(address string) bool {
+		return addrs.Peer(address) == e.address || e.catalog.MovedTo(address, e.address)
 	}
-	return r
+	return rules.Judge(e.catalog.Group(g.name), g.facts(), isOwn)
 }
 
 // isObsolete reports whether a call has ordered this host to give up its replica.
-func (h *Host) isObsolete(g *group) bool {
-	return g.hasReplica() && g.Cluster != 0 && h.judge(g).Order != rules.Serve
+func (e *eraser) isObsolete(g *group) bool {
+	return g.HasReplica() && g.Cluster != 0 && e.judge(g).Order != rules.Serve
 }
 
 // enforce begins to give up a replica if it is obsolete. It does not block.
-func (h *Host) enforce(g group) {
+func (e *eraser) enforce(g group) {
 	// A replica first starts, which moves its latest entries from the journal into its own files.
-	if g.starting || !h.isObsolete(&g) {
+	if g.starting || !e.isObsolete(&g) {
 		return
 	}
-	if g.run != nil && h.judge(&g).Order == rules.Removed {
+	if g.run != nil && e.judge(&g).Order == rules.Removed {
 		g.run.beginClose() // even if the disk is full or hung
 	}
-	h.try(g.name, func(g group) error { return h.eraseIfObsolete(&g) })
+	e.table.try(g.name, func(g group) error { return e.eraseIfObsolete(&g) })
 }
 
-func (h *Host) eraseIfObsolete(g *group) error {
-	if !h.isObsolete(g) {
+func (e *eraser) eraseIfObsolete(g *group) error {
+	if !e.isObsolete(g) {
 		return nil
 	}
-	v := h.judge(g)
+	v := e.judge(g)
 	switch v.Order {
 	case rules.Serve: // a second founding has just come to light
 		return nil
 	case rules.Removed:
-		return h.erase(g, stateRemoved, v.Retention, nil)
+		return e.erase(g, records.Removed, v.Retention, nil)
 	}
 
-	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
+	known, _ := e.catalog.Group(g.name).Find(g.Cluster)
 	c := &known.Committed
-	if v.Retention == rules.Expires && h.hasForked(g, c) {
+	if v.Retention == rules.Expires && e.hasForked(g, c) {
 		v.Retention = rules.Forever
 	}
-	g.Voters = g.Voters.merge(votersOf(c, c))
+	g.Voters = g.Voters.Merge(records.VotersOf(c, c))
 	g.ID = min(g.ID, c.HighestID()) // the rescued history may still give a higher one to this host
-	return h.erase(g, stateLeft, v.Retention, addresses(c))
+	return e.erase(g, records.Left, v.Retention, addrs.Of(c))
 }
 
 // hasForked reports whether a replica that a committed membership has removed belongs to a quorum that knows nothing of
-// that. No recorded fact shows this if copies of the hosts have changed the membership, or v0.3.0 has rescued or founded
-// the group. The answer can only prolong the life of the files.
-func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
+// that. No recorded fact shows this if copies of the hosts have changed the membership, or v0.3.0 has rescued or
+// founded the group. The answer can only prolong the life of the files.
+func (e *eraser) hasForked(g *group, committed *core.Configuration) bool {
 	if !g.runs() {
 		return false
 	}
@@ -82,7 +88,7 @@ func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(h.context, time.Second)
+	ctx, cancel := context.WithTimeout(e.tasks.Context, time.Second)
 	defer cancel()
 	if g.run.Barrier(ctx) != nil {
 		return false
@@ -93,9 +99,9 @@ func (h *Host) hasForked(g *group, committed *core.Configuration) bool {
 
 // erase gives up a replica, if there is one, and leaves a record in the given state. hosts, if any, are where the group
 // continues.
-func (h *Host) erase(g *group, why state, retention rules.Retention, hosts []string) error {
-	if g.isTombstone() && (g.State == why || why == stateLeft) {
-		return h.finishErase(g)
+func (e *eraser) erase(g *group, why records.State, retention rules.Retention, hosts []string) error {
+	if g.IsTombstone() && (g.State == why || why == records.Left) {
+		return e.finishErase(g)
 	}
 
 	fenced := retention != rules.Expires
@@ -103,7 +109,7 @@ func (h *Host) erase(g *group, why state, retention rules.Retention, hosts []str
 	if len(hosts) > 0 {
 		g.Hosts = hosts
 	}
-	if g.hasReplica() {
+	if g.HasReplica() {
 		item := trash.Item{Group: g.name, At: time.Now(), Cluster: g.Cluster, Fenced: fenced}
 		item.Forked = retention == rules.Forever
 		g.SetAside = item.String()
@@ -111,50 +117,30 @@ func (h *Host) erase(g *group, why state, retention rules.Retention, hosts []str
 		if fenced {
 			level = slog.LevelWarn
 		}
-		h.config.Logger.Log(h.context, level, "setting a replica aside", "group", g.name, "replica", g.ID, "state", why,
-			"fenced", fenced, "path", h.trash.Path(item))
+		e.config.Logger.Log(e.tasks.Context, level, "setting a replica aside", "group", g.name, "replica", g.ID,
+			"state", why, "fenced", fenced, "path", e.trash.Path(item))
 	}
 	g.State = why
 	g.Founding = nil
 	g.Grow = nil
-	if !h.save(g) {
+	if !e.table.save(g) {
 		return g.err
 	}
 
-	h.observe(g.describe())
-	if g.run != nil && why == stateLeft && !fenced {
-		h.resign(g.run)
+	e.catalog.Observe(g.describe())
+	if g.run != nil && why == records.Left && !fenced {
+		e.table.resign(g.run)
 	}
-	return h.finishErase(g)
+	return e.finishErase(g)
 }
 
-// closeMax is how long stopUnlessStuck waits for a replica to close.
-const closeMax = 3 * time.Second
-
-var errStuck = errors.New("the replica does not close, because its state machine or its disk is stuck; restart the host")
-
-// stopUnlessStuck closes the replica, if it is open. One that is stuck must not keep its group locked.
-func (h *Host) stopUnlessStuck(g *group) error {
-	if g.run == nil {
+// finishErase closes the replica of a tombstone, and sets its files aside. After an error, the reconciler calls it
+// again.
+func (e *eraser) finishErase(g *group) error {
+	if !g.IsTombstone() {
 		return nil
 	}
-
-	g.run.beginClose()
-	select {
-	case <-g.run.closed:
-		_ = h.stop(g, false) // what it has acknowledged is durable anyway
-		return nil
-	case <-time.After(closeMax):
-		return fmt.Errorf("group %q at %s: %w", g.name, h.address, errStuck)
-	}
-}
-
-// finishErase closes the replica of a tombstone, and sets its files aside. After an error, the reconciler calls it again.
-func (h *Host) finishErase(g *group) error {
-	if !g.isTombstone() {
-		return nil
-	}
-	if err := h.stopUnlessStuck(g); err != nil {
+	if err := e.table.stopUnlessStuck(g); err != nil {
 		return err
 	}
 
@@ -163,15 +149,15 @@ func (h *Host) finishErase(g *group) error {
 		return nil
 	}
 	// The operator may have put another replica there.
-	if i, err := datadir.ReadIdentity(h.dataDir(g.name)); err != nil || i.Cluster == g.Cluster {
-		if err := h.setAside(item); err != nil {
-			return h.fail(g, err)
+	if i, err := datadir.ReadIdentity(e.dir.DataPath(g.name)); err != nil || i.Cluster == g.Cluster {
+		if err := e.setAside(item); err != nil {
+			return e.table.fail(g, err)
 		}
 	}
 
 	g.SetAside = ""
 	g.err = nil
-	if !h.save(g) {
+	if !e.table.save(g) {
 		return g.err
 	}
 	return nil
@@ -186,111 +172,58 @@ func (g *group) pendingItem() (trash.Item, bool) {
 	return item, ok && item.Group == g.name
 }
 
-func (h *Host) setAside(item trash.Item) error {
-	if err := h.pin.Check(); err != nil {
+func (e *eraser) setAside(item trash.Item) error {
+	if err := e.dir.CheckPath(); err != nil {
 		return err
 	}
-	if err := h.trash.Put(item); err != nil {
-		return fmt.Errorf("cannot set the replica of group %q at %s aside: %w", item.Group, h.address, err)
+	if err := e.trash.Put(item); err != nil {
+		return fmt.Errorf("cannot set the replica of group %q at %s aside: %w", item.Group, e.address, err)
 	}
 	if item.Fenced {
-		h.listTrash()
+		e.listTrash()
 	}
 	return nil
 }
 
 // vacate prepares the place of a group without a replica for a new one.
-func (h *Host) vacate(g *group) error {
-	if err := h.finishErase(g); err != nil {
+func (e *eraser) vacate(g *group) error {
+	if err := e.finishErase(g); err != nil {
 		return err
 	}
-	if g.isTombstone() || g.refused != nil {
+	if g.IsTombstone() || g.refused != nil {
 		// Nothing proves that a directory which was put back is obsolete.
-		if err := h.setAside(trash.Item{Group: g.name, At: time.Now(), Fenced: g.refused != nil}); err != nil {
+		if err := e.setAside(trash.Item{Group: g.name, At: time.Now(), Fenced: g.refused != nil}); err != nil {
 			return err
 		}
 		g.refused = nil
 	}
-	return trash.MakeRoom(h.dataDir(g.name))
+	return trash.MakeRoom(e.dir.DataPath(g.name))
 }
 
-// listTrash returns the replicas that are set aside, and remembers the fenced ones for Status.
-func (h *Host) listTrash() []trash.Item {
-	h.listing <- struct{}{}
-	defer func() { <-h.listing }()
-	items, err := h.trash.List()
-	if err != nil {
-		h.config.Logger.Error("cannot list the replicas that are set aside", "error", err)
-		return nil
-	}
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.fenced = slices.DeleteFunc(slices.Clone(items), func(i trash.Item) bool { return !i.Fenced })
-	return items
-}
-
-// needsOperator reports whether a replica that is set aside may hold writes that nobody has decided to give up.
-func (h *Host) needsOperator(item trash.Item) bool {
-	retention := rules.Expires
-	switch {
-	case item.Forked:
-		retention = rules.Forever
-	case item.Fenced:
-		retention = rules.UntilEnded
-	}
-	return !rules.MayExpire(h.catalog.Group(item.Group), item.Cluster, retention)
-}
-
-// alarms returns the replicas that are set aside and need an operator.
-func (h *Host) alarms() []trash.Item {
-	h.mu.RLock()
-	items := slices.Clone(h.fenced)
-	h.mu.RUnlock()
-	return slices.DeleteFunc(items, func(i trash.Item) bool { return !h.needsOperator(i) })
-}
-
-// sweep deletes the replicas that have expired. Each was proved obsolete when it was set aside.
-func (h *Host) sweep() {
-	for _, item := range h.trash.Expired(slices.DeleteFunc(h.listTrash(), h.needsOperator), time.Now()) {
-		// A copy that was brought back may have a tail in the journal, under the same ID.
-		remove := h.journal.Remove
-		if original, err := h.originalOf("", h.trash.Path(item)); original != "" || err != nil {
-			remove = h.system.RemoveAll
-		}
-		if h.context.Err() != nil || h.pin.Check() != nil {
-			return
-		}
-		if err := h.trash.Delete(item, remove); err != nil {
-			h.config.Logger.Error("cannot delete a replica that has expired", "path", h.trash.Path(item), "error", err)
-		}
-	}
-}
-
-// tombstonesMax is the number of records without a replica that a host keeps, for v0.3.0, which has no catalog.
-const tombstonesMax = 128
-
-// dropTombstones deletes the records beyond tombstonesMax for which the stored catalog can stand in.
-func (h *Host) dropTombstones() {
-	spent := slices.DeleteFunc(h.all(), func(g group) bool { return !h.isSpent(&g) })
-	if len(spent) <= tombstonesMax || h.saveCatalog() != nil {
-		return
-	}
-	for _, old := range spent[tombstonesMax:] {
-		h.try(old.name, func(g group) error {
-			if !h.isSpent(&g) || g.Cluster != old.Cluster || g.ID != old.ID {
+// remove gives up this host's replica of a removed group, and keeps it from being created late.
+func (e *eraser) remove(ctx context.Context, r *exchange.Request) error {
+	return e.table.exclusively(ctx, r.Group, func(g group) error {
+		if g.State != "" && g.Cluster != r.Cluster {
+			if g.State == records.Damaged {
+				return g.err
+			}
+			if slices.Contains(g.Removed, r.Cluster) {
 				return nil
 			}
-			return h.forget(g.name)
-		})
-	}
-}
+			g.Removed = records.WithCluster(g.Removed, r.Cluster)
+			if !e.table.save(&g) {
+				return g.err
+			}
+			e.catalog.Observe(g.describe())
+			return nil
+		}
 
-// isSpent reports whether a record is a tombstone that says nothing that the catalog does not.
-func (h *Host) isSpent(g *group) bool {
-	if !g.isTombstone() || g.run != nil || g.SetAside != "" || g.refused != nil {
-		return false
-	}
-	known, _ := h.catalog.Group(g.name).Find(g.Cluster)
-	return known.Fate != catalog.Live || known.Committed.Retired(g.ID)
+		g.Cluster = r.Cluster
+		g.Voters = g.Voters.Merge(r.Voters)
+		err := e.erase(&g, records.Removed, rules.RetentionAfterRemoval(e.catalog.Group(g.name), g.facts()), r.Hosts)
+		if errors.Is(err, errStuck) && isClosed(g.run.Done()) { // it no longer votes, and Status reports the rest
+			return nil
+		}
+		return err
+	})
 }

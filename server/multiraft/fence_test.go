@@ -23,7 +23,7 @@ func (w *world) rescue(n *node, group string) {
 // those hold the given count.
 func (w *world) keepsFenced(group string, want uint64, nodes ...*node) {
 	w.Helper()
-	w.await("the replicas are set aside", func() bool { return len(nodes[0].listTrash()) > 0 })
+	w.await("the replicas are set aside", func() bool { return len(nodes[0].eraser.listTrash()) > 0 })
 	time.Sleep(5 * time.Second)
 	for _, n := range w.nodes {
 		n.stop()
@@ -35,11 +35,11 @@ func (w *world) keepsFenced(group string, want uint64, nodes ...*node) {
 	time.Sleep((sweepRounds + 5) * roundInterval)
 
 	for _, n := range nodes {
-		alarms := n.alarms()
+		alarms := n.eraser.alarms()
 		if len(alarms) != 1 || alarms[0].Group != group {
-			w.Fatalf("%s reports %v as fenced, and keeps %v", n.address, alarms, n.listTrash())
+			w.Fatalf("%s reports %v as fenced, and keeps %v", n.address, alarms, n.eraser.listTrash())
 		}
-		w.must(n.process.Rename(n.trash.Path(alarms[0]), n.dataDir("saved")))
+		w.must(n.process.Rename(n.eraser.trash.Path(alarms[0]), n.dataDir("saved")))
 		w.must(n.Resume(w.ctx(), "saved"))
 	}
 	w.counts(nodes[0], "saved", want)

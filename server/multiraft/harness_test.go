@@ -24,6 +24,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 )
 
 // counter counts its commands.
@@ -141,7 +143,7 @@ func (n *node) boot() Config {
 	n.process, n.socket = n.disk.Start(n.dir), n.w.network.NewHost(n.site, n.address)
 	n.unmount = system.Mount(n.dir, n.process)
 	socket := n.socket
-	c := Config{Cluster: 7, Dir: n.dir, Address: n.address, Listener: socket.Listen(peerOf(n.address)), LogMemoryBytes: n.w.logBytes,
+	c := Config{Cluster: 7, Dir: n.dir, Address: n.address, Listener: socket.Listen(addrs.Peer(n.address)), LogMemoryBytes: n.w.logBytes,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := socket.Dial(ctx, address)
 			if err != nil {
@@ -210,6 +212,17 @@ func (n *node) machine(group string) *counter {
 	defer n.mu.Unlock()
 	return n.machines[group]
 }
+
+// The names in a host's directory.
+const (
+	identityName = "host.json"
+	catalogName  = "catalog.json"
+	groupsName   = "groups"
+	recordSuffix = ".json"
+)
+
+func (n *node) dataDir(group string) string    { return n.Host.dir.DataPath(group) }
+func (n *node) recordFile(group string) string { return n.Host.dir.RecordPath(group) }
 
 // hasData reports whether the group's data directory exists.
 func (n *node) hasData(group string) bool {
@@ -311,7 +324,7 @@ func (w *world) placed(group string, nodes ...int) {
 	n := w.nodes[nodes[0]]
 	w.await("there is a leader", func() bool { return w.replica(n, group).Barrier(w.within(time.Second)) == nil })
 	c := w.status(n, group).Configuration
-	if got := union(addresses(&c), nil); !slices.Equal(got, w.addresses(nodes...)) || len(c.Voters) != len(nodes) || len(c.Learners) > 0 {
+	if got := addrs.Union(addrs.Of(&c), nil); !slices.Equal(got, w.addresses(nodes...)) || len(c.Voters) != len(nodes) || len(c.Learners) > 0 {
 		w.Fatalf("%s has the members %+v, want %v", group, c, nodes)
 	}
 }
@@ -319,7 +332,7 @@ func (w *world) placed(group string, nodes ...int) {
 // lead makes the node the leader of a group, and keeps the hosts from changing that.
 func (w *world) lead(n *node, group string) {
 	w.Helper()
-	s, id := w.replica(n, group), n.group(group).ID
+	s, id := w.replica(n, group), n.table.group(group).ID
 	_, err := s.SubmitChange(w.ctx(), core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: id, Address: n.address, Priority: 1}}})
 	w.must(err)
 	w.await("it leads", func() bool {
@@ -366,7 +379,7 @@ func (w *world) introduce() {
 		_, err := w.nodes[0].Placement(w.ctx(), n.address)
 		w.must(err)
 	}
-	time.Sleep(settleTime)
+	time.Sleep(exchange.SettleTime)
 }
 
 // image takes a snapshot of the node's disk. restore writes it to that of a stopped node.

@@ -1,63 +1,60 @@
 // Package multiraft runs many Raft groups in one process, for a system that shards its data.
 //
-// A [Host] has one directory and one address. Each group has its own members and state machine, and its replica on a host
-// is an ordinary [server.Server]. The groups of a host share their connections, one fsync, and budgets for memory and
-// disk, and the hosts spread the leaders among themselves.
+// A [Host] has one directory and one address. Each group has its own members and state machine, and its replica on a
+// host is an ordinary [server.Server]. The groups of a host share their connections, one fsync, and budgets for memory
+// and disk, and the hosts spread the leaders among themselves.
 //
 // Call [Start] in each process, [Host.Create] for each group, and [Host.Group] to use one. [Host.Move] and [Host.Drain]
-// change where the replicas are. Those calls and [Host.Remove] can be repeated after any interruption. Each retries until
-// it succeeds, its context is done, or it fails with one of this package's errors. [Host.Restore] and [Host.Replace] bring
-// a group back from a backup. Every host keeps a catalog of all groups and hosts, so that one name stays one group.
+// change where the replicas are. Those calls and [Host.Remove] can be repeated after any interruption. Each retries
+// until it succeeds, its context is done, or it fails with one of this package's errors. [Host.Restore] and
+// [Host.Replace] bring a group back from a backup. Every host keeps a catalog of all groups and hosts, so that one name
+// stays one group.
 //
 // A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
 // spans two of them. See docs/many-groups.md.
 package multiraft
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"math"
 	"math/rand/v2"
 	"net"
-	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/address"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
-	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // GroupsMax is the most groups that one host holds, including those that are stopped.
 const GroupsMax = 1000
 
-// Errors of a Host. Match them with errors.Is; the wrapping error has the details. A closed host returns server.ErrClosed.
+// Errors of a Host. Match them with errors.Is; the wrapping error has the details. A closed host returns
+// server.ErrClosed.
 var (
 	// ErrNoReplica means that the host has no running replica of the group.
 	ErrNoReplica = errors.New("multiraft: no replica")
 	// ErrExists means that the name belongs to a group that was founded on other hosts, or is in the way of a restore.
-	ErrExists = errors.New("multiraft: another group has this name")
+	ErrExists = exchange.ErrExists
 	// ErrRemoved means that the group was removed. Its name cannot be created again, only restored.
-	ErrRemoved = errors.New("multiraft: the group was removed")
+	ErrRemoved = exchange.ErrRemoved
 	// ErrFull means that a host holds GroupsMax groups, or has too few file descriptors for another one.
-	ErrFull = errors.New("multiraft: the host is full")
+	ErrFull = exchange.ErrFull
 	// ErrInvalid means that a name, an address or a move is invalid, or that Config.Configure has refused the group.
-	ErrInvalid = errors.New("multiraft: invalid request")
+	ErrInvalid = exchange.ErrInvalid
 )
 
 // Config configures a host. Cluster, Dir, Address, Listener and Configure are required.
@@ -66,25 +63,25 @@ type Config struct {
 	Cluster core.ClusterID
 	// Dir is the host's directory, which is created if it does not exist. Dir/groups/NAME is a group's data directory.
 	Dir string
-	// Address is where other hosts reach Listener, optionally followed by a space and any text, such as a client address;
-	// see server.SplitAddress. It is the address of this host's replicas as members.
+	// Address is where other hosts reach Listener, optionally followed by a space and any text, such as a client
+	// address; see server.SplitAddress. It is the address of this host's replicas as members.
 	Address string
 	// Listener accepts connections from other hosts. The host takes ownership, and closes it. For TLS, pass a listener
 	// from tls.NewListener and set Dial. Whoever can connect to it can create, move and remove groups.
 	Listener net.Listener
 	// Dial connects to another host. The default is plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Configure is called before each start of a replica, also when another host has asked for it, and possibly for several
-	// groups at once. It must set c.Machine to a new state machine, which the host closes after use if it is an io.Closer.
-	// An error refuses the replica.
+	// Configure is called before each start of a replica, also when another host has asked for it, and possibly for
+	// several groups at once. It must set c.Machine to a new state machine, which the host closes after use if it is an
+	// io.Closer. An error refuses the replica.
 	//
-	// Configure may change the group's other settings, except for ID, Cluster, Dir, Founding, Address, Listener and Dial.
-	// Tick is preset to 50 ms, which makes the heartbeat interval 250 ms and the election timeout 1.5 s. A state machine
-	// with its own files should keep them in a subdirectory of c.Dir, so that they are set aside with the replica.
-	// ForbidFounding keeps this host from founding the group, but not from joining it.
+	// Configure may change the group's other settings, except for ID, Cluster, Dir, Founding, Address, Listener and
+	// Dial. Tick is preset to 50 ms, which makes the heartbeat interval 250 ms and the election timeout 1.5 s. A state
+	// machine with its own files should keep them in a subdirectory of c.Dir, so that they are set aside with the
+	// replica. ForbidFounding keeps this host from founding the group, but not from joining it.
 	Configure func(group string, c *server.Config) error
-	// LogMemoryBytes is divided among the groups, and lowers the server.Config.LogMemoryBytes of each to its share, but not
-	// below 1 MiB. A group's log on disk may grow to four times its share between snapshots. The default is 1 GiB.
+	// LogMemoryBytes is divided among the groups, and lowers the server.Config.LogMemoryBytes of each to its share, but
+	// not below 1 MiB. A group's log on disk may grow to four times its share between snapshots. The default is 1 GiB.
 	LogMemoryBytes uint64
 	// Logger receives operational messages, those of a replica with the attribute "group". The default discards them.
 	Logger *slog.Logger
@@ -104,88 +101,52 @@ func (c *Config) check() error {
 	return errors.Join(append(errs, checkAddress(c.Address, c.Dial == nil))...)
 }
 
-// checkAddress validates the address of a host. Unless tcp is set, it need not be HOST:PORT.
-func checkAddress(a string, tcp bool) error {
-	err := membercheck.Address(core.Member{Address: a}, nil, false)
-	if peerOf(a) == "" || len(a) > confchange.AddressBytesMax {
-		err = fmt.Errorf("%.300q is empty, or longer than %d bytes", a, confchange.AddressBytesMax)
-	} else if tcp {
-		err = address.Check(peerOf(a))
-	}
-	if err != nil {
-		return fmt.Errorf("%w: a host's address: %w", ErrInvalid, err)
-	}
-	return nil
-}
-
-func (h *Host) checkAddresses(hosts ...string) (err error) {
-	for _, host := range hosts {
-		err = errors.Join(err, checkAddress(host, h.dialsTCP))
-	}
-	return err
-}
-
-// peerOf returns the part of an address that is dialed, which identifies the host.
-func peerOf(address string) string { return membercheck.PeerAddress(address) }
-
 // Host runs the replicas of one process. Its methods are safe for concurrent use.
 type Host struct {
-	config   Config
-	address  string   // the peer address
-	identity identity // as it was at the start
-	process  uint64   // random, and not zero
-	dialsTCP bool
-	system   system.System
-	epoch    time.Time
-	journal  *journal.Journal
-	mux      *trunk.Mux
-	budgets  *hosting.Budgets
-	syncing  chan struct{} // a slot for each replica that is being started or closed
-	serving  chan struct{} // a slot for each request of another host
+	// Each part owns its state, and uses only those before it. The calls of the API use them all.
+	*environment
+	table      *table
+	eraser     *eraser
+	copies     *copyGuard
+	launcher   *launcher
+	intake     *intake
+	mover      *mover
+	handler    *handler
+	reconciler *reconciler
+
 	founding chan struct{} // a slot for each attempt of Create
-	trash    trash.Bin
-	listing  chan struct{} // a lock for listTrash
 
-	pin system.Pin // of Config.Dir, whose files are reached by path
-
-	catalog         *catalog.Catalog
-	unsaved, unsent signal        // the catalog has changed
-	catalogSaving   chan struct{} // a lock, which guards catalogSaved
-	catalogSaved    uint64        // the version on disk
-	reservations    reservations
-	moved           atomic.Int64          // the current identity.Moved
-	duplicate       atomic.Pointer[error] // see refuseStart
-	original        chan originalCheck    // holds the latest, unless a check is in progress
-	contests        contests
-
-	leading atomic.Uint32 // the number of groups that this host leads, as of the last round
-	leaving atomic.Bool   // it takes no more leaders
-
-	context context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
 	closing sync.Once
 	closed  chan struct{}
 	err     error // of Close; valid once closed is closed
 
-	mu          sync.RWMutex // never held across a call that may block
-	groups      map[string]group
-	replicas    int                      // groups that count for GroupsMax, including those being created
-	commands    uint64                   // committed by replicas that have stopped; see Status.Commands
-	peers       map[string]*peer         // by peer address
-	configuring map[string]time.Time     // when each call of Config.Configure that is in progress began
-	fenced      []trash.Item             // as of the last listTrash
-	busy        map[string]chan struct{} // the groups that an operation holds; closed when it ends
-
+	mu             sync.Mutex
 	failedRestores []string // the latest GroupsMax names
 }
 
-// syncingMax is the number of replicas that start or close at once. Each waits for several fsyncs.
-const syncingMax = 32
+// environment is what all parts of a host share. Start sets its fields before it starts any goroutine that uses them.
+type environment struct {
+	config   Config
+	address  string           // the peer address
+	identity records.Identity // as it was at the start
+	moved    atomic.Int64     // the current Identity.Moved
+	process  uint64           // random, and not zero
+	dialsTCP bool
+	epoch    time.Time
 
-// Start opens the host's directory, and starts the replicas in it, except those that were stopped with [Host.Stop]. It first
-// waits up to a second to hear from the other hosts what has changed. A replica that cannot start is logged and appears in
-// [Status].Attention, and the others run. One whose Configure takes more than five seconds starts in the background.
+	system  system.System
+	dir     *records.Dir
+	journal *journal.Journal
+	tasks   *tasks.Runner
+	catalog *exchange.Catalog
+	mux     *trunk.Mux
+	peers   *exchange.Peers
+}
+
+// Start opens the host's directory, and starts the replicas in it, except those that were stopped with [Host.Stop]. It
+// first waits up to a second to hear from the other hosts what has changed. A replica that cannot start is logged and
+// appears in [Status].Attention, and the others run. One whose Configure takes more than five seconds starts in the
+// background.
 //
 // An error that matches server.ErrDirectory is permanent.
 func Start(c Config) (*Host, error) {
@@ -197,117 +158,106 @@ func Start(c Config) (*Host, error) {
 	}
 	h := newHost(c)
 	if err := h.open(); err != nil {
-		h.cancel()
+		h.tasks.Cancel()
 		_ = c.Listener.Close()
 		logqueue.Of(h.config.Logger).Flush()
 		return nil, err
 	}
 
-	// A stream may arrive at once, and waits for the lock.
-	h.mu.Lock()
-	h.epoch = time.Now()
-	offset := h.system.ClockOffset()
-	h.mux = trunk.New(trunk.Config{Cluster: c.Cluster, Listener: c.Listener, Dial: h.config.Dial, Load: h.load,
-		Accept: h.accept, Connected: h.connected, Logger: h.config.Logger,
-		Uptime: func() time.Duration { return time.Since(h.epoch) + h.system.ClockOffset() - offset }})
-	h.mu.Unlock()
+	h.connect()
 	if err := h.greet(); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
 
-	h.spawn(h.spreadCatalog)
-	h.spawn(h.keepCatalog)
-	each(h.all(), syncingMax, func(g group) { h.awaitRecovery(g.name) })
-	h.spawn(h.reconcile)
+	h.tasks.Spawn(h.peers.Spread)
+	h.tasks.Spawn(func() { h.catalog.Keep(h.tasks.Context) })
+	tasks.Each(h.table.all(), syncingMax, func(g group) { h.launcher.awaitRecovery(g.name) })
+	h.tasks.Spawn(h.reconciler.reconcile)
 	return h, nil
 }
 
 func newHost(c Config) *Host {
-	h := &Host{
-		address:       peerOf(c.Address),
-		process:       rand.Uint64() | 1,
-		dialsTCP:      c.Dial == nil,
-		system:        system.At(c.Dir),
-		budgets:       hosting.NewBudgets(cmp.Or(c.LogMemoryBytes, 1<<30)),
-		syncing:       make(chan struct{}, syncingMax),
-		serving:       make(chan struct{}, servingMax),
-		founding:      make(chan struct{}, foundingMax),
-		trash:         trash.Bin{Groups: filepath.Join(c.Dir, groupsName)},
-		listing:       make(chan struct{}, 1),
-		catalog:       catalog.New(),
-		unsaved:       newSignal(),
-		unsent:        newSignal(),
-		catalogSaving: make(chan struct{}, 1),
-		closed:        make(chan struct{}),
-		groups:        map[string]group{},
-		peers:         map[string]*peer{},
-		configuring:   map[string]time.Time{},
-		busy:          map[string]chan struct{}{},
+	env := &environment{
+		address:  addrs.Peer(c.Address),
+		process:  rand.Uint64() | 1,
+		dialsTCP: c.Dial == nil,
+		system:   system.At(c.Dir),
+		dir:      records.NewDir(c.Dir, c.Cluster),
+		tasks:    tasks.NewRunner(exchange.IsPermanent),
 	}
-	h.context, h.cancel = context.WithCancel(context.Background())
-	h.original = make(chan originalCheck, 1)
-	h.original <- originalCheck{}
-
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}
 	}
 	c.Logger = new(logqueue.Queue).Wrap(c.Logger)
-	h.config = c
+	env.config = c
+
+	h := &Host{environment: env, founding: make(chan struct{}, foundingMax), closed: make(chan struct{})}
+	h.catalog = exchange.NewCatalog(env.dir, c.Logger, h.catalogChanged)
+	h.table = newTable(env)
+	h.eraser = &eraser{environment: env, table: h.table, trash: trash.Bin{Groups: env.dir.GroupsPath()},
+		listing: make(chan struct{}, 1)}
+	h.copies = newCopyGuard(env, h.table, h.eraser)
+	h.launcher = &launcher{environment: env, table: h.table, eraser: h.eraser, copies: h.copies,
+		audit: h.registerBudgets, configuring: map[string]time.Time{}}
+	h.intake = &intake{environment: env, table: h.table, eraser: h.eraser, launcher: h.launcher, copies: h.copies}
+	h.mover = &mover{environment: env, table: h.table, eraser: h.eraser, launcher: h.launcher}
+	h.handler = &handler{environment: env, table: h.table, eraser: h.eraser, intake: h.intake, mover: h.mover}
+	h.reconciler = &reconciler{environment: env, table: h.table, eraser: h.eraser, intake: h.intake, mover: h.mover,
+		copies: h.copies}
 	return h
 }
 
-// configureMax is how long Start waits for one call of Config.Configure.
-const configureMax = 5 * time.Second
+// connect begins to accept the connections of other hosts.
+func (h *Host) connect() {
+	ready := make(chan struct{})
+	defer close(ready)
 
-// awaitRecovery recovers a group, and waits for that unless the application is slow.
-func (h *Host) awaitRecovery(name string) {
-	pending, done := context.WithCancel(h.context)
-	h.spawn(func() {
-		defer done()
-		_ = h.exclusively(h.context, name, h.recover) // the group keeps the error
+	h.epoch = time.Now()
+	offset := h.system.ClockOffset()
+	h.mux = trunk.New(trunk.Config{
+		Cluster:  h.config.Cluster,
+		Listener: h.config.Listener,
+		Dial:     h.config.Dial,
+		Logger:   h.config.Logger,
+		Load:     h.reconciler.load,
+		Uptime:   func() time.Duration { return time.Since(h.epoch) + h.system.ClockOffset() - offset },
+		Accept: func(name string, s *trunk.Stream) trunk.Refusal {
+			<-ready // a stream may arrive at once
+			return h.launcher.accept(name, s)
+		},
+		Connected: func(address string) { h.peers.Connected(address) },
 	})
+	h.peers = exchange.NewPeers(exchange.Config{
+		Address:    h.address,
+		DialsTCP:   h.dialsTCP,
+		ServingMax: servingMax,
+		Mux:        h.mux,
+		Catalog:    h.catalog,
+		Tasks:      h.tasks,
+		Execute:    h.handler.execute,
+		Answered:   h.copies.checkDuplicate,
+	})
+}
 
-	for sleep(pending, roundInterval) {
-		h.mu.RLock()
-		since, configuring := h.configuring[name]
-		h.mu.RUnlock()
-		if configuring && time.Since(since) >= configureMax {
-			h.config.Logger.Warn("Configure is slow; the replica starts in the background", "group", name)
-			return
+// catalogChanged acts on new facts. It does not block.
+func (h *Host) catalogChanged(changed catalog.Facts) {
+	for _, g := range changed.Groups {
+		h.eraser.enforce(h.table.group(g.Name))
+	}
+	for _, host := range changed.Hosts {
+		if host.MovedTo != "" {
+			h.followMove(host)
 		}
 	}
 }
 
-// open locks the directory, and reads what is in it.
-func (h *Host) open() (err error) {
-	if _, err := h.readIdentity(); err != nil { // a refusal must not leave a journal behind
-		return err
-	}
-	if h.journal, err = journal.Open(filepath.Join(h.config.Dir, journalName), h.config.Logger); err != nil {
-		return err
-	}
-	h.pin = system.NewPin(h.config.Dir)
-	if err = h.readDirectory(); err != nil {
-		return errors.Join(err, h.journal.Close())
-	}
-	return nil
-}
-
-// load returns what the pings tell other hosts; see spreadLeaders.
-func (h *Host) load() uint32 {
-	if h.leaving.Load() {
-		return math.MaxUint32
-	}
-	return h.leading.Load()
-}
-
-// Group returns this host's replica of a group. The result stays valid until the replica is stopped, moved or removed, and
-// then returns server.ErrClosed, so call Group for each request; it is cheap. The error is [ErrNoReplica], and also wraps
-// [ErrRemoved] or the reason why the replica has failed.
+// Group returns this host's replica of a group. The result stays valid until the replica is stopped, moved or removed,
+// and then returns server.ErrClosed, so call Group for each request; it is cheap. The error is [ErrNoReplica], and also
+// wraps [ErrRemoved] or the reason why the replica has failed.
 func (h *Host) Group(name string) (*server.Server, error) {
-	g := h.group(name)
+	g := h.table.group(name)
 	if g.runs() {
 		return g.run.Server, nil
 	}
@@ -320,36 +270,29 @@ func (h *Host) Group(name string) (*server.Server, error) {
 }
 
 // Groups returns the sorted names of the groups that have a replica on this host, running or not.
-func (h *Host) Groups() (names []string) {
-	for _, g := range h.all() {
-		if g.hasReplica() {
-			names = append(names, g.name)
-		}
-	}
-	return names
-}
+func (h *Host) Groups() []string { return h.table.names() }
 
 // Stop stops this host's replica of a group, after it has transferred leadership. The replica keeps its data and its
-// membership, and stays stopped until [Host.Resume], also across restarts. If ctx is done first, Stop returns its error,
-// and the replica may still stop.
+// membership, and stays stopped until [Host.Resume], also across restarts. If ctx is done first, Stop returns its
+// error, and the replica may still stop.
 func (h *Host) Stop(ctx context.Context, name string) error {
-	return h.exclusively(ctx, name, func(g group) error {
+	return h.table.exclusively(ctx, name, func(g group) error {
 		switch g.State {
-		case stateNew:
-			g.State = stateHeld
-		case stateRunning, stateStopped:
-			g.State = stateStopped
-		case stateHeld:
-		case stateDamaged:
+		case records.New:
+			g.State = records.Held
+		case records.Running, records.Stopped:
+			g.State = records.Stopped
+		case records.Held:
+		case records.Damaged:
 			return g.err
 		default:
 			return fmt.Errorf("%w of group %q on this host: %w", ErrNoReplica, name, g.whyNotRunning())
 		}
 		g.noteMembers()
-		if !h.save(&g) {
+		if !h.table.save(&g) {
 			return g.err
 		}
-		return h.stop(&g, true)
+		return h.table.stop(&g, true)
 	})
 }
 
@@ -357,34 +300,34 @@ func (h *Host) Stop(ctx context.Context, name string) error {
 // directory that was put into Dir/groups, such as that of a single server. It refuses, with server.ErrDirectory, a
 // copy of a replica on this host, and a directory that contradicts what is known of its name.
 func (h *Host) Resume(ctx context.Context, name string) error {
-	return h.exclusively(ctx, name, func(g group) error {
+	return h.table.exclusively(ctx, name, func(g group) error {
 		if g.runs() {
 			return nil
 		}
-		_ = h.stop(&g, false) // it has failed before
-		if err := h.pin.Check(); err != nil {
+		_ = h.table.stop(&g, false) // it has failed before
+		if err := h.dir.CheckPath(); err != nil {
 			return err
 		}
-		if err := h.reload(&g); err != nil {
+		if err := h.intake.reload(&g); err != nil {
 			return err
 		}
-		if err := h.eraseIfObsolete(&g); err != nil {
+		if err := h.eraser.eraseIfObsolete(&g); err != nil {
 			return err
 		}
-		if !g.hasReplica() {
+		if !g.HasReplica() {
 			return fmt.Errorf("%w of group %q on this host: %w", ErrNoReplica, name, g.whyNotRunning())
 		}
-		return h.start(&g)
+		return h.launcher.start(&g)
 	})
 }
 
-// Shutdown stops the host gracefully: it transfers all leadership away, and calls [Host.Close]. If ctx is done and a replica
-// is still closing a second later, Shutdown returns ctx's error; Close waits for the rest.
+// Shutdown stops the host gracefully: it transfers all leadership away, and calls [Host.Close]. If ctx is done and a
+// replica is still closing a second later, Shutdown returns ctx's error; Close waits for the rest.
 func (h *Host) Shutdown(ctx context.Context) error {
-	h.leaving.Store(true)
+	h.reconciler.leaving.Store(true)
 	resigning, cancel := context.WithTimeout(ctx, resignMax)
 	defer cancel()
-	each(h.all(), GroupsMax, func(g group) {
+	tasks.Each(h.table.all(), GroupsMax, func(g group) {
 		if g.runs() {
 			_ = g.run.Resign(resigning) // otherwise the group holds an election
 		}
@@ -413,49 +356,27 @@ func (h *Host) Close() error {
 
 func (h *Host) beginClose() {
 	h.closing.Do(func() {
-		h.mu.Lock()
-		h.cancel()
-		h.mu.Unlock()
+		h.tasks.Cancel()
 		go func() {
 			defer close(h.closed)
 			defer logqueue.Of(h.config.Logger).Flush()
 			h.mux.Close()
 			var mu sync.Mutex
-			each(h.all(), GroupsMax, func(g group) { // an operation that is stuck delays only its own group
-				release, _ := h.acquire(context.Background(), g.name)
+			tasks.Each(h.table.all(), GroupsMax, func(g group) { // an operation that is stuck delays only its own group
+				release, _ := h.table.acquire(context.Background(), g.name)
 				defer release()
-				g = h.group(g.name)
-				err := h.stop(&g, false)
+				g = h.table.group(g.name)
+				err := h.table.stop(&g, false)
 				mu.Lock()
 				defer mu.Unlock()
 				h.err = errors.Join(h.err, err)
 			})
-			h.running.Wait()
-			for _, g := range h.all() { // those that were being created
-				h.err = errors.Join(h.err, h.stop(&g, false))
+			h.tasks.Wait()
+			for _, g := range h.table.all() { // those that were being created
+				h.err = errors.Join(h.err, h.table.stop(&g, false))
 			}
-			_ = h.saveCatalog() // otherwise this copy is merely behind
+			_ = h.catalog.Save() // otherwise this copy is merely behind
 			h.err = errors.Join(h.err, h.journal.Close())
 		}()
 	})
-}
-
-// group returns the current state of a group, which has no State if this host does not know it.
-func (h *Host) group(name string) group {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	g := h.groups[name]
-	g.name = name
-	return g
-}
-
-// all returns the groups in the order of their names.
-func (h *Host) all() []group {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	all := make([]group, 0, len(h.groups))
-	for _, name := range slices.Sorted(maps.Keys(h.groups)) {
-		all = append(all, h.groups[name])
-	}
-	return all
 }

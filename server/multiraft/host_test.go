@@ -19,12 +19,15 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
-
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 func TestGroupsShareSocketsAndSurviveRestarts(t *testing.T) {
@@ -97,25 +100,25 @@ func TestBadInputIsRefused(t *testing.T) {
 			w.refused(a.Move(w.ctx(), name, a.address, a.address), ErrInvalid)
 			_, err := a.Group(name)
 			w.refused(err, ErrNoReplica)
-			for _, kind := range []requestKind{requestCreate, requestRemove, requestRetire, requestMove} {
-				_, err := a.call(w.ctx(), w.nodes[1].address, &request{Kind: kind, Group: name, Cluster: 1, ID: 1})
+			for _, kind := range []exchange.Kind{exchange.Create, exchange.Remove, exchange.Retire, exchange.Move} {
+				_, err := a.peers.Call(w.ctx(), w.nodes[1].address, &exchange.Request{Kind: kind, Group: name, Cluster: 1, ID: 1})
 				w.refused(err, ErrInvalid)
 			}
 		}
-		for _, hosts := range [][]string{nil, {""}, {a.address, a.address}, {"a\x00"}, {strings.Repeat("a", 256)}, {peerOf(a.address)}} {
+		for _, hosts := range [][]string{nil, {""}, {a.address, a.address}, {"a\x00"}, {strings.Repeat("a", 256)}, {addrs.Peer(a.address)}} {
 			w.refused(a.Create(w.ctx(), "g", hosts...), ErrInvalid)
 		}
-		for _, r := range []request{
-			{Kind: "future", Group: "g", Cluster: 1}, {Kind: requestCreate, Group: "g", Cluster: 1}, {Kind: requestCreate, Group: "g", ID: 1},
-			{Kind: requestCreate, Group: "g", Cluster: 1, ID: 1, Founding: []core.Member{{ID: 2, Address: "b"}, {ID: 1, Address: w.nodes[1].address}}},
+		for _, r := range []exchange.Request{
+			{Kind: "future", Group: "g", Cluster: 1}, {Kind: exchange.Create, Group: "g", Cluster: 1}, {Kind: exchange.Create, Group: "g", ID: 1},
+			{Kind: exchange.Create, Group: "g", Cluster: 1, ID: 1, Founding: []core.Member{{ID: 2, Address: "b"}, {ID: 1, Address: w.nodes[1].address}}},
 		} {
-			_, err := a.call(w.ctx(), w.nodes[1].address, &r)
+			_, err := a.peers.Call(w.ctx(), w.nodes[1].address, &r)
 			w.refused(err, ErrInvalid)
 		}
 		w.configure = func(*node, string, *server.Config) error { return errors.New("no such shard") }
 		w.refused(a.Create(w.ctx(), "g", w.addresses(1, 2)...), ErrInvalid)
 		for _, n := range w.nodes {
-			if all := n.Host.all(); len(all) > 0 {
+			if all := n.table.all(); len(all) > 0 {
 				w.Errorf("%s has kept %v", n.address, all)
 			}
 		}
@@ -181,14 +184,14 @@ func TestHostRefusesTooManyGroups(t *testing.T) {
 	simulate(t, 2, func(w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		for i := range GroupsMax - 1 {
-			w.must(writeJSON(b.recordFile(fmt.Sprint("cold", i)), &record{Format: format, State: stateStopped, Cluster: 1, ID: 1}))
+			w.must(b.Host.dir.Write(fmt.Sprint("cold", i), records.Record{State: records.Stopped, Cluster: 1, ID: 1}))
 		}
 		b.stop()
 		b.start()
-		if err := b.reserve(); err != nil {
+		if err := b.table.reserve(); err != nil {
 			w.Skip(err) // the limit on descriptors is lower
 		}
-		b.unreserve()
+		b.table.unreserve()
 		w.must(a.Create(w.ctx(), "last", a.address, b.address))
 		w.refused(a.Create(w.ctx(), "more", a.address, b.address), ErrFull)
 		w.must(a.Create(w.ctx(), "more", a.address))
@@ -245,7 +248,7 @@ func TestOneGroupHarmsNoOther(t *testing.T) {
 		for _, name := range []string{stalled, flooding, flooding, flooding} {
 			s := w.replica(a, name)
 			floods.Go(func() {
-				for sleep(flood, time.Millisecond) {
+				for tasks.Sleep(flood, time.Millisecond) {
 					_, _ = s.Submit(flood, make([]byte, 1<<20))
 				}
 			})
@@ -411,7 +414,7 @@ func TestGoldenDirectory(t *testing.T) {
 		w.must(n.Create(w.ctx(), "new", n.address))
 		w.add(n, "new")
 		w.refused(n.Create(w.ctx(), "removed", n.address), ErrRemoved)
-		_, err = n.execute(w.ctx(), &request{Kind: requestCreate, Group: "left", Cluster: 3, ID: 4})
+		_, err = n.handler.execute(w.ctx(), &exchange.Request{Kind: exchange.Create, Group: "left", Cluster: 3, ID: 4})
 		w.refused(err, ErrInvalid)
 		got := fmt.Sprint(n.Groups(), n.problem("running"), n.problem("stopped"))
 		if want := fmt.Sprint([]string{"new", "running", "stopped"}, "failed", "stopped"); got != want {

@@ -9,14 +9,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // spreadLeaders transfers leadership to hosts that lead at least two groups fewer than this one. It leaves groups with
 // priorities to the core.
-func (h *Host) spreadLeaders(led []*run) {
+func (rc *reconciler) spreadLeaders(led []*run) {
 	// Other hosts may be giving to the same one, so each closes only a part of the gap.
 	room, own := map[string]int{}, len(led)
-	for _, k := range h.mux.Links() {
+	for _, k := range rc.mux.Links() {
 		if gap := int64(own) - int64(k.Load); k.RoundTrip != 0 && k.Load != math.MaxUint32 && gap >= 2 {
 			room[k.Address] = max(int(gap)/3, 1)
 		}
@@ -39,18 +41,18 @@ func (h *Host) spreadLeaders(led []*run) {
 		}
 		best := core.Member{}
 		for _, id := range c.Voters {
-			if m := c.Member(id); room[peerOf(m.Address)] > room[peerOf(best.Address)] {
+			if m := c.Member(id); room[addrs.Peer(m.Address)] > room[addrs.Peer(best.Address)] {
 				best = m
 			}
 		}
 		if best.ID != 0 {
-			room[peerOf(best.Address)]--
+			room[addrs.Peer(best.Address)]--
 			transfers = append(transfers, transfer{r, best.ID})
 		}
 	}
-	ctx, cancel := context.WithTimeout(h.context, resignMax)
+	ctx, cancel := context.WithTimeout(rc.tasks.Context, resignMax)
 	defer cancel()
-	each(transfers, transfersMax, func(t transfer) {
+	tasks.Each(transfers, transfersMax, func(t transfer) {
 		// A transfer refuses writes until its target has the whole log.
 		if st, err := t.Status(ctx); err == nil && slices.ContainsFunc(st.Followers, func(f server.Follower) bool {
 			return f.Replica == t.to && f.State == progress.Replicate.String() && f.Match+lagMax >= st.Commit
@@ -58,4 +60,12 @@ func (h *Host) spreadLeaders(led []*run) {
 			_ = t.Transfer(ctx, t.to) // a later round tries again
 		}
 	})
+}
+
+// load returns what the pings tell other hosts; see spreadLeaders.
+func (rc *reconciler) load() uint32 {
+	if rc.leaving.Load() {
+		return math.MaxUint32
+	}
+	return rc.leading.Load()
 }

@@ -15,6 +15,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 )
 
 func TestLeaderInvitesMembers(t *testing.T) {
@@ -36,9 +39,9 @@ func TestMovedReplicaReturnsUnderANewID(t *testing.T) {
 	simulate(t, 4, func(w *world) {
 		name, a, d := w.create(1, 0, 1, 2)[0], w.nodes[0], w.nodes[3]
 		w.lead(a, name)
-		old := a.group(name).record
+		old := a.table.group(name).Record
 		for range 2 {
-			w.must(d.Move(w.ctx(), name, peerOf(a.address), peerOf(d.address)))
+			w.must(d.Move(w.ctx(), name, addrs.Peer(a.address), addrs.Peer(d.address)))
 		}
 		w.placed(name, 1, 2, 3)
 		w.counts(d, name, 1)
@@ -47,7 +50,7 @@ func TestMovedReplicaReturnsUnderANewID(t *testing.T) {
 		a.crash()
 		a.start()
 		w.must(a.Create(w.ctx(), name, w.addresses(0, 1, 2)...))
-		_, err := a.execute(w.ctx(), &request{Kind: requestCreate, Group: name, Cluster: old.Cluster, ID: old.ID})
+		_, err := a.handler.execute(w.ctx(), &exchange.Request{Kind: exchange.Create, Group: name, Cluster: old.Cluster, ID: old.ID})
 		if w.refused(err, ErrInvalid); a.hasData(name) {
 			w.Fatal("the replica is back under its old ID")
 		}
@@ -57,8 +60,8 @@ func TestMovedReplicaReturnsUnderANewID(t *testing.T) {
 
 		w.must(a.Move(w.ctx(), name, d.address, a.address))
 		w.placed(name, 0, 1, 2)
-		if w.counts(a, name, 1); a.group(name).ID != 5 {
-			w.Errorf("the replica has the ID %d, want 5", a.group(name).ID)
+		if w.counts(a, name, 1); a.table.group(name).ID != 5 {
+			w.Errorf("the replica has the ID %d, want 5", a.table.group(name).ID)
 		}
 	})
 }
@@ -148,8 +151,8 @@ func TestLostReplicasAreRebuiltOnlyOnRequest(t *testing.T) {
 		}
 		for _, name := range names {
 			w.placed(name, 0, 1, 2)
-			if w.counts(c, name, 1); c.group(name).ID != 4 {
-				w.Errorf("%s has the ID %d, want 4", name, c.group(name).ID)
+			if w.counts(c, name, 1); c.table.group(name).ID != 4 {
+				w.Errorf("%s has the ID %d, want 4", name, c.table.group(name).ID)
 			}
 		}
 		w.lead(a, names[0]) // if the failing replica led, the next write would have an unknown outcome
@@ -181,7 +184,7 @@ func TestRemovalReachesHostsThatWereDown(t *testing.T) {
 
 		// A removal that has reached only its caller completes too, although the others have a leader.
 		w.lead(c, names[1])
-		w.must(a.remove(w.ctx(), &request{Group: names[1], Cluster: a.group(names[1]).Cluster}))
+		w.must(a.eraser.remove(w.ctx(), &exchange.Request{Group: names[1], Cluster: a.table.group(names[1]).Cluster}))
 		w.await("all have deleted it", func() bool { return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.hasData(names[1]) }) })
 		w.counts(c, names[2], 1)
 
@@ -291,7 +294,7 @@ func TestAbandonedMoveStaysCanceled(t *testing.T) {
 		caller.crash() // nobody tells the leader
 		time.AfterFunc(time.Second, func() { close(proceed) })
 		w.must(a.Move(w.ctx(), name, d.address, a.address))
-		time.Sleep(requestTimeout)
+		time.Sleep(exchange.RequestTimeout)
 		w.placed(name, 0, 1, 2)
 	})
 }
@@ -302,7 +305,7 @@ func TestRemovalNeedsAMajorityAlsoAtAStoppedReplica(t *testing.T) {
 		w.must(a.Stop(w.ctx(), name))
 		w.nodes[1].crash()
 		w.nodes[2].crash()
-		w.refused(a.Remove(w.within(requestTimeout), name), context.DeadlineExceeded)
+		w.refused(a.Remove(w.within(exchange.RequestTimeout), name), context.DeadlineExceeded)
 		w.nodes[1].start()
 		w.must(a.Remove(w.ctx(), name))
 	})
@@ -358,7 +361,7 @@ func TestRemovalCountsOnlyVoters(t *testing.T) {
 			w.nodes[4].crash()
 			w.nodes[0].start()
 			w.nodes[1].start()
-			w.refused(w.nodes[2].Remove(w.within(requestTimeout), name), context.DeadlineExceeded)
+			w.refused(w.nodes[2].Remove(w.within(exchange.RequestTimeout), name), context.DeadlineExceeded)
 			w.nodes[3].start()
 			w.must(w.nodes[2].Remove(w.ctx(), name))
 		})
@@ -378,16 +381,18 @@ func TestRemovalCountsOnlyVoters(t *testing.T) {
 		})
 	})
 	t.Run("a majority reveals later voters", func(t *testing.T) {
-		set := func(index core.Index, hosts ...string) voters { return voters{index, []voterSet{{index, hosts}}} }
-		r := &request{Cluster: 1, Voters: set(1, "a", "b", "c")}
-		removed := func(host string, v voters) reply {
-			return reply{host: host, answer: answer{Groups: []description{{Cluster: 1, Voters: v}}}}
+		set := func(index core.Index, hosts ...string) records.Voters {
+			return records.Voters{Committed: index, Sets: []records.VoterSet{{Index: index, Hosts: hosts}}}
 		}
-		replies := []reply{removed("a", r.Voters), removed("b", set(5, "b", "c", "d"))}
+		r := &exchange.Request{Cluster: 1, Voters: set(1, "a", "b", "c")}
+		removed := func(host string, v records.Voters) exchange.Reply {
+			return exchange.Reply{Host: host, Answer: exchange.Answer{Groups: []exchange.Description{{Cluster: 1, Voters: v}}}}
+		}
+		replies := []exchange.Reply{removed("a", r.Voters), removed("b", set(5, "b", "c", "d"))}
 		if checkRemoved(r, replies) == nil {
 			t.Error("c and d are a quorum")
 		}
-		if err := checkRemoved(r, append(replies, removed("d", voters{}))); err != nil {
+		if err := checkRemoved(r, append(replies, removed("d", records.Voters{}))); err != nil {
 			t.Error(err)
 		}
 	})
@@ -446,7 +451,7 @@ func TestDrainRefusesAnotherNameOfAHost(t *testing.T) {
 		b.stop()
 		config := b.boot()
 		dial := config.Dial
-		config.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, peerOf(a.address)) }
+		config.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, addrs.Peer(a.address)) }
 		var err error
 		b.Host, err = Start(config)
 		w.must(err)

@@ -7,6 +7,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 )
 
 // placement is where a survey has found one group.
@@ -25,7 +27,7 @@ type placement struct {
 
 // placements merges the replies to a survey. It leaves out the incarnations that were removed. Of several that claim a
 // name, it prefers one with a leader, then that of this host's replica, and then the earliest.
-func (h *Host) placements(replies []reply) map[string]*placement {
+func (h *Host) placements(replies []exchange.Reply) map[string]*placement {
 	type key struct {
 		name    string
 		cluster core.ClusterID
@@ -36,7 +38,7 @@ func (h *Host) placements(replies []reply) map[string]*placement {
 		for _, d := range r.Groups {
 			known := h.catalog.Group(d.Name)
 			i, ok := known.Find(d.Cluster)
-			if !d.hasReplica() || checkName(d.Name) != nil || d.Cluster == 0 || i.Fate != catalog.Live {
+			if !d.HasReplica() || checkName(d.Name) != nil || d.Cluster == 0 || i.Fate != catalog.Live {
 				continue
 			}
 			k := key{d.Name, d.Cluster}
@@ -58,7 +60,7 @@ func (h *Host) placements(replies []reply) map[string]*placement {
 	all := map[string]*placement{}
 	for _, k := range order {
 		p, rival := found[k], all[k.name]
-		if rival == nil || p.isPreferredTo(rival, h.group(k.name).Cluster) {
+		if rival == nil || p.isPreferredTo(rival, h.table.group(k.name).Cluster) {
 			all[k.name] = p
 		}
 	}
@@ -66,27 +68,27 @@ func (h *Host) placements(replies []reply) map[string]*placement {
 }
 
 func newPlacement(i *catalog.Incarnation) *placement {
-	hosts := addresses(&i.Committed)
-	return &placement{cluster: i.Cluster, origin: i.Origin, committed: i.Committed, hosts: hosts, membersKnown: len(hosts) > 0,
-		located: map[core.ReplicaID]bool{}}
+	hosts := addrs.Of(&i.Committed)
+	return &placement{cluster: i.Cluster, origin: i.Origin, committed: i.Committed, hosts: hosts,
+		membersKnown: len(hosts) > 0, located: map[core.ReplicaID]bool{}}
 }
 
-func (p *placement) add(r *reply, d *description) {
+func (p *placement) add(r *exchange.Reply, d *exchange.Description) {
 	p.holders = append(p.holders, r.Address)
-	if peerOf(p.committed.Member(d.ID).Address) == r.host {
+	if addrs.Peer(p.committed.Member(d.ID).Address) == r.Host {
 		p.located[d.ID] = true
 	}
 	if p.committed.HighestID() <= 1 {
-		p.awaited = union(p.awaited, d.Grow)
+		p.awaited = addrs.Union(p.awaited, d.Grow)
 	}
 	if d.Leader == d.ID {
-		p.runners = slices.Insert(p.runners, 0, r.host)
+		p.runners = slices.Insert(p.runners, 0, r.Host)
 	} else if d.Leader != 0 {
-		p.runners = append(p.runners, r.host)
+		p.runners = append(p.runners, r.Host)
 	}
 
 	if len(p.committed.Members) == 0 { // the records have to stand in
-		p.hosts = union(p.hosts, append(slices.Clone(d.Hosts), r.Address))
+		p.hosts = addrs.Union(p.hosts, append(slices.Clone(d.Hosts), r.Address))
 		p.membersKnown = p.membersKnown || len(d.Hosts) > 0
 	}
 }
@@ -103,66 +105,39 @@ func (p *placement) isPreferredTo(rival *placement, own core.ClusterID) bool {
 	return p.origin.Began < rival.origin.Began
 }
 
-// withReplicas adds to g the incarnations of which a survey of its name has found replicas. The catalog lacks those none
-// of whose replicas has run since v0.3.0, or at all.
-func withReplicas(g catalog.Group, replies []reply) catalog.Group {
+// withReplicas adds to g the incarnations of which a survey of its name has found replicas. The catalog lacks those
+// none of whose replicas has run since v0.3.0, or at all.
+func withReplicas(g catalog.Group, replies []exchange.Reply) catalog.Group {
 	found := catalog.Group{Name: g.Name}
 	for _, r := range replies {
 		for _, d := range r.Groups {
-			if d.hasReplica() && d.Name == g.Name && d.Cluster != 0 {
-				found.Incarnations = append(found.Incarnations, catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin})
+			if d.HasReplica() && d.Name == g.Name && d.Cluster != 0 {
+				found.Incarnations = append(found.Incarnations,
+					catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin})
 			}
 		}
 	}
 	return g.Merge(found)
 }
 
-// Placement returns the addresses of the members of every group, as in their hosts' Config.Address. It asks the given hosts,
-// and all that this one has ever heard of. It skips hosts that do not answer within three seconds, and leaves out a group of
-// which it reaches no replica. Placement is for routing: cache its result.
+// Placement returns the addresses of the members of every group, as in their hosts' Config.Address. It asks the given
+// hosts, and all that this one has ever heard of. It skips hosts that do not answer within three seconds, and leaves
+// out a group of which it reaches no replica. Placement is for routing: cache its result.
 //
 // A new host joins the cluster with its first call that names another host, such as this one or [Host.Create].
 func (h *Host) Placement(ctx context.Context, hosts ...string) (map[string][]string, error) {
 	if err := h.checkAddresses(hosts...); err != nil {
 		return nil, err
 	}
-	found := h.placements(h.survey(ctx, nil, hosts))
-	if h.context.Err() != nil {
+	found := h.placements(h.peers.Survey(ctx, nil, hosts))
+	if h.tasks.Context.Err() != nil {
 		return nil, server.ErrClosed
 	} else if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	all := map[string][]string{}
 	for name, p := range found {
-		all[name] = union(p.hosts, nil)
+		all[name] = addrs.Union(p.hosts, nil)
 	}
 	return all, nil
-}
-
-// membersAt returns the members at a host, in ascending order. There are two while a replica is rebuilt.
-func membersAt(c *core.Configuration, host string) (ids []core.ReplicaID) {
-	for _, m := range c.Members {
-		if peerOf(m.Address) == peerOf(host) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
-}
-
-func hasHost(hosts []string, host string) bool {
-	return slices.ContainsFunc(hosts, func(other string) bool { return peerOf(other) == peerOf(host) })
-}
-
-// addresses returns those of the members, in the order of their IDs.
-func addresses(c *core.Configuration) (all []string) {
-	for _, m := range c.Members {
-		if peerOf(m.Address) != "" {
-			all = append(all, m.Address)
-		}
-	}
-	return all
-}
-
-func union(a, b []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }

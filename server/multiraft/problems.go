@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 )
 
 // The values of Problem.Kind.
@@ -33,9 +33,9 @@ const (
 )
 
 // problemKinds has the most serious kind first.
-var problemKinds = []string{problemContested, problemFailed, problemLost, problemStopped, problemStalled, problemDiverged,
-	problemDiskFull, problemUnreachable, problemNoLeader, problemRefusingWrites, problemMemberDown, problemDegraded,
-	problemFenced, problemRefused}
+var problemKinds = []string{problemContested, problemFailed, problemLost, problemStopped, problemStalled,
+	problemDiverged, problemDiskFull, problemUnreachable, problemNoLeader, problemRefusingWrites, problemMemberDown,
+	problemDegraded, problemFenced, problemRefused}
 
 const rebuildAdvice = "rebuild it with Move or Drain from this host to itself"
 
@@ -65,13 +65,15 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 	case st.Unfit != "":
 		return problemStalled, st.Unfit + "; if that cannot be repaired, stop this host and Drain it"
 	case leaderless && missing:
-		return problemNoLeader, "the replica has lost entries, and may not vote until a leader resends them. If a majority " +
-			"reports this, call server.Rescue on an intact replica with that as the only voter, or Replace the group"
+		return problemNoLeader, "the replica has lost entries, and may not vote until a leader resends them. If a " +
+			"majority reports this, call server.Rescue on an intact replica with that as the only voter, or Replace " +
+			"the group"
 	case leaderless:
-		return problemNoLeader, "the replica is not in contact with a leader; start a majority of the group's hosts, or, if " +
-			"they are lost, Replace the group"
+		return problemNoLeader, "the replica is not in contact with a leader; start a majority of the group's hosts, " +
+			"or, if they are lost, Replace the group"
 	case missing:
-		return problemDegraded, "the replica has lost entries, and counts towards no commit until the leader has resent them"
+		return problemDegraded, "the replica has lost entries, and counts towards no commit until the leader has " +
+			"resent them"
 	case st.Role == core.RoleLeader:
 		return g.memberProblem(&st)
 	}
@@ -82,17 +84,17 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 func (g *group) memberProblem(st *server.Status) (kind, detail string) {
 	for _, k := range st.Links {
 		if k.State != server.LinkConnected {
-			return problemMemberDown, fmt.Sprintf("replica %d at %s: %s; if it does not return, Move it or Drain its host",
-				k.Peer, k.Address, cmp.Or(k.Refused, "connecting"))
+			return problemMemberDown, fmt.Sprintf("replica %d at %s: %s; if it does not return, Move it or Drain its "+
+				"host", k.Peer, k.Address, cmp.Or(k.Refused, "connecting"))
 		}
 	}
 
 	overdue := g.run.overdue(st.Term)
 	for _, f := range st.Followers {
 		if st.Configuration.Votes(f.Replica) && f.Match < overdue {
-			return problemDegraded, fmt.Sprintf("replica %d at %s has stored %d of %d committed entries, and is seconds behind. "+
-				"Check that host's Status and disk; if it does not catch up, Drain it",
-				f.Replica, peerOf(st.Configuration.Member(f.Replica).Address), f.Match, st.Commit)
+			return problemDegraded, fmt.Sprintf("replica %d at %s has stored %d of %d committed entries, and is "+
+				"seconds behind. Check that host's Status and disk; if it does not catch up, Drain it", f.Replica,
+				addrs.Peer(st.Configuration.Member(f.Replica).Address), f.Match, st.Commit)
 		}
 	}
 
@@ -108,11 +110,11 @@ func (h *Host) otherProblems() (all []Problem) {
 		all = append(all, Problem{name, kind, fmt.Sprintf(format, args...)})
 	}
 
-	for _, item := range h.alarms() {
-		add(item.Group, problemFenced, "another history has taken the group's name, and may lack writes that are in %s. "+
-			"Save what you need, and delete that directory", h.trash.Path(item))
+	for _, item := range h.eraser.alarms() {
+		add(item.Group, problemFenced, "another history has taken the group's name, and may lack writes that are in "+
+			"%s. Save what you need, and delete that directory", h.eraser.trash.Path(item))
 	}
-	for _, g := range h.all() {
+	for _, g := range h.table.all() {
 		if item, pending := g.pendingItem(); pending && g.ID != 0 && time.Since(item.At) >= closeMax {
 			add(g.name, problemStalled, "%v", cmp.Or(g.err, errStuck))
 		}
@@ -121,31 +123,26 @@ func (h *Host) otherProblems() (all []Problem) {
 		}
 	}
 
-	contacts := h.contacts()
-	for _, i := range h.live() {
-		name, hosts := i.name, addresses(&i.Committed)
+	contacts := h.peers.Contacts()
+	for _, i := range h.catalog.Existing() {
+		name, hosts := i.Name, addrs.Of(&i.Committed)
 		switch {
-		case h.lacksReplica(name, &i.Incarnation) && i.Elected:
-			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group", rebuildAdvice)
-		case h.group(name).run == nil && len(hosts) > 0 &&
-			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[peerOf(host)].isDown() }):
+		case h.table.lacksReplica(name, &i.Incarnation) && i.Elected:
+			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group",
+				rebuildAdvice)
+		case h.table.group(name).run == nil && len(hosts) > 0 &&
+			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[addrs.Peer(host)].IsDown() }):
 			add(name, problemUnreachable, "none of its hosts %q answers; start them, or Replace the group", hosts)
 		}
 	}
-	return append(all, h.contested()...)
-}
-
-// lacksReplica reports whether the catalog has a voter on this host, which has no replica.
-func (h *Host) lacksReplica(name string, i *catalog.Incarnation) bool {
-	g := h.group(name)
-	return !g.hasReplica() && slices.ContainsFunc(membersAt(&i.Committed, h.address), i.Committed.Votes)
+	return append(all, h.reconciler.contested()...)
 }
 
 var errRolledBack = cause.RolledBack.Mark(
 	errors.New("the replica has lost data that it had acknowledged, as after a rollback of its disk"))
 
-// isRolledBack reports whether a peer has proved that the replica runs on an old copy of its files. The leader notices missing
-// entries, and any peer a missing start, after which it refuses all connections.
+// isRolledBack reports whether a peer has proved that the replica runs on an old copy of its files. The leader notices
+// missing entries, and any peer a missing start, after which it refuses all connections.
 func (r *run) isRolledBack(st *server.Status) bool { return st.Lost || r.seat.Outdated.Load() }
 
 // sample is a replica's commit index at one examination.

@@ -3,24 +3,23 @@ package multiraft
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
-	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 const (
 	roundInterval = time.Second
-	// reviewRounds is the number of rounds between two reviews, and spreadRounds between two sets of transfers. The other
-	// hosts need the latter to count and report their new leaders.
+	// reviewRounds is the number of rounds between two reviews, and spreadRounds between two sets of transfers. The
+	// other hosts need the latter to count and report their new leaders.
 	reviewRounds = 3
 	spreadRounds = 2
-	// examineRounds is the number of rounds between two examinations of the replicas, and sweepRounds between two sweeps
-	// of the trash.
+	// examineRounds is the number of rounds between two examinations of the replicas, and sweepRounds between two
+	// sweeps of the trash.
 	examineRounds = 5
 	sweepRounds   = 30
 	// transfersMax bounds the transfers of one round.
@@ -29,26 +28,40 @@ const (
 	lagMax = 1024
 )
 
+// reconciler does the work that no call waits for.
+type reconciler struct {
+	*environment
+	table  *table
+	eraser *eraser
+	intake *intake
+	mover  *mover
+	copies *copyGuard
+
+	contests contestLog
+	leading  atomic.Uint32 // the number of groups that this host leads, as of the last round
+	leaving  atomic.Bool   // it takes no more leaders
+}
+
 // reconcile does the host's own work in rounds, until the host is closed. It never waits for a group or for the disk.
-func (h *Host) reconcile() {
+func (rc *reconciler) reconcile() {
 	var reviewing, spreading, examining, growing, sweeping atomic.Bool
 	background := func(active *atomic.Bool, work func()) {
 		if active.CompareAndSwap(false, true) {
-			h.spawn(func() {
+			rc.tasks.Spawn(func() {
 				defer active.Store(false)
 				work()
 			})
 		}
 	}
 
-	for round := 1; sleep(h.context, roundInterval-time.Since(h.epoch)%roundInterval); round++ {
+	for round := 1; tasks.Sleep(rc.tasks.Context, roundInterval-time.Since(rc.epoch)%roundInterval); round++ {
 		var led []*run
 		var doubtful []string
 		leaving := false
-		for _, g := range h.all() {
-			v := h.tend(g, round%reviewRounds == 0)
+		for _, g := range rc.table.all() {
+			v := rc.tend(g, round%reviewRounds == 0)
 			switch {
-			case !g.hasReplica():
+			case !g.HasReplica():
 			case v.Leader == 0 || g.run.seat.Doubted.Load() || g.isLeaving():
 				doubtful = append(doubtful, g.name)
 				leaving = leaving || g.isLeaving()
@@ -56,80 +69,64 @@ func (h *Host) reconcile() {
 				led = append(led, g.run)
 			}
 		}
-		h.leading.Store(uint32(len(led)))
+		rc.leading.Store(uint32(len(led)))
 
 		if round%reviewRounds == 0 || leaving {
-			background(&reviewing, func() { h.review(doubtful) })
+			background(&reviewing, func() { rc.review(doubtful) })
 		}
-		if round%spreadRounds == 0 && len(led) > 1 && !h.leaving.Load() {
-			background(&spreading, func() { h.spreadLeaders(led) })
+		if round%spreadRounds == 0 && len(led) > 1 && !rc.leaving.Load() {
+			background(&spreading, func() { rc.spreadLeaders(led) })
 		}
 		if round%examineRounds == 0 {
-			background(&examining, h.examineReplicas)
-			background(&growing, h.continueRestores)
+			background(&examining, rc.examineReplicas)
+			background(&growing, rc.continueRestores)
 		}
 		if round%sweepRounds == 0 {
 			background(&sweeping, func() {
-				h.sweep()
-				h.dropTombstones()
+				rc.eraser.sweep()
+				rc.eraser.dropTombstones()
 			})
 		}
 	}
 }
 
-// tend starts what one group needs, and returns the view of its replica, if that runs. If retries is set, it also repeats
-// what has failed.
-func (h *Host) tend(g group, retries bool) (v hosting.View) {
+// tend starts what one group needs, and returns the view of its replica, if that runs. If retries is set, it also
+// repeats what has failed.
+func (rc *reconciler) tend(g group, retries bool) (v hosting.View) {
 	if g.runs() && g.run.seat.Replica.CheckConns() {
 		g.run.seat.Replica.CheckRoom()
 		v = g.run.seat.Replica.View()
-		known, _ := h.catalog.Group(g.name).Find(g.Cluster)
+		known, _ := rc.catalog.Group(g.name).Find(g.Cluster)
 		if v.Committed.Index > known.Committed.Index || v.Term > 0 && !known.Elected {
-			h.observe(g.describe())
+			rc.catalog.Observe(g.describe())
 		}
 	}
 
 	switch {
-	case h.isObsolete(&g):
-		h.enforce(g)
+	case rc.eraser.isObsolete(&g):
+		rc.eraser.enforce(g)
 	case v.Committed != nil && v.Committed.Index > g.Voters.Committed:
-		h.try(g.name, h.recordMembers)
+		rc.table.try(g.name, rc.table.recordMembers)
 	case g.run != nil && !g.runs(): // it holds descriptors, and its state machine
-		h.try(g.name, func(g group) error {
+		rc.table.try(g.name, func(g group) error {
 			if g.run == nil || g.runs() || g.run.closing.Load() && !isClosed(g.run.closed) {
 				return nil
 			}
-			return cmp.Or(h.stopUnlessStuck(&g), h.finishErase(&g))
+			return cmp.Or(rc.table.stopUnlessStuck(&g), rc.eraser.finishErase(&g))
 		})
 	case !retries:
 	case g.SetAside != "":
-		h.try(g.name, func(g group) error { return h.finishErase(&g) })
+		rc.table.try(g.name, func(g group) error { return rc.eraser.finishErase(&g) })
 	case g.isUnreadable() || g.refused != nil:
-		h.try(g.name, h.reread)
+		rc.table.try(g.name, rc.intake.reread)
 	}
 	return v
 }
 
-// reread reads a group's files again after an error that may have passed, or once a refused directory is gone.
-func (h *Host) reread(g group) error {
-	if errors.Is(g.refused, server.ErrDirectory) {
-		if vacant, err := trash.IsVacant(h.dataDir(g.name)); !vacant {
-			return err
-		}
-	}
-	if g.refused == nil && !g.isUnreadable() {
-		return nil
-	}
-	if err := h.reload(&g); err != nil {
-		return err
-	}
-	return h.recover(g)
-}
-
-func (h *Host) examineReplicas() {
-	each(h.all(), syncingMax, func(g group) {
+func (rc *reconciler) examineReplicas() {
+	tasks.Each(rc.table.all(), syncingMax, func(g group) {
 		if g.runs() {
-			ctx, cancel := context.WithTimeout(h.context, statusTimeout)
+			ctx, cancel := context.WithTimeout(rc.tasks.Context, statusTimeout)
 			defer cancel()
 			g.run.examine(ctx)
 		}
@@ -137,28 +134,20 @@ func (h *Host) examineReplicas() {
 }
 
 // continueRestores adds the voters of restored groups, whose callers may have given up.
-func (h *Host) continueRestores() {
-	ctx, cancel := context.WithTimeout(h.context, requestTimeout)
+func (rc *reconciler) continueRestores() {
+	ctx, cancel := context.WithTimeout(rc.tasks.Context, exchange.RequestTimeout)
 	defer cancel()
-	incomplete := slices.DeleteFunc(h.all(), func(g group) bool { return len(g.Grow) == 0 })
-	each(incomplete, GroupsMax, func(g group) { _ = h.grow(ctx, g.name, g.Cluster) }) // Status reports them
+	incomplete := slices.DeleteFunc(rc.table.all(), func(g group) bool { return len(g.Grow) == 0 })
+	// Status reports them.
+	tasks.Each(incomplete, GroupsMax, func(g group) { _ = rc.mover.grow(ctx, g.name, g.Cluster) })
 }
 
-// recordMembers updates a group's record, which stands in for the replica if that later fails to start.
-func (h *Host) recordMembers(g group) error {
-	g.noteMembers()
-	if g.runs() && !h.save(&g) {
-		return g.err
-	}
-	return nil
-}
-
-// review asks the other hosts about the replicas that have lost their groups, those that this host lacks, and contested names.
-// The answers go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
-func (h *Host) review(names []string) {
-	defer func() { h.contests.log(h.config.Logger, h.contested()) }()
-	for name, claimants := range h.catalog.Live() {
-		if len(claimants) > 1 || h.lacksReplica(name, &claimants[0]) {
+// review asks the other hosts about the replicas that have lost their groups, those that this host lacks, and contested
+// names. The answers go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
+func (rc *reconciler) review(names []string) {
+	defer func() { rc.contests.log(rc.config.Logger, rc.contested()) }()
+	for name, claimants := range rc.catalog.Live() {
+		if len(claimants) > 1 || rc.table.lacksReplica(name, &claimants[0]) {
 			names = append(names, name)
 		}
 	}
@@ -168,14 +157,14 @@ func (h *Host) review(names []string) {
 
 	slices.Sort(names)
 	for _, name := range names {
-		if g := h.group(name); g.run != nil {
+		if g := rc.table.group(name); g.run != nil {
 			g.run.seat.Doubted.Store(false)
 		}
 	}
-	h.survey(h.context, names, nil)
+	rc.peers.Survey(rc.tasks.Context, names, nil)
 	for _, name := range names {
-		if h.lateFounder(name) != nil {
-			h.try(name, h.joinAsFounder)
+		if rc.intake.lateFounder(name) != nil {
+			rc.table.try(name, rc.intake.joinAsFounder)
 		}
 	}
 }

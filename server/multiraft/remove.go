@@ -9,25 +9,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
-// Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove returns
-// once a majority of the voters' hosts have done so, after which the group commits nothing; the others follow when they hear
-// of it. An empty host at a voter's address counts as having lost that voter. If the majority is dead, Remove waits until ctx is
-// done, and the group stays removed. It returns [ErrNoReplica], and changes nothing, if it reaches none of the group's hosts,
-// unless [Host.Drain] was called for each of them.
+// Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove
+// returns once a majority of the voters' hosts have done so, after which the group commits nothing; the others follow
+// when they hear of it. An empty host at a voter's address counts as having lost that voter. If the majority is dead,
+// Remove waits until ctx is done, and the group stays removed. It returns [ErrNoReplica], and changes nothing, if it
+// reaches none of the group's hosts, unless [Host.Drain] was called for each of them.
 //
-// Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then, or
-// has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports the name as
-// "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that has none.
+// Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then,
+// or has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports
+// the name as "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that
+// has none.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
 	before := h.catalog.Group(name)
-	replies := h.survey(ctx, []string{name}, nil)
-	if h.context.Err() != nil {
+	replies := h.peers.Survey(ctx, []string{name}, nil)
+	if h.tasks.Context.Err() != nil {
 		return server.ErrClosed
 	}
 	if ctx.Err() != nil {
@@ -44,15 +49,15 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	cluster := order.Cluster
 	if len(order.Spared) > 0 {
 		// This must be durable before the removal is, or a call that is repeated after a crash would name a rival.
-		h.note(name, catalog.Incarnation{Cluster: cluster, Spared: order.Spared})
-		if err := h.retry(ctx, func(context.Context) error { return h.saveCatalog() }); err != nil {
+		h.catalog.Note(name, catalog.Incarnation{Cluster: cluster, Spared: order.Spared})
+		if err := h.tasks.Retry(ctx, func(context.Context) error { return h.catalog.Save() }); err != nil {
 			return err
 		}
 	}
 
-	return h.retry(ctx, func(ctx context.Context) error {
+	return h.tasks.Retry(ctx, func(ctx context.Context) error {
 		if replies == nil {
-			replies = h.survey(ctx, []string{name}, nil)
+			replies = h.peers.Survey(ctx, []string{name}, nil)
 		}
 		survey := replies
 		replies = nil
@@ -63,27 +68,30 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 
 		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
 		if ended != nil && !rules.IsSucceeded(h.catalog.Group(name), cluster) {
-			h.note(name, *ended)
+			h.catalog.Note(name, *ended)
 		}
-		each(answered(survey), surveyMax, func(host string) { _, _ = h.ask(ctx, host, []string{name}) }) // or they hear of it later
+		tasks.Each(exchange.Answered(survey), exchange.SurveyMax, func(host string) {
+			_, _ = h.peers.Ask(ctx, host, []string{name}) // or it hears of the end later
+		})
 		return nil
 	})
 }
 
-// chooseRemoval returns the incarnation that a call of Remove names, given what the host knew at the call, and a survey.
-func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (none catalog.Incarnation, _ error) {
+// chooseRemoval returns the incarnation that a call of Remove names, given what the host knew at the call, and a
+// survey.
+func (h *Host) chooseRemoval(before catalog.Group, replies []exchange.Reply) (none catalog.Incarnation, _ error) {
 	name := before.Name
 	all := h.catalog.Group(name)
 	if len(all.Claimants()) == 0 {
 		all = withReplicas(all, replies)
 	}
-	found := h.contests.found(name)
+	found := h.catalog.Sighted(name)
 	for _, i := range withReplicas(catalog.Group{Name: name}, replies).Incarnations {
 		found = append(found, i.Cluster)
 	}
 
-	own := h.group(name)
-	order, err := rules.Removal(all, own.Cluster, own.hasReplica() && own.Cluster != 0, found)
+	own := h.table.group(name)
+	order, err := rules.Removal(all, own.Cluster, own.HasReplica() && own.Cluster != 0, found)
 	switch {
 	case err != nil:
 		return none, fmt.Errorf("%w: %q: %w", ErrExists, name, err)
@@ -92,24 +100,27 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (none catalo
 	}
 
 	current, _ := all.Find(order.Cluster)
-	members := addresses(&current.Committed)
-	reached := anyGroup(replies, func(d description) bool { return d.Cluster == current.Cluster }) ||
-		slices.ContainsFunc(answered(replies), func(host string) bool { return hasHost(members, host) })
-	mayReturn := len(members) == 0 || slices.ContainsFunc(members, func(a string) bool { return !h.catalog.Host(peerOf(a)).Drained })
+	members := addrs.Of(&current.Committed)
+	reached := exchange.AnyGroup(replies, func(d exchange.Description) bool { return d.Cluster == current.Cluster }) ||
+		slices.ContainsFunc(exchange.Answered(replies), func(host string) bool { return addrs.Has(members, host) })
+	mayReturn := len(members) == 0 || slices.ContainsFunc(members, func(a string) bool {
+		return !h.catalog.Host(addrs.Peer(a)).Drained
+	})
 	if !reached && mayReturn {
 		return none, errNotReached(name)
 	}
 
 	if own.Cluster != current.Cluster {
-		for _, item := range h.alarms() {
+		for _, item := range h.eraser.alarms() {
 			if item.Group == name {
-				return none, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove the group "+
-					"that has replaced it, call Remove on one of that group's hosts", ErrExists, name, h.trash.Path(item))
+				return none, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove "+
+					"the group that has replaced it, call Remove on one of that group's hosts", ErrExists, name,
+					h.eraser.trash.Path(item))
 			}
 		}
 		if _, knew := before.Find(current.Cluster); !knew && len(before.Incarnations) > 0 {
-			return none, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to remove the "+
-				"restored group", ErrExists, name)
+			return none, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to "+
+				"remove the restored group", ErrExists, name)
 		}
 	}
 	return order, nil
@@ -117,7 +128,7 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []reply) (none catalo
 
 // repeatedRemoval returns the incarnation that Remove names if no group claims the name: the call is repeated, or only
 // former members answer.
-func repeatedRemoval(g catalog.Group, replies []reply) (catalog.Incarnation, error) {
+func repeatedRemoval(g catalog.Group, replies []exchange.Reply) (catalog.Incarnation, error) {
 	if len(g.Incarnations) > 0 {
 		return catalog.Incarnation{Cluster: g.Incarnations[0].Cluster}, nil
 	}
@@ -135,11 +146,11 @@ func errNotReached(name string) error {
 	return fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
 }
 
-// removeReplicas sends the removal of an incarnation to its hosts, given a survey. It returns nil if the group has no quorum
-// left at its members' addresses. ended is the fact for the catalog, if the hosts that have had its replicas prove it: an empty
-// host may have lost a replica, but it may also have taken the address of a host that still serves.
+// removeReplicas sends the removal of an incarnation to its hosts, given a survey. It returns nil if the group has no
+// quorum left at its members' addresses. ended is the fact for the catalog, if the hosts that have had its replicas
+// prove it: an empty host may have lost a replica, but it may also have taken the address of a host that still serves.
 func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.ClusterID,
-	survey []reply) (ended *catalog.Incarnation, _ error) {
+	survey []exchange.Reply) (ended *catalog.Incarnation, _ error) {
 	before, _ := h.catalog.Group(name).Find(cluster)
 	ended = &catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended}
 	if before.Fate != catalog.Ended { // otherwise the catalog has dropped the voters, and this call proves nothing new
@@ -148,15 +159,15 @@ func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.Clu
 
 	// This host's record makes the removal durable, and lets a later call find the members that remain.
 	r := h.removal(name, cluster, survey)
-	if err := h.remove(ctx, r); err != nil {
+	if err := h.eraser.remove(ctx, r); err != nil {
 		return nil, err
 	}
 	if len(r.Hosts) == 0 {
 		return ended, nil
 	}
 
-	r.Facts = h.factsOf(name)
-	replies := h.callAll(ctx, r.Hosts, func(int) *request { return r })
+	r.Facts = h.catalog.FactsOf(name)
+	replies := h.peers.CallAll(ctx, r.Hosts, func(int) *exchange.Request { return r })
 	if known, _ := h.catalog.Group(name).Find(cluster); known.HasEnded() {
 		return &known, nil
 	}
@@ -164,11 +175,11 @@ func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.Clu
 		return nil, err
 	}
 
-	member := func(d description) bool { return d.Cluster == cluster && d.ID != 0 }
+	member := func(d exchange.Description) bool { return d.Cluster == cluster && d.ID != 0 }
 	for i, p := range replies {
 		// A restore may have overwritten the host's record since the survey.
-		if !anyGroup([]reply{p, replyOf(survey, p.host)}, member) {
-			replies[i].err = ErrNoReplica
+		if !exchange.AnyGroup([]exchange.Reply{p, exchange.ReplyOf(survey, p.Host)}, member) {
+			replies[i].Err = ErrNoReplica
 		}
 	}
 	if checkRemoved(r, replies) != nil {
@@ -178,10 +189,11 @@ func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.Clu
 }
 
 // removal returns the request that removes an incarnation, given a survey. Its Hosts are those that it must be sent to.
-func (h *Host) removal(name string, cluster core.ClusterID, replies []reply) *request {
+func (h *Host) removal(name string, cluster core.ClusterID, replies []exchange.Reply) *exchange.Request {
 	known, _ := h.catalog.Group(name).Find(cluster)
 	c := &known.Committed
-	r := &request{Kind: requestRemove, Group: name, Cluster: cluster, Hosts: addresses(c), Voters: votersOf(c, c)}
+	r := &exchange.Request{Kind: exchange.Remove, Group: name, Cluster: cluster, Hosts: addrs.Of(c),
+		Voters: records.VotersOf(c, c)}
 
 	var recorded []string
 	for _, p := range replies {
@@ -189,82 +201,57 @@ func (h *Host) removal(name string, cluster core.ClusterID, replies []reply) *re
 			if d.Cluster != cluster {
 				continue
 			}
-			r.Voters = r.Voters.merge(d.Voters)
+			r.Voters = r.Voters.Merge(d.Voters)
 			recorded = append(recorded, d.Hosts...)
-			if d.hasReplica() {
+			if d.HasReplica() {
 				r.Hosts = append(r.Hosts, p.Address)
 			}
 		}
 	}
 	if len(r.Voters.Sets) > 0 {
-		recorded = r.Voters.hosts()
+		recorded = r.Voters.Hosts()
 	}
-	r.Hosts = slices.CompactFunc(union(r.Hosts, recorded), func(a, b string) bool { return peerOf(a) == peerOf(b) })
+	r.Hosts = slices.CompactFunc(addrs.Union(r.Hosts, recorded), func(a, b string) bool {
+		return addrs.Peer(a) == addrs.Peer(b)
+	})
 	return r
 }
 
-// checkRemoved returns nil if the replies to a removal prove that the group has no quorum left. Each host answers with the
-// voters that its replica knew at its end, so a majority of one configuration reveals any that has succeeded it.
-func checkRemoved(r *request, replies []reply) error {
+// checkRemoved returns nil if the replies to a removal prove that the group has no quorum left. Each host answers with
+// the voters that its replica knew at its end, so a majority of one configuration reveals any that has succeeded it.
+func checkRemoved(r *exchange.Request, replies []exchange.Reply) error {
 	known := r.Voters
 	var done []string
 	var errs []error
 	for _, p := range replies {
-		if codeOf(p.err) != "" {
-			return p.err
+		if exchange.IsPermanent(p.Err) {
+			return p.Err
 		}
-		errs = append(errs, p.err)
-		if p.err == nil {
-			done = append(done, p.host)
+		errs = append(errs, p.Err)
+		if p.Err == nil {
+			done = append(done, p.Host)
 		}
 		for _, d := range p.Groups {
 			if d.Cluster == r.Cluster {
-				known = known.merge(d.Voters)
+				known = known.Merge(d.Voters)
 			}
 		}
 	}
 	if len(known.Sets) == 0 {
-		return checkMajority(replies)
+		return exchange.CheckMajority(replies)
 	}
-	done = union(done, nil)
+	done = addrs.Union(done, nil)
 	for _, set := range known.Sets {
 		left := slices.Clone(set.Hosts)
 		for _, host := range done { // it has only one of the voters that share its address
-			if at := slices.IndexFunc(left, func(voter string) bool { return peerOf(voter) == host }); at >= 0 {
+			if at := slices.IndexFunc(left, func(voter string) bool { return addrs.Peer(voter) == host }); at >= 0 {
 				left = slices.Delete(left, at, at+1)
 			}
 		}
 		if 2*len(left) >= len(set.Hosts) {
-			return errors.Join(fmt.Errorf("group %q may still have a quorum on %q", r.Group, left), errors.Join(errs...))
+			return errors.Join(fmt.Errorf("group %q may still have a quorum on %q", r.Group, left),
+				errors.Join(errs...))
 		}
 	}
 	return nil
-}
-
-// remove gives up this host's replica of a removed group, and keeps it from being created late.
-func (h *Host) remove(ctx context.Context, r *request) error {
-	return h.exclusively(ctx, r.Group, func(g group) error {
-		if g.State != "" && g.Cluster != r.Cluster {
-			if g.State == stateDamaged {
-				return g.err
-			}
-			if slices.Contains(g.Removed, r.Cluster) {
-				return nil
-			}
-			g.Removed = withCluster(g.Removed, r.Cluster)
-			if !h.save(&g) {
-				return g.err
-			}
-			h.observe(g.describe())
-			return nil
-		}
-
-		g.Cluster = r.Cluster
-		g.Voters = g.Voters.merge(r.Voters)
-		err := h.erase(&g, stateRemoved, rules.RetentionAfterRemoval(h.catalog.Group(g.name), g.facts()), r.Hosts)
-		if errors.Is(err, errStuck) && isClosed(g.run.Done()) { // it no longer votes, and Status reports the rest
-			return nil
-		}
-		return err
-	})
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 )
 
 func TestRolledBackHostIsReportedAndRebuilt(t *testing.T) {
@@ -407,7 +409,7 @@ func TestTwoVotersAtOneAddress(t *testing.T) {
 
 		// The other two voters may still form a quorum.
 		heal := w.isolate(c)
-		w.mentions(a.Remove(w.within(requestTimeout), names[1]), "may still have a quorum")
+		w.mentions(a.Remove(w.within(exchange.RequestTimeout), names[1]), "may still have a quorum")
 		heal()
 
 		names = names[:1]
@@ -437,7 +439,7 @@ func TestDrainIgnoresAFormerAddress(t *testing.T) {
 		name := w.create(1, 0)[0]
 		w.create(1, 1)
 		w.introduce()
-		former := peerOf(b.address)
+		former := addrs.Peer(b.address)
 		b.stop()
 		b.address = "new" + b.address
 

@@ -12,6 +12,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 func (w *world) backup(n *node, group string) []byte {
@@ -30,7 +33,7 @@ func TestRestoredGroupTakesTheName(t *testing.T) {
 		for range 2 {
 			w.add(a, name)
 			w.must(a.Remove(w.ctx(), name))
-			w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), a.address, peerOf(w.nodes[1].address), d.address))
+			w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), a.address, addrs.Peer(w.nodes[1].address), d.address))
 			w.placed(name, 0, 1, 3)
 			w.counts(d, name, 1)
 			c.stop()
@@ -43,7 +46,7 @@ func TestRestoredGroupTakesTheName(t *testing.T) {
 		w.refused(d.Create(w.ctx(), name, w.addresses(0, 1, 2)...), ErrRemoved)
 
 		// The host would give up a directory with the cluster ID of a removed group.
-		_, err := server.Restore(a.dataDir(name), a.group(name).Removed[1], core.Member{ID: 1, Address: a.address}, bytes.NewReader(backup))
+		_, err := server.Restore(a.dataDir(name), a.table.group(name).Removed[1], core.Member{ID: 1, Address: a.address}, bytes.NewReader(backup))
 		w.must(err)
 		w.refused(a.Resume(w.ctx(), name), server.ErrDirectory)
 	})
@@ -59,7 +62,7 @@ func TestRestoreAfterTheLossOfQuorum(t *testing.T) {
 			w.counts(n, name, 2)
 			n.stop()
 		}
-		w.refused(a.Remove(w.within(requestTimeout), name), context.DeadlineExceeded)
+		w.refused(a.Remove(w.within(exchange.RequestTimeout), name), context.DeadlineExceeded)
 		w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 3)...))
 		for _, n := range old {
 			n.start()
@@ -113,7 +116,7 @@ func TestReplaceFencesHostsThatWereCutOff(t *testing.T) {
 		w.counts(b, name, 1)
 
 		// The write that the restored group lacks is still there.
-		w.must(old.process.Rename(old.trash.Path(old.alarms()[0]), old.dataDir("saved")))
+		w.must(old.process.Rename(old.eraser.trash.Path(old.eraser.alarms()[0]), old.dataDir("saved")))
 		w.must(old.Resume(w.ctx(), "saved"))
 		w.counts(old, "saved", 2)
 		w.reports(old, name, "")
@@ -143,7 +146,7 @@ func TestOneOfConcurrentRestoresSucceeds(t *testing.T) {
 		backup := w.backup(w.nodes[0], w.create(1, 0)[0])
 		for _, restore := range []func(*Host, context.Context, string, io.Reader, ...string) error{(*Host).Restore, (*Host).Replace} {
 			var successes atomic.Int32
-			each(w.nodes, 3, func(n *node) {
+			tasks.Each(w.nodes, 3, func(n *node) {
 				if err := restore(n.Host, w.ctx(), "g", slowReader{bytes.NewReader(backup)}, w.addresses(0, 1, 2)...); err == nil {
 					successes.Add(1)
 				} else if !errors.Is(err, ErrExists) {
@@ -176,7 +179,7 @@ func TestFailedReplaceGivesUpNothing(t *testing.T) {
 		name := w.create(1, 0)[0]
 		backup := w.backup(n, name)
 		w.add(n, name)
-		cluster := n.group(name).Cluster
+		cluster := n.table.group(name).Cluster
 
 		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup[:len(backup)-1]), n.address), "damaged")
 		w.refused(n.Replace(w.within(time.Second/2), name, slowReader{bytes.NewReader(backup)}, n.address), context.DeadlineExceeded)

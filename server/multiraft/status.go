@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // Status summarizes a host. For the details of one group, call Status on its replica.
@@ -18,14 +20,14 @@ type Status struct {
 	Groups  int `json:"groups"`
 	Running int `json:"running"`
 	Leading int `json:"leading"`
-	// Commands counts the commands that this host has committed as a leader, and JournalSyncs the fsyncs that its groups have
-	// shared, since it started.
+	// Commands counts the commands that this host has committed as a leader, and JournalSyncs the fsyncs that its
+	// groups have shared, since it started.
 	Commands     uint64 `json:"commands"`
 	JournalSyncs uint64 `json:"journal_syncs"`
 	// JournalBypassed is set while the journal is full or has failed, and each group syncs its own log.
 	JournalBypassed bool `json:"journal_bypassed"`
-	// Links describes the connections to other hosts, in the order of their addresses. It leaves out a host that is down and
-	// shares no group with this one, unless this one has no groups.
+	// Links describes the connections to other hosts, in the order of their addresses. It leaves out a host that is
+	// down and shares no group with this one, unless this one has no groups.
 	Links []Link `json:"links"`
 	// Attention lists the groups that have a problem, in the order of their names. It leaves out a replica that
 	// has been moved away, and is about to be set aside.
@@ -44,14 +46,15 @@ type Link struct {
 // Problem is the most serious problem of one group, as this host sees it.
 type Problem struct {
 	Group string `json:"group"`
-	// Kind is "failed", "stopped", "stalled" (the replica or its state machine does not keep up), "diverged", "disk_full",
-	// "no_leader", "refusing_writes" or "member_down". Only the leader reports the last two. It may also be:
+	// Kind is "failed", "stopped", "stalled" (the replica or its state machine does not keep up), "diverged",
+	// "disk_full", "no_leader", "refusing_writes" or "member_down". Only the leader reports the last two. It may also
+	// be:
 	//
 	//   - "degraded": a voter is connected, but does not have the group's data, or a restore still lacks voters.
 	//   - "lost": this host is a voter, and has no replica.
 	//   - "unreachable": none of the group's hosts answers.
 	//   - "fenced": a restore or a rescue has taken the name, and this host keeps the files of the old one.
-	//   - "contested": several groups have replicas under this name, or a copy of this host runs. Both sides keep running.
+	//   - "contested": several groups have replicas under this name, or a copy of this host runs. Both keep running.
 	//   - "refused": Dir/groups has a directory that the host does not take in.
 	Kind string `json:"kind"`
 	// Detail gives the cause and the remedy.
@@ -61,16 +64,17 @@ type Problem struct {
 // statusTimeout is how long a replica may take to report.
 const statusTimeout = 2 * time.Second
 
-// Status returns the host's status. It does not contact other hosts. A replica that does not report within two seconds, or
-// before ctx is done, counts as stalled.
+// Status returns the host's status. It does not contact other hosts. A replica that does not report within two seconds,
+// or before ctx is done, counts as stalled.
 func (h *Host) Status(ctx context.Context) Status {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	j := h.journal.Status()
 	s := Status{JournalSyncs: j.Syncs, JournalBypassed: j.Bypassed, Links: []Link{}, Attention: []Problem{}}
-	_, members := h.list(nil)
+	_, members := h.table.list(nil)
 	for _, k := range h.mux.Links() {
-		if !k.Connected && len(members) > 0 && !slices.Contains(members, k.Address) { // such as a founder that was replaced
+		if !k.Connected && len(members) > 0 && !slices.Contains(members, k.Address) {
+			// Such as a founder that was replaced.
 			continue
 		}
 		link := Link{Address: k.Address, Connected: k.Connected, RoundTrip: k.RoundTrip}
@@ -79,18 +83,13 @@ func (h *Host) Status(ctx context.Context) Status {
 		}
 		s.Links = append(s.Links, link)
 	}
-	h.mu.RLock()
-	s.Commands = h.commands
-	for _, g := range h.groups {
-		if g.run != nil {
-			s.Commands += g.run.Measures().Commits.Read().Count
-		}
-	}
-	h.mu.RUnlock()
+	s.Commands = h.table.committedCommands()
+
 	var mu sync.Mutex
-	each(slices.DeleteFunc(h.all(), func(g group) bool { return !g.hasReplica() }), GroupsMax, func(g group) {
+	replicas := slices.DeleteFunc(h.table.all(), func(g group) bool { return !g.HasReplica() })
+	tasks.Each(replicas, GroupsMax, func(g group) {
 		kind, detail := g.problem(ctx)
-		if now := h.group(g.name); !now.hasReplica() || now.isLeaving() {
+		if now := h.table.group(g.name); !now.HasReplica() || now.isLeaving() {
 			kind = ""
 		}
 		mu.Lock()
@@ -109,7 +108,8 @@ func (h *Host) Status(ctx context.Context) Status {
 
 	s.Attention = append(s.Attention, h.otherProblems()...)
 	slices.SortStableFunc(s.Attention, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), slices.Index(problemKinds, a.Kind)-slices.Index(problemKinds, b.Kind))
+		return cmp.Or(cmp.Compare(a.Group, b.Group),
+			slices.Index(problemKinds, a.Kind)-slices.Index(problemKinds, b.Kind))
 	})
 	s.Attention = slices.CompactFunc(s.Attention, func(a, b Problem) bool { return a.Group == b.Group })
 	return s

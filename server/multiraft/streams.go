@@ -10,30 +10,34 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // hostPatience is how long a replica waits for an unreachable host before it tries another address.
 const hostPatience = time.Second
 
 // dial opens a replica's stream to a host. A leader first invites a member that has no replica yet.
-func (h *Host) dial(ctx context.Context, r *run, address string) (net.Conn, error) {
+func (l *launcher) dial(ctx context.Context, r *run, address string) (net.Conn, error) {
 	if r.Server == nil {
 		return nil, server.ErrClosed
 	}
 	var s *trunk.Stream
-	err := h.checkMoved(ctx, r, address)
+	err := l.copies.checkMoved(ctx, r, address)
 	if err == nil {
-		s, err = h.mux.Open(ctx, address, r.name, hostPatience)
+		s, err = l.mux.Open(ctx, address, r.name, hostPatience)
 	}
 	if errors.Is(err, trunk.RefusedAbsent) || errors.Is(err, trunk.RefusedRemoved) {
 		if errors.Is(err, trunk.RefusedRemoved) {
 			r.seat.Doubted.Store(true)
 		}
 		if r.seat.Replica.View().Leader == r.id {
-			if failed := h.invite(ctx, r, address); failed != nil {
+			if failed := l.invite(ctx, r, address); failed != nil {
 				err = failed
 			} else {
-				s, err = h.mux.Open(ctx, address, r.name, hostPatience)
+				s, err = l.mux.Open(ctx, address, r.name, hostPatience)
 			}
 		}
 	}
@@ -45,34 +49,34 @@ func (h *Host) dial(ctx context.Context, r *run, address string) (net.Conn, erro
 	r.mu.Unlock()
 	if err != nil {
 		// A thousand groups must not ask a host several times a second for replicas that it lacks.
-		sleep(ctx, min(time.Duration(refusals)*50*time.Millisecond, hostPatience))
+		tasks.Sleep(ctx, min(time.Duration(refusals)*50*time.Millisecond, hostPatience))
 		return nil, err
 	}
 	return s, nil
 }
 
 // accept implements trunk.Config.Accept.
-func (h *Host) accept(name string, s *trunk.Stream) trunk.Refusal {
-	if name == controlStream {
-		return h.acceptRequest(s)
+func (l *launcher) accept(name string, s *trunk.Stream) trunk.Refusal {
+	if name == exchange.ControlStream {
+		return l.peers.Accept(s)
 	}
-	switch g := h.group(name); {
+	switch g := l.table.group(name); {
 	case g.runs():
 		if !g.run.seat.Replica.Take(s) {
 			return trunk.RefusedBusy
 		}
 		return 0
-	case g.State == stateRemoved:
+	case g.State == records.Removed:
 		return trunk.RefusedRemoved
-	case g.hasReplica() && g.failure() == nil:
+	case g.HasReplica() && g.failure() == nil:
 		return trunk.RefusedStopped
 	}
 	return trunk.RefusedAbsent
 }
 
-// invite creates the replica of the latest member at a host, unless that member has run before. An empty replica must never
-// take the ID of one that has voted.
-func (h *Host) invite(ctx context.Context, r *run, host string) error {
+// invite creates the replica of the latest member at a host, unless that member has run before. An empty replica must
+// never take the ID of one that has voted.
+func (l *launcher) invite(ctx context.Context, r *run, host string) error {
 	var id core.ReplicaID
 	for _, confirmed := range []bool{false, true} {
 		// A replica that was cut off may not know whom the others have met.
@@ -81,7 +85,7 @@ func (h *Host) invite(ctx context.Context, r *run, host string) error {
 				return err
 			}
 		}
-		at := membersAt(r.seat.Replica.View().Latest, host)
+		at := addrs.MembersAt(r.seat.Replica.View().Latest, host)
 		if len(at) == 0 {
 			return fmt.Errorf("%s is not a member", host)
 		}
@@ -93,12 +97,13 @@ func (h *Host) invite(ctx context.Context, r *run, host string) error {
 	if !v.Committed.Has(id) { // if the entry were lost, no membership would retire the replica
 		return fmt.Errorf("replica %d is not a committed member yet", id)
 	}
-	known, _ := h.catalog.Group(r.name).Find(r.Cluster())
-	create := request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id, Hosts: addresses(v.Latest),
-		Voters: votersOf(v.Committed, v.Latest), Origin: known.Origin, Invited: true, Facts: h.factsOf(r.name)}
+	known, _ := l.catalog.Group(r.name).Find(r.Cluster())
+	create := exchange.Request{Kind: exchange.Create, Group: r.name, Cluster: r.Cluster(), ID: id,
+		Hosts: addrs.Of(v.Latest), Voters: records.VotersOf(v.Committed, v.Latest), Origin: known.Origin, Invited: true,
+		Facts: l.catalog.FactsOf(r.name)}
 	if v.Committed.Index == 0 && v.Committed.Votes(id) { // the log does not tell a late founder who the members are
 		create.Founding = v.Committed.Members
 	}
-	_, err := h.call(ctx, host, &create)
+	_, err := l.peers.Call(ctx, host, &create)
 	return err
 }

@@ -12,7 +12,7 @@ import (
 
 // stopAsV030 stops a host, and leaves in its directory only what v0.3.0 writes.
 func (n *node) stopAsV030() {
-	groups := n.all()
+	groups := n.table.all()
 	n.stop()
 	files := n.disk.Files()
 	delete(files, "/"+catalogName)
@@ -21,9 +21,10 @@ func (n *node) stopAsV030() {
 	n.putFile("/"+identityName, []byte(`{"format":1,"cluster":7}`))
 	for _, g := range groups {
 		g.noteMembers()
+		g.Format = 1
 		g.Name = ""
 		g.Origin = catalog.Origin{Adopted: g.Adopted}
-		text, err := json.Marshal(&g.record)
+		text, err := json.Marshal(&g.Record)
 		n.w.must(err)
 		n.putFile("/"+filepath.ToSlash(filepath.Join(groupsName, g.name+recordSuffix)), text)
 	}

@@ -37,8 +37,8 @@ func filter(all []catalog.Incarnation, clusters []core.ClusterID) (some []catalo
 // The reasons why a call of Remove names no incarnation.
 var (
 	ErrAmbiguous = errors.New("several groups claim it; call Remove on a host of the one to give up")
-	ErrRefounded = errors.New("it was founded twice with one cluster ID, so Remove would end both groups; call Replace " +
-		"with a backup of the one to keep")
+	ErrRefounded = errors.New("it was founded twice with one cluster ID, so Remove would end both groups; call " +
+		"Replace with a backup of the one to keep")
 	ErrSpared = errors.New("this host's group was already removed in favor of another one; to remove that too, call " +
 		"Remove on one of its hosts")
 )

@@ -249,7 +249,9 @@ func TestHistoriesExposeFaultyRules(t *testing.T) {
 		{"all foundings have one identity",
 			founding(func(c Charter, _ uint64) catalog.Incarnation { return c.Found(nil) }), errExpires},
 		{"founders draw no number",
-			founding(func(c Charter, directory uint64) catalog.Incarnation { return c.Found([]uint64{directory}) }), errExpires},
+			founding(func(c Charter, directory uint64) catalog.Incarnation {
+				return c.Found([]uint64{directory})
+			}), errExpires},
 	} {
 		_, err := explore(test.rules, 2, 4)
 		if !errors.Is(err, test.want) {

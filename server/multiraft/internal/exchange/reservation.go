@@ -1,4 +1,4 @@
-package multiraft
+package exchange
 
 import (
 	"context"
@@ -10,11 +10,14 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
-// A reservation keeps administrative calls from getting in each other's way. It lives in a host's memory, and expires
+// Reservation keeps administrative calls from getting in each other's way. It lives in a host's memory, and expires
 // if its caller dies.
-type reservation struct {
+type Reservation struct {
 	// Token identifies the call.
 	Token uint64 `json:"token"`
 	// Group is reserved for the incarnation Cluster. If it is empty, the host is being drained.
@@ -32,31 +35,31 @@ const (
 	reservationsMax = 1 << 16
 )
 
-// errDraining is found by its text in the errors of other hosts, since a v0.3.0 host may have relayed it.
-var errDraining = errors.New("it is being drained, and takes no replica")
+// ErrDraining is found by its text in the errors of other hosts, since a v0.3.0 host may have relayed it.
+var ErrDraining = errors.New("it is being drained, and takes no replica")
 
-// reservations holds those of one host. The zero value is ready for use.
-type reservations struct {
+// Reservations holds those of one host. The zero value is ready for use.
+type Reservations struct {
 	mu       sync.Mutex
-	held     map[uint64]reservation
+	held     map[uint64]Reservation
 	expected map[string]time.Time // the groups that were told that this host would take a replica, and until when
 }
 
 // lock takes the lock, and drops what has expired.
-func (s *reservations) lock() {
+func (s *Reservations) lock() {
 	s.mu.Lock()
 	if s.held == nil {
-		s.held = map[uint64]reservation{}
+		s.held = map[uint64]Reservation{}
 		s.expected = map[string]time.Time{}
 	}
 
 	now := time.Now()
-	maps.DeleteFunc(s.held, func(_ uint64, r reservation) bool { return now.After(r.expires) })
+	maps.DeleteFunc(s.held, func(_ uint64, r Reservation) bool { return now.After(r.expires) })
 	maps.DeleteFunc(s.expected, func(_ string, until time.Time) bool { return now.After(until) })
 }
 
-// apply grants, renews or releases a reservation.
-func (s *reservations) apply(r reservation) error {
+// Apply grants, renews or releases a reservation.
+func (s *Reservations) Apply(r Reservation) error {
 	s.lock()
 	defer s.mu.Unlock()
 
@@ -64,7 +67,7 @@ func (s *reservations) apply(r reservation) error {
 	if old.Released {
 		return nil
 	}
-	if !known && len(s.held) >= reservationsMax || r.Group != "" && checkName(r.Group) != nil {
+	if !known && len(s.held) >= reservationsMax || r.Group != "" && !records.IsName(r.Group) {
 		return errors.New("too many calls are in progress, or the name is invalid")
 	}
 	for _, other := range s.held {
@@ -79,7 +82,7 @@ func (s *reservations) apply(r reservation) error {
 }
 
 // draining needs the lock.
-func (s *reservations) draining() bool {
+func (s *Reservations) draining() bool {
 	for _, r := range s.held {
 		if r.Group == "" && !r.Released {
 			return true
@@ -88,8 +91,8 @@ func (s *reservations) draining() bool {
 	return false
 }
 
-// expect notes that a replica of a group is about to arrive, so that a drain waits for it. It returns false during one.
-func (s *reservations) expect(name string) bool {
+// Expect notes that a replica of a group is about to arrive, so that a drain waits for it. It returns false during one.
+func (s *Reservations) Expect(name string) bool {
 	s.lock()
 	defer s.mu.Unlock()
 	if s.draining() {
@@ -101,60 +104,60 @@ func (s *reservations) expect(name string) bool {
 	return true
 }
 
-// arrived undoes expect.
-func (s *reservations) arrived(name string) {
+// Arrived undoes Expect.
+func (s *Reservations) Arrived(name string) {
 	s.lock()
 	defer s.mu.Unlock()
 	delete(s.expected, name)
 }
 
-// state reports whether the host is being drained, and whether it expects a replica.
-func (s *reservations) state() (draining, expects bool) {
+// State reports whether the host is being drained, and whether it expects a replica.
+func (s *Reservations) State() (draining, expects bool) {
 	s.lock()
 	defer s.mu.Unlock()
 	return s.draining(), len(s.expected) > 0
 }
 
-// hold makes a reservation at some hosts, and renews it until release is called, which is necessary after an error too.
+// Hold makes a reservation at some hosts, and renews it until release is called, which is necessary after an error too.
 // The replies describe the group. Releasing also tells the hosts what has become of it.
-func (h *Host) hold(ctx context.Context, r reservation, hosts []string) (replies []reply, release func(), err error) {
+func (ps *Peers) Hold(ctx context.Context, r Reservation, hosts []string) (replies []Reply, release func(), err error) {
 	r.Token = rand.Uint64()
-	send := func(ctx context.Context, r reservation, hosts []string) []reply {
-		ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	send := func(ctx context.Context, r Reservation, hosts []string) []Reply {
+		ctx, cancel := context.WithTimeout(ctx, SurveyTimeout)
 		defer cancel()
-		return h.callAll(ctx, hosts, func(int) *request {
-			return &request{Kind: requestList, Groups: []string{r.Group}, Reserve: &r, Facts: h.factsOf(r.Group)}
+		return ps.CallAll(ctx, hosts, func(int) *Request {
+			return &Request{Kind: List, Groups: []string{r.Group}, Reserve: &r, Facts: ps.Catalog.FactsOf(r.Group)}
 		})
 	}
 
 	// In one order, so that one of several callers gets them all.
 	var asked []string
-	for _, host := range union(hosts, nil) {
+	for _, host := range addrs.Union(hosts, nil) {
 		p := send(ctx, r, []string{host})[0]
 		asked = append(asked, host)
 		replies = append(replies, p)
-		if p.err != nil {
-			err = p.err
+		if p.Err != nil {
+			err = p.Err
 			break
 		}
 	}
 
-	held, end := context.WithCancel(h.context)
+	held, end := context.WithCancel(ps.Tasks.Context)
 	released := make(chan struct{})
-	h.spawn(func() {
+	ps.Tasks.Spawn(func() {
 		defer close(released)
-		for sleep(held, renewInterval) {
+		for tasks.Sleep(held, renewInterval) {
 			send(held, r, asked)
 		}
 		r.Released = true
-		send(h.context, r, asked)
+		send(ps.Tasks.Context, r, asked)
 	})
 	return replies, func() {
 		end()
 		select {
 		case <-released:
 		case <-ctx.Done():
-		case <-h.context.Done():
+		case <-ps.Tasks.Context.Done():
 		}
 	}, err
 }

@@ -1,0 +1,172 @@
+package exchange
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+)
+
+// Catalog is a host's copy of the catalog, which it saves and spreads after each change. Facts must be added with Learn
+// or one of the methods that call it, and not with Merge. Its methods are safe for concurrent use.
+type Catalog struct {
+	*catalog.Catalog
+	dir     *records.Dir
+	logger  *slog.Logger
+	changed func(catalog.Facts)
+
+	unsaved, unsent tasks.Signal  // the catalog has changed
+	saving          chan struct{} // a lock, which guards saved
+	saved           uint64        // the version on disk
+
+	mu      sync.Mutex
+	sighted map[string]map[core.ClusterID]time.Time // see sight
+}
+
+// NewCatalog returns an empty catalog. changed receives the entries that Learn has changed, and must not block.
+func NewCatalog(dir *records.Dir, logger *slog.Logger, changed func(catalog.Facts)) *Catalog {
+	return &Catalog{
+		Catalog: catalog.New(),
+		dir:     dir,
+		logger:  logger,
+		changed: changed,
+		unsaved: tasks.NewSignal(),
+		unsent:  tasks.NewSignal(),
+		saving:  make(chan struct{}, 1),
+		sighted: map[string]map[core.ClusterID]time.Time{},
+	}
+}
+
+// Open reads the stored copy.
+func (c *Catalog) Open() error {
+	facts, err := c.dir.ReadCatalog(c.logger)
+	c.Merge(facts)
+	c.saved = c.Version()
+	return err
+}
+
+// Save makes the catalog durable.
+func (c *Catalog) Save() error {
+	c.saving <- struct{}{}
+	defer func() { <-c.saving }()
+	if c.Version() == c.saved {
+		return nil
+	}
+
+	text, version := c.Encode()
+	if err := c.dir.WriteCatalog(text); err != nil {
+		return err
+	}
+	c.saved = version
+	return nil
+}
+
+// IsSaving reports whether a call of Save is in progress.
+func (c *Catalog) IsSaving() bool { return len(c.saving) > 0 }
+
+// saveInterval is the least time between two writes of the catalog.
+const saveInterval = 250 * time.Millisecond
+
+// Keep saves the catalog after its changes, until ctx is done. Calls need not wait for that: what a call
+// promises is in the groups' records.
+func (c *Catalog) Keep(ctx context.Context) {
+	for pause := saveInterval; c.unsaved.Wait(ctx, time.Hour); tasks.Sleep(ctx, pause) {
+		err := c.Save()
+		if err == nil {
+			pause = saveInterval
+			continue
+		}
+		c.logger.Error("cannot save the catalog", "error", err)
+		pause = min(2*pause, tasks.BackoffMax)
+		c.unsaved.Raise()
+	}
+}
+
+// Learn merges facts into the catalog, and acts on those that are new. It drops invalid ones, and does not block.
+func (c *Catalog) Learn(f catalog.Facts) {
+	if f.IsZero() {
+		return
+	}
+	changed := c.Merge(validFacts(f))
+	if changed.IsZero() {
+		return
+	}
+
+	c.changed(changed)
+	c.unsaved.Raise()
+	c.unsent.Raise()
+}
+
+func validFacts(f catalog.Facts) (valid catalog.Facts) {
+	invalid := func(i catalog.Incarnation) bool {
+		return i.Cluster == 0 || i.Fate > catalog.Ended || len(i.Committed.Voters) > 0 && i.Committed.Check() != nil
+	}
+	for _, g := range f.Groups {
+		if records.IsName(g.Name) && !slices.ContainsFunc(g.Incarnations, invalid) {
+			valid.Groups = append(valid.Groups, g)
+		}
+	}
+	for _, host := range f.Hosts {
+		if addrs.Check(host.Address, false) == nil && (host.MovedTo == "" || addrs.Check(host.MovedTo, false) == nil) {
+			valid.Hosts = append(valid.Hosts, host)
+		}
+	}
+	return valid
+}
+
+// Note adds facts about the incarnations of one name.
+func (c *Catalog) Note(name string, incarnations ...catalog.Incarnation) {
+	c.Learn(catalog.Facts{Groups: []catalog.Group{{Name: name, Incarnations: incarnations}}})
+}
+
+// Observe adds what a replica on this or another host shows. Only a running replica proves that its incarnation exists,
+// because its start has checked the record against the data.
+func (c *Catalog) Observe(d Description) {
+	var all []catalog.Incarnation
+	for _, cluster := range d.Removed {
+		all = append(all, catalog.Incarnation{Cluster: cluster, Fate: catalog.Ending})
+	}
+	if d.Runs {
+		i := catalog.Incarnation{Cluster: d.Cluster, Origin: d.Origin, Elected: d.Term > 0, Committed: d.Committed}
+		if d.ID <= core.ReplicaID(len(d.Founders)) {
+			i.Started = rules.FounderBit(d.ID)
+		}
+		all = append(all, i)
+	}
+	c.Note(d.Name, all...)
+}
+
+// FactsOf returns what the catalog has on some names.
+func (c *Catalog) FactsOf(names ...string) (f catalog.Facts) {
+	for _, name := range names {
+		if g := c.Group(name); len(g.Incarnations) > 0 {
+			f.Groups = append(f.Groups, g)
+		}
+	}
+	return f
+}
+
+// NoteHosts adds hosts to the catalog, unless it has them.
+func (c *Catalog) NoteHosts(addresses ...string) {
+	var f catalog.Facts
+	for _, address := range addresses {
+		f.Hosts = append(f.Hosts, catalog.Host{Address: addrs.Peer(address)})
+	}
+	c.Learn(f)
+}
+
+// UpdateHost changes what the catalog says about a host.
+func (c *Catalog) UpdateHost(address string, change func(*catalog.Host)) {
+	host := c.Host(addrs.Peer(address))
+	change(&host)
+	host.Version = max(host.Version+1, time.Now().UnixMicro())
+	c.Learn(catalog.Facts{Hosts: []catalog.Host{host}})
+}

@@ -1,0 +1,266 @@
+package multiraft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+)
+
+// mover changes the membership of a group through this host's replica, for a Move or a restore.
+type mover struct {
+	*environment
+	table    *table
+	eraser   *eraser
+	launcher *launcher
+}
+
+// errMoving means that a move is in progress.
+var errMoving = errors.New("the new replica is still catching up")
+
+// advanceMove takes the steps of a move for a few seconds, and returns nil if it is complete.
+func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
+	if err := mv.checkAddresses(r.From, r.To); err != nil {
+		return err
+	}
+	for end, first := time.Now().Add(exchange.RequestTimeout/2), true; ; first = false {
+		g := mv.table.group(r.Group)
+		if !g.runs() || g.Cluster != r.Cluster {
+			return fmt.Errorf("%s no longer runs group %q", mv.address, r.Group)
+		}
+		if len(g.pendingVoters(g.run.seat.Replica.View().Latest)) > 0 { // they would be forgotten with this replica
+			return fmt.Errorf("the restore of group %q has yet to add its voters: %v",
+				r.Group, mv.grow(ctx, r.Group, r.Cluster))
+		}
+
+		err := mv.stepMove(ctx, g.run, r.From, r.To, first)
+		if err != errMoving || time.Now().After(end) || !tasks.Sleep(ctx, tasks.RetryInterval) {
+			return err
+		}
+	}
+}
+
+// stepMove derives the next step of a move from the membership alone, which is why any replica can continue it. Only
+// the first step of a request changes the membership: by a later one, the caller may have given up and canceled the
+// move.
+func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bool) error {
+	if err := r.Barrier(ctx); err != nil {
+		return fmt.Errorf("group %q: %w", r.name, err)
+	}
+	v := r.seat.Replica.View()
+	c := v.Latest
+	if c.EntryID != v.Committed.EntryID || c.IsJoint() {
+		return errMoving
+	}
+	sources, targets, rebuilds := addrs.MembersAt(c, from), addrs.MembersAt(c, to), addrs.Peer(from) == addrs.Peer(to)
+	var failure error // of the replica at to
+	change := func(operations ...core.Operation) error {
+		if !first {
+			return cmp.Or(failure, fmt.Errorf("the membership of group %q has changed meanwhile", r.name))
+		}
+		return r.change(ctx, c, operations...)
+	}
+	switch {
+	case len(sources) == 0 && len(targets) == 0:
+		return fmt.Errorf("%w: group %q has no replica on %s", ErrInvalid, r.name, from)
+	case len(slices.DeleteFunc(slices.Clone(sources), c.Promotes)) > 1: // one new replica would replace them all
+		return fmt.Errorf("replicas %v of group %q all have the address %s, because a host has taken that of another. "+
+			"Give either host a new address, or replace the dead replica with SubmitChange", sources, r.name,
+			addrs.Peer(from))
+	case len(sources) == 0 && !c.Promotes(targets[len(targets)-1]):
+		// It would also find out by itself, but later.
+		tell, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout)
+		defer cancel()
+		a, _ := mv.peers.Call(tell, from, &exchange.Request{Kind: exchange.Retire, Group: r.name, Cluster: r.Cluster(),
+			Committed: *c, Facts: mv.catalog.FactsOf(r.name)})
+		for _, d := range a.Groups {
+			if d.HasReplica() && d.Cluster == r.Cluster() && c.Has(d.ID) {
+				return fmt.Errorf("group %q lists the replica at %s under the address %q; give that",
+					r.name, addrs.Peer(from), c.Member(d.ID).Address)
+			}
+		}
+		return nil
+	case !rebuilds && len(targets) > 0 && len(sources) == 1 && c.Promotes(sources[0]) && isPlanned(c, targets[0]):
+		return change(core.Operation{Kind: confchange.Remove, ID: sources[0]}) // it undoes a move
+	}
+
+	if len(c.Planned) > 0 && !isPlanned(c, slices.Concat(sources, targets)...) {
+		if id := mv.abandonedTarget(c); id != 0 {
+			return change(core.Operation{Kind: confchange.Remove, ID: id})
+		}
+	}
+
+	a, err := mv.peers.Call(ctx, to, &exchange.Request{Kind: exchange.Check, Group: r.name, Cluster: r.Cluster(),
+		Facts: mv.catalog.FactsOf(r.name), Probe: rebuilds && len(targets) == 1})
+	if err != nil {
+		return err
+	} else if addrs.Peer(a.Address) != addrs.Peer(to) {
+		return errAlias(to, a.Address)
+	}
+	for _, d := range a.Groups {
+		if d.Failed && d.HasReplica() {
+			failure = fmt.Errorf("the replica of group %q at %s has failed: %s",
+				r.name, to, cmp.Or(d.Cause, "see its Status"))
+		}
+	}
+
+	if len(targets) > 0 {
+		target := targets[len(targets)-1]
+		isSound := func(id core.ReplicaID) bool {
+			return slices.ContainsFunc(a.Groups, func(d exchange.Description) bool {
+				return d.ID == id && d.HasReplica() && !d.Failed
+			})
+		}
+		present := isSound(target)
+		switch {
+		case !rebuilds && !c.Promotes(target):
+			return fmt.Errorf("%w: %s already has a replica of group %q", ErrInvalid, to, r.name)
+		case target != targets[0] && c.Promotes(target) && isSound(targets[0]):
+			// The replica that was to be rebuilt has recovered, and its host keeps it.
+			return change(core.Operation{Kind: confchange.Remove, ID: target})
+		case present && c.Promotes(target):
+			return errMoving
+		case present:
+			return nil
+		case !r.seat.Replica.HasMet(target):
+			return cmp.Or(mv.launcher.invite(ctx, r, to), errMoving)
+		}
+		// The replica there is lost, possibly in the middle of this move.
+		sources = slices.Compact(slices.Sorted(slices.Values(slices.Concat(sources, targets))))
+	}
+	if len(c.Planned) > 0 && !isPlanned(c, sources...) {
+		return errOtherMove(r.name, c)
+	}
+
+	added := core.Operation{Kind: confchange.AddLearner, ID: c.HighestID() + 1, Address: a.Address,
+		Priority: c.Member(sources[0]).Priority}
+	var operations []core.Operation
+	c.Each(func(id core.ReplicaID) {
+		if slices.Contains(sources, id) || c.Promotes(id) && slices.ContainsFunc(sources, c.Votes) {
+			operations = append(operations, core.Operation{Kind: confchange.Remove, ID: id})
+			if c.Votes(id) || c.Promotes(id) {
+				added.Kind = confchange.AddVoter
+			}
+		}
+	})
+	return change(append(operations, added)...)
+}
+
+// isPlanned reports whether a change that is in progress concerns one of the members.
+func isPlanned(c *core.Configuration, ids ...core.ReplicaID) bool {
+	return slices.ContainsFunc(c.Planned, func(p confchange.Planned) bool { return slices.Contains(ids, p.ID) })
+}
+
+// abandonedTarget returns the new member of a move whose host is down, or zero. Removing it cancels the move. A
+// promotion that replaces no voter is left alone, because canceling it would leave the group too small.
+func (mv *mover) abandonedTarget(c *core.Configuration) core.ReplicaID {
+	contacts := mv.peers.Contacts()
+	for _, id := range c.Learners {
+		if len(c.Planned) == 2 && isPlanned(c, c.Voters...) && c.Promotes(id) &&
+			contacts[addrs.Peer(c.Member(id).Address)].IsDown() {
+			return id
+		}
+	}
+	return 0
+}
+
+func errOtherMove(name string, c *core.Configuration) error {
+	var from, to []string
+	for _, p := range c.Planned {
+		if host := addrs.Peer(c.Member(p.ID).Address); p.Kind == confchange.Promote {
+			to = append(to, host)
+		} else {
+			from = append(from, host)
+		}
+	}
+	if len(from) == 0 {
+		return fmt.Errorf("group %q waits for its new voters on %q; start those hosts, or Move their replicas",
+			name, to)
+	}
+	return fmt.Errorf("group %q waits for a move from %q to %q; to cancel that, Move it back", name, from, to)
+}
+
+func errAlias(given, actual string) error {
+	return fmt.Errorf("%w: the host at %s has the address %q; give that", ErrInvalid, given, actual)
+}
+
+// change changes the membership, provided that it is still c. It returns errMoving after a success.
+func (r *run) change(ctx context.Context, c *core.Configuration, operations ...core.Operation) error {
+	switch _, err := r.SubmitChange(ctx, core.Change{Operations: operations, If: c.EntryID, IfSet: true}); {
+	case errors.Is(err, server.ErrAddress):
+		return fmt.Errorf("%w: group %q: %w", ErrInvalid, r.name, err)
+	case err != nil:
+		return fmt.Errorf("group %q: %w", r.name, err)
+	}
+	return errMoving
+}
+
+// grow adds the other voters of a restored group, and returns nil once they vote.
+func (mv *mover) grow(ctx context.Context, name string, cluster core.ClusterID) error {
+	g := mv.table.group(name)
+	switch {
+	case g.Cluster != cluster || mv.eraser.judge(&g).Order == rules.Removed:
+		return fmt.Errorf("%w: %q, during its restore", ErrRemoved, name)
+	case g.State == records.Left: // it has been moved, which waits for the other voters
+		return nil
+	case !g.runs():
+		return fmt.Errorf("group %q: %w", name, g.whyNotRunning())
+	}
+	if err := g.run.Barrier(ctx); err != nil {
+		return fmt.Errorf("group %q: %w", name, err)
+	}
+
+	v := g.run.seat.Replica.View()
+	c := v.Latest
+	if operations := g.pendingVoters(c); len(operations) > 0 {
+		return g.run.change(ctx, c, operations...)
+	}
+
+	for _, id := range c.Learners {
+		if g.run.seat.Replica.HasMet(id) {
+			continue
+		}
+		// The leader would do this too, but cannot report a refusal.
+		err := mv.launcher.invite(ctx, g.run, c.Member(id).Address)
+		if errors.Is(err, ErrExists) {
+			return fmt.Errorf("%s still has a replica of the replaced group %q", c.Member(id).Address, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if c.EntryID != v.Committed.EntryID || c.IsJoint() || len(c.Planned) > 0 {
+		return errMoving
+	}
+
+	return mv.table.exclusively(ctx, name, func(g group) error {
+		if g.Cluster != cluster || len(g.Grow) == 0 {
+			return nil
+		}
+		g.Grow = nil
+		return mv.table.recordMembers(g)
+	})
+}
+
+// pendingVoters returns the operations that add the other voters of a restored group, unless its membership c plans
+// them. Until then, only the record of the first replica knows of them.
+func (g *group) pendingVoters(c *core.Configuration) (operations []core.Operation) {
+	if c.HighestID() != 1 {
+		return nil
+	}
+	for _, m := range numbered(g.Grow) {
+		operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: 1 + m.ID, Address: m.Address})
+	}
+	return operations
+}

@@ -1,0 +1,81 @@
+package multiraft
+
+import (
+	"errors"
+	"math/rand/v2"
+
+	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+)
+
+// This file opens the directory of a host that starts.
+
+// open locks the directory, and reads what is in it.
+func (h *Host) open() (err error) {
+	if _, err := h.dir.ReadIdentity(); err != nil { // a refusal must not leave a journal behind
+		return err
+	}
+	if h.journal, err = journal.Open(h.dir.JournalPath(), h.config.Logger); err != nil {
+		return err
+	}
+	h.dir.Pin()
+	if err = h.readDirectory(); err != nil {
+		return errors.Join(err, h.journal.Close())
+	}
+	return nil
+}
+
+// openIdentity reads the identity, and completes it. The caller has read the records.
+func (h *Host) openIdentity() (err error) {
+	h.identity, err = h.dir.ReadIdentity()
+	if err != nil {
+		return err
+	}
+	h.moved.Store(h.identity.Moved)
+
+	// Copies of a directory without replicas, such as a machine image, are different hosts.
+	if h.identity.ID != 0 && (h.identity.Address == h.address || len(h.Groups()) > 0) {
+		return nil
+	}
+	existed := h.identity.Format != 0
+	h.identity = records.Identity{ID: rand.Uint64() | 1, Address: h.address}
+	err = h.dir.WriteIdentity(h.identity)
+	if err != nil && existed { // a full disk must not prevent an upgrade
+		h.config.Logger.Warn("cannot record the directory's ID", "error", err)
+		return nil
+	}
+	return err
+}
+
+// readDirectory finds the groups. The caller holds the directory's lock. An error in one group's files stays with that
+// group.
+func (h *Host) readDirectory() error {
+	if err := h.catalog.Open(); err != nil {
+		return err
+	}
+	names, err := h.dir.List()
+	if err != nil {
+		return err
+	}
+
+	// All records come first, so that it is the copy of a directory that is refused, and not the original.
+	for _, name := range names {
+		_ = h.table.readRecord(&group{name: name, starting: true})
+	}
+	if err := h.openIdentity(); err != nil {
+		return err
+	}
+	for _, name := range names {
+		g := h.table.group(name)
+		g.starting = true
+		if !g.HasReplica() {
+			_ = h.intake.adopt(&g)
+		}
+		h.catalog.Observe(g.describe())
+		h.catalog.NoteHosts(g.Hosts...)
+	}
+
+	h.intake.separateCopies()
+	h.eraser.listTrash()
+	return nil
+}

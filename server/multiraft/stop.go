@@ -1,0 +1,75 @@
+package multiraft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+)
+
+// This file closes replicas.
+
+// resignMax bounds the wait for a transfer of leadership before a replica stops.
+const resignMax = 5 * time.Second
+
+// resign transfers leadership away from a replica that is about to stop.
+func (t *table) resign(r *run) {
+	ctx, cancel := context.WithTimeout(t.tasks.Context, resignMax)
+	defer cancel()
+	_ = r.Resign(ctx) // otherwise the group holds an election
+}
+
+// stop closes the replica, if it is open.
+func (t *table) stop(g *group, graceful bool) error {
+	r := g.run
+	if r == nil {
+		return nil
+	}
+	if graceful {
+		t.resign(r)
+	}
+
+	t.syncing <- struct{}{}
+	release := hosting.Lease(t.syncing, resignMax)
+	r.beginClose()
+	<-r.closed
+	release()
+
+	g.noteMembers()
+	g.retired = g.isLeaving()
+	g.err = g.failure()
+	g.run = nil
+	t.mu.Lock()
+	t.groups[g.name] = *g
+	t.commands += r.Measures().Commits.Read().Count
+	t.mu.Unlock()
+
+	if r.closeErr != nil {
+		return fmt.Errorf("multiraft: close group %q: %w", g.name, r.closeErr)
+	}
+	return nil
+}
+
+// closeMax is how long stopUnlessStuck waits for a replica to close.
+const closeMax = 3 * time.Second
+
+var errStuck = errors.New("the replica does not close, because its state machine or its disk is stuck; restart the " +
+	"host")
+
+// stopUnlessStuck closes the replica, if it is open. One that is stuck must not keep its group locked.
+func (t *table) stopUnlessStuck(g *group) error {
+	if g.run == nil {
+		return nil
+	}
+
+	g.run.beginClose()
+	select {
+	case <-g.run.closed:
+		_ = t.stop(g, false) // what it has acknowledged is durable anyway
+		return nil
+	case <-time.After(closeMax):
+		return fmt.Errorf("group %q at %s: %w", g.name, t.address, errStuck)
+	}
+}
