@@ -16,6 +16,8 @@ type hosted struct {
 func (s hosted) View() hosting.View {
 	lead, m := s.leadership.Load(), s.membership.Load()
 	v := hosting.View{Term: lead.term, Latest: &m.latest, Committed: &m.committed}
+	v.Commit = core.Index(s.committed.Load())
+	v.Lost = s.lost.Load()
 	if lead.leader == s.config.ID || lead.leader != 0 && s.peers.Link(lead.leader).Conn() != nil {
 		v.Leader = lead.leader
 	}

@@ -353,6 +353,9 @@ func (l *loop) reportChanges() {
 func (l *loop) publish(st *core.Status) {
 	s := l.s
 	s.committed.Store(uint64(st.Commit))
+	if st.Lost { // it is never cleared
+		s.lost.Store(true)
+	}
 	l.noteHistory()
 	s.empty.Store(st.Term == 0 && st.Last.Index == 0)
 	if m := s.membership.Load(); m.committed.EntryID != m.latest.EntryID && st.Commit != l.seen.Commit {

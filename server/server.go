@@ -66,6 +66,7 @@ type Server struct {
 	stuck      atomic.Bool   // see fitness.Verdict
 	iterating  atomic.Int64  // when the current iteration began, as the time since clock.start; zero between iterations
 	committed  atomic.Uint64 // the commit index
+	lost       atomic.Bool   // see core.Status.Lost
 	empty      atomic.Bool   // the replica has neither a term nor an entry
 
 	snapshotIndex atomic.Uint64 // of the latest snapshot

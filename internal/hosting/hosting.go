@@ -59,6 +59,9 @@ type View struct {
 	Leader            core.ReplicaID
 	Term              core.Term
 	Latest, Committed *core.Configuration
+	// Commit and Lost are as in core.Status.
+	Commit core.Index
+	Lost   bool
 }
 
 // Stream is a connection that shares a socket with those of other groups. The socket's owner checks its health.

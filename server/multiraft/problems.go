@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 )
@@ -54,7 +55,7 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 	switch {
 	case err != nil:
 		return problemStalled, "the replica does not report: " + err.Error()
-	case g.run.isRolledBack(&st):
+	case g.run.isRolledBack(st.Lost):
 		return problemFailed, fmt.Sprintf("%v; %s", errRolledBack, rebuildAdvice)
 	case st.Divergence.Alarm:
 		return problemDiverged, fmt.Sprintf("the replicas' states differ at entry %d", st.Divergence.Index)
@@ -142,8 +143,9 @@ var errRolledBack = cause.RolledBack.Mark(
 	errors.New("the replica has lost data that it had acknowledged, as after a rollback of its disk"))
 
 // isRolledBack reports whether a peer has proved that the replica runs on an old copy of its files. The leader notices
-// missing entries, and any peer a missing start, after which it refuses all connections.
-func (r *run) isRolledBack(st *server.Status) bool { return st.Lost || r.seat.Outdated.Load() }
+// missing entries, and any peer a missing start, after which it refuses all connections. lost is
+// core.Status.Lost.
+func (r *run) isRolledBack(lost bool) bool { return lost || r.seat.Outdated.Load() }
 
 // sample is a replica's commit index at one examination.
 type sample struct {
@@ -151,19 +153,16 @@ type sample struct {
 	commit core.Index
 }
 
-// examine samples the commit index. It fails a replica that has lost data, which would otherwise never catch up.
-func (r *run) examine(ctx context.Context) {
-	st, err := r.Status(ctx)
-	if err != nil {
-		return
-	}
-	if r.isRolledBack(&st) {
+// examine samples the commit index. It fails a replica that has lost data, which would otherwise never catch up. It
+// reads only the view, because a call of Status would wake each idle replica.
+func (r *run) examine(v *hosting.View) {
+	if r.isRolledBack(v.Lost) {
 		r.abort(errRolledBack)
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.samples = [2]sample{r.samples[1], {st.Term, st.Commit}}
+	r.samples = [2]sample{r.samples[1], {v.Term, v.Commit}}
 }
 
 // overdue returns an index that was committed at least examineRounds ago, in the given term, or zero.
@@ -184,7 +183,7 @@ func (r *run) probe(ctx context.Context) error {
 
 	st, err := r.Status(ctx)
 	switch {
-	case r.isRolledBack(&st):
+	case r.isRolledBack(st.Lost):
 		r.abort(errRolledBack)
 		return nil
 	case err != nil || read != nil:

@@ -44,7 +44,7 @@ type reconciler struct {
 
 // reconcile does the host's own work in rounds, until the host is closed. It never waits for a group or for the disk.
 func (rc *reconciler) reconcile() {
-	var reviewing, spreading, examining, growing, sweeping atomic.Bool
+	var reviewing, spreading, growing, sweeping atomic.Bool
 	background := func(active *atomic.Bool, work func()) {
 		if active.CompareAndSwap(false, true) {
 			rc.tasks.Spawn(func() {
@@ -58,8 +58,12 @@ func (rc *reconciler) reconcile() {
 		var led []*run
 		var doubtful []string
 		leaving := false
-		for _, g := range rc.table.all() {
+		for g := range rc.table.each() {
 			v := rc.tend(g, round%reviewRounds == 0)
+			if round%examineRounds == 0 && v.Committed != nil {
+				g.run.examine(&v)
+			}
+
 			switch {
 			case !g.HasReplica():
 			case v.Leader == 0 || g.run.seat.Doubted.Load() || g.isLeaving():
@@ -78,7 +82,6 @@ func (rc *reconciler) reconcile() {
 			background(&spreading, func() { rc.spreadLeaders(led) })
 		}
 		if round%examineRounds == 0 {
-			background(&examining, rc.examineReplicas)
 			background(&growing, rc.continueRestores)
 		}
 		if round%sweepRounds == 0 {
@@ -123,21 +126,16 @@ func (rc *reconciler) tend(g group, retries bool) (v hosting.View) {
 	return v
 }
 
-func (rc *reconciler) examineReplicas() {
-	tasks.Each(rc.table.all(), syncingMax, func(g group) {
-		if g.runs() {
-			ctx, cancel := context.WithTimeout(rc.tasks.Context, statusTimeout)
-			defer cancel()
-			g.run.examine(ctx)
-		}
-	})
-}
-
 // continueRestores adds the voters of restored groups, whose callers may have given up.
 func (rc *reconciler) continueRestores() {
 	ctx, cancel := context.WithTimeout(rc.tasks.Context, exchange.RequestTimeout)
 	defer cancel()
-	incomplete := slices.DeleteFunc(rc.table.all(), func(g group) bool { return len(g.Grow) == 0 })
+	var incomplete []group
+	for g := range rc.table.each() {
+		if len(g.Grow) > 0 {
+			incomplete = append(incomplete, g)
+		}
+	}
 	// Status reports them.
 	tasks.Each(incomplete, GroupsMax, func(g group) { _ = rc.mover.grow(ctx, g.name, g.Cluster) })
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -34,6 +35,7 @@ type table struct {
 
 	mu       sync.RWMutex // never held across a call that may block
 	groups   map[string]group
+	order    []string                 // the sorted keys of groups; it is replaced, never modified
 	replicas int                      // groups that count for GroupsMax, including those being created
 	commands uint64                   // committed by replicas that have stopped; see Status.Commands
 	busy     map[string]chan struct{} // the groups that an operation holds; closed when it ends
@@ -63,10 +65,24 @@ func (t *table) all() []group {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	all := make([]group, 0, len(t.groups))
-	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
+	for _, name := range t.order {
 		all = append(all, t.groups[name])
 	}
 	return all
+}
+
+// each is like all, but reads each group only when its turn comes, and allocates nothing.
+func (t *table) each() iter.Seq[group] {
+	return func(yield func(group) bool) {
+		t.mu.RLock()
+		names := t.order
+		t.mu.RUnlock()
+		for _, name := range names {
+			if !yield(t.group(name)) {
+				return
+			}
+		}
+	}
 }
 
 // names returns the sorted names of the groups that have a replica.
@@ -202,9 +218,18 @@ func (t *table) publish(g *group) {
 	if g.HasReplica() {
 		t.replicas++
 	}
-	t.groups[g.name] = *g
+
+	at, listed := slices.BinarySearch(t.order, g.name)
 	if g.State == "" && g.refused == nil {
 		delete(t.groups, g.name)
+		if listed {
+			t.order = slices.Concat(t.order[:at], t.order[at+1:])
+		}
+		return
+	}
+	t.groups[g.name] = *g
+	if !listed {
+		t.order = slices.Concat(t.order[:at], []string{g.name}, t.order[at:])
 	}
 }
 
