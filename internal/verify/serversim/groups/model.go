@@ -415,6 +415,10 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 
 // incarnation returns the model of a replica that is about to start, or nil if it founds a second group.
 func (f *fleet) incarnation(p *serversim.Process, name *groupName, c *server.Config) (g *group) {
+	forbidden := f.mayFoundAgain(name)
+	stranger := func(m core.Member) bool { return !slices.Contains(name.founding, m.Address) }
+	sameFounders := len(c.Founding) == len(name.founding) && !slices.ContainsFunc(c.Founding, stranger)
+
 	f.locked(func() {
 		g = f.incarnations[c.Cluster]
 		switch founded := name.incarnations[0]; {
@@ -428,6 +432,11 @@ func (f *fleet) incarnation(p *serversim.Process, name *groupName, c *server.Con
 			g.bornAt = p
 		case founded.cluster == 0:
 			g = founded
+		case sameFounders && (founded.confirmed || forbidden):
+			// Wiped founders arrive at another cluster ID. Their replicas must not start, so the checks of the first
+			// group apply.
+			g = founded
+			return
 		default:
 			return
 		}
