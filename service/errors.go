@@ -38,9 +38,9 @@ func (r *Rejection) Error() string { return r.Message }
 // Unwrap returns the error that Reason stands for, or nil if this build does not know it.
 func (r *Rejection) Unwrap() error { return r.typed }
 
-// Is makes errors.Is match the service's own error values, by their text. It finds each error that the operation has
-// wrapped and whose text is part of Message; any other needs a code in [Service].Errors. It also matches a text that
-// stands between colons in Message, even if the operation has only quoted it.
+// Is makes errors.Is match the service's own error values, by their text. It finds each of the first 128 errors that
+// the operation has wrapped, if its text is part of Message; any other needs a code in [Service].Errors. It also matches
+// a text that stands between colons in Message, even if the operation has only quoted it.
 func (r *Rejection) Is(target error) bool {
 	if describesCall(target) {
 		return false
@@ -56,7 +56,8 @@ func isBetweenColons(text, message string) bool {
 // wrapsHeader carries Rejection.wraps; see docs/formats.md.
 const wrapsHeader = "Wraps"
 
-// wrapsMax bounds the different errors in wrapsHeader, which proxies limit to a few KiB.
+// wrapsMax bounds the errors that wrapsOf examines. Each costs a search of the message at every replica, and a word in
+// wrapsHeader, which proxies limit to a few KiB.
 const wrapsMax = 128
 
 // textID identifies the text of an error.
@@ -69,30 +70,41 @@ func textID(text string) string {
 // not show, because that text may be secret, and those that clients find between colons.
 func wrapsOf(err error, message string) string {
 	var ids []string
-	for pending := []error{err}; len(pending) > 0 && len(ids) < wrapsMax; pending = pending[1:] {
-		var causes []error
-		switch err := pending[0].(type) {
-		case interface{ Unwrap() error }:
-			causes = []error{err.Unwrap()}
-		case interface{ Unwrap() []error }:
-			causes = err.Unwrap()
+	for _, cause := range appendCauses(nil, err) {
+		text := textOf(cause)
+		if !strings.Contains(message, text) || isBetweenColons(text, message) {
+			continue
 		}
-
-		for _, cause := range causes {
-			if cause == nil {
-				continue
-			}
-			pending = append(pending, cause)
-			text := textOf(cause)
-			if !strings.Contains(message, text) || isBetweenColons(text, message) {
-				continue
-			}
-			if len(ids) < wrapsMax && !slices.Contains(ids, textID(text)) {
-				ids = append(ids, textID(text))
-			}
+		if !slices.Contains(ids, textID(text)) {
+			ids = append(ids, textID(text))
 		}
 	}
 	return strings.Join(ids, " ")
+}
+
+// appendCauses appends the errors within err in the order of errors.Is, until found has wrapsMax elements.
+func appendCauses(found []error, err error) []error {
+	for _, cause := range causesOf(err) {
+		if len(found) == wrapsMax {
+			break
+		}
+		if cause != nil {
+			found = appendCauses(append(found, cause), cause)
+		}
+	}
+	return found
+}
+
+// causesOf returns the errors that err wraps directly, which may be nil. Like textOf, it survives a nil pointer.
+func causesOf(err error) []error {
+	defer func() { _ = recover() }()
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		return []error{err.Unwrap()}
+	case interface{ Unwrap() []error }:
+		return err.Unwrap()
+	}
+	return nil
 }
 
 // textOf survives a nil pointer in an error, as package fmt does. A panic would halt every replica.
@@ -198,14 +210,13 @@ func (c errorCodes) find(err error) (code string, found error) {
 			return code, err
 		}
 	}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, one := range joined.Unwrap() {
-			if code, found = c.find(one); found != nil {
-				return code, found
-			}
+	for _, cause := range causesOf(err) {
+		code, found = c.find(cause)
+		if found != nil {
+			return code, found
 		}
 	}
-	return c.find(errors.Unwrap(err))
+	return "", nil
 }
 
 // decode gives a rejection the error that its code stands for, and returns err.

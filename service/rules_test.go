@@ -120,13 +120,14 @@ func TestCallsThatOnlyTheNewBuildAllows(t *testing.T) {
 			})
 			c.await(0, "200", "POST /v1/call/mark", `{"Status":"shipped"}`)
 			c.run(old, 1) // it replays the call that it has skipped
+			c.run(old, 2) // so does a replica that is rolled back
 			for i := range c.at {
 				c.await(i, "200 true", "POST /v1/call/has", "1")
 				c.await(i, "200 false", "POST /v1/call/has", "2")
 			}
 
 			if flags == nil {
-				c.run(next, 0, 1)
+				c.run(next, 0, 1, 2)
 				c.await(2, "200 2", "POST /v1/call/new", `{"Status":"refunded","Count":777}`)
 			}
 		})
@@ -249,6 +250,34 @@ func TestStructWithOnlyAMarshallerKeepsItsFields(t *testing.T) {
 	}
 }
 
+// cell has a field that neither its JSON nor a snapshot restores.
+type cell struct {
+	Name  string
+	value fmt.Stringer
+}
+
+func (c cell) MarshalJSON() ([]byte, error) {
+	members := map[string]string{"Name": c.Name}
+	if c.value != nil {
+		members["value"] = c.value.String()
+	}
+	return json.Marshal(members)
+}
+
+func TestSnapshotFailsRatherThanDropAField(t *testing.T) {
+	t.Parallel()
+	s := &service.Service[[]cell]{Name: "cells"}
+	m := must(s.Machine("")).(*machine.Machine)
+	m.StartRevised()
+	for _, value := range []fmt.Stringer{nil, time.Second} {
+		*m.State.(*[]cell) = []cell{{"a", value}}
+		_, err := m.Snapshot().WriteTo(io.Discard)
+		if (err == nil) != (value == nil) {
+			t.Errorf("with the value %v, the snapshot's error is %v", value, err)
+		}
+	}
+}
+
 func TestHarmlessEditsStart(t *testing.T) {
 	t.Parallel()
 	type withFax struct {
@@ -311,5 +340,41 @@ func TestErrorsMatchAsTheyDoAtTheReplica(t *testing.T) {
 	m := must(s.Machine(""))
 	if reply := m.Query((&machine.Call{Name: "hidden"}).Encode(), nil); string(reply) != "!internal error" {
 		t.Errorf("the reply to an error that hides its cause is %q", reply)
+	}
+}
+
+// tallied counts how often its text is read.
+type tallied struct{ reads *int }
+
+func (e tallied) Error() string {
+	*e.reads++
+	return "invalid"
+}
+
+// Every replica encodes the error of a command, so that must neither panic nor search the message once for each cause.
+func TestUnusualErrorsDoNotStopTheReplica(t *testing.T) {
+	t.Parallel()
+	const lines = 2000
+	reads := 0
+	var causes []error
+	for i := range lines {
+		causes = append(causes, fmt.Errorf("line %d is %w", i, tallied{&reads}))
+	}
+	errs := []error{fmt.Errorf("cannot open %w", (*os.PathError)(nil)), errors.Join(causes...)}
+	s := &service.Service[int]{Name: "errors", Errors: map[string]error{"end": io.EOF}}
+	command := service.Command(s, "command", func(_ *int, _ service.Entry, i int) (int, error) { return 0, errs[i] })
+	reads = 0
+	l := newLone(t)
+	stop := l.start(s.Run)
+
+	for i, want := range errs {
+		_, err := command.Call(t.Context(), l.client, i)
+		if err == nil || err.Error() != want.Error() || errors.Is(err, errors.New("invalid")) != (i == 1) {
+			t.Errorf("error %d has arrived as %.100v", i, err)
+		}
+	}
+	stop()
+	if reads >= lines/2 {
+		t.Errorf("the replica has examined %d of %d errors", reads, lines)
 	}
 }

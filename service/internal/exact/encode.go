@@ -282,7 +282,12 @@ func (e *encoder) displayed(n *node, p unsafe.Pointer, depth int) {
 	if n.value(p).IsZero() {
 		return
 	}
-	if !e.byFields || !n.byFields {
+	if !n.byFields { // some field would be dropped, so the snapshot must fail unless the JSON reads back
+		e.opaque(n, p)
+		return
+	}
+
+	if !e.byFields {
 		text, err := n.marshal(p)
 		if err == nil && n.isRestoredBy(text) {
 			e.b = n.appendOwn(e.b, text, bytes.Equal(text, n.zero))

@@ -215,7 +215,10 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 		if err != nil || part.IsZero() && !part.CanFloat() || m.OmitZero && isZero(Open(part)) {
 			continue
 		}
-		if _, marshalled := embeddedMarshaller(sent.Type(), m); marshalled && c.result && !promoted {
+		if owner, marshalled := embeddedMarshaller(sent.Type(), m); marshalled && c.result && !promoted {
+			if m.Ambiguous && c.interfaces == 0 && !part.IsZero() {
+				c.resendWritten(sent, owner, m)
+			}
 			continue // that marshaller has decided what is sent
 		}
 		other, err := back.FieldByIndexErr(m.Index)
@@ -231,6 +234,17 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 			c.within(step{kind: reflect.Struct, member: m}, c.resend, part, other)
 		}
 	}
+}
+
+// resendWritten records what the marshaller of an embedded struct has written for a member that JSON drops.
+func (c *comparison) resendWritten(sent reflect.Value, owner string, m *Member) {
+	r := rewriter{result: true}
+	text := r.marshalEmbedded(sent)[owner][strings.ToLower(m.Name)]
+	if text == nil { // the marshaller omits the member
+		return
+	}
+	record := func(_, _ reflect.Value) { c.differs(changes, correction{JSON: text}) }
+	c.within(step{kind: reflect.Struct, member: m}, record, sent, sent)
 }
 
 // checkOwnText checks that JSON can carry what a value's MarshalText writes.

@@ -186,7 +186,8 @@ func (r *rewriter) marshalEmbedded(v reflect.Value) (objects map[string]map[stri
 		if err != nil || part.IsZero() {
 			continue
 		}
-		object, err := membersWritten(reflect.Indirect(Open(part)))
+		// Go promotes no Unmarshal method either, unless a single embedded type has one.
+		object, err := membersWritten(reflect.Indirect(Open(part)), !DecodesItself(v.Type()))
 		if err != nil {
 			r.err = fmt.Errorf("%s embeds %s, %w; give that field a name, or declare MarshalJSON on %[1]s", v.Type(), e.Type, err)
 			return nil
@@ -200,8 +201,9 @@ func (r *rewriter) marshalEmbedded(v reflect.Value) (objects map[string]map[stri
 }
 
 // membersWritten returns what the marshaller of an embedded struct writes for its fields. Clients decode those fields by
-// their names, so the marshaller may mask or omit them, but not move their data elsewhere.
-func membersWritten(v reflect.Value) (map[string]json.RawMessage, error) {
+// their names, so the marshaller may mask or omit them, but not move their data elsewhere. plainly is set if clients
+// do not call the struct's Unmarshal method.
+func membersWritten(v reflect.Value, plainly bool) (map[string]json.RawMessage, error) {
 	text, err := Marshal(v.Addr().Interface(), false)
 	if err != nil {
 		return nil, fmt.Errorf("whose marshaller fails: %w", err)
@@ -227,7 +229,37 @@ func membersWritten(v reflect.Value) (map[string]json.RawMessage, error) {
 	if omitsData && matched < len(object) {
 		return nil, errors.New("whose marshaller does not write its fields under their names")
 	}
+	if plainly && DecodesItself(v.Type()) {
+		return object, decodeMembers(object, text, v.Type())
+	}
 	return object, nil
+}
+
+// decodeMembers replaces the members of an object by the fields that the Unmarshal method of t makes of its text.
+// Without that, a duration that is written in seconds would arrive as nanoseconds.
+func decodeMembers(object map[string]json.RawMessage, text []byte, t reflect.Type) error {
+	decoded := reflect.New(t)
+	if json.Unmarshal(text, decoded.Interface()) != nil {
+		return errors.New("whose Unmarshal method refuses what its marshaller writes")
+	}
+
+	for _, m := range Members(t) {
+		name := strings.ToLower(m.Name)
+		part, err := decoded.Elem().FieldByIndexErr(m.Index)
+		if err != nil || object[name] == nil { // the member is behind a nil pointer, or omitted
+			continue
+		}
+
+		field, err := encode(Open(part).Addr(), true)
+		if err == nil && m.isQuoted() && string(field) != "null" {
+			field, err = Marshal(string(field), false)
+		}
+		if err != nil {
+			return fmt.Errorf("whose field %s cannot be encoded: %w", m.Path, err)
+		}
+		object[name] = field
+	}
+	return nil
 }
 
 // embeddedMarshallers returns the outermost structs with a marshaller whose fields count as those of t.

@@ -118,6 +118,52 @@ func TestEmbeddedMarshallers(t *testing.T) {
 	}
 }
 
+// Retry is written in seconds and without its token. It shares the name ID with Owner.
+type Retry struct {
+	ID      int
+	Timeout time.Duration
+	Token   string
+}
+
+func (r Retry) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]int{"ID": r.ID, "Timeout": int(r.Timeout / time.Second)})
+}
+
+func (r *Retry) UnmarshalJSON(text []byte) error {
+	type plain Retry
+	err := json.Unmarshal(text, (*plain)(r))
+	r.Timeout *= time.Second
+	return err
+}
+
+type Owner struct{ ID, Token string }
+
+func (o Owner) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"ID": o.ID, "Token": "***"})
+}
+
+func (o *Owner) UnmarshalJSON(text []byte) error {
+	type plain Owner
+	return json.Unmarshal(text, (*plain)(o))
+}
+
+func TestEmbeddedStructsArriveAsNamedFieldsWould(t *testing.T) {
+	type job struct {
+		Retry
+		Owner
+	}
+	text := must(values.MarshalResult(&job{Retry{7, 30 * time.Second, "secret"}, Owner{"ada", "secret"}}))
+	var got job
+	must(0, values.UnmarshalResult(text, &got))
+	if got != (job{Retry{7, 30 * time.Second, ""}, Owner{"ada", "***"}}) || strings.Contains(string(text), "secret") {
+		t.Errorf("%q has arrived as %+v", text, got)
+	}
+}
+
+type pair [2]string
+
+func (p pair) MarshalJSON() ([]byte, error) { return json.Marshal([]string{p[0], "***"}) }
+
 type (
 	card     string
 	twoWay   string // a mask with methods in both directions
@@ -151,7 +197,7 @@ func (s *settings) MarshalJSON() ([]byte, error) {
 func TestChangedStringIsRefusedInAnArgument(t *testing.T) {
 	for refused, arguments := range map[bool][]any{
 		true: {card("4111111111111111"), twoWay("secret"), twoWay(""), settings{[]string{"A=1", "PASSWORD=secret"}},
-			map[string]card{"a": "4111111111111111"}},
+			map[string]card{"a": "4111111111111111"}, pair{"ada", "secret"}},
 		false: {card("411111*111111111"), twoWay("***"), verbatim("Ada & Bob"), rawText(`{"a": 1}`), sorted{"b", "a"},
 			optional{Text: "unset"}, net.IPv4(192, 0, 2, 1).To4()},
 	} {

@@ -102,7 +102,7 @@ func stringsIn(v reflect.Value) map[string]bool {
 			}
 		case k == reflect.Interface || k == reflect.Pointer:
 			pending = append(pending, v.Elem())
-		case k == reflect.Slice || k == reflect.Map:
+		case k == reflect.Slice || k == reflect.Map || k == reflect.Array && v.Type().Elem().Kind() != reflect.Uint8:
 			for _, element := range v.Seq2() {
 				pending = append(pending, element)
 			}
