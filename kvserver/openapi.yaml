@@ -745,7 +745,7 @@ components:
       required: [txn, idle_seconds]
       properties:
         txn: {type: integer, format: int64}
-        idle_seconds: {type: number, description: The transaction is aborted after this long without a request.}
+        idle_seconds: {type: number, description: "The transaction is aborted after this long without a request, or after 5 s while others need its memory."}
     OpenedSession:
       type: object
       required: [session]

@@ -226,6 +226,7 @@ func (l *local) follow(ctx context.Context, stream string, from uint64, deliver 
 		defer l.replica.endWaiting()
 		for ctx.Err() == nil {
 			b, err := c.await(ctx, watch.ProgressInterval)
+			share.Release() // the caller gets its own copy, and may be slow
 			if from = c.from; err != nil || b.Index != 0 && !deliver(b.Index, []byte(b.JSON)) {
 				return err
 			}

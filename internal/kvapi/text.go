@@ -3,6 +3,8 @@ package kvapi
 import (
 	"bytes"
 	"encoding/base64"
+	"iter"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -13,10 +15,40 @@ var base64Prefix = []byte("base64:")
 
 // MarshalText implements encoding.TextMarshaler.
 func (t Text) MarshalText() ([]byte, error) {
-	if utf8.Valid(t) && !bytes.HasPrefix(t, base64Prefix) {
+	if t.isPlain() {
 		return t, nil
 	}
 	return base64.StdEncoding.AppendEncode(bytes.Clone(base64Prefix), t), nil
+}
+
+func (t Text) isPlain() bool { return utf8.Valid(t) && !bytes.HasPrefix(t, base64Prefix) }
+
+// Pieces yields the result of MarshalText in pieces of valid UTF-8. Each covers up to size bytes of t, which must be at
+// least utf8.UTFMax.
+func (t Text) Pieces(size int) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if !t.isPlain() {
+			prefix := string(base64Prefix)
+			for piece := range slices.Chunk(t, size/3*3) { // base64 pads any other length
+				if !yield(prefix + base64.StdEncoding.EncodeToString(piece)) {
+					return
+				}
+				prefix = ""
+			}
+			return
+		}
+
+		for rest := t; len(rest) > 0; {
+			n := min(size, len(rest))
+			for n < len(rest) && !utf8.RuneStart(rest[n]) {
+				n--
+			}
+			if !yield(string(rest[:n])) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.

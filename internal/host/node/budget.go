@@ -10,7 +10,8 @@ import (
 )
 
 // A reply occupies memory until the client has read it, and clients may be slow. Large replies therefore share a
-// budget. A read that finds it exhausted drops its reply, waits, and reads again.
+// budget. A read that finds it exhausted drops its reply, waits, and reads again. A Pacer takes the memory
+// back from clients that do not read.
 
 const (
 	// MessageBytesMax bounds one command or reply of any program on this host.
@@ -30,12 +31,19 @@ var ErrReplyBudget = Busy("too many clients are slow to read large replies")
 // response.
 type Share struct {
 	budget *semaphore.Weighted
+	demand *demand
 	JSON   bool // the response will be JSON
 	bytes  int64
 }
 
 // NewShare returns an empty share.
-func (s *Node) NewShare() Share { return Share{budget: s.Replies} }
+func (s *Node) NewShare() Share { return Share{budget: s.Replies, demand: &s.replyDemand} }
+
+// RepliesContended reports whether requests need more of the budget of replies than is left.
+func (s *Node) RepliesContended() bool { return s.replyDemand.Contended() }
+
+// Held reports whether s holds any memory.
+func (s *Share) Held() bool { return s.bytes > 0 }
 
 // Detach moves what s holds into a new share, and leaves s empty.
 func (s *Share) Detach() Share {
@@ -73,6 +81,7 @@ func (s *Share) Fits(reply int) bool {
 		return true
 	}
 	if !s.budget.TryAcquire(more) {
+		s.demand.noteRefusal()
 		return false
 	}
 	s.bytes += more
@@ -82,6 +91,8 @@ func (s *Share) Fits(reply int) bool {
 // Wait blocks until it can reserve memory for a reply of the given size.
 func (s *Share) Wait(ctx context.Context, reply int) error {
 	s.Release() // holding memory while waiting could deadlock
+	s.demand.waiting.Add(1)
+	defer s.demand.waiting.Add(-1)
 	if s.budget.Acquire(ctx, s.weight(reply)) != nil {
 		return ErrReplyBudget
 	}
@@ -115,12 +126,14 @@ func inUse(budget *semaphore.Weighted, size int64) func() bool {
 type Budget struct {
 	Max  int64
 	used atomic.Int64
+	demand
 }
 
 // Take reserves n bytes, or releases them if n is negative. It returns false if that would exceed Max.
 func (b *Budget) Take(n int) bool {
 	if b.used.Add(int64(n)) > b.Max && n > 0 {
 		b.used.Add(int64(-n))
+		b.noteRefusal()
 		return false
 	}
 	return true

@@ -13,7 +13,7 @@ import (
 // A large reply waits until others are released, and releases what it does not need. Small ones never wait.
 func TestRoomForAnswers(t *testing.T) {
 	budget := semaphore.NewWeighted(kv.ReplyBytesMax)
-	first, second := Share{budget: budget}, Share{budget: budget}
+	first, second := Share{budget: budget, demand: new(demand)}, Share{budget: budget, demand: new(demand)}
 	if !first.Fits(smallReplyBytes+1) || second.Fits(kv.ReplyBytesMax) || !second.Fits(smallReplyBytes) {
 		t.Fatal("the budget should fit one large reply, and any number of small ones")
 	}

@@ -66,6 +66,7 @@ type Node struct {
 	transport   *bearer.Transport // of peers
 	identity    atomic.Pointer[Identity]
 	activity    activity
+	replyDemand demand
 
 	uploads, longUploads uploadBudget
 }

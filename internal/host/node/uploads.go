@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -21,8 +20,8 @@ const (
 var ErrUploadBudget = Busy("too many clients are sending large requests; try again later")
 
 type uploadBudget struct {
-	bytes   *semaphore.Weighted
-	waiting atomic.Int32
+	bytes *semaphore.Weighted
+	demand
 }
 
 // Upload is one request's part of the budget. The zero value holds nothing.
@@ -47,8 +46,11 @@ func (s *Node) ReserveUpload(ctx context.Context, bytes int64) (Upload, error) {
 	return Upload{b, bytes}, nil
 }
 
-// Contended reports whether other requests are waiting for the budget of which u holds a part.
-func (u *Upload) Contended() bool { return u.budget.waiting.Load() > 0 }
+// Held reports whether u holds any memory.
+func (u *Upload) Held() bool { return u.bytes > 0 }
+
+// Contended reports whether u holds a part of a budget for which other requests are waiting.
+func (u *Upload) Contended() bool { return u.Held() && u.budget.Contended() }
 
 // Keep releases all but the given number of bytes.
 func (u *Upload) Keep(bytes int64) {

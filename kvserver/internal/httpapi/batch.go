@@ -35,6 +35,7 @@ func (h *Handler) batch(q *web.Request) error {
 		return err
 	}
 	defer b.End()
+	q.Budget = b.Budget()
 
 	answers := make(chan kvapi.Answer, len(calls))
 	contexts := map[uint32]context.Context{} // by timeout; most calls have the same

@@ -2,10 +2,11 @@ package httpapi
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
@@ -55,41 +56,68 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 	}
 }
 
-// The number of watches is bounded, and so is the number of large values in flight. Small values do not wait for large
-// ones.
 func TestWatchesAreBounded(t *testing.T) {
 	m := kv.New(kv.DefaultLimits())
 	h := newHandler(t, store.NewChanges(m))
 	web := httptest.NewServer(h)
 	defer web.Close()
-	for i, value := range []int{1, largeBytes + 1} {
-		m.Apply(uint64(i+1), 0, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: fmt.Append(nil, i), Value: make([]byte, value)}), nil)
-	}
+	m.Apply(1, 0, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("0"), Value: []byte{0}}), nil)
 	none := httptest.NewServer(newHandler(t, nil))
 	defer none.Close()
 	want(t, "without changes", testkit.Ask(t, none.URL, "GET /v1/watch", nil, ""), `404 {"code":"not_found","message":"watches are not enabled on this replica","applied":"no"}`)
 	h.watches.open.Store(watch.OpenMax)
 	want(t, "one too many", testkit.Ask(t, web.URL, "GET /v1/watch?from=1", nil, ""), `429 {"code":"busy","message":"there are 4096 watches at this replica already","applied":"no"}`)
 	h.watches.open.Store(0)
-	for range largeMax {
-		h.watches.large <- struct{}{}
+	want(t, "below the limit", testkit.Ask(t, web.URL, "GET /v1/watch?from=1&key=0", nil, ""), `200 {"changes":[{"index":1,"key":"0","value":"\u0000","version":1}],"next":2}`)
+}
+
+// A large value is written in pieces, with the same result as in one.
+func TestLargeValuesOfAWatch(t *testing.T) {
+	for _, unit := range []string{"x", "é€𝄞", "\x00\"<\u2028", "\xff", "base64:"} {
+		for extra := range 4 {
+			value := kv.Text(strings.Repeat(unit, largeBytes) + strings.Repeat("y", extra+1))
+			c := &kv.EntryChange{Index: 1, Change: kv.Change{Key: kv.Text(`,"value":"`), Value: value, Version: 2}}
+			got := httptest.NewRecorder()
+			(&watchWriter{&watch.Writer{W: got}}).change("", c)
+			if got.Body.String() != jsonOf(c) {
+				t.Errorf("%q and %d more bytes: %.100s", unit, extra, got.Body)
+			}
+		}
 	}
-	want(t, "a small value", testkit.Ask(t, web.URL, "GET /v1/watch?from=1&key=0", nil, ""), `200 {"changes":[{"index":1,"key":"0","value":"\u0000","version":1}],"next":3}`)
-	in, end := testkit.Events(t, web.URL, "from=2", 0)
-	defer end()
-	testkit.ReadEvent(t, in)
-	large := make(chan string)
-	go func() {
-		line, _ := in.ReadString('\n')
-		large <- line
-	}()
-	select {
-	case line := <-large:
-		t.Errorf("a large value that does not wait: %.20q", line)
-	case <-time.After(20 * time.Millisecond):
+}
+
+// An idle transaction keeps its slot and its memory for a minute, unless another one needs them.
+func TestIdleTransactionsGiveWay(t *testing.T) {
+	for name, value := range map[string][]byte{"slots": nil, "memory": make([]byte, kv.ValueBytesMax)} {
+		synctest.Test(t, func(t *testing.T) {
+			var o openTxns
+			begin := func() (uint64, error) {
+				id, err := o.open()
+				if err != nil {
+					return 0, err
+				}
+				return id, o.with(id, func(tx *store.TxnBuffer) error { return tx.Put([]byte("k"), value, true) })
+			}
+			use := func(id uint64) error { return o.with(id, func(*store.TxnBuffer) error { return nil }) }
+
+			first, _ := begin()
+			time.Sleep(txnIdle / 2)
+			second, _ := begin()
+			if err := use(first); err != nil {
+				t.Errorf("%s: without a shortage: %v", name, err)
+			}
+
+			for err := error(nil); err == nil; {
+				_, err = begin()
+			}
+			time.Sleep(txnIdleShort)
+			_ = use(first)
+			time.Sleep(time.Second)
+			if _, err := begin(); err != nil || use(first) != nil || use(second) == nil {
+				t.Errorf("%s: a new transaction gets %v, an active one %v, and an idle one %v", name, err, use(first), use(second))
+			}
+		})
 	}
-	<-h.watches.large
-	want(t, "a large value in its turn", <-large, "id: 2\n")
 }
 
 // A client that does not read blocks no other, and is disconnected. If it reconnects too late, it gets ErrCompacted.

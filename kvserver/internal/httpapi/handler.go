@@ -38,7 +38,7 @@ func New(s *store.Service, m *metrics.Metrics, profile bool, others ...web.Route
 	h.Match = h.matchKey
 	h.observeCall = h.Observer("POST /v1/command")
 	trail := hosting.EnvOf(s.Server).Audit
-	trail.Register("transactions and watches", func() bool { return h.txns.leaked() || len(h.watches.large) > 0 })
+	trail.Register("transactions", h.txns.leaked)
 	trail.RegisterLasting("open watches", func() bool { return h.watches.open.Load() != 0 })
 	h.routes = append(h.ownRoutes(), others...)
 	for _, r := range h.routes {

@@ -24,6 +24,8 @@ const (
 	txnIdle     = time.Minute
 	txnsMax     = 1024
 	txnBytesMax = 64 << 20
+	// txnIdleShort replaces txnIdle while either bound is reached, so that idle clients cannot keep others out.
+	txnIdleShort = 5 * time.Second
 )
 
 // openTxns are the open transactions of this replica.
@@ -42,10 +44,9 @@ type openTxn struct {
 func (o *openTxns) open() (uint64, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for id, t := range o.all {
-		if time.Since(t.used) > txnIdle {
-			o.drop(id)
-		}
+	o.dropIdle(txnIdle)
+	if len(o.all) >= txnsMax {
+		o.dropIdle(txnIdleShort)
 	}
 	if len(o.all) >= txnsMax {
 		return 0, node.Busy("there are " + strconv.Itoa(txnsMax) + " open transactions already")
@@ -65,6 +66,14 @@ func (o *openTxns) leaked() bool {
 	return len(o.all) == 0 && o.budget.Used() != 0
 }
 
+func (o *openTxns) dropIdle(limit time.Duration) {
+	for id, t := range o.all {
+		if time.Since(t.used) > limit {
+			o.drop(id)
+		}
+	}
+}
+
 func (o *openTxns) drop(id uint64) {
 	if t := o.all[id]; t != nil {
 		t.buffer.Discard()
@@ -80,11 +89,14 @@ func (o *openTxns) with(id uint64, f func(*store.TxnBuffer) error) error {
 	if t == nil || time.Since(t.used) > txnIdle {
 		o.drop(id)
 		e := node.NewError("no_txn",
-			"there is no such transaction here: it has finished, was idle for a minute, or is open on another replica")
+			"there is no such transaction here: it has finished, was idle for too long, or is open on another replica")
 		e.Applied = "unknown" // it may have been committed
 		return e
 	}
 	t.used = time.Now()
+	if o.budget.Used() > txnBytesMax-kv.CommandBytesMax { // f may not fit
+		o.dropIdle(txnIdleShort)
+	}
 	return f(t.buffer)
 }
 

@@ -13,15 +13,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 const (
-	// Each watch holds one change in memory. At most largeMax of them may be writing a value above largeBytes at a time.
+	// A value above largeBytes is encoded in pieces of that size, so that a watch needs little memory of its own however
+	// slowly its client reads.
 	largeBytes = 16 << 10
-	largeMax   = 32
 	// A watch that was woken by a change outside its range sleeps for throttlePerWatch times the number of watches.
 	// That bounds the wakeups of all watches to 100,000 per second, whatever the write rate.
 	throttlePerWatch = 10 * time.Microsecond
@@ -30,12 +31,11 @@ const (
 // watches tracks the open watches.
 type watches struct {
 	open         atomic.Int32
-	large        chan struct{} // semaphore of size largeMax
 	writeTimeout time.Duration // watch.WriteTimeout, except in tests
 }
 
 func newWatches() watches {
-	return watches{large: make(chan struct{}, largeMax), writeTimeout: watch.WriteTimeout}
+	return watches{writeTimeout: watch.WriteTimeout}
 }
 
 // watch serves the changes from a log index on, as server-sent events or as a long poll.
@@ -71,7 +71,7 @@ func (h *Handler) watch(q *web.Request) error {
 		return err
 	}
 	h.NameCluster(q.W)
-	s := &watchWriter{Writer: watch.NewWriter(q, h.watches.writeTimeout), watches: &h.watches, done: q.Context().Done()}
+	s := &watchWriter{watch.NewWriter(q, h.watches.writeTimeout)}
 	if watch.WantsEvents(q) {
 		h.sendEvents(s, q, r)
 		return nil
@@ -217,30 +217,34 @@ func (h *Handler) sendPoll(s *watchWriter, q *web.Request, r *store.Reader, wait
 }
 
 // watchWriter writes changes to a client.
-type watchWriter struct {
-	*watch.Writer
-	watches *watches
-	done    <-chan struct{}
-}
+type watchWriter struct{ *watch.Writer }
 
 // change writes a separator and a change.
 func (s *watchWriter) change(before string, c *kv.EntryChange) {
-	if len(c.Value) > largeBytes {
-		select {
-		case s.watches.large <- struct{}{}:
-			defer func() { <-s.watches.large }()
-		case <-s.done:
-			s.Err = context.Canceled
-		}
-	}
-	if s.Err != nil {
+	if len(c.Value) <= largeBytes {
+		s.Write(before + jsonOf(c))
 		return
 	}
+
+	const opening = `,"value":"` // it cannot occur in the key, whose quotes are escaped
+	frame := *c
+	frame.Value = kv.Text{}
+	head, tail, _ := strings.Cut(jsonOf(&frame), opening)
+	s.Write(before + head + opening)
+	for piece := range kvapi.Text(c.Value).Pieces(largeBytes) {
+		quoted := jsonOf(piece)
+		s.Write(quoted[1 : len(quoted)-1])
+		if s.Err != nil {
+			return
+		}
+	}
+	s.Write(tail)
+}
+
+func jsonOf[T *kv.EntryChange | string](v T) string {
 	var text strings.Builder
-	text.WriteString(before)
 	out := json.NewEncoder(&text)
 	out.SetEscapeHTML(false)
-	if s.Err = out.Encode(c); s.Err == nil {
-		s.Write(strings.TrimSuffix(text.String(), "\n"))
-	}
+	_ = out.Encode(v) // neither type can fail
+	return strings.TrimSuffix(text.String(), "\n")
 }

@@ -390,3 +390,33 @@ func bulk(words ...string) string {
 	}
 	return out.String()
 }
+
+// A large listing waits for a slot before it collects its keys. A small one needs none.
+func TestLargeListingsAreBounded(t *testing.T) {
+	t.Parallel()
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
+	c, slots := testkit.DialRedis(t, addresses[0]), apis[0].listings
+	var keys []string
+	for i := range 200 {
+		keys = append(keys, fmt.Sprintf("%01000d", i))
+		c.Send("SET " + keys[i] + " v")
+	}
+	for range keys {
+		c.Reply()
+	}
+
+	for range listingsMax {
+		slots <- struct{}{}
+	}
+	if got := c.Do("KEYS *99"); !strings.HasPrefix(got, "*2 ") {
+		t.Errorf("a small listing: %.100s", got)
+	}
+	if got := c.Do("KEYS *"); !strings.HasPrefix(got, "-BUSY") {
+		t.Errorf("a large listing without a slot: %.100s", got)
+	}
+
+	<-slots
+	if got := c.Do("KEYS *"); got != "*200 $1000 "+strings.Join(keys, " $1000 ") || len(slots) != listingsMax-1 {
+		t.Errorf("%d slots are taken after a large listing: %.100s", len(slots), got)
+	}
+}

@@ -74,6 +74,8 @@ type clientConn struct {
 		err      error
 	}
 	stalled *time.Timer
+	// reading and writing disconnect a slow client whose memory other clients need.
+	reading, writing node.Pacer
 }
 
 func newClientConn(r *Server, conn net.Conn) *clientConn {
@@ -83,6 +85,12 @@ func newClientConn(r *Server, conn net.Conn) *clientConn {
 	c.unread.drained.L = &c.unread
 	c.stalled = time.AfterFunc(time.Hour, c.takeOver)
 	c.stalled.Stop()
+
+	c.reading.Contended = r.budget.Contended
+	c.reading.Interrupt = func() error { return conn.SetDeadline(time.Now()) }
+	// While a write is blocked, later replies pile up in both budgets.
+	c.writing.Contended = func() bool { return r.budget.Contended() || r.service.RepliesContended() }
+	c.writing.Interrupt = c.reading.Interrupt
 	return c
 }
 
@@ -142,7 +150,7 @@ func (c *clientConn) serve() {
 func (c *clientConn) close() {
 	c.discardTxn()
 	c.share.Release()
-	c.server.budget.Take(-c.reserved)
+	c.releaseBuffer()
 	u := &c.unread
 	u.Lock()
 	for u.writing && u.err == nil { // the last replies
@@ -183,7 +191,7 @@ func (c *clientConn) fill() bool {
 	if cap(c.calls) > batchCallsMax/2 { // most clients send fewer at a time
 		c.calls, c.merged = nil, merged{}
 	}
-	if c.in.Fill() != nil {
+	if c.read() != nil {
 		return false
 	}
 	if more := c.in.Size() - bufferKept - c.reserved; more > 0 || c.reserved > 0 {
@@ -196,6 +204,38 @@ func (c *clientConn) fill() bool {
 		c.reserved += more
 	}
 	return true
+}
+
+// read waits for input, at a minimum pace if the client holds much of the budget.
+func (c *clientConn) read() error {
+	before := c.in.Buffered()
+	if before == 0 { // between commands, the reader drops a long buffer
+		c.releaseBuffer()
+		c.reading.Reset()
+	}
+
+	held := c.reserved
+	if c.queue != nil {
+		held += c.queue.bytes
+	}
+	if c.txn != nil {
+		held += c.txn.Bytes()
+	}
+	if held <= bufferKept {
+		return c.in.Fill()
+	}
+	_, err := c.reading.Transfer(func() (int, error) {
+		err := c.in.Fill()
+		return c.in.Buffered() - before, err
+	})
+	return err
+}
+
+func (c *clientConn) releaseBuffer() {
+	if c.reserved > 0 { // all connections share the counter, so most commands should not touch it
+		c.server.budget.Take(-c.reserved)
+		c.reserved = 0
+	}
 }
 
 // flush sends the replies. If the write stalls, another goroutine takes over the connection, so that a client can send
@@ -225,7 +265,8 @@ func (c *clientConn) flush() (gone, ok bool) {
 	u.writing = true
 	u.Unlock()
 	c.stalled.Reset(writeStallTime)
-	_, err := c.conn.Write(out)
+	c.writing.Reset()
+	_, err := c.writing.Write(c.conn, out)
 	answer.Release()
 	c.stalled.Stop()
 	u.Lock()
@@ -241,7 +282,7 @@ func (c *clientConn) flush() (gone, ok bool) {
 		u.drained.Broadcast()
 		u.Unlock()
 		_ = c.conn.SetWriteDeadline(time.Now().Add(ioTimeout))
-		_, err = c.conn.Write(next)
+		_, err = c.writing.Write(c.conn, next)
 		c.server.budget.Take(-len(next))
 		u.Lock()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -88,40 +89,94 @@ func rangeFor(pattern []byte) (from, end []byte) {
 	return pattern[:n], kv.PrefixEnd(pattern[:n])
 }
 
+// The size of a reply to KEYS is known only at its end. A listing that outgrows smallListingBytes therefore first takes one
+// of listingsMax slots, each of which stands for the largest reply. It frees the slot before the client reads anything.
+const (
+	smallListingBytes = 64 << 10
+	listingsMax       = 4
+	// listedKeyBytes is what a key occupies in a listing besides its bytes.
+	listedKeyBytes = 32
+)
+
+var errListingLarge = node.NewError("too_large", "there are too many keys for one reply; use SCAN")
+
+// listing is the keys that KEYS has found so far.
+type listing struct {
+	keys [][]byte
+	size int
+}
+
 func (c *clientConn) listKeys(args [][]byte) {
 	if len(args[1]) > patternMax {
 		c.out.Error(errPattern)
 		return
 	}
-	var found [][]byte
-	size := 0
-	for from, end := rangeFor(args[1]); ; {
-		items, next, err := c.page(from, end, 0)
-		if err != nil {
-			c.out.Error(errorReply(err))
-			return
-		}
-		for i := range items {
-			if matches(args[1], items[i].Key) {
-				found = append(found, bytes.Clone(items[i].Key)) // so that the page can be freed
-				size += len(items[i].Key) + 32
-			}
-		}
-		if size > unreadBytesMax {
-			c.out.Error("ERR there are too many keys for one reply; use SCAN")
-			return
-		}
-		if from = next; next == nil {
-			break
+
+	var l listing
+	from, end := rangeFor(args[1])
+	rest, err := c.collect(&l, args[1], from, end, smallListingBytes)
+	if rest != nil {
+		c.share.Release() // of the last page
+		ctx, cancel := c.context()
+		defer cancel()
+		select {
+		case c.server.listings <- struct{}{}:
+			defer func() { <-c.server.listings }()
+			err = c.collectRest(&l, args[1], rest, end)
+		case <-ctx.Done():
+			err = node.ErrReplyBudget
 		}
 	}
-	if !c.share.Fits(size) {
-		c.out.Error(errorReply(node.ErrReplyBudget))
+	if err != nil {
+		c.out.Error(errorReply(err))
 		return
 	}
-	c.out.Array(len(found))
-	for _, key := range found {
+
+	c.out.Bytes = slices.Grow(c.out.Bytes, l.size)
+	c.out.Array(len(l.keys))
+	for _, key := range l.keys {
 		c.out.Bulk(key)
+	}
+}
+
+// collectRest completes a large listing, and reserves the memory of its reply.
+func (c *clientConn) collectRest(l *listing, pattern, from, end []byte) error {
+	rest, err := c.collect(l, pattern, from, end, unreadBytesMax)
+	switch {
+	case err != nil:
+		return err
+	case rest != nil:
+		return errListingLarge
+	case c.share.Fits(l.size):
+		return nil
+	}
+	ctx, cancel := c.context()
+	defer cancel()
+	return c.share.Wait(ctx, l.size)
+}
+
+// collect adds the matching keys of a range to l. It returns the first one that would take l beyond sizeMax, or nil.
+func (c *clientConn) collect(l *listing, pattern, from, end []byte, sizeMax int) (rest []byte, err error) {
+	for {
+		items, next, err := c.page(from, end, 0)
+		if err != nil {
+			return nil, err
+		}
+		for i := range items {
+			if !matches(pattern, items[i].Key) {
+				continue
+			}
+			key := append([]byte{}, items[i].Key...) // so that the page can be freed
+			if l.size+len(key)+listedKeyBytes > sizeMax {
+				return key, nil
+			}
+			l.keys = append(l.keys, key)
+			l.size += len(key) + listedKeyBytes
+		}
+		if next == nil {
+			return nil, nil
+		}
+		from = next
 	}
 }
 

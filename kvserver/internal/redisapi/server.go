@@ -39,6 +39,7 @@ type Server struct {
 	scripts  scripts
 	ids      atomic.Int64  // of connections
 	retrying chan struct{} // lock held while a transaction retries after a conflict
+	listings chan struct{} // semaphore of size listingsMax
 
 	context context.Context // canceled by Close
 	stop    context.CancelFunc
@@ -54,7 +55,7 @@ type Server struct {
 // New returns a server. Close releases it.
 func New(s *store.Service) *Server {
 	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
-		retrying: make(chan struct{}, 1)}
+		retrying: make(chan struct{}, 1), listings: make(chan struct{}, listingsMax)}
 	r.metrics.server, r.metrics.since = r, r.started
 	trail := hosting.EnvOf(s.Server).Audit
 	r.budget.Max = budgetBytes

@@ -42,6 +42,9 @@ func (s *Service) BeginBatch(commands, bytes int) (*Batch, error) {
 	return b, nil
 }
 
+// Budget returns the budget of all batches.
+func (b *Batch) Budget() *node.Budget { return &b.service.batches }
+
 // Execute is like Service.Execute, but may also return ErrAlone. It sets opts.Share.
 func (b *Batch) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) (*Result, error) {
 	if c.ReadOnly() && c.Session != 0 { // its reply may be large, and it cannot be repeated

@@ -331,6 +331,9 @@ func (tx *TxnBuffer) grow(more, writes int) error {
 	return nil
 }
 
+// Bytes returns how much of its budget the buffer holds.
+func (tx *TxnBuffer) Bytes() int { return tx.bytes }
+
 // Discard empties the buffer, and releases its budget.
 func (tx *TxnBuffer) Discard() {
 	if tx.budget != nil {

@@ -147,6 +147,7 @@ func (s *Server) serve(conn net.Conn) {
 		return true
 	}
 	in := resp.NewReader(conn, argsMax, commandBytesMax)
+	pacer := &node.Pacer{Contended: func() bool { return held > 0 && s.Budget.Contended() }, Interrupt: conn.Close}
 	for open := true; open; {
 		var out resp.Reply
 		in.Guest = !s.node.Accepts([]byte(c.Token)) // a token may be withdrawn at any time
@@ -159,7 +160,11 @@ func (s *Server) serve(conn net.Conn) {
 			out.Error("BUSY too many clients are sending large commands, and nothing was done; try again later")
 			open = false
 		case args == nil:
-			open = in.Fill() == nil
+			if in.Buffered() == 0 { // between commands, the reader drops a long buffer
+				hold(0)
+				pacer.Reset()
+			}
+			open = fill(in, pacer, held > 0) == nil
 			continue
 		default:
 			open = s.execute(&c, args, &out)
@@ -169,10 +174,23 @@ func (s *Server) serve(conn net.Conn) {
 			out.Error("UNKNOWN the reply was dropped, because too many clients are slow to read large replies")
 		}
 		_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
-		if _, err := conn.Write(out.Bytes); err != nil {
+		if _, err := pacer.Write(conn, out.Bytes); err != nil {
 			return
 		}
 	}
+}
+
+// fill waits for input, at a minimum pace if the client holds a part of the budget.
+func fill(in *resp.Reader, pacer *node.Pacer, holds bool) error {
+	if !holds {
+		return in.Fill()
+	}
+	before := in.Buffered()
+	_, err := pacer.Transfer(func() (int, error) {
+		err := in.Fill()
+		return in.Buffered() - before, err
+	})
+	return err
 }
 
 // survivePanic must be deferred. It logs a panic of the service's code, as net/http does.

@@ -6,20 +6,12 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"sync"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 )
 
-const (
-	// smallBodyBytes is the size up to which a body needs no reservation: connections have buffers of that order
-	// anyway.
-	smallBodyBytes = 16 << 10
-	// While other requests wait for memory, an upload must deliver paceBytes in every paceInterval.
-	paceBytes    = 64 << 10
-	paceInterval = time.Second
-)
+// smallBodyBytes is the size up to which a body needs no reservation: connections have buffers of that order anyway.
+const smallBodyBytes = 16 << 10
 
 var errSlowUpload = node.Busy("the body arrives too slowly while other requests wait for memory; send it again")
 
@@ -67,60 +59,12 @@ func (q *Request) readBody(limit int64) ([]byte, error) {
 	if size == q.ContentLength {
 		all.Grow(int(size) - len(head) + bytes.MinRead)
 	}
-	paced := q.pace(body)
-	_, err = all.ReadFrom(paced)
-	if paced.stop() {
+	_, err = all.ReadFrom(q.pace(body))
+	if err == node.ErrTooSlow {
 		return nil, errSlowUpload
 	}
 	q.upload.Keep(int64(all.Len()))
 	return all.Bytes(), err
-}
-
-// pacedReader interrupts an upload that holds memory without using it, once another request needs that memory.
-type pacedReader struct {
-	body  io.Reader
-	timer *time.Timer
-
-	mu                   sync.Mutex
-	recent               int // bytes read in the current interval
-	stopped, interrupted bool
-}
-
-func (q *Request) pace(body io.Reader) *pacedReader {
-	p := &pacedReader{body: body}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.timer = time.AfterFunc(paceInterval, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		switch {
-		case p.stopped:
-		case p.recent < paceBytes && q.upload.Contended():
-			p.interrupted = http.NewResponseController(q.W).SetReadDeadline(time.Now()) == nil
-		default:
-			p.recent = 0
-			p.timer.Reset(paceInterval)
-		}
-	})
-	return p
-}
-
-// Read implements io.Reader.
-func (p *pacedReader) Read(b []byte) (int, error) {
-	n, err := p.body.Read(b)
-	p.mu.Lock()
-	p.recent += n
-	p.mu.Unlock()
-	return n, err
-}
-
-// stop ends the supervision, and reports whether the upload was interrupted.
-func (p *pacedReader) stop() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.stopped = true
-	p.timer.Stop()
-	return p.interrupted
 }
 
 // NoBody refuses a body, except for the empty JSON values that some clients always send.

@@ -55,15 +55,20 @@ type Request struct {
 	Params url.Values
 	// Share holds the memory of a large reply until the response is written.
 	Share node.Share
-	Began time.Time
+	// Budget, if the route sets it, is a further budget of which the request holds a part until the response is written.
+	Budget *node.Budget
+	Began  time.Time
 
 	node   *node.Node
 	upload node.Upload // the memory of a large body
+	paced  pacedWriter // W
 }
 
 // Run serves a request.
 func (r *Route) Run(s *node.Node, w http.ResponseWriter, hq *http.Request) {
-	q := &Request{Request: hq, W: w, Share: s.NewShare(), Began: time.Now(), node: s}
+	q := &Request{Request: hq, Share: s.NewShare(), Began: time.Now(), node: s}
+	q.paced = pacedWriter{ResponseWriter: w, q: q}
+	q.W = &q.paced
 	defer q.upload.Keep(0)
 	defer q.Share.Release()
 	timeout, err := timeoutOf(hq)
@@ -84,7 +89,7 @@ func (r *Route) Run(s *node.Node, w http.ResponseWriter, hq *http.Request) {
 	if err != nil && r.Fail != nil {
 		r.Fail(q, err)
 	} else if err != nil {
-		WriteError(w, err)
+		WriteError(q.W, err)
 	}
 }
 
