@@ -92,6 +92,7 @@ server/internal/revision, server/internal/datadir, server/internal/transport < s
 recording, internal/system < server/internal/recorder < server
 core, vfs, internal/resources < server/internal/shortage < server
 core < server/internal/fitness < server
+server/internal/backpressure < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest

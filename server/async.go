@@ -6,7 +6,8 @@ import (
 )
 
 // ProposeAsync is like [Server.Propose], but returns immediately. If it returns nil, done is called exactly once with
-// the outcome. Otherwise the command had no effect, and done is not called.
+// the outcome. Otherwise the command had no effect, and done is not called. Under overload, the command waits for its turn
+// without a deadline.
 //
 // done runs on the event loop, and never inside the call that queued it. It must be fast and must not block, but it may
 // call ProposeAsync, [Server.ProposeBatch] and [Server.ReadAsync]. Result.Reply is valid only during the call.

@@ -216,6 +216,7 @@ func (s *Server) registerBudgets() {
 		defer s.inbox.mu.Unlock()
 		return s.inbox.requestBytes != 0 || s.inbox.proposalBytes != 0
 	})
+	trail.Register("the window of commands", func() bool { return s.leadership.Load().window.InUse() })
 	trail.Register("forwarded requests", s.peers.Forwarding)
 }
 

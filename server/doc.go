@@ -38,9 +38,15 @@
 //
 // # Backpressure
 //
-// Every queue is bounded:
+// The work in the log is bounded by the time that the state machine will take for it, which the replicas measure. Each
+// replica keeps about a quarter of a second of its callers' commands in flight, and more if the quorum is distant. Further
+// callers wait in order, and get ErrBusy if their context is done first. One that could probably not be answered before its
+// deadline lets the others pass.
+//
+// Every queue is also bounded in size:
 //
 //	queue               limit                                       beyond the limit
+//	waiting callers     core.Limits.UnappliedBytes                  ErrBusy
 //	proposals           core.Limits.UnappliedBytes queued for the   ErrBusy
 //	                    event loop, and as much again in the log
 //	forwarded requests  core.Limits.UnappliedBytes in flight        ErrBusy

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -31,8 +32,8 @@ var (
 // leader only after the log has proved that the first copy will never be committed.
 //
 // If the error is [ErrUnknown], the command may still be applied. After any other error it never will be. In
-// particular, Submit returns [ErrNotLeader] if ctx is done while it waits for a leader, and [ErrBusy] if
-// core.Limits.UnappliedBytes of commands are already in flight.
+// particular, Submit returns [ErrNotLeader] if ctx is done while it waits for a leader, and [ErrBusy] under overload, as
+// [Server.Propose] does.
 func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
 	return s.submit(ctx, request{kind: requestPropose, data: command})
 }
@@ -99,6 +100,11 @@ func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Resu
 	case s.config.ID:
 		return s.execute(ctx, r)
 	}
+	slot, err := s.awaitSlot(ctx, lead, &r)
+	if err != nil {
+		return Result{}, err
+	}
+	defer slot.Release(false)
 	c := s.peers.Link(lead.leader).Conn()
 	switch {
 	case c == nil || isClosed(c.Done()):
@@ -112,7 +118,7 @@ func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Resu
 	}
 	forwarded := r // only this copy escapes to the heap
 	forwarded.term = lead.term
-	return s.forward(ctx, c, lead, &forwarded)
+	return s.forward(ctx, c, lead, &forwarded, &slot)
 }
 
 func (s *Server) refusal(reason core.RefusalReason, leader core.ReplicaID) *RefusedError {
@@ -120,24 +126,36 @@ func (s *Server) refusal(reason core.RefusalReason, leader core.ReplicaID) *Refu
 }
 
 // forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
-func (s *Server) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request) (Result, error) {
+func (s *Server) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request,
+	slot *backpressure.Slot) (Result, error) {
 	committed := core.Index(s.committed.Load()) // the request's entry, if any, comes later
 	call := c.Forward(&transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change,
 		Target: r.target}, s.config.Limits.UnappliedBytes)
 	if call == nil {
 		return Result{}, &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
-	defer c.Forget(call)
+	abandoned := false
+	defer func() {
+		if !abandoned {
+			c.Forget(call)
+		}
+	}()
 	answers := call.Answer
 	select {
 	case a := <-answers:
 		if a.Outcome != replica.AnswerUnknown {
+			slot.Release(a.Outcome == replica.AnswerApplied)
 			return s.outcomeOf(&a, lead)
 		}
 		answers = nil
 	case <-c.Done():
 	case <-lead.ended:
 	case <-ctx.Done():
+		abandoned = r.kind == requestPropose
+		if abandoned {
+			go releaseWhenAnswered(c, call, lead, *slot)
+			*slot = backpressure.Slot{}
+		}
 		return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 	}
 
@@ -181,6 +199,19 @@ func (s *Server) forward(ctx context.Context, c *transport.Conn, lead *leadershi
 		}
 	}
 	return Result{}, ErrUnknown
+}
+
+// releaseWhenAnswered keeps the slot of a command whose caller has given up, because the leader still has its work to do.
+func releaseWhenAnswered(c *transport.Conn, call *transport.Call, lead *leadership, slot backpressure.Slot) {
+	applied := false
+	select {
+	case a := <-call.Answer:
+		applied = a.Outcome == replica.AnswerApplied
+	case <-c.Done():
+	case <-lead.ended:
+	}
+	c.Forget(call)
+	slot.Release(applied)
 }
 
 func (s *Server) outcomeOf(a *transport.Answer, lead *leadership) (Result, error) {

@@ -25,6 +25,7 @@ type inbox struct {
 	idle      *loop         // set while nobody holds the turn
 	wake      chan struct{} // passes the turn to the loop's goroutine; capacity 1
 	gathering bool          // proposals wait for another input; see loop.gathers
+	logFull   bool          // proposals wait for the state machine; see loop.proposalsMax
 	drained   sync.Cond     // signaled when the loop takes a full inbox
 	closed    bool
 
@@ -69,7 +70,7 @@ func (in *inbox) init(proposalBytesMax uint64) {
 
 // hasWork reports whether an iteration is due. The caller holds the lock.
 func (in *inbox) hasWork() bool {
-	return !in.now.empty() || len(in.proposals) > 0 && (!in.gathering || in.proposalBytes >= gatherBytesMax)
+	return !in.now.empty() || len(in.proposals) > 0 && !in.logFull && (!in.gathering || in.proposalBytes >= gatherBytesMax)
 }
 
 // claimAndUnlock takes the turn if it is free and there is work, and then returns the loop. It releases the lock that
@@ -97,9 +98,10 @@ func (in *inbox) runAndUnlock() {
 }
 
 // release gives up the turn, unless there is more work.
-func (in *inbox) release(l *loop, gathering bool) (released bool) {
+func (in *inbox) release(l *loop, gathering, logFull bool) (released bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	in.logFull = logFull
 	if in.gathering = gathering; in.hasWork() {
 		return false
 	}
@@ -244,12 +246,19 @@ func (in *inbox) queuedProposalBytes() uint64 {
 	return in.proposalBytes
 }
 
-// takeProposals returns the queued proposals if they amount to at least bytesMin, and reuses spare for the next ones.
-func (in *inbox) takeProposals(spare []*request, bytesMin uint64) (proposals []*request) {
+// takeProposals returns up to countMax of the queued proposals, if all together amount to at least bytesMin. It reuses spare.
+func (in *inbox) takeProposals(spare []*request, bytesMin uint64, countMax int) (proposals []*request) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.proposalBytes < bytesMin {
 		return spare[:0]
+	}
+	if len(in.proposals) > countMax {
+		proposals = append(spare[:0], in.proposals[:countMax]...)
+		clear(in.proposals[:countMax])
+		in.proposals = in.proposals[countMax:]
+		in.proposalBytes -= sumOf(proposals, (*request).bytes)
+		return proposals
 	}
 	proposals, in.proposals, in.proposalBytes = in.proposals, spare[:0], 0
 	return proposals

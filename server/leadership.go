@@ -1,6 +1,9 @@
 package server
 
-import "github.com/seaworthy-raft/seaworthy/core"
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
+)
 
 // Leadership is the leader that a replica knows at one moment.
 type Leadership struct {
@@ -28,6 +31,14 @@ type leadership struct {
 	leader core.ReplicaID // zero: none
 	term   core.Term
 	ended  chan struct{} // closed when either changes
+	// window has this replica's commands for that leader. Those that an earlier one never answered do not count.
+	window *backpressure.Window
+}
+
+func (s *Server) newLeadership(leader core.ReplicaID, term core.Term) *leadership {
+	ended := make(chan struct{})
+	window := backpressure.NewWindow(&s.meter, s.config.Limits.UnappliedBytes, ended)
+	return &leadership{leader: leader, term: term, ended: ended, window: window}
 }
 
 // setLeadership publishes a leader and a term, unless they are the current ones. Only the loop calls it.
@@ -36,7 +47,7 @@ func (s *Server) setLeadership(leader core.ReplicaID, term core.Term) {
 	if old.leader == leader && old.term == term {
 		return
 	}
-	s.leadership.Store(&leadership{leader: leader, term: term, ended: make(chan struct{})})
+	s.leadership.Store(s.newLeadership(leader, term))
 	close(old.ended)
 }
 

@@ -173,6 +173,7 @@ func (l *loop) step(b *batch) {
 			l.fitness.restores--
 		}
 		l.replica.Applied(t)
+		l.updateTrip()
 	}
 	for _, a := range b.messages {
 		if l.founded {

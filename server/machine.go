@@ -93,6 +93,7 @@ func (m *machine) runTask(t *replica.Task) {
 	switch took := time.Since(begin); kind {
 	case replica.TaskApply:
 		s.measures.Applies.Add(took, 1)
+		s.noteApplied(t, took)
 	case replica.TaskRestore:
 		if !t.Skipped() {
 			s.measures.Restores.Add(took, 1)

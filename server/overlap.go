@@ -37,10 +37,7 @@ func (l *loop) maybeOverlapReads() {
 	if !l.replica.Core().CanOverlapReads() {
 		return
 	}
-	if l.ticked >= p.tripUntil {
-		p.trip = l.confirmationTime()
-		p.tripUntil = l.ticked + 1
-	}
+	l.updateTrip()
 	if !p.distant() {
 		return
 	}
@@ -53,6 +50,16 @@ func (l *loop) maybeOverlapReads() {
 	if l.s.seat.TakeReadRound() {
 		p.last = l.now
 		l.replica.OverlapReads()
+	}
+}
+
+// updateTrip estimates the round trip, at most once per tick.
+func (l *loop) updateTrip() {
+	p := &l.overlap
+	if l.ticked >= p.tripUntil {
+		p.trip = l.confirmationTime()
+		p.tripUntil = l.ticked + 1
+		l.s.meter.SetRoundTrip(p.trip)
 	}
 }
 

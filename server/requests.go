@@ -11,14 +11,15 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
 // Errors of requests. Match them with errors.Is, and use errors.As with a *[RefusedError] for details.
 var (
 	// ErrNotLeader means that this replica is not the leader, or that there is no leader. The request had no effect.
 	ErrNotLeader = errors.New("server: this replica is not the leader")
-	// ErrBusy means that a queue is full, the disk has stalled, or an earlier membership change or the new leader's
-	// first entry is not committed yet. The request had no effect; retry it later.
+	// ErrBusy means that the cluster is overloaded, the disk has stalled, or an earlier membership change or the new
+	// leader's first entry is not committed yet. The request had no effect; retry it later.
 	ErrBusy = errors.New("server: busy")
 	// ErrUnknown means that the outcome of the request is unknown. It may have taken effect, may take effect later, or
 	// may never do so, but it takes effect at most once.
@@ -170,9 +171,9 @@ func (r *request) queuedBytes() uint64 { return uint64(len(r.data)) + 512 }
 // command is copied.
 //
 // Only the leader accepts proposals. Other replicas return [ErrNotLeader]; use [Server.Submit] to have them forward the
-// command. Propose returns [ErrBusy] if too many commands are in flight. If ctx is done or leadership is lost after the
-// command was queued, Propose returns [ErrUnknown]: the command may still be applied. After any other error it never
-// will be.
+// command. Under overload, Propose waits for its turn, and returns [ErrBusy] if ctx is done first or too many bytes are
+// waiting. If ctx is done or leadership is lost after the command was queued, Propose returns [ErrUnknown]: the command may
+// still be applied. After any other error it never will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
 	return s.executeData(ctx, requestPropose, command, Linearizable)
 }
@@ -258,6 +259,7 @@ type call struct {
 	result   Result
 	err      error
 	answered chan struct{} // capacity 1
+	slot     backpressure.Slot
 	request  request
 }
 
@@ -270,6 +272,7 @@ func (s *Server) takeCall() *call {
 	c := &call{answered: make(chan struct{}, 1)}
 	c.request.done = func(result Result, err error) {
 		s.inbox.auditor.deliver(&c.request)
+		c.slot.Release(err == nil)
 		c.result, c.err = result, err
 		c.result.Reply = bytes.Clone(result.Reply)
 		c.answered <- struct{}{}
@@ -298,7 +301,11 @@ func (s *Server) await(ctx context.Context, c *call) (result Result, err error) 
 		return Result{}, err
 	}
 	changes := c.request.changes()
+	if c.slot, err = s.awaitOwnSlot(ctx, &c.request); err != nil {
+		return Result{}, err
+	}
 	if err := s.inbox.add(&c.request); err != nil {
+		c.slot.Release(false)
 		return Result{}, err
 	}
 	select {

@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -41,6 +42,7 @@ type Server struct {
 	recorder   *recorder.Recorder // or nil
 	observers  observers
 	measures   Measures
+	meter      backpressure.Meter
 	calls      sync.Pool // of *call
 	inbox      inbox
 	disk       disk
@@ -125,7 +127,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.disk.queue.init()
 	s.machine.queue.init()
 	s.versions.init(c.Machine)
-	s.leadership.Store(&leadership{ended: make(chan struct{})})
+	s.leadership.Store(s.newLeadership(0, 0))
 
 	l := &loop{s: s, tick: c.Tick, retention: retention{bytesMax: s.Tuning().LogMemoryBytes}}
 	if l.replica, err = s.open(l); err != nil {

@@ -44,7 +44,7 @@ func (l *loop) rest() bool {
 		l.timer.Reset(at - now)
 	}
 	l.restedAt = now
-	return l.s.inbox.release(l, l.gathers())
+	return l.s.inbox.release(l, l.gathers(), l.proposalsMax() == 0)
 }
 
 // gatherBytesMax is the size of proposals from which it does not pay to wait for more.
@@ -81,14 +81,15 @@ func (l *loop) yieldToProposers() {
 	}
 }
 
-// takeProposals returns the proposals for this iteration. A request that is not a read never overtakes a proposal.
+// takeProposals returns the proposals for this iteration. A request that is not a read never overtakes a proposal,
+// unless the log already has all the work that it may hold.
 func (l *loop) takeProposals(b *batch) []*request {
 	bytesMin := uint64(0)
 	waits := l.gathers() || l.crowded && !l.yielded
 	if waits && !slices.ContainsFunc(b.requests, func(r *request) bool { return r.kind != requestRead }) {
 		bytesMin = gatherBytesMax
 	}
-	l.taken = l.s.inbox.takeProposals(l.taken, bytesMin)
+	l.taken = l.s.inbox.takeProposals(l.taken, bytesMin, l.proposalsMax())
 	if l.yielded = false; len(l.taken) > 0 {
 		l.crowded = len(l.taken) > 1
 	}
