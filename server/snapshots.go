@@ -116,6 +116,7 @@ func (l *loop) requestSnapshot(r *request) {
 	}
 	r.snapshot = l.replica.RequestSnapshot(r.snapshot)
 	l.saves = append(l.saves, r)
+	l.s.disk.trim.Store(true) // if the latest snapshot meets the request, the next one returns the space
 }
 
 // compact requests any snapshot that is newer than the latest. One that is in progress suffices.
