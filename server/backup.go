@@ -34,7 +34,7 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 			from, err = s.openSnapshot(&at)
 			return err
 		}
-		err = s.awaitRead(ctx, open, func() { _ = from.Close() })
+		err = awaitRead(ctx, s.opening, open, func() { _ = from.Close() })
 		if errors.Is(err, replica.ErrNoSnapshot) && ctx.Err() == nil { // a newer snapshot has replaced this one
 			continue
 		}
@@ -44,6 +44,10 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 		return at.Index, s.writeBackup(w, &at, from)
 	}
 }
+
+// backupOpensMax bounds the backups that are opening a snapshot. It is more than one, so that a file which hangs does not
+// hold up the backups of later snapshots.
+const backupOpensMax = 64
 
 // snapshotReader reads the data of a snapshot.
 type snapshotReader struct {

@@ -72,7 +72,8 @@ type Server struct {
 	empty      atomic.Bool   // the replica has neither a term nor an entry
 
 	snapshotIndex atomic.Uint64 // of the latest snapshot
-	reading       chan struct{} // a lock; see awaitRead
+	verifying     chan struct{} // a lock; see awaitRead
+	opening       chan struct{} // a semaphore for backups, likewise
 
 	superseded atomic.Pointer[error] // why the replica must stop; see founding.go
 	marked     chan struct{}         // closed once the data directory records that
@@ -110,7 +111,7 @@ func Start(c Config) (_ *Server, err error) {
 		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1), prune: make(chan struct{}, 1),
 		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(c.env.System),
 		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
-		reading: make(chan struct{}, 1),
+		verifying: make(chan struct{}, 1), opening: make(chan struct{}, backupOpensMax),
 	}
 	s.context, s.stop = context.WithCancel(context.Background())
 	_ = s.Tune(c.Tuning()) // Check has accepted it

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"log/slog"
 	"strings"
@@ -157,10 +158,32 @@ func TestCallsOnAHungVolumeEndWithTheirContext(t *testing.T) {
 							dir.failure.Load() != nil)
 					}
 					l.must(call(l.within(2*time.Minute), s))
+					time.Sleep(time.Minute) // the abandoned reads end
 				})
 			}
 		}
 	}
+}
+
+func TestHungSnapshotDoesNotHoldUpBackupsOfLaterOnes(t *testing.T) {
+	inLab(t, func(l *lab) {
+		dir := &scarceDir{prefix: "snapshot-1"}
+		s := l.start(1, foundedBy(1), running(&hooked{}), l.on(dir))
+		l.write(s, 1)
+		_, err := s.Snapshot(l.within(time.Minute))
+		l.must(err)
+
+		dir.failure.Store(&errHangs)
+		if _, err := s.Backup(l.within(time.Second), io.Discard); !errors.Is(err, context.DeadlineExceeded) {
+			l.t.Errorf("the backup of the hung snapshot returns %v", err)
+		}
+
+		l.write(s, 1)
+		_, err = s.Backup(l.within(time.Minute), io.Discard)
+		dir.failure.Store(nil)
+		time.Sleep(time.Minute) // the abandoned read ends
+		l.must(err)
+	})
 }
 
 func TestShortagesCauseWaiting(t *testing.T) {

@@ -47,7 +47,7 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 	}
 
 	// This snapshot may be months old. If a newer one has just replaced it, it no longer matters.
-	err = s.awaitRead(ctx, func() error { return s.readSnapshot(ctx, &at) }, func() {})
+	err = awaitRead(ctx, s.verifying, func() error { return s.readSnapshot(ctx, &at) }, func() {})
 	switch {
 	case err == nil || errors.Is(err, replica.ErrNoSnapshot):
 		return at, nil
@@ -62,17 +62,17 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 const unreadableAdvice = "before this replica restarts, make some writes and take another snapshot, which replaces it"
 
 // awaitRead calls read, but returns when ctx is done even if the disk hangs. If read succeeds after that, awaitRead calls
-// release. One read runs at a time, so that a hung disk does not collect goroutines.
-func (s *Server) awaitRead(ctx context.Context, read func() error, release func()) error {
+// release. Each read holds one of the slots, so that a hung disk does not collect goroutines.
+func awaitRead(ctx context.Context, slots chan struct{}, read func() error, release func()) error {
 	select {
-	case s.reading <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 
 	result := make(chan error) // unbuffered, so that either the caller or release owns what read has opened
 	go func() {
-		defer func() { <-s.reading }()
+		defer func() { <-slots }()
 		err := read()
 		select {
 		case result <- err:
