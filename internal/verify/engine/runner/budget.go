@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"syscall"
@@ -38,7 +39,12 @@ func readBudget() (budget, error) {
 var (
 	errInterrupted = errors.New("the run was interrupted")
 	errKilled      = errors.New("the worker was killed from outside, perhaps for lack of memory; the run has no verdict")
+
+	errAddressSpace = errors.New("the worker ran out of address space, so the run has no verdict; raise ulimit -v")
 )
+
+// outOfMemory matches the line with which the Go runtime ends a program when the system refuses it memory.
+var outOfMemory = regexp.MustCompile(`(?m)^fatal error: .*(out of memory|cannot allocate memory|failed to reserve)`)
 
 const (
 	pollInterval = 200 * time.Millisecond

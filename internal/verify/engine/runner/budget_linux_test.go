@@ -111,3 +111,28 @@ func TestKilledWorkerHasNotCrashed(t *testing.T) {
 		}
 	}
 }
+
+func TestKilledRepetitionIsNoNondeterminism(t *testing.T) {
+	for _, killed := range []string{"1", "2"} {
+		script := `echo >>runs; [ $(wc -l <runs) = ` + killed + ` ] && kill -KILL $$; echo '{}'`
+		r := &Runner{Program: "sh", Args: []string{"-c", script}, Dir: t.TempDir(), budget: budget{time.Hour, 1 << 30}}
+		run := r.Run(nil)
+		r.Repeat(run)
+		if run.Property != engine.ValidTest {
+			t.Errorf("run %s is killed: %q (%s)", killed, run.Property, run.Detail)
+		}
+	}
+}
+
+// Without ulimit -v, only an absurd allocation fails in this way, and that is the program's fault.
+func TestOutOfMemoryIsACrashUnlessTheAddressSpaceIsLimited(t *testing.T) {
+	defer func(real func() bool) { limitsAddressSpace = real }(limitsAddressSpace)
+	for limited, want := range map[bool]engine.Property{true: engine.ValidTest, false: engine.NoCrash} {
+		limitsAddressSpace = func() bool { return limited }
+		script := "echo 'fatal error: runtime: out of memory' >&2; exit 2"
+		r := &Runner{Program: "sh", Args: []string{"-c", script}, budget: budget{time.Hour, 1 << 30}}
+		if run := r.Run(nil); run.Property != want {
+			t.Errorf("with a limit: %t; %q, want %q", limited, run.Property, want)
+		}
+	}
+}

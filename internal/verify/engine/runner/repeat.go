@@ -16,6 +16,17 @@ func (r *Runner) Repeat(first *Run) {
 	if first.Hash == second.Hash && first.Property == second.Property {
 		return
 	}
+	// A run that was killed, or could not start, has no verdict to compare.
+	if first.Property == engine.ValidTest {
+		return
+	}
+	if second.Property == engine.ValidTest {
+		if first.Property == "" {
+			first.Result = second.Result
+		}
+		return
+	}
+
 	// The cause is usually closer to the first write that differs than to the first log line.
 	a := r.run(context.Background(), first.Plan, engine.TraceVariable+"=1")
 	b := r.run(context.Background(), first.Plan, engine.TraceVariable+"=1")

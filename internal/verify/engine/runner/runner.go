@@ -153,6 +153,8 @@ func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
 		run.Result = engine.Result{Property: engine.ValidTest, Detail: fmt.Sprint("the worker cannot be started: ", err)}
 	case errors.Is(err, errKilled):
 		run.Result = engine.Result{Property: engine.ValidTest, Detail: err.Error()}
+	case err != nil && limitsAddressSpace() && outOfMemory.Match(stderr.Bytes()):
+		run.Result = engine.Result{Property: engine.ValidTest, Detail: errAddressSpace.Error()}
 	case err != nil:
 		detail := cmp.Or(string(stderr.Bytes()), string(out[max(0, len(out)-2000):]))
 		run.Result = engine.Result{Property: engine.NoCrash, Detail: fmt.Sprintf("%v\n%s", err, detail), Exact: r.Inexact == nil}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -57,6 +58,12 @@ func statFields(name string) []string {
 		return nil
 	}
 	return strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+}
+
+// limitsAddressSpace reports whether this process, and so each worker, runs under ulimit -v.
+var limitsAddressSpace = func() bool {
+	var limit syscall.Rlimit
+	return syscall.Getrlimit(syscall.RLIMIT_AS, &limit) == nil && limit.Cur != math.MaxUint64
 }
 
 // diskBytes returns the space that is allocated to the files below dir. It skips those that vanish meanwhile.

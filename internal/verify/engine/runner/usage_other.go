@@ -13,3 +13,5 @@ func cpuTime(int) time.Duration { return 0 }
 func residentBytes(int) int64 { return 0 }
 
 func diskBytes(string) int64 { return 0 }
+
+func limitsAddressSpace() bool { return false }

@@ -92,8 +92,9 @@ type listedModule struct {
 
 // moduleAt returns this module as the go command sees it in dir. The result is zero if it has no source there.
 func moduleAt(ctx context.Context, dir string) (m listedModule) {
-	// Listing a package, unlike listing its module, downloads the source.
-	out, err := gocmd.Run(ctx, dir, nil, "list", "-find", "-json=Module", workerPackage)
+	// Listing a package, unlike listing its module, downloads the source. GOFLAGS must not let that add a requirement to a
+	// user's module.
+	out, err := gocmd.Run(ctx, dir, nil, "list", "-mod=readonly", "-find", "-json=Module", workerPackage)
 	var listed struct{ Module listedModule }
 	if err != nil || json.Unmarshal(out, &listed) != nil {
 		return listedModule{}
