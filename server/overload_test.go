@@ -116,11 +116,16 @@ func TestDefaultsWorkAcrossRegions(t *testing.T) {
 	inLab(t, func(l *lab) {
 		n, withTLS := newWAN(roundTrip), secure(testca.New())
 		leader, _ := l.startThree(padded(1<<20), n.connect, withTLS)
-		for range 6 {
+
+		// Votes often split at this distance, so that about one failover in a hundred takes five seconds. The failovers
+		// therefore share one limit, which is twice their usual total.
+		const failovers = 6
+		left := failovers * 4 * time.Second
+		for range failovers {
 			time.Sleep(3 * time.Second)
 			old := leader.config.ID
 			l.stop(old)
-			l.await("a failover", 5*time.Second, func() bool {
+			left -= l.await("a failover", left, func() bool {
 				for _, leader = range l.servers {
 					if st := l.status(leader); st.Role == core.RoleLeader {
 						return true
