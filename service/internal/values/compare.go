@@ -24,6 +24,7 @@ import (
 // value that has a marshaller, except for those of the standard library.
 type comparison struct {
 	result bool // clients in other languages can read its large integers
+	event  bool // it has no corrections, so its receiver applies CheckDecoding
 
 	corrections []correction
 	bytes       int         // in corrections
@@ -122,6 +123,9 @@ func (c *comparison) compare(sent, back reflect.Value) {
 			return
 		}
 		if DecodesItself(t) { // it may change the value on purpose
+			if !c.event {
+				c.compareUndecoded(sent, back)
+			}
 			back = sent
 		}
 	}
@@ -212,7 +216,13 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 	for i := range members {
 		m := &members[i]
 		part, err := sent.FieldByIndexErr(m.Index)
-		if err != nil || part.IsZero() && !part.CanFloat() || m.OmitZero && isZero(Open(part)) {
+		if err != nil || m.OmitZero && isZero(Open(part)) {
+			continue
+		}
+		// Of a struct with a promoted marshaller, JSON has only the first member.
+		dropped := m.Ambiguous || promoted && i > 0
+		// A zero value cannot be lost, but in an argument a marshaller can replace it by a mask.
+		if part.IsZero() && !part.CanFloat() && (c.result || dropped || m.omits(Open(part))) {
 			continue
 		}
 		if owner, marshalled := embeddedMarshaller(sent.Type(), m); marshalled && c.result && !promoted {
@@ -226,8 +236,7 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 			other = reflect.Zero(m.Type)
 		}
 
-		// Of a struct with a promoted marshaller, JSON has only the first member.
-		switch dropped := m.Ambiguous || promoted && i > 0; {
+		switch {
 		case !dropped:
 			c.within(step{kind: reflect.Struct, member: m}, c.compare, part, other)
 		case c.interfaces == 0 && (!part.CanFloat() || math.Float64bits(part.Float()) != 0):

@@ -23,8 +23,8 @@ func replacesString(v reflect.Value) bool {
 		return false
 	}
 	text, back, err := readBack(v)
-	if err != nil { // the replica refuses the text
-		return false
+	if err != nil { // an interface accepts the text even so
+		return inner.Kind() == reflect.String && !isWritten(inner.String(), text)
 	}
 	received := stringsIn(unwrap(back))
 

@@ -30,7 +30,7 @@ type Pointer = any
 
 // MarshalArgument returns the JSON of *v, or an error that names the field that would arrive changed.
 func MarshalArgument(v Pointer) ([]byte, error) {
-	text, c, err := marshalValue(v, false)
+	text, c, err := marshalValue(v, comparison{})
 	if err == nil && len(c.corrections) > 0 {
 		err = changeOf(v, c)
 	}
@@ -39,7 +39,7 @@ func MarshalArgument(v Pointer) ([]byte, error) {
 
 // MarshalResult returns the JSON of *v, with corrections for what that changes; see CutResult.
 func MarshalResult(v Pointer) ([]byte, error) {
-	text, c, err := marshalValue(v, true)
+	text, c, err := marshalValue(v, comparison{result: true})
 	if err != nil || len(c.corrections) == 0 {
 		return text, err
 	}
@@ -48,7 +48,7 @@ func MarshalResult(v Pointer) ([]byte, error) {
 
 // MarshalEvent returns the JSON of *v on one line, or an error that names the field that would arrive changed.
 func MarshalEvent(v Pointer) ([]byte, error) {
-	text, c, err := marshalValue(v, true)
+	text, c, err := marshalValue(v, comparison{result: true, event: true})
 	if err == nil && len(c.corrections) > len(c.spelling) {
 		err = changeOf(v, c)
 	}
@@ -80,16 +80,16 @@ func PlainResult(data []byte) []byte {
 	return b.Bytes()
 }
 
-// marshalValue returns the JSON of *v, and what that changes.
-func marshalValue(v Pointer, result bool) (text []byte, c comparison, err error) {
+// marshalValue returns the JSON of *v, and what that changes. empty is the comparison to begin with.
+func marshalValue(v Pointer, empty comparison) (text []byte, c comparison, err error) {
 	defer Survive(&err)
-	text, err = encode(reflect.ValueOf(v), result)
+	text, err = encode(reflect.ValueOf(v), empty.result)
 	if err != nil || isSimple(reflect.TypeOf(v).Elem()) && !hasReplacement(text) {
 		return text, c, err
 	}
 
 	compare := func(text []byte) comparison {
-		c := comparison{result: result}
+		c := empty
 		back := reflect.New(reflect.TypeOf(v).Elem()).Interface()
 		if json.Unmarshal(text, back) == nil { // otherwise the receiver reports it
 			c.compare(reflect.ValueOf(v).Elem(), reflect.ValueOf(back).Elem())
