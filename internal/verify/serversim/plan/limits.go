@@ -47,7 +47,7 @@ var Limits = []Limit{
 	{Name: "server/internal/backpressure.firstWindow", Min: 1, Unobserved: true},
 	{Name: "server/internal/backpressure.idleWindow", Min: 2, Unobserved: true},
 	{Name: "server/internal/backpressure.promptTime", Min: int64(10 * ms)},
-	{Name: "server/internal/backpressure.workTime", Min: int64(ms), Unobserved: true},
+	{Name: "server/internal/backpressure.workTime", Min: int64(ms)},
 	{Name: "server/internal/transport.chunkRepeatMin", Min: int64(100 * ms)},
 	{Name: "server/internal/transport.congestedBytes", Min: 64},
 	{Name: "server/internal/transport.directBytesMax", Min: 64},
