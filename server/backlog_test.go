@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -164,6 +165,7 @@ func (l *lab) snapshotsFor(state, command int, changes ...func(*Config)) int64 {
 
 	for range 3 * state / command {
 		l.write(s, command)
+		synctest.Wait() // otherwise the speed of the real disk decides how many writes overlap a save
 	}
 	time.Sleep(time.Second)
 	return saves.Load() - 1
