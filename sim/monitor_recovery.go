@@ -176,7 +176,7 @@ func (cm *clusterMonitor) unappliedEntries() uint64 {
 	applied, last := core.Index(never), core.Index(0)
 	for i := range cm.hosts {
 		h := &cm.hosts[i]
-		if h.replica == nil || committed.Retired(h.id) {
+		if h.replica == nil || spec.Retired(&committed, h.id) {
 			continue
 		}
 		st := h.replica.Core().Status()

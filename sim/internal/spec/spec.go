@@ -31,6 +31,9 @@ func Has(c *core.Configuration, id core.ReplicaID) bool {
 	return Votes(c, id) || slices.Contains(c.Learners, id)
 }
 
+// Retired reports whether id is no member of c, and can never become one.
+func Retired(c *core.Configuration, id core.ReplicaID) bool { return id <= c.Highest && !Has(c, id) }
+
 // Promotes reports whether c plans to make id a voter.
 func Promotes(c *core.Configuration, id core.ReplicaID) bool {
 	return slices.Contains(c.Planned, confchange.Planned{Kind: confchange.Promote, ID: id})
