@@ -90,7 +90,9 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 
 	// An abandoned upgrade returns to a build beside which the other members have already run.
 	if last.Previous != nil && last.Previous.ID() == build.ID() {
-		if last.Version > build.Version { // they have skipped the calls that only the abandoned build can decode
+		// They have skipped the calls that only the abandoned build can decode. That does not hold for the calls of another
+		// build of this version, which has run in between.
+		if last.Version > build.Version && author != nil && author.ID() == build.ID() {
 			c.change = nil
 		}
 		return c, nil
