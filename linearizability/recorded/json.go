@@ -48,11 +48,14 @@ func (s *jsonStream) next(into any) (line int, err error) {
 	if err == nil {
 		err = s.decoder.Decode(into)
 	}
-	if errors.Is(err, io.EOF) && s.inArray {
+
+	// Go releases differ in whether the end of the file within an array is io.EOF or a syntax error.
+	rest := bytes.TrimLeft(s.uncounted.Bytes()[offset-s.counted:], jsonSpace)
+	_, syntax := errors.AsType[*json.SyntaxError](err)
+	if s.inArray && (errors.Is(err, io.EOF) || syntax && len(rest) == 0) {
 		err = errTruncated
 	}
 
-	rest := bytes.TrimLeft(s.uncounted.Bytes()[offset-s.counted:], jsonSpace)
 	passed := s.uncounted.Next(s.uncounted.Len() - len(rest))
 	s.lines.add(string(passed))
 	s.counted += int64(len(passed))
