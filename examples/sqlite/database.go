@@ -27,8 +27,9 @@ type database struct {
 	conn         *sql.Conn
 	// file is the main file. It stays open with the connection, because closing it would release SQLite's locks.
 	file *os.File
-	// frozen is held from Snapshot until the snapshot is closed.
-	frozen sync.Mutex
+	// frozen is a lock that is held from Snapshot until the snapshot is closed. It is a channel because Restore may wait
+	// for it while a save waits for the disk, and a simulation's time does not advance while a sync.Mutex blocks.
+	frozen chan struct{}
 
 	// digest is the sum of the hashes of all rows. Commands keep it up to date.
 	digest        uint64
@@ -46,7 +47,7 @@ CREATE TABLE IF NOT EXISTS replication (id INTEGER PRIMARY KEY CHECK (id = 1), r
 const restoringSuffix = ".restoring"
 
 func openDatabase(name, schema string) (_ *database, err error) {
-	d := &database{schema: schema}
+	d := &database{schema: schema, frozen: make(chan struct{}, 1)}
 	if d.name, err = filepath.Abs(name); err != nil {
 		return nil, err
 	}
@@ -128,12 +129,16 @@ func (d *database) Commit(record []byte) error {
 	d.exec("REPLACE INTO replication VALUES (1, ?, ?)", record, int64(d.digest))
 	d.run("COMMIT")
 	d.inTransaction = false
-	if d.frozen.TryLock() {
-		defer d.frozen.Unlock()
+	select {
+	case d.frozen <- struct{}{}:
+		defer d.thaw()
 		d.checkpoint()
+	default: // a snapshot is reading the main file
 	}
 	return d.err
 }
+
+func (d *database) thaw() { <-d.frozen }
 
 // Committed implements service.Durable.
 func (d *database) Committed() (record []byte, err error) {
@@ -151,9 +156,9 @@ func (d *database) checkpoint() {
 
 // Snapshot implements service.Snapshotter.
 func (d *database) Snapshot() io.WriterTo {
-	d.frozen.Lock()
+	d.frozen <- struct{}{}
 	d.checkpoint()
-	s := &snapshot{file: d.file, release: sync.OnceFunc(d.frozen.Unlock)}
+	s := &snapshot{file: d.file, release: sync.OnceFunc(d.thaw)}
 	info, err := d.file.Stat()
 	if d.err = cmp.Or(d.err, err); d.err == nil {
 		s.size = info.Size()
@@ -189,8 +194,8 @@ func (d *database) Restore(r io.Reader) error {
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	d.frozen.Lock()
-	defer d.frozen.Unlock()
+	d.frozen <- struct{}{}
+	defer d.thaw()
 	// Closing removes the write-ahead log, which must never meet the new file.
 	dir := filepath.Dir(d.name)
 	if err := errors.Join(d.Close(), osfs.SyncDir(dir)); err != nil {
