@@ -300,7 +300,12 @@ func tryStore(m *machine) {
 
 	kvctl("learner", fmt.Sprintf("members add 2 %s %s --learner", peers(2), clients(2)))
 	stopSecond := m.start("this replica runs", "kvd start --id 2 --dir second --join "+clients(1)+" "+member(2))
-	kvctl("voter", "members promote 2")
+	kvctl("", "members promote 2")
+	for voters := 0; voters < 2; time.Sleep(100 * time.Millisecond) { // the learner must first catch up
+		members, err := m.command("kvctl members --at " + clients(1)).Output()
+		m.must(err)
+		voters = strings.Count(string(members), " voter ")
+	}
 	kvctl("", "transfer 2")
 	kvctl("", "transfer 1")
 	kvctl("learner", "members demote 2")
