@@ -29,7 +29,7 @@ const drainingMax = 16
 // with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself waits until
 // another host answers, and returns ErrInvalid if it knows none.
 //
-// If nobody answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has
+// If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has
 // taken replicas to a new one. Drain then also waits for any group with a majority on silent hosts, which may have
 // moved there.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {

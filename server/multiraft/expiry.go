@@ -27,7 +27,7 @@ func (e *eraser) listTrash() []trash.Item {
 	return items
 }
 
-// needsOperator reports whether a replica that is set aside may hold writes that nobody has decided to give up.
+// needsOperator reports whether a replica that is set aside may hold writes that no operator has given up.
 func (e *eraser) needsOperator(item trash.Item) bool {
 	retention := rules.Expires
 	switch {

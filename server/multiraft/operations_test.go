@@ -60,7 +60,8 @@ func TestMovedReplicaReturnsUnderANewID(t *testing.T) {
 
 		w.must(a.Move(w.ctx(), name, d.address, a.address))
 		w.placed(name, 0, 1, 2)
-		if w.counts(a, name, 1); a.table.group(name).ID != 5 {
+		w.counts(a, name, 1)
+		if a.table.group(name).ID != 5 {
 			w.Errorf("the replica has the ID %d, want 5", a.table.group(name).ID)
 		}
 	})
@@ -151,7 +152,8 @@ func TestLostReplicasAreRebuiltOnlyOnRequest(t *testing.T) {
 		}
 		for _, name := range names {
 			w.placed(name, 0, 1, 2)
-			if w.counts(c, name, 1); c.table.group(name).ID != 4 {
+			w.counts(c, name, 1)
+			if c.table.group(name).ID != 4 {
 				w.Errorf("%s has the ID %d, want 4", name, c.table.group(name).ID)
 			}
 		}

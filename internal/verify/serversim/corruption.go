@@ -45,7 +45,8 @@ type incident struct {
 
 // NoteState records whether the state, which has applied index, is wrong. A Corrupter calls it whenever that may change.
 func (p *Process) NoteState(wrong bool, index uint64) {
-	if p.Wrong.Store(wrong); !wrong || !p.Alive() {
+	p.Wrong.Store(wrong)
+	if !wrong || !p.Alive() {
 		return
 	}
 	p.Damage.Note(damage.WrongState)

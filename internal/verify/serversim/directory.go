@@ -107,7 +107,8 @@ func (n *Node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 func (c *Cluster) rollBack(n *Node) {
 	w := c.world
 	defer w.DisturbAll()()
-	if w.awaitLastFault(); !w.Await("convergence before a rollback", c.Converged) {
+	w.awaitLastFault()
+	if !w.Await("convergence before a rollback", c.Converged) {
 		return
 	}
 	leader := c.target(plan.Leader)

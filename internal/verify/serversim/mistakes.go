@@ -107,7 +107,8 @@ func (s *Step) abandonedRemoval() {
 	c := s.cluster
 	w := c.world
 	defer w.DisturbAll()()
-	if w.awaitLastFault(); len(c.Members()) < 3 || !w.Await("convergence before a removal", c.Converged) {
+	w.awaitLastFault()
+	if len(c.Members()) < 3 || !w.Await("convergence before a removal", c.Converged) {
 		return
 	}
 	leader := c.target(plan.Leader)

@@ -376,7 +376,8 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	_ = p.Server.Resign(ctx) // Shutdown repeats it
 	stop(ctx)
 	err := p.Server.Shutdown(ctx)
-	if late.Stop(); err == nil {
+	late.Stop()
+	if err == nil {
 		p.checkClosed()
 	}
 	if err == nil && Sleep(p.Dead, time.Millisecond) && !p.Froze() && p.System.Open()+p.Host.Open() > 0 {

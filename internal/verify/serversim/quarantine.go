@@ -84,7 +84,8 @@ func (c *Cluster) duringQuarantine(n *Node, s *Step, damaged bool) {
 			func() { c.overwrite(w.workload.(Corrupter)) },
 			func() { c.join(1, true) },
 			func() {
-				if c.join(1, true); len(c.Members()) > 3 {
+				c.join(1, true)
+				if len(c.Members()) > 3 {
 					c.remove(n, w.IntN(2) == 0)
 				}
 			},

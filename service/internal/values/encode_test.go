@@ -112,7 +112,8 @@ func TestEmbeddedMarshallers(t *testing.T) {
 		var back all
 		v.Login.Hash = ""
 		v.Badge = nil
-		if must(0, json.Unmarshal(must(values.MarshalArgument(&v)), &back)); !reflect.DeepEqual(back, v) {
+		must(0, json.Unmarshal(must(values.MarshalArgument(&v)), &back))
+		if !reflect.DeepEqual(back, v) {
 			t.Errorf("the argument %+v has arrived as %+v", v, back)
 		}
 	}

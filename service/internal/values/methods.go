@@ -41,7 +41,7 @@ func Declares(t reflect.Type, find func(reflect.Type) (reflect.Method, bool)) bo
 }
 
 // PromotedFromStandard reports whether a struct has a marshaller only because it embeds a type of the standard library,
-// such as time.Time, and returns that field. Nobody has then decided to omit the other fields.
+// such as time.Time, and returns that field. The other fields are then omitted by accident.
 func PromotedFromStandard(t reflect.Type) (embedded Member, ok bool) {
 	if t.Kind() != reflect.Struct || !EncodesItself(t) || IsStandard(t.PkgPath()) {
 		return embedded, false

@@ -325,7 +325,8 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 			}
 		})
 		err := h.Shutdown(ctx)
-		if late.Stop(); err == nil {
+		late.Stop()
+		if err == nil {
 			f.checkReleased(h, "its shutdown")
 		}
 	}
