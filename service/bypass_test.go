@@ -113,7 +113,5 @@ func TestStructThatEmbedsTwoMarshallers(t *testing.T) {
 	l.want(`200 {"Name":"ada","Secret":"***","Note":"paid"}`, "GET /v1/call/both", "")
 	l.want(`embeds *service_test.Money, whose marshaller does not write an object; give`, "GET /v1/call/priced", "")
 	l.want(`200 "hunter2"`, "GET /v1/call/secret", "")
-	if !strings.Contains(log.String(), "give the field a name") {
-		t.Errorf("the replica has not warned: %s", &log)
-	}
+	log.await(t, "give the field a name")
 }

@@ -152,7 +152,7 @@ func TestSessionsBelongToUsers(t *testing.T) {
 	want("200 999990", "ada", pay, session, "2")
 
 	for warnings := range 2 {
-		if got := strings.Count(log.String(), "use Replica.HandlerFor"); got != warnings {
+		if got := strings.Count(log.through(t, r), "use Replica.HandlerFor"); got != warnings {
 			t.Errorf("%d warnings, want %d", got, warnings)
 		}
 		serve(r.Handler(), open, "")

@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"net/netip"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -196,6 +197,15 @@ func TestRetypedMachines(t *testing.T) {
 				must(writer.Snapshot().WriteTo(&snapshot))
 
 				for _, next := range family.variants {
+					// A build also restores its own snapshot while its transition from another one is unfinished.
+					restarted := old.open()
+					restarted.follow(next.open())
+					err := restarted.Restore(bytes.NewReader(snapshot.Bytes()))
+					if err != nil || !slices.Equal(dataOf(restarted), want) {
+						t.Errorf("%s in %s after %s: %q has become %q; error: %v", value, old.name, next.name, want,
+							dataOf(restarted), err)
+					}
+
 					// If the old build has itself skipped or rounded the client's data, only it must get the same again.
 					if !slices.Equal(want, dataIn("["+value+"]")) && old.name != next.name {
 						continue
@@ -255,9 +265,12 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 	t.Logf("from %s to %s, in place %d", first.name, second.name, in)
 
 	l := newLone(t)
+	var earlier schemaRecord
 	if way == "rollback" {
 		reader = second.run(1, in)
-		l.start(reader)()
+		stop := l.start(reader)
+		earlier = l.awaitTransition()
+		stop()
 		if _, refusal := l.tryBuild(writer); refusal != "" {
 			return false
 		}
@@ -265,6 +278,7 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 
 	// Only the state's type is known to the library, so commands that decode it themselves must not be replayed.
 	stop := l.start(writer)
+	record := l.awaitTransition()
 	values := strings.Fields(family.values)
 	snapshotAt := r.IntN(2 * len(values))
 	for i, at := range r.Perm(len(values)) {
@@ -282,6 +296,15 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 	want := l.ask("GET /v1/call/all", "")
 
 	stop()
+	if earlier != nil { // the writer may stop before it has recorded the end of its transition
+		unfinished := maps.Clone(record)
+		unfinished["previous"] = must(json.Marshal(earlier))
+		l.setRecord(unfinished)
+		if got, refusal := l.tryBuild(writer); got != want {
+			t.Errorf("after a restart, the first build has %s, and had %s; %s", got, want, refusal)
+		}
+		l.setRecord([]schemaRecord{record, unfinished}[r.IntN(2)])
+	}
 	got, refusal := l.tryBuild(reader, held)
 
 	if refusal == "" && !slices.Equal(dataIn(got), dataIn(want)) {
@@ -293,6 +316,24 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 		}
 	}
 	return refusal != ""
+}
+
+// schemaRecord has the members of schema.json.
+type schemaRecord map[string]json.RawMessage
+
+// awaitTransition waits until the running build has recorded that it has taken over, and returns that record.
+func (l *lone) awaitTransition() (record schemaRecord) {
+	l.t.Helper()
+	eventually(l.t, "the end of the transition", func() bool {
+		record = nil
+		text, err := os.ReadFile(l.dir + "/data/schema.json")
+		return err == nil && json.Unmarshal(text, &record) == nil && record["previous"] == nil && record["catching_up"] == nil
+	})
+	return record
+}
+
+func (l *lone) setRecord(record schemaRecord) {
+	must(0, os.WriteFile(l.dir+"/data/schema.json", must(json.Marshal(record)), 0o600))
 }
 
 // tryJoining is like tryChanging, for a replica that joins a running one.

@@ -142,6 +142,21 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
+// through returns the output once it has all lines that a replica has queued so far.
+func (o *output) through(t *testing.T, r *service.Replica) string {
+	t.Helper()
+	mark := fmt.Sprintf("mark-%d-", len(o.String()))
+	r.Logger().Warn(mark)
+	o.await(t, mark)
+	return o.String()
+}
+
+// await waits for a text, because a replica writes its log asynchronously.
+func (o *output) await(t *testing.T, text string) {
+	t.Helper()
+	eventually(t, "a log line with "+text, func() bool { return strings.Contains(o.String(), text) })
+}
+
 // Two values that differ only in their secrets must give the same bytes, so no encoding of a secret can go unnoticed.
 func TestNothingHiddenLeavesTheServer(t *testing.T) {
 	t.Parallel()

@@ -26,10 +26,10 @@ import (
 // pointer, or the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
 func Decode(b []byte, v values.Pointer) error { return DecodeChecked(b, v, nil) }
 
-// DecodeChecked is like Decode, but first passes the JSON that a type's own methods are about to read to check, unless
-// that is nil.
+// DecodeChecked is like Decode, but passes the JSON that a type's own methods have read to check, unless that is nil.
+// It ignores the error of check if the value has the same JSON again, because nothing is lost then.
 func DecodeChecked(b []byte, v values.Pointer, check func(t reflect.Type, text []byte) error) error {
-	return decode(b, planFor(v), addressOf(v), ownCheck{before: check})
+	return decode(b, planFor(v), addressOf(v), ownCheck{text: check})
 }
 
 // Verify is Decode for an encoding of the same type. It also checks that each value with its own methods is read as it
@@ -40,7 +40,7 @@ func Verify(b []byte, v values.Pointer) error {
 
 // ownCheck says what a decoder checks of a value that its own methods read.
 type ownCheck struct {
-	before    func(t reflect.Type, text []byte) error // see DecodeChecked
+	text      func(t reflect.Type, text []byte) error // see DecodeChecked
 	sameBytes bool                                    // see Verify
 }
 
@@ -583,9 +583,6 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
 	}
 	b := d.bytes()
 	d.want(n, tag == tagBinary || n.kind != kindBinary || len(b) <= digitsMax, "a long text")
-	if tag == tagJSON && !empty {
-		d.checkText(n, b)
-	}
 	n.prepare(b, p)
 	if err := n.unmarshal(tag, bytes.Clone(b), p); err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
@@ -595,15 +592,25 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
 			d.fail("the methods of %s write %.100q, but read that as %.100q", n.t, b, again)
 		}
 	}
+	if tag == tagJSON && !empty {
+		d.checkText(n, b, p)
+	}
 }
 
-// checkText applies the check of DecodeChecked.
-func (d *decoder) checkText(n *node, text []byte) {
-	if d.check.before == nil {
+// checkText applies the check of DecodeChecked to the text from which the value at p has been read.
+func (d *decoder) checkText(n *node, text []byte, p unsafe.Pointer) {
+	if d.check.text == nil {
 		return
 	}
-	if err := d.check.before(n.t, text); err != nil {
-		d.fail("%w: in a stored %s, %w", ErrLoss, n.t, err)
+	loss := d.check.text(n.t, text)
+	if loss == nil {
+		return
+	}
+
+	// An encoding does not name the build that has written it, which may be this one.
+	again, err := n.marshal(p)
+	if err != nil || !bytes.Equal(again, text) {
+		d.fail("%w: in a stored %s, %w", ErrLoss, n.t, loss)
 	}
 }
 

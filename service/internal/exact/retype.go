@@ -88,8 +88,8 @@ func convert[T bool | int64 | uint64 | float64 | string | time.Time](d *decoder,
 	v.SetZero()
 	text, err := json.Marshal(x)
 	if err == nil {
-		d.checkText(n, text)
 		err = n.unmarshal(tagJSON, text, p)
+		d.checkText(n, text, p)
 	}
 
 	fits := err == nil
