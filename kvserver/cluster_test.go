@@ -135,9 +135,15 @@ func TestMembershipChangesAreLogged(t *testing.T) {
 	urls, _ := start(t, 1, Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	const learner = `{"id":2,"kind":"learner","address":"127.0.0.1:1","client":"127.0.0.1:2"}`
 	wantPrefix(t, "the change", testkit.Ask(t, urls[0], "POST /v1/members", nil, learner), "200")
-	text, err := os.ReadFile(log.Name())
 	pattern := fmt.Sprintf(`msg="a client changes the members" operation="?%v"? replica=2 .* client=127.0.0.1:\d+ error=<nil>`, confchange.AddLearner)
-	if err != nil || !regexp.MustCompile(pattern).Match(text) {
-		t.Errorf("the log has no line that matches %s (%v):\n%s", pattern, err, text)
+	line := regexp.MustCompile(pattern)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) { // the log has a queue
+		text, err := os.ReadFile(log.Name())
+		if line.Match(text) {
+			return
+		}
+		if err != nil || time.Now().After(deadline) {
+			t.Fatalf("the log has no line that matches %s (%v):\n%s", pattern, err, text)
+		}
 	}
 }

@@ -3,11 +3,8 @@ package server
 import (
 	"bytes"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -216,29 +213,10 @@ func TestRestartLoadsOnlyAPartOfTheLog(t *testing.T) {
 	})
 }
 
-// logText collects what a replica logs.
-type logText struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (t *logText) Write(b []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.text.Write(b)
-}
-
-func (t *logText) has(part string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return strings.Contains(t.text.String(), part)
-}
-
 func TestCorruptOldSegmentCostsASnapshot(t *testing.T) {
 	inLab(t, func(l *lab) {
-		logged := &logText{}
-		leader := l.start(1, foundedBy(1), scaledDown, padded(4<<20), narrowTo("4", 4<<20, new(atomic.Int64)),
-			func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(logged, nil)) })
+		logged := &logBuffer{}
+		leader := l.start(1, foundedBy(1), scaledDown, padded(4<<20), narrowTo("4", 4<<20, new(atomic.Int64)), logged.install)
 		l.write(leader, 1)
 		_, err := leader.Snapshot(l.t.Context())
 		l.must(err)

@@ -136,13 +136,10 @@ func TestLifeOfACluster(t *testing.T) {
 	p.want("kvctl get watch --json", "", 0, `"ttl_ms":359`)
 	p.want("kvctl put watch Nansen --ttl 0s", "", 2, "must be positive")
 
-	endOne()
-	log := logOne()
 	for _, want := range []string{"election-ticks=40", "takes effect after a restart\" setting=record", "msg=request", "a client has made a backup"} {
-		if !strings.Contains(log, want) {
-			t.Errorf("the log of replica 1 has no %q:\n%s", want, log)
-		}
+		eventually(t, "a log line with "+want, func() bool { return strings.Contains(logOne(), want) })
 	}
+	endOne()
 	endTwo()
 	p.want("kvd recover --dir two", "", 2, "may lose acknowledged writes")
 	p.want("kvd recover --dir two --accept-lost-writes", "", 0, "replica 2 is ready for recovery")
