@@ -112,7 +112,7 @@ func (m *Memory) Open() (Opened, error) {
 	if latest.Index > 0 {
 		var sum Checksum
 		if sum.Write(latest.data); sum.Sum64() != latest.Checksum {
-			return Opened{}, ErrCorrupt
+			return Opened{}, fmt.Errorf("%w: snapshot %v does not match its checksum", ErrCorrupt, latest.EntryID)
 		}
 	}
 	m.boot++

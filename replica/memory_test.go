@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -160,7 +161,7 @@ func TestRecover(t *testing.T) {
 		{"snapshot at the end", state(a, 4, 10, a, 10), replica.DropNone, 5, nil},
 		{"snapshot beyond the end", state(a, 4, 8, a, 9), replica.DropBehind, 0, nil},
 		{"snapshot right after the end", state(a, 4, 8, b, 9), replica.DropBehind, 0, nil},
-		{"snapshot beyond an empty log", state(a, 4, 4, a, 9), replica.DropNone, 0, nil},
+		{"snapshot beyond an empty log", state(a, 4, 4, a, 9), replica.DropBehind, 0, nil},
 		{"snapshot of another history", state(a, 4, 10, b, 7), replica.DropConflict, 0, nil},
 		{"snapshot where the histories agree", state(a, 2, 10, b, 5), replica.DropNone, 3, nil},
 		{"snapshot of another history at the base", state(a, 7, 10, b, 7), replica.DropNone, 0, replica.ErrCorrupt},
@@ -174,7 +175,13 @@ func TestRecover(t *testing.T) {
 				t.Fatalf("error %v, want %v", err, c.err)
 			}
 			if err != nil {
+				if !strings.Contains(err.Error(), "@") {
+					t.Errorf("the error names no entry: %v", err)
+				}
 				return
+			}
+			if moved := o.State.Base != c.st.Base; moved != (o.Dropped != replica.DropNone) {
+				t.Errorf("the base was %v and is %v, but the reason is %q", c.st.Base, o.State.Base, o.Dropped)
 			}
 			first := core.Index(0)
 			if len(o.State.Entries) > 0 {

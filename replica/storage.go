@@ -66,8 +66,8 @@ type Opened struct {
 	Boot core.Boot
 	// State is the input for core.New: the hard state, the latest snapshot, and the entries that connect to it.
 	State core.State
-	// Dropped is the reason why recovery discarded the log, and DroppedEntries is the number of entries discarded. This
-	// is harmless: the snapshot supersedes them, and only the write that would have deleted them was lost.
+	// Dropped is the reason why recovery discarded the log, and DroppedEntries is the number of entries discarded, which
+	// may be zero. This is harmless: the snapshot supersedes them, and only the write that would have deleted them was lost.
 	Dropped        DropReason
 	DroppedEntries int
 	// Repairs lists the corruption that the storage found and how it was handled. If State.HardState.Missing is set,
@@ -232,28 +232,33 @@ func (w *Write) Bytes() uint64 {
 // holds the hard state, the latest durable snapshot, and the log with its base. If the log ends before the snapshot or
 // conflicts with it, the log is dropped. Otherwise it is kept entirely, including entries before the snapshot.
 //
-// Recover returns ErrGap if there is a gap between the snapshot and the log. It returns ErrCorrupt if the entries'
-// indexes, terms or chain digests are inconsistent.
+// If the result has Dropped set, the log's base has moved to the snapshot, even if there were no entries to drop. The
+// storage must then delete its entries and store the new base before it appends.
+//
+// The error wraps ErrGap if there is a gap between the snapshot and the log, and ErrCorrupt if the entries' indexes,
+// terms or chain digests are inconsistent. It names the entry.
 func Recover(boot core.Boot, found core.State) (Opened, error) {
 	at, digest := found.Base, found.BaseDigest
 	snap := &found.Snapshot
 	if at.Index > snap.Index {
-		return Opened{}, ErrGap
+		return Opened{}, fmt.Errorf("%w: the log begins after %v, but the snapshot is at %v", ErrGap, at, snap.EntryID)
 	}
 	matches := at == snap.EntryID
 	if at.Index == snap.Index && (!matches || digest != snap.Digest) {
 		// Both the log up to its base and the snapshot were committed, so they must agree.
-		return Opened{}, ErrCorrupt
+		return Opened{}, fmt.Errorf("%w: the log's base is %v with digest %x, but the snapshot is at %v with digest %x",
+			ErrCorrupt, at, digest, snap.EntryID, snap.Digest)
 	}
 	for i := range found.Entries {
 		e := &found.Entries[i]
 		if e.Index != at.Index+1 || e.Term < at.Term || e.Digest != e.Chain(digest) {
-			return Opened{}, ErrCorrupt
+			return Opened{}, brokenLink(at, e, i == 0)
 		}
 		at, digest = e.EntryID, e.Digest
 		if at == snap.EntryID {
 			if digest != snap.Digest {
-				return Opened{}, ErrCorrupt
+				return Opened{}, fmt.Errorf("%w: entry %v has digest %x, but the snapshot there has %x",
+					ErrCorrupt, at, digest, snap.Digest)
 			}
 			matches = true
 		}
@@ -262,14 +267,24 @@ func Recover(boot core.Boot, found core.State) (Opened, error) {
 	if matches {
 		return o, nil
 	}
-	if n := len(found.Entries); n > 0 {
-		o.DroppedEntries = n
-		o.Dropped = DropConflict
-		if at.Index < snap.Index {
-			o.Dropped = DropBehind
-		}
+	o.DroppedEntries = len(found.Entries)
+	o.Dropped = DropConflict
+	if at.Index < snap.Index {
+		o.Dropped = DropBehind
 	}
 	o.State.Base, o.State.BaseDigest, o.State.BaseTime = snap.EntryID, snap.Digest, snap.Time
 	o.State.Entries = nil
 	return o, nil
+}
+
+// brokenLink says why e cannot follow the position before it, which is the log's base if e is the first entry.
+func brokenLink(before core.EntryID, e *core.Entry, first bool) error {
+	what := "entry"
+	if first {
+		what = "the log's base"
+	}
+	if e.Index != before.Index+1 || e.Term < before.Term {
+		return fmt.Errorf("%w: entry %v follows %s %v", ErrCorrupt, e.EntryID, what, before)
+	}
+	return fmt.Errorf("%w: entry %v does not continue the digest of %s %v", ErrCorrupt, e.EntryID, what, before)
 }
