@@ -33,6 +33,7 @@ const module = "github.com/seaworthy-raft/seaworthy"
 const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 replica < replica/storagetest
+replica, wire < hosttest
 core < core/coretest < examples/barecore
 core < internal/verify/model < internal/verify/corescript < internal/verify/explore < cmd/simrun
 internal/cputime, internal/humanize, internal/output < internal/verify/explore

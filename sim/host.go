@@ -171,6 +171,7 @@ func (h *host) start() {
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied,
 		Persistent: h.machineDisk != nil, Anchor: h.machineDisk.anchorAt(h.machine.applied),
 		Fetches: w.scenario.Retention != scenario.RetentionScenario{}}
+	options.Recorder, _ = h.monitor.(replica.Recorder) // a monitor may follow the core's inputs
 	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.layered())
 	if errors.Is(err, replica.ErrFull) {
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
