@@ -61,11 +61,15 @@ func (in *intake) expect(name string) error {
 
 // mayCreate returns an error if a new replica must not take the place of g. id is zero if it has not been chosen yet.
 func (in *intake) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID, founder bool) error {
+	if founder { // a host and its copy would both create the replica of their directory
+		err := in.copies.checkAlone()
+		if err != nil {
+			return err
+		}
+	}
+
 	known, _ := in.catalog.Group(g.name).Find(cluster)
 	switch at := in.address; {
-	case founder && in.copies.runningCopy() != "": // both would create the replica of their directory
-		return fmt.Errorf("the directories of %s and %s are copies of each other; stop one of them",
-			at, in.copies.runningCopy())
 	case g.isUnreadable():
 		return g.err
 	case g.State == records.Damaged && g.Cluster == 0:

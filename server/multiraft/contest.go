@@ -45,7 +45,7 @@ func (rc *reconciler) contested() (all []Problem) {
 	if other := rc.copies.runningCopy(); other != "" {
 		for _, name := range rc.table.names() {
 			details[name] = fmt.Sprintf("the directories of this host and of %s are copies of each other. Close the "+
-				"host that clients do not use, and wipe it", other)
+				"host that clients do not use, and wipe it. If Placement still lists it, Replace the group", other)
 		}
 	}
 

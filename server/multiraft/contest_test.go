@@ -96,6 +96,70 @@ func TestIgnorantHostStopsNoGroup(t *testing.T) {
 	}
 }
 
+func TestRepeatedRemoveSparesASilentGroup(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		voter := w.nodes[0]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(w.nodes[2], name, 1)
+		backup := w.backup(voter, name)
+		voter.stop()
+		voter.wipe()
+		heal := w.isolate(voter)
+		voter.start()
+		w.must(voter.Restore(w.ctx(), name, bytes.NewReader(backup), voter.address))
+		heal()
+		w.allReport(name, problemContested)
+		w.must(voter.Remove(w.ctx(), name))
+
+		heal = w.isolate(voter)
+		time.Sleep(30 * time.Second)
+		w.refused(voter.Remove(w.ctx(), name), ErrExists)
+		heal()
+		w.must(voter.Drain(w.ctx(), voter.address, voter.address))
+		w.counts(voter, name, 1)
+	})
+}
+
+func TestRepeatedRemoveOnAFormerHostSparesItsGroup(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		former, heir, spare := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0)[0]
+		w.must(former.Move(w.ctx(), name, former.address, heir.address))
+		heal := w.isolate(heir)
+		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(heir, name)), spare.address))
+		w.introduce()
+		w.must(former.Remove(w.ctx(), name))
+
+		heal()
+		time.Sleep(5 * time.Second)
+		w.refused(former.Remove(w.ctx(), name), ErrExists)
+		w.counts(heir, name, 1)
+	})
+}
+
+func TestRemoveDoesNotTakeAWipedGroupForASilentOne(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, spare, third := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0)[0]
+		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
+		w.introduce()
+		spare.stop()
+		spare.wipe()
+		spare.start()
+		heal := w.isolate(a)
+		time.Sleep(30 * time.Second)
+		w.refused(third.Remove(w.ctx(), name), ErrNoReplica)
+
+		heal()
+		time.Sleep(5 * time.Second)
+		w.must(third.Remove(w.ctx(), name))
+		w.empty(a)
+		w.reports(spare, name, problemLost)
+		w.must(third.Remove(w.ctx(), name))
+		w.allReport(name, "")
+	})
+}
+
 func TestReplaceNamesTheGroupOfItsBackup(t *testing.T) {
 	simulate(t, 2, func(w *world) {
 		old, stranger := w.nodes[0], w.nodes[1]
@@ -205,6 +269,9 @@ func TestSecondFoundingKeepsItsWrites(t *testing.T) {
 				}
 
 				w.refused(founder.Remove(w.ctx(), name), ErrExists)
+				founder.stop()
+				w.mentions(heir.Drain(w.within(20*time.Second), founder.address), "contested")
+				founder.start()
 				w.must(heir.Replace(w.ctx(), name, bytes.NewReader(w.backup(heir, name)), heir.address))
 				w.counts(heir, name, 1)
 				w.keepsFenced(name, 2, founder)
@@ -237,20 +304,81 @@ func TestConcurrentFoundersRaiseNoAlarm(t *testing.T) {
 	})
 }
 
+// copyHosts starts copies of the first three hosts on the next three, and cuts the originals off from all others.
+func (w *world) copyHosts(group string) (heal func()) {
+	heal = w.split(w.nodes[:3]...)
+	for i, n := range w.nodes[3:6] {
+		w.counts(w.nodes[i], group, 1)
+		n.stop()
+		w.nodes[i].image(n)()
+		n.start()
+	}
+	return heal
+}
+
+// uniteCopies lets the copies form a quorum, and record their addresses in the membership.
+func (w *world) uniteCopies(group string) {
+	for i := 1; i < 3; i++ {
+		w.must(w.nodes[3].Locate(w.ctx(), w.nodes[i].address, w.nodes[3+i].address))
+	}
+	w.counts(w.nodes[3], group, 1)
+	time.Sleep(20 * time.Second)
+	w.placed(group, 3, 4, 5)
+}
+
+func TestCallsDoNotTrustTheMembershipOfCopies(t *testing.T) {
+	simulate(t, 7, func(w *world) {
+		a, dead, copies, spare := w.nodes[0], w.nodes[2], w.nodes[3:6], w.nodes[6]
+		name := w.create(1, 0, 1, 2)[0]
+		heal := w.copyHosts(name)
+		w.uniteCopies(name)
+		heal()
+		for _, n := range w.nodes[:6] {
+			w.reports(n, name, problemContested)
+		}
+		w.mentions(copies[0].Move(w.within(10*time.Second), name, copies[0].address, spare.address), "copies")
+
+		for _, n := range copies {
+			n.stop()
+			n.wipe()
+			n.start()
+		}
+		dead.stop()
+		w.counts(a, name, 1)
+		w.mentions(a.Drain(w.within(20*time.Second), dead.address, spare.address), "still lists")
+
+		w.must(a.Replace(w.ctx(), name, bytes.NewReader(w.backup(a, name)), w.addresses(0, 1, 6)...))
+		w.must(a.Drain(w.ctx(), dead.address))
+	})
+}
+
+func TestMoveAmongCopiesLeavesTheOriginalFenced(t *testing.T) {
+	simulate(t, 7, func(w *world) {
+		follower, leader, copied, spare := w.nodes[0], w.nodes[2], w.nodes[3], w.nodes[6]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(leader, name, 1)
+		w.lead(leader, name)
+		heal := w.copyHosts(name)
+		w.uniteCopies(name)
+		w.must(copied.Move(w.ctx(), name, copied.address, spare.address))
+
+		heal()
+		w.await("the original is set aside", func() bool { return len(follower.eraser.listTrash()) > 0 })
+		w.reports(follower, name, problemFenced)
+	})
+}
+
 func TestRunningHostsDoNotYieldToTheirCopies(t *testing.T) {
 	simulate(t, 6, func(w *world) {
 		originals, copies := w.nodes[:3], w.nodes[3:]
 		name := w.create(1, 0, 1, 2)[0]
-		heal := w.split(copies...)
-		for i, n := range copies {
-			w.counts(originals[i], name, 1)
-			n.stop()
-			originals[i].image(n)()
-			n.start()
-		}
+		heal := w.copyHosts(name)
 
 		heal()
 		w.allReport(name, problemContested)
+		for _, n := range w.nodes {
+			w.refused(n.Remove(w.ctx(), name), ErrExists)
+		}
 		time.Sleep(30 * time.Second)
 		for i, n := range originals {
 			w.add(n, name)

@@ -116,6 +116,16 @@ func (cg *copyGuard) runningCopy() string {
 	return ""
 }
 
+// checkAlone returns an error if a copy of this host runs. Both then have the same groups, so a call that removes a
+// group or a member on one side would also remove it on the other.
+func (cg *copyGuard) checkAlone() error {
+	other := cg.runningCopy()
+	if other == "" {
+		return nil
+	}
+	return fmt.Errorf("the directories of %s and %s are copies of each other; stop one of them", cg.address, other)
+}
+
 // originalTimeout is how long a replica that has moved waits for an answer from its former address.
 const originalTimeout = 500 * time.Millisecond
 

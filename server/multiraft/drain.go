@@ -27,7 +27,7 @@ const drainingMax = 16
 // Drain returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. A group
 // that cannot move does not hold up the others, and the error names it. During the call, the host refuses new replicas
 // with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself waits until
-// another host answers, and returns ErrInvalid if it knows none.
+// another host answers, and returns ErrInvalid if it knows none. Its targets count only if a group is known.
 //
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has
 // taken replicas to a new one. Drain then also waits for any group with a majority on silent hosts, which may have
@@ -86,7 +86,7 @@ func (d *drain) pass(ctx context.Context) error {
 	if len(errs) > len(d.finished) {
 		return fmt.Errorf("still draining: %v", cmp.Or(summarize(errs), errors.New("the last groups have just moved")))
 	}
-	return cmp.Or(ctx.Err(), summarize(errs), d.checkEmpty(source, replies))
+	return cmp.Or(ctx.Err(), summarize(errs), d.checkEmpty(source, replies), d.checkForks(replies))
 }
 
 // mark notes in the catalog that the host is drained, once there is a sign of it. A mistyped address must stay unknown.
@@ -246,6 +246,9 @@ func (d *drain) checkEmpty(source exchange.Reply, replies []exchange.Reply) erro
 		return cmp.Or(d.checkOthers(replies), d.checkAddress(replies), d.checkQuorums(replies))
 	case len(exchange.Answered(replies)) == 1:
 		return d.errAlone()
+	case !d.hasWitness(replies):
+		return fmt.Errorf("%w: %s and its targets know no group, so they cannot tell which groups have a member on "+
+			"it; call Placement with another host first", ErrInvalid, d.from)
 	case d.rebuilds:
 		return d.checkOthers(replies)
 	case len(source.Groups) > 0:
@@ -267,6 +270,37 @@ func (d *drain) errAlone() error {
 	}
 	return fmt.Errorf("cannot tell which groups have a member on %s, because none of the hosts %q answers",
 		d.from, others)
+}
+
+// hasWitness reports whether a survey has reached the cluster. A wiped host and its new targets may know only each
+// other.
+func (d *drain) hasWitness(replies []exchange.Reply) bool {
+	isOther := func(host string) bool { return host != d.from && !addrs.Has(d.to, host) }
+	return d.host.catalog.HasGroups() || slices.ContainsFunc(exchange.Answered(replies), isOther)
+}
+
+// checkForks returns an error if the catalog's membership of a group may be that of another history with the same
+// cluster ID, and so does not prove that the group has left the host.
+func (d *drain) checkForks(replies []exchange.Reply) error {
+	for _, i := range d.host.catalog.Existing() {
+		if i.Refounded {
+			return fmt.Errorf("cannot tell whether group %q has a member on %s, because it is contested; Replace it",
+				i.Name, d.from)
+		}
+	}
+	if d.rebuilds {
+		return nil
+	}
+
+	for _, r := range replies {
+		for _, g := range r.Groups {
+			if g.Runs && g.Leader == g.ID && addrs.Has(addrs.Of(&g.Committed), d.from) {
+				return fmt.Errorf("the leader of group %q still lists %s; if copies of its hosts have run, Replace "+
+					"the group", g.Name, d.from)
+			}
+		}
+	}
+	return nil
 }
 
 // checkOthers returns an error unless most other hosts have answered. Silent ones may share groups with the host that

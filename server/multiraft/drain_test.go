@@ -109,6 +109,34 @@ func TestMoveNoticesAReplicaUnderAnEarlierAddress(t *testing.T) {
 	})
 }
 
+func TestNewTargetDoesNotVouchForAWipedHost(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		wiped, target := w.nodes[0], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(w.nodes[2], name, 1)
+		wiped.stop()
+		wiped.wipe()
+		heal := w.split(wiped, target)
+		wiped.start()
+		w.refused(wiped.Drain(w.ctx(), wiped.address, target.address), ErrInvalid)
+		w.refused(target.Drain(w.ctx(), wiped.address, target.address), ErrInvalid)
+
+		heal()
+		w.reports(wiped, name, problemLost)
+		w.must(wiped.Drain(w.ctx(), wiped.address, target.address))
+		w.placed(name, 1, 2, 3)
+	})
+}
+
+func TestClusterWithoutGroupsDrains(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.introduce()
+		w.must(a.Drain(w.ctx(), a.address, b.address))
+		w.must(b.Drain(w.ctx(), c.address))
+	})
+}
+
 func TestHostThatHasReachedNoOtherIsNotDrained(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		c := w.nodes[2]

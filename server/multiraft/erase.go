@@ -84,7 +84,10 @@ func (e *eraser) hasForked(g *group, committed *core.Configuration) bool {
 	if !g.runs() {
 		return false
 	}
-	if leader := g.run.seat.Replica.View().Leader; leader == 0 || !committed.Retired(leader) {
+	v := g.run.seat.Replica.View()
+	leaving := !v.Latest.Has(g.ID) || v.Latest.IsJoint() || isPlanned(v.Latest, g.ID)
+	if v.Leader == 0 || leaving && !committed.Retired(v.Leader) {
+		// An ordinary move must not wait for a leader that no longer answers this replica.
 		return false
 	}
 

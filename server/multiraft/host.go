@@ -202,7 +202,7 @@ func newHost(c Config) *Host {
 	h.launcher = &launcher{environment: env, table: h.table, eraser: h.eraser, copies: h.copies,
 		audit: h.registerBudgets, configuring: map[string]time.Time{}}
 	h.intake = &intake{environment: env, table: h.table, eraser: h.eraser, launcher: h.launcher, copies: h.copies}
-	h.mover = &mover{environment: env, table: h.table, eraser: h.eraser, launcher: h.launcher}
+	h.mover = &mover{environment: env, table: h.table, eraser: h.eraser, copies: h.copies, launcher: h.launcher}
 	h.handler = &handler{environment: env, table: h.table, eraser: h.eraser, intake: h.intake, mover: h.mover}
 	h.reconciler = &reconciler{environment: env, table: h.table, eraser: h.eraser, intake: h.intake, mover: h.mover,
 		copies: h.copies}

@@ -23,6 +23,7 @@ type mover struct {
 	*environment
 	table    *table
 	eraser   *eraser
+	copies   *copyGuard
 	launcher *launcher
 }
 
@@ -34,6 +35,11 @@ func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
 	if err := mv.checkAddresses(r.From, r.To); err != nil {
 		return err
 	}
+	copied := mv.copies.checkAlone()
+	if copied != nil {
+		return copied
+	}
+
 	for end, first := time.Now().Add(exchange.RequestTimeout/2), true; ; first = false {
 		g := mv.table.group(r.Group)
 		if !g.runs() || g.Cluster != r.Cluster {

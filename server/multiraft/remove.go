@@ -25,7 +25,7 @@ import (
 // Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then,
 // or has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports
 // the name as "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that
-// has none.
+// has none, or whose directory also runs as a copy.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -85,13 +85,14 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []exchange.Reply) (no
 	if len(all.Claimants()) == 0 {
 		all = withReplicas(all, replies)
 	}
-	found := h.catalog.Sighted(name)
-	for _, i := range withReplicas(catalog.Group{Name: name}, replies).Incarnations {
-		found = append(found, i.Cluster)
-	}
 
 	own := h.table.group(name)
-	order, err := rules.Removal(all, own.Cluster, own.HasReplica() && own.Cluster != 0, found)
+	copied := h.copies.checkAlone()
+	if copied != nil && own.HasReplica() {
+		return none, fmt.Errorf("%w: Remove would end %q on both sides: %w", ErrExists, name, copied)
+	}
+
+	order, err := rules.Removal(all, h.callerOf(&own, all, replies))
 	switch {
 	case err != nil:
 		return none, fmt.Errorf("%w: %q: %w", ErrExists, name, err)
@@ -124,6 +125,30 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []exchange.Reply) (no
 		}
 	}
 	return order, nil
+}
+
+// callerOf returns what this host's record and a survey show of a name.
+func (h *Host) callerOf(own *group, all catalog.Group, replies []exchange.Reply) rules.Caller {
+	c := rules.Caller{
+		Own:     own.Cluster,
+		Holds:   own.HasReplica() && own.Cluster != 0,
+		Removed: own.Removed,
+		Found:   h.catalog.Sighted(all.Name),
+	}
+	for _, i := range withReplicas(catalog.Group{Name: all.Name}, replies).Incarnations {
+		c.Found = append(c.Found, i.Cluster)
+	}
+
+	isSilent := func(member string) bool {
+		return exchange.ReplyOf(replies, member).Err != nil && !h.catalog.Host(addrs.Peer(member)).Drained
+	}
+	for _, i := range all.Claimants() {
+		members := addrs.Of(&i.Committed)
+		if len(members) == 0 || slices.ContainsFunc(members, isSilent) {
+			c.Silent = append(c.Silent, i.Cluster)
+		}
+	}
+	return c
 }
 
 // repeatedRemoval returns the incarnation that Remove names if no group claims the name: the call is repeated, or only

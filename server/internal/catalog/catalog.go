@@ -147,6 +147,13 @@ func (c *Catalog) Group(name string) Group {
 	return Group{Name: name, Incarnations: c.groups[name].fact.Incarnations}
 }
 
+// HasGroups reports whether any name is known, including those of removed groups.
+func (c *Catalog) HasGroups() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return len(c.groups) > 0
+}
+
 // Live returns the claimants of every name that has any. The caller must not modify the slices.
 func (c *Catalog) Live() map[string][]Incarnation {
 	c.mu.RLock()

@@ -60,6 +60,14 @@ func TestOnlyRemovedIncarnationsAreForgotten(t *testing.T) {
 	if len(g.Incarnations) != historyMax+1 || g.IsRemoved() || g.Incarnations[0].Cluster != 3*historyMax+1 {
 		t.Errorf("the catalog has %+v", g)
 	}
+
+	for _, fate := range []Fate{Ending, Ended, Live} {
+		c.Merge(fact("g", Incarnation{Cluster: 1, Fate: fate}))
+		oldest, _ := c.Group("g").Find(1)
+		if oldest.Fate == Live {
+			t.Errorf("the removal of the oldest is forgotten after a fact with fate %d", fate)
+		}
+	}
 }
 
 func TestSecondFoundingIsRecognized(t *testing.T) {

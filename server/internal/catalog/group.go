@@ -195,8 +195,15 @@ func (g Group) Merge(other Group) Group {
 	})
 
 	if len(all) > historyMax {
-		rest := slices.DeleteFunc(all[historyMax:], func(i Incarnation) bool { return i.Fate != Live })
+		rest := slices.DeleteFunc(all[historyMax:], g.mayForget)
 		all = all[:historyMax+len(rest)]
 	}
 	return Group{Name: other.Name, Incarnations: all}
+}
+
+// mayForget reports whether a merge into g may drop an incarnation that is not among the latest historyMax. One that is
+// removed only when it is that old stays. Otherwise its removal would never spread, and other hosts would revive it.
+func (g Group) mayForget(i Incarnation) bool {
+	at := slices.IndexFunc(g.Incarnations, func(known Incarnation) bool { return known.Cluster == i.Cluster })
+	return i.Fate != Live && (at < 0 || at < historyMax && g.Incarnations[at].Fate != Live)
 }

@@ -39,33 +39,56 @@ var (
 	ErrAmbiguous = errors.New("several groups claim it; call Remove on a host of the one to give up")
 	ErrRefounded = errors.New("it was founded twice with one cluster ID, so Remove would end both groups; call " +
 		"Replace with a backup of the one to keep")
-	ErrSpared = errors.New("this host's group was already removed in favor of another one; to remove that too, call " +
-		"Remove on one of its hosts")
+	ErrSpared = errors.New("a group of this name was already removed in favor of another one; to remove that too, " +
+		"call Remove on one of its hosts, or Drain those first if they are dead")
 )
 
-// Removal returns the order that a call of Remove gives, which has no Cluster if no group claims the name. own is the
-// incarnation of the calling host's replica, or of its latest one unless holds is set. found is as for Contenders.
-func Removal(g catalog.Group, own core.ClusterID, holds bool, found []core.ClusterID) (catalog.Incarnation, error) {
+// Caller is what a host knows when it calls Remove, besides its catalog.
+type Caller struct {
+	// Own is the incarnation of the host's replica, or of its latest one unless Holds is set.
+	Own   core.ClusterID
+	Holds bool
+	// Removed lists the other incarnations whose removal the host has recorded.
+	Removed []core.ClusterID
+	// Found is as for Contenders. Silent lists the incarnations that may have a replica on a host that has not
+	// answered.
+	Found, Silent []core.ClusterID
+}
+
+// candidates returns the claimants that the call may mean, which excludes those that are known to have no replica.
+func (c Caller) candidates(claimants []catalog.Incarnation) []catalog.Incarnation {
+	if present := filter(claimants, c.Found); len(present) > 0 {
+		return present
+	}
+	return filter(claimants, c.Silent)
+}
+
+// Removal returns the order that a call of Remove gives, which has no Cluster if no group claims the name.
+func Removal(g catalog.Group, c Caller) (catalog.Incarnation, error) {
 	claimants := g.Claimants()
-	present := filter(claimants, found)
-	last, _ := g.Find(own)
-	yielded := last.Fate != catalog.Live && len(filter(present, last.Spared)) > 0
+	candidates := c.candidates(claimants)
+	last, _ := g.Find(c.Own)
+	yielded := func(i catalog.Incarnation) bool {
+		return i.Fate != catalog.Live && len(filter(candidates, i.Spared)) > 0
+	}
 
 	var named catalog.Incarnation
 	switch {
-	case holds && last.Fate == catalog.Live:
+	case c.Holds && last.Fate == catalog.Live:
 		named = last
-	case yielded && last.HasEnded():
+	case yielded(last) && !last.HasEnded():
+		return catalog.Incarnation{Cluster: c.Own, Fate: catalog.Ending}, nil
+	case yielded(last), slices.ContainsFunc(filter(g.Incarnations, c.Removed), yielded):
 		// A repeated call must not remove the group that the first one was meant to keep.
 		return named, ErrSpared
-	case yielded:
-		return catalog.Incarnation{Cluster: own, Fate: catalog.Ending}, nil
-	case len(present) > 1:
+	case len(candidates) > 1:
 		return named, ErrAmbiguous
-	case len(claimants) == 0:
-		return named, nil
+	case len(candidates) == 1:
+		named = candidates[0]
+	case len(claimants) > 0:
+		named = claimants[0]
 	default:
-		named = Contenders(claimants, found)[0]
+		return named, nil
 	}
 	if named.Refounded {
 		return catalog.Incarnation{}, ErrRefounded

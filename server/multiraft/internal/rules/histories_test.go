@@ -67,7 +67,7 @@ func explore(v variant, hosts, events int) (int, error) {
 
 func (e *explorer) intern(h host) *host {
 	facts, _ := json.Marshal(h.catalog)
-	key := fmt.Appendf(facts, "%d %t %d %v %v", h.directory, h.runs, h.heard, h.record, h.record.Replica)
+	key := fmt.Appendf(facts, "%d %t %d %d %v %v", h.directory, h.runs, h.heard, h.kept, h.record, h.record.Replica)
 	for _, s := range h.trash {
 		key = fmt.Appendf(key, "%v %d %d", s.replica, s.Cluster, s.retention)
 	}
@@ -232,6 +232,16 @@ func founding(found func(c Charter, directory uint64) catalog.Incarnation) varia
 	return v
 }
 
+// ignoringSilence returns the rules with a Remove that takes a group whose hosts are silent for one without replicas.
+func ignoringSilence() variant {
+	v := actual
+	v.removal = func(g catalog.Group, c Caller) (catalog.Incarnation, error) {
+		c.Silent = nil
+		return Removal(g, c)
+	}
+	return v
+}
+
 func TestHistoriesExposeFaultyRules(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -252,6 +262,7 @@ func TestHistoriesExposeFaultyRules(t *testing.T) {
 			founding(func(c Charter, directory uint64) catalog.Incarnation {
 				return c.Found([]uint64{directory})
 			}), errExpires},
+		{"a repeated Remove spares only a group that answers", ignoringSilence(), errInferred},
 	} {
 		_, err := explore(test.rules, 2, 4)
 		if !errors.Is(err, test.want) {

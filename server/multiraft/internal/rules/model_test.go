@@ -34,16 +34,19 @@ type host struct {
 	runs      bool
 	trash     []stopped
 	heard     lineage // all of which any news has reached this directory
+	kept      lineage // the rivals that it had heard of when it called Remove for its latest replica
 }
 
 // variant holds the rules that a test may replace with faulty ones.
 type variant struct {
-	judge func(catalog.Group, Replica, func(string) bool) Verdict
-	found func(c Charter, directory uint64, birth uint32) catalog.Incarnation
+	judge   func(catalog.Group, Replica, func(string) bool) Verdict
+	found   func(c Charter, directory uint64, birth uint32) catalog.Incarnation
+	removal func(catalog.Group, Caller) (catalog.Incarnation, error)
 }
 
 var actual = variant{
-	judge: Judge,
+	judge:   Judge,
+	removal: Removal,
 	found: func(c Charter, directory uint64, birth uint32) catalog.Incarnation {
 		i := c.Found([]uint64{directory})
 		i.Origin = Born(i.Origin, 1, birth)
@@ -73,6 +76,7 @@ func (h *host) start(i catalog.Incarnation, id core.ReplicaID, at int, l lineage
 	h.record = replica{Replica{Cluster: i.Cluster, ID: id, Origin: i.Origin, Committed: c.Index}, l}
 	h.runs = true
 	h.heard |= l
+	h.kept = 0
 	h.note(catalog.Incarnation{Cluster: i.Cluster, Origin: i.Origin, Elected: true, Committed: c})
 }
 
@@ -157,6 +161,7 @@ var events = []event{
 	{name: "Restore", do: restore},
 	{name: "Replace", do: replace},
 	{name: "Remove", do: remove},
+	{name: "Remove behind a partition", do: removeAlone},
 	{name: "Move", pairs: true, do: move},
 	{name: "Restore under v0.3.0", do: restoreUndated},
 	{name: "wipe", do: func(w *world, h *host, _ int, _ *host, _ variant) bool {
@@ -242,7 +247,22 @@ func replace(w *world, h *host, at int, _ *host, v variant) bool {
 
 // remove reaches all hosts for its survey, but only its own with the order.
 func remove(w *world, h *host, at int, _ *host, v variant) bool {
-	order, err := Removal(h.catalog, h.record.Cluster, h.runs, w.found())
+	return callRemove(w, h, at, Caller{Found: w.found()}, v)
+}
+
+// removeAlone reaches no other host, and is not refused for that, as on a wiped voter of each claimant.
+func removeAlone(w *world, h *host, at int, _ *host, v variant) bool {
+	var c Caller
+	for _, i := range h.catalog.Claimants() {
+		c.Silent = append(c.Silent, i.Cluster)
+	}
+	return callRemove(w, h, at, c, v)
+}
+
+func callRemove(w *world, h *host, at int, c Caller, v variant) bool {
+	c.Own = h.record.Cluster
+	c.Holds = h.runs
+	order, err := v.removal(h.catalog, c)
 	if err != nil || order.Cluster == 0 {
 		return false
 	}
@@ -250,8 +270,9 @@ func remove(w *world, h *host, at int, _ *host, v variant) bool {
 	w.images[at] = w.hosts[at]
 	if h.runs { // whatever the rules have chosen, the operator means this replica's group
 		w.named |= h.record.lineage
-	} else {
-		w.named |= h.heard & w.lineages(order.Cluster)
+		h.kept = h.heard &^ h.record.lineage
+	} else { // a repeated call does not mean a running group that the first one has kept
+		w.named |= h.heard & w.lineages(order.Cluster) &^ (h.kept & w.running())
 	}
 	h.remove(order, false, v)
 	return true
@@ -262,6 +283,16 @@ func (w *world) found() (all []core.ClusterID) {
 	for _, h := range w.hosts {
 		if h != nil && h.runs {
 			all = append(all, h.record.Cluster)
+		}
+	}
+	return all
+}
+
+// running returns the lineages of which a replica runs.
+func (w *world) running() (all lineage) {
+	for _, h := range w.hosts {
+		if h != nil && h.runs {
+			all |= h.record.lineage
 		}
 	}
 	return all
