@@ -1,4 +1,5 @@
-// Package storagetest is a conformance test suite for implementations of replica.Storage.
+// Package storagetest is a conformance test suite for implementations of replica.Storage, and with [RunCore] for the
+// storage of a bare core.
 //
 // It issues the writes that a core could issue, simulates a power loss at arbitrary points, and enumerates the states
 // that may result:
@@ -46,11 +47,7 @@ func Run(t *testing.T, newDisk func(t testing.TB) Disk) {
 	t.Run("received snapshot", func(t *testing.T) { testReceivedSnapshot(t, newDisk(t)) })
 	t.Run("recovery", func(t *testing.T) { testRecovery(t, newDisk) })
 	t.Run("every power loss", func(t *testing.T) { States(t, newDisk) })
-	t.Run("walks", func(t *testing.T) {
-		for seed := range uint64(200) {
-			walk(t, newDisk(t), seed)
-		}
-	})
+	t.Run("walks", func(t *testing.T) { walks(t, newDisk) })
 }
 
 func testNew(t *testing.T, d Disk) {
@@ -263,7 +260,7 @@ func testRecovery(t *testing.T, newDisk func(t testing.TB) Disk) {
 		{"within the log", func(s *script) core.Snapshot {
 			a := s.appended.position(6)
 			data := s.bytes(100)
-			a.Size, a.Checksum = sum(data)
+			a.Size, a.Checksum = s.sum(data)
 			s.contents[a.Checksum] = data
 			s.piece(a, data, 0, 100)
 			return a
@@ -281,7 +278,7 @@ func testRecovery(t *testing.T, newDisk func(t testing.TB) Disk) {
 			a := c.make(s)
 			s.sync(s.seq)
 			o := s.restart(func(int) int { return 0 })
-			if o.Dropped != c.dropped || o.DroppedEntries != c.entries {
+			if !s.bare() && (o.Dropped != c.dropped || o.DroppedEntries != c.entries) {
 				t.Errorf("dropped %d entries, reason %v; want %d, %v", o.DroppedEntries, o.Dropped, c.entries, c.dropped)
 			}
 			if len(o.State.Entries) != c.left || !o.State.Snapshot.Same(&a) {
@@ -369,6 +366,12 @@ func (o *odometer) next() bool {
 	return false
 }
 
+func walks(t *testing.T, newDisk func(t testing.TB) Disk) {
+	for seed := range uint64(200) {
+		walk(t, newDisk(t), seed)
+	}
+}
+
 // walk makes random writes, with restarts and power losses in between.
 func walk(t testing.TB, d Disk, seed uint64) {
 	s := newScript(t, d, 100+seed)
@@ -454,7 +457,16 @@ func (s *script) bytes(n int) []byte {
 	return b
 }
 
-func sum(data []byte) (size, word uint64) {
+// bare reports whether the storage has the weaker contract of RunCore.
+func (s *script) bare() bool {
+	_, is := s.disk.(coreDisk)
+	return is
+}
+
+func (s *script) sum(data []byte) (size, word uint64) {
+	if s.bare() {
+		return uint64(len(data)), s.disk.(coreDisk).Checksum(data)
+	}
 	var d replica.Checksum
 	d.Write(data)
 	return d.Size(), d.Sum64()
@@ -465,7 +477,7 @@ func (s *script) open() replica.Opened {
 	s.storage = s.disk.Start()
 	o, err := s.storage.Open()
 	if err != nil {
-		s.t.Fatalf("open: %v", err)
+		s.t.Fatalf("open: %v%s", err, s.history())
 	}
 	if o.Boot <= s.boot {
 		s.t.Fatalf("boot number %d after %d", o.Boot, s.boot)
@@ -561,7 +573,7 @@ func (s *script) save(at core.Index, size int) core.Snapshot {
 	if err := s.storage.SaveSnapshot(&snap, bytes.NewReader(data)); err != nil {
 		s.t.Fatalf("save: %v", err)
 	}
-	if size, word := sum(data); snap.Size != size || snap.Checksum != word {
+	if size, word := s.sum(data); snap.Size != size || snap.Checksum != word {
 		s.t.Fatalf("saved snapshot has size %d and checksum %x, want %d and %x", snap.Size, snap.Checksum, size, word)
 	}
 	s.contents[snap.Checksum] = data
@@ -578,7 +590,7 @@ func (s *script) foreign(at core.Index, size int) (core.Snapshot, []byte) {
 	s.term += 2
 	data := s.bytes(size)
 	snap := core.Snapshot{EntryID: core.EntryID{Term: s.term, Index: at}, Digest: uint64(s.n(1 << 30)), Time: uint64(at), Configuration: Founding}
-	snap.Size, snap.Checksum = sum(data)
+	snap.Size, snap.Checksum = s.sum(data)
 	s.contents[snap.Checksum] = data
 	return snap, data
 }
@@ -619,10 +631,14 @@ func (s *script) receive() {
 // candidate is a state that the disk may be in.
 type candidate struct {
 	logs, hards uint64 // the last write whose log change, or whose hard state, survived; 0: none
+	partial     bool   // only a part of that log change survived
 	model       model
 }
 
 func (c *candidate) name() string {
+	if c.partial {
+		return fmt.Sprintf("log writes up to a part of %d, hard state of %d", c.logs, c.hards)
+	}
 	return fmt.Sprintf("log writes up to %d, hard state of %d", c.logs, c.hards)
 }
 
@@ -634,6 +650,11 @@ func (s *script) candidates() []candidate {
 		w := &s.writes[i]
 		if w.ChangesLog() {
 			m := logs[len(logs)-1].model.clone()
+			if s.bare() && w.Seq > s.synced {
+				for _, part := range partsOf(m, w) {
+					logs = append(logs, candidate{logs: w.Seq, partial: true, model: part})
+				}
+			}
 			m.apply(w)
 			m.hard = core.HardState{}
 			next := candidate{logs: w.Seq, model: m}
@@ -652,7 +673,7 @@ func (s *script) candidates() []candidate {
 	var all []candidate
 	for _, l := range logs {
 		for _, h := range hards {
-			c := candidate{logs: l.logs, hards: h.hards, model: l.model.clone()}
+			c := candidate{logs: l.logs, hards: h.hards, partial: l.partial, model: l.model.clone()}
 			c.model.hard = h.model.hard
 			all = append(all, c)
 		}
@@ -691,8 +712,8 @@ func (s *script) restart(choose func(n int) int) replica.Opened {
 			fmt.Fprintf(&b, "\n  %s: %v", all[i].name(), &all[i].model)
 		}
 		st := &o.State
-		s.t.Fatalf("the disk is in a state that is not allowed: found %+v, base %v, %d entries up to %v, snapshot %v; allowed%s",
-			st.HardState, st.Base, len(st.Entries), lastOf(st), st.Snapshot.EntryID, b.String())
+		s.t.Fatalf("the disk is in a state that is not allowed: found %+v, base %v, %d entries up to %v, snapshot %v; allowed%s%s",
+			st.HardState, st.Base, len(st.Entries), lastOf(st), st.Snapshot.EntryID, b.String(), s.history())
 	}
 	is.recover()
 	s.appended = is.clone()
@@ -700,6 +721,39 @@ func (s *script) restart(choose func(n int) int) replica.Opened {
 	s.writes, s.seq, s.synced = nil, 0, 0
 	s.term = max(s.term, s.appended.position(s.appended.last()).Term)
 	return o
+}
+
+// history describes what the storage was given since it was last opened, for a failure at the next start.
+func (s *script) history() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "\nthe previous start left %v", &s.opened)
+	fmt.Fprintf(&b, "\nthe last sync covered write %d; the writes since the previous start were:", s.synced)
+	for i := range s.writes {
+		fmt.Fprintf(&b, "\n  %d:%s", s.writes[i].Seq, describe(&s.writes[i]))
+	}
+	return b.String()
+}
+
+// describe lists the parts of a write, each after a space.
+func describe(w *replica.Write) (text string) {
+	part := func(present bool, format string, args ...any) {
+		if present {
+			text += " " + fmt.Sprintf(format, args...)
+		}
+	}
+	part(w.HardStateSet, "HardState%+v", w.HardState)
+	part(w.Reset, "Reset(%v)", w.ResetTo.EntryID)
+	part(w.Truncate != 0, "Truncate(%d)", w.Truncate)
+	for i := range w.Entries {
+		part(true, "Entry(%v)", w.Entries[i].EntryID)
+	}
+	part(w.Compact != 0, "Compact(%d)", w.Compact)
+	part(w.ChunkSet, "Chunk(%v, offset %d, last %t)", w.Chunk.Snapshot.EntryID, w.Chunk.Offset, w.Chunk.Last)
+	part(w.PublishSet, "Publish(%v)", w.Publish.EntryID)
+	for i := range w.Released {
+		part(true, "Released(%v)", w.Released[i].EntryID)
+	}
+	return text
 }
 
 func lastOf(st *core.State) core.EntryID {
