@@ -93,14 +93,8 @@ func (p *Process) Read(tag uint64) {
 	}
 	p.cluster.seen[sawRead] = true
 
-	// Without calls of Applied, the state is at most what the core has delivered.
-	current := max(p.machine.delivered, p.machine.ahead)
-	if p.member.applies {
-		current = p.machine.current()
-	}
-
 	const serves = "the host serves read %d from the state at entry %d, but "
-	q := p.requests.reads[tag]
+	q, current := p.requests.reads[tag], p.readable()
 	switch {
 	case !q.confirmed:
 		p.fail(readsCurrent, serves+"Ready.Reads has not confirmed it", tag, current)
@@ -109,6 +103,15 @@ func (p *Process) Read(tag uint64) {
 	case current < q.answered:
 		p.fail(readsCurrent, serves+"a client had learned of entry %d before the read began", tag, current, q.answered)
 	}
+}
+
+// readable returns the entry up to which a read sees the state. Without calls of Applied, that is at most what the core
+// has delivered.
+func (p *Process) readable() core.Index {
+	if p.member.applies {
+		return p.machine.current()
+	}
+	return max(p.machine.delivered, p.machine.ahead)
 }
 
 // noteRequests records the requests of an input.
@@ -129,14 +132,14 @@ func (p *Process) noteRequests(in *core.Input) {
 func (p *Process) noteOutcomes() {
 	r, out, seen := &p.requests, &p.out, &p.cluster.seen
 	for _, a := range out.Accepted {
-		p.note(topicMachine, "the core accepts tag %d as entry %v", a.Tag, a.ID)
+		p.note(topicRequests, "the core accepts tag %d as entry %v", a.Tag, a.ID)
 		r.proposals[a.Tag] = proposal{entry: a.ID}
 	}
 	for _, d := range out.Done {
 		r.proposals[d.Tag] = proposal{done: true}
 	}
 	for _, f := range out.Refusals {
-		p.note(topicMachine, "the core refuses tag %d: %v", f.Tag, f.Reason)
+		p.note(topicRequests, "the core refuses tag %d: %v", f.Tag, f.Reason)
 		// The tag may be that of a read, and a proposal with the same tag has an outcome already.
 		q, known := r.proposals[f.Tag]
 		if known && q == (proposal{}) {
@@ -145,13 +148,13 @@ func (p *Process) noteOutcomes() {
 	}
 
 	for _, confirmed := range out.Reads {
-		p.note(topicMachine, "the core confirms read %d at index %d", confirmed.Tag, confirmed.Index)
+		p.note(topicRequests, "the core confirms read %d at index %d", confirmed.Tag, confirmed.Index)
 		r.reads[confirmed.Tag] = read{confirmed: true, index: confirmed.Index, answered: r.reads[confirmed.Tag].answered}
-		seen[sawReadWait] = seen[sawReadWait] || confirmed.Index > p.machine.current()
+		seen[sawReadWait] = seen[sawReadWait] || confirmed.Index > p.readable()
 	}
 
 	if out.LostLeadership {
-		p.note(topicMachine, "the core loses its leadership")
+		p.note(topicRequests, "the core loses its leadership")
 		status := p.raft.Status()
 		seen[sawProposalOrphaned] = seen[sawProposalOrphaned] || status.Commit < status.Last.Index || out.Truncate != 0
 	}

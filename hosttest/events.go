@@ -14,6 +14,7 @@ const (
 	topicDisk topic = iota
 	topicNetwork
 	topicMachine
+	topicRequests
 	topicCount
 )
 

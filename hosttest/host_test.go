@@ -116,12 +116,18 @@ func (w *world) deliver() {
 	switch {
 	case w.makes("the codec drops a field"):
 		m.AppendEntries.Round = 0
+	case w.makes("the codec drops the commit index"):
+		m.AppendEntries.Commit = 0
 	case w.makes("the codec drops the boot number"):
 		m.Boot = 0
 	case w.makes("the codec drops a body"):
 		m.InstallSnapshot = nil
 	case w.makes("a chunk's buffer is reused") && m.InstallSnapshot != nil:
 		clear(m.InstallSnapshot.Data)
+	case i == 2 && m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 && !m.AppendEntries.Lost:
+		m.AppendEntries = core.AppendEntries{Round: m.AppendEntries.Round, Sent: m.AppendEntries.Sent} // this is allowed
+	case i == 2 && m.Kind == core.KindAppendEntriesResponse:
+		m.AppendEntriesResponse.Unfit = true // and so is this
 	}
 	w.hosts[m.To-1].step(core.Input{Kind: core.InputMessage, Message: &m})
 }

@@ -28,7 +28,7 @@ var mistakes = map[string][]string{
 	"Durable Before Sent": {"held messages do not wait", "held messages wait only for their own write",
 		"the hard state is stored only with entries", "held messages are not copied"},
 	"True Messages": {"the codec drops a field", "the codec drops the boot number", "the codec drops a body",
-		"a chunk's buffer is reused", "chunks have no data"},
+		"a chunk's buffer is reused", "chunks have no data", "the codec drops the commit index"},
 	"Whole Snapshot": {"chunks ignore the offset"},
 	"Applied In Order": {"a command is applied twice", "a command is skipped", "every entry is applied",
 		"uncommitted entries are applied", "Restore is ignored", "a snapshot is restored twice"},

@@ -220,12 +220,15 @@ func (p *Process) checkAppliedReport(index core.Index) {
 		return
 	}
 
+	// Until the host's first call of Applied, the work stays due, so that this call is checked against all of it.
 	next, pending := p.machine.next()
 	if p.member.applies && pending && next.index <= index {
 		p.fail(appliedInOrder, "the host reports InputApplied up to %d, but has not completed %v", index, next)
 	}
 	p.note(topicMachine, "the host reports InputApplied up to %d", index)
-	p.machine.dropUpTo(index)
+	if p.member.applies {
+		p.machine.dropUpTo(index)
+	}
 }
 
 // noteWork records what the latest step asks of the state machine.
@@ -247,5 +250,7 @@ func (p *Process) noteWork() {
 		}
 		m.delivered = e.Index
 	}
-	p.note(topicMachine, "the core delivers the committed entries %d to %d", out.Committed[0].Index, m.delivered)
+	for _, t := range []topic{topicMachine, topicRequests} {
+		p.note(t, "the core delivers the committed entries %d to %d", out.Committed[0].Index, m.delivered)
+	}
 }

@@ -99,8 +99,27 @@ func (p *Process) noteMessages() {
 	}
 }
 
-// noteMessage records a message that must wait for a write. Of equal messages, the one that may leave first counts.
+// noteMessage records a message that must wait for a write, and the form with a weaker claim that a host may give it.
 func (p *Process) noteMessage(m *core.Message, write int) {
+	own := m.Clone()
+	p.note(topicNetwork, "the core produces %q for replica %d", &own, m.To)
+	p.permit(m, write)
+
+	weaker, a := *m, &m.AppendEntries
+	switch {
+	case m.Kind == core.KindAppendEntries && len(a.Entries) == 0 && !a.Lost:
+		// A heartbeat without a position can overtake entries, and is not rejected for that.
+		weaker.AppendEntries = core.AppendEntries{Round: a.Round, Sent: a.Sent}
+		p.permit(&weaker, write)
+	case m.Kind == core.KindAppendEntriesResponse:
+		// A host may have reasons of its own to decline leadership.
+		weaker.AppendEntriesResponse.Unfit = true
+		p.permit(&weaker, write)
+	}
+}
+
+// permit lets m leave once a write is durable. Of equal messages, the one that may leave first counts.
+func (p *Process) permit(m *core.Message, write int) {
 	size := 0
 	if m.InstallSnapshot != nil {
 		size = int(m.InstallSnapshot.Length)
@@ -110,9 +129,6 @@ func (p *Process) noteMessage(m *core.Message, write int) {
 	if !repeated || write < earlier {
 		p.messages[hash] = write
 	}
-
-	own := m.Clone()
-	p.note(topicNetwork, "the core produces %q for replica %d", &own, m.To)
 }
 
 // hash identifies a message by all its fields, except for a chunk's data, which the core does not know.

@@ -40,10 +40,10 @@ var (
 	sameState = &rule{"Same State", topicMachine,
 		"Apply commands deterministically. A snapshot must hold the whole state at exactly its index, and a restore " +
 			"must replace the whole state. A state on disk must be stored atomically with its State.Applied."}
-	trueOutcomes = &rule{"True Outcomes", topicMachine,
+	trueOutcomes = &rule{"True Outcomes", topicRequests,
 		"Report success only when Ready.Committed has the index and the term that Ready.Accepted gave to that tag. " +
 			"After LostLeadership or a timeout, tell the client that the outcome is unknown."}
-	readsCurrent = &rule{"Reads Current", topicMachine,
+	readsCurrent = &rule{"Reads Current", topicRequests,
 		"Answer a read only after Ready.Reads has confirmed its tag, and the state machine has applied that Index. " +
 			"For a lease read, deliver all elapsed ticks first."}
 	freshTimeouts = &rule{"Fresh Timeouts", topicNetwork,

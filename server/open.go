@@ -56,6 +56,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	}
 	if a := s.inbox.auditor; a != nil {
 		s.storage = auditedStorage{s.storage, a}
+		options.Recorder, _ = a.Observer.(replica.Recorder) // an observer may follow the core's inputs
 	}
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
