@@ -46,6 +46,7 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 	if _, again := simulated.LoadOrStore(t, true); again || seeds < 1 || setup == nil {
 		t.Fatal("progsim.Run needs at least one seed, a setup function, and a test or subtest of its own")
 	}
+	testseeds.SkipDuringReplay(t)
 	chosen, err := testseeds.Read(seeds, seedVariable)
 	if err != nil {
 		t.Fatal(err)

@@ -44,10 +44,14 @@ func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Ou
 		text += "repeat a small simulated run that has this failure:\n  " + small.command + "\n"
 	}
 	text += "repeat the whole seed, which violates " + out.Property() + ":\n  " + out.Repeat() + "\n"
+	problems := keepDiagnosis(out, text)
+	if small != nil {
+		problems += keepDiagnosis(small.outcome, text)
+	}
 	if out.Folder != "" {
 		text += "its trace and report are in " + out.Folder + "\n"
 	}
-	return text
+	return text + problems
 }
 
 // diagnose repeats a failing run of the user's workload to get its log and queries, and looks for a failure of the

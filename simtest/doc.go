@@ -42,7 +42,7 @@
 //	SEAWORTHY_SEEDS         the number of seeds that each test runs
 //	SEAWORTHY_BASE          the first seed
 //	SEAWORTHY_ARTIFACTS     the directory under which failing seeds leave their files
-//	SEAWORTHY_REPLAY        a failure's directory or script, to replay instead of running seeds
+//	SEAWORTHY_REPLAY        a failure's directory or script, to replay instead of all other simulations
 //	SEAWORTHY_TRACE         1 prints the trace of a single run
 //	SEAWORTHY_FATE          1 finds the decision at which a single run's failure became likely
 //	SEAWORTHY_CALL_TIMEOUT  how long a call into your code may take before it counts as stuck; the default is 5s

@@ -45,6 +45,9 @@ func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *campaign.Single
 		if _, err := os.Stat(name); err != nil {
 			t.Fatalf("%s: %v; a relative path starts at the directory of the package", envReplay, err)
 		}
+		if isScript(scriptAt(name)) {
+			t.Skipf("%s names a script of another test", envReplay)
+		}
 		target, err := campaign.ParseTarget(name)
 		if err != nil {
 			t.Fatalf("%s: %v", envReplay, err)

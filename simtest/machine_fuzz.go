@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -47,6 +48,7 @@ func (m *machineTest) fuzz(f *testing.F) {
 		f.Fuzz(func(*testing.T, []byte, uint64) {}) // package testing requires the call
 		return
 	}
+	testseeds.SkipDuringReplay(f) // this test leaves only scripts
 
 	// The workers of go test -fuzz run this function too, but only need the fuzz target.
 	isWorker := flagIsOn("test.fuzzworker")

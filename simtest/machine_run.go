@@ -150,6 +150,7 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 		}
 		if failed != nil {
 			text = m.report(failed, out.Folder) + "repeat the whole seed:\n  " + out.Command
+			text += keepDiagnosis(out, text)
 		} else if text = failureText(out); out.Verdict != sim.Misuse.String() && !testing.Short() {
 			_, small := m.smaller(ctx, out, run())
 			text += small
@@ -210,8 +211,7 @@ func (m *machineTest) write(s calls.Script, dir string) (name string, err error)
 		return "", err
 	}
 	name = filepath.Join(dir, scriptName)
-	isScript := func(old []byte) bool { _, _, err := calls.Decode(old); return err == nil }
-	if err := errors.Join(output.CheckFile(name, "a script", isScript), os.MkdirAll(dir, 0o755)); err != nil {
+	if err := errors.Join(output.CheckFile(name, "a script", decodes), os.MkdirAll(dir, 0o755)); err != nil {
 		return "", err
 	}
 	return name, os.WriteFile(name, text, 0o644)
@@ -231,6 +231,17 @@ func scriptAt(name string) string {
 		return ""
 	}
 	return name
+}
+
+// isScript reports whether a file holds a script.
+func isScript(name string) bool {
+	content, err := os.ReadFile(name)
+	return err == nil && decodes(content)
+}
+
+func decodes(script []byte) bool {
+	_, _, err := calls.Decode(script)
+	return err == nil
 }
 
 // replay plays the script in a file. If ownOnly is set, it skips the script of another test.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -88,6 +89,7 @@ func (k *regression) missing(m *check.Marks) []string {
 // module has examples.
 func Regressions(t *testing.T, dir string) {
 	t.Helper()
+	testseeds.SkipDuringReplay(t)
 	names, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if err != nil {
 		t.Fatal(err)

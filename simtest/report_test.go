@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -291,5 +292,55 @@ func TestSmallRunOfAWorkload(t *testing.T) {
 	}
 	if testsize.Full() {
 		user{t, u.test, "forget"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "incomplete snapshot: field commands", commands(1))
+	}
+}
+
+// CI keeps the files of a failure, so they say what the terminal says, and nothing about elections.
+func TestFilesOpenWithTheDiagnosis(t *testing.T) {
+	for _, c := range []struct {
+		test, mistake, headline string
+		files                   int
+	}{
+		{"TestMistakenMachine", "merge", "Restore keeps old state: field values", 2},
+		{"TestMistakenWorkload", "logic", "wrong reply: the reply to `add`", 4}, // the shrunk run has its own
+	} {
+		t.Run(c.test, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			user{t, c.test, c.mistake}.fails([]string{"SEAWORTHY_ARTIFACTS=" + dir, "GOMAXPROCS=1"}, c.headline)
+
+			files := 0
+			err := filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
+				opening, known := map[string]string{"summary.txt": "^", "report.html": "<body>\n<h1>"}[filepath.Base(name)]
+				if err != nil || !known {
+					return err
+				}
+				files++
+				text, err := os.ReadFile(name)
+				if !regexp.MustCompile(opening+c.headline).Match(text) || !replay.Match(text) ||
+					strings.Contains(string(text), "leader") {
+					t.Errorf("%s has:\n%s", name, text)
+				}
+				return err
+			})
+			if err != nil || files != c.files {
+				t.Errorf("found %d files, want %d: %v", files, c.files, err)
+			}
+		})
+	}
+}
+
+func TestReplayRunsOnlyWhatItNames(t *testing.T) {
+	t.Parallel()
+	script := replay.FindString(user{t, "TestMistakenMachine", "merge"}.fails(nil))
+	simulated := replay.FindString(user{t, "TestMistakenWorkload", "logic"}.fails([]string{"SEAWORTHY_SEEDS=1"}))
+	for _, c := range []struct{ test, setting string }{
+		{"TestMistakenWorkload", script}, {"TestRegressions", script}, {"FuzzTable", script},
+		{"TestMistakenMachine", simulated}, {"TestRegressions", simulated}, {"FuzzTable", simulated},
+	} {
+		out, passed := user{t, c.test, "logic"}.run(c.setting)
+		if !passed || !strings.Contains(out, "--- SKIP: "+c.test+" ") {
+			t.Errorf("%s is not skipped with %s:\n%s", c.test, c.setting, out)
+		}
 	}
 }

@@ -21,6 +21,7 @@ const smallerRuns = 300
 
 // A smallRun is a shrunk run.
 type smallRun struct {
+	outcome *campaign.Outcome
 	again   *sim.Options // replays it once
 	command string       // replays it in the user's shell; "" if it could not be written
 }
@@ -49,7 +50,7 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	if ctx.Err() != nil {
 		text += "  that took half of the time that the test had left; with a longer -timeout it may get smaller\n"
 	}
-	result := &smallRun{again: o.Again(small)}
+	result := &smallRun{outcome: told, again: o.Again(small)}
 	dir, err := smallDir(out.Folder)
 	if err != nil {
 		return result, text + "  not written: " + err.Error() + "\n"

@@ -99,7 +99,7 @@ func targetWith(word, focus string) (*campaign.Single, error) {
 	s, err := campaign.ParseTarget(word)
 	switch {
 	case err != nil:
-		return nil, cmp.Or(checkSimulated(word), err)
+		return nil, cmp.Or(checkSimulated(word), checkScript(word), err)
 	case s.Repro == nil:
 		s.Focus = focus
 	case focus != "":

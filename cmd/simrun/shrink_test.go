@@ -38,3 +38,21 @@ func TestScenarioOfAForeignRun(t *testing.T) {
 		t.Errorf("exit code %d\n%s", code, said.String())
 	}
 }
+
+func TestScriptOfAStateMachine(t *testing.T) {
+	dir := t.TempDir()
+	name := filepath.Join(dir, "script.json")
+	err := os.WriteFile(name, []byte(`{"seaworthy_script": 1, "test": "TestLamp/dim", "steps": []}`), 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	command := "SEAWORTHY_REPLAY=" + campaign.ShellQuote(name) + " go test -count=1 -run '^TestLamp$/^dim$'\n"
+	for _, args := range [][]string{{"replay", name}, {"replay", dir}, {"shrink", name}, {"report", name}} {
+		var said strings.Builder
+		code := run(args, io.Discard, &said)
+		if code != campaign.ExitUsage || !strings.Contains(said.String(), command) {
+			t.Errorf("%v: exit code %d\n%s", args, code, said.String())
+		}
+	}
+}

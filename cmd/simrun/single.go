@@ -114,7 +114,7 @@ recorded run. For git bisect run, turn 7 into 125 (skip):
   simrun replay FILE; code=$?; [ $code = 7 ] && exit 125; exit $code
 
 A run that used your own state machine or disks can only be replayed by the test
-that produced it; replay prints the command.
+that produced it, and so can a script.json; replay prints the command.
 
 A failure of simrun server or simrun program is replayed from its plan.json, as by
 simrun server replay. --trace then prints its timeline.

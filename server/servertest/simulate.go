@@ -77,6 +77,7 @@ func Simulate(t *testing.T, seeds int, service Service) {
 	if service.New == nil || service.Request == nil || (service.Serve == nil) != (service.Call == nil) || seeds < 1 {
 		t.Fatal("servertest.Simulate needs at least one seed, Service.New, Service.Request, and both or neither of Serve and Call")
 	}
+	testseeds.SkipDuringReplay(t)
 	chosen, err := testseeds.Read(seeds, seedVariable)
 	if err != nil {
 		t.Fatal(err)

@@ -145,3 +145,11 @@ func TestSimulateFindsABadRestoreWithoutAModel(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestSimulateYieldsToAReplay(t *testing.T) {
+	t.Setenv("SEAWORTHY_REPLAY", "script.json")
+	t.Run("server", func(t *testing.T) {
+		Simulate(t, 1, counterService())
+		t.Error("the simulation was not skipped")
+	})
+}

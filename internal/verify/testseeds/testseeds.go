@@ -7,11 +7,13 @@ import (
 	"math"
 	"os"
 	"strconv"
+	"testing"
 )
 
 const (
-	baseVariable  = "SEAWORTHY_BASE"
-	countVariable = "SEAWORTHY_SEEDS"
+	baseVariable   = "SEAWORTHY_BASE"
+	countVariable  = "SEAWORTHY_SEEDS"
+	replayVariable = "SEAWORTHY_REPLAY"
 )
 
 // Range is Count consecutive seeds.
@@ -59,6 +61,15 @@ func number(variable string, fallback uint64, base int) (uint64, error) {
 		return 0, fmt.Errorf("%s=%q: want a number from 0 to 2^64-1", variable, text)
 	}
 	return n, nil
+}
+
+// SkipDuringReplay skips the test if SEAWORTHY_REPLAY is set. It is for simulations that leave nothing for that variable
+// to name, and whose reports would bury the one that the user has asked for.
+func SkipDuringReplay(t testing.TB) {
+	t.Helper()
+	if os.Getenv(replayVariable) != "" {
+		t.Skipf("%s names a failure of another test", replayVariable)
+	}
 }
 
 // Select returns the assignments that select one seed, to put before a shell command.
