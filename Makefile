@@ -87,12 +87,12 @@ modules: staticcheck
 progsim-examples:
 	$(GO) test -C examples/peers/hashicorp ./...
 
-# Simulate the main functions of kvd and of two examples, for a few seeds. The build tag keeps these tests, which need a
+# Simulate the main functions of kvd and of three examples, for a few seeds. The build tag keeps these tests, which need a
 # second build of the server, out of go test ./... SEAWORTHY_FULL=1 runs more seeds.
 OWN = -tags progsim -run TestSimulatedProgram
 progsim-own:
-	$(GO) vet -tags progsim ./cmd/kvd ./examples/sharded
-	$(GO) test $(OWN) ./cmd/kvd ./examples/sharded
+	$(GO) vet -tags progsim ./cmd/kvd ./examples/sharded ./examples/boltnode
+	$(GO) test $(OWN) ./cmd/kvd ./examples/sharded ./examples/boltnode
 	cd examples/sqlite && $(GO) vet -tags progsim . && $(GO) test $(OWN) .
 
 # The same as progsim-examples for dragonboat and an embedded etcd, which take minutes to build.

@@ -33,7 +33,7 @@ const module = "github.com/seaworthy-raft/seaworthy"
 const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 replica < replica/storagetest
-replica, wire < hosttest
+replica, wire < hosttest < examples/boltnode
 core < core/coretest < examples/barecore
 core < internal/verify/model < internal/verify/corescript < internal/verify/explore < cmd/simrun
 internal/cputime, internal/humanize, internal/output < internal/verify/explore
@@ -132,6 +132,7 @@ internal/verify/serversim/probe < internal/cmd/simworker
 internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/engine/runner
 internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun
 internal/verify/engine/program, internal/verify/testseeds < progsim, server/servertest
+internal/verify/testseeds < simtest
 internal/verify/serversim/plan, server < internal/verify/serversim
 internal/verify/serversim, server/multiraft < internal/verify/serversim/groups < internal/cmd/simworker
 internal/host/secrets, internal/host/failover < internal/verify/serversim
@@ -184,7 +185,7 @@ var foreign = map[string][]string{
 	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/host/daemon"},
 	"github.com/spf13/pflag":                {"cmd/kvd", "internal/host/daemon", "service"},
 	"pgregory.net/rapid":                    {"simtest", "kv/kvtest"},
-	"go.etcd.io/bbolt":                      {"kv/bolt"},
+	"go.etcd.io/bbolt":                      {"kv/bolt", "examples/boltnode"},
 	"go.uber.org/goleak":                    {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                    {"kvserver", "internal/cmd/apicheck"},
 	"golang.org/x/sync":                     {"examples/sharded", "service", "kvserver/internal/store", "internal/host/node"},
