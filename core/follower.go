@@ -105,6 +105,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		resp.Reject, resp.Prev, resp.Round, resp.Sent = true, a.Prev.Index, a.Round, a.Sent
 		resp.Hint = r.log.conflict(a.Prev)
 		resp.Unfit, resp.Missing = !r.mayTakeOver(), r.missing != (EntryID{})
+		r.extendResponse(resp)
 		return
 	}
 	if a.Found == r.cfg.Boot {
@@ -148,7 +149,14 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 	if !waits {
 		resp.Match = min(verified, r.log.persistedIndex)
 	}
+	r.extendResponse(resp)
 	r.maybeClearMissing(out) // only now, so that the response above still reports the loss
+}
+
+// extendResponse sets the flags of Config.ExtendedResponses.
+func (r *Raft) extendResponse(a *AppendEntriesResponse) {
+	a.Blocked = r.blocked()
+	a.WantsEntry = r.cfg.ExtendedResponses && r.wantsEntry()
 }
 
 // acceptableCount returns how many of the entries this replica can accept. The rest must wait until the state machine

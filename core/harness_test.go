@@ -21,6 +21,7 @@ type testCluster struct {
 	installs bool                  // a snapshot that is complete is durable at once
 	rng      *splitmix             // draws jitter, unless nil
 	slower   uint32                // ticks added to the election timeout of replicas that start
+	extended bool                  // replicas that start have Config.ExtendedResponses
 }
 
 type testReplica struct {
@@ -97,7 +98,7 @@ func newTestCluster(t testing.TB, n int) *testCluster {
 func (c *testCluster) start(id ReplicaID, st State, boot Boot, limits Limits) {
 	c.t.Helper()
 	r, err := New(Config{ID: id, Cluster: 7, Boot: boot, ElectionTicks: 10 + c.slower, HeartbeatTicks: 2,
-		Jitter: uint32(id), Limits: limits}, st)
+		Jitter: uint32(id), Limits: limits, ExtendedResponses: c.extended}, st)
 	if err != nil {
 		c.t.Fatal(err)
 	}

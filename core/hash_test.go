@@ -47,6 +47,7 @@ func checkCoverage(t *testing.T, hash func(*Raft) uint64, omitted []string) {
 		r := r.Raft.Clone()
 		r.cfg.Limits.SnapshotWindowBytes = 1 << 30 // without a window, its state has no effect
 		r.cfg.Fetches = true
+		r.cfg.ExtendedResponses = true
 		fill(reflect.ValueOf(r).Elem())
 		before := hash(r)
 		vary(reflect.ValueOf(r).Elem(), "", func(name string) {

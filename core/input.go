@@ -58,6 +58,13 @@ const (
 	// now. It has no effect unless Raft.CanOverlapReads, and cannot affect safety. A host whose peers are distant sends it
 	// many times per round trip, which trades messages for latency. Without it, one round is in flight at a time.
 	InputOverlapReads
+	// InputDiskFull sets whether the disk is known to be full, to DiskFull. Writes may still succeed then, into space that
+	// was allocated earlier. It has no effect without Config.ExtendedResponses; see AppendEntriesResponse.Blocked.
+	InputDiskFull
+	// InputSnapshotUnreadable reports that the data of Snapshot cannot be read. If that is the latest snapshot, the host
+	// must take another once it has applied a later entry; the leader appends a no-op if there is none. Peers that are
+	// receiving the unreadable snapshot then start over with the new one.
+	InputSnapshotUnreadable
 )
 
 // Input is one event for Raft.Step. The core retains the data of proposals, of entries in messages and of State.Entries
@@ -95,6 +102,7 @@ type Input struct {
 	Settings  Settings
 	Bytes     uint64
 	Fetched   Fetched
+	DiskFull  bool
 }
 
 // Proposal is a command to append to the log. The caller chooses Tag, and the core returns it exactly once, in

@@ -327,6 +327,13 @@ func (h *hasher) raft(r *Raft) uint64 {
 	}
 	h.snapshot(&r.snapshot)
 	h.flag(r.restorePending)
+	if r.cfg.ExtendedResponses { // recordings from before that keep their hashes
+		h.word(uint64(r.restoring))
+	}
+	if r.diskFull || r.unreadable { // likewise
+		h.flag(r.diskFull)
+		h.flag(r.unreadable)
+	}
 	h.word(uint64(r.role))
 	h.id(r.leader)
 	h.free(r.clock)
@@ -522,6 +529,9 @@ func (h *hasher) leaderPart(r *Raft) {
 		h.flag(p.CatchUp.Done)
 		h.flag(p.Leaving)
 		h.flag(p.Unfit)
+		if cfg.ExtendedResponses {
+			h.flag(p.Blocked)
+		}
 		h.word(uint64(p.BootLast))
 		h.flag(p.Lost)
 		h.flag(p.Missing)

@@ -220,8 +220,12 @@ func (r *Raft) advanceChange(out *Ready) {
 // quorumActive reports whether a quorum of c is responding and able to commit. A configuration takes effect
 // immediately, so without such a quorum the leader could commit nothing more, and no replica that has the entry could
 // be elected. A replica with missing entries does not count, because it recovers only after something has been
-// committed without it. Neither does one that responds but stores nothing.
+// committed without it. Neither does one that responds but stores nothing, or soon will; see blocked.go.
 func (r *Raft) quorumActive(c *Configuration) bool {
+	if r.reliesMoreOnBlocked(c) {
+		return false
+	}
+
 	// A new leader assumes for one timeout that every peer is there. If that is wrong it steps down, unless a replica
 	// with missing entries completes its quorum. Beside such a replica, only peers that have responded may count.
 	needsProof := !r.cfg.RulesOfV03 &&
@@ -273,9 +277,12 @@ func (r *Raft) tickCatchUp(p *progress.Progress, n uint32) {
 	p.CatchUp.Ticks = saturatingAdd(p.CatchUp.Ticks, n)
 }
 
-// catchUp ends the round that p has completed, if it has, and begins the next.
-func (r *Raft) catchUp(p *progress.Progress) {
+// catchUp ends the round that p has completed with the response a, if it has, and begins the next.
+func (r *Raft) catchUp(p *progress.Progress, a *AppendEntriesResponse) {
 	u := &p.CatchUp
+	if r.cfg.ExtendedResponses && a.Match < u.Target {
+		return // a may be from before a snapshot that has raised p.Match, and that p is restoring now
+	}
 	if u.Done || !r.latestConfiguration().Promotes(p.ID) || u.Target != 0 && p.Match < u.Target {
 		return
 	}

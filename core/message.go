@@ -125,7 +125,13 @@ type AppendEntriesResponse struct {
 	// Missing means that the sender has detected corruption of entries that it acknowledged, and needs them again; see
 	// HardState.Missing.
 	Missing bool
-	Match   Index
+	// Blocked means that the sender may soon stop taking entries: its disk is full, or it has not finished receiving and
+	// restoring a snapshot. The leader does not make a quorum depend on it. See Config.ExtendedResponses.
+	Blocked bool
+	// WantsEntry asks for an entry after Hint, because the sender must replace a snapshot that ends there; see
+	// InputSnapshotUnreadable and Config.ExtendedResponses.
+	WantsEntry bool
+	Match      Index
 	// Prev echoes the index of the request's Prev. Unless Reject is set, the sender's log matches at that index, though
 	// the entry may not be durable yet.
 	Prev Index
@@ -134,6 +140,12 @@ type AppendEntriesResponse struct {
 	Hint  EntryID
 	Round uint64 // echoed from the request, like Sent
 	Sent  uint64
+}
+
+// StripExtensions clears the flags that v0.4.0 and earlier releases cannot decode; see Config.ExtendedResponses.
+func (a *AppendEntriesResponse) StripExtensions() {
+	a.Blocked = false
+	a.WantsEntry = false
 }
 
 // InstallSnapshot carries one chunk of the leader's snapshot to a peer that needs compacted entries (dissertation §5).

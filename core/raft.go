@@ -99,6 +99,11 @@ type Config struct {
 	// leader then sends entries that are no longer in memory, instead of a snapshot, and InputEvict bounds the memory
 	// between snapshots.
 	Fetches bool `json:",omitempty"`
+	// ExtendedResponses lets the replica use AppendEntriesResponse.Blocked and WantsEntry. A leader then promotes a learner
+	// only after it has restored its snapshot, and does not rely on full disks in a membership change. Set it, unless a peer
+	// may decode messages with package wire of v0.4.0 or earlier, which rejects those flags. A host that knows which peers do
+	// so can set it anyway, and call AppendEntriesResponse.StripExtensions on what it sends to them.
+	ExtendedResponses bool `json:",omitempty"`
 }
 
 // State is the stored state from which a replica starts. After a restart, it is whatever storage recovered. On the
@@ -193,6 +198,12 @@ type Raft struct {
 	snapshot Snapshot
 	// restorePending is set if the first Ready must deliver the snapshot in Restore.
 	restorePending bool
+	// restoring is the index of the latest Ready.Restore, until it is applied, and diskFull is the latest InputDiskFull;
+	// see blocked.go.
+	restoring Index
+	diskFull  bool
+	// unreadable is set if the host cannot read the latest snapshot.
+	unreadable bool
 
 	role   Role
 	leader ReplicaID // zero: unknown
@@ -304,6 +315,9 @@ func New(cfg Config, st State) (*Raft, error) {
 	}
 	r.clock = r.log.lastTime()
 	r.restartElectionTimer()
+	if r.restorePending {
+		r.noteRestore(r.snapshot.Index)
+	}
 	return r, nil
 }
 
@@ -357,6 +371,10 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.handleFetched(&in.Fetched, out)
 	case InputOverlapReads:
 		r.handleOverlapReads(out)
+	case InputSnapshotUnreadable:
+		r.handleSnapshotUnreadable(&in.Snapshot, out)
+	case InputDiskFull:
+		r.diskFull = in.DiskFull
 	case InputConfigure:
 		err = r.handleConfigure(&in.Settings, out)
 	default:
@@ -501,10 +519,16 @@ func (r *Raft) handleApplied(i Index) {
 		return
 	}
 	r.log.appliedIndex = max(r.log.appliedIndex, i)
+	if i >= r.restoring {
+		r.restoring = 0
+	}
 }
 
 // finish completes the Ready: the write, entries to apply, and what has changed since before.
 func (r *Raft) finish(before *SoftState, out *Ready) {
+	if r.role == RoleLeader && r.wantsEntry() {
+		r.appendAfter(r.snapshot.Index, out)
+	}
 	if r.role == RoleLeader {
 		r.advanceChange(out)
 	}

@@ -248,8 +248,8 @@ const (
 	RefusedNoVoters
 	RefusedTooManyMembers
 	// RefusedQuorumSilent: the new configuration would have no working quorum, because too many of its voters are
-	// missing entries, are stuck (see Raft.PeerStuck), or have not responded for an election timeout. The cluster would
-	// stall until they recovered.
+	// missing entries, are stuck (see Raft.PeerStuck), are blocked (see AppendEntriesResponse.Blocked), or have not
+	// responded for an election timeout. The cluster would stall until they recovered.
 	RefusedQuorumSilent
 	// RefusedFarID: the ID of a new member is too far above the highest ID used so far; see confchange.IDLeapMax.
 	RefusedFarID

@@ -142,6 +142,10 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 		return
 	}
 	a := &m.AppendEntriesResponse
+	r.noteBlocked(p, a)
+	if a.WantsEntry {
+		r.appendAfter(a.Hint.Index, out)
+	}
 	r.noteMatch(p, a, out)
 	// This may send heartbeats, which start a snapshot transfer to any peer that is known to need one.
 	r.noteAnswer(p, a.Round, a.Sent, out)
@@ -151,7 +155,7 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 		}
 	}
 	if !a.Reject {
-		r.resumeWaiters(p, out)
+		r.resumeWaiters(p, a, out)
 	}
 }
 
@@ -204,11 +208,11 @@ func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
 // resumeWaiters continues what has waited for p's log to catch up: a transfer to p, its
 // promotion, or its removal, which it learns from the log. It may drop p from the peers: the
 // caller must not use p afterwards.
-func (r *Raft) resumeWaiters(p *progress.Progress, out *Ready) {
+func (r *Raft) resumeWaiters(p *progress.Progress, a *AppendEntriesResponse, out *Ready) {
 	if p.ID == r.transfer.target && !r.transfer.asked {
 		r.sendTimeoutNow(out)
 	}
-	r.catchUp(p)
+	r.catchUp(p, a)
 	if p.Leaving {
 		r.dropLeaving()
 	}

@@ -12,8 +12,7 @@ func (r *Raft) handleResync(target ReplicaID, out *Ready) {
 		if r.cfg.Fetches {
 			r.lead.withheld = p.Match + 1
 		}
-	case p.Match == r.log.lastIndex() && !r.transfer.active():
-		r.leaderAppend(EntryNoop, nil)
-		r.replicate(out)
+	default:
+		r.appendAfter(p.Match, out)
 	}
 }

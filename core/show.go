@@ -91,6 +91,12 @@ func (m *Message) Append(b []byte) []byte {
 		if a.Missing {
 			b = append(b, " missing"...)
 		}
+		if a.Blocked {
+			b = append(b, " blocked"...)
+		}
+		if a.WantsEntry {
+			b = append(b, " wants-entry"...)
+		}
 		round = a.Round
 	case KindInstallSnapshot:
 		s := m.InstallSnapshot

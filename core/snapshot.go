@@ -85,12 +85,14 @@ func (r *Raft) adoptSnapshot(s *Snapshot, out *Ready) {
 		// The receiver of the older snapshot may have restarted or left since the last tick, which frees its place.
 		r.releaseSending(out)
 	}
+	usable := !r.unreadable && !r.snapshot.IsMarker()
+	r.unreadable = false
 	old := r.snapshot
 	r.snapshot = *s
 	if old.IsZero() {
 		return
 	}
-	if r.role == RoleLeader && r.lead.sending.IsZero() && r.streams(&old) && !old.IsMarker() {
+	if r.role == RoleLeader && r.lead.sending.IsZero() && r.streams(&old) && usable {
 		r.lead.sending = old
 		return
 	}
@@ -309,6 +311,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.log.commitIndex = s.Index
 		r.log.applyingIndex = s.Index
 		out.RestoreSet, out.Restore = true, *s
+		r.noteRestore(s.Index)
 	}
 	r.maybeClearMissing(out)
 	if r.leader != 0 {

@@ -39,6 +39,7 @@ const (
 	flagLease
 	flagIf
 	flagAnyOrder
+	flagDiskFull
 )
 
 // start holds the arguments of core.New.
@@ -50,8 +51,8 @@ type start struct {
 }
 
 // Version 1 had no times. Up to version 2, cores behaved as with Config.IgnoresPeerDisks, and up to version 3 as with
-// Config.RulesOfV03.
-const version = 4
+// Config.RulesOfV03. Version 5 adds Config.ExtendedResponses, and the inputs from InputDiskFull on.
+const version = 5
 
 // AppendStart appends the first frame of a recording, which holds the arguments of core.New. machine identifies the
 // current boot of the machine; timestamps are compared only between recordings with the same value.
@@ -109,6 +110,8 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 		u(uint64(in.Ticks))
 	case core.InputEvict:
 		u(in.Bytes)
+	case core.InputDiskFull:
+		set(in.DiskFull, flagDiskFull)
 	case core.InputFetched:
 		f := &in.Fetched
 		u(uint64(f.For))
@@ -149,7 +152,7 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 	case core.InputTransfer, core.InputCampaign, core.InputResign, core.InputResync:
 		u(in.Tag)
 		u(uint64(in.Target))
-	case core.InputSnapshotTaken, core.InputSnapshotInstalled, core.InputSnapshotFailed:
+	case core.InputSnapshotTaken, core.InputSnapshotInstalled, core.InputSnapshotFailed, core.InputSnapshotUnreadable:
 		b = wire.AppendSnapshot(b, &in.Snapshot)
 	case core.InputConfigure:
 		text, err := json.Marshal(&in.Settings)
@@ -219,6 +222,8 @@ func decodeInput(b []byte) (in core.Input, err error) {
 		in.Ticks = uint32(r.u())
 	case core.InputEvict:
 		in.Bytes = r.u()
+	case core.InputDiskFull:
+		in.DiskFull = flags&flagDiskFull != 0
 	case core.InputFetched:
 		f := &in.Fetched
 		f.Fetch = core.Fetch{For: core.ReplicaID(r.u()), First: core.Index(r.u()), Last: core.Index(r.u())}
@@ -248,7 +253,7 @@ func decodeInput(b []byte) (in core.Input, err error) {
 		}
 	case core.InputTransfer, core.InputCampaign, core.InputResign, core.InputResync:
 		in.Tag, in.Target = r.u(), core.ReplicaID(r.u())
-	case core.InputSnapshotTaken, core.InputSnapshotInstalled, core.InputSnapshotFailed:
+	case core.InputSnapshotTaken, core.InputSnapshotInstalled, core.InputSnapshotFailed, core.InputSnapshotUnreadable:
 		r.b, err = wire.DecodeSnapshot(r.b, &in.Snapshot)
 	case core.InputConfigure:
 		err = json.Unmarshal(r.b, &in.Settings)

@@ -19,6 +19,9 @@ var inputs = []core.Input{
 	{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: 1, Data: []byte("a")}, {Tag: 2, Data: []byte{}}}, Applied: 9},
 	{Kind: core.InputPatience, Ticks: 300},
 	{Kind: core.InputOverlapReads},
+	{Kind: core.InputDiskFull, DiskFull: true},
+	{Kind: core.InputDiskFull},
+	{Kind: core.InputSnapshotUnreadable, Snapshot: core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 2}, Configuration: founding}},
 	{Kind: core.InputRead, Tag: 5, Lease: true, LeaseDriftPPM: 100},
 	{Kind: core.InputChange, Tag: 6, Change: core.Change{IfSet: true, If: core.EntryID{Term: 1, Index: 2},
 		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 2, Priority: 1, Address: "a:1"}}}},
@@ -52,7 +55,7 @@ func TestVersionsHaveTheirOwnRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b = bytes.Replace(b, []byte(`"version":4`), []byte(`"version":`+version), 1)
+		b = bytes.Replace(b, []byte(`"version":5`), []byte(`"version":`+version), 1)
 		for _, in := range []core.Input{{Kind: core.InputTick, Ticks: 1}, {Kind: core.InputPersisted, Persisted: core.Persisted{Term: 1, Vote: 1}},
 			{Kind: core.InputTick, Ticks: 50}} {
 			b = AppendInput(b, &in)
@@ -75,7 +78,7 @@ func TestLogTimeOfEarlierVersions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b = bytes.Replace(b, []byte(`"version":4`), []byte(`"version":`+version), 1)
+		b = bytes.Replace(b, []byte(`"version":5`), []byte(`"version":`+version), 1)
 		b = AppendInput(b, &core.Input{Kind: core.InputTick, Ticks: 1})
 		b = AppendInput(b, &core.Input{Kind: core.InputPersisted, Persisted: core.Persisted{Term: 2, Vote: 1}})
 		if r, err := Replay(bytes.NewReader(b), nil); err != nil || r.Status.Clock != want {

@@ -84,7 +84,7 @@ func TestUnreadableSnapshotStillAnswersTheReadOfItsStep(t *testing.T) {
 }
 
 // The step that accepts a proposal also starts a snapshot transfer, and the first chunk is unreadable. The replica
-// halts, but must still answer the proposal.
+// must still answer the proposal.
 func TestUnreadableSnapshotStillAnswersTheProposalOfItsStep(t *testing.T) {
 	c, n := laggingCluster(t)
 	c.ticks(30) // the leader abandons the transfer to the unreachable replica 3
@@ -103,11 +103,12 @@ func TestUnreadableSnapshotStillAnswersTheProposalOfItsStep(t *testing.T) {
 	if got := n.replica.Core().Status().Last.Index; got != last+1 {
 		t.Fatalf("the log ends at %d, want the proposal at %d", got, last+1)
 	}
-	if h := n.replica.Halted(); h == nil || h.Reason != HaltRead {
-		t.Fatalf("Halted() = %v, want %v", h, HaltRead)
+	if _, err := n.replica.UnreadableSnapshots(); err == nil {
+		t.Fatal("no chunk was read")
 	}
-	if a, ok := n.answers[tag]; !ok || a.Kind != AnswerUnknown {
-		t.Fatalf("the proposal's answer is %+v (answered: %t), want %v", a, ok, AnswerUnknown)
+	c.settle()
+	if a, ok := n.answers[tag]; !ok || a.Kind != AnswerApplied {
+		t.Fatalf("the proposal's answer is %+v (answered: %t), want %v", a, ok, AnswerApplied)
 	}
 }
 

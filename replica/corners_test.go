@@ -53,7 +53,7 @@ func TestShortSnapshotIsNotSent(t *testing.T) {
 	c, n := laggingCluster(t)
 	n.replica.storage = short{n.disk}
 	for range 100 {
-		if n.replica.Halted() != nil {
+		if _, err := n.replica.UnreadableSnapshots(); err != nil {
 			break
 		}
 		n.tick()
@@ -76,8 +76,8 @@ func TestShortSnapshotIsNotSent(t *testing.T) {
 			}
 		}
 	}
-	if e := n.replica.Halted(); e == nil || e.Reason != HaltRead || !errors.Is(e, ErrCorrupt) {
-		t.Errorf("halted: %v", e)
+	if _, err := n.replica.UnreadableSnapshots(); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the snapshot's error is %v", err)
 	}
 }
 

@@ -105,11 +105,14 @@ func (r *Replica) perform(rd *core.Ready) {
 
 	// Halt only now: halt answers everything pending, so it must know what was accepted,
 	// confirmed or refused in this step.
-	if r.unreadable != nil {
-		r.halt(HaltRead, r.unreadable)
-	}
 	if foreign != nil {
 		r.halt(HaltStateMachine, foreign)
+	}
+
+	// This takes another step, which overwrites rd.
+	if failed := r.unreadable; failed != nil {
+		r.unreadable = nil
+		r.ChunkFailed(&failed.snapshot, failed.err)
 	}
 }
 
@@ -384,7 +387,7 @@ func (r *Replica) send(m *core.Message) {
 		}
 		if !r.options.HostReadsChunks {
 			if err := ReadChunk(r.storage, s, &r.chunk); err != nil {
-				r.unreadable = err
+				r.unreadable = &failedChunk{s.Snapshot, err}
 				return
 			}
 		}

@@ -42,6 +42,9 @@ type planner struct {
 	// usual delays the snapshots that compact the log. With markers, those with data are delayed separately, because a
 	// disk that cannot hold a copy of the state can still hold a marker.
 	usual, data backoff
+	// unreadable has an error while the latest snapshot cannot be read, and delays its replacement. It counts the snapshots
+	// in a row that could not be read, so that a disk that returns nothing is not kept busy.
+	unreadable backoff
 }
 
 // backoff is the delay after failed saves.
@@ -105,6 +108,8 @@ func (p *planner) next(handed core.Index) core.Index {
 	case p.taking:
 	case p.wantData != 0 && handed >= max(p.wantData, p.latest+1) && p.backoffOf(true).ticks == 0:
 		return handed
+	case p.unreadable.err != nil && handed > p.latest && p.unreadable.ticks == 0 && p.backoffOf(true).ticks == 0:
+		return handed
 	case p.want != 0 && usual >= p.want && p.usual.ticks == 0:
 		return usual
 	}
@@ -126,6 +131,19 @@ func (p *planner) failed(err error, electionTicks uint32) uint64 {
 	return b.ticks
 }
 
+// noteUnreadable schedules the replacement of the latest snapshot: the first one at once, and further ones like retries.
+func (p *planner) noteUnreadable(err error, electionTicks uint32) {
+	b := &p.unreadable
+	if b.err != nil {
+		return // it is scheduled already
+	}
+	if b.failures > 0 {
+		b.ticks = min(uint64(1)<<min(b.failures, 8), retryFactorMax) * uint64(electionTicks)
+	}
+	b.failures++
+	b.err = err
+}
+
 // saved records that the snapshot in progress is on the disk, and waits for its publication.
 func (p *planner) saved() { p.usual, *p.backoffOf(p.takingData) = backoff{}, backoff{} }
 
@@ -138,11 +156,17 @@ func (p *planner) noteLatest(s *core.Snapshot) bool {
 	}
 	p.latest, p.latestMarker = s.Index, s.IsMarker()
 	p.dropMet()
+	if p.unreadable.err == nil {
+		p.unreadable = backoff{}
+	} else {
+		p.unreadable = backoff{failures: p.unreadable.failures}
+	}
 	return true
 }
 
 // tick shortens the delays. A failure is forgotten when its delay ends and nothing is left to retry.
 func (p *planner) tick(n uint32, handed core.Index) {
+	p.unreadable.expires(n)
 	if p.data.expires(n); p.usual.expires(n) && p.reach(handed, false) > p.latest {
 		p.request(SnapshotRequest{Index: p.latest + 1})
 	}
@@ -165,9 +189,10 @@ func (b *backoff) expires(n uint32) bool {
 
 // deadline returns the ticks until the first delay ends; waits is false if there is none.
 func (p *planner) deadline() (ticks uint64, waits bool) {
-	if p.usual.ticks == 0 || p.data.ticks == 0 {
-		ticks = p.usual.ticks + p.data.ticks
-		return ticks, ticks > 0
+	for _, left := range [...]uint64{p.usual.ticks, p.data.ticks, p.unreadable.ticks} {
+		if left > 0 && (ticks == 0 || left < ticks) {
+			ticks = left
+		}
 	}
-	return min(p.usual.ticks, p.data.ticks), true
+	return ticks, ticks > 0
 }

@@ -55,6 +55,7 @@ type Replica struct {
 	// electionTicks is the minimum election timeout.
 	electionTicks uint32
 	patience      uint32
+	diskFull      bool
 
 	// Buffers for one step of the core. Fields of in that do not belong to its Kind hold stale values, except for
 	// Persisted and Applied, which the core reads with every kind.
@@ -111,7 +112,7 @@ type Replica struct {
 	answer Answer
 	halted *HaltError
 	// unreadable is set if the snapshot chunk for a message of this step could not be read from the disk.
-	unreadable error
+	unreadable *failedChunk
 }
 
 // New opens the storage and starts a replica from the recovered state. It sets cfg.Boot and cfg.Fetches
@@ -173,6 +174,18 @@ func (r *Replica) SetPatience(ticks uint32) {
 		r.patience, r.in.Kind, r.in.Ticks = ticks, core.InputPatience, ticks
 		_ = r.step()
 	}
+}
+
+// SetDiskFull reports whether the disk is known to be full, even if writes still succeed. A membership change then does
+// not make a quorum depend on this replica; see core.InputDiskFull.
+func (r *Replica) SetDiskFull(full bool) {
+	if full == r.diskFull {
+		return
+	}
+	r.diskFull = full
+	r.in.Kind = core.InputDiskFull
+	r.in.DiskFull = full
+	_ = r.step()
 }
 
 // OverlapReads lets the reads that wait behind a ReadIndex round begin their own now. A host need not call it; see
@@ -428,7 +441,7 @@ type HaltReason uint8
 const (
 	// HaltStorage: a write or a sync failed. What is durable is unknown.
 	HaltStorage HaltReason = iota + 1
-	// HaltRead: a durable snapshot cannot be read, or entries after it that the state machine needs.
+	// HaltRead: entries that the state machine needs cannot be read.
 	HaltRead
 	// HaltRestore: the state machine cannot be restored from its snapshot.
 	HaltRestore

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // snapshots is what a replica knows about its snapshots. One that it takes itself goes through
@@ -90,15 +89,33 @@ func (r *Replica) beginSnapshot(at core.Index) bool {
 	return true
 }
 
-// ChunkFailed reports an error of ReadChunk; see Options.HostReadsChunks. The replica halts, unless it has released the
-// snapshot in the meantime.
+// ChunkFailed reports that a snapshot cannot be read, such as an error of ReadChunk; see Options.HostReadsChunks. If that is
+// the latest snapshot, the replica replaces it from its state machine. If the replacement cannot be read either, the next
+// one is delayed like the retry of a failed save. A snapshot that the replica has released is ignored.
 func (r *Replica) ChunkFailed(s *core.Snapshot, err error) {
-	latest := r.core.Snapshot()
-	kept := latest.Same(s)
-	r.core.Peers(func(p *progress.Progress) { kept = kept || p.Stream.ID == s.EntryID })
-	if kept {
-		r.halt(HaltRead, err)
+	if latest := r.core.Snapshot(); !s.IsZero() && latest.Same(s) {
+		r.snapshots.noteUnreadable(err, r.electionTicks)
 	}
+	r.in.Kind = core.InputSnapshotUnreadable
+	r.in.Snapshot = *s
+	_ = r.step()
+	r.maybeTakeSnapshot()
+}
+
+// UnreadableSnapshots returns the error of the latest snapshot if that cannot be read and awaits its replacement, and how
+// many snapshots in a row have been unreadable. Otherwise it returns zero and nil. A replacement needs a later committed
+// entry. If the error lasts at a leader, the host should transfer leadership, because another voter may have a snapshot.
+func (r *Replica) UnreadableSnapshots() (count int, err error) {
+	if b := &r.snapshots.unreadable; b.err != nil {
+		return int(b.failures), b.err
+	}
+	return 0, nil
+}
+
+// failedChunk is a chunk that could not be read.
+type failedChunk struct {
+	snapshot core.Snapshot
+	err      error
 }
 
 // saveFailed reports a failed save. The log stays as it is.

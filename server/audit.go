@@ -116,6 +116,7 @@ func (a *auditor) iteration(l *loop) {
 		a.Persisted(st.Term, entryAt(c, st.Persisted))
 	}
 	a.SetGauges(l.gauges())
+	a.Configured(new(c.Configuration()), l.fitness.restores > 0)
 	require := func(ok bool, want string) { a.Require(audit.Accounting, ok, want) }
 	lead := s.leadership.Load()
 	require(lead.leader == l.seen.Leader && lead.term == l.seen.Term, "requests are forwarded to the known leader, in its term")

@@ -244,9 +244,9 @@ func TestSnapshotIsReadOutsideTheLoop(t *testing.T) {
 		}
 		broken.Store(true)
 		resume()
-		time.Sleep(time.Second)
-		if halt, ok := errors.AsType[*replica.HaltError](leader.Err()); !ok || halt.Reason != replica.HaltRead {
-			t.Errorf("after a failed read, the leader's error is %v", leader.Err())
+		time.Sleep(10 * time.Second)
+		if st := l.status(leader); st.Leader == st.ID {
+			t.Error("the leader cannot read any of its snapshots, and keeps leading")
 		}
 	})
 }

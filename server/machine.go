@@ -88,6 +88,9 @@ func (m *machine) runTask(t *replica.Task) {
 	if kind == replica.TaskApply || kind == replica.TaskQuery {
 		stop = m.beginCall
 	}
+	if a := s.inbox.auditor; a != nil && kind == replica.TaskRestore {
+		a.Restoring()
+	}
 	s.runTask(t, stop)
 	m.broken = t.Err() != nil
 	switch took := time.Since(begin); kind {

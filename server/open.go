@@ -59,7 +59,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 		options.Recorder, _ = a.Observer.(replica.Recorder) // an observer may follow the core's inputs
 	}
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
-		Jitter: rand.Uint32(), Limits: c.Limits}
+		Jitter: rand.Uint32(), Limits: c.Limits, ExtendedResponses: true}
 	if c.Record != "" {
 		s.recorder = recorder.New(c.Record, s.logger)
 		options.Recorder = s.recorder

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
@@ -114,12 +113,6 @@ func (l *loop) link(id core.ReplicaID) *transport.Sender {
 		return l.links[len(l.links)-1]
 	}
 	return nil
-}
-
-// chunkFailed reports a snapshot that cannot be read. If the inbox is full, the next attempt reports it again.
-func (s *Server) chunkFailed(snapshot *core.Snapshot, err error) {
-	_ = s.inbox.add(&request{kind: requestInspect, done: func(Result, error) {},
-		inspect: func(r *replica.Replica) { r.ChunkFailed(snapshot, err) }})
 }
 
 // roundTrip returns that to a peer in ticks, or zero if it is unknown.

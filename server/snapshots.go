@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -25,7 +24,8 @@ const savesMax = 1024
 // last entry. Replicas also take snapshots automatically; see Config.SnapshotBytes. For a [replica.Persistent] state
 // machine, the snapshot is a marker without data, and ends one entry before the last applied one.
 //
-// If nothing was applied since the latest snapshot, Snapshot reads that one instead, and fails if it is missing or corrupt.
+// If nothing was applied since the latest snapshot, Snapshot reads that one instead, and replaces it if it is missing or
+// corrupt.
 func (s *Server) Snapshot(ctx context.Context) (core.Index, error) {
 	at, err := s.awaitSnapshot(ctx, false)
 	return at.Index, err
@@ -33,17 +33,10 @@ func (s *Server) Snapshot(ctx context.Context) (core.Index, error) {
 
 // awaitSnapshot returns a durable snapshot of everything that this replica has applied, with data if that is set.
 func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, error) {
-	out := make(chan core.Snapshot, 1)
 	before := core.Index(s.snapshotIndex.Load())
-	_, err := s.execute(ctx, request{kind: requestSnapshot, snapshot: replica.SnapshotRequest{Data: data, Urgent: true},
-		inspect: func(r *replica.Replica) { out <- r.Core().Snapshot() }})
-	if err != nil {
-		return core.Snapshot{}, err
-	}
-
-	at := <-out
-	if at.Index == 0 || at.Index != before {
-		return at, nil
+	at, err := s.executeSnapshot(ctx, replica.SnapshotRequest{Data: data, Urgent: true})
+	if err != nil || at.Index == 0 || at.Index != before {
+		return at, err
 	}
 
 	// This snapshot may be months old. If a newer one has just replaced it, it no longer matters.
@@ -54,12 +47,20 @@ func (s *Server) awaitSnapshot(ctx context.Context, data bool) (core.Snapshot, e
 	case ctx.Err() != nil || isClosed(s.closed):
 		return core.Snapshot{}, cmp.Or(ctx.Err(), ErrClosed)
 	default:
-		s.logger.Error("the latest snapshot cannot be read; "+unreadableAdvice, "index", at.Index, "error", err)
-		return core.Snapshot{}, fmt.Errorf("server: the latest snapshot cannot be read: %w; %s", err, unreadableAdvice)
+		return s.replaceSnapshot(ctx, at, data, err)
 	}
 }
 
-const unreadableAdvice = "before this replica restarts, make some writes and take another snapshot, which replaces it"
+// executeSnapshot returns the latest snapshot once that meets q.
+func (s *Server) executeSnapshot(ctx context.Context, q replica.SnapshotRequest) (core.Snapshot, error) {
+	out := make(chan core.Snapshot, 1)
+	_, err := s.execute(ctx, request{kind: requestSnapshot, snapshot: q,
+		inspect: func(r *replica.Replica) { out <- r.Core().Snapshot() }})
+	if err != nil {
+		return core.Snapshot{}, err
+	}
+	return <-out, nil
+}
 
 // awaitRead calls read, but returns when ctx is done even if the disk hangs. If read succeeds after that, awaitRead calls
 // release. Each read holds one of the slots, so that a hung disk does not collect goroutines.
@@ -115,6 +116,7 @@ func (l *loop) requestSnapshot(r *request) {
 		return
 	}
 	r.snapshot = l.replica.RequestSnapshot(r.snapshot)
+	r.since = l.now
 	l.saves = append(l.saves, r)
 	l.s.disk.trim.Store(true) // if the latest snapshot meets the request, the next one returns the space
 }
@@ -139,6 +141,8 @@ func (l *loop) reportSnapshots() {
 		case r.snapshot.MetBy(&latest):
 			r.inspect(l.replica)
 			r.done(Result{}, nil)
+		case l.lacksEntry(r):
+			r.done(Result{}, errNoEntry)
 		default:
 			return false
 		}

@@ -1,11 +1,9 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
-	"os"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -13,7 +11,6 @@ import (
 	"time"
 	"weak"
 
-	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -78,50 +75,6 @@ func TestOverlappingBackupsReturnInAnIdleCluster(t *testing.T) {
 			l.must(<-done)
 		}
 	})
-}
-
-func TestUnreadableSnapshotIsNotReportedAsSaved(t *testing.T) {
-	for name, damage := range map[string]func(file string) error{
-		"deleted": os.Remove,
-		"corrupt": func(file string) error {
-			data, err := os.ReadFile(file)
-			if err != nil {
-				return err
-			}
-			data[len(data)/2] ^= 1
-			return os.WriteFile(file, data, 0o600)
-		},
-	} {
-		inLab(t, func(l *lab) {
-			s := l.start(1, foundedBy(1))
-			for _, key := range []string{"a", "b", "c"} {
-				l.submit(s, kv.Command{Op: kv.OpPut, Key: []byte(key), Value: noise(400_000)})
-			}
-			time.Sleep(time.Minute)
-			for range 2 {
-				_, err := s.Snapshot(l.within(time.Minute))
-				l.must(err)
-			}
-			l.must(damage(l.glob("1/log/snapshot-*")[0]))
-
-			if _, err := s.Snapshot(l.within(time.Minute)); err == nil {
-				l.t.Errorf("%s: Snapshot succeeds", name)
-			}
-			var backup bytes.Buffer
-			if _, err := s.Backup(l.within(time.Minute), &backup); err == nil || backup.Len() > 0 {
-				l.t.Errorf("%s: Backup writes %d bytes, and returns %v", name, backup.Len(), err)
-			}
-
-			// The error's advice saves the replica.
-			l.submit(s, kv.Command{Op: kv.OpPut, Key: []byte("ship"), Value: []byte("Fram")})
-			_, err := s.Snapshot(l.within(time.Minute))
-			l.must(err)
-			l.stop(1)
-			if got := l.get(l.start(1, foundedBy(1)), "ship"); got != "Fram" {
-				l.t.Errorf("%s: the key is %q after a restart", name, got)
-			}
-		})
-	}
 }
 
 // The log has a marker, and the replica is then told to give every snapshot data.

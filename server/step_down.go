@@ -36,6 +36,7 @@ func valueOf[T any](p *atomic.Pointer[T]) (v T) {
 // checkFitness compares states, updates the verdict, and starts a transfer if this replica should not lead.
 func (l *loop) checkFitness() {
 	l.compareStates()
+	l.replica.SetDiskFull(l.s.shortages.Any())
 
 	f, st, in := &l.fitness, &l.seen, l.condition()
 	f.verdict = f.judge.Step(&in)
@@ -79,17 +80,29 @@ func (l *loop) condition() fitness.Input {
 	return in
 }
 
-// sendErr returns why this leader has only a marker for a peer that needs a snapshot, or nil.
+// chunkRepeatsMax is how often an unreadable chunk is tried before its peer counts as waiting too long. That takes 14
+// heartbeat intervals.
+const chunkRepeatsMax = 3
+
+// sendErr returns why this leader has no snapshot for a peer that needs one, or nil. Its latest one is a marker or cannot be
+// read, and is not being replaced.
 func (l *loop) sendErr() (err error) {
-	failure := l.replica.SnapshotErr(true)
-	if failure == nil || l.seen.Role != core.RoleLeader {
+	saveErr := l.replica.SnapshotErr(true)
+	unreadable, readErr := l.replica.UnreadableSnapshots()
+	if saveErr == nil && readErr == nil || l.seen.Role != core.RoleLeader {
 		return nil
 	}
 
 	latest := l.replica.Core().Snapshot()
 	l.replica.Core().Peers(func(p *progress.Progress) {
-		if p.State == progress.Snapshot && latest.IsMarker() {
-			err = failure
+		switch {
+		case p.State != progress.Snapshot:
+		case saveErr != nil && (latest.IsMarker() || readErr != nil):
+			err = saveErr
+		case unreadable > 1: // the replacement cannot be read either
+			err = readErr
+		case readErr != nil && l.seen.Commit <= latest.Index && p.Stream.Repeats >= chunkRepeatsMax:
+			err = readErr // the replacement needs a later commit, and the quorum for that may need p
 		}
 	})
 	return err

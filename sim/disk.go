@@ -19,6 +19,8 @@ type disk struct {
 	fullUntil      uint64 // the disk is nearly full until then
 	unreadable     bool
 	saveFailed     bool // the last snapshot save failed
+	// decayed is a snapshot that cannot be read for a peer, even after the faults have ended.
+	decayed core.EntryID
 }
 
 // writes tracks the writes that a process has submitted to its disk, by Seq:
@@ -135,6 +137,9 @@ func (h *host) reportSyncError() {
 	h.w.faults.handleError(h, failedSync, errSync)
 }
 
+// nearlyFull reports whether the disk has a fault that leaves it little space.
+func (d *disk) nearlyFull() bool { return d.log != nil && d.log.Files.Room > 0 }
+
 // retry appends the writes that are waiting for disk space, once there is some. It is called on each tick.
 func (d *disk) retry(h *host) {
 	if d.log == nil || d.log.Files.Room == 0 && len(h.writes.waiting) == 0 {
@@ -185,10 +190,12 @@ func (s storage) OpenSnapshot(snap *core.Snapshot) (io.ReadCloser, error) {
 	return s.Storage.OpenSnapshot(snap)
 }
 
-// ReadSnapshot implements replica.Storage. It never fails during ProposeBatch: if the replica halted then, the
-// simulator could not tell which entries the proposals became.
+// ReadSnapshot implements replica.Storage.
 func (s storage) ReadSnapshot(snap *core.Snapshot, offset uint64, p []byte) (int, error) {
-	if s.h.unsendable && !s.h.proposing {
+	// A replacement needs a later commit, which may need the very peer that waits. Only the end of the fault helps then.
+	excused := s.h.w.phase != phaseFaults && s.h.replica.Core().Status().Commit <= snap.Index
+	if s.h.unsendable || snap.EntryID == s.h.disk.decayed && !excused {
+		s.h.monitor.snapshotUnreadable(snap)
 		return 0, errUnreadable
 	}
 	return s.Storage.ReadSnapshot(snap, offset, p)

@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// A replica halts when its disk fails or a snapshot cannot be read. Its process then exits, and restarts later. Half of
+// A replica halts when its disk fails or a snapshot cannot be restored. Its process then exits, and restarts later. Half of
 // these processes linger for a moment first, like a host that checks Replica.Halted a little late: work in flight
 // completes, and callers keep asking. Each request must get an answer, and the replica must do nothing else.
 
@@ -77,10 +77,6 @@ func (n *nemesis) handleError(h *host, op failedOp, _ error) bool {
 func (m *rareFaults) handleError(h *host, op failedOp, err error) bool {
 	w, why := m.w, replica.HaltStateMachine
 	switch op {
-	case failedStep:
-		if h.replica.Halted().Reason != replica.HaltRead || !errors.Is(err, errUnreadable) {
-			return false
-		}
 	case failedRestore, failedTask:
 		if op == failedRestore {
 			why = replica.HaltRestore

@@ -12,8 +12,9 @@ import (
 // Rare faults are independent of the nemesis, and do not change its decisions.
 //
 //	save-fail     For a while, one replica or all cannot save snapshots. That may only cost log space.
-//	restore-fail  A snapshot cannot be read for a restore or for a peer, or the state machine fails. The
-//	              replica must halt with that error. Its process restarts later, without the fault.
+//	restore-fail  A snapshot cannot be read for a restore, or the state machine fails. The replica must halt
+//	              with that error. Its process restarts later, without the fault. Or snapshots cannot be read
+//	              for peers: all of them for a while, or the latest one forever. The replica must replace them.
 //	clock-leap    A clock jumps ahead by hours, as when a machine was suspended.
 //	disk-full     The disk of one replica is nearly full.
 //
@@ -118,9 +119,23 @@ func (m *rareFaults) failRestore(v int) {
 		h.unsendable = true
 		return
 	}
+	if w.source.Chance(w.stream("mishap/decayed", 0, 0), 1, 3) {
+		m.decaySnapshots()
+		return
+	}
 	h.disk.unreadable = true
 	h.stop(downCrash)
 	w.queue.push(w.now+m.duration(), eventStart, uint8(v), h.incarnation)
+}
+
+// decaySnapshots makes the latest snapshot of every replica unreadable for its peers, so that whichever leads must replace it.
+func (m *rareFaults) decaySnapshots() {
+	m.w.fault(FaultRestoreFail)
+	for i := range m.w.hosts {
+		if h := &m.w.hosts[i]; h.replica != nil {
+			h.disk.decayed = h.replica.Core().Status().Snapshot
+		}
+	}
 }
 
 // leap advances the clock of a replica by 1 to 100 hours.

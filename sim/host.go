@@ -49,6 +49,8 @@ type host struct {
 	oldBuild  bool // the machine has the old build of a workload with Upgrades
 	addresses addresses
 	monitor   hostMonitor
+	// ableUpTo is the highest index up to which a process has been asked to acknowledge entries while it was not blocked.
+	ableUpTo core.Index
 
 	process
 }
@@ -78,9 +80,9 @@ type process struct {
 	callers       uint64             // the peers that have opened a connection to this process, as a bit set
 
 	resigned   bool // the replica was asked to resign
-	unsendable bool // reading the snapshot for a peer fails
+	unsendable bool // reading any snapshot for a peer fails
+	diskFull   bool // the replica knows that its disk is nearly full
 	receiving  bool // it has written chunks of a snapshot, but not the last
-	proposing  bool // a call to ProposeBatch is in progress
 	lingers    bool // the replica has halted, and the process has not exited yet
 	// stalled is zero until the replica reports its disk as stalled, and then 1 + the last durable index.
 	stalled    core.Index
@@ -145,6 +147,7 @@ func (h *host) config() core.Config {
 	t := h.w.timeouts
 	return core.Config{
 		ID: h.id, Cluster: plan.ClusterID, ElectionTicks: t.election, HeartbeatTicks: t.heartbeat, Limits: core.Limits(h.w.scenario.Limits),
+		ExtendedResponses: true,
 	}
 }
 
@@ -436,6 +439,9 @@ func (h *host) drain() {
 		case h.writes.syncing == h.writes.synced && h.writes.appended != h.writes.synced && h.disk.startSync(h):
 		case !h.work.busy && len(h.work.tasks) > 0 && h.startTask():
 			h.runTask()
+		case h.diskFull != h.disk.nearlyFull():
+			h.diskFull = !h.diskFull
+			h.replica.SetDiskFull(h.diskFull)
 		case h.overlapsReads():
 			h.monitor.passOverlapReads()
 		case h.layer != nil && h.endTurn():

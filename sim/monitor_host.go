@@ -30,6 +30,9 @@ type observed struct {
 	idleWakes uint64 // counts wake-ups at which the replica had nothing to do
 
 	saveErr error // the error of the last SaveFailed call
+	// unreadable is the latest snapshot of which a chunk could not be read. Its transfers, and those of earlier ones, may
+	// stall until it is replaced.
+	unreadable core.Index
 
 	// transferTag is the tag of an unanswered transfer or resignation, or zero. It was requested at transferAt.
 	transferTag, transferAt uint64
@@ -47,6 +50,7 @@ type observed struct {
 	senders   senders
 	incoming  incoming
 	backlog   backlog
+	blockage  blockage
 	written   core.Persisted // what is durable once the core's last write is
 	found     bool           // a leader has told this process that it holds whatever it was missing
 }
@@ -163,9 +167,7 @@ func (mon *replicaMonitor) commandArrived() { mon.w.checker.OnPropose(mon.index)
 func (mon *replicaMonitor) passProposals(proposals []core.Proposal) {
 	before := mon.usage()
 	mon.refusal = refusal{tag: proposals[0].Tag}
-	mon.proposing = true
 	mon.replica.ProposeBatch(proposals)
-	mon.proposing = false
 	mon.endTurn() // a layer may be holding refusals back
 	mon.checkProposed(&before, proposals[0].Data)
 
@@ -273,6 +275,7 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 	} else if m.Kind == core.KindInstallSnapshot && mon.strict && mon.w.failure == nil {
 		mon.checkChunkSent(m)
 	}
+	mon.checkBlockedSent(m)
 	mon.host.Send(m)
 }
 
@@ -343,6 +346,7 @@ func (mon *replicaMonitor) Members(c *core.Configuration) {
 		mon.fail(check.PropertyTrueEvents, "it reports the members of configuration %v to its host again", c.EntryID)
 	}
 	mon.announced = c.EntryID
+	mon.checkAbleQuorum(c)
 	if d := &mon.cluster.drilled; d.id != 0 && spec.Member(c, d.id).Address == d.address {
 		d.announcedTo |= 1 << mon.index
 	}
@@ -377,6 +381,11 @@ func (mon *replicaMonitor) SaveFailed(err error, ticks uint64) {
 func (mon *replicaMonitor) snapshotRejected(s *core.Snapshot) {
 	mon.incoming.failed = true
 	mon.w.checker.OnSnapshotFailed(mon.index, s)
+}
+
+func (mon *replicaMonitor) snapshotUnreadable(s *core.Snapshot) {
+	mon.unreadable = max(mon.unreadable, s.Index)
+	mon.w.checker.OnSnapshotUnreadable(mon.index, s)
 }
 
 func (mon *replicaMonitor) applied(e *core.Entry, time uint64, reply []byte) {

@@ -22,7 +22,7 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	if overlaps {
 		before = r.Status().ReadsWaiting
 	}
-	err := mon.replica.Receive(m)
+	err := mon.passBlocked(m)
 	if overlaps && r.Status().ReadsWaiting < before {
 		mon.reads.asked = mon.clock.Delivered // the oldest request may be answered, with later ones still in flight
 	}

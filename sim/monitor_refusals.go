@@ -167,7 +167,7 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		raft.Peers(func(p *progress.Progress) {
 			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || p.Unfit && p.Match < st.Commit
 		})
-		holds = silent || some(adds)
+		holds = silent || some(adds) || mon.needsBlocked(&c, change)
 	}
 	if holds {
 		return ""

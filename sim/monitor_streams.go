@@ -120,6 +120,7 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 				"after %v it knows that replica %d no longer needs the snapshot up to %v, but sends no entries", m, m.From, s.ID)
 		}
 	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
+	case s.ID.Index <= mon.unreadable:
 	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
 	case same && a.Received > s.Offset && o.end > a.Received &&
 		(s.Window > 0 || limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes)):
@@ -144,6 +145,9 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 	var st core.Status
 	mon.replica.Core().ReadStatus(&st)
 	s, now, scenario := &mon.senders, mon.clock.Delivered, mon.w.scenario
+	if count, _ := mon.replica.UnreadableSnapshots(); count > 0 && st.Last == st.Snapshot && st.Successor == 0 {
+		mon.fail(PropertySnapshotProgress, "it cannot read its snapshot up to %v, and appends no entry for the next", st.Snapshot)
+	}
 	first := mon.replica.Core().FirstStored()
 	useless := st.Snapshot.Index+1 < first // entries after the snapshot cannot be read, so peers wait for the next
 	// At most two snapshots are kept, so a transfer of the latest must give way if an older one is being sent.
@@ -153,7 +157,7 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 		quiet := o.quiet + now - s.at // the longest silence in this turn
 		if o.streams && (!streams || p.Stream.ID != o.stream) {
 			done := p.Match >= min(o.stream.Index, first-1)
-			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin() || useless
+			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin() || useless || o.stream.Index <= mon.unreadable
 			marker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
 			if !done && !gone && !(streams && (marker || crowded && o.stream.Index == s.latest)) {
 				mon.fail(PropertySnapshotProgress,

@@ -31,8 +31,8 @@ import (
 //	AppendEntries            flags(4 lost 8 found) prev.term prev.index prevDigest commit
 //	                         round sent count:u32 entry...      see entry.go
 //	                         found:u64, if flagged, stands before prev
-//	AppendEntriesResponse    flags(1 reject 2 unfit 4 lost 8 missing) match prev hint.term
-//	                         hint.index round sent
+//	AppendEntriesResponse    flags(1 reject 2 unfit 4 lost 8 missing 16 blocked
+//	                         32 wantsEntry) match prev hint.term hint.index round sent
 //	InstallSnapshot          snapshot offset round sent length:u32 data
 //	InstallSnapshotResponse  term index checksum received match round sent
 //	ReadIndex                replica boot counter
@@ -40,7 +40,8 @@ import (
 //	TimeoutNow               last.term last.index
 //
 // Fields without a type are u64; snapshot is described in entry.go. An AppendEntries without
-// entries takes 99 bytes, and each entry adds 37 and its data.
+// entries takes 99 bytes, and each entry adds 37 and its data. Releases up to v0.4.0 reject the
+// flags from 16 on; see core.Config.ExtendedResponses.
 const (
 	version       = 1
 	envelopeBytes = 42
@@ -79,6 +80,8 @@ const (
 	flagLost     = 4
 	flagFound    = 8
 	flagMissing  = 8
+	flagBlocked  = 16
+	flagWants    = 32
 )
 
 func flagIf(set bool, bit byte) byte {
@@ -128,7 +131,8 @@ func AppendMessage(dst []byte, m *core.Message) []byte {
 		}
 	case core.KindAppendEntriesResponse:
 		a := &m.AppendEntriesResponse
-		b = append(b, flagIf(a.Reject, flagReject)|flagIf(a.Unfit, flagUnfit)|flagIf(a.Lost, flagLost)|flagIf(a.Missing, flagMissing))
+		b = append(b, flagIf(a.Reject, flagReject)|flagIf(a.Unfit, flagUnfit)|flagIf(a.Lost, flagLost)|
+			flagIf(a.Missing, flagMissing)|flagIf(a.Blocked, flagBlocked)|flagIf(a.WantsEntry, flagWants))
 		b = le.AppendUint64(b, uint64(a.Match))
 		b = le.AppendUint64(b, uint64(a.Prev))
 		b = appendID(b, a.Hint)
@@ -277,7 +281,7 @@ func (d *Decoder) decode(b []byte, m *core.Message, entries []core.Entry) error 
 		if err := exactly(b, 49); err != nil {
 			return err
 		}
-		if b[0]&^(flagReject|flagUnfit|flagLost|flagMissing) != 0 {
+		if b[0]&^(flagReject|flagUnfit|flagLost|flagMissing|flagBlocked|flagWants) != 0 {
 			return ErrMalformed
 		}
 		m.AppendEntriesResponse = core.AppendEntriesResponse{
@@ -285,11 +289,14 @@ func (d *Decoder) decode(b []byte, m *core.Message, entries []core.Entry) error 
 			Unfit:   b[0]&flagUnfit != 0,
 			Lost:    b[0]&flagLost != 0,
 			Missing: b[0]&flagMissing != 0,
+			Blocked: b[0]&flagBlocked != 0,
 			Match:   core.Index(u64(b[1:])),
 			Prev:    core.Index(u64(b[9:])),
 			Hint:    entryID(b[17:]),
 			Round:   u64(b[33:]),
 			Sent:    u64(b[41:]),
+
+			WantsEntry: b[0]&flagWants != 0,
 		}
 	case core.KindInstallSnapshot:
 		m.InstallSnapshot = new(core.InstallSnapshot)

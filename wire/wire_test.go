@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -29,6 +30,9 @@ var kinds = []core.MessageKind{
 	core.KindInstallSnapshot, core.KindInstallSnapshotResponse,
 	core.KindReadIndex, core.KindReadIndexResponse, core.KindTimeoutNow,
 }
+
+// extensions are the flags that v0.4.0 cannot decode. The samples leave them out.
+var extensions = []string{"Blocked", "WantsEntry"}
 
 // filler gives every field of a message a value of its own.
 type filler struct{ next uint64 }
@@ -55,7 +59,9 @@ func (f *filler) fill(v reflect.Value) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			f.fill(v.Field(i))
+			if !slices.Contains(extensions, v.Type().Field(i).Name) {
+				f.fill(v.Field(i))
+			}
 		}
 	default:
 		panic("a message has a field of kind " + v.Kind().String())
@@ -134,6 +140,11 @@ func TestFormatIsPinned(t *testing.T) {
 	for _, kind := range kinds {
 		m := sample(kind)
 		b.WriteString(bodyName(kind) + " " + hex.EncodeToString(AppendMessage(nil, &m)) + "\n")
+	}
+	for _, name := range extensions {
+		m := sample(core.KindAppendEntriesResponse)
+		reflect.ValueOf(&m.AppendEntriesResponse).Elem().FieldByName(name).SetBool(true)
+		b.WriteString("AppendEntriesResponse." + name + " " + hex.EncodeToString(AppendMessage(nil, &m)) + "\n")
 	}
 	const path = "testdata/messages.txt"
 	if *update {
@@ -219,8 +230,9 @@ func genMessage(t *rapid.T) core.Message {
 		m.AppendEntries = core.AppendEntries{Lost: flag(), Prev: id(), PrevDigest: word("digest"), Commit: core.Index(word("commit")),
 			Round: word("round"), Sent: word("sent"), Entries: rapid.SliceOfN(rapid.Custom(genEntry), 0, 6).Draw(t, "entries")}
 	case core.KindAppendEntriesResponse:
-		m.AppendEntriesResponse = core.AppendEntriesResponse{Reject: flag(), Unfit: flag(), Lost: flag(), Match: core.Index(word("match")),
-			Prev: core.Index(word("prev")), Hint: id(), Round: word("round"), Sent: word("sent")}
+		m.AppendEntriesResponse = core.AppendEntriesResponse{Reject: flag(), Unfit: flag(), Lost: flag(), Blocked: flag(), WantsEntry: flag(),
+			Match: core.Index(word("match")),
+			Prev:  core.Index(word("prev")), Hint: id(), Round: word("round"), Sent: word("sent")}
 	case core.KindInstallSnapshot:
 		s := core.Snapshot{EntryID: id(), Digest: word("digest"), Time: word("time"), Size: word("size"), Checksum: word("sum"),
 			Configuration: core.Configuration{EntryID: id(), Highest: core.ReplicaID(word("highest")),

@@ -149,6 +149,10 @@ func describeInput(s *recording.Step) string {
 		text = fmt.Sprintf("ticks=%d", in.Ticks)
 	case core.InputPatience:
 		text = fmt.Sprintf("patience=%d", in.Ticks)
+	case core.InputDiskFull:
+		text = fmt.Sprintf("disk full=%t", in.DiskFull)
+	case core.InputSnapshotUnreadable:
+		text = fmt.Sprintf("snapshot %v unreadable", in.Snapshot.EntryID)
 	case core.InputEvict:
 		text = fmt.Sprintf("evict bytes=%d", in.Bytes)
 	case core.InputFetched:

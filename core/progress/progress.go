@@ -77,6 +77,8 @@ type Progress struct {
 	CatchUp   CatchUp
 	// Unfit means that the follower has reported that it cannot take over leadership at present.
 	Unfit bool
+	// Blocked means that the follower has reported that it may soon stop taking entries.
+	Blocked bool
 	// Leaving means that the follower has been removed but does not know it yet. ToldCommit is the highest commit index
 	// sent to the follower.
 	Leaving    bool

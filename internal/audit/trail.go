@@ -25,6 +25,12 @@ type Observer interface {
 	Replying(entry core.EntryID, voters []core.ReplicaID)
 	// Reported passes the status at the end of each iteration, once its events have been sent. It must not keep st.
 	Reported(st *core.Status)
+	// Configured passes the latest configuration at the end of each iteration, and whether the state machine has a snapshot
+	// to restore. It must not modify c.
+	Configured(c *core.Configuration, restoring bool)
+	// Restoring announces that the state machine restores a snapshot. It is called on the state machine's goroutine, and may
+	// take a while.
+	Restoring()
 	// Applied reports that the state machine has applied the entries up to index, or has restored a snapshot of them. It
 	// is called on the state machine's goroutine.
 	Applied(index core.Index)

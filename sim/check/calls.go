@@ -113,6 +113,12 @@ func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
 	}
 }
 
+// OnSnapshotUnreadable must be called when replica i fails to read a chunk of the snapshot s, which it may then replace.
+func (c *Checker) OnSnapshotUnreadable(i int, s *core.Snapshot) {
+	u := &c.replicas[i].upkeep
+	u.wanted = max(u.wanted, s.Index+1)
+}
+
 // OnSaveFailed must be called when replica i reports that a snapshot could not be saved, and that it will retry after
 // the given number of ticks.
 func (c *Checker) OnSaveFailed(i int, ticks uint64) {

@@ -212,6 +212,10 @@ var commands = map[string]func(c *Cluster, a *arguments){
 			c.act(h.ID(), fmt.Sprintf("%d has applied a page", h.ID()), c.host.Apply)
 		}
 	},
+	"disk-full": func(c *Cluster, a *arguments) {
+		in := core.Input{Kind: core.InputDiskFull, DiskFull: !a.flag("over")}
+		eachID(c, a, func(c *Cluster, id core.ReplicaID) { c.do(id, in, fmt.Sprintf("%d has measured its disk", id)) })
+	},
 	"snapshot": func(c *Cluster, a *arguments) { eachID(c, a, (*Cluster).takeSnapshot) },
 
 	"status":        func(c *Cluster, a *arguments) { eachID(c, a, (*Cluster).showStatus) },

@@ -204,6 +204,9 @@ func (c *Cluster) showProgress(id core.ReplicaID) {
 		if u := &p.CatchUp; *u != (progress.CatchUp{}) {
 			text += fmt.Sprintf(" round-to=%d round-ticks=%d caught-up=%t", u.Target, u.Ticks, u.Done)
 		}
+		if p.Blocked {
+			text += " blocked"
+		}
 		if p.Leaving {
 			text += " leaving"
 		}

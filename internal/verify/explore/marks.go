@@ -45,6 +45,9 @@ var marks = []struct {
 	}},
 	{"entries-missing", hasEvent(core.EventEntriesMissing)},
 	{"entries-found", hasEvent(core.EventEntriesFound)},
+	{"change-refused-silent", func(_, _ *core.Status, out *core.Ready) bool {
+		return len(out.Refusals) > 0 && out.Refusals[0].Reason == core.RefusedQuorumSilent
+	}},
 }
 
 func hasEvent(kind core.EventKind) func(_, _ *core.Status, out *core.Ready) bool {

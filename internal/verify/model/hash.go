@@ -54,7 +54,7 @@ func (h *Hasher) Node(n *Node) uint64 {
 	var s sum
 	s.add(h.id(n.ID()), uint64(n.Config.Boot))
 	s.flags(n.Raft == nil, n.DiskStalled, n.MachineStalled, n.NoPreVote, n.resigned, n.corrupted,
-		n.contactTicks < n.Config.ElectionTicks)
+		n.contactTicks < n.Config.ElectionTicks, n.wasAble)
 	switch {
 	case n.Raft == nil:
 	case h.Ticks:
@@ -159,7 +159,7 @@ func (h *Hasher) Message(m *core.Message) uint64 {
 		}
 	case core.KindAppendEntriesResponse:
 		a := &m.AppendEntriesResponse
-		s.flags(a.Reject, a.Unfit, a.Lost, a.Missing)
+		s.flags(a.Reject, a.Unfit, a.Lost, a.Missing, a.Blocked, a.WantsEntry)
 		s.entryID(a.Hint)
 		s.add(uint64(a.Match), uint64(a.Prev), a.Round, a.Sent)
 	case core.KindInstallSnapshot:

@@ -177,6 +177,7 @@ func (h *Host) perform(s *step) {
 	}
 	s.check()
 	if c := n.claim(&s.before, &s.after, &s.configuration, len(out.Entries) > 0 || out.Reset); c != nil {
+		c.byPlan = s.in.Kind != core.InputChange
 		h.Observer.Claimed(c)
 	}
 

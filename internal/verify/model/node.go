@@ -42,6 +42,8 @@ type Node struct {
 	contactTicks uint32 // since the start or the last message from a leader, at most ElectionTicks
 	resigned     bool
 	corrupted    bool // its disk has ever lost entries
+	diskFull     bool // the latest core.InputDiskFull
+	wasAble      bool // it has ever been a member while it was not blocked
 }
 
 // page is one piece of work for the state machine: a snapshot to restore, or entries to apply.
@@ -129,7 +131,7 @@ func (n *Node) Crash(keep int, torn Torn) {
 		}
 	}
 	*n = Node{Config: n.Config, Disk: n.Disk, Commands: n.Commands, Applied: n.Applied, NoPreVote: n.NoPreVote,
-		corrupted: n.corrupted}
+		corrupted: n.corrupted, wasAble: n.wasAble}
 }
 
 // MayCorrupt reports whether the durable log has an entry at index from that no snapshot covers.

@@ -56,6 +56,7 @@ type Claim struct {
 	elected   bool       // it became the leader
 	leads     bool       // it was the leader of term, before or after the step
 	appended  bool       // its log changed
+	byPlan    bool       // it was not asked for a change in this step
 	committed []Position // what it newly knows to be committed
 	// before and after are its configurations before and after the step.
 	before, after core.Configuration
@@ -88,6 +89,9 @@ func (h *History) Record(c *Claim, nodes []*Node) (changed bool) {
 	}
 	if c.appended {
 		checkLogMatching(c, nodes)
+	}
+	if c.appended && c.leads && c.byPlan {
+		checkPromotions(c, nodes)
 	}
 	for _, p := range c.committed {
 		if p.Index <= h.Committed() {

@@ -63,6 +63,7 @@ func (s *step) check() {
 	s.checkReady()
 	s.checkTerm()
 	s.checkMembership()
+	s.checkBlocked()
 	s.checkTransfer()
 	s.checkMissing()
 	s.checkWindow()

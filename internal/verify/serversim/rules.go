@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -26,6 +27,11 @@ type observer struct {
 	led      core.Term      // the latest term in which the process has led
 	reported core.SoftState // of the latest iteration
 	endStart func()         // ends damage.Starting; nil once that is scheduled
+
+	// For promotions.go.
+	members core.Configuration // of the latest iteration
+	wasAble bool               // it has been a member with no snapshot to restore
+	joining atomic.Bool        // it follows a leader, and is not a voter
 }
 
 // acknowledger is a replica in one term. It names the cluster by its ID, because after a rescue that had no effect, the

@@ -55,6 +55,7 @@ type World struct {
 	hellos       [Slots][]byte             // the latest that each slot has sent in the clear
 	wallClocks   [Slots]time.Duration      // how far ahead they are
 	acknowledged map[acknowledger]core.Index
+	wasAble      map[member]bool               // see observer.wasAble
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	replied      map[string]core.Index         // the last entry of each history whose reply has left
 	digests      map[statePoint]witnessedDigest
@@ -95,6 +96,7 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
 		w.injector.Counting = p.Has(plan.FlakyDisks)
 		w.acknowledged = map[acknowledger]core.Index{}
+		w.wasAble = map[member]bool{}
 		w.digests = map[statePoint]witnessedDigest{}
 		w.rush = make(chan struct{})
 		w.leaders = map[leadership]core.ReplicaID{}

@@ -138,7 +138,7 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 		j.yieldTerm = in.Term
 		j.nextYield = in.Now + yieldInterval
 		v.Resigns = true
-		v.problem = "it cannot save the snapshot that a peer needs"
+		v.problem = "it cannot save or read the snapshot that a peer needs"
 		v.cause = in.SendErr
 	}
 	return v

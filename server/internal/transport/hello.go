@@ -34,7 +34,9 @@ const (
 	ProtocolCompare = 4
 	// protocolCompressed adds compressed snapshot chunks.
 	protocolCompressed = 5
-	protocolLatest     = protocolCompressed
+	// protocolExtended adds the flags of core.Config.ExtendedResponses.
+	protocolExtended = 6
+	protocolLatest   = protocolExtended
 )
 
 // Kind is the role of a hello.

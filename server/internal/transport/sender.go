@@ -19,7 +19,7 @@ type Sender struct {
 }
 
 // Send adds a message of r, unless it is redundant. now is the time by the loop's clock. A snapshot chunk has no data
-// yet: it is read from Source.
+// yet: it is read from Source. Send clears the flags of m that the peer cannot decode.
 func (k *Sender) Send(m *core.Message, r *core.Raft, now time.Duration) {
 	if m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Length > 0 {
 		k.sendChunk(m, now)
@@ -27,6 +27,9 @@ func (k *Sender) Send(m *core.Message, r *core.Raft, now time.Duration) {
 	}
 	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
 		k.addClock(m.Term, r.Status().Clock)
+	}
+	if c := k.serving.Load(); c == nil || c.Protocol < protocolExtended {
+		m.AppendEntriesResponse.StripExtensions()
 	}
 	if k.t.config.Seat != nil {
 		k.noteRoutine(m)

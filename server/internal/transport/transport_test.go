@@ -156,6 +156,27 @@ func TestChunkIsRepeatedOnceThePeerHasANewConnection(t *testing.T) {
 	})
 }
 
+func TestResponsesAreExtendedOnlyForPeersThatCanDecodeThem(t *testing.T) {
+	for protocol := uint8(0); protocol <= protocolLatest; protocol++ {
+		synctest.Test(t, func(t *testing.T) {
+			sender, receiver := startPair(t)
+			k := &Sender{Link: sender.Link(2)}
+			k.Conn().Protocol = protocol
+			response := core.AppendEntriesResponse{Unfit: true, Blocked: true, WantsEntry: true, Match: 7}
+			k.Send(&core.Message{Kind: core.KindAppendEntriesResponse, From: 1, To: 2, AppendEntriesResponse: response}, nil, time.Second)
+			k.Flush()
+
+			want := response
+			if protocol < 6 {
+				want = core.AppendEntriesResponse{Unfit: true, Match: 7}
+			}
+			if got := (<-receiver.received).AppendEntriesResponse; got != want {
+				t.Errorf("with protocol %d the response arrives as %+v, want %+v", protocol, got, want)
+			}
+		})
+	}
+}
+
 func TestChunksAreCompressedOnlyForPeersThatCanExpandThem(t *testing.T) {
 	for protocol := uint8(0); protocol <= protocolLatest; protocol++ {
 		synctest.Test(t, func(t *testing.T) {

@@ -26,6 +26,7 @@ const (
 	Bounds           Property = "Configured Bounds"
 	Backoff          Property = "Backoff"
 	OneAnswer        Property = "One Answer"
+	AbleQuorum       Property = "Able Quorum"
 	Accounting       Property = "Accounting"
 	Deadlines        Property = engine.Deadlines
 	Refusals         Property = "Refused Mistakes"
@@ -55,6 +56,7 @@ var meanings = map[Property]string{
 	Bounds:           "messages and queues stay within the configured limits",
 	Backoff:          "a replica whose disk keeps failing does not retry in a tight loop",
 	OneAnswer:        "every request that a replica has accepted gets exactly one answer",
+	AbleQuorum:       "a learner is promoted only after it has restored its snapshot",
 	Accounting:       "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",
 	Deadlines:        "a call returns by its deadline",
 	Refusals:         "an operator's mistake is refused, and so are bad bytes at the peer port",

@@ -1,0 +1,65 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// A replica is blocked while its disk is full or its state machine waits for a snapshot. These checks apply with
+// core.Config.ExtendedResponses.
+var ableQuorum = &Property{"Able Quorum",
+	"A learner is promoted only once it could take entries, and no change makes a working quorum need a blocked replica."}
+
+func (s *step) blocked() bool {
+	// A restore with index zero only empties the state machine.
+	restores := func(p page) bool { return p.restore != nil && p.restore.Index != 0 }
+	return s.diskFull || s.out.RestoreSet && s.out.Restore.Index != 0 || slices.ContainsFunc(s.pages, restores)
+}
+
+// checkBlocked checks that a blocked replica says so, that its leader takes note, and that changes respect it.
+func (s *step) checkBlocked() {
+	if !s.Config.ExtendedResponses {
+		return
+	}
+	if s.in.Kind == core.InputDiskFull {
+		s.diskFull = s.in.DiskFull
+	}
+	c := s.Raft.Configuration()
+	s.wasAble = s.wasAble || c.Has(s.ID()) && !s.blocked()
+
+	for _, m := range s.sent() {
+		if a := &m.AppendEntriesResponse; a.Sent != 0 && s.blocked() && !a.Blocked {
+			violate(ableQuorum, "replica %d is blocked, and sends %v", s.ID(), &m)
+		}
+	}
+	if s.after.Role != core.RoleLeader {
+		return
+	}
+
+	if m := s.in.Message; m != nil && m.Term == s.after.Term && m.AppendEntriesResponse.Blocked {
+		if p := s.peer(m.From); p.ID != 0 && p.MissingBoot == 0 && !p.Blocked {
+			violate(ableQuorum, "replica %d ignores %v", s.ID(), m)
+		}
+	}
+
+	unblocked := func(id core.ReplicaID) bool { return !s.peer(id).Blocked && !(id == s.ID() && s.blocked()) }
+	able := func(id core.ReplicaID) bool {
+		p := s.peer(id)
+		return unblocked(id) && (id == s.ID() || !p.Missing && !p.Unfit && p.QuietTicks < s.Config.ElectionTicks)
+	}
+	if before := &s.configuration; c.Index > before.Index && quorum(before, able) && !quorum(&c, unblocked) {
+		violate(ableQuorum, "replica %d changes to the voters %v, whose quorum needs a blocked replica", s.ID(), c.Voters)
+	}
+}
+
+// checkPromotions checks the learners that a leader has promoted according to plan.
+func checkPromotions(c *Claim, nodes []*Node) {
+	for _, id := range c.after.Voters {
+		n := find(nodes, id)
+		promoted := id != c.replica && c.before.Promotes(id) && !c.before.Votes(id)
+		if promoted && n != nil && n.Config.ExtendedResponses && !n.wasAble {
+			violate(ableQuorum, "replica %d promotes replica %d, which has been blocked ever since it became a member", c.replica, id)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package server
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
+)
+
+func TestPromotionWaitsForTheRestore(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader := l.start(1, foundedBy(1), padded(0))
+		l.compact(leader)
+		hook, release := blocker()
+		defer release()
+		m := &hooked{restore: hook}
+		l.start(2, joining, running(m))
+		// The member that never starts makes the leader promote the other one separately.
+		l.must(l.reconfigure(leader, op(confchange.AddVoter, 2, "2"), op(confchange.AddVoter, 3, "3")))
+		l.write(leader, 1)
+		time.Sleep(time.Minute)
+		if m.restores.Load() != 1 {
+			l.t.Fatal("the learner is not restoring a snapshot")
+		}
+		l.wantVoters(leader, 1)
+
+		release()
+		time.Sleep(5 * time.Second)
+		l.wantVoters(leader, 1, 2)
+	})
+}
+
+func TestChangeDoesNotRelyOnAFullDisk(t *testing.T) {
+	for _, full := range []core.ReplicaID{1, 3} {
+		inLab(t, func(l *lab) {
+			leader := l.startLedBy1(padded(0))
+			l.servers[full].shortages.Set(shortage.Log, true) // no write waits, so the replica stays fit
+			time.Sleep(time.Second)
+			err := l.reconfigure(leader, op(confchange.Remove, 2, ""))
+			if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Reason != core.RefusedQuorumSilent {
+				l.t.Errorf("with a full disk at replica %d, the removal of replica 2 returns %v", full, err)
+			}
+			l.must(l.reconfigure(leader, op(confchange.Remove, full, "")))
+		})
+	}
+}

@@ -1,0 +1,120 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+)
+
+// A replica is blocked while its disk is full or its state machine waits for a snapshot. A quorum that depends on it
+// recovers when the fault ends, so only these checks notice it; see PropertyAbleQuorum.
+
+// blockage is what a monitor knows about blocked replicas.
+type blockage struct {
+	answering bool // the replica is blocked, and is handling an append
+	// reported holds the peers whose latest response in the term says that they are blocked, as a bit set.
+	reported uint64
+	term     core.Term
+	// plannedAt holds, by position, the lowest index of a configuration that plans the peer's promotion, or zero.
+	plannedAt [64]core.Index
+}
+
+// blocked reports whether the replica is blocked, as its host sees it.
+func (h *host) blocked() bool {
+	// A restore with index zero only empties the state machine.
+	restores := func(t *replica.Task) bool { return t.Kind == replica.TaskRestore && t.Snapshot.Index != 0 }
+	return h.diskFull || slices.ContainsFunc(h.work.tasks, restores)
+}
+
+// passBlocked passes a message to the replica, and records what it shows about blocked replicas.
+func (mon *replicaMonitor) passBlocked(m *core.Message) error {
+	b, raft := &mon.blockage, mon.replica.Core()
+	if a := &m.AppendEntriesResponse; a.Sent != 0 && m.Term == raft.SoftState().Term {
+		if b.term != m.Term {
+			b.term = m.Term
+			b.reported = 0
+		}
+		b.reported &^= bitOf(m.From)
+		if a.Blocked {
+			b.reported |= bitOf(m.From)
+		}
+	}
+	if m.Kind != core.KindAppendEntries {
+		return mon.replica.Receive(m)
+	}
+
+	blocked := mon.blocked()
+	b.answering = blocked
+	err := mon.replica.Receive(m)
+	b.answering = false
+	if !blocked {
+		mon.ableUpTo = max(mon.ableUpTo, m.AppendEntries.Prev.Index+core.Index(len(m.AppendEntries.Entries)))
+	}
+	return err
+}
+
+// checkBlockedSent checks that a blocked replica says so.
+func (mon *replicaMonitor) checkBlockedSent(m *core.Message) {
+	if a := &m.AppendEntriesResponse; mon.blockage.answering && a.Sent != 0 && !a.Blocked {
+		mon.fail(PropertyAbleQuorum, "its disk is full or it has a snapshot to restore, but it sends %v", m)
+	}
+}
+
+// checkAbleQuorum checks the step from the replica's previous configuration to c, if it has appended c as the leader.
+func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
+	before, planned, s := &mon.members, &mon.blockage.plannedAt, mon.replica.Core().SoftState()
+	for _, op := range c.Planned {
+		if at := &planned[op.ID-1]; *at == 0 || c.Index < *at {
+			*at = c.Index
+		}
+	}
+	if s.Role != core.RoleLeader || c.Term != s.Term || spec.Joint(before) {
+		return
+	}
+
+	for _, id := range c.Voters {
+		promoted := id != mon.id && !spec.Votes(before, id) && spec.Promotes(before, id)
+		if promoted && mon.w.hosts[id-1].ableUpTo < planned[id-1] {
+			mon.fail(PropertyAbleQuorum,
+				"it promotes replica %d, which has had a full disk or a snapshot to restore ever since that was planned", id)
+		}
+	}
+
+	unblocked := func(id core.ReplicaID) bool { return !mon.knowsBlocked(id) }
+	if spec.Quorum(before, mon.knowsAble) && !spec.Quorum(c, unblocked) {
+		mon.fail(PropertyAbleQuorum, "it changes to %s, whose quorum needs a replica that it knows to be blocked", votersText(c))
+	}
+}
+
+// knowsBlocked reports whether this leader must know that a member is blocked.
+func (mon *replicaMonitor) knowsBlocked(id core.ReplicaID) bool {
+	if id == mon.id {
+		return mon.blocked()
+	}
+	// Responses from a replica whose disk has lost data may be ignored.
+	peer, b := &mon.w.hosts[id-1], &mon.blockage
+	return b.term == mon.replica.Core().SoftState().Term && b.reported&bitOf(id) != 0 && !peer.torn && !peer.lost
+}
+
+// knowsAble reports whether this leader has no reason to doubt that a member can take more entries.
+func (mon *replicaMonitor) knowsAble(id core.ReplicaID) bool {
+	if id == mon.id {
+		st := mon.replica.Core().Status()
+		return !mon.blocked() && st.Applied+1 >= st.First
+	}
+	p := mon.peer(id)
+	return p.ID == id && !p.Blocked && !p.Unfit && !p.Missing && !p.Lost && uint64(p.QuietTicks) < mon.electionTicksMin()
+}
+
+// needsBlocked reports whether blocked voters can be a reason to refuse a change. They never keep themselves from being
+// removed.
+func (mon *replicaMonitor) needsBlocked(c *core.Configuration, change *core.Change) bool {
+	dropsUnblocked := slices.ContainsFunc(change.Operations, func(op core.Operation) bool {
+		drops := op.Kind == confchange.Remove || op.Kind == confchange.Demote
+		return drops && !mon.peer(op.ID).Blocked && !(op.ID == mon.id && mon.blocked())
+	})
+	return dropsUnblocked && slices.ContainsFunc(c.Voters, func(id core.ReplicaID) bool { return !mon.knowsAble(id) })
+}
