@@ -128,6 +128,7 @@ internal/system, internal/journal/tailstore, wal < internal/verify/serversim/har
 core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/engine < internal/verify/serversim/plan
 linearizability < internal/verify/engine
 internal/verify/powerloss < internal/verify/kernel
+internal/verify/symptom < internal/verify/engine, campaign/shrink
 internal/verify/serversim/probe < internal/cmd/simworker
 internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/engine/runner
 internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun

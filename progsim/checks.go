@@ -58,7 +58,7 @@ func (w *World) awaitRecovery() bool {
 	}
 	w.recovered = true
 	stuck := func(limit time.Duration) []*machine {
-		return w.which(func(b *boot) bool { return b.calls > 0 || b.process.MutexWait() > limit })
+		return w.which(func(b *boot) bool { return len(b.calls) > 0 || b.process.MutexWait() > limit })
 	}
 	if !w.await(func() bool { return len(stuck(time.Second)) == 0 }) {
 		if stuck := stuck(patience / 2); len(stuck) > 0 {
@@ -75,11 +75,12 @@ const settleTime = 2 * time.Second
 // unrecovered returns the reason why the machine has not recovered, or nil.
 func (m *machine) unrecovered() error {
 	b := m.current
-	if b == nil || time.Since(b.began) < settleTime {
+	if b == nil || b.isStarting() {
 		return fmt.Errorf("%s keeps restarting", m.name)
 	}
 	if !b.hasStarted() {
-		return fmt.Errorf("%s has never started: its main function is blocked, and has opened no socket and added no call or check", b.name)
+		return fmt.Errorf("%s has never started: its main function is blocked, and has opened no socket and added no call or check%s",
+			b.name, b.hintAtPackageVariables())
 	}
 	if !b.returned && len(b.checks) < b.checksMax {
 		return fmt.Errorf("the main function of %s has not reached all its calls of Eventually", b.name)
@@ -100,17 +101,11 @@ func (b *boot) hasStarted() bool {
 	return b.started
 }
 
-// workloadBursts is the number of different seconds in which a process must write to count as a workload. Fewer may be
-// its initialization.
-const workloadBursts = 5
-
-// noteWrite precedes each change and sync of the process's disk.
+// noteWrite precedes each change of the process's disk, and each sync.
 func (b *boot) noteWrite() {
-	if now := b.world.engine.Now(); b.writeBursts == 0 || now-b.burstBegan >= time.Second {
-		b.writeBursts++
-		b.burstBegan = now
+	if b.writeBursts.note(b.world.engine.Now()) {
+		b.keepsWriting = true
 	}
-	b.keepsWriting = b.keepsWriting || b.writeBursts >= workloadBursts
 }
 
 // vacuous returns the reason why the run, which has recovered, has checked nothing, or "".

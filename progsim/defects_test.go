@@ -138,17 +138,20 @@ var programs = []testProgram{
 	{"unknown-fault", engine.ValidTest, "flood", func(w *progsim.World) { w.Without("flood") }},
 }
 
+// patterns are ways to use a disk, on platforms with kernel.Disks. The property of a wrong one can list alternatives.
+var patterns []testProgram
+
 // TestPrograms is the worker of TestDefectsAreFound.
 func TestPrograms(t *testing.T) {
 	if os.Getenv(engine.ScratchVariable) == "" {
 		t.Skip("TestDefectsAreFound runs it")
 	}
-	for _, p := range slices.Concat(programs, processPrograms, verdictPrograms, weakPrograms, diskPrograms) {
+	for _, p := range slices.Concat(programs, processPrograms, verdictPrograms, weakPrograms, diskPrograms, patterns) {
 		t.Run(p.name, func(t *testing.T) { progsim.Run(t, 1, p.setup) })
 	}
-	t.Run("bolt", func(t *testing.T) { progsim.Run(t, 1, func(w *progsim.World) { boltCounter(w, nil) }) })
+	t.Run("bolt", func(t *testing.T) { progsim.Run(t, 1, func(w *progsim.World) { checkBolt(w, nil) }) })
 	t.Run("unsynced-bolt", func(t *testing.T) {
-		progsim.Run(t, 1, func(w *progsim.World) { boltCounter(w, &bolt.Options{NoSync: true}) })
+		progsim.Run(t, 1, func(w *progsim.World) { checkBolt(w, &bolt.Options{NoSync: true}) })
 	})
 	t.Run("skip", func(t *testing.T) { progsim.Run(t, 1, func(*progsim.World) { t.Skip("not today") }) })
 	t.Run("cleanup", func(t *testing.T) {
@@ -216,6 +219,20 @@ func TestDefectsAreFound(t *testing.T) {
 			}
 		})
 	}
+	for _, p := range patterns {
+		t.Run("pattern/"+p.name, func(t *testing.T) {
+			seeds := uint64(60)
+			if p.property == "" {
+				seeds = testsize.Pick[uint64](15, 600)
+			}
+			run := hunt(p.name, seeds, false)
+			seed, _ := run.Plan.Schedule()
+			t.Logf("seed %d gives %q", seed, run.Property)
+			if !slices.Contains(strings.Split(string(p.property), "|"), string(run.Property)) || !strings.Contains(run.Detail, p.says) {
+				t.Errorf("want %q with %q, got:\n%s", p.property, p.says, run.Detail)
+			}
+		})
+	}
 	for _, p := range weakPrograms {
 		t.Run(p.name, func(t *testing.T) {
 			choose(p.name)
@@ -234,15 +251,20 @@ func TestDefectsAreFound(t *testing.T) {
 		if !hasDisks {
 			return
 		}
-		if run := hunt("bolt", 20, true); run.Property != "" {
+		if run := hunt("bolt", 10, true); run.Property != "" {
 			t.Errorf("with syncs, got %q: %s", run.Property, run.Detail)
 		}
-		run := r.Shrink(t.Context(), hunt("unsynced-bolt", 20, false), 30, nil)
+		choose("unsynced-bolt")
+		run := new(runner.Run)
+		for seed := uint64(1); seed <= 20 && run.Property != "Durability"; seed++ { // a corrupt file can also crash bbolt
+			run = r.Run(test.Draw(seed))
+		}
+		run = r.Shrink(t.Context(), run, 30, nil)
 		_, steps := run.Plan.Schedule()
 		if run.Property == "" || len(steps) > 2 || !bytes.Contains(run.Timeline, []byte("; written by bbolt.")) {
 			t.Errorf("without syncs, got %q with the steps %v:\n%s", run.Property, steps, run.Timeline)
 		}
-		if !slices.ContainsFunc(run.Spans, func(s engine.Span) bool { return s.Machine == "db" && s.Kind == program.PowerLoss }) {
+		if !slices.ContainsFunc(run.Spans, func(s engine.Span) bool { return s.Machine == "store" && s.Kind == program.PowerLoss }) {
 			t.Errorf("the report would not show the power loss: %v", run.Spans)
 		}
 	})

@@ -1,6 +1,7 @@
 package progsim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
 )
 
 // mount gives a machine its disk, before the first boot. The client has none, so its files take no time and never fail.
@@ -18,16 +20,31 @@ func (m *machine) mount() (err error) {
 	if m.disk != nil || m.site == 0 {
 		return nil
 	}
+	w := m.world
 	attic := ""
-	if model := m.world.model; model.Injects(program.PowerLoss) || model.Injects(program.DiskError) {
+	if w.model.HasDiskFaults() {
 		attic = filepath.Join("attic", m.name)
 	}
-	m.disk, err = kernel.NewDisk(filepath.Join("machines", m.name), attic)
+
+	m.cacheRandom = rand.New(rand.NewPCG(w.plan.Seed, ^uint64(m.site)))
+	o := powerloss.Options{POSIX: w.model.POSIX, CacheFailedWrites: m.cacheRandom.IntN(uncachedOneIn) > 0}
+	m.disk, err = kernel.NewDisk(filepath.Join(engine.MachinesName, m.name), attic, o)
 	return err
 }
 
-// lossesShown is the number of losses that the timeline names for one power loss of one machine.
-const lossesShown = 12
+// The writes of a failed sync vanish at once on one disk in uncachedOneIn. On the others, they stay readable until a power
+// loss, or until the end of a process evicts them, which one in evictionOneIn does.
+const (
+	uncachedOneIn = 3
+	evictionOneIn = 3
+)
+
+// maybeEvict follows the end of a process.
+func (m *machine) maybeEvict() {
+	if m.disk != nil && m.cacheRandom.IntN(evictionOneIn) == 0 {
+		m.logLosses(m.disk.Evict())
+	}
+}
 
 // losePower takes the disk of a machine that is down to a state that a power loss can leave.
 func (m *machine) losePower(s engine.Step) {
@@ -35,59 +52,109 @@ func (m *machine) losePower(s engine.Step) {
 		return
 	}
 	// The choices do not depend on the other steps, so that those can be removed.
-	e, r := m.world.engine, rand.New(rand.NewPCG(m.world.plan.Seed, uint64(s.At)+uint64(m.site)))
-	lost := m.disk.LosePower(r)
+	r := rand.New(rand.NewPCG(m.world.plan.Seed, uint64(s.At)+uint64(m.site)))
+	m.logLosses(m.disk.LosePower(r))
+}
+
+// lossesShown is the number of losses that the timeline names for one power loss of one machine.
+const lossesShown = 12
+
+func (m *machine) logLosses(lost []powerloss.Loss) {
 	for _, loss := range lost[:min(len(lost), lossesShown)] {
-		e.Logf("on %s, %s; written by %s", m.name, loss.Text, callSite(loss.By))
+		m.logDamage("%s; written by %s", loss.Text, m.world.callChain(loss.By))
 	}
 	if len(lost) > lossesShown {
-		e.Logf("on %s, %d more changes are lost", m.name, len(lost)-lossesShown)
+		m.logDamage("%d more changes are lost", len(lost)-lossesShown)
 	}
 }
 
 // diskError implements kernel.Options.DiskError.
-func (w *World) diskError(p *kernel.Process, call kernel.FileCall, size int) (allowed int, err syscall.Errno) {
+func (w *World) diskError(p *kernel.Process, call kernel.FileCall) (allowed int, err syscall.Errno) {
 	b := w.bootOf(p)
+	if b == nil {
+		return call.Size, 0
+	}
+	b.writesDir = true
+	if b.dirBursts.note(w.engine.Now()) {
+		b.keepsWritingDir = true
+	}
+
+	isSync := call.Kind == kernel.Sync
 	switch {
-	case b == nil:
-		return size, 0
-	case call == kernel.Allocate && slices.Contains(b.diskFailures, program.Full):
-		if size > 1 && !b.noSpaceLeft {
-			allowed = w.engine.IntN(size)
-		}
+	case call.Kind == kernel.Allocate && slices.Contains(b.diskFailures, program.Full):
+		allowed = b.takeLastBlocks(call)
 		if allowed == 0 {
 			err = syscall.ENOSPC
 		}
-		b.noSpaceLeft = true
-	case call != kernel.Sync && slices.Contains(b.diskFailures, program.FailedWrites) && w.engine.IntN(2) == 0,
-		call == kernel.Sync && slices.Contains(b.diskFailures, program.FailedSyncs) && w.engine.IntN(2) == 0:
+	case !isSync && slices.Contains(b.diskFailures, program.FailedWrites) && w.engine.IntN(2) == 0,
+		isSync && slices.Contains(b.diskFailures, program.FailedSyncs) && w.engine.IntN(2) == 0:
 		err = syscall.EIO
 	default:
-		return size, 0
+		return call.Size, 0
 	}
 
-	text := fmt.Sprintf("a write of %s ends after %d of %d bytes in %s", b.name, allowed, size, caller())
-	if err != 0 && call == kernel.Sync {
-		text = fmt.Sprintf("a sync of %s fails in %s, and loses the file's unsynced writes", b.name, caller())
-	} else if err != 0 {
-		text = fmt.Sprintf("a file call of %s fails with %q in %s", b.name, err.Error(), caller())
+	var text string
+	switch {
+	case err == 0:
+		text = fmt.Sprintf("a write to %s ends after %d of %d bytes", call.File(), allowed, call.Size)
+	case isSync:
+		text = fmt.Sprintf("a sync of %s fails, so its unsynced writes will not reach the disk", call.File())
+	default:
+		text = fmt.Sprintf("a change of %s fails with %q", call.File(), err.Error())
 	}
+	text += "; called by " + w.callChain(callers())
 	if text != b.lastDiskError {
-		w.engine.Logf("%s", text)
+		b.logDamage("%s", text)
 	}
 	b.lastDiskError = text
+	b.hit(program.DiskError)
 	return allowed, err
 }
 
-// restartAfterDiskErrors restarts the processes that have seen a disk error, as an operator would once the disk is
-// repaired. Many programs deliberately stop serving until then.
-func (w *World) restartAfterDiskErrors() {
-	for _, m := range w.which(func(b *boot) bool { return b.lastDiskError != "" }) {
-		w.engine.Logf("%s is restarted, because it has seen a disk error", m.name)
-		m.downs++
-		m.kill(false)
-		m.up()
+// takeLastBlocks returns how many bytes of a write fit on the full disk: those in allocated blocks and, for the first call
+// that meets the fault, some of the further blocks that it needs.
+func (m *machine) takeLastBlocks(call kernel.FileCall) int {
+	const block = powerloss.BlockBytes
+	first := !m.noSpaceLeft
+	m.noSpaceLeft = true
+	if !first || call.Size == 0 {
+		return call.Allocated
 	}
+
+	lead := int((call.Offset + int64(call.Allocated)) % block) // a write can begin in the middle of a hole
+	needed := (lead + call.Size - call.Allocated + block - 1) / block
+	return call.Allocated + max(0, m.world.engine.IntN(needed)*block-lead)
+}
+
+// restartAfterDiskErrors restarts the processes that have seen a disk error, as an operator would once the disk is
+// repaired. Many programs deliberately return errors until then. A restart would hide a deadlock, however, so each
+// process must first end the waits that it is in, unless it is fail-stop.
+func (w *World) restartAfterDiskErrors() {
+	repaired := time.Now()
+	affected := func() []*machine { return w.which(func(b *boot) bool { return b.lastDiskError != "" }) }
+	restartThoseNotStuck := func() (done bool) {
+		for _, m := range affected() {
+			if m.mayExit() || !m.current.waitsSince(repaired) {
+				w.engine.Logf("%s is restarted, because it has seen a disk error", m.name)
+				m.current.noteKill()
+				m.downs++
+				m.kill(false)
+				m.up()
+			}
+		}
+		return len(affected()) == 0
+	}
+
+	if w.running() && !restartThoseNotStuck() && !w.await(restartThoseNotStuck) {
+		stuck := affected()
+		w.failLiveness(engine.NoDeadlock, fmt.Sprintf("%s still hangs %v after the faults, and has seen a disk error:\n%s\n%s",
+			names(stuck), w.patience(), stuck[0].current.lastDiskError, w.stacks(stuck...)))
+	}
+}
+
+// waitsSince reports whether the process's start, one of its calls or a wait for a mutex has lasted since a time.
+func (b *boot) waitsSince(t time.Time) bool {
+	return !b.hasStarted() || len(b.calls) > 0 && !b.calls[0].After(t) || b.process.MutexWait() > time.Since(t)
 }
 
 // fileCallTime is the mean duration of a call that changes a file.
@@ -109,6 +176,8 @@ func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 		b.noteWrite()
 		b.reach(&w.changes, program.Changing, program.RareChanging)
 		return fileCallTime/2 + w.below(fileCallTime)
+	case kernel.Bypassing:
+		b.outside = cmp.Or(b.outside, k.Path)
 	case kernel.Synced:
 		b.reach(&w.synced, program.Synced, program.RareSynced)
 	case kernel.Syncing:
@@ -117,6 +186,9 @@ func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 		d := w.plan.SyncTime/2 + w.below(w.plan.SyncTime)
 		if b.slowDisks > 0 {
 			d += w.below(300 * time.Millisecond)
+		}
+		if b.slowDisks > 0 || time.Now().Before(b.diskStalled) {
+			b.hit(program.SlowDisk)
 		}
 		return max(d, time.Until(b.diskStalled))
 	}

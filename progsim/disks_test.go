@@ -4,60 +4,13 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
-
-	bolt "go.etcd.io/bbolt"
 
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
-
-// boltCounter counts in a bbolt file, and requires that no acknowledged count is lost.
-func boltCounter(w *progsim.World, options *bolt.Options) {
-	w.With("power-loss", "disk-error", "clock")
-	var acknowledged uint64
-	w.Machine("db", func(dir string) error {
-		db, err := openBolt(filepath.Join(dir, "counter.db"), options)
-		if err != nil {
-			return err
-		}
-		increment := func(context.Context) error {
-			return db.Update(func(tx *bolt.Tx) error {
-				bucket, err := tx.CreateBucketIfNotExists([]byte("counts"))
-				if err != nil {
-					return err
-				}
-				n, err := bucket.NextSequence()
-				if n <= acknowledged {
-					w.Failf("Durability", "the count is %d, but %d was acknowledged", n-1, acknowledged)
-				}
-				tx.OnCommit(func() { acknowledged = max(acknowledged, n) })
-				return errors.Join(err, bucket.Put(fmt.Append(nil, n%50), make([]byte, 300)))
-			})
-		}
-		w.Repeat(200*time.Millisecond, increment)
-		w.Eventually("a write succeeds", increment)
-		return nil
-	})
-}
-
-// openBolt creates the file under another name, because bbolt cannot open one whose first write was torn.
-func openBolt(path string, options *bolt.Options) (*bolt.DB, error) {
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		_ = os.Remove(path + ".new") // if that fails, so may Open
-		db, err := bolt.Open(path+".new", 0o600, nil)
-		if err != nil {
-			return nil, err
-		}
-		if err := errors.Join(db.Close(), os.Rename(path+".new", path)); err != nil {
-			return nil, err
-		}
-	}
-	return bolt.Open(path, 0o600, options)
-}
 
 // counter returns a setup in which save stores ever higher counts in one file. Each boot must find the latest
 // acknowledged one there, or a higher one.
@@ -114,12 +67,17 @@ func (r replacement) save(path string, data []byte) error {
 	if err := os.Rename(f.Name(), path); err != nil || r.noDirectorySync {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
+	return syncPath(filepath.Dir(path))
+}
+
+// syncPath syncs a file or directory through a read-only descriptor.
+func syncPath(path string) error {
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
-	return dir.Sync()
+	defer f.Close()
+	return f.Sync()
 }
 
 func overwrite(flag int) func(string, []byte) error {
@@ -145,10 +103,44 @@ var diskPrograms = []testProgram{
 	{"retried-sync", "Durability", "the file has 0000000000000000", counter(replacement{retriesSync: true}.save, "disk-error")},
 	{"synchronous-writes", "", "", counter(overwrite(os.O_SYNC), "power-loss")},
 	{"buffered-writes", "Durability", "", counter(overwrite(0), "power-loss")},
-	{"crash-after-disk-error", "", "", counter(func(path string, data []byte) error {
-		if err := (replacement{}).save(path, data); err != nil {
-			panic(err)
+	{"panic-after-disk-error", "No Crash", "on purpose after a disk error", afterDiskError(explode)},
+	{"allowed-panic-after-disk-error", "", "", failStop(afterDiskError(explode))},
+	{"exit-after-disk-error", "", "", afterDiskError(func() { os.Exit(1) })},
+	{"hang-after-disk-error", "No Deadlock", "has seen a disk error", afterDiskError(func() { select {} })},
+	{"mutex-after-disk-error", "No Deadlock", "lockTwice", afterDiskError(func() { lockTwice(new(sync.Mutex)) })},
+	{"allowed-hang-after-disk-error", "", "", failStop(afterDiskError(func() { select {} }))},
+	{"slow-after-disk-error", "", "", afterDiskError(func() { time.Sleep(time.Minute) })},
+	{"disk-error-names-its-file", "No Crash", "count.new ",
+		afterDiskError(explode)},
+	{"registered-twice", "No Crash", "Package variables survive", func(w *progsim.World) {
+		registered := false
+		w.Machine("a", func(string) error {
+			if registered {
+				panic("duplicate registration")
+			}
+			registered = true
+			return nil
+		})
+	}},
+	{"absolute-dir", "", "", func(w *progsim.World) {
+		w.Machine("a", func(dir string) error { return errors.Join(os.Chdir("/"), readsBack(w, dir)) })
+	}},
+}
+
+// afterDiskError returns a setup whose machine reacts to each failed save.
+func afterDiskError(react func()) func(*progsim.World) {
+	return counter(func(path string, data []byte) error {
+		err := replacement{}.save(path, data)
+		if err != nil {
+			react()
 		}
-		return nil
-	}, "disk-error")},
+		return err
+	}, "disk-error")
+}
+
+func failStop(setup func(*progsim.World)) func(*progsim.World) {
+	return func(w *progsim.World) {
+		w.AllowExits()
+		setup(w)
+	}
 }

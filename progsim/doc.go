@@ -8,5 +8,6 @@
 // Machines share package variables, except for the singletons of the standard library. cgo, child processes and
 // goroutines started in init are outside the simulation.
 //
-// A test calls [Run], and go test runs it. "simrun program" hunts, replays and shrinks; see docs/simulating-programs.md.
+// A test calls [Run], and go test runs it. [CheckStore] is a ready check for key-value stores. "simrun program" hunts,
+// replays and shrinks; see docs/simulating-programs.md.
 package progsim

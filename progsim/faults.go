@@ -38,9 +38,9 @@ func (w *World) injectFaults() bool {
 	for _, m := range w.machines {
 		m.moveClock(-m.wallAhead)
 	}
-	w.restartAfterDiskErrors()
 	e.Network.ExpireHalfOpen()
 	e.Logf("all faults have ended")
+	w.restartAfterDiskErrors()
 	close(w.calm)
 	return w.running()
 }
@@ -52,6 +52,7 @@ func (w *World) skewClocks() {
 	}
 	for _, m := range w.machines[1:] {
 		m.moveClock((w.below(2*w.plan.Skew) - w.plan.Skew).Round(time.Microsecond))
+		m.hit(program.Clock)
 		w.engine.Logf("the wall clock of %s is off by %v", m.name, m.wallAhead)
 	}
 }
@@ -84,6 +85,10 @@ func (w *World) inject(s engine.Step, at engine.Hit) {
 
 	if s.Kind == program.Partition || s.Kind == program.Freeze {
 		w.outage = outage{end: e.Now() + s.For, length: s.For}
+	}
+
+	for _, m := range victims {
+		m.aimAt(s.Kind)
 	}
 
 	var end engine.Undo
@@ -233,6 +238,9 @@ func (w *World) takeDown(machines []*machine, s engine.Step, at engine.Hit, end 
 	for _, m := range machines {
 		m.downs++
 		end.Add(m.up)
+		if m.current != nil {
+			m.current.noteKill()
+		}
 		if b := m.current; s.Kind == program.Restart && b != nil && b.graceful() {
 			stopping = append(stopping, b)
 			b.stop()
@@ -294,6 +302,7 @@ func (w *World) pause(p *kernel.Process) time.Duration {
 		scale.longest = step.For
 	}
 	d := w.below(scale.longest >> w.engine.IntN(scale.halvings+1)).Round(time.Microsecond)
+	b.hit(program.Pause)
 	if d >= time.Millisecond {
 		w.engine.Logf("a goroutine of %s pauses for %v in %s", b.name, d, caller())
 	}

@@ -136,7 +136,7 @@ func init() {
 		testProgram{"starts-after-the-clock", "", "", highWaterMark(true, 0)},
 		testProgram{"serves-after-the-clock", "", "", highWaterMark(false, time.Minute)},
 		testProgram{"awaits-old-lease", "", "", awaitsOldLease},
-		testProgram{"never-starts-with-a-scale", engine.NoCrash, "returns: boot", func(w *progsim.World) {
+		testProgram{"never-starts-with-a-scale", engine.NoCrash, "/a is broken", func(w *progsim.World) {
 			w.With("clock")
 			w.TimeScale(time.Minute)
 			w.Machine("a", func(dir string) error { return fmt.Errorf("%s is broken", dir) })

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -35,7 +36,11 @@ type machine struct {
 	dialed       bool // in any boot
 	keepsWriting bool // likewise; see noteWrite
 	disk         *kernel.Disk
+	cacheRandom  *rand.Rand // decides how long the disk caches failed writes
 	wallAhead    time.Duration
+	hits         map[engine.Kind]int
+	usage
+	history
 
 	pausing      []engine.Step // in effect
 	diskFailures []program.DiskFailure
@@ -66,19 +71,21 @@ type boot struct {
 	mainEndsStop  bool
 	lastDiskError string
 	freezes       int
-	workloads     int // the calls of World.Repeat
-	calls         int // of Repeat and Eventually, in flight
+	workloads     int         // the calls of World.Repeat
+	calls         []time.Time // the beginnings of the calls of Repeat and Eventually that are in flight, oldest first
 	checks        []*recovery
 	stops         []func()
 	unfinished    []byte // the last line of output
-	// writeBursts counts its changes of files, but at most one a second. burstBegan is the time of the latest that counts.
-	writeBursts int
-	burstBegan  time.Duration
+	lastOutput    string // the last whole one
+	// writeBursts counts its changes of its directory and all its syncs, and dirBursts leaves out the syncs elsewhere.
+	writeBursts, dirBursts bursts
 }
 
 // add adds a machine that is down.
 func (w *World) add(name string, main func(string) error) *machine {
 	m := &machine{world: w, name: name, site: streams.Site(len(w.machines)), main: main, downs: 1}
+	m.hits = map[engine.Kind]int{}
+	m.failures = map[string]onset{}
 	if m.ip = netip.AddrFrom4([4]byte{10, 0, 0, byte(m.site)}); m.site == 0 {
 		m.ip = netip.AddrFrom4([4]byte{10, 0, 1, 1})
 	}
@@ -131,11 +138,14 @@ func (m *machine) up() {
 		}
 
 		b := m.newBoot()
-		if client := w.machines[0].current; client != nil && b.process.InheritDirectory(&client.process) {
-			dir = filepath.Join(engine.StableScratch, dir)
+		if client := w.machines[0].current; client != nil {
+			b.process.InheritDirectory(&client.process)
 		}
 		w.engine.Logf("%s boots at %v", m.name, m.ip)
 		b.spawn(func() {
+			if m.boots > 1 {
+				kernel.Outside(func() { w.engine.Reach(program.Rebooted, m.site, nil) })
+			}
 			err := m.main(dir)
 			b.returned = true
 			if b.mainEndsStop {
@@ -156,7 +166,7 @@ func (b *boot) endWithMain() {
 	}
 	kernel.Outside(func() {
 		b.exited = true
-		b.calls = 0
+		b.calls = nil
 		b.process.Kill()
 	})
 }
@@ -193,10 +203,10 @@ func (m *machine) moveClock(d time.Duration) {
 func (m *machine) nextPath() (string, error) {
 	m.boots++
 	link := fmt.Sprint("boot", m.boots)
-	if err := os.Symlink("machines", link); err != nil && !os.IsExist(err) {
+	if err := os.Symlink(engine.MachinesName, link); err != nil && !os.IsExist(err) {
 		return "", err
 	}
-	return filepath.Join(link, m.name), os.MkdirAll(filepath.Join("machines", m.name), 0o700)
+	return filepath.Join(m.world.home, link, m.name), os.MkdirAll(filepath.Join(engine.MachinesName, m.name), 0o700)
 }
 
 // calmFailuresMax is the number of errors of a main function, after the faults, that fail the run.
@@ -207,11 +217,12 @@ func (b *boot) failed(reason string) {
 	kernel.Outside(func() {
 		w := b.world
 		w.engine.Logf("%s", reason)
+		b.noteFailure(reason)
 		if w.isCalm() && !b.mayRefuseToStart() {
 			b.calmFailures++
 		}
 		if b.calmFailures == calmFailuresMax || w.recovered {
-			w.engine.Fail(engine.NoCrash, "after the faults, "+reason)
+			w.engine.Fail(engine.NoCrash, "after the faults, "+b.explainFailure())
 		}
 		b.downs++
 		b.kill(false)
@@ -223,7 +234,7 @@ func (b *boot) failed(reason string) {
 // its clock may be behind a time that it has recorded, or a lease may not have expired.
 func (b *boot) mayRefuseToStart() bool {
 	w := b.world
-	return time.Since(b.began) < settleTime && w.engine.Now() < w.latestWall+w.model.TimeScale
+	return b.isStarting() && w.engine.Now() < w.latestWall+w.model.TimeScale
 }
 
 // spawn runs the test's code on a goroutine of the process.
@@ -239,10 +250,18 @@ func (b *boot) spawn(f func()) {
 func (b *boot) call(f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(b.context, callTimeout)
 	defer cancel()
-	b.calls++
-	defer func() { b.calls-- }()
+	began := time.Now()
+	b.calls = append(b.calls, began)
+	defer func() {
+		if slices.Contains(b.calls, began) { // an exit forgets the calls
+			b.calls = without(b.calls, began)
+		}
+	}()
 	return f(ctx)
 }
+
+// mayExit reports whether the test has called AllowExits for the machine.
+func (m *machine) mayExit() bool { return m.site != 0 && (m.failStop || m.world.machines[0].failStop) }
 
 // graceful reports whether the process has a graceful shutdown.
 func (b *boot) graceful() bool { return len(b.stops) > 0 || b.terminates() }
@@ -291,6 +310,7 @@ func (m *machine) kill(vanish bool) {
 			b.process.Kill()
 			b.endSpan()
 			m.current = nil
+			m.maybeEvict()
 			if !b.stopped && !m.world.recovered {
 				m.world.crashes++
 			}
@@ -308,24 +328,33 @@ func (w *World) exit(p *kernel.Process, code int, crash string) {
 	b.exited = true
 	const terminated = 128 + int(syscall.SIGTERM) // a shell's code for that signal
 	reason := fmt.Sprintf("%s has exited with code %d", b.name, code)
-	allowed := b.lastDiskError != "" || crash == "" && b.site != 0 && (b.failStop || w.machines[0].failStop)
+	allowed := b.mayExit() || b.lastDiskError != ""
 	if crash != "" {
 		reason = fmt.Sprintf("%s has crashed: %s", b.name, crashText(crash))
+		allowed = b.mayExit() && b.lastDiskError != ""
+	} else if b.stopping {
+		reason += " during its shutdown"
+	}
+	if crash == "" && b.lastOutput != "" {
+		reason += "\nits last output was: " + b.lastOutput
 	}
 
 	switch {
 	case b.stopping && (allowed || crash == "" && (code == 0 || code == terminated)), allowed && w.ending:
 		b.stopping = true
 		b.stopped = true
-		b.calls = 0
+		b.calls = nil
 	case allowed:
 		b.failed(w.withoutPointers(strings.TrimSpace(reason)))
-	case crash != "":
-		w.engine.Fail(engine.NoCrash, reason)
-	case b.stopping:
-		w.engine.Fail(engine.NoCrash, reason+" during its shutdown; the end of the timeline may say why")
 	default:
-		w.engine.Fail(engine.NoCrash, reason+"; the end of the timeline may say why. If that is on purpose, call AllowExits")
+		b.noteFailure(reason)
+		detail := b.explainFailure()
+		if crash == "" && !b.stopping {
+			detail += "\n\nif the exit is on purpose, call AllowExits"
+		} else if b.lastDiskError != "" {
+			detail += "\n\nif the program panics on purpose after a disk error, call AllowExits"
+		}
+		w.engine.Fail(engine.NoCrash, detail)
 	}
 }
 
@@ -341,7 +370,8 @@ func (w *World) output(p *kernel.Process, text []byte) {
 
 func (b *boot) flush() {
 	if line := bytes.TrimRight(b.unfinished, "\r\n"); len(line) > 0 {
-		b.log(string(line))
+		b.lastOutput = string(line)
+		b.log(b.lastOutput)
 	}
 	b.unfinished = b.unfinished[:0]
 }

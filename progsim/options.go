@@ -12,19 +12,25 @@ import (
 // With turns on kinds of fault that are off by default. Call it at the start of setup.
 //
 //   - power-loss kills one machine or all, and loses or tears what they have not synced in their directories.
-//   - disk-error fills the disk, and makes writes or syncs fail. A process that has seen such an error may exit or panic,
-//     and is restarted before recovery is checked.
+//   - posix is power-loss on a file system that promises no more than POSIX: a new, renamed or removed name is durable
+//     only after a sync of its own directory.
+//   - disk-error fills the disk, and makes writes or syncs fail. A process that has seen such an error may exit, and is
+//     restarted before recovery is checked. It must not panic or deadlock; see [World.AllowExits].
 //   - clock makes wall clocks differ and jump. Monotonic clocks and timers are not affected.
 //
-// The first two need Linux on amd64 or arm64. Elsewhere they stay off, and the test says so.
+// All but clock need Linux on amd64 or arm64. The test fails if one of these faults never touches the program; see [Run].
 func (w *World) With(faults ...string) {
 	if !w.declaring("With") {
 		return
 	}
 	for _, name := range faults {
 		kind := engine.Kind(name)
+		if name == "posix" {
+			w.model.POSIX = true
+			kind = program.PowerLoss
+		}
 		if err := program.CheckFault(kind); err != nil {
-			w.misuse("With: %v", err)
+			w.misuse("With: %v, and posix", err)
 		}
 		w.model.With = append(w.model.With, kind)
 		if !kernel.Disks && (kind == program.PowerLoss || kind == program.DiskError) {
@@ -57,7 +63,7 @@ func (w *World) TimeScale(longest time.Duration) {
 
 // AllowExits declares that the caller's machine is fail-stop: it may call os.Exit or log.Fatal on purpose. In setup, it
 // applies to all machines. Such a machine restarts a second later, and the run fails only if the exits continue after
-// the faults. A panic still fails the run.
+// the faults. A panic or a deadlock still fails the run, unless the process has seen a disk error.
 func (w *World) AllowExits() {
 	w.onCaller("AllowExits", true, func(b *boot) { b.failStop = true })
 }

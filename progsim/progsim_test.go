@@ -113,5 +113,6 @@ func registers(w *progsim.World, early bool) {
 }
 
 func TestRegisters(t *testing.T) {
+	t.Setenv("SEAWORTHY_SKIP_UNSUPPORTED", "1")
 	progsim.Run(t, 10, func(w *progsim.World) { registers(w, false) })
 }

@@ -3,21 +3,18 @@ package progsim
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
 // seedVariable selects a single seed.
@@ -30,13 +27,19 @@ var simulated sync.Map
 // run, setup adds the machines, the workload and the checks. Faults begin when it returns, and last for 10 to about 50
 // simulated seconds, or longer with [World.TimeScale].
 //
+// If a fault of [World.With] has not yet touched the program, Run adds up to 30 seeds that have it, and fails the test if
+// it still has not. A pass logs what each kind of fault has hit.
+//
 // The environment variable SEAWORTHY_BASE sets the first seed. With SEAWORTHY_SEEDS=1, only that seed runs, and its whole
 // timeline is logged. SEAWORTHY_PROGRAM_SEED does both at once.
 //
 // Run builds the test's package again, against a patched copy of the Go runtime, and starts the test in a new process
 // for each seed, and once more to learn which faults setup asks for. Code before Run therefore runs in each of those
 // processes, and code after it in none. Functions of t.Cleanup run at the end of each seed. A test or subtest can call
-// Run once. Run skips the test if the Go release or the platform cannot be patched, or if setup calls t.Skip.
+// Run once. Run skips the test if setup calls t.Skip. The flag -cover reaches the simulated program, and -race does not.
+//
+// If the installed Go release cannot be patched, Run uses the newest supported one that the module allows. If there is
+// none, or the platform lacks a requested fault, the test fails. SEAWORTHY_SKIP_UNSUPPORTED=1 turns that into a skip.
 func Run(t *testing.T, seeds int, setup func(w *World)) {
 	t.Helper()
 	if kernel.Exact && os.Getenv(engine.ScratchVariable) != "" {
@@ -52,20 +55,26 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 		t.Fatal(err)
 	}
 	o := campaign.Options{Base: chosen.First, Seeds: chosen.Count, FailuresMax: 1}
-	test := program.Test{Package: ".", Name: t.Name()}
-	r, err := test.Build(t.Context(), t.TempDir(), program.OwnTags()...)
-	if errors.Is(err, toolchain.ErrUnsupported) {
+	test, r, err := program.BuildOwn(t)
+	if err != nil {
+		program.FailUnlessSkipping(t, err)
 		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
 	}
 	if test.Model.Skipped {
 		t.Skip("setup has called t.Skip")
 	}
 
+	var unsupported error
+	if i := slices.IndexFunc(test.Model.Requested(), func(k engine.Kind) bool { return !test.Model.Injects(k) }); i >= 0 {
+		unsupported = fmt.Errorf("%s needs Linux on amd64 or arm64", test.Model.Requested()[i])
+		program.FailUnlessSkipping(t, unsupported)
+	}
+
+	h := &hunt{t: t, test: test, runner: r}
 	var shown sync.Map // from a seed to its *runner.Run
 	o.Execute = func(seed uint64) *campaign.Outcome {
 		run := r.Run(test.Draw(seed))
+		h.tally.Add(run)
 		if seed%20 == 1 {
 			r.Repeat(run)
 		}
@@ -82,7 +91,7 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 		}
 		run := value.(*runner.Run)
 		if run.Property != "" || chosen.Selected {
-			report(t, test, run, chosen.Selected)
+			h.report(run, chosen.Selected)
 		}
 		if run.Property == "" && run.Inconclusive != "" {
 			inconclusive = cmp.Or(inconclusive, run)
@@ -104,40 +113,74 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 	}
 	if runner.ProvesNothing(s) && !chosen.Selected {
 		run := cmp.Or(vacuous, inconclusive)
-		report(t, test, run, false)
+		h.report(run, false)
 		t.Errorf("the test proves nothing, because no seed has checked the program: %s", cmp.Or(run.Inconclusive, run.Vacuous))
 	}
-	if off := test.Model.Off(); off != "" && !t.Failed() {
+	if !chosen.Selected {
+		h.hitWithRequestedFaults(chosen.First + chosen.Count)
+	}
+	if warning := h.tally.Warning(); warning != "" {
+		program.Warn(t, warning)
+	}
+	if t.Failed() {
+		return
+	}
+
+	t.Log(h.tally.Text(test.Model))
+	if off := test.Model.Off(); off != "" {
 		t.Log(off)
+	}
+	if unsupported != nil {
+		t.Skip("the other faults have found nothing, but ", unsupported)
 	}
 }
 
-// shownLines is how much of the evidence and of the timeline a failure shows, unless its seed was selected.
-const shownLines = 40
+// A hunt runs the seeds of a test.
+type hunt struct {
+	t      *testing.T
+	test   program.Test
+	runner *runner.Runner
+	tally  program.Tally
+}
 
-func report(t *testing.T, test program.Test, run *runner.Run, whole bool) {
-	detail, timeline := strings.SplitAfter(run.Detail, "\n"), strings.SplitAfter(string(run.Timeline), "\n")
-	if !whole {
-		if timeline = timeline[max(0, len(timeline)-shownLines):]; len(detail) > shownLines {
-			detail = append(detail[:shownLines], fmt.Sprintf("(%d more lines)", len(detail)-shownLines))
+const (
+	// extraRunsMax bounds the seeds that are added for one kind of fault. One or two suffice for most programs.
+	extraRunsMax = 30
+	// extraDrawsMax bounds the search for their plans. A single machine, for example, never has a partition.
+	extraDrawsMax = 100 * extraRunsMax
+)
+
+// hitWithRequestedFaults runs further seeds, from first on, until each requested kind of fault has hit the program. It
+// fails the test if one does not. Each plan has only a few kinds, so a small number of seeds can miss one by chance.
+func (h *hunt) hitWithRequestedFaults(first uint64) {
+	h.t.Helper()
+	var added []uint64
+	for _, kind := range h.test.Model.Requested() {
+		if !h.test.Model.Injects(kind) {
+			continue
+		}
+
+		runs := 0
+		for i := uint64(0); i < extraDrawsMax && runs < extraRunsMax && h.tally.Hits(kind) == 0 && !h.t.Failed(); i++ {
+			p := h.test.Draw(first + i)
+			if !p.Has(kind) || slices.Contains(added, p.Seed) {
+				continue
+			}
+			runs++
+			added = append(added, p.Seed)
+			run := h.runner.Run(p)
+			h.tally.Add(run)
+			if run.Property != "" {
+				h.report(run, false)
+			}
+		}
+
+		if h.tally.Hits(kind) == 0 && !h.t.Failed() {
+			h.t.Error(program.ExplainMiss(kind))
 		}
 	}
-	fmt.Fprintf(t.Output(), "the timeline ends with:\n%s", strings.Join(timeline, ""))
-	if run.Property == "" {
-		return
-	}
-	seed, _ := run.Plan.Schedule()
-	fmt.Fprintf(t.Output(), `
-seed %d violates %s: %s
-%s
 
-to repeat it with the whole timeline, or to save it for shrinking:
-  %s go test%s %s -run %s
-  %s
-`, seed, run.Property, run.Plan.Meaning(run.Property), strings.TrimSpace(strings.Join(detail, "")),
-		testseeds.Select(seed), test.TagsFlag(), cmdline.Quote(test.Package), cmdline.Quote(test.Pattern()), test.RunCommand(seed))
-	if rest, ok := strings.CutPrefix(cmdline.Program("simrun"), "go run github.com/"); ok && !strings.Contains(rest, "@") {
-		fmt.Fprintf(t.Output(), "if go.sum lacks the dependencies of simrun, first run: go get -tool github.com/%s\n", rest)
+	if len(added) > 0 && !h.t.Failed() {
+		h.t.Logf("the seeds %v have also run, so that each requested fault has hit the program", added)
 	}
-	t.Fail()
 }

@@ -31,23 +31,59 @@ func here() place {
 var plumbing = regexp.MustCompile(`^((runtime|runtime/debug|sync|time|context|os|io|io/ioutil|bufio|fmt|net|syscall|internal/.*|golang\.org/x/sys/unix)\.|` +
 	`github\.com/seaworthy-raft/seaworthy/(progsim\.|internal/verify/(kernel|streams|engine|powerloss)\.))`)
 
+// callers returns the current stack.
+func callers() []uintptr {
+	var pcs [64]uintptr
+	return pcs[:runtime.Callers(2, pcs[:])]
+}
+
 // caller names the innermost function of the program on the current stack.
-func caller() string {
-	var pcs [48]uintptr
-	return callSite(pcs[:runtime.Callers(2, pcs[:])])
+func caller() string { return callSite(callers()) }
+
+// programFrames returns the program's part of a stack from runtime.Callers, innermost first.
+func programFrames(stack []uintptr) (found []runtime.Frame) {
+	frames := runtime.CallersFrames(stack)
+	for more := len(stack) > 0; more; {
+		var f runtime.Frame
+		f, more = frames.Next()
+		if !plumbing.MatchString(f.Function) {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+func frameText(f runtime.Frame) string {
+	return fmt.Sprintf("%s at %s:%d", path.Base(f.Function), path.Base(f.File), f.Line)
 }
 
 // callSite names the innermost function of the program in a stack from runtime.Callers.
 func callSite(stack []uintptr) string {
-	frames := runtime.CallersFrames(stack)
-	for {
-		f, more := frames.Next()
-		if !plumbing.MatchString(f.Function) {
-			return fmt.Sprintf("%s at %s:%d", path.Base(f.Function), path.Base(f.File), f.Line)
-		} else if !more {
-			return "the simulation's own code"
+	frames := programFrames(stack)
+	if len(frames) == 0 {
+		return "the simulation's own code"
+	}
+	return frameText(frames[0])
+}
+
+// chainFrames is the number of innermost functions that callChain names. The first is usually a wrapper of all such calls.
+const chainFrames = 3
+
+// callChain is like callSite, but also names the next callers, and the innermost function of the test's own module.
+func (w *World) callChain(stack []uintptr) string {
+	var chain []string
+	ownShown := false
+	for i, f := range programFrames(stack) {
+		own := strings.HasPrefix(f.Function, w.module)
+		if i < chainFrames || own && !ownShown {
+			chain = append(chain, frameText(f))
+			ownShown = ownShown || own
 		}
 	}
+	if len(chain) == 0 {
+		return callSite(stack)
+	}
+	return strings.Join(chain, " < ")
 }
 
 var (

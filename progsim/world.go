@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -36,6 +37,13 @@ type World struct {
 	model    program.Model
 	objects  []*subject
 	requests engine.Requests
+	// home is the absolute name of the scratch directory, or "" if it has none that is the same in every run.
+	home string
+	// module is the path of the test's module.
+	module string
+	// unopened counts the stores of CheckStore that have yet to be opened for the first time.
+	unopened int
+	onset    time.Duration // see engine.Result
 
 	// calls and answers count the operations of Call, and those that have succeeded.
 	calls, answers int
@@ -80,7 +88,11 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 			Output: w.output, Exit: w.exit},
 		Network: streams.Options{Delay: p.Latency, BufferBytes: 256 << 10, Tap: w.tap}}
 	if os.Getenv("PWD") == engine.StableScratch {
-		c.Kernel.Home = engine.StableScratch
+		w.home = engine.StableScratch
+		c.Kernel.Home = w.home
+	}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		w.module = info.Main.Path
 	}
 
 	c.Kernel.ReadOnly, _ = filepath.EvalSymlinks("testdata") // the package may have none
@@ -104,6 +116,8 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 		return w.requests
 	})
 
+	w.countHits(&result)
+	result.Onset = w.onset
 	result.Inconclusive = w.inconclusive
 	result.Vacuous = vacuous
 	if w.model.Skipped {
@@ -128,6 +142,8 @@ func (w *World) setUp(setup func(*World)) bool {
 		w.failLiveness(engine.NoDeadlock, fmt.Sprintf("setup has not returned within %v\n%s", w.patience(), w.stacks(w.machines...)))
 	} else if len(w.machines) == 1 && w.running() {
 		w.misuse("setup must add a machine")
+	} else if w.unopened > 0 && !w.await(func() bool { return w.unopened == 0 }) {
+		w.failLiveness(engine.NoDeadlock, fmt.Sprintf("the store has not opened within %v\n%s", w.patience(), w.stacks(w.machines...)))
 	}
 	return w.running()
 }
@@ -153,8 +169,8 @@ const machinesMax = 250
 
 // Machine adds a machine. Its host name resolves to 10.0.0.N, where N counts the calls from 1. The machine boots within
 // 100 simulated milliseconds, and again after each kill. Every boot calls main with the machine's directory, whose files
-// survive kills. Each boot gets a new path to it, and earlier paths stay valid. main may block or return nil, and the
-// goroutines that it has started keep running.
+// survive kills. Each boot gets a new path to it, which is absolute on Linux, and earlier paths stay valid. main may block
+// or return nil, and the goroutines that it has started keep running.
 //
 // If main returns an error, the machine restarts a second later, and the run fails if that continues after the faults.
 // A panic or os.Exit fails it at once; see [World.AllowExits]. The run also fails if main blocks permanently before it

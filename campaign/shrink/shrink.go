@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/symptom"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -199,6 +200,8 @@ func Fingerprint(verdict string, f *sim.Failure) string {
 		return verdict
 	case verdict != sim.Panic.String():
 		return verdict + " " + f.Property
+	case f.Property == symptom.Property: // a whole process has crashed, or failed to start
+		return verdict + " " + f.Property + " " + symptom.Of(f.Detail)
 	}
 	lines := strings.SplitN(f.Detail, "\n", 3) // The first line has values, which may differ.
 	return verdict + " " + f.Property + " " + lines[min(1, len(lines)-1)]

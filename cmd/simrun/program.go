@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"regexp"
 
 	"github.com/spf13/cobra"
@@ -48,8 +49,20 @@ shrink ` + outDir + `/TestCluster-seed-42`)
 
 // programSubject is a test that calls progsim.Run.
 type programSubject struct {
-	test progtest.Test
-	tags string
+	test  progtest.Test
+	tags  string
+	tally progtest.Tally
+}
+
+func (s *programSubject) note(run *runner.Run) { s.tally.Add(run) }
+
+// describeFaults says what the faults of a hunt have hit, and which were off.
+func (s *programSubject) describeFaults(w io.Writer) {
+	for _, text := range []string{s.tally.Text(s.test.Model), s.tally.Warning(), s.test.Model.Off()} {
+		if text != "" {
+			fmt.Fprintln(w, "simrun:", text)
+		}
+	}
 }
 
 func (s *programSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {

@@ -77,6 +77,9 @@ func (c *workerCommands) withRunner(use func(context.Context, *runner.Runner) er
 		}
 		defer r.Close()
 		c.warnIfInexact(r.Inexact)
+		if r.Fallback != "" {
+			fmt.Fprintln(c.stderr, "simrun:", r.Fallback)
+		}
 		return use(ctx, r)
 	})
 }

@@ -95,8 +95,8 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	if !line.on && !h.json {
 		fmt.Fprintf(h.stderr, "simrun: %s\n", o.String())
 	}
-	if test, ok := h.subject.(*programSubject); ok && !h.json && test.test.Model.Off() != "" {
-		defer fmt.Fprintln(h.stderr, "simrun:", test.test.Model.Off())
+	if test, ok := h.subject.(*programSubject); ok && !h.json {
+		defer test.describeFaults(h.stderr)
 	}
 	o.Progress = func(s *campaign.Summary) {
 		line.progress(func() string {
@@ -115,6 +115,7 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 		}
 	}
 	for i, run := range h.firsts {
+		h.saveDisks(ctx, r, run, h.dirs[i])
 		if h.runs > 0 && h.dirs[i] != "" && run.Property != engine.Determinism && run.Property != engine.ValidTest && ctx.Err() == nil {
 			limited, cancel := withLimit(ctx, shrinkTime(h.runs, workerShrinkRuns, workerShrinkTime))
 			broken = errors.Join(broken, h.shrinkRun(limited, r, run, filepath.Join(h.dirs[i], campaign.SmallName), h.runs))
@@ -128,7 +129,7 @@ func (h *workerHunt) report(out *campaign.Outcome) error {
 	if value, failed := h.failed.LoadAndDelete(out.Seed); failed {
 		run := value.(*runner.Run)
 		h.save(run, out, h.folder(h.options.Dir, out.Seed))
-		if kind := out.Property(); !h.shown[kind] {
+		if kind := out.Fingerprint(); !h.shown[kind] {
 			h.shown[kind], h.firsts, h.dirs = true, append(h.firsts, run), append(h.dirs, out.Folder)
 			return h.print(out)
 		}

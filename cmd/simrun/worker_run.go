@@ -44,6 +44,7 @@ func (c *workerCommands) runCommand() *cobra.Command {
 				outcome := run.Outcome()
 				if outcome.Failed() {
 					c.save(run, outcome, c.folder(out, seed))
+					c.saveDisks(ctx, r, run, outcome.Folder)
 				}
 				return c.finish(run, outcome, timeline)
 			})
@@ -158,6 +159,17 @@ func (c *workerCommands) save(run *runner.Run, out *campaign.Outcome, dir string
 	}
 }
 
+// saveDisks adds the machines' files to the directory of a program's failing run, if it has one and disk faults are on.
+func (c *workerCommands) saveDisks(ctx context.Context, r *runner.Runner, run *runner.Run, dir string) {
+	s, ok := c.subject.(*programSubject)
+	if !ok || !s.test.Model.HasDiskFaults() || dir == "" || ctx.Err() != nil {
+		return
+	}
+	if _, err := r.SaveDisks(ctx, run.Plan, dir); err != nil {
+		fmt.Fprintln(c.stderr, "simrun: the machines' files were not saved:", err)
+	}
+}
+
 func (c *workerCommands) finish(run *runner.Run, out *campaign.Outcome, timeline bool) error {
 	c.code = out.ExitCode
 	if w := c.stdout; timeline {
@@ -200,6 +212,7 @@ func (c *workerCommands) shrinkRun(ctx context.Context, r *runner.Runner, run *r
 	line.clear()
 	out := small.Outcome()
 	c.save(small, out, dir)
+	c.saveDisks(context.WithoutCancel(ctx), r, small, out.Folder) // a limit on the time for shrinking may have expired
 	if c.json {
 		l := out.Line()
 		l.Type = "small"

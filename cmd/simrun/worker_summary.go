@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
@@ -37,12 +38,14 @@ type workerSummaryLine struct {
 	Vacuous          uint64                  `json:"seeds_vacuous,omitempty"`
 	Missing          []uint64                `json:"missing_shards,omitempty"`
 	Unfinished       []uint64                `json:"unfinished_shards,omitempty"`
+	Missed           []engine.Kind           `json:"faults_never_hit,omitempty"`
 }
 
 // workerResult prints the summary of a hunt with workers, or of its merged shards, and sets the exit code.
 func (p *program) workerResult(s *campaign.Summary) error {
 	p.code = s.ExitCode()
-	if p.code == 0 && runner.ProvesNothing(s) {
+	missed := runner.Missed(s)
+	if p.code == 0 && (runner.ProvesNothing(s) || len(missed) > 0) {
 		p.code = sim.Misuse.ExitCode()
 	}
 	parent, what, marks := "server", "the whole server", worker.Marks
@@ -94,13 +97,15 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			l.SimulatedSeconds, s.CPU.Seconds(), l.TraceHash, !strings.HasPrefix(s.Executor, runner.InexactPrefix), l.Interrupted,
 			p.code, seeds, uncrossed, unset, unlowered,
 			s.Reached[runner.Unchecked], s.Reached[runner.Inconclusive], s.Reached[runner.Vacuous],
-			s.Missing, s.Unfinished})
+			s.Missing, s.Unfinished, missed})
 	}
 	verdict := "all passed"
 	if s.Failures > 0 {
 		verdict = fmt.Sprint(s.Failures, " failed")
 	} else if runner.ProvesNothing(s) {
 		verdict = "none has checked the program"
+	} else if len(missed) > 0 {
+		verdict = "none has failed, but " + progtest.ExplainMiss(missed[0])
 	}
 	switch {
 	case len(s.Missing)+len(s.Unfinished) > 0:

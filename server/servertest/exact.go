@@ -2,7 +2,6 @@ package servertest
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -34,14 +33,11 @@ func findWorker(t *testing.T, build bool) string {
 		return ""
 	}
 
-	test := program.Test{Package: ".", Name: t.Name()}
-	r, err := test.Build(t.Context(), t.TempDir(), program.OwnTags()...)
-	if errors.Is(err, toolchain.ErrUnsupported) {
-		t.Log("runs will not repeat exactly:", err)
-		return ""
-	}
+	_, r, err := program.BuildOwn(t)
 	if err != nil {
-		t.Fatal(err)
+		program.FailUnlessSkipping(t, err)
+		program.Warn(t, fmt.Sprint("runs will not repeat exactly: ", err))
+		return ""
 	}
 	return r.Program
 }
@@ -53,6 +49,9 @@ func runAlone(t *testing.T, worker, pattern string, seed uint64, whole bool, rep
 		detail = "full"
 	}
 	cmd := exec.CommandContext(t.Context(), worker, "-test.run", pattern, "-test.v")
+	if dir := program.CoverDir(); dir != "" {
+		cmd.Args = append(cmd.Args, "-test.gocoverdir="+dir)
+	}
 	cmd.Env = append(os.Environ(), toolchain.RunEnvironment...)
 	cmd.Env = append(cmd.Env, fmt.Sprint(seedVariable, "=", seed), workerVariable+"="+detail)
 
@@ -68,4 +67,4 @@ func runAlone(t *testing.T, worker, pattern string, seed uint64, whole bool, rep
 	}
 }
 
-var testFraming = regexp.MustCompile(`(?m)^(=== .*| *--- (PASS|FAIL|SKIP): .*|PASS|FAIL)\n`)
+var testFraming = regexp.MustCompile(`(?m)^(=== .*| *--- (PASS|FAIL|SKIP): .*|PASS|FAIL|coverage: .*)\n`)

@@ -22,7 +22,7 @@ func TestExactRunsRepeat(t *testing.T) {
 	testsize.Slow(t)
 	hashes := func(env ...string) []string {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", runPattern(t.Name()))
-		cmd.Env = slices.Concat(os.Environ(), env, []string{childVariable + "=1"})
+		cmd.Env = slices.Concat(os.Environ(), env, []string{childVariable + "=1", "SEAWORTHY_SKIP_UNSUPPORTED=1"})
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)

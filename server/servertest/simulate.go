@@ -44,7 +44,8 @@ type Service struct {
 	// Exact makes every seed repeat exactly under go test. Simulate then builds the test's package again, against a
 	// patched copy of the Go runtime, and runs the test in a new process for each seed. The first build takes about a
 	// minute. The functions above run only in those processes, so the test cannot share variables with them. If the Go
-	// release cannot be patched, Simulate logs that and runs as without Exact.
+	// release cannot be patched, Simulate uses the newest supported one that the module allows. If there is none, the test
+	// fails or, with SEAWORTHY_SKIP_UNSUPPORTED=1 in the environment, runs as without Exact.
 	Exact bool
 }
 

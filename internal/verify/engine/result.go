@@ -1,6 +1,10 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/symptom"
+)
 
 // Result is the outcome of a run.
 type Result struct {
@@ -25,6 +29,13 @@ type Result struct {
 	Inconclusive string `json:"inconclusive,omitempty"`
 	// Vacuous is the reason why a run that has not failed has checked nothing, or "".
 	Vacuous string `json:"vacuous,omitempty"`
+	// Hits counts what each kind of fault has affected. It has a zero for a kind that the test has requested and the plan
+	// has tried, without any effect.
+	Hits map[Kind]int `json:"hits,omitempty"`
+	// Bypass describes a write that no disk fault can reach, or is "".
+	Bypass string `json:"bypass,omitempty"`
+	// Onset is the time at which a failure first showed, if it then had to recur to count. Otherwise it is zero.
+	Onset time.Duration `json:"onset,omitempty"`
 	// Survey is the answer of a worker that has been asked about its test instead of running it.
 	Survey string `json:"survey,omitempty"`
 	Requests
@@ -57,7 +68,7 @@ type Property string
 // The properties that have a verdict of their own, or that several simulations check. All others are safety properties.
 const (
 	Linearizability Property = "Linearizability"
-	NoCrash         Property = "No Crash"
+	NoCrash         Property = symptom.Property
 	NoLeak          Property = "No Leak"
 	NoDeadlock      Property = "No Deadlock"
 	Deadlines       Property = "Deadlines"

@@ -26,6 +26,9 @@ const StableScratch = "/proc/self/fd/3"
 // TemporaryName is the directory within the scratch directory that serves as TMPDIR.
 const TemporaryName = ".tmp"
 
+// MachinesName is the directory within the scratch directory that holds those of a program's machines.
+const MachinesName = "machines"
+
 // Serve does the work of a worker process, and exits. It decodes standard input into p, and calls run, which must write
 // the timeline to standard output. The result follows as one line of JSON.
 func Serve(p Plan, run func() Result) {

@@ -128,6 +128,11 @@ func (c *call) dispatch() (uintptr, syscall.Errno) {
 		return 0, 0
 	case syscall.SYS_SYNC_FILE_RANGE: // it makes nothing durable
 		return 0, 0
+	case syscall.SYS_FADVISE64:
+		const dontNeed = 4 // POSIX_FADV_DONTNEED
+		if d := descriptorOf(a[0]); d != nil && a[3] == dontNeed {
+			d.evict()
+		}
 
 	case syscall.SYS_FSTAT:
 		return c.stat(1)
@@ -195,13 +200,11 @@ func (c *call) changeDirectory() (uintptr, syscall.Errno) {
 	return 0, 0
 }
 
-// InheritDirectory gives a process that has not begun the working directory of another. It reports whether that may
-// differ from the initial one.
-func (p *Process) InheritDirectory(parent *Process) (moved bool) {
+// InheritDirectory gives a process that has not begun the working directory of another.
+func (p *Process) InheritDirectory(parent *Process) {
 	if parent.directory != 0 {
 		p.directory = openName(uintptr(parent.directory), ".")
 	}
-	return parent.directory != 0
 }
 
 // getDirectory hides the name of the initial working directory, which differs between runs.

@@ -11,7 +11,7 @@ type fileState struct{}
 func (p *Process) releaseFiles() {}
 
 // InheritDirectory has no effect, because all processes share one working directory.
-func (p *Process) InheritDirectory(*Process) (moved bool) { return false }
+func (p *Process) InheritDirectory(*Process) {}
 
 func forgetDescriptor(uintptr) {}
 

@@ -4,6 +4,7 @@ package kernel
 
 import (
 	"io"
+	"math"
 	"syscall"
 	"unsafe"
 
@@ -27,12 +28,13 @@ func (c *call) write() (n uintptr, err syscall.Errno) {
 	if descriptorOf(fd) != d {
 		return 0, syscall.EBADF
 	}
-	off, fileSize := c.writeOffset()
-	kind := Change
-	if off+int64(size) > fileSize {
-		kind = Allocate
+	off := c.writeOffset()
+	request := FileCall{Kind: Change, File: d.disk.nameOfOpen(fd), Offset: off, Size: size}
+	request.Allocated = int(d.allocated(off, int64(size)))
+	if request.Allocated < size {
+		request.Kind = Allocate
 	}
-	allowed, err := p.admit(kind, size)
+	allowed, err := p.admit(request)
 	if err != 0 {
 		return 0, err
 	} else if !vector {
@@ -48,6 +50,9 @@ func (c *call) write() (n uintptr, err syscall.Errno) {
 		d.disk.use(func(*powerloss.Disk) { d.file.Write(off, int64(size), by, perform) })
 	}
 	d.node.touch()
+	if err == 0 {
+		d.node.blocks.Allocate(off, off+int64(n))
+	}
 
 	const syncFlags = 0x2 | 0x4 // RWF_DSYNC and RWF_SYNC
 	if err == 0 && (d.synchronous || c.Number == sysPwritev2 && c.Args[5]&syncFlags != 0) {
@@ -57,6 +62,25 @@ func (c *call) write() (n uintptr, err syscall.Errno) {
 		}
 	}
 	return n, err
+}
+
+// allocated returns how many of the n bytes from off precede the first block that is not allocated.
+func (d *descriptor) allocated(off, n int64) int64 {
+	if d.file == nil || off < 0 || n < 0 {
+		return n // the disk is never full, or the call has its own error
+	}
+
+	// A block can also get data from a mapping, or when a power loss undoes a truncation.
+	blocks := &d.node.blocks
+	d.disk.use(func(*powerloss.Disk) {
+		for hole := blocks.NextHole(off); hole-off < n; hole = blocks.NextHole(hole) {
+			if !d.file.HasData(hole - hole%powerloss.BlockBytes) {
+				return
+			}
+			blocks.Allocate(hole, hole+1)
+		}
+	})
+	return min(blocks.NextHole(off)-off, n)
 }
 
 // movesPosition reports whether a write uses the descriptor's position, and not an offset of its own.
@@ -74,20 +98,19 @@ func (c *call) writeSize() (size int, vector bool) {
 	return size, true
 }
 
-// writeOffset returns the offset at which a write begins, and the size of its file.
-func (c *call) writeOffset() (off, size int64) {
+// writeOffset returns the offset at which a write begins.
+func (c *call) writeOffset() int64 {
 	const appendFlag = 0x10 // RWF_APPEND
 	fd := c.Args[0]
-	size = statDescriptor(fd).Size
 	flags, _ := direct(syscall.SYS_FCNTL, fd, syscall.F_GETFL, 0)
 	switch {
 	case flags&syscall.O_APPEND != 0 || c.Number == sysPwritev2 && c.Args[5]&appendFlag != 0:
-		return size, size
+		return statDescriptor(fd).Size
 	case c.movesPosition():
 		position, _ := direct(syscall.SYS_LSEEK, fd, 0, io.SeekCurrent)
-		return int64(position), size
+		return int64(position)
 	}
-	return int64(c.Args[3]), size
+	return int64(c.Args[3])
 }
 
 // The modes of fallocate.
@@ -110,21 +133,26 @@ func (c *call) resize() (_ uintptr, err syscall.Errno) {
 	}
 
 	allocates, mode := c.Number == syscall.SYS_FALLOCATE, c.Args[1]
-	kind := Change
 	if allocates && mode&^(keepSize|punchHole|zeroRange) != 0 {
 		return 0, syscall.EOPNOTSUPP
-	} else if allocates && mode&punchHole == 0 {
-		kind = Allocate
 	}
-	if _, err := c.process.changing(kind, 0); err != 0 {
-		return 0, err
-	} else if descriptorOf(fd) != d {
+	report(Moment{Kind: Changing})
+	if descriptorOf(fd) != d {
 		return 0, syscall.EBADF
 	}
 
 	size, off, n := int64(c.Args[1]), int64(c.Args[2]), int64(c.Args[3])
+	request := FileCall{Kind: Change, File: d.disk.nameOfOpen(fd)}
+	if allocates && mode&punchHole == 0 && d.allocated(off, n) < n {
+		request.Kind = Allocate
+	}
+	if _, err := c.process.admit(request); err != 0 {
+		return 0, err
+	}
+
+	before := statDescriptor(fd).Size
 	if allocates {
-		size = statDescriptor(fd).Size
+		size = before
 		if mode&keepSize == 0 {
 			size = max(size, off+n)
 		}
@@ -142,6 +170,16 @@ func (c *call) resize() (_ uintptr, err syscall.Errno) {
 			d.file.Resize(size, by, perform)
 		}
 	})
+
+	switch {
+	case err != 0:
+	case allocates && mode&punchHole != 0:
+		d.node.blocks.Free(off, off+n)
+	case allocates:
+		d.node.blocks.Allocate(off, off+n)
+	case size <= before: // that also releases the space that was reserved beyond the end
+		d.node.blocks.Free(size, math.MaxInt64)
+	}
 	return 0, err
 }
 
@@ -182,7 +220,7 @@ func (c *call) changeName(op powerloss.NameOp, target, source int) (_ uintptr, e
 		if op == powerloss.Create {
 			kind = Allocate
 		}
-		if _, err := p.changing(kind, 0); err != 0 {
+		if err := p.changing(kind, change.Path); err != 0 {
 			return 0, err
 		}
 		onDisk = locate()

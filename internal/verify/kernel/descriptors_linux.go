@@ -16,6 +16,8 @@ type descriptor struct {
 	node  *inode
 	// synchronous means that each write is also a sync.
 	synchronous bool
+	// direct means that it bypasses the cache.
+	direct bool
 	// disk is nil unless the file is on that of its owner. file is set if it is regular, and the disk can lose data.
 	disk *Disk
 	file *powerloss.File
@@ -83,7 +85,7 @@ func (c *call) open() (uintptr, syscall.Errno) {
 		if creates {
 			kind = Allocate
 		}
-		if _, err := p.changing(kind, 0); err != 0 {
+		if err := p.changing(kind, path); err != 0 {
 			return 0, err
 		}
 		path, creates = locate()
@@ -102,10 +104,23 @@ func (c *call) open() (uintptr, syscall.Errno) {
 	} else {
 		perform()
 	}
-	if err == 0 {
-		p.track(fd, flags, creates, path != "")
+	if err != 0 {
+		return fd, err
 	}
-	return fd, err
+
+	p.track(fd, flags, creates, path != "")
+	d := descriptorOf(fd)
+	if d != nil && d.disk == nil && p.Disk != nil && flags&(syscall.O_WRONLY|syscall.O_RDWR) != 0 {
+		report(Moment{Kind: Bypassing, Path: c.text(1)})
+	}
+	return fd, 0
+}
+
+// evict drops from the cache the file's writes whose sync has failed. A careful program does so before it trusts a read.
+func (d *descriptor) evict() {
+	if d.file != nil {
+		d.disk.use(func(*powerloss.Disk) { d.file.Evict() })
+	}
 }
 
 func statIf(needed bool, path string) (syscall.Stat_t, bool) {
@@ -132,9 +147,11 @@ func (p *Process) track(fd, flags uintptr, isNew, changed bool) {
 	}
 
 	d := &descriptor{owner: p, node: inodeOf(&s), synchronous: flags&syscall.O_DSYNC != 0}
+	d.direct = flags&syscall.O_DIRECT != 0
 	d.failuresSeen = new(d.node.failedSyncs)
 	if changed {
 		d.node.touch()
+		d.node.blocks = powerloss.Blocks{}
 	}
 	if p.Disk.contains(path) {
 		d.disk = p.Disk
@@ -151,6 +168,9 @@ func (p *Process) track(fd, flags uintptr, isNew, changed bool) {
 			d.file = m.Hold(s.Ino, path, linkTo(int(fd)))
 		}
 	})
+	if d.direct {
+		d.evict()
+	}
 	setDescriptor(fd, d)
 }
 

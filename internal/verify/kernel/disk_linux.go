@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
@@ -24,7 +25,7 @@ type Disk struct {
 
 // NewDisk returns the disk of an existing directory. If attic is not empty, the disk can lose unsynced changes, and
 // keeps removed files in that directory.
-func NewDisk(dir, attic string) (*Disk, error) {
+func NewDisk(dir, attic string, o powerloss.Options) (*Disk, error) {
 	d := &Disk{root: resolve(atCurrent, dir)}
 	if d.root == "" {
 		return nil, fmt.Errorf("cannot find %s through /proc/self/fd", dir)
@@ -33,7 +34,7 @@ func NewDisk(dir, attic string) (*Disk, error) {
 		if err := os.MkdirAll(attic, 0o700); err != nil {
 			return nil, err
 		}
-		d.model = powerloss.New(d.root, resolve(atCurrent, attic))
+		d.model = powerloss.New(d.root, resolve(atCurrent, attic), o)
 	}
 	return d, nil
 }
@@ -41,6 +42,12 @@ func NewDisk(dir, attic string) (*Disk, error) {
 // LosePower undoes a part of the unsynced changes. The disk's process must have been killed.
 func (d *Disk) LosePower(r *rand.Rand) (lost []powerloss.Loss) {
 	d.use(func(m *powerloss.Disk) { lost = m.LosePower(r) })
+	return lost
+}
+
+// Evict drops from the cache the writes whose sync has failed.
+func (d *Disk) Evict() (lost []powerloss.Loss) {
+	d.use(func(m *powerloss.Disk) { lost = m.Evict() })
 	return lost
 }
 
@@ -61,18 +68,37 @@ func (d *Disk) use(f func(*powerloss.Disk)) bool {
 // contains takes a path from resolve.
 func (d *Disk) contains(path string) bool { return d != nil && within(d.root, path) }
 
-// changing precedes a change of the process's disk that writes size bytes. It returns how many of them may be written,
-// or an error. Other goroutines may run meanwhile.
-func (p *Process) changing(call FileCall, size int) (int, syscall.Errno) {
-	report(Moment{Kind: Changing})
-	return p.admit(call, size)
+// nameOf returns a FileCall.File for a path from resolve or pathOf.
+func (d *Disk) nameOf(path string) func() string {
+	return func() string {
+		switch {
+		case strings.HasSuffix(path, " (deleted)"): // the rest may be a real inode number
+			return "a file without a name"
+		case path == d.root:
+			return "the directory"
+		}
+		return strings.TrimPrefix(path, d.root+"/")
+	}
 }
 
-// admit asks the simulation whether a call succeeds.
-func (p *Process) admit(call FileCall, size int) (allowed int, err syscall.Errno) {
-	allowed = size
+// nameOfOpen is nameOf for a descriptor. It saves the system call unless the name is needed.
+func (d *Disk) nameOfOpen(fd uintptr) func() string {
+	return func() string { return d.nameOf(pathOf(int(fd)))() }
+}
+
+// changing precedes a change of a path on the process's disk, and returns its error or zero. Other goroutines may run
+// meanwhile.
+func (p *Process) changing(kind CallKind, path string) syscall.Errno {
+	report(Moment{Kind: Changing})
+	_, err := p.admit(FileCall{Kind: kind, File: p.Disk.nameOf(path)})
+	return err
+}
+
+// admit asks the simulation whether a call succeeds. It returns how many bytes may be written, or an error.
+func (p *Process) admit(call FileCall) (allowed int, err syscall.Errno) {
+	allowed = call.Size
 	if options.DiskError != nil && !p.killed {
-		outside(func() { allowed, err = options.DiskError(p, call, size) })
+		outside(func() { allowed, err = options.DiskError(p, call) })
 	}
 	if p.killed {
 		return 0, syscall.EPERM
@@ -96,7 +122,13 @@ func beginSync(fd int) (end func() error) {
 	}
 
 	sync := p.beginSync(d.disk, d.file, pathOf(fd))
-	return func() error { return d.reportFailures(sync()) }
+	return func() error {
+		err := sync()
+		if d.direct && descriptorOf(uintptr(fd)) == d {
+			d.evict()
+		}
+		return d.reportFailures(err)
+	}
 }
 
 // beginSyncOutside begins a sync of a file that is not on the disk, and therefore never fails. The parent of the disk's
@@ -144,7 +176,7 @@ func (p *Process) beginSync(d *Disk, f *powerloss.File, path string) (end func()
 	})
 
 	return func() error {
-		_, err := p.admit(Sync, 0)
+		_, err := p.admit(FileCall{Kind: Sync, File: d.nameOf(path)})
 		if p.killed {
 			return err
 		}

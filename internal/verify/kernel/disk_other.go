@@ -16,7 +16,10 @@ type Disk struct{}
 
 // NewDisk returns the disk of an existing directory. If attic is not empty, the disk can lose unsynced changes, and
 // keeps removed files in that directory.
-func NewDisk(dir, attic string) (*Disk, error) { return new(Disk), nil }
+func NewDisk(dir, attic string, o powerloss.Options) (*Disk, error) { return new(Disk), nil }
 
 // LosePower undoes a part of the unsynced changes. The disk's process must have been killed.
 func (*Disk) LosePower(*rand.Rand) []powerloss.Loss { return nil }
+
+// Evict drops from the cache the writes whose sync has failed.
+func (*Disk) Evict() []powerloss.Loss { return nil }

@@ -70,4 +70,4 @@ func (p *Process) Cleanup(*testing.T) {}
 func (p *Process) HasCleanups() bool { return false }
 
 // InheritDirectory has no effect, because all processes share one working directory.
-func (p *Process) InheritDirectory(*Process) (moved bool) { return false }
+func (p *Process) InheritDirectory(*Process) {}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
 )
 
 // An inode holds what a process sees of a file in place of the real values, which differ between runs.
@@ -14,6 +16,7 @@ type inode struct {
 	modified time.Time
 	// failedSyncs counts the syncs that have lost writes.
 	failedSyncs int
+	blocks      powerloss.Blocks
 }
 
 type realInode struct{ device, number uint64 }

@@ -229,6 +229,6 @@ func (p *Process) Wakeups() int { return p.wakeups }
 
 // callers returns the caller's stack, as runtime.Callers does.
 func callers() []uintptr {
-	var pcs [24]uintptr
+	var pcs [48]uintptr
 	return slices.Clone(pcs[:runtime.Callers(3, pcs[:])])
 }

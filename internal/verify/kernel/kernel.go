@@ -44,9 +44,9 @@ type Options struct {
 	Pause func(*Process) time.Duration
 	// Moment reports an event. The goroutine sleeps for the time returned.
 	Moment func(*Process, Moment) time.Duration
-	// DiskError precedes each change and sync of a process's Disk, and must not block. size is that of a write, or zero.
-	// It returns an error, or the number of bytes that may be written.
-	DiskError func(p *Process, call FileCall, size int) (allowed int, err syscall.Errno)
+	// DiskError precedes each change and sync of a process's Disk, and must not block. It returns an error, or the number
+	// of bytes that may be written.
+	DiskError func(*Process, FileCall) (allowed int, err syscall.Errno)
 	// Output receives what a process writes to os.Stdout and os.Stderr. It must not keep b.
 	Output func(p *Process, b []byte)
 	// Exit reports a call of os.Exit, or a panic with its stack as crash. The process has been killed. If Exit is nil,
@@ -57,7 +57,7 @@ type Options struct {
 // A Moment is an event in a process at which a fault can be aimed.
 type Moment struct {
 	Kind MomentKind
-	// Path is the name with which the file of Syncing or Synced was opened, or empty if that is unknown.
+	// Path is the name with which the file of Syncing, Synced or Bypassing was opened, or empty if that is unknown.
 	Path string
 	// Conn is the process's end of the connection of Dialed or Accepted.
 	Conn *streams.Conn
@@ -68,19 +68,30 @@ type MomentKind int
 
 // The kinds of moment.
 const (
-	Syncing  MomentKind = iota // a sync begins: fsync, msync or the like
-	Synced                     // that call is about to return
-	Dialed                     // an outbound connection has opened
-	Accepted                   // an inbound connection has been accepted
-	Changing                   // a call is about to change the process's Disk
+	Syncing   MomentKind = iota // a sync begins: fsync, msync or the like
+	Synced                      // that call is about to return
+	Dialed                      // an outbound connection has opened
+	Accepted                    // an inbound connection has been accepted
+	Changing                    // a call is about to change the process's Disk
+	Bypassing                   // a process that has a Disk has opened a regular file elsewhere for writing
 )
 
-// A FileCall is a class of system calls that a disk can fail.
-type FileCall int
+// A FileCall is a system call that a disk can fail.
+type FileCall struct {
+	Kind CallKind
+	// File returns the path of the file within the disk.
+	File func() string
+	// A write has Size bytes from Offset. The first Allocated of those need no free space.
+	Offset          int64
+	Size, Allocated int
+}
+
+// A CallKind is a class of file calls.
+type CallKind int
 
 // The classes of calls.
 const (
-	Allocate FileCall = iota // it needs free space: it creates a name, or extends a file
+	Allocate CallKind = iota // it needs free space: it creates a name, or allocates blocks
 	Change                   // it overwrites, truncates, renames or removes
 	Sync
 )

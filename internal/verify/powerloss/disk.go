@@ -9,13 +9,14 @@
 // Names change in order, as in the journals of ext4 and XFS: a power loss keeps a prefix of the creations, links, renames
 // and removals, each of which is atomic. A sync of a file makes its own path durable, and a sync of a directory also its
 // entries. Either takes all earlier changes of names with it. Neither does anything for the data of other files.
+// [Options.POSIX] weakens that.
 //
 // Each file independently keeps all of its unsynced changes, none, or a prefix that may end inside a write. Or it is
 // torn: its size is one that it has had, and each 512-byte sector has a content that it has had, which is zeros beyond
 // the old end. Synced bytes are never damaged.
 //
-// A failed sync drops the file's unsynced writes at once. Linux marks such pages clean, so a later sync does not write
-// them, and may evict them at any time.
+// A failed sync loses the file's unsynced writes. Linux marks such pages clean, so a later sync does not write them unless
+// they have changed again. They stay readable until they are evicted.
 //
 // Modes, owners and times are always durable. So are the oldest changes once there are too many, as after a writeback.
 package powerloss
@@ -48,14 +49,26 @@ type Loss struct {
 	By Origin
 }
 
+// Options selects among the behaviors of file systems.
+type Options struct {
+	// POSIX makes a change of a name durable only through a sync of its own directory, and lets changes that do not depend
+	// on each other survive in any combination.
+	POSIX bool
+	// CacheFailedWrites keeps the writes of a failed sync readable until they are evicted, as ext4 and XFS do. Otherwise
+	// they vanish at once, as on Btrfs.
+	CacheFailedWrites bool
+}
+
 // A Disk is a directory with its unsynced changes. It is not safe for concurrent use. Its methods take absolute paths
 // without symbolic links.
 type Disk struct {
 	root, attic string
+	options     Options
 
 	clock     Time
 	files     map[uint64]*File // those that are held or dirty, by inode number
 	dirty     []*File          // in the order of their first changes
+	stale     []*File          // those with stale pages, oldest first; each is held
 	undoBytes int
 	names     []nameChange   // oldest first
 	hidden    map[uint64]int // the links in the attic, by inode number
@@ -67,8 +80,8 @@ type Time uint64
 
 // New returns a Disk whose present content is durable. attic is an empty directory outside root, on the same file
 // system. It keeps removed files until their removal is durable.
-func New(root, attic string) *Disk {
-	return &Disk{root: root, attic: attic, files: map[uint64]*File{}, hidden: map[uint64]int{}}
+func New(root, attic string, o Options) *Disk {
+	return &Disk{root: root, attic: attic, options: o, files: map[uint64]*File{}, hidden: map[uint64]int{}}
 }
 
 // Err returns the first error of the real disk. After one, the model does not hold.
@@ -94,6 +107,12 @@ func (d *Disk) EndSync(f *File, path string, began Time) {
 	if f != nil {
 		covered, _ := slices.BinarySearchFunc(f.changes, began+1, func(c change, t Time) int { return cmp.Compare(c.at, t) })
 		f.commit(covered)
+	}
+	if d.options.POSIX {
+		if f == nil {
+			d.syncEntries(path, began)
+		}
+		return
 	}
 
 	for i, c := range slices.Backward(d.names) {
@@ -129,6 +148,7 @@ func (d *Disk) mapped() (all []*File) {
 
 // LosePower undoes a random part of the unsynced changes, and makes the rest durable. All mappings must have ended.
 func (d *Disk) LosePower(r *rand.Rand) (lost []Loss) {
+	lost = d.Evict()
 	total := r.IntN(3) == 0
 	for _, f := range d.dirty {
 		fate := loseAll
@@ -141,12 +161,14 @@ func (d *Disk) LosePower(r *rand.Rand) (lost []Loss) {
 		}
 	}
 
-	kept := [...]int{len(d.names), len(d.names), 0, r.IntN(len(d.names) + 1)}[r.IntN(4)]
-	for _, c := range d.names[kept:] {
-		lost = append(lost, Loss{Text: d.describe(c.NameChange) + " is undone", By: c.By})
+	var undone []NameChange
+	if d.options.POSIX {
+		undone = d.undoAnyNames(r)
+	} else {
+		undone = d.undoLatestNames(r)
 	}
-	for _, c := range slices.Backward(d.names[kept:]) {
-		d.check(c.undo())
+	for _, c := range slices.Backward(undone) {
+		lost = append(lost, Loss{Text: d.describe(c) + " is undone", By: c.By})
 	}
 
 	d.SyncAll()

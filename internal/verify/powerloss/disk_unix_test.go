@@ -23,7 +23,7 @@ type bench struct {
 }
 
 func newBench(t *testing.T) bench {
-	b := bench{New(t.TempDir(), t.TempDir()), t}
+	b := bench{New(t.TempDir(), t.TempDir(), Options{}), t}
 	t.Cleanup(func() { b.must(b.Err()) })
 	return b
 }
@@ -143,6 +143,54 @@ func TestStatesAfterPowerLoss(t *testing.T) {
 			b.with("f", (*File).FailSync)
 			b.sync("f")
 		}, "f=aa."},
+		"failed sync, cached": {func(b bench) {
+			b.options.CacheFailedWrites = true
+			b.write("f", 512, sectors("bb"))
+			b.with("f", (*File).FailSync)
+			b.sync("f")
+			if got := b.state(); got != "f=abb" {
+				b.t.Errorf("the cache has %s", got)
+			}
+		}, "f=aa."},
+		"failed sync, one page written again": {func(b bench) {
+			b.options.CacheFailedWrites = true
+			b.write("f", 512, sectors("bbbbbbbbb"))
+			b.with("f", (*File).FailSync)
+			b.write("f", 0, sectors("c"))
+			b.sync("f")
+		}, "f=cbbbbbbb.."},
+		"POSIX: sync of a new file": {func(b bench) {
+			b.options.POSIX = true
+			b.create("g")
+			b.sync("g")
+			b.remove("f")
+		}, "|f=aa|f=aa g=|g="},
+		"POSIX: sync of a new directory": {func(b bench) {
+			b.options.POSIX = true
+			b.mkdir("d")
+			b.create("d/g")
+			b.sync("d")
+		}, "d/ d/g= f=aa|f=aa"},
+		"POSIX: rename of an unsynced directory": {func(b bench) {
+			b.options.POSIX = true
+			b.mkdir("g")
+			b.create("g/x")
+			b.rename("g", "d")
+			b.sync("")
+		}, "d/ d/x= f=aa|d/ f=aa"},
+		"POSIX: sync after the rename of a directory": {func(b bench) {
+			b.options.POSIX = true
+			b.mkdir("g")
+			b.sync("")
+			b.create("g/x")
+			b.rename("g", "d")
+			b.sync("d")
+		}, "d/ d/x= f=aa|f=aa g/ g/x="},
+		"POSIX: changes of one name stay in order": {func(b bench) {
+			b.options.POSIX = true
+			b.rename("f", "g")
+			b.create("f")
+		}, "f= g=aa|f=aa|g=aa"},
 		"rename without a sync": {func(b bench) {
 			b.create("g")
 			b.write("g", 0, sectors("b"))

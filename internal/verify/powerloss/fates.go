@@ -64,13 +64,6 @@ func (f *File) dropWrites() (first int) {
 	return first
 }
 
-// FailSync drops the unsynced writes of a file whose sync has failed.
-func (f *File) FailSync() {
-	f.observeMappings()
-	f.dropWrites()
-	f.observe(0, everything, false)
-}
-
 // tear takes each sector back by its own number of writes.
 func tear(f *File, r *rand.Rand) (Loss, bool) {
 	kept, lost := map[int64]bool{}, map[int64]bool{}

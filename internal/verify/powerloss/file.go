@@ -31,6 +31,10 @@ type File struct {
 
 	changes []change // oldest first
 
+	// stale has the content on the disk of each stale page, by offset. It is nil unless the file is in Disk.stale.
+	stale   map[int64][]byte
+	staleBy Origin
+
 	// While the file has writable mappings, seen has the pages that were not zero when they were last observed.
 	mappings []Mapping
 	mappedBy Origin
@@ -134,6 +138,7 @@ func (f *File) Discard(off, n int64, by Origin, perform func()) {
 // change records c, which affects the bytes from off to end.
 func (f *File) change(c change, off, end int64, perform func()) {
 	f.observe(off, end, true)
+	f.redirty(off, end)
 	c.size = f.size()
 	f.scan(off, min(end, c.size), func(at int64, data []byte) {
 		if !isZero(data) {
@@ -206,7 +211,10 @@ func (f *File) Unmap(m Mapping) {
 // observeMappings records the writes through all mappings.
 func (f *File) observeMappings() {
 	for _, m := range f.mappings {
-		m.Written(func(off, end int64) { f.observe(off, end, true) })
+		m.Written(func(off, end int64) {
+			f.observe(off, end, true)
+			f.redirty(off, end) // a store dirties its page even if it changes nothing
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,6 +42,8 @@ type nameChange struct {
 	saved bool
 	// directory is the mode of the directory that has lost the name, or zero.
 	directory fs.FileMode
+	// synced means that it is durable, although earlier changes may not be. That needs Options.POSIX.
+	synced bool
 }
 
 // ChangeName calls perform, and remembers the change if that reports success.
@@ -100,6 +103,16 @@ func (d *Disk) forget(c nameChange) {
 	if f := d.files[c.Victim]; f != nil && f.unlinked() { // no power loss can bring it back
 		f.commit(len(f.changes))
 	}
+}
+
+// undoLatestNames undoes the changes from a random one on, and returns them, latest first.
+func (d *Disk) undoLatestNames(r *rand.Rand) (undone []NameChange) {
+	kept := [...]int{len(d.names), len(d.names), 0, r.IntN(len(d.names) + 1)}[r.IntN(4)]
+	for _, c := range slices.Backward(d.names[kept:]) {
+		d.check(c.undo())
+		undone = append(undone, c.NameChange)
+	}
+	return undone
 }
 
 // undo takes back the latest change that is still in effect.

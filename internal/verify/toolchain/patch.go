@@ -3,6 +3,7 @@ package toolchain
 import (
 	"errors"
 	"fmt"
+	goversion "go/version"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,7 +16,7 @@ var ErrUnsupported = errors.New("this Go release cannot be made deterministic")
 
 // patch returns the new content of each changed or added file, by its name within src.
 func patch(version, src string) (map[string]string, error) {
-	i := slices.IndexFunc(releases, func(r string) bool { return version == r || strings.HasPrefix(version, r+".") })
+	i := slices.Index(releases, goversion.Lang(version))
 	if i < 0 {
 		return nil, fmt.Errorf("%w: it is %s, and only %s are supported", ErrUnsupported, version, strings.Join(releases, " and "))
 	}

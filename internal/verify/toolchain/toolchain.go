@@ -28,38 +28,37 @@ var ErrNoGo = errors.New("the go command is needed to build the simulation")
 type Toolchain struct {
 	// Inexact is the reason why the runtime is not patched, or nil. It matches ErrUnsupported.
 	Inexact error
+	// Fallback says which toolchain is used in place of the installed one and why, or is empty.
+	Fallback string
 
 	program, dir string
 	env, flags   []string
 	tags         string // those of GOFLAGS
 }
 
-// Prepare patches the runtime of the go command that is in effect in dir. It writes its files to tmp, which must outlive
-// the Toolchain. replace maps further source files to their replacements. If the runtime cannot be patched, Prepare
-// succeeds and sets Inexact.
+// Prepare patches the runtime of the go command that is in effect in dir, or else that of the newest fallback that the
+// module allows. It writes its files to tmp, which must outlive the Toolchain. replace maps further source files to their
+// replacements. If no runtime can be patched, Prepare succeeds and sets Inexact.
 func Prepare(ctx context.Context, dir, tmp string, replace map[string]string) (*Toolchain, error) {
-	cmd := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE", "GOFLAGS", "GOOS", "GOARCH")
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	var env struct{ GOROOT, GOVERSION, GOMODCACHE, GOFLAGS, GOOS, GOARCH string }
-	if err == nil {
-		err = json.Unmarshal(out, &env)
-	}
+	t := newToolchain(dir)
+	env, err := t.settings(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w; install Go %s: %w", ErrNoGo, releases[0][2:], err)
 	}
-	// This environment names dir in PWD, so that the overlay's paths also match below a symbolic link.
-	t := &Toolchain{program: "go", dir: dir, env: cmd.Environ()}
-	overlay := map[string]string{}
-	maps.Copy(overlay, replace)
-	version, _, _ := strings.Cut(env.GOVERSION, " ")
-	files, err := patch(version, filepath.Join(env.GOROOT, "src"))
+
+	files, err := env.patch()
 	if env.GOOS == "windows" || env.GOARCH == "386" || env.GOARCH == "arm" {
 		err = fmt.Errorf("%w on %s/%s: it needs a 64-bit Unix, such as WSL", ErrUnsupported, env.GOOS, env.GOARCH)
+	} else if err != nil {
+		env, files, err = t.fallBack(ctx, env, err)
 	}
-	if t.Inexact = err; err == nil && env.GOMODCACHE != "" && strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
+	t.Inexact = err
+	if err == nil && env.GOMODCACHE != "" && strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
 		env.GOROOT, t.Inexact = t.linkRoot(env.GOROOT)
 	}
+
+	overlay := map[string]string{}
+	maps.Copy(overlay, replace)
 	if t.Inexact == nil {
 		t.tags, _ = cutTags("", strings.Fields(env.GOFLAGS))
 		for name, text := range files {
@@ -77,6 +76,43 @@ func Prepare(ctx context.Context, dir, tmp string, replace map[string]string) (*
 	}
 	t.flags = append(t.flags, "-overlay", name)
 	return t, err
+}
+
+func newToolchain(dir string) *Toolchain {
+	// This environment names dir in PWD, so that the overlay's paths also match below a symbolic link.
+	cmd := exec.Cmd{Dir: dir}
+	return &Toolchain{program: "go", dir: dir, env: cmd.Environ()}
+}
+
+// settings holds the output of go env.
+type settings struct{ GOROOT, GOVERSION, GOMODCACHE, GOFLAGS, GOOS, GOARCH, GOTOOLCHAIN string }
+
+func (t *Toolchain) settings(ctx context.Context) (s settings, err error) {
+	out, err := t.output(ctx, "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE", "GOFLAGS", "GOOS", "GOARCH", "GOTOOLCHAIN")
+	if err != nil {
+		return s, err
+	}
+	err = json.Unmarshal(out, &s)
+	s.GOVERSION, _, _ = strings.Cut(s.GOVERSION, " ")
+	return s, err
+}
+
+func (s settings) patch() (map[string]string, error) {
+	return patch(s.GOVERSION, filepath.Join(s.GOROOT, "src"))
+}
+
+// output runs the go command without the overlay.
+func (t *Toolchain) output(ctx context.Context, args ...string) ([]byte, error) {
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, t.program, args...)
+	cmd.Dir = t.dir
+	cmd.Env = t.env
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil && stderr.Len() > 0 {
+		return nil, errors.New(strings.TrimSpace(stderr.String()))
+	}
+	return out, err
 }
 
 // linkRoot switches to a symbolic link to a downloaded toolchain, because the go command refuses overlays inside the

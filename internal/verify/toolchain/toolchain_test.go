@@ -2,10 +2,13 @@ package toolchain
 
 import (
 	"errors"
+	"fmt"
+	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,6 +17,9 @@ func goroot(t *testing.T) string {
 	out, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil || runtime.GOOS == "windows" {
 		t.Skipf("it needs the go command, on Unix: %v", err)
+	}
+	if release, _, _ := strings.Cut(runtime.Version(), " "); !slices.Contains(releases, version.Lang(release)) {
+		t.Skipf("the patch does not support %s yet", release)
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -69,5 +75,45 @@ func TestToolchainInTheModuleCache(t *testing.T) {
 	out, err := tools.Command(t.Context(), "list", "-f", "{{.GoFiles}}", "runtime").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "simulation.go") {
 		t.Errorf("%v: %s", err, out)
+	}
+}
+
+// A script stands in for a go command of a future release. Each toolchain that it switches to is the installed one.
+func TestFallback(t *testing.T) {
+	const script = `#!/bin/sh
+case $GOTOOLCHAIN in
+go1.*) [ "$GOPROXY" != off ] || { echo "toolchain not available" >&2; exit 1; }
+	GOTOOLCHAIN=local exec %s "$@";;
+*) echo "{\"GOVERSION\": \"go1.99.0\", \"GOTOOLCHAIN\": \"$GOTOOLCHAIN\"}";;
+esac
+`
+	bin := t.TempDir()
+	if err := os.WriteFile(filepath.Join(bin, "go"), fmt.Appendf(nil, script, filepath.Join(goroot(t), "bin", "go")), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", bin+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	t.Setenv("GOPROXY", "direct")
+
+	for _, c := range []struct{ setting, goLine, obstacle string }{
+		{"auto", "1.26", ""},
+		{"auto", "1.99", "requires go >= 1.99"},
+		{"local", "1.26", "toolchain not available"},
+	} {
+		t.Setenv("GOTOOLCHAIN", c.setting)
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/m\ngo "+c.goLine+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		tools, err := Prepare(t.Context(), dir, t.TempDir(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if c.obstacle == "" && (tools.Inexact != nil || !strings.Contains(tools.Fallback, fallbacks[0])) {
+			t.Errorf("%+v: the fallback is %q, and the error %v", c, tools.Fallback, tools.Inexact)
+		}
+		if c.obstacle != "" && (!errors.Is(tools.Inexact, ErrUnsupported) || !strings.Contains(tools.Inexact.Error(), c.obstacle)) {
+			t.Errorf("%+v: the error is %v", c, tools.Inexact)
+		}
 	}
 }

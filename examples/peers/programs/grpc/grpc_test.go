@@ -17,7 +17,7 @@ import (
 // Two machines call each other's health service.
 func TestGRPC(t *testing.T) {
 	progsim.Run(t, 3, func(w *progsim.World) {
-		w.With("power-loss", "disk-error", "clock")
+		w.With("clock")
 		w.Machine("a", func(string) error { return serve(w, "b") })
 		w.Machine("b", func(string) error { return serve(w, "a") })
 	})

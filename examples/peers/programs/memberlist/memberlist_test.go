@@ -17,7 +17,7 @@ var names = []string{"a", "b", "c"}
 // Three machines gossip over UDP and TCP, and must know each other after the faults.
 func TestMemberlist(t *testing.T) {
 	progsim.Run(t, 3, func(w *progsim.World) {
-		w.With("power-loss", "disk-error", "clock")
+		w.With("clock")
 		for _, name := range names {
 			w.Machine(name, func(string) error { return gossip(w, name) })
 		}

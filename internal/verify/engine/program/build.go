@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -70,18 +69,6 @@ func (t Test) TagsFlag() string {
 		return ""
 	}
 	return " --tags " + cmdline.Quote(t.tags)
-}
-
-// OwnTags returns the flag for the build tags of this program, if it has any.
-func OwnTags() []string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "-tags" {
-				return []string{"-tags", s.Value}
-			}
-		}
-	}
-	return nil
 }
 
 var testName = regexp.MustCompile(`(?m)^Test\S*$`)

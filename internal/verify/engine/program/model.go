@@ -19,6 +19,8 @@ type Model struct {
 	With, Without []engine.Kind
 	// Unsupported has those of With that the platform lacks.
 	Unsupported []engine.Kind
+	// POSIX means that a power loss keeps only the names that POSIX promises.
+	POSIX bool
 	// TimeScale is the longest timer that faults should outlast, or zero.
 	TimeScale time.Duration
 	// Skipped means that setup has called t.Skip.
@@ -52,6 +54,16 @@ func (m Model) Injects(k engine.Kind) bool {
 		return false
 	}
 	return slices.Contains(m.With, k) || !slices.Contains(Optional, k)
+}
+
+// HasDiskFaults reports whether a fault that can damage files is on.
+func (m Model) HasDiskFaults() bool { return m.Injects(PowerLoss) || m.Injects(DiskError) }
+
+// Requested returns the kinds of fault that the test has asked for and not turned off again, including unsupported ones.
+func (m Model) Requested() []engine.Kind {
+	return slices.DeleteFunc(slices.Concat(Faults, Optional), func(k engine.Kind) bool {
+		return !slices.Contains(m.With, k) || slices.Contains(m.Without, k)
+	})
 }
 
 // Off returns a sentence about the faults that are off, or "" if there are none.

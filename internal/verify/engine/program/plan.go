@@ -64,6 +64,7 @@ const (
 	Connected    engine.Moment = "connected" // a connection has been dialed or accepted
 	Changing     engine.Moment = "changing"  // a call is about to write, create, truncate, rename or remove a file
 	RareChanging engine.Moment = "rare-changing"
+	Rebooted     engine.Moment = "rebooted" // a machine boots for the second time or later
 )
 
 // Faults lists the kinds of step that are on by default, and Optional those that a test must ask for.
@@ -72,6 +73,7 @@ var (
 	Optional = []engine.Kind{PowerLoss, DiskError, Clock}
 )
 
+// moments are those at which any step can aim.
 var moments = []engine.Moment{Syncing, Synced, RareSyncing, RareSynced, Connected, Changing, RareChanging}
 
 // LongestDefault is the longest fault of a test without a time scale.
@@ -116,7 +118,38 @@ func (t Test) Draw(seed uint64) *Plan {
 		}
 		p.Steps = append(p.Steps, s)
 	}
+
+	if t.Model.Injects(Kill) && t.Model.Injects(PowerLoss) && r.IntN(3) == 0 {
+		p.addInterruptedSyncs(r)
+	}
 	return p
+}
+
+// addInterruptedSyncs adds kills during a sync, each with a power loss soon after the next boot. The program then finds
+// data that looks complete but is not durable, and loses it unless it syncs what it has recovered.
+func (p *Plan) addInterruptedSyncs(r *rand.Rand) {
+	const gapMax = 8 * time.Second
+	for at := time.Duration(0); ; {
+		at += time.Duration(r.Int64N(int64(gapMax))).Round(time.Millisecond)
+		if at >= p.Duration {
+			break
+		}
+
+		// Recovery may take anything from a millisecond to a second.
+		after := time.Duration(1 + r.Int64N(int64(time.Second/time.Microsecond>>r.IntN(8))))
+		p.Steps = append(p.Steps,
+			engine.Step{At: at, Kind: Kill, Target: engine.Active, For: shortest, On: Syncing, Count: 1 + r.IntN(3)},
+			engine.Step{At: at, Kind: PowerLoss, Target: engine.Active, For: shortest, Variant: r.IntN(variants),
+				On: Rebooted, Count: 1, After: after * time.Microsecond})
+	}
+	slices.SortStableFunc(p.Steps, byTime)
+}
+
+func byTime(a, b engine.Step) int { return cmp.Compare(a.At, b.At) }
+
+// Has reports whether the plan has a step of a kind.
+func (p *Plan) Has(k engine.Kind) bool {
+	return slices.ContainsFunc(p.Steps, func(s engine.Step) bool { return s.Kind == k })
 }
 
 // drawKinds draws the kinds of fault of one plan. A kind that it returns twice is twice as frequent.
@@ -137,6 +170,10 @@ func (m Model) drawKinds(r *rand.Rand) (kinds []engine.Kind) {
 			kinds = append(kinds, common)
 		}
 	}
+	// This kind has three forms, each of which reaches other code.
+	if slices.Contains(on, DiskError) && r.IntN(3) == 0 {
+		kinds = append(kinds, DiskError)
+	}
 	return kinds
 }
 
@@ -153,11 +190,11 @@ func (p *Plan) Check() error {
 		return errors.New("duration must be from 0 to 1 h, and latency and sync_time from 0 to 1 s, in nanoseconds")
 	case p.LossPercent < 0 || p.LossPercent > 100 || p.Skew < 0 || p.Skew > time.Hour:
 		return errors.New("loss_percent must be from 0 to 100, and skew from 0 to 1 h")
-	case !slices.IsSortedFunc(p.Steps, func(a, b engine.Step) int { return cmp.Compare(a.At, b.At) }):
+	case !slices.IsSortedFunc(p.Steps, byTime):
 		return errors.New("the steps must be in the order of their times")
 	}
 	for i, s := range p.Steps {
-		if err := cmp.Or(CheckFault(s.Kind), s.Check(moments)); err != nil {
+		if err := cmp.Or(CheckFault(s.Kind), s.Check(append(slices.Clip(moments), Rebooted))); err != nil {
 			return fmt.Errorf("step %d: %w", i+1, err)
 		}
 	}

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -53,6 +54,28 @@ func (r *Run) Save(dir string) (string, error) {
 	timeline := fmt.Appendf(nil, "%s: %s\n%s\n\n%s", r.Property, r.Plan.Meaning(r.Property), r.Detail, r.Timeline)
 	return dir, errors.Join(os.WriteFile(filepath.Join(dir, planName), text.Bytes(), 0o644),
 		os.WriteFile(filepath.Join(dir, TimelineName), timeline, 0o644))
+}
+
+// SaveDisks runs a plan again, and moves the machines' directories, as they are at its end, to engine.MachinesName in an
+// existing directory. It returns that path.
+func (r *Runner) SaveDisks(ctx context.Context, p engine.Plan, dir string) (string, error) {
+	saved, err := filepath.Abs(filepath.Join(dir, engine.MachinesName))
+	if err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(saved); err == nil { // Save has found the same run there
+		return saved, nil
+	}
+
+	// Within dir, the files need no copy, which would fill the holes of sparse ones.
+	err = errors.New("the run has not started")
+	r.runBelow(ctx, p, filepath.Dir(saved), func(scratch string) {
+		err = ctx.Err()
+		if err == nil {
+			err = os.Rename(filepath.Join(scratch, engine.MachinesName), saved)
+		}
+	})
+	return saved, err
 }
 
 // Load reads and validates plan.json, given the file or its directory. Saved is a struct that embeds a plan and a Record.

@@ -1,8 +1,13 @@
 package runner
 
 import (
+	"maps"
+	"slices"
+	"strings"
+
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/symptom"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -16,6 +21,34 @@ const (
 // ProvesNothing reports whether all seeds of a hunt were inconclusive or vacuous.
 func ProvesNothing(s *campaign.Summary) bool {
 	return s.Seeds > 0 && s.Reached[Inconclusive]+s.Reached[Vacuous] == s.Seeds
+}
+
+// These precede a kind of fault in the Reached of an outcome; see engine.Result.Hits.
+const (
+	hitPrefix    = "hit "
+	missedPrefix = "missed "
+)
+
+// missesMax is the number of seeds in which a hunt may try a requested fault without any effect.
+const missesMax = 4
+
+// Missed returns the requested kinds of fault that a hunt has repeatedly tried, and that have never affected the program.
+func Missed(s *campaign.Summary) (kinds []engine.Kind) {
+	for _, name := range slices.Sorted(maps.Keys(s.Reached)) {
+		kind, missed := strings.CutPrefix(name, missedPrefix)
+		if missed && s.Reached[name] > missesMax && s.Reached[hitPrefix+kind] == 0 {
+			kinds = append(kinds, engine.Kind(kind))
+		}
+	}
+	return kinds
+}
+
+// failsLike reports whether two runs violate the same property and, if that is engine.NoCrash, with the same symptom.
+func (r *Run) failsLike(other *Run) bool {
+	if r.Property != other.Property {
+		return false
+	}
+	return r.Property != engine.NoCrash || symptom.Of(r.Detail) == symptom.Of(other.Detail)
 }
 
 // Outcome converts a run for package campaign.
@@ -38,6 +71,13 @@ func (r *Run) Outcome() *campaign.Outcome {
 		Reached: r.Reached, CPU: r.CPU, Twice: r.Twice,
 		Tally: sim.Tally{Steps: uint64(len(steps)), Deliveries: r.Writes, SimulatedNanos: uint64(r.Simulated),
 			Operations: r.Operations, Acknowledged: r.Acknowledged, UnknownOps: r.Unknown}}
+	for _, kind := range slices.Sorted(maps.Keys(r.Hits)) {
+		prefix := hitPrefix
+		if r.Hits[kind] == 0 {
+			prefix = missedPrefix
+		}
+		o.Reached = append([]string{prefix + string(kind)}, o.Reached...)
+	}
 	if r.Unchecked {
 		o.Reached = append([]string{Unchecked}, o.Reached...)
 	}

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,11 +35,15 @@ const InexactPrefix = "an inexact build of "
 type Runner struct {
 	// Inexact is the reason why runs do not repeat exactly, or nil.
 	Inexact error
+	// Fallback is that of the toolchain.
+	Fallback string
 	// Identity names the worker by its digest. It begins with InexactPrefix if Inexact is set.
 	Identity string
 	// Program is the worker. It starts in Dir, with Args.
 	Program, Dir string
 	Args         []string
+	// Env is added to the worker's environment.
+	Env []string
 	// ScratchRoot holds the directories for real files. It defaults to os.TempDir.
 	ScratchRoot string
 	// Marks are the coverage marks that outcomes report.
@@ -60,7 +65,7 @@ func Build(ctx context.Context, tools *toolchain.Toolchain, tmp, what, verb stri
 	if err != nil {
 		return nil, err
 	}
-	r := &Runner{Inexact: tools.Inexact, Program: filepath.Join(tmp, "simworker.exe"), budget: limits}
+	r := &Runner{Inexact: tools.Inexact, Fallback: tools.Fallback, Program: filepath.Join(tmp, "simworker.exe"), budget: limits}
 	args = append([]string{"-buildvcs=false", "-o", r.Program}, args...)
 	out, err := tools.Command(ctx, verb, args...).CombinedOutput()
 	var binary []byte
@@ -115,6 +120,11 @@ func (r *Runner) Close() {
 var testFraming = regexp.MustCompile(`\A(=== .*\n)*`)
 
 func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
+	return r.runBelow(ctx, p, r.ScratchRoot, func(string) {}, env...)
+}
+
+// runBelow runs a plan with a scratch directory in root, and calls finish before it removes that.
+func (r *Runner) runBelow(ctx context.Context, p engine.Plan, root string, finish func(scratch string), env ...string) *Run {
 	r.running.RLock()
 	defer r.running.RUnlock()
 	if r.closed.Load() {
@@ -125,13 +135,15 @@ func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
 	cmd := exec.Command(r.Program, r.Args...)
 	var stdout, stderr clippedBuffer
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = r.Dir, bytes.NewReader(input), &stdout, &stderr
-	if cmd.Env = append(cmd.Environ(), env...); r.Inexact == nil {
+	cmd.Env = slices.Concat(cmd.Environ(), r.Env, env)
+	if r.Inexact == nil {
 		cmd.Env = append(cmd.Env, toolchain.RunEnvironment...)
 	}
 	isolate(cmd)
-	scratch, err := os.MkdirTemp(r.ScratchRoot, "simworker")
+	scratch, err := os.MkdirTemp(root, "simworker")
 	if err == nil {
 		defer os.RemoveAll(scratch)
+		defer finish(scratch)
 		err = passScratch(cmd, scratch)
 	}
 	if err == nil {
@@ -164,7 +176,9 @@ func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
 	default:
 		out = out[:end]
 	}
-	run.Timeline, run.Detail = []byte(printable(string(out))), printable(run.Detail)
+	run.Timeline = []byte(printable(string(out)))
+	run.Detail = printable(run.Detail)
+	run.Bypass = printable(run.Bypass)
 	for _, m := range r.Marks {
 		if bytes.Contains(run.Timeline, []byte(m.Text)) {
 			run.Reached = append(run.Reached, m.Name)

@@ -9,8 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 )
 
-// Shrink looks for a plan with fewer and shorter steps that violates the same property, with at most the given number
-// of runs. It returns the smallest run that it has found, which may be failed itself. progress, unless nil, is called
+// Shrink looks for a plan with fewer and shorter steps that fails in the same way, with at most the given number of
+// runs. It returns the smallest run that it has found, which may be failed itself. progress, unless nil, is called
 // before each run.
 func (r *Runner) Shrink(ctx context.Context, failed *Run, runs int, progress func(runsLeft int, best *Run)) *Run {
 	s := &shrinker{best: failed, runs: runs, progress: progress, context: ctx}
@@ -96,7 +96,7 @@ func (s *shrinker) tryPlan(p engine.Plan) bool {
 
 	seed, steps := p.Schedule()
 	run := s.run(p.WithSchedule(seed+s.reseed, steps))
-	if run == nil || run.Property != s.best.Property {
+	if run == nil || !run.failsLike(s.best) {
 		return false
 	}
 	s.best = run

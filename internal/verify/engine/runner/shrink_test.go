@@ -61,3 +61,20 @@ func TestRacesShrinkToAHandfulOfSteps(t *testing.T) {
 		t.Errorf("the plans have shrunk to %v steps", sizes)
 	}
 }
+
+// One kill causes one crash, and two cause another.
+func TestShrinkingKeepsToOneCrash(t *testing.T) {
+	crash := func(p engine.Plan) *Run {
+		run := &Run{Plan: p, Result: engine.Result{Simulated: time.Hour}}
+		if _, steps := p.Schedule(); len(steps) > 0 {
+			run.Property = engine.NoCrash
+			run.Detail = []string{"a has crashed: no index", "a has crashed: no log"}[min(len(steps), 2)-1]
+		}
+		return run
+	}
+	s := &shrinker{context: t.Context(), run: crash, best: crash(fakePlan{steps: make([]engine.Step, 9)}), runs: 100}
+	s.shrink()
+	if len(s.steps()) != 2 {
+		t.Errorf("%d steps are left, and give %q", len(s.steps()), s.best.Detail)
+	}
+}
