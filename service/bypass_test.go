@@ -19,6 +19,7 @@ type (
 	suit  int
 	hexID []byte
 	pin   int
+	digit uint8
 	Money struct {
 		Cents    int64
 		Currency string
@@ -31,6 +32,14 @@ func (s suit) MarshalText() ([]byte, error) {
 
 func (h hexID) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h), nil }
 func (pin) MarshalText() ([]byte, error)     { return []byte("****"), nil }
+
+func (digit) MarshalText() ([]byte, error) { return []byte("*"), nil }
+
+// grade reads back.
+type grade uint8
+
+func (g grade) MarshalText() ([]byte, error)     { return []byte{byte(g)}, nil }
+func (g *grade) UnmarshalText(text []byte) error { *g = grade(text[0]); return nil }
 
 func (m Money) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, `"%d.%02d %s"`, m.Cents/100, m.Cents%100, m.Currency), nil
@@ -47,6 +56,8 @@ func TestRedisRepliesWithMarshallers(t *testing.T) {
 
 		{suit(1), `$8 "hearts"`}, {lowered("Ada"), `$5 "ada"`}, {hexID("id7"), `$8 "696437"`}, {pin(0), `$6 "****"`},
 		{[]pin{1234}, `*1 $6 "****"`}, {maskedString(""), `$5 "***"`}, {map[int]nulled{1: {"a"}}, `$10 {"1":null}`},
+
+		{[]grade("AB"), "$2 AB"}, {[]digit("12"), `*2 $3 "*" $3 "*"`},
 	}
 	s := &service.Service[int]{Name: "replies", Setup: func(r *service.Replica) error {
 		r.HandleRedis("case", func(_ context.Context, args []string) (any, error) { return cases[len(args)].reply, nil })
@@ -111,7 +122,47 @@ func TestStructThatEmbedsTwoMarshallers(t *testing.T) {
 	l.start(func(ctx context.Context, args []string, out, _ io.Writer) int { return s.Run(ctx, args, out, &log) })
 
 	l.want(`200 {"Name":"ada","Secret":"***","Note":"paid"}`, "GET /v1/call/both", "")
-	l.want(`embeds *service_test.Money, whose marshaller does not write an object; give`, "GET /v1/call/priced", "")
+	l.want(`embeds *service_test.Money, which cannot be sent as plain fields`, "GET /v1/call/priced", "")
 	l.want(`200 "hunter2"`, "GET /v1/call/secret", "")
 	log.await(t, "give the field a name")
+}
+
+// till only adds a default, but Go promotes the method to the structs that embed it.
+type till struct{ Currency string }
+
+func (t *till) UnmarshalJSON(text []byte) error {
+	type plain till
+	t.Currency = "EUR"
+	return json.Unmarshal(text, (*plain)(t))
+}
+
+func TestFieldBesideAnEmbeddedUnmarshal(t *testing.T) {
+	t.Parallel()
+	type deposit struct {
+		till
+		Amount int
+	}
+	s := &service.Service[int]{Name: "deposits"}
+	events := service.Events[deposit](s, "deposits")
+	put := service.Command(s, "put", func(_ *int, e service.Entry, d deposit) (deposit, error) {
+		d.Amount = 5
+		events.Emit(e, d)
+		return d, nil
+	})
+	var log output
+	l := newLone(t)
+	l.start(func(ctx context.Context, args []string, out, _ io.Writer) int { return s.Run(ctx, args, out, &log) })
+	const refusal = "skips the field Amount; give the embedded field a name"
+	log.await(t, refusal)
+
+	l.want(refusal, "POST /v1/call/put", `{"Currency":"USD","amount":7}`)
+	l.want(`200 {"Currency":"EUR","Amount":5}`, "POST /v1/call/put", `{"Amount":0}`)
+	if got, err := put.Call(t.Context(), l.client, deposit{till: till{"USD"}}); got != (deposit{till{"USD"}, 5}) {
+		t.Errorf("the result has arrived as %+v; error: %v", got, err)
+	}
+	for update, err := range events.Watch(t.Context(), l.client, 1) {
+		if err == nil || !strings.Contains(err.Error(), refusal) {
+			t.Fatalf("the events have arrived as %+v; error: %v", update.Value, err)
+		}
+	}
 }

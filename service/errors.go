@@ -70,7 +70,7 @@ func textID(text string) string {
 // not show, because that text may be secret, and those that clients find between colons.
 func wrapsOf(err error, message string) string {
 	var ids []string
-	for _, cause := range appendCauses(nil, err) {
+	for _, cause := range appendCauses(nil, err, wrapsMax) {
 		text := textOf(cause)
 		if !strings.Contains(message, text) || isBetweenColons(text, message) {
 			continue
@@ -82,14 +82,11 @@ func wrapsOf(err error, message string) string {
 	return strings.Join(ids, " ")
 }
 
-// appendCauses appends the errors within err in the order of errors.Is, until found has wrapsMax elements.
-func appendCauses(found []error, err error) []error {
+// appendCauses appends the errors within err in the order of errors.Is, until found has limit elements.
+func appendCauses(found []error, err error, limit int) []error {
 	for _, cause := range causesOf(err) {
-		if len(found) == wrapsMax {
-			break
-		}
-		if cause != nil {
-			found = appendCauses(append(found, cause), cause)
+		if cause != nil && len(found) < limit {
+			found = appendCauses(append(found, cause), cause, limit)
 		}
 	}
 	return found

@@ -74,12 +74,12 @@ func (o operation) addTo(ops map[string]*machine.Op, op *machine.Op, zero func()
 	}
 	op.Decode = func(data []byte) (pointer, error) {
 		argument := zero()
-		return argument, o.encoding().decodeArgument(data, argument, false)
+		return argument, o.encoding().decodeArgument(data, argument)
 	}
 	op.Run = func(state machine.State, e machine.Entry, data []byte) (machine.Status, []byte) {
 		encoding := o.encoding()
 		argument := zero()
-		if encoding.decodeArgument(data, argument, e.Strict) != nil {
+		if encoding.decodeArgument(data, argument) != nil {
 			return machine.BadArgument, nil
 		}
 		result, err := f(state, entryOf(e), argument)
@@ -161,17 +161,15 @@ func (e encoding) encode(v pointer, withJSON func(pointer) ([]byte, error)) ([]b
 	return e.own.Marshal(v)
 }
 
-// decodeArgument decodes an argument that a replica has accepted. strict refuses unknown fields in JSON.
-func (e encoding) decodeArgument(data []byte, argument pointer, strict bool) error {
+// decodeArgument decodes an argument that a replica has accepted. A later build may have accepted unknown fields.
+func (e encoding) decodeArgument(data []byte, argument pointer) error {
 	switch {
 	case e.own != nil:
 		return e.own.Unmarshal(data, argument)
 	case len(data) == 0: // it stands for the zero value
 		return nil
-	case !strict: // a later build may have accepted fields that this one lacks
-		return json.Unmarshal(data, argument)
 	}
-	return values.UnmarshalStrictly(data, argument)
+	return json.Unmarshal(data, argument)
 }
 
 func (e encoding) decodeResult(data []byte, result pointer) error {

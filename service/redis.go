@@ -125,7 +125,8 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 		out.Int(v.Int())
 	case v.CanUint() && int64(v.Uint()) >= 0:
 		out.Int(int64(v.Uint()))
-	case k == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
+	case k == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8 &&
+		(!values.EncodesItself(v.Type().Elem()) || values.ReadsBack(v)):
 		out.Bulk(v.Bytes())
 	case k == reflect.Slice:
 		out.Array(v.Len())

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"reflect"
@@ -96,15 +95,9 @@ func (s Stream[E]) Emit(e Entry, event E) {
 // that takes a new client.
 func (s Stream[E]) Watch(ctx context.Context, c *Client, from uint64) iter.Seq2[Update[[]E], error] {
 	return func(yield func(Update[[]E], error) bool) {
-		err := values.CheckDecoding(reflect.TypeFor[E]())
-		if err != nil {
-			yield(Update[[]E]{}, fmt.Errorf("service: the events of %s cannot be decoded: %w", s.name, err))
-			return
-		}
-
-		err = c.follow(ctx, s.name, from, func(index uint64, data []byte) bool {
+		err := c.follow(ctx, s.name, from, func(index uint64, data []byte) bool {
 			u := Update[[]E]{Index: index}
-			if err := json.Unmarshal(data, &u.Value); err != nil {
+			if err := values.UnmarshalEvents(data, &u.Value); err != nil {
 				yield(Update[[]E]{}, fmt.Errorf("service: the events of %s at index %d cannot be decoded: %w", s.name, index, err))
 				return false
 			}

@@ -100,7 +100,7 @@ func (s *untyped) machine(dir string, tick time.Duration, logger *slog.Logger) (
 }
 
 func (s *untyped) definition() *machine.Definition {
-	return &machine.Definition{State: s.state, Ops: s.ops, Streams: s.streams, Errors: s.Errors.types(),
+	return &machine.Definition{State: s.state, Ops: s.ops, Streams: s.streams,
 		Version: cmp.Or(s.Version, 1), Marshal: encoding{own: s.Codec}.marshal, Hooks: hooksOf, Rebuild: s.Rebuild,
 		JSON: s.Codec == nil, Serve: s.serve, Call: callOnce}
 }

@@ -261,10 +261,6 @@ func (c *calls[S]) draw(r *rand.Rand, m *observed[S], name string, known func() 
 
 // marshal survives the methods of a type that do not expect a random value. No client could send such a value.
 func (c *calls[S]) marshal(value any) (data []byte, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
+	defer values.Survive(&err)
 	return c.definition.Marshal(value)
 }

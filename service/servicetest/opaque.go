@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
@@ -30,19 +29,12 @@ var (
 // notations holds the JSON from which a type decodes values other than its zero.
 type notations struct{ usual, odd []string }
 
-var knownNotations sync.Map // of notations, by reflect.Type
-
-func notationsOf(t reflect.Type) notations {
+var notationsOf = values.Cached(func(t reflect.Type) notations {
 	if !values.DecodesItself(t) {
 		return notations{}
 	}
-	if known, ok := knownNotations.Load(t); ok {
-		return known.(notations)
-	}
-	n := notations{acceptedBy(t, slices.Concat(usualTexts, amountTexts)), acceptedBy(t, oddTexts)}
-	knownNotations.Store(t, n)
-	return n
-}
+	return notations{acceptedBy(t, slices.Concat(usualTexts, amountTexts)), acceptedBy(t, oddTexts)}
+})
 
 func acceptedBy(t reflect.Type, texts []string) (accepted []string) {
 	for _, text := range texts {

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -190,22 +188,11 @@ func (b builds[Old, S]) checkSuccessor(t *testing.T) (err error) {
 	if is.Version < was.Version {
 		return fmt.Errorf("the new build has Version %d, and the old one %d", is.Version, was.Version)
 	}
-	for _, name := range b.old.commands {
-		if !slices.Contains(b.next.commands, name) {
-			return fmt.Errorf("the new build lacks the command %q, which logs may contain", name)
-		}
-		if since := is.Ops[name].Since; since > max(was.Ops[name].Since, 1) {
-			return fmt.Errorf("the new build has the command %q only since version %d, but logs may contain earlier "+
-				"calls; remove Since", name, since)
-		}
+	changes := schema.Compare(was.Schema(), is.Schema())
+	if len(changes.Commands) > 0 {
+		return errors.New(strings.Join(changes.Commands, "\n"))
 	}
-	for _, name := range slices.Sorted(maps.Keys(is.Ops)) {
-		if op := is.Ops[name]; !op.Read && op.Since <= was.Version && !slices.Contains(b.old.commands, name) {
-			return fmt.Errorf("the old build lacks the command %q, so replicas would diverge; add it with Since(%d), and "+
-				"give the new build that Version", name, was.Version+1)
-		}
-	}
-	if err := errors.Join(schema.Compare(was.Schema(), is.Schema()).Err(), b.checkOldArguments()); err != nil {
+	if err := errors.Join(changes.Err(), b.checkOldArguments()); err != nil {
 		return fmt.Errorf("the new build does not fit the old build's data:\n%w", err)
 	}
 

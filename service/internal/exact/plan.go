@@ -92,16 +92,13 @@ type plan struct {
 	byType map[reflect.Type]*node
 }
 
-var plans sync.Map // of *plan, by reflect.Type
+var planOf = values.Cached(newPlan)
 
 func planFor(v values.Pointer) *plan { return planOf(reflect.TypeOf(v).Elem()) }
 
 func addressOf(v values.Pointer) unsafe.Pointer { return reflect.ValueOf(v).UnsafePointer() }
 
-func planOf(t reflect.Type) *plan {
-	if p, ok := plans.Load(t); ok {
-		return p.(*plan)
-	}
+func newPlan(t reflect.Type) *plan {
 	p := &plan{byType: map[reflect.Type]*node{}}
 	p.root = p.nodeOf(t)
 	for changed := true; changed; {
@@ -117,7 +114,6 @@ func planOf(t reflect.Type) *plan {
 	for _, n := range p.nodes {
 		n.byFields = n.kind == kindOwn && n.methods == onlyMarshal && checkNode(n.plain) == nil
 	}
-	plans.Store(t, p)
 	return p
 }
 
@@ -136,24 +132,29 @@ func (n *node) parts() []field {
 func Check(t reflect.Type) error { return checkNode(planOf(t).root) }
 
 func checkNode(root *node) error {
+	for _, part := range root.reachable(func(field) bool { return true }) {
+		if part.problem != "" {
+			return fmt.Errorf("%s %s", part.path, part.problem)
+		}
+	}
+	return nil
+}
+
+// reachable returns n and the nodes within it, each once and with its path. It enters only the parts that follow accepts.
+func (n *node) reachable(follow func(field) bool) (found []field) {
 	seen := map[*node]bool{}
-	var check func(n *node, path string) error
-	check = func(n *node, path string) error {
-		if n.problem != "" {
-			return fmt.Errorf("%s %s", path, n.problem)
-		}
-		if seen[n] {
-			return nil
-		}
+	var visit func(n *node, path string)
+	visit = func(n *node, path string) {
 		seen[n] = true
+		found = append(found, field{node: n, path: path})
 		for _, part := range n.parts() {
-			if err := check(part.node, strings.TrimSuffix(path+"."+part.path, ".")); err != nil {
-				return err
+			if !seen[part.node] && follow(part) {
+				visit(part.node, strings.TrimSuffix(path+"."+part.path, "."))
 			}
 		}
-		return nil
 	}
-	return check(root, root.t.String())
+	visit(n, n.t.String())
+	return found
 }
 
 func (p *plan) add(t reflect.Type) *node {

@@ -27,23 +27,11 @@ func Shape(t reflect.Type) schema.Shape {
 
 // Dependencies names the outermost parts of a type whose encoding has the private fields of another module.
 func Dependencies(t reflect.Type) (found []string) {
-	seen := map[*node]bool{}
-	var visit func(n *node, path string)
-	visit = func(n *node, path string) {
-		if seen[n] {
-			return
-		}
-		seen[n] = true
+	for _, n := range planOf(t).root.reachable(func(part field) bool { return part.privateTo == "" }) {
 		if i := slices.IndexFunc(n.fields, func(f field) bool { return f.privateTo != "" }); i >= 0 {
-			found = append(found, fmt.Sprintf("%s (%s) has private fields of %s", path, n.t, n.fields[i].privateTo))
-		}
-		for _, part := range n.parts() {
-			if part.privateTo == "" {
-				visit(part.node, strings.TrimSuffix(path+"."+part.path, "."))
-			}
+			found = append(found, fmt.Sprintf("%s (%s) has private fields of %s", n.path, n.t, n.fields[i].privateTo))
 		}
 	}
-	visit(planOf(t).root, t.String())
 	return found
 }
 

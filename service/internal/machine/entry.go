@@ -14,8 +14,6 @@ type Entry struct {
 	Version uint32
 	Date    time.Time
 	Scope   *Scope
-	// Strict makes an argument with an unknown field a BadArgument.
-	Strict bool
 }
 
 // stamp is what the proposer of a command chooses for all replicas. The zero value stands for an entry without one.

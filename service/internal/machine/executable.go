@@ -60,20 +60,13 @@ func checkRead(c *Call, index uint64, t *schema.Transition) error {
 // execute runs an operation. During a Transition, it halts at a command whose data this build would lose.
 func (m *Machine) execute(op *Op, c *Call, e Entry) (Status, []byte) {
 	t := m.Transition.Load()
-	if t == nil || op.Read || c.AcceptedBy > m.Supported || !t.MayLose(c.Name) {
+	if t == nil || op.Read || !m.Definition.JSON {
 		return op.Run(m.State, e, c.Argument)
 	}
 
-	// Without a new version, the call may come from this build. Only a field that this build lacks shows that it does not.
-	if !t.IsUpgrade() || e.Version > t.Old.Version {
-		strict := e
-		strict.Strict = true
-		if status, result := op.Run(m.State, strict, c.Argument); status != BadArgument {
-			return status, result
-		}
-	}
-
-	if err := checkRead(c, e.Index, t); err != nil {
+	// Without a new version, the call may come from this build, unless this build would not have accepted it.
+	mayBeOwn := !t.IsUpgrade() || e.Version > t.Old.Version
+	if err := checkRead(c, e.Index, t); err != nil && (!mayBeOwn || op.Check(c.Argument) != nil) {
 		m.unexecuted = cmp.Or(m.unexecuted, err)
 		return BadArgument, nil
 	}

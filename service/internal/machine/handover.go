@@ -13,12 +13,7 @@ import (
 
 // asJSON converts a default snapshot for a state that has since become a Snapshotter, and whose Restore expects JSON.
 // It refuses one with data that JSON omits or masks. It uses state, which must be zero, for decoding.
-func asJSON(r io.Reader, state State) (io.Reader, error) {
-	content, err := io.ReadAll(r)
-	if err != nil {
-		return nil, err
-	}
-
+func asJSON(content []byte, state State) (_ io.Reader, err error) {
 	if !bytes.HasPrefix(content, []byte(exact.Magic)) {
 		// At revision 0 the snapshot is JSON already, which Restore may read into a type other than S.
 		text, encoding, found := cutBlank(content)

@@ -51,7 +51,7 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 	if info != nil {
 		return info
 	}
-	info = &typeInfo{marshals: values.Marshals(t, true)}
+	info = &typeInfo{marshals: values.EncodesItself(t)}
 	h.types[t] = info
 	switch k := t.Kind(); {
 	case info.marshals:

@@ -12,7 +12,7 @@ import (
 // because encoding/json would merge maps. Those that a later build has added keep their initial values, as they do on a
 // replica that replays the whole log.
 func decodeState(text []byte, hash uint64, state State) error {
-	if v := reflect.ValueOf(state).Elem(); v.Kind() != reflect.Struct || values.Marshals(v.Type(), true) {
+	if v := reflect.ValueOf(state).Elem(); v.Kind() != reflect.Struct || values.EncodesItself(v.Type()) {
 		v.SetZero()
 	} else {
 		var present map[string]json.RawMessage

@@ -52,10 +52,10 @@ type Definition struct {
 	// State is the type to which a State points.
 	State reflect.Type
 	Ops   map[string]*Op
-	// Streams has the type of each stream's events, and Errors that of each code's fields, or nil if it has none.
-	Streams, Errors map[string]reflect.Type
-	Version         uint32
-	Marshal         func(any) ([]byte, error)
+	// Streams has the type of each stream's events.
+	Streams map[string]reflect.Type
+	Version uint32
+	Marshal func(any) ([]byte, error)
 	// JSON is set if arguments and results have the default encoding.
 	JSON bool
 	// Hooks returns the optional methods of a state.
@@ -273,12 +273,13 @@ func (m *Machine) run(c *Call, e Entry, read bool, reply []byte) []byte {
 		m.skipOrHalt(c, e)
 	}
 	if r, rejected := RejectionOf(status, result); rejected && !read {
-		if m.scope.events = m.scope.events[:emitted]; !m.Revised() { // older builds would get the reply from a session
+		m.scope.events = m.scope.events[:emitted]
+		// Older builds would get the reply from a session.
+		if !m.Revised() {
 			status, result = Rejection{Message: r.Message}.Encode()
+		} else if m.revision < revisionWraps {
+			status, result = Rejection{Reason: r.Reason, Fields: r.Fields, Message: r.Message}.Encode()
 		}
-	}
-	if !read && m.revision < revisionWraps {
-		status, result = WithoutWraps(status, result)
 	}
 	if status == OK && m.Definition.JSON {
 		result = m.compatibleResult(result, read)

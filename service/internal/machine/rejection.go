@@ -38,24 +38,16 @@ func (r Rejection) Encode() (Status, []byte) {
 	return Wrapping, []byte(r.Wraps + "\n" + string(rune(status)) + text)
 }
 
-// WithoutWraps returns the results of Op.Run as releases before revision 3 have them.
-func WithoutWraps(status Status, result []byte) (Status, []byte) {
-	if status != Wrapping {
-		return status, result
-	}
-	_, rest, _ := bytes.Cut(result, []byte("\n"))
-	if len(rest) == 0 {
-		return Malformed, nil
-	}
-	return Status(rest[0]), rest[1:]
-}
-
 // RejectionOf is the inverse of Encode. It returns false for any other status.
 func RejectionOf(status Status, result []byte) (r Rejection, ok bool) {
 	if status == Wrapping {
-		wraps, _, _ := bytes.Cut(result, []byte("\n"))
+		wraps, rest, _ := bytes.Cut(result, []byte("\n"))
+		if len(rest) == 0 {
+			return Rejection{}, false
+		}
 		r.Wraps = string(wraps)
-		status, result = WithoutWraps(status, result)
+		status = Status(rest[0])
+		result = rest[1:]
 	}
 	if status != Refused && status != Rejected {
 		return Rejection{}, false

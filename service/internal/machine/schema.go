@@ -35,8 +35,7 @@ func (d *Definition) Schema() *schema.Schema {
 // they are no errors.
 func (d *Definition) Warnings() (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(d.Ops)) {
-		err := cmp.Or(values.CheckEmbedding(d.Ops[name].Argument, false), values.CheckDecoding(d.Ops[name].Argument),
-			values.CheckEmbedding(d.Ops[name].Result, true))
+		err := cmp.Or(values.CheckEmbedding(d.Ops[name].Argument, true), values.CheckEmbedding(d.Ops[name].Result, true))
 		if err != nil && d.JSON {
 			warnings = append(warnings, name+": "+err.Error())
 		}

@@ -257,17 +257,18 @@ func (m *Machine) restore(r io.Reader) error {
 		return err
 	}
 	hash := binary.LittleEndian.Uint64(prefix[hashOffset:])
-	if m.hooks.Restore != nil && hash != 0 {
-		if r, err = asJSON(r, reflect.New(m.Definition.State).Interface()); err != nil {
-			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
-		}
-	}
-	if m.hooks.Restore != nil {
+	if m.hooks.Restore != nil && hash == 0 {
 		return m.hooks.Restore(r)
 	}
 	content, err := io.ReadAll(r)
 	if err != nil {
 		return err
+	}
+	if m.hooks.Restore != nil {
+		if r, err = asJSON(content, reflect.New(m.Definition.State).Interface()); err != nil {
+			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
+		}
+		return m.hooks.Restore(r)
 	}
 	state, err := m.load(content, hash)
 	if err != nil {

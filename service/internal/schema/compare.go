@@ -16,6 +16,8 @@ type Changes struct {
 	Losses []string
 	// Risks are safe only for some data, or only if the builds never run together.
 	Risks []string
+	// Commands has those of the risks that concern which commands exist.
+	Commands []string
 
 	lossyCommands map[string]bool
 	// changedTexts has the earlier shapes of the state's types that read JSON, by their new names.
@@ -54,11 +56,13 @@ func Compare(old, next *Schema) Changes {
 		was := old.Commands[name]
 		is, ok := next.Commands[name]
 		if !ok {
-			c.risk("the command %q is gone, so a replica halts if its log has it; keep it, and let it return an error", name)
+			c.command("the new build lacks the command %q, so a replica halts if its log has it; keep it, and let it "+
+				"return an error", name)
 			continue
 		}
 		if is.Since > max(was.Since, 1) {
-			c.risk("the command %q has gained Since(%d), so a replica halts if its log has an earlier call", name, is.Since)
+			c.command("the command %q has gained Since(%d), so a replica halts if its log has an earlier call; remove Since",
+				name, is.Since)
 		}
 		losses := len(c.Losses)
 		w := walk{Changes: &c, old: &was.Argument, next: &is.Argument, argument: true, seen: map[[2]string]bool{}}
@@ -69,8 +73,8 @@ func Compare(old, next *Schema) Changes {
 
 	for _, name := range slices.Sorted(maps.Keys(next.Commands)) {
 		if _, ok := old.Commands[name]; !ok && next.Commands[name].Since <= old.Version {
-			c.risk("the command %q is new, so replicas refuse it while a member may run the earlier build; add it with "+
-				"Since(%d), and give the service that Version", name, old.Version+1)
+			c.command("the old build lacks the command %q, so replicas refuse it while a member may run that build; add "+
+				"it with Since(%d), and give the service that Version", name, old.Version+1)
 		}
 	}
 	return c
@@ -82,6 +86,11 @@ func (c *Changes) loss(format string, args ...any) {
 
 func (c *Changes) risk(format string, args ...any) {
 	c.Risks = append(c.Risks, fmt.Sprintf(format, args...))
+}
+
+func (c *Changes) command(format string, args ...any) {
+	c.risk(format, args...)
+	c.Commands = append(c.Commands, fmt.Sprintf(format, args...))
 }
 
 // walk compares two shapes.

@@ -20,15 +20,8 @@ const (
 	heldValue   = "[value]"
 )
 
-var plainNumbers = []reflect.Type{
-	reflect.TypeFor[int](), reflect.TypeFor[int8](), reflect.TypeFor[int16](), reflect.TypeFor[int32](),
-	reflect.TypeFor[int64](), reflect.TypeFor[uint](), reflect.TypeFor[uint8](), reflect.TypeFor[uint16](),
-	reflect.TypeFor[uint32](), reflect.TypeFor[uint64](), reflect.TypeFor[float32](), reflect.TypeFor[float64](),
-}
-
 // heldTypes returns what a type with UnmarshalJSON holds, besides exported fields. Those are the contents of a
-// collection, the underlying type of a number, and the types in a struct's private fields that are unlikely to be a
-// detail of its implementation.
+// collection, and the types in a struct's private fields that are unlikely to be a detail of its implementation.
 func heldTypes(t reflect.Type) (held []Member) {
 	if !reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return nil
@@ -46,12 +39,6 @@ func heldTypes(t reflect.Type) (held []Member) {
 		}
 	case reflect.Struct:
 		held = heldPrivately(t)
-	default:
-		for _, plain := range plainNumbers {
-			if plain.Kind() == t.Kind() {
-				held = append(held, Member{Type: plain})
-			}
-		}
 	}
 	return held
 }

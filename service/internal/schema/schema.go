@@ -133,6 +133,9 @@ func Describe(root reflect.Type, argument bool, layout func(reflect.Type) (membe
 			for _, m := range heldTypes(t) {
 				described.Held = append(described.Held, Field{Name: m.Name, Type: describe(m.Type)})
 			}
+			if numbers[k.String()].bits > 0 && reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+				described.Held = []Field{{Type: k.String()}} // the underlying type
+			}
 		case opaque:
 			described.Kind = Opaque
 			hasMethods := values.DecodesItself(t) || values.EncodesItself(t)

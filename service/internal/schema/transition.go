@@ -36,11 +36,6 @@ func (t *Transition) Findings() []string { return slices.Concat(t.changes.Losses
 // IsUpgrade reports whether the next build has a higher version than a known earlier one.
 func (t *Transition) IsUpgrade() bool { return t.Old != nil && t.Old.Version < t.Next.Version }
 
-// MayLose reports whether the next build might not read all of a JSON argument that the earlier one has accepted.
-func (t *Transition) MayLose(command string) bool {
-	return !t.Next.OwnCodec && (t.Old == nil || t.changed[command])
-}
-
 // CheckLogged returns an error if the next build would skip or change data in a logged argument. acceptedBy is the
 // version of the build that has accepted it, or zero if that is unknown.
 func (t *Transition) CheckLogged(command string, argument []byte, acceptedBy uint32) error {

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"path/filepath"
@@ -126,12 +125,12 @@ func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
 
 	var misfit error
 	err := replica.Inspect(func(contents server.Contents) error {
-		snapshot := &watchedReader{Reader: contents.Snapshot}
-		if contents.Snapshot != nil {
-			contents.Snapshot = snapshot
+		err := checkContents(c, contents, m)
+		if !errors.Is(err, server.ErrDirectory) { // the disk has failed, if there is an error
+			return err
 		}
-		misfit = checkContents(c, contents, m)
-		return snapshot.err
+		misfit = err
+		return nil
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -144,20 +143,6 @@ func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
 		return misfit
 	}
 	return nil
-}
-
-// watchedReader tells a failure of the disk from a snapshot that does not fit.
-type watchedReader struct {
-	io.Reader
-	err error
-}
-
-func (r *watchedReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	if err != nil && err != io.EOF {
-		r.err = err
-	}
-	return n, err
 }
 
 func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err error) {

@@ -86,14 +86,33 @@ func TestPromotedUnmarshalLosesNoField(t *testing.T) {
 		t.Errorf("the result %+v has arrived as %+v", sent, got)
 	}
 
-	must(values.MarshalEvent(&sent))
-	err = values.CheckDecoding(reflect.TypeFor[struct{ All []*deposit }]())
-	if err == nil || !strings.Contains(err.Error(), "skips the field Amount") {
-		t.Error(err)
+	for text, refused := range map[string]bool{
+		`{"All":[{"Currency":"USD"},{"amount":5}]}`:         true,
+		`{"All":[{"Currency":"USD","Amount":0},null]}`:      false,
+		`{"Own":{"Amount":5},"Only":{"Currency":"USD"}}`:    false,
+		`{"ByName":{"a":{"Amount":null},"b":{"Amount":1}}}`: true,
+	} {
+		err := values.CheckText([]byte(text), reflect.TypeFor[struct {
+			All    []*deposit
+			ByName map[string]deposit
+			Own    withdrawal
+			Only   struct{ Account }
+		}]())
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "skips the field Amount") {
+			t.Errorf("%s: %v", text, err)
+		}
 	}
 
-	must(0, values.CheckDecoding(reflect.TypeFor[withdrawal]()))
-	must(0, values.CheckDecoding(reflect.TypeFor[struct{ Account }]()))
+	// Here Go promotes the marshaller too, so the JSON lacks the other fields.
+	type signed struct {
+		Owner
+		Amount int
+	}
+	text, err = values.MarshalArgument(&signed{Owner{"ada", "***"}, 5})
+	if err == nil || !strings.Contains(err.Error(), "Amount would change in JSON; give the embedded fields") {
+		t.Errorf("the replica would receive %s: %v", text, err)
+	}
+	must(values.MarshalArgument(&signed{Owner: Owner{"ada", "***"}}))
 	must(values.MarshalArgument(&deposit{Account: Account{"USD"}}))
 	must(values.MarshalArgument(&withdrawal{Account{"USD"}, 5}))
 	must(values.MarshalArgument(&map[string]any{"plain": sent}))

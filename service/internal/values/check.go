@@ -14,15 +14,6 @@ var (
 	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
 )
 
-// Marshals reports whether encoding/json lets values of a type encode themselves.
-func Marshals(t reflect.Type, addressable bool) bool {
-	if addressable {
-		return EncodesItself(t)
-	}
-	return t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface &&
-		(t.Implements(jsonMarshaler) || t.Implements(textMarshaler))
-}
-
 // Field is a struct field without the tag `json:"-"`.
 type Field struct {
 	Index    int
@@ -62,28 +53,31 @@ func CheckJSON(t reflect.Type, state bool) error {
 
 // CheckEmbedding returns an error if a value of type t can contain a struct that JSON writes as one of its embedded
 // fields, without the others. That is what embedding a time.Time does. If doubtful is set, it also reports a struct
-// that can be encoded only if the marshallers of its embedded fields write objects.
+// whose embedded fields make some of its values fail.
 func CheckEmbedding(t reflect.Type, doubtful bool) error {
 	return checkEmbedding(t, t.String(), doubtful, map[reflect.Type]bool{})
 }
 
 func checkEmbedding(t reflect.Type, path string, doubtful bool, seen map[reflect.Type]bool) error {
-	if seen[t] || Marshals(t, true) && WritesItself(t) {
+	if seen[t] || EncodesItself(t) && WritesItself(t) {
 		return nil
 	}
 	switch seen[t] = true; t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return checkEmbedding(t.Elem(), path, doubtful, seen)
 	case reflect.Struct:
-		if embedded := embeddedMarshallers(t); doubtful && len(embedded) > 0 && !Marshals(t, true) {
-			return fmt.Errorf("%s embeds %s, so it cannot be encoded unless that type's marshaller writes its fields "+
-				"under their names; give the field a name", path, embedded[0].Type)
+		if embedded := embeddedMarshallers(t); doubtful && len(embedded) > 0 && !EncodesItself(t) {
+			return fmt.Errorf("%s embeds %s, whose marshaller Go does not promote, so a value fails unless its "+
+				"exported fields can stand for it; give the field a name", path, embedded[0].Type)
+		}
+		if skipped := undecodedMembers(t); doubtful && len(skipped) > 0 && !EncodesItself(t) {
+			return skipError(t, &skipped[0])
 		}
 		fields := FieldsOf(t)
 		for _, f := range fields {
 			info := t.Field(f.Index)
-			promotes := info.Anonymous && (Marshals(info.Type, true) || info.Type.Implements(jsonMarshaler) || info.Type.Implements(textMarshaler))
-			if promotes && len(fields) > 1 && Marshals(t, true) {
+			promotes := info.Anonymous && (EncodesItself(info.Type) || info.Type.Implements(jsonMarshaler) || info.Type.Implements(textMarshaler))
+			if promotes && len(fields) > 1 && EncodesItself(t) {
 				return fmt.Errorf("%s embeds %s, so JSON has only that and loses the other fields; give the field a name", path, info.Type)
 			}
 			if err := checkEmbedding(info.Type, path+"."+info.Name, doubtful, seen); err != nil {
@@ -100,11 +94,12 @@ type checker struct {
 }
 
 func (c *checker) check(t reflect.Type, path string, addressable, top bool) error {
-	if Marshals(t, addressable || !c.state) { // encode calls a method with a pointer receiver anywhere
-		return nil
-	}
-	if Marshals(t, true) {
+	byValue := t.Implements(jsonMarshaler) || t.Implements(textMarshaler)
+	if EncodesItself(t) && c.state && !addressable && !byValue { // encode calls a method with a pointer receiver anywhere
 		return fmt.Errorf("%s: JSON cannot encode a %s in a map; use a pointer", path, t)
+	}
+	if EncodesItself(t) {
+		return nil
 	}
 	switch t.Kind() {
 	case reflect.Interface:

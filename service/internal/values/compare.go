@@ -24,11 +24,12 @@ import (
 // value that has a marshaller, except for those of the standard library.
 type comparison struct {
 	result bool // clients in other languages can read its large integers
-	event  bool // it has no corrections, so its receiver applies CheckDecoding
+	event  bool // it has no corrections, so its receiver applies CheckText
 
 	corrections []correction
 	bytes       int         // in corrections
 	where, why  string      // of the first difference
+	remedy      string      // for a field that embedding has dropped
 	spelling    [][2]string // each json.RawMessage as it was decoded and as it was sent
 
 	path       []step
@@ -119,13 +120,17 @@ func (c *comparison) compare(sent, back reflect.Value) {
 			if !c.result && replacesString(sent) {
 				c.differs(fmt.Sprintf("needs a plain type, because the marshaller of %s would change a string", t), correction{})
 			}
+			if !c.result && len(undecodedMembers(t)) > 0 && !WritesItself(t) { // the promoted marshaller omits them
+				c.compareMembers(sent, back)
+			}
 			c.checkOwnText(sent)
 			return
 		}
-		if DecodesItself(t) { // it may change the value on purpose
-			if !c.event {
-				c.compareUndecoded(sent, back)
-			}
+		if c.result && t.Kind() == reflect.Struct { // corrections must not reveal what embedded marshallers hide
+			sent, _ = withSentFields(sent, true)
+			back, _ = withSentFields(back, true)
+		}
+		if DecodesItself(t) && (c.event || len(undecodedMembers(t)) == 0) { // it may change the value on purpose
 			back = sent
 		}
 	}
@@ -212,6 +217,7 @@ func (c *comparison) compareMaps(sent, back reflect.Value) {
 
 func (c *comparison) compareMembers(sent, back reflect.Value) {
 	_, promoted := PromotedFromStandard(sent.Type())
+	partlyDecoded := !promoted && len(undecodedMembers(sent.Type())) > 0
 	members := membersOf(sent.Type())
 	for i := range members {
 		m := &members[i]
@@ -219,41 +225,30 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 		if err != nil || m.OmitZero && isZero(Open(part)) {
 			continue
 		}
-		// Of a struct with a promoted marshaller, JSON has only the first member.
-		dropped := m.Ambiguous || promoted && i > 0
-		// A zero value cannot be lost, but in an argument a marshaller can replace it by a mask.
-		if part.IsZero() && !part.CanFloat() && (c.result || dropped || m.omits(Open(part))) {
-			continue
-		}
-		if owner, marshalled := embeddedMarshaller(sent.Type(), m); marshalled && c.result && !promoted {
-			if m.Ambiguous && c.interfaces == 0 && !part.IsZero() {
-				c.resendWritten(sent, owner, m)
-			}
-			continue // that marshaller has decided what is sent
-		}
 		other, err := back.FieldByIndexErr(m.Index)
 		if err != nil {
 			other = reflect.Zero(m.Type)
+		}
+
+		// Of a struct with a promoted marshaller, JSON has only the first member.
+		dropped := m.Ambiguous || promoted && i > 0
+		if partlyDecoded { // the method may change any other member on purpose
+			dropped = dropped || other.IsZero() && isUndecoded(sent.Type(), m) && !m.omits(Open(part))
+			other = part
+		}
+		// A zero value cannot be lost, but in an argument a marshaller can replace it by a mask.
+		if part.IsZero() && !part.CanFloat() && (c.result || dropped || m.omits(Open(part))) {
+			continue
 		}
 
 		switch {
 		case !dropped:
 			c.within(step{kind: reflect.Struct, member: m}, c.compare, part, other)
 		case c.interfaces == 0 && (!part.CanFloat() || math.Float64bits(part.Float()) != 0):
+			c.remedy = "; give the embedded fields of " + sent.Type().String() + " names"
 			c.within(step{kind: reflect.Struct, member: m}, c.resend, part, other)
 		}
 	}
-}
-
-// resendWritten records what the marshaller of an embedded struct has written for a member that JSON drops.
-func (c *comparison) resendWritten(sent reflect.Value, owner string, m *Member) {
-	r := rewriter{result: true}
-	text := r.marshalEmbedded(sent)[owner][strings.ToLower(m.Name)]
-	if text == nil { // the marshaller omits the member
-		return
-	}
-	record := func(_, _ reflect.Value) { c.differs(changes, correction{JSON: text}) }
-	c.within(step{kind: reflect.Struct, member: m}, record, sent, sent)
 }
 
 // checkOwnText checks that JSON can carry what a value's MarshalText writes.

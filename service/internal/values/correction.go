@@ -127,18 +127,11 @@ func (c *correction) apply(v reflect.Value, steps []string) error {
 func (c *correction) applyWithin(v reflect.Value, name string, steps []string) error {
 	switch v.Kind() {
 	case reflect.Struct:
-		members := membersOf(v.Type())
-		i := slices.IndexFunc(members, func(m Member) bool { return stepName(&m) == name })
-		if i < 0 {
-			i = slices.IndexFunc(members, func(m Member) bool { return strings.EqualFold(m.Name, name) })
-		}
-		if i < 0 {
+		m := memberNamed(membersOf(v.Type()), name)
+		if m == nil {
 			return nil
 		}
-		for _, index := range members[i].Index {
-			v = Open(allocated(v).Field(index))
-		}
-		return c.apply(v, steps)
+		return c.apply(unsharedField(v, m.Index), steps)
 
 	case reflect.Slice, reflect.Array:
 		if v.Type() == reflect.TypeFor[json.RawMessage]() { // the client wants the JSON itself

@@ -62,6 +62,20 @@ func TestReceiverMakesNoDifference(t *testing.T) {
 	}
 }
 
+// twoForms has a MarshalText for its keys and logs, and a MarshalJSON with a pointer receiver.
+type twoForms struct{ Secret string }
+
+func (f twoForms) MarshalText() ([]byte, error) { return []byte(f.Secret), nil }
+func (*twoForms) MarshalJSON() ([]byte, error)  { return []byte(`"***"`), nil }
+
+func TestMarshalJSONComesBeforeMarshalText(t *testing.T) {
+	for _, place := range placesOf(twoForms{"secret"}) {
+		if text := must(values.MarshalResult(&place)); strings.Contains(string(text), "secret") {
+			t.Errorf("%s", text)
+		}
+	}
+}
+
 func TestCycleIsAnError(t *testing.T) {
 	cycle := map[string]any{"v": byPointer{}}
 	cycle["a"] = cycle
@@ -98,10 +112,10 @@ func TestEmbeddedMarshallers(t *testing.T) {
 		Note string
 	}
 	for want, v := range map[string]all{
-		`{"Name":"ada","Code":"***","Score":0,"Cents":0,"N":0,"Note":"a"}`: {
+		`{"Name":"ada","Hash":"","Code":"***","Score":0,"Cents":0,"N":0,"Note":"a"}`: {
 			Login: Login{"ada", "secret\xff"}, Badge: &Badge{"secret\xff", 0.5}, Note: "a"},
-		"embeds values_test.Price, whose marshaller does not write its fields":  {Price: Price{250}},
-		"embeds values_test.byValue, whose marshaller does not write an object": {byValue: byValue{1}},
+		"embeds values_test.Price, which cannot be sent":   {Price: Price{250}},
+		"embeds values_test.byValue, which cannot be sent": {byValue: byValue{1}},
 	} {
 		text, err := values.MarshalResult(&v)
 		if err != nil && !strings.Contains(err.Error(), want) || err == nil && string(text) != want {
@@ -158,6 +172,56 @@ func TestEmbeddedStructsArriveAsNamedFieldsWould(t *testing.T) {
 	must(0, values.UnmarshalResult(text, &got))
 	if got != (job{Retry{7, 30 * time.Second, ""}, Owner{"ada", "***"}}) || strings.Contains(string(text), "secret") {
 		t.Errorf("%q has arrived as %+v", text, got)
+	}
+}
+
+// These types cannot be sent as their exported fields.
+type (
+	Serial  struct{ n int } // its data is private
+	Seconds struct{ Timeout time.Duration }
+)
+
+func (s Serial) MarshalJSON() ([]byte, error)     { return json.Marshal(s.n) }
+func (s *Serial) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &s.n) }
+
+func (s Seconds) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]int{"Timeout": int(s.Timeout / time.Second)})
+}
+
+func TestEmbeddedStructThatWouldChangeIsRefused(t *testing.T) {
+	type private struct {
+		Serial
+		*Owner
+	}
+	type scaled struct {
+		Seconds
+		Login
+	}
+	type misread struct { // Go promotes the UnmarshalJSON of Retry, but not its marshaller
+		Retry
+		Login
+	}
+	for _, c := range []struct {
+		value    any
+		argument bool // it arrives as one
+	}{
+		{private{Serial{7}, &Owner{ID: "ada"}}, false},
+		{scaled{Seconds: Seconds{time.Minute}}, true},
+		{misread{Retry: Retry{Timeout: time.Minute}}, false},
+	} {
+		text, err := values.MarshalResult(&c.value)
+		if err == nil || !strings.Contains(err.Error(), "give that field a name") {
+			t.Errorf("the result %T is sent as %s, %v", c.value, text, err)
+		}
+		if text, err := values.MarshalArgument(&c.value); (err == nil) != c.argument {
+			t.Errorf("the argument %T is sent as %s, %v", c.value, text, err)
+		}
+	}
+
+	owner := &Owner{"ada", "secret"}
+	text := must(values.MarshalResult(&private{Owner: owner}))
+	if string(text) != `{"ID":"ada","Token":"***"}` || owner.Token != "secret" {
+		t.Errorf("got %s, and the original is now %+v", text, owner)
 	}
 }
 

@@ -23,10 +23,13 @@ type Member struct {
 }
 
 // Members returns the members of a struct, without those that a tag or another member hides. It ignores the struct's
-// methods. The result must not be modified.
+// methods. Any other type has no members. The result must not be modified.
 var Members = Cached(findMembers)
 
 func findMembers(t reflect.Type) []Member {
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
 	all := appendMembers(nil, []reflect.Type{t}, "", nil)
 	var visible []Member
 	for _, m := range all {
@@ -42,6 +45,18 @@ func findMembers(t reflect.Type) []Member {
 		}
 	}
 	return visible
+}
+
+// memberNamed returns the member that encoding/json chooses for a name, or nil. An ambiguous member goes by its path.
+func memberNamed(members []Member, name string) *Member {
+	i := slices.IndexFunc(members, func(m Member) bool { return stepName(&m) == name })
+	if i < 0 {
+		i = slices.IndexFunc(members, func(m Member) bool { return strings.EqualFold(m.Name, name) })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &members[i]
 }
 
 // omits reports whether an option leaves out the member with this value. v must have an address.

@@ -48,10 +48,7 @@ func PromotedFromStandard(t reflect.Type) (embedded Member, ok bool) {
 	}
 
 	for _, f := range reflect.VisibleFields(t) {
-		inner := f.Type
-		if inner.Kind() == reflect.Pointer {
-			inner = inner.Elem()
-		}
+		inner := dereference(f.Type)
 		switch {
 		case !f.Anonymous:
 		case inner.Kind() == reflect.Interface:

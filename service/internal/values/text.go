@@ -2,6 +2,7 @@ package values
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"errors"
@@ -12,93 +13,50 @@ import (
 	"time"
 )
 
-// CheckText returns an error if the releases disagree on what text means for a value of type t. This release must have
-// decoded the text. No encoder of encoding/json writes such a text.
+// CheckText returns an error if the releases disagree on what text means for a value of type t, or if a promoted
+// Unmarshal method skips data in it. This release must have decoded the text.
 func CheckText(text []byte, t reflect.Type) error {
-	s := shapeFor(t)
-	if s == nil {
+	if !needsCheck(t) {
 		return nil
 	}
 	w := walker{json.NewDecoder(bytes.NewReader(text)), text}
 	w.in.UseNumber()
-	return w.value(s)
+	return w.value(t)
 }
 
-var shapeFor = Cached(rootShape)
-
-// A shape says where the JSON of a type has strings that need a check. Nothing in a nil shape does.
-type shape struct {
-	check    stringCheck // of the value itself
-	checkKey stringCheck // of a map's keys
-	elem     *shape      // of an array's or a map's values
-	members  []member    // of a struct
-}
-
-type member struct {
-	key   string
-	shape *shape
-}
+// needsCheck reports whether CheckText can refuse any text for a type.
+var needsCheck = Cached(func(t reflect.Type) bool {
+	return slices.ContainsFunc(typesIn(t, DecodesItself), func(part Member) bool {
+		quoted := slices.ContainsFunc(Members(part.Type), func(m Member) bool { return quotedCheck(&m) != nil })
+		return quoted || timeCheck(part.Type) != nil || keyCheck(part.Type) != nil || len(undecodedMembers(part.Type)) > 0
+	})
+})
 
 // A stringCheck is given the content of a string, and whether that was written with escapes.
 type stringCheck func(content string, escaped bool) error
 
-// rootShape returns nil if no part of t needs a check.
-func rootShape(t reflect.Type) *shape {
-	b := builder{shapes: map[reflect.Type]*shape{}}
-	if s := b.shapeOf(t); b.checks {
-		return s
+// timeCheck returns a check that refuses the times which only Go 1.27 accepts, or nil for another type.
+func timeCheck(t reflect.Type) stringCheck {
+	if t != reflect.TypeFor[time.Time]() {
+		return nil
 	}
-	return nil
-}
-
-type builder struct {
-	shapes map[reflect.Type]*shape
-	checks bool
-}
-
-func (b *builder) use(check stringCheck) stringCheck {
-	b.checks = true
-	return check
-}
-
-func (b *builder) shapeOf(t reflect.Type) *shape {
-	t = dereference(t)
-	s := b.shapes[t]
-	if s != nil {
-		return s
-	}
-	s = new(shape)
-	b.shapes[t] = s
-	switch k := t.Kind(); {
-	case t == reflect.TypeFor[time.Time]():
-		s.check = b.use(checkTime)
-	case DecodesItself(t):
-	case k == reflect.Slice || k == reflect.Array:
-		s.elem = b.shapeOf(t.Elem())
-	case k == reflect.Map:
-		if s.elem = b.shapeOf(t.Elem()); t.Key() == reflect.TypeFor[time.Time]() {
-			s.checkKey = b.use(checkTime)
-		} else if isInteger(t.Key()) && !implements[encoding.TextUnmarshaler](t.Key()) {
-			s.checkKey = b.use(checkIntegerKey)
+	return func(content string, escaped bool) error {
+		if escaped {
+			return fmt.Errorf("write the time %.64q without escapes", content)
 		}
-	case k == reflect.Struct:
-		for _, f := range Members(t) {
-			m := member{f.Name, b.shapeOf(f.Type)}
-			if check := quotedCheck(dereference(f.Type)); check != nil && slices.Contains(f.options, "string") {
-				m.shape = &shape{check: b.use(check)}
-			}
-			s.members = append(s.members, m)
-		}
+		return nil
 	}
-	return s
 }
 
-// checkTime refuses what only Go 1.27 accepts.
-func checkTime(content string, escaped bool) error {
-	if escaped {
-		return fmt.Errorf("write the time %.64q without escapes", content)
+// keyCheck returns the check of a map's keys, or nil.
+func keyCheck(t reflect.Type) stringCheck {
+	switch {
+	case t.Kind() != reflect.Map || DecodesItself(t):
+		return nil
+	case isInteger(t.Key()) && !implements[encoding.TextUnmarshaler](t.Key()):
+		return checkIntegerKey
 	}
-	return nil
+	return timeCheck(t.Key())
 }
 
 // checkIntegerKey refuses what Go 1.27 takes for zero.
@@ -110,9 +68,12 @@ func checkIntegerKey(content string, _ bool) error {
 }
 
 // quotedCheck returns the check of a field with the option "string", or nil.
-func quotedCheck(t reflect.Type) stringCheck {
+func quotedCheck(m *Member) stringCheck {
+	t := dereference(m.Type)
 	var valid func(content string) bool
 	switch {
+	case !slices.Contains(m.options, "string"):
+		return nil
 	case t == reflect.TypeFor[json.Number]():
 		valid = func(content string) bool {
 			return startsNumber(content) && json.Valid([]byte(content)) && strings.TrimSpace(content) == content
@@ -143,7 +104,7 @@ func startsNumber(content string) bool {
 	return content != "" && (content[0] == '-' || '0' <= content[0] && content[0] <= '9')
 }
 
-// A walker applies the checks of a shape to a text.
+// A walker applies the checks of a type to a text.
 type walker struct {
 	in   *json.Decoder
 	text []byte
@@ -159,41 +120,50 @@ func (w *walker) token(check stringCheck) (json.Token, error) {
 	return token, err
 }
 
-func (w *walker) value(s *shape) error {
-	if s == nil {
-		return w.in.Decode(new(json.RawMessage))
+// value reads a value that is decoded into a t.
+func (w *walker) value(t reflect.Type) error {
+	if !needsCheck(t) {
+		return w.skip()
 	}
-	open, err := w.token(s.check)
+	t = dereference(t)
+	open, err := w.token(timeCheck(t))
 	if _, nested := open.(json.Delim); err != nil || !nested {
 		return err
 	}
-	for w.in.More() {
-		inner := s.elem
+
+	for err == nil && w.in.More() {
+		var key json.Token
 		if open == json.Delim('{') {
-			key, err := w.token(s.checkKey)
-			if err != nil {
-				return err
-			}
-			if name, _ := key.(string); s.members != nil {
-				inner = s.member(name)
-			}
+			key, err = w.token(keyCheck(t))
 		}
-		if err := w.value(inner); err != nil {
-			return err
-		}
+		name, _ := key.(string)
+		err = cmp.Or(err, w.part(t, name))
 	}
-	_, err = w.in.Token()
+	if err == nil {
+		_, err = w.in.Token()
+	}
 	return err
 }
 
-// member returns the shape of the field that encoding/json chooses for a key.
-func (s *shape) member(key string) *shape {
-	i := slices.IndexFunc(s.members, func(m member) bool { return m.key == key })
-	if i < 0 {
-		i = slices.IndexFunc(s.members, func(m member) bool { return strings.EqualFold(m.key, key) })
-	}
-	if i < 0 {
+func (w *walker) skip() error { return w.in.Decode(new(json.RawMessage)) }
+
+// part reads an element of a t, or its member with a name.
+func (w *walker) part(t reflect.Type, name string) error {
+	m := memberNamed(Members(t), name)
+	switch {
+	case m != nil && isUndecoded(t, m):
+		skipped := reflect.New(m.Type)
+		if w.in.Decode(skipped.Interface()) != nil || !skipped.Elem().IsZero() {
+			return skipError(t, m)
+		}
 		return nil
+	case DecodesItself(t) || m == nil && t.Kind() == reflect.Struct:
+		return w.skip()
+	case m == nil:
+		return w.value(t.Elem())
+	case quotedCheck(m) != nil:
+		_, err := w.token(quotedCheck(m))
+		return err
 	}
-	return s.members[i].shape
+	return w.value(m.Type)
 }

@@ -16,43 +16,63 @@ func CheckType(t reflect.Type) error {
 	if isReference {
 		return nil
 	}
-	if why := difference(t, t.String(), map[reflect.Type]bool{}); why != "" {
-		return fmt.Errorf("%s, which Go 1.26 treats differently, so replicas and their snapshots could disagree; remove "+
-			"it, or build with GOEXPERIMENT=nojsonv2", why)
+	for _, part := range typesIn(t, EncodesItself) {
+		if why := difference(part.Type, part.Path); why != "" {
+			return fmt.Errorf("%s, which Go 1.26 treats differently, so replicas and their snapshots could disagree; "+
+				"remove it, or build with GOEXPERIMENT=nojsonv2", why)
+		}
 	}
 	return nil
 }
 
-// difference describes the first part of a type that the releases treat differently, or returns "".
-func difference(t reflect.Type, path string, seen map[reflect.Type]bool) string {
-	if seen[t] || EncodesItself(t) {
+// difference describes what the releases treat differently in a type, apart from the types in it, or returns "".
+func difference(t reflect.Type, path string) string {
+	if EncodesItself(t) {
 		return ""
 	}
-	seen[t] = true
 	if implements[encoding.TextAppender](t) {
 		return path + " has AppendText without MarshalText"
 	}
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return difference(t.Elem(), path, seen)
-	case reflect.Struct:
-		for _, f := range Members(t) {
-			at := path + "." + f.Path
-			if name, _, _ := strings.Cut(f.tag, ","); strings.ContainsFunc(name, invalidInName) {
-				return fmt.Sprintf("%s has the JSON name %q", at, name)
-			}
-			for _, option := range f.options {
-				name, _, _ := strings.Cut(option, ":")
-				if name == "case" || name == "format" || name == "embed" || name == "string" && f.quotesMethods() {
-					return fmt.Sprintf("%s has the JSON option %q", at, option)
-				}
-			}
-			if why := difference(f.Type, at, seen); why != "" {
-				return why
+
+	for _, f := range Members(t) {
+		at := path + "." + f.Path
+		if name, _, _ := strings.Cut(f.tag, ","); strings.ContainsFunc(name, invalidInName) {
+			return fmt.Sprintf("%s has the JSON name %q", at, name)
+		}
+		for _, option := range f.options {
+			name, _, _ := strings.Cut(option, ":")
+			if name == "case" || name == "format" || name == "embed" || name == "string" && f.quotesMethods() {
+				return fmt.Sprintf("%s has the JSON option %q", at, option)
 			}
 		}
 	}
 	return ""
+}
+
+// typesIn returns root and the types that JSON reaches from it, each once and with a path. It does not look inside an
+// opaque one.
+func typesIn(root reflect.Type, opaque func(reflect.Type) bool) (found []Member) {
+	seen := map[reflect.Type]bool{}
+	var visit func(t reflect.Type, path string)
+	visit = func(t reflect.Type, path string) {
+		if seen[t] {
+			return
+		}
+		seen[t] = true
+		found = append(found, Member{Path: path, Type: t})
+
+		switch k := t.Kind(); {
+		case opaque(t):
+		case k == reflect.Pointer || k == reflect.Slice || k == reflect.Array || k == reflect.Map:
+			visit(t.Elem(), path)
+		default:
+			for _, m := range Members(t) {
+				visit(m.Type, path+"."+m.Path)
+			}
+		}
+	}
+	visit(root, root.String())
+	return found
 }
 
 // invalidInName reports whether a character makes Go 1.26 ignore the name in a tag.

@@ -4,18 +4,25 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 )
 
-// Go promotes the UnmarshalJSON of an embedded type, and encoding/json then calls nothing else. That method cannot
-// reach the other fields of the outer struct, so they stay zero although the JSON has them.
+// Go promotes the Unmarshal method of an embedded type, and encoding/json then calls nothing else. That method cannot
+// reach the other fields of the outer struct, so they stay zero although the JSON has them. A result gets corrections
+// for such fields, and CheckText refuses an argument or an event with data in them.
 
-func declaresUnmarshalJSON(t reflect.Type) bool {
-	return Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSON") })
+// promotesUnmarshal reports whether encoding/json decodes t with the method of an embedded field.
+func promotesUnmarshal(t reflect.Type) bool {
+	if implements[json.Unmarshaler](t) {
+		return !Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSON") })
+	}
+	return DecodesItself(t) &&
+		!Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalText") })
 }
 
-// undecodedMembers returns the members of a type that its promoted UnmarshalJSON cannot fill.
+// undecodedMembers returns the members of a type that its promoted Unmarshal method cannot fill.
 var undecodedMembers = Cached(func(t reflect.Type) (found []Member) {
-	if t.Kind() != reflect.Struct || !implements[json.Unmarshaler](t) || declaresUnmarshalJSON(t) {
+	if !promotesUnmarshal(t) {
 		return nil
 	}
 
@@ -23,7 +30,9 @@ var undecodedMembers = Cached(func(t reflect.Type) (found []Member) {
 		decoded := false
 		for depth := range m.Index {
 			f := t.FieldByIndex(m.Index[:depth+1])
-			decoded = decoded || f.Anonymous && declaresUnmarshalJSON(dereference(f.Type))
+			inner := dereference(f.Type)
+			hasMethod := DecodesItself(inner) && implements[json.Unmarshaler](inner) == implements[json.Unmarshaler](t)
+			decoded = decoded || f.Anonymous && hasMethod && !promotesUnmarshal(inner)
 		}
 		if !decoded && !m.Ambiguous && !m.isPlaceholder() {
 			found = append(found, m)
@@ -32,60 +41,12 @@ var undecodedMembers = Cached(func(t reflect.Type) (found []Member) {
 	return found
 })
 
-// compareUndecoded records the data that a promoted UnmarshalJSON has skipped.
-func (c *comparison) compareUndecoded(sent, back reflect.Value) {
-	for _, m := range undecodedMembers(sent.Type()) {
-		part, err := sent.FieldByIndexErr(m.Index)
-		if err != nil || part.IsZero() || m.omits(Open(part)) {
-			continue
-		}
-		other, err := back.FieldByIndexErr(m.Index)
-		if err == nil && !other.IsZero() { // the method of an enclosing type may decode it
-			continue
-		}
-
-		owner, marshalled := embeddedMarshaller(sent.Type(), &m)
-		if marshalled && c.result {
-			c.resendWritten(sent, owner, &m)
-			continue
-		}
-		first := c.why == ""
-		c.within(step{kind: reflect.Struct, member: &m}, c.resend, part, other)
-		if first && c.why != "" {
-			c.why = "needs an UnmarshalJSON on " + sent.Type().String() + ", because the promoted one would skip it"
-		}
-	}
+// isUndecoded reports whether m is one of the undecodedMembers of t.
+func isUndecoded(t reflect.Type, m *Member) bool {
+	return slices.ContainsFunc(undecodedMembers(t), func(u Member) bool { return u.Path == m.Path })
 }
 
-// CheckDecoding returns an error if a value of type t can contain a field that a promoted UnmarshalJSON skips. It does
-// not look inside a type that has a marshaller or declares an Unmarshal method.
-func CheckDecoding(t reflect.Type) error { return checkDecoding(t, map[reflect.Type]bool{}) }
-
-func checkDecoding(t reflect.Type, seen map[reflect.Type]bool) error {
-	if seen[t] || EncodesItself(t) {
-		return nil
-	}
-	seen[t] = true
-
-	skipped := undecodedMembers(t)
-	if len(skipped) > 0 {
-		return fmt.Errorf("%s has the UnmarshalJSON of a type that it embeds, which skips the field %s; give the "+
-			"embedded field a name, or declare UnmarshalJSON on %[1]s", t, skipped[0].Path)
-	}
-	if DecodesItself(t) {
-		return nil
-	}
-
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return checkDecoding(t.Elem(), seen)
-	case reflect.Struct:
-		for _, m := range Members(t) {
-			err := checkDecoding(m.Type, seen)
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+func skipError(t reflect.Type, m *Member) error {
+	return fmt.Errorf("%s has the Unmarshal method of a type that it embeds, which skips the field %s; give the "+
+		"embedded field a name, or declare UnmarshalJSON on %[1]s", t, m.Path)
 }

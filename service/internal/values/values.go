@@ -7,10 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -56,7 +55,7 @@ func MarshalEvent(v Pointer) ([]byte, error) {
 }
 
 func changeOf(v Pointer, c comparison) error {
-	return fmt.Errorf("%s%.300s %s in JSON", reflect.TypeOf(v).Elem(), c.where, c.why)
+	return fmt.Errorf("%s%.300s %s in JSON%s", reflect.TypeOf(v).Elem(), c.where, c.why, c.remedy)
 }
 
 // UnmarshalResult is the inverse of MarshalResult.
@@ -69,6 +68,14 @@ func UnmarshalResult(data []byte, v Pointer) error {
 		return err
 	}
 	return applyCorrections(corrections, reflect.ValueOf(v).Elem())
+}
+
+// UnmarshalEvents decodes a list of what MarshalEvent has returned.
+func UnmarshalEvents(data []byte, list Pointer) error {
+	if err := json.Unmarshal(data, list); err != nil {
+		return err
+	}
+	return CheckText(data, reflect.TypeOf(list).Elem())
 }
 
 // PlainResult returns JSON on one line, as commit 3456f39 writes it.
@@ -134,32 +141,25 @@ func respell(text []byte, spelling [][2]string) []byte {
 }
 
 // isSimple reports whether JSON keeps all values of a type, except for strings that are not valid UTF-8.
-var isSimple = Cached(func(t reflect.Type) bool { return isSimpleWithin(t, 8) })
+var isSimple = Cached(func(t reflect.Type) bool {
+	return !slices.ContainsFunc(typesIn(t, EncodesItself), func(part Member) bool { return mayChange(part.Type) })
+})
 
-func isSimpleWithin(t reflect.Type, depth int) bool {
-	if depth == 0 || Marshals(t, true) {
-		return false
+// mayChange reports whether JSON can change a value of a type, regardless of the types of its elements and fields.
+func mayChange(t reflect.Type) bool {
+	switch k := t.Kind(); {
+	case EncodesItself(t) || k == reflect.Interface:
+		return true
+	case k == reflect.Pointer:
+		return t.Elem().Kind() == reflect.Pointer || t.Elem().Kind() == reflect.Map || t.Elem().Kind() == reflect.Slice
+	case k == reflect.Map:
+		return mayChange(t.Key())
 	}
-	switch t.Kind() {
-	case reflect.Interface:
-		return false
-	case reflect.Pointer:
-		k := t.Elem().Kind()
-		return k != reflect.Pointer && k != reflect.Map && k != reflect.Slice && isSimpleWithin(t.Elem(), depth-1)
-	case reflect.Slice, reflect.Array:
-		return isSimpleWithin(t.Elem(), depth-1)
-	case reflect.Map:
-		return isSimpleWithin(t.Key(), depth-1) && isSimpleWithin(t.Elem(), depth-1)
-	case reflect.Struct:
-		for _, f := range FieldsOf(t) {
-			info := t.Field(f.Index)
-			if info.Anonymous || !info.IsExported() || f.Optional && info.Type.Kind() >= reflect.Float32 && info.Type.Kind() != reflect.String ||
-				!isSimpleWithin(info.Type, depth-1) {
-				return false
-			}
-		}
-	}
-	return true
+	return t.Kind() == reflect.Struct && slices.ContainsFunc(FieldsOf(t), func(f Field) bool {
+		info := t.Field(f.Index)
+		omitsMoreThanZero := f.Optional && info.Type.Kind() >= reflect.Float32 && info.Type.Kind() != reflect.String
+		return info.Anonymous || !info.IsExported() || omitsMoreThanZero
+	})
 }
 
 // CheckArgument returns an error if the JSON text, which has been decoded into *v, has not arrived as it was meant, or
@@ -182,28 +182,15 @@ func CheckArgument(text []byte, v Pointer) error {
 	return nil
 }
 
+// surrogates matches an escaped backslash, a surrogate pair, or in its group half of such a pair.
+var surrogates = regexp.MustCompile(`\\(?i:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f]..))`)
+
 // checkSurrogates returns an error if decoding valid JSON replaces one of its escapes by U+FFFD.
 func checkSurrogates(text []byte) error {
-	for rest := text; ; {
-		i := bytes.IndexByte(rest, '\\')
-		if i < 0 {
-			return nil
-		}
-		if r := escapedRune(rest[i:]); !utf16.IsSurrogate(r) {
-			rest = rest[i+2:]
-		} else if utf16.DecodeRune(r, escapedRune(rest[i+6:])) != utf8.RuneError {
-			rest = rest[i+12:]
-		} else {
-			return fmt.Errorf("%s is half of a surrogate pair", rest[i:i+6])
+	for _, match := range surrogates.FindAllSubmatch(text, -1) {
+		if match[1] != nil {
+			return fmt.Errorf("%s is half of a surrogate pair", match[0])
 		}
 	}
-}
-
-// escapedRune returns the value of the \uXXXX at the start of text, or zero.
-func escapedRune(text []byte) rune {
-	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
-		return 0
-	}
-	r, _ := strconv.ParseUint(string(text[2:6]), 16, 16)
-	return rune(r)
+	return nil
 }
