@@ -73,8 +73,10 @@ func (b builds) holdsBackRevision(id core.ReplicaID, k *transport.Link) bool {
 	}
 
 	last, seen := k.LastBuild()
-	if !seen { // a founder that no replica has met is late, and must come with a build that has the revision
-		return b.s.dir.Identity().Met[id] != ""
+	if !seen {
+		// A founder is late if no replica has met it, or if the cluster has no history ID and so has run no command yet. It
+		// must come with a build that has the revision.
+		return now.History != 0 && b.s.dir.Identity().Met[id] != ""
 	}
 	// In a cluster that is in use, the member may be restarting for a rollback.
 	return now.History != 0 || allowedRevision(last) < b.s.versions.revision.Supported

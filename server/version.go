@@ -127,7 +127,11 @@ func (l *loop) maybeUpgrade() {
 	now := v.applied.Load()
 	if g := &v.revision; now.Revision < g.Supported {
 		l.maybeRaise(&l.revise, "revision", now.Revision, g.Required(), g.Machine.RevisionCommand, allowedRevision,
-			builds{l.s}.holdsBackRevision)
+			func(id core.ReplicaID, k *transport.Link) bool {
+				// Until its log is replayed, a cluster that is in use looks new.
+				replaying := l.replica.Core().Status().Applied < l.revise.opened
+				return replaying && l.s.dir.Identity().Met[id] != "" || builds{l.s}.holdsBackRevision(id, k)
+			})
 	}
 	if now.Cluster < v.supported {
 		l.maybeRaise(&l.upgrade, "version", now.Cluster, v.required.Load(),

@@ -166,8 +166,8 @@ func TestNewCommandWithoutANewVersion(t *testing.T) {
 	c.await(1, "200", "POST /v1/call/new", "{}")
 }
 
-func TestFirstCommandHasADateWithoutTheLastFounder(t *testing.T) {
-	t.Parallel()
+// countingUndated returns a service whose command returns the number of commands that have had no date.
+func countingUndated() runFunc {
 	s := &service.Service[int]{Name: "dates"}
 	service.Command(s, "stamp", func(undated *int, e service.Entry, _ struct{}) (int, error) {
 		if e.Date.IsZero() {
@@ -175,11 +175,51 @@ func TestFirstCommandHasADateWithoutTheLastFounder(t *testing.T) {
 		}
 		return *undated, nil
 	})
+	return s.Run
+}
+
+func TestFirstCommandHasADateWithoutTheLastFounder(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
-	c.run(s.Run, 0, 1)
+	c.run(countingUndated(), 0, 1)
 	c.await(0, "200", "POST /v1/call/stamp", "")
-	c.run(s.Run, 2)
+	c.run(countingUndated(), 2)
 	c.await(2, "200 0", "POST /v1/call/stamp", "")
+}
+
+// After a restart, replicas do not know the build of a founder that is down. Only a cluster with data waits for it.
+func TestDatesWithoutAFounderThatWasMet(t *testing.T) {
+	t.Parallel()
+	held := func(ctx context.Context, args []string, out, log io.Writer) int {
+		return countingUndated()(ctx, append(args, "--max-cluster-version=1"), out, log)
+	}
+	for _, used := range []bool{false, true} {
+		c := newTrio(t)
+		c.run(held, 0, 1, 2)
+		for _, l := range c.at[:2] {
+			eventually(t, "a record of the last founder", func() bool {
+				var identity struct{ Met map[string]string }
+				must(0, json.Unmarshal(must(os.ReadFile(l.dir+"/data/replica.json")), &identity))
+				return identity.Met["3"] != ""
+			})
+		}
+		if used {
+			c.await(0, "200", "POST /v1/sessions", "")
+		}
+		for _, stop := range c.stops {
+			stop()
+		}
+
+		c.run(countingUndated(), 0, 1)
+		var got string
+		eventually(t, "a command", func() bool {
+			got = c.at[0].ask("POST /v1/call/stamp", "")
+			return strings.HasPrefix(got, "200")
+		})
+		if dated := got == "200 0"; dated == used {
+			t.Errorf("in use %t: got %s", used, got)
+		}
+	}
 }
 
 // counted has methods that record their calls, and whose output changes with each.
