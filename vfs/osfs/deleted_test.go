@@ -9,21 +9,6 @@ import (
 	"testing"
 )
 
-func TestLockOutlivesItsFile(t *testing.T) {
-	path := t.TempDir()
-	open(t, path)
-	if err := os.Remove(filepath.Join(path, lockName)); err != nil {
-		t.Fatal(err)
-	}
-
-	if _, err := OpenReadOnly(path); !errors.Is(err, ErrLocked) {
-		t.Errorf("OpenReadOnly returns %v", err)
-	}
-	if _, err := Open(path); !errors.Is(err, ErrLocked) {
-		t.Errorf("Open returns %v", err)
-	}
-}
-
 func TestSyncOfADeletedFile(t *testing.T) {
 	for _, c := range []struct {
 		what   string

@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -59,15 +58,15 @@ func Open(path string) (*Dir, error) {
 	}
 	d := &Dir{path: path, self: self, named: new(namedFiles), freeingOne: make(chan struct{}, 1)}
 
-	if err := lockDir(self, takeLock); err != nil {
-		_ = d.Close()
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
 	if d.lock, err = d.openLock(); err != nil {
 		_ = d.Close()
 		return nil, full(err)
 	}
-	if err := takeLock(d.lock); err != nil {
+	err = takeLock(d.lock)
+	if err == nil { // in this order, one of two simultaneous calls succeeds
+		err = lockDir(self, false)
+	}
+	if err != nil {
 		_ = d.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -92,7 +91,7 @@ func OpenReadOnly(path string) (*Dir, error) {
 	if _, err := self.Readdirnames(1); err != nil && err != io.EOF {
 		return nil, errors.Join(err, d.Close())
 	}
-	if err := lockDir(self, shareLock); err != nil {
+	if err := lockDir(self, true); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
 	}
 	switch d.lock, err = d.openToRead(lockName); {
@@ -105,15 +104,6 @@ func OpenReadOnly(path string) (*Dir, error) {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
 	}
 	return d, nil
-}
-
-// lockDir locks the directory itself, because an operator may take the lock file for a stale one, and delete it. The lock
-// file remains necessary for earlier releases, and for systems that cannot lock a directory, such as Windows and NFS.
-func lockDir(dir *os.File, lock func(*os.File) error) error {
-	if runtime.GOOS != "windows" && errors.Is(lock(dir), ErrLocked) {
-		return ErrLocked
-	}
-	return nil
 }
 
 // openToRead opens a regular file. Other kinds of file could block forever or never reach EOF.
