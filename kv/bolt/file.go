@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
+	"syscall"
 
 	"go.etcd.io/bbolt"
 
@@ -233,6 +235,20 @@ func (f *file) store(tx *bbolt.Tx) error {
 	err := f.system.Commit(f.name, tx.Commit)
 	if err != nil {
 		_ = tx.Rollback() // it fails if bbolt has done that
+	}
+	return recoverFull(err)
+}
+
+// recoverFull makes isFull recognize a file that could not be lengthened. bbolt formats that error with %s, so only its
+// text remains.
+func recoverFull(err error) error {
+	if err == nil || isFull(err) {
+		return err
+	}
+	for _, errno := range [...]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
+		if text, ok := strings.CutSuffix(err.Error(), ": "+errno.Error()); ok {
+			return fmt.Errorf("%s: %w", text, errno)
+		}
 	}
 	return err
 }
