@@ -2,6 +2,8 @@
 package bearer
 
 import (
+	"bytes"
+	"encoding/json"
 	"io"
 	"net/http"
 	"slices"
@@ -12,8 +14,11 @@ import (
 // attemptsMax bounds the attempts of one request, even if the tokens never stop changing.
 const attemptsMax = 16
 
+// refusalBytesMax is more than a replica's refusal takes.
+const refusalBytesMax = 4 << 10
+
 // Transport repeats a request with another token if the server has refused its own. That is always safe, because a
-// request that is refused with status 401 has had no effect.
+// request that is refused for its token has had no effect.
 type Transport struct {
 	*http.Transport
 	// Tokens returns the current tokens, in order of preference. It may be nil.
@@ -31,18 +36,30 @@ func (t *Transport) Authorize(q *http.Request) {
 // RoundTrip implements http.RoundTripper.
 func (t *Transport) RoundTrip(q *http.Request) (*http.Response, error) {
 	var refused []string
+	var forbidden *http.Response // says more than a later 401 does
 	for {
 		r, err := t.Transport.RoundTrip(q)
-		if err != nil || r.StatusCode != http.StatusUnauthorized {
+		switch {
+		case err != nil:
 			return r, err
+		case r.StatusCode == http.StatusForbidden && needsOtherToken(r):
+			forbidden = r
+		case r.StatusCode != http.StatusUnauthorized:
+			return r, nil
 		}
 		refused = append(refused, q.Header.Get("Authorization"))
 		token, ok := t.next(refused)
 		if !ok || refused[0] == "" || len(refused) == attemptsMax || q.Body != nil && q.GetBody == nil {
+			if forbidden != nil && forbidden != r {
+				_ = r.Body.Close()
+				return forbidden, nil
+			}
 			return r, nil
 		}
-		_, _ = io.CopyN(io.Discard, r.Body, 4<<10) // keeps the connection usable
-		_ = r.Body.Close()
+		if r != forbidden {
+			_, _ = io.CopyN(io.Discard, r.Body, refusalBytesMax) // keeps the connection usable
+			_ = r.Body.Close()
+		}
 		q = q.Clone(q.Context())
 		q.Header.Set("Authorization", token)
 		if q.Body != nil {
@@ -51,6 +68,25 @@ func (t *Transport) RoundTrip(q *http.Request) (*http.Response, error) {
 			}
 		}
 	}
+}
+
+// needsOtherToken reports whether r is a replica's refusal of a token that is not an admin token. A replica without client
+// tokens answers an unknown one like that too. The body of r can still be read afterwards, and if the result is true, it
+// need not be closed.
+func needsOtherToken(r *http.Response) bool {
+	head, err := io.ReadAll(io.LimitReader(r.Body, refusalBytesMax))
+	var refusal struct{ Code, Applied string }
+	if err != nil || json.Unmarshal(head, &refusal) != nil || refusal.Code != "forbidden" || refusal.Applied != "no" {
+		r.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(head), r.Body), r.Body}
+		return false
+	}
+
+	_ = r.Body.Close()
+	r.Body = io.NopCloser(bytes.NewReader(head))
+	return true
 }
 
 // next returns the header value of the first current token that has not been refused.

@@ -11,13 +11,22 @@ import (
 )
 
 func TestTransport(t *testing.T) {
+	const notAdmin = `{"code":"forbidden","applied":"no"}`
 	var attempts atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		if attempts.Add(1); q.Header.Get("Authorization") != "Bearer right" {
+		attempts.Add(1)
+		switch q.Header.Get("Authorization") {
+		case "Bearer right":
+			_, _ = io.Copy(w, q.Body)
+		case "Bearer client":
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, notAdmin)
+		case "Bearer denied":
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, "by a proxy")
+		default:
 			w.WriteHeader(http.StatusUnauthorized)
-			return
 		}
-		_, _ = io.Copy(w, q.Body)
 	}))
 	defer s.Close()
 	fixed := func(tokens ...string) func() []string { return func() []string { return tokens } }
@@ -33,6 +42,10 @@ func TestTransport(t *testing.T) {
 		{"two lines", fixed("right\nwrong"), true, "401  after 1"},
 		{"after one that cannot be sent", fixed("\x00", "\n", "right"), true, "200 Fram after 2"},
 		{"neither", fixed("wrong", "worse"), true, "401  after 2"},
+		{"admin token second", fixed("client", "right"), true, "200 Fram after 2"},
+		{"no admin token", fixed("client", "wrong"), true, "403 " + notAdmin + " after 2"},
+		{"no admin token, and the known one last", fixed("wrong", "client"), true, "403 " + notAdmin + " after 2"},
+		{"forbidden for another reason", fixed("denied", "right"), true, "403 by a proxy after 1"},
 		{"no tokens", nil, true, "401  after 1"},
 		{"header removed by a redirect", fixed("right"), false, "401  after 1"},
 		{"replaced in flight", func() []string { return []string{"wrong", "right"}[attempts.Load():][:1] }, true, "200 Fram after 2"},
