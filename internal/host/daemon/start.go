@@ -113,7 +113,9 @@ change.`),
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
 			logger := setup.Logger
+			launched := extendStart()
 			p, err := Launch(c, setup, o.app)
+			launched()
 			if err != nil {
 				return namedError{err, o.clusterNames()}
 			}
