@@ -29,6 +29,8 @@ type batch struct {
 	// without effect.
 	connected bool
 	answered  bool // at least one call
+	// response postpones the timeouts of all calls, because their answers may be waiting behind those of others.
+	response activity
 }
 
 // sharedCall is one attempt in a batch.
@@ -100,7 +102,8 @@ func (b *batch) start() {
 			last = call.deadline
 		}
 	}
-	ctx, cancel := context.WithDeadline(b.values, last)
+	ctx, cancel := withSilenceTimeout(b.values, time.Until(last))
+	follow(ctx, &b.response)
 	b.cancel = cancel
 
 	go func() {
@@ -145,7 +148,7 @@ func (b *batch) exchange(ctx context.Context) error {
 		return err
 	}
 
-	for in := bufio.NewReader(r.Body); ; { // to the end, so that the connection can be used again
+	for in := bufio.NewReader(notingReader{r.Body, &b.response}); ; { // to the end, so that the connection can be used again
 		a, err := kvapi.ReadAnswer(in)
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF // for calls that are still waiting
@@ -212,7 +215,7 @@ func (b *batch) finish(ctx context.Context, cause error) {
 		b.sendAlone() // the replica may be an older build; otherwise each call gets its own error
 		return
 	case ctx.Err() != nil:
-		return // each call's own deadline has passed too
+		return // each call times out by itself
 	}
 
 	for _, call := range b.calls {

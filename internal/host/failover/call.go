@@ -250,7 +250,7 @@ func get(path string) *request { return &request{method: http.MethodGet, path: p
 // attempt sends a request to one address, with a timeout.
 func (c *Client) attempt(ctx context.Context, timeout time.Duration, at string, q *request) (a Answer, err error) {
 	caller := ctx
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := withSilenceTimeout(ctx, timeout)
 	defer cancel()
 	if l := c.laneOf(ctx, at, q); l != nil {
 		a, err = l.send(ctx, q)
@@ -289,7 +289,9 @@ func (c *Client) exchange(ctx context.Context, at string, q *request) (a Answer,
 		return Answer{Uncertain: connected.Load()}, err
 	}
 	defer r.Body.Close()
-	if a.Body, err = io.ReadAll(r.Body); err != nil {
+	response := new(activity)
+	follow(ctx, response)
+	if a.Body, err = io.ReadAll(notingReader{r.Body, response}); err != nil {
 		return Answer{Uncertain: true}, err
 	}
 	if a.Header = r.Header; r.StatusCode >= http.StatusMultipleChoices {

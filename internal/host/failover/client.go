@@ -38,9 +38,9 @@ type Client struct {
 	failed  map[string]time.Time // when each address last failed to answer
 }
 
-// An attempt times out after attemptTimeoutMin and moves to the next replica, because a process can hang without
-// closing its connections. The timeout then doubles up to attemptTimeoutMax, because the request itself may be slow.
-// After all addresses have failed, the client backs off. A near deadline shortens both waits; see patience.
+// An attempt times out after a silence of attemptTimeoutMin and moves to the next replica, because a process can hang
+// without closing its connections. The timeout then doubles up to attemptTimeoutMax, because the request itself may be
+// slow. After all addresses have failed, the client backs off. A near deadline shortens both waits; see patience.
 const (
 	attemptTimeoutMin = time.Second
 	attemptTimeoutMax = 4 * time.Second

@@ -109,6 +109,7 @@ func (l *lane) join(ctx context.Context, r *request) *sharedCall {
 	_, query, _ := strings.Cut(r.path, "?")
 	deadline, _ := ctx.Deadline()
 	call := l.next.add(query, r.body, deadline)
+	follow(ctx, &l.next.response)
 	l.maybeFlush()
 	return call
 }
