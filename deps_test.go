@@ -93,6 +93,7 @@ server/internal/revision, server/internal/datadir, server/internal/transport < s
 recording, internal/system < server/internal/recorder < server
 core, vfs, internal/resources < server/internal/shortage < server
 core < server/internal/fitness < server
+wal < server/internal/logspace < server
 server/internal/backpressure < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
@@ -123,7 +124,7 @@ kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 core < internal/audit < server
 internal/cause < internal/journal/tailstore, internal/system, server/internal/shortage
-internal/verify/serversim/damage < internal/verify/serversim/hardware
+internal/verify/serversim/damage, internal/verify/serversim/probe < internal/verify/serversim/hardware
 internal/system, internal/journal/tailstore, wal < internal/verify/serversim/hardware < internal/verify/serversim
 core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/engine < internal/verify/serversim/plan
 linearizability < internal/verify/engine

@@ -27,6 +27,16 @@ type Fetch struct {
 	// Err is set by Append if it cannot read the first entry. That is not an error of Append. If the storage has had no
 	// space to keep that entry, it sets neither Entries nor Err.
 	Err error
+	// Deferred is set by a host that reads the entries itself, so that the writes behind the fetch do not wait for it. Append
+	// then ignores the fetch. The host must set it before it completes the write, and pass the result to Replica.Fetched.
+	Deferred bool
+}
+
+// Fetched reports the result of a Fetch that the host has deferred. The write that carried it need not be complete yet.
+func (r *Replica) Fetched(f *Fetch) {
+	if r.halted == nil {
+		r.performFetched(f)
+	}
 }
 
 // Fetches reports whether the replica reads entries back: whether both its options and its storage provide for that.

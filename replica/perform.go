@@ -209,7 +209,7 @@ func (r *Replica) performCompleted(seq uint64) {
 			r.in.Kind, r.in.Snapshot = kind, snapshot
 			_ = r.step()
 		}
-		if fetch != nil {
+		if fetch != nil && !fetch.Deferred {
 			r.performFetched(fetch)
 		}
 	}

@@ -128,9 +128,9 @@ func (a *auditor) iteration(l *loop) {
 	}
 	require(unused == len(l.free), "every tag is either free or has a request")
 	require(len(l.saves) <= savesMax, "the requests for a snapshot are within their bound")
-	require(l.retention.heldBytes == sumOf(l.retention.held, (*request).bytes), "the size of the held proposals is right")
-	if st, limits := c.Status(), l.replica.Settings().Limits; l.founded && l.replica.Fetches() && l.replica.Halted() == nil {
-		require(c.BytesAfter(0) <= l.retention.resident(&limits) || min(st.Applied, st.Persisted) <= st.First,
+	require(l.holding.bytes == sumOf(l.holding.proposals, (*request).bytes), "the size of the held proposals is right")
+	if st := c.Status(); l.founded && l.replica.Fetches() && l.replica.Halted() == nil {
+		require(c.BytesAfter(0) <= l.space.decision.ResidentBytes || min(st.Applied, st.Persisted) <= st.First,
 			"the applied entries in memory are within their bound")
 	}
 	require(l.fitness.restores >= 0 && s.peers.Drifting() >= 0, "the numbers of restores and drifting peers are not negative")
@@ -156,9 +156,9 @@ func (a *auditor) iteration(l *loop) {
 func (l *loop) gauges() audit.Gauges {
 	g := audit.Gauges{
 		PatienceTicks: l.patience.Ticks(),
-		LogFull:       l.freeMemory(0) == 0,
-		LogCapped:     l.retention.cappedAt != 0,
-		HeldProposals: len(l.retention.held),
+		LogFull:       l.logIsFull(),
+		LogCapped:     l.space.decision.BacklogBytes == 0,
+		HeldProposals: len(l.holding.proposals),
 	}
 
 	c := l.replica.Core()

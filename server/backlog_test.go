@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -134,7 +135,7 @@ func TestStatusShowsAMemberThatIsOutpaced(t *testing.T) {
 		time.Sleep(time.Minute)
 		usage, err := leader.DiskUsage()
 		l.must(err)
-		if most := int64(backlogSnapshots+5) * 512 << 10; usage.UsedBytes > most {
+		if most := int64(4+5) * 512 << 10; usage.UsedBytes > most {
 			t.Errorf("the leader uses %d bytes of disk, want at most %d", usage.UsedBytes, most)
 		}
 
@@ -240,6 +241,106 @@ func TestCorruptOldSegmentCostsASnapshot(t *testing.T) {
 		l.write(restarted, 1)
 		if n := hookedOf(restarted).count.Load(); n != 50 {
 			t.Errorf("%d commands after a restart", n)
+		}
+	})
+}
+
+// slowSegments is a system on which reads from the log's segments call a hook.
+type slowSegments struct {
+	steadySystem
+	read func()
+}
+
+func (s slowSegments) OpenLog(path string) (system.LogDir, error) {
+	dir, err := s.steadySystem.OpenLog(path)
+	return slowSegmentsDir{dir, s.read}, err
+}
+
+type slowSegmentsDir struct {
+	system.LogDir
+	read func()
+}
+
+func (d slowSegmentsDir) Open(name string) (vfs.File, error) {
+	f, err := d.LogDir.Open(name)
+	if err != nil || !strings.HasPrefix(name, "log-") {
+		return f, err
+	}
+	return slowSegment{f, d.read}, nil
+}
+
+type slowSegment struct {
+	vfs.File
+	read func()
+}
+
+func (f slowSegment) ReadAt(p []byte, off int64) (int, error) {
+	f.read()
+	return f.File.ReadAt(p, off)
+}
+
+// The member gets the log from its first entry, and more of it than its memory holds before it can take a snapshot.
+func TestHungFetchDelaysNoWrite(t *testing.T) {
+	inLab(t, func(l *lab) {
+		hang, release := blocker()
+		defer release()
+		var reads atomic.Int64
+		t.Cleanup(system.Mount(l.dirOf(1), slowSegments{read: func() { reads.Add(1); hang() }}))
+		leader := l.startSaved(&hooked{padding: 4 << 20})
+		for range 48 {
+			l.write(leader, 32<<10)
+		}
+
+		member := l.add(leader, confchange.AddLearner, scaledDown)
+		l.await("the fetch", time.Minute, func() bool { return reads.Load() > 0 })
+		begin := time.Now()
+		l.write(leader, 1)
+		if took := time.Since(begin); took > 0 {
+			t.Errorf("a write has waited for %v", took)
+		}
+
+		release()
+		l.await("the join", time.Minute, func() bool { return member.count.Load() == 50 })
+	})
+}
+
+// The log holds several pages of entries, and a configuration that only the first of them has.
+func TestOfflineCommandsReadTheLogInPages(t *testing.T) {
+	const commands, command = 40, 256<<10 - 1<<10
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), padded(0))
+		l.must(l.reconfigure(s, op(confchange.AddLearner, 2, "2")))
+		for range commands {
+			l.write(s, command)
+		}
+		l.stop(1)
+
+		offline := Offline{Dir: l.dirOf(1)}
+		for name, read := range map[string]func(func(Contents) error) error{"Scan": offline.Scan, "Inspect": offline.Inspect} {
+			bytes := 0
+			l.must(read(func(c Contents) error {
+				if (c.Entries == nil) != (name == "Scan") {
+					t.Errorf("%s has loaded %d entries", name, len(c.Entries))
+				}
+				for e, err := range c.All() {
+					l.must(err)
+					if e.Kind == core.EntryCommand {
+						bytes += len(e.Data)
+					}
+				}
+				return nil
+			}))
+			if bytes != commands*command {
+				t.Errorf("%s finds %d bytes of commands", name, bytes)
+			}
+		}
+
+		_, err := offline.Rescue([]core.ReplicaID{1, 2})
+		l.must(err)
+		m := &hooked{}
+		l.start(1, foundedBy(1), running(m))
+		if n := m.count.Load(); n != commands {
+			t.Errorf("the recovery has applied %d commands", n)
 		}
 	})
 }

@@ -165,10 +165,10 @@ func (s *Server) offerSnapshot(at core.Snapshot) {
 // noteRetention has the surplus backups removed at startup, and when their number is changed. That must not wait for the
 // next snapshot, which may need their space.
 func (l *loop) noteRetention(keep int) {
-	if keep == l.retention.backups {
+	if keep == l.backups {
 		return
 	}
-	l.retention.backups = keep
+	l.backups = keep
 
 	s := l.s
 	select {

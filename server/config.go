@@ -72,8 +72,9 @@ type Config struct {
 	// Limits bounds memory use and message sizes. The default is core.DefaultLimits, with TrailingBytes set to 1 MiB.
 	Limits core.Limits
 	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If twice the size of the
-	// latest snapshot is larger, that is used instead, if the disk has the space. Startup reads the whole log, so a larger
-	// value makes restarts slower. The first one comes earlier, depending on ID, so that replicas take turns.
+	// latest snapshot is larger, that is used instead. Snapshots come earlier if the disk lacks the space. Startup reads
+	// the whole log, so a larger value makes restarts slower. The first one comes earlier, depending on ID, so that replicas
+	// take turns.
 	SnapshotBytes uint64
 	// SnapshotInterval, if not zero, also causes a snapshot when that much time has passed and the state has changed.
 	SnapshotInterval time.Duration

@@ -18,19 +18,12 @@ import (
 
 // disk appends the replica's writes to the log and syncs them. Writes that arrive during one fsync share the next.
 type disk struct {
-	s        *Server
-	queue    queue[*replica.Write]
-	recorded [2]uint32 // the cluster version and the revision in the identity file
-	tickKept bool      // the identity file has the tick
-	// written is the log's byte count when the last snapshot was requested; see snapshotIsDue.
-	snapshotBytes atomic.Int64
-	written       int64
-	trim          atomic.Bool // the next compaction returns spare segments to the file system
-	// postponesMarker is the latest result of loop.markerWouldEndTransfer.
-	postponesMarker atomic.Bool
-
-	room        room
-	fetchLogged time.Time
+	s         *Server
+	queue     queue[*replica.Write]
+	recorded  [2]uint32              // the cluster version and the revision in the identity file
+	tickKept  bool                   // the identity file has the tick
+	seq       uint64                 // of the latest durable write
+	trimAfter atomic.Pointer[uint64] // see orderTrim; the loop gives one order at a time
 
 	history         atomic.Uint64 // see loop.noteHistory
 	historyRecorded uint64
@@ -48,23 +41,14 @@ type DiskStatus struct {
 	SnapshotBytes int64
 }
 
-func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.snapshotBytes.Load()} }
+func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.s.snapshotBytes.Load()} }
 
 // run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
-	d.written = -int64(d.s.headStart(d.s.tuning.Load().SnapshotBytes))
-	d.measureFree()
-	d.room.borrows.Store(d.s.storage.Written() > d.usualBytes()) // an idle group may never write
 	var writes []*replica.Write
 	for open := true; ; {
 		if writes, open = d.queue.take(writes); !open {
 			return
-		}
-		if len(writes) == 0 {
-			if err := d.reviewRoom(); err != nil {
-				d.s.inbox.complete(0, err)
-				return
-			}
 		}
 
 		var pause time.Duration
@@ -87,7 +71,40 @@ func (d *disk) run() {
 			}
 		}
 		d.s.shortages.Set(shortage.Log, false)
+
+		err := d.tidy(len(writes) == 0)
+		if err != nil {
+			d.s.inbox.complete(0, err)
+			return
+		}
 	}
+}
+
+// orderTrim has the spare segments returned to the file system, once the writes up to a Seq are durable.
+func (d *disk) orderTrim(after uint64) {
+	d.trimAfter.Store(&after)
+	d.queue.wake()
+}
+
+// tidy carries out an order to trim. If the goroutine was woken without writes, it reports the log's usage again, and lets
+// the log retry a failed preallocation.
+func (d *disk) tidy(woken bool) (err error) {
+	storage := d.s.storage
+	after := d.trimAfter.Load()
+	trims := after != nil && *after <= d.seq
+	switch {
+	case trims:
+		d.trimAfter.Store(nil)
+		err = storage.Trim()
+	case !woken:
+		return nil
+	case storage.Usage().Full:
+		err = storage.Sync(d.seq)
+	}
+
+	d.s.inbox.noteUsage(storage.Usage(), trims)
+	d.s.inbox.process()
+	return err
 }
 
 // write makes as many writes durable as fit on the disk, and returns their number.
@@ -98,10 +115,8 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	} else if err != nil {
 		return 0, err
 	}
-	compacts := false
 	for n < len(writes) && err == nil {
 		if err = d.append(writes[n]); err == nil {
-			compacts = compacts || writes[n].Compact != 0 || writes[n].Reset
 			n++
 		}
 	}
@@ -117,40 +132,12 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 		_ = s.dir.Update(func(i *datadir.Identity) { i.Markers = false }) // on failure, older builds merely stay locked out
 	}
 	s.measures.Syncs.Add(time.Since(begin), 1)
-	now := s.storage.Written()
-	s.measures.LogBytes.Store(now)
-	d.noteWritten(writes[n-1], compacts)
-	d.maybeRequestSnapshot()
+	d.seq = seq
+	usage := s.storage.Usage()
+	s.measures.LogBytes.Store(usage.Written - usage.Skipped)
+	s.inbox.noteUsage(usage, false)
 	s.inbox.complete(seq, nil) // returns ownership of the writes to the replica
-	if compacts && d.trim.Swap(false) {
-		if err := d.trimLog(); err != nil {
-			return 0, err
-		}
-	}
-	if err := d.makeRoom(); err != nil {
-		return 0, err
-	}
 	return n, err
-}
-
-// usualBytes returns how much the log on disk grows between the snapshots of a small state.
-func (d *disk) usualBytes() int64 {
-	return int64(min(d.s.seat.LogOnDisk(d.s.tuning.Load().SnapshotBytes), sizeMax))
-}
-
-func (d *disk) maybeRequestSnapshot() {
-	if now := d.s.storage.Written(); d.snapshotIsDue(now - d.written) {
-		d.written = now
-		d.s.inbox.takeSnapshot()
-	}
-}
-
-// snapshotIsDue reports whether the log on disk has grown enough since the last snapshot. Each sync writes whole blocks,
-// so it may take twice the size of a large snapshot, but only a third of the space that the next one leaves free.
-func (d *disk) snapshotIsDue(grown int64) bool {
-	size := d.snapshotBytes.Load()
-	cheap := d.s.markers && !d.postponesMarker.Load()
-	return grown > d.usualBytes() && (cheap || grown > 2*size || d.isCrowded(grown))
 }
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.
@@ -196,18 +183,14 @@ func (d *disk) recordHistory() {
 // append appends a write, and notices if a snapshot from the leader cannot be stored.
 func (d *disk) append(w *replica.Write) error {
 	s := d.s
+	if w.Fetch != nil {
+		return d.fetch(w)
+	}
 	if !w.ChunkSet {
 		if len(w.Entries) > 0 {
 			d.needsNoSnapshot()
 		}
-		if w.PublishSet {
-			d.written = s.storage.Written()
-		}
-		err := s.storage.Append(w)
-		if err == nil && w.Fetch != nil {
-			d.reportFetch(w.Fetch)
-		}
-		return err
+		return s.storage.Append(w)
 	}
 
 	if err := s.storage.Append(w); err != nil {

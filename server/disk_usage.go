@@ -13,7 +13,7 @@ import (
 type DiskUsage struct {
 	// UsedBytes is the size of all files in the directory, including any that the state machine keeps there.
 	UsedBytes int64
-	// FreeBytes is the space available on its file system, or on the fuller of the two. It is zero if that is unknown.
+	// FreeBytes is the space available on its file system, or on the fullest of several. It is zero if that is unknown.
 	FreeBytes int64
 }
 
@@ -28,6 +28,9 @@ func (s *Server) DiskUsage() (DiskUsage, error) {
 		}
 		usage.FreeBytes = min(usage.FreeBytes, more.FreeBytes)
 	}
+
+	log, _ := s.dir.Volumes() // the log may have a volume of its own
+	usage.FreeBytes = min(usage.FreeBytes, system.At(log).DiskFree(log))
 	return usage, err
 }
 

@@ -24,15 +24,6 @@ func (s hosted) View() hosting.View {
 	return v
 }
 
-func (s hosted) CheckRoom() {
-	if s.shortages.Any() {
-		s.seat.NoteShortage()
-	}
-	if s.disk.room.borrows.Load() {
-		s.disk.queue.wake() // see disk.reviewRoom
-	}
-}
-
 func (s hosted) HasMet(id core.ReplicaID) bool { return s.dir.Identity().Met[id] != "" }
 
 func (s hosted) RecoveryIndex() core.Index { return s.dir.Identity().Recovery.Index }

@@ -38,6 +38,8 @@ func (checkedObserver) Replying(core.EntryID, []core.ReplicaID)   {}
 func (checkedObserver) Reported(*core.Status)                     {}
 func (checkedObserver) Applied(core.Index)                        {}
 func (checkedObserver) Saved(core.Index, []byte)                  {}
+func (checkedObserver) Configured(*core.Configuration, bool)      {}
+func (checkedObserver) Restoring()                                {}
 func (checkedObserver) Stopping()                                 {}
 func (checkedObserver) Malformed(core.ReplicaID, error)           {}
 

@@ -37,7 +37,7 @@ func TestLogGrowsWithTheStateAndIsDroppedWhenIdle(t *testing.T) {
 			})
 			for range c.commands {
 				l.write(s, command)
-				time.Sleep(idleLogTime / 2)
+				time.Sleep(time.Second / 2)
 			}
 			busy := int(l.logInMemory(s) / command)
 			time.Sleep(time.Minute)

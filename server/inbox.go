@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // inboxBytes bounds the messages that wait for the loop. Beyond it, connections are not read. It also bounds the
@@ -52,7 +53,11 @@ type batch struct {
 	completed uint64
 	failed    error
 	applied   []*replica.Task
-	snapshot  bool // the log has grown enough for a snapshot
+	fetched   []*replica.Fetch
+	usage     wal.Usage // valid if usageSet
+	usageSet  bool
+	trimmed   bool       // the disk goroutine has carried out its order
+	free      *freeSpace // or nil
 	nudged    bool
 }
 
@@ -208,11 +213,25 @@ func (in *inbox) complete(seq uint64, err error) {
 	in.runAndUnlock()
 }
 
-// takeSnapshot asks the loop to take a snapshot.
-func (in *inbox) takeSnapshot() {
+// noteUsage queues the log's use of the disk, which may wait until the caller calls process.
+func (in *inbox) noteUsage(usage wal.Usage, trimmed bool) {
 	in.mu.Lock()
-	in.now.snapshot = true
-	in.wakeAndUnlock()
+	defer in.mu.Unlock()
+	in.now.usage = usage
+	in.now.usageSet = true
+	in.now.trimmed = in.now.trimmed || trimmed
+}
+
+func (in *inbox) measured(free *freeSpace) {
+	in.mu.Lock()
+	in.now.free = free
+	in.runAndUnlock()
+}
+
+func (in *inbox) fetched(f *replica.Fetch) {
+	in.mu.Lock()
+	in.now.fetched = append(in.now.fetched, f)
+	in.runAndUnlock()
 }
 
 // nudge makes the loop run an iteration.
@@ -276,13 +295,14 @@ func (in *inbox) close() []*request {
 }
 
 func (b *batch) empty() bool {
-	return len(b.requests)+len(b.messages)+len(b.applied) == 0 && b.completed == 0 && b.failed == nil && !b.snapshot &&
-		!b.nudged
+	return len(b.requests)+len(b.messages)+len(b.applied)+len(b.fetched) == 0 && b.completed == 0 && b.failed == nil &&
+		!b.usageSet && b.free == nil && !b.nudged
 }
 
 func (b *batch) clear() {
 	clear(b.requests)
 	clear(b.messages)
 	clear(b.applied)
-	*b = batch{requests: b.requests[:0], messages: b.messages[:0], applied: b.applied[:0]}
+	clear(b.fetched)
+	*b = batch{requests: b.requests[:0], messages: b.messages[:0], applied: b.applied[:0], fetched: b.fetched[:0]}
 }

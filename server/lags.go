@@ -51,7 +51,7 @@ func (g lag) next(p *progress.Progress, last core.Index) lag {
 
 // watchLags publishes the followers that are outpaced, and logs when one becomes so.
 func (l *loop) watchLags() {
-	w := &l.retention.lags
+	w := &l.lags
 	if l.now-w.at < lagPeriod {
 		return
 	}

@@ -53,17 +53,22 @@ type loop struct {
 	proposals []core.Proposal
 	saves     []*request // requests that wait for a snapshot
 
-	seen      core.Status // after the previous iteration
-	revise    upgrade
-	upgrade   upgrade
-	promotion promotion
-	fitness   health
-	patience  patience.Estimator
-	freshness freshness
-	overlap   overlapPace
-	retention retention
-	refusals  refusals
-	resends   shortage.Resends
+	seen         core.Status // after the previous iteration
+	revise       upgrade
+	upgrade      upgrade
+	promotion    promotion
+	fitness      health
+	patience     patience.Estimator
+	freshness    freshness
+	overlap      overlapPace
+	space        space
+	holding      heldBack
+	lags         lags
+	refusals     refusals
+	resends      shortage.Resends
+	backups      int           // the latest value of Config.RetainSnapshots
+	nextFetchLog time.Duration // see finishFetch
+
 	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
 	founded bool
 	stopped bool  // batch will not be processed
@@ -79,9 +84,6 @@ type loop struct {
 // begin prepares the first iteration.
 func (l *loop) begin() {
 	l.awaitEarlierCluster()
-	latest := l.replica.Core().Snapshot()
-	l.retention.first = latest.Index
-	l.retention.noteSnapshot(&latest)
 	if !l.s.empty.Load() { // the first step yields the restore of the snapshot, which must precede any stale read
 		l.replica.Tick(0, 0, false)
 		l.flush()
@@ -122,7 +124,9 @@ func (l *loop) iterate() bool {
 		l.checkFitness()
 		l.maybePromote()
 		l.maybeRefresh()
-		l.maybeSnapshot()
+		l.noteRetention(l.s.tuning.Load().RetainSnapshots)
+		l.manageSpace()
+		l.watchLags()
 		l.maybeOverlapReads()
 	}
 	l.flush()
@@ -164,13 +168,26 @@ func (l *loop) deliverTicks() {
 // step feeds a batch of inputs to the replica.
 func (l *loop) step(b *batch) {
 	l.time = l.replica.Core().Status().Clock
+	if b.usageSet {
+		l.space.files = b.usage
+		l.space.trimming = l.space.trimming && !b.trimmed
+	}
+	if b.free != nil {
+		l.noteFree(b.free)
+	}
 	if b.failed != nil || b.completed > 0 {
 		l.fitness.writes.Ended = b.completed
 		l.complete(b.completed, b.failed)
 	}
+	for _, f := range b.fetched {
+		l.finishFetch(f)
+	}
 	for _, t := range b.applied {
-		if t.Kind == replica.TaskRestore {
+		switch t.Kind {
+		case replica.TaskRestore:
 			l.fitness.restores--
+		case replica.TaskSave:
+			l.space.policy.NoteSaveEnded()
 		}
 		l.replica.Applied(t)
 		l.updateTrip()
@@ -203,9 +220,6 @@ func (l *loop) step(b *batch) {
 		if l.inTerm(r) && l.serves(r) {
 			l.request(r)
 		}
-	}
-	if b.snapshot {
-		l.compact()
 	}
 }
 
@@ -332,10 +346,8 @@ func (l *loop) reportChanges() {
 	}
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
-		l.s.disk.snapshotBytes.Store(int64(latest.Size))
+		l.noteLatest()
 		l.s.snapshotIndex.Store(uint64(latest.Index))
-		l.retention.snapshotAt = l.now
-		l.retention.noteSnapshot(&latest)
 		if !l.s.comparison.stopped() {
 			l.s.offerSnapshot(latest)
 		}
@@ -390,12 +402,13 @@ func (l *loop) shutdown() {
 	if a := l.s.inbox.auditor; a != nil {
 		a.Stopping()
 	}
+	l.startSave()
 	for _, r := range append(l.waiting, l.saves...) {
 		if r != nil {
 			l.abandon(r)
 		}
 	}
-	for _, r := range slices.Concat(l.retention.held, l.batch.requests, l.s.inbox.close()) {
+	for _, r := range slices.Concat(l.holding.proposals, l.batch.requests, l.s.inbox.close()) {
 		r.done(Result{}, ErrClosed)
 	}
 	if r := l.s.recorder; r != nil {
@@ -432,26 +445,20 @@ func (l *loop) Send(m *core.Message) {
 func (l *loop) Submit(w *replica.Write) {
 	l.fitness.writes.Begun = w.Seq
 	l.s.versions.noteEntries(w.Entries)
-	if w.PublishSet {
-		l.retention.publishing, l.retention.published = w.Seq, w.Publish.Index
-		// Spare segments are kept for reuse, unless the state has shrunk, space is short, or an operator wants it back.
-		d := &l.s.disk
-		shrunk := l.retention.shrunk != 0 || int64(w.Publish.Size) < d.snapshotBytes.Load()/2
-		if shrunk || l.s.shortages.Any() || len(l.saves) > 0 {
-			d.trim.Store(true)
-		}
-		if w.Publish.Index >= l.retention.shrunk {
-			l.retention.shrunk = 0
-		}
-	}
+	l.space.noteSubmitted(w)
 	l.writes = append(l.writes, w)
 }
 
 // Apply implements replica.Host.
 func (l *loop) Apply(t *replica.Task) {
 	if t.Kind == replica.TaskSave {
-		l.s.machine.save(t)
+		l.space.heldSave = t
+		l.space.heldAt = l.now
 		return
+	}
+	if t.Kind == replica.TaskSnapshot {
+		withData := t.Snapshot.Index == t.Index // a marker leaves out the last entry
+		l.space.policy.NoteSave(t.Snapshot.Index, withData, l.space.files.Written)
 	}
 	if t.Kind == replica.TaskRestore {
 		l.fitness.restores++

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
+	"github.com/seaworthy-raft/seaworthy/server/internal/logspace"
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -26,7 +27,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	s.files = &shortage.Dir{Dir: s.dir.Files(), Shortages: &s.shortages, Closed: s.closed, ErrClosed: ErrClosed}
 	storage := &datadir.StorageOptions{Files: s.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
 		Journal: c.env.Journal, Logger: s.logger}
-	options, err := s.resume(isNew) // no snapshot interval: disk requests the snapshots
+	options, err := s.resume(isNew) // no snapshot interval: package logspace decides
 	if err != nil {
 		return nil, err
 	}
@@ -47,10 +48,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 		}
 	}
 	options.Fetches = true
-	if c.Storage == nil { // otherwise the write-ahead log is opened only to be copied
-		first := retention{bytesMax: s.seat.LogMemory(s.Tuning().LogMemoryBytes)}
-		storage.LoadBytes = first.resident(&c.Limits)
-	}
+	storage.LoadBytes = logspace.LoadBytes(s.spaceSettings(&c.Limits))
 	if s.storage, err = s.dir.Storage(storage); err != nil {
 		return nil, datadir.RefuseDamaged(err)
 	}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
@@ -51,19 +50,14 @@ func (l *loop) noteHistory() {
 var errUnconfirmed = fmt.Errorf("server: the state is ahead of the log, and waits for a leader to confirm it: %w",
 	&RefusedError{Reason: core.RefusedNoLeader})
 
-// dataKeptFor is how long a snapshot with data stays the latest one, in case another peer or backup needs it.
-const dataKeptFor = 5 * time.Second
-
-// dataIsSpent reports whether a marker should replace the latest snapshot. Its data takes disk space, and each start
-// would verify it.
-func (l *loop) dataIsSpent() bool {
-	c := l.replica.Core()
-	if !l.s.markers || l.now-l.retention.snapshotAt < dataKeptFor || l.seen.Applied <= l.seen.Snapshot.Index+1 ||
-		l.s.tuning.Load().RetainSnapshots > 0 {
+// dataIsUnused reports whether a marker may replace the latest snapshot. Its data takes disk space, and each start would
+// verify it.
+func (l *loop) dataIsUnused() bool {
+	c, latest := l.replica.Core(), &l.space.latest
+	if !l.s.markers || l.seen.Applied <= latest.Index+1 || l.s.tuning.Load().RetainSnapshots > 0 {
 		return false
 	}
-	latest := c.Snapshot()
-	spent := !latest.IsZero() && !latest.IsMarker()
+	spent := latest.Index != 0 && !latest.IsMarker
 	if spent && l.seen.Role == core.RoleLeader {
 		c.Peers(func(p *progress.Progress) {
 			spent = spent && (p.State != progress.Snapshot && p.Match > latest.Index || p.QuietTicks >= 2*l.s.config.ElectionTicks)
@@ -80,16 +74,16 @@ func (l *loop) markerWouldEndTransfer() bool {
 		return false
 	}
 
-	latest := l.replica.Core().Snapshot()
+	latest := &l.space.latest
 	var sendsLatest, sendsOlder bool
 	l.replica.Core().Peers(func(p *progress.Progress) {
 		switch {
 		case p.State != progress.Snapshot:
-		case p.Stream.ID == latest.EntryID:
+		case p.Stream.ID.Index == latest.Index:
 			sendsLatest = true
 		default:
 			sendsOlder = true
 		}
 	})
-	return sendsLatest && sendsOlder && !latest.IsMarker()
+	return sendsLatest && sendsOlder && !latest.IsMarker
 }

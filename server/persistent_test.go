@@ -165,7 +165,7 @@ func TestSnapshotDataIsMadeForAPeer(t *testing.T) {
 			t.Errorf("%d snapshots and %d restores, want one of each", own.snapshots.Load(), disks[id].restores.Load())
 		}
 		l.count(leader, 2)
-		time.Sleep(2 * dataKeptFor)
+		time.Sleep(10 * time.Second) // twice as long as the data is kept
 		for _, s := range []*Server{leader, follower} {
 			if at := l.latestSnapshot(s); !at.IsMarker() {
 				t.Errorf("replica %d still keeps the data of snapshot %v", s.config.ID, at.EntryID)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -17,17 +19,27 @@ type boundedDisk struct {
 	steadySystem
 	root     string
 	capacity *atomic.Int64
+	hidden   *atomic.Bool // DiskFree does not show the bound
 }
 
 // boundDisk puts replica 1 on a boundedDisk.
-func (l *lab) boundDisk(capacity int64) boundedDisk {
-	d := boundedDisk{root: l.dirOf(1), capacity: new(atomic.Int64)}
+func (l *lab) boundDisk(capacity int64) boundedDisk { return l.boundVolume(l.dirOf(1), capacity) }
+
+func (l *lab) boundVolume(root string, capacity int64) boundedDisk {
+	d := boundedDisk{root: root, capacity: new(atomic.Int64), hidden: new(atomic.Bool)}
 	d.capacity.Store(capacity)
 	l.t.Cleanup(system.Mount(d.root, d))
 	return d
 }
 
 func (d boundedDisk) DiskFree(string) int64 {
+	if d.hidden.Load() {
+		return 1 << 40
+	}
+	return d.free()
+}
+
+func (d boundedDisk) free() int64 {
 	free := d.capacity.Load()
 	_ = filepath.WalkDir(d.root, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -38,7 +50,7 @@ func (d boundedDisk) DiskFree(string) int64 {
 		}
 		return nil
 	})
-	return max(free, 0)
+	return max(free, 1)
 }
 
 func (d boundedDisk) OpenLog(path string) (system.LogDir, error) {
@@ -66,14 +78,14 @@ type boundedFile struct {
 }
 
 func (f boundedFile) Fill(size int64) error {
-	if size > f.disk.DiskFree("") {
+	if size > f.disk.free() {
 		return vfs.ErrFull
 	}
 	return f.File.Fill(size)
 }
 
 func (f boundedFile) WriteAt(p []byte, off int64) (int, error) {
-	if f.grows && int64(len(p)) > f.disk.DiskFree("") {
+	if f.grows && int64(len(p)) > f.disk.free() {
 		return 0, vfs.ErrFull
 	}
 	return f.File.WriteAt(p, off)
@@ -124,22 +136,103 @@ func TestRecycledSegmentsMakeRoomWithoutWrites(t *testing.T) {
 	})
 }
 
-// A full disk reports the same free space as a system that cannot measure it.
-func TestDiskWithoutAFreeByteLacksRoom(t *testing.T) {
+func TestFullDiskIsReportedBeforeAWriteFails(t *testing.T) {
 	inLab(t, func(l *lab) {
 		disk := l.boundDisk(64 << 20)
-		s := l.startSaved(&hooked{padding: 2 << 20})
-		lacksRoom := func() bool {
-			l.write(s, 36<<10) // enough for a measurement
-			return s.disk.room.lacks(0, 1<<20)
+		s := l.startSaved(&hooked{})
+		for _, capacity := range []int64{64 << 20, 0, 64 << 20} { // another program takes the rest, and returns it
+			disk.capacity.Store(capacity)
+			time.Sleep(2 * measurePeriod)
+			l.write(s, 1)
+			if full := l.statusOf(s).Disk.Full; full != (capacity == 0) {
+				t.Errorf("with a capacity of %d bytes, the disk is full: %t", capacity, full)
+			}
 		}
-		if lacksRoom() {
-			t.Fatal("an empty disk lacks room")
+	})
+}
+
+// A quota is invisible to statfs.
+func TestFailedPreallocationIsReported(t *testing.T) {
+	inLab(t, func(l *lab) {
+		disk := l.boundDisk(64 << 20)
+		disk.hidden.Store(true)
+		s := l.startSaved(&hooked{})
+		disk.capacity.Store(0)
+		l.write(s, 48<<10)
+		l.write(s, 1)
+		l.await("the report", time.Minute, func() bool { return l.statusOf(s).Disk.Full })
+
+		disk.capacity.Store(64 << 20)
+		l.await("its end", time.Minute, func() bool { return !l.statusOf(s).Disk.Full })
+	})
+}
+
+// Each small write takes two blocks, so the files grow much faster than the entries.
+func TestLogOnAVolumeOfItsOwnLeavesSpaceForASnapshot(t *testing.T) {
+	for _, command := range []int{1, 32 << 10} {
+		inLab(t, func(l *lab) {
+			const state = 1 << 20
+			l.boundVolume(filepath.Join(l.dirOf(1), "log"), 2*state+1<<20)
+			s := l.startSaved(&hooked{padding: state, save: func() { time.Sleep(time.Second) }})
+			for range 4 * state / max(command, 8<<10) {
+				l.write(s, command)
+			}
+			if n := s.measures.SnapshotsFailed.Load(); n > 0 {
+				t.Errorf("%d snapshots have failed", n)
+			}
+		})
+	}
+}
+
+func TestBacklogYieldsToABackup(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const state = 1 << 20
+		var disks [3]tallyDisk
+		large := func(c *Config) { c.Machine = &largeTally{tallyMachine{disk: &disks[c.ID]}, state} }
+		disk := l.boundDisk(64 << 20)
+		leader := l.start(1, foundedBy(1), scaledDown, large)
+		l.count(leader, 100)
+
+		dir := &scarceDir{prefix: "snapshot-"}
+		dir.failure.Store(&vfs.ErrFull)
+		l.start(2, joining, scaledDown, large, l.on(dir))
+		l.must(l.reconfigure(leader, op(confchange.AddLearner, 2, "2")))
+		time.Sleep(time.Second)
+		for range 100 {
+			l.write(leader, 25<<10)
+			time.Sleep(10 * time.Millisecond)
 		}
 
-		disk.capacity.Store(0) // another program takes the rest
-		if !lacksRoom() {
-			t.Error("a full disk has room")
+		disk.capacity.Add(state*3/4 - disk.DiskFree("")) // another program takes the rest
+		time.Sleep(2 * measurePeriod)
+		_, err := leader.Backup(l.within(time.Minute), io.Discard)
+		l.must(err)
+	})
+}
+
+// stuckVolume is a system on which statfs hangs.
+type stuckVolume struct {
+	steadySystem
+	hang func()
+}
+
+func (v stuckVolume) DiskFree(string) int64 {
+	v.hang()
+	return 1 << 30
+}
+
+func TestHungMeasurementDelaysNoWrite(t *testing.T) {
+	inLab(t, func(l *lab) {
+		hang, release := blocker()
+		defer release()
+		t.Cleanup(system.Mount(l.dirOf(1), stuckVolume{hang: hang}))
+		s := l.startSaved(&hooked{})
+		for range 60 {
+			l.write(s, 32<<10)
+			time.Sleep(10 * time.Millisecond)
+		}
+		if files := l.glob("1/log/snapshot-*"); len(files) > 2 {
+			t.Errorf("obsolete snapshots collect: %v", files)
 		}
 	})
 }
@@ -170,8 +263,8 @@ func TestSnapshotsOnAnotherDiskNeedNoRoomBesideTheLog(t *testing.T) {
 		snapshots := filepath.Join(l.dir, "snapshots")
 		t.Cleanup(system.Mount(l.dirOf(1), smallDisk{free: state - 1}))
 		t.Cleanup(system.Mount(snapshots, smallDisk{free: 1 << 30}))
-		if n := l.snapshotsFor(state, 128<<10, func(c *Config) { c.SnapshotDir = snapshots }); n > 7 {
-			t.Errorf("%d snapshots, want one for each 2 MiB of log", n)
+		if n := l.snapshotsFor(state, 128<<10, func(c *Config) { c.SnapshotDir = snapshots }); n > 12 {
+			t.Errorf("%d snapshots, want one for each quarter of the log's space", n)
 		}
 	})
 }

@@ -72,6 +72,7 @@ type Server struct {
 	empty      atomic.Bool   // the replica has neither a term nor an entry
 
 	snapshotIndex atomic.Uint64 // of the latest snapshot
+	snapshotBytes atomic.Int64  // its size before compression
 	verifying     chan struct{} // a lock; see awaitRead
 	opening       chan struct{} // a semaphore for backups, likewise
 
@@ -130,7 +131,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.versions.init(c.Machine)
 	s.leadership.Store(s.newLeadership(0, 0))
 
-	l := &loop{s: s, tick: c.Tick, retention: retention{bytesMax: s.Tuning().LogMemoryBytes}}
+	l := &loop{s: s, tick: c.Tick}
 	if l.replica, err = s.open(l); err != nil {
 		s.closeListener()
 		if s.storage != nil {
@@ -154,7 +155,7 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s.noteMembers(l.replica.Core())
 	s.disk.s, s.machine.s, s.machine.applied = s, s, max(st.Applied, l.replica.Ahead())
-	s.disk.gate.DiskFree = func() int64 { return system.At(c.snapshotDir()).DiskFree(c.snapshotDir()) }
+	l.beginSpace()
 	s.files.Started.Store(true)
 	l.clock = startClock(c.env.System)
 	l.clock.start = s.seat.Align(l.clock.start, c.Tick)

@@ -118,12 +118,6 @@ func (l *loop) requestSnapshot(r *request) {
 	r.snapshot = l.replica.RequestSnapshot(r.snapshot)
 	r.since = l.now
 	l.saves = append(l.saves, r)
-	l.s.disk.trim.Store(true) // if the latest snapshot meets the request, the next one returns the space
-}
-
-// compact requests any snapshot that is newer than the latest. One that is in progress suffices.
-func (l *loop) compact() {
-	l.replica.RequestSnapshot(replica.SnapshotRequest{Index: l.seen.Snapshot.Index + 1})
 }
 
 // reportSnapshots answers the requests that the latest snapshot meets, and publishes whether saves lack space.
@@ -139,6 +133,7 @@ func (l *loop) reportSnapshots() {
 		case r.snapshot.Data && l.s.comparison.stopped(): // a backup must not preserve a wrong state
 			r.done(Result{}, l.divergedError())
 		case r.snapshot.MetBy(&latest):
+			l.space.policy.Reclaim(latest.Index)
 			r.inspect(l.replica)
 			r.done(Result{}, nil)
 		case l.lacksEntry(r):
@@ -157,7 +152,6 @@ func (l *loop) SaveFailed(err error, retryTicks uint64) {
 		"error", err, "retry", time.Duration(retryTicks)*l.tick)
 	if errors.Is(err, vfs.ErrFull) {
 		l.s.shortages.Set(shortage.Save, true)
-		l.s.disk.queue.wake() // see disk.reviewRoom
 	}
 	for _, r := range l.saves {
 		r.done(Result{}, err)

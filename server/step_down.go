@@ -70,7 +70,7 @@ func (l *loop) condition() fitness.Input {
 		MachineErr:      valueOf(&s.machine.failure),
 		LogWrites:       l.fitness.writes,
 		DiskFull:        s.shortages.BlocksLog(),
-		LogFull:         l.freeMemory(0) == 0,
+		LogFull:         l.logIsFull(),
 		SaveErr:         l.replica.SnapshotErr(false),
 		ReceiveErr:      valueOf(&s.disk.receiveErr),
 		SendErr:         l.sendErr(),

@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+const logMemoryDefault = 160 << 20
+
 // Tuning holds the fields of [Config] that [Server.Tune] can change. They have the same meanings and defaults. The limits
 // and timeouts of the Raft core change with [Server.Configure].
 type Tuning struct {

@@ -30,7 +30,7 @@ func (r *refusals) note(reason core.RefusalReason, now time.Duration) {
 
 // noteAccepted ends the period, unless only the reserve for small commands has admitted the proposals.
 func (l *loop) noteAccepted() {
-	if l.refusals.active && (l.replica.SnapshotErr(false) == nil || l.freeMemory(0) > 0) {
+	if l.refusals.active && (!l.savesFail() || !l.logIsFull()) {
 		l.refusals.active = false
 	}
 }

@@ -23,22 +23,21 @@ func (b *backlog) add(number uint64, last core.Index, bytes int64) {
 	b.bytes += uint64(bytes)
 }
 
+// needs reports whether a segment that holds no entry after last is needed.
+func (b *backlog) needs(last core.Index) bool { return b.first != 0 && last >= b.first }
+
 // trimBacklog frees the oldest segments of the backlog while they are not needed or exceed its limit. The state that
 // excludes them must be durable.
-func (l *Log) trimBacklog() error {
+func (l *Log) trimBacklog() {
 	b := &l.backlog
 	for len(b.segments) > 0 {
 		s := b.segments[0]
-		needed := b.first != 0 && s.last >= b.first
-		if needed && b.bytes <= b.bytesMax {
+		if b.needs(s.last) && b.bytes <= b.bytesMax {
 			break
 		}
 		b.segments = b.segments[1:]
 		b.bytes -= s.bytes
 		l.image.index.dropSegment(s.number)
-		if err := l.setFree(s.number); err != nil {
-			return err
-		}
+		l.setFree(s.number, int64(s.bytes))
 	}
-	return nil
 }

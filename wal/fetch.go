@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"sort"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -61,35 +62,65 @@ func (x *frameIndex) dropSegment(n uint64) {
 	}
 }
 
-// fetch answers f. It reads at most about twice f.BytesMax from the files, so that small frames do not delay the next sync.
-func (l *Log) fetch(f *replica.Fetch) {
-	r := fetcher{Log: l, Fetch: f, budget: 2 * int64(min(f.BytesMax, 1<<40))}
-	landmarks := l.image.index.landmarks
+// fetchLandmarksMax bounds the part of the index that a fetch copies. It usually covers 64 MiB.
+const fetchLandmarksMax = 256
+
+// PrepareFetch returns a function that answers f, so that a host can read entries without delaying the log; see
+// replica.Fetch.Deferred. PrepareFetch itself is a call of the owner, and does no I/O. With Options.Lock, read may run
+// concurrently with all methods but Close. It reads at most about twice f.BytesMax from the files.
+func (l *Log) PrepareFetch(f *replica.Fetch) (read func()) {
 	k := l.image.index.countBefore(f.First) - 1
 	if k < 0 { // there was no space to keep the entry
-		return
+		return func() {}
 	}
 
-	var err error
-	for ; err == nil && k < len(landmarks) && !r.done(); k++ {
-		last := f.Last
-		if k+1 < len(landmarks) {
-			last = min(last, landmarks[k+1].before.Index)
-		}
-		err = r.readFrom(landmarks[k], last)
+	r := &fetcher{
+		Fetch:    f,
+		dir:      l.dir,
+		life:     l.state.life,
+		block:    l.block,
+		end:      location{l.next.segment, l.offset},
+		buffered: bytes.Clone(l.content),
+		budget:   2 * int64(min(f.BytesMax, 1<<40)),
 	}
-	if len(f.Entries) == 0 {
-		f.Err = err
+	landmarks := l.image.index.landmarks[k:]
+	landmarks = slices.Clone(landmarks[:min(len(landmarks), fetchLandmarksMax+1)])
+
+	return func() {
+		err := r.read(landmarks)
+		defer l.guard()()
+		if len(f.Entries) == 0 && landmarks[0].segment >= l.keptFrom { // otherwise the file may have been recycled
+			f.Err = err
+		}
 	}
 }
 
-// fetcher is a fetch in progress.
+// fetcher is a fetch in progress. It has copies of what it needs of the log.
 type fetcher struct {
-	*Log
 	*replica.Fetch
+	dir      vfs.Dir
+	life     Life
+	block    int
+	end      location // of the frame that was not written yet
+	buffered []byte   // its content
+
 	taken  uint64 // the size of the entries so far
 	full   bool
 	budget int64 // bytes of frames
+}
+
+func (r *fetcher) read(landmarks []landmark) error {
+	for k := 0; k < min(len(landmarks), fetchLandmarksMax) && !r.done(); k++ {
+		last := r.Last
+		if k+1 < len(landmarks) {
+			last = min(last, landmarks[k+1].before.Index)
+		}
+		err := r.readFrom(landmarks[k], last)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *fetcher) next() core.Index { return r.First + core.Index(len(r.Entries)) }
@@ -100,14 +131,11 @@ func (r *fetcher) done() bool {
 
 // readFrom takes the entries up to last from the frames of a landmark.
 func (r *fetcher) readFrom(m landmark, last core.Index) error {
-	file := r.segment
-	if m.segment != r.Log.next.segment {
-		var err error
-		if file, err = r.dir.Open(segmentName(m.segment)); err != nil {
-			return err
-		}
-		defer file.Close()
+	file, err := r.dir.Open(segmentName(m.segment))
+	if err != nil {
+		return err
 	}
+	defer file.Close()
 
 	at, before := m.location, m.before
 	for before.Index < last && !r.done() {
@@ -132,15 +160,15 @@ var errFrame = fmt.Errorf("%w: the frame cannot be read", replica.ErrCorrupt)
 
 // readContent returns the verified content of a frame, in memory of its own. The last frame may still be in the buffer.
 func (r *fetcher) readContent(file vfs.File, at location) ([]byte, error) {
-	if at == (location{r.Log.next.segment, r.offset}) {
-		return bytes.Clone(r.content), nil
+	if at == r.end {
+		return r.buffered, nil
 	}
 
 	var header [frameHeaderBytes]byte
 	if _, err := file.ReadAt(header[:], at.offset); err != nil && err != io.EOF {
 		return nil, unreadable(err)
 	}
-	f, ok := readFrame(header[:], r.state.life, at.segment, uint64(at.offset))
+	f, ok := readFrame(header[:], r.life, at.segment, uint64(at.offset))
 	if !ok {
 		return nil, errFrame
 	}

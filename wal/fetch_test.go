@@ -173,6 +173,82 @@ func TestBacklogGivesWayOnAFullDisk(t *testing.T) {
 	}
 }
 
+func TestCompactedSegmentsGiveWayOnAFullDisk(t *testing.T) {
+	l := newBacklogLog(t)
+	l.fill(20)
+	s := core.Snapshot{EntryID: l.tail.EntryID, Digest: l.tail.Digest, Configuration: storagetest.Founding}
+	must(nil, l.log.SaveSnapshot(&s, strings.NewReader("state")))
+	l.append(replica.Write{PublishSet: true, Publish: s, Compact: s.Index})
+
+	l.files.Room = l.files.Used() + 100
+	l.fill(9)
+}
+
+func TestObsoleteSegmentsMayBeMissing(t *testing.T) {
+	l := newBacklogLog(t)
+	l.keep, l.keepBytes = 1, 1<<30
+	l.fill(20)
+	l.compact()
+	for _, s := range l.log.backlog.segments {
+		must(nil, l.files.Remove(segmentName(s.number)))
+	}
+
+	l.keep = 0
+	l.fill(20)
+	all(t, l.log.Trim, l.log.RemoveObsolete)
+}
+
+func TestRemovalCanBeLeftToTheHost(t *testing.T) {
+	l := newBacklogLog(t)
+	l.log.options.DefersRemoval = true
+	l.fill(20)
+	l.compact()
+	before := l.files.Used()
+	all(t, l.log.Trim)
+	if l.files.Used() != before || l.log.Usage().Discarded == 0 {
+		t.Fatalf("Trim has removed %d bytes: %+v", before-l.files.Used(), l.log.Usage())
+	}
+
+	all(t, l.log.RemoveObsolete)
+	names, _ := l.files.Names()
+	var segments int64
+	for _, name := range names {
+		if strings.HasPrefix(name, "log-") {
+			data, _ := l.files.Read(name)
+			segments += int64(len(data))
+		}
+	}
+	if u := l.log.Usage(); segments != u.SegmentsBytes || u.SpareBytes != 0 {
+		t.Errorf("the segments have %d bytes: %+v", segments, u)
+	}
+}
+
+func TestPreparedFetchOutlivesLaterWrites(t *testing.T) {
+	l := newBacklogLog(t)
+	l.fill(20)
+	prepare := func() (*replica.Fetch, func()) {
+		f := &replica.Fetch{BytesMax: 1 << 20}
+		f.Fetch = core.Fetch{For: 2, First: 1, Last: l.tail.Index}
+		return f, l.log.PrepareFetch(f)
+	}
+	early, readEarly := prepare()
+	late, readLate := prepare()
+
+	l.fill(10)
+	readEarly()
+	if len(early.Entries) != 40 || early.Entries[39].Digest != l.all[40].Digest {
+		t.Errorf("%d entries are read: %v", len(early.Entries), early.Err)
+	}
+
+	// A recycled segment is no corruption.
+	l.compact()
+	l.fill(20)
+	readLate()
+	if len(late.Entries) != 0 || late.Err != nil {
+		t.Errorf("%d entries are read from recycled segments: %v", len(late.Entries), late.Err)
+	}
+}
+
 func TestUnreadableSegmentFailsOnlyTheFetch(t *testing.T) {
 	for name, damage := range map[string]func(files *vfs.Mem){
 		"corrupt": func(files *vfs.Mem) {

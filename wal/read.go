@@ -2,6 +2,7 @@ package wal
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -96,9 +97,7 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		if at == 0 {
 			l.noteStart(n, l.image.size)
 		}
-		if l.options.LoadBytes != 0 {
-			l.image.evict(l.options.LoadBytes, f.commit)
-		}
+		l.image.evict(cmp.Or(l.options.LoadBytes, ^uint64(0)), f.commit)
 		if f.ballot == l.state.ballot {
 			l.state.hard.Commit = f.commit
 		}

@@ -39,6 +39,8 @@ func atSnapshot(s *core.Snapshot) position { return position{s.EntryID, s.Digest
 type stored struct {
 	core.Snapshot
 	file uint64
+	// fileBytes is the size of the blocks in that file. The log does not record it.
+	fileBytes int64
 }
 
 func appendBegin(dst []byte, size int64, at position, s *stored) []byte {

@@ -182,6 +182,7 @@ func (l *Log) recover(journal uint64) (replica.Opened, error) {
 	o.Fetches = l.options.LoadBytes != 0
 	l.order = replica.NewOrder(&o)
 	l.snapshots = []stored{m.latest}
+	l.latestBytes = m.latest.fileBytes
 	l.here, l.image.entries = image{}, nil
 	l.image.evicted = evicted{}
 	return o, nil
@@ -386,6 +387,7 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 		if inaccessible(err) {
 			return err
 		}
+		m.latest.fileBytes = s.fileBytes
 		if err != nil || !s.Same(&m.latest.Snapshot) {
 			missing := m.end()
 			switch {
@@ -422,7 +424,7 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 			return err
 		}
 		if err == nil && s.Index > m.latest.Index {
-			m.latest = stored{s, n}
+			m.latest = s
 		}
 	}
 	if !m.begun && m.latest.file == 0 {
@@ -626,13 +628,14 @@ func (l *Log) removeOthers() error {
 			continue
 		}
 		n, segment := segmentNumber(name)
-		if segment && (n >= l.state.firstSegment && n <= l.state.segments || slices.Contains(l.free, n)) {
+		isFree := slices.ContainsFunc(l.free, func(f freeSegment) bool { return f.number == n })
+		if segment && (n >= l.state.firstSegment && n <= l.state.segments || isFree) {
 			continue
 		}
 		k, snapshot := snapshotNumber(name)
 		switch {
 		case segment && n < l.state.firstSegment:
-			err = l.setFree(n)
+			l.setFree(n, l.segmentBytes(0)) // recycle checks its size
 		case snapshot && k == l.corruptSnapshot:
 			l.damaged = true
 			err = l.dir.Rename(name, damagedPrefix+name)
@@ -645,6 +648,7 @@ func (l *Log) removeOthers() error {
 			return err
 		}
 	}
+	_ = l.RemoveObsolete() // a later call tries again
 	return nil
 }
 

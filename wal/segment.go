@@ -61,11 +61,12 @@ func (l *Log) reserve(content int) error {
 	need := frameBytes(content, l.block) + frameBytes(1, l.block) + frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block)
 	size := l.segmentBytes(need)
 	f, name, err := l.prepare(size)
-	if errors.Is(err, vfs.ErrFull) && len(l.backlog.segments) > 0 {
-		l.backlog.bytesMax = 0
-		if err = l.trimBacklog(); err == nil {
-			f, name, err = l.prepare(size)
+	if errors.Is(err, vfs.ErrFull) && l.opened && l.holdsSpace() {
+		err = l.giveUpSpace()
+		if err != nil {
+			return l.fail(err)
 		}
+		f, name, err = l.prepare(size)
 	}
 	if errors.Is(err, vfs.ErrFull) {
 		return fmt.Errorf("%w: no space for another segment of the log: %w", replica.ErrFull, err)
@@ -82,6 +83,35 @@ func (l *Log) reserve(content int) error {
 	return l.fail(err)
 }
 
+// holdsSpace reports whether giveUpSpace can free any.
+func (l *Log) holdsSpace() bool {
+	defer l.guard()()
+	return len(l.obsolete) > 0 || len(l.backlog.segments) > 0 || l.beginsCompacted()
+}
+
+// beginsCompacted reports whether all entries of the first segment are compacted.
+func (l *Log) beginsCompacted() bool {
+	return len(l.starts) > 1 && l.starts[1].last.Index <= l.image.base.Index
+}
+
+// giveUpSpace frees the compacted segments and the backlog, and removes the obsolete files.
+func (l *Log) giveUpSpace() error {
+	l.backlog.bytesMax = 0
+	l.trimBacklog()
+	if l.beginsCompacted() {
+		err := l.sync()
+		if err == nil {
+			err = l.dropCompacted()
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	_ = l.RemoveObsolete() // the disk then stays full
+	return nil
+}
+
 // segmentBytes returns the size of a segment that can hold need bytes, in whole blocks.
 func (l *Log) segmentBytes(need int) int64 {
 	block := int64(l.block)
@@ -95,19 +125,33 @@ func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
 		return f, newName, err
 	}
 	for len(l.free) > 0 {
-		name, l.free = segmentName(l.free[0]), l.free[1:]
-		if f, err = l.dir.Open(name); err != nil {
-			return nil, "", err
-		}
-		if n, err := f.Size(); err == nil && n == size {
+		name = segmentName(l.free[0].number)
+		l.free = l.free[1:]
+		f = l.recycle(name, size)
+		if f != nil {
 			return f, name, nil
 		}
-		if err := errors.Join(f.Close(), l.dir.Remove(name)); err != nil {
-			return nil, "", err
-		}
+		l.discard(name)
 	}
-	f, err = preallocate(l.dir, size)
+
+	l.removeDiscarded()
+	f, err = preallocate(l.dir, nil, 0, size)
 	return f, newName, err
+}
+
+// recycle opens a free segment. It returns nil if that has another size or cannot be opened, since a new file will do.
+func (l *Log) recycle(name string, size int64) vfs.File {
+	f, err := l.dir.Open(name)
+	if err != nil {
+		return nil
+	}
+
+	n, err := f.Size()
+	if err != nil || n != size {
+		_ = f.Close() // nothing was written
+		return nil
+	}
+	return f
 }
 
 // roll closes the current segment and starts the next one in a prepared file.
@@ -123,6 +167,7 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 	if err := l.segment.Close(); err != nil {
 		return err
 	}
+	l.skipped += l.size - l.offset
 	if err := l.begin(f, name, size, l.state.segments+1); err != nil {
 		return err
 	}
@@ -132,7 +177,7 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 // dropCompacted records the current segment in the state, and removes the segments whose entries are all compacted away
 // from the log.
 func (l *Log) dropCompacted() error {
-	for len(l.starts) > 1 && l.starts[1].last.Index <= l.image.base.Index {
+	for l.beginsCompacted() {
 		l.backlog.add(l.starts[0].segment, l.starts[1].last.Index, l.starts[0].bytes)
 		l.starts = l.starts[1:]
 	}
@@ -142,7 +187,8 @@ func (l *Log) dropCompacted() error {
 		return err
 	}
 	l.peak = max(l.peak, int(l.state.segments-old))
-	return l.trimBacklog()
+	l.trimBacklog()
+	return nil
 }
 
 // Trim syncs the log, and returns the space of all segments that it no longer needs to the file system. Otherwise they
@@ -152,26 +198,43 @@ func (l *Log) Trim() error {
 		return err
 	}
 	err := errors.Join(l.dropCompacted(), l.dropSpare())
-	for ; err == nil && len(l.free) > 0; l.free = l.free[1:] {
-		err = l.dir.Remove(segmentName(l.free[0]))
+	if err != nil {
+		return l.fail(err)
 	}
+
+	for _, f := range l.free {
+		l.discard(segmentName(f.number))
+	}
+	l.free = nil
 	l.peak = 0
-	return l.fail(err)
+	l.removeDiscarded()
+	return nil
+}
+
+// freeSegment is one that the log no longer needs, and can recycle.
+type freeSegment struct {
+	number uint64
+	bytes  int64
 }
 
 // setFree keeps an obsolete segment for recycling. Its blocks are already allocated, and its old frames are harmless
 // because they carry another segment number. The free list holds at most one more file than the peak number in use.
-func (l *Log) setFree(n uint64) error {
+func (l *Log) setFree(n uint64, bytes int64) {
+	release := l.guard()
+	l.keptFrom = max(l.keptFrom, n+1)
+	release()
+
 	if len(l.free) > l.peak {
-		return l.dir.Remove(segmentName(n))
+		l.discard(segmentName(n))
+		return
 	}
-	l.free = append(l.free, n)
-	return nil
+	l.free = append(l.free, freeSegment{n, bytes})
 }
 
 // begin writes the first frame of a prepared file and renames it to segment n.
 func (l *Log) begin(f vfs.File, name string, size int64, n uint64) error {
 	l.segment, l.size, l.offset, l.next.segment, l.image.ended = f, size, 0, n, false
+	l.spareErr = nil
 	l.noteStart(n, size)
 	if err := l.writeFrame(appendBegin(nil, size, l.image.last(), &l.image.latest)); err != nil {
 		return err

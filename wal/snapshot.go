@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +51,7 @@ func (l *Log) guard() func() {
 func (l *Log) create(s *core.Snapshot, c *codec) (stored, writer, error) {
 	release := l.guard()
 	l.files++
-	k := stored{*s, l.files}
+	k := stored{Snapshot: *s, file: l.files}
 	release()
 	k.Configuration = s.Configuration.Clone()
 	f, err := l.dir.Create(snapshotName(k.file))
@@ -93,6 +92,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 			return err
 		}
 	}
+	_ = l.RemoveObsolete() // the save may fit without their space
 	c := &l.saving
 	if l.isLean() {
 		l.saving, c = codec{}, new(codec)
@@ -110,6 +110,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 		return err
 	}
 	s.Size, s.Checksum = k.Size, k.Checksum
+	k.fileBytes = to.at
 	defer l.guard()()
 	l.saved = &k
 	return nil
@@ -138,6 +139,7 @@ func (l *Log) appendSnapshot(w *replica.Write) (*stored, error) {
 		return nil, nil
 	}
 	l.order.TakeSnapshot(s.Index)
+	l.latestBytes = s.fileBytes
 	defer l.guard()()
 	l.snapshots = append(l.snapshots, *s)
 	return s, nil
@@ -180,6 +182,7 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 		l.drop(&in.to)
 		return nil, nil
 	}
+	in.fileBytes = in.to.at
 	return &in.stored, nil
 }
 
@@ -209,19 +212,16 @@ func (l *Log) release(s *core.Snapshot) {
 	}
 }
 
-// removeReleased removes the released snapshots. The log has been synced, so it durably names a later one.
-func (l *Log) removeReleased() error {
+// discardReleased discards the released snapshots. The log has been synced, so it durably names a later one.
+func (l *Log) discardReleased() {
 	for _, n := range l.released {
 		if n == 0 {
 			continue // the founding snapshot
 		}
 		l.keepSending(l.takeSending()) // an open file would keep its disk space
-		if err := l.dir.Remove(snapshotName(n)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+		l.discard(snapshotName(n))
 	}
 	l.released = l.released[:0]
-	return nil
 }
 
 // source opens the file of a snapshot.
@@ -315,16 +315,16 @@ func (l *Log) keepSending(s *source) {
 func (l *Log) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) { return l.source(s) }
 
 // verify reads a whole snapshot and returns its metadata.
-func (l *Log) verify(n uint64) (core.Snapshot, error) {
+func (l *Log) verify(n uint64) (stored, error) {
 	s, err := l.openSnapshot(n)
 	if err != nil {
-		return core.Snapshot{}, err
+		return stored{}, err
 	}
 	defer s.Close()
 	for i := range s.blocks[:len(s.blocks)-1] {
 		if err := s.load(i); err != nil {
-			return core.Snapshot{}, err
+			return stored{}, err
 		}
 	}
-	return s.Snapshot, nil
+	return stored{s.Snapshot, n, s.blocks[len(s.blocks)-1].offset}, nil
 }

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -75,5 +76,48 @@ func TestALargeWriteDoesNotUseTheSpare(t *testing.T) {
 	must(nil, w.write(replica.Write{Entries: w.entries(1, 3*int(w.options.SegmentBytes))}))
 	if size, err := w.log.segment.Size(); err != nil || size != w.log.size {
 		t.Errorf("the segment has %d bytes instead of %d, error %v", size, w.log.size, err)
+	}
+}
+
+// pacedLog returns a workload whose log preallocates segments of 8 MiB in pieces.
+func pacedLog() *workload {
+	w := newWorkload()
+	w.options.SegmentBytes = 8 << 20
+	w.options.Background = atOnce
+	w.options.Lock = new(sync.Mutex)
+	must(nil, w.begin())
+	return w
+}
+
+func (w *workload) writeAndSync(bytes int) {
+	must(nil, w.write(replica.Write{Entries: w.entries(1, bytes)}))
+	must(nil, w.sync())
+}
+
+func TestPreallocationKeepsStepWithTheWrites(t *testing.T) {
+	w := pacedLog()
+	var before int64
+	for w.log.offset < w.log.size/8*7 {
+		w.writeAndSync(64 << 10)
+		now := w.log.size - w.log.Usage().UnallocatedBytes
+		if now-before > sparePieceBytes {
+			t.Fatalf("at offset %d, %d bytes were preallocated at once", w.log.offset, now-before)
+		}
+		before = now
+	}
+
+	data, _ := w.files.Read(newName)
+	if int64(len(data)) != w.log.size || !isZero(data) {
+		t.Errorf("the spare file has %d of %d bytes", len(data), w.log.size)
+	}
+}
+
+func TestLargeWriteCompletesThePreallocation(t *testing.T) {
+	w := pacedLog()
+	w.writeAndSync(3 << 20)
+	w.writeAndSync(6 << 20)
+	size, err := w.log.segment.Size()
+	if err != nil || size != w.options.SegmentBytes || w.log.next.segment != 2 {
+		t.Errorf("segment %d has %d bytes, error %v", w.log.next.segment, size, err)
 	}
 }

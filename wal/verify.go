@@ -74,8 +74,11 @@ const (
 	nextNew = "if this replica is new, start it as a new one; if it has run before, " + nextReplace
 )
 
+// verifyLoadBytes is the Options.LoadBytes of Verify, which needs no entries. Recovery checks the digests of these.
+const verifyLoadBytes = 4 << 20
+
 // Verify runs recovery on an in-memory overlay of dir, without modifying dir, and reports the outcome. Corruption is
-// reported in the Verdict; an error means that the files could not be accessed.
+// reported in the Verdict; an error means that the files could not be accessed. It does not hold the log in memory.
 func Verify(dir vfs.Dir) (*Verdict, error) {
 	over, err := vfs.NewOverlay(dir)
 	if err != nil {
@@ -89,7 +92,7 @@ func Verify(dir vfs.Dir) (*Verdict, error) {
 	if err := v.files(over, &s); err != nil {
 		return nil, err
 	}
-	l := New(over, Options{})
+	l := New(over, Options{LoadBytes: verifyLoadBytes})
 	o, err := l.Open()
 	if err != nil {
 		return v, v.refuse(err)
@@ -211,6 +214,10 @@ func (v *Verdict) found(l *Log, o *replica.Opened) error {
 	}
 	if n := len(s.Entries); n > 0 {
 		v.FirstIndex, v.LastIndex = s.Entries[0].Index, s.Entries[n-1].Index
+	}
+	if o.Dropped == replica.DropNone && s.Base.Index > l.image.base.Index && l.image.trail.count > 0 { // some were not loaded
+		v.FirstIndex = l.image.base.Index + 1
+		v.LastIndex = l.image.last().Index
 	}
 	if n := l.snapshots[0].file; n != 0 {
 		f, err := explainSnapshot(l, n)

@@ -40,8 +40,12 @@ type Options struct {
 	CheckDiscard func(file string, st *core.State) error
 	// LoadBytes, if not zero, makes Open set replica.Opened.Fetches, and return only about that many bytes of committed
 	// entries, the latest ones. The others are described by core.State.Evicted, so the replica needs
-	// replica.Options.Fetches.
+	// replica.Options.Fetches. Zero means that Open returns the whole log, however large it is.
 	LoadBytes uint64
+	// DefersRemoval keeps Append, Sync and Trim from removing obsolete files, which can take long. The host calls
+	// RemoveObsolete from another goroutine when Usage.Discarded has changed. The log still removes them before it saves
+	// a snapshot, when the disk is full, and when it is closed.
+	DefersRemoval bool
 }
 
 // Log is a write-ahead log in a directory. It implements replica.Storage. A single owner must call its methods one at a
@@ -60,15 +64,17 @@ type Log struct {
 	segment       vfs.File
 	offset        int64 // of the next frame
 	written       int64 // in this process, bytes
+	skipped       int64 // see Usage
 	size          int64 // of the segment
 	next          frame // the header of the next frame
 	synced        uint64
 	starts        []start // of the segments, from state.firstSegment on
 	backlog       backlog
-	free          []uint64 // obsolete segments that can be recycled
-	peak          int      // the most segments in use at once in this process
-	spare         *spare   // or nil
-	spareFor      uint64   // the segment during which the latest spare was started
+	free          []freeSegment
+	peak          int    // the most segments in use at once in this process
+	spare         *spare // or nil
+	spareErr      error  // of the latest piece
+	spareAfter    int64  // the value of written from which another spare may begin
 	image         image
 	block         int    // of the disk, bytes
 	content       []byte // of the next frame: the records appended since the last one
@@ -78,6 +84,11 @@ type Log struct {
 	markBytes int64        // markEvery, except in tests
 	marked    int64        // the offset at which the state last recorded what is durable
 	marking   *pendingMark // or nil
+
+	// Options.Lock guards obsolete and keptFrom.
+	obsolete               []string // see obsolete.go
+	keptFrom               uint64   // earlier segments have been given up
+	discarded, removedUpTo uint64   // counts of obsolete files
 
 	journal  logtail.Journal // or nil; see journal.go
 	deferred bool            // the journal may hold a tail of this log
@@ -103,6 +114,7 @@ type Log struct {
 	leftOver bool
 
 	snapshots         []stored // the readable snapshots; the last one is the latest
+	latestBytes       int64    // the size of its file
 	files             uint64   // the number of the last snapshot file
 	saved             *stored  // waits for its publication
 	leftovers         []uint64 // unpublished snapshot files that could not be removed
@@ -152,9 +164,7 @@ func (l *Log) Append(w *replica.Write) error {
 		return err
 	}
 	l.backlog.first, l.backlog.bytesMax = w.Keep, w.KeepBytes
-	if err := l.fail(l.trimBacklog()); err != nil {
-		return err
-	}
+	l.trimBacklog()
 	n := writeBytes(w) + latestBytes(w)
 	if n > 0 {
 		if err := l.reserve(len(l.content) + n); err != nil {
@@ -176,9 +186,10 @@ func (l *Log) Append(w *replica.Write) error {
 		return err
 	}
 
-	if w.Fetch != nil {
-		l.fetch(w.Fetch)
+	if w.Fetch != nil && !w.Fetch.Deferred {
+		l.PrepareFetch(w.Fetch)()
 	}
+	l.removeDiscarded()
 	return nil
 }
 
@@ -330,10 +341,12 @@ func (l *Log) syncFiles() error {
 	if l.failed != nil {
 		return l.failed
 	}
+	idle := len(l.content) == 0 && !l.commitChanged && l.synced == l.next.number-1
 	if err := l.fail(l.sync()); err != nil {
 		return err
 	}
-	l.maybeStartSpare()
+	l.removeDiscarded()
+	l.advanceSpare(idle)
 	l.shed()
 	return nil
 }
@@ -358,7 +371,8 @@ func (l *Log) sync() error {
 			return err
 		}
 	}
-	return l.removeReleased()
+	l.discardReleased()
+	return nil
 }
 
 // Close syncs the log and closes its files, but not the directory. It records a clean shutdown, so that the next
@@ -372,6 +386,7 @@ func (l *Log) Close() error {
 		err = l.sync()
 	}
 	if err == nil {
+		_ = l.RemoveObsolete() // otherwise the next recovery does
 		err = l.dropUnpublished()
 	}
 	if err == nil {

@@ -49,8 +49,6 @@ type Replica interface {
 	Take(c net.Conn) bool
 	// CheckConns must be called about once a second, and returns false once the replica is closed.
 	CheckConns() bool
-	// CheckRoom must be called about once a second, so that an idle replica returns disk space that other groups need.
-	CheckRoom()
 }
 
 // View is what a replica has published. The caller must not modify it.

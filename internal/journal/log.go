@@ -56,6 +56,20 @@ func (l *Log) Written() int64 {
 	return l.Log.Written()
 }
 
+// Usage is wal.Log.Usage.
+func (l *Log) Usage() wal.Usage {
+	l.member.lock()
+	defer l.member.unlock()
+	return l.Log.Usage()
+}
+
+// PrepareFetch is wal.Log.PrepareFetch.
+func (l *Log) PrepareFetch(f *replica.Fetch) (read func()) {
+	l.member.lock()
+	defer l.member.unlock()
+	return l.Log.PrepareFetch(f)
+}
+
 // Close is wal.Log.Close.
 func (l *Log) Close() error {
 	m := &l.member

@@ -97,7 +97,6 @@ func (rc *reconciler) reconcile() {
 // repeats what has failed.
 func (rc *reconciler) tend(g group, retries bool) (v hosting.View) {
 	if g.runs() && g.run.seat.Replica.CheckConns() {
-		g.run.seat.Replica.CheckRoom()
 		v = g.run.seat.Replica.View()
 		known, _ := rc.catalog.Group(g.name).Find(g.Cluster)
 		if v.Committed.Index > known.Committed.Index || v.Term > 0 && !known.Elected {

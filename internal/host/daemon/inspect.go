@@ -60,7 +60,7 @@ Of a state in its own database, inspect prints only the commands.`,
 		if !info.IsDir() {
 			return inspectBackup(path, inspector, cmd.OutOrStdout())
 		}
-		return server.Offline{Dir: path, SnapshotDir: snapshotDir}.Inspect(func(c server.Contents) error {
+		return server.Offline{Dir: path, SnapshotDir: snapshotDir}.Scan(func(c server.Contents) error {
 			return inspector.Inspect(path, c, cmd.OutOrStdout())
 		})
 	}

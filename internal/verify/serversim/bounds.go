@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 )
 
 // checkBounds reports a violation if a message exceeds the configured limits. A limit that has shrunk does not affect what
@@ -36,4 +37,15 @@ func (r *Replica) loosest() core.Limits {
 		return Limits(false)
 	}
 	return r.Config.Limits
+}
+
+// checkLoaded reports a violation if a start, a verification or an offline command has held more of a log's committed
+// entries in memory than a running replica may. The journal of a host is a log too, which is always read as a whole.
+func (w *World) checkLoaded() {
+	resident := probe.Value[uint64]("server/internal/logspace.residentBytesMax", LogMemoryBytes/5*2) + Limits(false).TrailingBytes
+	bound := max(resident, probe.Value[uint64]("wal.verifyLoadBytes", 4<<20))
+	if w.Plan.Groups == 0 && probe.Loaded() > bound {
+		w.Fail(plan.Bounds, fmt.Sprintf("a log was opened with %d bytes of committed entries in memory; the bound is %d",
+			probe.Loaded(), bound))
+	}
 }

@@ -20,6 +20,7 @@ import (
 
 // endInCalm follows the recovery from the last step.
 func (w *World) endInCalm() {
+	w.checkLoaded()
 	if w.hasUserWorkload() { // its state machine may be slow, and its calls may fail by themselves
 		return
 	}

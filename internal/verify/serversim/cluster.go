@@ -8,6 +8,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -149,13 +150,22 @@ func (w *World) newDisk() *hardware.Disk { return w.newDiskWith(w.injector) }
 // newSpareDisk returns a disk that no fault reaches.
 func (w *World) newSpareDisk() *hardware.Disk { return w.newDiskWith(nil) }
 
+// In a plan with Options.Volume, the log has space for the six segments that the manual requires, and for some of the
+// largest commands, which exceed the segments of a simulation. Most runs write more than that.
+const volumeSegments, volumeCommands = 6, 8
+
 func (w *World) newDiskWith(injector *hardware.Injector) *hardware.Disk {
 	r := w.NewRandom()
 	segmentBytes := int64(32 << 10)
 	if !w.Plan.Dense { // in a dense run, even a brief shortage meets the next segment
 		segmentBytes <<= r.IntN(3)
 	}
-	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes,
+	var volumes []hardware.Volume
+	if w.Plan.Options.Volume != "" {
+		logBytes := volumeSegments*segmentBytes + volumeCommands*fillBytes
+		volumes = append(volumes, hardware.Volume{Path: strings.TrimSuffix(w.Plan.Options.Volume, "/"), LogBytes: logBytes})
+	}
+	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes, Volumes: volumes,
 		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact, Injector: injector, Damage: w.damage.NewDisk()})
 }
 

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -153,7 +154,7 @@ type Machine struct {
 	Options replica.Options
 	// Tick is the unit of log time.
 	Tick time.Duration
-	// Check is called when State has reached the end of the old history. Its error prevents the fork.
+	// Check is called before each change of State is committed. Its error prevents the fork.
 	Check func() error
 	// History is the ID that a restored cluster gets; see replica.Forker.
 	History uint64
@@ -163,20 +164,23 @@ type Machine struct {
 // interrupted startup had already written the snapshot, that is m.Options.Applied.
 func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err error) {
 	applied = m.Options.Applied
-	log, err := d.Storage(o)
+	storage, err := d.Storage(o)
 	if err != nil {
 		return applied, err
 	}
-	opened, err := log.Open()
+	var st *core.State
+	log, err := openStorage(storage)
+	if err == nil {
+		st, err = log.outline(applied.Index)
+	}
 	if err == nil && d.identity.Fork.After == 0 {
-		err = d.planRescue(&opened.State, d.identity.Fork.Voters)
+		err = d.planRescue(st, d.identity.Fork.Voters)
 	}
 	if err != nil {
-		return applied, errors.Join(err, log.Close())
+		return applied, errors.Join(err, storage.Close())
 	}
 	plan := d.identity.Fork
-	st := &opened.State
-	w := replica.Write{Seq: 1, HardStateSet: true}
+	w := replica.Write{HardStateSet: true}
 	at := st.Snapshot
 	if at.Index <= plan.After {
 		at, err = m.forkSnapshot(log, st, plan, d.identity.Cluster)
@@ -188,11 +192,9 @@ func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err err
 	if err == nil {
 		w.Mark = core.LogMark{Term: at.Term, Index: at.Index}
 		w.HardState = core.HardState{Term: at.Term, Commit: at.Index}
-		if err = log.Append(&w); err == nil {
-			err = log.Sync(w.Seq)
-		}
+		err = log.write(&w)
 	}
-	if err := errors.Join(err, log.Close()); err != nil {
+	if err := errors.Join(err, storage.Close()); err != nil {
 		return applied, err
 	}
 	o.Logger.Warn("a new history begins; sessions and watch positions of the old one are void",
@@ -205,7 +207,7 @@ func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err err
 }
 
 // forkSnapshot brings the state machine to the end of the log, and saves it as the beginning of a new history.
-func (m *Machine) forkSnapshot(log replica.Storage, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.Snapshot, error) {
+func (m *Machine) forkSnapshot(log *openLog, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.Snapshot, error) {
 	last, _ := endOf(st)
 	if last.Index < plan.After {
 		return core.Snapshot{}, refusef("the log has lost entries since the restore or recovery: it ends at %d instead of %d. "+
@@ -233,7 +235,7 @@ func forkDigest(st *core.State, at core.Index) uint64 {
 }
 
 // forkState moves the state machine into the new history, and returns the first entry of that.
-func (m *Machine) forkState(log replica.Storage, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.EntryID, error) {
+func (m *Machine) forkState(log *openLog, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.EntryID, error) {
 	machine, applied := m.State, m.Options.Applied
 	last, _ := endOf(st)
 	from := applied
@@ -245,7 +247,7 @@ func (m *Machine) forkState(log replica.Storage, st *core.State, plan *ForkPlan,
 	if staysAhead(st, applied) && applied.Term >= max(st.HardState.Term, last.Term)+forkTerms {
 		return applied, nil // an interrupted startup has committed the fork
 	}
-	if err := replay(machine, log, st, from); err != nil {
+	if err := m.replay(log, st, from, cluster); err != nil {
 		return applied, err
 	}
 	if err := m.Check(); err != nil {
@@ -294,7 +296,8 @@ func (m *Machine) forkTime(st *core.State) uint64 {
 }
 
 // replay brings a state machine that has applied the given entry to the end of the log, committed or not.
-func replay(machine replica.StateMachine, log replica.Storage, st *core.State, applied core.EntryID) error {
+func (m *Machine) replay(log *openLog, st *core.State, applied core.EntryID, cluster core.ClusterID) error {
+	machine := m.State
 	switch {
 	case continues(st, applied):
 	case staysAhead(st, applied):
@@ -312,14 +315,30 @@ func replay(machine replica.StateMachine, log replica.Storage, st *core.State, a
 		applied = st.Snapshot.EntryID
 	}
 	var reply []byte
+	var pending uint64
 	applier, _ := machine.(replica.EntryApplier)
-	for i := range st.Entries {
-		switch e := &st.Entries[i]; {
-		case e.Index <= applied.Index:
+	for e, err := range log.entries(applied.Index) {
+		switch {
+		case err != nil:
+			return err
 		case applier != nil:
-			applier.ApplyEntries(st.Entries[i : i+1])
+			applier.ApplyEntries([]core.Entry{e})
 		case e.Kind == core.EntryCommand:
 			reply = machine.Apply(uint64(e.Index), e.Time, e.Data, reply[:0])
+		}
+
+		// A persistent state machine may hold its changes in memory until Commit.
+		pending += e.Bytes()
+		if !m.Options.Persistent || pending < pageBytes || e.Index > st.HardState.Commit {
+			continue
+		}
+		pending = 0
+		err = cmp.Or(replica.Failure(machine), m.Check())
+		if err == nil {
+			err = replica.Commit(machine.(replica.Persistent), e.EntryID, replica.Anchor{Cluster: cluster, Digest: e.Digest})
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return replica.Failure(machine)

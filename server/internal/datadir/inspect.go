@@ -3,20 +3,19 @@ package datadir
 import (
 	"errors"
 	"io"
-	"slices"
+	"iter"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// Contents is server.Contents.
+// Contents is like server.Contents.
 type Contents struct {
 	Snapshot      io.Reader
 	SnapshotIndex core.Index
-	Entries       []core.Entry
+	Entries       iter.Seq2[core.Entry, error]
 	Commit        core.Index
 	Incomplete    bool
 	Tick          time.Duration
@@ -30,17 +29,17 @@ func Inspect(at Paths, f func(Contents) error) error {
 		if err != nil {
 			return err
 		}
-		log := wal.New(files, wal.Options{SegmentBytes: system.At(d.path).SegmentBytes()})
+		log := wal.New(files, d.offlineOptions())
 		defer log.Close()
-		opened, err := log.Open()
+		opened, err := openStorage(log)
 		if err != nil {
 			return RefuseDamaged(err)
 		}
 
-		st := &opened.State
+		st := &opened.state
 		c := Contents{
 			SnapshotIndex: st.Snapshot.Index,
-			Entries:       slices.DeleteFunc(st.Entries, func(e core.Entry) bool { return e.Index <= st.Snapshot.Index }),
+			Entries:       opened.entries(0),
 			Commit:        max(st.HardState.Commit, st.Snapshot.Index),
 			Incomplete:    st.HardState.Missing != core.EntryID{},
 			Tick:          d.identity.Tick,

@@ -27,11 +27,23 @@ func Rescue(at Paths, voters []core.ReplicaID) (id core.ReplicaID, err error) {
 		}
 
 		// A refusal changes nothing. The real recovery then makes the entries durable that the plan counts on.
-		err := d.inspectLog(func(opened *replica.Opened) error { return d.checkRescue(&opened.State, voters) })
+		err := d.inspectLog(func(log *openLog) error {
+			st, err := log.outline(0)
+			if err != nil {
+				return err
+			}
+			return d.checkRescue(st, voters)
+		})
 		if err != nil {
 			return err
 		}
-		return d.withLog(d.files, func(_ *wal.Log, opened *replica.Opened) error { return d.planRescue(&opened.State, voters) })
+		return d.withLog(d.files, func(log *openLog) error {
+			st, err := log.outline(0)
+			if err != nil {
+				return err
+			}
+			return d.planRescue(st, voters)
+		})
 	})
 	return id, err
 }
@@ -47,15 +59,20 @@ func Detach(at Paths, machine replica.Persistent) error {
 			return err
 		}
 		// Also without a marker, because the caller then removes the files.
-		if err := d.inspectLog(func(opened *replica.Opened) error {
+		err := d.inspectLog(func(log *openLog) error {
 			var options replica.Options
 			options.Resume(machine)
-			return cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, &opened.State),
-				d.checkCovered(&opened.State, options.Applied))
-		}); err != nil {
+			st, err := log.outline(options.Applied.Index)
+			if err != nil {
+				return err
+			}
+			return cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, st),
+				d.checkCovered(st, options.Applied))
+		})
+		if err != nil {
 			return err
 		}
-		return d.removeMarker(func(log *wal.Log, opened *replica.Opened) error { return d.replaceMarker(log, opened, machine) })
+		return d.removeMarker(func(log *openLog) error { return replaceMarker(log, machine) })
 	})
 }
 
@@ -76,8 +93,8 @@ func Refetch(at Paths) error {
 // NeedsState implements server.NeedsState.
 func NeedsState(at Paths) (needed bool, err error) {
 	err = offline(at, useInspect, func(d *Dir) error {
-		return d.inspectLog(func(opened *replica.Opened) error {
-			needed = opened.State.Snapshot.IsMarker()
+		return d.inspectLog(func(log *openLog) error {
+			needed = log.state.Snapshot.IsMarker()
 			return nil
 		})
 	})
@@ -97,86 +114,96 @@ func offline(at Paths, u use, f func(*Dir) error) error {
 }
 
 // inspectLog calls f with what a start would find in the log. It changes nothing, because recovery may discard entries.
-func (d *Dir) inspectLog(f func(*replica.Opened) error) error {
+func (d *Dir) inspectLog(f func(*openLog) error) error {
 	overlay, err := vfs.NewOverlay(d.files)
 	if err != nil {
 		return err
 	}
-	return d.withLog(overlay, func(_ *wal.Log, opened *replica.Opened) error { return f(opened) })
+	return d.withLog(overlay, f)
 }
 
 // withLog calls f with the open write-ahead log in files.
-func (d *Dir) withLog(files vfs.Dir, f func(*wal.Log, *replica.Opened) error) error {
-	options := wal.Options{SegmentBytes: system.At(d.path).SegmentBytes()}
+func (d *Dir) withLog(files vfs.Dir, f func(*openLog) error) error {
+	options := d.offlineOptions()
 	if d.use != useRescue { // which accepts lost entries; see checkRescue
 		options.CheckDiscard = d.checkDiscard
 	}
 	log := wal.New(files, options)
-	opened, err := log.Open()
+	opened, err := openStorage(log)
 	if err == nil {
-		err = f(log, &opened)
+		err = f(opened)
 	}
 	return RefuseDamaged(errors.Join(err, log.Close()))
 }
 
+func (d *Dir) offlineOptions() wal.Options {
+	return wal.Options{SegmentBytes: system.At(d.path).SegmentBytes(), LoadBytes: offlineLoadBytes}
+}
+
 // removeMarker calls remove if the latest snapshot is a marker, and then records that the log has none. It asks the log
 // and not Identity.Markers, because the identity file may have been put back from an earlier time.
-func (d *Dir) removeMarker(remove func(*wal.Log, *replica.Opened) error) error {
-	if err := d.withLog(d.files, func(log *wal.Log, opened *replica.Opened) error {
-		if !opened.State.Snapshot.IsMarker() {
+func (d *Dir) removeMarker(remove func(*openLog) error) error {
+	err := d.withLog(d.files, func(log *openLog) error {
+		if !log.state.Snapshot.IsMarker() {
 			return nil
 		}
-		return remove(log, opened)
-	}); err != nil {
+		return remove(log)
+	})
+	if err != nil {
 		return err
 	}
 	return d.Update(func(i *Identity) { i.Markers = false })
 }
 
 // discardMarker destroys the marker and the log after it, unless no leader could replace them.
-func (d *Dir) discardMarker(log *wal.Log, opened *replica.Opened) error {
-	c, err := d.coreOf(opened)
+func (d *Dir) discardMarker(log *openLog) error {
+	st, err := log.outline(0)
 	if err != nil {
 		return err
 	}
-	switch members, id := c.Configuration(), d.identity.ID; {
+	all, err := configurations(st)
+	if err != nil {
+		return err
+	}
+
+	switch id := d.identity.ID; {
 	case d.identity.Fork != nil:
 		return refusef("replica %d was chosen for a recovery, which needs its state. Put the files back, or recover "+
 			"another survivor without it", id)
-	case members.Joint().Alone(id):
+	case all[0].Joint().Alone(id):
 		return refusef("replica %d is the only voter, so there is no leader to get the state from. Put the files back, "+
 			"or restore a backup", id)
 	}
-	return log.DiscardSnapshot()
-}
-
-// coreOf returns a core that only interprets a stored state.
-func (d *Dir) coreOf(opened *replica.Opened) (*core.Raft, error) {
-	i := &d.identity
-	return core.New(core.Config{ID: i.ID, Cluster: i.Cluster, Boot: opened.Boot, ElectionTicks: 30, HeartbeatTicks: 5,
-		Limits: core.DefaultLimits()}, opened.State)
+	return log.Storage.(*wal.Log).DiscardSnapshot()
 }
 
 // replaceMarker publishes a snapshot with data at the state machine's last entry.
-func (d *Dir) replaceMarker(log *wal.Log, opened *replica.Opened, machine replica.Persistent) error {
+func replaceMarker(log *openLog, machine replica.Persistent) error {
 	var options replica.Options
 	options.Resume(machine)
-	st := &opened.State
-	if st.Applied = options.Applied; st.Applied.Index <= st.Snapshot.Index {
-		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", replica.ErrStateLost, st.Applied.Index, st.Snapshot.Index+1)
-	}
-	c, err := d.coreOf(opened)
+	applied := options.Applied
+	st, err := log.outline(applied.Index)
 	if err != nil {
 		return err
 	}
-	at, _ := c.SnapshotAt(st.Applied.Index)
-	if err := saveState(log, &at, machine); err != nil {
+	n := slices.IndexFunc(st.Entries, func(e core.Entry) bool { return e.EntryID == applied })
+	if n < 0 {
+		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", replica.ErrStateLost, applied.Index,
+			st.Snapshot.Index+1)
+	}
+
+	st.Entries = st.Entries[:n+1]
+	all, err := configurations(st)
+	if err != nil {
 		return err
 	}
-	if err := log.Append(&replica.Write{Seq: 1, PublishSet: true, Publish: at, Released: []core.Snapshot{st.Snapshot}}); err != nil {
+	last := &st.Entries[n]
+	at := core.Snapshot{EntryID: applied, Digest: last.Digest, Time: last.Time, Configuration: all[0]}
+	err = saveState(log, &at, machine)
+	if err != nil {
 		return err
 	}
-	return log.Sync(1)
+	return log.write(&replica.Write{PublishSet: true, Publish: at, Released: []core.Snapshot{st.Snapshot}})
 }
 
 // saveState saves the current state of a state machine as the snapshot at.

@@ -24,8 +24,11 @@ type Storage interface {
 	Identity() (wal.Life, core.Boot)
 	Founding() core.Configuration
 	ReadCompressed(c *core.InstallSnapshot, buffer *[]byte) error
-	Written() int64
+	// PrepareFetch returns nil if Append must answer the fetch.
+	PrepareFetch(f *replica.Fetch) (read func())
+	Usage() wal.Usage
 	Trim() error
+	RemoveObsolete() error
 	Close() error
 }
 
@@ -41,7 +44,7 @@ type StorageOptions struct {
 	SegmentBytes int64
 	Own          func(founding core.Configuration) (replica.Storage, error)
 	Logger       *slog.Logger
-	// LoadBytes is wal.Options.LoadBytes.
+	// LoadBytes is wal.Options.LoadBytes. Zero means as little as possible.
 	LoadBytes uint64
 }
 
@@ -74,8 +77,23 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 func (d *Dir) newLog(o *StorageOptions) *wal.Log { return wal.New(o.Files, d.logOptions(o)) }
 
 func (d *Dir) logOptions(o *StorageOptions) wal.Options {
-	return wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding, CheckDiscard: d.checkDiscard, LoadBytes: o.LoadBytes,
-		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: journal.Background}
+	return wal.Options{
+		New:           d.isNew,
+		Life:          newLife(),
+		Founding:      o.Founding,
+		CheckDiscard:  d.checkDiscard,
+		LoadBytes:     max(o.LoadBytes, offlineLoadBytes),
+		SegmentBytes:  cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()),
+		Lock:          new(sync.Mutex),
+		Background:    journal.Background,
+		DefersRemoval: true,
+	}
+}
+
+// Volumes returns the directories whose free space the log and the snapshots use. They may be the same.
+func (d *Dir) Volumes() (log, snapshots string) {
+	log = d.name(logName)
+	return log, cmp.Or(d.given, log)
 }
 
 // checkDiscard keeps a log that has an unreadable file, if no leader could replace what depends on that. An intact copy of
@@ -175,9 +193,19 @@ func (o *ownStorage) Sync(upto uint64) error {
 // ReadCompressed implements Storage. The application's storage has only uncompressed data to offer.
 func (o *ownStorage) ReadCompressed(*core.InstallSnapshot, *[]byte) error { return nil }
 
+// PrepareFetch implements Storage. A type that merely embeds the log may change the entries that its Append returns.
+func (o *ownStorage) PrepareFetch(f *replica.Fetch) (read func()) {
+	log, ok := o.Storage.(*wal.Log)
+	if !ok {
+		return nil
+	}
+	return log.PrepareFetch(f)
+}
+
 func (o *ownStorage) Identity() (wal.Life, core.Boot) { return o.record.Life, o.boot }
 func (o *ownStorage) Founding() core.Configuration    { return o.record.Founding }
-func (o *ownStorage) Written() int64                  { return o.written }
+func (o *ownStorage) Usage() wal.Usage                { return wal.Usage{Written: o.written} }
+func (o *ownStorage) RemoveObsolete() error           { return nil }
 func (o *ownStorage) Trim() error                     { return nil }
 func (o *ownStorage) Close() error                    { return closeIfCloser(o.Storage) }
 
@@ -191,19 +219,19 @@ func closeIfCloser[T any](v T) error {
 // migrate moves the write-ahead log into Config.Storage. It takes effect when the identity file is saved.
 func (d *Dir) migrate(o *StorageOptions) (err error) {
 	log := d.newLog(o)
-	from, err := log.Open()
+	from, err := openStorage(log)
 	if err != nil {
 		return err
 	}
 	to, err := o.Own(log.Founding())
 	if err == nil {
-		err = errors.Join(copyLog(to, log, &from.State), closeIfCloser(to))
+		err = errors.Join(copyLog(to, from), closeIfCloser(to))
 	}
 	if err := errors.Join(err, log.Close()); err != nil {
 		return fmt.Errorf("server: move the log of %s to Config.Storage: %w", d.path, err)
 	}
 	life, boots := log.Identity()
-	record := &StorageRecord{Life: life, Founding: log.Founding(), Boots: boots, Used: !isEmpty(&from.State)}
+	record := &StorageRecord{Life: life, Founding: log.Founding(), Boots: boots, Used: !isEmpty(&from.state)}
 	if err := d.Update(func(i *Identity) { i.Storage = record }); err != nil {
 		return err
 	}
@@ -222,29 +250,46 @@ func (d *Dir) migrate(o *StorageOptions) (err error) {
 // logFile matches the files that hold the content of a write-ahead log.
 var logFile = regexp.MustCompile(`^(vote-[01]|founding|log-[0-9a-f]{16}|snapshot-[0-9]+)$`)
 
-// copyLog writes st, the content of from, into the empty storage to.
-func copyLog(to, from replica.Storage, st *core.State) error {
-	if opened, err := to.Open(); err != nil {
+// copyLog writes the content of from into the empty storage to.
+func copyLog(storage replica.Storage, from *openLog) error {
+	to, err := openStorage(storage)
+	if err != nil {
 		return err
-	} else if !isEmpty(&opened.State) {
+	}
+	if !isEmpty(&to.state) {
 		return fmt.Errorf("%w: both hold a log. If an earlier move was interrupted, empty the storage", ErrRefused)
 	}
-	last, _ := endOf(st)
-	w := replica.Write{Seq: 1, HardStateSet: true, HardState: st.HardState, Entries: st.Entries,
-		Mark: core.LogMark{Term: last.Term, Index: last.Index}}
-	if at := st.Snapshot; !at.IsZero() {
+
+	at := from.state.Snapshot
+	w := replica.Write{Mark: core.LogMark{Term: at.Term, Index: at.Index}}
+	if !at.IsZero() {
 		data, err := from.OpenSnapshot(&at)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(to.SaveSnapshot(&at, stream{data}), data.Close()); err != nil {
+		err = errors.Join(to.SaveSnapshot(&at, stream{data}), data.Close())
+		if err != nil {
 			return err
 		}
 		w.PublishSet, w.Publish, w.Reset, w.ResetTo = true, at, true, at
-		w.Entries = st.Entries[at.Index-st.Base.Index:]
 	}
-	if err := to.Append(&w); err != nil {
-		return err
+
+	var bytes uint64
+	for e, err := range from.entries(0) {
+		if err == nil && bytes >= pageBytes {
+			err = to.write(&w)
+			w = replica.Write{}
+			bytes = 0
+		}
+		if err != nil {
+			return err
+		}
+		w.Entries = append(w.Entries, e)
+		w.Mark = core.LogMark{Term: e.Term, Index: e.Index}
+		bytes += e.Bytes()
 	}
-	return to.Sync(w.Seq)
+
+	w.HardStateSet = true
+	w.HardState = from.state.HardState
+	return to.write(&w)
 }

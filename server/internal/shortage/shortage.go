@@ -23,6 +23,8 @@ const (
 	descriptors
 	Save
 	Receive
+	// Segment means that the log still takes writes, but only until its current segment is full.
+	Segment
 	kinds
 )
 
@@ -34,6 +36,8 @@ var texts = [kinds]struct{ begins, ends string }{
 	Save: {"the disk is too full to save a snapshot; free some space, or delete data", "snapshots are being saved again"},
 	Receive: {"the disk is too full for the leader's snapshot; this replica catches up once space is freed",
 		"the leader's snapshot is no longer waiting for space"},
+	Segment: {"the disk is too full for the log's next segment; free some space before writes have to wait",
+		"the log's next segment fits again"},
 }
 
 func (k Kind) cause() cause.Cause {
@@ -182,11 +186,25 @@ type patientFile struct {
 }
 
 func (f *patientFile) WriteAt(p []byte, off int64) (n int, err error) {
-	err = f.dir.retry(true, func() (err error) {
-		n, err = f.File.WriteAt(p, off)
+	n, err = f.File.WriteAt(p, off)
+	if err == nil || f.extends(off+int64(len(p))) { // the log survives a failed preallocation
+		return n, err
+	}
+
+	first := true
+	err = f.dir.retry(true, func() error {
+		if !first {
+			n, err = f.File.WriteAt(p, off)
+		}
+		first = false
 		return err
 	})
 	return n, err
+}
+
+func (f *patientFile) extends(end int64) bool {
+	size, err := f.Size()
+	return err == nil && end > size
 }
 
 // snapshotFile fails once the server is closed, which interrupts a long save or restore.

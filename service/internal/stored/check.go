@@ -124,7 +124,7 @@ func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
 	m.Transition.Store(c.change)
 
 	var misfit error
-	err := replica.Inspect(func(contents server.Contents) error {
+	err := replica.Scan(func(contents server.Contents) error {
 		err := checkContents(c, contents, m)
 		if !errors.Is(err, server.ErrDirectory) { // the disk has failed, if there is an error
 			return err
@@ -157,7 +157,10 @@ func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err 
 		}
 	}
 
-	for _, e := range contents.Entries {
+	for e, err := range contents.All() {
+		if err != nil {
+			return err
+		}
 		// The stored commit index lags. The build that has last run here must not be kept out by an entry that a
 		// leader may yet replace, or that it has skipped. If another build is kept out, that one still starts.
 		uncertain := c.change == nil && (e.Index > contents.Commit || version == m.Supported)

@@ -98,7 +98,10 @@ func (p *printer) replay(contents server.Contents) error {
 	}
 
 	separator := "\n"
-	for _, e := range contents.Entries {
+	for e, err := range contents.All() {
+		if err != nil {
+			return err
+		}
 		if e.Kind != core.EntryCommand {
 			continue
 		}

@@ -20,6 +20,8 @@ type Options struct {
 	SyncTime time.Duration
 	// SegmentBytes is the size of the log's segments.
 	SegmentBytes int64
+	// Volumes, if not nil, gives the disk a capacity; see Volume.
+	Volumes []Volume
 	// FastPPM is how much faster than true time the clock runs.
 	FastPPM int64
 	// WaitAnywhere lets every operation take time, not only the fsync of a log file. Callers may then wait while they
@@ -66,6 +68,7 @@ type Disk struct {
 	resumed  chan struct{}                // closed when a stall ends
 	relieved time.Time                    // the end of the latest shortage
 	busy     struct{ from, to time.Time } // the latest period without a gap between syncs
+	largest  int64                        // the size of the largest snapshot so far
 	trap     func()
 	trapIn   int // operations until trap is called
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/tailstore"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -152,7 +153,8 @@ func (p *Process) KeepsJournaled(dir string, promise Promise, thorough bool) err
 
 // recoverFor recovers a copy of a log, and returns what it holds, and an error if that breaks the promise.
 func (p *Process) recoverFor(promise Promise, durable vfs.Dir) (Promise, error) {
-	opened, err := wal.New(durable, wal.Options{SegmentBytes: p.disk.options.SegmentBytes}).Open()
+	options := wal.Options{SegmentBytes: p.disk.options.SegmentBytes, LoadBytes: probe.LoadsAll}
+	opened, err := wal.New(durable, options).Open()
 	if err != nil {
 		return Promise{}, fmt.Errorf("the log cannot be recovered: %w", err)
 	}

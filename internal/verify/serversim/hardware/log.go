@@ -117,6 +117,10 @@ func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {
 	f.p.disk.mu.Unlock()
 
 	err = f.p.do(f.path, e, func() (err error) {
+		err = f.claim(offset + int64(len(b)))
+		if err != nil {
+			return err
+		}
 		if n, err = f.file.WriteAt(b, offset); err == nil {
 			f.written = append(f.written, f.promisesIn(b)...)
 		}
@@ -139,7 +143,13 @@ func (f *file) Truncate(size int64) error {
 }
 
 func (f *file) Fill(size int64) error {
-	return f.p.do(f.path, allocates, func() error { return f.file.Fill(size) })
+	return f.p.do(f.path, allocates, func() error {
+		err := f.claim(size)
+		if err != nil {
+			return err
+		}
+		return f.file.Fill(size)
+	})
 }
 
 func (f *file) Sync() error {

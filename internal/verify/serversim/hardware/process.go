@@ -209,7 +209,7 @@ func (p *Process) ClockOffset() time.Duration {
 }
 
 // DiskFree implements system.System.
-func (p *Process) DiskFree(string) int64 {
+func (p *Process) DiskFree(path string) int64 {
 	d := p.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -217,7 +217,12 @@ func (p *Process) DiskFree(string) int64 {
 		p.Damage.Note(damage.NoSpace)
 		return 1
 	}
-	return 1 << 30
+
+	free := d.free(p.local(path))
+	if free < d.options.SegmentBytes {
+		p.Damage.Note(damage.NoSpace)
+	}
+	return max(free, 1)
 }
 
 // OpenLog implements system.System.

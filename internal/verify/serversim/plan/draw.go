@@ -108,6 +108,9 @@ func drawSettings(r *rand.Rand) *Plan {
 	if oneIn(10) {
 		p.Options.RetainSnapshots = 2
 	}
+	if oneIn(4) {
+		p.Options.Volume = pick(r, "/", "/log")
+	}
 	return p
 }
 

@@ -68,6 +68,9 @@ type Options struct {
 	RetainSnapshots  int           `json:"retain_snapshots,omitempty"`
 	// SnapshotDir keeps the snapshots apart from the log.
 	SnapshotDir bool `json:"snapshot_dir,omitempty"`
+	// Volume, if not empty, is the directory of a volume that has space for the snapshots and only a few segments: "/" for
+	// the data directory, or "/log".
+	Volume string `json:"volume,omitempty"`
 	// Record makes each process record its inputs, which are replayed when it exits.
 	Record   bool `json:"record,omitempty"`
 	NoLeases bool `json:"no_leases,omitempty"`
@@ -162,6 +165,7 @@ func (p *Plan) Simpler() (plans []engine.Plan) {
 	for _, limits := range p.fewerLimits() {
 		add(true, func(q *Plan) { q.Limits = limits })
 	}
+	add(p.Options.Volume != "", func(q *Plan) { q.Options.Volume = "" })
 	add(p.Large, func(q *Plan) { q.Large = false })
 	add(p.Tight, func(q *Plan) { q.Tight = false })
 	add(p.Replicas > 3, func(q *Plan) { q.Replicas = 3 })
@@ -182,6 +186,8 @@ func (p *Plan) Check() error {
 		return errors.New("old_version must be at most 3; quota_bytes must be at least 65536, and excludes old_version")
 	case p.Options.SnapshotInterval < 0 || p.Options.RetainSnapshots < 0:
 		return errors.New("options must not be negative")
+	case !slices.Contains([]string{"", "/", "/log"}, p.Options.Volume):
+		return errors.New(`volume must be "/" or "/log"`)
 	case min(p.Latency, p.SyncTime) < 0 || max(p.Latency, p.SyncTime) > 20*time.Millisecond:
 		return errors.New("latency and sync_time must be from 0 to 20 ms, in nanoseconds, so that elections can succeed; " +
 			"for more, use the steps delay and disk-stall")

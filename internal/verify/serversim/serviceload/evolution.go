@@ -68,7 +68,7 @@ func otherBuildOn[A, S any](l *workload, args []string, s *service.Service[S]) (
 func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	// A damaged directory cannot be inspected, which is no violation.
 	hasOrders := false
-	_ = server.Offline{Dir: p.Dir()}.Inspect(func(c server.Contents) error {
+	_ = server.Offline{Dir: p.Dir()}.Scan(func(c server.Contents) error {
 		orders, err := l.checkInspection(c, args)
 		if err != nil {
 			l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("inspecting the directory of %v: %v", p, err))

@@ -19,6 +19,13 @@ import (
 
 const probePackage = "github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 
+// observers has the statements that are inserted at the beginning of a function, by its file and name. They show the
+// simulation what happens in a deterministic package, which can have no audit.
+var observers = map[string]string{
+	"wal/evict.go:evict": "defer func() { if len(m.entries) > 0 && m.entries[0].Index <= commit " +
+		"{ simprobe.NoteLoaded(m.evicted.loaded, bytesMax) } }();",
+}
+
 // limitsByPackage returns the packages to instrument by their directory, each with its limits by the name of the constant.
 func limitsByPackage(root string) (map[string]map[string]plan.Limit, error) {
 	dirs, err := measuredPackages(root)
@@ -118,6 +125,7 @@ func rewrite(name string, source []byte, limits map[string]plan.Limit, taken str
 	r.insert(file.Name.End(), "; import simprobe %q", probePackage)
 	for _, d := range file.Decls {
 		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
+			r.insert(f.Body.Lbrace+1, "%s", observers[name+":"+f.Name.Name])
 			ast.Inspect(f.Body, r.visit)
 		}
 	}

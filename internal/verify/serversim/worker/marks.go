@@ -14,6 +14,8 @@ var Marks = []runner.Mark{
 	{Name: "foreign-state", Text: "belong to different histories"},
 	{Name: "state-lost", Text: "has lost state that the log no longer holds"},
 	{Name: "log-disk-full", Text: "the disk is full; writes wait"},
+	{Name: "segment-disk-full", Text: "the disk is too full for the log's next segment"},
+	{Name: "obsolete-not-removed", Text: "cannot remove an obsolete file of the log"},
 	{Name: "no-descriptors", Text: "too many open files; the log waits"},
 	{Name: "save-disk-full", Text: "the disk is too full to save a snapshot"},
 	{Name: "receive-disk-full", Text: "the disk is too full for the leader's snapshot"},

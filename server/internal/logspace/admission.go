@@ -1,0 +1,62 @@
+package logspace
+
+// Log has the sizes of a replica's entries, which change with every proposal.
+type Log struct {
+	// EntryBytes is as in Input. CompactedBytes are the entries up to the latest snapshot that are still in memory.
+	EntryBytes, CompactedBytes uint64
+	// PinnedBytes cannot leave memory yet, and UnwrittenBytes are not on the disk yet.
+	PinnedBytes, UnwrittenBytes uint64
+	// Written is wal.Usage.Written.
+	Written int64
+	// Joining means that no committed entry names the members yet, without which there can be no snapshot.
+	Joining bool
+	// CanCompact and CanEvict say that committed entries wait for a snapshot, and for their eviction from memory.
+	CanCompact, CanEvict bool
+}
+
+// Allowance says by how much the log may exceed its limits.
+type Allowance uint8
+
+const (
+	// Proposal is the allowance of a leader: none.
+	Proposal Allowance = iota
+	// Follower lets a follower take what its leader has admitted.
+	Follower
+	// Emergency applies while saves fail. It admits the commands that delete data, which may let the next save succeed. They
+	// may use most of the room that was kept for the state to grow.
+	Emergency
+)
+
+// Free returns how many more bytes of entries the log may take. It is zero only if a snapshot or an eviction can free some.
+func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
+	inMemory := p.memory.bytesMax
+	onDisk := p.disk.limit
+	switch allowance {
+	case Follower:
+		inMemory += p.memory.reserve()
+		onDisk += onDisk / reserveDivisor
+	case Emergency:
+		inMemory += p.memory.reserve()
+		onDisk = p.disk.emergencyLimit
+	}
+
+	if log.Joining { // the leader's own limits bound what it sends
+		return inMemory
+	}
+
+	free := minus(onDisk, p.disk.grown(log.Written)+log.UnwrittenBytes)
+	if !log.CanCompact { // only further entries can lead to a snapshot
+		return min(max(free, 1), inMemory)
+	}
+
+	// core.Limits may keep more of the compacted entries than a share.
+	m := &p.memory
+	used := log.EntryBytes + min(log.CompactedBytes, m.share())
+	free = min(free, inMemory, minus(inMemory+m.excess/2*5, used))
+	if m.excess == 0 || !log.CanEvict {
+		return free
+	}
+
+	// The log may be larger than the memory, which then fills up only with entries that cannot be evicted yet.
+	return min(free, minus(inMemory, log.PinnedBytes+min(m.share(), residentBytesMax)))
+}

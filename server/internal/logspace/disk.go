@@ -1,0 +1,189 @@
+package logspace
+
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+const (
+	// slackSegments is the least that disk.retained is taken to be. The log begins and ends within a segment.
+	slackSegments = 2
+	// limitSegmentsMin is the least that the log may grow between snapshots, however little room there is.
+	limitSegmentsMin = 2
+	// measuresPerSnapshot is how often the free space is measured while the log grows by its usual size. The log's own growth
+	// does not change the room, but that of a state machine's files does.
+	measuresPerSnapshot = 4
+	// shortPeriod is the time between two measurements while space is short.
+	shortPeriod = time.Second
+)
+
+// disk follows the space on the volumes of the log and of the snapshots. They may be the same, which no portable call
+// reveals, so the log is taken to use both.
+type disk struct {
+	// The free space at the latest measurement, plus what the log had then.
+	logSpace, snapshotSpace uint64
+	logFree                 uint64 // or zero before the first measurement
+	// limit bounds the growth of the log since the latest snapshot began, and emergencyLimit does while saves fail.
+	limit, emergencyLimit uint64
+	// retained is the rest of the log: what the latest snapshot has not freed, and what is preallocated.
+	retained uint64
+	next     uint64 // see nextSnapshotBytes
+
+	// The values of wal.Usage.Written when the latest snapshot began, and when it was published.
+	begunAt, publishedAt int64
+	save                 save
+	published            core.Index // of the latest snapshot that this replica has saved itself
+
+	measurement measurement
+	stale       bool // a snapshot has replaced another since the last measurement began
+}
+
+// save is the replica's own latest attempt at a snapshot.
+type save struct {
+	index    core.Index
+	begunAt  int64
+	withData bool // and it is in progress
+}
+
+// measurement is the latest one that was begun.
+type measurement struct {
+	pending   bool
+	at        time.Duration
+	written   int64
+	discarded uint64
+	logBytes  uint64
+	// unfinished bounds the space that a save in progress may have taken.
+	unfinished uint64
+}
+
+// room is the space that the log may use.
+type room struct {
+	bytes uint64
+	// tight means that the next snapshot is not expected to fit, or that something already lacks space.
+	tight bool
+}
+
+// NoteSave reports that the replica begins a snapshot at an index. written is wal.Usage.Written.
+func (p *Policy) NoteSave(index core.Index, withData bool, written int64) {
+	p.disk.save = save{index, written, withData}
+}
+
+// NoteSaveEnded reports that the snapshot has been saved, or has failed.
+func (p *Policy) NoteSaveEnded() { p.disk.save.withData = false }
+
+// NotePublished reports that the snapshot of NoteSave is about to become the latest.
+func (p *Policy) NotePublished() {
+	d := &p.disk
+	d.begunAt = max(d.begunAt, d.save.begunAt)
+	d.published = d.save.index
+}
+
+// NoteFree reports the result of Decision.Measure. Zero means that a volume could not be measured.
+func (p *Policy) NoteFree(log, snapshots uint64) {
+	d := &p.disk
+	m := &d.measurement
+	m.pending = false
+
+	// A save in progress has taken an unknown part of what is reserved for it, so only a larger loss is news.
+	update := func(space *uint64, free uint64) {
+		if free == 0 {
+			return
+		}
+		now := min(free, sizeMax) + m.logBytes
+		*space = max(now, min(*space, now+m.unfinished))
+	}
+	update(&d.logSpace, log)
+	update(&d.snapshotSpace, snapshots)
+	d.logFree = log
+}
+
+func (d *disk) noteSnapshot(in *Input) {
+	if in.Latest.Index != d.published { // it comes from the leader
+		d.begunAt = in.Files.Written
+	}
+	d.publishedAt = in.Files.Written
+	d.stale = true
+}
+
+// grown returns how much has been written to the log since the latest snapshot began.
+func (d *disk) grown(written int64) uint64 { return uint64(max(written-d.begunAt, 0)) }
+
+// nextSnapshotBytes returns the space that the next snapshot needs, unless the state grows.
+func (d *disk) nextSnapshotBytes(in *Input, state uint64) uint64 {
+	switch {
+	case in.Markers && !d.save.withData:
+		return 0
+	case in.Markers || in.Latest.IsMarker || in.Files.SnapshotBytes == 0:
+		return state
+	}
+	return uint64(in.Files.SnapshotBytes)
+}
+
+// update computes the room, and the limit that follows from it.
+func (d *disk) update(in *Input, state uint64) room {
+	d.next = d.nextSnapshotBytes(in, state)
+	segment := uint64(in.Files.NextBytes)
+
+	r := room{bytes: d.logSpace, tight: in.Short}
+	if d.snapshotSpace > d.next {
+		r.bytes = min(r.bytes, d.snapshotSpace-d.next)
+	} else { // a smaller log would not help, and the estimate may be wrong
+		r.tight = true
+	}
+
+	if !in.Releasing { // otherwise it would include the segments that the snapshot is about to free
+		f := &in.Files
+		d.retained = minus(uint64(f.SegmentsBytes-f.SpareBytes-f.BacklogBytes), d.grown(f.Written))
+	}
+	r.bytes = minus(r.bytes, max(d.retained, slackSegments*segment))
+
+	least := limitSegmentsMin * segment
+	if segment == 0 { // a storage of the application may be on another volume
+		least = max(min(in.MemoryBytes, sizeMax), usualBytes(in)/2*5)
+	}
+
+	d.limit = max(r.bytes/2, least)
+
+	// If another program takes the space, the log may already be larger than that. It must still take some deletions.
+	d.emergencyLimit = max(d.limit/4*7, min(d.emergencyLimit, d.grown(in.Files.Written)+least))
+	return r
+}
+
+// beginsMeasurement reports whether a measurement is due, and notes that it begins.
+func (d *disk) beginsMeasurement(in *Input) bool {
+	m := &d.measurement
+	if m.pending {
+		return false
+	}
+
+	period := in.MeasurePeriod
+	if in.Short {
+		period = shortPeriod
+	}
+	step := max(int64(usualBytes(in)/measuresPerSnapshot), in.Files.NextBytes)
+	if !d.stale && in.Now-m.at < period && in.Files.Written-m.written < step && in.Files.Discarded == m.discarded {
+		return false
+	}
+
+	*m = measurement{
+		pending:   true,
+		at:        in.Now,
+		written:   in.Files.Written,
+		discarded: in.Files.Discarded,
+		logBytes:  uint64(in.Files.SegmentsBytes),
+	}
+	// A save that follows the previous one at once has hardly begun. Without this, the room could never grow again.
+	if d.save.withData && !d.stale {
+		m.unfinished = d.next + d.grown(in.Files.Written)
+	}
+	d.stale = false
+	return true
+}
+
+// isFull reports whether the log will wait for space at the end of its segment.
+func (d *disk) isFull(in *Input) bool {
+	f := &in.Files
+	available := d.logFree + uint64(f.SpareBytes+f.BacklogBytes)
+	return f.Full || d.logFree != 0 && available < uint64(f.UnallocatedBytes)
+}

@@ -1,0 +1,226 @@
+package logspace
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+const segment = 16 << 20
+
+// replicaModel is a leader with finite disks that obeys a policy. A step is 10 ms.
+type replicaModel struct {
+	random *rand.Rand
+	policy *Policy
+	in     Input
+
+	logCapacity, snapshotCapacity int64 // the second is zero if both share a volume
+	state, stateMax               int64
+	entry, onDisk                 int64 // the bytes of one write
+	saveRate                      int64 // per step
+	followerLags                  bool
+
+	live     int64 // the segments of the log
+	liveFrom int64 // the value of Written at which they begin
+	// The save in progress.
+	saving               bool
+	size, saved          int64
+	index                core.Index
+	entriesAt, writtenAt int64
+
+	entries      int64
+	measureAfter int // steps until the measurement returns; negative: none
+	free         [2]int64
+
+	snapshots, writes int
+}
+
+func newReplicaModel(seed uint64) *replicaModel {
+	r := rand.New(rand.NewPCG(seed, 0))
+	m := &replicaModel{random: r, live: segment, measureAfter: -1, followerLags: r.IntN(2) == 0}
+	m.stateMax = 1 << 20 << r.IntN(13)
+	m.state = m.stateMax >> r.IntN(3)
+	m.onDisk = 64 << 10 << r.IntN(6)
+	m.entry = m.onDisk >> (r.IntN(2) * r.IntN(7))
+	m.saveRate = 512 << 10 << r.IntN(5)
+
+	// Six segments are what the policy requires.
+	log := 6*segment + r.Int64N(2)*r.Int64N(8*m.stateMax+1<<30)
+	m.logCapacity = 2*m.stateMax + log
+	if r.IntN(3) == 0 {
+		m.logCapacity = log
+		m.snapshotCapacity = 2*m.stateMax + r.Int64N(2)*r.Int64N(4*m.stateMax)
+	}
+
+	m.in.Settings = Settings{ID: 1, SnapshotBytes: 64 << 20, MemoryBytes: 160 << 20, Fetches: true, MeasurePeriod: time.Second}
+	m.in.Latest = Snapshot{Index: 1, Bytes: uint64(m.state)}
+	m.in.Applied = 1
+	m.in.Files = wal.Usage{SnapshotBytes: m.state, NextBytes: segment, SegmentsBytes: segment}
+	m.policy = New(&m.in)
+	return m
+}
+
+// freeSpace returns the free space for the log and for snapshots.
+func (m *replicaModel) freeSpace() [2]int64 {
+	f := &m.in.Files
+	log := m.logCapacity - f.SegmentsBytes
+	snapshots := f.SnapshotBytes + m.saved
+	if m.snapshotCapacity == 0 {
+		return [2]int64{log - snapshots, log - snapshots}
+	}
+	return [2]int64{log, m.snapshotCapacity - snapshots}
+}
+
+func (m *replicaModel) step() {
+	f := &m.in.Files
+	m.in.Now += 10 * time.Millisecond
+	m.in.EntryBytes = uint64(m.entries)
+	d := m.policy.Step(&m.in)
+
+	if f.BacklogBytes > int64(d.BacklogBytes) {
+		f.SpareBytes += f.BacklogBytes
+		f.BacklogBytes = 0
+	}
+	if d.Trim && f.SpareBytes > 0 {
+		f.SpareBytes = 0
+		f.Discarded++
+	}
+	f.SegmentsBytes = m.live + f.SpareBytes + f.BacklogBytes
+
+	m.measure(d.Measure)
+	m.save(d.Snapshot)
+	m.write()
+	f.SegmentsBytes = m.live + f.SpareBytes + f.BacklogBytes
+}
+
+func (m *replicaModel) measure(begins bool) {
+	if begins {
+		m.free = m.freeSpace()
+		m.measureAfter = m.random.IntN(2)
+	}
+	if m.measureAfter == 0 {
+		m.policy.NoteFree(uint64(max(m.free[0], 1)), uint64(max(m.free[1], 1)))
+	}
+	m.measureAfter--
+}
+
+func (m *replicaModel) save(due bool) {
+	f := &m.in.Files
+	switch {
+	case m.saving && m.saved < m.size:
+		m.saved = min(m.saved+m.saveRate, m.size)
+
+	case m.saving:
+		m.policy.NoteSaveEnded()
+		m.policy.NotePublished()
+		m.saving = false
+		m.saved = 0
+		m.snapshots++
+		m.in.Latest = Snapshot{Index: m.index, Bytes: uint64(m.size)}
+		m.entries -= m.entriesAt
+		f.SnapshotBytes = m.size
+		f.Discarded++
+
+		compacted := (m.writtenAt - m.liveFrom) / segment * segment
+		m.live -= compacted
+		m.liveFrom += compacted
+		if m.followerLags {
+			f.BacklogBytes += compacted
+		} else {
+			f.SpareBytes += compacted
+		}
+
+	case due && m.in.Applied > m.in.Latest.Index:
+		m.saving = true
+		m.size = m.state
+		m.index = m.in.Applied
+		m.entriesAt = m.entries
+		m.writtenAt = f.Written
+		m.policy.NoteSave(m.index, true, f.Written)
+	}
+}
+
+func (m *replicaModel) write() {
+	f := &m.in.Files
+	log := Log{EntryBytes: uint64(m.entries), Written: f.Written, CanCompact: m.in.Applied > m.in.Latest.Index}
+	if m.policy.Free(&log, Proposal) == 0 {
+		return
+	}
+
+	m.writes++
+	m.in.Applied++
+	m.entries += m.entry
+	m.state = min(m.state+m.entry, m.stateMax)
+	f.Written += m.onDisk
+	if f.Written-m.liveFrom > m.live-segment/2 { // the next segment is preallocated
+		m.live += segment
+		f.SpareBytes -= min(f.SpareBytes, segment)
+	}
+}
+
+func TestWritesNeverStopIfTwoSnapshotsFit(t *testing.T) {
+	for seed := range uint64(testsize.Pick(300, 10_000)) {
+		m := newReplicaModel(seed)
+		for m.snapshots < 6 {
+			m.step()
+			free := m.freeSpace()
+			if min(free[0], free[1]) < 0 || m.in.Now > 24*time.Hour {
+				t.Fatalf("seed %d: after %v, the free space is %d: %+v", seed, m.in.Now, free, m)
+			}
+		}
+		if m.writes < m.snapshots {
+			t.Fatalf("seed %d: %d writes", seed, m.writes)
+		}
+	}
+}
+
+// With ample space, the disk causes no snapshot, and takes no backlog away.
+func TestSnapshotsCostAByteForEachByteOfLog(t *testing.T) {
+	for seed := range uint64(30) {
+		m := newReplicaModel(seed)
+		m.logCapacity = 1 << 40
+		m.snapshotCapacity = 0
+		m.state = m.stateMax
+		m.entry = m.onDisk
+		m.followerLags = true
+		for m.snapshots < 3 {
+			m.step()
+		}
+
+		// The first snapshot finds a smaller state.
+		f := &m.in.Files
+		if f.Written < 2*max(m.state, 64<<20) || f.BacklogBytes == 0 {
+			t.Errorf("seed %d: three snapshots of %d bytes for %d bytes of log; the backlog is %d", seed, m.state, f.Written,
+				f.BacklogBytes)
+		}
+	}
+}
+
+// The operator must still be able to delete data.
+func TestLogThatLosesItsSpaceTakesSomeMoreWrites(t *testing.T) {
+	m := newReplicaModel(0)
+	m.logCapacity = 1 << 40
+	m.snapshotCapacity = 0
+	m.step()
+	m.step()
+
+	m.in.Files.Written = 30 * segment
+	m.policy.NoteFree(1, 1)
+	d := m.policy.Step(&m.in)
+	log := &Log{Written: m.in.Files.Written, CanCompact: true}
+	free := m.policy.Free(log, Emergency)
+	if !d.Snapshot || d.BacklogBytes != 0 || m.policy.Free(log, Proposal) != 0 || free == 0 {
+		t.Errorf("the log may take %d bytes in an emergency: %+v", free, d)
+	}
+
+	log.Written += int64(free)
+	m.in.Files.Written = log.Written
+	m.policy.Step(&m.in)
+	if more := m.policy.Free(log, Emergency); more != 0 || free > limitSegmentsMin*segment {
+		t.Errorf("the log takes %d bytes in an emergency, and then %d", free, more)
+	}
+}

@@ -1,0 +1,47 @@
+package logspace
+
+import "github.com/seaworthy-raft/seaworthy/core"
+
+// A leader keeps compacted entries on disk while a follower catches up. The follower falls behind by what is written while
+// a snapshot is saved, sent and restored. If each of those is faster than the writes, that is less than three snapshots,
+// plus less than one that was written before.
+const backlogSnapshots = 4
+
+// Reclaim asks for the space of the entries up to an index, as soon as a snapshot covers them.
+func (p *Policy) Reclaim(index core.Index) {
+	if index <= p.latest.Index {
+		p.history.trims = true
+		return
+	}
+	p.history.trimAt = max(p.history.trimAt, index)
+}
+
+// decideRetention sets BacklogBytes, CompactsAll and Trim.
+func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
+	// The log and the state may each grow by the usual size before the next decision takes effect.
+	usual := usualBytes(in)
+	margin := min(usual, p.disk.limit/4)
+	optional := minus(r.bytes, 2*(p.disk.grown(in.Files.Written)+margin))
+	if r.tight {
+		optional = 0
+	}
+
+	// A backlog without its oldest entries is of no use to the follower that needs them.
+	backlog := uint64(in.Files.BacklogBytes)
+	if backlog <= optional {
+		d.BacklogBytes = min(backlogSnapshots*max(state, usual), optional)
+	}
+
+	h := &p.history
+	if h.trimAt != 0 && in.Latest.Index+1 >= h.trimAt { // a marker leaves out the last entry
+		h.trims = true
+		h.trimAt = 0
+	}
+	if !in.Trimming {
+		d.Trim = h.trims || backlog+uint64(in.Files.SpareBytes) > optional
+		h.trims = false
+	}
+
+	// Small entries take whole blocks, so those that are kept for followers can take a hundred times their size on disk.
+	d.CompactsAll = in.Fetches && p.disk.retained > p.disk.limit/2
+}

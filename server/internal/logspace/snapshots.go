@@ -1,0 +1,111 @@
+package logspace
+
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+const (
+	// paddingFactor is how many times the size of a large snapshot the log's files may reach. Each sync writes whole blocks.
+	paddingFactor = 2
+	// shrinkBytesMin keeps a small state that grows and shrinks from causing a stream of snapshots.
+	shrinkBytesMin = 8 << 20
+	// dataKeptFor is how long a snapshot with data stays the latest one, in case another follower or backup needs it.
+	dataKeptFor = 5 * time.Second
+
+	// With Settings.MemoryPercent, the log can be a good part of a replica's memory, and would stay so after the last write.
+	// It is idle if it has grown by less than idleLogBytes in idleLogTime. A snapshot is then due at a log that is
+	// idleLogFactor times smaller than usual.
+	idleLogTime   = time.Second
+	idleLogBytes  = 16 << 10
+	idleLogFactor = 4
+)
+
+// history is what the policy remembers of earlier snapshots and sizes.
+type history struct {
+	first      core.Index    // the latest snapshot at startup
+	snapshotAt time.Duration // the latest snapshot, or startup
+	dataBytes  uint64        // the size of the latest snapshot with data
+
+	peakBytes uint64     // the largest size of the state since it last caused a snapshot by shrinking
+	trims     bool       // the spare segments are to be returned
+	trimAt    core.Index // likewise, once a snapshot covers this index; zero: none
+
+	idleBytes uint64 // Input.EntryBytes at idleAt
+	idleAt    time.Duration
+}
+
+func (h *history) noteSnapshot(latest *Snapshot, now time.Duration) {
+	h.snapshotAt = now
+	if !latest.IsMarker {
+		h.dataBytes = min(latest.Bytes, sizeMax)
+	}
+}
+
+// decideSnapshot sets Snapshot, SnapshotAll and Pressed.
+func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
+	entriesDue, filesDue := p.dueAt(in, r)
+	grown := p.disk.grown(in.Files.Written)
+	d.Pressed = in.EntryBytes >= entriesDue+p.memory.reserve() || grown >= p.disk.limit/4*3
+	if in.Latest.Index == p.history.first {
+		entriesDue -= headStart(in.ID, entriesDue)
+		filesDue -= headStart(in.ID, filesDue)
+	}
+	large := in.EntryBytes >= entriesDue || uint64(in.Files.Written-p.disk.publishedAt) > filesDue || grown >= p.disk.limit/2
+
+	age := in.Now - p.history.snapshotAt
+	idle := p.isIdle(in)
+	convenient := idle || in.Interval > 0 && age >= in.Interval || in.DataIsUnused && age >= dataKeptFor
+
+	d.Snapshot = large || convenient && !in.SendsBoth
+	d.SnapshotAll = p.hasShrunk(in)
+}
+
+// dueAt returns the size of the entries, and the growth of the files, at which a snapshot is due if the disk has the space.
+func (p *Policy) dueAt(in *Input, r room) (entries, files uint64) {
+	entries = p.memory.share()
+	files = usualBytes(in)
+	if r.tight || in.Markers && !in.SendsBoth { // a marker costs the same at any size
+		return entries, files
+	}
+
+	entries += p.memory.excess
+	if in.SendsBoth { // the log grows while the snapshot is saved, and again while it is sent
+		entries += p.memory.excess
+	}
+	return entries, max(files, paddingFactor*min(in.Latest.Bytes, sizeMax))
+}
+
+// headStart returns how many bytes earlier than usual the first snapshot is due. Replicas would otherwise take all their
+// snapshots at the same time, and no quorum could avoid the stall. The golden ratio spreads consecutive IDs evenly.
+func headStart(id core.ReplicaID, usual uint64) uint64 {
+	return usual / 128 * (uint64(id-1) % 128 * 79 % 128)
+}
+
+// isIdle reports whether writes have paused, with enough log to be worth a snapshot.
+func (p *Policy) isIdle(in *Input) bool {
+	h := &p.history
+	if in.MemoryPercent == 0 || in.Now-h.idleAt < idleLogTime {
+		return false
+	}
+
+	before := h.idleBytes
+	h.idleBytes = in.EntryBytes
+	h.idleAt = in.Now
+	worth := max(p.memory.share()/idleLogFactor, min(p.stateBytes(in), in.StateBytes/2))
+	return before >= worth && in.EntryBytes >= before && in.EntryBytes-before < idleLogBytes
+}
+
+// hasShrunk reports whether the state has lost a third of its size, so that a snapshot would return disk space.
+func (p *Policy) hasShrunk(in *Input) bool {
+	h := &p.history
+	h.peakBytes = max(h.peakBytes, in.StateBytes)
+	if h.peakBytes-in.StateBytes < max(h.peakBytes/3, shrinkBytesMin) {
+		return false
+	}
+
+	h.peakBytes = in.StateBytes
+	p.Reclaim(in.Applied)
+	return true
+}
