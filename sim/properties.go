@@ -112,7 +112,7 @@ var (
 	PropertyMistakes = check.Property{Name: "Mistakes Named",
 		Meaning: "Given impossible input by its host, a core refuses to start or halts, and says why."}
 	PropertyFileErrors = check.Property{Name: "File Errors",
-		Meaning: "Whichever file operation fails, the log reports it, stops writing, and loses nothing."}
+		Meaning: "Whichever file operation fails, the log reports it, stops writing, and loses nothing. It may repeat a removal."}
 	PropertyInspection = check.Property{Name: "True Inspection",
 		Meaning: "What waldump reports about a directory is what recovery finds there."}
 	PropertyRescue = check.Property{Name: "Rescue",

@@ -648,8 +648,7 @@ func (l *Log) removeOthers() error {
 			return err
 		}
 	}
-	_ = l.RemoveObsolete() // a later call tries again
-	return nil
+	return l.RemoveObsolete()
 }
 
 // isOurs reports whether a Log creates files with such a name. Other files are left alone.

@@ -386,7 +386,6 @@ func (l *Log) Close() error {
 		err = l.sync()
 	}
 	if err == nil {
-		_ = l.RemoveObsolete() // otherwise the next recovery does
 		err = l.dropUnpublished()
 	}
 	if err == nil {
@@ -394,7 +393,7 @@ func (l *Log) Close() error {
 		err = l.writeState()
 	}
 	l.opened = false
-	return errors.Join(err, l.dropSpare(), l.closeFiles())
+	return errors.Join(err, l.RemoveObsolete(), l.dropSpare(), l.closeFiles())
 }
 
 // closeFiles closes all open files.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -25,6 +26,12 @@ func (s *diskCopy) tryWrites(d *Rand) error {
 		}
 	}
 	return err
+}
+
+// hasRemovedSince reports whether the call that has failed is a removal, and a later one has made up for it.
+func (f *failingDir) hasRemovedSince() bool {
+	_, err := f.files.Read(f.failed.name)
+	return f.failed.verb == "remove" && errors.Is(err, fs.ErrNotExist)
 }
 
 // tryLostVote cuts the power during a write with a vote and an entry, so that either may survive without the other. The
@@ -99,7 +106,7 @@ func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	switch {
 	case err != nil && !errors.Is(err, errCall):
 		return err
-	case err == nil && dir.failed != nil && dir.failed.changes():
+	case err == nil && dir.failed != nil && dir.failed.changes() && !dir.hasRemovedSince():
 		return errors.New("it reports no error")
 	case dir.files.InUse != 0 || w.held != 0:
 		return fmt.Errorf("the log is closed, but has %d files open and holds its lock %d times",
