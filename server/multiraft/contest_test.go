@@ -41,8 +41,10 @@ func (w *world) resolves(group string, winner *node, count uint64, losers ...*no
 	w.must(losers[0].Remove(w.ctx(), group))
 	w.allReport(group, "")
 	w.empty(losers...)
-	for _, n := range losers {
-		w.refused(n.Remove(w.ctx(), group), ErrExists)
+	for _, n := range w.nodes {
+		if !slices.Contains(n.Groups(), group) {
+			w.refused(n.Remove(w.ctx(), group), ErrExists)
+		}
 	}
 	w.counts(winner, group, count)
 }
@@ -134,6 +136,46 @@ func TestRepeatedRemoveOnAFormerHostSparesItsGroup(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		w.refused(former.Remove(w.ctx(), name), ErrExists)
 		w.counts(heir, name, 1)
+	})
+}
+
+// A host keeps only tombstonesMax records of removed groups.
+func TestRepeatedRemoveNeedsNoRecord(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		live, spare := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(live, name)), spare.address))
+		w.introduce()
+		w.must(spare.Remove(w.ctx(), name))
+
+		w.must(spare.table.forget(name))
+		w.refused(spare.Remove(w.ctx(), name), ErrExists)
+		w.counts(live, name, 1)
+	})
+}
+
+func TestOnlyReplaceEndsASparedGroupWhoseHostsAreSilent(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		live, spare := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		backup := w.backup(live, name)
+		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(backup), spare.address))
+		w.introduce()
+		w.must(spare.Remove(w.ctx(), name))
+		w.refused(live.Drain(w.ctx(), live.address), ErrInvalid)
+		w.await("the host counts as drained", func() bool { return spare.catalog.Host(live.Host.address).Drained })
+
+		live.stop()
+		time.Sleep(30 * time.Second)
+		w.refused(spare.Remove(w.ctx(), name), ErrExists)
+		live.start()
+		w.counts(live, name, 1)
+
+		live.stop()
+		w.must(spare.Replace(w.ctx(), name, bytes.NewReader(backup), spare.address))
+		w.must(spare.Remove(w.ctx(), name))
+		w.refused(spare.Create(w.ctx(), name, live.address), ErrRemoved)
+		w.must(spare.Create(w.ctx(), "new", spare.address))
 	})
 }
 
@@ -365,6 +407,34 @@ func TestMoveAmongCopiesLeavesTheOriginalFenced(t *testing.T) {
 		heal()
 		w.await("the original is set aside", func() bool { return len(follower.eraser.listTrash()) > 0 })
 		w.reports(follower, name, problemFenced)
+	})
+}
+
+// The hosts do not report this fork. Both sides must keep their data, and Replace must end it.
+func TestReplaceEndsTheForkOfARolledBackQuorum(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		former, heir, other := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0)[0]
+		former.stop()
+		rollBack := former.image(former)
+		former.start()
+		w.must(former.Move(w.ctx(), name, former.address, heir.address))
+
+		former.stop()
+		rollBack()
+		heal := w.isolate(heir)
+		former.start()
+		w.counts(former, name, 1)
+		w.add(former, name)
+		w.must(former.Move(w.ctx(), name, former.address, other.address))
+
+		heal()
+		w.introduce()
+		w.counts(heir, name, 1)
+		w.counts(other, name, 2)
+		w.must(heir.Replace(w.ctx(), name, bytes.NewReader(w.backup(heir, name)), heir.address))
+		w.await("the other side has stopped", func() bool { return len(other.Groups()) == 0 })
+		w.counts(heir, name, 1)
 	})
 }
 

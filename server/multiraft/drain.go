@@ -24,10 +24,11 @@ const drainingMax = 16
 // target rebuilds the replicas that it has lost. Without targets, Drain uses all hosts that have a replica and were not
 // drained.
 //
-// Drain returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. A group
-// that cannot move does not hold up the others, and the error names it. During the call, the host refuses new replicas
-// with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself waits until
-// another host answers, and returns ErrInvalid if it knows none. Its targets count only if a group is known.
+// Drain returns nil only if no group has a member on the host, as far as the hosts that answer know, and the host, if
+// it answers, holds no replica. A wiped or new host knows nothing, so repeat a call that was made during a partition.
+// A group that cannot move does not hold up the others, and the error names it. During the call, the host refuses new
+// replicas with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself
+// waits until another host answers, and returns ErrInvalid if it knows none. Its targets count only if a group is known.
 //
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has
 // taken replicas to a new one. Drain then also waits for any group with a majority on silent hosts, which may have

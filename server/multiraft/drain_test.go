@@ -165,3 +165,20 @@ func TestHostThatHasReachedNoOtherIsNotDrained(t *testing.T) {
 		w.counts(c, name, 1)
 	})
 }
+
+func TestRepeatedDrainFindsTheGroupsBehindAPartition(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		wiped, fresh := w.nodes[0], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		wiped.stop()
+		wiped.wipe()
+		heal := w.split(wiped, fresh)
+		wiped.start()
+		w.must(fresh.Drain(w.ctx(), wiped.address)) // neither can tell this from a cluster without groups
+
+		heal()
+		w.reports(wiped, name, problemLost)
+		w.must(fresh.Drain(w.ctx(), wiped.address, fresh.address))
+		w.placed(name, 1, 2, 3)
+	})
+}

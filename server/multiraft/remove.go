@@ -25,7 +25,8 @@ import (
 // Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then,
 // or has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports
 // the name as "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that
-// has none, or whose directory also runs as a copy.
+// has none, or whose directory also runs as a copy. The group that remains can be removed only on a host that has a
+// replica of it.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -130,18 +131,15 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []exchange.Reply) (no
 // callerOf returns what this host's record and a survey show of a name.
 func (h *Host) callerOf(own *group, all catalog.Group, replies []exchange.Reply) rules.Caller {
 	c := rules.Caller{
-		Own:     own.Cluster,
-		Holds:   own.HasReplica() && own.Cluster != 0,
-		Removed: own.Removed,
-		Found:   h.catalog.Sighted(all.Name),
+		Own:   own.Cluster,
+		Holds: own.HasReplica() && own.Cluster != 0,
+		Found: h.catalog.Sighted(all.Name),
 	}
 	for _, i := range withReplicas(catalog.Group{Name: all.Name}, replies).Incarnations {
 		c.Found = append(c.Found, i.Cluster)
 	}
 
-	isSilent := func(member string) bool {
-		return exchange.ReplyOf(replies, member).Err != nil && !h.catalog.Host(addrs.Peer(member)).Drained
-	}
+	isSilent := func(member string) bool { return exchange.ReplyOf(replies, member).Err != nil }
 	for _, i := range all.Claimants() {
 		members := addrs.Of(&i.Committed)
 		if len(members) == 0 || slices.ContainsFunc(members, isSilent) {

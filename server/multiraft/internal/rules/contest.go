@@ -40,7 +40,7 @@ var (
 	ErrRefounded = errors.New("it was founded twice with one cluster ID, so Remove would end both groups; call " +
 		"Replace with a backup of the one to keep")
 	ErrSpared = errors.New("a group of this name was already removed in favor of another one; to remove that too, " +
-		"call Remove on one of its hosts, or Drain those first if they are dead")
+		"call Remove on one of its hosts, or Replace it first if those are dead")
 )
 
 // Caller is what a host knows when it calls Remove, besides its catalog.
@@ -48,8 +48,6 @@ type Caller struct {
 	// Own is the incarnation of the host's replica, or of its latest one unless Holds is set.
 	Own   core.ClusterID
 	Holds bool
-	// Removed lists the other incarnations whose removal the host has recorded.
-	Removed []core.ClusterID
 	// Found is as for Contenders. Silent lists the incarnations that may have a replica on a host that has not
 	// answered.
 	Found, Silent []core.ClusterID
@@ -78,8 +76,8 @@ func Removal(g catalog.Group, c Caller) (catalog.Incarnation, error) {
 		named = last
 	case yielded(last) && !last.HasEnded():
 		return catalog.Incarnation{Cluster: c.Own, Fate: catalog.Ending}, nil
-	case yielded(last), slices.ContainsFunc(filter(g.Incarnations, c.Removed), yielded):
-		// A repeated call must not remove the group that the first one was meant to keep.
+	case slices.ContainsFunc(g.Incarnations, yielded):
+		// A call that is repeated, on any host, must not remove the group that the first one was meant to keep.
 		return named, ErrSpared
 	case len(candidates) > 1:
 		return named, ErrAmbiguous
