@@ -25,15 +25,7 @@ func (w *World) endInCalm() {
 		return
 	}
 
-	normal := w.Await("the return to normal", func(ctx context.Context) error {
-		for _, set := range w.deployment.Sets() {
-			if err := w.isNormal(ctx, set); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if !normal {
+	if !w.awaitNormal() {
 		return
 	}
 
@@ -45,6 +37,18 @@ func (w *World) endInCalm() {
 	if w.Context().Err() == nil {
 		w.deployment.Conclude()
 	}
+}
+
+// awaitNormal waits until no member shows the effects of a fault, and reports whether that has happened.
+func (w *World) awaitNormal() bool {
+	return w.Await("the return to normal", func(ctx context.Context) error {
+		for _, set := range w.deployment.Sets() {
+			if err := w.isNormal(ctx, set); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // Some quantities recover with work, and not with time.
@@ -119,10 +123,19 @@ func (r *Replica) isNormal(ctx context.Context) error {
 	return errors.Join(r.peersAreNormal(&st), r.diskUseIsNormal(&st))
 }
 
+// closingTime is how long after a membership change a replica may keep a connection to a removed member, or to an old
+// address. One check of its connections retires that, and the next closes it. A host checks once a second, and a single
+// server more often.
+const closingTime = 2 * time.Second
+
 // peersAreNormal considers only voters, because a learner may never have started.
 func (r *Replica) peersAreNormal(st *server.Status) error {
 	// The network's slowest message takes fifteen times the mean latency.
 	roundTripMax := 2*15*r.world.Plan.Latency + r.Server.Tick()
+	if since := r.world.Now() - time.Duration(r.reconfigured.Load()); since <= closingTime+roundTripMax {
+		return fmt.Errorf("its membership has changed %v ago, so it may still close connections", since)
+	}
+
 	for _, k := range st.Links {
 		normal := k.State == server.LinkConnected && k.ElectionTicksWanted == 0 && k.RoundTrip <= roundTripMax
 		if st.Configuration.Votes(k.Peer) && !normal {

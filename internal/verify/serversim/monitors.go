@@ -166,6 +166,9 @@ func (o *observer) noteChanges(before *core.SoftState, st *core.Status) {
 	if st.Configuration.Index != before.Configuration.Index && before.Term != 0 {
 		o.Process.Damage.Note(damage.Reconfigured)
 	}
+	if st.Configuration.Index != before.Configuration.Index || before.Commit < st.Configuration.Index {
+		o.reconfigured.Store(int64(o.world.Now())) // links follow both the latest membership and the committed one
+	}
 	if st.Successor != 0 {
 		o.Process.Damage.Note(damage.Transferred)
 	}

@@ -31,6 +31,8 @@ type Replica struct {
 	Wrong    atomic.Bool // see NoteState
 	status   statusMonitor
 	loosened atomic.Bool // a reload has raised its limits
+
+	reconfigured atomic.Int64 // the world's time of its latest membership change, or zero
 }
 
 func (r *Replica) String() string { return r.name }
