@@ -116,7 +116,11 @@ func (s *shelf) throughServer(ctx context.Context, t *task) (r kv.Reply, o calle
 		return r, refused, request
 	}
 
-	command := kv.AppendCommand(nil, &t.Command)
+	bounded := t.Command
+	if !bounded.ReadOnly() { // the quota is part of a command, and only kvserver adds it by itself
+		bounded.Quota = s.world.Plan.QuotaBytes
+	}
+	command := kv.AppendCommand(nil, &bounded)
 	result, err := p.Server.Submit(ctx, command)
 	audit.Overwrite(command)
 	switch {
