@@ -144,6 +144,45 @@ func TestStalledReadersGiveWay(t *testing.T) {
 	}
 }
 
+// A small write can have a large reply. Clients that do not read theirs keep no more than the budget.
+func TestStalledWritersKeepOnlyTheBudget(t *testing.T) {
+	const txn = `{"read":["large"],"write":[{"key":"n","increment":1}]}`
+	const fitting = node.RepliesBytesMax / kv.ValueBytesMax
+	post := fmt.Sprintf("POST /v1/txn HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", len(txn), txn)
+	for name, protocol := range map[string]struct{ address, request string }{
+		"HTTP":  {httpAt, post},
+		"Redis": {redisAt, "MULTI\r\nGET large\r\nINCR n\r\nEXEC\r\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCrowded(t, func(t *testing.T, c *crowded) {
+				c.put("large", kv.ValueBytesMax)
+				var conns []net.Conn
+				for range fitting + 8 {
+					conn := c.dial(protocol.address)
+					if _, err := io.WriteString(conn, protocol.request); err != nil {
+						t.Fatal(err)
+					}
+					conns = append(conns, conn)
+					time.Sleep(time.Millisecond)
+				}
+				time.Sleep(3 * time.Second)
+
+				kept := 0
+				for _, conn := range conns {
+					_ = conn.SetReadDeadline(time.Now().Add(time.Second))
+					if _, err := io.CopyN(io.Discard, conn, kv.ValueBytesMax); err == nil {
+						kept++
+					}
+				}
+				n, _, err := c.healthy.Get(t.Context(), "n")
+				if kept > fitting || err != nil || string(n) != fmt.Sprint(len(conns)) {
+					t.Errorf("%d replies were kept, and %d fit; %s of %d writes were applied (%v)", kept, fitting, n, len(conns), err)
+				}
+			})
+		})
+	}
+}
+
 // Redis clients share a budget for long commands and open transactions.
 func TestStalledRedisSendersGiveWay(t *testing.T) {
 	set := redisSet(kv.ValueBytesMax)

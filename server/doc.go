@@ -41,7 +41,8 @@
 // The work in the log is bounded by the time that the state machine will take for it, which the replicas measure. Each
 // replica keeps about a quarter of a second of its callers' commands in flight, and more if the quorum is distant. Further
 // callers wait in order, and get ErrBusy if their context is done first. One that could probably not be answered before its
-// deadline lets the others pass.
+// deadline lets the others pass. That is an estimate, so a few calls can still end in ErrUnknown, mostly at a follower whose
+// state machine is faster than the leader's.
 //
 // Every queue is also bounded in size:
 //

@@ -58,6 +58,7 @@ func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Lev
 		})
 	} else {
 		result, err = r.submitCall(ctx, *c, op)
+		share.Charge(len(result.Reply))
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
 		r.node.Record(op.read, time.Since(began), err)

@@ -10,8 +10,8 @@ import (
 )
 
 // A reply occupies memory until the client has read it, and clients may be slow. Large replies therefore share a
-// budget. A read that finds it exhausted drops its reply, waits, and reads again. A Pacer takes the memory
-// back from clients that do not read.
+// budget. A read that finds it exhausted drops its reply, waits, and reads again. A write cannot be repeated, so its reply
+// overdraws the budget instead. A Pacer takes the memory back from clients that do not read.
 
 const (
 	// MessageBytesMax bounds one command or reply of any program on this host.
@@ -34,6 +34,8 @@ type Share struct {
 	demand *demand
 	JSON   bool // the response will be JSON
 	bytes  int64
+
+	overdrawn bool // it has a reply that did not fit, and counts as waiting for the budget
 }
 
 // NewShare returns an empty share.
@@ -43,12 +45,13 @@ func (s *Node) NewShare() Share { return Share{budget: s.Replies, demand: &s.rep
 func (s *Node) RepliesContended() bool { return s.replyDemand.Contended() }
 
 // Held reports whether s holds any memory.
-func (s *Share) Held() bool { return s.bytes > 0 }
+func (s *Share) Held() bool { return s.bytes > 0 || s.overdrawn }
 
 // Detach moves what s holds into a new share, and leaves s empty.
 func (s *Share) Detach() Share {
 	held := *s
 	s.bytes = 0
+	s.overdrawn = false
 	return held
 }
 
@@ -88,6 +91,14 @@ func (s *Share) Fits(reply int) bool {
 	return true
 }
 
+// Charge reserves memory for the reply to a write. If that is not available, the budget counts as contended until Release.
+func (s *Share) Charge(reply int) {
+	if !s.Fits(reply) && !s.overdrawn {
+		s.overdrawn = true
+		s.demand.waiting.Add(1)
+	}
+}
+
 // Wait blocks until it can reserve memory for a reply of the given size.
 func (s *Share) Wait(ctx context.Context, reply int) error {
 	s.Release() // holding memory while waiting could deadlock
@@ -101,7 +112,13 @@ func (s *Share) Wait(ctx context.Context, reply int) error {
 }
 
 // Release releases the whole share.
-func (s *Share) Release() { s.keep(0) }
+func (s *Share) Release() {
+	if s.overdrawn {
+		s.overdrawn = false
+		s.demand.waiting.Add(-1)
+	}
+	s.keep(0)
+}
 
 // keep shrinks the share to what a reply of the given size needs.
 func (s *Share) keep(reply int) {

@@ -50,6 +50,9 @@ func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) 
 		r.Server, err = s.query(ctx, *c, &opts)
 	} else {
 		r.Server, err = s.write(ctx, c, &opts)
+		if opts.Share != nil {
+			opts.Share.Charge(len(r.Server.Reply))
+		}
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left, as after a hedged read, is no failure
 		s.Record(c.ReadOnly(), time.Since(began), err)
