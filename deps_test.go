@@ -140,7 +140,7 @@ internal/verify/serversim, server/multiraft < internal/verify/serversim/groups <
 internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/toolchain, internal/cmdline, linearizability < server/servertest
-internal/verify/serversim, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
+internal/verify/serversim, internal/host/daemon, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
 internal/verify/serversim/plan, internal/verify/engine/runner, internal/verify/gocmd < internal/verify/serversim/worker < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv

@@ -64,6 +64,7 @@ func init() { // steps start other steps, so an initializer would depend on itse
 		plan.SlowApply:         (*Step).slowApply,
 		plan.SlowSnapshot:      (*Step).slowSnapshot,
 		plan.Snapshot:          (*Step).snapshot,
+		plan.StallParty:        (*Step).stallParty,
 		plan.Strangers:         (*Step).strangers,
 		plan.Throttle:          (*Step).throttle,
 		plan.Transfer:          (*Step).transfer,

@@ -173,6 +173,7 @@ type Process struct {
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
 	started          atomic.Bool
 	hosting          atomic.Bool // set instead of started, in a plan with Groups
+	logStall         atomic.Pointer[context.Context]
 	Dead, terminated context.Context
 	die, cancel      context.CancelFunc
 }

@@ -11,7 +11,8 @@ import (
 
 // logger returns the logger of a process, which writes to the timeline.
 func (p *Process) logger() *slog.Logger {
-	return slog.New(slog.NewTextHandler(logWriter{p}, &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+	text := slog.NewTextHandler(logWriter{p}, &slog.HandlerOptions{ReplaceAttr: withoutTime})
+	return slog.New(stallingLog{text, p})
 }
 
 func withoutTime(_ []string, a slog.Attr) slog.Attr {

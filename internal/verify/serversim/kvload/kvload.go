@@ -9,18 +9,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 type workload struct {
@@ -58,21 +60,28 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 			QuotaBytes: l.world.Plan.QuotaBytes})
 		serversim.NoteFields(l.world, &options)
 		redis := kvserver.NewRedis(p.Server, options)
-		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
-			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
-			ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelWarn)}
-		web.RegisterOnShutdown(changes.Close)
-		httpListener, redisListener := p.Host.Listen(serversim.ClientAddress(p.Slot)), p.Host.Listen(serversim.RedisAddress(p.Slot))
-		var serving sync.WaitGroup
-		serving.Go(func() { _ = web.Serve(p.Secrets.Listen(httpListener, false)) })
-		serving.Go(func() { _ = redis.Serve(p.Secrets.Listen(redisListener, false)) })
+		frontend := daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: changes.Close}
+		setup := &daemon.Setup{Secrets: p.Secrets, ClientsMax: clientsMax, Logger: new(logqueue.Queue).Wrap(p.Logger)}
+		process, _ := daemon.Serve(p.Server, instance{frontend}, setup, // only the instance could fail
+			p.Host.Listen(serversim.ClientAddress(p.Slot)), p.Host.Listen(serversim.RedisAddress(p.Slot)))
 		return func(ctx context.Context) {
-			_, _ = web.Shutdown(ctx), redis.Shutdown(ctx) // a timeout is no error
-			_, _ = web.Close(), redis.Close()
-			serving.Wait()
+			_ = process.Drain(ctx) // a timeout is no error
+			_ = process.Disconnect()
 		}
 	}
 }
+
+// clientsMax is more connections than the clients of a run open.
+const clientsMax = 10_000
+
+// instance is a daemon.Instance whose state machine the world opens and closes.
+type instance struct{ frontend daemon.Frontend }
+
+func (i instance) Serve(*server.Server, *daemon.Setup) (daemon.Frontend, error) {
+	return i.frontend, nil
+}
+
+func (instance) Close() error { return nil }
 
 // Clients implements serversim.Workload.
 func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {

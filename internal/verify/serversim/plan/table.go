@@ -193,6 +193,12 @@ var (
 		},
 		Target: Everything, Late: true,
 	})
+	StallParty = add(Row{
+		Kind: "stall-party", Class: LongProcedure, Weight: 7, GroupWeight: 2,
+		About:  "One party of a member stalls permanently: its log handler, a subscriber, or a client with many connections.",
+		Forms:  []Choice{{{"log-handler", 2}, {"subscriber", 1}, {"sender", 1}, {"reader", 1}, {"stream", 2}}},
+		Target: Replica, Alone: true, Version: currentVersion,
+	})
 )
 
 // Procedures of an operator who follows the manual.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
@@ -123,7 +124,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 		p.FailLaunch(errors.New(output.String()))
 		return nil, nil
 	}
-	setup.Logger = slog.New(withoutStacks{p.Logger.Handler()})
+	setup.Logger = new(logqueue.Queue).Wrap(slog.New(withoutStacks{p.Logger.Handler()})) // as the program's own log
 	config := server.Config{Dir: p.Dir(), Logger: setup.Logger}
 	instance, err := app.Open(&config, 1)
 	if err != nil {

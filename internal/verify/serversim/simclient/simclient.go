@@ -127,6 +127,15 @@ func (c *Client) Send(ctx context.Context, slot int, method, path, body string, 
 	return &caller.Response{Status: r.StatusCode, Header: r.Header, Body: string(text)}, err
 }
 
+// CallAt sends a Redis command to a slot, and waits for the reply until the deadline of ctx. It keeps the connection, so a
+// client that uses it must always name the same slot.
+func (c *Client) CallAt(ctx context.Context, slot int, words ...string) string {
+	deadline, _ := ctx.Deadline()
+	c.Redis.Timeout = func() time.Duration { return time.Until(deadline) }
+	c.Redis.Dial = func() (net.Conn, error) { return c.cluster.DialRedis(ctx, slot) }
+	return c.Redis.Call(words...)
+}
+
 // Disconnect closes the client's connections.
 func (c *Client) Disconnect() {
 	c.transport.CloseIdleConnections()
