@@ -210,8 +210,12 @@ func (l *checkedLab) act() {
 
 // A seed draws 60 moves, about 25 ms of simulated time apart, for three founders and a fourth server: writes, reads,
 // transfers, a membership change, isolation, restarts and power loss. It does not fix the order of goroutines.
+// With -short, which suits the race detector, it draws 12 moves.
 func TestServerKeepsTheHostContract(t *testing.T) {
-	const moves = 60
+	moves := 60
+	if testing.Short() {
+		moves = 12
+	}
 	seeds := testsize.Pick[uint64](10, 1000)
 	unseen := map[string]uint64{}
 	for seed := uint64(1); seed <= seeds && !t.Failed(); seed++ {
@@ -233,7 +237,6 @@ func TestServerKeepsTheHostContract(t *testing.T) {
 				time.Sleep(time.Duration(l.IntN(50)) * time.Millisecond)
 			}
 			l.isolated.Store(0)
-			time.Sleep(500 * time.Millisecond)
 			l.requests.Wait()
 			for _, line := range l.checker.Unseen() {
 				unseen[line]++

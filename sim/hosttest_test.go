@@ -79,19 +79,24 @@ func runChecked(o *Options, checker *hosttest.Cluster) *Result {
 }
 
 // A seed is the simulator's random scenario for that seed, with at most three seconds of faults, and the recovery.
+// With -short, which suits the race detector, it ends after 500 steps.
 func TestSimulatorKeepsTheHostContract(t *testing.T) {
 	const faultNanos = 3e9
 	seeds := testsize.Pick[uint64](20, 1000)
+	var until uint64
+	if testing.Short() {
+		until = 500
+	}
 	unseen := map[string]uint64{}
 	for seed := uint64(1); seed <= seeds; seed++ {
 		checker := hosttest.New(func(rule, format string, args ...any) {
 			t.Errorf("seed %d: %s: %s", seed, rule, fmt.Sprintf(format, args...))
 		})
-		checked := runChecked(&Options{Seed: seed, MaxNanos: faultNanos}, checker)
+		checked := runChecked(&Options{Seed: seed, MaxNanos: faultNanos, Until: until}, checker)
 		if checked.Failure != nil {
 			t.Errorf("seed %d: %+v", seed, checked.Failure)
 		}
-		if seed <= 3 && checked.TraceHash != Run(&Options{Seed: seed, MaxNanos: faultNanos}).TraceHash {
+		if seed <= 3 && checked.TraceHash != Run(&Options{Seed: seed, MaxNanos: faultNanos, Until: until}).TraceHash {
 			t.Errorf("seed %d: the checker has changed the run", seed)
 		}
 		for _, line := range checker.Unseen() {
@@ -102,7 +107,7 @@ func TestSimulatorKeepsTheHostContract(t *testing.T) {
 	for line, n := range unseen {
 		t.Logf("in %d of %d seeds, %s", n, seeds, line)
 	}
-	for _, line := range []string{"Restart Keeps Promises: no replica was restarted", "Same State: no digests were compared"} {
+	for _, line := range []string{"Stored As Written: Synced was never called", "Same State: no digests were compared"} {
 		if unseen[line] == seeds {
 			t.Errorf("in all seeds, %s", line)
 		}
