@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Measures kvd with a large store, on Linux. docs/performance.md has the results.
 
-    large-store.py KVD join MIB             fill a bbolt store with so many MiB, and add a member under steady writes
+    large-store.py KVD join MIB             fill a bbolt store with so many MiB, and add a member under steady writes;
+                                            then restart it with a long log, and run the offline commands on that
     large-store.py KVD delete btree|bbolt   delete a million keys while another client writes
 
-Replicas listen on loopback ports from $PORT (default 21500) and keep their data under $TMPDIR.
+waldump must be beside KVD. Replicas listen on loopback ports from $PORT (default 21500) and keep their data under $TMPDIR.
 """
 import concurrent.futures, contextlib, http.client, json, os, re, socket, subprocess, sys, tempfile, threading, time
 
@@ -88,9 +89,49 @@ def join(root, size):
     print(f"{size} MiB: joined in {took:.0f} s; snapshots received: {len(received)};",
           f"{len(writes) // 4} MiB written meanwhile, the slowest write {max(writes):.1f} s")
     for n, log in enumerate(logs, 1):
-        cycles = re.findall(r"(\d+)->(\d+)->(\d+) MB", log)
-        peak, live = (max((int(c[i]) for c in cycles), default=0) for i in (1, 2))
-        print(f"replica {n}: heap at most {peak} MiB, of which {live} MiB live; {disk(f'{root}/{n}')} MiB on disk")
+        print(f"replica {n}: {heap(log)}; {disk(f'{root}/{n}')} MiB on disk")
+    offline(root, count, put)
+
+
+def heap(log):
+    cycles = re.findall(r"(\d+)->(\d+)->(\d+) MB", log)
+    peak, live = (max((int(c[i]) for c in cycles), default=0) for i in (1, 2))
+    return f"heap at most {peak} MiB, of which {live} MiB live"
+
+
+def stop():
+    while processes:
+        processes[-1].terminate()
+        processes.pop().wait()
+
+
+def offline(root, count, put):
+    def run(what, *command):
+        result = subprocess.run(command, capture_output=True, text=True, env={**os.environ, "GODEBUG": "gctrace=1"})
+        if result.returncode != 0:
+            sys.exit(result.stderr[-2000:])
+        print(f"{what}: {heap(result.stderr)}")
+
+    def restart(what):
+        start(root, 1, "bbolt", "--retain-snapshots=1", f"--snapshot-dir={root}/snapshots")
+        print(f"{what}: {heap(open(f'{root}/1.log').read())}")
+
+    # With retained snapshots, the log grows to the size of the store. The first replica continues alone.
+    stop()
+    run("refetch", KVD, "refetch", f"--dir={root}/2")
+    recover = KVD, "recover", f"--dir={root}/1", "--accept-lost-writes"
+    run("recover", *recover)
+    restart("the start after it")
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(put, range(count * 3 // 4)))
+    print(f"writes: {heap(open(f'{root}/1.log').read())}; {disk(f'{root}/1/log')} MiB of log")
+
+    stop()
+    restart("restart")
+    stop()
+    run("waldump", os.path.join(os.path.dirname(KVD), "waldump"), f"{root}/1")
+    run("recover", *recover)
+    restart("the start after it")
 
 
 def delete(root, engine):
