@@ -18,7 +18,8 @@ import (
 // entry. The backup includes every write that was acknowledged before the call. Any replica can make one.
 //
 // If ctx is done before the first byte is written, Backup returns its error, even if the disk hangs. After that,
-// canceling ctx has no effect.
+// canceling ctx has no effect. If w is so slow that a newer snapshot replaces this one, and the disk lacks the space to keep
+// both beside the next, Backup fails.
 func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 	if err := s.Barrier(ctx); err != nil {
 		return 0, err
@@ -63,6 +64,7 @@ func (s *Server) openSnapshot(at *core.Snapshot) (*snapshotReader, error) {
 		return nil, err
 	}
 
+	file = s.readers.track(at.Index, file)
 	from := &snapshotReader{bufio.NewReader(file), file}
 	if _, err := from.Peek(1); err != nil && err != io.EOF {
 		_ = file.Close()

@@ -200,7 +200,7 @@ func (d *disk) append(w *replica.Write) error {
 		d.gate.Begin()
 	}
 	if errors.Is(w.ChunkErr, vfs.ErrFull) {
-		d.gate.Starve(w.Chunk.Offset + uint64(len(w.Chunk.Data)))
+		d.gate.Starve()
 		s.shortages.Set(shortage.Receive, true)
 	}
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"path/filepath"
@@ -139,7 +140,7 @@ func TestRecycledSegmentsMakeRoomWithoutWrites(t *testing.T) {
 func TestFullDiskIsReportedBeforeAWriteFails(t *testing.T) {
 	inLab(t, func(l *lab) {
 		disk := l.boundDisk(64 << 20)
-		s := l.startSaved(&hooked{})
+		s := l.start(1, foundedBy(1), running(&hooked{}), defaultSegments)
 		for _, capacity := range []int64{64 << 20, 0, 64 << 20} { // another program takes the rest, and returns it
 			disk.capacity.Store(capacity)
 			time.Sleep(2 * measurePeriod)
@@ -207,6 +208,55 @@ func TestBacklogYieldsToABackup(t *testing.T) {
 		time.Sleep(2 * measurePeriod)
 		_, err := leader.Backup(l.within(time.Minute), io.Discard)
 		l.must(err)
+	})
+}
+
+// The disk holds two snapshots and six segments, so a third one must go.
+func TestSlowReaderOfASnapshotStopsNoWrite(t *testing.T) {
+	const state = 1 << 20
+	overwrite := func(l *lab, s *Server) {
+		for range 3 * state / (16 << 10) {
+			l.write(s, 16<<10)
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+
+	t.Run("a follower", func(t *testing.T) {
+		inLab(t, func(l *lab) {
+			l.boundDisk(2*state + 7*128<<10)
+			s := l.startSaved(&hooked{padding: state})
+			overwrite(l, s)
+			dir := &scarceDir{prefix: "snapshot-"}
+			dir.failure.Store(&vfs.ErrFull)
+			l.add(s, confchange.AddLearner, scaledDown, l.on(dir))
+			overwrite(l, s)
+		})
+	})
+
+	t.Run("a backup", func(t *testing.T) {
+		inLab(t, func(l *lab) {
+			l.boundDisk(2*state + 7*128<<10)
+			s := l.startSaved(&hooked{padding: state})
+			r, w := io.Pipe()
+			go func() {
+				_, err := s.Backup(l.t.Context(), w)
+				w.CloseWithError(err)
+			}()
+			time.Sleep(time.Second)
+
+			// The disk of this test does not count removed files, so another program takes the space of the open one.
+			l.write(s, 1)
+			_, err := s.Snapshot(l.t.Context())
+			l.must(err)
+			t.Cleanup(system.Mount(l.dirOf(1), smallDisk{free: state}))
+			time.Sleep(2 * measurePeriod)
+			overwrite(l, s)
+
+			_, err = io.Copy(io.Discard, r)
+			if !errors.Is(err, errSnapshotGivenUp) {
+				t.Errorf("the backup ends with %v", err)
+			}
+		})
 	})
 }
 

@@ -52,6 +52,7 @@ type Server struct {
 	founding   founding
 	addresses  addressBook
 	shortages  shortage.Tracker
+	readers    snapshotReaders
 	retaining  sync.Once          // starts retainSnapshots
 	prune      chan struct{}      // there may be too many backup files; capacity 1
 	retained   chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1

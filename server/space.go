@@ -96,7 +96,7 @@ func (l *loop) spaceInput() logspace.Input {
 		StateBytes:   s.machine.stateBytes.Load(),
 		EntryBytes:   l.replica.Core().LogBytesAfter(p.latest.Index),
 		Files:        p.files,
-		Releasing:    p.releasing > l.fitness.writes.Ended,
+		Releasing:    l.isReleasing(),
 		Trimming:     p.trimming,
 		Short:        s.shortages.Any() || s.seat.DiskIsShort(),
 		SendsBoth:    l.markerWouldEndTransfer(),
@@ -124,7 +124,10 @@ func (l *loop) manageSpace() {
 		p.trimming = true
 		s.disk.orderTrim(l.fitness.writes.Begun)
 	}
-	if !in.Releasing && !p.trimming || l.now-p.heldAt >= saveDelayMax {
+	if d.DropsOlder {
+		l.dropOlderSnapshots()
+	}
+	if !l.isReleasing() && !p.trimming || l.now-p.heldAt >= saveDelayMax {
 		l.startSave()
 	}
 	if d.Measure {
@@ -136,6 +139,28 @@ func (l *loop) manageSpace() {
 	}
 	if d.Snapshot { // one that is in progress suffices
 		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: p.latest.Index + 1})
+	}
+}
+
+func (l *loop) isReleasing() bool { return l.space.releasing > l.fitness.writes.Ended }
+
+// dropOlderSnapshots frees the snapshots that a follower or a backup still reads, except for the latest.
+func (l *loop) dropOlderSnapshots() {
+	s, latest := l.s, l.space.latest.Index
+	for _, f := range s.readers.takeBefore(latest) {
+		s.running.Go(func() { _ = f.Close() }) // it was only read
+	}
+
+	var older core.Snapshot
+	l.replica.Core().Peers(func(p *progress.Progress) {
+		if p.State == progress.Snapshot && p.Stream.ID.Index < latest {
+			older = core.Snapshot{EntryID: p.Stream.ID, Size: p.Stream.Size, Checksum: p.Stream.Checksum}
+		}
+	})
+	if !older.IsZero() {
+		s.logger.Info("the disk has no space to keep the snapshot that a follower is receiving; that follower starts again "+
+			"with the latest", "index", older.Index)
+		l.replica.ChunkFailed(&older, errSnapshotGivenUp)
 	}
 }
 

@@ -648,7 +648,8 @@ func (l *Log) removeOthers() error {
 			return err
 		}
 	}
-	return l.RemoveObsolete()
+	_ = l.RemoveObsolete() // a later call tries again
+	return nil
 }
 
 // isOurs reports whether a Log creates files with such a name. Other files are left alone.

@@ -68,6 +68,9 @@ func (l *Log) disposeSnapshot(n uint64) error {
 		l.noteRepair(replica.RepairTorn, name, 0, "a snapshot was cut short")
 	} else if s.Index > l.here.latest.Index {
 		l.unpublished = append(l.unpublished, name)
+	} else {
+		l.discard(name)
+		return nil
 	}
 	return l.dir.Remove(name)
 }

@@ -393,7 +393,8 @@ func (l *Log) Close() error {
 		err = l.writeState()
 	}
 	l.opened = false
-	return errors.Join(err, l.RemoveObsolete(), l.dropSpare(), l.closeFiles())
+	_ = l.RemoveObsolete() // otherwise the next recovery does
+	return errors.Join(err, l.dropSpare(), l.closeFiles())
 }
 
 // closeFiles closes all open files.

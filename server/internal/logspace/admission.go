@@ -22,8 +22,7 @@ const (
 	Proposal Allowance = iota
 	// Follower lets a follower take what its leader has admitted.
 	Follower
-	// Emergency applies while saves fail. It admits the commands that delete data, which may let the next save succeed. They
-	// may use most of the room that was kept for the state to grow.
+	// Emergency applies while saves fail. It admits the commands that delete data, which may let the next save succeed.
 	Emergency
 )
 

@@ -145,8 +145,10 @@ func (d *disk) update(in *Input, state uint64) room {
 
 	d.limit = max(r.bytes/2, least)
 
-	// If another program takes the space, the log may already be larger than that. It must still take some deletions.
-	d.emergencyLimit = max(d.limit/4*7, min(d.emergencyLimit, d.grown(in.Files.Written)+least))
+	// A snapshot that fails may fit once data is deleted, so deletions get most of the space that was kept for it. If another
+	// program has taken the space, the log may already be larger than that, and must still take some.
+	deletions := max(minus(d.logSpace, d.retained)/4*3, d.limit)
+	d.emergencyLimit = max(deletions, min(d.emergencyLimit, d.grown(in.Files.Written)+least))
 	return r
 }
 
@@ -185,5 +187,5 @@ func (d *disk) beginsMeasurement(in *Input) bool {
 func (d *disk) isFull(in *Input) bool {
 	f := &in.Files
 	available := d.logFree + uint64(f.SpareBytes+f.BacklogBytes)
-	return f.Full || d.logFree != 0 && available < uint64(f.UnallocatedBytes)
+	return f.Full || d.logFree != 0 && !f.Preallocating && available < uint64(f.UnallocatedBytes)
 }

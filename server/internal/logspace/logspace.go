@@ -6,6 +6,7 @@
 // overrides both. The room is the space that the log has or could get, without what the next snapshot needs. The log may
 // take half of it, because the state may grow by as much as the log, and a snapshot is due at a quarter. Segments that wait
 // for reuse, and the backlog for followers, may use what the log does not need yet, and are given up as soon as it does.
+// So is an older snapshot that a follower or a backup is still reading.
 //
 // Writes therefore never stop for lack of space if two snapshots and six segments fit on the disk. That assumes that
 // a command is much smaller than a segment, and adds no more than its own size to the state.
@@ -88,6 +89,8 @@ type Decision struct {
 	ResidentBytes, BacklogBytes uint64
 	// CompactsAll means that a compaction must keep no entries in the log for followers, who may still find them in the backlog.
 	CompactsAll bool
+	// DropsOlder ends the transfers and backups of snapshots before the latest, whose space a save needs.
+	DropsOlder bool
 	// Trim returns the segments that wait for reuse to the file system.
 	Trim bool
 

@@ -224,3 +224,21 @@ func TestLogThatLosesItsSpaceTakesSomeMoreWrites(t *testing.T) {
 		t.Errorf("the log takes %d bytes in an emergency, and then %d", free, more)
 	}
 }
+
+func TestDeletionsMayUseTheSpaceOfASnapshotThatDoesNotFit(t *testing.T) {
+	const state = 1 << 30
+	in := Input{
+		Settings: Settings{ID: 1, SnapshotBytes: 64 << 20, MemoryBytes: 1 << 30, Fetches: true},
+		Latest:   Snapshot{Index: 1, Bytes: state},
+		Files:    wal.Usage{SnapshotBytes: state, NextBytes: segment, SegmentsBytes: segment},
+	}
+	p := New(&in)
+	p.Step(&in)
+	p.NoteFree(state+segment, state+segment)
+	p.Step(&in)
+
+	log := &Log{CanCompact: true}
+	if usual, free := p.Free(log, Proposal), p.Free(log, Emergency); usual != limitSegmentsMin*segment || free < state/2 {
+		t.Errorf("the log may take %d bytes, or %d in an emergency", usual, free)
+	}
+}

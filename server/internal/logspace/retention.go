@@ -16,7 +16,7 @@ func (p *Policy) Reclaim(index core.Index) {
 	p.history.trimAt = max(p.history.trimAt, index)
 }
 
-// decideRetention sets BacklogBytes, CompactsAll and Trim.
+// decideRetention sets BacklogBytes, CompactsAll, DropsOlder and Trim.
 func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
 	// The log and the state may each grow by the usual size before the next decision takes effect.
 	usual := usualBytes(in)
@@ -41,6 +41,8 @@ func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
 		d.Trim = h.trims || backlog+uint64(in.Files.SpareBytes) > optional
 		h.trims = false
 	}
+
+	d.DropsOlder = p.disk.save.withData && (r.tight || r.bytes < 2*limitSegmentsMin*uint64(in.Files.NextBytes))
 
 	// Small entries take whole blocks, so those that are kept for followers can take a hundred times their size on disk.
 	d.CompactsAll = in.Fetches && p.disk.retained > p.disk.limit/2

@@ -2,36 +2,35 @@ package shortage
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-// A transfer whose chunk has not fit fails only at its last chunk, and the free space may change in between.
-func TestReceiveGateCountsSpaceFromTheFailedChunk(t *testing.T) {
-	const received = 50 << 20
+func TestGateFollowsTheFreeSpace(t *testing.T) {
+	const size = 50 << 20
 	for what, c := range map[string]struct {
-		freeAtEnd int64
-		open      bool
+		free  []int64 // in each second
+		pause time.Duration
 	}{
-		"nothing is freed":                 {1, false},
-		"only the transfer's file is gone": {1 + received, false},
-		"an operator has freed space":      {1 << 30, true},
+		"nothing is freed":                     {[]int64{size / 2}, fullPauseMin},
+		"an operator frees some space":         {[]int64{1, 1, 1, size / 2}, 4 * time.Second},
+		"space was freed at once, or is quota": {[]int64{1 << 30}, pauseMin},
 	} {
-		var g Gate
-		g.NoteFree(1+received, time.Time{})
-		g.Begin()
-		g.Starve(received)
-		g.NoteFree(1, time.Time{})
-		g.Close(received)
-		g.NoteFree(1, time.Time{}) // it began while the transfer's file was there
+		synctest.Test(t, func(t *testing.T) {
+			var g Gate
+			g.Begin()
+			g.Starve()
+			g.Close(size)
+			begin := time.Now()
+			g.NoteFree(1, begin) // the transfer's file was still there
 
-		later := time.Now().Add(time.Second)
-		g.NoteFree(c.freeAtEnd, later)
-		if g.IsOpen() != c.open {
-			t.Errorf("%s: the gate is open: %t", what, !c.open)
-		}
-		g.NoteFree(1<<30, later)
-		if !g.IsOpen() {
-			t.Errorf("%s: the gate stays closed although there is space", what)
-		}
+			for i := 0; !g.IsOpen(); i++ {
+				time.Sleep(time.Second)
+				g.NoteFree(c.free[min(i, len(c.free)-1)], time.Now())
+			}
+			if pause := time.Since(begin); pause != c.pause {
+				t.Errorf("%s: the pause takes %v, want %v", what, pause, c.pause)
+			}
+		})
 	}
 }

@@ -42,9 +42,10 @@ func (s *diskCopy) startAgain(files *vfs.Mem, d *Rand) (replica.Opened, error) {
 func (s *diskCopy) tryStart(d *Rand) error {
 	for range 3 {
 		dir := &failingDir{files: s.files.Clone(), failAt: s.started.drawCall(d)}
-		found, err := wal.New(dir, s.options).Open()
+		log := wal.New(dir, s.options)
+		found, err := log.Open()
 		switch {
-		case err == nil && (dir.failed.changes() || !simdisk.SameState(&found.State, &s.found.State)):
+		case err == nil && (dir.failed.changes() && !dir.repeatsRemoval(log) || !simdisk.SameState(&found.State, &s.found.State)):
 			return fmt.Errorf("a start cannot %v, and continues with %s%s; without the error it finds %s",
 				dir.failed, simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&s.found.State))
 		case err != nil && !errors.Is(err, errCall):

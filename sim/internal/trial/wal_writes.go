@@ -28,8 +28,9 @@ func (s *diskCopy) tryWrites(d *Rand) error {
 	return err
 }
 
-// hasRemovedSince reports whether the call that has failed is a removal, and a later one has made up for it.
-func (f *failingDir) hasRemovedSince() bool {
+// repeatsRemoval reports whether the call that has failed is a removal, and the log makes up for it when it is asked.
+func (f *failingDir) repeatsRemoval(log *wal.Log) bool {
+	_ = log.RemoveObsolete() // the file shows the result
 	_, err := f.files.Read(f.failed.name)
 	return f.failed.verb == "remove" && errors.Is(err, fs.ErrNotExist)
 }
@@ -106,7 +107,7 @@ func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	switch {
 	case err != nil && !errors.Is(err, errCall):
 		return err
-	case err == nil && dir.failed != nil && dir.failed.changes() && !dir.hasRemovedSince():
+	case err == nil && dir.failed != nil && dir.failed.changes() && !dir.repeatsRemoval(w.log):
 		return errors.New("it reports no error")
 	case dir.files.InUse != 0 || w.held != 0:
 		return fmt.Errorf("the log is closed, but has %d files open and holds its lock %d times",
