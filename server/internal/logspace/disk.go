@@ -23,6 +23,7 @@ const (
 type disk struct {
 	// The free space at the latest measurement, plus what the log had then.
 	logSpace, snapshotSpace uint64
+	snapshotBytes           int64  // the size of the latest snapshot then
 	logFree                 uint64 // or zero before the first measurement
 	// limit bounds the growth of the log since the latest snapshot began, and emergencyLimit does while saves fail.
 	limit, emergencyLimit uint64
@@ -48,11 +49,12 @@ type save struct {
 
 // measurement is the latest one that was begun.
 type measurement struct {
-	pending   bool
-	at        time.Duration
-	written   int64
-	discarded uint64
-	logBytes  uint64
+	pending       bool
+	at            time.Duration
+	written       int64
+	discarded     uint64
+	logBytes      uint64
+	snapshotBytes int64
 	// unfinished bounds the space that a save in progress may have taken.
 	unfinished uint64
 }
@@ -96,6 +98,7 @@ func (p *Policy) NoteFree(log, snapshots uint64) {
 	update(&d.logSpace, log)
 	update(&d.snapshotSpace, snapshots)
 	d.logFree = log
+	d.snapshotBytes = m.snapshotBytes
 }
 
 func (d *disk) noteSnapshot(in *Input) {
@@ -126,8 +129,10 @@ func (d *disk) update(in *Input, state uint64) room {
 	segment := uint64(in.Files.NextBytes)
 
 	r := room{bytes: d.logSpace, tight: in.Short}
-	if d.snapshotSpace > d.next {
-		r.bytes = min(r.bytes, d.snapshotSpace-d.next)
+	unmeasured := uint64(max(in.Files.SnapshotBytes-d.snapshotBytes, 0)) // a larger snapshot has replaced the measured one
+	left := minus(d.snapshotSpace, unmeasured+d.next)
+	if left > 0 {
+		r.bytes = min(r.bytes, left)
 	} else { // a smaller log would not help, and the estimate may be wrong
 		r.tight = true
 	}
@@ -169,11 +174,12 @@ func (d *disk) beginsMeasurement(in *Input) bool {
 	}
 
 	*m = measurement{
-		pending:   true,
-		at:        in.Now,
-		written:   in.Files.Written,
-		discarded: in.Files.Discarded,
-		logBytes:  uint64(in.Files.SegmentsBytes),
+		pending:       true,
+		at:            in.Now,
+		written:       in.Files.Written,
+		discarded:     in.Files.Discarded,
+		logBytes:      uint64(in.Files.SegmentsBytes),
+		snapshotBytes: in.Files.SnapshotBytes,
 	}
 	// A save that follows the previous one at once has hardly begun. Without this, the room could never grow again.
 	if d.save.withData && !d.stale {

@@ -100,7 +100,7 @@ func (m *replicaModel) step() {
 func (m *replicaModel) measure(begins bool) {
 	if begins {
 		m.free = m.freeSpace()
-		m.measureAfter = m.random.IntN(2)
+		m.measureAfter = m.random.IntN(20)
 	}
 	if m.measureAfter == 0 {
 		m.policy.NoteFree(uint64(max(m.free[0], 1)), uint64(max(m.free[1], 1)))
