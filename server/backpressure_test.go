@@ -129,6 +129,9 @@ func TestOverloadEndsWithTheLoad(t *testing.T) {
 				if appliedInTime < capacity*8/10 || got.unknown.Load() > offered*load.unknownPercent/100 {
 					t.Errorf("%v; %d during the burst, of a capacity of %d", &got, appliedInTime, capacity)
 				}
+				if load.onlyLeader { // the follower may have sent commands that end after their deadline
+					time.Sleep(time.Second)
+				}
 				c.wantServed(2*load.cost + 100*ms)
 
 				n, _ := strconv.ParseInt(c.get(c.leader, "n"), 10, 64)
