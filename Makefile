@@ -122,7 +122,7 @@ progsim-losses:
 
 # Measure what the disk model adds to the CPU time of a seed.
 progsim-cost:
-	$(GO) test -C examples/peers/programs -bench DiskModel -benchtime 4x -timeout 1h ./ledger
+	$(GO) test -C examples/peers/programs -bench DiskModel -benchtime 4x -timeout 1h ./stores
 
 # A short run of each tool: the two simulators, the model checker, and faults on real processes, the second time with
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.

@@ -216,7 +216,8 @@ const calmFailuresMax = 3
 func (b *boot) failed(reason string) {
 	kernel.Outside(func() {
 		w := b.world
-		w.engine.Logf("%s", reason)
+		event, _, _ := strings.Cut(reason, lastOutputLabel) // the timeline has that line already
+		w.engine.Logf("%s", event)
 		b.noteFailure(reason)
 		if w.isCalm() && !b.mayRefuseToStart() {
 			b.calmFailures++
@@ -318,6 +319,9 @@ func (m *machine) kill(vanish bool) {
 	})
 }
 
+// lastOutputLabel follows the reason of an exit. The output tells one call of log.Fatal from another.
+const lastOutputLabel = "\nits last output was: "
+
 // exit implements kernel.Options.Exit.
 func (w *World) exit(p *kernel.Process, code int, crash string) {
 	b := w.bootOf(p)
@@ -336,7 +340,7 @@ func (w *World) exit(p *kernel.Process, code int, crash string) {
 		reason += " during its shutdown"
 	}
 	if crash == "" && b.lastOutput != "" {
-		reason += "\nits last output was: " + b.lastOutput
+		reason += lastOutputLabel + b.lastOutput
 	}
 
 	switch {

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
 const shakyProgram = `package shaky
@@ -41,6 +42,9 @@ func TestFixed(t *testing.T) { simulate(t, 1000) }
 // A test in a module outside the checkout is hunted in shards, merged, shrunk and replayed.
 func TestProgramCommands(t *testing.T) {
 	testsize.VerySlow(t)
+	if tools, err := toolchain.Prepare(t.Context(), ".", t.TempDir(), nil); err == nil && tools.Inexact != nil {
+		t.Skip(tools.Inexact)
+	}
 	root, err := filepath.Abs("../..")
 	sums, _ := os.ReadFile(filepath.Join(root, "go.sum"))
 	if err != nil || sums == nil {

@@ -1,7 +1,8 @@
+//go:build linux
+
 package badger
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log"
@@ -12,27 +13,43 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
-	"github.com/seaworthy-raft/seaworthy/examples/peers/programs/ledger"
+	"github.com/seaworthy-raft/seaworthy/examples/peers/programs/stores"
+	"github.com/seaworthy-raft/seaworthy/progsim"
 )
 
-func TestBadger(t *testing.T) { ledger.Simulate(t, open) }
+func TestBadger(t *testing.T) {
+	stores.Check(t, progsim.Store[*badger.DB]{
+		Open: func(dir string) (*badger.DB, error) { return badger.Open(options(dir)) },
+		Put: func(db *badger.DB, key, value []byte) error {
+			return db.Update(func(tx *badger.Txn) error { return tx.Set(key, value) })
+		},
+		Get: get,
+		Delete: func(db *badger.DB, key []byte) error {
+			return db.Update(func(tx *badger.Txn) error { return tx.Delete(key) })
+		},
+	})
+}
 
-var (
-	countKey     = []byte("count")
-	recordPrefix = []byte("record")
-)
-
-type store struct{ *badger.DB }
-
-// open uses small tables, so that a run flushes and compacts them.
-func open(dir string, sync bool) (ledger.Store, error) {
-	options := badger.DefaultOptions(dir).WithSyncWrites(sync).WithMemTableSize(128 << 10).
-		WithValueThreshold(1 << 10).WithValueLogFileSize(1 << 20).WithBlockCacheSize(1 << 20)
-	if os.Getenv("CARRY_ON") == "" {
-		options.Logger = failStop{options.Logger}
+func get(db *badger.DB, key []byte) ([]byte, error) {
+	tx := db.NewTransaction(false)
+	defer tx.Discard()
+	item, err := tx.Get(key)
+	if errors.Is(err, badger.ErrKeyNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
-	db, err := badger.Open(options)
-	return store{db}, err
+	return item.ValueCopy(nil)
+}
+
+// options has small tables, so that a run flushes and compacts them.
+func options(dir string) badger.Options {
+	o := badger.DefaultOptions(dir).WithSyncWrites(stores.Sync).WithMemTableSize(128 << 10).
+		WithValueThreshold(1 << 10).WithValueLogFileSize(1 << 20).WithBlockCacheSize(1 << 20)
+	if os.Getenv("CARELESS") == "" {
+		o.Logger = failStop{o.Logger}
+	}
+	return o
 }
 
 // failStop ends the process when badger logs a disk error. Otherwise badger would append after the hole that the error
@@ -47,39 +64,4 @@ func (f failStop) Warningf(format string, args ...any) {
 		log.Fatal(text)
 	}
 	f.Logger.Warningf("%s", text)
-}
-
-func (s store) Append(record func(uint64) []byte) (n uint64, err error) {
-	err = s.Update(func(tx *badger.Txn) error {
-		item, err := tx.Get(countKey)
-		if err == nil {
-			err = item.Value(func(count []byte) error {
-				n = binary.BigEndian.Uint64(count)
-				return nil
-			})
-		}
-		if err != nil && !errors.Is(err, badger.ErrKeyNotFound) {
-			return err
-		}
-
-		n++
-		number := binary.BigEndian.AppendUint64(nil, n)
-		return errors.Join(tx.Set(countKey, number), tx.Set([]byte(string(recordPrefix)+string(number)), record(n)))
-	})
-	return n, err
-}
-
-func (s store) Scan(visit func(uint64, []byte)) error {
-	return s.View(func(tx *badger.Txn) error {
-		records := tx.NewIterator(badger.IteratorOptions{Prefix: recordPrefix})
-		defer records.Close()
-		for records.Rewind(); records.Valid(); records.Next() {
-			value, err := records.Item().ValueCopy(nil)
-			if err != nil {
-				return err
-			}
-			visit(binary.BigEndian.Uint64(records.Item().Key()[len(recordPrefix):]), value)
-		}
-		return nil
-	})
 }

@@ -1,68 +1,41 @@
+//go:build linux
+
 package sqlite
 
 import (
 	"database/sql"
-	"errors"
-	"path/filepath"
 	"testing"
 
 	_ "modernc.org/sqlite" // registers the driver
 
-	"github.com/seaworthy-raft/seaworthy/examples/peers/programs/ledger"
+	"github.com/seaworthy-raft/seaworthy/examples/peers/programs/stores"
+	"github.com/seaworthy-raft/seaworthy/progsim"
 )
 
-func TestSQLite(t *testing.T) { ledger.Simulate(t, open) }
+// sqliteStore returns a store with the given pragmas.
+func sqliteStore(pragmas string) progsim.Store[*sql.DB] {
+	return progsim.Store[*sql.DB]{
+		Open: func(dir string) (*sql.DB, error) {
+			db, _ := sql.Open("sqlite", dir+"/data.db?"+pragmas) // only an unknown driver fails here
+			_, err := db.Exec("CREATE TABLE IF NOT EXISTS data (key PRIMARY KEY, value)")
+			return db, err
+		},
+		Put: func(db *sql.DB, key, value []byte) error {
+			_, err := db.Exec("REPLACE INTO data VALUES (?, ?)", key, value)
+			return err
+		},
+		Get: func(db *sql.DB, key []byte) (value []byte, err error) {
+			err = db.QueryRow("SELECT (SELECT value FROM data WHERE key = ?)", key).Scan(&value)
+			return value, err
+		},
+	}
+}
 
-type store struct{ *sql.DB }
-
-// open uses a short write-ahead log, so that a run has many checkpoints.
-func open(dir string, sync bool) (ledger.Store, error) {
+// The write-ahead log is short, so that a run has many checkpoints.
+func TestSQLite(t *testing.T) {
 	level := "off"
-	if sync {
+	if stores.Sync {
 		level = "full"
 	}
-	db, err := sql.Open("sqlite", filepath.Join(dir, "ledger.db")+
-		"?_pragma=journal_mode(wal)&_pragma=wal_autocheckpoint(50)&_pragma=synchronous("+level+")")
-	if err != nil {
-		return nil, err
-	}
-	db.SetMaxOpenConns(1)
-	if _, err := db.Exec("CREATE TABLE IF NOT EXISTS records (n INTEGER PRIMARY KEY, record BLOB)"); err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	return store{db}, nil
-}
-
-func (s store) Append(record func(uint64) []byte) (n uint64, err error) {
-	tx, err := s.Begin()
-	if err != nil {
-		return 0, err
-	}
-	defer tx.Rollback()
-
-	if err := tx.QueryRow("SELECT ifnull(max(n), 0) + 1 FROM records").Scan(&n); err != nil {
-		return 0, err
-	}
-	if _, err := tx.Exec("INSERT INTO records VALUES (?, ?)", n, record(n)); err != nil {
-		return 0, err
-	}
-	return n, tx.Commit()
-}
-
-func (s store) Scan(visit func(uint64, []byte)) error {
-	rows, err := s.Query("SELECT n, record FROM records ORDER BY n")
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var n uint64
-		var record []byte
-		if err := rows.Scan(&n, &record); err != nil {
-			return err
-		}
-		visit(n, record)
-	}
-	return rows.Err()
+	stores.Check(t, sqliteStore("_pragma=journal_mode(wal)&_pragma=wal_autocheckpoint(50)&_pragma=synchronous("+level+")"))
 }

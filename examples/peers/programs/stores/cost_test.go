@@ -1,7 +1,8 @@
-package ledger
+//go:build linux
+
+package stores
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -21,16 +22,14 @@ func BenchmarkDiskModel(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			for _, rate := range []int{10, 100} {
-				b.Run(fmt.Sprint("rate=", rate), func(b *testing.B) { compare(b, r, test, fmt.Sprint("RATE=", rate)) })
-			}
+			compare(b, r, test)
 		})
 	}
 }
 
-func compare(b *testing.B, r *runner.Runner, test program.Test, rate string) {
+func compare(b *testing.B, r *runner.Runner, test program.Test) {
 	cpu := func(p engine.Plan, without string) time.Duration {
-		run, err := r.RunContext(b.Context(), p, rate, "WITHOUT="+without)
+		run, err := r.RunContext(b.Context(), p, "WITHOUT="+without)
 		if err != nil {
 			b.Fatal(err)
 		} else if run.Property != "" {
