@@ -8,16 +8,17 @@
 # manifest.go leaves a short or unsynced record in MANIFEST, and the flush appends another when it retries. Open then
 # fails.
 #
-# The simulator evicts such pages at once, which is the worst that Linux may do. A short write needs no eviction.
+# A short write leaves its hole without any eviction.
 #
 # A third loss needs no hole. If a compaction cannot create a table, "defer inflightBuilders.Done(err)" in levels.go drops
 # the error, because it evaluates err at once. The compaction then deletes its input tables, and with them their data.
 #
 # This script hunts with examples/peers/programs/badger, and shrinks one failure of each kind. The control replays it
-# with a logger that exits at the first disk error. It also turns on a run-time switch in a patched copy of badger, which
-# keeps the compaction's error. For the first two kinds only the logger changes, and for the third only the switch.
+# with a program that exits at the first disk error. It also turns on a run-time switch in a patched copy of badger, which
+# keeps the compaction's error. For the first two kinds only the program changes, and for the third only the switch.
 #
-# Seen with github.com/dgraph-io/badger/v4 v4.9.6 and go1.26.8 on linux/amd64; the output was:
+# Seen with github.com/dgraph-io/badger/v4 v4.9.6 and go1.26.8 on linux/amd64. With an earlier workload, whose seeds and
+# messages differ, the output was:
 #
 #   seed 10 violates Durability with 2 of its 61 steps:
 #   the store has 146 records, but 191 were acknowledged
@@ -73,16 +74,16 @@ reproduce() {
 	small=${found%/*}/small
 	sed -n 2p "$small/timeline.txt"
 
-	CARRY_ON= KEEP_ERROR=1
+	CARELESS= KEEP_ERROR=1
 	simulate replay "$small"
 	echo "control: $(grep '^seed' "$dir/log")"
 	grep -q '^seed.*passed' "$dir/log" || changed "the control fails too"
 }
 
-export CARRY_ON KEEP_ERROR
-for symptom in 'were acknowledged' 'Manifest file might be corrupted'; do
-	CARRY_ON=1 KEEP_ERROR=1
+export CARELESS KEEP_ERROR
+for symptom in 'was acknowledged' 'Manifest file might be corrupted'; do
+	CARELESS=1 KEEP_ERROR=1
 	reproduce "$symptom"
 done
-CARRY_ON= KEEP_ERROR=
-reproduce 'in place of record'
+CARELESS= KEEP_ERROR=
+reproduce 'was acknowledged'

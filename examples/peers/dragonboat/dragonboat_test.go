@@ -32,6 +32,7 @@ var members = map[uint64]dragonboat.Target{1: "a:7000", 2: "b:7000", 3: "c:7000"
 func TestDragonboat(t *testing.T) {
 	progsim.Run(t, 3, func(w *progsim.World) {
 		w.With("power-loss", "disk-error", "clock")
+		w.AllowExits()                 // it may panic on purpose at a disk error
 		expert := config.ExpertConfig{ // few workers and small buffers, since there is only one shard
 			LogDB:  config.GetTinyMemLogDBConfig(),
 			Engine: config.EngineConfig{ExecShards: 1, CommitShards: 1, ApplyShards: 1, SnapshotShards: 2, CloseShards: 1},

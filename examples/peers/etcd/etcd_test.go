@@ -24,6 +24,7 @@ func TestEtcd(t *testing.T) {
 	wal.SegmentSizeBytes = 64 << 10 // so that a run fills several segments
 	progsim.Run(t, 3, func(w *progsim.World) {
 		w.With("power-loss", "disk-error", "clock")
+		w.AllowExits() // it may panic on purpose at a disk error
 		changes := map[int64]string{}
 		for _, name := range []string{"a", "b", "c"} {
 			w.Machine(name, func(dir string) error { return serve(w, name, dir) })

@@ -28,7 +28,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 func TestRaft(t *testing.T) {
 	progsim.Run(t, 3, func(w *progsim.World) {
 		w.With("power-loss", "disk-error", "clock")
-		w.AllowExits() // the library and must both panic at a disk error
+		w.AllowExits() // at a disk error, the library panics on purpose, and so does this test
 		members := []raft.Server{{ID: "a", Address: "a:7000"}, {ID: "b", Address: "b:7000"}, {ID: "c", Address: "c:7000"}}
 		applied := map[int]string{}
 		for i, self := range members {

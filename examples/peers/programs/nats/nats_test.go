@@ -22,6 +22,7 @@ import (
 func TestJetStream(t *testing.T) {
 	progsim.Run(t, 3, func(w *progsim.World) {
 		w.With("power-loss", "disk-error", "clock")
+		w.AllowExits() // it may panic on purpose at a disk error
 		w.Without(strings.Fields(os.Getenv("WITHOUT"))...)
 		for _, name := range []string{"a", "b", "c"} {
 			w.Machine(name, func(dir string) error { return serve(w, name, dir) })
