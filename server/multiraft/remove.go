@@ -26,7 +26,8 @@ import (
 // or has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports
 // the name as "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that
 // has none, or whose directory also runs as a copy. The group that remains can be removed only on a host that has a
-// replica of it.
+// replica of it. A repeated call can still end a group that the first one did not know of, so check [Host.Placement]
+// before you repeat it.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err

@@ -39,8 +39,8 @@ func (h *Host) Restore(ctx context.Context, name string, backup io.Reader, hosts
 }
 
 // Replace is like [Host.Restore], but takes the name from the existing groups, whether or not they have a quorum: those
-// that this host can find or has heard of, and the one that made the backup. If the backup cannot be restored, they
-// continue.
+// that this host can find or has heard of, and the one that made the backup, if it has this name. If the backup cannot
+// be restored, they continue.
 //
 // Each host stops its old replica as soon as it hears of the new group, and sets the files aside. Until then, old hosts
 // that form a quorum keep serving, and the new group lacks their writes. So unless Replace has reached a majority of
