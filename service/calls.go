@@ -32,13 +32,6 @@ const (
 
 var errTooLarge = node.NewError("too_large", fmt.Sprintf("an argument may have up to %d bytes", machine.BytesMax))
 
-// signature is what a replica must know about an operation before it runs.
-type signature struct {
-	read  bool
-	since uint32
-	check func(argument []byte) error
-}
-
 // attempt is execute without the metrics.
 func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Level, share *node.Share) (result server.Result, err error) {
 	op, ok := r.ops[c.Name]
@@ -46,11 +39,11 @@ func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Lev
 		return result, node.NewError("not_found", fmt.Sprintf("there is no command or query %.64q, only %s", c.Name,
 			strings.Join(slices.Sorted(maps.Keys(r.ops)), ", ")))
 	}
-	if err := op.check(c.Argument); err != nil {
+	if err := op.Check(c.Argument); err != nil {
 		return result, web.BadRequest(fmt.Sprintf("the argument of %s is invalid: %.300v", c.Name, err))
 	}
 	began := time.Now()
-	if op.read {
+	if op.Read {
 		query := (&machine.Call{Name: c.Name, Argument: c.Argument}).Encode()
 		err = r.node.WithLeader(ctx, func() (err error) {
 			result, err = r.node.Read(ctx, query, level, share)
@@ -61,7 +54,7 @@ func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Lev
 		share.Charge(len(result.Reply))
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
-		r.node.Record(op.read, time.Since(began), err)
+		r.node.Record(op.Read, time.Since(began), err)
 	}
 	if err != nil {
 		return result, err
@@ -71,7 +64,7 @@ func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Lev
 }
 
 // resultOf returns the encoded result in a reply, or the error that clients see.
-func resultOf(name string, op signature, reply []byte) ([]byte, error) {
+func resultOf(name string, op *machine.Op, reply []byte) ([]byte, error) {
 	if len(reply) == 0 {
 		return nil, server.ErrUnknown
 	}
@@ -82,13 +75,13 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 		e, _ := machine.RejectionOf(machine.Status(reply[0]), rest)
 		return nil, (&Rejection{Message: e.Message, Reason: e.Reason, fields: e.Fields, wraps: e.Wraps}).response()
 	case machine.NoSuchOp:
-		if version, err := strconv.ParseUint(string(rest), 10, 32); err != nil || uint64(op.since) <= version {
+		if version, err := strconv.ParseUint(string(rest), 10, 32); err != nil || uint64(op.Since) <= version {
 			return nil, buildsDiffer("the leader's build has no command " + name)
 		}
 		return nil, notInEffect(name, op)
 	case machine.BadResult:
 		e := &node.Error{Code: "bad_result", Message: name + ": " + string(rest), Applied: node.Unknown}
-		if op.read {
+		if op.Read {
 			e.Applied = "no"
 		}
 		return nil, node.WithStatus(e, http.StatusUnprocessableEntity) // a retry would get the same answer
@@ -110,7 +103,7 @@ func buildsDiffer(what string) *node.Error {
 }
 
 // submitCall proposes a call, unless the version in effect does not allow it.
-func (r *Replica) submitCall(ctx context.Context, c machine.Call, op signature) (server.Result, error) {
+func (r *Replica) submitCall(ctx context.Context, c machine.Call, op *machine.Op) (server.Result, error) {
 	if err := r.checkAllowed(ctx, &c, op); err != nil {
 		return server.Result{}, err
 	}
@@ -231,7 +224,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	c := machine.Call{Name: q.PathValue("name")}
 	op, known := r.ops[c.Name]
 	level, err := server.ParseLevel(q.Params.Get("consistency"))
-	switch command := known && !op.read; {
+	switch command := known && !op.Read; {
 	case err != nil:
 		return web.BadRequest(err.Error())
 	case command && q.Method != http.MethodPost:
@@ -253,7 +246,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	if c.Session, c.Serial, err = q.Session(); err != nil {
 		return err
 	}
-	if c.Session != 0 && known && !op.read {
+	if c.Session != 0 && known && !op.Read {
 		if c.User, err = r.sessionUser(q.Request); err != nil {
 			return err
 		}
@@ -279,7 +272,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	switch {
 	case q.Params.Has("wait"):
 		result, changed, err = r.serveWait(q, &c, execute)
-	case op.read:
+	case known && op.Read:
 		result, err = answerOf(execute(q.Context()))
 	default:
 		result.Result, err = execute(q.Context())
@@ -289,7 +282,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	}
 	r.admin.NameCluster(q.W)
 	head := q.W.Header()
-	if head.Set("Index", strconv.FormatUint(uint64(result.Index), 10)); op.read {
+	if head.Set("Index", strconv.FormatUint(uint64(result.Index), 10)); op.Read {
 		head.Set(tagHeader, result.tag)
 	}
 	if result.Level == server.Stale {

@@ -21,6 +21,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
 )
@@ -32,7 +33,7 @@ type Replica struct {
 	admin       *admin.Handler
 	metrics     *metrics.Metrics
 	calls       *prometheus.HistogramVec // see execute
-	ops         map[string]signature
+	ops         map[string]*machine.Op
 	acceptedBy  func(version uint32) uint32
 	transition  *atomic.Pointer[schema.Transition] // the machine's
 	contentType string
@@ -57,7 +58,7 @@ type Replica struct {
 // newReplica returns a replica that has been set up. transition is its machine's, or nil in a test.
 func (s *untyped) newReplica(running *server.Server, o node.Options, profile bool,
 	transition *atomic.Pointer[schema.Transition]) (*Replica, error) {
-	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
+	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: s.ops,
 		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
 	serving, drain := context.WithCancel(context.Background())
 	r.stopping = serving.Done()
@@ -76,9 +77,6 @@ func (s *untyped) newReplica(running *server.Server, o node.Options, profile boo
 	}
 	if s.Codec != nil {
 		r.contentType = "application/octet-stream"
-	}
-	for name, op := range s.ops {
-		r.ops[name] = signature{op.Read, op.Since, op.Check}
 	}
 	r.acceptedBy = s.definition().AcceptedBy
 	r.transition = cmp.Or(transition, new(atomic.Pointer[schema.Transition]))

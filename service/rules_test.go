@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -131,6 +132,48 @@ func TestCallsThatOnlyTheNewBuildAllows(t *testing.T) {
 				c.await(2, "200 2", "POST /v1/call/new", `{"Status":"refunded","Count":777}`)
 			}
 		})
+	}
+}
+
+// summing returns a machine whose command follows the manual: it rejects what an int8 cannot hold until version 2.
+func summing[N int8 | int64](version uint32) *machine.Machine {
+	s := &service.Service[int64]{Name: "sum", Version: version}
+	service.Command(s, "add", func(sum *int64, e service.Entry, n N) (int64, error) {
+		if e.Version < 2 && N(int8(n)) != n {
+			return 0, errors.New("not yet")
+		}
+		*sum += int64(n)
+		return *sum, nil
+	})
+	m := must(s.Machine("")).(*machine.Machine)
+	m.StartRevised()
+	return m
+}
+
+// A replica without the earlier schema logs a value that the earlier build cannot decode. The builds agree only because
+// the command rejects it, so the earlier one must warn, and must not skip it if the version is unchanged.
+func TestValueThatOnlyTheNewBuildDecodes(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	old := summing[int8](1)
+	old.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	next := summing[int64](2)
+	call := machine.Call{Name: "add", Argument: []byte("777"), AcceptedBy: next.Definition.AcceptedBy(1)}
+
+	for _, m := range []*machine.Machine{old, next} {
+		m.Apply(1, 0, call.Encode(), nil)
+		if sum := *m.State.(*int64); sum != 0 || m.Err() != nil {
+			t.Errorf("version %d has the sum %d: %v", m.Supported, sum, m.Err())
+		}
+	}
+	if !strings.Contains(log.String(), "a command is skipped") {
+		t.Errorf("the earlier build has logged %q", &log)
+	}
+
+	call.AcceptedBy = summing[int64](1).Definition.AcceptedBy(1)
+	old.Apply(2, 0, call.Encode(), nil)
+	if !old.Halted() {
+		t.Error("the earlier build has skipped a command that a build of its own version has accepted")
 	}
 }
 

@@ -152,7 +152,7 @@ func TestOutcomes(t *testing.T) {
 // A command that the leader's build lacks has had no effect only if this build has refused it too.
 func TestLeaderLacksACommand(t *testing.T) {
 	for since, applied := range map[uint32]string{0: "unknown", 2: "unknown", 3: "no"} {
-		if _, err := resultOf("wipe", signature{since: since}, []byte("?2")); node.ErrorOf(err).Applied != applied {
+		if _, err := resultOf("wipe", &machine.Op{Since: since}, []byte("?2")); node.ErrorOf(err).Applied != applied {
 			t.Errorf("since version %d: %+v", since, node.ErrorOf(err))
 		}
 	}

@@ -52,7 +52,7 @@ func isOver(t *schema.Transition, running *server.Server) bool {
 }
 
 // checkAllowed returns an error if the version in effect does not allow a command.
-func (r *Replica) checkAllowed(ctx context.Context, c *machine.Call, op signature) error {
+func (r *Replica) checkAllowed(ctx context.Context, c *machine.Call, op *machine.Op) error {
 	if r.refusal(c, op) == nil {
 		return nil
 	}
@@ -63,9 +63,9 @@ func (r *Replica) checkAllowed(ctx context.Context, c *machine.Call, op signatur
 }
 
 // refusal is checkAllowed by what this replica knows at the moment.
-func (r *Replica) refusal(c *machine.Call, op signature) (err error) {
+func (r *Replica) refusal(c *machine.Call, op *machine.Op) (err error) {
 	running := r.node.Server
-	if op.since > running.Version().Cluster {
+	if op.Since > running.Version().Cluster {
 		return notInEffect(c.Name, op)
 	}
 
@@ -86,9 +86,9 @@ func (r *Replica) refusal(c *machine.Call, op signature) (err error) {
 	return err
 }
 
-func notInEffect(name string, op signature) error {
+func notInEffect(name string, op *machine.Op) error {
 	return node.NewError("refused", fmt.Sprintf(
-		"%s needs version %d, which takes effect once every member runs a build that has it", name, op.since))
+		"%s needs version %d, which takes effect once every member runs a build that has it", name, op.Since))
 }
 
 // transitionPause is the time between the attempts of awaitTransition.

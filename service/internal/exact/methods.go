@@ -32,7 +32,6 @@ type gobCodec interface {
 }
 
 func methodsOf(t reflect.Type) methods {
-	// The names are constants, so that the linker can still drop other unused methods.
 	toJSON := values.Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSON") })
 	fromJSON := values.Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSON") })
 	toText := values.Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalText") })

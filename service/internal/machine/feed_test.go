@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// revise is the command that puts the latest revision into effect.
+var revise = []byte{kindRevise, revisionLatest}
+
 // newEmitter returns a machine whose command emits each word of its argument, and replies with its entry's date and a
 // random number. The word "no" rejects the command, and "bad" cannot be encoded.
 func newEmitter(t *testing.T) *Machine {
@@ -78,7 +81,7 @@ func TestStreamsHaveNoSilentGaps(t *testing.T) {
 	wantEvents(t, old, 2, "compacted before 3")
 	wantEvents(t, old, 3, "3[4]")
 
-	m.Apply(3, 0, Revise, nil)
+	m.Apply(3, 0, revise, nil)
 	m.Apply(5, 0, emit("5"), nil)
 	reply := m.Apply(6, 0, emit("6 no"), nil)
 	if r, _ := RejectionOf(Status(reply[0]), reply[1:]); r != (Rejection{"code", `{"a":"b c"}`, "two\nlines", ""}) {
@@ -135,7 +138,7 @@ func TestDatesAndRandomNumbers(t *testing.T) {
 	}{
 		{emit(""), "=0001-01-01 00:00:00"},
 		{at("2030-01-01 12:00:00", emit("")), "M"}, // as for older builds
-		{at("2030-01-01 12:00:00", Revise), "="},
+		{at("2030-01-01 12:00:00", revise), "="},
 		{emit(""), "=2030-01-01 12:00:01"},
 		{at("2030-01-01 11:59:00", emit("")), "=2030-01-01 12:00:01"},
 		{at("2099-01-01 12:00:00", emit("")), "=2099-01-01 12:00:00"},

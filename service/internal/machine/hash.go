@@ -24,9 +24,6 @@ func hashOf(v reflect.Value) uint64 {
 
 const hashOfCycle = 1
 
-// depthMax is the depth that encoding/json can decode.
-const depthMax = 10_000
-
 type hasher struct {
 	types  map[reflect.Type]*typeInfo
 	cyclic bool
@@ -35,7 +32,7 @@ type hasher struct {
 
 type typeInfo struct {
 	marshals  bool
-	zero      []byte // the JSON of the zero value, if marshals is set
+	zero      []byte // the JSON of the zero value, if marshals is set and it has one
 	key, elem *typeInfo
 	fields    []hashedField
 }
@@ -55,7 +52,7 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 	h.types[t] = info
 	switch k := t.Kind(); {
 	case info.marshals:
-		info.zero = zeroJSON(t)
+		info.zero = bytes.Clone(h.json(reflect.New(t)))
 	case k == reflect.Map:
 		info.key, info.elem = h.infoOf(t.Key()), h.infoOf(t.Elem())
 	case k == reflect.Pointer || k == reflect.Slice || k == reflect.Array:
@@ -70,15 +67,8 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 	return info
 }
 
-// zeroJSON returns nil if the zero value cannot be encoded, as that of a type with a constructor may not.
-func zeroJSON(t reflect.Type) (text []byte) {
-	defer func() { _ = recover() }()
-	text, _ = values.Marshal(reflect.New(t).Interface(), true)
-	return text
-}
-
 func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
-	if h.cyclic = h.cyclic || depth > depthMax; h.cyclic {
+	if h.cyclic = h.cyclic || depth > values.DepthMax; h.cyclic {
 		return 0
 	}
 	if info.marshals && v.CanInterface() {
@@ -137,7 +127,7 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 	return sum
 }
 
-// json returns the JSON of a value that encodes itself, which is valid until the next call.
+// json returns the JSON of a value that encodes itself, or nil if that fails. It is valid until the next call.
 func (h *hasher) json(v reflect.Value) []byte {
 	if t, ok := v.Interface().(*time.Time); ok { // the commonest such value
 		if text, err := t.AppendText(append(h.buffer[:0], '"')); err == nil {
@@ -145,8 +135,7 @@ func (h *hasher) json(v reflect.Value) []byte {
 			return h.buffer
 		}
 	}
-	var err error
-	defer values.Survive(&err)
+	defer values.Survive(new(error))
 	text, _ := values.Marshal(v.Interface(), true) // the next snapshot reports an error
 	return text
 }

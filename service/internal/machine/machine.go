@@ -253,7 +253,7 @@ func (m *Machine) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 		return append(reply, byte(SerialReused))
 	}
 	if m.Definition.JSON && len(reply) > start && Status(reply[start]) == OK {
-		return bytes.TrimRight(reply, blankDigits) // v0.3.0 may have stored the reply; see values.CutResult
+		return bytes.TrimRight(reply, values.Blanks) // v0.3.0 may have stored the reply; see values.CutResult
 	}
 	return reply
 }
@@ -403,9 +403,6 @@ func Describe(input []byte) string {
 	}
 	if version := new(replica.ClusterVersion).UpgradeVersion(input); version != 0 {
 		return fmt.Sprint("(upgrade to version ", version, ")")
-	}
-	if string(input) == string(Revise) {
-		return "(revision)"
 	}
 	if string(input) == string(TimerCommand) {
 		return "(timer)"

@@ -17,13 +17,10 @@ const (
 	revisionLatest      = 3
 )
 
-// Revise is the command that puts the latest revision into effect. It must not be modified.
-var Revise = []byte{kindRevise, revisionLatest}
-
 // Revised reports whether revision 1 or a later one is in effect.
 func (m *Machine) Revised() bool { return m.revision > 0 }
 
-// StartRevised puts the latest revision into effect on a new machine, for a simulator that does not propose Revise. A
+// StartRevised puts the latest revision into effect on a new machine, for a simulator that proposes no revision. A
 // snapshot that fails is then an error of the machine, which the simulator reports.
 func (m *Machine) StartRevised() { m.revision, m.least = revisionLatest, revisionLatest }
 

@@ -18,15 +18,11 @@ func (d *Definition) Schema() *schema.Schema {
 		s.State = new(exact.Shape(d.State))
 	}
 
-	describe := schema.DescribeArgument
-	if !d.JSON {
-		describe = schema.DescribeEncoded
-	}
 	for name, op := range d.Ops {
 		if op.Read {
 			continue
 		}
-		s.Commands[name] = schema.Command{Since: op.Since, Argument: *describe(op.Argument)}
+		s.Commands[name] = schema.Command{Since: op.Since, Argument: *schema.DescribeCommand(op.Argument, !d.JSON)}
 	}
 	return s
 }

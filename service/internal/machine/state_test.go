@@ -110,7 +110,7 @@ func TestStateWithoutJSON(t *testing.T) {
 		if _, err := snapshotOf(m); !errors.Is(err, replica.ErrSnapshotDeclined) || m.Err() != nil {
 			t.Errorf("%+v: %v", b, err)
 		}
-		m.Apply(2, 1, Revise, nil)
+		m.Apply(2, 1, revise, nil)
 		for _, m := range []*Machine{m, newBook(t, newHistory, false, b)} {
 			restored := newBook(t, 1, false, book{})
 			if err := restored.Restore(bytes.NewReader(must(snapshotOf(m)))); err != nil || !exact.Equal(restored.State, &b) {

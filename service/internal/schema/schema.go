@@ -140,7 +140,7 @@ func Describe(root reflect.Type, argument bool, layout func(reflect.Type) (membe
 			described.Kind = Opaque
 			hasMethods := values.DecodesItself(t) || values.EncodesItself(t)
 			if hasMethods && len(jsonMembers(t))+len(heldTypes(t)) > 0 {
-				described.JSON = describeArgument(t, false)
+				described.JSON = DescribeCommand(t, false)
 			}
 		case k == reflect.Map:
 			described.Key = describe(t.Key())
@@ -158,12 +158,10 @@ func Describe(root reflect.Type, argument bool, layout func(reflect.Type) (membe
 }
 
 // DescribeArgument returns the shape of an argument in JSON. The result must not be modified.
-var DescribeArgument = values.Cached(func(t reflect.Type) *Shape { return describeArgument(t, false) })
+var DescribeArgument = values.Cached(func(t reflect.Type) *Shape { return DescribeCommand(t, false) })
 
-// DescribeEncoded returns the shape of an argument in a service's own codec.
-func DescribeEncoded(t reflect.Type) *Shape { return describeArgument(t, true) }
-
-func describeArgument(t reflect.Type, goNames bool) *Shape {
+// DescribeCommand is like DescribeArgument. With goNames, it is for a service's own codec.
+func DescribeCommand(t reflect.Type, goNames bool) *Shape {
 	return new(Describe(t, true, func(t reflect.Type) (members []Member, opaque bool) {
 		for _, m := range jsonMembers(t) {
 			member := Member{Name: m.Name, Type: m.Type}

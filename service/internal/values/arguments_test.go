@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
@@ -103,17 +104,91 @@ func TestPromotedUnmarshalLosesNoField(t *testing.T) {
 		}
 	}
 
-	// Here Go promotes the marshaller too, so the JSON lacks the other fields.
-	type signed struct {
-		Owner
-		Amount int
-	}
-	text, err = values.MarshalArgument(&signed{Owner{"ada", "***"}, 5})
-	if err == nil || !strings.Contains(err.Error(), "Amount would change in JSON; give the embedded fields") {
-		t.Errorf("the replica would receive %s: %v", text, err)
-	}
-	must(values.MarshalArgument(&signed{Owner: Owner{"ada", "***"}}))
 	must(values.MarshalArgument(&deposit{Account: Account{"USD"}}))
 	must(values.MarshalArgument(&withdrawal{Account{"USD"}, 5}))
 	must(values.MarshalArgument(&map[string]any{"plain": sent}))
+}
+
+// Signature has only a marshaller, and Cents has private data.
+type (
+	Signature struct{ By string }
+	Cents     struct{ n int }
+)
+
+func (s Signature) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]string{"By": s.By}) }
+func (c Cents) MarshalJSON() ([]byte, error)     { return json.Marshal(c.n) }
+
+type signed struct {
+	*Signature
+	Amount int
+	Cache  int `json:"-"`
+}
+
+// decoding reads all of its fields, but Go still promotes the marshaller.
+type decoding struct {
+	Signature
+	Amount int
+}
+
+func (d *decoding) UnmarshalJSON(text []byte) error {
+	return json.Unmarshal(text, &struct {
+		By     *string
+		Amount *int
+	}{&d.By, &d.Amount})
+}
+
+func TestDataBesideAPromotedMarshallerIsRefused(t *testing.T) {
+	type owned struct {
+		Owner
+		Amount int
+	}
+	type nested struct{ signed }
+	type dated struct { // Go promotes only the MarshalText of the time
+		Cents
+		time.Time
+	}
+	type deeper struct { // Go promotes the marshaller of Cents
+		signed
+		Cents
+	}
+	ada := Signature{"ada"}
+	now := time.Unix(5, 0).UTC()
+
+	for _, c := range []struct {
+		argument values.Pointer
+		lost     string
+	}{
+		{&signed{Signature: &ada, Amount: 5}, "Amount"},
+		{&signed{Signature: &ada, Cache: 5}, ""},
+		{&owned{Owner{"ada", "***"}, 5}, "Amount"},
+		{&owned{Owner: Owner{"ada", "***"}}, ""},
+		{&decoding{ada, 5}, "Amount"},
+		{&decoding{Signature: ada}, ""},
+		{&nested{signed{Signature: &ada, Amount: 5}}, "Amount"},
+		{&nested{signed{Signature: &ada}}, ""},
+		{&dated{Cents{5}, now}, "Cents"},
+		{&dated{Time: now}, ""},
+		{&[]any{deeper{signed: signed{Signature: &ada}}}, "signed"},
+		{&[]any{deeper{Cents: Cents{5}}}, ""},
+	} {
+		text, err := values.MarshalArgument(c.argument)
+		refusal := "would lose the field " + c.lost + " in JSON; give the embedded fields"
+		if c.lost == "" && err != nil || c.lost != "" && (err == nil || !strings.Contains(err.Error(), refusal)) {
+			t.Errorf("%+v is sent as %s: %v", c.argument, text, err)
+		}
+	}
+}
+
+// A mask in the marshaller of a larger struct can be overlooked, but never one in the type of the string.
+func TestMaskedTypeIsRefusedWhateverItHolds(t *testing.T) {
+	type login struct {
+		User     string
+		Password twoWay
+	}
+	for _, password := range []twoWay{"", "ada", "Password", "*"} {
+		text, err := values.MarshalArgument(&login{"ada", password})
+		if err == nil {
+			t.Errorf("%q is sent as %s", string(password), text)
+		}
+	}
 }

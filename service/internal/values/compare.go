@@ -82,7 +82,7 @@ func (c *comparison) differs(why string, fix correction) {
 func (c *comparison) within(s step, visit func(sent, back reflect.Value), sent, back reflect.Value) {
 	switch {
 	case c.bytes > BytesMax: // the corrections cannot be sent anyway
-	case len(c.path) >= 2*depthMax: // a promoted MarshalJSON can hide a cycle from encoding/json
+	case len(c.path) >= 2*DepthMax: // a promoted MarshalJSON can hide a cycle from encoding/json
 		c.differs("is too deep", correction{})
 	default:
 		c.path = append(c.path, s)
@@ -120,8 +120,8 @@ func (c *comparison) compare(sent, back reflect.Value) {
 			if !c.result && replacesString(sent) {
 				c.differs(fmt.Sprintf("needs a plain type, because the marshaller of %s would change a string", t), correction{})
 			}
-			if !c.result && len(undecodedMembers(t)) > 0 && !WritesItself(t) { // the promoted marshaller omits them
-				c.compareMembers(sent, back)
+			if !c.result {
+				c.checkBesideMarshaller(sent)
 			}
 			c.checkOwnText(sent)
 			return
@@ -247,6 +247,23 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 		case c.interfaces == 0 && (!part.CanFloat() || math.Float64bits(part.Float()) != 0):
 			c.remedy = "; give the embedded fields of " + sent.Type().String() + " names"
 			c.within(step{kind: reflect.Struct, member: m}, c.resend, part, other)
+		}
+	}
+}
+
+// checkBesideMarshaller finds the data that a promoted marshaller omits, because it sees only its own embedded field.
+func (c *comparison) checkBesideMarshaller(v reflect.Value) {
+	for _, source := range sourceOf(v.Type(), marshallerOf(v.Type())) {
+		for _, f := range FieldsOf(v.Type()) {
+			info := v.Type().Field(f.Index)
+			if f.Index != source && (info.IsExported() || info.Anonymous) && !v.Field(f.Index).IsZero() {
+				c.remedy = "; give the embedded fields of " + v.Type().String() + " names"
+				c.differs("would lose the field "+info.Name, correction{})
+			}
+		}
+		v = reflect.Indirect(v.Field(source))
+		if !v.IsValid() { // the embedded pointer is nil
+			return
 		}
 	}
 }

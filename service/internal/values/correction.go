@@ -76,7 +76,7 @@ func applyCorrections(text []byte, result reflect.Value) (err error) {
 
 	for _, c := range corrections {
 		steps := strings.Split(c.Path, "/")[1:]
-		if len(steps) > 2*depthMax {
+		if len(steps) > 2*DepthMax {
 			return errUncorrectable
 		}
 		if err := c.apply(result, steps); err != nil {

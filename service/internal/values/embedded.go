@@ -31,7 +31,7 @@ func withSentFields(v reflect.Value, result bool) (reflect.Value, error) {
 
 		fields, ok := sentFields(reflect.Indirect(Open(part)), result)
 		// A promoted Unmarshal method would take the plain fields for the JSON of its marshaller.
-		misread := DecodesItself(fields.Type()) && promotesUnmarshal(t)
+		misread := DecodesItself(fields.Type()) && decoderSource(t) != nil
 		if !ok || misread {
 			return reflect.New(t).Elem(), fmt.Errorf("%s embeds %s, which cannot be sent as plain fields, and Go does not "+
 				"promote its marshaller; give that field a name", t, e.Type)

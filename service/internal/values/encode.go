@@ -39,7 +39,7 @@ func (r *rewriter) value(v reflect.Value) Pointer {
 	if r.err != nil || !mayBypass(t) {
 		return nil
 	}
-	if r.depth >= 3*depthMax { // a level of JSON may take a container, an interface and a pointer
+	if r.depth >= 3*DepthMax { // a level of JSON may take a container, an interface and a pointer
 		r.err = fmt.Errorf("a %s has a cycle, or is too deep for JSON", t)
 		return nil
 	}

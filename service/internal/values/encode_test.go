@@ -274,3 +274,38 @@ func TestChangedStringIsRefusedInAnArgument(t *testing.T) {
 		}
 	}
 }
+
+// Labels and Redacted cannot stand as plain fields once Go does not promote their marshallers.
+type (
+	Labels   struct{ All map[string]any }
+	Redacted struct{ Token string }
+)
+
+func (l Labels) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]any{"All": l.All}) }
+func (Redacted) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
+
+func TestNameIsTheRemedyForEmbedding(t *testing.T) {
+	type embedding struct {
+		Labels
+		Redacted
+	}
+	type naming struct {
+		Labels   Labels
+		Redacted Redacted
+	}
+	labels := Labels{map[string]any{"at": struct{ Y, X int }{1, 2}}}
+	secret := Redacted{"secret"}
+
+	for _, result := range []embedding{{Labels: labels}, {Redacted: secret}} {
+		text, err := values.MarshalResult(&result)
+		if err == nil || !strings.Contains(err.Error(), "give that field a name") {
+			t.Errorf("%+v is sent as %s: %v", result, text, err)
+		}
+	}
+
+	const want = `{"Labels":{"All":{"at":{"Y":1,"X":2}}},"Redacted":"***"}`
+	got := must(values.MarshalResult(&naming{labels, secret}))
+	if string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -4,30 +4,35 @@ import (
 	"encoding/json"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 )
 
-// WritesItself reports whether t has a method with which encoding/json writes it, and that method is not promoted.
-func WritesItself(t reflect.Type) bool {
-	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {
-		return Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSON") })
+// A finder looks up one method. Its name is a constant, so that the linker can still drop other unused methods.
+type finder = func(reflect.Type) (reflect.Method, bool)
+
+func findMarshalText(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalText") }
+
+// marshallerOf returns the finder of the method with which encoding/json would write t.
+func marshallerOf(t reflect.Type) finder {
+	if implements[json.Marshaler](t) {
+		return func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSON") }
 	}
-	return Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalText") })
+	return findMarshalText
 }
+
+// WritesItself reports whether t has a method with which encoding/json writes it, and that method is not promoted.
+func WritesItself(t reflect.Type) bool { return Declares(t, marshallerOf(t)) }
 
 // Declares reports whether t has a method that is not promoted from an embedded field. A promoted one knows nothing of
 // the other fields.
-func Declares(t reflect.Type, find func(reflect.Type) (reflect.Method, bool)) bool {
+func Declares(t reflect.Type, find finder) bool {
 	if _, ok := find(reflect.PointerTo(t)); !ok || t.Kind() != reflect.Struct {
 		return ok
 	}
 	promotes := false
 	for f := range t.Fields() {
-		if f.Anonymous {
-			_, byValue := find(f.Type)
-			_, byPointer := find(reflect.PointerTo(f.Type))
-			promotes = promotes || byValue || byPointer
-		}
+		promotes = promotes || offers(f, find)
 	}
 	for _, receiver := range []reflect.Type{t, reflect.PointerTo(t)} {
 		if m, ok := find(receiver); ok && promotes {
@@ -38,6 +43,29 @@ func Declares(t reflect.Type, find func(reflect.Type) (reflect.Method, bool)) bo
 		}
 	}
 	return !promotes
+}
+
+// sourceOf returns the index of the embedded field from which Go has promoted a method to t, or nil.
+func sourceOf(t reflect.Type, find finder) []int {
+	for pending := []Member{{Type: t}}; len(pending) > 0; pending = pending[1:] { // the shallowest method wins
+		next := pending[0]
+		if next.Type.Kind() != reflect.Struct || Declares(next.Type, find) {
+			return next.Index
+		}
+		for f := range next.Type.Fields() {
+			if offers(f, find) {
+				pending = append(pending, Member{Index: slices.Concat(next.Index, f.Index), Type: dereference(f.Type)})
+			}
+		}
+	}
+	return nil
+}
+
+// offers reports whether a field is embedded and has a method.
+func offers(f reflect.StructField, find finder) bool {
+	_, byValue := find(f.Type)
+	_, byPointer := find(reflect.PointerTo(f.Type))
+	return f.Anonymous && (byValue || byPointer)
 }
 
 // PromotedFromStandard reports whether a struct has a marshaller only because it embeds a type of the standard library,
@@ -65,10 +93,7 @@ func PromotedFromStandard(t reflect.Type) (embedded Member, ok bool) {
 }
 
 // declaresMarshaller is like WritesItself, but also counts a MarshalText that a promoted MarshalJSON overrides.
-func declaresMarshaller(t reflect.Type) bool {
-	return WritesItself(t) ||
-		Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalText") })
-}
+func declaresMarshaller(t reflect.Type) bool { return WritesItself(t) || Declares(t, findMarshalText) }
 
 // IsStandard reports whether a package belongs to the standard library. It looks for known names, because a user's
 // module needs no dot in its path.

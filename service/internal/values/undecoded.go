@@ -11,29 +11,22 @@ import (
 // reach the other fields of the outer struct, so they stay zero although the JSON has them. A result gets corrections
 // for such fields, and CheckText refuses an argument or an event with data in them.
 
-// promotesUnmarshal reports whether encoding/json decodes t with the method of an embedded field.
-func promotesUnmarshal(t reflect.Type) bool {
-	if implements[json.Unmarshaler](t) {
-		return !Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSON") })
+// decoderSource returns the index of the embedded field with whose method encoding/json decodes t, or nil.
+func decoderSource(t reflect.Type) []int {
+	switch {
+	case implements[json.Unmarshaler](t):
+		return sourceOf(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSON") })
+	case DecodesItself(t):
+		return sourceOf(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalText") })
 	}
-	return DecodesItself(t) &&
-		!Declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalText") })
+	return nil
 }
 
 // undecodedMembers returns the members of a type that its promoted Unmarshal method cannot fill.
 var undecodedMembers = Cached(func(t reflect.Type) (found []Member) {
-	if !promotesUnmarshal(t) {
-		return nil
-	}
-
+	source := decoderSource(t)
 	for _, m := range Members(t) {
-		decoded := false
-		for depth := range m.Index {
-			f := t.FieldByIndex(m.Index[:depth+1])
-			inner := dereference(f.Type)
-			hasMethod := DecodesItself(inner) && implements[json.Unmarshaler](inner) == implements[json.Unmarshaler](t)
-			decoded = decoded || f.Anonymous && hasMethod && !promotesUnmarshal(inner)
-		}
+		decoded := len(m.Index) >= len(source) && slices.Equal(m.Index[:len(source)], source)
 		if !decoded && !m.Ambiguous && !m.isPlaceholder() {
 			found = append(found, m)
 		}

@@ -19,8 +19,8 @@ const BytesMax = 1 << 20
 // Blanks are the characters that JSON takes for white space.
 const Blanks = " \t\r\n"
 
-// depthMax is the depth that encoding/json can decode.
-const depthMax = 10_000
+// DepthMax is the depth that encoding/json can decode.
+const DepthMax = 10_000
 
 // Pointer is a pointer, not nil, to a value of any type.
 type Pointer = any
