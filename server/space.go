@@ -137,6 +137,9 @@ func (l *loop) manageSpace() {
 	if d.SnapshotAll {
 		l.replica.RequestSnapshot(replica.SnapshotRequest{})
 	}
+	if d.FitsAgain && l.savesFail() {
+		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: p.latest.Index + 1, Urgent: true})
+	}
 	if d.Snapshot { // one that is in progress suffices
 		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: p.latest.Index + 1})
 	}
@@ -148,6 +151,7 @@ func (l *loop) isReleasing() bool { return l.space.releasing > l.fitness.writes.
 func (l *loop) dropOlderSnapshots() {
 	s, latest := l.s, l.space.latest.Index
 	for _, f := range s.readers.takeBefore(latest) {
+		s.logger.Info("the disk has no space to keep the snapshot that a backup is reading; that backup fails", "index", f.index)
 		s.running.Go(func() { _ = f.Close() }) // it was only read
 	}
 

@@ -64,6 +64,8 @@ type room struct {
 	bytes uint64
 	// tight means that the next snapshot is not expected to fit, or that something already lacks space.
 	tight bool
+	// fits means that a snapshot of the current state would fit now, and ample that the log could also grow meanwhile.
+	fits, ample bool
 }
 
 // NoteSave reports that the replica begins a snapshot at an index. written is wal.Usage.Written.
@@ -126,7 +128,8 @@ func (d *disk) nextSnapshotBytes(in *Input, state uint64) uint64 {
 // update computes the room, and the limit that follows from it.
 func (d *disk) update(in *Input, state uint64) room {
 	d.next = d.nextSnapshotBytes(in, state)
-	segment := uint64(in.Files.NextBytes)
+	f := &in.Files
+	segment := uint64(f.NextBytes)
 
 	r := room{bytes: d.logSpace, tight: in.Short}
 	unmeasured := uint64(max(in.Files.SnapshotBytes-d.snapshotBytes, 0)) // a larger snapshot has replaced the measured one
@@ -138,7 +141,6 @@ func (d *disk) update(in *Input, state uint64) room {
 	}
 
 	if !in.Releasing { // otherwise it would include the segments that the snapshot is about to free
-		f := &in.Files
 		d.retained = minus(uint64(f.SegmentsBytes-f.SpareBytes-f.BacklogBytes), d.grown(f.Written))
 	}
 	r.bytes = minus(r.bytes, max(d.retained, slackSegments*segment))
@@ -150,10 +152,17 @@ func (d *disk) update(in *Input, state uint64) room {
 
 	d.limit = max(r.bytes/2, least)
 
-	// A snapshot that fails may fit once data is deleted, so deletions get most of the space that was kept for it. If another
-	// program has taken the space, the log may already be larger than that, and must still take some.
-	deletions := max(minus(d.logSpace, d.retained)/4*3, d.limit)
-	d.emergencyLimit = max(deletions, min(d.emergencyLimit, d.grown(in.Files.Written)+least))
+	free := minus(d.snapshotSpace, unmeasured+uint64(f.SegmentsBytes-f.SpareBytes-f.BacklogBytes))
+	r.fits = free >= d.next+in.EntryBytes
+	r.ample = free >= d.next+in.EntryBytes+least
+
+	// A snapshot that does not fit may do so once data is deleted, so deletions get most of the space that was kept for it.
+	// If another program has taken the space, the log may already be larger than that, and must still take some.
+	deletions := max(minus(d.logSpace, d.retained)/4*3, min(d.emergencyLimit, d.grown(f.Written)+least))
+	d.emergencyLimit = d.limit + d.limit/reserveDivisor
+	if !r.fits {
+		d.emergencyLimit = max(d.emergencyLimit, deletions)
+	}
 	return r
 }
 

@@ -82,6 +82,8 @@ type Input struct {
 type Decision struct {
 	// Snapshot asks for any snapshot after the latest, and SnapshotAll for one of everything that has been applied.
 	Snapshot, SnapshotAll bool
+	// FitsAgain ends the delay after a failed save, because space has been freed.
+	FitsAgain bool
 	// Pressed means that writes will soon wait, so that the snapshot should not wait for those of other groups.
 	Pressed bool
 

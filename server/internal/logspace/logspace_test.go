@@ -225,20 +225,50 @@ func TestLogThatLosesItsSpaceTakesSomeMoreWrites(t *testing.T) {
 	}
 }
 
-func TestDeletionsMayUseTheSpaceOfASnapshotThatDoesNotFit(t *testing.T) {
-	const state = 1 << 30
-	in := Input{
-		Settings: Settings{ID: 1, SnapshotBytes: 64 << 20, MemoryBytes: 1 << 30, Fetches: true},
-		Latest:   Snapshot{Index: 1, Bytes: state},
-		Files:    wal.Usage{SnapshotBytes: state, NextBytes: segment, SegmentsBytes: segment},
+// measured returns a policy for a state of 1 GiB that has seen this free space.
+func measured(log, snapshots uint64) (*Policy, *Input) {
+	in := &Input{
+		Settings: Settings{ID: 1, SnapshotBytes: 64 << 20, MemoryBytes: 4 << 30, Fetches: true},
+		Latest:   Snapshot{Index: 1, Bytes: 1 << 30},
+		Files:    wal.Usage{SnapshotBytes: 1 << 30, NextBytes: segment, SegmentsBytes: segment},
 	}
-	p := New(&in)
-	p.Step(&in)
-	p.NoteFree(state+segment, state+segment)
-	p.Step(&in)
+	p := New(in)
+	p.Step(in)
+	p.NoteFree(log, snapshots)
+	return p, in
+}
 
+func TestDeletionsGetTheSpaceOfASnapshotOnlyIfThatDoesNotFit(t *testing.T) {
+	const free = 1<<30 + 5*segment
+	p, in := measured(free, free)
 	log := &Log{CanCompact: true}
-	if usual, free := p.Free(log, Proposal), p.Free(log, Emergency); usual != limitSegmentsMin*segment || free < state/2 {
-		t.Errorf("the log may take %d bytes, or %d in an emergency", usual, free)
+	p.Step(in)
+	if bytes := p.Free(log, Emergency); bytes > 3*segment {
+		t.Errorf("beside a snapshot that fits, the log may take %d bytes", bytes)
+	}
+
+	in.EntryBytes = 6 * segment // the state has grown
+	p.Step(in)
+	if bytes := p.Free(log, Emergency); bytes < free/2 {
+		t.Errorf("the log may take only %d bytes", bytes)
+	}
+
+	p.NoteFree(2*free, 2*free)
+	if !p.Step(in).FitsAgain || p.Step(in).FitsAgain {
+		t.Error("freed space does not end the delay exactly once")
+	}
+}
+
+func TestOnlyTheVolumeOfTheSnapshotsEndsTheirReaders(t *testing.T) {
+	for _, c := range []struct {
+		log, snapshots uint64
+		drops          bool
+	}{{segment, 1 << 40, false}, {1 << 40, 1 << 29, true}} {
+		p, in := measured(c.log, c.snapshots)
+		p.NoteSave(2, true, 0)
+		in.Short = true
+		if d := p.Step(in); d.DropsOlder != c.drops {
+			t.Errorf("%+v: %+v", c, d)
+		}
 	}
 }

@@ -42,7 +42,7 @@ func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
 		h.trims = false
 	}
 
-	d.DropsOlder = p.disk.save.withData && (r.tight || r.bytes < 2*limitSegmentsMin*uint64(in.Files.NextBytes))
+	d.DropsOlder = p.disk.save.withData && !r.ample
 
 	// Small entries take whole blocks, so those that are kept for followers can take a hundred times their size on disk.
 	d.CompactsAll = in.Fetches && p.disk.retained > p.disk.limit/2

@@ -28,6 +28,8 @@ type history struct {
 	snapshotAt time.Duration // the latest snapshot, or startup
 	dataBytes  uint64        // the size of the latest snapshot with data
 
+	lacked bool // the next snapshot did not fit at the previous step
+
 	peakBytes uint64     // the largest size of the state since it last caused a snapshot by shrinking
 	trims     bool       // the spare segments are to be returned
 	trimAt    core.Index // likewise, once a snapshot covers this index; zero: none
@@ -43,7 +45,7 @@ func (h *history) noteSnapshot(latest *Snapshot, now time.Duration) {
 	}
 }
 
-// decideSnapshot sets Snapshot, SnapshotAll and Pressed.
+// decideSnapshot sets Snapshot, SnapshotAll, FitsAgain and Pressed.
 func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 	entriesDue, filesDue := p.dueAt(in, r)
 	grown := p.disk.grown(in.Files.Written)
@@ -59,6 +61,8 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 	convenient := idle || in.Interval > 0 && age >= in.Interval || in.DataIsUnused && age >= dataKeptFor
 
 	d.Snapshot = large || convenient && !in.SendsBoth
+	d.FitsAgain = r.fits && p.history.lacked
+	p.history.lacked = !r.fits
 	d.SnapshotAll = p.hasShrunk(in)
 }
 
