@@ -192,6 +192,30 @@ func TestPatientCallersSucceed(t *testing.T) {
 	}
 }
 
+// A long way to the quorum is no overload, even if it takes most of the callers' time.
+func TestDistanceRefusesNoCaller(t *testing.T) {
+	const roundTrip, n = 150 * time.Millisecond, 100
+	for _, timeout := range []time.Duration{4 * roundTrip, 10 * roundTrip} {
+		inLab(t, func(l *lab) {
+			c := &slowCluster{lab: l}
+			c.leader, c.follower = l.startThree(newWAN(roundTrip).connect)
+			time.Sleep(3 * time.Second) // for all connections
+			c.must(c.increment(c.follower, time.Minute))
+
+			var got outcomes
+			var calls sync.WaitGroup
+			for range n {
+				calls.Go(func() { got.note(c.increment(c.follower, timeout)) })
+				time.Sleep(20 * time.Millisecond)
+			}
+			calls.Wait()
+			if got.applied.Load() != n {
+				t.Errorf("with a timeout of %v, %v", timeout, &got)
+			}
+		})
+	}
+}
+
 // One slow command says nothing about the next ones, so the callers that have waited for it are served.
 func TestStallRefusesNoCaller(t *testing.T) {
 	inSlowCluster(t, func(c *slowCluster) {

@@ -43,6 +43,7 @@ type Meter struct {
 	cost     atomic.Int64 // the average time for a command
 	usual    atomic.Int64 // the lower of the last two batches' averages, which a single stall does not raise
 	measured atomic.Int64 // the number of commands, up to countMax
+	worked   atomic.Int64 // the time for all of them
 	trip     atomic.Int64
 }
 
@@ -54,6 +55,7 @@ func (m *Meter) NoteApplied(commands int, took time.Duration) {
 		return
 	}
 
+	m.worked.Add(int64(took))
 	if took >= sampleTime {
 		m.took = 0
 		m.commands = 0

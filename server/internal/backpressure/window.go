@@ -17,6 +17,10 @@ const (
 	// margin is the factor by which a caller's remaining time must exceed the expected wait for the answer. A command is
 	// answered with its whole batch, which may be as large again as the work before it, and a follower applies it later still.
 	margin = 3
+
+	// transitMin is the least time that counts as transit. A shorter one holds few callers back, and may be the only sign that
+	// the leader's state machine is slower than this replica's.
+	transitMin = 100 * time.Millisecond
 )
 
 // Errors of [Window.Enter].
@@ -38,9 +42,11 @@ type Window struct {
 
 	mu           sync.Mutex
 	inFlight     int
+	alone        bool      // the latest command has entered an empty window
 	queue, aside list.List // of *waiter, the oldest first
 	waitingBytes uint64
-	latency      time.Duration // of the latest answer
+	transit      time.Duration // the part of each answer's time that the network and the disks take
+	latency      time.Duration // of the latest answer, without transit
 	pace         time.Duration // that latency, divided by the position of its command
 
 	// prompt counts the prompt answers since promptSince, and promptBefore those of the promptTime before.
@@ -111,8 +117,9 @@ func (w *Window) await(ctx context.Context, caller *waiter) (Slot, error) {
 }
 
 func (w *Window) take(now time.Time) Slot {
+	w.alone = w.inFlight == 0
 	w.inFlight++
-	return Slot{window: w, since: now, position: w.inFlight}
+	return Slot{window: w, since: now, worked: w.meter.worked.Load(), position: w.inFlight}
 }
 
 // size returns how many commands may be in flight.
@@ -128,8 +135,8 @@ func (w *Window) size(now time.Time) int {
 	return w.meter.fitting(min(w.meter.trusted(), idleWindow+max(w.prompt, w.promptBefore)))
 }
 
-// admitsAtOnce reports whether a new caller may take a free slot. Without a sign of overload, the latency is mostly that of
-// the network and the disks, which does not grow with the number of commands.
+// admitsAtOnce reports whether a new caller may take a free slot. Without a sign of overload, the latency is mostly
+// noise, which does not grow with the number of commands.
 func (w *Window) admitsAtOnce(deadline, now time.Time) bool {
 	switch {
 	case w.inFlight == 0:
@@ -204,7 +211,8 @@ func (w *Window) InUse() bool {
 type Slot struct {
 	window   *Window
 	since    time.Time
-	position int // among the commands in flight, when it entered
+	worked   int64 // of the meter, at that time
+	position int   // among the commands in flight, when it entered
 }
 
 // Release frees the slot, unless that has been done. applied says that the command has been answered with its result.
@@ -219,12 +227,30 @@ func (s *Slot) Release(applied bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if applied {
-		w.latency = now.Sub(s.since)
-		w.pace = w.latency / time.Duration(s.position)
-		if w.latency <= promptTime {
-			w.prompt = min(w.prompt+1, countMax)
-		}
+		w.noteAnswer(s, now.Sub(s.since))
 	}
 	w.inFlight--
 	w.dispatch(now)
+}
+
+// noteAnswer records the time that the command in a slot has taken.
+//
+// Only waiting for other commands is a sign of overload: to hold callers back would not shorten the transit. A command that
+// was alone in the window measures the transit, as the time in which the state machine did not work. A window that holds
+// callers back needlessly soon has such a command, and so corrects itself.
+func (w *Window) noteAnswer(s *Slot, took time.Duration) {
+	if w.alone {
+		worked := time.Duration(w.meter.worked.Load() - s.worked)
+		w.transit = max(took-worked, 0)
+	}
+	w.transit = min(max(w.transit, time.Duration(w.meter.trip.Load())), took)
+	if w.transit < transitMin {
+		w.transit = 0
+	}
+
+	w.latency = took - w.transit
+	w.pace = w.latency / time.Duration(s.position)
+	if took <= promptTime {
+		w.prompt = min(w.prompt+1, countMax)
+	}
 }

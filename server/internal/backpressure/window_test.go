@@ -3,6 +3,8 @@ package backpressure
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +89,41 @@ func TestWaitingIsBoundedAndEndsWithTheLeadership(t *testing.T) {
 		close(ended)
 		if first, second := <-errs, <-errs; first != ErrEnded || second != ErrEnded || w.waitingBytes != 0 {
 			t.Errorf("after the end: %v and %v, with %d bytes waiting", first, second, w.waitingBytes)
+		}
+	})
+}
+
+// The disks become slow and recover, and the state machine stays fast.
+func TestSlowDisksAreNoOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWindow(meterOf(time.Microsecond), 1<<20, nil)
+		offer := func(latency time.Duration) int32 {
+			var failed atomic.Int32
+			var calls sync.WaitGroup
+			for range 500 {
+				calls.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					slot, err := w.Enter(ctx, 1)
+					if err == nil {
+						time.Sleep(latency)
+						slot.Release(true)
+					}
+					if ctx.Err() != nil {
+						failed.Add(1)
+					}
+				})
+				time.Sleep(20 * time.Millisecond)
+			}
+			calls.Wait()
+			return failed.Load()
+		}
+
+		for _, latency := range []time.Duration{30 * time.Millisecond, 400 * time.Millisecond, 30 * time.Millisecond} {
+			failed := offer(latency)
+			if failed > 50 { // a second's worth, while the window learns the new latency
+				t.Errorf("at a latency of %v, %d of 500 calls have failed", latency, failed)
+			}
 		}
 	})
 }
