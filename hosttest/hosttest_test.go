@@ -146,7 +146,7 @@ func TestWithout(t *testing.T) {
 	w.checker.Without("Fresh Bread")
 }
 
-// fakeTest is a hosttest.TB that keeps what it is told.
+// fakeTest is a hosttest.TB that records its calls.
 type fakeTest struct {
 	errors, log string
 	cleanup     func()

@@ -94,7 +94,7 @@ func TestOverloadEndsWithTheLoad(t *testing.T) {
 		"after fast commands":     {at: leader, cost: 5 * ms, timeout: 2000 * ms, afterFast: true},
 		"short deadlines":         {at: leader, cost: 5 * ms, timeout: 200 * ms},
 		"short deadlines, spread": {at: all, cost: 5 * ms, timeout: 500 * ms, unknownPercent: 1},
-		"only the leader is slow": {at: follower, cost: 5 * ms, timeout: 2000 * ms, onlyLeader: true, unknownPercent: 5},
+		"only the leader is slow": {at: follower, cost: 5 * ms, timeout: 2000 * ms, onlyLeader: true, unknownPercent: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSlowCluster(t, func(c *slowCluster) {

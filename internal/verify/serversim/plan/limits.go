@@ -29,7 +29,7 @@ var Limits = []Limit{
 	{Name: "replica.batchEntriesMax", Min: 2, Unobserved: true},
 	{Name: "replica.repliesBytes", Min: 8},
 
-	{Name: "wal.fetchLandmarksMax", Min: 1, Unobserved: true},
+	{Name: "wal.fetchLandmarksMax", Min: 1},
 	{Name: "wal.landmarkBytes", Min: 1 << 10},
 	{Name: "wal.sparePieceBytes", Min: 4 << 10, Type: "int64", Unobserved: true},
 	{Name: "wal.verifyLoadBytes", Min: 256, Type: "uint64", Unobserved: true},
