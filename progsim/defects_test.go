@@ -247,6 +247,20 @@ func TestDefectsAreFound(t *testing.T) {
 			t.Errorf("no seed says %q", p.says)
 		})
 	}
+	t.Run("power losses count only for a store that syncs", func(t *testing.T) {
+		if !hasDisks {
+			return
+		}
+		for name, want := range map[string]bool{"only-logs-to-dir": false, "syncs-whole-disk": true, "careful-log": true} {
+			choose(name)
+			p := test.Draw(1)
+			p.Steps = []engine.Step{{At: 8 * time.Second, Kind: program.PowerLoss, For: time.Second}}
+			run := r.Run(p)
+			if run.Property != "" || (run.Hits[program.PowerLoss] > 0) != want {
+				t.Errorf("%s has the hits %v, and gives %q", name, run.Hits, run.Property)
+			}
+		}
+	})
 	t.Run("bolt", func(t *testing.T) {
 		if !hasDisks {
 			return

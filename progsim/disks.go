@@ -80,6 +80,10 @@ func (w *World) diskError(p *kernel.Process, call kernel.FileCall) (allowed int,
 	}
 
 	isSync := call.Kind == kernel.Sync
+	if isSync {
+		b.noteDirSync()
+	}
+
 	switch {
 	case call.Kind == kernel.Allocate && slices.Contains(b.diskFailures, program.Full):
 		allowed = b.takeLastBlocks(call)
@@ -181,6 +185,9 @@ func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 	case kernel.Synced:
 		b.reach(&w.synced, program.Synced, program.RareSynced)
 	case kernel.Syncing:
+		if k.WholeDisk {
+			b.noteDirSync()
+		}
 		b.noteWrite()
 		b.reach(&w.syncing, program.Syncing, program.RareSyncing)
 		d := w.plan.SyncTime/2 + w.below(w.plan.SyncTime)

@@ -17,6 +17,21 @@ type usage struct {
 	writesDir, keepsWritingDir bool
 	// outside is the first file elsewhere that it has opened for writing, or "".
 	outside string
+	// promisesDurability means that it is the store of CheckStore, and keepsSyncingDir that one boot has synced in its
+	// directory in workloadBursts different seconds.
+	promisesDurability, keepsSyncingDir bool
+}
+
+// exposesDataTo reports whether the hits of a kind of fault can have reached the machine's data.
+func (u usage) exposesDataTo(kind engine.Kind) bool {
+	switch {
+	case kind == program.PowerLoss && u.promisesDurability:
+		// Data that survives power losses without syncs is elsewhere, whatever else the store writes to its directory.
+		return u.keepsSyncingDir
+	case kind == program.PowerLoss || kind == program.DiskError:
+		return u.usesDisk()
+	}
+	return true
 }
 
 // usesDisk reports whether the data is in the directory. A machine that writes there only while it starts, and also
@@ -40,6 +55,13 @@ func (b *bursts) note(now time.Duration) bool {
 		b.began = now
 	}
 	return b.count >= workloadBursts
+}
+
+// noteDirSync records a sync that covers some of the machine's directory.
+func (b *boot) noteDirSync() {
+	if b.syncBursts.note(b.world.engine.Now()) {
+		b.keepsSyncingDir = true
+	}
 }
 
 // hit records that a fault has affected the machine.
@@ -74,7 +96,7 @@ func (w *World) countHits(r *engine.Result) {
 
 	for _, m := range w.machines {
 		for kind, n := range m.hits {
-			if m.usesDisk() || kind != program.PowerLoss && kind != program.DiskError {
+			if m.exposesDataTo(kind) {
 				r.Hits[kind] += n
 			}
 		}

@@ -78,7 +78,8 @@ type boot struct {
 	unfinished    []byte // the last line of output
 	lastOutput    string // the last whole one
 	// writeBursts counts its changes of its directory and all its syncs, and dirBursts leaves out the syncs elsewhere.
-	writeBursts, dirBursts bursts
+	// syncBursts counts only the syncs in its directory.
+	writeBursts, dirBursts, syncBursts bursts
 }
 
 // add adds a machine that is down.

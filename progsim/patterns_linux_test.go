@@ -96,6 +96,64 @@ func reportsMissingKeys() progsim.Store[string] {
 	return s
 }
 
+func neverDeletes() progsim.Store[string] {
+	s := filePerKey(replacement{}.save)
+	s.Delete = func(string, []byte) error { return errors.New("syntax error") }
+	return s
+}
+
+func neverOverwrites(path string, data []byte) error {
+	_, err := os.Stat(path)
+	if err == nil {
+		return fs.ErrExist
+	}
+	return replacement{}.save(path, data)
+}
+
+// onlyLogsToDir keeps its data where no fault reaches it.
+func onlyLogsToDir(w *progsim.World) {
+	values := map[string][]byte{}
+	s := filePerKey(nil)
+	s.Get = func(_ string, key []byte) ([]byte, error) { return values[string(key)], nil }
+	s.Put = func(dir string, key, value []byte) error {
+		values[string(key)] = value
+		return overwrite(0)(filepath.Join(dir, "log"), key)
+	}
+	s.Delete = nil
+	progsim.CheckStore(w, s)
+}
+
+func syncWholeDisk(string) error {
+	syscall.Sync()
+	return nil
+}
+
+func syncsWholeDisk() progsim.Store[string] {
+	s := filePerKey(replaceWith(syncWholeDisk, syncWholeDisk))
+	s.Delete = nil
+	return s
+}
+
+// closesOnShutdown has slow reads, so that restarts meet those of a boot.
+func closesOnShutdown(w *progsim.World) {
+	w.Without("kill", "power-loss", "disk-error", "delay", "stall", "reset", "freeze", "pause", "slow-disk")
+	s := filePerKey(replacement{}.save)
+	get := s.Get
+	closed := map[string]bool{}
+	s.Open = func(dir string) (string, error) {
+		w.OnShutdown(func() { closed[dir] = true })
+		return dir, nil
+	}
+	s.Get = func(dir string, key []byte) ([]byte, error) {
+		time.Sleep(20 * time.Millisecond)
+		if closed[dir] {
+			panic("the store is closed")
+		}
+		return get(dir, key)
+	}
+	progsim.CheckStore(w, s)
+}
+
 // fourSectors overwrites a record in place, and expects all of it to change at once.
 func fourSectors(w *progsim.World) {
 	w.With("power-loss")
@@ -247,6 +305,9 @@ func init() {
 		{"synced-mapping", "", "", counter(mapAndWrite(true), "power-loss", "disk-error")},
 		{"read-only-descriptor", "", "", checked(filePerKey(replaceWith(syncPath, syncParent)))},
 		{"careful-log", "", "", checked(logMistakes{}.store(), "posix")},
+		{"only-logs-to-dir", "", "", onlyLogsToDir},
+		{"syncs-whole-disk", "", "", checked(syncsWholeDisk())},
+		{"closes-on-shutdown", "", "", closesOnShutdown},
 		{"serves-synced-data", "", "", logMistakes{}.servesRecovered},
 		{"reserved-space", "", "", fillsSegment(reserve)},
 		{"zero-filled-space", "", "", fillsSegment(fillWithZeros)},
@@ -268,6 +329,8 @@ func init() {
 		{"rename-without-parent-sync", "Durability", "", checked(filePerKey(replaceWith(syncPath, syncPath)), "posix")},
 		{"sparse-space", "Space", "", fillsSegment((*os.File).Truncate)},
 		{"punched-space", "Space", "", fillsSegment(punchOut)},
+		{"never-deletes", "Recovery", "Delete fails: syntax error", checked(neverDeletes())},
+		{"never-overwrites", "Recovery", "Put fails: file already exists", checked(filePerKey(neverOverwrites))},
 		{"missing-key-is-an-error", "Valid Test", "Get must return an empty value", checked(reportsMissingKeys())},
 	}
 }

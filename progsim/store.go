@@ -32,7 +32,8 @@ type Store[DB any] struct {
 //
 // A read violates "Durability" unless it returns the key's latest acknowledged write, or a later one that has failed or
 // been interrupted. It violates "Integrity" if the value has never been written to that key. After the faults, the store
-// must open and work again.
+// must open, and set, overwrite and delete a key. A store that does not keep syncing files in its directory cannot pass
+// a test with power-loss.
 //
 // Faults begin once the store has been created, because many stores do not survive a crash while they write their first
 // header, when they have no data to lose.
@@ -113,15 +114,34 @@ func (c *storeCheck[DB]) boot(dir string) error {
 	first := !c.booted
 	c.booted = true
 
-	// As a call, this counts as hung if it never returns.
-	var db DB
 	b := w.bootOf(kernel.Current())
-	err := b.call(func(context.Context) (err error) {
+	b.promisesDurability = true
+
+	// The mutex keeps the first reads, the workload, the check of recovery and the shutdown apart.
+	var mu sync.Mutex
+	var db DB
+	exclusively := func(f func(DB) error) func(context.Context) error {
+		return func(context.Context) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if b.stopping {
+				return context.Canceled
+			}
+			return f(db)
+		}
+	}
+
+	// As a call, this counts as hung if it never returns.
+	err := b.call(func(ctx context.Context) (err error) {
 		db, err = c.store.Open(dir)
 		if err != nil {
 			return fmt.Errorf("the store does not open: %w", err)
 		}
-		err = c.readAll(db)
+		if len(b.stops) > 0 {
+			w.OnShutdown(func() { _ = exclusively(nil)(context.Background()) }) // it only waits for the operation in flight
+		}
+
+		err = exclusively(c.readAll)(ctx)
 		if err != nil && first {
 			w.misuse("in a new store, %v; for a missing key, Get must return an empty value and no error", err)
 		}
@@ -134,23 +154,8 @@ func (c *storeCheck[DB]) boot(dir string) error {
 		return err
 	}
 
-	// The mutex keeps the workload, the check of recovery and the shutdown apart.
-	var mu sync.Mutex
-	exclusively := func(f func(DB) error) func(context.Context) error {
-		return func(context.Context) error {
-			mu.Lock()
-			defer mu.Unlock()
-			if b.stopping {
-				return context.Canceled
-			}
-			return f(db)
-		}
-	}
-	if len(b.stops) > 0 {
-		w.OnShutdown(func() { _ = exclusively(nil)(context.Background()) }) // it only waits for the operation in flight
-	}
 	w.Repeat(storePause, exclusively(c.operate))
-	w.Eventually("the store accepts a write and returns all keys", exclusively(c.writeAndReadAll))
+	w.Eventually("the store accepts each kind of write and returns all keys", exclusively(c.writeAndReadAll))
 	return nil
 }
 
@@ -159,40 +164,59 @@ func (c *storeCheck[DB]) operate(db DB) error {
 	if c.random.IntN(readOneIn) == 0 {
 		return c.read(db, c.randomKey())
 	}
-	return c.write(db, c.randomKey())
+
+	k := c.randomKey()
+	if c.store.Delete != nil && c.random.IntN(deleteOneIn) == 0 {
+		return c.delete(db, k)
+	}
+	return c.put(db, k)
 }
 
+// writeAndReadAll sets, overwrites and deletes a key. The workload tolerates errors, so only this check notices a kind
+// of write that never succeeds.
 func (c *storeCheck[DB]) writeAndReadAll(db DB) error {
-	if err := c.write(db, c.randomKey()); err != nil {
-		return err
+	k := c.randomKey()
+	steps := []func(DB, *storeKey) error{c.read, c.put, c.put, c.read}
+	if c.store.Delete != nil {
+		steps = append(steps, c.delete)
+	}
+
+	for _, step := range steps {
+		err := step(db, k)
+		if err != nil {
+			return err
+		}
 	}
 	return c.readAll(db)
 }
 
 func (c *storeCheck[DB]) randomKey() *storeKey { return &c.keys[c.random.IntN(len(c.keys))] }
 
-// write puts or deletes a key.
-func (c *storeCheck[DB]) write(db DB, k *storeKey) error {
-	write := storeWrite{at: c.world.engine.Now()}
-	if c.store.Delete == nil || c.random.IntN(deleteOneIn) > 0 {
-		c.puts++
-		write.serial = c.puts
-		least := valueBytesMin << c.random.IntN(valueDoublings)
-		write.size = least + c.random.IntN(least)
-		k.puts = append(k.puts, write)
-	}
-	k.allowed = append(k.allowed, write)
+func (c *storeCheck[DB]) put(db DB, k *storeKey) error {
+	c.puts++
+	least := valueBytesMin << c.random.IntN(valueDoublings)
+	write := storeWrite{serial: c.puts, size: least + c.random.IntN(least), at: c.world.engine.Now()}
+	k.puts = append(k.puts, write)
+	return c.record(k, write, "Put", func() error { return c.store.Put(db, []byte(k.name), write.value()) })
+}
 
-	var err error
-	if write.size == 0 {
-		err = c.store.Delete(db, []byte(k.name))
-	} else {
-		err = c.store.Put(db, []byte(k.name), write.value())
+func (c *storeCheck[DB]) delete(db DB, k *storeKey) error {
+	write := storeWrite{at: c.world.engine.Now()}
+	return c.record(k, write, "Delete", func() error { return c.store.Delete(db, []byte(k.name)) })
+}
+
+// record performs a write, and updates the values that the key may have.
+func (c *storeCheck[DB]) record(k *storeKey, write storeWrite, method string, perform func() error) error {
+	k.allowed = append(k.allowed, write)
+	err := perform()
+	if err != nil {
+		return fmt.Errorf("%s fails: %w", method, err)
 	}
-	if err == nil && !c.world.callerIsDead() {
+
+	if !c.world.callerIsDead() {
 		k.allowed = []storeWrite{write}
 	}
-	return err
+	return nil
 }
 
 func (c *storeCheck[DB]) readAll(db DB) error {

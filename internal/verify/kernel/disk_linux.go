@@ -205,7 +205,7 @@ func (p *Process) endSync(f *powerloss.File) {
 
 // syncAll replaces the calls sync and syncfs.
 func (p *Process) syncAll() {
-	report(Moment{Kind: Syncing})
+	report(Moment{Kind: Syncing, WholeDisk: true})
 	if !p.killed {
 		p.Disk.use((*powerloss.Disk).SyncAll)
 	}

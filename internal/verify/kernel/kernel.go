@@ -59,6 +59,8 @@ type Moment struct {
 	Kind MomentKind
 	// Path is the name with which the file of Syncing, Synced or Bypassing was opened, or empty if that is unknown.
 	Path string
+	// WholeDisk means that the call of Syncing is sync or syncfs. Those never fail, so Options.DiskError does not see them.
+	WholeDisk bool
 	// Conn is the process's end of the connection of Dialed or Accepted.
 	Conn *streams.Conn
 }
