@@ -193,7 +193,9 @@ func (h *host) checkSurvives(groups []*group) {
 
 func TestGroupsShareASyncAndWaitForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := startHost(t, t.TempDir(), small)
+		options := small
+		options.Log.SegmentBytes = 64 << 10 // so that the next segment is not preallocated meanwhile
+		h := startHost(t, t.TempDir(), options)
 		groups := h.groups(20)
 		gate := make(chan struct{})
 		h.inject(func(vfs.OpKind, string) error { <-gate; return nil })
