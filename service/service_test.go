@@ -180,7 +180,7 @@ func TestEarlyCommandIsNotLogged(t *testing.T) {
 		defer r.node.Close()
 		replicas[i] = r
 	}
-	_, err := replicas[2].execute(t.Context(), &machine.Call{Name: "new", Argument: []byte("1")}, 0, nil)
+	_, err := replicas[2].execute(t.Context(), &machine.Call{Name: "new", Argument: []byte("1")}, 0, new(node.Share))
 	if err == nil || !strings.Contains(err.Error(), "needs version 3") {
 		t.Errorf("the call returns %v", err)
 	}
