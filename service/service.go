@@ -108,7 +108,7 @@ type Durable interface {
 	// Commit makes all changes since the last Commit durable, atomically with record, which holds the position in the
 	// log and the sessions. It is called after every few MiB of commands, after Restore, and before Snapshot.
 	Commit(record []byte) error
-	// Committed returns the record of the last Commit, or nil if the state is empty. It is called at startup.
+	// Committed is called at startup. It makes the last Commit durable and returns its record, or nil for an empty state.
 	Committed() (record []byte, err error)
 }
 

@@ -71,6 +71,7 @@ func (d *database) open() (err error) {
 	}
 	d.err, d.inTransaction = nil, false
 	d.run(setup + d.schema)
+	d.checkpoint() // a process that was killed during a commit may have left it readable, but not durable
 	var digest int64
 	d.scan("SELECT digest FROM replication", nil, &digest)
 	if d.digest = uint64(digest); d.err != nil {
