@@ -355,7 +355,12 @@ func TestRepairReportsAFaultThatPersists(t *testing.T) {
 	inLab(t, func(l *lab) {
 		leader := l.startLedBy1(comparing)
 		adderOf(l.servers[2]).skew.Store(1)
-		l.keepWriting(leader, twoCheckpoints)
+
+		// The alarm follows a checkpoint, so commands are applied between the restore and the next one.
+		l.await("the alarm", time.Minute, func() bool {
+			l.keepWriting(leader, 100*time.Millisecond)
+			return l.servers[2].Divergence().Stopped
+		})
 		repaired := make(chan error, 1)
 		go func() { repaired <- l.servers[2].Repair(l.within(time.Minute)) }()
 		for len(repaired) == 0 {
