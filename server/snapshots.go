@@ -152,6 +152,7 @@ func (l *loop) SaveFailed(err error, retryTicks uint64) {
 		"error", err, "retry", time.Duration(retryTicks)*l.tick)
 	if errors.Is(err, vfs.ErrFull) {
 		l.s.shortages.Set(shortage.Save, true)
+		l.space.policy.Reclaim(l.space.latest.Index) // an abandoned transfer may hold the space
 	}
 	for _, r := range l.saves {
 		r.done(Result{}, err)

@@ -184,6 +184,21 @@ func TestCompactedSegmentsGiveWayOnAFullDisk(t *testing.T) {
 	l.fill(9)
 }
 
+func TestTrimRemovesAnAbandonedSnapshot(t *testing.T) {
+	l := newBacklogLog(t)
+	s := core.Snapshot{EntryID: core.EntryID{Term: l.term, Index: 10}, Size: 2, Configuration: storagetest.Founding}
+	l.append(replica.Write{ChunkSet: true, Chunk: core.SnapshotChunk{Snapshot: s, Data: []byte{1}}})
+
+	for _, frames := range []int{1, 10} {
+		l.fill(frames)
+		all(t, l.log.Trim)
+		names, _ := l.files.Names()
+		if kept := slices.Contains(names, snapshotName(1)); kept != (frames == 1) {
+			t.Errorf("after entry %d, the files are %v", l.tail.Index, names)
+		}
+	}
+}
+
 func TestObsoleteSegmentsMayBeMissing(t *testing.T) {
 	l := newBacklogLog(t)
 	l.keep, l.keepBytes = 1, 1<<30

@@ -192,7 +192,8 @@ func (l *Log) dropCompacted() error {
 }
 
 // Trim syncs the log, and returns the space of all segments that it no longer needs to the file system. Otherwise they
-// are kept for reuse, which makes later writes cheaper. An error has the same consequences as one from Sync.
+// are kept for reuse, which makes later writes cheaper. It also removes a partly received snapshot whose entries are committed.
+// An error has the same consequences as one from Sync.
 func (l *Log) Trim() error {
 	if err := l.syncFiles(); err != nil {
 		return err
@@ -207,6 +208,12 @@ func (l *Log) Trim() error {
 	}
 	l.free = nil
 	l.peak = 0
+
+	// The replica has caught up from a log instead, and takes no further chunk of this snapshot.
+	if l.incoming != nil && l.incoming.Index <= l.next.commit {
+		l.drop(&l.incoming.to)
+		l.incoming = nil
+	}
 	l.removeDiscarded()
 	return nil
 }
