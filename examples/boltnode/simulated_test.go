@@ -112,7 +112,7 @@ func send(ctx context.Context, method, machine, path, body string) (text string,
 		return "", false, progsim.ErrRefused
 	case err != nil:
 		return "", false, err
-	case status == statusUnknown:
+	case status >= http.StatusBadRequest && status != http.StatusNotFound: // statusUnknown, or a timeout within net/http
 		return "", false, errors.New(text)
 	}
 	return text, status == http.StatusOK, nil
