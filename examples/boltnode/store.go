@@ -100,6 +100,12 @@ func (s *store) openFile() error {
 	if err != nil {
 		return fmt.Errorf("open %s: %w", s.path, err)
 	}
+
+	// A process that was killed during a commit may have left it readable, but not durable.
+	err = s.db.Sync()
+	if err != nil {
+		return fmt.Errorf("sync %s: %w", s.path, err)
+	}
 	return s.db.View(func(tx *bolt.Tx) error { return readHead(tx, &s.head) })
 }
 
