@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -76,7 +77,8 @@ func (l *openLog) fetch(first core.Index) ([]core.Entry, error) {
 	l.seq++
 	err := l.Append(&replica.Write{Seq: l.seq, Fetch: f})
 	if err != nil || len(f.Entries) == 0 {
-		return nil, fmt.Errorf("server: entry %d cannot be read from the log: %w", first, cmp.Or(err, f.Err, replica.ErrCorrupt))
+		err = cause.EntriesUnreadable.Mark(cmp.Or(err, f.Err, replica.ErrCorrupt))
+		return nil, fmt.Errorf("server: entry %d cannot be read from the log: %w", first, err)
 	}
 
 	chain := f.PrevDigest

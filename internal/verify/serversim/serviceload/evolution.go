@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -70,6 +71,10 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	hasOrders := false
 	_ = server.Offline{Dir: p.Dir()}.Scan(func(c server.Contents) error {
 		orders, err := l.checkInspection(c, args)
+		if cause.Of(err) == cause.EntriesUnreadable {
+			p.Justify(plan.TruthfulAnswers, cause.EntriesUnreadable, "inspecting the directory of %v: %v", p, err)
+			return nil
+		}
 		if err != nil {
 			l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("inspecting the directory of %v: %v", p, err))
 		}
@@ -103,7 +108,11 @@ func (l *workload) checkInspection(c server.Contents, args []string) (orders int
 	}
 
 	var text bytes.Buffer
-	if err := otherBuild[Order](l, args).(daemon.Inspector).Inspect("", c, &text); (err != nil) != c.Incomplete {
+	err := otherBuild[Order](l, args).(daemon.Inspector).Inspect("", c, &text)
+	if cause.Of(err) == cause.EntriesUnreadable {
+		return 0, err
+	}
+	if (err != nil) != c.Incomplete {
 		return 0, fmt.Errorf("the log is incomplete: %t; error: %v", c.Incomplete, err)
 	}
 	var printed struct {
@@ -116,6 +125,9 @@ func (l *workload) checkInspection(c server.Contents, args []string) (orders int
 		return 0, err
 	}
 	refusal := otherBuild[string](l, args).(daemon.Inspector).Inspect("", again, io.Discard)
+	if cause.Of(refusal) == cause.EntriesUnreadable {
+		return 0, refusal
+	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
