@@ -72,6 +72,7 @@ var (
 	replaySetting = regexp.MustCompile(`SEAWORTHY_REPLAY=\S+`)
 	killedReplica = regexp.MustCompile(`replica (\d) was killed`)
 	startRoute    = regexp.MustCompile(`/start/\d`)
+	outOfTime     = regexp.MustCompile(`; out of time after .*`)
 	digits        = regexp.MustCompile(`\d+`)
 	quotedString  = regexp.MustCompile(`"[^"]*"`)
 )
@@ -200,6 +201,7 @@ func (r *reader) start(cmd *exec.Cmd) (greeting string) {
 func (r *reader) compare(command, shown, output string) {
 	normalize := func(line string) string {
 		line = replaySetting.ReplaceAllString(line, "SEAWORTHY_REPLAY")
+		line = outOfTime.ReplaceAllString(line, "") // a busy machine does not finish a hunt's last attempts to shrink
 		if strings.Contains(command, "go test") {
 			line = quotedString.ReplaceAllString(line, `""`)
 		}
