@@ -21,6 +21,7 @@ const (
 	JournalBypassed   Cause = "bypass of the journal"
 	ConnectionLost    Cause = "lost connection"
 	ClockDrift        Cause = "clock drift"
+	LogUnchecked      Cause = "start without a check of the log"
 )
 
 // The causes of errors.

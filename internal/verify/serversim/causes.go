@@ -20,15 +20,20 @@ const (
 	// Warning is any warning or error that a server logs without a more specific cause.
 	Warning cause.Cause = "warning"
 	// Election is one that no transfer has asked for.
-	Election         cause.Cause = "election"
-	DiskStalled      cause.Cause = "report of a stalled disk"
-	EntriesMissing   cause.Cause = "loss of entries"
-	MalformedFrame   cause.Cause = "malformed frame"
-	StateCorrupt     cause.Cause = "corruption of the state machine's files"
-	DirectoryRefused cause.Cause = "refusal of the data directory"
+	Election           cause.Cause = "election"
+	DiskStalled        cause.Cause = "report of a stalled disk"
+	EntriesMissing     cause.Cause = "loss of entries"
+	SnapshotUnreadable cause.Cause = "failure to read a snapshot"
+	MalformedFrame     cause.Cause = "malformed frame"
+	StateCorrupt       cause.Cause = "corruption of the state machine's files"
+	DirectoryRefused   cause.Cause = "refusal of the data directory"
 	// StartFailed and Halted are all other errors before and after a replica has started.
 	StartFailed cause.Cause = "failed start"
 	Halted      cause.Cause = "halt"
+	// MachineError is an error that a state machine or a callback has returned to its host.
+	MachineError cause.Cause = "error of a state machine"
+	// Divergence is a host's report that the states of a group differ.
+	Divergence cause.Cause = "divergence"
 	// HostDeclines is a host's refusal to take a replica in a valid call.
 	HostDeclines cause.Cause = "refusal of a new replica"
 )
@@ -73,6 +78,7 @@ var permitted = map[cause.Cause][]damage.Query{
 	cause.NoDescriptors:     {inProcess(damage.NoDescriptors)},
 	cause.FileNotWritten:    {inProcess(failedOperation)},
 	cause.EntriesUnreadable: {inProcess(failedOperation)},
+	SnapshotUnreadable:      {inProcess(failedOperation), onDisk(alteredFiles, damage.Ever)},
 	cause.JournalBypassed:   {inProcess(failedOperation)},
 	cause.JournalOutrun:     {onDisk(slowDisk|damage.SmallJournal, damage.Lately)},
 	cause.JournalDamaged:    {onDisk(alteredFiles, damage.Ever)},
@@ -85,6 +91,10 @@ var permitted = map[cause.Cause][]damage.Query{
 	cause.ConnectionLost: disturbed,
 	Election:             disturbed,
 	Warning:              disturbed,
+	cause.LogUnchecked:   disturbed,
+
+	MachineError: {inProcess(damage.MachineFailed)},
+	Divergence:   {anywhere(damage.WrongState, damage.Lately)},
 
 	StateCorrupt: {foreignFiles, damagedState},
 	Halted:       {foreignFiles, damagedState, inProcess(damage.IOError | damage.Unreadable)},

@@ -66,7 +66,7 @@ func (o *observer) Applied(index core.Index) {
 // Saved checks that a snapshot can be restored, and holds the state at its index.
 func (o *observer) Saved(index core.Index, data []byte) {
 	w := o.world
-	if p := o.Process; p.isSuspect() || p.Damage.Has(anywhere(damage.WrongState, damage.Ever)) || !o.Alive() {
+	if p := o.Process; p.isSuspect() || p.Damage.Has(anywhere(damage.WrongState, damage.Lately)) || !o.Alive() {
 		return
 	}
 

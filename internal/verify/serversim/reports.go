@@ -21,8 +21,10 @@ type reports struct {
 	// suspicion is what was wrong at the last look, if no event has arrived since. An event may trail the change that
 	// it reports, so only a contradiction that persists counts.
 	suspicion string
-	suspected time.Duration
 }
+
+// reportPause is the time from the end of one look at the reports to the next, within which an event must arrive.
+const reportPause = 400 * time.Millisecond
 
 // checkReports runs until the replica stops. events must be subscribed to until then.
 func (r *Replica) checkReports(events <-chan server.Event) {
@@ -47,8 +49,8 @@ func (r *reports) follow(events <-chan server.Event) {
 	for _, k := range r.first.Links {
 		r.connected[k.Peer] = k.State == server.LinkConnected
 	}
-	ticker := time.NewTicker(400 * time.Millisecond)
-	defer ticker.Stop()
+	pause := time.NewTimer(reportPause)
+	defer pause.Stop()
 	for {
 		select {
 		case e, open := <-events:
@@ -56,10 +58,11 @@ func (r *reports) follow(events <-chan server.Event) {
 				return
 			}
 			r.note(e)
-		case <-ticker.C:
+		case <-pause.C:
 			if wrong := r.look(events); wrong != "" && r.Alive() {
 				r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v: %s\nits status: %+v", r, wrong, r.last))
 			}
+			pause.Reset(reportPause)
 		}
 	}
 }
@@ -100,11 +103,10 @@ func (r *reports) look(events <-chan server.Event) string {
 		return fmt.Sprintf("its recent events differ from those of a subscriber, %+v", r.events)
 	}
 	wrong := r.contradiction(&st)
-	if wrong == r.suspicion && r.world.Now() > r.suspected { // after a freeze, two looks can come at once
+	if wrong == r.suspicion {
 		return wrong
 	}
 	r.suspicion = wrong
-	r.suspected = r.world.Now()
 	return ""
 }
 

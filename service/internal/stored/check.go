@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
@@ -135,7 +136,8 @@ func CheckData(c *Check, replica server.Offline, m *machine.Machine) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil: // server.Start repairs the directory, or refuses it with better advice
-		m.Logger.Warn("the log cannot be checked before the start, so its commands are checked as they are replayed", "error", err)
+		m.Logger.WarnContext(cause.LogUnchecked.Context(),
+			"the log cannot be checked before the start, so its commands are checked as they are replayed", "error", err)
 		c.next.CatchingUp = c.next.CatchingUp || c.change != nil
 	case misfit != nil && len(c.findings) > 0:
 		return fmt.Errorf("%w. Since the last start here:\n%s", misfit, strings.Join(c.findings, "\n"))

@@ -263,6 +263,7 @@ func (f *fleet) performShared(planned plan.Step) {
 
 func (f *fleet) AwaitRecovery() {
 	f.repair()
+	f.locked(func() { f.operations = nil }) // the repair has finished those that overlapped
 	f.Network.ExpireHalfOpen()
 	f.Await("settling", f.settled)
 	f.AwaitIdle()
@@ -282,8 +283,6 @@ var lastProcedures = []plan.Step{
 
 // Conclude carries out one more operation. All earlier ones have finished, so this one is alone, and may not give up.
 func (f *fleet) Conclude() {
-	f.locked(func() { f.operations = nil })
-
 	last := serversim.AnyOf(f.World, lastProcedures)
 	last.Target = f.IntN(len(f.live()))
 	f.NewStep(last).Run()

@@ -355,8 +355,8 @@ func (f *fleet) mayFoundAgain(name *groupName) bool {
 }
 
 var (
-	// errInjected is wrapped by the errors that the simulation itself gives to a host. Those need no other cause.
-	errInjected = errors.New("an injected error")
+	// errInjected is wrapped by the errors that the simulation itself gives to a host.
+	errInjected = serversim.MachineError.Mark(errors.New("an injected error"))
 	// errRefused is such an error that a second attempt would meet again.
 	errRefused = fmt.Errorf("the simulation refuses this start with %w", errInjected)
 )

@@ -71,12 +71,20 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 	p := h.p
 	var void, corrupted, halting bool
 	f.locked(func() {
-		void = slices.ContainsFunc(name.incarnations, func(g *group) bool { return g.void })
-		corrupted = slices.ContainsFunc(name.incarnations, func(g *group) bool { return len(g.corrupted) > 0 })
+		// A start can fail before the host has opened a state machine, and then it may belong to any incarnation.
+		suspects := name.incarnations
+		if m := name.opened[p.Slot]; m != nil && m.r.Process == p {
+			suspects = []*group{m.g}
+		}
+		void = slices.ContainsFunc(suspects, func(g *group) bool { return g.void })
+		corrupted = slices.ContainsFunc(suspects, func(g *group) bool { return len(g.corrupted) > 0 })
 		halting = name.halts > 0
 	})
-	if problem.Kind == "diverged" && !void && !corrupted {
-		f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
+	if problem.Kind == "diverged" && !void {
+		if !corrupted {
+			f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
+		}
+		p.Justify(plan.Agreement, serversim.Divergence, "%v reports %+v", p, problem)
 	}
 
 	// The status is from an earlier instant, and has only a text. So the verdict rests on this error alone.
@@ -87,12 +95,13 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 
 	_, started := errors.AsType[*replica.HaltError](err)
 	c := serversim.CauseOf(err, started)
-	if !void && !errors.Is(err, errInjected) {
+	if !void {
 		f.noteRemoval(h, name)
 		p.Justify(plan.NoHalt, c, "%v reports that its replica of %v has failed: %v", p, name, err)
 	}
 
-	transient := c == serversim.Halted || c == serversim.StartFailed // the others need a rebuild or another build
+	// The other causes need a rebuild or another build.
+	transient := c == serversim.Halted || c == serversim.StartFailed || c == serversim.MachineError
 	lasting := halting || errors.Is(err, errRefused)
 	if transient && !lasting {
 		p.Bounded("Resume", time.Second, func(ctx context.Context) {

@@ -71,8 +71,8 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	hasOrders := false
 	_ = server.Offline{Dir: p.Dir()}.Scan(func(c server.Contents) error {
 		orders, err := l.checkInspection(c, args)
-		if cause.Of(err) == cause.EntriesUnreadable {
-			p.Justify(plan.TruthfulAnswers, cause.EntriesUnreadable, "inspecting the directory of %v: %v", p, err)
+		if why := cause.Of(err); why != "" {
+			p.Justify(plan.TruthfulAnswers, why, "inspecting the directory of %v: %v", p, err)
 			return nil
 		}
 		if err != nil {
@@ -86,12 +86,30 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	}
 
 	// A build that cannot read the log warns, and checks the commands as it replays them.
-	var warnings strings.Builder
-	config := &server.Config{Dir: p.Dir(), Logger: slog.New(slog.NewTextHandler(&warnings, nil))}
+	var logged causeLog
+	config := &server.Config{Dir: p.Dir(), Logger: slog.New(&logged)}
 	_, err := otherBuild[struct{ Number bool }](l, args).Open(config, 1)
-	if err == nil && !strings.Contains(warnings.String(), "the log cannot be checked") {
-		l.world.Fail(plan.Refusals, fmt.Sprintf("a build that cannot decode the orders has accepted the directory of %v", p))
+	if err != nil {
+		return
 	}
+
+	const format = "a build that cannot decode the orders has accepted the directory of %v"
+	if !slices.Contains(logged.causes, cause.LogUnchecked) {
+		l.world.Fail(plan.Refusals, fmt.Sprintf(format, p))
+	}
+	p.Justify(plan.Refusals, cause.LogUnchecked, format, p)
+}
+
+// causeLog is a log handler that keeps only the causes of its records. It is not safe for concurrent use.
+type causeLog struct{ causes []cause.Cause }
+
+func (*causeLog) Enabled(context.Context, slog.Level) bool { return true }
+func (l *causeLog) WithAttrs([]slog.Attr) slog.Handler     { return l }
+func (l *causeLog) WithGroup(string) slog.Handler          { return l }
+
+func (l *causeLog) Handle(ctx context.Context, _ slog.Record) error {
+	l.causes = append(l.causes, cause.OfRecord(ctx))
+	return nil
 }
 
 // checkInspection checks that inspect prints only orders that clients have sent, and that a build which cannot decode
@@ -101,7 +119,7 @@ func (l *workload) checkInspection(c server.Contents, args []string) (orders int
 	if c.Snapshot != nil {
 		snapshot, err := io.ReadAll(c.Snapshot)
 		if err != nil {
-			return 0, nil // it is damaged, or a fault has struck the read
+			return 0, serversim.SnapshotUnreadable.Mark(err)
 		}
 		c.Snapshot = bytes.NewReader(snapshot)
 		again.Snapshot = bytes.NewReader(snapshot)
