@@ -105,7 +105,7 @@ var permitted = map[cause.Cause][]damage.Query{
 	cause.Superseded: {foreignFiles, oldDisk, onDisk(damage.Misconfigured|damage.Removed, damage.Ever)},
 	cause.IDRetired:  {foreignFiles, inProcess(damage.Removed)},
 	cause.RolledBack: {oldDisk},
-	HostDeclines:     {anywhere(damage.Copied|damage.Drained, damage.Ever)},
+	HostDeclines:     {anywhere(damage.Copied, damage.Ever), anywhere(damage.Drained, damage.Lately)},
 }
 
 // CauseOf returns the cause of the error with which a replica has failed. started says whether it had started.

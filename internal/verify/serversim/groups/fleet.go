@@ -261,15 +261,25 @@ func (f *fleet) performShared(planned plan.Step) {
 	s.Run()
 }
 
+// reservationTime is how long a host keeps the reservation of a call that has not released it, such as that of a drain
+// whose caller has died.
+const reservationTime = 10 * time.Second
+
 func (f *fleet) AwaitRecovery() {
 	f.repair()
-	f.locked(func() { f.operations = nil }) // the repair has finished those that overlapped
+	repaired := f.Now()
 	f.Network.ExpireHalfOpen()
 	f.Await("settling", f.settled)
 	f.AwaitIdle()
 	for _, n := range f.nodes {
 		f.checkRetained(n)
 	}
+
+	drained := damage.Query{Kinds: damage.Drained, Where: damage.Anywhere, When: damage.Lately}
+	if f.nodes[0].CurrentDisk().Damage().Has(drained) {
+		sleep(f.Context(), repaired+reservationTime-f.Now())
+	}
+	f.locked(func() { f.operations = nil }) // the repair has finished those that overlapped
 }
 
 // lastProcedures are those that work on any healthy groups, whatever their sizes are.
