@@ -58,8 +58,9 @@ func (f *fleet) rolledBack(h *host) (lost []*sequence) {
 
 // checkReported reports a violation if a status does not ask for the rebuild of a replica that has been rolled back throughout.
 func (f *fleet) checkReported(h *host, m *sequence, st multiraft.Status) {
+	// A status has only the most serious problem of each group, and a contest outranks a failure.
 	reports := func(p multiraft.Problem) bool {
-		return p.Group == m.g.name.text && (p.Kind == "failed" || p.Kind == "stalled")
+		return p.Group == m.g.name.text && (p.Kind == "contested" || p.Kind == "failed" || p.Kind == "stalled")
 	}
 	if !slices.ContainsFunc(st.Attention, reports) && slices.Contains(f.rolledBack(h), m) && h.p.Alive() {
 		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has lost acknowledged data, and its host reports %+v", m.r, st.Attention))
