@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // slowCluster is three replicas whose commands take a time that the test can change.
@@ -137,6 +139,57 @@ func TestOverloadEndsWithTheLoad(t *testing.T) {
 				n, _ := strconv.ParseInt(c.get(c.leader, "n"), 10, 64)
 				if extra := n - 2 - got.applied.Load(); extra < 0 || extra > got.unknown.Load() {
 					t.Errorf("%v, and the counter is %d", &got, n-2)
+				}
+			})
+		})
+	}
+}
+
+// batchStore takes the same time for a batch of any size, as a database's commit does.
+type batchStore struct {
+	replica.StateMachine
+	cost *atomic.Int64
+}
+
+func (s batchStore) ApplyEntries(entries []core.Entry) [][]byte {
+	time.Sleep(time.Duration(s.cost.Load()))
+	return make([][]byte, len(entries))
+}
+
+// Smaller batches are no faster, so no load may be refused.
+func TestOverheadOfBatchesIsNoOverload(t *testing.T) {
+	const ms, calls = time.Millisecond, 1000
+	for name, load := range map[string]struct {
+		cost, timeout time.Duration
+		atFollower    bool
+	}{
+		"170 ms":        {cost: 170 * ms, timeout: 5000 * ms},
+		"600 ms":        {cost: 600 * ms, timeout: 10000 * ms},
+		"at a follower": {cost: 150 * ms, timeout: 1500 * ms, atFollower: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				c := &slowCluster{lab: l}
+				c.leader, c.follower = l.startThree(func(config *Config) {
+					config.Machine = batchStore{config.Machine, &c.costs[config.ID]}
+					config.SegmentBytes = 1 << 20
+				})
+				at := c.leader
+				if load.atFollower {
+					at = c.follower
+				}
+				c.must(c.increment(at, time.Second))
+				c.setCost(load.cost)
+
+				var got outcomes
+				var callers sync.WaitGroup
+				for range calls {
+					callers.Go(func() { got.note(c.increment(at, load.timeout)) })
+					time.Sleep(10 * ms)
+				}
+				callers.Wait()
+				if got.applied.Load() != calls {
+					t.Error(&got)
 				}
 			})
 		})

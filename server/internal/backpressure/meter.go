@@ -15,7 +15,7 @@ const (
 	// timeouts of clients.
 	workTime = 250 * time.Millisecond
 	// The state machine may idle for a round trip after each window, so workTime grows by workTrips round trips, each of
-	// which counts as at most tripMax.
+	// which counts as at most tripMax. It grows as much for the overhead of a batch, which a larger batch spreads.
 	workTrips = 4
 	tripMax   = 200 * time.Millisecond
 
@@ -39,8 +39,11 @@ type Meter struct {
 	// Sums over the recent batches, of which each new one forgets a quarter. commands is in units of 1/commandUnit.
 	took, commands int64
 	previous       time.Duration // per command of the previous batch
+	reference      batch         // the one with which later batches are compared, to find the overhead
 
 	cost     atomic.Int64 // the average time for a command
+	overhead atomic.Int64 // the part of a batch's time that does not depend on its size, such as a database's commit
+	marginal atomic.Int64 // the average time for a command, without the overhead
 	usual    atomic.Int64 // the lower of the last two batches' averages, which a single stall does not raise
 	measured atomic.Int64 // the number of commands, up to countMax
 	worked   atomic.Int64 // the time for all of them
@@ -48,6 +51,11 @@ type Meter struct {
 }
 
 const commandUnit = 16
+
+type batch struct {
+	commands int
+	took     time.Duration
+}
 
 // NoteApplied records the time that a batch of commands has taken.
 func (m *Meter) NoteApplied(commands int, took time.Duration) {
@@ -64,10 +72,37 @@ func (m *Meter) NoteApplied(commands int, took time.Duration) {
 	m.commands += int64(commands)*commandUnit - m.commands/4
 	m.cost.Store(m.took * commandUnit / m.commands)
 
+	overhead := m.noteOverhead(batch{commands, took})
+	share := 1 - float64(overhead)/float64(max(took, 1))
+	m.marginal.Store(int64(float64(m.cost.Load()) * share))
+
 	latest := took / time.Duration(commands)
 	m.usual.Store(int64(min(latest, m.previous)))
 	m.previous = latest
 	m.measured.Store(min(m.measured.Load()+int64(commands), countMax))
+}
+
+// noteOverhead returns the overhead of a batch. Without it, a smaller window would raise the cost of a command, which
+// would shrink the window further.
+//
+// The overhead is the time of an empty batch, on the line through two batches of which one is at least twice as large.
+// It never exceeds the time of either, or of a later batch.
+func (m *Meter) noteOverhead(b batch) time.Duration {
+	overhead := time.Duration(m.overhead.Load())
+	small, large := m.reference, b
+	if small.commands > large.commands {
+		small, large = large, small
+	}
+
+	if large.commands >= 2*small.commands {
+		perCommand := max(large.took-small.took, 0) / time.Duration(large.commands-small.commands)
+		overhead = min(small.took-perCommand*time.Duration(small.commands), large.took)
+		m.reference = b
+	}
+
+	overhead = max(min(overhead, b.took, promptTime), 0)
+	m.overhead.Store(int64(overhead))
+	return overhead
 }
 
 // SetRoundTrip records the time that the network takes to commit a command of this replica.
@@ -81,6 +116,6 @@ func (m *Meter) trusted() int { return firstWindow + int(m.measured.Load()) }
 
 // fitting returns how many commands amount to one window of work, up to limit.
 func (m *Meter) fitting(limit int) int {
-	work := int64(workTime) + workTrips*m.trip.Load()
+	work := int64(workTime) + workTrips*(m.trip.Load()+m.overhead.Load())
 	return int(min(max(work/max(m.cost.Load(), 1), int64(windowMin)), int64(limit)))
 }

@@ -46,7 +46,7 @@ type Window struct {
 	queue, aside list.List // of *waiter, the oldest first
 	waitingBytes uint64
 	transit      time.Duration // the part of each answer's time that the network and the disks take
-	latency      time.Duration // of the latest answer, without transit
+	latency      time.Duration // of the latest answer, without transit and overhead
 	pace         time.Duration // that latency, divided by the position of its command
 
 	// prompt counts the prompt answers since promptSince, and promptBefore those of the promptTime before.
@@ -147,9 +147,9 @@ func (w *Window) admitsAtOnce(deadline, now time.Time) bool {
 	return hasTime(deadline, now, w.expectedWait())
 }
 
-// ownWork returns the time for the commands in flight, and one more.
+// ownWork returns the time for the commands in flight, and one more, without the overhead of their batches.
 func (w *Window) ownWork() time.Duration {
-	return time.Duration(w.inFlight+1) * time.Duration(w.meter.cost.Load())
+	return time.Duration(w.inFlight+1) * time.Duration(w.meter.marginal.Load())
 }
 
 // expectedWait returns the time until the next command would be answered. The latency includes the work of other replicas,
@@ -248,7 +248,9 @@ func (w *Window) noteAnswer(s *Slot, took time.Duration) {
 		w.transit = 0
 	}
 
-	w.latency = took - w.transit
+	// However few commands are in flight, one can wait for the overhead of the current batch, and of its own.
+	overhead := 2 * time.Duration(w.meter.overhead.Load())
+	w.latency = max(took-w.transit-overhead, 0)
 	w.pace = w.latency / time.Duration(s.position)
 	if took <= promptTime {
 		w.prompt = min(w.prompt+1, countMax)
