@@ -211,8 +211,8 @@ func (r *Replica) serveRoute(route web.Route, w http.ResponseWriter, q *http.Req
 	if waits(q) {
 		route.Traits |= web.Lasting
 	}
-	if conn, ok := q.Context().Value(connKey{}).(http.ResponseWriter); ok && route.Traits&web.Lasting != 0 {
-		w = lastingWriter{w, conn}
+	if conn, ok := q.Context().Value(connKey{}).(http.ResponseWriter); ok {
+		w = connWriter{w, conn}
 	}
 	if isMounted(q) {
 		route.Fail = func(q *web.Request, err error) { failMounted(q.W, q.Request, err) }

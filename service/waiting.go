@@ -365,9 +365,9 @@ func (c *cursor) sendPoll(ctx context.Context, out *watch.Writer, wait time.Dura
 	return nil
 }
 
-// lastingWriter lets a request that waits flush its response and set its deadlines, even if middleware has wrapped the
+// connWriter lets a request flush its response and set its deadlines, even if middleware has wrapped the
 // connection's ResponseWriter in one that cannot.
-type lastingWriter struct {
+type connWriter struct {
 	http.ResponseWriter
 	conn http.ResponseWriter
 }
@@ -376,10 +376,10 @@ type lastingWriter struct {
 type connKey struct{}
 
 // Unwrap serves http.ResponseController.
-func (w lastingWriter) Unwrap() http.ResponseWriter { return w.conn }
+func (w connWriter) Unwrap() http.ResponseWriter { return w.conn }
 
 // FlushError serves http.ResponseController.
-func (w lastingWriter) FlushError() error {
+func (w connWriter) FlushError() error {
 	if err := http.NewResponseController(w.ResponseWriter).Flush(); !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
