@@ -94,6 +94,10 @@ func (r *Reader) Next() ([][]byte, error) {
 // Buffered returns the number of bytes that have arrived and are not yet returned as a command.
 func (r *Reader) Buffered() int { return r.end - r.begin }
 
+// Midway reports whether the client has probably sent more than has been read: the input ends within a command, or the
+// last read has filled the buffer. Call it after Next has returned no command.
+func (r *Reader) Midway() bool { return r.Buffered() > 0 || r.full }
+
 // Size returns the size of the read buffer.
 func (r *Reader) Size() int { return len(r.buf) }
 

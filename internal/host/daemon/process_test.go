@@ -146,6 +146,32 @@ func TestShutdownAnswersEveryAppliedCommand(t *testing.T) {
 	}
 }
 
+// go-redis resends a whole pipeline if one reply is missing.
+func TestShutdownAnswersAWholePipeline(t *testing.T) {
+	const commands = 2000
+	// The first length ends no read within a command, and the second nearly every one.
+	for _, key := range []string{"n", "number"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := startLone(t, discard)
+			l.machine.pause.Store(int64(time.Millisecond))
+			conn, replies := l.send(redisAt, strings.Repeat("INCR "+key+"\r\n", commands))
+			received := make(chan []byte)
+			go func() {
+				defer conn.Close()
+				all, _ := io.ReadAll(replies) // the count reports a failure
+				received <- all
+			}()
+
+			time.Sleep(5 * time.Millisecond)
+			err := l.shutdown()
+			answered := strings.Count(string(<-received), ":")
+			if err != nil || answered != commands {
+				t.Errorf("%s: %d of %d commands were answered; error %v", key, answered, commands, err)
+			}
+		})
+	}
+}
+
 // A command that outlasts the drain gets an error instead of a broken connection.
 func TestShutdownAnswersUnfinishedCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -185,8 +185,11 @@ func (c *clientConn) fill() bool {
 		}
 		_ = c.conn.SetReadDeadline(end)
 	}
-	if c.server.closing.Load() { // if it is set later, the read is interrupted too
-		return false
+	if c.server.closing.Load() { // if it is set later, Shutdown sets the deadline
+		if !c.in.Midway() {
+			return false
+		}
+		_ = c.conn.SetReadDeadline(time.Now().Add(node.DrainPause))
 	}
 	if cap(c.calls) > batchCallsMax/2 { // most clients send fewer at a time
 		c.calls, c.merged = nil, merged{}

@@ -123,7 +123,7 @@ func (r *Server) drop(c *clientConn) {
 // Shutdown stops accepting clients, closes each connection once its commands are answered, and closes the rest when ctx
 // is done.
 func (r *Server) Shutdown(ctx context.Context) error {
-	r.stopAccepting(func(c *clientConn) { _ = c.conn.SetReadDeadline(time.Now()) })
+	r.stopAccepting(func(c *clientConn) { _ = c.conn.SetReadDeadline(time.Now().Add(node.DrainPause)) })
 	done := make(chan struct{})
 	go func() {
 		r.running.Wait()

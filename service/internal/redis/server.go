@@ -95,9 +95,15 @@ func (s *Server) unlessClosing(f func()) bool {
 	return !s.closing
 }
 
+func (s *Server) isClosing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closing
+}
+
 // Shutdown closes each connection once its commands are answered, and closes the rest when ctx is done.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.interrupt(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Now()) })
+	s.interrupt(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Now().Add(node.DrainPause)) })
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
 	s.running.Wait()
 	return s.Close()
@@ -126,13 +132,9 @@ func (s *Server) serve(conn net.Conn) {
 	held, c := 0, Command{Client: conn.RemoteAddr().String()}
 	defer func() {
 		s.Budget.Take(-held)
-		if !s.unlessClosing(func() {}) {
-			node.Linger(conn)
-		}
-		s.mu.Lock()
-		delete(s.conns, conn)
-		s.mu.Unlock()
-		_ = conn.Close()
+
+		// The hooks need the replica, which may stop before the client does.
+		s.running.Go(func() { s.close(conn) })
 		for i := 0; i < len(s.Closed) && c.conn != 0; i++ {
 			s.notify(s.Closed[i], c.conn)
 		}
@@ -164,6 +166,12 @@ func (s *Server) serve(conn net.Conn) {
 				hold(0)
 				pacer.Reset()
 			}
+			if s.isClosing() {
+				if !in.Midway() {
+					return
+				}
+				_ = conn.SetReadDeadline(time.Now().Add(node.DrainPause))
+			}
 			open = fill(in, pacer, held > 0) == nil
 			continue
 		default:
@@ -178,6 +186,18 @@ func (s *Server) serve(conn net.Conn) {
 			return
 		}
 	}
+}
+
+// close closes a connection whose commands have been answered.
+func (s *Server) close(conn net.Conn) {
+	if s.isClosing() {
+		node.Linger(conn)
+	}
+
+	s.mu.Lock()
+	delete(s.conns, conn)
+	s.mu.Unlock()
+	_ = conn.Close()
 }
 
 // fill waits for input, at a minimum pace if the client holds a part of the budget.

@@ -5,10 +5,15 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
 // While the budget is exhausted, large commands and replies are refused and small ones pass. All memory is returned.
@@ -38,4 +43,47 @@ func TestBudget(t *testing.T) {
 			t.Errorf("%.20q: %q, and %d bytes are in use", text, got, s.Budget.Used())
 		}
 	}
+}
+
+// A stop answers a whole pipeline, and runs the hooks without waiting for a client that keeps sending.
+func TestShutdown(t *testing.T) {
+	const commands = 2000
+	synctest.Test(t, func(t *testing.T) {
+		s := New(node.New(nil, node.Options{}), func(_ context.Context, c *Command, out *resp.Reply) {
+			c.conn = 1
+			time.Sleep(time.Millisecond)
+			out.Status("OK")
+		})
+		var hooked atomic.Bool
+		s.Closed = append(s.Closed, func(context.Context, uint64) { hooked.Store(true) })
+
+		const address = "10.0.0.1:6379"
+		network := streams.New(streams.Options{Delay: 100 * time.Microsecond})
+		listener := network.NewHost(0, "replica").Listen(address)
+		var running sync.WaitGroup
+		defer running.Wait()
+		running.Go(func() { _ = s.Serve(listener) }) // it has no error
+		conn, err := network.NewHost(1, "client").Dial(t.Context(), address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+
+		_, _ = io.WriteString(conn, strings.Repeat("INCR number\r\n", commands)) // the replies report a failure
+		time.Sleep(5 * time.Millisecond)
+		running.Go(func() { _ = s.Shutdown(t.Context()) }) // it has no error
+		replies, _ := io.ReadAll(conn)
+		answered := strings.Count(string(replies), "+OK")
+		if answered != commands {
+			t.Errorf("%d of %d commands were answered", answered, commands)
+		}
+
+		for range 4 {
+			_, _ = io.WriteString(conn, "PING\r\n") // it only keeps the connection open
+			time.Sleep(500 * time.Millisecond)
+		}
+		if !hooked.Load() {
+			t.Error("the hook waits for the client")
+		}
+	})
 }
