@@ -19,7 +19,7 @@ FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
-	progsim-own progsim-programs progsim-losses progsim-cost \
+	progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	bugs-long situations bench speed peers clusters groups stores counts performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests installed
@@ -94,6 +94,16 @@ progsim-own:
 	$(GO) vet -tags progsim ./cmd/kvd ./examples/sharded ./examples/boltnode
 	$(GO) test $(OWN) ./cmd/kvd ./examples/sharded ./examples/boltnode
 	cd examples/sqlite && $(GO) vet -tags progsim . && $(GO) test $(OWN) .
+
+# Simulate upgrades and rollbacks between the previous release and this tree, or between the commits OLD and NEW. Without
+# the history, linkreleases says so and leaves no tests. Example: make mixed-hunt TESTS=Groups BASE=42 SEEDS=1
+TESTS ?= Store Service Groups
+mixed-hunt: SEEDS = 100
+mixed-hunt:
+	$(GO) run ./internal/cmd/linkreleases -old '$(OLD)' -new '$(NEW)'
+	@set -e; [ ! -d .cache/mixed ] || for test in $(TESTS); do \
+		$(GO) run ./cmd/simrun program hunt ./.cache/mixed --test Test$$test --seeds $(SEEDS) --base $(BASE) $(HUNTFLAGS); \
+	done
 
 # The same as progsim-examples for dragonboat and an embedded etcd, which take minutes to build.
 progsim-peers:

@@ -69,6 +69,7 @@ core/digest < simtest/internal/deep
 replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/calls < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 internal/verify/gocmd < campaign/bugbank, internal/cmd/apicheck, internal/cmd/crosscheck, internal/cmd/releasetests
+internal/verify/gocmd < internal/cmd/linkreleases
 internal/verify/gocmd < internal/verify/patchset < campaign/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
@@ -135,6 +136,8 @@ internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign
 internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun
 internal/verify/engine/program, internal/verify/testseeds < progsim, server/servertest
 internal/verify/testseeds < simtest
+service, server/multiraft < internal/verify/mixed/programs < internal/verify/mixed
+progsim < internal/verify/mixed
 internal/verify/serversim/plan, server < internal/verify/serversim
 internal/verify/serversim, server/multiraft < internal/verify/serversim/groups < internal/cmd/simworker
 internal/host/secrets, internal/host/failover < internal/verify/serversim

@@ -32,6 +32,7 @@ jobs:
         - adapter
         - sqlite openapi progsim-examples
         - progsim-own
+        - mixed-hunt
         - modules
         - arch
         - campaign

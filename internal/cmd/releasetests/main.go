@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -12,9 +11,10 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 const usage = `usage: go run ./internal/cmd/releasetests [-release VERSION] [DIRECTORY...]
@@ -44,9 +44,6 @@ func main() {
 	}
 }
 
-// releaseRow matches the first row of a release in docs/releases.md, with its version and, unless it has a tag, its commit.
-var releaseRow = regexp.MustCompile("(?m)^\\| (v[0-9.]+) \\| (?:`([0-9a-f]+)`|its tag) \\|")
-
 // modules are the directories of the modules that have packages or examples for users.
 var modules = []string{".", "adapter", "examples/sqlite"}
 
@@ -55,9 +52,9 @@ var tools = []string{"cmd", "deploy", "nemesis", "campaign/bugbank", "campaign/m
 
 // run tests the repository at root. If only is empty it takes all releases, and if dirs is empty all packages.
 func run(ctx context.Context, out io.Writer, root, only string, dirs []string) error {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "releases.md"))
+	releases, err := gocmd.Releases(root)
 	if err != nil {
-		return fmt.Errorf("run this in the root of the repository: %w", err)
+		return err
 	}
 	j := &judge{out: out, today: root}
 	if j.intended, err = readDifferences(filepath.Join(root, differencesFile)); err != nil {
@@ -73,14 +70,13 @@ func run(ctx context.Context, out io.Writer, root, only string, dirs []string) e
 		return (len(dirs) == 0 || below(dir, dirs...)) && dir != "." && !isInternal(dir) && !below(dir, tools...)
 	}
 
-	for _, row := range releaseRow.FindAllStringSubmatch(string(page), -1) {
-		version := row[1]
-		if only != "" && only != version {
+	for _, release := range releases {
+		if only != "" && only != release.Version {
 			continue
 		}
 		for _, module := range modules {
-			if err := j.testModule(ctx, version, cmp.Or(row[2], version), module, selected); err != nil {
-				return fmt.Errorf("%s: %w", version, err)
+			if err := j.testModule(ctx, release.Version, release.Commit, module, selected); err != nil {
+				return fmt.Errorf("%s: %w", release.Version, err)
 			}
 		}
 	}
