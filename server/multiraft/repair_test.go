@@ -279,6 +279,28 @@ func TestHostChangesItsAddressBeforeAReplicaHasStarted(t *testing.T) {
 	})
 }
 
+func TestHostTakesNoReplicaBeforeItHasRecordedItsAddress(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		names := w.create(2, 0)
+		w.must(a.Move(w.ctx(), names[0], a.address, b.address))
+		w.introduce()
+		defer w.isolate(w.nodes[2])() // a start now waits for its catalog
+
+		b.stop()
+		b.address = "new" + b.address
+		var starting sync.WaitGroup
+		starting.Go(b.start)
+		time.Sleep(greetTimeout / 10)
+		check := &exchange.Request{Kind: exchange.Check, Group: names[1], Cluster: a.table.group(names[1]).Cluster}
+		_, err := a.peers.Call(w.ctx(), b.address, check)
+		starting.Wait()
+		w.mentions(err, "still starting")
+
+		w.must(a.Move(w.ctx(), names[1], a.address, b.address))
+	})
+}
+
 func TestRemovalOfAStuckGroup(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
