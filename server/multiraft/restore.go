@@ -351,8 +351,16 @@ func (r *restoration) undo(before group, old trash.Item) error {
 	if before.State == records.Damaged { // its directory has supplied the cluster and the ID
 		before.State = records.Stopped
 	}
-	if !h.table.save(&before) {
+	if h.table.save(&before) {
+		return h.launcher.recover(before)
+	}
+	if !before.HasReplica() {
 		return before.err
 	}
-	return h.launcher.recover(before)
+
+	// The files are back, so the host must report the replica. Resume writes the record of a stopped one before it serves.
+	if before.State == records.Running {
+		before.State = records.Stopped
+	}
+	return h.table.fail(&before, before.err)
 }

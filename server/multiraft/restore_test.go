@@ -5,12 +5,16 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
@@ -193,6 +197,45 @@ func TestFailedReplaceGivesUpNothing(t *testing.T) {
 		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address), "unknown table")
 		w.counts(n, name, 2)
 		w.reports(n, name, "")
+	})
+}
+
+func TestReplicaIsReportedIfAFailedReplaceCannotRecordIt(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		injector := hardware.NewInjector(rand.New(rand.NewPCG(1, 1)), func(string) {})
+		n.stop()
+		n.disk = hardware.New(hardware.Options{SyncTime: time.Millisecond, SegmentBytes: 64 << 10, Injector: injector})
+		n.start()
+		name := w.create(1, 0)[0]
+		backup := w.backup(n, name)
+		w.add(n, name)
+		cluster := n.table.group(name).Cluster
+
+		// The first write of the record gives up the restored replica, and the second brings back the old one.
+		writes := 0
+		isSecondWrite := func(path string) bool {
+			if strings.HasSuffix(path, "/"+name+".json") {
+				writes++
+				return writes == 2
+			}
+			return false
+		}
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			if c.Cluster == cluster {
+				return nil
+			}
+			injector.Begin(hardware.Failure{Volume: isSecondWrite, Err: syscall.ENOSPC, Odds: 1})
+			return errors.New("not this one")
+		}
+		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address), "no space")
+		w.reports(n, name, problemFailed)
+
+		w.must(n.Resume(w.ctx(), name))
+		w.add(n, name)
+		n.crash()
+		n.start()
+		w.counts(n, name, 3)
 	})
 }
 
