@@ -77,9 +77,16 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 		}
 	}
 	// A restart ends a transfer. The leader's own record of that is gone if it drops a removed peer in the same step.
-	if known != 0 && to.retransmissions.boot > known {
+	if known != 0 && to.retransmissions.boot > known && !c.knowsBoot(i, m) {
 		s.streams &^= 1 << k
 	}
+}
+
+// knowsBoot reports whether leader i has already learned of the process that has sent m, for example from a ReadIndex
+// request. A transfer that is in progress has then begun after that restart.
+func (c *Checker) knowsBoot(i int, m *core.Message) (yes bool) {
+	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || p.ID == m.From && p.Boot >= m.Boot })
+	return yes
 }
 
 // precedesLoss reports whether leader i knows that the sender of m has lost entries since it sent m.

@@ -87,8 +87,8 @@ func (c *isolatedCore) tryWindows(d *Rand) error {
 }
 
 // trySnapshot checks that a leader that takes a snapshot keeps sending the previous one, unless it is still sending an
-// even older one. A peer that had to start over each time might never get a snapshot.
-func (c *isolatedCore) trySnapshot() error {
+// even older one, or cannot read it. A peer that had to start over each time might never get a snapshot.
+func (c *isolatedCore) trySnapshot(unreadable bool) error {
 	st := c.Status()
 	streams := func() (latest, others int) {
 		c.Peers(func(p *progress.Progress) {
@@ -99,6 +99,9 @@ func (c *isolatedCore) trySnapshot() error {
 			}
 		})
 		return latest, others
+	}
+	if unreadable {
+		return nil
 	}
 	before, older := streams()
 	s, ok := c.SnapshotAt(st.Applied)

@@ -17,7 +17,7 @@ func tryRequests(r *core.Raft, h Host, d *Rand) error {
 	if err := c.step(core.Input{Kind: core.InputConfigure, Settings: settings}); err != nil {
 		return err
 	}
-	if err := errors.Join(c.tryLateReports(), c.trySnapshot()); err != nil {
+	if err := errors.Join(c.tryLateReports(), c.trySnapshot(h.Unreadable)); err != nil {
 		return err
 	}
 	switch st := c.Status(); {

@@ -46,6 +46,8 @@ type Host struct {
 	Idle      bool   // the core has been notified that all its writes are durable
 	BusyTicks uint64 // the longest that the core has waited for its disk
 	Resigned  bool   // the core has been asked to resign
+	// Unreadable is set if the latest snapshot could not be read for a peer, so that its transfers may be given up.
+	Unreadable bool
 }
 
 // Core runs the trials of a core that is about to receive m. It does not change r or m.
