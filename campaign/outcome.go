@@ -51,7 +51,8 @@ type Outcome struct {
 	Unasked int
 
 	// Options.Execute may set these: the names of its own coverage marks that the run has reached, and the CPU time
-	// that the run has spent in other processes.
+	// that the run has spent in other processes. A hunt without a scenario or code of the user's sets Reached to
+	// sim.Result.FieldsSet.
 	Reached []string
 	CPU     time.Duration
 

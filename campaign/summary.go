@@ -293,6 +293,11 @@ type SummaryLine struct {
 	// focus, scenario or custom code.
 	KnownBugs float64 `json:"known_bugs,omitempty"`
 
+	// FieldsNeverSet names the fields of the core's and the replica's options and requests that no seed has set, and
+	// ConstantsNeverLowered their size constants. Both are empty for a hunt with a scenario or custom code.
+	FieldsNeverSet        []string `json:"fields_never_set,omitempty"`
+	ConstantsNeverLowered []string `json:"constants_never_lowered,omitempty"`
+
 	Faults map[string]uint64 `json:"faults"`
 
 	Recovery RecoveryLine `json:"recovery_ticks"`
@@ -337,6 +342,7 @@ func (s *Summary) Line() SummaryLine {
 	}
 	l.MarkPairs, _ = s.pairs.seen()
 	l.NewMarkPairs = s.newPairs()
+	l.FieldsNeverSet, l.ConstantsNeverLowered = s.unused()
 	if s.plain {
 		l.KnownBugs, _ = knownFound(s.Seeds)
 	}

@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -371,6 +373,12 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	row("faults", "%s injected, %s kinds%s", humanize.Comma(s.faults()), reached, missing)
 	reached, missing = reachedText(check.MarkNames[:], s.MarkHits[:])
 	row("coverage", "%s marks reached%s", reached, missing)
+	if seeds := s.fieldSeeds(); seeds != nil {
+		reached, missing = reachedText(exercised.Fields, seeds)
+		row("fields", "%s set%s", reached, missing)
+		reached, missing = reachedText(exercised.Constants, make([]uint64, len(exercised.Constants)))
+		row("constants", "%s lowered%s", reached, missing)
+	}
 	row("mark pairs", "%s", s.pairsText())
 	if s.plain {
 		row("known bugs", "%s", s.knownText())
@@ -470,6 +478,10 @@ func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 	}
 	counts("faults", sim.FaultNames[:], s.FaultHits[:], s.FaultSeeds[:])
 	counts("coverage marks", check.MarkNames[:], s.MarkHits[:], s.MarkSeeds[:])
+	if fields, constants := s.unused(); constants != nil {
+		fmt.Fprintf(&b, "fields that no seed has set\n  %s\n\n", cmp.Or(strings.Join(fields, "\n  "), "none"))
+		fmt.Fprintf(&b, "constants that no seed has lowered\n  %s\n\n", strings.Join(constants, "\n  "))
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

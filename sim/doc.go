@@ -19,7 +19,9 @@
 //  3. It heals the faults. The cluster must elect a leader, answer clients and converge within a time bound.
 //  4. It may run a drill: one request to the recovered cluster, such as a leadership transfer, that must succeed in
 //     time.
-//  5. It checks that the clients' history is linearizable.
+//  5. It ends in calm: without any fault, whatever adapts to faults must return to normal, and one more procedure must
+//     succeed at the first attempt.
+//  6. It checks that the clients' history is linearizable.
 //
 // Raft's safety properties are checked after every event, by package [check]. The first violation ends the run, and
 // [Result] names the property. The Property variables of this package list the further ones that a run checks.

@@ -46,11 +46,16 @@ func (d *driller) run() {
 		d.try(kind)
 	}
 	if !d.over() {
-		took, bound := d.result.RecoveryTicks, d.result.RecoveryBoundTicks
-		d.recovery = check.Recovery{HealedAt: d.now}
-		d.awaitRecovery()
-		d.result.RecoveryTicks, d.result.RecoveryBoundTicks = took, bound
+		d.recoverAgain()
 	}
+}
+
+// recoverAgain waits for another recovery. The result of the run keeps the times of the first.
+func (d *driller) recoverAgain() {
+	took, bound := d.result.RecoveryTicks, d.result.RecoveryBoundTicks
+	d.recovery = check.Recovery{HealedAt: d.now}
+	d.awaitRecovery()
+	d.result.RecoveryTicks, d.result.RecoveryBoundTicks = took, bound
 }
 
 // try repeats a drill until it succeeds, and fails the run if it does not.

@@ -186,6 +186,7 @@ func (o *operator) send(kind plan.Request, at int, change core.Change, target co
 		return
 	}
 	o.address(&change)
+	change.AnyOrder = w.scenario.Host.AnyOrder
 	slot := w.requests.take()
 	q := &w.requests.slots[slot]
 	q.admin.kind, q.host, q.incarnation = kind, uint8(at), h.incarnation

@@ -3,8 +3,10 @@ package sim
 import (
 	"fmt"
 
+	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // With Scenario.Retention, replicas evict entries from memory and read them back from their logs. A read for a peer may
@@ -68,6 +70,10 @@ func (h *host) retain() bool {
 	if h.w.now < h.disk.savesFailUntil {
 		t.BacklogBytes = 0
 	}
+	if t != h.retention {
+		h.retention = t
+		exercised.Note(&h.w.fields, &h.retention)
+	}
 	before := h.writes.submitted
 	h.monitor.passRetention(t)
 	return h.writes.submitted != before
@@ -89,11 +95,18 @@ func (d *disk) appendFetch(h *host, wr *replica.Write) error {
 	case fetchCorrupt:
 		undo = d.log.CorruptOldSegments()
 	}
+	f.Deferred = w.scenario.Host.DefersFetches && d.log != nil
 	err := d.Append(wr)
+	if err == nil && f.Deferred {
+		read := d.own.(*wal.Log).PrepareFetch(f)
+		read()
+		h.hostReads.fetches = append(h.hostReads.fetches, f)
+	}
 	undo()
 	if err != nil {
 		return err
 	}
+	exercised.Note(&w.fields, f)
 
 	w.result.fetchMarks[h.fetchMark(f, fault)]++
 	h.monitor.fetched(f, fault != fetchIntact)
@@ -109,9 +122,16 @@ func (d *disk) appendFetch(h *host, wr *replica.Write) error {
 	return nil
 }
 
-// Open implements replica.Storage. If entries may be evicted, it returns what the log loads within that limit. The other
-// checks need the whole log, so it opens a copy of the disk for that, and compares the two.
+// Open implements replica.Storage.
 func (s storage) Open() (replica.Opened, error) {
+	opened, err := s.openWithinLimit()
+	s.h.disk.lender.lendOpened(&opened.State)
+	return opened, err
+}
+
+// openWithinLimit opens the storage. If entries may be evicted, it returns what the log loads within that limit. The other
+// checks need the whole log, so it opens a copy of the disk for that, and compares the two.
+func (s storage) openWithinLimit() (replica.Opened, error) {
 	h, limit := s.h, s.h.w.scenario.Retention.MemoryBytes
 	if limit == 0 || h.disk.log == nil {
 		whole, err := s.Storage.Open()

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -58,11 +59,12 @@ type host struct {
 // process is the state of a host that ends with its process. The next start replaces all of it; until then it shows the
 // state at the time of the exit.
 type process struct {
-	replica *replica.Replica // nil while the process is down
-	layer   *layer           // the user's layer, or nil
-	machine tracedMachine
-	writes  writes
-	work    work
+	replica   *replica.Replica // nil while the process is down
+	layer     *layer           // the user's layer, or nil
+	machine   tracedMachine
+	writes    writes
+	work      work
+	hostReads hostReads
 
 	paused  bool
 	waiting []event // the events that arrived during the pause, in order
@@ -83,12 +85,14 @@ type process struct {
 	unsendable bool // reading any snapshot for a peer fails
 	diskFull   bool // the replica knows that its disk is nearly full
 	receiving  bool // it has written chunks of a snapshot, but not the last
+	resyncing  bool // the host drops entries until the state machine is restored; see replica.Replica.Resync
 	lingers    bool // the replica has halted, and the process has not exited yet
 	// stalled is zero until the replica reports its disk as stalled, and then 1 + the last durable index.
 	stalled    core.Index
 	begun      uint64 // the host's ticks when the process started
 	configured configured
-	slept      bool // the process sleeps until the deadline that its replica has reported
+	retention  replica.Retention // the latest one that the replica was given
+	slept      bool              // the process sleeps until the deadline that its replica has reported
 }
 
 // A role is a replica's role, term and leader.
@@ -174,8 +178,16 @@ func (h *host) start() {
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied,
 		Persistent: h.machineDisk != nil, Anchor: h.machineDisk.anchorAt(h.machine.applied),
 		Fetches: w.scenario.Retention != scenario.RetentionScenario{}}
-	options.Recorder, _ = h.monitor.(replica.Recorder) // a monitor may follow the core's inputs
-	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.layered())
+	options.HostReadsChunks = w.scenario.Host.ReadsChunks
+	options.SnapshotData = w.scenario.Host.SnapshotData
+	options.CheckpointTicks = w.scenario.Host.CheckpointTicks
+	recorder := &inputRecorder{w: w}
+	recorder.next, _ = h.monitor.(replica.Recorder)
+	options.Recorder = recorder
+	exercised.Note(&w.fields, &options)
+
+	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.outermost())
+	h.disk.lender.endOpen()
 	if errors.Is(err, replica.ErrFull) {
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
 		return
@@ -424,11 +436,21 @@ func (h *host) dispatch(e *event) {
 	}
 }
 
+// endEvent follows the inputs of an event.
+func (h *host) endEvent() {
+	h.drain()
+	if h.w.scenario.Sleepy {
+		h.sleep()
+	}
+	h.w.touched(h.index)
+}
+
 // drain does all of the replica's work that takes no virtual time, and starts the work that does. It ensures that the
 // replica is never re-entered from one of its own calls.
 func (h *host) drain() {
 	for h.replica != nil && h.w.failure == nil {
 		switch {
+		case h.reportRead():
 		case h.writes.reported < h.writes.synced:
 			before := h.writes.reported
 			h.writes.reported = h.writes.synced
@@ -553,6 +575,7 @@ func (h *host) Apply(t *replica.Task) {
 		return
 	}
 	if t.Kind == replica.TaskRestore {
+		h.resyncing = false
 		h.w.faults.saw(triggerRestore, h)
 	} else if t.Kind == replica.TaskApply && h.writes.synced < h.writes.submitted &&
 		t.Index > h.disk.memory.Durable().Last.Index {

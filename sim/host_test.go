@@ -137,7 +137,7 @@ func TestWithoutFaults(t *testing.T) {
 		s := Draw(choice.New(seed), 0)
 		s.Faults = 0
 		s.FaultNanos = min(s.FaultNanos, 5e9)
-		s.LeaveDown, s.LeaveCut, s.Drill = 0, "", ""
+		s.LeaveDown, s.LeaveCut, s.Drill, s.Calm = 0, "", "", ""
 		s.Spares, s.Priorities, s.Operator = 0, nil, OperatorScenario{}
 		s.Disk.Slow, s.Applier.Slow = 0, 0
 		s.Limits = LimitScenario(core.DefaultLimits())

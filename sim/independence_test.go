@@ -11,7 +11,7 @@ import (
 // drives a copy of it, and the few functions listed here, which encode, measure or print a value.
 func TestChecksDoNotCallTheRulesThatTheyJudge(t *testing.T) {
 	const protocol = "github.com/seaworthy-raft/seaworthy/core"
-	allowed := []string{"String", "Clone", "Bytes", "Decode", "Chain", "IsZero", "Full", "DefaultLimits"}
+	allowed := []string{"String", "Clone", "Bytes", "Decode", "Chain", "IsZero", "Full", "Len", "Withheld", "DefaultLimits"}
 	calls := 0
 	for _, dir := range []string{".", "check", "internal/spec"} {
 		fset, _, info := typeCheck(t, dir)

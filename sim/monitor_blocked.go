@@ -63,14 +63,19 @@ func (mon *replicaMonitor) checkBlockedSent(m *core.Message) {
 	}
 }
 
-// checkAbleQuorum checks the step from the replica's previous configuration to c, if it has appended c as the leader.
-func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
-	before, planned, s := &mon.members, &mon.blockage.plannedAt, mon.replica.Core().SoftState()
+// notePlanned records the promotions that c plans.
+func (b *blockage) notePlanned(c *core.Configuration) {
 	for _, op := range c.Planned {
-		if at := &planned[op.ID-1]; *at == 0 || c.Index < *at {
+		if at := &b.plannedAt[op.ID-1]; *at == 0 || c.Index < *at {
 			*at = c.Index
 		}
 	}
+}
+
+// checkAbleQuorum checks the step from the replica's previous configuration to c, if it has appended c as the leader.
+func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
+	before, planned, s := &mon.members, &mon.blockage.plannedAt, mon.replica.Core().SoftState()
+	mon.blockage.notePlanned(c)
 	if s.Role != core.RoleLeader || c.Term != s.Term || spec.Joint(before) {
 		return
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
 )
@@ -22,6 +23,7 @@ type clusterMonitor struct {
 	steady     steadyLeader
 	traffic    traffic
 	drilled    drilled
+	calm       bool // the cluster has returned to normal, so no fault explains a fallback
 
 	trials     trials
 	frames     trial.Connection
@@ -109,4 +111,5 @@ type drilled struct {
 	address     string
 	announcedTo uint64 // a bit set of replicas
 	passed      bool
+	answer      replica.Answer // to the latest administrative request, without its reply
 }

@@ -51,7 +51,9 @@ type observed struct {
 	incoming  incoming
 	backlog   backlog
 	blockage  blockage
+	owned     []ownedWrite
 	written   core.Persisted // what is durable once the core's last write is
+	unsplit   bool           // see checkBatch
 	found     bool           // a leader has told this process that it holds whatever it was missing
 }
 
@@ -66,6 +68,7 @@ func (mon *replicaMonitor) beforeStart() {
 
 func (mon *replicaMonitor) afterStart() {
 	mon.announced = mon.replica.Core().SoftState().Configuration
+	mon.blockage.notePlanned(&mon.members)
 	mon.cluster.traffic.on = false
 	// A user's layer may hold back or drop messages, and the checks need the checker's standings.
 	mon.strict = mon.w.scenario.Strict && mon.layer == nil && !mon.w.options.ChecksOff && !mon.w.options.ClientsOnly
@@ -144,14 +147,21 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 
 func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 	byLease, query := q.reading == readByLease, q.bytes // an immediate answer clears q
+	queryBytes := uint64(len(query))
+	if q.reading == readBarrier { // the replica does not get the query
+		queryBytes = 0
+	}
 	mon.noteRead(q)
-	before := mon.usage()
+	before, waiting := mon.usage(), mon.reads.out-mon.reads.queried
 	mon.refusal = refusal{tag: tag}
 	mon.read(tag, q)
 	if byLease {
 		mon.w.checker.OnLease(mon.index, &q.asked, mon.w.scenario.LeaseDriftPPM)
 	}
 	mon.checkRead(&before, query)
+	if mon.strict {
+		mon.checkReadAdmitted(&before.limits, queryBytes, waiting)
+	}
 }
 
 func (mon *replicaMonitor) noteRead(q *request) {
@@ -207,6 +217,7 @@ const repeatCompletionOneIn = 256
 // passCompleted sometimes repeats the previous completion after the new one, which must change nothing.
 func (mon *replicaMonitor) passCompleted(previous uint64) {
 	seq := mon.writes.reported
+	mon.checkWritesUnchanged(seq)
 	mon.w.checker.OnCompleted(mon.index, seq)
 	mon.reads.releasing = true
 	if last := mon.incoming.last; last != 0 && last <= seq && mon.replica.Halted() == nil {
@@ -247,7 +258,7 @@ func (mon *replicaMonitor) passTakeSnapshot() {
 func (mon *replicaMonitor) passSnapshotRequest() {
 	mon.w.checker.OnTakeSnapshot(mon.index)
 	q := replica.SnapshotRequest{Data: mon.replica.Core().Status().Applying%2 == 0, Urgent: true}
-	mon.w.checker.OnSnapshotRequested(mon.index, mon.replica.RequestSnapshot(q))
+	mon.w.checker.OnSnapshotRequested(mon.index, mon.requestSnapshot(q))
 }
 
 // checkNotHalted fails the run if the replica does something although it has halted.
@@ -274,6 +285,8 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 		mon.checkChunkResponse(m)
 	} else if m.Kind == core.KindInstallSnapshot && mon.strict && mon.w.failure == nil {
 		mon.checkChunkSent(m)
+	} else if m.Kind == core.KindAppendEntries && mon.strict && mon.w.failure == nil {
+		mon.checkAppendSent(m)
 	}
 	mon.checkBlockedSent(m)
 	mon.host.Send(m)
@@ -294,6 +307,10 @@ func (mon *replicaMonitor) Submit(wr *replica.Write) {
 	if wr.ChunkSet && mon.strict {
 		mon.incoming.noteWrite(wr, mon.replica.Core().SoftState().Term)
 	}
+	if mon.strict {
+		mon.checkRetained(wr)
+		mon.owned = append(mon.owned, ownedWrite{wr, borrowedDigest(wr)})
+	}
 	mon.backlog.keep, mon.backlog.compacted = wr.Keep, max(mon.backlog.compacted, wr.Compact)
 	mon.host.Submit(wr)
 	mon.w.checker.OnSubmit(mon.index, wr)
@@ -305,6 +322,9 @@ func (mon *replicaMonitor) Apply(t *replica.Task) {
 	mon.checkNotHalted("it has something to apply")
 	mon.w.checker.OnTask(mon.index, t)
 	mon.reads.noteQueries(t)
+	if t.Kind == replica.TaskApply && mon.strict {
+		mon.checkBatch(t.Entries)
+	}
 	mon.host.Apply(t)
 }
 
@@ -437,6 +457,7 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 		mon.checkElectionTurn(now)
 		mon.checkTenure(&s)
 		mon.checkDurable()
+		mon.checkBatchSplit()
 		mon.maybeTryChanges(&s)
 	}
 	if now == before {

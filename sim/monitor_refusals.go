@@ -182,6 +182,7 @@ func learns(c *core.Configuration, id core.ReplicaID) bool {
 
 // checkAdminAnswer checks the answer to an administrative request.
 func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) {
+	mon.cluster.drilled.answer = replica.Answer{Kind: a.Kind, Index: a.Index, Reason: a.Reason}
 	if q.late && (a.Kind != replica.AnswerRefused || a.Reason != core.RefusedHalted) {
 		mon.fail(PropertyHalted, "it answers a request that came later: %v, %v", a.Kind, a.Reason)
 	}

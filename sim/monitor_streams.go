@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"fmt"
+
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
@@ -27,6 +29,8 @@ type outgoing struct {
 	sentAt  uint64
 	repeats uint32
 	fresh   bool
+
+	inflight appendsInFlight
 }
 
 // senders holds the transfers of a leader.
@@ -67,11 +71,26 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 	if uint64(len(c.Data)) != want {
 		mon.fail(PropertySnapshotProgress, "it sends %v with %d bytes, want %d", m, len(c.Data), want)
 	}
+	if mon.cluster.calm && !o.streams {
+		mon.checkSnapshotNeeded(&mon.w.hosts[m.To-1])
+	}
 	if o.repeats++; o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
 		o.repeats = 0
 	}
 	o.end = c.Offset + want
 	o.chunk, o.offset, o.sentAt, o.fresh = c.Snapshot.EntryID, c.Offset, mon.clock.Delivered, true
+}
+
+// checkSnapshotNeeded is called when a transfer begins in calm. No message is lost there, so the leader knows where the
+// peer's log ends.
+func (mon *replicaMonitor) checkSnapshotNeeded(peer *host) {
+	if peer.replica == nil || peer.lost {
+		return
+	}
+	if last, first := peer.replica.Core().Status().Last.Index, mon.replica.Core().FirstStored(); last+1 >= first {
+		mon.w.failAt(Liveness, mon.index, PropertyCalm, fmt.Sprintf(
+			"it sends a snapshot to replica %d, whose log ends at %d, although it has the entries from %d on", peer.id, last, first))
+	}
 }
 
 // streamAnswered returns the leader's view of m's sender if m is a response that concerns a snapshot transfer, and

@@ -163,6 +163,10 @@ func (h *host) receive(slot uint32, at uint64) {
 	case p.sent != nil && !p.sent.equals(&w.message):
 		w.failAt(Safety, h.index, PropertyCodec, fmt.Sprintf("replica %d sent %s, which was decoded as %s",
 			p.from+1, fieldsText(&p.sent.Message), fieldsText(&w.message)))
+	case h.resyncing && len(w.message.AppendEntries.Entries) > 0:
+		if w.sink != nil {
+			w.traceLost(h.index, fmt.Sprintf("entries from r%d, which it cannot take until it is resynchronized", p.from+1))
+		}
 	default:
 		m := &w.message
 		sum := p.bytes[len(p.bytes)-4:]
@@ -177,7 +181,9 @@ func (h *host) receive(slot uint32, at uint64) {
 		if w.options.Reached != nil && len(w.scenario.Reflexes) > 0 {
 			w.reached(h.situation(m))
 		}
+		encoded := p.bytes // p moves if the replica's messages need more slots
 		h.monitor.passMessage(m)
+		overwriteMessage(m, encoded)
 	}
 	w.packets.release(slot)
 }

@@ -26,6 +26,10 @@ var (
 		Meaning: "Each election timeout is based on a new random number."}
 	PropertyPromises = check.Property{Name: "Promises Kept",
 		Meaning: "Replicas do what they are asked to, within the documented time."}
+	PropertyCalm = check.Property{Name: "Calm",
+		Meaning: "Once no fault is left, whatever adapts to faults returns to normal, and requests succeed at the first attempt."}
+	PropertyBounds = check.Property{Name: "Bounds",
+		Meaning: "A replica stays within the limits that it was given."}
 	PropertyWaste = check.Property{Name: "No Waste",
 		Meaning: "Without faults, replicas send no more messages than their work needs."}
 	PropertyPartialConnectivity = check.Property{Name: "Partial Connectivity",

@@ -24,6 +24,7 @@ type request struct {
 	serial      uint32
 	op          linearizability.OpID
 	bytes       []byte
+	lent        []byte            // the replica's copy of a query, or nil
 	since       uint64            // when the replica received it
 	ticks       uint64            // for a read: the replica's ticks at that time
 	asked       check.PendingRead // for a read: the checker's state at that time
@@ -84,6 +85,7 @@ func (r *requests) find(tag uint64) (uint32, *request) {
 func (w *world) forgetRequest(slot uint32) {
 	q := &w.requests.slots[slot]
 	if q.used {
+		clear(q.lent)
 		*q = request{}
 		w.requests.free = append(w.requests.free, slot)
 	}
@@ -147,17 +149,18 @@ func (h *host) request(slot uint32, at uint64) {
 func (h *host) read(tag uint64, q *request) {
 	switch q.reading {
 	case readByLease:
-		h.replica.ReadLease(tag, q.bytes, h.w.scenario.LeaseDriftPPM)
+		h.replica.ReadLease(tag, h.w.lendQuery(q), h.w.scenario.LeaseDriftPPM)
 	case readBarrier:
 		h.replica.Barrier(tag)
 	default:
-		h.replica.Read(tag, q.bytes)
+		h.replica.Read(tag, h.w.lendQuery(q))
 	}
 }
 
 // propose passes proposals to the replica.
 func (h *host) propose(proposals []core.Proposal) {
 	h.monitor.passProposals(proposals)
+	defer clear(proposals) // they were only lent
 	for i := range proposals {
 		if _, q := h.w.requests.find(proposals[i].Tag); q != nil { // it was not refused, so it is in the log
 			h.w.faults.saw(triggerProposal, h)
@@ -196,7 +199,7 @@ func (h *host) administer(tag uint64, q *adminRequest) {
 	case plan.OpBarrier:
 		h.replica.Barrier(tag)
 	default:
-		h.replica.Change(tag, q.change)
+		h.lendChange(tag, q.change)
 	}
 }
 

@@ -132,6 +132,9 @@ type Result struct {
 	// Story is the timeline of a failed run: the last faults, restarts and elections before the failure and a few after
 	// it, one per line.
 	Story []string
+	// FieldsSet names the fields of the core's and the replica's options and requests that the run has set, such as
+	// "core.Change.IfSet". Of frequent requests, it covers only the first few.
+	FieldsSet []string
 
 	fetchMarks fetchMarks
 	// compressedChunks counts the chunks of snapshots that have arrived in compressed form.
@@ -299,6 +302,9 @@ func (w *world) run() {
 		if !w.over() {
 			w.drill()
 		}
+		if !w.over() {
+			w.endInCalm()
+		}
 	}
 	if w.over() {
 		return
@@ -355,6 +361,7 @@ func (w *world) conclude() *Result {
 		r.Verdict = Passed
 	}
 	r.Steps = w.steps
+	r.FieldsSet = w.fields.Names()
 	r.SimulatedNanos = w.now
 	r.TraceHash = digest.Finish(w.hash)
 	if w.failure != nil {

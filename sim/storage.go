@@ -52,6 +52,7 @@ type shadowedStorage struct {
 	snapshotBuffer []byte           // reused for the copy of each saved snapshot
 	ioBudget       simdisk.IOBudget // of the current process
 	shortened      bool             // a write since the last sync has removed entries from the end of the log
+	lender         lender
 	pendingPowerLoss
 }
 
@@ -269,7 +270,7 @@ func (t *shadowedStorage) rollBack(backup *vfs.Mem, keepBoot bool) {
 
 // Append implements replica.Storage. If the disk is full, it returns replica.ErrFull and has no effect.
 func (t *shadowedStorage) Append(wr *replica.Write) error {
-	err := t.burn(func() error { return t.own.Append(wr) })
+	err := t.burn(func() error { return t.appendOwn(wr) })
 	full := t.log != nil && t.log.Files.Room > 0
 	if full && errors.Is(err, replica.ErrFull) {
 		t.ioBudget.NoteFull()
@@ -305,6 +306,22 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 	t.ioBudget.Note(wr)
 	t.shortened = t.shortened || wr.Truncate != 0 || wr.Reset
 	return nil
+}
+
+func (t *shadowedStorage) appendOwn(wr *replica.Write) error {
+	if t.log == nil {
+		return t.own.Append(wr)
+	}
+	return t.lender.append(t.own, wr)
+}
+
+// trim has an idle log return the space that it keeps for reuse. It returns an error if the log keeps more than it needs.
+func (t *shadowedStorage) trim() error {
+	log := t.own.(*wal.Log)
+	if err := log.Trim(); err != nil {
+		return t.fail("the storage cannot be trimmed: %v", err)
+	}
+	return t.ioBudget.CheckTrimmed(t.log, log)
 }
 
 // Sync implements replica.Storage.
@@ -359,6 +376,9 @@ func (t *shadowedStorage) failSync(upto uint64) bool {
 func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	same := *s
 	from := &streamRecorder{from: src, copied: t.snapshotBuffer[:0]} // src can be read only once
+	if t.log != nil {
+		from.lender = &t.lender
+	}
 	err := t.burn(func() error { return t.own.SaveSnapshot(s, from) })
 	t.snapshotBuffer = from.copied
 	t.ioBudget.NoteSave(uint64(len(from.copied)))
@@ -384,6 +404,7 @@ func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error 
 type streamRecorder struct {
 	from   io.WriterTo
 	to     io.Writer
+	lender *lender // nil for a user's disk
 	copied []byte
 	broken bool // the writer has failed
 	failed bool
@@ -398,9 +419,13 @@ func (s *streamRecorder) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Write implements io.Writer.
-func (s *streamRecorder) Write(b []byte) (int, error) {
+func (s *streamRecorder) Write(b []byte) (n int, err error) {
 	s.copied = append(s.copied, b...)
-	n, err := s.to.Write(b)
+	if s.lender != nil {
+		n, err = s.lender.writeTo(s.to, b)
+	} else {
+		n, err = s.to.Write(b)
+	}
 	s.broken = s.broken || err != nil
 	return n, err
 }

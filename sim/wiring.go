@@ -64,5 +64,7 @@ func (w *world) wire() {
 		f.beforeStart, f.toHeal, f.owner[eventRollout] = append(f.beforeStart, r), append(f.toHeal, r), r
 	}
 
-	w.drill = (&driller{clusterMonitor: cluster, operator: operator, settings: settings}).run
+	drills := &driller{clusterMonitor: cluster, operator: operator, settings: settings}
+	w.drill = drills.run
+	w.endInCalm = drills.runCalm
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -56,6 +57,7 @@ type world struct {
 	faults      faultDrivers
 	monitor     runMonitor
 	drill       func()
+	endInCalm   func()
 	checker     *check.Checker // fed by the monitors; the engine only asks it for the standings
 	ambushDue   bool           // an ambusher has seen its trigger
 	viewChanged bool           // something in the View has changed since the last check
@@ -73,6 +75,9 @@ type world struct {
 	livelock       livelock
 	actions        uint64   // counts the work that has taken no virtual time; see countAction
 	actionRate     livelock // the same, for each second
+
+	fields exercised.Set
+	inputs [256]uint8 // by kind, how many inputs were noted in fields
 
 	verdict Verdict
 	failure *Failure
@@ -123,11 +128,7 @@ func (w *world) step() bool {
 		}
 		h.deliverDueTicks()
 		h.dispatch(&e)
-		h.drain()
-		if w.scenario.Sleepy {
-			h.sleep()
-		}
-		w.touched(h.index)
+		h.endEvent()
 	}
 	if w.ambushDue && w.failure == nil {
 		w.ambushDue = false

@@ -176,6 +176,7 @@ func (s *Scenario) checkFaults() error {
 		within("leave_down", s.LeaveDown, 0, (s.Replicas-1)/2),
 		checkLeaveCut(s.LeaveCut),
 		checkDrill(s.Drill),
+		checkCalm(s.Calm),
 		s.Settings.check(s),
 	)
 }
@@ -185,6 +186,13 @@ func checkDrill(name string) error {
 		return nil
 	}
 	return fmt.Errorf("drill is %q, want one of %q", name, plan.DrillNames[1:])
+}
+
+func checkCalm(name string) error {
+	if name == "" || slices.Contains(plan.CalmNames[:], name) {
+		return nil
+	}
+	return fmt.Errorf("calm is %q, want one of %q", name, plan.CalmNames)
 }
 
 func (c *SettingsScenario) check(s *Scenario) error {

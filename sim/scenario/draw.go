@@ -44,8 +44,27 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 		d.sizes(&s)
 	}
 	d.retention(&s, rough)
+	d.host(&s)
+	if d.Chance("calm", 1, 1) { // the tape of an earlier release lacks this decision, and so has no calm
+		s.Calm = oneOf(d, "calm/procedure", plan.CalmNames[:]...)
+	}
 	out.leaveOut(&s)
 	return s
+}
+
+// host gives the hosts of a quarter of the scenarios some of the options that servers use.
+func (d draw) host(s *Scenario) {
+	if !d.Chance("host", 1, 4) {
+		return
+	}
+
+	s.Host = HostScenario{
+		ReadsChunks:     d.Chance("host/reads-chunks", 1, 2),
+		SnapshotData:    d.Chance("host/snapshot-data", 1, 2),
+		CheckpointTicks: d.Mostly("host/checkpoint", 1, 2, 0, 1, 4*uint64(s.ElectionTicks)),
+		DefersFetches:   d.Chance("host/defers-fetches", 1, 2),
+		AnyOrder:        d.Chance("host/any-order", 1, 2),
+	}
 }
 
 // retention makes the replicas of a third of the scenarios read entries back from their logs, as servers do.

@@ -165,6 +165,12 @@ func (f Focus) leaveOut(s *Scenario) {
 	if f.has(drillNeeds[slices.Index(plan.DrillNames[:], s.Drill)]) {
 		s.Drill = plan.DrillNames[plan.DrillNone]
 	}
+	if f.has(focusTransfer) && s.Calm == plan.CalmTransfer {
+		s.Calm = plan.CalmChange
+	}
+	if f.has(focusMembers) { // the writes of the calm are changes of addresses
+		s.Calm = ""
+	}
 }
 
 // drillNeeds lists the features that each drill needs.

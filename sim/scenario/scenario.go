@@ -63,6 +63,8 @@ type Scenario struct {
 	// Attentive makes hosts act on what their replicas report: they send only to the addresses in the configuration,
 	// exit when removed, and may restart when their disk stalls.
 	Attentive bool `json:"attentive,omitempty"`
+	// Host selects options of a replica that a simple host does not use.
+	Host HostScenario `json:"host,omitzero"`
 	// SegmentBytes is the size of the log's segment files. Zero means 32 KiB.
 	SegmentBytes uint64 `json:"segment_bytes"`
 	DriftPPM     uint32 `json:"drift_ppm"` // the most that a clock deviates from true time, in parts per million
@@ -98,6 +100,11 @@ type Scenario struct {
 	// Drill names a check that runs after the cluster has recovered: transfer, update, snapshot, barrier, stop,
 	// isolate, priority, calm, catch-up, expire, resign, remove, stall, found or stream. Empty means none.
 	Drill string `json:"drill,omitempty"`
+	// Calm, if not empty, adds a last phase in which even the permanent faults end. Everything that adapts to faults must
+	// return to normal, and the procedure that Calm names must then succeed at once: snapshot, transfer, change or resync.
+	// A cluster that lacks the voters for it takes snapshots instead. Calm has no effect with your own host, or if clocks
+	// differ by more than 10 %.
+	Calm string `json:"calm,omitempty"`
 	// Small makes the run also check its history by exhaustive search, without the help of log indexes.
 	Small bool `json:"small"`
 	// Strict adds checks of every step of elections, leadership transfers and snapshot transfers, and compares each
@@ -131,6 +138,15 @@ type RetentionScenario struct {
 	BacklogBytes uint64 `json:"backlog_bytes"`
 	// Faults is the number of reads in 10,000 that meet an error, a corrupt segment or the entries of another history.
 	Faults uint32 `json:"faults_per_10000"`
+}
+
+// A HostScenario holds options that all hosts of a cluster give to their replicas.
+type HostScenario struct {
+	ReadsChunks     bool   `json:"reads_chunks,omitempty"`     // replica.Options.HostReadsChunks
+	SnapshotData    bool   `json:"snapshot_data,omitempty"`    // replica.Options.SnapshotData
+	CheckpointTicks uint64 `json:"checkpoint_ticks,omitempty"` // replica.Options.CheckpointTicks
+	DefersFetches   bool   `json:"defers_fetches,omitempty"`   // replica.Fetch.Deferred
+	AnyOrder        bool   `json:"any_order,omitempty"`        // core.Change.AnyOrder
 }
 
 // A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A

@@ -64,6 +64,9 @@ func (s *Scenario) String() string {
 	if s.StateElsewhere {
 		p(", states elsewhere")
 	}
+	if s.Host != (HostScenario{}) {
+		p(", hosts with %+v", s.Host)
+	}
 	if s.SlowDisk.Replica != 0 {
 		p(", disk of replica %d never below %s", s.SlowDisk.Replica, nanos(s.SlowDisk.SyncNanos))
 	}
@@ -138,6 +141,9 @@ func (s *Scenario) String() string {
 		nanos(s.FaultNanos), nanos(n.EveryNanos), nanos(n.DurationNanos), n.Cascade, n.Ambush, s.LeaveDown)
 	if s.Drill != "" {
 		p(", drill: %s", s.Drill)
+	}
+	if s.Calm != "" {
+		p(", in calm: %s", s.Calm)
 	}
 	if s.LeaveCut != "" {
 		p(", left cut: %s", s.LeaveCut)

@@ -26,3 +26,14 @@ const (
 // DrillNames holds the values of scenario.Scenario.Drill.
 var DrillNames = [DrillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority",
 	"calm", "catch-up", "expire", "resign", "remove", "stall", "found", "stream"}
+
+// The values of scenario.Scenario.Calm, besides the empty one.
+const (
+	CalmSnapshot = "snapshot" // every member takes a snapshot
+	CalmTransfer = "transfer" // leadership is transferred
+	CalmChange   = "change"   // a voter is demoted, and promoted again
+	CalmResync   = "resync"   // a follower's state is replaced by a snapshot
+)
+
+// CalmNames holds those values.
+var CalmNames = [...]string{CalmSnapshot, CalmTransfer, CalmChange, CalmResync}

@@ -135,6 +135,28 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 	return nil, nil
 }
 
+// CheckTrimmed returns an error if log, which has just been trimmed, has more segments than its entries need. A peak in
+// the past is no reason then.
+func (f *IOBudget) CheckTrimmed(d *Disk, log *wal.Log) error {
+	names, _ := d.Files.Names()
+	segments := 0
+	for _, name := range names {
+		if strings.HasPrefix(name, "log-") {
+			segments++
+		}
+	}
+
+	needed := log.Written() - f.marks[0].written
+	if most := int(2*needed/d.Options.SegmentBytes) + 2; segments > most {
+		return fmt.Errorf("after Trim, the log has %d segments for at most %d bytes; want at most %d: %s",
+			segments, needed, most, strings.Join(names, " "))
+	}
+	if u := log.Usage(); u.SpareBytes != 0 || u.Full || u.BacklogBytes != 0 && f.keep == 0 {
+		return fmt.Errorf("after Trim on a disk with free space, the log reports %+v", u)
+	}
+	return nil
+}
+
 // checkNames returns an error if the disk has an unneeded file. It may have kept snapshots, as many segments as the log
 // has ever needed, and as many again for reuse. Quarantined files may stay until no entries are missing.
 func (f *IOBudget) checkNames(d *Disk, kept int) error {

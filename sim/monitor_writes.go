@@ -1,0 +1,38 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// A host owns a write until it completes it, and a real one appends it some time after Submit. The simulator appends at
+// once, and so would not notice a write that points into a message, or into memory that the core reuses.
+
+// An ownedWrite is a write that has not been completed, with the digest that it had when it was submitted.
+type ownedWrite struct {
+	write  *replica.Write
+	digest uint64
+}
+
+// borrowedDigest covers the parts of a write that are in slices. The data of entries never changes.
+func borrowedDigest(wr *replica.Write) uint64 {
+	sum := digest.Bytes(digest.Bytes(0, wr.Chunk.Data), wr.Chunk.Compressed)
+	for i := range wr.Entries {
+		sum = digest.Word(sum, wr.Entries[i].Digest)
+	}
+	for i := range wr.Released {
+		sum = digest.Word(sum, uint64(wr.Released[i].Index))
+	}
+	return sum
+}
+
+// checkWritesUnchanged is called just before the writes up to seq are completed.
+func (mon *replicaMonitor) checkWritesUnchanged(seq uint64) {
+	n := 0
+	for ; n < len(mon.owned) && mon.owned[n].write.Seq <= seq; n++ {
+		if o := mon.owned[n]; borrowedDigest(o.write) != o.digest {
+			mon.fail(PropertyPromises, "write %d has changed while its host owned it", o.write.Seq)
+		}
+	}
+	mon.owned = append(mon.owned[:0], mon.owned[n:]...)
+}
