@@ -107,6 +107,7 @@ func (e *eraser) erase(g *group, why records.State, retention rules.Retention, h
 		return e.finishErase(g)
 	}
 
+	before := g.Record
 	fenced := retention != rules.Expires
 	g.noteMembers()
 	if len(hosts) > 0 {
@@ -127,6 +128,7 @@ func (e *eraser) erase(g *group, why records.State, retention rules.Retention, h
 	g.Founding = nil
 	g.Grow = nil
 	if !e.table.save(g) {
+		g.Record = before // the caller must not act on a tombstone that a restart would not find
 		return g.err
 	}
 

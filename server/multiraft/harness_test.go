@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -105,6 +106,7 @@ type node struct {
 	site         streams.Site
 	address, dir string
 	disk         *hardware.Disk
+	injector     *hardware.Injector
 	process      *hardware.Process
 	socket       *streams.Host
 	unmount      func()
@@ -135,7 +137,9 @@ func simulate(t *testing.T, hosts int, test func(w *world)) {
 }
 
 func (n *node) wipe() {
-	n.disk = hardware.New(hardware.Options{Seed: uint64(n.site), SyncTime: time.Millisecond, SegmentBytes: 64 << 10})
+	n.injector = hardware.NewInjector(rand.New(rand.NewPCG(1, 1)), func(string) {})
+	n.disk = hardware.New(hardware.Options{Seed: uint64(n.site), SyncTime: time.Millisecond, SegmentBytes: 64 << 10,
+		Injector: n.injector})
 }
 
 // boot starts a process on the machine, and returns the settings of its host.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -203,10 +202,6 @@ func TestFailedReplaceGivesUpNothing(t *testing.T) {
 func TestReplicaIsReportedIfAFailedReplaceCannotRecordIt(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
-		injector := hardware.NewInjector(rand.New(rand.NewPCG(1, 1)), func(string) {})
-		n.stop()
-		n.disk = hardware.New(hardware.Options{SyncTime: time.Millisecond, SegmentBytes: 64 << 10, Injector: injector})
-		n.start()
 		name := w.create(1, 0)[0]
 		backup := w.backup(n, name)
 		w.add(n, name)
@@ -225,7 +220,7 @@ func TestReplicaIsReportedIfAFailedReplaceCannotRecordIt(t *testing.T) {
 			if c.Cluster == cluster {
 				return nil
 			}
-			injector.Begin(hardware.Failure{Volume: isSecondWrite, Err: syscall.ENOSPC, Odds: 1})
+			n.injector.Begin(hardware.Failure{Volume: isSecondWrite, Err: syscall.ENOSPC, Odds: 1})
 			return errors.New("not this one")
 		}
 		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address), "no space")
@@ -236,6 +231,26 @@ func TestReplicaIsReportedIfAFailedReplaceCannotRecordIt(t *testing.T) {
 		n.crash()
 		n.start()
 		w.counts(n, name, 3)
+	})
+}
+
+func TestFilesStayUntilTheirRemovalIsRecorded(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		n := w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(n, name, 1)
+		n.stop()
+		w.must(w.nodes[0].Remove(w.ctx(), name))
+
+		isRecord := func(path string) bool { return strings.HasSuffix(path, "/"+name+".json") }
+		heal := n.injector.Begin(hardware.Failure{Volume: isRecord, Err: syscall.ENOSPC, Extent: hardware.WholeVolume, Odds: 1})
+		n.start()
+		if !n.hasData(name) {
+			w.Error("the files are set aside, although the record says that the replica runs")
+		}
+
+		heal()
+		w.await("the files are set aside", func() bool { return !n.hasData(name) })
 	})
 }
 
