@@ -90,7 +90,7 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 
 	// The status is from an earlier instant, and has only a text. So the verdict rests on this error alone.
 	_, err := h.Group(name.text)
-	if problem.Kind != "failed" || cause.Of(err) == "" {
+	if problem.Kind != "failed" || cause.Of(err) == "" || !p.Alive() { // every operation of a killed process fails
 		return
 	}
 
