@@ -137,21 +137,25 @@ func (d *driller) concludeChange(leader, voter *host) bool {
 // concludeSnapshots has each member take a snapshot with data. That ends the delays after failed saves and reads.
 func (d *driller) concludeSnapshots(leader *host) bool {
 	term, members := leader.role.term, d.members(leader)
-	q := replica.SnapshotRequest{Index: leader.replica.Core().Status().Commit, Data: true, Urgent: true}
-	for _, h := range members {
+
+	// Each is asked for what it has applied, because a replica.Timed state machine may have added an entry meanwhile.
+	wanted := make([]core.Index, len(members))
+	for i, h := range members {
 		d.call(h, func() {
+			wanted[i] = h.replica.Core().Status().Applied
+			q := replica.SnapshotRequest{Index: wanted[i], Data: true, Urgent: true}
 			d.checker.OnTakeSnapshot(h.index)
 			d.checker.OnSnapshotRequested(h.index, h.requestSnapshot(q))
 		})
 	}
 
 	saved := d.require(drillTimeouts, "the request for a snapshot", func() string {
-		for _, h := range members {
+		for i, h := range members {
 			latest := h.replica.Core().Snapshot()
 			_, unreadable := h.replica.UnreadableSnapshots()
-			if latest.Index < q.Index || unreadable != nil || h.replica.SnapshotErr(true) != nil {
+			if latest.Index < wanted[i] || unreadable != nil || h.replica.SnapshotErr(true) != nil {
 				return fmt.Sprintf("replica %d has one up to %d of %d entries; its errors are %v and %v",
-					h.id, latest.Index, q.Index, unreadable, h.replica.SnapshotErr(true))
+					h.id, latest.Index, wanted[i], unreadable, h.replica.SnapshotErr(true))
 			}
 		}
 		return ""
