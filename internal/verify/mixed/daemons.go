@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -92,14 +93,43 @@ func (d *daemons) setUp(alternatives ...string) {
 	}
 	d.admin = must(client.New(client.Config{Addresses: addresses}))
 
-	// The clients of both builds talk to the replicas of both.
-	for _, b := range []*Build{d.Old, d.New} {
-		l := workload{world: d.world, do: must(d.newClient(b, addresses...)).Do}
-		d.loads = append(d.loads, l)
-		d.world.Repeat(300*time.Millisecond, l.step)
-	}
+	d.startClients(d.Old, addresses)
+	d.startClients(d.New, addresses)
 	d.world.Eventually("all replicas are ready and have the same state", d.check)
 	d.start(d, daemonsHeadStart)
+}
+
+// directTime bounds a call at a single replica, which may be down.
+const directTime = time.Second
+
+// startClients starts the workload of a build's clients. One that knows all replicas soon talks only to the leader. The
+// others know one replica each, so that followers forward requests to leaders of the other build.
+func (d *daemons) startClients(b *Build, addresses []string) {
+	cluster := d.workload(b, must(d.newClient(b, addresses...)))
+	d.loads = append(d.loads, cluster)
+	d.world.Repeat(2*time.Second, cluster.step)
+
+	var direct []workload
+	for _, address := range addresses {
+		direct = append(direct, d.workload(b, must(d.newClient(b, address))))
+	}
+	d.world.Repeat(400*time.Millisecond, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, directTime)
+		defer cancel()
+		return direct[rand.N(len(direct))].step(ctx)
+	})
+}
+
+// workload returns the workload of a build's client, and checks the property requestsUnderstood.
+func (d *daemons) workload(b *Build, c Client) workload {
+	do := func(ctx context.Context, op, key, value string) (string, bool, error) {
+		found, ok, err := c.Do(ctx, op, key, value)
+		if err != nil && ctx.Err() == nil {
+			d.world.Failf(requestsUnderstood, "the client of %s has given up on %s %s: %v", b.Name, op, key, err)
+		}
+		return found, ok, err
+	}
+	return workload{world: d.world, do: do}
 }
 
 // must is for constructors that fail only with malformed addresses.

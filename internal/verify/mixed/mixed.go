@@ -61,6 +61,9 @@ type replacer interface {
 const (
 	// noExit means that every program starts on the data that the other build has left, and runs until it is stopped.
 	noExit = "No Exit"
+	// requestsUnderstood means that a client fails only at its deadline. It retries whatever a fault can cause, so an
+	// earlier error comes from a request or a reply that the other build cannot handle.
+	requestsUnderstood = "Requests Understood"
 	// replicasStay means that a replica of a group stops only because of a call that names the group or drains the
 	// host.
 	replicasStay = "Replicas Stay"

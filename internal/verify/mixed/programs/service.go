@@ -31,7 +31,7 @@ var errTaken = errors.New("the register has a value")
 func (s *serviceState) update(e service.Entry, q request) (response, error) {
 	r := s.Registers.execute(q)
 	if !r.OK {
-		return r, fmt.Errorf("creating %s: %w", q.Key, errTaken)
+		return r, fmt.Errorf("%w under the key %s", errTaken, q.Key)
 	}
 	s.Changes[q.Key] = &change{Index: e.Index, Time: e.Time, Date: e.Date, Random: e.Rand().Uint64()}
 	return r, nil
@@ -87,7 +87,8 @@ func (c *ServiceClient) Do(ctx context.Context, op, key, value string) (string, 
 	}
 
 	r, err := call.Call(ctx, c.client, request{Op: op, Key: key, Value: value})
-	if errors.Is(err, errTaken) {
+	_, rejected := errors.AsType[*service.Rejection](err)
+	if rejected { // only errTaken does that
 		return "", false, nil
 	}
 	return r.Value, r.OK, classify(err, service.ErrUnknown)
