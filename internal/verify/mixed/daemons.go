@@ -1,6 +1,7 @@
 package mixed
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -78,7 +79,10 @@ func (d *daemons) setUp(alternatives ...string) {
 		m := &machine{name: name, installed: installation{build: d.Old, id: d.highestID}}
 		flags := d.drawFlags(alternatives)
 		separateSnapshots := d.oneIn(4)
-		m.program = func(ctx context.Context, dir string, i installation) error {
+		var dir string
+		m.program = func(ctx context.Context, bootDir string, i installation) error {
+			// Each boot gets another path from progsim, but a snapshot directory records that of its data directory.
+			dir = cmp.Or(dir, bootDir)
 			args := slices.Concat(d.arguments(name, dir, i), flags)
 			if separateSnapshots {
 				args = append(args, "--snapshot-dir", filepath.Join(dir, fmt.Sprint("snapshots", i.id)))
