@@ -285,7 +285,8 @@ func (s *step) stallGroup() {
 		}
 	}
 	if timed && s.Is("failing") {
-		o.awaitReport(name.text, hosts[:1], "failed", "no_leader")
+		// A replica halts with its next entry. Without a leader it gets none, and may only know that it is unfit.
+		o.awaitReport(name.text, hosts[:1], "failed", "stalled", "no_leader")
 	}
 }
 
