@@ -33,6 +33,7 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		return err
 	}
 	before := h.catalog.Group(name)
+	held := h.table.group(name).Cluster
 	replies := h.peers.Survey(ctx, []string{name}, nil)
 	if h.tasks.Context.Err() != nil {
 		return server.ErrClosed
@@ -40,7 +41,7 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	order, err := h.chooseRemoval(before, replies)
+	order, err := h.chooseRemoval(before, held, replies)
 	if errors.Is(err, ErrNoReplica) && h.isUnusedAfterRestore(ctx, name) {
 		return nil
 	}
@@ -79,9 +80,10 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// chooseRemoval returns the incarnation that a call of Remove names, given what the host knew at the call, and a
-// survey.
-func (h *Host) chooseRemoval(before catalog.Group, replies []exchange.Reply) (none catalog.Incarnation, _ error) {
+// chooseRemoval returns the incarnation that a call of Remove names. before and held are what the host's catalog and its
+// record said at the call, and replies is a survey since then.
+func (h *Host) chooseRemoval(before catalog.Group, held core.ClusterID,
+	replies []exchange.Reply) (none catalog.Incarnation, _ error) {
 	name := before.Name
 	all := h.catalog.Group(name)
 	if len(all.Claimants()) == 0 {
@@ -121,10 +123,13 @@ func (h *Host) chooseRemoval(before catalog.Group, replies []exchange.Reply) (no
 					h.eraser.trash.Path(item))
 			}
 		}
-		if _, knew := before.Find(current.Cluster); !knew && len(before.Incarnations) > 0 {
-			return none, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to "+
-				"remove the restored group", ErrExists, name)
-		}
+	}
+
+	// A restore may even have given this host a replica during the survey.
+	_, knew := before.Find(current.Cluster)
+	if !knew && held != current.Cluster && len(before.Incarnations) > 0 {
+		return none, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to "+
+			"remove the restored group", ErrExists, name)
 	}
 	return order, nil
 }

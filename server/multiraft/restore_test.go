@@ -144,6 +144,21 @@ func TestWaitingRemovalSparesTheRestoredGroup(t *testing.T) {
 	})
 }
 
+func TestRemoveSparesAReplicaThatArrivesDuringItsSurvey(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0, 1)[0]
+		backup := w.backup(a, name)
+		before := b.catalog.Group(name)
+		held := b.table.group(name).Cluster
+
+		w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), a.address, b.address))
+		_, err := b.chooseRemoval(before, held, b.peers.Survey(w.ctx(), []string{name}, nil))
+		w.refused(err, ErrExists)
+		w.must(b.Remove(w.ctx(), name))
+	})
+}
+
 func TestOneOfConcurrentRestoresSucceeds(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		backup := w.backup(w.nodes[0], w.create(1, 0)[0])
