@@ -105,7 +105,11 @@ func (in *intake) separateCopies() {
 		}
 		// The journal itself refuses a copy that is missed here.
 		original, _ := in.table.originalOf(g.name, in.dir.DataPath(g.name))
-		if original != "" && (g.IsImported() || !in.table.group(original).IsImported()) {
+
+		// A directory whose record cannot be read may have none, and never have been taken in.
+		other := in.table.group(original)
+		mayBeCopy := g.IsImported() || !other.IsImported() && other.State != records.Damaged
+		if original != "" && mayBeCopy {
 			in.config.Logger.Warn("this replica is a copy, and syncs its own log", "group", g.name,
 				"original", original)
 			g.unjournaled = true

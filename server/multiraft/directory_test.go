@@ -70,6 +70,19 @@ func TestCopyIsRefusedWhileItsOriginalIsUnreadable(t *testing.T) {
 	})
 }
 
+func TestOriginalRunsWhileTheRecordOfItsCopyIsUnreadable(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		name := w.create(1, 0)[0]
+		n.crash() // the log then needs the journal
+		n.copyGroup(name, "copy")
+		n.putFile("/groups/copy.json", []byte("{"))
+
+		n.start()
+		w.counts(n, name, 1)
+	})
+}
+
 func TestCopyFromAnEarlierReleaseLosesNoWrites(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
