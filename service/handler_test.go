@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -216,4 +217,43 @@ func TestShutdownWaitsForWorker(t *testing.T) {
 	if err := <-result; err != nil {
 		t.Errorf("the worker's last command: %v", err)
 	}
+}
+
+// Stalled uploads lose their memory to another client, even if middleware hides the connection's deadlines.
+func TestSlowUploadsAreInterruptedBehindMiddleware(t *testing.T) {
+	t.Parallel()
+	const uploads = 32 // together they exhaust the budget
+	arrived := make(chan struct{}, uploads)
+	s := *Service
+	s.Setup = func(r *service.Replica) error {
+		r.Use(func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+				if q.Header.Get("Stalls") != "" {
+					arrived <- struct{}{}
+				}
+				next.ServeHTTP(struct{ http.ResponseWriter }{w}, q)
+			})
+		})
+		return nil
+	}
+	l := newLone(t)
+	l.start(s.Run, "--log-level=error")
+
+	const format = "POST /v1/call/balance HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nStalls: yes\r\n" +
+		"Content-Length: %d\r\n\r\n%s"
+	for range uploads {
+		conn, err := net.Dial("tcp", l.web)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_, err = fmt.Fprintf(conn, format, l.web, token, 1<<20-1024, strings.Repeat(" ", 20<<10))
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-arrived
+	}
+
+	time.Sleep(500 * time.Millisecond) // for the last upload to reserve its memory
+	l.want("200 0", "POST /v1/call/balance", `"ada"`+strings.Repeat(" ", 100<<10))
 }
