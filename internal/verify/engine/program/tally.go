@@ -80,7 +80,7 @@ func (t *Tally) Warning() string {
 func ExplainMiss(k engine.Kind) string {
 	remedy := "Give it a workload that the fault can affect"
 	if k == PowerLoss || k == DiskError {
-		remedy = "Keep its files in the dir that its machine gets, and write and sync them in Go on Linux during the fault phase"
+		remedy = "Store its data in the machine's dir, and write and sync it from Go code, on Linux, during the fault phase"
 	}
 	return fmt.Sprintf("the test proves nothing about %s, because that fault has never touched the program. %s, "+
 		"or turn the fault off", k, remedy)
