@@ -71,6 +71,7 @@
 //	log.go pages.go                         the in-memory log
 //	stored.go fetch.go                      the log that is only in storage; reading it back
 //	invariants.go                           what must hold after every step
-//	inspect.go                              Status, Clone, Hash
+//	status.go                               what a host can read: Status, entries and snapshots
+//	clone.go hash.go                        copies and hashes of the whole state
 //	show.go                                 formatting messages
 package core
