@@ -166,7 +166,7 @@ func TestBugsAreFound(t *testing.T) {
 // The directed schedules demonstrate their bugs only if they pass without them.
 func TestSchedulesByHandPass(t *testing.T) {
 	for _, row := range []string{"S2", "B072", "B142"} {
-		scenario := simtest.ScenarioFile(t, filepath.Join(root, Dir, "by-hand", row+".json"))
+		scenario := simtest.ScenarioFile(t, filepath.Join(root, Dir, "directed", row+".json"))
 		if r := sim.Run(&sim.Options{Seed: 1, Scenario: scenario}); r.Failure != nil {
 			t.Errorf("%s: %+v", row, r.Failure)
 		}
