@@ -60,10 +60,17 @@ func (d *scheduler) step(i int) {
 	if err != nil {
 		panic("sim: " + err.Error()) // Scenario.Check rejects such a name
 	}
-	set, ok1 := d.who(p.Replicas)
-	peers, ok2 := d.who(p.Peers)
-	target, ok3 := d.who([]string{p.Target}[:min(len(p.Target), 1)])
-	if !ok1 || !ok2 || !ok3 || plan.OperationOf[a] != 0 && w.leader() < 0 {
+
+	var targets []string
+	if p.Target != "" {
+		targets = []string{p.Target}
+	}
+	set, setKnown := d.who(p.Replicas)
+	peers, peersKnown := d.who(p.Peers)
+	target, targetKnown := d.who(targets)
+
+	// A step that names replicas by their role, or that asks something of the leader, waits until there is a leader.
+	if !setKnown || !peersKnown || !targetKnown || plan.OperationOf[a] != 0 && w.leader() < 0 {
 		w.queue.push(w.now+w.scenario.TickNanos, eventDirect, 0, uint32(i))
 		return
 	}

@@ -80,13 +80,6 @@ func (n *Network) at(s Site) *siteFaults {
 // Route places all ports of an IP address at a site, so that those without a listener refuse connections.
 func (n *Network) Route(ip string, s Site) { n.change(func() { n.routes[ip] = s }) }
 
-// Conns returns the open ends of all connections, oldest first.
-func (n *Network) Conns() []*Conn {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Clone(n.conns)
-}
-
 // Traffic returns the number of writes so far, and a hash of their times and bytes.
 func (n *Network) Traffic() (writes, hash uint64) {
 	n.mu.Lock()

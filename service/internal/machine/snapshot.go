@@ -243,7 +243,10 @@ func (m *Machine) restore(r io.Reader) error {
 	size := int64(binary.LittleEndian.Uint32(prefix[len(snapshotMagic):]))
 	switch {
 	case n == 0 && err == io.EOF && m.hooks.Commit != nil:
-		return errors.Join(m.setHeader(&decoder{rest: new(header{sessions: session.NewTable()}).append(nil)}, false), m.hooks.Restore(r))
+		// An empty snapshot resets a state that has its own disk. The header must then be that of a new machine.
+		empty := header{sessions: session.NewTable()}
+		err = m.setHeader(&decoder{rest: empty.append(nil)}, false)
+		return errors.Join(err, m.hooks.Restore(r))
 	case err != nil:
 		return fmt.Errorf("service: reading the snapshot: %w", err)
 	case magic != snapshotMagic && magic != revisedMagic && magic != formerMagic || size > headerBytesMax:
