@@ -258,7 +258,8 @@ func TestLayers(t *testing.T) {
 			if !ours || seen[dir] {
 				continue
 			}
-			if seen[dir] = true; below(dir, banned...) {
+			seen[dir] = true
+			if below(dir, banned...) {
 				t.Errorf("%s imports %s, but must not depend on any of %v", chain, dir, banned)
 				continue
 			}

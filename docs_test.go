@@ -87,7 +87,8 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 			continue
 		}
 		for _, code := range codeBlocks(readFile(t, page), "go") {
-			if shown++; !strings.Contains(running.String(), goTokens(code)) {
+			shown++
+			if !strings.Contains(running.String(), goTokens(code)) {
 				t.Errorf("%s shows code that is in no test, and in none of %v:\n%s", page, exampleDirs, code)
 			}
 		}

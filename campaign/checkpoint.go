@@ -105,7 +105,8 @@ func (o *Options) keep(s *Summary) (*keeper, error) {
 		FailuresMax: o.FailuresMax,
 	}}
 	var err error
-	if k.now.Program, err = programDigest(); err != nil {
+	k.now.Program, err = programDigest()
+	if err != nil {
 		return nil, err
 	}
 	earlier, err := readCheckpoint(filepath.Join(k.dir, checkpointName))

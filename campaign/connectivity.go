@@ -357,7 +357,8 @@ func (s *ConnectivitySummary) finish() {
 func (row *ConnectivityRow) quantile(num, den uint64) uint64 {
 	seen := uint64(0)
 	for t, n := range row.ticks {
-		if seen += n; n > 0 && seen*den >= row.Committed*num {
+		seen += n
+		if n > 0 && seen*den >= row.Committed*num {
 			return uint64(t)
 		}
 	}

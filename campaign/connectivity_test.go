@@ -96,7 +96,8 @@ func TestConnectivityWatched(t *testing.T) {
 	o := ConnectivityOptions{Case: "switch", Seed: 2}
 	begun, events := 0, 0
 	out, err := o.Watch(func(*sim.Scenario) { begun++ }, func(*sim.TraceEvent) {
-		if events++; events == 100 {
+		events++
+		if events == 100 {
 			panic("out of the simulator")
 		}
 	})

@@ -61,7 +61,8 @@ func Diff(a, b io.Reader) (*Parting, error) {
 			return nil, nil
 		}
 		p.Same++
-		if p.Before = append(p.Before, lines[0]); len(p.Before) > partingLines {
+		p.Before = append(p.Before, lines[0])
+		if len(p.Before) > partingLines {
 			p.Before = p.Before[1:]
 		}
 	}

@@ -173,7 +173,8 @@ func (x *Leases) line(ctx context.Context, s *LeaseSummary, drift uint64) (line 
 			switch r.Verdict {
 			case sim.Passed:
 			case sim.Safety, sim.Linearizability:
-				if *kind.count++; kind.count == &line.Broken && line.FirstSeed == 0 {
+				*kind.count++
+				if kind.count == &line.Broken && line.FirstSeed == 0 {
 					line.FirstSeed = uint64(i) + 1
 				}
 			default:

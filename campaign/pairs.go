@@ -16,7 +16,8 @@ func (p *pairs) add(marks *check.Marks) {
 	at := 0
 	for i := range marks {
 		row := p[at : at+i] // pairs of mark i with the marks before it
-		if at += i; marks[i] == 0 {
+		at += i
+		if marks[i] == 0 {
 			continue
 		}
 		for j := range row {

@@ -41,7 +41,8 @@ func writeSmall(small *Outcome, again *sim.Options, dir string, from Origin) err
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // It describes the previous run.
 		return err
 	}
-	if WriteArtifacts(small, again, dir); len(small.NotWritten) > 0 {
+	WriteArtifacts(small, again, dir)
+	if len(small.NotWritten) > 0 {
 		return nil
 	}
 	text, err := json.Marshal(from)

@@ -75,7 +75,8 @@ func (o *Options) search(seed uint64) *Outcome {
 	seen := map[sim.Situation]bool{}
 	for waiting := [][]sim.Fork{nil}; len(waiting) > 0; waiting = waiting[1:] {
 		so, rareStep := o.simOptions(seed), uint64(0)
-		if so.Forks = waiting[0]; o.steers() {
+		so.Forks = waiting[0]
+		if o.steers() {
 			so.Reached = func(s sim.Situation, step uint64) {
 				if !common[s] && !seen[s] {
 					seen[s], rareStep = true, step

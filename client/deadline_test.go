@@ -47,7 +47,8 @@ func TestCallsWithADeadlineSurviveAHungReplica(t *testing.T) {
 	} {
 		var hung atomic.Bool
 		inMemory(t, func(w http.ResponseWriter, q *http.Request, hang func()) {
-			if _, _ = io.ReadAll(q.Body); q.Host != "a:1" || !hung.Load() {
+			_, _ = io.ReadAll(q.Body)
+			if q.Host != "a:1" || !hung.Load() {
 				answer(w, q)
 				return
 			}
@@ -72,7 +73,8 @@ func TestCallsWithADeadlineSurviveAHungReplica(t *testing.T) {
 func TestSlowAttemptStaysOpen(t *testing.T) {
 	for _, refuse := range []bool{false, true} {
 		inMemory(t, func(w http.ResponseWriter, q *http.Request, _ func()) {
-			if _, _ = io.ReadAll(q.Body); refuse && q.Host == "b:1" {
+			_, _ = io.ReadAll(q.Body)
+			if refuse && q.Host == "b:1" {
 				http.Error(w, `{"code":"bad_request","applied":"no"}`, http.StatusBadRequest)
 				return
 			}

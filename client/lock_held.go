@@ -120,11 +120,13 @@ func (l *Lock) renew(last time.Time) {
 	deadline := time.AfterFunc(l.remaining(), l.expire)
 	defer deadline.Stop()
 	for next := l.ttl/3 - time.Since(last); ; {
-		if pause(l.ctx, next); l.Context().Err() != nil {
+		pause(l.ctx, next)
+		if l.Context().Err() != nil {
 			return
 		}
 		sent, err := l.renewOnce()
-		switch l.checkDeadline(); {
+		l.checkDeadline()
+		switch {
 		case errors.Is(err, ErrLocked):
 			l.cancel(errLockTaken)
 		case err != nil:

@@ -52,7 +52,8 @@ func (q *queue) add(n int, opts client.LockOptions, work func(i int)) {
 			q.mu.Lock()
 			q.served = append(q.served, i)
 			q.mu.Unlock()
-			if time.Sleep(time.Millisecond); work != nil {
+			time.Sleep(time.Millisecond)
+			if work != nil {
 				work(i)
 			}
 			q.holders.Add(-1)
@@ -113,7 +114,8 @@ func TestWaitersAreServedInOrderAtConstantCost(t *testing.T) {
 			return n - 11
 		},
 	} {
-		if n = 60; strings.Contains(name, "failover") {
+		n = 60
+		if strings.Contains(name, "failover") {
 			n = testsize.Pick(200, 1000)
 		}
 		t.Run(name, func(t *testing.T) {
@@ -157,7 +159,8 @@ func TestTryLockWaitsItsTurnButNotForTheDead(t *testing.T) {
 			_ = first.Unlock(t.Context())
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			l, err := c.operator.TryLock(ctx, "helm", client.LockOptions{})
-			if cancel(); dead != (err == nil) || err != nil && err != client.ErrLocked {
+			cancel()
+			if dead != (err == nil) || err != nil && err != client.ErrLocked {
 				t.Errorf("the waiters are dead: %t; TryLock: %v", dead, err)
 			}
 			if err == nil {
@@ -191,7 +194,8 @@ func TestWaitersLeaveAndReturn(t *testing.T) {
 		})
 		heal = c.network.Cut(clientSite, streams.Site(follower))
 		_ = first.Unlock(t.Context())
-		if q.waiting.Wait(); !slices.Equal(q.served, []int{1, 0, 2, 3}) {
+		q.waiting.Wait()
+		if !slices.Equal(q.served, []int{1, 0, 2, 3}) {
 			t.Errorf("the order was %v", q.served)
 		}
 	})
@@ -243,7 +247,8 @@ func TestFullStoreStopsNoHandover(t *testing.T) {
 				keys := 0
 				fill := func(int) {
 					for err := error(nil); err == nil; keys++ {
-						if _, err = c.operator.Put(t.Context(), fmt.Sprint(keys), nil); keys > quota {
+						_, err = c.operator.Put(t.Context(), fmt.Sprint(keys), nil)
+						if keys > quota {
 							t.Fatal("the store is never full")
 						}
 					}
@@ -252,7 +257,8 @@ func TestFullStoreStopsNoHandover(t *testing.T) {
 				q := &queue{cluster: c}
 				q.add(3, client.LockOptions{Value: make([]byte, 8000)}, fill)
 				crash()
-				if q.waiting.Wait(); !slices.Equal(q.served, []int{0, 1, 2}) {
+				q.waiting.Wait()
+				if !slices.Equal(q.served, []int{0, 1, 2}) {
 					t.Errorf("the order was %v", q.served)
 				}
 
@@ -276,7 +282,8 @@ func TestFullStoreStopsNoHandover(t *testing.T) {
 				q.mu.Lock()
 				served := len(q.served)
 				q.mu.Unlock()
-				if q.waiting.Wait(); served != 4 || len(q.served) != 5 { // the other locks have expired
+				q.waiting.Wait()
+				if served != 4 || len(q.served) != 5 { // the other locks have expired
 					t.Errorf("%d were served while the reserve was used up, and %v in the end", served, q.served)
 				}
 			})
@@ -309,7 +316,8 @@ func TestLocksFollowTheToken(t *testing.T) {
 		first, standby := c.lock(cl, client.LockOptions{}), make(chan *client.Lock)
 		go func() {
 			l, err := cl.Lock(t.Context(), "helm", client.LockOptions{})
-			if standby <- l; err != nil {
+			standby <- l
+			if err != nil {
 				t.Error(err)
 			}
 		}()

@@ -81,7 +81,8 @@ func (s *virtualStore) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 			delay, s.delay = s.delay, 0
 		}
 	})
-	if time.Sleep(delay); reply == nil {
+	time.Sleep(delay)
+	if reply == nil {
 		w.WriteHeader(http.StatusBadGateway)
 	}
 	_, _ = w.Write(reply)
@@ -157,7 +158,8 @@ func TestLockNoticesThatItsKeyWasTaken(t *testing.T) {
 			inBubble(t, func(t *testing.T, s *virtualStore, c *client.Client) {
 				l := mustLock(t, c, 0)
 				s.set(func() { s.apply(&kv.Command{Op: op, Key: []byte("helm")}) })
-				if time.Sleep(wait); (l.Context().Err() != nil) != (wait > 0) {
+				time.Sleep(wait)
+				if (l.Context().Err() != nil) != (wait > 0) {
 					t.Errorf("%v, after %v: the context has the error %v", op, wait, l.Context().Err())
 				}
 				if err := l.Unlock(t.Context()); !errors.Is(err, client.ErrLockLost) || s.exists("helm") != (op == kv.OpPut) {
@@ -178,7 +180,8 @@ func TestLockReportsAnUnknownOutcome(t *testing.T) {
 			t.Errorf("got %v, want ErrUnknown", err)
 		}
 		s.set(func() { s.mute = false })
-		if time.Sleep(2 * time.Second); s.exists("helm") {
+		time.Sleep(2 * time.Second)
+		if s.exists("helm") {
 			t.Error("the abandoned lock still blocks the others")
 		}
 	})
@@ -190,7 +193,8 @@ func TestCampaignContinuesAfterALoss(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		err := c.Campaign(ctx, "helm", client.LockOptions{}, func(ctx context.Context, l *client.Lock) error {
-			switch tokens = append(tokens, l.Token()); len(tokens) {
+			tokens = append(tokens, l.Token())
+			switch len(tokens) {
 			case 2: // only the release notices this loss
 				s.set(func() { s.apply(&kv.Command{Op: kv.OpDelete, Key: []byte("helm")}) })
 				return nil

@@ -53,7 +53,8 @@ func TestLockExcludesAndTokensGrow(t *testing.T) {
 				err := locked(t.Context(), c, func(ctx context.Context, token uint64) error {
 					value, _, _ := c.Get(ctx, "log")
 					var count, last uint64
-					if _, _ = fmt.Sscan(string(value), &count, &last); token <= last {
+					_, _ = fmt.Sscan(string(value), &count, &last)
+					if token <= last {
 						return fmt.Errorf("token %d after %d", token, last)
 					}
 					_, err := c.Put(ctx, "log", fmt.Append(nil, count+1, token))
@@ -68,7 +69,8 @@ func TestLockExcludesAndTokensGrow(t *testing.T) {
 	all.Wait()
 	value, _, err := c.Get(t.Context(), "log")
 	var count int
-	if _, _ = fmt.Sscan(string(value), &count); count != clients*rounds {
+	_, _ = fmt.Sscan(string(value), &count)
+	if count != clients*rounds {
 		t.Errorf("%d updates have survived (%v)", count, err)
 	}
 }
@@ -159,7 +161,8 @@ func TestObserveFollowsAnElection(t *testing.T) {
 		}
 	}
 	all.Wait()
-	if slices.Sort(seen); !slices.Equal(seen, []string{"", "", "", "", "0", "1", "2"}) {
+	slices.Sort(seen)
+	if !slices.Equal(seen, []string{"", "", "", "", "0", "1", "2"}) {
 		t.Errorf("the observer has seen %q", seen)
 	}
 }

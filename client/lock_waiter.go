@@ -215,7 +215,8 @@ func (w *waiter) take(ctx context.Context, ticket uint64) error {
 		If:    []condition{{l.key, 0}, {w.ticket, ticket}},
 		Write: []write{{Key: l.key, Put: l.value, TTL: l.ttl.String()}, {Key: w.ticket, Delete: true}}})
 	w.uncertain = w.uncertain || uncertain || version != 0
-	if l.version = version; version != 0 {
+	l.version = version
+	if version != 0 {
 		l.maybeHold(ctx, sent)
 	}
 	return err
@@ -230,7 +231,8 @@ func (w *waiter) keepTicket(ctx context.Context, own *kv.Item) error {
 	}
 	l := w.lock
 	value := bytes.Repeat([]byte{' '}, min(max(len(l.key)+len(l.value)-len(w.ticket), 1), ticketPaddingMax))
-	if value[0] = kvapi.TicketNew; w.ticketed {
+	value[0] = kvapi.TicketNew
+	if w.ticketed {
 		value[0] = kvapi.TicketAnswered
 	}
 	w.ticketed = true

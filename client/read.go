@@ -62,7 +62,8 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 	for open := 1; ; {
 		select {
 		case a := <-answers:
-			if open--; a.err == nil || open == 0 {
+			open--
+			if a.err == nil || open == 0 {
 				return a.reply, a.err
 			}
 		case <-hedge:

@@ -23,7 +23,8 @@ type oneConn struct {
 }
 
 func (l *oneConn) Accept() (c net.Conn, err error) {
-	if c, l.conn = l.conn, nil; c == nil {
+	c, l.conn = l.conn, nil
+	if c == nil {
 		err = io.EOF
 	}
 	return c, err
@@ -89,7 +90,8 @@ func TestBackupEndsIfItsReplicaHangs(t *testing.T) {
 				time.Sleep(time.Hour) // a large store is not a hang
 				_, _ = io.WriteString(w, backupOf("b:1"))
 			case q.Host == "a:1" && backup:
-				if hung.Store(!c.alive); c.sent != "" {
+				hung.Store(!c.alive)
+				if c.sent != "" {
 					_, _ = io.WriteString(w, c.sent)
 					_ = http.NewResponseController(w).Flush()
 				}

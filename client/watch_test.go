@@ -87,7 +87,8 @@ func TestWatchEnds(t *testing.T) {
 	} {
 		n := 0
 		for _, err := range dial(t, watched(t, c.f), watched(t, c.f)).Watch(c.ctx, WatchOptions{From: 5}) {
-			if n++; !c.want(err) {
+			n++
+			if !c.want(err) {
 				t.Errorf("%s: %v", c.what, err)
 			}
 		}

@@ -78,7 +78,8 @@ func (r *Raft) tickCandidate(n uint32, out *Ready) {
 		return
 	}
 	if c := &r.candidate; c.delayTicks > 0 && r.mayCampaign() {
-		if c.delayTicks -= min(n, c.delayTicks); c.delayTicks == 0 {
+		c.delayTicks -= min(n, c.delayTicks)
+		if c.delayTicks == 0 {
 			r.becomeCandidate(false, out)
 		}
 		return

@@ -29,7 +29,8 @@ func TestPreVotesCountInTheirRound(t *testing.T) {
 					return m.From == x || m.To == x
 				}
 				for ticks := 0; grant == nil; ticks++ {
-					if c.run(1); ticks > 40 {
+					c.run(1)
+					if ticks > 40 {
 						t.Fatal("nobody is asked")
 					}
 				}

@@ -323,7 +323,8 @@ func (c *chaos) configure() {
 	c.t.Helper()
 	s := &c.timing
 	if len(c.untold) == 0 {
-		if s.Everywhere = !s.Everywhere && s.ElectionTicks != 0; s.Everywhere {
+		s.Everywhere = !s.Everywhere && s.ElectionTicks != 0
+		if s.Everywhere {
 			c.slower = s.ElectionTicks - 10 // for replicas that start from now on
 			c.configured++
 		} else {
@@ -374,7 +375,8 @@ func (c *chaos) change() {
 	for range 1 + c.rng.below(3) {
 		op := Operation{Kind: confchange.OperationKind(1 + c.rng.below(6)), ID: c.any()}
 		if op.Kind <= confchange.AddVoter {
-			if op.ID = members.HighestID() + 1 + ReplicaID(len(ops)); added == c.spare {
+			op.ID = members.HighestID() + 1 + ReplicaID(len(ops))
+			if added == c.spare {
 				continue
 			}
 			added++
@@ -426,7 +428,8 @@ func (c *chaos) calm(n int) {
 	c.t.Helper()
 	for range 4 * n {
 		for _, id := range c.ids {
-			if c.due[id] += c.rate[id]; c.due[id] >= 1000 {
+			c.due[id] += c.rate[id]
+			if c.due[id] >= 1000 {
 				c.do(id, Input{Kind: InputTick})
 			}
 		}

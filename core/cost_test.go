@@ -294,7 +294,8 @@ func TestCompactionKeepsWhatAWalkFinds(t *testing.T) {
 
 			want, bytes := r.snapshot.Index, uint64(0)
 			for ; want > l.base.Index; want-- {
-				if bytes += l.at(want).Bytes(); bytes > r.cfg.Limits.TrailingBytes {
+				bytes += l.at(want).Bytes()
+				if bytes > r.cfg.Limits.TrailingBytes {
 					break
 				}
 			}

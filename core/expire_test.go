@@ -66,7 +66,8 @@ func TestExpireActsLikeTicks(t *testing.T) {
 	if follower.Hash() != before {
 		t.Error("timers that are not running have changed a follower")
 	}
-	if follower.Expire(TimerContact, 0); follower.hasRecentLeader() || follower.electionDue() {
+	follower.Expire(TimerContact, 0)
+	if follower.hasRecentLeader() || follower.electionDue() {
 		t.Error("TimerContact must end the contact with the leader, and nothing else")
 	}
 }
@@ -74,7 +75,8 @@ func TestExpireActsLikeTicks(t *testing.T) {
 func TestSkipPreVote(t *testing.T) {
 	r := newTestCluster(t, 3).replicas[1].Raft
 	var out Ready
-	if r.SkipPreVote(&out); r.role != RoleFollower || out.WriteSet {
+	r.SkipPreVote(&out)
+	if r.role != RoleFollower || out.WriteSet {
 		t.Fatalf("a follower has become a %v", r.role)
 	}
 	r.Expire(TimerElection, 0)

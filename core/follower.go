@@ -168,7 +168,8 @@ func (r *Raft) acceptableCount(entries []Entry) int {
 	}
 	bytes := r.log.unappliedBytes()
 	for i := range entries {
-		if bytes += entries[i].Bytes(); bytes > r.cfg.Limits.UnappliedBytes {
+		bytes += entries[i].Bytes()
+		if bytes > r.cfg.Limits.UnappliedBytes {
 			return i
 		}
 	}

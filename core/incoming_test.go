@@ -36,7 +36,8 @@ func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 		}
 		in := &r.follower.incoming
 		in.snapshot, in.installing, in.term = Snapshot{EntryID: c.id, Digest: c.digest}, c.installs, c.sentIn
-		if r.dropObsoleteIncoming(); in.snapshot.IsZero() != c.useless {
+		r.dropObsoleteIncoming()
+		if in.snapshot.IsZero() != c.useless {
 			t.Errorf("%s: given up: %t, want %t", c.name, in.snapshot.IsZero(), c.useless)
 		}
 	}

@@ -800,7 +800,8 @@ func TestLearnerWhoseVoteIsNeededStands(t *testing.T) {
 	}
 	c.cut = func(m *Message) bool { return m.From == l && c.members(l).Votes(4) }
 	for n := 0; !c.members(l).Votes(4); n++ {
-		if c.run(1); n > 100 {
+		c.run(1)
+		if n > 100 {
 			t.Fatal("it is not promoted")
 		}
 	}
@@ -808,11 +809,13 @@ func TestLearnerWhoseVoteIsNeededStands(t *testing.T) {
 		return m.From == l || m.To == l || m.From == a && m.To == b && m.Kind == KindAppendEntries
 	}
 	for n := 0; c.replicas[a].role != RoleLeader; n++ {
-		if c.tick(a, 1); n < 10 {
+		c.tick(a, 1)
+		if n < 10 {
 			c.tick(b, 1) // as long as they would stick to the one before
 			c.tick(4, 1)
 		}
-		if c.deliver(); n > 200 {
+		c.deliver()
+		if n > 200 {
 			t.Fatal("no second leader")
 		}
 	}

@@ -234,7 +234,8 @@ func TestBareAnswerDoesNotEndALoss(t *testing.T) {
 		c.step(l, Input{Kind: InputMessage, Message: &answer})
 		c.cut = nil
 		c.propose(l, 3)
-		if c.run(20); c.replicas[x].missing != (EntryID{}) {
+		c.run(20)
+		if c.replicas[x].missing != (EntryID{}) {
 			t.Errorf("after the answer %+v, the replica stays at %+v", bare, c.replicas[x].Status())
 		}
 	}
@@ -409,7 +410,8 @@ func TestChaosOnDisksThatForget(t *testing.T) {
 		}()
 		forgotten, found = forgotten+c.forgotten, found+c.found
 	}
-	if t.Logf("disks have forgotten %d times, and found everything again %d times", forgotten, found); forgotten == 0 || found == 0 {
+	t.Logf("disks have forgotten %d times, and found everything again %d times", forgotten, found)
+	if forgotten == 0 || found == 0 {
 		t.Error("something never happens")
 	}
 }

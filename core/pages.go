@@ -162,7 +162,8 @@ func (p *entryPages) compact(i Index) {
 		page.first, page.bytes = i+1, page.bytes[drop:]
 	}
 	clear(p.pages[:n])
-	if p.pages = p.pages[n:]; len(p.pages) == 0 {
+	p.pages = p.pages[n:]
+	if len(p.pages) == 0 {
 		p.pages = nil
 	}
 }

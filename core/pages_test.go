@@ -15,7 +15,8 @@ func TestPagesAreFilled(t *testing.T) {
 	if len(p.pages) != 1 {
 		t.Errorf("%d pages for %d entries", len(p.pages), pageMin)
 	}
-	if p.append(pageEntry(pageMin+1, "a"), 0); len(p.pages) != 2 {
+	p.append(pageEntry(pageMin+1, "a"), 0)
+	if len(p.pages) != 2 {
 		t.Errorf("%d pages for one entry more", len(p.pages))
 	}
 }

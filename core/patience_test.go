@@ -15,16 +15,20 @@ func TestPatience(t *testing.T) {
 	for _, id := range c.ids {
 		c.step(id, Input{Kind: InputPatience, Ticks: 1 << 31})
 	}
-	if c.run(int(timeout)); leader.Leased(0) {
+	c.run(int(timeout))
+	if leader.Leased(0) {
 		t.Error("patience extends the lease")
 	}
-	if c.run(int(8 * timeout)); leader.role != RoleLeader || follower.leader != l {
+	c.run(int(8 * timeout))
+	if leader.role != RoleLeader || follower.leader != l {
 		t.Fatalf("after nine timeouts, the leader is a %v, and a follower follows %d", leader.role, follower.leader)
 	}
-	if c.step(follower.cfg.ID, Input{Kind: InputPatience}); follower.role != RolePreCandidate {
+	c.step(follower.cfg.ID, Input{Kind: InputPatience})
+	if follower.role != RolePreCandidate {
 		t.Errorf("without patience, the follower is a %v", follower.role)
 	}
-	if c.run(int(timeout)); leader.role == RoleLeader {
+	c.run(int(timeout))
+	if leader.role == RoleLeader {
 		t.Error("patience is not capped")
 	}
 }

@@ -102,7 +102,8 @@ func TestMalformedMessages(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := c.to.Clone()
 			m := c.m
-			if m.To = r.cfg.ID; m.From == 0 {
+			m.To = r.cfg.ID
+			if m.From == 0 {
 				m.From = r.cfg.ID%3 + 1
 			}
 			if m.Cluster == 0 {
@@ -434,7 +435,8 @@ func generatedInput(rng *splitmix, r *Raft, tag uint64) Input {
 				c.Planned = append(c.Planned, confchange.Planned{Kind: confchange.Promote, ID: c.Learners[0]})
 			}
 		}
-		if c.EntryID = at; rng.below(20) == 0 {
+		c.EntryID = at
+		if rng.below(20) == 0 {
 			c.EntryID = id()
 		}
 		return c
@@ -1081,7 +1083,8 @@ func TestEveryTagIsAnsweredExactlyOnce(t *testing.T) {
 		answers := map[uint64]int{}
 		fits := func(tag uint64, kinds ...InputKind) {
 			t.Helper()
-			if answers[tag]++; !slices.Contains(kinds, asked[tag]) {
+			answers[tag]++
+			if !slices.Contains(kinds, asked[tag]) {
 				t.Fatalf("seed %d: tag %d, of an input of kind %d, has an answer that does not fit", seed, tag, asked[tag])
 			}
 		}

@@ -452,7 +452,8 @@ func (r *Raft) handleTick(in *Input, out *Ready) {
 		r.jitter, r.jitterUsed, r.jitterWanted, r.jitterTicks = in.Jitter, false, false, 0
 	}
 	if r.jitterWanted && r.jitterTicks < r.cfg.ElectionTicks {
-		if r.jitterTicks = saturatingAdd(r.jitterTicks, in.Ticks); r.jitterTicks >= r.cfg.ElectionTicks {
+		r.jitterTicks = saturatingAdd(r.jitterTicks, in.Ticks)
+		if r.jitterTicks >= r.cfg.ElectionTicks {
 			out.Events = append(out.Events, Event{EventJitterMissing, r.cfg.ID})
 		}
 	}

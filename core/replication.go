@@ -149,8 +149,10 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	r.noteMatch(p, a, out)
 	// This may send heartbeats, which start a snapshot transfer to any peer that is known to need one.
 	r.noteAnswer(p, a.Round, a.Sent, out)
-	if p.Unfit = a.Unfit; p.Unfit && p.ID == r.transfer.target {
-		if r.targetUnfit(out); r.role != RoleLeader {
+	p.Unfit = a.Unfit
+	if p.Unfit && p.ID == r.transfer.target {
+		r.targetUnfit(out)
+		if r.role != RoleLeader {
 			return
 		}
 	}

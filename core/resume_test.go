@@ -13,7 +13,8 @@ func foundDisk(voters ...ReplicaID) State {
 	for i := Index(1); i <= 6; i++ {
 		e := Entry{EntryID: EntryID{Term: 1 + Term(i/6), Index: i}, Kind: EntryCommand, Data: []byte{byte(i)}}
 		e.Digest = e.Chain(chain)
-		if chain = e.Digest; i == 3 {
+		chain = e.Digest
+		if i == 3 {
 			st.Snapshot = Snapshot{EntryID: e.EntryID, Digest: chain, Configuration: Configuration{Voters: voters}}
 		}
 		st.Entries = append(st.Entries, e)

@@ -49,7 +49,8 @@ func (d *slowDisks) pass(ticks int) {
 func (d *slowDisks) begin() {
 	d.t.Helper()
 	for d.leader() == 0 {
-		if d.pass(1); d.now > 400 {
+		d.pass(1)
+		if d.now > 400 {
 			d.t.Fatal("no leader in 40 election timeouts")
 		}
 	}

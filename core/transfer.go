@@ -61,7 +61,8 @@ func (r *Raft) tickPreference(n uint32) {
 	case r.leader != p.target:
 		p.ledTicks = 0
 	default:
-		if p.ledTicks = saturatingAdd(p.ledTicks, n); p.ledTicks >= r.preferredAfter() {
+		p.ledTicks = saturatingAdd(p.ledTicks, n)
+		if p.ledTicks >= r.preferredAfter() {
 			*p = preference{}
 		}
 	}

@@ -603,7 +603,8 @@ func TestPreferenceIsForgottenInTime(t *testing.T) {
 	if r.preference.attempts != 2 {
 		t.Error("forgotten too early")
 	}
-	if r.tickPreference(1); r.preference != (preference{}) {
+	r.tickPreference(1)
+	if r.preference != (preference{}) {
 		t.Errorf("not forgotten: %+v", r.preference)
 	}
 }

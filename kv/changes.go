@@ -73,7 +73,8 @@ func (c *Changes) Last() uint64 { return c.last }
 // Changed implements Observer.
 func (c *Changes) Changed(change Change) {
 	size := change.bytes()
-	if c.openBytes += size; c.openBytes > c.most {
+	c.openBytes += size
+	if c.openBytes > c.most {
 		clear(c.open)
 		c.open = nil // Applied will drop all earlier changes too
 		return
@@ -117,7 +118,8 @@ func (s *storedChange) decode() (c EntryChange) {
 	d := decoder{b: s.encoded}
 	c.Index, c.Version, c.Deadline = s.index, d.uvarint(), d.uvarint()
 	gone, key := d.uvarint(), d.uvarint()
-	if c.Gone, c.Key = Gone(d.b[:gone]), d.b[gone:gone+key:gone+key]; gone == 0 {
+	c.Gone, c.Key = Gone(d.b[:gone]), d.b[gone:gone+key:gone+key]
+	if gone == 0 {
 		c.Value = d.b[key:]
 	}
 	return c
@@ -275,7 +277,8 @@ func (l *changeList) add(c storedChange) {
 // drop drops the first change.
 func (l *changeList) drop() {
 	*l.at(l.begin) = storedChange{}
-	if l.begin++; l.begin%pageChanges == 0 {
+	l.begin++
+	if l.begin%pageChanges == 0 {
 		l.pages[0] = nil
 		l.pages = l.pages[1:]
 	}

@@ -42,7 +42,8 @@ func (m *Machine) updateClaims(c *Command) {
 	}
 	own, key := &m.claims[i], hashKey(c.Conditions[m.reply.Failed].Key)
 	own.losses++
-	if own.time = m.time; !slices.Contains(own.keys, key) {
+	own.time = m.time
+	if !slices.Contains(own.keys, key) {
 		own.keys = append(own.keys[max(len(own.keys)+1-claimKeysMax, 0):], key)
 	}
 }

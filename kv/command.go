@@ -648,30 +648,36 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 		return ErrBadCommand
 	}
 	if flags&flagFingerprint != 0 {
-		if c.Fingerprint = d.uvarint(); c.Fingerprint == 0 || c.Serial == 0 {
+		c.Fingerprint = d.uvarint()
+		if c.Fingerprint == 0 || c.Serial == 0 {
 			return ErrBadCommand
 		}
 	}
-	if d.hasClock = flags&flagClock != 0; d.hasClock {
-		if c.Clock = d.uvarint(); c.Clock == 0 || c.Clock >= absolute {
+	d.hasClock = flags&flagClock != 0
+	if d.hasClock {
+		c.Clock = d.uvarint()
+		if c.Clock == 0 || c.Clock >= absolute {
 			return ErrBadCommand
 		}
 	}
 	if flags&flagQuota != 0 {
-		if c.Quota = d.uvarint(); c.Quota == 0 {
+		c.Quota = d.uvarint()
+		if c.Quota == 0 {
 			return ErrBadCommand
 		}
 	}
 	if flags&flagOptions != 0 {
 		options := d.byte()
-		if c.Wide, c.Count = options&optionWide != 0, options&optionCount != 0; options&optionClaim != 0 {
+		c.Wide, c.Count = options&optionWide != 0, options&optionCount != 0
+		if options&optionClaim != 0 {
 			c.Claim = d.uvarint()
 		}
 		if options == 0 || options != c.options() || c.Count && c.Session != 0 {
 			return ErrBadCommand
 		}
 	}
-	if c.Revision = flags&flagRevision != 0; c.Revision && c.Op != OpTxn {
+	c.Revision = flags&flagRevision != 0
+	if c.Revision && c.Op != OpTxn {
 		return ErrBadCommand
 	}
 	if flags&flagReverse != 0 {

@@ -245,7 +245,8 @@ func (m *Machine) save(store func(header []byte) error) {
 	}
 	w, _ := m.snapshotHeader().writeHeader(header)
 	w.flush(true) // a buffer cannot fail
-	if m.records.saveLeaves(); s.err == nil {
+	m.records.saveLeaves()
+	if s.err == nil {
 		s.note(store(header.Bytes()))
 	}
 }

@@ -270,7 +270,8 @@ func (s *engineRecords) page(visit func(from, end []byte, visit func(key, value 
 		more = len(page) == most || size >= pageBytes
 		return !more
 	})
-	if s.note(errors.Join(err, damage)); s.err != nil {
+	s.note(errors.Join(err, damage))
+	if s.err != nil {
 		return nil, false
 	}
 	return page, more

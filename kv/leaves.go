@@ -251,7 +251,8 @@ func (s *records) unlist(l *leaf, e expiry) {
 	if len(list) == 0 {
 		list = nil
 	}
-	if l.expiring[clock] = list; at == 0 {
+	l.expiring[clock] = list
+	if at == 0 {
 		s.due[clock].Delete(e)
 		if len(list) > 0 {
 			s.due[clock].ReplaceOrInsert(list[0])

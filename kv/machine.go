@@ -191,7 +191,8 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 	m.setClock(c.Clock)
 	m.sweep(m.sweepBudget(c, len(command)))
 	m.expireSessions()
-	if reply = m.run(c, reply); c.Claim != 0 {
+	reply = m.run(c, reply)
+	if c.Claim != 0 {
 		m.updateClaims(c)
 	}
 	if m.notified && m.records.failure() == nil {

@@ -204,7 +204,8 @@ func (m *model) execute(c *Command) (r Reply) {
 		}
 		write(OpDelete, c.Key, nil, 0, 0, 0)
 	case OpExpire:
-		if r.Status, _ = write(c.Op, c.Key, nil, 0, c.TTL, c.When); r.Status == StatusConflict {
+		r.Status, _ = write(c.Op, c.Key, nil, 0, c.TTL, c.When)
+		if r.Status == StatusConflict {
 			return Reply{Status: StatusConflict, Version: old.version, Deadline: old.deadline}
 		}
 	case OpPut, OpAppend, OpIncrement:

@@ -224,7 +224,8 @@ func (p *pack) smallBytes(slots []slot) (size int) {
 // each visits the records in some slots, and reports whether visit has always returned true. It decodes them into r.
 func (p *pack) each(slots []slot, r *record, visit func(*record) bool) bool {
 	for _, s := range slots {
-		if p.read(s, r); !visit(r) {
+		p.read(s, r)
+		if !visit(r) {
 			return false
 		}
 	}

@@ -98,7 +98,8 @@ func TestIndexWithManyBranches(t *testing.T) {
 			down = append(down, string(r.key))
 			return true
 		})
-		if slices.Reverse(down); !slices.Equal(down, slices.Sorted(maps.Keys(model))) {
+		slices.Reverse(down)
+		if !slices.Equal(down, slices.Sorted(maps.Keys(model))) {
 			t.Fatalf("wrong keys in descending order after dropping %q", r)
 		}
 	}

@@ -109,7 +109,8 @@ func TestWorkIsBounded(t *testing.T) {
 		e.touched = 0
 		s.at++
 		r := decodeReply(t, s.Apply(s.at, s.tick, AppendCommand(nil, &c), nil))
-		if s.Usage(); e.touched > most || s.Err() != nil {
+		s.Usage()
+		if e.touched > most || s.Err() != nil {
 			t.Errorf("%s: touched %d records, want at most %d (%v)", what, e.touched, most, s.Err())
 		}
 		return r

@@ -130,7 +130,8 @@ func (s *records) measure(from, end []byte, now moment) (all tally, live int) {
 			return true
 		}
 		s.peek(lower, upper, func(r *record) bool {
-			if all.add(footprintOf(r).tally); !now.passed(r.deadline) {
+			all.add(footprintOf(r).tally)
+			if !now.passed(r.deadline) {
 				live++
 			}
 			return true
@@ -207,11 +208,13 @@ func (s *records) visitLeaf(l *leaf, from, end []byte, now moment, reverse bool,
 		if reverse {
 			i = len(within) - 1 - i
 		}
-		if l.read(within[i], &r); now.passed(r.deadline) {
+		l.read(within[i], &r)
+		if now.passed(r.deadline) {
 			continue
 		}
 		kept := s.lend()
-		if *kept = r; !visit(kept) {
+		*kept = r
+		if !visit(kept) {
 			return false
 		}
 	}
@@ -284,7 +287,8 @@ func (s *records) view() (v recordsView) {
 		s.owner = new(owner)
 		return recordsView{leaves: s.leaves, n: s.total.n}
 	}
-	if v.err = s.engine.err; v.err == nil {
+	v.err = s.engine.err
+	if v.err == nil {
 		v.n = s.total.n
 		v.durable = s.engine.durable
 		v.view, v.err = s.engine.engine.View()

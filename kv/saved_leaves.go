@@ -122,7 +122,8 @@ func (s *records) loadLeaves() error {
 			return true
 		})
 	}
-	if e.leaves = (savedLeaves{current: true, lazy: true}); s.total.bytes <= resumeVerifiedBytes {
+	e.leaves = (savedLeaves{current: true, lazy: true})
+	if s.total.bytes <= resumeVerifiedBytes {
 		s.verifyRange(nil, nil)
 		e.leaves.lazy = false
 	}

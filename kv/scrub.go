@@ -28,7 +28,8 @@ func (m *Machine) Scrub(from []byte) (next []byte, err error) {
 	}
 	items, size := 0, uint64(0)
 	m.records.eachLeaf(from[min(len(from), 1):], nil, func(l *leaf) bool {
-		if err = m.records.verify(l); len(l.end) == 0 {
+		err = m.records.verify(l)
+		if len(l.end) == 0 {
 			next = binary.LittleEndian.AppendUint64([]byte{scrubSessions}, 0)
 		} else {
 			next = append(append(next[:0], scrubKeys), l.end...)
@@ -77,10 +78,14 @@ func (s *records) verify(l *leaf) error {
 func (m *Machine) scrubSessions(from uint64) (next []byte, err error) {
 	items, size := 0, 0
 	m.table.AscendFrom(from, func(s *session.Session) bool {
-		if items++; items > scrubItems || size >= scrubBytes {
+		items++
+		if items > scrubItems || size >= scrubBytes {
 			next = binary.LittleEndian.AppendUint64([]byte{scrubSessions}, s.ID)
-		} else if size += len(s.Reply); !s.Intact() {
-			err = fmt.Errorf("kv: corrupt state: session %d does not match its digest", s.ID)
+		} else {
+			size += len(s.Reply)
+			if !s.Intact() {
+				err = fmt.Errorf("kv: corrupt state: session %d does not match its digest", s.ID)
+			}
 		}
 		return next == nil && err == nil
 	})

@@ -242,7 +242,8 @@ func (m *Machine) restored(s *blockReader, saved *engineRecords) (*Machine, erro
 	}
 	fresh := New(m.limits)
 	fresh.sweepMax, fresh.dropMin, fresh.records.leafMax = m.sweepMax, m.dropMin, m.records.leafMax
-	if fresh.records.engine = saved; m.records.engine != nil {
+	fresh.records.engine = saved
+	if m.records.engine != nil {
 		fresh.records.engine = m.records.engine.cleared()
 		if err := fresh.Err(); err != nil {
 			return nil, err
@@ -292,7 +293,8 @@ func (m *Machine) restoreVersion(s *blockReader, format uint32) error {
 	}
 	m.removals.read(s)
 	if format >= snapshotFormatClock {
-		if m.clock = s.uvarint(); m.clock >= absolute {
+		m.clock = s.uvarint()
+		if m.clock >= absolute {
 			return badSnapshot("the clock shows %d", m.clock)
 		}
 		m.removals.readRanges(s)

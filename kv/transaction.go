@@ -83,7 +83,8 @@ func (m *Machine) answerReads(keys [][]byte) bool {
 			// as it is until the reply is encoded.
 			it.Value = r.value
 		}
-		if size += it.bytes(); size > ReplyBytesMax {
+		size += it.bytes()
+		if size > ReplyBytesMax {
 			m.reply.Items = m.reply.Items[:0]
 			m.reply.Status = StatusReplyTooLarge
 			return false

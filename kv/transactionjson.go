@@ -103,7 +103,8 @@ func ParseTransaction(b []byte, ttlOf func(text string) (ticks uint64, err error
 			}
 			if *i.TTL != "never" {
 				var err error
-				if one.TTL, err = ttlOf(*i.TTL); err != nil {
+				one.TTL, err = ttlOf(*i.TTL)
+				if err != nil {
 					return nil, err
 				}
 			}

@@ -147,7 +147,8 @@ func TestRemovalOfTheLeaderIsAcknowledged(t *testing.T) {
 		urls, servers := start(t, 3, Options{})
 		addresses, _ := serveRedis(t, servers)
 		var leader int
-		if testkit.Ask(t, urls[0], "PUT /v1/kv/k", nil, ""); !scan(testkit.Ask(t, urls[0], "GET /v1/leader", nil, ""), `200 {"id":%d`, &leader) {
+		testkit.Ask(t, urls[0], "PUT /v1/kv/k", nil, "")
+		if !scan(testkit.Ask(t, urls[0], "GET /v1/leader", nil, ""), `200 {"id":%d`, &leader) {
 			t.Fatal("no leader")
 		}
 		switch path := fmt.Sprint("DELETE /v1/members/", leader); through {

@@ -70,7 +70,8 @@ func startFaulty(t *testing.T) *faultyCluster {
 	}
 	c.redis, _ = serveRedis(t, c.servers)
 	var err error
-	if c.reliable, err = client.New(client.Config{Addresses: c.web}); err != nil {
+	c.reliable, err = client.New(client.Config{Addresses: c.web})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.reliable.Close)

@@ -71,7 +71,8 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 					c.verify(t, &ops[i])
 				}
 			}
-			if t.Log(tally); len(tally) != 3 {
+			t.Log(tally)
+			if len(tally) != 3 {
 				t.Errorf("some kind of answer was never given; repeat with -model-base %d", seed)
 			}
 		})
@@ -116,7 +117,8 @@ func newWorker(t *testing.T, c *faultyCluster, seed uint64, i int) *worker {
 	w.dial = lossyDialer(rand.New(rand.NewPCG(seed, uint64(100+i))))
 	w.web = &http.Client{Transport: &http.Transport{DialContext: w.dial}}
 	var err error
-	if w.client, err = client.New(client.Config{Addresses: c.web, Dial: w.dial}); err != nil {
+	w.client, err = client.New(client.Config{Addresses: c.web, Dial: w.dial})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.web.CloseIdleConnections)
@@ -329,7 +331,8 @@ var scripts = []struct {
 		return second(w.command("INCR", op.a))
 	}},
 	{"MSET", func(w *worker, op *operation) claim {
-		if op.doomed = w.coin(); op.doomed {
+		op.doomed = w.coin()
+		if op.doomed {
 			return second(w.command("MSET", op.a, "1", op.b, "1", "c", tooLarge))
 		}
 		return second(w.command("MSET", op.a, "1", op.b, "1"))
@@ -373,7 +376,8 @@ var scripts = []struct {
 	{"client transaction", func(w *worker, op *operation) claim {
 		c := &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{
 			{Op: kv.OpIncrement, Key: []byte(op.a), Delta: 1}, {Op: kv.OpIncrement, Key: []byte(op.b), Delta: 1}}}
-		if op.doomed = w.draw.IntN(4) == 0; op.doomed {
+		op.doomed = w.draw.IntN(4) == 0
+		if op.doomed {
 			c.Conditions = []kv.Condition{{Kind: kv.ConditionExists, Key: []byte(op.a)}}
 		}
 		r, err := w.client.Do(w.context(), c)

@@ -112,7 +112,8 @@ func TestDescription(t *testing.T) {
 		got, ok := described[name]
 		want := inputsOf(&r)
 		slices.Sort(got)
-		if slices.Sort(want); !ok || !slices.Equal(got, want) {
+		slices.Sort(want)
+		if !ok || !slices.Equal(got, want) {
 			t.Errorf("%s takes %q; described: %v, with %q", name, want, ok, got)
 		}
 		delete(described, name)

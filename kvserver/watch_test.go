@@ -147,7 +147,8 @@ func TestWatchWhileLeadersGo(t *testing.T) {
 					return
 				}
 				version = change.Version
-				if next++; next > total {
+				next++
+				if next > total {
 					return
 				}
 			}

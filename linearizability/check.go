@@ -339,8 +339,11 @@ func (c *Checker) describe(h *History, id OpID) string {
 	text := fmt.Sprintf("operation %d of c%d, ", id, op.Client)
 	if m, ok := c.model.(Describer); ok {
 		text += m.Describe(op.Input, op.Output)
-	} else if text += fmt.Sprintf("%.200q", op.Input); op.Outcome == OutcomeKnown {
-		text += fmt.Sprintf(" -> %.200q", op.Output)
+	} else {
+		text += fmt.Sprintf("%.200q", op.Input)
+		if op.Outcome == OutcomeKnown {
+			text += fmt.Sprintf(" -> %.200q", op.Output)
+		}
 	}
 	text += ", called at " + seconds(op.Call.Nanos)
 	switch {

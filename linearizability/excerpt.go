@@ -139,8 +139,11 @@ func explain(model Model, h *History, order []OpID, shown []bool) (*Excerpt, err
 		leftOut = 0
 		if describer != nil {
 			e.Text = clip(describer.Describe(op.Input, op.Output), pictureTextMax)
-		} else if e.Text = clip(fmt.Sprintf("%q", op.Input), pictureTextMax); op.Output != nil {
-			e.Text += clip(fmt.Sprintf(" -> %q", op.Output), pictureTextMax)
+		} else {
+			e.Text = clip(fmt.Sprintf("%q", op.Input), pictureTextMax)
+			if op.Output != nil {
+				e.Text += clip(fmt.Sprintf(" -> %q", op.Output), pictureTextMax)
+			}
 		}
 		if now := describe(state); now != text {
 			e.State, text = now, now

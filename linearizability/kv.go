@@ -83,7 +83,8 @@ func (m KV) StepAt(state any, time uint64, input, output []byte) (any, bool, err
 		}
 		return v, ok, nil
 	}
-	if s.fresh = v.revision + 1; s.group {
+	s.fresh = v.revision + 1
+	if s.group {
 		s.fresh = unseen
 	}
 	s.apply(c, got)

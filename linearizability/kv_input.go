@@ -100,7 +100,8 @@ func (in *inputReader) bytes(most uint64) {
 		in.rest = nil
 		return
 	}
-	if in.rest = in.rest[n:]; n > most {
+	in.rest = in.rest[n:]
+	if n > most {
 		in.refuse(kv.StatusTooLarge)
 	}
 }

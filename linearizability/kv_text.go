@@ -44,7 +44,8 @@ func (m KV) DescribeState(state any) string {
 		if x.version == 0 {
 			continue
 		}
-		if n++; n > cellsMax {
+		n++
+		if n > cellsMax {
 			b.WriteString(", …")
 			break
 		}

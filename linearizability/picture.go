@@ -473,7 +473,8 @@ func (p *picture) draw(w io.Writer) error {
 		})
 		steps := 0
 		for j, path := range paths {
-			if steps += len(path); steps > picturePathStepsMax && j > 0 {
+			steps += len(path)
+			if steps > picturePathStepsMax && j > 0 {
 				p.info.PartialLinearizations()[i] = paths[:j]
 				break
 			}

@@ -85,7 +85,8 @@ func (l registerLoad) generate(r *rand.Rand) []timedOp {
 
 		o := &ops[i]
 		*o = timedOp{call: c.call, end: c.effect + delay(), outcome: OutcomeKnown, found: value}
-		switch o.Op = kinds[r.IntN(len(kinds))]; o.Op {
+		o.Op = kinds[r.IntN(len(kinds))]
+		switch o.Op {
 		case RegisterWrite:
 			o.A = to
 		case RegisterCompareAndSet:
@@ -133,7 +134,8 @@ func smallRegisterHistory(r *rand.Rand) []timedOp {
 		effect := 100 + 2*i
 		o := &ops[i]
 		*o = timedOp{call: effect - r.IntN(spread), end: effect + r.IntN(spread), outcome: OutcomeKnown, found: value}
-		switch o.Op = kinds[r.IntN(len(kinds))]; o.Op {
+		o.Op = kinds[r.IntN(len(kinds))]
+		switch o.Op {
 		case RegisterWrite, RegisterCreate:
 			o.A = to
 		case RegisterCompareAndSet:

@@ -29,7 +29,8 @@ func (r *run) beginEra() {
 	ctx, cancel := context.WithCancel(r.ctx)
 	e := &era{work: Workload{Rate: r.Rate, start: r.start}, stop: make(chan struct{}), cancel: cancel,
 		done: make(chan error, 1)}
-	if r.eras++; r.eras > 1 {
+	r.eras++
+	if r.eras > 1 {
 		e.work.suffix = fmt.Sprintf("-era-%d", r.eras)
 	}
 	e.work.credentials, e.redis.credentials = r.cluster.credentials, r.cluster.credentials

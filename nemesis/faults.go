@@ -183,7 +183,8 @@ func cutLinks(r *run, _ int) (activeFault, error) {
 	for _, n := range connected {
 		b.majority = b.majority || n > r.n/2
 	}
-	if b.what = "cut: " + strings.Join(cut, ", "); len(cut) == 0 {
+	b.what = "cut: " + strings.Join(cut, ", ")
+	if len(cut) == 0 {
 		b.what = "no link is cut"
 	}
 	return b, nil

@@ -130,11 +130,13 @@ func (r *run) fork(i int, disaster func(context.Context) error) (err error) {
 		return err
 	}
 	_, epoch, _ := strings.Cut(status.History, "-")
-	if f.epoch, err = strconv.ParseUint(epoch, 10, 64); err != nil || f.epoch == 0 {
+	f.epoch, err = strconv.ParseUint(epoch, 10, 64)
+	if err != nil || f.epoch == 0 {
 		return fmt.Errorf("replica %d reports the history %q, which is not a new one", status.Replica, status.History)
 	}
 	r.veterans.note(func() { r.veterans.forks = append(r.veterans.forks, f) })
-	if r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
+	r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()})
+	if err != nil {
 		return err
 	}
 	if err := each(r.others(i), func(k int) error { return r.cluster.join(ctx, k) }); err != nil {
@@ -152,7 +154,8 @@ func (c *Cluster) wipe(ctx context.Context, who []int) error {
 	}
 	return each(who, func(i int) error {
 		p := c.replicas[i]
-		if p.child.Wait(ctx); p.child.State.ExitCode() != exitRefused {
+		p.child.Wait(ctx)
+		if p.child.State.ExitCode() != exitRefused {
 			return fmt.Errorf("replica %d does not refuse to run without its data: %v", p.id, p.child.State)
 		}
 		return nil

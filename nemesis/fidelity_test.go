@@ -156,7 +156,8 @@ func (v *plan) simulated(seed uint64) (string, error) {
 	}
 	texts := make([]string, len(v.clients))
 	for n, p := range w.players {
-		if texts[n] = p.text; p.at < len(v.clients[n]) {
+		texts[n] = p.text
+		if p.at < len(v.clients[n]) {
 			return "", fmt.Errorf("client %d got only %d answers", n, p.at)
 		}
 	}

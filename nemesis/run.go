@@ -120,7 +120,8 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.cluster, err = NewCluster(o.Program, o.Dir, r.n, flags...); err != nil {
+	r.cluster, err = NewCluster(o.Program, o.Dir, r.n, flags...)
+	if err != nil {
 		return nil, err
 	}
 	r.cluster.separateSnapshots = o.SeparateSnapshots
@@ -166,7 +167,8 @@ func (r *run) injectFaults(ctx context.Context, choice []fault) error {
 	defer cancel()
 	r.ctx = own
 	var err error
-	if r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
+	r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()})
+	if err != nil {
 		return err
 	}
 	for _, p := range r.cluster.replicas {

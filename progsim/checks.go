@@ -29,7 +29,8 @@ func (w *World) await(done func() bool) bool { return w.awaitWithin(w.patience()
 func (w *World) awaitWithin(limit time.Duration, done func() bool) bool {
 	deadline := time.Now().Add(limit)
 	for pause := time.Millisecond; engine.Sleep(w.engine.Context(), pause) && !done(); pause = min(2*pause, 100*time.Millisecond) {
-		if kernel.Unblock(); time.Now().After(deadline) {
+		kernel.Unblock()
+		if time.Now().After(deadline) {
 			return false
 		}
 	}

@@ -65,7 +65,8 @@ var programs = []testProgram{
 				mu.Unlock()
 				mu.Lock() // only a pause lets time pass here
 				defer mu.Unlock()
-				if count++; count != seen+1 {
+				count++
+				if count != seen+1 {
 					w.Failf("Counter", "an update was lost")
 				}
 				return nil
@@ -82,7 +83,8 @@ var programs = []testProgram{
 	{"late-start", "", "", func(w *progsim.World) {
 		boots := 0
 		w.Machine("a", func(string) error {
-			if boots++; boots < 3 {
+			boots++
+			if boots < 3 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -127,7 +129,8 @@ var programs = []testProgram{
 		w.Without("kill", "restart")
 		boots := 0
 		w.Machine("a", func(string) error {
-			if boots++; boots > 1 {
+			boots++
+			if boots > 1 {
 				w.Failf("Boots", "the machine has restarted")
 			}
 			return nil
@@ -196,7 +199,8 @@ func TestDefectsAreFound(t *testing.T) {
 	hunt := func(name string, seeds uint64, twice bool) (run *runner.Run) {
 		choose(name)
 		for seed := uint64(1); seed <= seeds && (run == nil || run.Property == ""); seed++ {
-			if run = r.Run(test.Draw(seed)); twice {
+			run = r.Run(test.Draw(seed))
+			if twice {
 				r.Repeat(run)
 			}
 		}

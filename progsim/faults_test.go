@@ -103,7 +103,8 @@ func testFaults(t *testing.T, r *runner.Runner, test program.Test) {
 		{engine.Step{Kind: program.Kill, On: program.Connected}, ""}, // all connections are open by then
 	} {
 		s := c.step
-		if s.At = 2 * second; s.For == 0 {
+		s.At = 2 * second
+		if s.For == 0 {
 			s.For = second
 		}
 		run := r.Run(&program.Plan{Format: program.Format, Test: test, Seed: 1, Duration: 8 * second,

@@ -87,7 +87,8 @@ func (w *World) add(name string, main func(string) error) *machine {
 	m := &machine{world: w, name: name, site: streams.Site(len(w.machines)), main: main, downs: 1}
 	m.hits = map[engine.Kind]int{}
 	m.failures = map[string]onset{}
-	if m.ip = netip.AddrFrom4([4]byte{10, 0, 0, byte(m.site)}); m.site == 0 {
+	m.ip = netip.AddrFrom4([4]byte{10, 0, 0, byte(m.site)})
+	if m.site == 0 {
 		m.ip = netip.AddrFrom4([4]byte{10, 0, 1, 1})
 	}
 	w.machines = append(w.machines, m)
@@ -367,7 +368,8 @@ func (w *World) exit(p *kernel.Process, code int, crash string) {
 func (w *World) output(p *kernel.Process, text []byte) {
 	b := w.bootOf(p)
 	for line := range bytes.Lines(text) {
-		if b.unfinished = append(b.unfinished, line...); bytes.HasSuffix(line, []byte("\n")) {
+		b.unfinished = append(b.unfinished, line...)
+		if bytes.HasSuffix(line, []byte("\n")) {
 			b.flush()
 		}
 	}

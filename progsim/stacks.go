@@ -98,8 +98,11 @@ func frames(stack string) string {
 		name, created := strings.CutPrefix(m[1], "created by ")
 		if plumbing.MatchString(name) || name == "panic" {
 			continue
-		} else if name = path.Base(name); created {
-			name = "created by " + name
+		} else {
+			name = path.Base(name)
+			if created {
+				name = "created by " + name
+			}
 		}
 		fmt.Fprintf(&b, "    %s at %s\n", name, path.Base(m[2]))
 	}
@@ -161,7 +164,8 @@ func (w *World) stacks(machines ...*machine) string {
 			} else if g.frames != "" {
 				groups = append(groups, g)
 			}
-			if g.count++; !slices.Contains(g.on, m) {
+			g.count++
+			if !slices.Contains(g.on, m) {
 				g.on = append(g.on, m)
 			}
 		}

@@ -36,7 +36,8 @@ func (c *clock) set(machine string, nanos uint64, index core.Index) {
 	if machine == "" {
 		return
 	}
-	if c.moments = c.cluster.machines[machine]; c.moments == nil {
+	c.moments = c.cluster.machines[machine]
+	if c.moments == nil {
 		c.moments = &moments{committed: map[core.Index]uint64{}}
 		c.cluster.machines[machine] = c.moments
 	}

@@ -205,7 +205,8 @@ func TestCompactedCommandsAreLetGo(t *testing.T) {
 		deliver()
 	}
 	for _, n := range c.hosts {
-		if n.replica.Tick(2, 1, true); n == l {
+		n.replica.Tick(2, 1, true)
+		if n == l {
 			deliver()
 		}
 	}
@@ -250,14 +251,16 @@ func TestWhatIsBorrowedIsLetGo(t *testing.T) {
 	message, proposals := weak.Make(m), weak.Make(&batch[0])
 	r.ProposeBatch(batch)
 	runtime.KeepAlive(batch)
-	if runtime.GC(); proposals.Value() != nil {
+	runtime.GC()
+	if proposals.Value() != nil {
 		t.Error("proposals are kept")
 	}
 	if err := r.Receive(m); err != nil {
 		t.Fatal(err)
 	}
 	runtime.KeepAlive(m)
-	if runtime.GC(); message.Value() != nil {
+	runtime.GC()
+	if message.Value() != nil {
 		t.Error("a message is kept")
 	}
 	runtime.KeepAlive(r)

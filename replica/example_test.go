@@ -122,7 +122,8 @@ func Example() {
 		config := core.Config{ID: id, Cluster: 0x5ea, ElectionTicks: 10, HeartbeatTicks: 2, Jitter: rand.Uint32(),
 			Limits: core.DefaultLimits()}
 		var err error
-		if s.replica, err = replica.New(config, replica.Options{SnapshotBytes: 1 << 20}, s.storage, s); err != nil {
+		s.replica, err = replica.New(config, replica.Options{SnapshotBytes: 1 << 20}, s.storage, s)
+		if err != nil {
 			panic(err)
 		}
 		servers[id] = s

@@ -92,7 +92,8 @@ func TestStateMachineFails(t *testing.T) {
 				n.tasks, n.saves = nil, nil
 				for _, task := range tasks {
 					kind := task.Kind
-					if task.Run(sm); task.Err() != nil && failed == 0 {
+					task.Run(sm)
+					if task.Err() != nil && failed == 0 {
 						failed = kind
 					}
 					n.replica.Applied(task)

@@ -41,7 +41,8 @@ func (l *ledger) Apply(index, time uint64, command, reply []byte) []byte {
 	}
 	l.index, l.time = index, time
 	if l.alarm != 0 && l.alarm <= time {
-		if l.alarm += l.every; l.every == 0 {
+		l.alarm += l.every
+		if l.every == 0 {
 			l.alarm = 0
 		}
 	}

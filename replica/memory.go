@@ -111,7 +111,8 @@ func (m *Memory) Open() (Opened, error) {
 	}
 	if latest.Index > 0 {
 		var sum Checksum
-		if sum.Write(latest.data); sum.Sum64() != latest.Checksum {
+		sum.Write(latest.data)
+		if sum.Sum64() != latest.Checksum {
 			return Opened{}, fmt.Errorf("%w: snapshot %v does not match its checksum", ErrCorrupt, latest.EntryID)
 		}
 	}
@@ -141,7 +142,8 @@ func (m *Memory) Append(w *Write) error {
 	u := m.unsynced.push()
 	u.seq, u.hardSet, u.log = w.Seq, w.HardStateSet, w.ChangesLog()
 	u.hard = w.HardState
-	if u.reset = w.Reset; u.reset {
+	u.reset = w.Reset
+	if u.reset {
 		u.resetTo = w.ResetTo
 	}
 	u.truncate, u.entries, u.compact = w.Truncate, append(u.entries[:0], w.Entries...), w.Compact
@@ -369,7 +371,8 @@ func (m *Memory) PowerLoss(keepLogs, keepHard int) {
 			logs++
 		}
 		if u.hardSet {
-			if hards++; hards == keepHard {
+			hards++
+			if hards == keepHard {
 				m.durable.hard = u.hard
 			}
 		}

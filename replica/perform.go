@@ -340,7 +340,8 @@ func (r *Replica) handRest(t *Task) bool {
 		}
 		rest = nil
 	}
-	if r.queryOut = len(rest) > 0; !r.queryOut {
+	r.queryOut = len(rest) > 0
+	if !r.queryOut {
 		return false
 	}
 	next := r.takeTask(TaskQuery)

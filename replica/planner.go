@@ -97,7 +97,8 @@ func (p *planner) dropMet() {
 
 // noteHanded counts entries that were handed over, and requests a snapshot if they call for one.
 func (p *planner) noteHanded(bytes uint64) {
-	if p.bytes += bytes; p.everyBytes != 0 && p.bytes >= p.everyBytes && !p.taking {
+	p.bytes += bytes
+	if p.everyBytes != 0 && p.bytes >= p.everyBytes && !p.taking {
 		p.request(SnapshotRequest{Index: p.latest + 1})
 	}
 }
@@ -167,7 +168,8 @@ func (p *planner) noteLatest(s *core.Snapshot) bool {
 // tick shortens the delays. A failure is forgotten when its delay ends and nothing is left to retry.
 func (p *planner) tick(n uint32, handed core.Index) {
 	p.unreadable.expires(n)
-	if p.data.expires(n); p.usual.expires(n) && p.reach(handed, false) > p.latest {
+	p.data.expires(n)
+	if p.usual.expires(n) && p.reach(handed, false) > p.latest {
 		p.request(SnapshotRequest{Index: p.latest + 1})
 	}
 	if p.usual.err == nil && p.data.err == nil || p.taking || p.next(handed) != 0 {

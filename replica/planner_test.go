@@ -51,7 +51,8 @@ func (w *plannerWorld) finish() {
 		s.Size, s.Checksum = 70, 0x0becd1ff61ce6371
 	}
 	w.saved()
-	if w.published(); w.noteLatest(&s) {
+	w.published()
+	if w.noteLatest(&s) {
 		w.last = s
 	}
 }
@@ -88,7 +89,8 @@ func TestPlannerSettlesWithoutWrites(t *testing.T) {
 		for range 4 {
 			quiet.finish()
 			quiet.tick(retryFactorMax, quiet.handed)
-			if quiet.step(); quiet.taking {
+			quiet.step()
+			if quiet.taking {
 				begun++
 			}
 		}
@@ -102,7 +104,8 @@ func TestPlannerSettlesWithoutWrites(t *testing.T) {
 		for _, e := range plannerEvents {
 			next := w
 			e.run(&next)
-			if next.step(); next.planner != w.planner || next.handed != w.handed || next.open != w.open {
+			next.step()
+			if next.planner != w.planner || next.handed != w.handed || next.open != w.open {
 				path = append(path, e.name)
 				explore(next)
 				path = path[:len(path)-1]
@@ -123,10 +126,12 @@ func TestMarkersCompactTheLogWhileDataFails(t *testing.T) {
 		w.noteHanded(1)
 		w.ask(true, false)
 		w.tick(1, w.handed)
-		if w.step(); w.taking && w.takingData {
+		w.step()
+		if w.taking && w.takingData {
 			delays = append(delays, w.failed(errNoSpace, 1))
 		}
-		if w.finish(); w.handed-w.latest > 5 || w.usual.err != nil {
+		w.finish()
+		if w.handed-w.latest > 5 || w.usual.err != nil {
 			t.Fatalf("the log is not compacted: %+v", w)
 		}
 	}

@@ -479,7 +479,8 @@ func newLoop(t testing.TB) *loop {
 	l := &loop{t: t, disk: NewMemory(founding(3)), sm: &idle{}, command: make([]byte, 16)}
 	cfg := testConfig(1)
 	var err error
-	if l.replica, err = New(cfg, Options{SnapshotBytes: 64 << 10}, l.disk, l); err != nil {
+	l.replica, err = New(cfg, Options{SnapshotBytes: 64 << 10}, l.disk, l)
+	if err != nil {
 		t.Fatal(err)
 	}
 	for l.replica.Core().Status().Role != core.RoleLeader {
@@ -516,7 +517,8 @@ func (l *loop) leaderRound() {
 func newFollowerLoop(t testing.TB) *loop {
 	l := &loop{t: t, disk: NewMemory(founding(3)), sm: &idle{}, command: make([]byte, 16)}
 	var err error
-	if l.replica, err = New(testConfig(2), Options{SnapshotBytes: 64 << 10}, l.disk, l); err != nil {
+	l.replica, err = New(testConfig(2), Options{SnapshotBytes: 64 << 10}, l.disk, l)
+	if err != nil {
 		t.Fatal(err)
 	}
 	l.message = core.Message{Kind: core.KindAppendEntries, Cluster: 7, From: 1, To: 2, Boot: 1, Term: 1}

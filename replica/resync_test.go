@@ -21,7 +21,8 @@ func TestResyncReplacesAFollowersState(t *testing.T) {
 		leader.replica.Resync(ignored)
 	}
 	follower.replica.Resync(2)
-	if c.settle(); leader.replica.Core().Status().Last.Index != before {
+	c.settle()
+	if leader.replica.Core().Status().Last.Index != before {
 		t.Fatal("a request that names no follower has appended an entry")
 	}
 
@@ -57,7 +58,8 @@ func TestBatchesEndAtCheckpoints(t *testing.T) {
 		for _, task := range n.tasks {
 			got = append(got, len(task.Entries))
 		}
-		if n.settle(); !slices.Equal(got, want) || len(n.answers) != 4 {
+		n.settle()
+		if !slices.Equal(got, want) || len(n.answers) != 4 {
 			t.Errorf("a period of %d gives batches of %v entries and %d answers, want %v", period, got, len(n.answers), want)
 		}
 	}

@@ -61,7 +61,8 @@ func TestFailedSaveKeepsTheLog(t *testing.T) {
 		before := len(n.saveErrs)
 		n.tick()
 		n.settle()
-		if ticks++; len(n.saveErrs) == before {
+		ticks++
+		if len(n.saveErrs) == before {
 			continue
 		}
 		if want := n.retries[before-1]; uint64(ticks) != want {

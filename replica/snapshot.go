@@ -194,7 +194,8 @@ func (r *Replica) snapshotInput(w *Write) (core.InputKind, core.Snapshot) {
 		s.noteLatest(&w.Chunk.Snapshot)
 		return core.InputSnapshotInstalled, w.Chunk.Snapshot
 	case w.PublishSet:
-		if s.published(); !s.noteLatest(&w.Publish) {
+		s.published()
+		if !s.noteLatest(&w.Publish) {
 			// A later snapshot from the leader was durable first: storage has dropped this one.
 			return 0, core.Snapshot{}
 		}

@@ -152,7 +152,8 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	}
 	switch t.Kind {
 	case TaskApply:
-		if t.err = t.skipApplied(); t.err != nil || t.Skipped() {
+		t.err = t.skipApplied()
+		if t.err != nil || t.Skipped() {
 			break
 		}
 		if applier, ok := sm.(EntryApplier); ok {
@@ -161,7 +162,8 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 		}
 		w := 0
 		for i := t.skipped; i < len(t.Entries); i++ {
-			if t.err = t.commitBefore(sm, i); t.err != nil {
+			t.err = t.commitBefore(sm, i)
+			if t.err != nil {
 				break
 			}
 			t.applying = i
@@ -196,7 +198,8 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 		t.err = t.snapshot(sm)
 	case TaskSave:
 		// The sync comes first, because a storage that fails early never reads the source, and would hide its error.
-		if t.err = t.awaitSync(); t.err != nil {
+		t.err = t.awaitSync()
+		if t.err != nil {
 			t.broken = true
 			return
 		}
@@ -214,7 +217,8 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	if t.err == nil {
 		t.err = t.commitLast(sm)
 	}
-	if *t.fatalErr = t.err; t.err != nil {
+	*t.fatalErr = t.err
+	if t.err != nil {
 		return
 	}
 	if timed, ok := sm.(Timed); ok && (t.Kind == TaskApply || t.Kind == TaskRestore) {

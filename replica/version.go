@@ -91,7 +91,8 @@ func (v *ClusterVersion) ApplyUpgrade(command []byte) bool {
 		return false
 	}
 	if version > current {
-		if v.Current = version; v.HistoryID == 0 {
+		v.Current = version
+		if v.HistoryID == 0 {
 			v.HistoryID = binary.LittleEndian.Uint64(command[upgradeBytes-8:])
 		}
 	}

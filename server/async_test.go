@@ -28,7 +28,8 @@ func TestABatchIsAppliedInOrderFromCopies(t *testing.T) {
 		var all sync.WaitGroup
 		all.Add(len(commands))
 		l.must(leader.ProposeBatch(commands, func(i int, r Result, err error) {
-			if indexes[i] = r.Index; err != nil {
+			indexes[i] = r.Index
+			if err != nil {
 				t.Error(err)
 			}
 			all.Done()

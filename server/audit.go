@@ -51,7 +51,8 @@ func (a *auditor) accept(r *request) {
 			a.Require(audit.Accounting, ticket > a.applied, "proposals are applied in the order in which they were queued")
 			a.applied = ticket
 		}
-		if a.Answer(ticket); !forwarded { // it may be reused; see deliver
+		a.Answer(ticket)
+		if !forwarded { // it may be reused; see deliver
 			r.done = done
 		}
 		audit.Lend(result.Reply, func(reply []byte) { // it is valid only during the call

@@ -59,7 +59,8 @@ func (c *comparison) init(config *Config, diverged core.Index) uint64 {
 		c.periodTicks = uint64(max(config.CompareInterval/config.Tick, 1))
 		c.interval = time.Duration(c.periodTicks) * config.Tick
 	}
-	if c.judge = verdict.NewJudge(config.ID, c.interval, diverged); c.stopped() {
+	c.judge = verdict.NewJudge(config.ID, c.interval, diverged)
+	if c.stopped() {
 		config.Logger.Error(stoppedMessage, "replica", config.ID, "index", diverged)
 	}
 	c.publish()
@@ -92,7 +93,8 @@ func (l *loop) noteTask(t *replica.Task) {
 		c.restores++
 		c.scrub.cursor, c.unsent = nil, nil
 		fromPeer := t.Snapshot.Index > l.seen.Snapshot.Index && l.seen.Term != 0 // not the snapshot from before the start
-		if c.judge.Restore(fromPeer); fromPeer {
+		c.judge.Restore(fromPeer)
+		if fromPeer {
 			c.repair.noteRestore(t.Snapshot.Index)
 		}
 	case t.Kind == replica.TaskApply && c.interval > 0:
@@ -136,7 +138,8 @@ func (s *Server) onLoop(f func()) bool {
 // requestDigest takes a sample of the state, which will have applied index when the queued tasks have run.
 func (l *loop) requestDigest(index core.Index) {
 	c := &l.s.comparison
-	if c.sampled = l.now; index == 0 {
+	c.sampled = l.now
+	if index == 0 {
 		return
 	}
 	l.onMachine(func(m replica.StateMachine) func() {
@@ -173,7 +176,8 @@ func (l *loop) maybeScrub() {
 		next, err := m.(replica.Scrubber).Scrub(from)
 		took := time.Since(begin)
 		return func() {
-			if p.cursor, p.next = next, l.now+min(took*costShare, c.interval); len(next) == 0 {
+			p.cursor, p.next = next, l.now+min(took*costShare, c.interval)
+			if len(next) == 0 {
 				p.cursor, p.next = nil, max(p.next, p.began+c.interval)
 			}
 			if err != nil {
@@ -211,7 +215,8 @@ func (l *loop) compareStates() {
 	if l.replica.Halted() != nil {
 		return
 	}
-	if c.now = l.now; c.interval > 0 {
+	c.now = l.now
+	if c.interval > 0 {
 		// The extra quarter lets the next checkpoint come first, unless the cluster is idle.
 		if period := c.interval << c.level(); l.now-c.sampled >= period+period/4 {
 			l.requestDigest(l.replica.Core().Status().Applying)

@@ -257,7 +257,8 @@ func TestQuarantineOutlastsARestart(t *testing.T) {
 			if _, err := s.Read(l.t.Context(), nil, Stale); !errors.Is(err, ErrDiverged) {
 				t.Errorf("a read after the restart ends with %v", err)
 			}
-			if time.Sleep(2 * twoCheckpoints); saved {
+			time.Sleep(2 * twoCheckpoints)
+			if saved {
 				l.wantDiverged(2)
 				l.must(s.Repair(l.within(time.Minute)))
 				time.Sleep(twoCheckpoints)
@@ -400,7 +401,8 @@ func TestRepairOfAPersistentMachine(t *testing.T) {
 			disks[2].committed.Count++
 			l.start(2, persistent)
 			time.Sleep(twoCheckpoints)
-			if l.wantDiverged(2); repair {
+			l.wantDiverged(2)
+			if repair {
 				l.must(l.servers[2].Repair(l.within(time.Minute)))
 			} else { // the operator puts the right files back
 				l.stop(2)
@@ -446,7 +448,8 @@ func TestComparisonIsOptIn(t *testing.T) {
 		l.startLedBy1(comparing, func(c *Config) { c.CompareInterval = 0 })
 		l.skewOnce(2)
 		time.Sleep(twoCheckpoints)
-		if l.wantDiverged(); l.servers[2].Measures().Checkpoints.Read().Count != 0 {
+		l.wantDiverged()
+		if l.servers[2].Measures().Checkpoints.Read().Count != 0 {
 			t.Error("Digest was called")
 		}
 		l.must(l.servers[2].Repair(l.within(time.Minute)))

@@ -54,7 +54,8 @@ func (d *disk) run() {
 		var pause time.Duration
 		for left := writes; len(left) > 0; {
 			n, err := d.write(left)
-			if left = left[n:]; err == nil {
+			left = left[n:]
+			if err == nil {
 				continue
 			}
 			if !errors.Is(err, replica.ErrFull) {

@@ -23,7 +23,8 @@ func (s *Server) DiskUsage() (DiskUsage, error) {
 	usage, err := measure(s.config.Dir)
 	if apart := s.dir.Identity().Snapshots; apart != nil && err == nil {
 		var more DiskUsage
-		if more, err = measure(s.config.SnapshotDir); filepath.IsAbs(apart.Path) { // otherwise it has been counted
+		more, err = measure(s.config.SnapshotDir)
+		if filepath.IsAbs(apart.Path) { // otherwise it has been counted
 			usage.UsedBytes += more.UsedBytes
 		}
 		usage.FreeBytes = min(usage.FreeBytes, more.FreeBytes)

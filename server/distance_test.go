@@ -134,7 +134,8 @@ func (l *lab) writeSteadily(s *Server, bytes int, every time.Duration) (stop fun
 				_, err := s.Propose(l.t.Context(), command)
 				mu.Lock()
 				defer mu.Unlock()
-				if slowest = max(slowest, time.Since(start)); failure == nil {
+				slowest = max(slowest, time.Since(start))
+				if failure == nil {
 					failure = err
 				}
 			})
@@ -229,7 +230,8 @@ func TestSnapshotIsReadOutsideTheLoop(t *testing.T) {
 		var broken atomic.Bool
 		leader := l.startLedBy1(padded(1<<20), l.hookStorage(func(core.ReplicaID) hookedStorage {
 			return hookedStorage{read: func() error {
-				if stall(); broken.Load() {
+				stall()
+				if broken.Load() {
 					return fs.ErrInvalid
 				}
 				return nil
@@ -239,7 +241,8 @@ func TestSnapshotIsReadOutsideTheLoop(t *testing.T) {
 		term := l.status(leader).Term
 		l.add(leader, confchange.AddLearner)
 		time.Sleep(10 * time.Second)
-		if l.write(leader, 1); l.status(leader).Term != term {
+		l.write(leader, 1)
+		if l.status(leader).Term != term {
 			t.Error("a stalled read of a snapshot has caused an election")
 		}
 		broken.Store(true)

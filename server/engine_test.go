@@ -22,14 +22,16 @@ type failing struct {
 }
 
 func (f *failing) Get(key []byte) ([]byte, error) {
-	if f.left--; f.left < 0 {
+	f.left--
+	if f.left < 0 {
 		return nil, errFull
 	}
 	return f.Engine.Get(key)
 }
 
 func (f *failing) Put(key, value []byte) error {
-	if f.left--; f.left < 0 {
+	f.left--
+	if f.left < 0 {
 		return errFull
 	}
 	return f.Engine.Put(key, value)

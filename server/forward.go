@@ -83,7 +83,8 @@ func (s *Server) submit(ctx context.Context, r request) (Result, error) {
 		case <-pause.C:
 		case <-ctx.Done():
 		}
-		if pause.Stop(); ctx.Err() != nil {
+		pause.Stop()
+		if ctx.Err() != nil {
 			return Result{}, err
 		}
 	}

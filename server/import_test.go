@@ -101,7 +101,8 @@ func TestSnapshotMayHoldALock(t *testing.T) {
 		}
 		r, err := s.Read(l.t.Context(), nil, Linearizable)
 		l.must(err)
-		if l.stop(1); len(r.Reply) != writers*each || n.snapshots == 0 {
+		l.stop(1)
+		if len(r.Reply) != writers*each || n.snapshots == 0 {
 			t.Errorf("%d commands were applied, with %d snapshots", len(r.Reply), n.snapshots)
 		}
 	})

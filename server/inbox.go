@@ -107,7 +107,8 @@ func (in *inbox) release(l *loop, gathering, logFull bool) (released bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.logFull = logFull
-	if in.gathering = gathering; in.hasWork() {
+	in.gathering = gathering
+	if in.hasWork() {
 		return false
 	}
 	in.idle = l

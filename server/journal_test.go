@@ -84,7 +84,8 @@ func TestJournaledDirectoryIsOrdinaryOnlyAfterACleanStop(t *testing.T) {
 		if text := identity(); !strings.Contains(text, `"format": 2`) {
 			t.Errorf("earlier builds cannot return to %s", text)
 		}
-		if l.submit(l.start(1, foundedBy(1)), incrementN); l.get(l.servers[1], "n") != "6" {
+		l.submit(l.start(1, foundedBy(1)), incrementN)
+		if l.get(l.servers[1], "n") != "6" {
 			t.Error("writes are lost")
 		}
 	})
@@ -102,7 +103,8 @@ func TestSoleVoterDoesNotServeWithoutItsJournal(t *testing.T) {
 		l.stop(1)
 		_, err := Rescue(l.dirOf(1), nil)
 		l.must(err)
-		if l.submit(l.start(1, foundedBy(1)), incrementN); l.get(l.servers[1], "n") != "3" {
+		l.submit(l.start(1, foundedBy(1)), incrementN)
+		if l.get(l.servers[1], "n") != "3" {
 			t.Error("the recovery lacks the writes from before the checkpoint")
 		}
 	})
@@ -125,7 +127,8 @@ func TestLostJournalIsRepairedFromPeers(t *testing.T) {
 		l.withJournal()
 		l.startThree()
 		l.stop(1) // replica 3 now has to count
-		if time.Sleep(5 * time.Second); l.get(leads(l.t, []*Server{l.servers[2], l.servers[3]}), "n") != "5" {
+		time.Sleep(5 * time.Second)
+		if l.get(leads(l.t, []*Server{l.servers[2], l.servers[3]}), "n") != "5" {
 			t.Error("writes are lost")
 		}
 	})

@@ -66,14 +66,16 @@ func TestLeaderWithAStuckStateMachineTransfers(t *testing.T) {
 		var everywhere, on1 atomic.Int64 // how long a command takes
 		leader := l.startLedBy1(func(c *Config) {
 			c.Machine = &hooked{apply: func() {
-				if time.Sleep(time.Duration(everywhere.Load())); c.ID == 1 {
+				time.Sleep(time.Duration(everywhere.Load()))
+				if c.ID == 1 {
 					time.Sleep(time.Duration(on1.Load()))
 				}
 			}}
 		})
 		term := l.status(leader).Term
 		everywhere.Store(int64(10 * time.Second))
-		if l.write(leader, 1); l.status(leader).Term != term {
+		l.write(leader, 1)
+		if l.status(leader).Term != term {
 			t.Fatal("a command that is slow on every replica has caused an election")
 		}
 		everywhere.Store(0)
@@ -142,7 +144,8 @@ func TestInboxBoundsRequests(t *testing.T) {
 			t.Fatalf("%d MiB of requests are queued", n)
 		}
 	}
-	if in.take(batch{}); in.add(&request{kind: requestRead}) != nil {
+	in.take(batch{})
+	if in.add(&request{kind: requestRead}) != nil {
 		t.Error("an empty inbox refuses a request")
 	}
 }

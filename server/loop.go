@@ -97,10 +97,12 @@ func (l *loop) iterate() bool {
 		return false
 	}
 	// The batch is taken first, so that whatever a nudge announces is seen below.
-	if l.batch = l.s.inbox.take(l.batch); l.batch.nudged {
+	l.batch = l.s.inbox.take(l.batch)
+	if l.batch.nudged {
 		l.timerAt = 0
 	}
-	if l.stopped = isClosed(l.s.closed); l.stopped {
+	l.stopped = isClosed(l.s.closed)
+	if l.stopped {
 		return false
 	}
 	l.now = l.clock.now()
@@ -152,7 +154,8 @@ func (l *loop) heartbeatInterval() time.Duration {
 // deliverTicks delivers the ticks that are due. They precede all other inputs: a process that was paused must not rely
 // on a lease that has expired meanwhile.
 func (l *loop) deliverTicks() {
-	if l.now = l.clock.now(); int64(l.now/l.tick) <= l.ticked {
+	l.now = l.clock.now()
+	if int64(l.now/l.tick) <= l.ticked {
 		return
 	}
 	l.clock.wake()
@@ -487,7 +490,8 @@ func (l *loop) Answer(a *replica.Answer) {
 	case replica.AnswerApplied:
 		logTime := l.time
 		if a.Read {
-			if logTime = max(l.readTime(), r.timeFloor(l.s.leaderClock.Load())); r.level == Linearizable {
+			logTime = max(l.readTime(), r.timeFloor(l.s.leaderClock.Load()))
+			if r.level == Linearizable {
 				l.freshness.confirm(r.since)
 			}
 		}

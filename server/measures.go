@@ -68,7 +68,8 @@ func (l *loop) measure(before, now *core.Status) {
 		l.leaderTerm = now.Term
 		m.Elections.Add(l.now-l.lastContact, 1)
 	}
-	if l.lastContact = max(l.lastContact, l.leaderMessage); now.Role == core.RoleLeader {
+	l.lastContact = max(l.lastContact, l.leaderMessage)
+	if now.Role == core.RoleLeader {
 		l.lastContact = l.now
 	}
 	if now.Role != core.RoleLeader || now.Term != before.Term {

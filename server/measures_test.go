@@ -49,7 +49,8 @@ func TestMeasures(t *testing.T) {
 func TestWhatIsMeasured(t *testing.T) {
 	l := &loop{s: &Server{}}
 	turn := func(at time.Duration, contact bool, term core.Term, role core.Role, leader core.ReplicaID, commit core.Index) {
-		if l.now = at; contact {
+		l.now = at
+		if contact {
 			l.leaderMessage = at
 		}
 		now := core.Status{SoftState: core.SoftState{Term: term, Role: role, Leader: leader, Commit: commit}}

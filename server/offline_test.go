@@ -58,7 +58,8 @@ func TestEveryUseOfADirectoryAgainstEveryMark(t *testing.T) {
 				disks[c.ID].open(c)
 			})
 			id := leader.config.ID%3 + 1
-			if l.count(leader, 2); markers {
+			l.count(leader, 2)
+			if markers {
 				l.count(leader, 30)
 			}
 			backup := l.backupOf(leader)
@@ -222,7 +223,8 @@ func TestRecoveryFromAnOlderSurvivor(t *testing.T) {
 	for _, diverged := range []bool{false, true} {
 		inLabToday(t, func(l *lab) {
 			leader := l.startLedBy1(comparing)
-			if l.write(leader, 1); diverged {
+			l.write(leader, 1)
+			if diverged {
 				l.skewOnce(2)
 			}
 			time.Sleep(twoCheckpoints)
@@ -248,7 +250,8 @@ func TestRecoveryFromAnOlderSurvivor(t *testing.T) {
 				t.Errorf("the newer survivor has %q (%v), want %s", r.Reply, err, want)
 			}
 			l.keepWriting(newer, time.Second)
-			if l.wantSameValue(); !log.has("follows a recovery") {
+			l.wantSameValue()
+			if !log.has("follows a recovery") {
 				t.Error("the newer survivor does not say that it discards entries")
 			}
 		})

@@ -18,7 +18,8 @@ import (
 // open creates the replica from the content of the data directory.
 func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	c := &s.config
-	if s.dir, err = datadir.Open(c.Dir, s.claim()); err != nil {
+	s.dir, err = datadir.Open(c.Dir, s.claim())
+	if err != nil {
 		return nil, err
 	}
 	isNew, identity := s.dir.IsNew(), s.dir.Identity()
@@ -37,7 +38,8 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	if identity.Fork != nil {
 		machine := &datadir.Machine{State: c.Machine, Options: options, Tick: c.Tick, Check: s.versions.checkState,
 			History: newHistory()}
-		if options.Applied, err = s.dir.Fork(storage, machine); err != nil {
+		options.Applied, err = s.dir.Fork(storage, machine)
+		if err != nil {
 			return nil, s.refuse(err, core.EntryID{})
 		}
 		options.Resume(c.Machine)
@@ -49,7 +51,8 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	}
 	options.Fetches = true
 	storage.LoadBytes = logspace.LoadBytes(s.spaceSettings(&c.Limits))
-	if s.storage, err = s.dir.Storage(storage); err != nil {
+	s.storage, err = s.dir.Storage(storage)
+	if err != nil {
 		return nil, datadir.RefuseDamaged(err)
 	}
 	if a := s.inbox.auditor; a != nil {

@@ -46,7 +46,8 @@ func TestOnlyALoneDiskStallCostsTheLeadership(t *testing.T) {
 		for range 2 { // the leader's disk is the first to stall, and the last to recover
 			time.Sleep(time.Second)
 			for i, id := range []int{1, 2, 3, 0, 3, 2, 1} {
-				if stalled[id].Store(i < 3); id == 0 {
+				stalled[id].Store(i < 3)
+				if id == 0 {
 					time.Sleep(2 * time.Second)
 				}
 				time.Sleep(30 * time.Millisecond)
@@ -204,7 +205,8 @@ func TestStatusAndLogSayWhichTimeoutTheDistanceNeeds(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * time.Second)
-		if l.must(follower.Barrier(l.t.Context())); l.status(leader).Links[0].ElectionTicksWanted != 0 {
+		l.must(follower.Barrier(l.t.Context()))
+		if l.status(leader).Links[0].ElectionTicksWanted != 0 {
 			t.Error("the advice remains after it has been followed")
 		}
 	})

@@ -45,7 +45,8 @@ func TestCorrectedAddressOfAFounderIsReported(t *testing.T) {
 		time.Sleep(time.Second)
 		l.stop(1)
 		var log logBuffer
-		if l.start(1, log.install); !log.has("member=2 given=2 stored=mistyped") {
+		l.start(1, log.install)
+		if !log.has("member=2 given=2 stored=mistyped") {
 			t.Error("the log does not name the two addresses")
 		}
 	})

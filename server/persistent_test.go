@@ -156,7 +156,8 @@ func TestSnapshotDataIsMadeForAPeer(t *testing.T) {
 		l.count(leader, 30)
 		_, err := leader.Snapshot(l.within(time.Minute))
 		l.must(err)
-		if time.Sleep(time.Minute); own.snapshots.Load() != 0 {
+		time.Sleep(time.Minute)
+		if own.snapshots.Load() != 0 {
 			t.Fatal("the leader has made a snapshot for a peer that is down")
 		}
 		follower = l.start(id, compactsEarly, disks[id].open)
@@ -271,7 +272,8 @@ func TestDetach(t *testing.T) {
 			t.Errorf("Detach with an empty state machine returns %v", err)
 		}
 		d.losePower()
-		if l.must(Detach(l.dirOf(1), &tallyMachine{tally: d.committed, disk: &d})); format() != 1 {
+		l.must(Detach(l.dirOf(1), &tallyMachine{tally: d.committed, disk: &d}))
+		if format() != 1 {
 			t.Errorf("the directory still has format %d", format())
 		}
 		l.wantCount(l.start(1, foundedBy(1), tallyInMemory), 30)
@@ -286,7 +288,8 @@ func TestFailedSyncOfTheStateMachineKeepsTheLog(t *testing.T) {
 		if _, err := s.Snapshot(l.within(time.Minute)); err == nil {
 			t.Fatal("Snapshot succeeds")
 		}
-		if <-s.Done(); !errors.Is(s.Err(), d.syncErr) {
+		<-s.Done()
+		if !errors.Is(s.Err(), d.syncErr) {
 			t.Errorf("the replica stops with %v", s.Err())
 		}
 		l.stop(1)

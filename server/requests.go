@@ -301,7 +301,8 @@ func (s *Server) await(ctx context.Context, c *call) (result Result, err error) 
 		return Result{}, err
 	}
 	changes := c.request.changes()
-	if c.slot, err = s.awaitOwnSlot(ctx, &c.request); err != nil {
+	c.slot, err = s.awaitOwnSlot(ctx, &c.request)
+	if err != nil {
 		return Result{}, err
 	}
 	if err := s.inbox.add(&c.request); err != nil {
@@ -311,7 +312,8 @@ func (s *Server) await(ctx context.Context, c *call) (result Result, err error) 
 	select {
 	case <-c.answered:
 		result, err = c.result, c.err
-		if c.result.Reply, c.request.data = nil, nil; c.request.kind > requestBarrier { // let go of its function
+		c.result.Reply, c.request.data = nil, nil
+		if c.request.kind > requestBarrier { // let go of its function
 			c.request = request{done: c.request.done}
 		}
 		s.calls.Put(c)

@@ -58,7 +58,8 @@ func TestWritesAreRefusedWhileASnapshotIsStuck(t *testing.T) {
 			}
 		}
 		release()
-		if l.write(s, 1); accepted != 11 || m.count.Load() != accepted+1 {
+		l.write(s, 1)
+		if accepted != 11 || m.count.Load() != accepted+1 {
 			t.Errorf("%d commands were accepted before ErrBusy, and %d are applied", accepted, m.count.Load())
 		}
 	})
@@ -74,7 +75,8 @@ func TestSnapshotIntervalAndRetention(t *testing.T) {
 			time.Sleep(70 * time.Second)
 		}
 		files, err := os.ReadDir(dir)
-		if l.must(err); len(files) != 3 {
+		l.must(err)
+		if len(files) != 3 {
 			t.Fatalf("want the note and two backups: %v", files)
 		}
 		f, err := os.Open(filepath.Join(dir, files[1].Name()))
@@ -83,7 +85,8 @@ func TestSnapshotIntervalAndRetention(t *testing.T) {
 		_, err = Restore(l.dirOf(2), 2, core.Member{ID: 2}, f)
 		l.must(err)
 		restored := l.start(2, foundedBy(), func(c *Config) { c.Cluster = 2 })
-		if l.submit(restored, incrementN); l.get(restored, "k") != "c" {
+		l.submit(restored, incrementN)
+		if l.get(restored, "k") != "c" {
 			t.Error("the older backup does not have the third value")
 		}
 	})
@@ -109,7 +112,8 @@ func TestSnapshotReturnsDiskSpace(t *testing.T) {
 		}
 		l.stop(1)
 		m := &hooked{}
-		if l.write(l.start(1, foundedBy(1), running(m)), 1); m.count.Load() != 41 {
+		l.write(l.start(1, foundedBy(1), running(m)), 1)
+		if m.count.Load() != 41 {
 			t.Errorf("%d commands after a restart", m.count.Load())
 		}
 	})
@@ -140,7 +144,8 @@ func TestShrinkingStateCausesASnapshot(t *testing.T) {
 				l.write(s, 1)
 				time.Sleep(time.Millisecond)
 			}
-			if time.Sleep(time.Minute); saves.Load() != step.saves {
+			time.Sleep(time.Minute)
+			if saves.Load() != step.saves {
 				t.Errorf("after %v MiB: %d snapshots, want %d", step.mebibytes, saves.Load(), step.saves)
 			}
 		}
@@ -157,7 +162,8 @@ func TestFullFollowerCausesNoRetransmissionStorm(t *testing.T) {
 		defer disk.failure.Store(nil)
 		var sent atomic.Int64
 		leader := l.startLedBy1(narrowTo("3", 400<<20, &sent), func(c *Config) {
-			if c.Machine = new(hooked); c.ID == 3 {
+			c.Machine = new(hooked)
+			if c.ID == 3 {
 				c.LogMemoryBytes = 1 << 20
 				l.on(disk)(c)
 			}
@@ -200,7 +206,8 @@ func TestReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
 				l.must(err)
 				latest = append(latest, status.Snapshot.Index)
 			}
-			if slices.Sort(latest); latest[0] < 30 || latest[1]-latest[0] < 3 || latest[2]-latest[1] < 3 {
+			slices.Sort(latest)
+			if latest[0] < 30 || latest[1]-latest[0] < 3 || latest[2]-latest[1] < 3 {
 				t.Errorf("%s: the latest snapshots end at %v", name, latest)
 			}
 		})

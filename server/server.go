@@ -133,7 +133,8 @@ func Start(c Config) (_ *Server, err error) {
 	s.leadership.Store(s.newLeadership(0, 0))
 
 	l := &loop{s: s, tick: c.Tick}
-	if l.replica, err = s.open(l); err != nil {
+	l.replica, err = s.open(l)
+	if err != nil {
 		s.closeListener()
 		if s.storage != nil {
 			_ = s.storage.Close()

@@ -205,7 +205,8 @@ func TestShortagesCauseWaiting(t *testing.T) {
 			}
 			dir.failure.Store(nil)
 			time.Sleep(time.Second)
-			if l.write(s, 1); l.status(s).Disk.Full || m.count.Load() != 20 {
+			l.write(s, 1)
+			if l.status(s).Disk.Full || m.count.Load() != 20 {
 				l.t.Errorf("%v: %d commands are applied; %+v", failure, m.count.Load(), l.status(s).Disk)
 			}
 		})

@@ -113,7 +113,8 @@ func TestStatusReportsRefusedWrites(t *testing.T) {
 		l.count(s, 1)
 		for refused := 0; refused < 6; {
 			if _, err := s.Propose(l.within(time.Minute), make([]byte, 64<<10)); errors.Is(err, ErrBusy) {
-				if refused++; refused == 1 && refusing() != 0 {
+				refused++
+				if refused == 1 && refusing() != 0 {
 					t.Error("the first refusal is reported")
 				}
 				time.Sleep(time.Second)
@@ -127,7 +128,8 @@ func TestStatusReportsRefusedWrites(t *testing.T) {
 		healthy.Store(true)
 		_, err := s.Snapshot(l.within(time.Minute))
 		l.must(err)
-		if l.count(s, 1); refusing() != 0 {
+		l.count(s, 1)
+		if refusing() != 0 {
 			t.Error("refusals are still reported after a write")
 		}
 	})
@@ -149,11 +151,13 @@ func TestAbandonedCallOfStateHoldsNothing(t *testing.T) {
 			return weak.Make(held)
 		}
 		held := abandon()
-		if runtime.GC(); held.Value() != nil {
+		runtime.GC()
+		if held.Value() != nil {
 			t.Error("the function's memory is still held")
 		}
 		close(stuck)
-		if synctest.Wait(); called.Load() {
+		synctest.Wait()
+		if called.Load() {
 			t.Error("the function was called after its caller had given up")
 		}
 	})

@@ -57,7 +57,8 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 		var st Status
 		st.Status, st.Configuration, st.UnappliedBytes = r.Core().Status(), r.Core().Configuration(), r.Core().UnappliedBytes()
 		st.First = min(st.First, st.Snapshot.Index+1) // entries that have only left memory are still in the log
-		if st.DigestTime = s.comparison.cost(); st.Role == core.RoleLeader {
+		st.DigestTime = s.comparison.cost()
+		if st.Role == core.RoleLeader {
 			r.Core().Peers(func(p *progress.Progress) {
 				if p.ID != s.config.ID && !p.Leaving {
 					st.Followers = append(st.Followers, Follower{Replica: p.ID, Match: p.Match, State: p.State.String(),

@@ -91,7 +91,8 @@ func TestOneMemberDefersTheClusterVersion(t *testing.T) {
 		l.tune(holder, func(t *Tuning) { t.ClusterVersionMax = 0 })
 		want("without a limit", 4)
 		l.stop(3)
-		if l.write(l.start(3, supporting(4), held), 1); l.servers[3].Version().Cluster != 4 {
+		l.write(l.start(3, supporting(4), held), 1)
+		if l.servers[3].Version().Cluster != 4 {
 			t.Error("a limit below the version in effect keeps the replica from following")
 		}
 	})

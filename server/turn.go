@@ -90,7 +90,8 @@ func (l *loop) takeProposals(b *batch) []*request {
 		bytesMin = gatherBytesMax
 	}
 	l.taken = l.s.inbox.takeProposals(l.taken, bytesMin, l.proposalsMax())
-	if l.yielded = false; len(l.taken) > 0 {
+	l.yielded = false
+	if len(l.taken) > 0 {
 		l.crowded = len(l.taken) > 1
 	}
 	return l.taken

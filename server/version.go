@@ -47,7 +47,8 @@ type versions struct {
 
 func (v *versions) init(machine replica.StateMachine) {
 	v.supported = 1
-	if v.machine, _ = machine.(replica.Versioned); v.machine != nil {
+	v.machine, _ = machine.(replica.Versioned)
+	if v.machine != nil {
 		_, v.supported = v.machine.Versions()
 	}
 	revised, _ := machine.(revision.Machine)
@@ -64,7 +65,8 @@ func (v *versions) require(version uint32) {
 
 // noteEntries looks for upgrades among entries that are being appended to the log.
 func (v *versions) noteEntries(entries []core.Entry) {
-	if v.revision.NoteEntries(entries); v.required.Load() == v.supported {
+	v.revision.NoteEntries(entries)
+	if v.required.Load() == v.supported {
 		return
 	}
 	for i := range entries {

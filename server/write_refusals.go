@@ -23,7 +23,8 @@ func (r *refusals) note(reason core.RefusalReason, now time.Duration) {
 	if reason != core.RefusedUnappliedFull && reason != core.RefusedDiskStalled {
 		return
 	}
-	if r.last = now; !r.active {
+	r.last = now
+	if !r.active {
 		r.active, r.first = true, now
 	}
 }

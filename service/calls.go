@@ -243,11 +243,13 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 			return web.BadRequest("max_age must be a duration, such as 2s, and needs consistency=stale")
 		}
 	}
-	if c.Session, c.Serial, err = q.Session(); err != nil {
+	c.Session, c.Serial, err = q.Session()
+	if err != nil {
 		return err
 	}
 	if c.Session != 0 && known && !op.Read {
-		if c.User, err = r.sessionUser(q.Request); err != nil {
+		c.User, err = r.sessionUser(q.Request)
+		if err != nil {
 			return err
 		}
 	}
@@ -256,7 +258,8 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 		limit = waitBytesMax
 	}
 	if q.Method == http.MethodPost {
-		if c.Argument, err = q.ReadBody(limit); err != nil {
+		c.Argument, err = q.ReadBody(limit)
+		if err != nil {
 			return err
 		}
 	}
@@ -282,7 +285,8 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	}
 	r.admin.NameCluster(q.W)
 	head := q.W.Header()
-	if head.Set("Index", strconv.FormatUint(uint64(result.Index), 10)); op.Read {
+	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
+	if op.Read {
 		head.Set(tagHeader, result.tag)
 	}
 	if result.Level == server.Stale {

@@ -156,7 +156,8 @@ func (r remote) wait(ctx context.Context, c *machine.Call, level server.Level, t
 		return answer{}, err
 	}
 	index, err := strconv.ParseUint(a.Header.Get("Index"), 10, 64)
-	if got.Index = core.Index(index); err != nil || got.tag == "" {
+	got.Index = core.Index(index)
+	if err != nil || got.tag == "" {
 		return answer{}, fmt.Errorf("service: the response %.100q has no Index and Tag; is it from middleware or a proxy?", a.Body)
 	}
 	return got, nil
@@ -227,7 +228,8 @@ func (l *local) follow(ctx context.Context, stream string, from uint64, deliver 
 		for ctx.Err() == nil {
 			b, err := c.await(ctx, watch.ProgressInterval)
 			share.Release() // the caller gets its own copy, and may be slow
-			if from = c.from; err != nil || b.Index != 0 && !deliver(b.Index, []byte(b.JSON)) {
+			from = c.from
+			if err != nil || b.Index != 0 && !deliver(b.Index, []byte(b.JSON)) {
 				return err
 			}
 		}

@@ -188,7 +188,8 @@ func (c errorCodes) encode(err error) (machine.Status, []byte) {
 	r := machine.Rejection{Message: err.Error()}
 	r.Wraps = wrapsOf(err, r.Message)
 	if code, found := c.find(err); found != nil {
-		if r.Reason = code; errorType(c[code]) != nil {
+		r.Reason = code
+		if errorType(c[code]) != nil {
 			// Without fields, clients still get the code and the text.
 			text, _ := values.MarshalFields(reflect.Indirect(reflect.ValueOf(found)))
 			r.Fields = string(text)

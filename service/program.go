@@ -181,7 +181,8 @@ func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 			return nil, err
 		}
 	}
-	if c.Machine, err = s.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger); err != nil {
+	c.Machine, err = s.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger)
+	if err != nil {
 		return nil, err
 	}
 	if c.LogMemoryBytes == 0 {

@@ -62,7 +62,8 @@ func (r *Replica) dispatchRedis(ctx context.Context, c *redis.Command, out *resp
 		out.Error("ERR " + err.Error())
 		return
 	}
-	if q.RemoteAddr = c.Client; c.Token != "" {
+	q.RemoteAddr = c.Client
+	if c.Token != "" {
 		q.Header.Set("Authorization", "Bearer "+c.Token)
 	}
 	r.pipeline.ServeHTTP(x, q)
@@ -96,7 +97,8 @@ func (r *Replica) serveRedis(w http.ResponseWriter, q *http.Request) {
 		return
 	}
 	reply, err := f(q.Context(), x.args)
-	if x.answered = true; err != nil {
+	x.answered = true
+	if err != nil {
 		e := responseOf(err)
 		status, _ := node.StatusOf(e)
 		w.WriteHeader(status)

@@ -42,7 +42,8 @@ type brittle struct{ text string }
 func (b brittle) MarshalText() ([]byte, error) { return []byte(b.text), nil }
 
 func (b *brittle) UnmarshalText(text []byte) error {
-	if b.text = string(text); b.text == "odd" {
+	b.text = string(text)
+	if b.text == "odd" {
 		return errors.New("too odd")
 	}
 	return nil
@@ -75,7 +76,8 @@ func TestRevisionWaitsForAllMembers(t *testing.T) {
 	mixed := servertest.Start(t, machineOf(t, s), machineOf(t, s), struct{ replica.Versioned }{machineOf(t, s).(replica.Versioned)})
 	eventually(t, "the revision", func() bool { return current[2].Version().Revision == 3 })
 	for _, member := range mixed {
-		if submit(t, member, "add", ""); member.Barrier(t.Context()) == nil && member.Version().Revision != 0 {
+		submit(t, member, "add", "")
+		if member.Barrier(t.Context()) == nil && member.Version().Revision != 0 {
 			t.Error("the revision has risen without a member")
 		}
 	}

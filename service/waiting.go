@@ -135,7 +135,8 @@ func (r *Replica) awaitAnswer(ctx context.Context, c *machine.Call, tag *string,
 		waiter := feed.Changed.Register()
 		attempt, cancel := context.WithTimeout(ctx, node.RequestTime)
 		a, err = answerOf(read(attempt))
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return a, false, err
 		}
 		if tag == nil {
@@ -274,7 +275,8 @@ func (c *cursor) next(ctx context.Context) (machine.Batch, error) {
 		}
 		limited, cancel := context.WithTimeout(ctx, watch.BarrierTimeout)
 		err := c.share.Wait(limited, size)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return machine.Batch{}, err
 		}
 	}
@@ -356,7 +358,8 @@ func (c *cursor) sendPoll(ctx context.Context, out *watch.Writer, wait time.Dura
 	for before := ""; b.Index != 0; before = "," {
 		out.Write(fmt.Sprintf(`%s{"index":%d,"events":`, before, b.Index))
 		out.Write(b.JSON)
-		if out.Write("}"); out.Sent >= watch.PollBytes || out.Err != nil {
+		out.Write("}")
+		if out.Sent >= watch.PollBytes || out.Err != nil {
 			break
 		}
 		b, _ = c.next(ctx) // the next request gets the error

@@ -346,7 +346,8 @@ func TestBadTimeIsExplained(t *testing.T) {
 			t.Fatal(err)
 		}
 		body, _ := io.ReadAll(r.Body)
-		if r.Body.Close(); r.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), want) {
+		r.Body.Close()
+		if r.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), want) {
 			t.Errorf("%s: got %d %s, want %s", argument, r.StatusCode, body, want)
 		}
 	}

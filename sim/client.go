@@ -97,7 +97,8 @@ func (w *world) newClients() {
 		c := &w.clients[i]
 		c.w, c.index = w, i
 		c.choices = Choices(plan.NewChooser(w.source, w.stream("client", i, 0)))
-		if c.caller = w.workload.Caller(i, &c.choices); c.caller == nil {
+		c.caller = w.workload.Caller(i, &c.choices)
+		if c.caller == nil {
 			w.misuse(PropertyWorkload, fmt.Sprintf("%T.Caller returns nil for client c%d", w.workload, i))
 			return
 		}
@@ -117,7 +118,8 @@ func (w *world) newClients() {
 	w.queue.push(w.sweepNanos(), eventSweep, 0, 0)
 	// Reserve memory for the expected operations, unless there are too many. A few more follow after the faults.
 	n := s.FaultNanos / w.clients[0].interval() * uint64(len(w.clients))
-	if n += n/32 + 16; s.Traffic.OperationsMax == 0 && n < operationsExpectedMax {
+	n += n/32 + 16
+	if s.Traffic.OperationsMax == 0 && n < operationsExpectedMax {
 		w.history.Grow(int(n))
 		w.monitor.expect(int(n))
 	}
@@ -176,7 +178,8 @@ func (c *client) begin() {
 		return
 	}
 	o := c.next(probe)
-	if c.checkOperation(&o); w.failure != nil {
+	c.checkOperation(&o)
+	if w.failure != nil {
 		return
 	}
 	c.scratch = o.Bytes[:0]
@@ -202,7 +205,8 @@ func (c *client) begin() {
 // next asks the caller for an operation. A probe must show that the log makes progress, so it is a command, unless the
 // caller never produces one.
 func (c *client) next(probe bool) Operation {
-	if c.upgrade = c.w.upgradeCommand != nil; c.upgrade {
+	c.upgrade = c.w.upgradeCommand != nil
+	if c.upgrade {
 		o := Operation{Bytes: append(c.scratch[:0], c.w.upgradeCommand...)}
 		c.w.upgradeCommand = nil
 		return o
@@ -296,7 +300,8 @@ func (c *client) askElsewhere(leader core.ReplicaID) {
 		if above == 0 {
 			above = set
 		}
-		if c.round = bits.TrailingZeros64(above); c.round != c.asked {
+		c.round = bits.TrailingZeros64(above)
+		if c.round != c.asked {
 			break
 		}
 	}

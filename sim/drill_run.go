@@ -311,7 +311,8 @@ func (d *driller) drillExpire(leader int) bool {
 	timeouts := 1 + uint64(d.source.Choose(d.stream("drill/expire", 0, 0), 4))
 	d.inspector.ForceTTL(timeouts * uint64(d.scenario.ElectionTicks))
 	answered := d.operate(0, leader)
-	if d.inspector.ForceTTL(0); !answered || !d.stays(leader, timeouts+lateTimeouts+1) {
+	d.inspector.ForceTTL(0)
+	if !answered || !d.stays(leader, timeouts+lateTimeouts+1) {
 		return false
 	}
 	d.checkDue(leader)

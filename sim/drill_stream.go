@@ -31,7 +31,8 @@ func (d *driller) drillStream(leader int) bool {
 		return false
 	}
 	away, standings := &d.hosts[other-1], d.checker.Standings()
-	if standings[away.index].Up = false; check.MayStall(standings, d.links) {
+	standings[away.index].Up = false
+	if check.MayStall(standings, d.links) {
 		return false
 	}
 	d.steady = steadyLeader{} // the remaining quorum may be slow
@@ -45,7 +46,8 @@ func (d *driller) drillStream(leader int) bool {
 	for n := 0; n < outrunWrites && undisturbed() && !behind() && d.operate(0, leader); n++ {
 		d.queue.push(d.now, eventWantSnapshot, uint8(leader), h.incarnation)
 	}
-	if d.network.Partition(nil); !undisturbed() || !behind() {
+	d.network.Partition(nil)
+	if !undisturbed() || !behind() {
 		return false
 	}
 
@@ -54,7 +56,8 @@ func (d *driller) drillStream(leader int) bool {
 	target, since, size := h.replica.Core().FirstStored()-1, d.now, uint64(0)
 	for undisturbed() && away.machine.applied.Index < target {
 		stream, alone := d.streamTo(h, other)
-		if size = max(size, stream.Size); !alone {
+		size = max(size, stream.Size)
+		if !alone {
 			return false // it may have to start over, because a leader keeps only two snapshots
 		}
 		if restart && stream.Offset > 0 {

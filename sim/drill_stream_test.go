@@ -37,7 +37,8 @@ type chunkLoser struct {
 
 func (l *chunkLoser) Send(m *core.Message) {
 	if m.Kind == core.KindInstallSnapshot {
-		if l.chunks++; l.chunks%2 == 1 {
+		l.chunks++
+		if l.chunks%2 == 1 {
 			return
 		}
 	}

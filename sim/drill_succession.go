@@ -84,7 +84,8 @@ func (d *driller) drillResign(h *host) {
 		d.beginDrill(plan.DrillUpdate, h.index, "drill.last") // the target then lacks an entry, and must get it first
 	}
 	d.operator.send(plan.OpResign, h.index, core.Change{}, 0)
-	if d.awaitSuccessor(h, h.role.term, transferTimeouts, "it was asked to resign"); !d.over() {
+	d.awaitSuccessor(h, h.role.term, transferTimeouts, "it was asked to resign")
+	if !d.over() {
 		h.stop(downOrderly)
 		d.restart(h.index, h.incarnation)
 	}

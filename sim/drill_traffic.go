@@ -38,7 +38,8 @@ func (d *driller) count(kind plan.Drill) {
 		case plan.DrillStream:
 			done = d.drillStream(d.leader())
 		}
-		if d.traffic.on = false; done && !d.over() {
+		d.traffic.on = false
+		if done && !d.over() {
 			d.mark(check.MarkDrilled)
 			return
 		}

@@ -45,7 +45,8 @@ func (o *office) Apply(_, _ uint64, command, reply []byte) []byte {
 	if err != nil {
 		return append(reply, "unreadable"...)
 	}
-	if o.repeated = r.Serial <= o.Last[r.Client].Serial; !o.repeated {
+	o.repeated = r.Serial <= o.Last[r.Client].Serial
+	if !o.repeated {
 		o.Last[r.Client] = answer{r.Serial, o.serve(r)}
 	}
 	return append(reply, o.Last[r.Client].Reply...)

@@ -121,7 +121,8 @@ func (l *diskLoss) handle(event) {
 		l.later(timeout)
 	case lossStarted:
 		// The leader gets time to notice the loss before the victim is removed.
-		if l.watch(); !l.noticed && l.leader >= 0 {
+		l.watch()
+		if !l.noticed && l.leader >= 0 {
 			// Keep waiting.
 		} else if l.stays > 0 {
 			l.stays--
@@ -263,7 +264,8 @@ func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
 			"replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
 		return
 	}
-	if l.noticed = true; h.index != l.victim {
+	l.noticed = true
+	if h.index != l.victim {
 		l.w.mark(check.MarkLossNoticed)
 	}
 }
@@ -288,7 +290,8 @@ func (l *diskLoss) watch() {
 		l.leader = -1 // the victim is no longer a member
 		return
 	}
-	if l.chances++; !l.answerable(leader, h) {
+	l.chances++
+	if !l.answerable(leader, h) {
 		l.chances = 0
 	}
 	l.ticks = leader.clock.Delivered

@@ -204,7 +204,8 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 		w.network.Partition(netsim.Isolate(len(w.hosts), leader))
 		n.unclogLeader(leader, true)
 	}
-	if f.at++; f.at == deposeSteps {
+	f.at++
+	if f.at == deposeSteps {
 		return true
 	}
 	// The leader may be asked to resign while the others elect a successor. Its answer must then name the right one.

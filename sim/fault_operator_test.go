@@ -177,7 +177,8 @@ func TestClientsGetOutOfCircles(t *testing.T) {
 	c.tries, c.asked = 0, 0
 	for _, hint := range []core.ReplicaID{0, 2, 9} {
 		c.round = 0
-		if c.askElsewhere(hint); c.target != 2 {
+		c.askElsewhere(hint)
+		if c.target != 2 {
 			t.Errorf("told of %d it asks replica %d", hint, c.target+1)
 		}
 	}

@@ -25,7 +25,8 @@ var errFormat = errors.New("cannot read format 3")
 func (b *brittle) Snapshot() io.WriterTo { s := *b; return &s }
 
 func (b *brittle) WriteTo(w io.Writer) (int64, error) {
-	if *b.saves++; b.failsFirst && *b.saves == 1 {
+	*b.saves++
+	if b.failsFirst && *b.saves == 1 {
 		return 0, errors.New("no space left on device")
 	}
 	return b.counter.WriteTo(w)

@@ -210,7 +210,8 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 			r.rare.damage(h.index, kind)
 		}
 	case do == plan.ReactRelapse && h.replica != nil:
-		if r.strike(plan.ReactDamage, h); h.replica == nil {
+		r.strike(plan.ReactDamage, h)
+		if h.replica == nil {
 			w.queue.push(w.now+r.upTo(1), eventStart, uint8(h.index), h.incarnation)
 		}
 	case do == plan.ReactTimeOut && has(FaultClockJump):

@@ -49,7 +49,8 @@ func (r *reflexes) separate(at int, side uint64) {
 	w, n := r.w, r.nemesis
 	m := netsim.TwoSides(w.installed, side)
 	nanos := electionNanos(w.scenario) + r.upTo(32)
-	if r.untilLeader = w.source.Chance(r.details, 1, 2); r.untilLeader {
+	r.untilLeader = w.source.Chance(r.details, 1, 2)
+	if r.untilLeader {
 		nanos += 2 * electionNanos(w.scenario)
 	}
 	n.reconnect()
@@ -136,7 +137,8 @@ func (r *reflexes) sawDelivery(h *host, m *core.Message, p *packet) {
 		return
 	}
 	box := &r.inboxes[h.index][m.Kind-1]
-	switch box.received++; {
+	box.received++
+	switch {
 	case box.received == 1:
 		box.kept[7].copyMessage(p)
 	case m.Term < box.term:

@@ -80,7 +80,8 @@ func (s *settings) advance() {
 	switch s.round {
 	case 0:
 		s.round = 1
-		if s.next = other; w.timeouts == other {
+		s.next = other
+		if w.timeouts == other {
 			s.next = timing{w.scenario.ElectionTicks, w.scenario.HeartbeatTicks}
 		}
 	case 1:

@@ -43,7 +43,8 @@ func (r *rollout) begin() {
 	}
 	r.newest, _ = w.workload.Machine().(replica.Versioned)
 	_, r.old = versionsOf(w.upgrades.OldMachine())
-	if _, r.new = versionsOf(r.newest); r.newest == nil || r.new < r.old {
+	_, r.new = versionsOf(r.newest)
+	if r.newest == nil || r.new < r.old {
 		w.misuse(PropertyWorkload, fmt.Sprintf("the new build supports version %d, and the old one version %d: the new "+
 			"build must implement replica.Versioned, and support no lower version", r.new, r.old))
 		return

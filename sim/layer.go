@@ -46,7 +46,8 @@ func (h *host) layered() replica.Host {
 		return h.monitor
 	}
 	h.layer = &layer{h: h, sent: map[uint64]bool{}}
-	if h.layer.Host = h.w.options.Host(h.id, layerOutput{h.monitor, h.layer}); h.layer.Host == nil {
+	h.layer.Host = h.w.options.Host(h.id, layerOutput{h.monitor, h.layer})
+	if h.layer.Host == nil {
 		h.w.misuse(PropertyHost, "Host returns nil")
 		return h.monitor
 	}
@@ -111,7 +112,8 @@ func (o layerOutput) Submit(w *replica.Write) {
 // Apply implements replica.Host.
 func (o layerOutput) Apply(t *replica.Task) {
 	l := o.layer
-	if l.passed.tasks++; l.passed.tasks > l.asked.tasks {
+	l.passed.tasks++
+	if l.passed.tasks > l.asked.tasks {
 		l.h.w.failAt(Safety, l.h.index, PropertyDuties, fmt.Sprintf("%T passes on a task twice", l.Host))
 		return
 	}

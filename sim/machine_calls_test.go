@@ -18,7 +18,8 @@ type entryCounter struct {
 func (c *entryCounter) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 	for _, e := range entries {
 		var reply []byte
-		if c.applied(&e); e.Kind == core.EntryCommand {
+		c.applied(&e)
+		if e.Kind == core.EntryCommand {
 			reply = c.Apply(0, 0, e.Data, nil)
 		}
 		replies = append(replies, reply)
@@ -31,7 +32,8 @@ func TestEntryApplierAndOnCall(t *testing.T) {
 	var last sim.Call
 	methods, kinds := map[string]bool{}, map[core.EntryKind]bool{}
 	applied := func(e *core.Entry) {
-		if kinds[e.Kind] = true; last.Method != "Apply" || last.Entry.EntryID != e.EntryID {
+		kinds[e.Kind] = true
+		if last.Method != "Apply" || last.Entry.EntryID != e.EntryID {
 			t.Errorf("entry %v was announced as %+v", e.EntryID, last)
 		}
 	}

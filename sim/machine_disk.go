@@ -42,7 +42,8 @@ func (h *host) startMachine() bool {
 		return false
 	}
 	var options replica.Options
-	if options.Resume(m.machine); !options.Persistent {
+	options.Resume(m.machine)
+	if !options.Persistent {
 		return true
 	}
 	h.machineDisk = &machineDisk{Disk: &modelDisk{h: h, running: m.machine.(replica.Persistent), survives: true},
@@ -59,7 +60,8 @@ func (m *tracedMachine) reopen() bool {
 		return false
 	}
 	var options replica.Options
-	if options.Resume(p); !options.Persistent {
+	options.Resume(p)
+	if !options.Persistent {
 		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Start returns a state machine without a disk", d.Disk))
 		return false
 	}
@@ -198,7 +200,8 @@ func (d *modelDisk) Start() (replica.Persistent, error) {
 	if !ok {
 		return nil, errors.New("only some of the workload's state machines are persistent")
 	}
-	if d.running, d.survives = p, true; d.synced.Index == 0 {
+	d.running, d.survives = p, true
+	if d.synced.Index == 0 {
 		return p, nil
 	}
 	if err := p.Restore(bytes.NewReader(d.snapshot.Bytes())); err != nil {

@@ -121,7 +121,8 @@ func (s huge) WriteTo(w io.Writer) (int64, error) {
 	all := int64(0)
 	for _, b := range [...][]byte{binary.LittleEndian.AppendUint64(nil, n), s.w.filler(n), state.Bytes()} {
 		n, err := w.Write(b)
-		if all += int64(n); err != nil {
+		all += int64(n)
+		if err != nil {
 			return all, err
 		}
 	}

@@ -51,7 +51,8 @@ func TestStrictChecks(t *testing.T) {
 			for !follower.diskIdle() {
 				w.runUntil(w.now + 1e6)
 			}
-			if do(w.hosts[l].checks(), follower); w.failure == nil || !strings.Contains(w.failure.Detail, want) {
+			do(w.hosts[l].checks(), follower)
+			if w.failure == nil || !strings.Contains(w.failure.Detail, want) {
 				t.Errorf("failure: %+v", w.failure)
 			}
 		})

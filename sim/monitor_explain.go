@@ -103,7 +103,8 @@ func (cm *clusterMonitor) twiceText(op linearizability.OpID, again uint64) strin
 	between, n := "", 0
 	for _, c := range cm.applied[first+1 : last] {
 		if p := cm.history.Op(c.op); p.Client == o.Client {
-			if n++; n <= betweenMax {
+			n++
+			if n <= betweenMax {
 				between += fmt.Sprintf("\n  entry %d: %s", c.index, cm.describe(p.Input, nil))
 			}
 		}

@@ -90,7 +90,8 @@ func (mon *replicaMonitor) afterStop(lostWrites bool) {
 
 func (mon *replicaMonitor) ticksDue(n uint64) {
 	// A user's layer may hold answers back, so the time that reads wait says nothing about the replica.
-	if mon.readsWait = mon.reads.out > mon.reads.queried && mon.layer == nil; mon.readsWait {
+	mon.readsWait = mon.reads.out > mon.reads.queried && mon.layer == nil
+	if mon.readsWait {
 		mon.reads.look(mon.replica.Core(), mon.clock.Delivered-n)
 	}
 	if mon.w.scenario.Sleepy && n > 1 {
@@ -278,7 +279,8 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 	if m.Kind == core.KindReadIndex {
 		mon.reads.noteRequest(m, mon.clock.Delivered)
 	}
-	if mon.elections.noteSent(m); m.Kind == core.KindTimeoutNow {
+	mon.elections.noteSent(m)
+	if m.Kind == core.KindTimeoutNow {
 		mon.tenure.asked = m.To
 	}
 	if m.Kind == core.KindInstallSnapshotResponse && mon.strict {
@@ -420,7 +422,8 @@ func (mon *replicaMonitor) ranTask(t *replica.Task) {
 	w, m := mon.w, &mon.machine
 	if t.Kind == replica.TaskApply {
 		op, err := w.inspector.Watch(m.machine, m.applied.Index, w.now)
-		if mon.failIf(PropertyWatch, err); op >= 0 {
+		mon.failIf(PropertyWatch, err)
+		if op >= 0 {
 			mon.cluster.returned(op, origin{uint8(mon.index), m.restored, m.applied.Index})
 		}
 	} else if w.failure == nil {

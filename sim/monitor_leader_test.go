@@ -65,7 +65,8 @@ func TestOfficeIsNotDemanded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, l := healedWorld(t)
-			if spoil(w, w.scenario, l); w.cluster().followedByAll(l.index) {
+			spoil(w, w.scenario, l)
+			if w.cluster().followedByAll(l.index) {
 				t.Error("it is held to its office")
 			}
 		})

@@ -62,7 +62,8 @@ func (r *readWaits) noteRequest(m *core.Message, now uint64) {
 	if id := m.ReadIndex.ID; id != r.request {
 		r.request, r.asked = id, now
 	}
-	if r.sure = m.Term; r.releasing {
+	r.sure = m.Term
+	if r.releasing {
 		r.sure = 0
 	}
 }

@@ -74,7 +74,8 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 	if mon.cluster.calm && !o.streams {
 		mon.checkSnapshotNeeded(&mon.w.hosts[m.To-1])
 	}
-	if o.repeats++; o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
+	o.repeats++
+	if o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
 		o.repeats = 0
 	}
 	o.end = c.Offset + want
@@ -200,7 +201,8 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 		older = older || streams && p.Stream.ID.Index < st.Snapshot.Index
 		o.streams, o.stream, o.boot, o.quiet = streams, p.Stream.ID, p.Boot, uint64(p.QuietTicks)
 	})
-	if s.at, s.latest = now, st.Snapshot.Index; older {
+	s.at, s.latest = now, st.Snapshot.Index
+	if older {
 		s.olderAt = now + 1
 	}
 }

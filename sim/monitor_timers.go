@@ -68,7 +68,8 @@ func (mon *replicaMonitor) tick(n, jitter uint32, brought bool) {
 	a := &mon.observed
 	if mon.w.scenario.Sleepy && n > 1 && (mon.reads.out > 0 || mon.disk.saveFailed) && n <= mon.replica.NextDeadline() {
 		gave := a.results
-		if mon.replica.Tick(n-1, jitter, brought); a.results != gave {
+		mon.replica.Tick(n-1, jitter, brought)
+		if a.results != gave {
 			mon.fail(PropertyDeadline,
 				"it reported a deadline in %d ticks or more, but answered or began something within %d", n, n-1)
 		}

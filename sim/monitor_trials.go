@@ -31,7 +31,8 @@ const combinedTrialsMax, changeTrialsMax = 16, 8
 const diskTrialsMax = 2
 
 func (t *trials) begin(w *world) {
-	if t.word = w.source.ChooseRange(w.stream("trial", 0, 0), 0, 1<<16-1); w.options.ChecksOff ||
+	t.word = w.source.ChooseRange(w.stream("trial", 0, 0), 0, 1<<16-1)
+	if w.options.ChecksOff ||
 		w.options.ClientsOnly {
 		t.word = 0
 	}
@@ -78,7 +79,8 @@ func (mon *replicaMonitor) maybeTryCombined(m *core.Message, newerTerm bool) {
 	if t.word == 0 || mon.replica.Halted() != nil || t.combined == combinedTrialsMax {
 		return
 	}
-	if t.busy++; newerTerm || (t.busy+t.word)%32 == 0 {
+	t.busy++
+	if newerTerm || (t.busy+t.word)%32 == 0 {
 		t.combined++
 		tried(mon.host, trial.Combined(mon.replica.Core(), m, mon.written))
 	}

@@ -32,7 +32,8 @@ func TestEveryFieldOfAMessageIsCompared(t *testing.T) {
 	changed := func(name string) (m *core.Message, paths []string) {
 		m = new(core.Message)
 		eachField(reflect.ValueOf(m).Elem(), "Message", func(path string, v reflect.Value) {
-			switch paths = append(paths, path); {
+			paths = append(paths, path)
+			switch {
 			case path != name:
 			case v.CanUint():
 				v.SetUint(1)
@@ -48,7 +49,8 @@ func TestEveryFieldOfAMessageIsCompared(t *testing.T) {
 	for _, path := range paths {
 		var p packet
 		m, _ := changed(path)
-		if p.keep(m); !p.sent.equals(m) || p.sent.equals(plain) {
+		p.keep(m)
+		if !p.sent.equals(m) || p.sent.equals(plain) {
 			t.Errorf("%s is not kept, or not compared", path)
 		}
 	}

@@ -20,13 +20,16 @@ func TestAttentiveHostsFollowAddresses(t *testing.T) {
 	if w.failure != nil || len(w.hosts[to].addresses) != 1 || h.members.Member(w.hosts[to].id).Address != w.hosts[to].addresses[0] {
 		t.Fatalf("%+v, %v, %v", w.failure, w.hosts[to].addresses, h.members.Members)
 	}
-	if h.callers = 0; !h.canReach(to) {
+	h.callers = 0
+	if !h.canReach(to) {
 		t.Error("it does not find it at its new address")
 	}
-	if h.members = old; h.canReach(to) {
+	h.members = old
+	if h.canReach(to) {
 		t.Error("it finds it at its old address")
 	}
-	if h.callers = 1 << to; !h.canReach(to) {
+	h.callers = 1 << to
+	if !h.canReach(to) {
 		t.Error("it has a connection, and does not use it")
 	}
 }

@@ -182,7 +182,8 @@ func Run(o *Options) *Result {
 			w.misuse(PropertyOptions, err.Error())
 			return
 		}
-		if w.build(); w.failure == nil {
+		w.build()
+		if w.failure == nil {
 			w.run()
 		}
 	})
@@ -254,10 +255,12 @@ func (w *world) build() {
 			Engine: o.Engine, Persistent: s.PersistentState})
 		w.workload, w.inspector = store, store
 	}
-	if w.checkWorkload(); w.failure != nil {
+	w.checkWorkload()
+	if w.failure != nil {
 		return
 	}
-	if w.sessions, _ = w.workload.(Sessions); w.sessions != nil {
+	w.sessions, _ = w.workload.(Sessions)
+	if w.sessions != nil {
 		w.revisions, _ = w.workload.(Revisions)
 	}
 	w.upgrades, _ = w.workload.(Upgrades)
@@ -347,7 +350,8 @@ func (w *world) describe(input, output []byte) (text string) {
 	if d, ok := w.workload.Model().(linearizability.Describer); ok {
 		return strings.TrimSuffix(d.Describe(input, output), " -> ?")
 	}
-	if text = fmt.Sprintf("%.64q", input); output != nil {
+	text = fmt.Sprintf("%.64q", input)
+	if output != nil {
 		text += fmt.Sprintf(" -> %.64q", output)
 	}
 	return text

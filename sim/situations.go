@@ -26,7 +26,8 @@ func (w *world) reached(s Situation) {
 }
 
 func (w *world) mark(m check.Mark) {
-	if w.result.Marks[m]++; w.options.Reached != nil && w.result.Marks[m] == 1 {
+	w.result.Marks[m]++
+	if w.options.Reached != nil && w.result.Marks[m] == 1 {
 		w.reached(Situation(m))
 	}
 }
@@ -56,7 +57,8 @@ func (h *host) situation(m *core.Message) Situation {
 		h.receiving || h.sendsSnapshot(),
 		m.Term > st.Term && (st.Applied > st.Persisted || h.holdsRequests()), // the leader changes at a bad time
 	} {
-		if s <<= 1; flag {
+		s <<= 1
+		if flag {
 			s |= 1
 		}
 	}

@@ -35,10 +35,13 @@ func TestStalledLeaderIsReplacedInTime(t *testing.T) {
 			case e.Kind == TraceRole && core.Role(e.Words[0]) == core.RoleLeader:
 				if at == 0 {
 					leader = e.Replica
-				} else if leaders++; leaders == 1 {
-					elected = append(elected, (e.At-at)*100/(2*electionNanos(&s)))
-					if e.Replica == leader {
-						t.Errorf("seed %d: the same replica leads again", seed)
+				} else {
+					leaders++
+					if leaders == 1 {
+						elected = append(elected, (e.At-at)*100/(2*electionNanos(&s)))
+						if e.Replica == leader {
+							t.Errorf("seed %d: the same replica leads again", seed)
+						}
 					}
 				}
 			case e.Kind == TraceReturn && leaders > 0 && first == 0:
@@ -56,7 +59,8 @@ func TestStalledLeaderIsReplacedInTime(t *testing.T) {
 			t.Fatalf("%s in %d of %d runs", what, len(took), seeds)
 		}
 		median, most := took[seeds/2], took[seeds*99/100]
-		if t.Logf("%s: median %d %%, 99 %% within %d %% of an election timeout", what, median, most); median > 100 || most > 200 {
+		t.Logf("%s: median %d %%, 99 %% within %d %% of an election timeout", what, median, most)
+		if median > 100 || most > 200 {
 			t.Errorf("%s comes too late", what)
 		}
 	}

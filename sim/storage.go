@@ -62,11 +62,15 @@ func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	t := &shadowedStorage{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
 	if w.options.Disk == nil {
 		t.log = simdisk.New(h.index, founding, w.scenario.SegmentBytes, w.scenario.BigBlocks)
-		if t.disk = t.log; w.scenario.Journal {
+		t.disk = t.log
+		if w.scenario.Journal {
 			t.log.UseJournal()
 		}
-	} else if t.disk = w.options.Disk(founding); t.disk == nil {
-		w.misuse(PropertyDisk, "Options.Disk returns nil")
+	} else {
+		t.disk = w.options.Disk(founding)
+		if t.disk == nil {
+			w.misuse(PropertyDisk, "Options.Disk returns nil")
+		}
 	}
 	return t
 }
@@ -84,11 +88,14 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 	t.closed = false
 	if t.log != nil && t.log.Ready != nil {
 		t.own, found = t.log.Take()
-	} else if t.own = t.disk.Start(); t.own != nil {
-		found, err = t.own.Open()
 	} else {
-		t.h.w.misuse(PropertyDisk, fmt.Sprintf("%T.Start returns nil", t.disk))
-		return replica.Opened{}, fmt.Errorf("sim: no storage")
+		t.own = t.disk.Start()
+		if t.own != nil {
+			found, err = t.own.Open()
+		} else {
+			t.h.w.misuse(PropertyDisk, fmt.Sprintf("%T.Start returns nil", t.disk))
+			return replica.Opened{}, fmt.Errorf("sim: no storage")
+		}
 	}
 	if err != nil && (t.corrupt || t.log != nil && t.log.Files.Room > 0 && errors.Is(err, replica.ErrFull)) {
 		t.tries++

@@ -28,7 +28,8 @@ func (t *shadowedStorage) burn(call func() error) error {
 			return vfs.FaultNone
 		}
 		if last != "" {
-			if t.fuse--; t.fuse == 0 {
+			t.fuse--
+			if t.fuse == 0 {
 				t.lastFiles = files.Clone()
 				t.lastFiles.Fault, t.h.w.ambushDue = nil, true
 			}

@@ -68,7 +68,8 @@ func TestTraceTellsEverything(t *testing.T) {
 				under[way(here, there, e.Message)] += strings.Count(e.Detail, "arrives at")
 			case sim.TraceDeliver:
 				what := way(there, here, e.Message)
-				if under[what]--; under[what] < 0 {
+				under[what]--
+				if under[what] < 0 {
 					t.Fatalf("seed %d: nobody sent it: %s", seed, e.Render())
 				}
 			case sim.TraceLost:

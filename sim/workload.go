@@ -61,7 +61,8 @@ func (w *world) checkWorkload() {
 		w.misuse(PropertyWorkload, "Options.Workload returns nil")
 		return
 	}
-	if w.model = w.workload.Model(); w.model == nil {
+	w.model = w.workload.Model()
+	if w.model == nil {
 		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Model returns nil", w.workload))
 	}
 }

@@ -109,7 +109,8 @@ func (w *world) step() bool {
 		return false
 	}
 	w.now = e.at
-	if w.steps++; len(w.forks) > 0 && w.forks[0].Step <= w.steps {
+	w.steps++
+	if len(w.forks) > 0 && w.forks[0].Step <= w.steps {
 		w.source.Reseed(w.forks[0].Seed)
 		w.forks = w.forks[1:]
 	}

@@ -139,7 +139,8 @@ func inspect(ctx context.Context, dog *watchdog.Dog, single *campaign.Single) (i
 	if kept := fateline.Kept(single); in.out.Result.Failure != nil {
 		if found := fate.Find(ctx, in.out.Result, o); found != nil {
 			line := fateline.Of(in.out.Result, found)
-			if in.analysis = line.Text(); in.out.Repeated() {
+			in.analysis = line.Text()
+			if in.out.Repeated() {
 				line.TraceHash = single.Repro.TraceHash
 				in.err = line.Write(single.Folder)
 			}
@@ -167,7 +168,8 @@ func (in *inspection) report(t *testing.T) {
 	if in.err != nil {
 		b.WriteString(in.err.Error())
 	}
-	if t.Log(b.String()); in.out.Failure != nil || in.unfixed || in.err != nil {
+	t.Log(b.String())
+	if in.out.Failure != nil || in.unfixed || in.err != nil {
 		t.Fail()
 	} else if in.out.ExitCode == campaign.ExitDrift {
 		t.Skip("the run passes, but it has left the recorded decisions, so that proves nothing")

@@ -151,9 +151,12 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 		if failed != nil {
 			text = m.report(failed, out.Folder) + "repeat the whole seed:\n  " + out.Command
 			text += keepDiagnosis(out, text)
-		} else if text = failureText(out); out.Verdict != sim.Misuse.String() && !testing.Short() {
-			_, small := m.smaller(ctx, out, run())
-			text += small
+		} else {
+			text = failureText(out)
+			if out.Verdict != sim.Misuse.String() && !testing.Short() {
+				_, small := m.smaller(ctx, out, run())
+				text += small
+			}
 		}
 	})
 	if text != "" {
@@ -163,7 +166,8 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 
 // clock applies commands twice, at different seconds of real time.
 func (m *machineTest) clock(t *testing.T) {
-	if t.Parallel(); m.failed.Load() {
+	t.Parallel()
+	if m.failed.Load() {
 		t.Skip("the test has failed")
 	}
 	dir, text := artifacts(t), ""
@@ -174,8 +178,11 @@ func (m *machineTest) clock(t *testing.T) {
 		var log []core.Entry
 		if m.subject.Command != nil {
 			log = calls.RandomLog(m.subject, dog, rand.New(rand.NewPCG(1, 1)), commands, gap)
-		} else if sim.Run(m.options(2, all)); len(all.list) > 0 {
-			log = all.list[0].run.Script().Log
+		} else {
+			sim.Run(m.options(2, all))
+			if len(all.list) > 0 {
+				log = all.list[0].run.Script().Log
+			}
 		}
 		if failed := calls.Play(m.subject, dog, calls.Later(log), 1); failed != nil && !m.failed.Swap(true) {
 			text = m.report(failed, dir)
@@ -265,8 +272,11 @@ func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
 	m.watch(t, name, func(dog *watchdog.Dog) {
 		if failed := calls.Play(m.subject, dog, s, 2*calls.Tries); failed == nil {
 			return
-		} else if text = failed.Failure().Error(); !failed.Failure().Misuse() {
-			text = calls.Explain(failed.Script(), failed)
+		} else {
+			text = failed.Failure().Error()
+			if !failed.Failure().Misuse() {
+				text = calls.Explain(failed.Script(), failed)
+			}
 		}
 	})
 	if text != "" {

@@ -35,7 +35,8 @@ func (t *table) Apply(_, _ uint64, command, reply []byte) []byte {
 	var n int
 	_, _ = fmt.Sscan(string(command), &verb, &key, &n)
 	t.makeMistake(verb, key)
-	if reply = fmt.Append(reply, t.values[key]); verb == "set" {
+	reply = fmt.Append(reply, t.values[key])
+	if verb == "set" {
 		t.values[key] = n
 	} else {
 		delete(t.values, key)

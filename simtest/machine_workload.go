@@ -176,7 +176,8 @@ func (w *machineWorkload) trials() {
 		logs = 1
 	}
 	w.run.Trials(random, nil)
-	if w.run.Close(); w.run.Failure() == nil {
+	w.run.Close()
+	if w.run.Failure() == nil {
 		w.short = calls.Explore(w.test.subject, w.dog, random, logs, gap*w.scale)
 	}
 }
@@ -206,7 +207,8 @@ func (p *proxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 	for _, e := range entries {
 		e.Time *= p.w.scale
 		p.w.run.Append(e)
-		if p.index = e.Index; e.Kind == core.EntryCommand {
+		p.index = e.Index
+		if e.Kind == core.EntryCommand {
 			p.last = e.Index
 		}
 		p.do(calls.Step{Op: calls.OpApply})

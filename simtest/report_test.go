@@ -91,7 +91,8 @@ func TestMistakenMachine(t *testing.T) {
 		}
 	case "meddling", "clumsy":
 		spec.Command, spec.NextCommand = nil, func(r *rand.Rand, t *table, past []simtest.Exchange) []byte {
-			if t.reads++; mistake == "clumsy" {
+			t.reads++
+			if mistake == "clumsy" {
 				return past[0].Command
 			}
 			return command(r)
@@ -106,7 +107,8 @@ func TestMistakenMachine(t *testing.T) {
 type sum struct{ n, commands int }
 
 func (s *sum) Apply(_, _ uint64, _, reply []byte) []byte {
-	if s.commands++; mistake == "loop" && s.n == 3 {
+	s.commands++
+	if mistake == "loop" && s.n == 3 {
 		for s.n > 0 {
 			s.commands++
 		}
@@ -265,7 +267,8 @@ func TestStuckCodeIsReported(t *testing.T) {
 		t.Run(c.mistake, func(t *testing.T) {
 			timeout := "SEAWORTHY_CALL_TIMEOUT=500ms"
 			if c.mistake == "recursion" {
-				if timeout = "SEAWORTHY_CALL_TIMEOUT=1m"; !testsize.Full() {
+				timeout = "SEAWORTHY_CALL_TIMEOUT=1m"
+				if !testsize.Full() {
 					t.Skip("it fills 256 MB of stack")
 				}
 			}

@@ -111,7 +111,8 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario) 
 			t.Skipf("enough seeds have failed: %d", failed)
 		}
 		c := c
-		if c.Scenario = scenario(seed); c.Scenario != nil {
+		c.Scenario = scenario(seed)
+		if c.Scenario != nil {
 			c.Focus = ""
 		}
 		var out *campaign.Outcome
@@ -168,7 +169,8 @@ func (c *Config) seeds(getenv func(string) string, short bool) (seedRange, error
 			continue
 		}
 		var err error
-		if *v.value, err = strconv.ParseUint(text, 0, 64); err != nil {
+		*v.value, err = strconv.ParseUint(text, 0, 64)
+		if err != nil {
 			return r, fmt.Errorf("%s=%s is not a number from 0 to 2^64-1", v.name, text)
 		}
 		if v.value == &r.n {

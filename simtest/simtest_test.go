@@ -148,7 +148,8 @@ func TestSeedsOfAScenario(t *testing.T) {
 		}
 	})
 	Seeds(t, Config{Seeds: 3, Scenario: ScenarioFile(t, name), Disk: func(founding core.Configuration) sim.Disk {
-		if disks.Add(1); len(founding.Voters) != 6 {
+		disks.Add(1)
+		if len(founding.Voters) != 6 {
 			others.Add(1)
 		}
 		return memoryDisk{replica.NewMemory(founding)}

@@ -100,7 +100,8 @@ func fewerOperations(ctx context.Context, best *sim.Result, o shrink.Options) *s
 		run.Scenario = withTraffic(best.Scenario, operations, random)
 		run.Focus, run.Forks, run.Source = "", nil, choice.NewRecording(random.Uint64())
 		r := sim.Run(&run)
-		if steps += r.Steps + setUpSteps; shrink.Same(best, r) && r.Operations < best.Operations {
+		steps += r.Steps + setUpSteps
+		if shrink.Same(best, r) && r.Operations < best.Operations {
 			best = r
 		}
 	}

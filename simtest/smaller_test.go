@@ -37,7 +37,8 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o.Scenario, err = sim.ParseScenario(directed); err != nil {
+		o.Scenario, err = sim.ParseScenario(directed)
+		if err != nil {
 			t.Fatal(err)
 		}
 		if again := o.RunSeed(1000); again.Property() != small.Property || again.Steps != small.Steps {

@@ -52,7 +52,8 @@ func newSuite(t testing.TB, c *Config) *suite {
 		s.seeds = seedRange{seed, 1}
 	}
 	if text := os.Getenv(envCallTimeout); text != "" {
-		if s.callTimeout, err = time.ParseDuration(text); err != nil || s.callTimeout <= 0 || s.callTimeout > 24*time.Hour {
+		s.callTimeout, err = time.ParseDuration(text)
+		if err != nil || s.callTimeout <= 0 || s.callTimeout > 24*time.Hour {
 			t.Fatalf("%s=%s is not a duration such as 30s, of at most 24h", envCallTimeout, text)
 		}
 	}
@@ -88,7 +89,8 @@ func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
 			t.Parallel()
 			begin.Do(func() { go progress() })
 			defer func() {
-				if done.Add(1); t.Failed() {
+				done.Add(1)
+				if t.Failed() {
 					failed.Add(1)
 				}
 			}()

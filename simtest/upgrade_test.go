@@ -81,7 +81,8 @@ func TestUpgradeFindsPlantedBugs(t *testing.T) {
 					found++
 				}
 			}
-			if t.Logf("%s: %d of %d seeds fail in the expected way", bug.name, found, seeds); found == 0 {
+			t.Logf("%s: %d of %d seeds fail in the expected way", bug.name, found, seeds)
+			if found == 0 {
 				t.Fail()
 			}
 		})
@@ -101,7 +102,8 @@ func TestUpgradeSeedsRollBackAndFinish(t *testing.T) {
 		}
 		r := simtest.RunUpgrade(spec, uint64(seed+1), func(e *sim.TraceEvent) {
 			if e.Kind == sim.TraceFault && strings.Contains(e.Detail, "rolled back to") {
-				if back = true; raised {
+				back = true
+				if raised {
 					t.Errorf("seed %d rolls back after the version has risen", seed+1)
 				}
 			}
@@ -116,7 +118,8 @@ func TestUpgradeSeedsRollBackAndFinish(t *testing.T) {
 			finished++
 		}
 	}
-	if t.Logf("of %d seeds, %d roll back and %d finish", seeds, rolledBack, finished); min(rolledBack, finished) < seeds/3 {
+	t.Logf("of %d seeds, %d roll back and %d finish", seeds, rolledBack, finished)
+	if min(rolledBack, finished) < seeds/3 {
 		t.Fail()
 	}
 }

@@ -168,16 +168,19 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	older, newer := w.references[oldBuild], w.references[newBuild]
 	reply := applyEntry(newer, e)
 	r := upgradeEntry{replies: [2][]byte{reply, reply}}
-	if r.version, _ = versionsOf(newer); e.Kind == core.EntryCommand {
+	r.version, _ = versionsOf(newer)
+	if e.Kind == core.EntryCommand {
 		w.past = append(w.past, Exchange{Command: bytes.Clone(e.Data), Reply: reply})
 	}
 	agree := func(input, a, b []byte) bool {
 		w.counts.replies.Add(1)
 		return bytes.Equal(a, b) || w.spec.Agree != nil && w.spec.Agree(input, a, b)
 	}
-	if r.digests[newBuild] = newer.Digest(); r.version <= w.oldVersion {
+	r.digests[newBuild] = newer.Digest()
+	if r.version <= w.oldVersion {
 		const advice = "the new build must behave like the old one until the cluster version rises"
-		if r.replies[oldBuild] = applyEntry(older, e); !agree(e.Data, r.replies[oldBuild], reply) {
+		r.replies[oldBuild] = applyEntry(older, e)
+		if !agree(e.Data, r.replies[oldBuild], reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
 				r.version, calls.Quote(r.replies[oldBuild]), e.Index, w.subject.Text(e.Data), calls.Quote(reply), advice)
 		}
@@ -232,7 +235,8 @@ func (p *upgradeProxy) checkState() {
 func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 	w := p.w
 	for _, e := range entries {
-		if p.index = e.Index; e.Kind == core.EntryCommand {
+		p.index = e.Index
+		if e.Kind == core.EntryCommand {
 			p.last = e.Index
 		}
 		if w.failure == nil && int(e.Index) == len(w.log) {
@@ -243,7 +247,8 @@ func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 			known = w.log[e.Index].replies
 		}
 		want := known[p.build]
-		if replies = append(replies, known[newBuild]); w.failure != nil {
+		replies = append(replies, known[newBuild])
+		if w.failure != nil {
 			continue
 		}
 		if got := applyEntry(p.machine, e); !bytes.Equal(got, want) {
@@ -322,7 +327,8 @@ func (p *upgradeProxy) Snapshot() io.WriterTo {
 	w := p.w
 	s := &upgradeSnapshot{w: w, build: p.build,
 		ticket: ticket{Snapshot: uint64(len(w.snapshots)), Index: uint64(p.index), Last: uint64(p.last)}}
-	if w.snapshots = append(w.snapshots, s); w.failure == nil {
+	w.snapshots = append(w.snapshots, s)
+	if w.failure == nil {
 		s.source = p.machine.Snapshot()
 	}
 	return s
@@ -357,7 +363,8 @@ func (p *upgradeProxy) Restore(r io.Reader) error {
 		return err
 	}
 	w := p.w
-	if p.index, p.last, p.origin = core.Index(t.Index), core.Index(t.Last), w.snapshots[t.Snapshot]; w.failure != nil {
+	p.index, p.last, p.origin = core.Index(t.Index), core.Index(t.Last), w.snapshots[t.Snapshot]
+	if w.failure != nil {
 		return nil
 	}
 	if err := p.machine.Restore(bytes.NewReader(p.origin.bytes.Bytes())); err != nil {

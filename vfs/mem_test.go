@@ -166,7 +166,8 @@ func TestFailedSync(t *testing.T) {
 		t.Error("it goes on")
 	}
 	m.Restart()
-	if f.Close(); f.Sync() == nil {
+	f.Close()
+	if f.Sync() == nil {
 		t.Error("the file of the process that ended is open")
 	}
 	f, err := m.Open("a")

@@ -60,11 +60,13 @@ func (o *Overlay) Open(name string) (File, error) {
 		return f, nil
 	}
 	var err error
-	if f.below, err = o.below.Open(n.below); err != nil {
+	f.below, err = o.below.Open(n.below)
+	if err != nil {
 		return nil, err
 	}
 	if !n.sized {
-		if n.size, err = f.below.Size(); err != nil {
+		n.size, err = f.below.Size()
+		if err != nil {
 			_ = f.below.Close()
 			return nil, err
 		}

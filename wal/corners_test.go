@@ -117,7 +117,8 @@ func TestLogWithoutABeginningBeginsAnew(t *testing.T) {
 	if err := w.files.Remove(segmentName(n + 1)); err != nil {
 		t.Fatal(err)
 	}
-	if w.open(t); w.tail.EntryID != end.EntryID {
+	w.open(t)
+	if w.tail.EntryID != end.EntryID {
 		t.Fatalf("the log ends at %v, want %v", w.tail.EntryID, end.EntryID)
 	}
 	all(t, w.grow(100), w.sync, w.log.Close)
@@ -143,7 +144,8 @@ func TestNextStartKnowsWhatIsMissing(t *testing.T) {
 				}
 			}
 			next.files.Fault = func(o vfs.Op) vfs.Fault {
-				if done++; done > n {
+				done++
+				if done > n {
 					return vfs.FaultFull
 				}
 				return vfs.FaultNone
@@ -164,7 +166,8 @@ func TestLogGoesOnAfterAnyCrashBetweenSegments(t *testing.T) {
 		all(t, w.begin, w.grow(3000), w.sync)
 		ops := 0
 		w.files.Fault = func(o vfs.Op) vfs.Fault {
-			if ops++; o.Kind != vfs.OpRead && ops > point {
+			ops++
+			if o.Kind != vfs.OpRead && ops > point {
 				return vfs.FaultError
 			}
 			return vfs.FaultNone

@@ -431,7 +431,8 @@ func damage(t *testing.T, w *workload, want, before *core.State) int {
 				c := whole.Clone()
 				k.do(c)
 				o, text := w.judge(c, want, before)
-				if count[o]++; o == outcomeWrong {
+				count[o]++
+				if o == outcomeWrong {
 					t.Errorf("%s: %s", k.what, text)
 				} else if k.within && o != outcomeWhole {
 					t.Errorf("%s: one sector is too much", k.what)
@@ -519,7 +520,8 @@ func TestCrashWhileRepairing(t *testing.T) {
 					files := damaged.Clone()
 					ops := 0
 					files.Fault = func(o vfs.Op) vfs.Fault {
-						if ops++; ops > point && (fault == vfs.FaultError || o.Kind == vfs.OpWrite && strings.HasPrefix(o.Name, "log-")) {
+						ops++
+						if ops > point && (fault == vfs.FaultError || o.Kind == vfs.OpWrite && strings.HasPrefix(o.Name, "log-")) {
 							return fault
 						}
 						return vfs.FaultNone
@@ -536,7 +538,8 @@ func TestCrashWhileRepairing(t *testing.T) {
 						func(n int) int { seed = digest.Word(seed, uint64(n)); return int(digest.Finish(seed) % uint64(n)) },
 					} {
 						o, text := w.judge(files.Crash(choose), want, before)
-						if count[o]++; o == outcomeWrong || o == outcomeLost && undisturbed != outcomeLost {
+						count[o]++
+						if o == outcomeWrong || o == outcomeLost && undisturbed != outcomeLost {
 							t.Fatalf("%s damaged at %d, operation %d of the start fails (%v): %s", name, at, point, fault, text)
 						}
 					}

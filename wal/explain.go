@@ -116,7 +116,8 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 			}
 			x.Damage = DamageLost
 		}
-		if x.Bytes = int64(next - at); ok {
+		x.Bytes = int64(next - at)
+		if ok {
 			x.Number, x.Boot, x.Durable, x.Commit, x.Last = f.number, core.Boot(f.boot), f.durable, f.commit, f.last.String()
 		}
 		x.explain(content)
@@ -265,7 +266,8 @@ func ExplainSnapshots(dir vfs.Dir, each func(*SnapshotFile) error) error {
 		return err
 	}
 	l := New(dir, Options{})
-	if l.state, err = readStates(dir); err != nil {
+	l.state, err = readStates(dir)
+	if err != nil {
 		return err
 	}
 	known := l.state.number > 0
@@ -275,7 +277,8 @@ func ExplainSnapshots(dir vfs.Dir, each func(*SnapshotFile) error) error {
 			continue
 		}
 		if !known {
-			if l.state.life, err = lifeOfSnapshot(dir, name); err != nil {
+			l.state.life, err = lifeOfSnapshot(dir, name)
+			if err != nil {
 				return err
 			}
 		}
@@ -293,7 +296,8 @@ func ExplainSnapshots(dir vfs.Dir, each func(*SnapshotFile) error) error {
 func explainSnapshot(l *Log, n uint64) (SnapshotFile, error) {
 	f := SnapshotFile{File: snapshotName(n)}
 	var err error
-	if f.Bytes, err = sizeOf(l.dir, f.File); err != nil {
+	f.Bytes, err = sizeOf(l.dir, f.File)
+	if err != nil {
 		return f, err
 	}
 	s, err := l.openSnapshot(n)

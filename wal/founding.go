@@ -49,7 +49,8 @@ func (l *Log) readFounding() error {
 	}
 	first, ok := decodeFounding(data[:len(data)/2])
 	second, too := decodeFounding(data[len(data)/2:])
-	if l.founding = first; !ok {
+	l.founding = first
+	if !ok {
 		l.founding = second
 	}
 	switch {

@@ -42,10 +42,12 @@ func (l *Log) beginMark() {
 	l.marking = m
 	m.wait = l.options.Background(func() {
 		for _, f := range copies {
-			if _, m.err = f.WriteAt(data, 0); m.err != nil {
+			_, m.err = f.WriteAt(data, 0)
+			if m.err != nil {
 				return
 			}
-			if m.err = f.Sync(); m.err != nil {
+			m.err = f.Sync()
+			if m.err != nil {
 				return
 			}
 		}

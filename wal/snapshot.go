@@ -306,7 +306,8 @@ func (l *Log) keepSending(s *source) {
 	if keep {
 		l.sending = s
 	}
-	if release(); !keep {
+	release()
+	if !keep {
 		_ = s.Close()
 	}
 }

@@ -24,7 +24,8 @@ type fillCounter struct {
 
 func (d *fillCounter) Create(name string) (vfs.File, error) {
 	if name == newName {
-		if d.fills++; d.full {
+		d.fills++
+		if d.full {
 			return nil, vfs.ErrFull
 		}
 	}

@@ -16,7 +16,8 @@ import (
 func endAtSync(files *vfs.Mem, n int) {
 	files.Fault = func(o vfs.Op) vfs.Fault {
 		if o.Kind == vfs.OpSync && (o.Name == stateNames[0] || o.Name == stateNames[1]) {
-			if n--; n == 0 {
+			n--
+			if n == 0 {
 				return vfs.FaultError
 			}
 		}
@@ -35,7 +36,8 @@ func TestVoteSurvivesTwoPowerLosses(t *testing.T) {
 			}
 		}
 		all(t, w.begin, vote(1), w.sync, vote(2))
-		if endAtSync(w.files, first); w.sync() == nil {
+		endAtSync(w.files, first)
+		if w.sync() == nil {
 			t.Fatal("the vote was synced")
 		}
 		disks := []*vfs.Mem{w.files.Clone()}

@@ -39,7 +39,8 @@ type realDisk struct {
 func (d *realDisk) Start() replica.Storage {
 	d.exit()
 	var err error
-	if d.Dir, err = osfs.Open(d.path); err != nil {
+	d.Dir, err = osfs.Open(d.path)
+	if err != nil {
 		d.t.Fatal(err)
 	}
 	return New(d, testOptions)
@@ -61,7 +62,8 @@ func (d *realDisk) exit() {
 	for _, f := range d.files {
 		_ = f.Close()
 	}
-	if d.files = nil; d.Dir != nil {
+	d.files = nil
+	if d.Dir != nil {
 		_ = d.Dir.Close()
 	}
 }
@@ -76,7 +78,8 @@ func TestStorageOnRealFiles(t *testing.T) {
 	storagetest.Run(t, func(t testing.TB) storagetest.Disk {
 		// Each random walk takes a new disk and hundreds of system calls. TestStorage runs all of them in memory.
 		if strings.HasSuffix(t.Name(), "/walks") {
-			if walks++; walks > 10 && !testsize.Full() {
+			walks++
+			if walks > 10 && !testsize.Full() {
 				t.Skip("stopping after 10 walks; SEAWORTHY_FULL=1 runs the rest")
 			}
 		}

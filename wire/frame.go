@@ -110,7 +110,8 @@ func (f *FrameReader) fill(n int) error {
 		}
 		f.end += k
 		f.filled = f.end == len(f.buf)
-		if f.small++; max(n, f.end) >= readBytesMin {
+		f.small++
+		if max(n, f.end) >= readBytesMin {
 			f.small = 0
 		}
 		switch {
@@ -124,7 +125,8 @@ func (f *FrameReader) fill(n int) error {
 		case k > 0:
 			idle = 0
 		default:
-			if idle++; idle == 100 {
+			idle++
+			if idle == 100 {
 				return io.ErrNoProgress
 			}
 		}

@@ -349,7 +349,8 @@ func (d *Decoder) appendEntries(b []byte, a *core.AppendEntries, entries []core.
 	found := b[0]&flagFound != 0
 	b = b[1:]
 	if found {
-		if a.Found = core.Boot(u64(b)); a.Found == 0 {
+		a.Found = core.Boot(u64(b))
+		if a.Found == 0 {
 			return ErrMalformed
 		}
 		if b = b[8:]; len(b) < 52 {

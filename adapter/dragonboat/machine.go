@@ -47,7 +47,8 @@ func (m *Machine) Apply(index, _ uint64, command, reply []byte) []byte {
 		m.err = fmt.Errorf("update at index %d: %w", index, err)
 		return reply
 	}
-	if reply = strconv.AppendUint(reply, result.Value, 10); len(result.Data) > 0 {
+	reply = strconv.AppendUint(reply, result.Value, 10)
+	if len(result.Data) > 0 {
 		reply = append(append(reply, ' '), result.Data...)
 	}
 	return reply

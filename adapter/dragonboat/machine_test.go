@@ -27,7 +27,8 @@ type archive struct {
 }
 
 func (a *archive) Update(e statemachine.Entry) (statemachine.Result, error) {
-	if a.last = string(e.Cmd); a.last == "fail" {
+	a.last = string(e.Cmd)
+	if a.last == "fail" {
 		return statemachine.Result{}, errors.New("out of paper")
 	}
 	a.text += a.last
@@ -89,7 +90,8 @@ func TestOnAServer(t *testing.T) {
 	if _, err := s.Submit(t.Context(), []byte("fail")); err == nil {
 		t.Error("a failed Update was acknowledged")
 	}
-	if <-s.Done(); !strings.Contains(s.Err().Error(), "out of paper") {
+	<-s.Done()
+	if !strings.Contains(s.Err().Error(), "out of paper") {
 		t.Errorf("the replica stopped with %v", s.Err())
 	}
 

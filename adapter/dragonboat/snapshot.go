@@ -109,8 +109,10 @@ func (m *Machine) Restore(r io.Reader) (err error) {
 	}
 	old := m.unpacked
 	defer os.RemoveAll(old) // The state machine may use those files until it has recovered.
-	if m.unpacked = ""; head.Files > 0 {
-		if m.unpacked, err = os.MkdirTemp(m.Dir, "snapshot-files-"); err != nil {
+	m.unpacked = ""
+	if head.Files > 0 {
+		m.unpacked, err = os.MkdirTemp(m.Dir, "snapshot-files-")
+		if err != nil {
 			return err
 		}
 	}

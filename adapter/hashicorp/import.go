@@ -58,7 +58,8 @@ type sized struct {
 // Read implements io.Reader.
 func (s *sized) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
-	if s.left -= int64(n); err == io.EOF && s.left != 0 {
+	s.left -= int64(n)
+	if err == io.EOF && s.left != 0 {
 		err = errors.New("its size differs from that in its metadata")
 	}
 	return n, err

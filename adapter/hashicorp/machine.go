@@ -76,7 +76,8 @@ func (m *Machine) ApplyEntries(entries []core.Entry) [][]byte {
 		switch e := &entries[i]; {
 		case e.Kind == core.EntryNoop:
 		case batches:
-			if logs, at = append(logs, m.logOf(e)), append(at, i); len(logs) == batchMax {
+			logs, at = append(logs, m.logOf(e)), append(at, i)
+			if len(logs) == batchMax {
 				flush()
 			}
 		case e.Kind == core.EntryCommand:

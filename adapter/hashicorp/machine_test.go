@@ -79,7 +79,8 @@ func eventually(t *testing.T, f func(ctx context.Context) error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for err := f(ctx); err != nil; err = f(ctx) {
-		if time.Sleep(10 * time.Millisecond); ctx.Err() != nil {
+		time.Sleep(10 * time.Millisecond)
+		if ctx.Err() != nil {
 			t.Fatal(err)
 		}
 	}
@@ -129,7 +130,8 @@ type moody struct {
 }
 
 func (m *moody) Snapshot() (raft.FSMSnapshot, error) {
-	switch m.taken++; m.taken {
+	m.taken++
+	switch m.taken {
 	case 1:
 		return nil, errors.New("not now")
 	case 2:
@@ -154,7 +156,8 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 		_, err := s.Backup(ctx, &backup)
 		return err
 	})
-	if must(t, s.Close()); m.taken < 3 || !strings.Contains(backup.String(), `"Data":"YQ=="`) {
+	must(t, s.Close())
+	if m.taken < 3 || !strings.Contains(backup.String(), `"Data":"YQ=="`) {
 		t.Errorf("after %d snapshots, the backup is %s", m.taken, &backup)
 	}
 }

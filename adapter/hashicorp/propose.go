@@ -74,7 +74,8 @@ func (r *responses) expect() *list.Element {
 func (r *responses) add(index core.Index, value any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.last = index; r.waiting.Len() > 0 {
+	r.last = index
+	if r.waiting.Len() > 0 {
 		r.kept = append(r.kept, response{index, value})
 	}
 }

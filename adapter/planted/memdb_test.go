@@ -115,7 +115,8 @@ func (s *sessions) Restore(r io.ReadCloser) error {
 // A renewal needs an ID that nobody could guess. This test takes it from a reply or from the state.
 func TestSessions(t *testing.T) {
 	t.Cleanup(func() {
-		if t.Logf("%d of %d renewals have succeeded", renewed.Load(), renewals.Load()); renewed.Load() <= renewals.Load()*9/10 {
+		t.Logf("%d of %d renewals have succeeded", renewed.Load(), renewals.Load())
+		if renewed.Load() <= renewals.Load()*9/10 {
 			t.Fail()
 		}
 	})

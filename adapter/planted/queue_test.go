@@ -46,7 +46,8 @@ func (q *queue) Apply(index, now uint64, command, reply []byte) []byte {
 			return append(reply, "empty"...)
 		}
 		j := &q.Jobs[i]
-		if j.Worker, j.Until, j.Token = worker, now+leaseTicks, j.Token+1; bug == "queue-random" {
+		j.Worker, j.Until, j.Token = worker, now+leaseTicks, j.Token+1
+		if bug == "queue-random" {
 			j.Token = rand.Uint32()
 		}
 		return fmt.Append(reply, "job ", j.ID)
@@ -64,7 +65,8 @@ func (q *queue) Query(query, reply []byte) []byte {
 		if len(q.Jobs) == 0 {
 			return append(reply, "empty"...)
 		}
-		if reply = fmt.Append(reply, "job ", q.Jobs[0].ID); bug == "queue-peek-rotates" {
+		reply = fmt.Append(reply, "job ", q.Jobs[0].ID)
+		if bug == "queue-peek-rotates" {
 			q.Jobs = append(q.Jobs[1:], q.Jobs[0])
 		}
 		return reply

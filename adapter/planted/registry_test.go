@@ -52,7 +52,8 @@ func (r *registry) Apply(l *raft.Log) any {
 	case c.Op == "tag" && !slices.Contains(s.Tags, c.Value):
 		s.Tags = append(s.Tags, c.Value)
 	}
-	if s.Updated = l.AppendedAt.Unix(); bug == "registry-clock" {
+	s.Updated = l.AppendedAt.Unix()
+	if bug == "registry-clock" {
 		s.Updated = time.Now().Unix()
 	}
 	r.revision++

@@ -35,7 +35,8 @@ func installOthers(ctx context.Context) (n npmClients, err error) {
 			return n, fmt.Errorf("redis and ioredis of npm (%w)", err)
 		}
 	}
-	if n.dir, err = os.MkdirTemp("", "clients"); err != nil {
+	n.dir, err = os.MkdirTemp("", "clients")
+	if err != nil {
 		return n, err
 	}
 	err = errors.Join(os.WriteFile(filepath.Join(n.dir, "package.json"), packageJSON, 0o600),

@@ -129,7 +129,8 @@ func (r *bareReplica) writeOwnCopy(ctx context.Context) {
 func (r *bareReplica) connect(ctx context.Context, follower int) {
 	conn, err := net.Dial("tcp", r.Addresses[follower])
 	for ; err != nil; conn, err = net.Dial("tcp", r.Addresses[follower]) {
-		if pause(ctx, 5*time.Millisecond); ctx.Err() != nil {
+		pause(ctx, 5*time.Millisecond)
+		if ctx.Err() != nil {
 			return
 		}
 	}

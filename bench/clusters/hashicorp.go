@@ -44,7 +44,8 @@ func startHashicorp(p place) (_ replica, err error) {
 	if err := os.Mkdir(p.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	if r.log, err = wal.Open(p.Dir); err != nil {
+	r.log, err = wal.Open(p.Dir)
+	if err != nil {
 		return nil, err
 	}
 	quiet := hclog.NewNullLogger()

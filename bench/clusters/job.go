@@ -28,14 +28,16 @@ type job struct {
 
 // runInChild returns the figures of each load.
 func (j job) runInChild(procs int) (all []figures, err error) {
-	if j.Dir, err = os.MkdirTemp("", "clusters"); err != nil {
+	j.Dir, err = os.MkdirTemp("", "clusters")
+	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(j.Dir)
 	// The proxies stay in this process, out of the contestant's heap and CPU time.
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	if j.Endpoints, err = j.Network.endpoints(ctx, founders+len(j.Loads)); err != nil {
+	j.Endpoints, err = j.Network.endpoints(ctx, founders+len(j.Loads))
+	if err != nil {
 		return nil, err
 	}
 	command, err := child(jobWord, j)

@@ -50,7 +50,8 @@ func (l *line) submit(calls []*call) {
 			l.free, l.waiting = append(l.free, uint16(len(l.waiting))), append(l.waiting, nil)
 		}
 		number, read := l.free[len(l.free)-1], byte(0)
-		if l.free, l.waiting[number] = l.free[:len(l.free)-1], c; c.read {
+		l.free, l.waiting[number] = l.free[:len(l.free)-1], c
+		if c.read {
 			read = 1
 		}
 		l.out = append(append(binary.LittleEndian.AppendUint16(l.out, number), read), c.data...)
@@ -138,14 +139,16 @@ func answer(conn net.Conn, r replica, s shape) {
 			return
 		}
 		c, length := &byNumber[binary.LittleEndian.Uint16(head[:])%inFlightMax], s.CommandBytes
-		if c.read = head[2] == 1; c.read {
+		c.read = head[2] == 1
+		if c.read {
 			length = keyBytes
 		}
 		c.data = make([]byte, length)
 		if _, err := io.ReadFull(in, c.data); err != nil {
 			return
 		}
-		if calls = append(calls, c); in.Buffered() == 0 {
+		calls = append(calls, c)
+		if in.Buffered() == 0 {
 			r.submit(calls)
 			calls = calls[:0]
 		}

@@ -38,7 +38,8 @@ func (n network) endpoints(ctx context.Context, count int) ([]endpoint, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all[i] = (endpoint{address, address}); n == (network{}) {
+		all[i] = (endpoint{address, address})
+		if n == (network{}) {
 			continue
 		}
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -106,7 +107,8 @@ func (w *wire) carry(to, from net.Conn) {
 	for {
 		s := segments.Get().(*segment)
 		var err error
-		if s.length, err = from.Read(s.bytes[:]); err != nil {
+		s.length, err = from.Read(s.bytes[:])
+		if err != nil {
 			return
 		}
 		sent := w.transmit(s.length)

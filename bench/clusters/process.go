@@ -51,10 +51,12 @@ type process struct {
 
 func startProcess(name string, p place) (_ member, err error) {
 	m := &process{}
-	if m.command, err = child(replicaWord, replicaArguments{name, p}); err != nil {
+	m.command, err = child(replicaWord, replicaArguments{name, p})
+	if err != nil {
 		return nil, err
 	}
-	if m.input, err = m.command.StdinPipe(); err != nil {
+	m.input, err = m.command.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	output, err := m.command.StdoutPipe()

@@ -148,7 +148,8 @@ func writeToEach(h host, groups int, o order) {
 			for ; ; time.Sleep(tick) {
 				ctx, cancel := context.WithTimeout(context.Background(), 10*tick)
 				err := h.write(ctx, group, make([]byte, 16))
-				if cancel(); err == nil {
+				cancel()
+				if err == nil {
 					return
 				}
 			}

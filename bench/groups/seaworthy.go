@@ -37,7 +37,8 @@ func startSeaworthy(p place) (host, error) {
 	var creating errgroup.Group
 	creating.SetLimit(16)
 	for group := range names {
-		if names[group] = strconv.Itoa(group); group%hosts == p.Host {
+		names[group] = strconv.Itoa(group)
+		if group%hosts == p.Host {
 			creating.Go(func() error { return h.Create(context.Background(), names[group], p.Addresses[:]...) })
 		}
 	}

@@ -42,7 +42,8 @@ func (l *lab) measureAll(ctx context.Context, cells []cell) error {
 				if err == nil {
 					break
 				}
-				if progress("%s: %v", c.name, err); attempt == attemptsMax {
+				progress("%s: %v", c.name, err)
+				if attempt == attemptsMax {
 					return fmt.Errorf("%s: %w", c.name, err)
 				}
 			}

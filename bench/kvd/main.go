@@ -81,7 +81,8 @@ func usage(problem string) {
 
 // run measures each part, also if an earlier one has failed.
 func (l *lab) run(ctx context.Context, chosen []part, out string) (err error) {
-	if l.dir, err = os.MkdirTemp(l.dir, "kvd-benchmark"); err != nil {
+	l.dir, err = os.MkdirTemp(l.dir, "kvd-benchmark")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(l.dir)) }()

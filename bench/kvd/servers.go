@@ -41,10 +41,12 @@ func (l *lab) address() (string, error) {
 func (l *lab) start(ctx context.Context, n int, leads func(*procs.Replica, context.Context) bool,
 	configure func(procs.Cluster)) (_ *cluster, err error) {
 	c := &cluster{leads: leads}
-	if c.dir, err = os.MkdirTemp(l.dir, ""); err != nil {
+	c.dir, err = os.MkdirTemp(l.dir, "")
+	if err != nil {
 		return nil, err
 	}
-	if c.Cluster, err = procs.NewCluster(c.dir, n, l.address); err != nil {
+	c.Cluster, err = procs.NewCluster(c.dir, n, l.address)
+	if err != nil {
 		return nil, err
 	}
 	configure(c.Cluster)

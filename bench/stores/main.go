@@ -68,7 +68,8 @@ func exit(err error) {
 }
 
 func (l *lab) run(ctx context.Context, out string) (err error) {
-	if l.dir, err = os.MkdirTemp(l.dir, "stores-benchmark"); err != nil {
+	l.dir, err = os.MkdirTemp(l.dir, "stores-benchmark")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(l.dir)) }()

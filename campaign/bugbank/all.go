@@ -170,7 +170,8 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 				err = r.replay(ctx, program, env, f)
 				h.Dir, replayed = "", true // Writing a directory takes longer than most hunts.
 			}
-			if all = errors.Join(all, err); ctx.Err() != nil {
+			all = errors.Join(all, err)
+			if ctx.Err() != nil {
 				return finds, all
 			}
 			if f == nil {

@@ -160,7 +160,8 @@ func (r *Bug) open(dir string) error {
 	if err != nil {
 		return err
 	}
-	if r.patch, err = ParsePatch(text); err != nil {
+	r.patch, err = ParsePatch(text)
+	if err != nil {
 		return fmt.Errorf("%s: %w", r.Patch, err)
 	}
 	if len(r.patch.Files) != 1 || r.patch.Files[0].Name != r.File {

@@ -245,7 +245,8 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 		if m := inSeeds.percentile(r.finds, 50); m != nil && m.Found {
 			mostly = 1
 		}
-		if bugs, found = bugs+1, found+mostly; strings.HasPrefix(r.row.Difficulty, "hard") {
+		bugs, found = bugs+1, found+mostly
+		if strings.HasPrefix(r.row.Difficulty, "hard") {
 			hard, hardFound = hard+1, hardFound+mostly
 		}
 	}

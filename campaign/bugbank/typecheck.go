@@ -89,12 +89,14 @@ func (c *typeChecker) check(b *Bug, dir string) error {
 	}
 	files := make([]*ast.File, len(p.GoFiles))
 	for i, name := range p.GoFiles {
-		if files[i] = patched[name]; files[i] != nil {
+		files[i] = patched[name]
+		if files[i] != nil {
 			continue
 		}
 		name = filepath.Join(abs, name)
 		if c.parsed[name] == nil {
-			if c.parsed[name], err = goparser.ParseFile(c.fset, name, nil, goparser.SkipObjectResolution); err != nil {
+			c.parsed[name], err = goparser.ParseFile(c.fset, name, nil, goparser.SkipObjectResolution)
+			if err != nil {
 				delete(c.parsed, name)
 				return err
 			}

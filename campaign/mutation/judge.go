@@ -64,14 +64,16 @@ const (
 func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
 	j := &Judge{s: s}
 	var err error
-	if j.simrun, err = s.Build(ctx, "./cmd/simrun"); err != nil {
+	j.simrun, err = s.Build(ctx, "./cmd/simrun")
+	if err != nil {
 		return nil, err
 	}
 	plain := filepath.Join(s.dir, "plain")
 	if err := os.Mkdir(plain, 0o700); err != nil {
 		return nil, err
 	}
-	if j.without, err = bugbank.BuildUnmutated(ctx, s.root, plain); err != nil {
+	j.without, err = bugbank.BuildUnmutated(ctx, s.root, plain)
+	if err != nil {
 		return nil, err
 	}
 	for i := range s.packages {

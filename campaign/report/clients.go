@@ -185,7 +185,8 @@ func (c *clients) draw(h *linearizability.History, x *linearizability.Excerpt) {
 	var rows []row
 	used := 0 // of those that share a call
 	for i, e := range x.Operations {
-		if used++; i > 0 && latest[i] != latest[i-1] {
+		used++
+		if i > 0 && latest[i] != latest[i-1] {
 			used = 1
 		}
 		op := h.Op(e.ID)

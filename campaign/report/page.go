@@ -145,7 +145,8 @@ func Write(w io.Writer, run *Run) error {
 		p.Story = append(p.Story, lines...)
 		churn := rec.leaderChurn(r.Failure.At)
 		p.Sentence += cmp.Or(churn, silence)
-		if p.Why = rec.whyStuck(p.Step); churn != "" {
+		p.Why = rec.whyStuck(p.Step)
+		if churn != "" {
 			p.Why = "Elections succeed, but each leader loses its leadership before the cluster has recovered. The timeline below shows what ends each term."
 		}
 	}

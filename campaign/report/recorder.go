@@ -218,7 +218,8 @@ func termsOf(c *core.Raft, st *core.Status) []core.EntryID {
 // keep adds an event to the event list.
 func (r *Recorder) keep(e *sim.TraceEvent) {
 	if e.At > r.until && e.Kind != sim.TraceFailure {
-		if r.after++; r.after > eventsAfter {
+		r.after++
+		if r.after > eventsAfter {
 			r.left++
 			return
 		}
@@ -264,7 +265,8 @@ func (r *Recorder) keep(e *sim.TraceEvent) {
 	}
 	r.sent = r.sent[max(0, len(r.sent)-inFlightMax):]
 	k.text = clip(k.text, textMax)
-	if r.events = append(r.events, k); len(r.events) > 2*eventsMax {
+	r.events = append(r.events, k)
+	if len(r.events) > 2*eventsMax {
 		r.forget(len(r.events) - eventsMax)
 	}
 }

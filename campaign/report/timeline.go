@@ -121,7 +121,8 @@ func (r *Recorder) addToTimeline(e *sim.TraceEvent) {
 	default:
 		return
 	}
-	if r.notable = append(r.notable, t); len(r.notable) > 2*notableMax {
+	r.notable = append(r.notable, t)
+	if len(r.notable) > 2*notableMax {
 		r.notable = slices.Delete(r.notable, 0, notableMax)
 	}
 }

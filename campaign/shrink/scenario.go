@@ -38,7 +38,8 @@ func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 		s.maybeThin()
 		s.each(1+s.chances, func(from, most int) (all []attempt) {
 			one := s.best.Scenario
-			if change(&one); !fair(&s.best.Scenario, &one) || reflect.DeepEqual(&one, &s.best.Scenario) {
+			change(&one)
+			if !fair(&s.best.Scenario, &one) || reflect.DeepEqual(&one, &s.best.Scenario) {
 				return nil
 			}
 			for i := from; i < min(from+most, 1+s.chances); i++ {

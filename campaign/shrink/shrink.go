@@ -76,7 +76,8 @@ func (s *shrinker) rounds(from *sim.Result) {
 		if Bulk(s.best) <= Bulk(least) {
 			least = s.best
 		}
-		if s.best = least; s.round == roundsMax || s.size() <= few || s.steps >= roundSteps {
+		s.best = least
+		if s.round == roundsMax || s.size() <= few || s.steps >= roundSteps {
 			return
 		}
 	}

@@ -55,10 +55,12 @@ type exact struct {
 func (e exact) Invariants() []sim.Invariant {
 	var moments uint64
 	return []sim.Invariant{{Name: "Other Moments", Check: func(v *sim.View) error {
-		if moments = digest.Word(moments, v.Nanos); !v.End {
+		moments = digest.Word(moments, v.Nanos)
+		if !v.End {
 			return nil
 		}
-		if *e.first = cmp.Or(*e.first, moments); moments == *e.first {
+		*e.first = cmp.Or(*e.first, moments)
+		if moments == *e.first {
 			return errors.New("the same")
 		}
 		return nil
@@ -75,7 +77,8 @@ func TestFragileRunLeavesAttempts(t *testing.T) {
 	run := o.Run
 	run.Source = choice.NewRecording(1)
 	s := &shrinker{Options: o, ctx: t.Context(), best: sim.Run(&run), runStepsMax: stepsMax}
-	if s.leaveOut(nil); s.best.Failure == nil || s.size() <= fragile || s.attempts == o.Runs {
+	s.leaveOut(nil)
+	if s.best.Failure == nil || s.size() <= fragile || s.attempts == o.Runs {
 		t.Errorf("%v with %d decisions, after %d of %d attempts", s.best.Verdict, s.size(), s.attempts, o.Runs)
 	}
 }
@@ -100,7 +103,8 @@ func TestScenarioComesToRest(t *testing.T) {
 	failed := sim.Run(&first)
 	for round := range uint64(10) {
 		s := &shrinker{Options: o, ctx: t.Context(), best: failed, round: round, chances: chances, runStepsMax: stepsMax}
-		if s.shrinkScenario(); s.attempts == 0 || s.attempts == o.Runs {
+		s.shrinkScenario()
+		if s.attempts == 0 || s.attempts == o.Runs {
 			t.Errorf("round %d takes %d of %d attempts", round, s.attempts, o.Runs)
 		}
 	}

@@ -39,7 +39,8 @@ stale reads at that replica see those writes. A barrier needs a quorum, and writ
 			var waiting sync.WaitGroup
 			for i, at := range p.config.Addresses {
 				waiting.Go(func() {
-					if outcomes[i] = p.barrierAt(ctx, at); outcomes[i].err == nil && !all {
+					outcomes[i] = p.barrierAt(ctx, at)
+					if outcomes[i].err == nil && !all {
 						cancel()
 					}
 				})
@@ -71,7 +72,8 @@ func (p *program) barrierAt(ctx context.Context, at string) (o caughtUp) {
 	}
 	defer c.Close()
 	var status []byte
-	if _, o.err = c.Call(ctx, http.MethodGet, "/readyz?exclude=fitness", nil); o.err == nil {
+	_, o.err = c.Call(ctx, http.MethodGet, "/readyz?exclude=fitness", nil)
+	if o.err == nil {
 		status, o.err = c.Call(ctx, http.MethodGet, "/v1/status", nil)
 	}
 	if o.err == nil {

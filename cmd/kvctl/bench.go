@@ -48,7 +48,8 @@ then measured from when a request was due, which avoids coordinated omission.`,
 						start := time.Now()
 						if rate > 0 {
 							start = begin.Add(time.Duration(float64(k) / float64(rate) * 1e9))
-							if failover.Pause(ctx, time.Until(start)); ctx.Err() != nil {
+							failover.Pause(ctx, time.Until(start))
+							if ctx.Err() != nil {
 								return
 							}
 						}

@@ -123,11 +123,13 @@ func (c *caller) run(cmd *cobra.Command, args []string) error {
 	} else if len(args) == 0 {
 		return c.list()
 	}
-	if c.client, err = service.NewClient(c.config); err != nil {
+	c.client, err = service.NewClient(c.config)
+	if err != nil {
 		return err
 	}
 	defer c.client.Close()
-	if c.remote.Codec = (verbatim{}); c.stream {
+	c.remote.Codec = (verbatim{})
+	if c.stream {
 		err = c.follow(cmd.Context(), args[0])
 	} else {
 		err = c.operate(cmd, args[0], args[1:])
@@ -207,14 +209,18 @@ func (c *caller) operate(cmd *cobra.Command, name string, args []string) (err er
 	var op service.Op[[]byte, []byte]
 	if o != nil && slices.Contains(o.Tags, openapi.Query) || o == nil && c.watch {
 		op = service.Query[struct{}, []byte, []byte](&c.remote, name, nil)
-	} else if op = service.Command[struct{}, []byte, []byte](&c.remote, name, nil); c.watch {
-		return cli.Usage(fmt.Errorf("%s is a command, and only a query can be watched", name))
+	} else {
+		op = service.Command[struct{}, []byte, []byte](&c.remote, name, nil)
+		if c.watch {
+			return cli.Usage(fmt.Errorf("%s is a command, and only a query can be watched", name))
+		}
 	}
 	for last := (service.Update[[]byte]{}); c.watch; {
 		if last, err = op.Wait(cmd.Context(), c.client, argument, last); err == nil {
 			err = c.printResult(last.Value)
 		} else if errors.As(err, new(*service.Rejection)) { // It is an answer too, which may change.
-			if c.printRejection(err); !c.json {
+			c.printRejection(err)
+			if !c.json {
 				fmt.Fprintln(cmd.ErrOrStderr(), "rejected:", harmless(err.Error()))
 			}
 			err = nil

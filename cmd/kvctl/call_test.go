@@ -93,7 +93,8 @@ func TestCall(t *testing.T) {
 				t.Fatalf("call %s: %q, want %q", c.line, lines.Text(), want)
 			}
 		}
-		if next(c.before); i == 0 {
+		next(c.before)
+		if i == 0 {
 			kvctl(t, "--at", at, "--timeout=1m", "call", "deposit", `{"to":"7","amount":1}`)
 		}
 		next(c.after)

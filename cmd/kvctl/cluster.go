@@ -70,7 +70,8 @@ empty data directory.`,
 			if err != nil {
 				return err
 			}
-			if m.Kind = "voter"; learner {
+			m.Kind = "voter"
+			if learner {
 				m.Kind = "learner"
 			}
 			return p.listMembers(cmd, http.MethodPost, "/v1/members", m)

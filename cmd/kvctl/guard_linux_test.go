@@ -92,7 +92,8 @@ func TestNoDescendantOutlivesTheLock(t *testing.T) {
 	c, script := startCluster(t, 1), filepath.Join(t.TempDir(), "job")
 	syscall.ForkLock.RLock() // a process that inherits the open file would make it busy
 	err := os.WriteFile(script, []byte(jobScript), 0o700)
-	if syscall.ForkLock.RUnlock(); err != nil {
+	syscall.ForkLock.RUnlock()
+	if err != nil {
 		t.Fatal(err)
 	}
 	type victims struct {
@@ -130,7 +131,8 @@ func TestNoDescendantOutlivesTheLock(t *testing.T) {
 							_ = syscall.Kill(stopped, syscall.SIGSTOP)
 						}
 					}
-					if end.cause(v); name == "stopped" { // the guard must do without kvctl
+					end.cause(v)
+					if name == "stopped" { // the guard must do without kvctl
 						for began := time.Now(); syscall.Kill(deaf, 0) == nil; time.Sleep(20 * time.Millisecond) {
 							if time.Since(began) > time.Minute {
 								t.Fatal("the job outlives a stopped kvctl")
@@ -142,7 +144,8 @@ func TestNoDescendantOutlivesTheLock(t *testing.T) {
 					if strings.Count(string(rest), "has cleaned up") != 4 || err != nil {
 						t.Errorf("the workers have reported %q (%v)", rest, err)
 					}
-					if _ = kvctl.Wait(); kvctl.ProcessState.ExitCode() != end.code {
+					_ = kvctl.Wait()
+					if kvctl.ProcessState.ExitCode() != end.code {
 						t.Errorf("kvctl has ended with %v, want %d", kvctl.ProcessState, end.code)
 					}
 				})
@@ -165,7 +168,8 @@ func TestTerminatedWaiterLeavesTheQueue(t *testing.T) {
 	}
 	awaitTicket(true)
 	_ = kvctl.Process.Signal(syscall.SIGTERM)
-	if _ = kvctl.Wait(); kvctl.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
+	_ = kvctl.Wait()
+	if kvctl.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
 		t.Errorf("kvctl has ended with %v", kvctl.ProcessState)
 	}
 	awaitTicket(false)

@@ -134,7 +134,8 @@ func (g *guard) obey(o order, ok bool) {
 		if now := time.Now(); now.Before(g.deadline) {
 			g.deadline = now
 		}
-		if g.asked = (time.Time{}); !ok {
+		g.asked = (time.Time{})
+		if !ok {
 			g.orders = nil
 		}
 	}
@@ -171,7 +172,8 @@ func (g *guard) watch(exits <-chan os.Signal) {
 			g.lingerEnd = now.Add(lingerTime)
 		}
 		if g.killAt.IsZero() && (g.lost || g.status != nil && !now.Before(g.lingerEnd)) {
-			if g.killAt = now.Add(g.ttl / 10); g.lost { // the guard may have noticed late
+			g.killAt = now.Add(g.ttl / 10)
+			if g.lost { // the guard may have noticed late
 				g.killAt = g.deadline.Add(g.ttl / 10)
 			}
 			g.terminate()
@@ -204,7 +206,8 @@ func (g *guard) pause(killed bool) time.Duration {
 		d = min(d, lingerPoll)
 	}
 	if !g.killAt.IsZero() && !killed {
-		if d = min(d, time.Until(g.killAt)); !g.adopts { // no signal reports the end of an orphan
+		d = min(d, time.Until(g.killAt))
+		if !g.adopts { // no signal reports the end of an orphan
 			d = min(d, 20*time.Millisecond)
 		}
 	}

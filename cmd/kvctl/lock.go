@@ -143,7 +143,8 @@ func (r *lockRun) acquireUnlessSignaled(cmd *cobra.Command, signals chan os.Sign
 		return l, err
 	case s := <-signals:
 		cancel()
-		if <-done; l != nil {
+		<-done
+		if l != nil {
 			_ = r.release(cmd, l) // otherwise it expires
 		}
 		return nil, diedOf(s)

@@ -166,12 +166,14 @@ Exit codes:
 				return errors.New("--at is empty: want HOST:PORT, or several separated by commas")
 			}
 			if p.token != "" {
-				if c.Tokens, err = secrets.FollowTokens(p.token); err != nil {
+				c.Tokens, err = secrets.FollowTokens(p.token)
+				if err != nil {
 					return err
 				}
 			}
 			if p.ca != "" {
-				if c.CAs, err = secrets.FollowCA(p.ca); err != nil {
+				c.CAs, err = secrets.FollowCA(p.ca)
+				if err != nil {
 					return err
 				}
 				c.TLS = &tls.Config{MinVersion: tls.VersionTLS13}

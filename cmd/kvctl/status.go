@@ -176,7 +176,8 @@ func (p *program) checkOneCluster(ctx context.Context, seen []replica) error {
 			r, isReady := p.probe(ctx, at)
 			mu.Lock()
 			defer mu.Unlock()
-			if seen = append(seen, r); isReady {
+			seen = append(seen, r)
+			if isReady {
 				ready = append(ready, at)
 			}
 		})

@@ -59,7 +59,8 @@ func (r *lockRun) supervise(l *client.Lock, child *exec.Cmd, signals <-chan os.S
 			if j.adopts && !child.ProcessState.Exited() {
 				j.endOrphans(r.ttl/10, lost == nil)
 			}
-			if _ = socket.SetReadDeadline(time.Now().Add(time.Second)); <-gaveUp {
+			_ = socket.SetReadDeadline(time.Now().Add(time.Second))
+			if <-gaveUp {
 				return &lockError{code: exitLockLost, err: errUnresponsive} // unless the lock knows the cause
 			}
 			return j.result()
@@ -98,7 +99,8 @@ func startGuard(cmd *exec.Cmd, ttl time.Duration) (*os.File, error) {
 
 // endOrphans ends the processes that a killed guard has left behind. After a loss, their grace period has already begun.
 func (j *job) endOrphans(grace time.Duration, lost bool) {
-	if j.terminate(); lost {
+	j.terminate()
+	if lost {
 		grace = 0
 	}
 	for began := time.Now(); len(j.doomed) > 0 && time.Since(began) < grace+killTime; time.Sleep(10 * time.Millisecond) {

@@ -58,7 +58,8 @@ func releaseWhenIdle() {
 	idle := 0
 	for range time.Tick(idleInterval) {
 		before := used
-		if used, idle = cputime.Process(), idle+1; used-before >= idleCPU {
+		used, idle = cputime.Process(), idle+1
+		if used-before >= idleCPU {
 			idle = 0
 		}
 		if allocated := readMetric("/gc/heap/allocs:bytes"); idle >= 2 && allocated-released > garbageBytesMin {

@@ -56,7 +56,8 @@ func TestRefetchSetsAsideACompactedCopy(t *testing.T) {
 		t.Fatalf("refetch exits with %d", code)
 	}
 	r.start("bbolt")
-	if r.wantKeys(1); r.resumed != 0 {
+	r.wantKeys(1)
+	if r.resumed != 0 {
 		t.Errorf("the store has resumed from entry %d", r.resumed)
 	}
 }
@@ -69,7 +70,8 @@ func TestSwitchOfEngineIsReported(t *testing.T) {
 	for engine := range engines {
 		var log strings.Builder
 		r.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		if reportEngine(engine, &r.config); strings.Contains(log.String(), "has used --engine bbolt") != (engine == memory) {
+		reportEngine(engine, &r.config)
+		if strings.Contains(log.String(), "has used --engine bbolt") != (engine == memory) {
 			t.Errorf("with %s, the log has %q", engine, &log)
 		}
 	}

@@ -32,7 +32,8 @@ func TestForeignEngineFilesSurvive(t *testing.T) {
 	for _, name := range []string{"engine", "engine/src/main.c", "engine.compact", "keys.db", "keys.db.compact"} {
 		for engine := range engines {
 			dir, taken := t.TempDir(), strings.HasPrefix(name, keysFile)
-			if write(t, filepath.Join(dir, name), "precious"); !taken {
+			write(t, filepath.Join(dir, name), "precious")
+			if !taken {
 				write(t, filepath.Join(dir, "log", "LOCK"), "")
 			}
 			_, closer, err := newStore(engine, &server.Config{Dir: dir})
@@ -148,7 +149,8 @@ func TestEnginesResumeAndSwitch(t *testing.T) {
 	scratch, keys := filepath.Join(r.config.Dir, engineFile), filepath.Join(r.config.Dir, keysFile)
 	for n, engine := range []string{memory, "bbolt", "bbolt", memory, "bbolt"} {
 		r.start(engine)
-		if r.wantKeys(n); (r.resumed > 0) != (n == 2) {
+		r.wantKeys(n)
+		if (r.resumed > 0) != (n == 2) {
 			t.Errorf("start %d, with %s, resumes from entry %d", n, engine, r.resumed)
 		}
 		if _, err := os.Stat(scratch); err == nil {

@@ -29,7 +29,8 @@ func TestMemoryIsDivided(t *testing.T) {
 		{storeOptions{"bbolt", 9000 * mib, 240 * mib}, 0, 9000 * mib, 60 * mib, 40 * mib},
 	} {
 		config, o := server.Config{LogMemoryBytes: c.logFlag}, kvserver.Options{}
-		if c.store.limit(&config, &o); o.QuotaBytes != c.quota || o.MemoryBytes != c.index || config.LogMemoryBytes != c.logInMemory {
+		c.store.limit(&config, &o)
+		if o.QuotaBytes != c.quota || o.MemoryBytes != c.index || config.LogMemoryBytes != c.logInMemory {
 			t.Errorf("%+v: got %d, %d and %d", c, o.QuotaBytes, o.MemoryBytes, config.LogMemoryBytes)
 		}
 	}
@@ -49,7 +50,8 @@ func TestLogGrowsOnlyWithAStoreInMemory(t *testing.T) {
 		{storeOptions{"bbolt", 0, 6 * gib}, 0, 0},
 	} {
 		config := server.Config{LogMemoryBytes: c.logFlag}
-		if c.store.limit(&config, &kvserver.Options{}); config.LogMemoryPercent != c.percent {
+		c.store.limit(&config, &kvserver.Options{})
+		if config.LogMemoryPercent != c.percent {
 			t.Errorf("%+v: got %d%%", c, config.LogMemoryPercent)
 		}
 	}

@@ -33,7 +33,8 @@ func (s *site) translate(text string) string {
 	return manualAddress.ReplaceAllStringFunc(text, func(a string) string {
 		if s.mapped[a] == "" {
 			var err error
-			if s.mapped[a], err = loopback.Free(); err != nil {
+			s.mapped[a], err = loopback.Free()
+			if err != nil {
 				s.t.Fatal(err)
 			}
 		}

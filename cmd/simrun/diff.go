@@ -86,7 +86,8 @@ func (p *program) printDivergence(at *campaign.Parting, names []string) error {
 	}
 	show(at.Before)
 	for i, name := range names {
-		if text += "then " + name + ":\n"; len(at.After[i]) == 0 {
+		text += "then " + name + ":\n"
+		if len(at.After[i]) == 0 {
 			text += "  (end of run)\n"
 		}
 		show(at.After[i])

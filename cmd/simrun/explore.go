@@ -193,7 +193,8 @@ func (p *program) exploreScope(ctx context.Context, scope explore.Scope, o explo
 	line, logged := newStatusLine(p.stderr, p.json), time.Duration(0)
 	defer line.clear()
 	o.Progress = func(now explore.Progress) {
-		if line.show(scope.Name + ": " + now.Text()); !line.on && now.Elapsed >= logged+30*time.Second {
+		line.show(scope.Name + ": " + now.Text())
+		if !line.on && now.Elapsed >= logged+30*time.Second {
 			logged = now.Elapsed
 			fmt.Fprintf(p.stderr, "simrun: %s: %s\n", scope.Name, now.Text())
 		}
@@ -236,7 +237,8 @@ func (o *exploreOutput) violated() bool {
 }
 
 func (o *exploreOutput) result(r *explore.Result) {
-	if o.results = append(o.results, r); o.json {
+	o.results = append(o.results, r)
+	if o.json {
 		o.note(campaign.WriteLine(o.stdout, r))
 		return
 	}
@@ -264,7 +266,8 @@ func (o *exploreOutput) summary(scopes []string) error {
 	case explore.Incomplete:
 		s.ExitCode = campaign.ExitInterrupted
 	}
-	if o.code = s.ExitCode; o.json {
+	o.code = s.ExitCode
+	if o.json {
 		o.note(campaign.WriteLine(o.stdout, s))
 	} else {
 		_, err := io.WriteString(o.stdout, "\n"+s.Text())

@@ -57,7 +57,8 @@ exit code is 1 if any of them still fails.`, fate.Tries),
 			} else {
 				fix = fate.TryFix(ctx, s.Repro.Tape, kept.Places, o)
 			}
-			switch line.clear(); {
+			line.clear()
+			switch {
 			case found != nil:
 				return p.printFate(s, out, fateline.Of(out.Result, found))
 			case fix != nil:

@@ -56,13 +56,15 @@ removes a feature and changes nothing else: --focus=-clock. The features are:
 				return err
 			}
 			var err error
-			if o.Scenario, err = readScenario(scenario); err != nil {
+			o.Scenario, err = readScenario(scenario)
+			if err != nil {
 				return err
 			}
 			if o.Scenario != nil && o.Scenario.Decisions != nil && o.Seeds != 1 {
 				return fmt.Errorf("%s has decisions, so all seeds make the same run: add --seeds 1, or remove the decisions", scenario)
 			}
-			if o.Shard, err = p.shardOf(shard); err != nil {
+			o.Shard, err = p.shardOf(shard)
+			if err != nil {
 				return err
 			}
 			if err := o.Check(); err != nil {

@@ -224,7 +224,8 @@ func (p *program) shrinkFailures(ctx context.Context, s *campaign.Summary) error
 		if failed.Folder == "" || done[kind] {
 			continue
 		}
-		if done[kind] = true; len(done) > huntShrinkKinds || ctx.Err() != nil {
+		done[kind] = true
+		if len(done) > huntShrinkKinds || ctx.Err() != nil {
 			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a different way; to shrink it: %sshrink %s\n",
 				failed.Seed, campaign.SimrunCommand(), campaign.ShellQuote(failed.Folder))
 			continue

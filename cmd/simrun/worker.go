@@ -60,7 +60,8 @@ func (p *program) withTemporaryDir(use func(ctx context.Context, tmp string) err
 		return internal(err)
 	}
 	defer os.RemoveAll(tmp)
-	if err = use(ctx, tmp); ctx.Err() != nil {
+	err = use(ctx, tmp)
+	if ctx.Err() != nil {
 		p.code, err = campaign.ExitInterrupted, nil
 	}
 	return err

@@ -53,7 +53,8 @@ and the same Go release.`,
 				return err
 			}
 			var err error
-			if o.Shard, err = c.shardOf(shard); err != nil {
+			o.Shard, err = c.shardOf(shard)
+			if err != nil {
 				return err
 			}
 			if err := errors.Join(o.Check(), campaign.CheckDir(o.Dir)); err != nil {

@@ -87,7 +87,8 @@ func (c *workerCommands) replayPlan(target string, timeline bool) error {
 		outcome.Command = workerReplayCommand(c.name, target)
 		if hash := fmt.Sprintf("%016x", run.Hash); saved.Hash != "" && hash != saved.Hash {
 			outcome.Drift = fmt.Sprintf("the run has the hash %s, but the saved one had %s", hash, saved.Hash)
-			if fmt.Fprintln(c.stderr, "simrun:", outcome.Drift); !outcome.Failed() {
+			fmt.Fprintln(c.stderr, "simrun:", outcome.Drift)
+			if !outcome.Failed() {
 				outcome.ExitCode = campaign.ExitDrift
 			}
 		}

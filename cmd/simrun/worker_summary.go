@@ -62,7 +62,8 @@ func (p *program) workerResult(s *campaign.Summary) error {
 	var table strings.Builder
 	var missing []string
 	for _, m := range marks {
-		if seeds[m.Name] = s.Reached[m.Name]; seeds[m.Name] == 0 {
+		seeds[m.Name] = s.Reached[m.Name]
+		if seeds[m.Name] == 0 {
 			missing = append(missing, m.Name)
 		}
 		if p.marks {

@@ -122,7 +122,8 @@ func TestDocs(t *testing.T) {
 		args, want, _ := strings.Cut(e, "\n")
 		want, _, _ = strings.Cut(want, "```")
 		var out bytes.Buffer
-		if run(strings.Fields(args), &out, &out); out.String() != want {
+		run(strings.Fields(args), &out, &out)
+		if out.String() != want {
 			t.Errorf("waldump %s says\n%s\nand the page\n%s", args, out.String(), want)
 		}
 	}

@@ -216,7 +216,8 @@ func TestEqualComparesEveryField(t *testing.T) {
 		"members":  func(o *Configuration) { o.Members[0].Address = "two" },
 	} {
 		o := c.Clone()
-		if change(&o); o.Equal(&c) || c.Equal(&o) {
+		change(&o)
+		if o.Equal(&c) || c.Equal(&o) {
 			t.Errorf("another %s makes no difference", name)
 		}
 	}

@@ -62,7 +62,8 @@ func TestIDsInAnyOrder(t *testing.T) {
 					used = append(used, op.ID)
 				}
 			}
-			if c = finish(next, &index); ordered {
+			c = finish(next, &index)
+			if ordered {
 				closed = slices.Max(used)
 			}
 			for _, id := range used {

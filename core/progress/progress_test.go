@@ -145,7 +145,8 @@ func TestProbeTakenInPart(t *testing.T) {
 		if ready := p.Probed(tt.match, news); ready != tt.ready || p.Busy != tt.busy || p.Next != tt.next {
 			t.Errorf("match %d: ready %t, %+v", tt.match, ready, p)
 		}
-		if p.BecomeReplicate(); p.Busy {
+		p.BecomeReplicate()
+		if p.Busy {
 			t.Error("busy, and streams")
 		}
 	}

@@ -68,7 +68,8 @@ func TestSumsAreExactThroughKillsAndANewHost(t *testing.T) {
 		hosts[i] = &procs.Process{Env: []string{"SHARDED_HOST=1"}, Log: data + ".log",
 			Args: []string{os.Args[0], "-dir", data, "-address", addresses[i], "-founders", strings.Join(addresses[:3], ","), "-tick", "15ms"}}
 		defer func() {
-			if _ = hosts[i].Kill(); t.Failed() {
+			_ = hosts[i].Kill()
+			if t.Failed() {
 				log := hosts[i].Output()
 				t.Logf("host %d:\n%s", i, log[max(len(log)-4000, 0):])
 			}

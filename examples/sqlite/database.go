@@ -48,7 +48,8 @@ const restoringSuffix = ".restoring"
 
 func openDatabase(name, schema string) (_ *database, err error) {
 	d := &database{schema: schema, frozen: make(chan struct{}, 1)}
-	if d.name, err = filepath.Abs(name); err != nil {
+	d.name, err = filepath.Abs(name)
+	if err != nil {
 		return nil, err
 	}
 	if err := d.open(); err != nil {
@@ -58,15 +59,18 @@ func openDatabase(name, schema string) (_ *database, err error) {
 }
 
 func (d *database) open() (err error) {
-	if d.file, err = os.OpenFile(d.name, os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
+	d.file, err = os.OpenFile(d.name, os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
 		return err
 	}
 	// The exclusive lock keeps other processes from making a checkpoint.
 	source := url.URL{Scheme: "file", Path: filepath.ToSlash(d.name), RawQuery: "_locking_mode=EXCLUSIVE&_busy_timeout=200"}
-	if d.pool, err = sql.Open("sqlite3", source.String()); err != nil {
+	d.pool, err = sql.Open("sqlite3", source.String())
+	if err != nil {
 		return err
 	}
-	if d.conn, err = d.pool.Conn(context.Background()); err != nil {
+	d.conn, err = d.pool.Conn(context.Background())
+	if err != nil {
 		return err
 	}
 	d.err, d.inTransaction = nil, false
@@ -74,7 +78,8 @@ func (d *database) open() (err error) {
 	d.checkpoint() // a process that was killed during a commit may have left it readable, but not durable
 	var digest int64
 	d.scan("SELECT digest FROM replication", nil, &digest)
-	if d.digest = uint64(digest); d.err != nil {
+	d.digest = uint64(digest)
+	if d.err != nil {
 		return d.err
 	}
 	if err := os.Remove(d.name + restoringSuffix); !errors.Is(err, fs.ErrNotExist) {
@@ -150,7 +155,8 @@ func (d *database) Committed() (record []byte, err error) {
 // checkpoint moves everything that is committed into the main file.
 func (d *database) checkpoint() {
 	var busy, frames, moved int
-	if d.scan("PRAGMA wal_checkpoint(TRUNCATE)", nil, &busy, &frames, &moved); busy != 0 {
+	d.scan("PRAGMA wal_checkpoint(TRUNCATE)", nil, &busy, &frames, &moved)
+	if busy != 0 {
 		d.err = errors.New("the database is too busy for a checkpoint")
 	}
 }
@@ -161,7 +167,8 @@ func (d *database) Snapshot() io.WriterTo {
 	d.checkpoint()
 	s := &snapshot{file: d.file, release: sync.OnceFunc(d.thaw)}
 	info, err := d.file.Stat()
-	if d.err = cmp.Or(d.err, err); d.err == nil {
+	d.err = cmp.Or(d.err, err)
+	if d.err == nil {
 		s.size = info.Size()
 	}
 	return s

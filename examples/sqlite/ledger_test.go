@@ -85,7 +85,8 @@ func TestSnapshotIsUnaffectedByCommits(t *testing.T) {
 
 	must(target.deposit(service.Entry{}, Payment{To: "ann", Amount: 50}))
 	must(0, target.Restore(&data))
-	if want(target, 1, "first"); target.Digest() != digest {
+	want(target, 1, "first")
+	if target.Digest() != digest {
 		t.Error("the restored digest differs")
 	}
 	must(0, target.Restore(new(bytes.Buffer)))

@@ -53,7 +53,8 @@ func newCluster(t *testing.T, flags ...string) (all []*process, c *service.Clien
 	cluster := must(procs.NewCluster(t.TempDir(), 3, loopback.Free))
 	cluster.Found(must(os.Executable()), flags...)
 	t.Cleanup(func() {
-		if _ = cluster.Kill(); t.Failed() {
+		_ = cluster.Kill()
+		if t.Failed() {
 			t.Log(cluster.Output())
 		}
 	})
@@ -72,7 +73,8 @@ func (p *process) start() {
 
 // kill ends the process at once, and returns the CPU time of its latest run.
 func (p *process) kill() (cpu time.Duration) {
-	if _ = p.Kill(); p.State != nil {
+	_ = p.Kill()
+	if p.State != nil {
 		cpu = p.State.UserTime() + p.State.SystemTime()
 	}
 	return cpu
@@ -135,7 +137,8 @@ func (b *books) pay(t *testing.T, c *service.Client, receiptBytes int, done func
 				to, amount := mathrand.IntN(payers), 1+mathrand.Int64N(100)
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				_, err := Transfer.Call(ctx, c, Payment{From: fmt.Sprint(from), To: fmt.Sprint(to), Amount: amount, Receipt: receipt})
-				if cancel(); err != nil {
+				cancel()
+				if err != nil {
 					t.Errorf("a transfer: %v", err)
 					return
 				}
@@ -223,7 +226,8 @@ func TestLargeLedger(t *testing.T) {
 	checkHeap := func(what string, p *process) {
 		// The runtime never lowers this figure, so it is at least the peak.
 		heap := p.metric(t, "go_memstats_heap_sys_bytes")
-		if t.Logf("%s: at most %.0f MiB of heap", what, heap/(1<<20)); heap > heapMax {
+		t.Logf("%s: at most %.0f MiB of heap", what, heap/(1<<20))
+		if heap > heapMax {
 			t.Errorf("%s: the heap exceeds %d MiB", what, heapMax>>20)
 		}
 	}

@@ -49,7 +49,8 @@ func checkRelease(t *testing.T, archive fs.FS, source string) {
 		must(0, os.CopyFS(p.Data, must(fs.Sub(archive, source))))
 	}
 	t.Cleanup(func() {
-		if p.kill(); t.Failed() {
+		p.kill()
+		if t.Failed() {
 			t.Log(p.Output())
 		}
 	})

@@ -260,7 +260,8 @@ func (s *Seat) Withholds(m *core.Message) bool {
 	if s == nil {
 		return false
 	}
-	if s.tie.noteSent(m); m.Kind != core.KindInstallSnapshot {
+	s.tie.noteSent(m)
+	if m.Kind != core.KindInstallSnapshot {
 		return false
 	}
 	c, b, now := m.InstallSnapshot, s.Budgets, time.Now()

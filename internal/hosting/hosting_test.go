@@ -28,7 +28,8 @@ func TestStuckSavesLoseTheirTurns(t *testing.T) {
 		for range SnapshotsMax {
 			defer s.AwaitSave(nil)()
 		}
-		if s.AwaitSave(nil)(); time.Since(begin) != saveLease {
+		s.AwaitSave(nil)()
+		if time.Since(begin) != saveLease {
 			t.Errorf("a save has waited for %v", time.Since(begin))
 		}
 	})

@@ -113,7 +113,8 @@ func open(path string, logger *slog.Logger, o tailstore.Options, age time.Durati
 	o.SetAside = func() error { return copyFiles(dir, aside) }
 	j := &Journal{dir: dir, logger: logger, tailAge: age, wake: make(chan struct{}, 1), stop: make(chan struct{}),
 		done: make(chan struct{}), owners: map[logtail.Life]*member{}}
-	if j.file, j.table, err = tailstore.Open(scarceDir{dir}, o); err != nil {
+	j.file, j.table, err = tailstore.Open(scarceDir{dir}, o)
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the journal in %s: %w", path, err), dir.Close())
 	}
 	if j.file.Damage != nil {
@@ -201,7 +202,8 @@ func (j *Journal) run() {
 			})
 		}
 		wasFull := full
-		switch full = errors.Is(err, replica.ErrFull); {
+		full = errors.Is(err, replica.ErrFull)
+		switch {
 		case err == nil && wasFull:
 			j.logger.Info("the journal is being written again")
 		case err != nil && !(full && wasFull):
@@ -233,19 +235,22 @@ func (j *Journal) gather() {
 func (j *Journal) write(spare *[]byte) (image tailstore.Image, err error) {
 	j.mu.Lock()
 	b, changes := j.next, j.table.Take(*spare)
-	if j.next = nil; j.file.Due() {
+	j.next = nil
+	if j.file.Due() {
 		image = j.table.Image()
 	}
 	j.mu.Unlock()
 	err = j.file.Write(changes)
-	if *spare = changes; cap(changes) > 1<<20 {
+	*spare = changes
+	if cap(changes) > 1<<20 {
 		*spare = nil
 	}
 	if b == nil {
 		return image, err
 	}
 	j.mu.Lock()
-	if b.durable = err == nil; b.durable {
+	b.durable = err == nil
+	if b.durable {
 		j.status.Syncs++
 		j.status.Writes += b.tails
 	}
@@ -271,7 +276,8 @@ func (j *Journal) pause() bool {
 func (j *Journal) bypass(on bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.status.Bypassed = on; j.next != nil {
+	j.status.Bypassed = on
+	if j.next != nil {
 		j.table.Take(nil)
 		close(j.next.done)
 		j.next = nil

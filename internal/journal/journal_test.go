@@ -208,11 +208,13 @@ func TestGroupsShareASyncAndWaitForIt(t *testing.T) {
 				}
 			}()
 		}
-		if synctest.Wait(); done.Load() != 0 {
+		synctest.Wait()
+		if done.Load() != 0 {
 			t.Errorf("%d writes are acknowledged before any sync has returned", done.Load())
 		}
 		close(gate)
-		if synctest.Wait(); done.Load() != 20 || h.syncs.Load()-before > 2 || h.Status().Writes != 20 {
+		synctest.Wait()
+		if done.Load() != 20 || h.syncs.Load()-before > 2 || h.Status().Writes != 20 {
 			t.Errorf("%d writes with %d syncs; %+v", done.Load(), h.syncs.Load()-before, h.Status())
 		}
 		h.checkSurvives(groups)
@@ -223,14 +225,17 @@ func TestTheOnlyBusyGroupBypassesTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := startHost(t, t.TempDir(), small)
 		groups := h.groups(1)
-		if rounds(t, 20, 16, groups[0]); h.Status().Writes != 0 {
+		rounds(t, 20, 16, groups[0])
+		if h.Status().Writes != 0 {
 			t.Errorf("the only group: %+v", h.Status())
 		}
 		groups = append(groups, h.group("1"))
-		if rounds(t, 20, 16, groups[1]); h.Status().Writes != aloneStores {
+		rounds(t, 20, 16, groups[1])
+		if h.Status().Writes != aloneStores {
 			t.Errorf("one busy group: %+v", h.Status())
 		}
-		if rounds(t, 5, 16, groups...); h.Status().Writes != aloneStores+10 {
+		rounds(t, 5, 16, groups...)
+		if h.Status().Writes != aloneStores+10 {
 			t.Errorf("two busy groups: %+v", h.Status())
 		}
 		h.checkSurvives(groups)

@@ -75,7 +75,8 @@ func (l *Log) Close() error {
 	m := &l.member
 	m.lock()
 	defer m.unlock()
-	if m.disarm(); !m.closed {
+	m.disarm()
+	if !m.closed {
 		m.closed = true
 		m.j.members.Add(-1)
 	}
@@ -130,7 +131,8 @@ func (m *member) Store(t *logtail.Tail) bool {
 	if j.latest != m {
 		j.latest, j.streak = m, 0
 	}
-	if j.streak = min(j.streak, aloneStores) + 1; j.streak > aloneStores || j.status.Bypassed || !j.table.Add(t) {
+	j.streak = min(j.streak, aloneStores) + 1
+	if j.streak > aloneStores || j.status.Bypassed || !j.table.Add(t) {
 		j.mu.Unlock()
 		return false
 	}

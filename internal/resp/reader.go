@@ -103,14 +103,16 @@ func (r *Reader) Size() int { return len(r.buf) }
 
 // Fill blocks until more bytes have arrived.
 func (r *Reader) Fill() error {
-	if r.all = r.all[:0]; cap(r.all) > argsKept {
+	r.all = r.all[:0]
+	if cap(r.all) > argsKept {
 		r.all = nil
 	}
 	if cap(r.args) > argsKept && len(r.args) == 0 {
 		r.args = nil
 	}
 	if r.begin == r.end {
-		if r.begin, r.end = 0, 0; len(r.buf) > bufferKept {
+		r.begin, r.end = 0, 0
+		if len(r.buf) > bufferKept {
 			r.buf = nil
 		}
 	}

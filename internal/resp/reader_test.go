@@ -100,7 +100,8 @@ func TestMemoryFollowsWhatArrives(t *testing.T) {
 		}
 		return args
 	}
-	if fill(); r.Size() > bufferMin {
+	fill()
+	if r.Size() > bufferMin {
 		t.Errorf("%d bytes for a promise", r.Size())
 	}
 	for fill() == nil {
@@ -108,7 +109,8 @@ func TestMemoryFollowsWhatArrives(t *testing.T) {
 			t.Errorf("%d bytes for %d", r.Size(), r.Buffered())
 		}
 	}
-	if fill(); r.Size() > bufferKept {
+	fill()
+	if r.Size() > bufferKept {
 		t.Errorf("%d bytes are kept", r.Size())
 	}
 }

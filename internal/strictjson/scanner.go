@@ -85,7 +85,8 @@ func (s *scanner) separator() bool {
 	if c.used && !s.accept(",") {
 		return s.fail(wantComma)
 	}
-	if c.used = true; c.closer == ']' {
+	c.used = true
+	if c.closer == ']' {
 		return true
 	}
 	s.space()
@@ -132,7 +133,8 @@ func (s *scanner) word(word string) bool {
 
 func (s *scanner) number() bool {
 	const digits = "0123456789"
-	if s.accept("-"); !s.accept("0") && !s.acceptRun(digits) || s.accept(".") && !s.acceptRun(digits) {
+	s.accept("-")
+	if !s.accept("0") && !s.acceptRun(digits) || s.accept(".") && !s.acceptRun(digits) {
 		return false
 	}
 	if s.accept("eE") {

@@ -51,7 +51,8 @@ func Open(file string) (*Engine, error) {
 	e := &Engine{name: file, closed: make(chan struct{}), reclaim: reclaimer{settle: settleTime}}
 	for size := mapBytes(file); ; size >>= 4 {
 		var err error
-		if e.file, err = create(file, size, false); err == nil {
+		e.file, err = create(file, size, false)
+		if err == nil {
 			return e, nil
 		}
 		if size == 0 {
@@ -147,7 +148,8 @@ func (e *Engine) read(visiting *bool, f func() error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.err == nil && e.file.unverified != nil && isClosed(e.verified) {
-		if e.file.unverified = nil; e.damage != nil {
+		e.file.unverified = nil
+		if e.damage != nil {
 			e.err = fmt.Errorf("bolt: %s: %w", e.name, e.damage)
 		}
 	}
@@ -199,7 +201,8 @@ func (e *Engine) set(key, value []byte) error {
 		if err := e.file.set(key, value); err != nil {
 			return err
 		}
-		if e.mirror(key, value); e.file.due() {
+		e.mirror(key, value)
+		if e.file.due() {
 			return e.commit()
 		}
 		return nil

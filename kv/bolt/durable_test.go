@@ -46,7 +46,8 @@ type savingOften struct {
 }
 
 func (s *savingOften) Put(key, value []byte) error {
-	if s.puts++; s.puts%61 == 0 {
+	s.puts++
+	if s.puts%61 == 0 {
 		if err := s.Save(nil); err != nil {
 			return err
 		}

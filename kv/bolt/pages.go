@@ -135,7 +135,8 @@ func (p *page) bytes(at, length int64) ([]byte, error) {
 // inline returns the page within a bucket's value.
 func (p *page) inline(e element) (inner *page, err error) {
 	inner = &page{id: p.id, file: p.file, offset: p.offset + e.valueAt() + bucketBytes, size: e.valueLength - bucketBytes}
-	if inner.head, err = inner.bytes(0, headerBytes); err == nil {
+	inner.head, err = inner.bytes(0, headerBytes)
+	if err == nil {
 		inner.parseHeader()
 	}
 	return inner, err

@@ -84,7 +84,8 @@ func (e *Engine) step() (pause time.Duration, more bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	r, f := &e.reclaim, e.file
-	if r.running = e.hasWork(); !r.running {
+	r.running = e.hasWork()
+	if !r.running {
 		return 0, false
 	}
 	mayCompact := r.retired == nil && time.Since(r.failed) >= r.retryAfter()
@@ -161,7 +162,8 @@ func (e *Engine) beginCompaction() {
 			next, err = create(name, 0, durable) // a middling map could take the address space that the heap needs
 		}
 	})
-	if r.next, r.copied, r.waitedAt = next, nil, 0; err != nil {
+	r.next, r.copied, r.waitedAt = next, nil, 0
+	if err != nil {
 		r.fail(err)
 	}
 }
@@ -229,7 +231,8 @@ func (e *Engine) finishCompaction() {
 // abandonCompaction removes the copy, and reports whether there was one.
 func (e *Engine) abandonCompaction() bool {
 	next := e.reclaim.next
-	if e.reclaim.next = nil; next != nil {
+	e.reclaim.next = nil
+	if next != nil {
 		_ = next.close() // nothing depends on it
 	}
 	return next != nil

@@ -214,7 +214,8 @@ type heapWatcher struct {
 }
 
 func (w *heapWatcher) Write(b []byte) (int, error) {
-	if w.unseen += len(b); w.unseen >= 16<<20 {
+	w.unseen += len(b)
+	if w.unseen >= 16<<20 {
 		var m runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&m)

@@ -77,7 +77,8 @@ var errHeader = fmt.Errorf("%w: its header is corrupt", kv.ErrDamaged)
 func (f *file) load() error {
 	b, err := f.readRecord(savedName)
 	anchor, anchorErr := f.readRecord(anchorName)
-	if f.anchor, err = anchor, cmp.Or(err, anchorErr); err != nil {
+	f.anchor, err = anchor, cmp.Or(err, anchorErr)
+	if err != nil {
 		return err
 	} else if b == nil {
 		first, err := f.seek(nil)
@@ -104,7 +105,8 @@ func (f *file) load() error {
 		f.spans, b = append(f.spans, span{bytes.Clone(b[:length]), generation}), b[length:]
 		f.generation = max(f.generation, generation)
 	}
-	if f.header = b; !intact || len(f.spans) == 0 || len(f.spans[0].start) > 0 {
+	f.header = b
+	if !intact || len(f.spans) == 0 || len(f.spans[0].start) > 0 {
 		return errHeader
 	}
 	return nil
@@ -150,7 +152,8 @@ const lockTimeout = 200 * time.Millisecond
 func reopen(name string, deferFrom int64) (f *file, err error) {
 	f = newFile(name, true)
 	err = guarded(name, nil, func() (err error) {
-		if f.unverified, err = verifyFile(name, deferFrom); err != nil {
+		f.unverified, err = verifyFile(name, deferFrom)
+		if err != nil {
 			return err
 		}
 		for size := mapBytes(name); ; size >>= 4 {
@@ -159,7 +162,8 @@ func reopen(name string, deferFrom int64) (f *file, err error) {
 				f.handle, err = os.OpenFile(name, flag&^os.O_CREATE, mode)
 				return f.handle, err
 			}
-			if f.db, err = bbolt.Open(name, 0o600, &o); err == nil {
+			f.db, err = bbolt.Open(name, 0o600, &o)
+			if err == nil {
 				break
 			} else if size == 0 || !errors.Is(err, syscall.ENOMEM) {
 				return openError(err)

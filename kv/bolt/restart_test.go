@@ -119,7 +119,8 @@ func TestReadsOfAnUnverifiedFile(t *testing.T) {
 		}
 		defer d.Close()
 		got, readErr := readAll(d, s.keys)
-		if d.engine.verifyInBackground(d.engine.file.unverified); d.engine.damage == nil && what != "nothing" {
+		d.engine.verifyInBackground(d.engine.file.unverified)
+		if d.engine.damage == nil && what != "nothing" {
 			return readErr // the structure is valid, and the store's checksums cover the rest
 		}
 		if len(got) > len(want) || !slices.Equal(got, want[:len(got)]) || readErr == nil && len(got) != len(want) {
@@ -177,7 +178,8 @@ func TestLargeStoreResumesWithoutReadingItsKeys(t *testing.T) {
 		t.Helper()
 		d := &counting{Durable: openDurable(t, name)}
 		m, err := kv.Resume(kv.DefaultLimits(), d)
-		if check(t, err); d.engine.verified == nil || d.read < readsMin || d.read > readsMax {
+		check(t, err)
+		if d.engine.verified == nil || d.read < readsMin || d.read > readsMax {
 			t.Fatalf("Resume has read %d keys, want %d to %d", d.read, readsMin, readsMax)
 		}
 		return d, m

@@ -239,7 +239,8 @@ func (v *verifier) node(id uint64, depth int, first []byte) (*page, []element, e
 	if err != nil {
 		return nil, nil, err
 	}
-	if v.levels[depth].elements = elements; len(elements) == 0 {
+	v.levels[depth].elements = elements
+	if len(elements) == 0 {
 		return nil, nil, damagedPage(id, "is empty")
 	}
 	// bbolt finds a page in its parent by this key. If they differed, a commit would leave the parent both versions.
@@ -266,7 +267,8 @@ func (v *verifier) verifyBranch(p *page, elements []element, depth int, names []
 		if v.neighbors && own > 0 && before != nil {
 			err = v.verifyTree(elements[i-1].child, depth+1, before, nil)
 		}
-		if before = key; err == nil && (v.claimed != nil || own > 0 || v.neighbors && touched) {
+		before = key
+		if err == nil && (v.claimed != nil || own > 0 || v.neighbors && touched) {
 			before, err = nil, v.verifyTree(elements[i].child, depth+1, key, names[:own])
 		}
 		key, names, touched = next, names[own:], own > 0

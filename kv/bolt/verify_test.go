@@ -43,7 +43,8 @@ func newSpecimen(t *testing.T, keys int) *specimen {
 			if i%16 == 15 {
 				size = 2 * s.pageSize
 			}
-			if put(t, m, key, bytes.Repeat([]byte("v"), size)); save == 0 {
+			put(t, m, key, bytes.Repeat([]byte("v"), size))
+			if save == 0 {
 				s.keys = append(s.keys, key)
 			}
 		}
@@ -116,15 +117,20 @@ func (r *trial) try(what string, data []byte, digests ...uint64) {
 	}
 	if err != nil {
 		left, readErr := os.ReadFile(r.name)
-		if r.refused++; !errors.Is(err, kv.ErrDamaged) || !bytes.Equal(left, data) {
+		r.refused++
+		if !errors.Is(err, kv.ErrDamaged) || !bytes.Equal(left, data) {
 			t.Fatalf("%s: the error is %v; the file has changed: %t (%v)", what, err, !bytes.Equal(left, data), readErr)
 		}
-	} else if r.accepted++; !slices.Contains(digests, m.Digest()) {
-		t.Fatalf("%s: the file is accepted with another state", what)
-	} else if err := r.rewrite(d, m); err != nil {
-		t.Fatalf("%s: the file is accepted, and then: %v", what, err)
+	} else {
+		r.accepted++
+		if !slices.Contains(digests, m.Digest()) {
+			t.Fatalf("%s: the file is accepted with another state", what)
+		} else if err := r.rewrite(d, m); err != nil {
+			t.Fatalf("%s: the file is accepted, and then: %v", what, err)
+		}
 	}
-	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 32<<20 {
+	runtime.ReadMemStats(&after)
+	if after.TotalAlloc-before.TotalAlloc > 32<<20 {
 		t.Fatalf("%s: %d MiB were allocated", what, (after.TotalAlloc-before.TotalAlloc)>>20)
 	}
 }
@@ -161,7 +167,8 @@ func TestEveryDamageIsRefusedOrHarmless(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := &trial{specimen: newSpecimen(t, keys), t: t, name: filepath.Join(testsize.TempDir(t), "keys")}
 			draw, last := rand.New(rand.NewPCG(1, uint64(keys))), r.digests[0]
-			if r.try("nothing", r.data, last); r.accepted != 1 {
+			r.try("nothing", r.data, last)
+			if r.accepted != 1 {
 				t.Fatal("the intact file is refused")
 			}
 			flip := func(at int, digests ...uint64) {
@@ -230,7 +237,8 @@ func TestLongFreeList(t *testing.T) {
 		}))
 	}
 	stats := db.Stats()
-	if check(t, db.Close()); stats.FreePageN+stats.PendingPageN < longFreeList {
+	check(t, db.Close())
+	if stats.FreePageN+stats.PendingPageN < longFreeList {
 		t.Fatalf("only %d pages are free", stats.FreePageN+stats.PendingPageN)
 	}
 	_, err = verifyFile(name, math.MaxInt64)

@@ -157,7 +157,8 @@ func (c *cursor) pass(key []byte) {
 }
 
 func (c *cursor) arrive(name, value []byte) {
-	if c.key, c.value = nil, value; name != nil && bytes.Compare(name, c.end) < 0 {
+	c.key, c.value = nil, value
+	if name != nil && bytes.Compare(name, c.end) < 0 {
 		c.key = name[c.prefix:]
 	}
 }

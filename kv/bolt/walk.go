@@ -45,7 +45,8 @@ func (v *verifier) walk(w *walk, id uint64, depth int, first, limit []byte) (mor
 	}
 	keys := make([][]byte, len(elements), len(elements)+1)
 	for i, e := range elements {
-		if keys[i], err = p.bytes(e.keyAt, e.keyLength); err != nil {
+		keys[i], err = p.bytes(e.keyAt, e.keyLength)
+		if err != nil {
 			return false, err
 		}
 		if e.flags != 0 || i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0 || limit != nil && bytes.Compare(keys[i], limit) >= 0 {

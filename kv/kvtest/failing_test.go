@@ -20,7 +20,8 @@ type failing struct {
 }
 
 func (f *failing) call() error {
-	if f.left--; f.left < 0 {
+	f.left--
+	if f.left < 0 {
 		return errFull
 	}
 	return nil

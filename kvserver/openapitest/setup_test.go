@@ -52,7 +52,8 @@ func newValidator(t *testing.T, urls ...string) *validator {
 	for _, url := range urls {
 		doc.AddServer(&openapi3.Server{URL: url})
 	}
-	if v.router, err = gorillamux.NewRouter(doc); err != nil {
+	v.router, err = gorillamux.NewRouter(doc)
+	if err != nil {
 		t.Fatal(err)
 	}
 	openapi3filter.RegisterBodyDecoder("application/vnd.seaworthy.batch", openapi3filter.FileBodyDecoder)

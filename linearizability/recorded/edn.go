@@ -231,7 +231,8 @@ func unescape(rest string) (string, error) {
 	var out []byte
 	for {
 		plain, escape, found := strings.Cut(rest, `\`)
-		if out = append(out, plain...); !found {
+		out = append(out, plain...)
+		if !found {
 			return string(out), nil
 		}
 		if c, ok := escapes[escape[0]]; ok {
@@ -242,7 +243,8 @@ func unescape(rest string) (string, error) {
 		if n == 0 {
 			return "", ednErrorf("unknown escape at %q", `\`+escape)
 		}
-		if rest = escape[n:]; !utf16.IsSurrogate(r) {
+		rest = escape[n:]
+		if !utf16.IsSurrogate(r) {
 			out = utf8.AppendRune(out, r)
 			continue
 		}

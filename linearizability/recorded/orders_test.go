@@ -76,11 +76,13 @@ func random(r *rand.Rand) []tried {
 		o.client, o.call = i, r.IntN(16)
 		o.end = o.call + r.IntN(5)
 		order[i] = i
-		switch o.op = []string{"read", "read", "read", "write", "write", "append", "delete", "cas", "cas"}[r.IntN(9)]; o.op {
+		o.op = []string{"read", "read", "read", "write", "write", "append", "delete", "cas", "cas"}[r.IntN(9)]
+		switch o.op {
 		case "write", "append":
 			o.a = digit()
 		case "cas":
-			if o.a, o.b = digit(), digit(); r.IntN(3) == 0 {
+			o.a, o.b = digit(), digit()
+			if r.IntN(3) == 0 {
 				o.a = ""
 			}
 		}
@@ -99,13 +101,15 @@ func random(r *rand.Rand) []tried {
 			continue
 		}
 		after, answer := o.takes(value)
-		if o.answer = answer; o.op == "read" {
+		o.answer = answer
+		if o.op == "read" {
 			o.read = index + 1
 		} else {
 			index++
 			o.write = index + 1
 		}
-		if value = after; r.IntN(3) == 0 { // a lie
+		value = after
+		if r.IntN(3) == 0 { // a lie
 			o.answer = map[string]string{"read": digit(), "cas": strconv.FormatBool(r.IntN(2) == 0)}[o.op]
 		}
 	}

@@ -35,7 +35,8 @@ func Benchmark(b *testing.B, open func(b *testing.B, dir string) (storage replic
 			b.SetBytes(int64(c.entries * c.bytes))
 			for uncompacted := 0; b.Loop(); {
 				l.append(data)
-				if uncompacted += c.entries * c.bytes; uncompacted >= benchLogBytes {
+				uncompacted += c.entries * c.bytes
+				if uncompacted >= benchLogBytes {
 					l.snapshot(nil)
 					uncompacted = 0
 				}
@@ -59,7 +60,8 @@ func Benchmark(b *testing.B, open func(b *testing.B, dir string) (storage replic
 		for b.Loop() {
 			for at := 0; at < len(state); at += len(chunk) {
 				n, err := l.storage.ReadSnapshot(&l.latest, uint64(at), chunk)
-				if l.must(err); n != min(len(chunk), len(state)-at) {
+				l.must(err)
+				if n != min(len(chunk), len(state)-at) {
 					b.Fatalf("ReadSnapshot at %d returns %d bytes", at, n)
 				}
 			}

@@ -358,7 +358,8 @@ func (o *odometer) next() bool {
 	o.is, o.of = o.is[:o.at], o.of[:o.at]
 	for len(o.is) > 0 {
 		k := len(o.is) - 1
-		if o.is[k]++; o.is[k] < o.of[k] {
+		o.is[k]++
+		if o.is[k] < o.of[k] {
 			return true
 		}
 		o.is, o.of = o.is[:k], o.of[:k]

@@ -157,7 +157,8 @@ func (n *node) boot() Config {
 		},
 		Configure: func(group string, c *server.Config) error {
 			m := &counter{}
-			if c.Machine = m; n.w.configure != nil {
+			c.Machine = m
+			if n.w.configure != nil {
 				if err := n.w.configure(n, group, c); err != nil {
 					return err
 				}

@@ -213,7 +213,8 @@ func TestStoppedReplicaStaysStopped(t *testing.T) {
 		w.add(b, name)
 		w.await("the leader misses it", func() bool { return b.problem(name) == "member_down" })
 		_, err := a.Group(name)
-		if w.refused(err, ErrNoReplica); a.problem(name) != "stopped" {
+		w.refused(err, ErrNoReplica)
+		if a.problem(name) != "stopped" {
 			w.Errorf("the problem is %q", a.problem(name))
 		}
 		w.must(a.Resume(w.ctx(), name))
@@ -277,7 +278,8 @@ func TestLeadersAreSpread(t *testing.T) {
 			sum := 0
 			for _, n := range w.nodes {
 				leading := n.Status(w.ctx()).Leading
-				if sum += leading; leading < 6 || leading > 7 {
+				sum += leading
+				if leading < 6 || leading > 7 {
 					return false
 				}
 			}
@@ -300,7 +302,8 @@ func TestLeadersAreSpread(t *testing.T) {
 			return sum
 		}
 		before := terms()
-		if time.Sleep(10 * time.Second); terms() != before || !even() {
+		time.Sleep(10 * time.Second)
+		if terms() != before || !even() {
 			w.Error("leaders keep moving")
 		}
 	})

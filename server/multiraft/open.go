@@ -15,7 +15,8 @@ func (h *Host) open() (err error) {
 	if _, err := h.dir.ReadIdentity(); err != nil { // a refusal must not leave a journal behind
 		return err
 	}
-	if h.journal, err = journal.Open(h.dir.JournalPath(), h.config.Logger); err != nil {
+	h.journal, err = journal.Open(h.dir.JournalPath(), h.config.Logger)
+	if err != nil {
 		return err
 	}
 	h.dir.Pin()

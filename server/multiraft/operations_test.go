@@ -51,7 +51,8 @@ func TestMovedReplicaReturnsUnderANewID(t *testing.T) {
 		a.start()
 		w.must(a.Create(w.ctx(), name, w.addresses(0, 1, 2)...))
 		_, err := a.handler.execute(w.ctx(), &exchange.Request{Kind: exchange.Create, Group: name, Cluster: old.Cluster, ID: old.ID})
-		if w.refused(err, ErrInvalid); a.hasData(name) {
+		w.refused(err, ErrInvalid)
+		if a.hasData(name) {
 			w.Fatal("the replica is back under its old ID")
 		}
 		if all, err := a.Placement(w.ctx(), d.address); err != nil || !slices.Equal(all[name], w.addresses(1, 2, 3)) {
@@ -144,7 +145,8 @@ func TestLostReplicasAreRebuiltOnlyOnRequest(t *testing.T) {
 		c.wipe()
 		c.start()
 		w.must(c.Create(w.ctx(), names[0], w.addresses(0, 1, 2)...))
-		if time.Sleep(15 * time.Second); len(c.Groups()) > 0 {
+		time.Sleep(15 * time.Second)
+		if len(c.Groups()) > 0 {
 			w.Fatalf("%v have started empty under their old IDs", c.Groups())
 		}
 		for range 2 {
@@ -413,7 +415,8 @@ func TestMovedReplicaNeedsNoAttention(t *testing.T) {
 					return nil
 				}
 			}
-			if w.create(1, 0, 1, 2); !empty {
+			w.create(1, 0, 1, 2)
+			if !empty {
 				w.counts(c, name, 1)
 			}
 			c.crash()

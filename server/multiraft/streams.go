@@ -43,7 +43,8 @@ func (l *launcher) dial(ctx context.Context, r *run, address string) (net.Conn, 
 	}
 	r.mu.Lock()
 	refusals := r.refusals[address]
-	if r.refusals[address]++; err == nil {
+	r.refusals[address]++
+	if err == nil {
 		delete(r.refusals, address)
 	}
 	r.mu.Unlock()

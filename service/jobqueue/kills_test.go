@@ -83,7 +83,8 @@ func newCluster(t *testing.T) (all procs.Cluster, config client.Config) {
 		r.Env, config.Addresses = []string{replicaVariable + "=1"}, append(config.Addresses, r.HTTP)
 	}
 	t.Cleanup(func() {
-		if _ = all.Kill(); t.Failed() {
+		_ = all.Kill()
+		if t.Failed() {
 			t.Log(all.Output())
 		}
 	})
@@ -158,7 +159,8 @@ func TestCountsSurviveKills(t *testing.T) {
 		eventually(t, "progress", func() bool { return w.done.Load() >= goal })
 	}
 	for kill := range kills {
-		if progress(); kill == kills/2 {
+		progress()
+		if kill == kills/2 {
 			running = all
 			start(t, all[3])
 		}

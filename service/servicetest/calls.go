@@ -88,7 +88,8 @@ func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S
 	t.Helper()
 	c := &calls[S]{service: s, options: o, definition: definitionOf(t, s), own: map[string]Generator{}}
 	for _, g := range slices.Backward(o.Arguments) {
-		if c.own[g.name] = g; c.definition.Ops[g.name] == nil {
+		c.own[g.name] = g
+		if c.definition.Ops[g.name] == nil {
 			t.Fatalf("servicetest: Arguments names %q, which is not an operation of %s", g.name, s.Name)
 		} else if g.state != nil && g.state != reflect.TypeFor[*S]() {
 			t.Fatalf("servicetest: the generator of %s takes a %v, but the state is a %T", g.name, g.state, new(S))

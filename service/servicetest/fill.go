@@ -159,23 +159,28 @@ func (f *filler) fillSpecial(v reflect.Value, odd bool) bool {
 	r := f.r
 	switch p := v.Addr().Interface().(type) {
 	case *time.Duration:
-		if *p = time.Duration(r.IntN(20)) * 100 * time.Millisecond; odd {
+		*p = time.Duration(r.IntN(20)) * 100 * time.Millisecond
+		if odd {
 			*p = time.Duration(oddInt(r, 64))
 		}
 	case *time.Time:
-		if *p = founded.Add(time.Duration(r.IntN(10)) * oneOf(r, time.Second, 24*time.Hour)); odd {
+		*p = founded.Add(time.Duration(r.IntN(10)) * oneOf(r, time.Second, 24*time.Hour))
+		if odd {
 			*p = oddOf(f, oddTimes, 1)
 		}
 	case *big.Int:
-		if p.SetInt64(int64(number(r) - 1)); odd {
+		p.SetInt64(int64(number(r) - 1))
+		if odd {
 			p.Lsh(big.NewInt(oddInt(r, 64)), 100)
 		}
 	case *json.Number:
-		if *p = json.Number(fmt.Sprint(number(r))); odd {
+		*p = json.Number(fmt.Sprint(number(r)))
+		if odd {
 			*p = oneOf[json.Number](r, "-0", "1.10", "1e400", "18446744073709551616")
 		}
 	case *json.RawMessage:
-		if *p = fmt.Append(nil, number(r)); odd {
+		*p = fmt.Append(nil, number(r))
+		if odd {
 			*p = json.RawMessage(oneOf(r, `null`, `{"b":1.10,"a":[],"a":{}}`, `"<\u00e9>"`, `18446744073709551616`))
 		}
 	default:

@@ -31,7 +31,8 @@ const kindsMax = 8
 
 // count counts a call. The kind of an error is its code, or its text before any colon, without the numbers.
 func (o *outcomes) count(status machine.Status, result []byte) {
-	if o.all.Add(1); status == machine.OK {
+	o.all.Add(1)
+	if status == machine.OK {
 		o.succeeded.Add(1)
 		return
 	}
@@ -162,7 +163,8 @@ func (o *observed[S]) Apply(index, time uint64, command, reply []byte) []byte {
 
 	reply = o.Machine.Apply(index, time, command, reply)
 	o.index, o.time = index, time
-	if o.applied++; o.Stalled {
+	o.applied++
+	if o.Stalled {
 		o.mistake = errors.New(machine.StalledTimer)
 	}
 	events := map[string][]json.RawMessage{}

@@ -174,7 +174,8 @@ func (b builds[Old, S]) events(text []byte) map[string]any {
 	seen := map[string]any{}
 	for stream, t := range b.old.definition.Streams {
 		events := reflect.New(reflect.SliceOf(t)).Interface()
-		if seen[stream] = events; json.Unmarshal(all[stream], events) != nil {
+		seen[stream] = events
+		if json.Unmarshal(all[stream], events) != nil {
 			seen[stream] = string(all[stream])
 		}
 	}
@@ -201,7 +202,8 @@ func (b builds[Old, S]) checkSuccessor(t *testing.T) (err error) {
 	old.Apply(1, 0, old.UpgradeCommand(old.Supported, 1), nil)
 	r := rand.New(rand.NewPCG(1, 1))
 	for index := uint64(2); index < 100; index++ {
-		if old.Apply(index, 0, b.next.command(r, next), nil); index%10 != 0 {
+		old.Apply(index, 0, b.next.command(r, next), nil)
+		if index%10 != 0 {
 			continue
 		}
 		if err := cmp.Or(transplant(old, next), next.Sync()); err != nil {

@@ -142,7 +142,8 @@ func nextNotes(version uint32, mistake string) *service.Service[taggedNotes] {
 			n.Tag, n.Links, s.Edits = "", noLinks, s.Edits+1
 		}
 		s.All[n.Key] = n
-		if keys.Emit(e, n.Key); mistake != "silent" {
+		keys.Emit(e, n.Key)
+		if mistake != "silent" {
 			written.Emit(e, n)
 		}
 		return n, nil

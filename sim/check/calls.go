@@ -108,7 +108,8 @@ func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
 	if u.requested.Index == 0 || q.Data || !u.requested.Data {
 		u.requested, u.idleSince = q, c.view.Ticks(i)
 	}
-	if u.wanted = max(u.wanted, q.Index); q.Urgent && q.Index > u.newest.Index {
+	u.wanted = max(u.wanted, q.Index)
+	if q.Urgent && q.Index > u.newest.Index {
 		u.retryAt = 0
 	}
 }

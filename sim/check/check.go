@@ -273,12 +273,14 @@ func (c *Checker) checkAfterEvent(i int) *violation {
 		r.readers = 0
 	}
 	// Most checks have nothing to do in most events, and calling them anyway would take 2 % of a run.
-	if r.upkeep.asked = false; r.upkeep.pending() {
+	r.upkeep.asked = false
+	if r.upkeep.pending() {
 		if v := c.checkUpkeep(i); v != nil {
 			return v
 		}
 	}
-	if r.sendings.from = -1; r.sendings.streams != 0 {
+	r.sendings.from = -1
+	if r.sendings.streams != 0 {
 		c.observeSendings(i)
 	}
 	r.reports.ended, r.reports.seen = 0, c.view.Ticks(i)

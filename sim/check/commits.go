@@ -143,7 +143,8 @@ func (c *Checker) decide(i int, j core.Index) *violation {
 		n--
 	}
 	for k := n; k < len(r.configurations); k++ {
-		if c.decided = r.configurations[k]; c.durableOnQuorum(j) {
+		c.decided = r.configurations[k]
+		if c.durableOnQuorum(j) {
 			c.coverage.markIf(k > n, MarkQuorumShrunkCommits)
 			return nil
 		}

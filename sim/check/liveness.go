@@ -194,7 +194,8 @@ func (p *Pace) BoundNanos() uint64 {
 		return 1<<64 - 1
 	}
 	owed, _ := bits.Div64(hi, lo, p.BytesPerSecond)
-	if nanos += owed + 1; nanos <= owed {
+	nanos += owed + 1
+	if nanos <= owed {
 		return 1<<64 - 1
 	}
 	return nanos

@@ -500,7 +500,8 @@ func MarkNamed(name string) (Mark, bool) {
 // Add adds the counts of o to m; a counter that would overflow stays at its maximum.
 func (m *Marks) Add(o *Marks) {
 	for i, n := range o {
-		if m[i] += n; m[i] < n {
+		m[i] += n
+		if m[i] < n {
 			m[i] = 1<<32 - 1
 		}
 	}

@@ -9,7 +9,8 @@ func (c *Checker) OnPersistent(i int, applied core.EntryID) {
 		return
 	}
 	r := &c.replicas[i]
-	if r.upkeep.unpaced, r.upkeep.ahead = true, applied.Index; applied.Index > r.core.Status().Applied {
+	r.upkeep.unpaced, r.upkeep.ahead = true, applied.Index
+	if applied.Index > r.core.Status().Applied {
 		c.report(c.checkState(i, applied, "resumes from"))
 	}
 }

@@ -47,7 +47,8 @@ func propertiesIn(t *testing.T, file string) (all []Property) {
 			if !ok {
 				return true
 			}
-			if words[i], err = strconv.Unquote(l.Value); err != nil {
+			words[i], err = strconv.Unquote(l.Value)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -99,7 +99,8 @@ func (c *Checker) checkLeased(i int, now uint64) *violation {
 	if !ok {
 		return nil
 	}
-	if r.leaseAt = now; !r.core.Leased(ppm) {
+	r.leaseAt = now
+	if !r.core.Leased(ppm) {
 		return c.checkLeaseMissed(i, ppm)
 	}
 	return c.checkLeaseHolds(i, ppm)

@@ -180,7 +180,8 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 	factor := uint64(2) << min(u.failures, 5)
 	u.failures++
 	shortest, longest := factor*uint64(least), factor*uint64(most)
-	if u.requested = (replica.SnapshotRequest{}); u.unpaced { // markers and snapshots with data are delayed separately
+	u.requested = (replica.SnapshotRequest{})
+	if u.unpaced { // markers and snapshots with data are delayed separately
 		shortest, longest = 2*uint64(least), 64*uint64(most)
 	}
 	if ticks < shortest || ticks > longest {
@@ -229,7 +230,8 @@ func (c *Checker) checkUpkeep(i int) *violation {
 	}
 	if u.due {
 		// There may be a later snapshot from the leader, or no members known yet.
-		if u.due = false; !u.unpaced && !u.estimated && u.handed > latest && c.knowsMembers(i, u.handed) {
+		u.due = false
+		if !u.unpaced && !u.estimated && u.handed > latest && c.knowsMembers(i, u.handed) {
 			return c.violation(i, PropertySnapshotPace,
 				"it has handed over %d bytes since its last snapshot, up to entry %d, and begins no other; SnapshotBytes is %d",
 				c.sizeUpTo(u.handed)-c.sizeUpTo(u.since), u.handed, c.view.SnapshotBytes())
@@ -282,7 +284,8 @@ func (c *Checker) checkReleased(i int, quiet bool) *violation {
 		if quiet {
 			r.core.Peers(func(p *progress.Progress) { sent = sent || p.State == progress.Snapshot && p.Stream.ID == s.EntryID })
 		}
-		if older++; r.st.Role != core.RoleLeader || older > 1 || !sent {
+		older++
+		if r.st.Role != core.RoleLeader || older > 1 || !sent {
 			return c.violation(i, PropertyReleased,
 				"it is %v, and its latest snapshot is %v, but it has not released %v",
 				r.st.Role, r.st.Snapshot, s.EntryID)
@@ -297,7 +300,8 @@ func (c *Checker) checkReleasedInTime(i int, now uint64) *violation {
 	r := &c.replicas[i]
 	u, v := &r.upkeep, c.checkReleased(i, true)
 	before := u.unneededAt
-	if u.lookedAt, u.unneededAt = now, 0; v != nil {
+	u.lookedAt, u.unneededAt = now, 0
+	if v != nil {
 		u.unneededAt = r.st.Snapshot.Index
 	}
 	if u.unneededAt != before {

@@ -20,7 +20,8 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	rough, journal := focus.has(focusRough), focus.has(focusJournal)
 	focus &^= focusRough | focusJournal
 	s := Scenario{Strict: true, Journal: journal || focus == 0 && d.Chance("disk/journal", 1, 8)}
-	if d.cluster(&s, focus); rough {
+	d.cluster(&s, focus)
+	if rough {
 		d.roughCluster(&s, focus)
 	}
 	d.devices(&s, focus)

@@ -189,7 +189,8 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 func (d draw) aim() *theme {
 	n := uint32(d.Between("rough/aim", 0, 99))
 	for i := range aims {
-		if n += aims[i].percent; n >= 100 {
+		n += aims[i].percent
+		if n >= 100 {
 			return &aims[i]
 		}
 	}
@@ -208,7 +209,8 @@ func (d draw) theme(s *Scenario, th *theme, least, most uint64) {
 func (d draw) reflex(s *Scenario, theme string, moments, reactions []string) {
 	what := "rough/" + theme
 	r := Reflex{On: oneOf(d, what+"/on", moments...), Do: oneOf(d, what+"/do", reactions...)}
-	if r.Percent = oneOf(d, what+"/percent", 20, 40, 70); slices.Contains(frequentMoments, r.On) {
+	r.Percent = oneOf(d, what+"/percent", 20, 40, 70)
+	if slices.Contains(frequentMoments, r.On) {
 		r.Percent /= 5
 	}
 	s.addReflex(r.On, r.Do, r.Percent)

@@ -58,7 +58,8 @@ func Open(path string) (*Dir, error) {
 	}
 	d := &Dir{path: path, self: self, named: new(namedFiles), freeingOne: make(chan struct{}, 1)}
 
-	if d.lock, err = d.openLock(); err != nil {
+	d.lock, err = d.openLock()
+	if err != nil {
 		_ = d.Close()
 		return nil, full(err)
 	}
@@ -94,7 +95,8 @@ func OpenReadOnly(path string) (*Dir, error) {
 	if err := lockDir(self, true); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
 	}
-	switch d.lock, err = d.openToRead(lockName); {
+	d.lock, err = d.openToRead(lockName)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return d, nil
 	case err == nil:

@@ -50,7 +50,8 @@ func (s *store) Apply(l *raft.Log) any {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.counts[c.Key]++; c.Op == "delete" {
+	s.counts[c.Key]++
+	if c.Op == "delete" {
 		delete(s.counts, c.Key)
 	}
 	return s.counts[c.Key]

@@ -100,7 +100,8 @@ func (p *Program) start(dir string, from, stride int) error {
 	say := func(b byte) error { _, err := os.Stdout.Write([]byte{b}); return err }
 	n, panics := 0, 0
 	for kind, damaged := range l.damages(stride) {
-		if n++; n <= from {
+		n++
+		if n <= from {
 			continue
 		}
 		if panics == 4000 { // each may have left a file open

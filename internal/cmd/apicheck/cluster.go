@@ -22,7 +22,8 @@ type cluster struct{ procs.Cluster }
 
 // start starts the replicas in dir, and waits until they serve. The caller kills them, also after an error.
 func (c *cluster) start(ctx context.Context, kvd, dir string) (err error) {
-	if c.Cluster, err = procs.NewCluster(dir, 3, loopback.Free); err != nil {
+	c.Cluster, err = procs.NewCluster(dir, 3, loopback.Free)
+	if err != nil {
 		return err
 	}
 	c.Found(kvd)

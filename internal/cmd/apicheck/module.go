@@ -88,7 +88,8 @@ func loadModule(ctx context.Context, root string, nested ...string) (*module, er
 			p.files = append(p.files, file)
 		}
 		var err error
-		if p.types, err = config.Check(listed.ImportPath, fset, p.files, p.info); err != nil {
+		p.types, err = config.Check(listed.ImportPath, fset, p.files, p.info)
+		if err != nil {
 			return nil, err
 		}
 		p.dir, _ = m.relative(p.types)

@@ -57,7 +57,8 @@ func run(ctx context.Context, out io.Writer, root, only string, dirs []string) e
 		return err
 	}
 	j := &judge{out: out, today: root}
-	if j.intended, err = readDifferences(filepath.Join(root, differencesFile)); err != nil {
+	j.intended, err = readDifferences(filepath.Join(root, differencesFile))
+	if err != nil {
 		return err
 	}
 	for i, dir := range dirs {

@@ -73,7 +73,8 @@ func detach(dir, importPath string) error {
 func keepPublic(source *gocmd.Source, dir string, names []string) (erased int, err error) {
 	p := pruner{source: source, names: names, texts: map[string][]byte{}}
 	for _, name := range names {
-		if p.texts[name], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
+		p.texts[name], err = os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
 			return 0, err
 		}
 		erased += len(testFunction.FindAll(p.texts[name], -1))

@@ -63,7 +63,8 @@ func (t *Transport) RoundTrip(q *http.Request) (*http.Response, error) {
 		q = q.Clone(q.Context())
 		q.Header.Set("Authorization", token)
 		if q.Body != nil {
-			if q.Body, err = q.GetBody(); err != nil {
+			q.Body, err = q.GetBody()
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -66,7 +66,8 @@ func (m *Limit) unlist(c *conn) {
 
 // release frees the slot of c. The caller holds the lock.
 func (m *Limit) release(c *conn) {
-	if m.unlist(c); !c.released {
+	m.unlist(c)
+	if !c.released {
 		c.released = true
 		m.open--
 		c.from.open--

@@ -57,7 +57,8 @@ func (b *checkedBackup) check(result *error, f func(io.Reader) error) {
 func (b *checkedBackup) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	if err == io.EOF {
-		if b.wait(); b.damage == nil && b.misfit != nil { // server.Restore reports damage
+		b.wait()
+		if b.damage == nil && b.misfit != nil { // server.Restore reports damage
 			err = misfit{b.misfit}
 		}
 	}

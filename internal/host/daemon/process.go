@@ -85,7 +85,8 @@ func launch(c server.Config, setup *Setup, app App, replicas int) (_ *Process, e
 // and takes them over unless it fails. redisListener may be nil.
 func Serve(running *server.Server, instance Instance, setup *Setup, l, redisListener net.Listener) (_ *Process, err error) {
 	p := &Process{Replica: running, setup: setup, instance: instance}
-	if p.frontend, err = instance.Serve(running, setup); err != nil {
+	p.frontend, err = instance.Serve(running, setup)
+	if err != nil {
 		return nil, err
 	}
 	logger, secrets := setup.Logger, setup.Secrets

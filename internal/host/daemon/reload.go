@@ -70,7 +70,8 @@ func (o *startOptions) apply(ctx context.Context, p *Process, c *server.Config) 
 		s.ElectionTicks, s.HeartbeatTicks = o.base.ElectionTicks, o.base.HeartbeatTicks
 		err = p.Replica.Configure(ctx, s)
 	}
-	if s.ElectionTicks, s.HeartbeatTicks, s.Limits = c.ElectionTicks, c.HeartbeatTicks, c.Limits; err == nil {
+	s.ElectionTicks, s.HeartbeatTicks, s.Limits = c.ElectionTicks, c.HeartbeatTicks, c.Limits
+	if err == nil {
 		err = p.Replica.Configure(ctx, s)
 	}
 	if err != nil {

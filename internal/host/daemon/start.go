@@ -227,7 +227,8 @@ func (o *startOptions) config() (c server.Config, err error) {
 	if err := o.checkRanges(); err != nil {
 		return c, err
 	}
-	if c.Founding, err = o.readMembers(); err != nil {
+	c.Founding, err = o.readMembers()
+	if err != nil {
 		return c, err
 	}
 	for _, m := range c.Founding {
@@ -340,7 +341,8 @@ func (o *startOptions) readMembers() (members []core.Member, err error) {
 			if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) == "" {
 				continue
 			}
-			if err = add(aroundSeparator.ReplaceAllString(strings.TrimSpace(line), "$1")); len(members) > membersMax {
+			err = add(aroundSeparator.ReplaceAllString(strings.TrimSpace(line), "$1"))
+			if len(members) > membersMax {
 				err = fmt.Errorf("there are more than %d members", membersMax)
 			}
 			if err != nil {

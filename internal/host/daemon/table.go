@@ -28,7 +28,8 @@ func has(f *pflag.Flag, t trait) bool { return f.Annotations[string(t)] != nil }
 func row[T any](f *pflag.FlagSet, define func(*T, string, T, string), into *T, name string, value T, usage string, traits ...trait) {
 	marks := map[string][]string{}
 	for _, t := range traits {
-		if marks[string(t)] = []string{}; t == yields && f.Lookup(name) != nil {
+		marks[string(t)] = []string{}
+		if t == yields && f.Lookup(name) != nil {
 			return
 		} else if t == reloads {
 			usage += " [reloads]"

@@ -91,7 +91,8 @@ func (c *Client) send(ctx context.Context, from int, q *request, idempotent bool
 			r, ended := result{at: at}, true
 			switch patience := c.patience(ctx, limit); {
 			case !idempotent:
-				if r.err = c.checkAlive(ctx, at); r.err == nil {
+				r.err = c.checkAlive(ctx, at)
+				if r.err == nil {
 					r = attempt(ctx, at)
 				}
 			case patience < limit || len(others.open) > 0:
@@ -291,10 +292,12 @@ func (c *Client) exchange(ctx context.Context, at string, q *request) (a Answer,
 	defer r.Body.Close()
 	response := new(activity)
 	follow(ctx, response)
-	if a.Body, err = io.ReadAll(notingReader{r.Body, response}); err != nil {
+	a.Body, err = io.ReadAll(notingReader{r.Body, response})
+	if err != nil {
 		return Answer{Uncertain: true}, err
 	}
-	if a.Header = r.Header; r.StatusCode >= http.StatusMultipleChoices {
+	a.Header = r.Header
+	if r.StatusCode >= http.StatusMultipleChoices {
 		e := refusal(r.StatusCode, r.Status, a.Body)
 		a.Uncertain = e.Applied != "no"
 		return a, cmp.Or(c.pin.check(r, e), error(e))

@@ -79,7 +79,8 @@ func (c *Client) follow(ctx context.Context, at int, path string, params url.Val
 		default:
 			ownAnswered = true
 		}
-		if failed++; failed%len(c.addresses) != 0 {
+		failed++
+		if failed%len(c.addresses) != 0 {
 			continue
 		}
 		if compacted == nil && !ownAnswered && !undecided {

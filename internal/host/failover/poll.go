@@ -45,7 +45,8 @@ func (c *Client) Poll(ctx context.Context, header http.Header, wait time.Duratio
 				timeout = min(2*timeout, attemptTimeoutMax)
 			case refused == nil:
 			case refused.Code == "not_found" || refused.Code == "bad_request":
-				if lacking++; lacking == len(c.addresses) {
+				lacking++
+				if lacking == len(c.addresses) {
 					return a, err
 				}
 				answered++

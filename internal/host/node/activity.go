@@ -87,7 +87,8 @@ func (a *activity) add(from, to *totals) {
 func quantile(from, to *server.TimesRead, q float64) time.Duration {
 	left := int64(math.Ceil(q * float64(to.Count-from.Count)))
 	for i := 0; left > 0; i++ {
-		if left -= int64(to.Counts[i] - from.Counts[i]); left <= 0 {
+		left -= int64(to.Counts[i] - from.Counts[i])
+		if left <= 0 {
 			return time.Duration(math.Exp2(float64(i)/4-20) * float64(time.Second))
 		}
 	}

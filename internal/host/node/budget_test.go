@@ -28,7 +28,8 @@ func TestRoomForAnswers(t *testing.T) {
 	if err := <-waited; err != nil {
 		t.Fatal(err)
 	}
-	if second.keep(smallReplyBytes + 1); !first.Fits(kv.ReplyBytesMax - smallReplyBytes - 1) {
+	second.keep(smallReplyBytes + 1)
+	if !first.Fits(kv.ReplyBytesMax - smallReplyBytes - 1) {
 		t.Error("it keeps more than it needs")
 	}
 	first.Release()

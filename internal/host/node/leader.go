@@ -68,7 +68,8 @@ func (s *Node) LegacyCommand(ctx context.Context, leader string, command []byte)
 	if err != nil {
 		return r, err
 	}
-	if r.Time, err = strconv.ParseUint(header.Get(TimeHeader), 10, 64); err != nil {
+	r.Time, err = strconv.ParseUint(header.Get(TimeHeader), 10, 64)
+	if err != nil {
 		return r, server.ErrUnknown // something other than a replica has answered
 	}
 	index, _ := strconv.ParseUint(header.Get("Index"), 10, 64) // zero is "not known"

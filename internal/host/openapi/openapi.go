@@ -175,7 +175,8 @@ func Describe(service Service) *Document {
 	fields := &Schema{Description: "The fields of the error that reason names; see x-errors."}
 	reasons := slices.Sorted(maps.Keys(service.Errors))
 	for _, reason := range reasons {
-		if d.Errors[reason] = object(nil); service.Errors[reason] != nil {
+		d.Errors[reason] = object(nil)
+		if service.Errors[reason] != nil {
 			d.Errors[reason] = s.of(service.Errors[reason])
 			fields.AnyOf = append(fields.AnyOf, d.Errors[reason])
 		}

@@ -133,7 +133,8 @@ func (s *schemas) properties(t reflect.Type) map[string]*Schema {
 				}
 			case all[name] != nil:
 			case slices.Contains(tag[1:], "string") && inner.Kind() <= reflect.Float64:
-				if all[name] = (&Schema{Type: "string"}); inner != f.Type {
+				all[name] = (&Schema{Type: "string"})
+				if inner != f.Type {
 					all[name] = orNull(all[name])
 				}
 			default:
@@ -164,7 +165,8 @@ func (d *Document) Resolve(s *Schema) *Schema {
 // Shape summarizes a schema in one line, such as {amount: integer, tags: [string]}. What lies deeper than depth levels
 // is abbreviated.
 func (d *Document) Shape(s *Schema, depth int) string {
-	switch s = d.Resolve(s); {
+	s = d.Resolve(s)
+	switch {
 	case depth == 0 && (s.Type == "array" || s.Type == "object"):
 		return "..."
 	case s.Type == "array":

@@ -31,7 +31,8 @@ func FollowTokens(name string) (func() []string, error) {
 
 func follow[T []string | *x509.CertPool](name string, parse func(text []byte, before T) (T, error)) (func() T, error) {
 	var f file
-	if f.read(name); f.err != nil {
+	f.read(name)
+	if f.err != nil {
 		return nil, f.err
 	}
 	current, err := parse(f.text, nil)

@@ -48,7 +48,8 @@ func parseTokens(name string, text []byte) (tokens []string, err error) {
 	all := strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(text)))
 	several := strings.Contains(strings.TrimSpace(all), "\n")
 	for i, line := range strings.Split(all, "\n") {
-		switch line = strings.TrimSpace(line); {
+		line = strings.TrimSpace(line)
+		switch {
 		case line == "" || several && line[0] == '#', strings.HasPrefix(line, "# "): // a lone "#word" is a token
 		case strings.ContainsFunc(line, func(r rune) bool { return r != '\t' && r < unicode.MaxASCII && unicode.IsControl(r) }):
 			return nil, fmt.Errorf("%s: line %d has a control character; save the token as plain text", name, i+1)

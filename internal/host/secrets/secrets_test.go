@@ -43,7 +43,8 @@ func open(t *testing.T, pair, ca *testca.Pair) *replica {
 	files := Files{in("r.crt", pair.CertPEM), in("r.key", pair.KeyPEM), in("ca.crt", ca.CertPEM), in("token", []byte("old\n")), ""}
 	r := &replica{t: t}
 	var err error
-	if r.Store, err = Open(files, []string{"127.0.0.1"}, slog.New(slog.NewTextHandler(&r.log, nil))); err != nil {
+	r.Store, err = Open(files, []string{"127.0.0.1"}, slog.New(slog.NewTextHandler(&r.log, nil)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -130,7 +131,8 @@ func TestBadFiles(t *testing.T) {
 	} {
 		r := open(t, good, ca)
 		spoil(r)
-		if r.poll(); r.log.Len() > 0 {
+		r.poll()
+		if r.log.Len() > 0 {
 			t.Errorf("%s: a replacement in progress is reported: %s", want, &r.log)
 		}
 		for range 4 {
@@ -161,7 +163,8 @@ func TestTimePasses(t *testing.T) {
 	r := open(t, ca.Issue(x509.Certificate{}), ca)
 	r.now = func() time.Time { return now }
 	early := ca.Issue(x509.Certificate{NotBefore: now.Add(time.Hour), NotAfter: now.Add(3 * time.Hour)})
-	if r.install(early); r.presents(early) {
+	r.install(early)
+	if r.presents(early) {
 		t.Error("the certificate is used too early")
 	}
 	now = now.Add(2 * time.Hour)
@@ -169,7 +172,8 @@ func TestTimePasses(t *testing.T) {
 		t.Errorf("status %v, want %v", r.Status(), want)
 	}
 	now = now.Add(2 * time.Hour)
-	if r.poll(); !strings.Contains(fmt.Sprint(r.Status().Problem), "expired") {
+	r.poll()
+	if !strings.Contains(fmt.Sprint(r.Status().Problem), "expired") {
 		t.Errorf("status %v", r.Status())
 	}
 }
@@ -190,7 +194,8 @@ func TestHalfWrittenToken(t *testing.T) {
 	r := open(t, ca.Issue(x509.Certificate{}), ca)
 	for _, step := range [][2]string{{"old\nn", "old"}, {"old\nnew\n", "old"}, {"old\nnew\n", "old new"}} {
 		write(t, r.files.Token, []byte(step[0]))
-		if r.poll(); strings.Join(r.Tokens(), " ") != step[1] {
+		r.poll()
+		if strings.Join(r.Tokens(), " ") != step[1] {
 			t.Errorf("with %q, the tokens are %q", step[0], r.Tokens())
 		}
 	}

@@ -131,7 +131,8 @@ func (s *Store) Dial(ctx context.Context, address string) (net.Conn, error) {
 func Handshake(ctx context.Context, conn net.Conn, address string, config *tls.Config) (_ net.Conn, err error) {
 	config = cmp.Or(config.Clone(), new(tls.Config))
 	secure := tls.Client(conn, config)
-	if config.ServerName, _, err = net.SplitHostPort(address); err == nil {
+	config.ServerName, _, err = net.SplitHostPort(address)
+	if err == nil {
 		err = secure.HandshakeContext(ctx)
 	}
 	if err != nil {
@@ -209,7 +210,8 @@ func (s *Store) poll() {
 	s.refreshTokens(false)
 	problem := s.problem()
 	if problem == s.lastProblem && problem != s.logged {
-		if s.logged = problem; problem == "" {
+		s.logged = problem
+		if problem == "" {
 			s.logger.Info("the TLS and token files are valid again")
 		} else {
 			s.logger.Error("a TLS or token file is invalid; replace it", "error", problem)
@@ -243,7 +245,8 @@ func (s *Store) refreshTLS() {
 	ca, caErr := parseCA(s.files.CA, s.ca.text)
 	pairErr, caErr = cmp.Or(s.cert.err, s.key.err, pairErr), cmp.Or(s.ca.err, caErr)
 	old := s.identity
-	if s.tlsErr = errors.Join(pairErr, caErr); old == nil && s.tlsErr != nil {
+	s.tlsErr = errors.Join(pairErr, caErr)
+	if old == nil && s.tlsErr != nil {
 		return
 	}
 	if pairErr != nil || old != nil && slices.EqualFunc(pair.Certificate, old.pair.Certificate, bytes.Equal) {

@@ -178,7 +178,8 @@ func (f *File) Write(batch []byte) error {
 	*e = core.Entry{EntryID: core.EntryID{Term: 1, Index: before.Index + 1}, Kind: core.EntryCommand, Data: batch}
 	e.Digest = e.Chain(before.Digest)
 	err := f.write(&replica.Write{Entries: f.last[:]})
-	if e.Data = nil; err != nil {
+	e.Data = nil
+	if err != nil {
 		*e = before
 	}
 	return err
@@ -220,7 +221,8 @@ func (c *Compaction) Save() { c.err = c.log.SaveSnapshot(&c.at, c.image) }
 
 // Finish ends a compaction after its Save. If it returns an error, the file keeps its batches.
 func (f *File) Finish(c *Compaction) error {
-	if f.compacting = false; c.err != nil {
+	f.compacting = false
+	if c.err != nil {
 		return c.err
 	}
 	err := f.write(&replica.Write{PublishSet: true, Publish: c.at, Compact: c.at.Index, Released: []core.Snapshot{f.snapshot}})
@@ -234,7 +236,8 @@ func (f *File) Finish(c *Compaction) error {
 func (f *File) Close(image Image) error {
 	if f.grown() > 0 {
 		c := f.Compact(image)
-		if c.Save(); f.Finish(c) == nil {
+		c.Save()
+		if f.Finish(c) == nil {
 			_ = f.log.Trim() // Close repeats an error
 		}
 	}

@@ -20,7 +20,8 @@ type Inline struct {
 // Recover implements logtail.Journal.
 func (j *Inline) Recover(life logtail.Life) (id uint64, t *logtail.Tail, err error) {
 	if j.file == nil {
-		if j.file, j.table, err = Open(j.Dir, j.Options); err != nil {
+		j.file, j.table, err = Open(j.Dir, j.Options)
+		if err != nil {
 			return 0, nil, err
 		}
 	}

@@ -147,8 +147,11 @@ func TestPowerFailsAtEachOperation(t *testing.T) {
 			d.Fault = func(o vfs.Op) vfs.Fault {
 				if o.Kind == vfs.OpRead {
 					return vfs.FaultNone
-				} else if left--; left < 0 {
-					return vfs.FaultError
+				} else {
+					left--
+					if left < 0 {
+						return vfs.FaultError
+					}
 				}
 				return vfs.FaultNone
 			}

@@ -56,7 +56,8 @@ func (t *Table) Tail(life logtail.Life) *logtail.Tail {
 func (t *Table) Add(tail *logtail.Tail) bool {
 	kept, replaced := 0, 0
 	if old := t.tails[tail.Life]; old != nil {
-		if replaced = len(old.Records); old.Frame == tail.Frame && old.Check == tail.Check {
+		replaced = len(old.Records)
+		if old.Frame == tail.Frame && old.Check == tail.Check {
 			kept = replaced
 		}
 	}
@@ -160,7 +161,8 @@ func (t *Table) replay(b []byte) error {
 	}
 	for b = b[1:]; len(b) > lifeBytes; {
 		kind, life := b[0], logtail.Life(b[1:])
-		if b = b[1+lifeBytes:]; kind == changeForget {
+		b = b[1+lifeBytes:]
+		if kind == changeForget {
 			t.Release(life)
 			continue
 		}

@@ -188,7 +188,8 @@ func ParseChange(text string) (change core.Change, err error) {
 	err = try(func() {
 		a := newArguments("change", strings.Fields(text))
 		change = a.change()
-		if a.end(); len(change.Operations) == 0 {
+		a.end()
+		if len(change.Operations) == 0 {
 			fail("there is no operation")
 		}
 	})
@@ -206,7 +207,8 @@ func (a *arguments) change() (change core.Change) {
 	for _, o := range a.options {
 		kind := confchange.AddLearner
 		for kind.String() != o[0] {
-			if kind++; kind > confchange.PromoteNow {
+			kind++
+			if kind > confchange.PromoteNow {
 				fail("there is no operation %q", o[0])
 			}
 		}

@@ -48,7 +48,8 @@ var commands = map[string]func(c *Cluster, a *arguments){
 	"jitter": func(c *Cluster, a *arguments) { c.replica(a.id()).Config.Jitter = uint32(a.count(0)) },
 	"no-prevote": func(c *Cluster, a *arguments) {
 		for _, h := range c.replicas {
-			if h.NoPreVote = true; h.Raft != nil {
+			h.NoPreVote = true
+			if h.Raft != nil {
 				c.expire(h.ID(), "contact", 0)
 			}
 		}

@@ -63,7 +63,8 @@ func Format(blocks []Block) string {
 func (c *Cluster) Run(b *Block) (output []string, err error) {
 	for i, line := range b.Input {
 		lines, err := c.Command(line)
-		if output = append(output, lines...); err != nil {
+		output = append(output, lines...)
+		if err != nil {
 			return output, fmt.Errorf("line %d: %s: %w", b.Line+i, line, err)
 		}
 	}

@@ -168,7 +168,8 @@ func newScriptWriter(scope *Scope) *scriptWriter {
 		b.Output = nil
 		for i := 0; i < len(b.Input) && w.err == nil; i++ {
 			var output []string
-			if output, w.err = w.cluster.Command(b.Input[i]); len(output) > 0 || w.err != nil {
+			output, w.err = w.cluster.Command(b.Input[i])
+			if len(output) > 0 || w.err != nil {
 				b.Output, w.start = append(b.Output, output...), append(w.start, Event{b.Input[i], append([]string{}, output...)})
 			}
 		}

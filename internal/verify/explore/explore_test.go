@@ -144,11 +144,13 @@ func TestPathsRunAsScripts(t *testing.T) {
 		s.options.visit = func(x *expander, last link) {
 			// Sample each kind of input at ever larger intervals.
 			kind := last.move.input().kind()
-			if states++; states > 1 && states > testsize.Pick(20, 2)*sampled[kind] {
+			states++
+			if states > 1 && states > testsize.Pick(20, 2)*sampled[kind] {
 				samples, sampled[kind], kinds[kind] = append(samples, sample{last, x.to}), states, true
 			}
 		}
-		if s.run(t.Context()); s.err != nil || s.found != nil {
+		s.run(t.Context())
+		if s.err != nil || s.found != nil {
 			t.Fatalf("%s: %v, %v", scope.Name, s.err, s.because)
 		}
 		for _, sample := range samples {

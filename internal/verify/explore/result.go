@@ -97,7 +97,8 @@ func (r *Result) setViolation(c *Counterexample) {
 func (s *search) result() *Result {
 	r := &Result{Description: newDescription(s.scope), Outcome: Incomplete}
 	s.describe(&r.Description)
-	if r.Stop = s.stop; !s.stopped.Load() {
+	r.Stop = s.stop
+	if !s.stopped.Load() {
 		r.Outcome = Exhausted
 	}
 	r.States, r.Transitions, r.Depth = s.states.Load(), s.transitions.Load(), int(s.depth.Load())

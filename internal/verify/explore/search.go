@@ -244,7 +244,8 @@ func (w *worker) expandBatch(b batch) {
 	for words := b.words; len(words) > 0; w.current++ {
 		words = x.load(words)
 		var v *model.Violation
-		if w.successors, v = x.expand(w.successors[:0]); v != nil {
+		w.successors, v = x.expand(w.successors[:0])
+		if v != nil {
 			s.halt(func() {
 				if s.found == nil {
 					s.found, s.because = &link{w.current, w.successors[len(w.successors)-1].move}, v

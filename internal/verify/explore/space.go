@@ -270,7 +270,8 @@ func (r *runner) run(from *replica, in input) (step, bool) {
 	}
 	n := from.node.Clone()
 	r.host.Observer, r.step, r.marks = r, step{to: from}, 0
-	if r.step.violation = model.Catch(func() { r.perform(&r.host, n, in) }); r.step.violation != nil {
+	r.step.violation = model.Catch(func() { r.perform(&r.host, n, in) })
+	if r.step.violation != nil {
 		return r.step, true
 	}
 	if n.Raft.SoftState().Term > r.termMax || round(n) > r.roundMax {
@@ -288,7 +289,8 @@ func (r *runner) run(from *replica, in input) (step, bool) {
 		return r.step, true
 	}
 	if _, known := r.replicas.find(hash); !known {
-		if r.step.violation = model.Catch(func() { r.host.CheckDeadline(n) }); r.step.violation != nil {
+		r.step.violation = model.Catch(func() { r.host.CheckDeadline(n) })
+		if r.step.violation != nil {
 			return r.step, true
 		}
 	}

@@ -153,7 +153,8 @@ func (v *visited) add(fingerprint uint64) (added bool, grown int) {
 		return false, 0
 	}
 	slot.Store(fingerprint)
-	if part.n++; 3*part.n <= 2*len(slots) {
+	part.n++
+	if 3*part.n <= 2*len(slots) {
 		return true, 0
 	}
 	larger := make([]atomic.Uint64, 2*len(slots))

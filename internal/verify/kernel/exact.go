@@ -118,7 +118,8 @@ func (p *Process) MutexWait() (longest time.Duration) {
 //
 //go:norace
 func (p *Process) SetFrozen(frozen bool) {
-	if p.frozen = frozen; !frozen {
+	p.frozen = frozen
+	if !frozen {
 		resume()
 	}
 }

@@ -143,7 +143,8 @@ func TestBusyProgram(t *testing.T) {
 		var memory runtime.MemStats
 		runtime.ReadMemStats(&memory)
 		writes, hash := n.Traffic()
-		if fmt.Printf("trace %x%x\n", trace.Sum(nil), hash); writes < 80 || pauses == 0 || memory.NumGC == 0 {
+		fmt.Printf("trace %x%x\n", trace.Sum(nil), hash)
+		if writes < 80 || pauses == 0 || memory.NumGC == 0 {
 			t.Errorf("%d writes, %d pauses and %d collections", writes, pauses, memory.NumGC)
 		}
 	})
@@ -152,7 +153,8 @@ func TestBusyProgram(t *testing.T) {
 func TestTCP(t *testing.T) {
 	simulate(t, Options{}, func(t *testing.T, _ *streams.Network, a, b *Process) {
 		expect := func(what string, err, want error) {
-			if t.Helper(); !errors.Is(err, want) {
+			t.Helper()
+			if !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", what, err, want)
 			}
 		}
@@ -235,7 +237,8 @@ func TestKillReleasesFilesAndSockets(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	var moments []Moment
 	stall := func(_ *Process, m Moment) time.Duration {
-		if moments = append(moments, m); m.Kind == Syncing {
+		moments = append(moments, m)
+		if m.Kind == Syncing {
 			return time.Minute
 		}
 		return 0
@@ -268,7 +271,8 @@ func TestKillReleasesFilesAndSockets(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("reading from the killed process: %v", err)
 		}
-		if time.Sleep(time.Hour); len(moments) != 2 || moments[0] != (Moment{Kind: Syncing, Path: path}) || moments[1].Kind != Dialed {
+		time.Sleep(time.Hour)
+		if len(moments) != 2 || moments[0] != (Moment{Kind: Syncing, Path: path}) || moments[1].Kind != Dialed {
 			t.Errorf("the moments are %v", moments)
 		}
 	})
@@ -303,7 +307,8 @@ func TestStoppedGoroutinesOnlyReleaseSharedMutexes(t *testing.T) {
 		a.Kill()
 		b.Enter()
 		shared.Lock()
-		if time.Sleep(time.Minute); steps.Load() != 2 {
+		time.Sleep(time.Minute)
+		if steps.Load() != 2 {
 			t.Errorf("the killed process has made %d steps", steps.Load())
 		}
 	})
@@ -373,7 +378,8 @@ func TestExitsEndOnlyTheirProcess(t *testing.T) {
 	simulate(t, Options{Exit: record, Output: func(*Process, []byte) {}}, func(t *testing.T, _ *streams.Network, a, b *Process) {
 		a.spawn(func() { log.Fatal() })
 		b.spawn(func() { panic("boom") })
-		if time.Sleep(time.Second); exits["a"] != "1 " || !strings.HasPrefix(exits["b"], "2 panic: boom") {
+		time.Sleep(time.Second)
+		if exits["a"] != "1 " || !strings.HasPrefix(exits["b"], "2 panic: boom") {
 			t.Errorf("the exits are %q", exits)
 		}
 	})

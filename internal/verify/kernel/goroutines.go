@@ -97,7 +97,8 @@ const (
 
 //go:norace
 func (g *goroutine) countLock() {
-	if g.locks++; g.locks%busyLocks == 0 && g.process() != nil {
+	g.locks++
+	if g.locks%busyLocks == 0 && g.process() != nil {
 		if time.Now().Equal(g.countedAt) {
 			time.Sleep(busyTime)
 		}
@@ -237,7 +238,8 @@ func woken() {
 func (g *goroutine) maybeStop() {
 	p := g.process()
 	for p != nil && (p.frozen || p.killed) {
-		if g.reprieved = true; runtime.SimPinned() || g.needed(chainMax) {
+		g.reprieved = true
+		if runtime.SimPinned() || g.needed(chainMax) {
 			return
 		}
 		g.nextStopped, stopped = stopped, g
@@ -280,8 +282,10 @@ func Unblock() {
 		resume() // afterwards, a parked goroutine of that process is in the list only if it holds a mutex
 		// Helpers may start goroutines without end, so the search only moves on to older ones.
 		helper, id := newest(holder.lastHelper, func(g *goroutine) bool { return g.process() == holder.process() && g != holder })
-		if holder.lastHelper = id; helper != nil {
-			if helper.helps = holder; helper.parked && helper.holds == 0 {
+		holder.lastHelper = id
+		if helper != nil {
+			helper.helps = holder
+			if helper.parked && helper.holds == 0 {
 				helper.nextStopped, stopped = stopped, helper
 			}
 			resume()
@@ -333,7 +337,8 @@ func gosched() {
 	if time.Now().Sub(g.spunAt) != 0 {
 		g.spins = 0
 	}
-	if g.spins++; g.spins > spinsMax {
+	g.spins++
+	if g.spins > spinsMax {
 		time.Sleep(time.Duration(min(g.spins-spinsMax, 10_000)) * time.Microsecond)
 	} else {
 		runtime.SimYield()

@@ -100,7 +100,8 @@ func (p *Process) dial(ctx context.Context, remote netip.AddrPort) (net.SimSocke
 		remote = netip.AddrPortFrom(loopback, remote.Port())
 	}
 	if remote.Addr().IsLoopback() {
-		if from, to = remote.Addr(), p.address(remote); !p.Host.Listening(to) {
+		from, to = remote.Addr(), p.address(remote)
+		if !p.Host.Listening(to) {
 			to = p.address(netip.AddrPortFrom(p.IP, remote.Port()))
 		}
 	}
@@ -180,10 +181,12 @@ func (l *listener) Accept() (net.SimSocket, error) {
 		return nil, cause(err)
 	}
 	c := &conn{stream: accepted.(*streams.Conn)}
-	if c.remote, err = netip.ParseAddrPort(accepted.RemoteAddr().String()); err != nil { // it has not used package net
+	c.remote, err = netip.ParseAddrPort(accepted.RemoteAddr().String())
+	if err != nil { // it has not used package net
 		c.remote = netip.AddrPortFrom(netip.IPv4Unspecified(), 1)
 	}
-	if c.local = netip.AddrPortFrom(l.ip, l.local.Port()); c.remote.Addr().IsLoopback() {
+	c.local = netip.AddrPortFrom(l.ip, l.local.Port())
+	if c.remote.Addr().IsLoopback() {
 		c.local = netip.AddrPortFrom(c.remote.Addr(), l.local.Port())
 	}
 	report(Moment{Kind: Accepted, Conn: c.stream})

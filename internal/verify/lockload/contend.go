@@ -135,7 +135,8 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 			lock = cl.TryLock
 		}
 		l, err := lock(waiting, c.NativeKey(), client.LockOptions{TTL: c.TTL})
-		if cancel(); blamesQuota(err) != nil {
+		cancel()
+		if blamesQuota(err) != nil {
 			return blamesQuota(err)
 		} else if err != nil {
 			continue
@@ -154,7 +155,8 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 				c.Lost.Add(1)
 				break
 			}
-			if h.Until = now; now >= end || ctx.Err() != nil {
+			h.Until = now
+			if now >= end || ctx.Err() != nil {
 				break
 			}
 		}
@@ -188,13 +190,15 @@ func (c *Contest) contendWithoutQueue(ctx context.Context) error {
 		}
 		if h, valid := (Hold{Client: "Go client of 3456f39", Token: r.Version, From: c.Now()}), c.valid(); err == nil {
 			time.Sleep(rand.N(c.TTL / 10))
-			if h.Until = min(c.Now(), sent+c.TTL-c.TTL/5); valid {
+			h.Until = min(c.Now(), sent+c.TTL-c.TTL/5)
+			if valid {
 				c.Native.Add(h)
 			}
 			_, _ = cl.Do(limited, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: key}},
 				Conditions: []kv.Condition{{Kind: kv.ConditionValue, Key: key, Value: value}}}) // otherwise the lock expires
 		}
-		if cancel(); blamesQuota(err) != nil {
+		cancel()
+		if blamesQuota(err) != nil {
 			return blamesQuota(err)
 		}
 	}
@@ -320,7 +324,8 @@ func (c *Contest) contendThroughRedis(ctx context.Context, name string, scripts 
 		case <-ctx.Done():
 		case <-time.After(c.holdTime()):
 		}
-		if h.Until = min(c.Now(), sent+c.TTL-c.TTL/20); valid { // the margin is for clock drift and failovers
+		h.Until = min(c.Now(), sent+c.TTL-c.TTL/20)
+		if valid { // the margin is for clock drift and failovers
 			c.Redis.Add(h)
 		}
 		redis.Call(release...) // otherwise the lock expires

@@ -32,7 +32,8 @@ func (s *sum) add(words ...uint64) {
 func (s *sum) flags(flags ...bool) {
 	w := uint64(0)
 	for _, f := range flags {
-		if w <<= 1; f {
+		w <<= 1
+		if f {
 			w |= 1
 		}
 	}
@@ -80,7 +81,8 @@ func (h *Hasher) Node(n *Node) uint64 {
 	s.entryID(n.Applied)
 	s.add(uint64(len(n.pages)), uint64(len(n.answers)), uint64(len(n.requests)))
 	for _, p := range n.pages {
-		if s.add(uint64(len(p.entries))); p.restore != nil {
+		s.add(uint64(len(p.entries)))
+		if p.restore != nil {
 			s.add(p.restore.Digest)
 		}
 	}

@@ -70,7 +70,8 @@ func NewCluster(dir string, n int, free func() (string, error)) (c Cluster, err 
 		r := &Replica{ID: id, Data: filepath.Join(dir, fmt.Sprint(id))}
 		r.Log = r.Data + ".log"
 		for _, address := range []*string{&r.Peers, &r.HTTP, &r.Redis} {
-			if *address, err = free(); err != nil {
+			*address, err = free()
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -16,7 +16,8 @@ func TestMain(m *testing.M) {
 	if role == "" {
 		os.Exit(m.Run())
 	}
-	if fmt.Println(role); role == "serve" {
+	fmt.Println(role)
+	if role == "serve" {
 		_, _ = os.Stdin.Read(make([]byte, 1))
 	}
 	os.Exit(3)
@@ -46,7 +47,8 @@ func TestRestart(t *testing.T) {
 		t.Errorf("Kill: %v; process %d, %v", err, r.PID(), r.State)
 	}
 	start("exit")
-	if r.Wait(t.Context()); r.State.ExitCode() != 3 {
+	r.Wait(t.Context())
+	if r.State.ExitCode() != 3 {
 		t.Errorf("the process has ended with %v", r.State)
 	}
 	ended, cancel := context.WithCancel(t.Context())

@@ -29,7 +29,8 @@ func Read(in *bufio.Reader) (Reply, error) {
 	n, _ := strconv.Atoi(r.Text) // other types have no length
 	switch line[0] {
 	case '$':
-		if r.Text = ""; n >= 0 {
+		r.Text = ""
+		if n >= 0 {
 			data := make([]byte, n+len("\r\n"))
 			_, err = io.ReadFull(in, data)
 			r.Raw, r.Text = line+string(data), string(data[:n])

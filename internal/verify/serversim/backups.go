@@ -67,7 +67,8 @@ type backupFile struct {
 }
 
 func (f *backupFile) Write(b []byte) (int, error) {
-	if f.writes++; f.beforeWrite != nil {
+	f.writes++
+	if f.beforeWrite != nil {
 		if err := f.beforeWrite(f.writes - 1); err != nil {
 			f.failed = true
 			return 0, err

@@ -164,7 +164,8 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 	w, n := c.world, i.victim
 	w.Await(fmt.Sprint("the quarantine of ", n), func(ctx context.Context) error {
 		var spread bool
-		if w.locked(func() { spread = i.spread }); spread || n.refusal() != nil {
+		w.locked(func() { spread = i.spread })
+		if spread || n.refusal() != nil {
 			return nil
 		}
 		p := n.serving()
@@ -230,7 +231,8 @@ func repair(ctx context.Context, p *Process) error { return p.Repair(ctx) }
 func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 	w, n := c.world, i.victim
 	var spread, sealed bool
-	if w.locked(func() { spread, sealed = i.spread, i.sealed }); spread {
+	w.locked(func() { spread, sealed = i.spread, i.sealed })
+	if spread {
 		defer w.DisturbAll()()
 	}
 	if !sealed {
@@ -272,7 +274,8 @@ func (c *Cluster) agrees(ctx context.Context, n *Node, sealed bool) error {
 	}
 	if p := n.serving(); p != nil && (p.Wrong.Load() || p.Config.CompareInterval == 0 && p.Server.Divergence().Stopped) {
 		err := p.Server.Repair(ctx)
-		if c.world.Logf("operator: the repair of %v: %v", p, err); err != nil {
+		c.world.Logf("operator: the repair of %v: %v", p, err)
+		if err != nil {
 			return err
 		}
 		if sealed && p.Wrong.Load() && p.Alive() {

@@ -160,7 +160,8 @@ func (c *credentials) pair(p *Process, generation int) *testca.Pair {
 // openSecrets sets p.Secrets, which follows its files for as long as the process lives.
 func (p *Process) openSecrets() {
 	w, c := p.world, p.world.credentials
-	if p.Secrets = new(secrets.Store); c == nil {
+	p.Secrets = new(secrets.Store)
+	if c == nil {
 		return
 	}
 	// A start between a new key and its certificate is rightly refused, so the operator completes the pair first.
@@ -197,7 +198,8 @@ func (p *Process) DialTLS(ctx context.Context, address string) (net.Conn, error)
 	}
 	var f flaw
 	c := p.world.credentials
-	switch c.locked(func() { f = c.flaws[p.Node] }); f {
+	c.locked(func() { f = c.flaws[p.Node] })
+	switch f {
 	case noTLS:
 		return conn, nil
 	case noCertificate:

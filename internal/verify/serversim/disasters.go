@@ -172,7 +172,8 @@ func (c *Cluster) begin(nodes []*Node, withMistake bool) {
 		n.Supervise()
 	}
 	started := w.Await("the first start of cluster "+c.Name, c.Converged)
-	if cancel(); started {
+	cancel()
+	if started {
 		w.workload.Clients(w.serving, c)
 		if withMistake {
 			c.startWithOldFlags(nodes[0])

@@ -32,11 +32,13 @@ func TestProcessStopsAndHasItsOwnWallClock(t *testing.T) {
 		time.Sleep(time.Second)
 		thaw := e.freeze()
 		e.goroutines.SetWallClock(-time.Hour)
-		if time.Sleep(9 * time.Second); steps.Load() != 0 {
+		time.Sleep(9 * time.Second)
+		if steps.Load() != 0 {
 			t.Errorf("the frozen process has made %d steps", steps.Load())
 		}
 		thaw()
-		if synctest.Wait(); steps.Load() != 2 || elapsed != 10*time.Second || wall != elapsed-time.Hour {
+		synctest.Wait()
+		if steps.Load() != 2 || elapsed != 10*time.Second || wall != elapsed-time.Hour {
 			t.Errorf("after the thaw: %d steps, %v by the monotonic clock, and %v by the wall clock", steps.Load(), elapsed, wall)
 		}
 	})

@@ -119,7 +119,8 @@ func (c *Cluster) intrude(token string) {
 			q.Header.Set("Authorization", "Bearer "+token)
 		}
 		if response, err := transport.RoundTrip(q); err == nil {
-			if _ = response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
+			_ = response.Body.Close()
+			if response.StatusCode != http.StatusUnauthorized {
 				fail(r.Method+" "+r.Path, response.Status)
 			}
 		}

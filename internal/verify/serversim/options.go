@@ -147,7 +147,8 @@ func (p *Process) retainsSnapshot(ctx context.Context) error {
 			return err
 		}
 		info, err := server.CheckBackup(bytes.NewReader(content))
-		if last, total = info.Last.Index, total+int64(len(content)); err != nil || !strings.Contains(f.Name(), fmt.Sprint(last, ".")) {
+		last, total = info.Last.Index, total+int64(len(content))
+		if err != nil || !strings.Contains(f.Name(), fmt.Sprint(last, ".")) {
 			return fmt.Errorf("%s holds a backup up to entry %d: %v", f.Name(), last, err)
 		}
 	}

@@ -306,7 +306,8 @@ func (s *Step) move() {
 	}
 	for _, n := range moving {
 		w.locked(func() {
-			if n.founding = nil; all && !locate { // otherwise its peers are where they were, or the operator names them
+			n.founding = nil
+			if all && !locate { // otherwise its peers are where they were, or the operator names them
 				n.founding = flags
 			}
 		})

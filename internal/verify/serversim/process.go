@@ -214,7 +214,8 @@ const compareInterval = 100 * time.Millisecond
 
 func Limits(tight bool) core.Limits {
 	l := core.DefaultLimits()
-	if l.TrailingBytes = 4 << 10; tight {
+	l.TrailingBytes = 4 << 10
+	if tight {
 		l.MessageBytes, l.InflightMessages, l.UnappliedBytes, l.ApplyBytes = 512, 4, 2<<10, 256
 		l.TrailingBytes, l.ChunkBytes, l.Reads = 0, 4<<10, 4
 	}
@@ -292,7 +293,8 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	NoteFields(w, c)
 	w.Logf("%v starts", p)
 	p.startedMarked, p.resumed = p.Node.isMarked(), stateIndex(c.Machine) > 0
-	if p.Server, err = server.Start(*c); err != nil {
+	p.Server, err = server.Start(*c)
+	if err != nil {
 		if open := p.System.Open(); open > 0 && p.Alive() {
 			w.Fail(plan.NoLeak, fmt.Sprintf("after a failed start, %v has %d open files or locks: %v", p, open, err))
 		}

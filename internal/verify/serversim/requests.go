@@ -175,7 +175,8 @@ func (p *Process) checkConfigs() {
 		func(c *server.Config) { c.Founding = []core.Member{{ID: c.ID + 1}} },
 	} {
 		c := p.Config
-		if spoil(&c); c.Check() == nil {
+		spoil(&c)
+		if c.Check() == nil {
 			p.world.Fail(plan.Refusals, fmt.Sprintf("a configuration with mistake %d has passed Config.Check", i))
 		}
 	}

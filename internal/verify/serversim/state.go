@@ -84,7 +84,8 @@ func (w *World) scratchDir() string {
 	defer w.mu.Unlock()
 	if w.scratch == "" {
 		var err error
-		if w.scratch, err = os.MkdirTemp(cmp.Or(os.Getenv(engine.ScratchVariable), plan.ScratchRoot()), "serversim"); err != nil {
+		w.scratch, err = os.MkdirTemp(cmp.Or(os.Getenv(engine.ScratchVariable), plan.ScratchRoot()), "serversim")
+		if err != nil {
 			panic(fmt.Sprint("the simulation needs a temporary directory: ", err))
 		}
 	}

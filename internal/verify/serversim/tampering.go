@@ -115,7 +115,8 @@ func (s *Step) replaceState() {
 	if n.isMarked() {
 		n.MustRefuse("a recovery from another cluster's state", rescueWith(n.id))
 	}
-	if disk.SetState(own); w.IntN(2) == 0 && !started {
+	disk.SetState(own)
+	if w.IntN(2) == 0 && !started {
 		n.refetch()
 	}
 	start()

@@ -31,7 +31,8 @@ func (c *Cluster) hostUnrelated(id core.ClusterID, count int, restored bool) (no
 	}
 	w.locked(func() { other.nodes = nodes })
 	for _, n := range nodes {
-		if n.founding = founders; restored && !n.restoreFrom(backup) {
+		n.founding = founders
+		if restored && !n.restoreFrom(backup) {
 			return nil
 		}
 	}

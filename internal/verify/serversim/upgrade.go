@@ -113,7 +113,8 @@ func (c *Cluster) allowedVersion() uint32 {
 func (c *Cluster) version() (all server.Version) {
 	for i, p := range c.Processes() {
 		v := p.Server.Version()
-		if all.Cluster = max(all.Cluster, v.Cluster); i == 0 || v.Supported < all.Supported {
+		all.Cluster = max(all.Cluster, v.Cluster)
+		if i == 0 || v.Supported < all.Supported {
 			all.Supported = v.Supported
 		}
 	}
@@ -136,7 +137,8 @@ func (n *Node) startOldBuild() {
 	defer w.locked(func() { w.upgraded[n.Slot] = true })
 	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
 	err := p.run(func(*server.Config) {})
-	if w.Logf("operator: a start with the old build: %v", err); p.Server != nil && !errors.Is(err, server.ErrDirectory) {
+	w.Logf("operator: a start with the old build: %v", err)
+	if p.Server != nil && !errors.Is(err, server.ErrDirectory) {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has started with a build that lacks its cluster's version", n))
 	}
 }

@@ -106,7 +106,8 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 			w.Network.damage.Begin(damage.UserMachine)
 		}
 		w.credentials = w.newCredentials()
-		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
+		w.admin, _ = w.workload.(Administrator)
+		if w.admin == nil {
 			w.admin = direct{}
 		}
 		defer w.removeScratch()

@@ -21,7 +21,8 @@ func (c *Conn) tapped(b []byte, write func([]byte) (int, error)) (int, error) {
 		return write(b)
 	}
 	n, err := write(b[:at])
-	if then(); err != nil || n < at || at == len(b) {
+	then()
+	if err != nil || n < at || at == len(b) {
 		return n, err
 	}
 	n, err = write(b[at:])

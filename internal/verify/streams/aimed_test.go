@@ -30,7 +30,8 @@ func TestHoldStopsOneDirection(t *testing.T) {
 		if held, other := readError(f.far), readError(f.near); !errors.Is(held, os.ErrDeadlineExceeded) || other != nil {
 			t.Errorf("the held direction has %v, and the other %v", held, other)
 		}
-		if release(); readError(f.far) != nil {
+		release()
+		if readError(f.far) != nil {
 			t.Error("the byte is lost")
 		}
 	})

@@ -193,7 +193,8 @@ func (p *pipe) take(b []byte) (taken int) {
 	for taken < len(b) && len(p.segments) > 0 && p.segments[0].end == nil && passed(p.segments[0].arrival) {
 		s := &p.segments[0]
 		n := copy(b[taken:], s.data)
-		if taken, s.data = taken+n, s.data[n:]; len(s.data) == 0 {
+		taken, s.data = taken+n, s.data[n:]
+		if len(s.data) == 0 {
 			p.segments = p.segments[1:]
 		}
 	}
@@ -262,7 +263,8 @@ func (c *Conn) write(b []byte, wait bool) (int, error) {
 func (c *Conn) send(s segment) {
 	n, p := c.host.n, c.out
 	latency := n.latency() + max(n.at(c.host.site).delay, n.at(c.peer.host.site).delay)
-	if s.arrival = time.Now().Add(latency); s.arrival.Before(p.last) {
+	s.arrival = time.Now().Add(latency)
+	if s.arrival.Before(p.last) {
 		s.arrival = p.last
 	}
 	if rate := max(n.at(c.host.site).slow, n.at(c.peer.host.site).slow); rate > 0 {

@@ -106,7 +106,8 @@ func (n *Network) Cut(from, to Site) (heal func()) {
 	n.change(func() { n.cut[path{from, to}]++ })
 	return func() {
 		n.change(func() {
-			if n.cut[path{from, to}]--; n.cut[path{from, to}] == 0 {
+			n.cut[path{from, to}]--
+			if n.cut[path{from, to}] == 0 {
 				delete(n.cut, path{from, to})
 			}
 		})
@@ -258,7 +259,8 @@ func (h *Host) Open() (conns int) {
 func (h *Host) Listen(address string) *Listener {
 	l := &Listener{host: h, address: address}
 	h.n.change(func() {
-		if l.closed = h.dead; !h.dead {
+		l.closed = h.dead
+		if !h.dead {
 			h.n.listeners[address], h.n.sites[address], h.listeners = l, h.site, append(h.listeners, l)
 		}
 	})

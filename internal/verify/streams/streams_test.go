@@ -25,7 +25,8 @@ func connected(t *testing.T, test func(*testing.T, *fixture)) {
 		f.server = f.NewHost(0, "server")
 		l := f.server.Listen("a:1")
 		var err error
-		if f.near, err = f.NewHost(1, "client").Dial(t.Context(), "a:1"); err == nil {
+		f.near, err = f.NewHost(1, "client").Dial(t.Context(), "a:1")
+		if err == nil {
 			f.far, err = l.Accept()
 		}
 		if err != nil {

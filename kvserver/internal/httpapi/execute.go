@@ -72,7 +72,8 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*store.Result, error) 
 
 // optionsOf parses ?consistency and ?max_age.
 func optionsOf(params url.Values) (opts store.ExecOptions, err error) {
-	if opts.Level, err = server.ParseLevel(params.Get("consistency")); err != nil {
+	opts.Level, err = server.ParseLevel(params.Get("consistency"))
+	if err != nil {
 		return opts, web.BadRequest(err.Error())
 	}
 	if params.Has("max_age") {

@@ -98,11 +98,13 @@ func (h *Handler) update(q *web.Request) (err error) {
 		c.Value, err = q.ReadBody(kv.CommandBytesMax)
 	case q.Params.Has("increment"):
 		c.Op = kv.OpIncrement
-		if c.Delta, err = strconv.ParseInt(q.Params.Get("increment"), 10, 64); err != nil {
+		c.Delta, err = strconv.ParseInt(q.Params.Get("increment"), 10, 64)
+		if err != nil {
 			return web.BadRequest("increment must be a signed 64-bit integer")
 		}
 	default:
-		if c.Op = kv.OpExpire; q.Params.Get("ttl") != never {
+		c.Op = kv.OpExpire
+		if q.Params.Get("ttl") != never {
 			c.TTL, err = h.ttlParam(q)
 		}
 	}

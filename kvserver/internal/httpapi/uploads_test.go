@@ -24,7 +24,8 @@ type countedBody struct{ size, read int }
 
 func (b *countedBody) Read(p []byte) (int, error) {
 	n := copy(p, strings.Repeat(" ", min(len(p), b.size-b.read)))
-	if b.read += n; n == 0 {
+	b.read += n
+	if n == 0 {
 		return 0, io.EOF
 	}
 	return n, nil
@@ -48,7 +49,8 @@ func TestUploadsAreBounded(t *testing.T) {
 	for _, route := range h.Routes() {
 		for _, length := range []int64{kv.ValueBytesMax, -1} {
 			method, path, _ := strings.Cut(route.Pattern, " ")
-			if path = strings.TrimSuffix(path, "{$}"); route.Pattern == "POST /v1/kv/{key}" {
+			path = strings.TrimSuffix(path, "{$}")
+			if route.Pattern == "POST /v1/kv/{key}" {
 				path += "?append"
 			}
 			body, w := &countedBody{size: kv.ValueBytesMax}, httptest.NewRecorder()

@@ -112,7 +112,8 @@ func (f *formula) operator(e *ast.ArithmeticOpExpr) byte {
 	// The operators on the left must not be put off if the right side has effects.
 	left, lateLeft := f.operand(e.Lhs, isPlain(e.Rhs))
 	right, lateRight := f.operand(e.Rhs, true)
-	if f.code = append(f.code, e.Operator[0], left, right); lateRight {
+	f.code = append(f.code, e.Operator[0], left, right)
+	if lateRight {
 		f.late = append(f.late, lateOperand{e.Rhs, len(f.code) - 1})
 	}
 	if lateLeft {

@@ -166,7 +166,8 @@ func (v *VM) setMetatable(L *lua.LState) int {
 	t := L.CheckTable(1)
 	L.CheckAny(2)
 	L.CheckTypes(2, lua.LTNil, lua.LTTable)
-	if v.checkWritable(L, t); L.GetMetaField(t, "__metatable") != lua.LNil {
+	v.checkWritable(L, t)
+	if L.GetMetaField(t, "__metatable") != lua.LNil {
 		L.RaiseError("cannot change a protected metatable")
 	}
 	t.Metatable = L.Get(2)

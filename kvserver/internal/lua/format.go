@@ -14,7 +14,8 @@ func (v *VM) format(L *lua.LState) int {
 	for {
 		v.step(4)
 		plain, after, found := strings.Cut(rest, "%")
-		if out.add(plain); !found {
+		out.add(plain)
+		if !found {
 			return push(L, out.value())
 		}
 		if rest, found = strings.CutPrefix(after, "%"); found {
@@ -46,7 +47,8 @@ func (d *directive) parse(s string) (rest string, ok bool) {
 		}
 		return n
 	}
-	if d.width = number(); strings.HasPrefix(rest, ".") {
+	d.width = number()
+	if strings.HasPrefix(rest, ".") {
 		rest = rest[1:]
 		d.precision = number()
 	}

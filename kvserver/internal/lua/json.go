@@ -105,7 +105,8 @@ func (v *VM) arrayLength(L *lua.LState, t *lua.LTable) int {
 		if !ok || n < 1 || float64(n) != math.Floor(float64(n)) {
 			return 0
 		}
-		if count++; n > lua.LNumber(highest) {
+		count++
+		if n > lua.LNumber(highest) {
 			highest = int(toInt32(float64(n)))
 		}
 	}
@@ -133,7 +134,8 @@ func (v *VM) decodeJSON(L *lua.LState) int {
 	r.rest = r.text
 	v.step(len(r.text) / 8)
 	value := r.value(1)
-	if r.skipSpace(); r.rest != "" {
+	r.skipSpace()
+	if r.rest != "" {
 		r.fail("the end")
 	}
 	return push(L, value)
@@ -231,11 +233,13 @@ func (r *jsonReader) quoted() lua.LString {
 			r.fail("the end of a string")
 		}
 		plain, ends := r.rest[:n], r.rest[n] == '"'
-		if r.rest = r.rest[n+1:]; ends && out.bytes == nil {
+		r.rest = r.rest[n+1:]
+		if ends && out.bytes == nil {
 			r.vm.charge(stringBytes)
 			return lua.LString(plain)
 		}
-		if out.add(plain); ends {
+		out.add(plain)
+		if ends {
 			return out.value()
 		}
 		out.add(r.escape())

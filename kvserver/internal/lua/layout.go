@@ -169,7 +169,8 @@ func (v *VM) rehash(l *layout, added lua.LValue) {
 	var upTo [27]int // at b, the number of indexes above 2^(b-1) and up to 2^b
 	keys := 0
 	count := func(index int) {
-		if keys++; index > 0 {
+		keys++
+		if index > 0 {
 			upTo[bits.Len(uint(index-1))]++
 		}
 	}
@@ -186,7 +187,8 @@ func (v *VM) rehash(l *layout, added lua.LValue) {
 	}
 	array, listed, sum := 0, 0, 0
 	for b, n := range upTo {
-		if sum += n; n > 0 && 2*sum > 1<<b {
+		sum += n
+		if n > 0 && 2*sum > 1<<b {
 			array, listed = 1<<b, sum
 		}
 	}
@@ -249,7 +251,8 @@ func (v *VM) length(t *lua.LTable) int {
 func (v *VM) after(L *lua.LState, t *lua.LTable, key lua.LValue) (next, value lua.LValue) {
 	l, index, n := v.layoutOf(t), listIndex(key), -1
 	if key != lua.LNil && (index == 0 || index > l.array) {
-		if index, n = l.array, l.cursor; len(l.nodes) == 0 || l.nodes[n].key != key {
+		index, n = l.array, l.cursor
+		if len(l.nodes) == 0 || l.nodes[n].key != key {
 			if n, _ = v.locate(l, key); n < 0 {
 				L.RaiseError("invalid key to 'next'")
 			}
@@ -264,7 +267,8 @@ func (v *VM) after(L *lua.LState, t *lua.LTable, key lua.LValue) (next, value lu
 		}
 	}
 	for n++; n < len(l.nodes); n++ {
-		if next = l.nodes[n].key; l.nodes[n].live {
+		next = l.nodes[n].key
+		if l.nodes[n].live {
 			l.cursor = n
 			return next, t.RawGet(next)
 		}

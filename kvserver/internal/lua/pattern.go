@@ -45,7 +45,8 @@ func (m *matcher) search(pattern string, from int, anchored bool) (begin, end in
 
 // matchAt matches pattern at position i of the subject, and returns the end of the match.
 func (m *matcher) matchAt(i int, pattern string) int {
-	if m.depth++; m.depth > backtrackMax {
+	m.depth++
+	if m.depth > backtrackMax {
 		m.L.RaiseError("pattern too complex")
 	}
 	defer func() { m.depth-- }()
@@ -112,7 +113,8 @@ func (m *matcher) open(i int, rest string) int {
 		m.L.RaiseError("too many captures")
 	}
 	c := capture{begin: i, end: noMatch}
-	if rest, c.isPosition = strings.CutPrefix(rest, ")"); c.isPosition {
+	rest, c.isPosition = strings.CutPrefix(rest, ")")
+	if c.isPosition {
 		c.end = i
 	}
 	m.captures = append(m.captures, c)
@@ -145,9 +147,11 @@ func (m *matcher) balanced(i int, opening, closing byte) int {
 	}
 	for open := 1; i+1 < len(m.subject); {
 		m.vm.step(1)
-		switch i++; m.subject[i] {
+		i++
+		switch m.subject[i] {
 		case closing:
-			if open--; open == 0 {
+			open--
+			if open == 0 {
 				return i + 1
 			}
 		case opening:
@@ -192,7 +196,8 @@ func (m *matcher) cutClass(pattern string) (class, rest string) {
 	n := 1
 	switch pattern[0] {
 	case '%':
-		if n++; len(pattern) < n {
+		n++
+		if len(pattern) < n {
 			m.L.RaiseError("malformed pattern (ends with '%s')", "%")
 		}
 	case '[':
@@ -204,7 +209,8 @@ func (m *matcher) cutClass(pattern string) (class, rest string) {
 				n++
 			}
 		}
-		if n++; len(pattern) < n {
+		n++
+		if len(pattern) < n {
 			m.L.RaiseError("malformed pattern (missing ']')")
 		}
 		m.vm.step(n / 8)
@@ -214,7 +220,8 @@ func (m *matcher) cutClass(pattern string) (class, rest string) {
 
 // has reports whether the subject has a byte of the class at position i.
 func (m *matcher) has(i int, class string) bool {
-	if m.vm.step(1 + len(class)/8); i >= len(m.subject) {
+	m.vm.step(1 + len(class)/8)
+	if i >= len(m.subject) {
 		return false
 	}
 	switch c := m.subject[i]; class[0] {
@@ -339,7 +346,8 @@ func (m *matcher) searchPlain(text string, from int) int {
 			break
 		}
 		m.vm.step(1 + (skip+len(text))/bytesPerStep)
-		if from += skip; strings.HasPrefix(m.subject[from:], text) {
+		from += skip
+		if strings.HasPrefix(m.subject[from:], text) {
 			return from
 		}
 	}
@@ -421,7 +429,8 @@ func (m *matcher) expand(template string, begin, end int, out *buffer) {
 	for {
 		m.vm.step(1)
 		plain, rest, found := strings.Cut(template, "%")
-		if out.add(plain); !found {
+		out.add(plain)
+		if !found {
 			return
 		} else if rest == "" {
 			rest = "\x00" // Lua reads the end of the C string

@@ -239,11 +239,15 @@ func (v *VM) replyTagged(L *lua.LState, t *lua.LTable, out *resp.Reply, depth in
 	}
 	if isMap {
 		out.Map(count)
-	} else if out.Array(count); out.V3 {
-		out.Bytes[begin] = '~'
+	} else {
+		out.Array(count)
+		if out.V3 {
+			out.Bytes[begin] = '~'
+		}
 	}
 	for key, value := range v.fields(L, members) {
-		if v.reply(L, key, out, depth+1); isMap {
+		v.reply(L, key, out, depth+1)
+		if isMap {
 			v.reply(L, value, out, depth+1)
 		}
 	}

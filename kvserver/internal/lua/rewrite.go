@@ -110,7 +110,8 @@ func (r *rewriter) callStatement(line int, hook string, args ...ast.Expr) ast.St
 }
 
 func (r *rewriter) descend(line int) {
-	if r.depth++; r.depth > nestingMax {
+	r.depth++
+	if r.depth > nestingMax {
 		panic(fmt.Sprintf("%s:%d: chunk has too many syntax levels", chunkName, line))
 	}
 }
@@ -186,7 +187,8 @@ func (r *rewriter) statement(out []ast.Stmt, stmt ast.Stmt) []ast.Stmt {
 
 // declare brings local variables into scope. Lua's limit on them also bounds the time of isLocal.
 func (r *rewriter) declare(line int, variables []string) {
-	if r.locals = append(r.locals, variables...); len(r.locals) > 200 {
+	r.locals = append(r.locals, variables...)
+	if len(r.locals) > 200 {
 		panic(fmt.Sprintf("%s:%d: too many local variables", chunkName, line))
 	}
 }
@@ -210,7 +212,8 @@ func (r *rewriter) loop(line int, stmts []ast.Stmt, until *ast.Expr, variables .
 	if until != nil {
 		*until = r.expr(*until)
 	}
-	if r.locals = r.locals[:outer]; r.functions == before {
+	r.locals = r.locals[:outer]
+	if r.functions == before {
 		return slices.Insert(body, 0, discard(line, at(line, &ast.NilExpr{})))
 	}
 	capture := at(line, &ast.FunctionExpr{ParList: &ast.ParList{},

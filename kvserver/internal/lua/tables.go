@@ -38,7 +38,8 @@ func (v *VM) reserve(L *lua.LState, t *lua.LTable, key lua.LValue, live bool) *l
 func (v *VM) store(L *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	v.checkWritable(L, t)
 	if absent := t.RawGet(key) == lua.LNil; value == lua.LNil {
-		if v.reserve(L, t, key, false); absent {
+		v.reserve(L, t, key, false)
+		if absent {
 			return
 		}
 	} else if absent {
@@ -119,7 +120,8 @@ func (v *VM) join(L *lua.LState) int {
 		if !ok {
 			L.RaiseError("invalid value (%s) at index %d in table for 'concat'", element(t, i).Type(), i)
 		}
-		if out.add(text); i < last {
+		out.add(text)
+		if i < last {
 			out.add(separator)
 		}
 	}
@@ -200,7 +202,8 @@ type sorter struct {
 func (s *sorter) at(i int) lua.LValue { return element(s.table, i) }
 
 func (s *sorter) less(a, b lua.LValue) bool {
-	if s.vm.step(1); s.order == lua.LNil {
+	s.vm.step(1)
+	if s.order == lua.LNil {
 		return s.L.LessThan(a, b)
 	}
 	s.L.Call(push(s.L, s.order, a, b)-1, 1)
@@ -234,7 +237,8 @@ func (s *sorter) arrange(i, j int) bool {
 
 func (s *sorter) sort(low, high int) {
 	for low < high {
-		if s.arrange(low, high); high-low == 1 {
+		s.arrange(low, high)
+		if high-low == 1 {
 			return
 		}
 		middle := low + (high-low)/2

@@ -309,7 +309,8 @@ func (s *stepper) Done() <-chan struct{} {
 // step accounts for work, and aborts the script if it is out of time.
 func (v *VM) step(n int) {
 	v.left.Steps -= n
-	if v.credit -= min(n, clockSteps) * v.weight; v.left.Steps|v.credit < 0 {
+	v.credit -= min(n, clockSteps) * v.weight
+	if v.left.Steps|v.credit < 0 {
 		v.checkTime()
 	}
 }

@@ -191,7 +191,8 @@ func BenchmarkRateLimit(b *testing.B) {
 		Call: func([][]byte) ([]byte, error) { return reply, nil }}
 	var out resp.Reply
 	for b.Loop() {
-		if out.Bytes = out.Bytes[:0]; vm.Run(b.Context(), r, &out) != nil {
+		out.Bytes = out.Bytes[:0]
+		if vm.Run(b.Context(), r, &out) != nil {
 			b.Fatal("aborted")
 		}
 	}
@@ -217,7 +218,8 @@ func BenchmarkLanguage(b *testing.B) {
 			}
 			vm, out := NewVM(), resp.Reply{}
 			for b.Loop() {
-				if out.Bytes = out.Bytes[:0]; vm.Run(b.Context(), Request{Program: p, Limits: testLimits}, &out) != nil {
+				out.Bytes = out.Bytes[:0]
+				if vm.Run(b.Context(), Request{Program: p, Limits: testLimits}, &out) != nil {
 					b.Fatal("aborted")
 				}
 			}

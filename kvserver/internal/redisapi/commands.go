@@ -130,7 +130,8 @@ func lower(name []byte, to *[24]byte) []byte {
 func (r *Server) find(args [][]byte) (call invocation) {
 	var short [24]byte
 	call.args = args
-	if call.command = r.commands[string(lower(args[0], &short))]; call.command == nil {
+	call.command = r.commands[string(lower(args[0], &short))]
+	if call.command == nil {
 		call.refused = unknownCommand(args)
 		return call
 	}

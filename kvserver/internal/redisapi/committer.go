@@ -161,7 +161,8 @@ func (m *committer) run(ctx context.Context, tx *store.TxnBuffer, jobs []*job) (
 		for i := range j.scripts {
 			keys = append(keys, j.scripts[i].keys...)
 		}
-		if keys = append(keys, j.seen...); j.contested != nil {
+		keys = append(keys, j.seen...)
+		if j.contested != nil {
 			keys = append(keys, j.contested)
 		}
 	}
@@ -188,7 +189,8 @@ func (m *committer) run(ctx context.Context, tx *store.TxnBuffer, jobs []*job) (
 			j.err = err
 			return nil, append(failed, j)
 		}
-		if replies += len(j.out.Bytes); replies > roundReplyBytes {
+		replies += len(j.out.Bytes)
+		if replies > roundReplyBytes {
 			break
 		}
 	}
@@ -264,7 +266,8 @@ func (m *committer) commit(ctx context.Context, tx *store.TxnBuffer, fetches int
 	if r.Status != kv.StatusConflict && len(p.Writes) == 0 {
 		m.releaseClaim()
 	}
-	if m.contended = r.Status == kv.StatusConflict; !m.contended && r.Status != kv.StatusOK {
+	m.contended = r.Status == kv.StatusConflict
+	if !m.contended && r.Status != kv.StatusOK {
 		return false, store.ReplyError(r)
 	}
 	if m.contended {

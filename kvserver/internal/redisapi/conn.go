@@ -116,7 +116,8 @@ func (c *clientConn) serve() {
 			c.runBatch()
 			continue
 		}
-		if c.runNow = false; c.held != nil {
+		c.runNow = false
+		if c.held != nil {
 			held := c.held
 			c.held = nil
 			c.run(held)
@@ -180,7 +181,8 @@ func (c *clientConn) discardTxn() {
 func (c *clientConn) fill() bool {
 	if begun := c.in.Buffered() > 0 || !c.authenticated; begun != c.hasDeadline || begun && c.authenticated && c.arrived {
 		var end time.Time
-		if c.hasDeadline, c.arrived = begun, false; begun {
+		c.hasDeadline, c.arrived = begun, false
+		if begun {
 			end = time.Now().Add(ioTimeout)
 		}
 		_ = c.conn.SetReadDeadline(end)
@@ -290,7 +292,8 @@ func (c *clientConn) flush() (gone, ok bool) {
 		u.Lock()
 	}
 	c.server.budget.Take(-len(u.bytes))
-	if u.bytes, u.err = nil, err; err != nil {
+	u.bytes, u.err = nil, err
+	if err != nil {
 		_ = c.conn.Close()
 	} else {
 		_ = c.conn.SetWriteDeadline(time.Time{})
@@ -302,7 +305,8 @@ func (c *clientConn) flush() (gone, ok bool) {
 
 // resetOutput empties the reply buffer.
 func (c *clientConn) resetOutput() {
-	if c.out.Bytes = c.out.Bytes[:0]; cap(c.out.Bytes) > bufferKept {
+	c.out.Bytes = c.out.Bytes[:0]
+	if cap(c.out.Bytes) > bufferKept {
 		c.out.Bytes = nil
 	}
 }

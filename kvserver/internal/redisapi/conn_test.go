@@ -135,7 +135,8 @@ func TestRedisHasRoomForSoMany(t *testing.T) {
 	if next, ok := s.find(one); !ok || string(next) != "a" {
 		t.Errorf("%q, %v", next, ok)
 	}
-	if s.add(nil); len(s.next) != cursorsMax {
+	s.add(nil)
+	if len(s.next) != cursorsMax {
 		t.Errorf("%d cursors are kept", len(s.next))
 	}
 	if _, ok := s.find(one); ok {

@@ -131,7 +131,8 @@ func (c *clientConn) hello(args [][]byte) {
 			token = c.adminToken(args[i+2])
 			known, i = true, i+2
 		case option == "setname" && i+1 < len(args):
-			if name = string(args[i+1]); !validName(args[i+1]) {
+			name = string(args[i+1])
+			if !validName(args[i+1]) {
 				c.out.Error(errName)
 				return
 			}

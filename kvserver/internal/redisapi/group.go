@@ -96,7 +96,8 @@ func (all *groups) join(m *merged) (g *group, firstRead int, opened bool) {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.clients++; all.clients == 1 && !all.shared {
+	all.clients++
+	if all.clients == 1 && !all.shared {
 		return nil, 0, false
 	}
 	if g = all.open; g != nil && (len(g.Reads)+len(m.Reads) > kv.TxnReadsMax ||
@@ -175,7 +176,8 @@ func (all *groups) finish(g *group) {
 	g.groupBuffer = nil
 	groupBuffers.Put(b)
 	all.mu.Lock()
-	if all.inFlight -= g.members; all.inFlight < crowdMembers && all.open != nil {
+	all.inFlight -= g.members
+	if all.inFlight < crowdMembers && all.open != nil {
 		all.open.signal()
 	}
 	all.mu.Unlock()

@@ -104,7 +104,8 @@ func (ls *lanes) join(j *job) (l *lane, isNew bool) {
 		ls.byKey = map[string]*lane{}
 	}
 	for key := range j.keys {
-		if l.keys[string(key)]++; ls.byKey[string(key)] == nil {
+		l.keys[string(key)]++
+		if ls.byKey[string(key)] == nil {
 			ls.byKey[string(key)] = l
 		}
 	}
@@ -120,10 +121,12 @@ func (ls *lanes) advance(l *lane, finished []*job) []*job {
 	l.waiting = slices.DeleteFunc(l.waiting, func(j *job) bool { return slices.Contains(finished, j) })
 	for _, j := range finished {
 		for key := range j.keys {
-			if l.keys[string(key)]--; l.keys[string(key)] > 0 {
+			l.keys[string(key)]--
+			if l.keys[string(key)] > 0 {
 				continue
 			}
-			if delete(l.keys, string(key)); ls.byKey[string(key)] == l {
+			delete(l.keys, string(key))
+			if ls.byKey[string(key)] == l {
 				delete(ls.byKey, string(key))
 			}
 		}
@@ -158,7 +161,8 @@ func (c *clientConn) runInLane(scripts []evaluation) *job {
 		if l, isNew := r.scripts.lanes.join(j); isNew {
 			r.running.Go(func() { r.serveLane(l) })
 		}
-		if <-j.done; !errors.Is(j.err, errScriptMoves) {
+		<-j.done
+		if !errors.Is(j.err, errScriptMoves) {
 			return j
 		}
 		j.contested, j.err, j.done = j.conflict, nil, make(chan struct{})

@@ -66,7 +66,8 @@ func (c *clientConn) once(args [][]byte) {
 	}
 	var m merged
 	m.Op = kv.OpTxn
-	if m.add(&call); call.refused != "" {
+	m.add(&call)
+	if call.refused != "" {
 		c.out.Error(call.refused)
 		return
 	}

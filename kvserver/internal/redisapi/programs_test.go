@@ -70,7 +70,8 @@ func TestGeneratedScriptsAgainstRealRedis(t *testing.T) {
 		t.Errorf("after the prelude:\n%s\nours %.600q\nreal %.600q\n"+
 			"go test ./kvserver/internal/redisapi -run GeneratedScripts -lua-programs 1 -lua-seed %d",
 			strings.TrimSpace(program.String()), got, want, first+i)
-		if failures++; failures == 10 {
+		failures++
+		if failures == 10 {
 			t.FailNow()
 		}
 	}
@@ -194,7 +195,8 @@ func (g grammar) shrink(program *phrase, fails func() bool) {
 		before, size := *p, len(p.String())
 		for _, other := range append([]*phrase{g.generate(nil, p.kind, 0)}, p.all()...) {
 			if other.kind == before.kind && len(other.String()) < size {
-				if *p = *other; fails() {
+				*p = *other
+				if fails() {
 					return true
 				}
 				*p = before

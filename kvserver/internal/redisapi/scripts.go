@@ -231,8 +231,11 @@ func (c *clientConn) parseEval(args [][]byte) (e evaluation) {
 	}
 	if !bytes.HasPrefix(name, []byte("evalsha")) {
 		e.program, e.refused = c.compile(args[1])
-	} else if e.program = c.server.scripts.cache.find(strings.ToLower(string(args[1]))); e.program == nil {
-		e.refused = "NOSCRIPT No matching script. Please use EVAL."
+	} else {
+		e.program = c.server.scripts.cache.find(strings.ToLower(string(args[1])))
+		if e.program == nil {
+			e.refused = "NOSCRIPT No matching script. Please use EVAL."
+		}
 	}
 	e.readOnly = bytes.HasSuffix(name, []byte("_ro")) || e.program != nil && e.program.ReadOnly
 	return e

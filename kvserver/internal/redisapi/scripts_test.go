@@ -290,7 +290,8 @@ func TestLateScriptReportsNoOutage(t *testing.T) {
 	m := newCommitter(apis[0], &apis[0].scripts.brief)
 	m.round(jobs[:1])
 	jobs[1].deadline = time.Now()
-	if m.round(jobs[1:]); jobs[1].err != nil && jobs[1].err != error(errScriptsBusy) {
+	m.round(jobs[1:])
+	if jobs[1].err != nil && jobs[1].err != error(errScriptsBusy) {
 		t.Error(errorReply(jobs[1].err))
 	}
 }

@@ -104,13 +104,15 @@ func parseSet(args [][]byte) (o setOptions, refused string) {
 			o.keepTTL = true
 		case "ex", "px", "exat", "pxat":
 			unit := timeUnits[name]
-			if i++; i == len(args) || o.life.number != nil && (o.life.seconds != unit.seconds || o.life.absolute != unit.absolute) {
+			i++
+			if i == len(args) || o.life.number != nil && (o.life.seconds != unit.seconds || o.life.absolute != unit.absolute) {
 				return o, errSyntax
 			}
 			o.life, o.life.number = unit, args[i]
 		default:
 			compare := comparisonOf(args[i])
-			if i++; compare == 0 || i == len(args) || o.compare != 0 && o.compare != compare {
+			i++
+			if compare == 0 || i == len(args) || o.compare != 0 && o.compare != compare {
 				return o, errSyntax
 			}
 			o.compare, o.operand = compare, args[i]
@@ -151,7 +153,8 @@ func planSet(p *kv.Command, args [][]byte) string {
 			write.TTL, ends = e.ttl, e.ttl == 0
 		}
 	}
-	if p.Writes = append(p.Writes, write); ends {
+	p.Writes = append(p.Writes, write)
+	if ends {
 		p.Writes = append(p.Writes, kv.TxnWrite{Op: kv.OpDelete, Key: key})
 	}
 	return ""

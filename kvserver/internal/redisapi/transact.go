@@ -221,7 +221,8 @@ func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 		}
 	}
 	m.Conditions = watched.conditions
-	if m.Wide = store.IsWide(&m.Command); store.Check(&m.Command) != nil {
+	m.Wide = store.IsWide(&m.Command)
+	if store.Check(&m.Command) != nil {
 		return false
 	}
 	ctx, cancel := c.context()

@@ -190,7 +190,8 @@ func (c *clientConn) openTxn() {
 func (c *clientConn) closeTxn() {
 	c.txn.Discard()
 	c.watched = watchSet{}
-	if c.txn = nil; c.manual {
+	c.txn = nil
+	if c.manual {
 		c.openTxn()
 	}
 }
@@ -238,7 +239,8 @@ func (c *clientConn) commit() string {
 	case !watched.addTo(p):
 		return errConflict
 	default:
-		if p.Wide = store.IsWide(p); store.Check(p) != nil {
+		p.Wide = store.IsWide(p)
+		if store.Check(p) != nil {
 			return errPartLarge
 		}
 	}
@@ -274,7 +276,8 @@ func (c *clientConn) autocommit(args [][]byte) {
 		c.manual = true
 		c.openTxn()
 	case "on":
-		if c.manual = false; c.txn != nil {
+		c.manual = false
+		if c.txn != nil {
 			text = c.commit()
 		}
 	default:

@@ -86,7 +86,8 @@ var clockBehind = kv.AppendReply(nil, &kv.Reply{Status: kv.StatusClockBehind})
 // readNow answers a query as of this replica's wall clock, unless the read is stale. A key's expiry goes through the
 // log before any client sees it, so that a replica with a slower clock cannot return the key afterwards.
 func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level, share *node.Share) (server.Result, error) {
-	if c.Clock = 0; level != server.Stale {
+	c.Clock = 0
+	if level != server.Stale {
 		c.Clock = s.clock()
 	}
 	for query := kv.AppendCommand(nil, c); ; {

@@ -56,7 +56,8 @@ func New(s *server.Server, o Options) *Service {
 		u := v.Usage(ctx)
 		return uint64(u.Keys), u.Bytes, v.Quota()
 	}
-	if v.now = o.Now; v.now == nil {
+	v.now = o.Now
+	if v.now == nil {
 		v.now = time.Now
 	}
 	v.batches.Max = batchesBytesMax

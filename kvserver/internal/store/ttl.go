@@ -68,7 +68,8 @@ func (s *Service) makeRelative(c *kv.Command) {
 	convert := func(ttl *uint64) {
 		if isAbsolute(*ttl) {
 			ticks, err := TicksOf(max(s.TimeLeft(*ttl, 0), 1), s.Server.Tick())
-			if *ttl = ticks; err != nil {
+			*ttl = ticks
+			if err != nil {
 				*ttl = kv.TTLTicksMax
 			}
 		}

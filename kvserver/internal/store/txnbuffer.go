@@ -172,7 +172,8 @@ func (tx *TxnBuffer) Atomically(f func() error) error {
 	if err != nil {
 		tx.rollBack(&before)
 	}
-	if tx.atomic--; tx.atomic == 0 {
+	tx.atomic--
+	if tx.atomic == 0 {
 		tx.undo = nil
 	}
 	return err
@@ -363,7 +364,8 @@ func (tx *TxnBuffer) Commit() (*kv.Command, error) {
 			c.Writes = append(c.Writes, kv.TxnWrite{Op: kv.OpExpire, Key: []byte(key), TTL: e.ttl})
 		}
 	}
-	if c.Wide = tx.isWide() && IsWide(c); Check(c) != nil {
+	c.Wide = tx.isWide() && IsWide(c)
+	if Check(c) != nil {
 		return nil, tx.errParts()
 	}
 	return c, nil

@@ -167,8 +167,10 @@ func (d *Dir) read() (err error) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(entries, func(e system.Entry) bool { return e.Name == name })
 	}
-	if d.saved, d.isNew = has(identityName), !has(identityName); d.saved {
-		if d.identity, err = ReadIdentity(d.path); err != nil {
+	d.saved, d.isNew = has(identityName), !has(identityName)
+	if d.saved {
+		d.identity, err = ReadIdentity(d.path)
+		if err != nil {
 			return err
 		}
 	}
@@ -177,7 +179,8 @@ func (d *Dir) read() (err error) {
 		if err != nil {
 			return err
 		}
-		if d.superseded = strings.TrimSpace(string(text)); d.superseded == "" {
+		d.superseded = strings.TrimSpace(string(text))
+		if d.superseded == "" {
 			d.superseded = "it is marked as superseded"
 		}
 	}
@@ -187,7 +190,8 @@ func (d *Dir) read() (err error) {
 			return err
 		}
 		index, _ := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64) // the file counts whatever it holds
-		if d.foreign = parseForeign(text); d.foreign == nil {
+		d.foreign = parseForeign(text)
+		if d.foreign == nil {
 			d.diverged = core.Index(max(index, 1))
 		}
 	}

@@ -200,7 +200,8 @@ func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err err
 	o.Logger.Warn("a new history begins; sessions and watch positions of the old one are void",
 		"after", plan.After, "index", at.Index, "voters", plan.Voters)
 	return applied, d.Update(func(i *Identity) {
-		if i.Fork = nil; !plan.Restored {
+		i.Fork = nil
+		if !plan.Restored {
 			i.Recovery = Recovery{After: plan.After, Index: at.Index}
 		}
 	})
@@ -221,7 +222,8 @@ func (m *Machine) forkSnapshot(log *openLog, st *core.State, plan *ForkPlan, clu
 	if plan.Restored {
 		members.Highest = 0 // a new cluster has retired no ID
 	}
-	if members.EntryID, err = m.forkState(log, st, plan, cluster); err != nil {
+	members.EntryID, err = m.forkState(log, st, plan, cluster)
+	if err != nil {
 		return core.Snapshot{}, err
 	}
 	at := core.Snapshot{EntryID: members.EntryID, Digest: forkDigest(st, members.Index),

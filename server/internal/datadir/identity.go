@@ -110,7 +110,8 @@ func (d *Dir) Update(change func(*Identity)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i := d.identity
-	if change(&i); d.saved && reflect.DeepEqual(i, d.identity) {
+	change(&i)
+	if d.saved && reflect.DeepEqual(i, d.identity) {
 		return nil
 	}
 	if err := d.pin.Check(); err != nil {
@@ -126,7 +127,8 @@ func (d *Dir) Update(change func(*Identity)) error {
 // Require records that only builds that support a cluster version and a revision may open the directory.
 func (d *Dir) Require(version, revision uint32) error {
 	return d.Update(func(i *Identity) {
-		if i.Revision = max(i.Revision, revision); version > max(i.Version, 1) {
+		i.Revision = max(i.Revision, revision)
+		if version > max(i.Version, 1) {
 			i.Version = version
 		}
 	})
@@ -156,7 +158,8 @@ func (i *Identity) meet(lives map[core.ReplicaID]string) {
 	met := map[core.ReplicaID]string{}
 	maps.Copy(met, lives)
 	delete(met, i.ID)
-	if maps.Copy(met, i.Met); len(met) > len(i.Met) {
+	maps.Copy(met, i.Met)
+	if len(met) > len(i.Met) {
 		i.Met = met
 	}
 }

@@ -16,7 +16,8 @@ import (
 // Rescue implements server.Rescue.
 func Rescue(at Paths, voters []core.ReplicaID) (id core.ReplicaID, err error) {
 	err = offline(at, useRescue, func(d *Dir) error {
-		if id = d.identity.ID; len(voters) == 0 {
+		id = d.identity.ID
+		if len(voters) == 0 {
 			voters = []core.ReplicaID{id}
 		}
 		if !slices.Contains(voters, id) {
@@ -209,7 +210,8 @@ func replaceMarker(log *openLog, machine replica.Persistent) error {
 // saveState saves the current state of a state machine as the snapshot at.
 func saveState(storage replica.Storage, at *core.Snapshot, machine replica.StateMachine) error {
 	var options replica.Options
-	if options.Resume(machine); options.Persistent {
+	options.Resume(machine)
+	if options.Persistent {
 		if err := machine.(replica.Persistent).Sync(); err != nil {
 			return err
 		}

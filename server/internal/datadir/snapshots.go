@@ -47,7 +47,8 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 		}
 	}
 	owner, data, err := system.ReadOwner(p.path)
-	switch err = errors.Join(pathErr, dataErr, err); {
+	err = errors.Join(pathErr, dataErr, err)
+	switch {
 	case err != nil || kept == nil && p.record.Path == logName:
 		return nil, err
 	case kept != nil && owner != kept.Owner:

@@ -91,11 +91,13 @@ func (e *Estimator) distance(r *core.Raft, roundTrip func(core.ReplicaID) uint32
 			continue
 		}
 		trip := roundTrip(id)
-		if e.trips = append(e.trips, trip); id == st.Leader || id == st.Successor {
+		e.trips = append(e.trips, trip)
+		if id == st.Leader || id == st.Successor {
 			ticks = max(ticks, trip)
 		}
 	}
-	if slices.Sort(e.trips); len(e.trips) == 0 {
+	slices.Sort(e.trips)
+	if len(e.trips) == 0 {
 		return 0
 	}
 	return max(ticks, e.trips[min(len(voters)/2, len(e.trips)-1)])

@@ -63,7 +63,8 @@ func (r *Recorder) Start(config *core.Config, state *core.State) {
 	r.prefix = fmt.Sprintf("recording-%d-", config.ID)
 	r.name = fmt.Sprintf("%s%06d", r.prefix, config.Boot)
 	var err error
-	if r.next, err = recording.AppendStart(nil, system.BootID(), config, state); err != nil {
+	r.next, err = recording.AppendStart(nil, system.BootID(), config, state)
+	if err != nil {
 		r.stop("it could not be started", err)
 	}
 }
@@ -145,7 +146,8 @@ func (r *Recorder) Flush(hash func() uint64, last bool) {
 	}
 	r.mu.Unlock()
 	r.nonEmpty.Signal()
-	if r.next = r.next[:0]; cap(r.next) > 1<<20 {
+	r.next = r.next[:0]
+	if cap(r.next) > 1<<20 {
 		r.next = nil
 	}
 	switch {

@@ -30,7 +30,8 @@ type Gate struct {
 
 // Init prepares the gate for m, which may be nil.
 func (g *Gate) Init(m Machine) {
-	if g.Machine = m; m != nil {
+	g.Machine = m
+	if m != nil {
 		_, g.Supported = m.Revisions()
 	}
 }

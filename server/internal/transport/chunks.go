@@ -120,7 +120,8 @@ func (k *Sender) writeChunks() {
 			continue
 		}
 		b.frame = appendChunkFrame(b.frame[:0], &m)
-		if k.sent.Add(uint64(len(b.frame))); c.outdated() || c.send(b.frame) != nil {
+		k.sent.Add(uint64(len(b.frame)))
+		if c.outdated() || c.send(b.frame) != nil {
 			_ = c.Close()
 		}
 	}
@@ -175,7 +176,8 @@ func ReleaseChunk(m *core.Message) {
 func (q *chunkQueue) pop() (m core.Message, over *Conn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.writing = len(q.chunks) > 0; !q.writing {
+	q.writing = len(q.chunks) > 0
+	if !q.writing {
 		q.chunks, q.over = nil, nil
 		return m, nil
 	}

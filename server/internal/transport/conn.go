@@ -70,7 +70,8 @@ func newConn(nc net.Conn, k *Link, theirs *Hello, build Build) *Conn {
 	c := &Conn{Conn: nc, link: k, accepted: theirs.Kind == Ask, sending: make(chan struct{}, 1), closed: make(chan struct{}),
 		theirs: *theirs, Protocol: min(theirs.Protocol, protocolLatest), Build: build}
 	c.direct = newDirectWriter(nc)
-	if c.stream, _ = nc.(hosting.Stream); c.stream != nil {
+	c.stream, _ = nc.(hosting.Stream)
+	if c.stream != nil {
 		c.seat = k.t.config.Seat
 	}
 	c.out.wake, c.out.start = make(chan struct{}, 1), func() { c.out.run(c) }
@@ -101,7 +102,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 	if c.stream != nil && errors.Is(err, os.ErrDeadlineExceeded) {
 		return c.readQuiet(p)
 	}
-	if c.unframed += n; n > 0 {
+	c.unframed += n
+	if n > 0 {
 		c.received.Store(true)
 	}
 	return n, err
@@ -187,9 +189,12 @@ func (c *Conn) checkHealth() {
 	}
 	if c.received.Swap(false) {
 		c.silent = 0
-	} else if c.silent++; c.silent == silentPingsMax {
-		_ = c.Close()
-		return
+	} else {
+		c.silent++
+		if c.silent == silentPingsMax {
+			_ = c.Close()
+			return
+		}
 	}
 	c.sendControl(binary.LittleEndian.AppendUint64([]byte{pingByte}, uint64(c.link.t.config.Uptime())))
 }
@@ -204,7 +209,8 @@ func (t *Transport) readFrames(c *Conn) error {
 		if err != nil {
 			return err
 		}
-		if c.unframed -= len(b) + frameHeadBytes; !c.begun { // the peer may have finished its side of the handshake much later
+		c.unframed -= len(b) + frameHeadBytes
+		if !c.begun { // the peer may have finished its side of the handshake much later
 			c.begun = true
 			c.link.renewals.Add(1)
 		}

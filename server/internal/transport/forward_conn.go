@@ -84,7 +84,8 @@ func (o *outbox) run(c *Conn) {
 				return
 			}
 			o.mu.Lock()
-			if o.bytes, batches[i] = o.bytes-len(b), nil; cap(b) <= 4*outboxBatchBytes {
+			o.bytes, batches[i] = o.bytes-len(b), nil
+			if cap(b) <= 4*outboxBatchBytes {
 				o.spare = b[:0]
 			}
 			o.mu.Unlock()

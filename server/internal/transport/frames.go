@@ -50,7 +50,8 @@ var errControlFrame = errors.New("malformed control frame")
 // DecodeControl returns the one or two numbers in a frame of protocol 3 or 4.
 func DecodeControl(kind FrameKind, frame []byte) (first, second uint64, err error) {
 	d := newFrameDecoder(frame)
-	switch first = d.number(); kind {
+	first = d.number()
+	switch kind {
 	case FrameClock:
 		second = d.numberUpTo(1 << 62)
 	case FrameDigest:

@@ -50,7 +50,8 @@ func TestForwardedAnswersAreBounded(t *testing.T) {
 		t.Errorf("%d bytes are queued", c.out.bytes)
 	}
 	c.out.bytes += answerBytesMax
-	if c.Answer(Answer{ID: 100}); !c.overflowed.Load() {
+	c.Answer(Answer{ID: 100})
+	if !c.overflowed.Load() {
 		t.Error("answers without replies are queued without bound")
 	}
 }

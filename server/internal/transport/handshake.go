@@ -100,7 +100,8 @@ func (t *Transport) admit(c net.Conn) (*Conn, error) {
 	_, err = c.Write(ours.Encode())
 	h := &Handshake{Conn: c, Hello: &theirs, Expected: theirs.To == ours.From, generation: t.generation.Load()}
 	if err == nil && introduced(&ours, &theirs) {
-		if h.Introduction, err = readIntroduction(c); err == nil {
+		h.Introduction, err = readIntroduction(c)
+		if err == nil {
 			err = t.introduce(c, theirs.From)
 		}
 	}
@@ -161,7 +162,8 @@ func (t *Transport) greet(c net.Conn, k *Link) (*Conn, error) {
 		if err := t.introduce(c, theirs.From); err != nil {
 			return nil, err
 		}
-		if h.Introduction, err = readIntroduction(c); err != nil {
+		h.Introduction, err = readIntroduction(c)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -37,8 +37,11 @@ func (c *Conn) checkStream() {
 	}
 	if c.received.Swap(false) {
 		c.silent = 0
-	} else if c.silent++; c.silent == 1 {
-		_ = c.SetReadDeadline(time.Now()) // a stream's cannot fail
+	} else {
+		c.silent++
+		if c.silent == 1 {
+			_ = c.SetReadDeadline(time.Now()) // a stream's cannot fail
+		}
 	}
 }
 
@@ -49,7 +52,8 @@ var (
 
 // readQuiet continues a read that checkStream has interrupted.
 func (c *Conn) readQuiet(p []byte) (int, error) {
-	if _ = c.SetReadDeadline(time.Time{}); c.unframed > 0 {
+	_ = c.SetReadDeadline(time.Time{})
+	if c.unframed > 0 {
 		return c.Read(p)
 	}
 	return 0, errQuiet

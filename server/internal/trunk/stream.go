@@ -88,7 +88,8 @@ func (s *Stream) Read(p []byte) (int, error) {
 		s.in = bytes.Buffer{}
 	}
 	s.trunk.mux.unread.Add(int64(-n))
-	if s.consumed += n; s.consumed >= window/16 && s.err == nil {
+	s.consumed += n
+	if s.consumed >= window/16 && s.err == nil {
 		s.grant(s.consumed)
 		s.consumed = 0
 	}
@@ -99,14 +100,16 @@ func (s *Stream) Read(p []byte) (int, error) {
 func (s *Stream) WhenReadable(f func()) {
 	s.trunk.mu.Lock()
 	defer s.trunk.mu.Unlock()
-	if s.reader = f; s.in.Len() > 0 || s.err != nil {
+	s.reader = f
+	if s.in.Len() > 0 || s.err != nil {
 		s.wakeReader()
 	}
 }
 
 // wakeReader announces data or an error.
 func (s *Stream) wakeReader() {
-	if s.changed.Broadcast(); s.reader != nil {
+	s.changed.Broadcast()
+	if s.reader != nil {
 		go s.reader()
 		s.reader = nil
 	}
@@ -128,7 +131,8 @@ func (s *Stream) Write(b []byte) (n int, err error) {
 			return n, os.ErrDeadlineExceeded
 		}
 		n += s.put(b[n:])
-		if t.flush(); n == len(b) {
+		t.flush()
+		if n == len(b) {
 			return n, nil
 		}
 		if s.credit > 0 && !slices.Contains(t.waiting, s) {
@@ -245,7 +249,8 @@ func (d *deadline) set(at time.Time, notify func()) {
 	if d.timer != nil {
 		d.timer.Stop()
 	}
-	if *d = (deadline{at: at}); !at.IsZero() {
+	*d = (deadline{at: at})
+	if !at.IsZero() {
 		d.timer = time.AfterFunc(time.Until(at), notify)
 	}
 }

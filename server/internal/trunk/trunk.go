@@ -114,7 +114,8 @@ func (t *trunk) run() error {
 		}
 		now := config.Uptime()
 		timer.Reset(pingInterval - now%pingInterval) // together with the heartbeats
-		if silent++; t.heard.Swap(false) {
+		silent++
+		if t.heard.Swap(false) {
 			silent = 0
 		}
 		t.mu.Lock()
@@ -286,7 +287,8 @@ func (t *trunk) handle(k kind, id uint32, payload []byte) error {
 		s.accepted = true
 		s.changed.Broadcast()
 	case k == kindClose && len(payload) == 1:
-		if s.err = io.EOF; payload[0] != 0 {
+		s.err = io.EOF
+		if payload[0] != 0 {
 			s.err = Refusal(payload[0])
 		}
 		s.wakeReader()
@@ -300,7 +302,8 @@ func (t *trunk) handle(k kind, id uint32, payload []byte) error {
 func (t *trunk) handleOpen(id uint32, name string) {
 	s, refusal := t.newStream(id), RefusedBusy
 	s.credit, s.accepted = window, true
-	if t.streams[id] = s; len(t.streams) <= streamsMax {
+	t.streams[id] = s
+	if len(t.streams) <= streamsMax {
 		t.mu.Unlock()
 		refusal = t.mux.config.Accept(name, s)
 		t.mu.Lock()

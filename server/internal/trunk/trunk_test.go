@@ -48,7 +48,8 @@ func (p *pair) start(site streams.Site, address string, cluster core.ClusterID) 
 			return 0
 		}})
 	p.Cleanup(func() {
-		if m.Close(); m.unread.Load() != 0 || host.Open() != 0 {
+		m.Close()
+		if m.unread.Load() != 0 || host.Open() != 0 {
 			p.Errorf("%s still counts %d bytes, and has %d connections", address, m.unread.Load(), host.Open())
 		}
 	})
@@ -111,7 +112,8 @@ func TestStreamsAreConnections(t *testing.T) {
 		if k := p.a.Links()[0]; !k.Connected || k.Load != 41 || k.RoundTrip == 0 {
 			p.Errorf("the link is %+v", k)
 		}
-		if time.Sleep(2 * idleMax); len(p.a.Links()) > 0 {
+		time.Sleep(2 * idleMax)
+		if len(p.a.Links()) > 0 {
 			p.Errorf("an idle link is kept: %+v", p.a.Links())
 		}
 		p.start(2, "c", 2)
@@ -160,7 +162,8 @@ func TestFloodsShareASlowSocket(t *testing.T) {
 			go from.Write(make([]byte, window))
 		}
 		begin := time.Now()
-		if p.carries(near, far, []byte("heartbeat")); time.Since(begin) > time.Second || !near.Congested() {
+		p.carries(near, far, []byte("heartbeat"))
+		if time.Since(begin) > time.Second || !near.Congested() {
 			p.Errorf("a heartbeat has taken %v; congested: %t", time.Since(begin), near.Congested())
 		}
 	})

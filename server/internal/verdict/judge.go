@@ -68,7 +68,8 @@ type Change struct {
 // quarantine from before a restart.
 func NewJudge(self core.ReplicaID, interval time.Duration, stoppedAt core.Index) Judge {
 	j := Judge{self: self, interval: interval, summary: &Summary{}}
-	if j.stoppedAt = stoppedAt; stoppedAt != 0 {
+	j.stoppedAt = stoppedAt
+	if stoppedAt != 0 {
 		own := j.standings.of(self)
 		own.verdict, own.index = Diverged, stoppedAt
 	}
@@ -145,7 +146,8 @@ func (j *Judge) judgeMembers(in *Input, out *Output) {
 		s.verdict, s.index = v, index
 	}
 	if own.verdict == Diverged {
-		if j.matchedAt = 0; j.stoppedAt == 0 {
+		j.matchedAt = 0
+		if j.stoppedAt == 0 {
 			j.stoppedAt, j.restored, out.Stopped = own.index, false, true
 		}
 	}
@@ -205,7 +207,8 @@ func (j *Judge) summarize() {
 			d.Verified = s.index
 		}
 	}
-	if d.Alarm = d.Damaged || len(d.Diverged)+len(d.Disputed) > 0; d.Alarm && before.Index != 0 {
+	d.Alarm = d.Damaged || len(d.Diverged)+len(d.Disputed) > 0
+	if d.Alarm && before.Index != 0 {
 		d.Index = before.Index
 	}
 	j.summary = d

@@ -64,7 +64,8 @@ func (c *cursor) next() bool {
 			c.keys[c.filled].SetIterKey(&c.iter)
 			c.elems[c.filled].SetIterValue(&c.iter)
 		}
-		if c.left -= c.filled; c.filled == 0 {
+		c.left -= c.filled
+		if c.filled == 0 {
 			return false
 		} else if c.filled > 1 {
 			c.sink += touch(c.n.key, c.addresses[0][:c.filled], 0, 2) + touch(c.n.elem, c.addresses[1][:c.filled], 0, 2)

@@ -208,7 +208,8 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 		d.adopt(n, p, depth)
 		return
 	}
-	switch d.rest = d.rest[1:]; tag {
+	d.rest = d.rest[1:]
+	switch tag {
 	case tagSlice, tagArray:
 		d.elements(tag, n, p, depth+1)
 	case tagMap:
@@ -364,7 +365,8 @@ func (d *decoder) pointer(tag byte, n *node, p unsafe.Pointer, depth int) {
 		}
 	default:
 		o := object{n.elem, d.allocate(n, p)}
-		if d.objects = append(d.objects, o); tag == tagLater {
+		d.objects = append(d.objects, o)
+		if tag == tagLater {
 			d.later = append(d.later, pending{o, d.place})
 		} else {
 			d.value(o.n, o.p, depth)
@@ -441,7 +443,8 @@ func (d *decoder) entries(n *node, p unsafe.Pointer, depth int) {
 		d.value(n.elem, c.addresses[1][0], depth)
 		m.SetMapIndex(c.keys[0], c.elems[0])
 	}
-	if d.cursors.release(c); m.Len() != count {
+	d.cursors.release(c)
+	if m.Len() != count {
 		d.fail("%w: different keys have the same encoding", ErrLoss)
 	}
 }
@@ -568,7 +571,8 @@ func (d *decoder) location(z zone) *time.Location {
 
 // own reads a value that its own methods have written. empty says that it was their zero value.
 func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
-	if d.require(tag >= tagBinary && tag <= tagJSON); tag == tagBinary {
+	d.require(tag >= tagBinary && tag <= tagJSON)
+	if tag == tagBinary {
 		shape := d.shapes[d.index(len(d.shapes))]
 		d.require(len(shape) == 1)
 		d.want(n, n.kind == kindBinary && shape[0].name == n.as.String(), shape[0].name)
@@ -642,7 +646,8 @@ func (d *decoder) adopt(n *node, p unsafe.Pointer, depth int) {
 	before := d.partHashes(n.plain, p)
 
 	text, err := n.marshal(p)
-	if d.spend(len(text), 1); err == nil {
+	d.spend(len(text), 1)
+	if err == nil {
 		n.prepare(text, p)
 		err = n.unmarshal(n.methods.tag(), text, p)
 	}

@@ -176,11 +176,14 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 		e.at = outer
 	case kindPointer:
 		if o := (object{n.elem, *(*unsafe.Pointer)(p)}); o.p == nil || e.repeats(o) {
-		} else if e.memory += uint64(o.n.size); depth < depthLater {
-			e.b = append(e.b, tagPointer)
-			e.value(o.n, o.p, depth+1)
 		} else {
-			e.b, e.later = append(e.b, tagLater), append(e.later, pending{o, e.place})
+			e.memory += uint64(o.n.size)
+			if depth < depthLater {
+				e.b = append(e.b, tagPointer)
+				e.value(o.n, o.p, depth+1)
+			} else {
+				e.b, e.later = append(e.b, tagLater), append(e.later, pending{o, e.place})
+			}
 		}
 	case kindMap:
 		if m := n.value(p); !m.IsNil() && !e.hasher.ignores(m.Len()) && !e.repeats(object{n.self, m.UnsafePointer()}) {
@@ -250,7 +253,8 @@ func (e *encoder) time(t *time.Time) {
 	}
 	e.doubtful = e.doubtful || zone == zoneNamed
 	e.b = binary.AppendUvarint(binary.AppendVarint(append(e.b, tagTime), t.Unix()), uint64(t.Nanosecond()))
-	if e.b = append(e.b, zone); zone != zoneUTC {
+	e.b = append(e.b, zone)
+	if zone != zoneUTC {
 		e.b = appendString(binary.AppendVarint(e.b, int64(offset)), name)
 	}
 }
@@ -334,7 +338,8 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	e.tagged(tagMap, count)
 	e.memory += uint64(count) * uint64(n.key.size+n.elem.size)
 	e.doubtful = e.doubtful || count > 1 && !n.key.whole // two keys may have one encoding
-	if c.start(m); count < 2 || count > e.sortable {
+	c.start(m)
+	if count < 2 || count > e.sortable {
 		for c.next() {
 			e.key(n.key, c.k, depth)
 			e.value(n.elem, c.e, depth)

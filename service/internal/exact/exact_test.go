@@ -96,16 +96,21 @@ func TestSharedObjectsAndCycles(t *testing.T) {
 		back := must(through[graph](g))
 		length := 0
 		for l := back.First; l != nil; l = l.Next {
-			if length++; l.Value != n-length || l.Owner != back || l.Next != nil && l.Next.Previous != l {
+			length++
+			if l.Value != n-length || l.Owner != back || l.Next != nil && l.Next.Previous != l {
 				t.Fatalf("link %d of %d is %+v", length, n, l)
 			}
 		}
 		if sum := Hash(g, false); length != n || back.ByName[fmt.Sprint((n-1)%100)] != back.First || Hash(back, false) != sum || IsTree(g, math.MaxInt64) {
 			t.Errorf("%d of %d links, another hash, or a copy of the first", length, n)
-		} else if back.ByName["0"].Value++; Hash(back, false) == sum {
-			t.Error("the hash overlooks a change in a cycle")
+		} else {
+			back.ByName["0"].Value++
+			if Hash(back, false) == sum {
+				t.Error("the hash overlooks a change in a cycle")
+			}
 		}
-		if back.A[1] = 2; back.B[1] != 2 {
+		back.A[1] = 2
+		if back.B[1] != 2 {
 			t.Error("a shared map has been copied")
 		}
 	}
@@ -136,8 +141,11 @@ func TestLargeMap(t *testing.T) {
 	back := must(through[map[string]*record](&m))
 	if sum := Hash(&m, false); !reflect.DeepEqual(*back, m) || Hash(back, false) != sum {
 		t.Error("the map has changed")
-	} else if m["77"].Next.Name = "b"; Hash(&m, false) == sum {
-		t.Error("the hash overlooks a change")
+	} else {
+		m["77"].Next.Name = "b"
+		if Hash(&m, false) == sum {
+			t.Error("the hash overlooks a change")
+		}
 	}
 }
 
@@ -215,7 +223,8 @@ func (f fickle) MarshalText() ([]byte, error) {
 }
 
 func (f *fickle) UnmarshalText(b []byte) error {
-	if f.text = strings.ToLower(string(b)); f.text == "unreadable" {
+	f.text = strings.ToLower(string(b))
+	if f.text == "unreadable" {
 		return errors.New("no")
 	}
 	return nil

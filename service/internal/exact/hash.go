@@ -73,7 +73,8 @@ func (h *hasher) root(n *node, p unsafe.Pointer) (_ uint64, err error) {
 func (h *hasher) ignores(length int) bool { return h != nil && h.emptyIsNil && length == 0 }
 
 func (h *hasher) reach(depth int) {
-	if h.deepest = max(h.deepest, depth); depth > hashDepthMax {
+	h.deepest = max(h.deepest, depth)
+	if depth > hashDepthMax {
 		panic(failure{errTangled})
 	}
 }
@@ -145,7 +146,8 @@ func (h *hasher) object(o object, p unsafe.Pointer, depth int) (sum uint64) {
 	}
 	steps, deepest := h.steps, h.deepest
 	h.deepest = 0
-	if h.reach(depth); depth >= depthWatched {
+	h.reach(depth)
+	if depth >= depthWatched {
 		h.known[o] = summary{}
 	}
 	if n := o.n; n.kind == kindPointer {

@@ -169,11 +169,13 @@ func (p *plan) nodeOf(t reflect.Type) *node {
 	}
 	n := p.add(t)
 	p.byType[t] = n
-	switch n.kind, n.as, n.methods = classify(t); n.kind {
+	n.kind, n.as, n.methods = classify(t)
+	switch n.kind {
 	case kindOwn:
 		n.plain = p.add(t)
 		p.fill(n.plain)
-		if n.zero, _ = n.marshal(reflect.New(t).UnsafePointer()); n.methods == onlyUnmarshal {
+		n.zero, _ = n.marshal(reflect.New(t).UnsafePointer())
+		if n.methods == onlyUnmarshal {
 			n.problem = "has UnmarshalJSON and fields that are left out, but no MarshalJSON; add that method"
 		}
 	case kindBinary:

@@ -148,7 +148,8 @@ func (m *Machine) begin(index, now uint64, command []byte) (Entry, []byte) {
 	m.scope = Scope{mark: '-', index: index, seed: [3]uint64{s.seed[0], s.seed[1], m.HistoryID}}
 	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Scope: &m.scope}
 	e.Version, _ = m.Versions()
-	if m.feed.calendar.advance(s, e.Time); m.feed.calendar.date != 0 {
+	m.feed.calendar.advance(s, e.Time)
+	if m.feed.calendar.date != 0 {
 		e.Date = time.Unix(0, m.feed.calendar.date).UTC()
 	} else if !m.Founded.IsZero() {
 		e.Date = m.Founded.Add(e.Time)

@@ -224,7 +224,8 @@ func (f *Feed) restore(b []byte) error {
 		batches []Batch
 	}
 	d, streams := decoder{rest: b}, map[string]saved{}
-	if f.calendar = (calendar{}); len(b) > 0 {
+	f.calendar = (calendar{})
+	if len(b) > 0 {
 		f.calendar = calendar{int64(d.uvarint()), time.Duration(d.uvarint())}
 		for n := d.uvarint(); n > 0 && !d.failed; n-- {
 			name, s := string(d.bytes()), saved{floor: d.uvarint()}

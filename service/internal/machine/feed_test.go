@@ -52,7 +52,8 @@ func wantEvents(t *testing.T, m *Machine, from uint64, want string) {
 	t.Helper()
 	got := ""
 	for b, complete, oldest := m.Feed().Stream("s").Next(from); b.Index != 0 || !complete; b, complete, oldest = m.Feed().Stream("s").Next(b.Index + 1) {
-		if got += fmt.Sprintf("%d%.8s ", b.Index, b.JSON); !complete {
+		got += fmt.Sprintf("%d%.8s ", b.Index, b.JSON)
+		if !complete {
 			got = fmt.Sprint("compacted before ", oldest)
 			break
 		}

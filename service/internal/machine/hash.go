@@ -68,7 +68,8 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 }
 
 func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
-	if h.cyclic = h.cyclic || depth > values.DepthMax; h.cyclic {
+	h.cyclic = h.cyclic || depth > values.DepthMax
+	if h.cyclic {
 		return 0
 	}
 	if info.marshals && v.CanInterface() {

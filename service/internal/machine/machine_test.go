@@ -111,7 +111,8 @@ func TestMissingCommand(t *testing.T) {
 	call := (&Call{Name: "remove"}).Encode()
 	for _, supported := range []uint32{1, 2} {
 		m := newStock(t, supported)
-		if m.Query(call, nil); m.Err() != nil {
+		m.Query(call, nil)
+		if m.Err() != nil {
 			t.Error(m.Err())
 		}
 		if reply := m.Apply(1, 1, call, nil); Status(reply[0]) != NoSuchOp || m.Err() == nil {

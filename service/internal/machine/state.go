@@ -154,7 +154,8 @@ func (m *Machine) load(content []byte, hash uint64) (state State, err error) {
 	if t := m.Transition.Load(); t != nil {
 		check = t.CheckStored
 	}
-	switch err = exact.DecodeChecked(encoding, state, check); {
+	err = exact.DecodeChecked(encoding, state, check)
+	switch {
 	case errors.Is(err, exact.ErrLoss):
 		err = fmt.Errorf("%w; %s", err, lossAdvice)
 	case errors.Is(err, exact.ErrRetyped):

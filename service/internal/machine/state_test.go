@@ -39,7 +39,8 @@ type book struct {
 func newBook(t *testing.T, history uint64, revised bool, b book) *Machine {
 	fresh := func() State { return new(book) }
 	m := must(New(&Definition{State: reflect.TypeFor[book](), Hooks: func(State) Hooks { return Hooks{} }}, fresh(), fresh, time.Millisecond))
-	if m.Apply(1, 1, Register(history), nil); revised && string(m.Apply(2, 1, []byte{kindRevise, 1}, nil)) != "=" {
+	m.Apply(1, 1, Register(history), nil)
+	if revised && string(m.Apply(2, 1, []byte{kindRevise, 1}, nil)) != "=" {
 		t.Fatal("the revision is refused")
 	}
 	*m.State.(*book) = b

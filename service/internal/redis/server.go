@@ -120,7 +120,8 @@ func (s *Server) Close() error {
 func (s *Server) interrupt(f func(net.Conn)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closing = true; s.listener != nil {
+	s.closing = true
+	if s.listener != nil {
 		_ = s.listener.Close()
 	}
 	for conn := range s.conns {

@@ -138,8 +138,11 @@ func (p *printer) entry(e core.Entry) (*command, error) {
 	}
 	if argument, err := op.Decode(call.Argument); err != nil {
 		c.Rejected = "(only a later build can decode its argument)"
-	} else if c.Argument, err = exact.Print(&argument); err != nil {
-		return c, err
+	} else {
+		c.Argument, err = exact.Print(&argument)
+		if err != nil {
+			return c, err
+		}
 	}
 
 	reply, err := p.apply(e)

@@ -62,7 +62,8 @@ func checkEmbedding(t reflect.Type, path string, doubtful bool, seen map[reflect
 	if seen[t] || EncodesItself(t) && WritesItself(t) {
 		return nil
 	}
-	switch seen[t] = true; t.Kind() {
+	seen[t] = true
+	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return checkEmbedding(t.Elem(), path, doubtful, seen)
 	case reflect.Struct:

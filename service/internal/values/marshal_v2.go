@@ -73,11 +73,13 @@ func quote(s string) []byte {
 			at = len(s)
 		}
 		plain, _ := jsontext.AppendQuote(nil, s[:at]) // it is valid UTF-8
-		if quoted = append(quoted, plain[1:len(plain)-1]...); at == len(s) {
+		quoted = append(quoted, plain[1:len(plain)-1]...)
+		if at == len(s) {
 			return append(quoted, '"')
 		}
 		r, size := utf8.DecodeRuneInString(s[at:])
-		if s = s[at+size:]; r == utf8.RuneError && size > 1 {
+		s = s[at+size:]
+		if r == utf8.RuneError && size > 1 {
 			quoted = utf8.AppendRune(quoted, r)
 		} else {
 			quoted = fmt.Appendf(quoted, `\u%04x`, r)

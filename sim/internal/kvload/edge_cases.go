@@ -199,12 +199,14 @@ func (k *caller) turnPage(r *kv.Reply) {
 	}
 	last := r.Items[len(r.Items)-1].Key
 	if c.Reverse {
-		if o.page.End = bytes.Clone(last); len(last) == 0 {
+		o.page.End = bytes.Clone(last)
+		if len(last) == 0 {
 			o.pages = 0 // no key precedes the empty key, and an empty End means no bound
 		}
 		return
 	}
-	if o.page.Key = kv.NextKey(last); o.page.Key == nil {
+	o.page.Key = kv.NextKey(last)
+	if o.page.Key == nil {
 		o.pages = 0
 	}
 }

@@ -70,7 +70,8 @@ func (f *IOBudget) NoteFull() { f.allowed += segmentWork }
 // Note adds the cost of a write to the budget.
 func (f *IOBudget) Note(w *replica.Write) {
 	if h := w.HardState; w.HardStateSet {
-		if h.Commit = f.hard.Commit; h != f.hard || !w.ChangesLog() {
+		h.Commit = f.hard.Commit
+		if h != f.hard || !w.ChangesLog() {
 			f.allowed += stateWork
 		}
 		f.hard = w.HardState

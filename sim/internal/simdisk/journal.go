@@ -83,8 +83,10 @@ func (j *journal) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
 
 func (j *journal) Store(t *logtail.Tail) bool {
 	defer j.unaudited()()
-	if j.stores++; j.stores%4 == 0 {
-		if j.other.Records = append(j.other.Records, t.Records[:min(len(t.Records), 64)]...); !j.Inline.Store(&j.other) {
+	j.stores++
+	if j.stores%4 == 0 {
+		j.other.Records = append(j.other.Records, t.Records[:min(len(t.Records), 64)]...)
+		if !j.Inline.Store(&j.other) {
 			j.Release(j.other.Life)
 			j.other.Frame, j.other.Records = j.other.Frame+1, nil
 		}

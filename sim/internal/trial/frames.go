@@ -100,7 +100,8 @@ func (r *cutReader) Read(p []byte) (n int, err error) {
 	r.word = digest.Word(r.word, uint64(len(r.stream)))
 	most := digest.Finish(r.word)
 	n = copy(p, r.stream[:min(uint64(len(r.stream)), most>>8%(1<<(most%16)))])
-	if r.stream = r.stream[n:]; len(r.stream) == 0 {
+	r.stream = r.stream[n:]
+	if len(r.stream) == 0 {
 		err = io.EOF
 	}
 	return n, err

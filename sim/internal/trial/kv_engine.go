@@ -73,7 +73,8 @@ func (e *failingEngine) due() bool {
 }
 
 func (e *failingEngine) call() error {
-	if e.late = e.late || e.failed && !e.changes; !e.changes && e.due() {
+	e.late = e.late || e.failed && !e.changes
+	if !e.changes && e.due() {
 		return errCall
 	}
 	return nil

@@ -19,7 +19,8 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 		{Op: kv.OpPut, Value: put.Value, TTL: 2}} {
 		a, b := m.Clone(), m.Clone()
 		applyNext(a, 0, &put)
-		if applyNext(b, 0, &other); a.Digest() == b.Digest() {
+		applyNext(b, 0, &other)
+		if a.Digest() == b.Digest() {
 			return fmt.Errorf("a store has the same digest after %+v as after %+v", put, other)
 		}
 	}
@@ -29,7 +30,8 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 	}
 	put.TTL = 2 // these are removed last
 	for _, c := range commands {
-		if put.Key = c.Key; len(c.Writes) > 0 {
+		put.Key = c.Key
+		if len(c.Writes) > 0 {
 			put.Key = c.Writes[0].Key
 		}
 		applyNext(m, 0, &put)
@@ -57,7 +59,8 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 				c, got, m.Len(), want, swept.Len())
 		}
 	}
-	if sweep(m); m.Digest() != swept.Digest() || told != toldSwept {
+	sweep(m)
+	if m.Digest() != swept.Digest() || told != toldSwept {
 		return fmt.Errorf(
 			"%+v leave another state, or report other changes to an observer, among keys that have expired than without them",
 			commands)

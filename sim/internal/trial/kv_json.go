@@ -43,7 +43,8 @@ func tryJSON(c *kv.Command) error {
 		case kv.OpDelete:
 			o["delete"] = true
 		default:
-			if o["ttl"] = "never"; one.When != kv.ExpireAlways {
+			o["ttl"] = "never"
+			if one.When != kv.ExpireAlways {
 				return nil
 			}
 		}
@@ -60,7 +61,8 @@ func tryJSON(c *kv.Command) error {
 	if err != nil {
 		return fmt.Errorf("the transaction %s: %w", text, err)
 	}
-	if got.Session, got.Serial = c.Session, c.Serial; !bytes.Equal(kv.AppendCommand(nil, got),
+	got.Session, got.Serial = c.Session, c.Serial
+	if !bytes.Equal(kv.AppendCommand(nil, got),
 		kv.AppendCommand(nil, c)) {
 		return fmt.Errorf("the transaction %s is read as %+v", text, *got)
 	}

@@ -123,7 +123,8 @@ func (l *liar) append() {
 	for range l.below(4) {
 		e := core.Entry{EntryID: core.EntryID{Term: l.term, Index: at.Index + 1}, Kind: core.EntryCommand, Time: time}
 		if own, ok := l.core.Entry(e.Index); ok && own.Term >= at.Term && l.below(3) > 0 {
-			if e.Term = own.Term; l.below(2) == 0 {
+			e.Term = own.Term
+			if l.below(2) == 0 {
 				e.Kind, e.Time, e.Data = own.Kind, max(time, own.Time), own.Data
 			}
 		}

@@ -38,7 +38,8 @@ func TestCoreTrials(t *testing.T) {
 				return
 			}
 			kind := e.Message.Kind
-			if delivered[kind]++; bits.OnesCount(uint(delivered[kind])) != 1 { // the 1st, 2nd, 4th, ... of each kind
+			delivered[kind]++
+			if bits.OnesCount(uint(delivered[kind])) != 1 { // the 1st, 2nd, 4th, ... of each kind
 				return
 			}
 			tried[kind]++

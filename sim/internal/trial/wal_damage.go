@@ -28,7 +28,8 @@ func (s *diskCopy) tryCopies(d *Rand) error {
 		return nil
 	}
 	data[at+d.Index(32)] ^= 1
-	if disk.Files.Put(name, data); name != "founding" && at == 0 && d.OneIn(2) {
+	disk.Files.Put(name, data)
+	if name != "founding" && at == 0 && d.OneIn(2) {
 		_ = disk.Files.Remove(name) // the file exists
 	}
 	damaged := newDiskCopy(&disk)

@@ -53,7 +53,8 @@ func (f *failingDir) fails(verb, name string) bool {
 	if f.suspended {
 		return false
 	}
-	if f.calls = append(f.calls, fileCall{verb, name}); len(f.calls) != f.failAt {
+	f.calls = append(f.calls, fileCall{verb, name})
+	if len(f.calls) != f.failAt {
 		return false
 	}
 	f.failed = &fileCall{verb, name}

@@ -21,7 +21,8 @@ type inspection struct {
 }
 
 func (in *inspection) read(dir vfs.Dir) (err error) {
-	if in.verdict, err = wal.Verify(dir); err != nil {
+	in.verdict, err = wal.Verify(dir)
+	if err != nil {
 		return err
 	}
 	return errors.Join(wal.ExplainLog(dir, func(f *wal.Frame) error {

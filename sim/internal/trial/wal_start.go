@@ -31,7 +31,8 @@ func newDiskCopy(disk *simdisk.Disk) *diskCopy {
 
 // startAgain ends the process that owns the files, with or without a power loss, and returns what the next one finds.
 func (s *diskCopy) startAgain(files *vfs.Mem, d *Rand) (replica.Opened, error) {
-	if files.Restart(); d.OneIn(2) {
+	files.Restart()
+	if d.OneIn(2) {
 		files = files.Crash(d.Index)
 	}
 	return wal.New(files, s.options).Open()

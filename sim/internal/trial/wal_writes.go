@@ -133,7 +133,8 @@ func (w *logWriter) open(o wal.Options) error {
 		return err
 	}
 	st := &found.State
-	if w.data, err = simdisk.SnapshotBytes(w.log, &st.Snapshot); err != nil {
+	w.data, err = simdisk.SnapshotBytes(w.log, &st.Snapshot)
+	if err != nil {
 		return err
 	}
 	w.dir.suspended, w.dir.reads = false, true
@@ -165,7 +166,8 @@ func (w *logWriter) put(wr replica.Write) error {
 	default:
 		return fmt.Errorf("the log sets SnapshotFailed to %t, want %t", wr.SnapshotFailed, want.SnapshotFailed)
 	}
-	if w.fenced = err != nil; w.fenced {
+	w.fenced = err != nil
+	if w.fenced {
 		return err
 	}
 	for i := range wr.Released {
@@ -237,7 +239,8 @@ func (w *logWriter) receive() error {
 	if w.OneIn(2) {
 		w.dir.suspended = true // a snapshot with the wrong bytes fails anyway
 		err := w.put(w.chunk(0, make([]byte, len(w.data))))
-		if w.dir.suspended = false; err != nil {
+		w.dir.suspended = false
+		if err != nil {
 			return err
 		}
 	}
@@ -281,7 +284,8 @@ func (w *logWriter) appendOutOfOrder() error {
 	}
 	i := w.Index(len(wrong))
 	wr, want := &wrong[i], replica.ErrWriteOrder
-	if wr.Seq = w.seq; i > 0 {
+	wr.Seq = w.seq
+	if i > 0 {
 		wr.Seq++
 	}
 	if wr.PublishSet {

@@ -30,7 +30,8 @@ func (c *coverage) add(seen deep.Coverage) {
 func (c *coverage) count(restored bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.states++; restored {
+	c.states++
+	if restored {
 		c.restored++
 	}
 }

@@ -53,7 +53,8 @@ func (r *Run) callDisk(c *replica, method string, f func() error) bool {
 func (r *Run) commit(c *replica) bool {
 	return r.callDisk(c, methodCommit, func() error {
 		at := r.calledAt(c)
-		if c.commits = append(c.commits, at); at == 0 {
+		c.commits = append(c.commits, at)
+		if at == 0 {
 			return c.disk.Commit(0, 0)
 		}
 		return c.disk.Commit(uint64(r.log[at-1].Index), uint64(r.log[at-1].Term))
@@ -84,11 +85,13 @@ func (r *Run) crash(old *replica) {
 	r.note(event{op: OpCrash, replica: old.id})
 	c := &replica{id: old.id, at: old.at}
 	var err error
-	if c.dir, err = os.MkdirTemp("", "simtest-machine-"); err == nil {
+	c.dir, err = os.MkdirTemp("", "simtest-machine-")
+	if err == nil {
 		err = os.CopyFS(c.dir, os.DirFS(old.dir))
 	}
 	r.Retire(old.id)
-	if r.replicas[c.id] = c; err != nil {
+	r.replicas[c.id] = c
+	if err != nil {
 		r.fail(c, &Failure{symptom: misuse, text: "cannot copy the state machine's files: " + err.Error()})
 	}
 	if r.call(c, methodReopen, nil, func() { c.Instance, err = r.subject.Open(c.dir) }) && err != nil {

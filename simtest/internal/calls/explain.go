@@ -396,7 +396,8 @@ func (x *explainer) healing() string {
 		return ""
 	}
 	r := NewRun(x.subject, x.dog)
-	if r.fuzzy = true; r.play(x.script).failure != nil {
+	r.fuzzy = true
+	if r.play(x.script).failure != nil {
 		return ""
 	}
 	return "In this example, replaying the later commands repairs the state. If your snapshots rely on that by design, " +

@@ -215,14 +215,16 @@ func (r *Run) replica(id int) *replica {
 	r.work += 4
 	var err error
 	if r.subject.Files {
-		if c.dir, err = os.MkdirTemp("", "simtest-machine-"); err != nil {
+		c.dir, err = os.MkdirTemp("", "simtest-machine-")
+		if err != nil {
 			r.fail(c, &Failure{symptom: misuse, text: err.Error()})
 		}
 	}
 	if r.call(c, methodNew, nil, func() { c.Instance, err = r.subject.Open(c.dir) }) && err != nil {
 		r.fail(c, &Failure{symptom: misuse, text: "cannot create the state machine: " + err.Error()})
 	}
-	if r.noteDisk(c); id != reference {
+	r.noteDisk(c)
+	if id != reference {
 		r.compare(c, methodNew, nil)
 	}
 	return c
@@ -336,7 +338,8 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 	entries := r.log[c.at:end]
 	m, batches := c.Machine.(entryApplier)
 	r.note(event{op: OpApply, replica: c.id, from: c.at, to: end})
-	if c.at = end; c.id != reference {
+	c.at = end
+	if c.id != reference {
 		r.reached = max(r.reached, end)
 	}
 	last := &entries[len(entries)-1]
@@ -426,7 +429,8 @@ func (r *Run) query(c *replica, query []byte) (reply []byte) {
 		}
 	})
 	r.note(event{op: OpQuery, replica: c.id, input: query, output: reply, failed: !ok})
-	if r.compare(c, method, query); r.failure != nil {
+	r.compare(c, method, query)
+	if r.failure != nil {
 		return nil
 	}
 	q := question{c.at, string(query)}

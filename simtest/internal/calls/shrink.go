@@ -40,7 +40,8 @@ func Shrink(failed *Run) Script {
 	s.reduce()
 	s.lookAgain()
 	s.polish()
-	if s.renew(); s.blameClock() {
+	s.renew()
+	if s.blameClock() {
 		s.reduce()
 		s.plainEntries()
 	}
@@ -142,7 +143,8 @@ func (s *shrinker) blameClock() bool {
 	}
 	for n, failures := 0, 0; n < samples; n++ {
 		if NewRun(s.subject, s.dog).play(s.best).failure != nil {
-			if failures++; failures > samples/2 {
+			failures++
+			if failures > samples/2 {
 				return false
 			}
 		}
@@ -183,7 +185,8 @@ func (s *shrinker) measureTries() {
 	}
 	for range samples {
 		r := NewRun(s.subject, s.dog).play(s.best)
-		if s.work += r.work; r.failure == nil {
+		s.work += r.work
+		if r.failure == nil {
 			s.tries = Tries / 2
 			return
 		}
@@ -319,8 +322,10 @@ func (s *shrinker) lookAgain() {
 		} else {
 			r.Do(Step{Op: OpApply, Replica: 1, Index: core.Index(len(r.log))})
 		}
-		if r.Close(); s.accept(r) {
-			if s.reduce(); s.best.Commands() >= least.Commands() {
+		r.Close()
+		if s.accept(r) {
+			s.reduce()
+			if s.best.Commands() >= least.Commands() {
 				s.best = least
 			}
 		}
@@ -329,7 +334,8 @@ func (s *shrinker) lookAgain() {
 
 // polish removes whatever would mislead the reader, or Explain.
 func (s *shrinker) polish() {
-	if s.renew(); len(s.best.Log) <= fewMax {
+	s.renew()
+	if len(s.best.Log) <= fewMax {
 		s.repeats(s.best.alone(), Tries)
 	}
 	s.measureTries()

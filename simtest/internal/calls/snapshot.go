@@ -55,7 +55,8 @@ func (r *Run) snapshot(c *replica, id int) {
 	method := r.subject.Names.Snapshot
 	r.note(event{op: OpSnapshot, replica: c.id, snapshot: s})
 	ok := r.call(c, method, nil, func() {
-		if s.source = c.Machine.Snapshot(); s.source == nil {
+		s.source = c.Machine.Snapshot()
+		if s.source == nil {
 			s.err = errors.New(method + " returned nil")
 		} else if r.subject.blocked.Load() >= blockedMax {
 			s.finish(true)

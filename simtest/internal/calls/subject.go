@@ -77,7 +77,8 @@ func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	defer r.Close()
 	r.blind = true
 	a, b := r.replica(reference), r.replica(1)
-	if r.observe(a); r.failure != nil {
+	r.observe(a)
+	if r.failure != nil {
 		return r.failure
 	}
 	one, other := r.capture(a), r.capture(b)

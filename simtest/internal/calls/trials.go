@@ -126,7 +126,8 @@ func Search(s *Subject, dog *watchdog.Dog, log []core.Entry, queries [][]byte, t
 		r := NewRun(s, dog)
 		r.log = log
 		r.Trials(rand.New(rand.NewPCG(uint64(try), 0)), slices.Clip(queries))
-		if r.Close(); r.failure != nil {
+		r.Close()
+		if r.failure != nil {
 			return r
 		}
 	}
@@ -140,7 +141,8 @@ func Explore(s *Subject, dog *watchdog.Dog, random *rand.Rand, logs int, gap uin
 		r := NewRun(s, dog)
 		r.extend(random, 4+random.IntN(window-3), gap)
 		r.Trials(random, r.inputs(s.Query, random, queriesTried))
-		if r.Close(); r.failure != nil {
+		r.Close()
+		if r.failure != nil {
 			return r
 		}
 	}
@@ -163,7 +165,8 @@ func Play(s *Subject, dog *watchdog.Dog, script Script, tries int) *Run {
 	for range tries {
 		r := NewRun(s, dog)
 		r.detail = true
-		if r.play(script); r.failure != nil {
+		r.play(script)
+		if r.failure != nil {
 			return r
 		}
 	}

@@ -98,7 +98,8 @@ func (w *walker) handleValue(v reflect.Value) (value *any) {
 	if value = w.handles[v.Uint()]; value != nil {
 		return value
 	}
-	if value = new(any); w.handles == nil {
+	value = new(any)
+	if w.handles == nil {
 		w.handles = map[uint64]*any{}
 	}
 	w.handles[v.Uint()] = value

@@ -215,7 +215,8 @@ func (w *walker) list(length int, at func(int) reflect.Value) (uint64, *Node) {
 	sum, parts := uint64(length), []part(nil)
 	for i := range length {
 		one, n := w.walk(at(i))
-		if sum = digest.Word(sum, one); w.build {
+		sum = digest.Word(sum, one)
+		if w.build {
 			parts = append(parts, part{strconv.Itoa(i), n})
 		}
 	}
@@ -240,7 +241,8 @@ func (w *walker) table(pairs []pair) (uint64, *Node) {
 	for _, p := range pairs {
 		keySum, key := w.walk(p.key)
 		valueSum, value := w.walk(p.value)
-		if sum += digest.Finish(digest.Word(digest.Word(1, keySum), valueSum)); w.build {
+		sum += digest.Finish(digest.Word(digest.Word(1, keySum), valueSum))
+		if w.build {
 			parts = append(parts, part{key.Text(keyBytesMax), value})
 		}
 	}
@@ -274,7 +276,8 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 			w.noteSkipped(v.Field(f.index))
 		} else {
 			one, n := w.walk(readable(v.Field(f.index)))
-			if sum = digest.Word(sum, one); w.build {
+			sum = digest.Word(sum, one)
+			if w.build {
 				parts = append(parts, part{f.name, n})
 			}
 		}

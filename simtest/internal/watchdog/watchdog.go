@@ -128,7 +128,8 @@ func Watch(limit time.Duration, f func(*Dog)) *Stall {
 		case <-ticker.C:
 		}
 		calls, inside, resting := d.state()
-		if quiet += tick; calls != seen || resting {
+		quiet += tick
+		if calls != seen || resting {
 			seen, quiet = calls, 0
 		}
 		metrics.Read(stacks)

@@ -48,7 +48,8 @@ func TestRestIsNoStall(t *testing.T) {
 		time.Sleep((2*outsideFactor + 4) * tick)
 		close(rested)
 	})
-	if <-rested; stall != nil {
+	<-rested
+	if stall != nil {
 		t.Errorf("%+v", stall)
 	}
 }

@@ -120,7 +120,8 @@ func (h *Handler) NameCluster(w http.ResponseWriter) {
 			head.Set(name, value)
 		}
 	}
-	if set(kvapi.ClusterHeader, own.Cluster); own.History != "" {
+	set(kvapi.ClusterHeader, own.Cluster)
+	if own.History != "" {
 		set(kvapi.HistoryHeader, own.History)
 	}
 }

@@ -20,10 +20,12 @@ func (h *Handler) page(q *web.Request) error {
 		return err
 	}
 	c.Members = node.MembersOf(&own.Configuration)
-	if c.Own, err = h.node.Status(q.Context(), node.Brief); err != nil {
+	c.Own, err = h.node.Status(q.Context(), node.Brief)
+	if err != nil {
 		return err
 	}
-	if c.Replicas, err = h.node.ClusterStatus(q.Context(), node.WithActivity); err != nil {
+	c.Replicas, err = h.node.ClusterStatus(q.Context(), node.WithActivity)
+	if err != nil {
 		return err
 	}
 	q.W.Header().Set("Content-Type", "text/html; charset=utf-8")

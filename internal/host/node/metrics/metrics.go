@@ -75,7 +75,8 @@ func NewHistogram(d *prometheus.Desc, t server.TimesRead, since time.Time, label
 	var h histogram
 	var sum uint64
 	for i, n := range t.Counts {
-		if sum += n; n > 0 && i > 0 {
+		sum += n
+		if n > 0 && i > 0 {
 			native[nativeFirst+i] = int64(n)
 		}
 		if at := nativeFirst + i; at >= classicFirst && at <= classicLast && (at-classicFirst)%classicStep == 0 {

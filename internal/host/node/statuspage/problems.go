@@ -85,7 +85,8 @@ func (c *Cluster) checkLeadership(p *problems) {
 	voters, up := 0, 0
 	for _, s := range c.Replicas {
 		if c.member(s.Replica).Kind == "voter" {
-			if voters++; s.Error == "" {
+			voters++
+			if s.Error == "" {
 				up++
 			}
 		}

@@ -52,7 +52,8 @@ func (q *Request) readBody(limit int64) ([]byte, error) {
 	if q.ContentLength >= int64(len(head)) {
 		size = q.ContentLength
 	}
-	if q.upload, err = q.node.ReserveUpload(q.Context(), size); err != nil {
+	q.upload, err = q.node.ReserveUpload(q.Context(), size)
+	if err != nil {
 		return nil, err
 	}
 	all := bytes.NewBuffer(head)

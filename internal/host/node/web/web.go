@@ -136,7 +136,8 @@ func (r *Route) check(q *Request) (err error) {
 		return BadRequest("Content-Encoding is not supported: send the body as it is to be stored")
 	}
 	if r.Traits&AnyParams == 0 {
-		if q.Params, err = ParseQuery(q.URL.RawQuery, r.Params); err != nil {
+		q.Params, err = ParseQuery(q.URL.RawQuery, r.Params)
+		if err != nil {
 			return err
 		}
 	}

@@ -52,7 +52,8 @@ func difference(a, b []byte) string {
 		const around = 80
 		line, _, _ := bytes.Cut(timeline[start:], []byte("\n"))
 		column := at - start
-		if line = line[:min(len(line), column+around)]; column > 2*around {
+		line = line[:min(len(line), column+around)]
+		if column > 2*around {
 			return fmt.Sprintf("%s ... %s", line[:around], line[column-around/2:])
 		}
 		return cmp.Or(string(line), "(the end)")

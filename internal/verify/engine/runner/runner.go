@@ -75,7 +75,8 @@ func Build(ctx context.Context, tools *toolchain.Toolchain, tmp, what, verb stri
 	if err != nil {
 		return nil, fmt.Errorf("building %s: %w\n%s", what, err, bytes.TrimSpace(out))
 	}
-	if r.Identity = fmt.Sprintf("%s with digest %.8x", what, sha256.Sum256(binary)); r.Inexact != nil {
+	r.Identity = fmt.Sprintf("%s with digest %.8x", what, sha256.Sum256(binary))
+	if r.Inexact != nil {
 		r.Identity = InexactPrefix + r.Identity
 	}
 	return r, nil

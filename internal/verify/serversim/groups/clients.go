@@ -43,7 +43,8 @@ func (f *fleet) sendRequests(ctx context.Context) {
 // call calls do as a part of the host's process. An answer counts only if the process outlives it.
 func (h *host) call(what string, timeout time.Duration, do func(context.Context) error) (err error) {
 	defer h.p.Enter()()
-	if h.p.Bounded(what, timeout, func(ctx context.Context) { err = do(ctx) }); !h.p.Alive() {
+	h.p.Bounded(what, timeout, func(ctx context.Context) { err = do(ctx) })
+	if !h.p.Alive() {
 		return fmt.Errorf("%v has died", h.p)
 	}
 	return err
@@ -86,7 +87,8 @@ func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) erro
 	unknown := errors.Is(err, server.ErrUnknown) || !h.p.Alive()
 	var position int
 	f.locked(func() {
-		if position, g.refused[id] = g.applied[id], err != nil && !unknown; unknown {
+		position, g.refused[id] = g.applied[id], err != nil && !unknown
+		if unknown {
 			f.requests.Unknown++
 		}
 	})
@@ -118,7 +120,8 @@ func (f *fleet) query(ctx context.Context, h *host, g *group, level server.Level
 
 // answered checks that an answer follows all that had been given when its request began.
 func (f *fleet) answered(h *host, g *group, position, least int) {
-	if f.locked(func() { g.floor = max(g.floor, position); f.requests.Acknowledged++ }); position < least {
+	f.locked(func() { g.floor = max(g.floor, position); f.requests.Acknowledged++ })
+	if position < least {
 		f.Fail(plan.Linearizability, fmt.Sprintf("%v answers from position %d of %v, and earlier answers require %d", h.p, position, g, least))
 	}
 }

@@ -340,7 +340,8 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 		}
 	}
 	p.Kill(false)
-	if _ = h.Close(); h.machines.Load() != 0 { // it cannot sync
+	_ = h.Close()
+	if h.machines.Load() != 0 { // it cannot sync
 		f.Fail(plan.NoLeak, fmt.Sprintf("%v is closed, and %d of its state machines are not", p, h.machines.Load()))
 	}
 	return nil

@@ -26,7 +26,8 @@ func TestLogIsLockedUntilCloseOrDeath(t *testing.T) {
 		if _, err := intruder.OpenLog("/2/log"); !errors.Is(err, osfs.ErrLocked) || intruder.Changed() {
 			t.Errorf("the intruder's open: %v; changed: %t", err, intruder.Changed())
 		}
-		if must(0, intruder.ReplaceFile("/2/f", []byte("x"))); !intruder.Changed() {
+		must(0, intruder.ReplaceFile("/2/f", []byte("x")))
+		if !intruder.Changed() {
 			t.Error("a write went unnoticed")
 		}
 		must(d.Start("/3").OpenLog("/3/log"))

@@ -119,7 +119,8 @@ func (p *Process) do(path string, e effect, op func() error) error {
 		p.wait(e, d.options.WaitAnywhere && e&allocates != 0 && strings.HasPrefix(name, "snapshot-"))
 	}
 	if trap := d.trap; e&renames != 0 && trap != nil {
-		if d.trapIn--; d.trapIn <= 0 {
+		d.trapIn--
+		if d.trapIn <= 0 {
 			d.trap = nil
 			d.mu.Unlock()
 			trap()
@@ -135,7 +136,8 @@ func (p *Process) do(path string, e effect, op func() error) error {
 		err = syscall.EMFILE
 	case e&allocates != 0 && d.short[Full] > 0, e&(allocates|overwrites) != 0 && d.short[FullCopyOnWrite] > 0:
 		spare := name == "log-new" // the log prepares its next segment early, and does without if that fails
-		if err = errors.Join(vfs.ErrFull, syscall.ENOSPC); e&syncs == 0 && !spare && !p.refused.After(d.relieved) {
+		err = errors.Join(vfs.ErrFull, syscall.ENOSPC)
+		if e&syncs == 0 && !spare && !p.refused.After(d.relieved) {
 			p.refused = time.Now()
 		}
 	case e&allocates != 0 && d.short[NearlyFull] > 0 && strings.HasPrefix(name, "snapshot-"):

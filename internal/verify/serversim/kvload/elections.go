@@ -64,7 +64,8 @@ func (e *election) campaign(ctx context.Context, name string) {
 				led, lost = true, errors.Is(context.Cause(l.Context()), client.ErrLockLost)
 				return errTermOver
 			})
-		if cancel(); err == nil || errors.Is(err, errTermOver) && (!led || lost) {
+		cancel()
+		if err == nil || errors.Is(err, errTermOver) && (!led || lost) {
 			e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("Campaign has returned %v; the client has led: %t, and lost its lock: %t", err, led, lost))
 		}
 	}
@@ -140,7 +141,8 @@ func (c *goClient) tryLock(u *user) {
 			u.world.Fail(plan.MutualExclusion, fmt.Sprintf("the lock %s, which no other client uses: %s: %v", key, what, err))
 		}
 	}
-	if expect(!errors.Is(err, client.ErrLocked), "TryLock has failed", err); err != nil {
+	expect(!errors.Is(err, client.ErrLocked), "TryLock has failed", err)
+	if err != nil {
 		return
 	}
 	// fence reports whether the store has judged the lock's condition, and whether that holds.
@@ -151,7 +153,8 @@ func (c *goClient) tryLock(u *user) {
 	switch variant := u.Random.IntN(4); variant {
 	case 0, 1:
 		again, err := c.TryLock(ctx, key, options)
-		if expect(err != nil || l.Context().Err() != nil, "it was taken twice", err); err == nil {
+		expect(err != nil || l.Context().Err() != nil, "it was taken twice", err)
+		if err == nil {
 			_ = again.Unlock(ctx)
 		}
 		known, holds := fence()

@@ -173,11 +173,13 @@ func (e embedded) proposeAsync() {
 		if c.calls.Add(1) > 1 {
 			return
 		}
-		if later.finishProposal(w, result, err); chained && w.outcome == acknowledged {
+		later.finishProposal(w, result, err)
+		if chained && w.outcome == acknowledged {
 			later.startRead(server.Lease, &read{request: later.begin(), key: w.keys[0], after: w})
 		}
 	})
-	if clear(command); err != nil {
+	clear(command)
+	if err != nil {
 		e.checkRefusal(w, err)
 		e.finish(w, refused, err.Error())
 		return
@@ -193,7 +195,8 @@ func (e embedded) proposeBatch() {
 	writes, commands, callbacks := make([]*write, size), make([][]byte, size), make([]*callback, size)
 	for i := range size {
 		writes[i], commands[i] = e.newCommand()
-		if callbacks[i] = e.newCallback(writes[i]); i > 0 {
+		callbacks[i] = e.newCallback(writes[i])
+		if i > 0 {
 			writes[i].after = writes[i-1]
 		}
 	}
@@ -204,7 +207,8 @@ func (e embedded) proposeBatch() {
 	})
 	refusal, _ := errors.AsType[*server.RefusedError](err)
 	for i, w := range writes {
-		if clear(commands[i]); err == nil {
+		clear(commands[i])
+		if err == nil {
 			e.accept(callbacks[i])
 			continue
 		}
@@ -223,7 +227,8 @@ func (e embedded) read(level server.Level, r *read) {
 	e.process.Bounded("a read", e.Timeout(), func(ctx context.Context) {
 		query, drifts := getQuery(r.key), level == server.Lease && e.process.Drifts()
 		result, err := e.process.Server.Read(ctx, query, level)
-		if clear(query); drifts && err == nil && result.Level == server.Lease && e.process.Drifts() {
+		clear(query)
+		if drifts && err == nil && result.Level == server.Lease && e.process.Drifts() {
 			e.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nit has used a lease, although the replica reports too much drift", r))
 		}
 		e.finishRead(r, level, result, err)
@@ -244,7 +249,8 @@ func (e embedded) startRead(level server.Level, r *read) {
 			e.finishRead(r, level, result, err)
 		}
 	})
-	if clear(query); err != nil {
+	clear(query)
+	if err != nil {
 		e.checkRefusal(r, err)
 		return
 	}
@@ -262,7 +268,8 @@ func (e embedded) finishRead(r *read, asked server.Level, result server.Result, 
 		reply.Status != kv.StatusOK && reply.Status != kv.StatusNotFound:
 		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe %v read is valid, and its result is %+v", r, asked, result))
 	default:
-		if r.index, r.version = uint64(result.Index), reply.Version; result.Level == server.Stale {
+		r.index, r.version = uint64(result.Index), reply.Version
+		if result.Level == server.Stale {
 			r.age = min(result.Age, ageUnknown)
 		}
 		e.record(r, string(reply.Value))

@@ -86,7 +86,8 @@ func (c *goClient) write(u *user, w *write, command *kv.Command) {
 			err = r.Err()
 		}
 		if err == nil {
-			if w.version, w.sum = r.Version, r.Number; !r.Repeatedly {
+			w.version, w.sum = r.Version, r.Number
+			if !r.Repeatedly {
 				w.index = r.Index
 			}
 		}

@@ -57,7 +57,8 @@ func (u *user) httpGet(ctx context.Context, slot int, path, key, query string) (
 	}
 	get.version, _ = strconv.ParseUint(strings.Trim(r.Header.Get("ETag"), `"`), 10, 64)
 	get.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64)
-	if get.lives = r.Milliseconds("Ttl-Ms", ageUnknown); strings.Contains(query, "stale") {
+	get.lives = r.Milliseconds("Ttl-Ms", ageUnknown)
+	if strings.Contains(query, "stale") {
 		get.age, get.lives = r.Milliseconds("Age-Ms", ageUnknown), 0
 	}
 	if strings.Contains(query, "max_age") {
@@ -126,7 +127,8 @@ func (u *user) conditionalPut(ctx context.Context, slot int) {
 		return
 	}
 	w, condition := u.newWrite(r.key), []string{"If-Match", fmt.Sprintf(`"%d"`, r.version)}
-	if w.guards = []*read{r}; r.value == "" {
+	w.guards = []*read{r}
+	if r.value == "" {
 		condition = []string{"If-None-Match", "*"}
 	}
 	u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+r.key, w.value, condition...)
@@ -137,7 +139,8 @@ func (u *user) updateWithTTL(ctx context.Context, slot int) {
 	first := u.newWrite()
 	key := u.key(updated, first.number)
 	first.keys = []string{key}
-	if u.httpWrite(ctx, slot, first, http.MethodPut, "/v1/kv/"+key, first.value); first.outcome != acknowledged {
+	u.httpWrite(ctx, slot, first, http.MethodPut, "/v1/kv/"+key, first.value)
+	if first.outcome != acknowledged {
 		return
 	}
 	w := u.newWrite(key)
@@ -213,7 +216,8 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 		(r.Status == http.StatusOK || fieldsOf(r).Code == "not_found") {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nits own transaction reads %.40s", w, r))
 	}
-	if w.guards = guards; u.Random.IntN(6) == 0 {
+	w.guards = guards
+	if u.Random.IntN(6) == 0 {
 		if o, _ := caller.OfHTTP(u.Send(ctx, slot, http.MethodDelete, path, "")); o == acknowledged {
 			_, answer := caller.OfHTTP(u.Send(ctx, slot, http.MethodPost, path, ""))
 			u.finish(w, refused, "committed after its abort: "+answer)
@@ -257,7 +261,8 @@ func (u *user) sendInSession(key string, send func(*write) (caller.Outcome, stri
 	case first == refused || second == acknowledged:
 		first, answer = second, again
 	}
-	if u.finish(w, first, answer); first == acknowledged && u.Random.IntN(2) == 0 && u.promises(checkedVersion) {
+	u.finish(w, first, answer)
+	if first == acknowledged && u.Random.IntN(2) == 0 && u.promises(checkedVersion) {
 		other := u.newWrite(key)
 		o, answer := send(other)
 		u.finish(other, o, answer)

@@ -54,7 +54,8 @@ func (l *workload) Check() (counts plan.Requests) {
 		case unknown:
 			counts.Unknown++
 		case acknowledged:
-			if counts.Acknowledged++; !applied[w.number] {
+			counts.Acknowledged++
+			if !applied[w.number] {
 				l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("no replica has applied %v", w))
 			}
 		}
@@ -71,7 +72,8 @@ func (j *judge) attribute() {
 			e.at = j.history.times[i-len(inherited)]
 		}
 		before := j.byKey[c.key]
-		if j.byKey[c.key] = append(before, e); c.gone != "" || isOpaque(c.key) {
+		j.byKey[c.key] = append(before, e)
+		if c.gone != "" || isOpaque(c.key) {
 			continue
 		}
 		number := c.number()
@@ -129,7 +131,8 @@ func (j *judge) intervening(guard *read, index uint64) *effect {
 		if e.index >= index {
 			break
 		}
-		if last = e; e.write != nil && e.write.called > guard.done { // even if it was undone since
+		last = e
+		if e.write != nil && e.write.called > guard.done { // even if it was undone since
 			return e
 		}
 	}

@@ -112,7 +112,8 @@ func (l *workload) checkOrder(h *history, contest *lockload.Contest) error {
 		case at >= 0 && c.gone != "":
 			waiting = slices.Delete(waiting, at, at+1)
 		case at >= 0:
-			if waiting[at].called = c.value[0] == kvapi.TicketCalled; waiting[at].called {
+			waiting[at].called = c.value[0] == kvapi.TicketCalled
+			if waiting[at].called {
 				called++
 			}
 		case c.gone == "" && strings.HasPrefix(c.key, queue):

@@ -86,7 +86,8 @@ func (c *goClient) ownSession(u *user) {
 	}
 	w = u.newWrite(u.counter())
 	r, err := c.Do(ctx, increment(w, 2))
-	if u.finish(w, refused, "the session is closed"); err == nil && !w.late && (r.Status != kv.StatusSessionUnknown || !errors.Is(r.Err(), client.ErrUnknown)) {
+	u.finish(w, refused, "the session is closed")
+	if err == nil && !w.late && (r.Status != kv.StatusSessionUnknown || !errors.Is(r.Err(), client.ErrUnknown)) {
 		u.world.Fail(plan.ExactlyOnce, fmt.Sprintf("%v\nthe reply is %v", w, r.Err()))
 	}
 }
@@ -116,13 +117,15 @@ func (u *user) httpMistake(ctx context.Context, slot int) {
 		method, path = http.MethodPost, "/v1/txn"
 		body = fmt.Sprintf(`{"write":[%s,{"key":%q,"delete":true}]}`, put, strings.Repeat("k", kv.KeyBytesMax+1))
 	default:
-		if method = http.MethodPost; u.world.Plan.Large {
+		method = http.MethodPost
+		if u.world.Plan.Large {
 			method, body = http.MethodPut, body+strings.Repeat(".", kv.ValueBytesMax)
 		}
 	}
 	r, err := u.Send(ctx, slot, method, path, body, header...)
 	o, answer := caller.OfHTTP(r, err)
-	if u.finish(w, refused, answer); o == acknowledged {
+	u.finish(w, refused, answer)
+	if o == acknowledged {
 		u.world.Fail(plan.Refusals, fmt.Sprintf("%v\nthe request was invalid: %s %s %v", w, method, path, header))
 	}
 }

@@ -28,7 +28,8 @@ func (j *judge) checkReads() {
 		if r.history != j.history || r.late {
 			continue
 		}
-		if j.checkIndex(r); r.key == "" || isKind(r.key, flickers) {
+		j.checkIndex(r)
+		if r.key == "" || isKind(r.key, flickers) {
 			continue
 		}
 		effects := j.byKey[r.key]
@@ -132,7 +133,8 @@ func (j *judge) checkRegister(ops []operation) {
 	}
 	var events []event
 	for i, op := range ops {
-		if events = append(events, event{op.called, 0, i}); op.done > 0 {
+		events = append(events, event{op.called, 0, i})
+		if op.done > 0 {
 			events = append(events, event{op.done, 1, i})
 		}
 	}
@@ -159,7 +161,8 @@ func (j *judge) checkRegister(ops []operation) {
 		property, detail := plan.Linearizability, "these requests contradict the order of the log:"
 		for _, id := range []linearizability.OpID{v.First, v.Second} {
 			if id >= 0 {
-				if detail += "\n" + byID[id].request.String(); byID[id].stale {
+				detail += "\n" + byID[id].request.String()
+				if byID[id].stale {
 					property, detail = plan.TimeBounds, fmt.Sprintf("%s, with a state from %.3f s or later", detail, byID[id].called.Seconds())
 				}
 			}

@@ -98,7 +98,8 @@ func (u *user) redisPipeline() {
 func (u *user) redisExpiring() {
 	w, _ := u.newExpiring()
 	option := fmt.Sprint(" PX ", w.ttl.Milliseconds())
-	if w.absolute = u.promises(boundedVersion) && u.Random.IntN(2) == 0; w.absolute {
+	w.absolute = u.promises(boundedVersion) && u.Random.IntN(2) == 0
+	if w.absolute {
 		option = fmt.Sprint(" PXAT ", time.Now().Add(w.ttl).UnixMilli()+1)
 	}
 	u.redisFinish(w, u.Redis.Pipeline(w.redisCommand() + option)[0])
@@ -123,7 +124,8 @@ func (u *user) redisMulti() {
 	if u.Random.IntN(4) > 0 {
 		r := &read{request: u.begin(), key: u.guarded()}
 		unwatched = u.Redis.Pipeline("WATCH " + r.key)[0] != "+OK"
-		if guards = append(guards, r); !unwatched && u.redisRecord(r, u.Redis.Pipeline("GET " + r.key)[0]) == nil {
+		guards = append(guards, r)
+		if !unwatched && u.redisRecord(r, u.Redis.Pipeline("GET " + r.key)[0]) == nil {
 			u.Redis.Close()
 			return
 		}
@@ -136,7 +138,8 @@ func (u *user) redisMulti() {
 		commands = append(commands, "SET incomplete")
 	}
 	replies := u.Redis.Pipeline(append(commands, "EXEC")...)
-	if u.redisFinish(w, replies[len(commands)]); unwatched {
+	u.redisFinish(w, replies[len(commands)])
+	if unwatched {
 		w.outcome = refused
 	}
 }
@@ -151,7 +154,8 @@ func (u *user) redisBegin() {
 	u.think(r.key)
 	guards := []*read{r}
 	if second := (&read{request: u.begin(), key: u.register()}); second.key != r.key && u.Random.IntN(2) == 0 {
-		if guards = append(guards, second); u.redisRecord(second, u.Redis.Pipeline("GET " + second.key)[0]) == nil {
+		guards = append(guards, second)
+		if u.redisRecord(second, u.Redis.Pipeline("GET " + second.key)[0]) == nil {
 			u.Redis.Close()
 			return
 		}
@@ -164,7 +168,8 @@ func (u *user) redisBegin() {
 	}
 	w.guards = guards
 	reply := u.Redis.Pipeline("COMMIT")[0]
-	if u.redisFinish(w, reply); reply != "+OK" {
+	u.redisFinish(w, reply)
+	if reply != "+OK" {
 		u.Redis.Close()
 	}
 }
@@ -182,7 +187,8 @@ func (u *user) redisAtLimit() {
 	}
 	replies := u.Redis.Pipeline("BEGIN", mset(fill), mset(w), "COMMIT")
 	for i, w := range []*write{fill, w} {
-		if u.redisFinish(w, replies[3]); strings.HasPrefix(replies[1+i], "-") {
+		u.redisFinish(w, replies[3])
+		if strings.HasPrefix(replies[1+i], "-") {
 			u.redisFinish(w, replies[1+i])
 		}
 	}

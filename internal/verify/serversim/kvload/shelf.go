@@ -108,7 +108,8 @@ func summary(op kv.Op, r *kv.Reply) string {
 func (s *shelf) perform(ctx context.Context, t task, send func(context.Context, *task) (kv.Reply, caller.Outcome, string)) (
 	story string, written kv.Item, known bool) {
 	got, o, request := send(ctx, &t)
-	if story = fmt.Sprintf("%s, until %.3f s", request, s.world.Now().Seconds()); o != acknowledged || got.Status == kv.StatusFull {
+	story = fmt.Sprintf("%s, until %.3f s", request, s.world.Now().Seconds())
+	if o != acknowledged || got.Status == kv.StatusFull {
 		return story, written, o != unknown
 	}
 	want := predict(s.model, t.modelled)
@@ -199,7 +200,8 @@ func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o caller.
 	o, text := caller.OfHTTP(answer, err)
 	request = fmt.Sprintf("%s %s %s %v: %s", t.method, t.path, t.body, t.header, text)
 	if o == refused {
-		if r.Status = statuses[fieldsOf(answer).Code]; r.Status != 0 {
+		r.Status = statuses[fieldsOf(answer).Code]
+		if r.Status != 0 {
 			o = acknowledged
 		}
 	} else if o == acknowledged {
@@ -209,7 +211,8 @@ func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o caller.
 		}
 		_ = json.Unmarshal([]byte(answer.Body), &fields) // a value has none
 		r = kv.Reply{Status: kv.StatusOK, Value: []byte(answer.Body), Number: fields.Number, Count: fields.Count, Version: fields.Version}
-		if r.Items, r.More = itemsOf(answer); t.method == http.MethodGet {
+		r.Items, r.More = itemsOf(answer)
+		if t.method == http.MethodGet {
 			_, _ = fmt.Sscanf(answer.Header.Get("ETag"), `"%d"`, &r.Version) // a scan has none
 		}
 	}
@@ -238,7 +241,8 @@ func (s *shelf) throughRedis() (story string, known bool) {
 		for range length {
 			want = append(want, "+QUEUED")
 		}
-		if commands, want = append(commands, "EXEC"), append(want, all); form == 0 && length%2 == 0 {
+		commands, want = append(commands, "EXEC"), append(want, all)
+		if form == 0 && length%2 == 0 {
 			commands[length+1], want[length+1], s.model = "DISCARD", "+OK", before
 		}
 	case 2, 3:

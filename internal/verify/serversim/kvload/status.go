@@ -43,7 +43,8 @@ func (c *goClient) snapshot(u *user) {
 	r := &read{request: u.begin()}
 	u.world.Bounded("Client.Snapshot", u.Timeout(), func(ctx context.Context) {
 		if index, err := c.Snapshot(ctx); err == nil {
-			if r.index = max(index, 1); u.world.Plan.Durable { // a marker leaves out the last entry
+			r.index = max(index, 1)
+			if u.world.Plan.Durable { // a marker leaves out the last entry
 				r.index++
 			}
 			u.record(r, "")

@@ -55,12 +55,14 @@ func (s *shelf) newTask() (t task) {
 	case 0:
 		t.Op, t.method, t.versioned = kv.OpGet, http.MethodGet, true
 	case 1, 2:
-		if set(kv.OpPut, http.MethodPut); s.Random.IntN(2) == 0 {
+		set(kv.OpPut, http.MethodPut)
+		if s.Random.IntN(2) == 0 {
 			t.TTL, t.path = shelfTicks, fmt.Sprint(t.path, "?ttl=", shelfTTL)
 		}
 	case 3:
 		set(kv.OpCompareAndSet, http.MethodPut)
-		if t.Version, version = s.anyVersion(key); version == 0 {
+		t.Version, version = s.anyVersion(key)
+		if version == 0 {
 			t.header = []string{"If-None-Match", "*"}
 		} else {
 			t.header = []string{"If-Match", fmt.Sprintf(`"%d"`, t.Version)}
@@ -77,7 +79,8 @@ func (s *shelf) newTask() (t task) {
 	case 7:
 		t.Op, t.method = kv.OpDelete, http.MethodDelete
 	case 8:
-		if t.Op = kv.OpExpire; s.Random.IntN(2) == 0 {
+		t.Op = kv.OpExpire
+		if s.Random.IntN(2) == 0 {
 			t.TTL, t.path = shelfTicks, fmt.Sprint(t.path, "?ttl=", shelfTTL)
 		} else {
 			t.path += "?ttl=never"
@@ -88,7 +91,8 @@ func (s *shelf) newTask() (t task) {
 	case 10:
 		t.Op, t.End, t.Limit, t.method = kv.OpScan, []byte(s.prefix+"z"), uint32(1+s.Random.IntN(3)), http.MethodGet
 		t.path = fmt.Sprintf("/v1/scan?start=%s&end=%s&limit=%d", t.Key, t.End, t.Limit)
-		if t.Reverse = s.Random.IntN(2) == 0; t.Reverse {
+		t.Reverse = s.Random.IntN(2) == 0
+		if t.Reverse {
 			t.path += "&reverse"
 		}
 	default:

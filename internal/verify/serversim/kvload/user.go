@@ -166,7 +166,8 @@ func (u *user) newPaddedWrite(padding int, keys ...string) *write {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.writes = append(u.writes, w)
-	if w.number = len(u.writes); len(keys) == 0 || !isKind(keys[0], counters) {
+	w.number = len(u.writes)
+	if len(keys) == 0 || !isKind(keys[0], counters) {
 		w.value = newValue(w.number, padding)
 	}
 	return w
@@ -182,7 +183,8 @@ func (u *user) newExpiring() (w *write, key string) {
 
 func (u *user) finish(w *write, o caller.Outcome, answer string) {
 	w.outcome = o
-	if w.end(u.world, answer); o == acknowledged && isKind(w.keys[0], expiring) {
+	w.end(u.world, answer)
+	if o == acknowledged && isKind(w.keys[0], expiring) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		u.history.expiring = append(u.history.expiring, w)

@@ -55,7 +55,8 @@ func (w *watcher) restart() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.history
-	if w.position = len(h.changes); w.position > 0 && w.Random.IntN(2) == 0 {
+	w.position = len(h.changes)
+	if w.position > 0 && w.Random.IntN(2) == 0 {
 		w.position = h.from(h.changes[w.Random.IntN(w.position)].index)
 	}
 	if w.position == 0 {
@@ -98,7 +99,8 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 			return err
 		}
 		from = change.Index
-		if w.deliver(&change); w.Random.IntN(120) == 0 {
+		w.deliver(&change)
+		if w.Random.IntN(120) == 0 {
 			break
 		}
 	}

@@ -36,7 +36,8 @@ func TestEditedPlansAreChecked(t *testing.T) {
 		func(p *Plan) { p.Steps[0].Target = -2 },
 	} {
 		p := New(1)
-		if edit(p); p.Check() == nil {
+		edit(p)
+		if p.Check() == nil {
 			t.Errorf("edit %d is accepted", i)
 		}
 	}

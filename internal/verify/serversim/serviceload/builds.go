@@ -122,7 +122,8 @@ func (l *ownLedger) Restore(r io.Reader) error {
 	l.tap.process.AwaitApply()
 	l.tap.damaged.Store(false)
 	text, err := io.ReadAll(r)
-	if l.Ledger = l.tap.newLedger(); err != nil || len(text) == 0 {
+	l.Ledger = l.tap.newLedger()
+	if err != nil || len(text) == 0 {
 		return err
 	}
 	return json.Unmarshal(text, &l.Ledger)

@@ -34,7 +34,8 @@ var errorsOfCanary = []func(*Extras){
 
 // resetCanary is a command, which a misled replica executes wrongly.
 func (l *Ledger) resetCanary() {
-	if l.Canary = (Extras{}); l.tap.misled.Load() {
+	l.Canary = (Extras{})
+	if l.tap.misled.Load() {
 		errorsOfCanary[(l.tap.load.world.Plan.Seed+uint64(l.tap.process.Slot))%uint64(len(errorsOfCanary))](&l.Canary)
 	}
 	l.report()

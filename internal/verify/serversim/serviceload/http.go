@@ -22,7 +22,8 @@ func claim(r *caller.Response, err error) (a answer) {
 		Code, Message, Reason string
 		Fields                *pickyError
 	}
-	switch a.outcome, a.text = caller.OfHTTP(r, err); {
+	a.outcome, a.text = caller.OfHTTP(r, err)
+	switch {
 	case err != nil, a.outcome == acknowledged:
 	case json.Unmarshal([]byte(r.Body), &e) != nil: // from the middleware
 		a.code = finalCode(r.Status, "http")
@@ -176,7 +177,8 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 	case 7:
 		path, code = "/redis/append", "not_found" // that route exists only for the middleware
 	case 8:
-		if body = strings.Replace(body, "{", `{"Unknown":1,`, 1); u.codec != nil {
+		body = strings.Replace(body, "{", `{"Unknown":1,`, 1)
+		if u.codec != nil {
 			body = strings.TrimPrefix(body, codecTag)
 		}
 	case 9:
@@ -184,7 +186,8 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 	case 10:
 		body = `{"Details":` + pick(u.Random, ambiguousDetails...) + "," + strings.TrimLeft(body, codecTag+"{")
 	default:
-		if body = ""; u.world.Plan.Large {
+		body = ""
+		if u.world.Plan.Large {
 			body, code = string(u.encode(Order{Number: w.order.Number, Note: strings.Repeat("n", bytesMax)})), "too_large"
 		} else {
 			path = "/v1/call/read?consistency=stale&max_age=soon"

@@ -14,7 +14,8 @@ func (l *workload) Check() (counts plan.Requests) {
 	defer l.mu.Unlock()
 	all := slices.Concat(l.writes, l.reads)
 	for _, r := range all {
-		switch counts.Operations++; {
+		counts.Operations++
+		switch {
 		case r.outcome == acknowledged:
 			counts.Acknowledged++
 		case r.outcome == unknown && r.order.Number > 0:

@@ -223,7 +223,8 @@ func (l *Ledger) Fire(e service.Entry) {
 	for _, number := range slices.Sorted(maps.Keys(l.Alarms)) {
 		if l.Alarms[number] <= e.Time {
 			delete(l.Alarms, number)
-			if l.advance(fired, number, e, ""); l.tap.load.lazy {
+			l.advance(fired, number, e, "")
+			if l.tap.load.lazy {
 				return
 			}
 		}

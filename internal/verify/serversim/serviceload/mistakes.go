@@ -57,7 +57,8 @@ var errSetup = errors.New("the service cannot be set up")
 func (t *tap) failSetup(instance daemon.Instance, setup *daemon.Setup) {
 	t.setupFails = true
 	_, err := instance.Serve(t.process.Server, setup)
-	if t.setupFails = false; !errors.Is(err, errSetup) {
+	t.setupFails = false
+	if !errors.Is(err, errSetup) {
 		t.load.world.Fail(plan.Refusals, fmt.Sprintf("the Setup of %v has failed, and its start reports: %v", t.process, err))
 	}
 }

@@ -24,7 +24,8 @@ func (l *workload) setUp(r *service.Replica) error {
 	for _, name := range []string{"outer", "inner"} {
 		r.Use(func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-				if w.Header().Add(middlewareHeader, name); strings.HasSuffix(q.URL.Path, "/secret") {
+				w.Header().Add(middlewareHeader, name)
+				if strings.HasSuffix(q.URL.Path, "/secret") {
 					denied.Inc()
 					r.Logger().Debug("denied", "client", q.RemoteAddr)
 					http.Error(w, "denied", http.StatusForbidden)

@@ -137,7 +137,8 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 		}
 	}
 	return t.wrap(config.Machine), func() func(context.Context) {
-		if setup.Secrets = p.Secrets; l.world.Plan.Has(plan.WrongFlags) {
+		setup.Secrets = p.Secrets
+		if l.world.Plan.Has(plan.WrongFlags) {
 			t.failSetup(instance, setup)
 		}
 		process, err := daemon.Serve(p.Server, application{instance, t}, setup, p.Host.Listen(clients), p.Host.Listen(redis))

@@ -73,7 +73,8 @@ func (c *typedClient) read(u *user, r *request, level server.Level) {
 	}
 	u.world.Bounded("a query of the typed client", u.Timeout(), func(ctx context.Context) {
 		receipt, err := u.ops.read.Call(ctx, c.WithLevel(level), r.order.Quirk)
-		if u.finish(r, u.answerOf(receipt, err)); errors.Is(err, service.ErrUnknown) {
+		u.finish(r, u.answerOf(receipt, err))
+		if errors.Is(err, service.ErrUnknown) {
 			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\na query has no outcome that could be unknown", r))
 		}
 	})

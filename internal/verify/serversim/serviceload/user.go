@@ -45,7 +45,8 @@ func rejection(message string) answer {
 // typedRejection is like rejection, for a protocol with typed errors.
 func typedRejection(message, reason string, fields *pickyError) answer {
 	a := rejection(message)
-	if a.untyped = reason != pickyReason || fields == nil; !a.untyped {
+	a.untyped = reason != pickyReason || fields == nil
+	if !a.untyped {
 		a.typed = fields
 	}
 	return a

@@ -80,7 +80,8 @@ func (w *watcher) deliver(index uint64, events []Receipt) {
 	defer w.mu.Unlock()
 	for _, event := range events {
 		k := w.links[event.Position]
-		if event.Filler = ""; k == nil || k.parent != w.at || k.Receipt != event || k.Entry.Index != index {
+		event.Filler = ""
+		if k == nil || k.parent != w.at || k.Receipt != event || k.Entry.Index != index {
 			w.world.Fail(plan.Watches, fmt.Sprintf("%s has delivered %+v at index %d, which does not follow %v", w.Name, event, index, w.at))
 			return
 		}
@@ -112,7 +113,8 @@ func (c *typedClient) watch(w *watcher, ctx context.Context) error {
 		if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrOtherCluster) {
 			w.checkCompacted(err.Error())
 		}
-		if w.deliver(events.Index, events.Value); err != nil || w.Random.IntN(120) == 0 {
+		w.deliver(events.Index, events.Value)
+		if err != nil || w.Random.IntN(120) == 0 {
 			return err
 		}
 	}

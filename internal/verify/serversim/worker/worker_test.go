@@ -31,7 +31,8 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 	}
 	failed := r.Run(plan.New(1))
 	for seed := uint64(2); failed.Property != plan.Linearizability; seed++ {
-		if failed = r.Run(plan.New(seed)); seed == 100 {
+		failed = r.Run(plan.New(seed))
+		if seed == 100 {
 			t.Fatal("100 seeds do not find stale reads")
 		}
 	}
@@ -49,7 +50,8 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 		t.Errorf("the replay has %+v, and the run had %+v", again.Result, small.Result)
 	}
 	again.Hash++
-	if r.Repeat(again); again.Property != plan.Determinism {
+	r.Repeat(again)
+	if again.Property != plan.Determinism {
 		t.Errorf("a different hash is reported as %q", again.Property)
 	}
 }
