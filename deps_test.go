@@ -36,7 +36,7 @@ replica < replica/storagetest
 replica, wire < hosttest < examples/boltnode
 core < core/coretest < examples/barecore
 core < internal/verify/model < internal/verify/corescript < internal/verify/explore < cmd/simrun
-internal/cputime, internal/humanize, internal/output < internal/verify/explore
+internal/cputime, internal/output < internal/verify/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
 vfs, internal/unlinked < vfs/osfs
@@ -82,7 +82,6 @@ internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 internal/system < internal/verify/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output, internal/cputime < campaign
-internal/humanize < campaign/report
 internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
 internal/resources < internal/host/connlimit < cmd/kvd
 internal/resources, vfs/osfs < internal/system
@@ -149,7 +148,7 @@ internal/verify/serversim/plan, internal/verify/engine/runner, internal/verify/g
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
 server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/host/node < internal/host/node/web, internal/host/node/metrics, kvserver/internal/store
-internal/host/node, internal/humanize < internal/host/node/statuspage
+internal/host/node < internal/host/node/statuspage
 internal/host/node/web, internal/host/node/metrics, internal/host/node/statuspage, internal/host/origin < internal/host/node/admin < kvserver/internal/httpapi
 internal/host/node/metrics < kvserver/internal/metrics
 internal/host/node/web < internal/host/node/watch < kvserver/internal/store, service/internal/machine
@@ -182,7 +181,7 @@ var foreign = map[string][]string{
 	"github.com/anishathalye/porcupine":     {"linearizability", "linearizability/internal/confirm"},
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
 	"github.com/klauspost/compress":         {"internal/compressed"},
-	"github.com/dustin/go-humanize":         {"internal/cli"},
+	"github.com/dustin/go-humanize":         {"internal/cli", "campaign", "campaign/report", "cmd/simrun", "internal/host/node/statuspage", "internal/verify/explore"},
 	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/unlinked", "internal/resources", "cmd/kvctl", "kv/bolt"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
 	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/host/node/metrics", "service", "internal/verify/serversim/serviceload"},

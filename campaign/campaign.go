@@ -9,10 +9,11 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/grace"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -101,7 +102,7 @@ func (o *Options) String() string {
 	what := "seeds"
 	switch {
 	case d.Shard.Of > 0:
-		what = fmt.Sprintf("%s of %s", humanize.Comma(d.Shard.seeds(d.Seeds)), counted(d.Seeds, "seed"))
+		what = fmt.Sprintf("%s of %s", humanize.Comma(int64(d.Shard.seeds(d.Seeds))), counted(d.Seeds, "seed"))
 	case d.Seeds > 0:
 		what = counted(d.Seeds, "seed")
 	}

@@ -8,10 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -372,22 +373,22 @@ func (s *ConnectivitySummary) WriteText(w io.Writer, st Style) error {
 	fmt.Fprintf(&b, "%-28s %8s %6s %8s %8s %9s   %6s %6s %6s %6s %6s %9s\n",
 		"", "replicas", "graphs", "runs", "live", "committed", "median", "p99", "max", "k", "later", "elections")
 	for _, r := range s.Rows {
-		fmt.Fprintf(&b, "%-28s %8d %6s %8s %8s %9s   ", r.Name, r.Replicas, humanize.Comma(r.Graphs), humanize.Comma(r.Runs), humanize.Comma(r.Live), humanize.Comma(r.Committed))
+		fmt.Fprintf(&b, "%-28s %8d %6s %8s %8s %9s   ", r.Name, r.Replicas, humanize.Comma(int64(r.Graphs)), humanize.Comma(int64(r.Runs)), humanize.Comma(int64(r.Live)), humanize.Comma(int64(r.Committed)))
 		if r.Committed > 0 {
 			fmt.Fprintf(&b, "%6d %6d %6d %6.2f %6d %9s", r.MedianTicks, r.P99Ticks, r.MaxTicks,
-				float64(r.MaxTicks)/float64(s.UpperTicks), r.WaitTicks, humanize.Comma(r.LaterElections))
+				float64(r.MaxTicks)/float64(s.UpperTicks), r.WaitTicks, humanize.Comma(int64(r.LaterElections)))
 		} else {
 			fmt.Fprintf(&b, "%6s %6s %6s %6s %6s %9s", "-", "-", "-", "-", "-", "-")
 		}
 		if r.Failures > 0 {
-			b.WriteString("  " + st.bad(humanize.Comma(r.Failures)+" failed"))
+			b.WriteString("  " + st.bad(humanize.Comma(int64(r.Failures))+" failed"))
 		}
 		b.WriteByte('\n')
 	}
 	fmt.Fprintf(&b, "\n%s, %.1f s, %.1f s of CPU, trace hash %s: ", counted(s.Runs, "run"), s.RealSeconds, s.CPUSeconds, s.TraceHash)
 	switch {
 	case s.Failures > 0:
-		b.WriteString(st.bad(humanize.Comma(s.Failures) + " failed"))
+		b.WriteString(st.bad(humanize.Comma(int64(s.Failures)) + " failed"))
 	case s.Interrupted:
 		b.WriteString(st.warn("interrupted"))
 	default:

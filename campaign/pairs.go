@@ -3,7 +3,8 @@ package campaign
 import (
 	"fmt"
 
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
@@ -61,12 +62,12 @@ func (s *Summary) newPairs() float64 {
 // pairsText reports how many pairs a hunt has seen, and how soon to expect a new one.
 func (s *Summary) pairsText() string {
 	all, once := s.pairs.seen()
-	text := humanize.Comma(all) + " seen together in a run"
+	text := humanize.Comma(int64(all)) + " seen together in a run"
 	switch {
 	case once == 0:
 		return text
 	case once >= s.Seeds:
-		return fmt.Sprintf("%s; the next seed would add about %s", text, humanize.Comma(once/s.Seeds))
+		return fmt.Sprintf("%s; the next seed would add about %s", text, humanize.Comma(int64(once/s.Seeds)))
 	}
 	every := "seed"
 	if n := s.Seeds / once; n > 1 {

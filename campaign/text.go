@@ -8,10 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -236,7 +237,7 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 		fmt.Fprintf(&b, "seed %d  %s\n", o.Seed, st.good(o.Verdict))
 	}
 	fmt.Fprintf(&b, "  %s steps, %s message deliveries in %s; %s operations, %s acknowledged\n",
-		humanize.Comma(o.Steps), humanize.Comma(o.Deliveries), nanosText(o.SimulatedNanos), humanize.Comma(uint64(o.Operations)), humanize.Comma(uint64(o.Acknowledged)))
+		humanize.Comma(int64(o.Steps)), humanize.Comma(int64(o.Deliveries)), nanosText(o.SimulatedNanos), humanize.Comma(int64(o.Operations)), humanize.Comma(int64(o.Acknowledged)))
 	if o.recovered() {
 		fmt.Fprintf(&b, "  recovered in %d ticks (limit %d)\n", o.RecoveryTicks, o.RecoveryBoundTicks)
 	}
@@ -283,15 +284,15 @@ func overlayText(c Code) string {
 // ProgressText returns one line about a campaign in progress.
 func (s *Summary) ProgressText(st Style) string {
 	s.measure()
-	text := humanize.Comma(s.Seeds)
+	text := humanize.Comma(int64(s.Seeds))
 	if s.Wanted > 0 {
-		text += "/" + humanize.Comma(s.Wanted)
+		text += "/" + humanize.Comma(int64(s.Wanted))
 	}
 	text += " seeds"
 	if s.Failures > 0 {
 		text += ", " + st.bad(fmt.Sprintf("%d failed", s.Failures))
 	}
-	text += fmt.Sprintf("  %s simulated, %sx real time  %s faults", spanText(s.SimulatedNanos), humanize.Comma(s.speed()), short(s.faults()))
+	text += fmt.Sprintf("  %s simulated, %sx real time  %s faults", spanText(s.SimulatedNanos), humanize.Comma(int64(s.speed())), short(s.faults()))
 	if s.For > 0 {
 		text += fmt.Sprintf("  %s left", max(s.For-s.Real, 0).Round(time.Second))
 	}
@@ -336,12 +337,12 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	}
 	var verdicts []string
 	for _, v := range s.verdictsInOrder() {
-		verdicts = append(verdicts, fmt.Sprintf("%s %s", v, humanize.Comma(s.Verdicts[v])))
+		verdicts = append(verdicts, fmt.Sprintf("%s %s", v, humanize.Comma(int64(s.Verdicts[v]))))
 	}
 	row("verdicts", "%s", strings.Join(verdicts, ", "))
-	row("simulated", "%s in %s (%s of CPU), %sx real time", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), humanize.Comma(s.speed()))
-	row("deliveries", "%s messages in %s steps", humanize.Comma(s.Deliveries), humanize.Comma(s.Steps))
-	row("operations", "%s; %s acknowledged, %s with unknown outcome", humanize.Comma(s.Operations), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))
+	row("simulated", "%s in %s (%s of CPU), %sx real time", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), humanize.Comma(int64(s.speed())))
+	row("deliveries", "%s messages in %s steps", humanize.Comma(int64(s.Deliveries)), humanize.Comma(int64(s.Steps)))
+	row("operations", "%s; %s acknowledged, %s with unknown outcome", humanize.Comma(int64(s.Operations)), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))
 	if r := s.recoveryLine(); r.NearestBound == 0 {
 		row("recovery", "not measured in any run")
 	} else {
@@ -370,7 +371,7 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	}
 
 	reached, missing := reachedText(sim.FaultNames[:], s.FaultHits[:])
-	row("faults", "%s injected, %s kinds%s", humanize.Comma(s.faults()), reached, missing)
+	row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
 	reached, missing = reachedText(check.MarkNames[:], s.MarkHits[:])
 	row("coverage", "%s marks reached%s", reached, missing)
 	if seeds := s.fieldSeeds(); seeds != nil {
@@ -491,14 +492,14 @@ func counted(n uint64, what string) string {
 	if n != 1 {
 		what += "s"
 	}
-	return humanize.Comma(n) + " " + what
+	return humanize.Comma(int64(n)) + " " + what
 }
 
 // short formats n in at most seven characters.
 func short(n uint64) string {
 	switch {
 	case n < 100_000:
-		return humanize.Comma(n)
+		return humanize.Comma(int64(n))
 	case n < 10_000_000:
 		return fmt.Sprintf("%dk", n/1000)
 	case n < 10_000_000_000:
@@ -525,7 +526,7 @@ func spanText(nanos uint64) string {
 	d := time.Duration(min(nanos, 1<<63-1))
 	switch {
 	case d >= 100*time.Hour:
-		return fmt.Sprintf("%s h", humanize.Comma(uint64(d/time.Hour)))
+		return fmt.Sprintf("%s h", humanize.Comma(int64(d/time.Hour)))
 	case d >= time.Hour:
 		return fmt.Sprintf("%.1f h", d.Hours())
 	case d >= 2*time.Minute:

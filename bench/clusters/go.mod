@@ -3,6 +3,7 @@ module github.com/seaworthy-raft/seaworthy/bench/clusters
 go 1.26.0
 
 require (
+	github.com/dustin/go-humanize v1.0.1
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-wal v0.4.0

@@ -11,7 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/dustin/go-humanize"
 )
 
 // rows is a table whose first row is its header.
@@ -109,7 +109,7 @@ func percent(part float64) string {
 	return fmt.Sprintf("%.0f %%", 100*part)
 }
 
-func thousands(n int) string { return humanize.Comma(uint64(n)) }
+func thousands(n int) string { return humanize.Comma(int64(n)) }
 
 // text formats the results for a terminal.
 func (r *run) text() string {

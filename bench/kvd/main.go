@@ -23,7 +23,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
@@ -131,7 +132,7 @@ func median(all []float64) float64 {
 }
 
 // thousands formats a number with separators.
-func thousands(n float64) string { return humanize.Comma(uint64(math.Round(n))) }
+func thousands(n float64) string { return humanize.Comma(int64(math.Round(n))) }
 
 // sleep waits for d, or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) {

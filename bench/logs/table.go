@@ -5,8 +5,9 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/bench/logs/trial"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 )
 
 type table struct {
@@ -25,7 +26,7 @@ func (t *table) row(cells ...any) {
 	t.rows = append(t.rows, list)
 }
 
-func thousands(n int) string { return humanize.Comma(uint64(n)) }
+func thousands(n int) string { return humanize.Comma(int64(n)) }
 
 func (t *table) text(markdown bool) string {
 	var b strings.Builder

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/dustin/go-humanize"
 )
 
 const (
@@ -88,7 +88,7 @@ func format(n float64) string {
 	if n < 100 {
 		return fmt.Sprintf("%.1f", n)
 	}
-	return humanize.Comma(uint64(math.Round(n)))
+	return humanize.Comma(int64(math.Round(n)))
 }
 
 func keyOf(n int) string { return fmt.Sprintf("key:%012d", n) }

@@ -10,8 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -316,7 +317,7 @@ func named(id core.ReplicaID) string {
 
 // counts fills in what was checked and seen, and how often.
 func (p *page) counts(r *sim.Result, rec *Recorder) {
-	add := func(name string, n uint64) { p.Counts = append(p.Counts, count{name, humanize.Comma(n)}) }
+	add := func(name string, n uint64) { p.Counts = append(p.Counts, count{name, humanize.Comma(int64(n))}) }
 	n := &rec.counts
 	add("steps, after each of which the state of the replicas was checked", r.Steps)
 	add("messages, checked against the state and the disk of their sender", n[sim.TraceSend]+n[sim.TraceHeld]+n[sim.TraceLost])
@@ -331,12 +332,12 @@ func (p *page) counts(r *sim.Result, rec *Recorder) {
 	add("power losses that lost unsynced writes", uint64(r.UnsyncedLost))
 	for m, n := range r.Marks {
 		if n > 0 {
-			p.Marks = append(p.Marks, count{check.MarkNames[m], humanize.Comma(uint64(n))})
+			p.Marks = append(p.Marks, count{check.MarkNames[m], humanize.Comma(int64(n))})
 		}
 	}
 	for k, n := range r.Faults {
 		if n > 0 {
-			p.Faults = append(p.Faults, count{sim.FaultNames[k], humanize.Comma(n)})
+			p.Faults = append(p.Faults, count{sim.FaultNames[k], humanize.Comma(int64(n))})
 		}
 	}
 }
@@ -345,13 +346,13 @@ func (p *page) counts(r *sim.Result, rec *Recorder) {
 func (r *Recorder) leftOut(s *strip) []string {
 	var left []string
 	if r.dropped > 0 {
-		left = append(left, fmt.Sprintf("%s events before step %d are not in the list", humanize.Comma(uint64(r.dropped)), r.events[0].step))
+		left = append(left, fmt.Sprintf("%s events before step %d are not in the list", humanize.Comma(int64(r.dropped)), r.events[0].step))
 	}
 	if r.left > 0 {
-		left = append(left, fmt.Sprintf("%s events after the failure are not in the list", humanize.Comma(uint64(r.left))))
+		left = append(left, fmt.Sprintf("%s events after the failure are not in the list", humanize.Comma(int64(r.left))))
 	}
 	if s.Left > 0 {
-		left = append(left, fmt.Sprintf("%s faults and roles are not in the overview", humanize.Comma(uint64(s.Left))))
+		left = append(left, fmt.Sprintf("%s faults and roles are not in the overview", humanize.Comma(int64(s.Left))))
 	}
 	return left
 }

@@ -6,7 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/linearizability/recorded"
 )
 
@@ -68,7 +69,7 @@ func (c *checkProgress) text(elapsed time.Duration) string {
 	elapsed = elapsed.Round(time.Second)
 	part := c.place.Part
 	if part == nil {
-		return fmt.Sprintf("%s: reading, %s MB so far; %v", c.name, humanize.Comma(c.bytes/1e6), elapsed)
+		return fmt.Sprintf("%s: reading, %s MB so far; %v", c.name, humanize.Comma(int64(c.bytes/1e6)), elapsed)
 	}
 	percent := 100 * int(c.place.Op) / part.History.Len()
 	key := keyPrefix(part.Key)

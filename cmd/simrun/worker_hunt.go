@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
@@ -101,7 +101,7 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	}
 	o.Progress = func(s *campaign.Summary) {
 		line.progress(func() string {
-			return fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations))
+			return fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(int64(s.Seeds)), s.Failures, humanize.Comma(int64(s.Operations)))
 		})
 	}
 	o.GoesOn = h.resuming

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
@@ -67,7 +68,7 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			missing = append(missing, m.Name)
 		}
 		if p.marks {
-			fmt.Fprintf(&table, "%8s seeds  %-24s %s\n", humanize.Comma(seeds[m.Name]), m.Name, m.Text)
+			fmt.Fprintf(&table, "%8s seeds  %-24s %s\n", humanize.Comma(int64(seeds[m.Name])), m.Name, m.Text)
 		}
 	}
 	var limits []runner.Mark
@@ -80,7 +81,7 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			uncrossed = append(uncrossed, m.Name)
 		}
 		if p.marks {
-			fmt.Fprintf(&table, "%8s seeds  %s", humanize.Comma(s.Reached[m.Name]), m.Text)
+			fmt.Fprintf(&table, "%8s seeds  %s", humanize.Comma(int64(s.Reached[m.Name])), m.Text)
 		}
 	}
 	unset, fields := worker.UnsetFields(s.Reached)
@@ -124,22 +125,22 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			"  constants    " + coverageText("lowered", constants, unlowered)
 	}
 	if n := s.Reached[runner.Unchecked]; n > 0 {
-		notes += fmt.Sprintf("  unchecked    %s seeds, with a history that was too hard to check for linearizability\n", humanize.Comma(n))
+		notes += fmt.Sprintf("  unchecked    %s seeds, with a history that was too hard to check for linearizability\n", humanize.Comma(int64(n)))
 	}
 	if n := s.Reached[runner.Inconclusive]; n > 0 {
-		notes += fmt.Sprintf("  inconclusive %s seeds, in which a package variable has outlived a kill\n", humanize.Comma(n))
+		notes += fmt.Sprintf("  inconclusive %s seeds, in which a package variable has outlived a kill\n", humanize.Comma(int64(n)))
 	}
 	if n := s.Reached[runner.Vacuous]; n > 0 {
-		notes += fmt.Sprintf("  vacuous      %s seeds, in which no call has succeeded\n", humanize.Comma(n))
+		notes += fmt.Sprintf("  vacuous      %s seeds, in which no call has succeeded\n", humanize.Comma(int64(n)))
 	}
 	_, err := fmt.Fprintf(p.stdout, `%s%s seeds of %s from %d: %s
   simulated    %v in %v of CPU, with %s steps
   requests     %s; %s acknowledged, %s with unknown outcome
 %s  run twice    %s seeds
   trace hash   %s
-%s`, &table, humanize.Comma(s.Seeds), what, s.Base, verdict, time.Duration(s.SimulatedNanos).Round(time.Second), s.CPU.Round(time.Second),
-		humanize.Comma(s.Steps), humanize.Comma(s.Operations), humanize.Comma(s.Acknowledged), humanize.Comma(s.UnknownOps),
-		notes, humanize.Comma(s.Twice), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(p.stdout)))
+%s`, &table, humanize.Comma(int64(s.Seeds)), what, s.Base, verdict, time.Duration(s.SimulatedNanos).Round(time.Second), s.CPU.Round(time.Second),
+		humanize.Comma(int64(s.Steps)), humanize.Comma(int64(s.Operations)), humanize.Comma(int64(s.Acknowledged)), humanize.Comma(int64(s.UnknownOps)),
+		notes, humanize.Comma(int64(s.Twice)), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(p.stdout)))
 	return err
 }
 

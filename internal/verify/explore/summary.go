@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/dustin/go-humanize"
 )
 
 // alwaysLeftOut is what no scope covers.
@@ -90,8 +90,8 @@ func (s *Summary) Text() string {
 	list("  violated", s.Violated)
 	list("  stopped", s.Incomplete)
 	list("  not run", s.NotRun)
-	rate := func(seconds float64) string { return humanize.Comma(uint64(float64(s.States) / max(seconds, 1e-3))) }
-	fmt.Fprintf(&b, "  states    %s in %.1f s, %s per second", humanize.Comma(s.States), s.RealSeconds, rate(s.RealSeconds))
+	rate := func(seconds float64) string { return humanize.Comma(int64(float64(s.States) / max(seconds, 1e-3))) }
+	fmt.Fprintf(&b, "  states    %s in %.1f s, %s per second", humanize.Comma(int64(s.States)), s.RealSeconds, rate(s.RealSeconds))
 	if s.CPUSeconds > 0 {
 		fmt.Fprintf(&b, "; %.1f CPU s, %s per CPU second", s.CPUSeconds, rate(s.CPUSeconds))
 	}
@@ -146,11 +146,11 @@ var stopTexts = map[Stop]string{
 
 // Text returns a row of the table of results. With details, it adds what the scope leaves out and what it has reached.
 func (r *Result) Text(details bool) string {
-	text := wrap(fmt.Sprintf("%-19s %-10s %12s %6d %8.1f  ", r.Scope, r.Outcome, humanize.Comma(r.States), r.Depth, r.RealSeconds),
+	text := wrap(fmt.Sprintf("%-19s %-10s %12s %6d %8.1f  ", r.Scope, r.Outcome, humanize.Comma(int64(r.States)), r.Depth, r.RealSeconds),
 		strings.Join(r.Covers, " "))
 	if r.Outcome == Incomplete {
 		text += wrap("  stopped   ", fmt.Sprintf("%s, with %s states not expanded; every path of up to %s was checked",
-			stopTexts[r.Stop], humanize.Comma(r.Frontier), count(r.Depth, "step", "steps")))
+			stopTexts[r.Stop], humanize.Comma(int64(r.Frontier)), count(r.Depth, "step", "steps")))
 	}
 	if details && r.Outcome != Violated {
 		text += wrap("  left out  ", strings.Join(r.LeftOut, ", "))
@@ -184,6 +184,6 @@ func (c *Counterexample) Text() string {
 
 // Text returns the progress as one line.
 func (p Progress) Text() string {
-	return fmt.Sprintf("%s states, %s per second, depth %d, frontier %s, %d MiB", humanize.Comma(p.States),
-		humanize.Comma(uint64(float64(p.States)/max(p.Elapsed.Seconds(), 1e-3))), p.Depth, humanize.Comma(p.Frontier), p.MemoryBytes>>20)
+	return fmt.Sprintf("%s states, %s per second, depth %d, frontier %s, %d MiB", humanize.Comma(int64(p.States)),
+		humanize.Comma(int64(float64(p.States)/max(p.Elapsed.Seconds(), 1e-3))), p.Depth, humanize.Comma(int64(p.Frontier)), p.MemoryBytes>>20)
 }

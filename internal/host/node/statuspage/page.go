@@ -9,9 +9,10 @@ import (
 	"io"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -72,8 +73,8 @@ var pageText string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 	"bytes": formatBytes,
-	"count": humanize.Comma,
-	"entry": func(i core.Index) string { return humanize.Comma(uint64(i)) },
+	"count": func(n uint64) string { return humanize.Comma(int64(n)) },
+	"entry": func(i core.Index) string { return humanize.Comma(int64(i)) },
 }).Parse(pageText))
 
 // page is the input of the template.
@@ -118,15 +119,15 @@ func describe(e *server.Event) string {
 		}
 		return fmt.Sprintf("Replica %d leads in term %d.", e.Replica, e.Term)
 	case server.EventMembers:
-		return fmt.Sprintf("Entry %s has changed the membership.", humanize.Comma(uint64(e.Index)))
+		return fmt.Sprintf("Entry %s has changed the membership.", humanize.Comma(int64(e.Index)))
 	case server.EventSnapshot:
-		return fmt.Sprintf("A snapshot up to entry %s is saved.", humanize.Comma(uint64(e.Index)))
+		return fmt.Sprintf("A snapshot up to entry %s is saved.", humanize.Comma(int64(e.Index)))
 	case server.EventDiverged:
-		return fmt.Sprintf("The state of replica %d differs from the majority's at entry %s.", e.Replica, humanize.Comma(uint64(e.Index)))
+		return fmt.Sprintf("The state of replica %d differs from the majority's at entry %s.", e.Replica, humanize.Comma(int64(e.Index)))
 	case server.EventDisputed:
-		return fmt.Sprintf("The state of replica %d differs from this one's at entry %s.", e.Replica, humanize.Comma(uint64(e.Index)))
+		return fmt.Sprintf("The state of replica %d differs from this one's at entry %s.", e.Replica, humanize.Comma(int64(e.Index)))
 	case server.EventAgreed:
-		return fmt.Sprintf("The state of replica %d agrees again at entry %s.", e.Replica, humanize.Comma(uint64(e.Index)))
+		return fmt.Sprintf("The state of replica %d agrees again at entry %s.", e.Replica, humanize.Comma(int64(e.Index)))
 	case server.EventDamaged:
 		return "This replica's state contradicts its own digest."
 	case server.EventConnected, server.EventDisconnected:
@@ -155,7 +156,7 @@ func formatNumber(x float64) string {
 	if x < 9.95 && x != float64(int(x)) {
 		return fmt.Sprintf("%.1f", x)
 	}
-	return humanize.Comma(uint64(x + 0.5))
+	return humanize.Comma(int64(x + 0.5))
 }
 
 func formatSeconds(seconds float64) string {

@@ -7,9 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -141,7 +142,7 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 		p.add(warning, name, "is fetching entries that its disk has lost.")
 	}
 	if lag := Lag(s, c.Replicas); lag >= lagEntries {
-		p.add(warning, name, "lags by", humanize.Comma(uint64(lag)), "entries.")
+		p.add(warning, name, "lags by", humanize.Comma(int64(lag)), "entries.")
 	}
 	for _, f := range s.Followers {
 		if f.Outpaced {
@@ -161,7 +162,7 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 // checkState reports what a replica has found about its own state. A diverged peer reports itself.
 func checkState(p *problems, name string, s *node.Status) {
 	d, repair := &s.Divergence, fmt.Sprintf("Run kvctl repair %d.", s.Replica)
-	at := "at entry " + humanize.Comma(uint64(d.Index))
+	at := "at entry " + humanize.Comma(int64(d.Index))
 	switch {
 	case d.Damaged:
 		p.add(critical, name, "has a corrupt state, which contradicts its own digest.", repair)
@@ -192,7 +193,7 @@ func checkDisk(p *problems, name string, s *node.Status) {
 			formatBytes(needed)+".")
 	}
 	if d.SnapshotsFailed > 0 {
-		p.add(warning, name, "has failed to save", humanize.Comma(d.SnapshotsFailed), "of its snapshots. Its log says why.")
+		p.add(warning, name, "has failed to save", humanize.Comma(int64(d.SnapshotsFailed)), "of its snapshots. Its log says why.")
 	}
 }
 
