@@ -21,7 +21,7 @@ PACKAGES ?= ./...
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
-	bugs-long situations bench speed peers clusters groups stores counts performance clients clients-libraries clients-hot-key damage \
+	bugs-long situations bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests installed
 
 all: check test
@@ -306,21 +306,18 @@ clusters:
 	cd bench/clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
 		-picture ../../docs/throughput.svg
 
-# Benchmark many groups on three hosts against dragonboat.
-groups:
-	cd bench/groups && $(GO) run . -out ../../docs/results/groups-compared.md
-
-# Benchmark kvd on bbolt against etcd, each through its Go client.
+# Benchmark kvd beside etcd and Redis. Example: make stores STOREFLAGS='-only scale -keys 10000000'
 stores:
-	cd bench/stores && $(GO) run . -out ../../docs/performance.md
+	cd bench/stores && $(GO) run . $(STOREFLAGS) -out ../../docs/performance.md
 
 # Count round trips and snapshots in virtual time, which does not depend on the machine.
 counts:
 	SEAWORTHY_FULL=1 $(GO) test -count 1 -v ./server -run 'DistantReads|JoinsUnderWritesWithOneSnapshot|InProportionToTheState'
 
-# Measure clusters, and then kvd beside etcd and Redis. Takes up to half an hour; run it on a quiet machine.
+# Measure clusters, many groups, and all parts of bench/stores. Run it on a quiet machine.
+performance: STOREFLAGS = -only etcd,redis,scale,join,delete
 performance: counts clusters stores
-	cd bench && $(GO) run ./kvd $(KVDFLAGS) -out ../docs/performance.md
+	cd bench/clusters && $(GO) run ./groups -groups 1,256 -seconds 5 -out ../../docs/results/groups-compared.md
 
 # Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.
 clients:

@@ -1,7 +1,7 @@
 // Command bench compares this project's Raft core with etcd's. Each program runs three replicas in one loop, and the
 // programs are measured in turn within a single run.
 //
-//	cd bench && go run . [-rounds 5] [-for 1s]
+//	cd bench && go run . [-rounds 3] [-for 1s]
 package main
 
 import (
@@ -11,13 +11,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/measure"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 // programs names the measured programs, this project's first, and sources has the arguments of go build for each.
@@ -29,7 +28,7 @@ var (
 var loads = []measure.Load{{Batch: 1}, {Batch: 16}, {Batch: 256}, {Batch: 1, Codec: true}, {Batch: 16, Codec: true}, {Batch: 256, Codec: true}}
 
 func main() {
-	rounds := flag.Int("rounds", 5, "how often each program is measured; medians are shown")
+	rounds := flag.Int("rounds", 3, "number of rounds, each with new processes; a ratio is their median and range")
 	length := flag.Duration("for", time.Second, "length of each measurement")
 	flag.Parse()
 	if err := run(*rounds, *length); err != nil {
@@ -51,12 +50,14 @@ func run(rounds int, length time.Duration) error {
 			return fmt.Errorf("build %s (run this in the directory bench): %w", p, err)
 		}
 	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(w, "commands in a call\tcodec\t")
-	for _, p := range programs {
-		fmt.Fprintf(w, "%s entries/s\tallocs\tbytes\t", p)
+
+	table := report.Table{{"commands in a call", "codec"}}
+	for i, p := range programs {
+		table[0] = append(table[0], p+" entries/s", "allocs", "bytes")
+		if i > 0 {
+			table[0] = append(table[0], "seaworthy ÷ "+p)
+		}
 	}
-	fmt.Fprintln(w, "times the best peer\t")
 	for _, load := range loads {
 		costs := make([][]measure.Cost, len(programs))
 		for range rounds {
@@ -68,18 +69,27 @@ func run(rounds int, length time.Duration) error {
 				costs[i] = append(costs[i], c)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%t\t", load.Batch, load.Codec)
-		best := 0.0
-		for i := range programs {
-			m := median(costs[i])
-			if i > 0 {
-				best = max(best, m.EntriesPerSecond)
-			}
-			fmt.Fprintf(w, "%.0f\t%.2f\t%.0f\t", m.EntriesPerSecond, m.Allocations, m.Bytes)
-		}
-		fmt.Fprintf(w, "%.1f\t\n", median(costs[0]).EntriesPerSecond/best)
+		table.Add(row(load, costs)...)
 	}
-	return w.Flush()
+	fmt.Print(table.Text())
+	return nil
+}
+
+// row formats the costs of a load, which are indexed by program and round.
+func row(load measure.Load, costs [][]measure.Cost) []string {
+	rate := func(c measure.Cost) float64 { return c.EntriesPerSecond }
+	cells := []string{strconv.Itoa(load.Batch), strconv.FormatBool(load.Codec)}
+	for i, rounds := range costs {
+		rates := report.Each(rounds, rate)
+		allocations := report.Each(rounds, func(c measure.Cost) float64 { return c.Allocations })
+		bytes := report.Each(rounds, func(c measure.Cost) float64 { return c.Bytes })
+		cells = append(cells, report.Thousands(report.Median(rates)), fmt.Sprintf("%.2f", report.Median(allocations)),
+			report.Thousands(report.Median(bytes)))
+		if i > 0 {
+			cells = append(cells, report.Ratio(report.Each(costs[0], rate), rates))
+		}
+	}
+	return cells
 }
 
 func once(program string, load measure.Load, length time.Duration) (c measure.Cost, err error) {
@@ -89,11 +99,4 @@ func once(program string, load measure.Load, length time.Duration) (c measure.Co
 		err = json.Unmarshal(out, &c)
 	}
 	return c, err
-}
-
-func median(costs []measure.Cost) measure.Cost {
-	s := slices.SortedFunc(slices.Values(costs), func(a, b measure.Cost) int {
-		return int(a.EntriesPerSecond - b.EntriesPerSecond)
-	})
-	return s[len(s)/2]
 }

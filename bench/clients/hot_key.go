@@ -3,13 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
@@ -57,7 +57,7 @@ func compareHotKey(ctx context.Context, c *cluster) (string, error) {
 			}
 			rates[round%2] = append(rates[round%2], rate)
 		}
-		plain, scripted := median(rates[0]), median(rates[1])
+		plain, scripted := report.Median(rates[0]), report.Median(rates[1])
 		line := fmt.Sprintf("| %s | %.0f | %.0f | %.2f |", place.name, plain, scripted, scripted/plain)
 		fmt.Println(line)
 		fmt.Fprintln(&table, line)
@@ -86,5 +86,3 @@ func hammer(ctx context.Context, clients []*redis.Client, key string, increment 
 	}
 	return rate, err
 }
-
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

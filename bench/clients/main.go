@@ -24,6 +24,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
@@ -88,7 +89,7 @@ func run(ctx context.Context, measure func(*cluster) (string, error), what, page
 	if err != nil || page == "" {
 		return err
 	}
-	return replaceTable(page, what, table)
+	return report.ReplaceTable(page, "make "+what, table)
 }
 
 // compare returns the tables for the clients' increments and for redis-benchmark.
@@ -136,19 +137,4 @@ func bold(n int64) string {
 		return "0"
 	}
 	return fmt.Sprintf("**%d**", n)
-}
-
-// replaceTable replaces the table between the markers in a page.
-func replaceTable(name, what, table string) error {
-	begin, end := "<!-- written by make "+what+" -->\n", "<!-- end -->\n"
-	page, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	before, rest, ok1 := strings.Cut(string(page), begin)
-	_, after, ok2 := strings.Cut(rest, end)
-	if !ok1 || !ok2 {
-		return fmt.Errorf("%s has no markers for the table", name)
-	}
-	return os.WriteFile(name, []byte(before+begin+"\n"+table+"\n"+end+after), 0o644)
 }

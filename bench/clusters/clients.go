@@ -3,14 +3,13 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 const (
@@ -300,15 +299,16 @@ func pause(ctx context.Context, d time.Duration) {
 }
 
 // machineTime is the CPU time that all processes have used so far, including steal time. It is zero except on Linux.
-func machineTime() (sum time.Duration) {
-	text, _ := os.ReadFile("/proc/stat")
-	line, _, _ := strings.Cut(string(text), "\n")
-	for i, field := range strings.Fields(line) {
-		// cpu user nice system idle iowait irq softirq steal, and two that are in user and nice already
-		if i >= 1 && i <= 8 && i != 4 && i != 5 {
-			n, _ := strconv.Atoi(field)
-			sum += time.Duration(n) * 10 * time.Millisecond
-		}
+func machineTime() time.Duration {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0
 	}
-	return sum
+	stat, err := proc.Stat()
+	if err != nil {
+		return 0
+	}
+	cpu := stat.CPUTotal // the time of guests is part of User and Nice
+	seconds := cpu.User + cpu.Nice + cpu.System + cpu.IRQ + cpu.SoftIRQ + cpu.Steal
+	return time.Duration(seconds * float64(time.Second))
 }

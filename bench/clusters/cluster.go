@@ -145,7 +145,7 @@ func (c *cluster) cpuTime() time.Duration {
 	sum := cputime.Process()
 	for _, m := range c.members {
 		if p, ok := m.(*process); ok {
-			sum += p.cpuTime()
+			sum += p.status().CPU
 		}
 	}
 	return sum

@@ -1,8 +1,7 @@
 package main
 
 import (
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,22 +11,18 @@ func TestTheSummaryComparesWithTheBestPeerOfEachColumn(t *testing.T) {
 	s := setup{Shape: smallCommands, Loads: []load{{Clients: 1}}}
 	title := s.title(s.Loads[0])
 	r := run{contestants: contestants, setups: []setup{s}, results: map[cell][]figures{
-		{title, seaworthy.name}:     {{PerSecond: 900, P50: 2, P99: 90}, {PerSecond: 100, P50: 1, P99: 20}, {PerSecond: 300, P50: 9, P99: 10}},
-		{title, bare.name}:          {{PerSecond: 400, P50: 1, P99: 1}},
-		{title, hashicorp.name}:     {{PerSecond: 100, P50: 8, P99: 10}},
-		{title, dragonboatTan.name}: {{PerSecond: 150, P50: 4, P99: 40}},
+		{title, seaworthy.name}: {
+			{PerSecond: 900, P50: 2, P99: 90}, {PerSecond: 100, P50: 1, P99: 20}, {PerSecond: 300, P50: 7, P99: 10}},
+		{title, bare.name}: {{PerSecond: 1000, P50: 1, P99: 1}, {}, {}},
+		{title, hashicorp.name}: {
+			{PerSecond: 100, P50: 8, P99: 10}, {PerSecond: 400, P50: 8, P99: 10}, {PerSecond: 100, P50: 8, P99: 20}},
+		{title, dragonboatTan.name}: {{}, {PerSecond: 200, P50: 4, P99: 40}, {PerSecond: 150, P50: 4, P99: 40}},
 	}}
-	path := filepath.Join(t.TempDir(), "page.md")
-	head := r.summary()[:1].markdown(1)
-	if err := os.WriteFile(path, []byte("before\n\n"+head+"| old |\n\nafter\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := replaceTable(path, r.summary()); err != nil {
-		t.Fatal(err)
-	}
-	want := "before\n\n" + head + "| writes, one process, 1 client | 2.00 | 0.75 | 0.50 | 2.00 |\n\nafter\n"
-	if got, _ := os.ReadFile(path); string(got) != want {
-		t.Errorf("the page is\n%s\nwant\n%s", got, want)
+
+	// dragonboat has the best throughput and p50, but no result in the first round. hashicorp has the best p99.
+	want := []string{title, "1.25 (0.50–2.00)", "0.90", "1.00 (0.25–1.75)", "2.00 (0.50–9.00)"}
+	if got := r.summary()[1]; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -3,12 +3,15 @@ module github.com/seaworthy-raft/seaworthy/bench/clusters
 go 1.26.0
 
 require (
-	github.com/dustin/go-humanize v1.0.1
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-wal v0.4.0
 	github.com/lni/dragonboat/v4 v4.0.0-20250723143628-076c7f6497dc
+	github.com/lni/vfs v0.2.1-0.20220616104132-8852fd867376
+	github.com/prometheus/procfs v0.22.0
 	github.com/seaworthy-raft/seaworthy v0.0.0
+	github.com/seaworthy-raft/seaworthy/bench v0.0.0
+	golang.org/x/sync v0.25.0
 )
 
 require (
@@ -25,6 +28,7 @@ require (
 	github.com/coreos/etcd v3.3.27+incompatible // indirect
 	github.com/coreos/go-systemd v0.0.0-20191104093116-d3cd4ed1dbcf // indirect
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
+	github.com/dustin/go-humanize v1.0.1 // indirect
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/getsentry/sentry-go v0.12.0 // indirect
 	github.com/gogo/protobuf v1.3.2 // indirect
@@ -44,7 +48,6 @@ require (
 	github.com/kr/pretty v0.3.0 // indirect
 	github.com/kr/text v0.2.0 // indirect
 	github.com/lni/goutils v1.4.0 // indirect
-	github.com/lni/vfs v0.2.1-0.20220616104132-8852fd867376 // indirect
 	github.com/mattn/go-colorable v0.1.12 // indirect
 	github.com/mattn/go-isatty v0.0.14 // indirect
 	github.com/miekg/dns v1.1.26 // indirect
@@ -61,4 +64,7 @@ require (
 	golang.org/x/sys v0.49.0 // indirect
 )
 
-replace github.com/seaworthy-raft/seaworthy => ../..
+replace (
+	github.com/seaworthy-raft/seaworthy => ../../
+	github.com/seaworthy-raft/seaworthy/bench => ../
+)

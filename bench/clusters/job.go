@@ -10,6 +10,8 @@ import (
 	"runtime/trace"
 	"slices"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
 )
 
 // settleTime is the shortest warm-up of a new cluster.
@@ -40,7 +42,11 @@ func (j job) runInChild(procs int) (all []figures, err error) {
 	if err != nil {
 		return nil, err
 	}
-	command, err := child(jobWord, j)
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	command, err := child.Command(ctx, self, jobRole, j)
 	if err != nil {
 		return nil, err
 	}

@@ -4,12 +4,12 @@
 //
 //	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 3] [-procs 8]
 //		[-out FILE] [-summary FILE] [-picture FILE] [-profile FILE] [-trace FILE]
+//
+// The command in the directory groups does the same for many groups on three hosts.
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -20,6 +20,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 // contestant is a library in one configuration.
@@ -50,21 +53,13 @@ func find(name string) (contestant, error) {
 
 func main() {
 	switch {
-	case len(os.Args) == 3 && os.Args[1] == replicaWord:
-		exit(withArguments(serve))
-	case len(os.Args) == 3 && os.Args[1] == jobWord:
-		exit(withArguments(job.run))
+	case child.Is(replicaRole):
+		exit(child.Run(serve))
+	case child.Is(jobRole):
+		exit(child.Run(job.run))
 	default:
 		exit(compare())
 	}
-}
-
-func withArguments[T any](f func(T) error) error {
-	var arguments T
-	if err := json.Unmarshal([]byte(os.Args[2]), &arguments); err != nil {
-		return err
-	}
-	return f(arguments)
 }
 
 func exit(err error) {
@@ -85,7 +80,7 @@ func compare() error {
 	only := flag.String("only", strings.Join(names, ","), "which clusters")
 	loads := flag.String("loads", "", "only the loads whose titles match this regular expression, such as 'writes, one.*256'")
 	seconds := flag.Float64("seconds", 1.2, "shortest length of a measurement in seconds")
-	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new clusters; medians are reported")
+	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new processes; a ratio is their median and range")
 	flag.IntVar(&r.procs, "procs", 8, "GOMAXPROCS, the same for all")
 	flag.StringVar(&r.profile, "profile", "", "write a CPU profile of the last cluster's client process to this file")
 	flag.StringVar(&r.trace, "trace", "", "write an execution trace of that process to this file")
@@ -115,7 +110,7 @@ func compare() error {
 		}
 	}
 	if *summary != "" {
-		return errors.Join(replaceTable(*summary, r.summary()), replaceTable(*summary, r.durations()))
+		return report.ReplaceTable(*summary, "make clusters", r.summary().Markdown(1)+"\n"+r.durations().Markdown(1))
 	}
 	return nil
 }
@@ -129,7 +124,7 @@ type run struct {
 	trace       string
 	contestants []contestant
 	setups      []setup
-	results     map[cell][]figures // one for each round that has not failed
+	results     map[cell][]figures // by round; the zero value if a round has no result
 	complaints  []string
 }
 
@@ -169,7 +164,7 @@ func (r *run) all(ctx context.Context) error {
 	for round := range r.rounds {
 		for _, s := range r.setups {
 			for _, c := range r.contestants {
-				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || s.joins() && round >= joinRoundsMax {
+				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || s.Once && round > 0 {
 					continue
 				}
 				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}.runInChild(r.procs)
@@ -184,9 +179,10 @@ func (r *run) all(ctx context.Context) error {
 					if !c.runs(s, s.Loads[i]) {
 						continue
 					}
-					if s.Loads[i].Operation == "" || f.Errors == 0 {
-						r.results[k] = append(r.results[k], f)
+					if r.results[k] == nil {
+						r.results[k] = make([]figures, r.rounds)
 					}
+					r.results[k][round] = f
 					if f.Errors > 0 {
 						r.complain("%s, %s, round %d: %d errors, such as: %s", c.name, k.title, round+1, f.Errors, f.Err)
 					}
@@ -202,9 +198,15 @@ func (r *run) complain(format string, arguments ...any) {
 	r.complaints = append(r.complaints, fmt.Sprintf(format, arguments...))
 }
 
+// measured returns the rounds that have a result.
+func (r *run) measured(k cell) []figures {
+	missing := func(f figures) bool { return f.PerSecond == 0 && f.Took == 0 }
+	return slices.DeleteFunc(slices.Clone(r.results[k]), missing)
+}
+
 // medians returns the median of each figure over the rounds, and false if there is no result.
 func (r *run) medians(k cell) (figures, bool) {
-	rounds := r.results[k]
+	rounds := r.measured(k)
 	if len(rounds) == 0 {
 		return figures{}, false
 	}
@@ -219,6 +221,6 @@ func (r *run) medians(k cell) (figures, bool) {
 	}, true
 }
 
-func median[T cmp.Ordered](rounds []figures, pick func(figures) T) T {
-	return pick(slices.SortedFunc(slices.Values(rounds), func(a, b figures) int { return cmp.Compare(pick(a), pick(b)) })[len(rounds)/2])
+func median[T time.Duration | float64](rounds []figures, figure func(figures) T) T {
+	return report.Median(report.Each(rounds, figure))
 }

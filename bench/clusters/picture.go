@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 // curve is the throughput and latency of one contestant as the number of clients grows.
@@ -25,7 +27,7 @@ func (r *run) curves() (all []curve, clients []string) {
 	s := r.setups[i]
 	loads := slices.DeleteFunc(slices.Clone(s.Loads), func(l load) bool { return l.Read || l.Rate > 0 || l.Clients > 1 && !l.Async })
 	for _, l := range loads {
-		clients = append(clients, thousands(l.Clients))
+		clients = append(clients, report.Thousands(l.Clients))
 	}
 
 	for _, c := range r.contestants {

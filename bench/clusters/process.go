@@ -1,36 +1,22 @@
 package main
 
 import (
-	"bufio"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
-	"os/exec"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 )
 
-// The first arguments of this program's child processes. The second one is JSON.
+// The roles of this program's child processes.
 const (
-	jobWord     = "job"
-	replicaWord = "replica"
+	jobRole     = "job"
+	replicaRole = "replica"
 )
-
-// child returns a command that runs this program in another role.
-func child[T any](word string, arguments T) (*exec.Cmd, error) {
-	program, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	text, err := json.Marshal(arguments)
-	command := exec.Command(program, word, string(text))
-	command.Stderr = os.Stderr
-	return command, err
-}
 
 // replicaArguments are those of a process that runs one replica.
 type replicaArguments struct {
@@ -38,68 +24,51 @@ type replicaArguments struct {
 	Place      place
 }
 
-// process is a member that runs in a child process.
-//
-// A line on the child's stdin requests its status, which it writes as a line on stdout. The child exits when its stdin
-// closes, and so also when the clients' process is killed.
-type process struct {
-	*line
-	command *exec.Cmd
-	input   io.WriteCloser
-	output  *bufio.Reader
+// status is that process's reply to every request.
+type status struct {
+	Address string // for its clients
+	Leads   bool
+	CPU     time.Duration
 }
 
-func startProcess(name string, p place) (_ member, err error) {
-	m := &process{}
-	m.command, err = child(replicaWord, replicaArguments{name, p})
+// process is a member that runs in a child process.
+type process struct {
+	*line
+	child *child.Process[struct{}, status]
+}
+
+func startProcess(name string, p place) (member, error) {
+	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	m.input, err = m.command.StdinPipe()
+	c, err := child.Start[struct{}, status](context.Background(), self, replicaRole, replicaArguments{name, p})
 	if err != nil {
 		return nil, err
 	}
-	output, err := m.command.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	m.output = bufio.NewReader(output)
-	if err := m.command.Start(); err != nil {
-		return nil, err
-	}
-	var address string
-	if _, err = fmt.Fscanln(m.output, &address); err == nil {
-		m.line, err = dial(address)
+
+	m := &process{child: c}
+	s, err := c.Ask(struct{}{})
+	if err == nil {
+		m.line, err = dial(s.Address)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("a replica has not started: %w", err), m.close())
+		return nil, errors.Join(fmt.Errorf("a replica has not started: %w", err), c.Close())
 	}
 	return m, nil
 }
 
 // status returns zeros if the process has exited. Its clients notice that too.
-func (m *process) status() (leads bool, cpu time.Duration) {
-	if _, err := fmt.Fprintln(m.input); err == nil {
-		_, _ = fmt.Fscanln(m.output, &leads, (*int64)(&cpu))
-	}
-	return leads, cpu
+func (m *process) status() status {
+	s, _ := m.child.Ask(struct{}{})
+	return s
 }
 
-func (m *process) leads() bool {
-	leads, _ := m.status()
-	return leads
-}
-
-func (m *process) cpuTime() time.Duration {
-	_, cpu := m.status()
-	return cpu
-}
+func (m *process) leads() bool { return m.status().Leads }
 
 func (m *process) close() error {
-	if m.line != nil {
-		_ = m.conn.Close()
-	}
-	return errors.Join(m.input.Close(), m.command.Wait())
+	_ = m.conn.Close()
+	return m.child.Close()
 }
 
 // serve is the child's side. It returns when stdin closes, without stopping the replica.
@@ -121,9 +90,7 @@ func serve(a replicaArguments) error {
 			answer(conn, r, a.Place.Shape)
 		}
 	}()
-	fmt.Println(l.Addr())
-	for questions := bufio.NewScanner(os.Stdin); questions.Scan(); {
-		fmt.Println(r.leads(), int64(cputime.Process()))
-	}
-	return nil
+	return child.Serve(func(struct{}) (status, error) {
+		return status{l.Addr().String(), r.leads(), cputime.Process()}, nil
+	})
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 // setup is a kind of cluster, and the loads that it gets one after another.
@@ -12,10 +14,8 @@ type setup struct {
 	Network network
 	Shape   shape
 	Loads   []load
+	Once    bool // only the first round measures it, because a join can take half a minute
 }
-
-// joinRoundsMax keeps a run short, because a join can take half a minute.
-const joinRoundsMax = 1
 
 // snapshotsMin is how many snapshots each replica takes during the warm-up, and again during a sustained load.
 const snapshotsMin = 3
@@ -51,21 +51,17 @@ func setups() []setup {
 			setup{Network: n, Shape: smallCommands, Loads: []load{openLoop(5000), {Clients: 256, Read: true},
 				{Clients: 256, Read: true, AtFollower: true}, {Operation: failover}}},
 			setup{Network: n, Shape: hugeCommands, Loads: []load{openLoop(hugeRate)}},
-			setup{Network: n, Shape: hugeCommands, Loads: []load{{Operation: joinFromLog}}})
+			setup{Network: n, Shape: hugeCommands, Loads: []load{{Operation: joinFromLog}}, Once: true})
 	}
 
 	joinUnderWrites := openLoop(10 << 20 / hugeState.CommandBytes)
 	joinUnderWrites.Operation = joinFromSnapshot
 	return append(all,
 		setup{Network: far, Shape: hugeState, Loads: []load{{Operation: joinFromSnapshot}}},
-		setup{Network: far, Shape: hugeState, Loads: []load{joinUnderWrites}})
+		setup{Network: far, Shape: hugeState, Loads: []load{joinUnderWrites}, Once: true})
 }
 
 func (s *setup) distant() bool { return s.Network != network{} }
-
-func (s *setup) joins() bool {
-	return s.Loads[0].Operation == joinFromLog || s.Loads[0].Operation == joinFromSnapshot
-}
 
 // title names a load of a setup.
 func (s *setup) title(l load) string {
@@ -95,14 +91,14 @@ func (s *setup) title(l load) string {
 		where = s.Network.String()
 	}
 
-	who := ", " + thousands(l.Clients) + " clients"
+	who := ", " + report.Thousands(l.Clients) + " clients"
 	switch {
 	case l.Clients == 0:
 		who = ""
 	case l.Operation != "":
 		who = fmt.Sprintf(", under %d MiB/s of writes", l.Rate*s.Shape.CommandBytes>>20)
 	case l.Rate > 0:
-		who = ", open loop at " + thousands(l.Rate) + "/s"
+		who = ", open loop at " + report.Thousands(l.Rate) + "/s"
 	case l.Clients == 1:
 		who = ", 1 client"
 	case l.Async && !s.Apart:

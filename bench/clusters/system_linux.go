@@ -1,8 +1,12 @@
 package main
 
 import (
+	"cmp"
+	"runtime"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // nap sleeps for about d. Go's timers would round that up to a millisecond.
@@ -13,4 +17,17 @@ func nap(d time.Duration) {
 	t := syscall.NsecToTimespec(int64(d))
 	for syscall.Nanosleep(&t, &t) == syscall.EINTR {
 	}
+}
+
+// processor returns the CPU model, or else its architecture.
+func processor() string {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return runtime.GOARCH
+	}
+	cpus, err := proc.CPUInfo()
+	if err != nil || len(cpus) == 0 {
+		return runtime.GOARCH
+	}
+	return cmp.Or(cpus[0].ModelName, runtime.GOARCH)
 }

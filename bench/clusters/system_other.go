@@ -2,6 +2,11 @@
 
 package main
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
 func nap(d time.Duration) { time.Sleep(d) }
+
+func processor() string { return runtime.GOARCH }

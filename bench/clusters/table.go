@@ -1,25 +1,20 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
-	"github.com/dustin/go-humanize"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
-// rows is a table whose first row is its header.
-type rows [][]string
-
 // details returns all figures.
-func (r *run) details() rows {
-	all := rows{{"load", "cluster", "requests/s", "slowest round", "fastest round", "p50 µs", "p99 µs", "snapshots", "CPU µs", "CPU of others"}}
+func (r *run) details() report.Table {
+	all := report.Table{{"load", "cluster", "requests/s", "slowest round", "fastest round", "p50 µs",
+		"p99 µs", "snapshots", "CPU µs", "CPU of others"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
@@ -29,10 +24,10 @@ func (r *run) details() rows {
 				if !ok || l.Operation != "" {
 					continue
 				}
-				byRate := func(a, b figures) int { return cmp.Compare(a.PerSecond, b.PerSecond) }
-				all = append(all, []string{title, c.name, rate(f), rate(slices.MinFunc(r.results[k], byRate)),
-					rate(slices.MaxFunc(r.results[k], byRate)), micros(f.P50), micros(f.P99), fmt.Sprintf("%.0f", f.Snapshots),
-					fmt.Sprintf("%.1f", f.CPUMicros), percent(f.Others)})
+				rates := report.Each(r.measured(k), perSecond)
+				all.Add(title, c.name, report.Thousands(f.PerSecond), report.Thousands(slices.Min(rates)),
+					report.Thousands(slices.Max(rates)), micros(f.P50), micros(f.P99), fmt.Sprintf("%.0f", f.Snapshots),
+					fmt.Sprintf("%.1f", f.CPUMicros), percent(f.Others))
 				title = ""
 			}
 		}
@@ -42,40 +37,67 @@ func (r *run) details() rows {
 
 // summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
 // column. It compares latencies only where the libraries do the same work: at equal rates, and for a lone client.
-func (r *run) summary() rows {
-	all := rows{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p99 ÷ best peer"}}
+func (r *run) summary() report.Table {
+	all := report.Table{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p99 ÷ best peer"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
-			ours, ok := r.medians(cell{title, seaworthy.name})
-			if !ok || l.Operation != "" {
+			if len(r.measured(cell{title, seaworthy.name})) == 0 || l.Operation != "" {
 				continue
 			}
-			limit, _ := r.medians(cell{title, bare.name})
-			var best figures
-			for _, c := range r.contestants {
-				if f, _ := r.medians(cell{title, c.name}); f.PerSecond > 0 && c.name != seaworthy.name && c.name != bare.name {
-					best = figures{PerSecond: max(best.PerSecond, f.PerSecond), P50: min(cmp.Or(best.P50, f.P50), f.P50),
-						P99: min(cmp.Or(best.P99, f.P99), f.P99)}
-				}
-			}
+			row := []string{title, r.ratioToBest(title, perSecond, higher), r.ratio(title, bare.name, perSecond)}
 			if l.Rate == 0 && l.Clients > 1 {
-				best = figures{PerSecond: best.PerSecond}
+				row = append(row, report.None, report.None)
+			} else {
+				row = append(row, r.ratioToBest(title, p50, lower), r.ratioToBest(title, p99, lower))
 			}
-			all = append(all, []string{title, ratio(ours.PerSecond, best.PerSecond), ratio(ours.PerSecond, limit.PerSecond),
-				ratio(ours.P50, best.P50), ratio(ours.P99, best.P99)})
+			all.Add(row...)
 		}
 	}
 	return all
 }
 
+// ratio divides a figure of seaworthy by that of another contestant in the same round.
+func (r *run) ratio(title, name string, figure func(figures) float64) string {
+	ours := report.Each(r.results[cell{title, seaworthy.name}], figure)
+	theirs := report.Each(r.results[cell{title, name}], figure)
+	return report.Ratio(ours, theirs)
+}
+
+// ratioToBest is the ratio to the other Raft library whose median of that figure is the best.
+func (r *run) ratioToBest(title string, figure func(figures) float64, better func(a, b float64) bool) string {
+	var peer string
+	var best float64
+	for _, c := range r.contestants {
+		f, ok := r.medians(cell{title, c.name})
+		if !ok || c.name == seaworthy.name || c.name == bare.name {
+			continue
+		}
+		if peer == "" || better(figure(f), best) {
+			peer = c.name
+			best = figure(f)
+		}
+	}
+	return r.ratio(title, peer, figure)
+}
+
+func higher(a, b float64) bool { return a > b }
+func lower(a, b float64) bool  { return a < b }
+
+func perSecond(f figures) float64 { return f.PerSecond }
+func p50(f figures) float64       { return f.P50.Seconds() }
+func p99(f figures) float64       { return f.P99.Seconds() }
+func took(f figures) float64      { return f.Took.Seconds() }
+
 // durations returns the seconds that each operation takes.
-func (r *run) durations() rows {
+func (r *run) durations() report.Table {
 	distant := slices.DeleteFunc(slices.Clone(r.contestants), func(c contestant) bool { return c.nearOnly })
-	all := rows{{"operation, seconds"}}
+	all := report.Table{{"operation, seconds"}}
 	for _, c := range distant {
 		all[0] = append(all[0], c.name)
 	}
+	all[0] = append(all[0], "÷ best peer")
+
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			if l.Operation == "" {
@@ -83,77 +105,37 @@ func (r *run) durations() rows {
 			}
 			row := []string{s.title(l)}
 			for _, c := range distant {
-				f, _ := r.medians(cell{s.title(l), c.name})
-				row = append(row, ratio(f.Took, time.Second))
+				seconds := report.None
+				if f, ok := r.medians(cell{s.title(l), c.name}); ok {
+					seconds = fmt.Sprintf("%.2f", took(f))
+				}
+				row = append(row, seconds)
 			}
-			all = append(all, row)
+			all.Add(append(row, r.ratioToBest(s.title(l), took, lower))...)
 		}
 	}
 	return all
 }
 
-func rate(f figures) string         { return thousands(int(f.PerSecond)) }
-func micros(d time.Duration) string { return thousands(int(d.Microseconds())) }
-
-func ratio[T float64 | time.Duration](a, b T) string {
-	if a == 0 || b == 0 {
-		return "–"
-	}
-	return fmt.Sprintf("%.2f", float64(a)/float64(b))
-}
+func micros(d time.Duration) string { return report.Thousands(d.Microseconds()) }
 
 func percent(part float64) string {
 	if part < 0 {
-		return "–"
+		return report.None
 	}
 	return fmt.Sprintf("%.0f %%", 100*part)
 }
 
-func thousands(n int) string { return humanize.Comma(int64(n)) }
-
 // text formats the results for a terminal.
 func (r *run) text() string {
 	var b strings.Builder
-	for _, t := range []rows{r.details(), r.summary(), r.durations()} {
-		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-		for _, row := range t {
-			fmt.Fprintln(w, strings.Join(row, "\t"))
-		}
-		_ = w.Flush()
-		b.WriteString("\n")
+	for _, t := range []report.Table{r.details(), r.summary(), r.durations()} {
+		fmt.Fprintln(&b, t.Text())
 	}
 	for _, c := range r.complaints {
 		fmt.Fprintln(&b, c)
 	}
 	return b.String()
-}
-
-// markdown formats a table whose first columns hold text.
-func (t rows) markdown(textColumns int) string {
-	var b strings.Builder
-	for i, row := range t {
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
-		if i == 0 {
-			fmt.Fprintf(&b, "|%s%s\n", strings.Repeat("---|", textColumns), strings.Repeat("--:|", len(row)-textColumns))
-		}
-	}
-	return b.String()
-}
-
-// replaceTable replaces the table in a Markdown file that has the same header as t.
-func replaceTable(path string, t rows) error {
-	page, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	text := t.markdown(1)
-	header, _, _ := strings.Cut(text, "\n")
-	before, rest, found := strings.Cut(string(page), header)
-	if !found {
-		return fmt.Errorf("%s has no table with the header %s", path, header)
-	}
-	_, after, _ := strings.Cut(rest, "\n\n")
-	return os.WriteFile(path, []byte(before+text+"\n"+after), 0o644)
 }
 
 // page formats the results as Markdown, with the method.
@@ -198,7 +180,7 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
   to a heartbeat that was sent before the read began, so it returns in less than a round trip, and is not comparable.
 - Where a load names a round trip, the replicas share one process, and a proxy before each delays its connections, without loss. A
   bandwidth applies to each direction of each proxy. The proxies end TCP, so no library waits for TCP's slow start. The bare log and
-  dragonboat-pebble do not run across distance, and each join is measured in one round only.
+  dragonboat-pebble do not run across distance, and only one round measures the joins from the log and under writes.
 - A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
   than 100 ms and a round trip behind. A join fails after %v. A failover lasts from the leader's stop, without a leadership transfer, to the
   next acknowledged write.
@@ -208,9 +190,10 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 
 ## Results
 
-%s`, "´", "`"), electionTimeout, heartbeatInterval, arrivalInterval, thousands(smallCommands.Keys), thousands(largeCommands.Keys),
-		thousands(int(smallCommands.snapshotEntries())), largeCommands.SnapshotBytes>>20, hugeState.SnapshotBytes>>20, snapshotsMin,
-		settleTime, r.length, warmTime, r.rounds, operationTime, r.details().markdown(2))
+%s`, "´", "`"), electionTimeout, heartbeatInterval, arrivalInterval, report.Thousands(smallCommands.Keys),
+		report.Thousands(largeCommands.Keys), report.Thousands(smallCommands.snapshotEntries()),
+		largeCommands.SnapshotBytes>>20, hugeState.SnapshotBytes>>20, snapshotsMin,
+		settleTime, r.length, warmTime, r.rounds, operationTime, r.details().Markdown(2))
 	if len(r.complaints) > 0 {
 		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.complaints, "\n- "))
 	}
@@ -230,15 +213,4 @@ func versions(modules []string) string {
 		}
 	}
 	return b.String()
-}
-
-// processor returns the CPU model, which is available only on Linux.
-func processor() string {
-	text, _ := os.ReadFile("/proc/cpuinfo")
-	for line := range strings.Lines(string(text)) {
-		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
-			return strings.TrimSpace(value)
-		}
-	}
-	return runtime.GOARCH
 }

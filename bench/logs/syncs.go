@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/bench/logs/trial"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 // contestant is a program with a number of entries that wait for one sync.
@@ -91,17 +92,12 @@ func (o *options) measure() error {
 		if c.syncs > 0 {
 			syncs = fmt.Sprintf("%.2f", float64(c.syncs)/float64(o.rounds*inRound))
 		}
-		nanos := median(c.nanos)
+		nanos := report.Median(c.nanos)
 		t.row(c.log, c.waiting(), c.writes, fmt.Sprintf("%.0f", nanos/1e3), int(float64(c.waiting())*1e9/nanos),
-			fmt.Sprintf("%.2f", median(c.times)), syncs)
+			fmt.Sprintf("%.2f", report.Median(c.times)), syncs)
 	}
 	fmt.Print(t.text(o.markdown))
 	return nil
-}
-
-func median(list []float64) float64 {
-	list = slices.Sorted(slices.Values(list))
-	return list[len(list)/2]
 }
 
 // writer is a program that writes and syncs on request.

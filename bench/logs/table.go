@@ -2,17 +2,14 @@ package main
 
 import (
 	"fmt"
-	"strings"
-	"text/tabwriter"
-
-	"github.com/dustin/go-humanize"
 
 	"github.com/seaworthy-raft/seaworthy/bench/logs/trial"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 type table struct {
 	title string
-	rows  [][]string // the first one is the head
+	rows  report.Table
 }
 
 func (t *table) row(cells ...any) {
@@ -20,33 +17,17 @@ func (t *table) row(cells ...any) {
 	for i, c := range cells {
 		list[i] = fmt.Sprint(c)
 		if n, ok := c.(int); ok {
-			list[i] = thousands(n)
+			list[i] = report.Thousands(n)
 		}
 	}
 	t.rows = append(t.rows, list)
 }
 
-func thousands(n int) string { return humanize.Comma(int64(n)) }
-
 func (t *table) text(markdown bool) string {
-	var b strings.Builder
 	if markdown {
-		fmt.Fprintf(&b, "%s\n\n", t.title)
-		for i, r := range t.rows {
-			fmt.Fprintf(&b, "| %s |\n", strings.Join(r, " | "))
-			if i == 0 {
-				fmt.Fprintf(&b, "|---|%s\n", strings.Repeat("--:|", len(r)-1))
-			}
-		}
-		return b.String()
+		return t.title + "\n\n" + t.rows.Markdown(1)
 	}
-	fmt.Fprintln(&b, t.title)
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	for _, r := range t.rows {
-		fmt.Fprintln(w, strings.Join(r, "\t"))
-	}
-	_ = w.Flush()
-	return b.String()
+	return t.title + "\n" + t.rows.Text()
 }
 
 // tables returns a summary, and a table for each kind.
@@ -75,7 +56,7 @@ func tables(results []result) []table {
 				cells = append(cells, "–")
 				continue
 			}
-			cells = append(cells, thousands(bad)+" of "+thousands(c.Tried))
+			cells = append(cells, report.Thousands(bad)+" of "+report.Thousands(c.Tried))
 			each.row(r.Log, c.Tried, c.Fine, c.Refused, c.Known, c.LostLast, c.LostMore, c.Altered, c.Vote)
 		}
 		if k.Torn() {

@@ -1,13 +1,22 @@
-// Command stores compares three kvd processes on bbolt with three etcd processes, each through its own Go client. It
-// prints a Markdown table, and takes about two minutes on two cores.
+// Command stores measures kvd, and prints Markdown tables. docs/performance.md has the methods and the results.
 //
-//	cd bench/stores && go run . [-rounds 3] [-time 3s] [-out FILE]
+//	cd bench/stores && go run . [-only etcd,redis,scale,join,delete] [-keys N] [-rounds N] [-time D] [-out FILE]
 //
-// It needs Linux. etcd is linked into this program, so nothing must be installed. All servers listen on the loopback
-// interface, and sync every write.
+// The parts are:
+//
+//	etcd     three kvd processes on bbolt beside three etcd processes, each through its own Go client
+//	redis    three kvd processes beside one redis-server, through redis-benchmark
+//	scale    how memory, CPU time and latency grow with the number of keys
+//	join     adding a member to a large store, and the heap of restarts and offline commands on its log
+//	delete   the latency of writes during the deletion of many keys
+//
+// It needs Linux, and the part redis needs redis-server and redis-benchmark. etcd is linked into this program. To scale
+// to ten million keys takes about 8 GB of memory and 10 GB of disk. All servers listen on the loopback interface, and
+// sync every write.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -17,22 +26,46 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // lab holds the settings of a run.
 type lab struct {
-	kvd      string // the program
-	dir      string
-	port     int // the next one to try
+	kvd string // the program
+	dir string
+	size
+}
+
+// size is how much a part measures.
+type size struct {
 	keys     int
-	rounds   int
+	rounds   int           // each with new processes
 	duration time.Duration // of one measurement
 }
+
+// part is one benchmark. It ignores the settings for which it has no default.
+type part struct {
+	name     string
+	measure  func(*lab, context.Context) (markdown string, err error)
+	defaults size
+}
+
+var parts = []part{
+	{"etcd", (*lab).compareEtcd, size{keys: 100_000, rounds: 3, duration: 3 * time.Second}},
+	{"redis", (*lab).compareRedis, size{keys: 100_000, rounds: 3, duration: 1500 * time.Millisecond}},
+	{"scale", (*lab).scale, size{keys: 1_000_000, rounds: 5}},
+	{"join", (*lab).join, size{keys: 2 << 30 / largeValueBytes}},
+	{"delete", (*lab).deleteKeys, size{keys: 1_000_000, duration: 15 * time.Second}},
+}
+
+// durationMin is long enough for every caller to send a request.
+const durationMin = 100 * time.Millisecond
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == etcdCommand {
@@ -40,23 +73,36 @@ func main() {
 	}
 
 	var l lab
-	flag.StringVar(&l.kvd, "kvd", "", "kvd `program` (default: built from this checkout)")
+	only := flag.String("only", "etcd,redis", "comma-separated `parts` to run: etcd, redis, scale, join, delete")
+	flag.StringVar(&l.kvd, "kvd", "", "kvd `program`, with waldump beside it (default: built from this checkout)")
 	flag.StringVar(&l.dir, "dir", "", "`directory` for the servers' data, on the disk to measure (default: the temporary one)")
-	flag.IntVar(&l.port, "port", 23300, "first `port` for the servers, below those that the system gives to clients")
-	flag.IntVar(&l.keys, "keys", 100_000, "`number` of keys")
-	flag.IntVar(&l.rounds, "rounds", 3, "`number` of measurements of each load")
-	flag.DurationVar(&l.duration, "time", 3*time.Second, "length of one measurement")
-	out := flag.String("out", "", "also replace the table with the same first heading in this Markdown `file`")
+	flag.IntVar(&l.keys, "keys", 0, "`number` of keys (default: each part's own)")
+	flag.IntVar(&l.rounds, "rounds", 0, "`number` of rounds, each with new processes (default: each part's own)")
+	flag.DurationVar(&l.duration, "time", 0, "length of one measurement (default: each part's own)")
+	out := flag.String("out", "", "also replace the parts' tables in this Markdown `file`")
 	flag.Parse()
-	if flag.NArg() > 0 || l.keys < 1 || l.rounds < 1 || l.duration < time.Second/10 {
-		fmt.Fprintln(os.Stderr, "stores: want no arguments, positive -keys and -rounds, and a -time of at least 100ms")
-		os.Exit(2)
+	if flag.NArg() > 0 || l.keys < 0 || l.rounds < 0 || l.duration != 0 && l.duration < durationMin {
+		usage(fmt.Sprint("want no arguments, positive -keys and -rounds, and a -time of at least ", durationMin))
+	}
+
+	var chosen []part
+	for name := range strings.SplitSeq(*only, ",") {
+		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
+		if i < 0 {
+			usage(fmt.Sprintf("-only: there is no part named %q; -help lists the parts", name))
+		}
+		chosen = append(chosen, parts[i])
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := l.run(ctx, *out)
+	err := l.run(ctx, chosen, *out)
 	stop()
 	exit(err)
+}
+
+func usage(problem string) {
+	fmt.Fprintln(os.Stderr, "stores:", problem)
+	os.Exit(2)
 }
 
 func exit(err error) {
@@ -67,7 +113,8 @@ func exit(err error) {
 	os.Exit(0)
 }
 
-func (l *lab) run(ctx context.Context, out string) (err error) {
+// run measures each part, also if an earlier one has failed.
+func (l *lab) run(ctx context.Context, chosen []part, out string) (err error) {
 	l.dir, err = os.MkdirTemp(l.dir, "stores-benchmark")
 	if err != nil {
 		return err
@@ -76,44 +123,41 @@ func (l *lab) run(ctx context.Context, out string) (err error) {
 
 	if l.kvd == "" {
 		l.kvd = filepath.Join(l.dir, "kvd")
-		if err := procs.Run(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", l.kvd, "./cmd/kvd")); err != nil {
+		build := exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", l.dir, "./cmd/kvd", "./cmd/waldump")
+		if err := procs.Run(build); err != nil {
 			return fmt.Errorf("cannot build kvd; run this command in the directory bench/stores, or set -kvd: %w", err)
 		}
 	}
-	etcd, err := l.startEtcd(ctx)
-	if err != nil {
-		return err
-	}
-	defer etcd.stop()
-	kvd, err := l.startKvd(ctx)
-	if err != nil {
-		return err
-	}
-	defer kvd.stop()
 
-	table, err := l.compare(ctx, etcd, kvd)
-	if err != nil {
-		return err
+	fmt.Printf("All servers and clients share %d cores and one disk.\n", runtime.NumCPU())
+	for _, p := range chosen {
+		own := *l
+		own.keys = cmp.Or(l.keys, p.defaults.keys)
+		own.rounds = cmp.Or(l.rounds, p.defaults.rounds)
+		own.duration = cmp.Or(l.duration, p.defaults.duration)
+
+		markdown, failure := p.measure(&own, ctx)
+		if ctx.Err() != nil {
+			return errors.Join(err, errors.New("interrupted"))
+		}
+		if failure != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", p.name, failure))
+			continue
+		}
+		fmt.Print("\n", markdown)
+		if out != "" {
+			err = errors.Join(err, report.ReplaceTable(out, "bench/stores -only "+p.name, markdown))
+		}
 	}
-	fmt.Printf("%d rounds of %v over %d keys. All servers and clients share %d cores and one disk.\n\n%s",
-		l.rounds, l.duration, l.keys, runtime.NumCPU(), table)
-	if out == "" {
-		return nil
-	}
-	return replaceTable(out, table)
+	return err
 }
 
-// replaceTable replaces the table in a Markdown file whose first column has the same heading as that of table.
-func replaceTable(path, table string) error {
-	page, err := os.ReadFile(path)
-	if err != nil {
-		return err
+func progress(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+
+// sleep waits for d, or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
-	heading, _, _ := strings.Cut(table, " |")
-	before, rest, found := strings.Cut(string(page), "\n\n"+heading+" |")
-	if !found {
-		return fmt.Errorf("%s has no table that begins with %q", path, heading)
-	}
-	_, after, _ := strings.Cut(rest, "\n\n")
-	return os.WriteFile(path, []byte(before+"\n\n"+table+"\n"+after), 0o644)
 }

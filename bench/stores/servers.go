@@ -2,209 +2,130 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
-	"net/url"
 	"os"
+	"os/exec"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/version"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/embed"
+	"github.com/prometheus/procfs"
 
-	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 const replicas = 3
 
-// store is a cluster, and one client of its leader. All callers share that client, as both projects recommend.
-type store struct {
-	name    string
-	servers procs.Cluster
-	put     request
-	get     request
-	close   func()
+// cluster is a group of servers with their data.
+type cluster struct {
+	procs.Cluster
+	dir   string
+	leads func(*procs.Replica, context.Context) bool
 }
 
-// A request is one call of a client.
-type request func(ctx context.Context, key string) error
-
-var value = strings.Repeat("0123456789abcdef", valueBytes/16)
-
-func (s *store) stop() {
-	s.close()
-	_ = s.servers.Kill() // a server that has exited has failed a measurement
-}
-
-// address returns an unused address. Ports are not reused, and clients are given higher ones, so it stays unused.
-func (l *lab) address() (string, error) {
-	for end := l.port + 100; l.port < end; {
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(l.port))
-		l.port++
-		if listener, err := net.Listen("tcp", address); err == nil {
-			return address, listener.Close()
-		}
-	}
-	return "", fmt.Errorf("the 100 ports before %d cannot be used; choose others with -port", l.port)
-}
-
-// start starts the servers whose command lines configure sets, and returns them with the leader's client address.
-func (l *lab) start(ctx context.Context, leads func(*procs.Replica, context.Context) bool,
-	configure func(procs.Cluster)) (servers procs.Cluster, leader string, err error) {
+// newCluster returns n servers that have no command lines yet.
+func (l *lab) newCluster(n int) (*cluster, error) {
 	dir, err := os.MkdirTemp(l.dir, "")
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	if servers, err = procs.NewCluster(dir, replicas, l.address); err != nil {
-		return nil, "", err
-	}
-	configure(servers)
-
-	at := -1
-	if err = servers.Start(); err == nil {
-		err = servers.Await(ctx, "a leader", func(ctx context.Context) bool {
-			at = slices.IndexFunc(servers, func(r *procs.Replica) bool { return leads(r, ctx) })
-			return at >= 0
-		})
-	}
-	if err != nil {
-		return nil, "", errors.Join(err, servers.Kill())
-	}
-	return servers, servers[at].HTTP, nil
+	servers, err := procs.NewCluster(dir, n, loopback.Free)
+	return &cluster{Cluster: servers, dir: dir}, err
 }
 
-// startKvd gives kvd the timeouts of etcd: a heartbeat every 100 ms, and an election after a second.
-func (l *lab) startKvd(ctx context.Context) (*store, error) {
-	servers, leader, err := l.start(ctx, (*procs.Replica).Leads, func(all procs.Cluster) {
-		all.Found(l.kvd, "--engine=bbolt", "--heartbeat-ticks=10", "--election-ticks=100", "--log-level=warn")
+// start starts n servers, and waits for a leader. configure sets their command lines.
+func (l *lab) start(ctx context.Context, n int, leads func(*procs.Replica, context.Context) bool,
+	configure func(procs.Cluster)) (*cluster, error) {
+	c, err := l.newCluster(n)
+	if err != nil {
+		return nil, err
+	}
+	c.leads = leads
+	configure(c.Cluster)
+
+	err = c.Start()
+	if err == nil {
+		_, err = c.byRole(ctx)
+	}
+	if err != nil {
+		c.stop()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (l *lab) startKvd(ctx context.Context, n int, flags ...string) (*cluster, error) {
+	return l.start(ctx, n, (*procs.Replica).Leads, func(all procs.Cluster) {
+		all.Found(l.kvd, append(flags, "--log-level=warn")...)
 	})
-	if err != nil {
-		return nil, err
-	}
-	c, err := client.New(client.Config{Addresses: []string{leader}})
-	if err != nil {
-		return nil, errors.Join(err, servers.Kill())
-	}
-
-	bytes := []byte(value)
-	return &store{name: "`kvd`", servers: servers, close: c.Close,
-		put: func(ctx context.Context, key string) error {
-			_, err := c.Put(ctx, key, bytes)
-			return err
-		},
-		get: func(ctx context.Context, key string) error {
-			got, _, err := c.Get(ctx, key)
-			if err == nil && string(got) != value {
-				return errWrongValue
-			}
-			return err
-		}}, nil
 }
 
-var errWrongValue = errors.New("a key does not have the value that was written")
-
-func (l *lab) startEtcd(ctx context.Context) (*store, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	leads := func(r *procs.Replica, ctx context.Context) bool {
-		text, err := r.Call(ctx, http.MethodGet, "/metrics", "")
-		return err == nil && strings.Contains(text, "\netcd_server_is_leader 1")
-	}
-	servers, leader, err := l.start(ctx, leads, func(all procs.Cluster) {
-		var members []string
-		for _, r := range all {
-			members = append(members, fmt.Sprintf("%d=http://%s", r.ID, r.Peers))
-		}
-		for _, r := range all {
-			r.Args = []string{self, etcdCommand, strconv.Itoa(r.ID), r.Data, r.Peers, r.HTTP, strings.Join(members, ",")}
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{leader}})
-	if err != nil {
-		return nil, errors.Join(err, servers.Kill())
-	}
-
-	return &store{name: "etcd " + version.Version, servers: servers, close: func() { _ = c.Close() },
-		put: func(ctx context.Context, key string) error {
-			_, err := c.Put(ctx, key, value)
-			return err
-		},
-		get: func(ctx context.Context, key string) error {
-			r, err := c.Get(ctx, key)
-			if err == nil && (len(r.Kvs) != 1 || string(r.Kvs[0].Value) != value) {
-				return errWrongValue
-			}
-			return err
-		}}, nil
+func (c *cluster) stop() {
+	_ = c.Kill()            // a server that has exited has failed a measurement
+	_ = os.RemoveAll(c.dir) // the end of the run reports a failure
 }
 
-// etcdCommand is the first argument with which this program is a member of etcd.
-const etcdCommand = "etcd-member"
+// The indexes of the servers that byRole returns.
+const (
+	atLeader   = 0
+	atFollower = 1
+)
 
-// serveEtcd runs a member with etcd's defaults, except that it logs less, until its standard input is closed.
-func serveEtcd(args []string) error {
-	if len(args) != 5 {
-		return errors.New("want a name, a directory, a peer address, a client address and the members")
+// byRole waits for a leader, and returns the servers with the leader first.
+func (c *cluster) byRole(ctx context.Context) (procs.Cluster, error) {
+	var leader int
+	if err := c.Await(ctx, "a leader", func(ctx context.Context) bool {
+		leader = slices.IndexFunc(c.Cluster, func(s *procs.Replica) bool { return c.leads(s, ctx) })
+		return leader >= 0
+	}); err != nil {
+		return nil, err
 	}
-	peers := []url.URL{{Scheme: "http", Host: args[2]}}
-	clients := []url.URL{{Scheme: "http", Host: args[3]}}
-	config := embed.NewConfig()
-	config.Name = args[0]
-	config.Dir = args[1]
-	config.ListenPeerUrls = peers
-	config.AdvertisePeerUrls = peers
-	config.ListenClientUrls = clients
-	config.AdvertiseClientUrls = clients
-	config.InitialCluster = args[4]
-	config.LogLevel = "error"
-	if _, err := embed.StartEtcd(config); err != nil {
-		return err
-	}
-
-	_, err := io.Copy(io.Discard, os.Stdin)
-	return err
+	return slices.Concat(c.Cluster[leader:], c.Cluster[:leader]), nil
 }
 
-// clockTick is the unit of the times in /proc.
-const clockTick = 10 * time.Millisecond
-
-// cpuTime returns the CPU time that the servers and this process, which is their client, have used.
-func (s *store) cpuTime() (time.Duration, error) {
-	pids := []int{os.Getpid()}
-	for _, r := range s.servers {
-		pids = append(pids, r.PID())
+func (c *cluster) pids() (pids []int) {
+	for _, s := range c.Cluster {
+		pids = append(pids, s.PID())
 	}
+	return pids
+}
 
-	var sum time.Duration
+// resources is what some processes have used.
+type resources struct {
+	cpu            time.Duration // of all together
+	resident, peak uint64        // the most bytes of any one, now and ever
+}
+
+// resourcesOf fails if a process has exited.
+func resourcesOf(pids ...int) (resources, error) {
+	var r resources
 	for _, pid := range pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		p, err := procfs.NewProc(pid)
 		if err != nil {
-			return 0, fmt.Errorf("a server has exited, or this is not Linux: %w", err)
+			return r, fmt.Errorf("a server has exited, or this is not Linux: %w", err)
 		}
-		sum += time.Duration(ticksOf(string(stat))) * clockTick
+		stat, err := p.Stat()
+		if err != nil {
+			return r, err
+		}
+		status, err := p.NewStatus()
+		if err != nil {
+			return r, err
+		}
+		if status.VmRSS == 0 { // a zombie
+			return r, fmt.Errorf("%s has exited", stat.Comm)
+		}
+
+		r.cpu += time.Duration(stat.CPUTime() * float64(time.Second))
+		r.resident = max(r.resident, status.VmRSS)
+		r.peak = max(r.peak, status.VmHWM)
 	}
-	return sum, nil
+	return r, nil
 }
 
-// ticksOf returns the sum of the user time and the system time in the text of /proc/PID/stat, or zero.
-func ticksOf(stat string) int {
-	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // the program's name may hold anything
-	if len(fields) < 13 {
-		return 0
-	}
-	user, _ := strconv.Atoi(fields[11])
-	system, _ := strconv.Atoi(fields[12])
-	return user + system
+// diskMiB returns the space that a directory takes, or zero.
+func diskMiB(dir string) (mib int) {
+	text, _ := exec.Command("du", "-sm", dir).Output() // it fails if a file vanishes, but still prints the sum
+	_, _ = fmt.Sscan(string(text), &mib)
+	return mib
 }

@@ -2,19 +2,19 @@
 // they communicate over TCP on 127.0.0.1. 256 clients write 16 bytes at a time, inside the processes, to groups that their
 // host leads. All libraries have a tick of 100 ms, a heartbeat every 5 ticks and an election timeout of 30.
 //
-//	cd bench/groups && go run . [-groups 1,16,256,1000] [-only seaworthy,dragonboat] [-seconds 10] [-rounds 3] [-out FILE]
+//	cd bench/clusters && go run ./groups [-groups 1,16,256,1000] [-only seaworthy,dragonboat] [-seconds 10]
+//		[-rounds 3] [-out FILE]
+//
+// It is a program of its own because it compares resident memory with an earlier release's build of itself, which
+// contains neither the other libraries nor the buffers of the command clusters.
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"runtime"
@@ -24,6 +24,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
@@ -40,8 +42,8 @@ const (
 
 func main() {
 	run := compare
-	if len(os.Args) == 3 && os.Args[1] == hostWord {
-		run = func() error { return serve(os.Args[2]) }
+	if child.Is(hostRole) {
+		run = func() error { return child.Run(serve) }
 	}
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "groups:", err)
@@ -71,20 +73,19 @@ func compare() error {
 		return err
 	}
 
-	var page strings.Builder
-	w := io.MultiWriter(os.Stdout, &page)
-	fmt.Fprint(w, "# Many groups, compared\n\n")
-	fmt.Fprintf(w, "`cd bench/groups && go run . -groups %s -seconds %g -rounds %d`, on %d cores with %s.\n"+
-		"The libraries take turns, and each figure is the median of the rounds. Idle figures are per host; the cost of a write\n"+
-		"covers all three.\n\n%s\n", *counts, *seconds, *rounds, runtime.NumCPU(), runtime.Version(), tableHead)
-
-	length := time.Duration(*seconds * float64(time.Second))
-	var failures error
+	var numbers []int
 	for count := range strings.SplitSeq(*counts, ",") {
 		groups, err := strconv.Atoi(count)
 		if err != nil || groups < 1 {
 			return fmt.Errorf("-groups: %q is not a positive number", count)
 		}
+		numbers = append(numbers, groups)
+	}
+
+	table := report.Table{header}
+	length := time.Duration(*seconds * float64(time.Second))
+	var failures error
+	for _, groups := range numbers {
 		able := slices.DeleteFunc(slices.Clone(subjects), func(s subject) bool { return s.library == "server" && groups > 1 })
 
 		results := map[string][]figures{}
@@ -102,11 +103,19 @@ func compare() error {
 			}
 		}
 		for _, s := range able {
-			fmt.Fprintf(w, "| %d | %s | %s |\n", groups, s.name, cells(results[s.name]))
+			table.Add(row(groups, s.name, results[s.name])...)
 		}
+		fmt.Fprintf(os.Stderr, "-groups %d done\n", groups)
 	}
+
+	fmt.Print(table.Text())
 	if *out != "" {
-		failures = errors.Join(failures, os.WriteFile(*out, []byte(page.String()), 0o644))
+		page := fmt.Sprintf("# Many groups, compared\n\n"+
+			"`cd bench/clusters && go run ./groups -groups %s -seconds %g -rounds %d`, on %d cores with %s.\n"+
+			"The libraries take turns, and each figure is the median of the rounds. Idle figures are per host; "+
+			"the cost of a write\ncovers all three.\n\n%s",
+			*counts, *seconds, *rounds, runtime.NumCPU(), runtime.Version(), table.Markdown(2))
+		failures = errors.Join(failures, os.WriteFile(*out, []byte(page), 0o644))
 	}
 	return failures
 }
@@ -141,33 +150,6 @@ func selectSubjects(ctx context.Context, names []string, dir string) (subjects [
 	return subjects, nil
 }
 
-// child is a host's process. It answers each order on its stdin with a report on its stdout.
-type child struct {
-	command *exec.Cmd
-	orders  *json.Encoder
-	reports *json.Decoder
-}
-
-func startChild(ctx context.Context, program string, p place) (*child, error) {
-	arguments, _ := json.Marshal(p) // its types cannot fail
-	command := exec.CommandContext(ctx, program, hostWord, string(arguments))
-	command.Stderr = os.Stderr
-	in, err := command.StdinPipe()
-	if err != nil {
-		return nil, err
-	}
-	out, err := command.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	return &child{command, json.NewEncoder(in), json.NewDecoder(bufio.NewReader(out))}, command.Start()
-}
-
-func (c *child) kill() {
-	_ = c.command.Process.Kill() // it may have ended
-	_ = c.command.Wait()
-}
-
 // trial measures one library with one number of groups.
 func trial(ctx context.Context, program string, p place, length time.Duration) (_ figures, err error) {
 	ctx, cancel := context.WithTimeout(ctx, trialMax+length)
@@ -184,52 +166,52 @@ func trial(ctx context.Context, program string, p place, length time.Duration) (
 		}
 	}
 	slices.Sort(p.Addresses[:])
-	var children []*child
+	var children []*child.Process[order, reply]
 	for p.Host = range hosts {
 		p.Dir = filepath.Join(root, strconv.Itoa(p.Host))
-		c, err := startChild(ctx, program, p)
+		c, err := child.Start[order, reply](ctx, program, hostRole, p)
 		if err != nil {
 			return figures{}, err
 		}
-		defer c.kill()
+		defer c.Kill()
 		children = append(children, c)
 	}
-	// all gives an order to the children at once, and returns their reports and their sum.
-	all := func(o order) (reports []report, sum report) {
-		reports, errs := make([]report, len(children)), make([]error, len(children))
+	// all gives an order to the children at once, and returns their replies and their sum.
+	all := func(o order) (replies []reply, sum reply) {
+		replies, errs := make([]reply, len(children)), make([]error, len(children))
 		var asked sync.WaitGroup
 		begin := time.Now()
 		for i, c := range children {
 			own := o
 			own.Part, own.Parts = i, len(children)
-			asked.Go(func() { errs[i] = errors.Join(c.orders.Encode(own), c.reports.Decode(&reports[i])) })
+			asked.Go(func() { replies[i], errs[i] = c.Ask(own) })
 		}
 		asked.Wait()
 		if failed := errors.Join(errs...); failed != nil && err == nil {
 			err = fmt.Errorf("%s: %w", o.Kind, errors.Join(failed, ctx.Err()))
 		}
-		for _, r := range reports {
+		for _, r := range replies {
 			sum.add(r)
 		}
 		if p.Groups >= 256 {
 			fmt.Fprintf(os.Stderr, "  %s: %.1f s, %.1f s of CPU, %d fsyncs\n", o.Kind, time.Since(begin).Seconds(), sum.CPU.Seconds(), sum.Fsyncs)
 		}
-		return reports, sum
+		return replies, sum
 	}
 
 	all(order{Kind: orderStart})
 	all(order{Kind: orderServe})
 	time.Sleep(electionTicks * tick) // for the transfers that spread the leaders
 	_, idle := all(order{Kind: orderIdle, Length: idleTime})
-	reports, load := all(order{Kind: orderLoad, Length: length})
+	replies, load := all(order{Kind: orderLoad, Length: length})
 	victim := 0
-	for i, r := range reports {
-		if r.Leading > reports[victim].Leading {
+	for i, r := range replies {
+		if r.Leading > replies[victim].Leading {
 			victim = i
 		}
 	}
 	begin := time.Now()
-	children[victim].kill()
+	children[victim].Kill()
 	children = slices.Delete(children, victim, victim+1)
 	all(order{Kind: orderServe})
 	failover := time.Since(begin)

@@ -8,7 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
-// releases maps the names that -only accepts for earlier releases to their commits.
+// releases maps the names that -only accepts for earlier releases to their commits. Those commits have this
+// benchmark in bench/groups.
 var releases = map[string]string{"v0.3.0": "2956717"}
 
 // buildRelease builds this benchmark as it was at a commit, below dir. The result takes the same orders as today's hosts.

@@ -1,20 +1,18 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
 // A store is filled through the leader's Redis port with distinct keys of 18 bytes, in scattered order. The values have
@@ -24,8 +22,7 @@ const (
 	valueBytes     = 100
 	fillClients    = 64
 	fillPipeline   = 16
-	repeatedKeys   = 1_000_000 // larger stores are filled only once
-	retryPause     = 10 * time.Millisecond
+	repeatedKeys   = 1_000_000              // larger stores are filled only once
 	idleTime       = 4 * time.Second        // before memory is measured
 	snapshotLinger = 500 * time.Millisecond // the old snapshot is removed after the request for a new one is answered
 )
@@ -39,6 +36,9 @@ type stage struct {
 }
 
 func (l *lab) scale(ctx context.Context) (string, error) {
+	if l.keys < keysFirst {
+		return "", fmt.Errorf("want -keys of at least %d", keysFirst)
+	}
 	var stages []stage
 	for keys := keysFirst; keys < l.keys; keys *= 10 {
 		stages = append(stages, stage{keys: keys})
@@ -53,14 +53,16 @@ func (l *lab) scale(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	table := "| keys | rounds | writes/s | CPU per write, µs | ratio | slowest write, ms | memory per key, bytes | at its peak | " +
-		"slowest write during a snapshot, ms |\n|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n"
+
+	table := report.Table{{"keys", "rounds", "writes/s", "CPU per write, µs", "ratio", "slowest write, ms",
+		"memory per key, bytes", "at its peak", "slowest write during a snapshot, ms"}}
 	for _, s := range stages {
-		table += fmt.Sprintf("| %s | %d | %s | %.1f | %.2f | %s | %s | %s | %s |\n", thousands(float64(s.keys)), len(s.cpuMicros),
-			figure(s.perSecond), median(s.cpuMicros), median(s.cpuMicros)/median(stages[0].cpuMicros), figure(s.slowestMillis),
-			figure(s.residentPerKey), figure(s.peakPerKey), figure(s.snapshotMillis))
+		cpu := report.Median(s.cpuMicros)
+		table.Add(report.Thousands(s.keys), report.Thousands(len(s.cpuMicros)), figure(s.perSecond),
+			fmt.Sprintf("%.1f", cpu), fmt.Sprintf("%.2f", cpu/report.Median(stages[0].cpuMicros)),
+			figure(s.slowestMillis), figure(s.residentPerKey), figure(s.peakPerKey), figure(s.snapshotMillis))
 	}
-	return table, nil
+	return table.Markdown(0), nil
 }
 
 // figure formats the median, or nothing if there are no measurements.
@@ -68,13 +70,13 @@ func figure(all []float64) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return thousands(median(all))
+	return report.Thousands(report.Median(all))
 }
 
 // fillStages fills a new store, and measures it at each stage. Memory is not measured at the first, where it would
 // mostly be that of an empty process. A snapshot is forced only at the last, because it makes the next one due later.
 func (l *lab) fillStages(ctx context.Context, stages []stage) error {
-	c, err := l.startKvd(ctx)
+	c, err := l.startKvd(ctx, replicas)
 	if err != nil {
 		return err
 	}
@@ -88,12 +90,12 @@ func (l *lab) fillStages(ctx context.Context, stages []stage) error {
 		if err == nil {
 			err = c.catchUp(ctx)
 		}
-		before, _, _, unreadable := c.usage()
+		before, unreadable := resourcesOf(c.pids()...)
 		if err := errors.Join(err, unreadable); err != nil {
 			return err
 		}
 		begin := time.Now()
-		if err := fill(ctx, servers[0].Redis, keys, s.keys, &slowest); err != nil {
+		if err := fill(ctx, servers[atLeader].Redis, keys, s.keys, &slowest); err != nil {
 			return err
 		}
 		keys, elapsed = s.keys, elapsed+time.Since(begin)
@@ -103,20 +105,20 @@ func (l *lab) fillStages(ctx context.Context, stages []stage) error {
 		if keys > keysFirst {
 			c.awaitIdle(ctx)
 		}
-		after, resident, peak, err := c.usage()
+		after, err := resourcesOf(c.pids()...)
 		if err != nil {
 			return err
 		}
-		cpu += after - before
+		cpu += after.cpu - before.cpu
 		s.perSecond = append(s.perSecond, float64(keys)/elapsed.Seconds())
 		s.cpuMicros = append(s.cpuMicros, float64(cpu.Microseconds())/float64(keys))
 		s.slowestMillis = append(s.slowestMillis, slowest.millis())
 		if keys > keysFirst {
-			s.residentPerKey = append(s.residentPerKey, resident/float64(keys))
-			s.peakPerKey = append(s.peakPerKey, peak/float64(keys))
+			s.residentPerKey = append(s.residentPerKey, float64(after.resident)/float64(keys))
+			s.peakPerKey = append(s.peakPerKey, float64(after.peak)/float64(keys))
 		}
-		progress("%s keys: %.0f s, %.0f s of CPU, %.0f MB, slowest write %.0f ms", thousands(float64(keys)), elapsed.Seconds(),
-			cpu.Seconds(), resident/1e6, slowest.millis())
+		progress("%s keys: %.0f s, %.0f s of CPU, %.0f MB, slowest write %.0f ms", report.Thousands(keys),
+			elapsed.Seconds(), cpu.Seconds(), float64(after.resident)/1e6, slowest.millis())
 	}
 	last := &stages[len(stages)-1]
 	millis, err := c.writeDuringSnapshots(ctx, keys)
@@ -130,11 +132,11 @@ func (c *cluster) awaitIdle(ctx context.Context) {
 	var before time.Duration
 	for begin, busy := time.Now(), time.Now(); ctx.Err() == nil && time.Since(busy) < idleTime && time.Since(begin) < time.Minute; {
 		sleep(ctx, step)
-		cpu, _, _, _ := c.usage() // the caller's next reading reports a failure
-		if cpu-before > step/2 {
+		now, _ := resourcesOf(c.pids()...) // the caller's next reading reports a failure
+		if now.cpu-before > step/2 {
 			busy = time.Now()
 		}
-		before = cpu
+		before = now.cpu
 	}
 }
 
@@ -152,18 +154,17 @@ func (c *cluster) catchUp(ctx context.Context) error {
 func fill(ctx context.Context, address string, first, end int, slowest *longest) error {
 	var next atomic.Int64
 	next.Store(int64(first))
-	return startClients(ctx, address, fillClients, func(conn net.Conn, in *bufio.Reader) error {
-		w := writer{conn: conn, in: in, slowest: slowest}
+	return runWriters(ctx, address, fillClients, slowest, func(w *writer) error {
 		for {
 			from := int(next.Add(fillPipeline)) - fillPipeline
 			if from >= end {
 				return nil
 			}
-			if err := w.set(from, min(from+fillPipeline, end)); err != nil {
+			if err := w.set(from, min(from+fillPipeline, end), appendSet); err != nil {
 				return err
 			}
 		}
-	})()
+	})
 }
 
 // writeDuringSnapshots makes all replicas take a snapshot at once, and returns the milliseconds of the slowest write of
@@ -174,18 +175,21 @@ func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, 
 		return 0, err
 	}
 	// A replica that has applied nothing since its latest snapshot would not take another.
-	if err := errors.Join(fill(ctx, servers[0].Redis, 0, 1, new(longest)), c.catchUp(ctx)); err != nil {
+	if err := errors.Join(fill(ctx, servers[atLeader].Redis, 0, 1, new(longest)), c.catchUp(ctx)); err != nil {
 		return 0, err
 	}
 	var slowest longest
 	var stop atomic.Bool
-	wait := startClients(ctx, servers[0].Redis, 1, func(conn net.Conn, in *bufio.Reader) (err error) {
-		for w := (writer{conn: conn, in: in, slowest: &slowest}); err == nil && !stop.Load(); {
-			key := rand.IntN(keys)
-			err = w.set(key, key+1)
-		}
-		return err
-	})
+	written := make(chan error, 1)
+	go func() {
+		written <- runWriters(ctx, servers[atLeader].Redis, 1, &slowest, func(w *writer) (err error) {
+			for err == nil && !stop.Load() {
+				key := rand.IntN(keys)
+				err = w.set(key, key+1, appendSet)
+			}
+			return err
+		})
+	}()
 	var all sync.WaitGroup
 	failures := make([]error, len(servers))
 	begin := time.Now()
@@ -196,50 +200,9 @@ func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, 
 	took := time.Since(begin)
 	sleep(ctx, snapshotLinger)
 	stop.Store(true)
-	err = errors.Join(errors.Join(failures...), wait())
+	err = errors.Join(errors.Join(failures...), <-written)
 	progress("snapshots: %.1f s, slowest write %.0f ms", took.Seconds(), slowest.millis())
 	return slowest.millis(), err
-}
-
-// writer sends pipelines of SET over one connection.
-type writer struct {
-	conn    net.Conn
-	in      *bufio.Reader
-	slowest *longest
-	request []byte
-}
-
-// set writes the keys with the numbers from first to before end. It repeats them after an error reply, as during an
-// election, and counts all attempts as the time of one write.
-func (w *writer) set(first, end int) error {
-	w.request = w.request[:0]
-	for i := first; i < end; i++ {
-		w.request = appendSet(w.request, i)
-	}
-	for begin := time.Now(); ; time.Sleep(retryPause) {
-		refusal, err := w.send(end - first)
-		switch {
-		case err != nil:
-			return err
-		case refusal == "":
-			w.slowest.note(time.Since(begin))
-			return nil
-		case time.Since(begin) > procs.SettleTime:
-			return fmt.Errorf("SET is answered with %q", refusal)
-		}
-	}
-}
-
-// send sends the request, reads n replies, and returns one that is an error, if any.
-func (w *writer) send(n int) (refusal string, err error) {
-	_, err = w.conn.Write(w.request)
-	for ; n > 0 && err == nil; n-- {
-		var line []byte
-		if line, err = w.in.ReadSlice('\n'); string(line) != "+OK\r\n" {
-			refusal = string(line)
-		}
-	}
-	return refusal, err
 }
 
 // appendSet appends the command that sets the i-th key. Multiplying by a number without the factors 2 and 5 permutes the
@@ -254,22 +217,4 @@ func appendSet(dst []byte, i int) []byte {
 		dst = binary.LittleEndian.AppendUint64(dst, rand.Uint64())
 	}
 	return append(dst[:end], "\r\n"...)
-}
-
-// longest is the longest of the durations that several goroutines note.
-type longest struct {
-	mu sync.Mutex
-	d  time.Duration
-}
-
-func (l *longest) note(d time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.d = max(l.d, d)
-}
-
-func (l *longest) millis() float64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.d.Seconds() * 1000
 }

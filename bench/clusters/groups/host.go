@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"runtime/debug"
@@ -14,11 +11,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/procfs"
+
+	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 )
 
-// hostWord is the first argument of a child process. The second one is its place, as JSON.
-const hostWord = "host"
+// hostRole is the role of a child process. The hosts of earlier releases get the same role, place and orders, and send
+// the same replies, so the names of those types' fields must not change.
+const hostRole = "host"
 
 // place tells a child process what to run.
 type place struct {
@@ -61,13 +62,13 @@ type order struct {
 	Part, Parts int
 }
 
-type report struct {
+type reply struct {
 	Writes, Failed, Fsyncs         int64
 	CPU                            time.Duration
 	Resident, Descriptors, Leading int
 }
 
-func (r *report) add(other report) {
+func (r *reply) add(other reply) {
 	r.Writes += other.Writes
 	r.Failed += other.Failed
 	r.Fsyncs += other.Fsyncs
@@ -77,20 +78,9 @@ func (r *report) add(other report) {
 }
 
 // serve is the child's side. It returns when stdin closes, without stopping the host.
-func serve(arguments string) (err error) {
-	var p place
-	if err := json.Unmarshal([]byte(arguments), &p); err != nil {
-		return err
-	}
+func serve(p place) error {
 	var h host
-	for orders := json.NewDecoder(os.Stdin); err == nil; {
-		var o order
-		var r report
-		if err = orders.Decode(&o); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
+	return child.Serve(func(o order) (r reply, err error) {
 		switch o.Kind {
 		case orderStart:
 			var failed error
@@ -109,14 +99,11 @@ func serve(arguments string) (err error) {
 			r, err = measure(p, o, func() { writes, failed = load(h, p.Groups, o) })
 			r.Writes, r.Failed, r.Leading = writes, failed, len(led(h, p.Groups))
 		}
-		if err == nil {
-			err = json.NewEncoder(os.Stdout).Encode(r)
-		}
-	}
-	return err
+		return r, err
+	})
 }
 
-func measure(p place, o order, work func()) (report, error) {
+func measure(p place, o order, work func()) (reply, error) {
 	if p.Profile != "" && p.Host == 0 {
 		f, err := os.Create(p.Profile + "." + o.Kind)
 		if err == nil {
@@ -124,21 +111,24 @@ func measure(p place, o order, work func()) (report, error) {
 			err = pprof.StartCPUProfile(f)
 		}
 		if err != nil {
-			return report{}, err
+			return reply{}, err
 		}
 		defer pprof.StopCPUProfile()
 	}
 	cpu, synced := cputime.Process(), fsyncs.Load()
 	work()
-	return report{CPU: cputime.Process() - cpu, Fsyncs: fsyncs.Load() - synced}, nil
+	return reply{CPU: cputime.Process() - cpu, Fsyncs: fsyncs.Load() - synced}, nil
 }
 
 // footprint returns the resident bytes and the open descriptors. They are zero except on Linux.
 func footprint() (resident, descriptors int) {
-	text, _ := os.ReadFile("/proc/self/statm")
-	_, _ = fmt.Sscan(string(text), new(int), &resident)
-	open, _ := os.ReadDir("/proc/self/fd")
-	return resident * os.Getpagesize(), len(open)
+	self, err := procfs.Self()
+	if err != nil {
+		return 0, 0
+	}
+	status, _ := self.NewStatus()
+	open, _ := self.FileDescriptors()
+	return int(status.VmRSS), len(open)
 }
 
 func writeToEach(h host, groups int, o order) {
