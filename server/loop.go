@@ -461,7 +461,7 @@ func (l *loop) Apply(t *replica.Task) {
 	}
 	if t.Kind == replica.TaskSnapshot {
 		withData := t.Snapshot.Index == t.Index // a marker leaves out the last entry
-		l.space.policy.NoteSave(t.Snapshot.Index, withData, l.space.files.Written)
+		l.space.policy.NoteSave(t.Snapshot.Index, withData)
 	}
 	if t.Kind == replica.TaskRestore {
 		l.fitness.restores++

@@ -93,6 +93,7 @@ func (l *loop) spaceInput() logspace.Input {
 		Settings:     s.spaceSettings(&settings.Limits),
 		Latest:       p.latest,
 		Applied:      l.seen.Applied,
+		Last:         l.seen.Last.Index,
 		StateBytes:   s.machine.stateBytes.Load(),
 		EntryBytes:   l.replica.Core().LogBytesAfter(p.latest.Index),
 		Files:        p.files,
@@ -127,7 +128,7 @@ func (l *loop) manageSpace() {
 	if d.DropsOlder {
 		l.dropOlderSnapshots()
 	}
-	if !l.isReleasing() && !p.trimming || l.now-p.heldAt >= saveDelayMax {
+	if !d.HoldsSave || l.now-p.heldAt >= saveDelayMax {
 		l.startSave()
 	}
 	if d.Measure {

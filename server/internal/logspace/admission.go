@@ -12,6 +12,8 @@ type Log struct {
 	Joining bool
 	// CanCompact and CanEvict say that committed entries wait for a snapshot, and for their eviction from memory.
 	CanCompact, CanEvict bool
+	// Uncommitted says that a leader has entries that will commit without further proposals.
+	Uncommitted bool
 }
 
 // Allowance says by how much the log may exceed its limits.
@@ -26,7 +28,8 @@ const (
 	Emergency
 )
 
-// Free returns how many more bytes of entries the log may take. It is zero only if a snapshot or an eviction can free some.
+// Free returns how many more bytes of entries the log may take. It is zero only if a snapshot or an eviction can free some,
+// now or once the leader's entries have committed.
 func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
 	inMemory := p.memory.bytesMax
 	onDisk := p.disk.limit
@@ -43,9 +46,13 @@ func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
 		return inMemory
 	}
 
-	free := minus(onDisk, p.disk.grown(log.Written)+log.UnwrittenBytes)
-	if !log.CanCompact { // only further entries can lead to a snapshot
-		return min(max(free, 1), inMemory)
+	// An entry that is admitted before a compaction is also written before it, so a snapshot alone frees nothing.
+	free := minus(onDisk, uint64(max(log.Written-p.disk.freedAt, 0))+log.UnwrittenBytes)
+	if !log.CanCompact {
+		if !log.Uncommitted { // only further entries can lead to a snapshot
+			free = max(free, 1)
+		}
+		return min(free, inMemory)
 	}
 
 	// core.Limits may keep more of the compacted entries than a share.

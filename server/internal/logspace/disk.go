@@ -25,26 +25,34 @@ type disk struct {
 	logSpace, snapshotSpace uint64
 	snapshotBytes           int64  // the size of the latest snapshot then
 	logFree                 uint64 // or zero before the first measurement
-	// limit bounds the growth of the log since the latest snapshot began, and emergencyLimit does while saves fail.
+	// limit bounds the log after the latest snapshot, and emergencyLimit does while saves fail.
 	limit, emergencyLimit uint64
 	// retained is the rest of the log: what the latest snapshot has not freed, and what is preallocated.
 	retained uint64
 	next     uint64 // see nextSnapshotBytes
 
-	// The values of wal.Usage.Written when the latest snapshot began, and when it was published.
-	begunAt, publishedAt int64
-	save                 save
-	published            core.Index // of the latest snapshot that this replica has saved itself
+	// Values of wal.Usage.Written. The latest snapshot covers what was written up to coveredAt, and was published at
+	// publishedAt. What was written up to freedAt has been compacted, and up to appliedAt, applied.
+	coveredAt, publishedAt, freedAt, appliedAt int64
+	awaited                                    position // becomes appliedAt once its entry is applied
+	save                                       save
+	published                                  core.Index // of the latest snapshot that this replica has saved itself
 
 	measurement measurement
 	stale       bool // a snapshot has replaced another since the last measurement began
 }
 
+// position says that the log had no entry after index when it had been written up to a value of wal.Usage.Written.
+type position struct {
+	index   core.Index
+	written int64
+}
+
 // save is the replica's own latest attempt at a snapshot.
 type save struct {
-	index    core.Index
-	begunAt  int64
-	withData bool // and it is in progress
+	index     core.Index
+	coveredAt int64
+	withData  bool // and it is in progress
 }
 
 // measurement is the latest one that was begun.
@@ -68,9 +76,9 @@ type room struct {
 	fits, ample bool
 }
 
-// NoteSave reports that the replica begins a snapshot at an index. written is wal.Usage.Written.
-func (p *Policy) NoteSave(index core.Index, withData bool, written int64) {
-	p.disk.save = save{index, written, withData}
+// NoteSave reports that the replica begins a snapshot of what it has applied, which ends at an index.
+func (p *Policy) NoteSave(index core.Index, withData bool) {
+	p.disk.save = save{index, p.disk.appliedAt, withData}
 }
 
 // NoteSaveEnded reports that the snapshot has been saved, or has failed.
@@ -79,7 +87,7 @@ func (p *Policy) NoteSaveEnded() { p.disk.save.withData = false }
 // NotePublished reports that the snapshot of NoteSave is about to become the latest.
 func (p *Policy) NotePublished() {
 	d := &p.disk
-	d.begunAt = max(d.begunAt, d.save.begunAt)
+	d.coveredAt = max(d.coveredAt, d.save.coveredAt)
 	d.published = d.save.index
 }
 
@@ -105,14 +113,26 @@ func (p *Policy) NoteFree(log, snapshots uint64) {
 
 func (d *disk) noteSnapshot(in *Input) {
 	if in.Latest.Index != d.published { // it comes from the leader
-		d.begunAt = in.Files.Written
+		d.coveredAt = in.Files.Written
 	}
 	d.publishedAt = in.Files.Written
 	d.stale = true
 }
 
-// grown returns how much has been written to the log since the latest snapshot began.
-func (d *disk) grown(written int64) uint64 { return uint64(max(written-d.begunAt, 0)) }
+// followApplied advances appliedAt. A snapshot frees only applied entries, and those may lag far behind the written ones.
+func (d *disk) followApplied(in *Input) {
+	end := position{in.Last, in.Files.Written}
+	if in.Applied >= end.index { // also if the awaited entry was truncated
+		d.awaited = end
+	}
+	if in.Applied >= d.awaited.index {
+		d.appliedAt = d.awaited.written
+		d.awaited = end
+	}
+}
+
+// grown returns how much of the log the latest snapshot may not cover.
+func (d *disk) grown(written int64) uint64 { return uint64(max(written-d.coveredAt, 0)) }
 
 // nextSnapshotBytes returns the space that the next snapshot needs, unless the state grows.
 func (d *disk) nextSnapshotBytes(in *Input, state uint64) uint64 {
@@ -142,6 +162,7 @@ func (d *disk) update(in *Input, state uint64) room {
 
 	if !in.Releasing { // otherwise it would include the segments that the snapshot is about to free
 		d.retained = minus(uint64(f.SegmentsBytes-f.SpareBytes-f.BacklogBytes), d.grown(f.Written))
+		d.freedAt = d.coveredAt
 	}
 	r.bytes = minus(r.bytes, max(d.retained, slackSegments*segment))
 

@@ -9,7 +9,8 @@
 // So is an older snapshot that a follower or a backup is still reading.
 //
 // Writes therefore never stop for lack of space if two snapshots and six segments fit on the disk. That assumes that
-// a command is much smaller than a segment, and adds no more than its own size to the state.
+// a command is much smaller than a segment, and adds no more than its own size to the state. A partly received snapshot
+// comes on top.
 package logspace
 
 import (
@@ -56,8 +57,9 @@ type Input struct {
 	Now time.Duration
 	Settings
 
-	Latest  Snapshot
-	Applied core.Index
+	Latest Snapshot
+	// Last is the index of the log's last entry.
+	Applied, Last core.Index
 	// StateBytes is the state machine's own estimate of its size, or zero.
 	StateBytes uint64
 	// EntryBytes is the size of the entries after the latest snapshot, in memory or not.
@@ -84,6 +86,8 @@ type Decision struct {
 	Snapshot, SnapshotAll bool
 	// FitsAgain ends the delay after a failed save, because space has been freed.
 	FitsAgain bool
+	// HoldsSave asks a save to wait briefly, until the log has returned its obsolete space and a measurement has begun.
+	HoldsSave bool
 	// Pressed means that writes will soon wait, so that the snapshot should not wait for those of other groups.
 	Pressed bool
 
@@ -126,6 +130,7 @@ func (p *Policy) Step(in *Input) Decision {
 		p.noteSnapshot(in)
 	}
 
+	p.disk.followApplied(in)
 	state := p.stateBytes(in)
 	p.memory.update(in, state)
 	room := p.disk.update(in, state)
@@ -140,6 +145,7 @@ func (p *Policy) Step(in *Input) Decision {
 	// A replaced snapshot would count as lost space, and trimmed segments would count twice.
 	settled := !in.Releasing && !in.Trimming && !d.Trim
 	d.Measure = settled && p.disk.beginsMeasurement(in)
+	d.HoldsSave = !settled || p.disk.stale
 	return d
 }
 

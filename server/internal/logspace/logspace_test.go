@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-const segment = 16 << 20
+const segment, unappliedBytesMax = 16 << 20, 64 << 20
 
 // replicaModel is a leader with finite disks that obeys a policy. A step is 10 ms.
 type replicaModel struct {
@@ -23,6 +23,7 @@ type replicaModel struct {
 	entry, onDisk                 int64 // the bytes of one write
 	saveRate                      int64 // per step
 	followerLags                  bool
+	applyEvery                    int64 // steps for each entry; more than one makes commits lag
 
 	live     int64 // the segments of the log
 	liveFrom int64 // the value of Written at which they begin
@@ -33,7 +34,8 @@ type replicaModel struct {
 	entriesAt, writtenAt int64
 
 	entries      int64
-	measureAfter int // steps until the measurement returns; negative: none
+	unapplied    int64 // writes
+	measureAfter int   // steps until the measurement returns; negative: none
 	free         [2]int64
 
 	snapshots, writes int
@@ -55,6 +57,7 @@ func newReplicaModel(seed uint64) *replicaModel {
 		m.logCapacity = log
 		m.snapshotCapacity = 2*m.stateMax + r.Int64N(2)*r.Int64N(4*m.stateMax)
 	}
+	m.applyEvery = 1 << (r.IntN(2) * r.IntN(4))
 
 	m.in.Settings = Settings{ID: 1, SnapshotBytes: 64 << 20, MemoryBytes: 160 << 20, Fetches: true, MeasurePeriod: time.Second}
 	m.in.Latest = Snapshot{Index: 1, Bytes: uint64(m.state)}
@@ -79,6 +82,7 @@ func (m *replicaModel) step() {
 	f := &m.in.Files
 	m.in.Now += 10 * time.Millisecond
 	m.in.EntryBytes = uint64(m.entries)
+	m.in.Last = m.in.Applied + core.Index(m.unapplied)
 	d := m.policy.Step(&m.in)
 
 	if f.BacklogBytes > int64(d.BacklogBytes) {
@@ -92,8 +96,11 @@ func (m *replicaModel) step() {
 	f.SegmentsBytes = m.live + f.SpareBytes + f.BacklogBytes
 
 	m.measure(d.Measure)
-	m.save(d.Snapshot)
+	if !d.HoldsSave || m.saved > 0 {
+		m.save(d.Snapshot)
+	}
 	m.write()
+	m.apply()
 	f.SegmentsBytes = m.live + f.SpareBytes + f.BacklogBytes
 }
 
@@ -138,28 +145,41 @@ func (m *replicaModel) save(due bool) {
 		m.saving = true
 		m.size = m.state
 		m.index = m.in.Applied
-		m.entriesAt = m.entries
-		m.writtenAt = f.Written
-		m.policy.NoteSave(m.index, true, f.Written)
+		m.entriesAt = m.entries - m.unapplied*m.entry
+		m.writtenAt = f.Written - m.unapplied*m.onDisk
+		m.policy.NoteSave(m.index, true)
 	}
 }
 
 func (m *replicaModel) write() {
 	f := &m.in.Files
-	log := Log{EntryBytes: uint64(m.entries), Written: f.Written, CanCompact: m.in.Applied > m.in.Latest.Index}
-	if m.policy.Free(&log, Proposal) == 0 {
+	log := Log{
+		EntryBytes:  uint64(m.entries),
+		Written:     f.Written,
+		CanCompact:  m.in.Applied > m.in.Latest.Index,
+		Uncommitted: m.unapplied > 0,
+	}
+	if m.policy.Free(&log, Proposal) == 0 || m.unapplied*m.entry > unappliedBytesMax {
 		return
 	}
 
 	m.writes++
-	m.in.Applied++
+	m.unapplied++
 	m.entries += m.entry
-	m.state = min(m.state+m.entry, m.stateMax)
 	f.Written += m.onDisk
 	if f.Written-m.liveFrom > m.live-segment/2 { // the next segment is preallocated
 		m.live += segment
 		f.SpareBytes -= min(f.SpareBytes, segment)
 	}
+}
+
+func (m *replicaModel) apply() {
+	if m.unapplied == 0 || m.random.Int64N(m.applyEvery) != 0 {
+		return
+	}
+	m.unapplied--
+	m.in.Applied++
+	m.state = min(m.state+m.entry, m.stateMax)
 }
 
 func TestWritesNeverStopIfTwoSnapshotsFit(t *testing.T) {
@@ -187,6 +207,7 @@ func TestSnapshotsCostAByteForEachByteOfLog(t *testing.T) {
 		m.state = m.stateMax
 		m.entry = m.onDisk
 		m.followerLags = true
+		m.applyEvery = 1
 		for m.snapshots < 3 {
 			m.step()
 		}
@@ -265,7 +286,7 @@ func TestOnlyTheVolumeOfTheSnapshotsEndsTheirReaders(t *testing.T) {
 		drops          bool
 	}{{segment, 1 << 40, false}, {1 << 40, 1 << 29, true}} {
 		p, in := measured(c.log, c.snapshots)
-		p.NoteSave(2, true, 0)
+		p.NoteSave(2, true)
 		in.Short = true
 		if d := p.Step(in); d.DropsOlder != c.drops {
 			t.Errorf("%+v: %+v", c, d)
