@@ -46,13 +46,9 @@ func (s *Server) awaitOwnSlot(ctx context.Context, r *request) (backpressure.Slo
 
 // noteApplied measures a task that has applied entries.
 func (s *Server) noteApplied(t *replica.Task, took time.Duration) {
-	if t.Skipped() {
-		return
-	}
-
 	commands := 0
 	for i := range t.Entries {
-		if t.Entries[i].Kind == core.EntryCommand {
+		if t.Entries[i].Kind == core.EntryCommand && !t.Skipped() {
 			commands++
 		}
 	}

@@ -269,6 +269,34 @@ func TestDistanceRefusesNoCaller(t *testing.T) {
 	}
 }
 
+// After a burst, a round trip of any length must not keep the window shut.
+func TestBurstLeavesNoThrottle(t *testing.T) {
+	const n = 200
+	for _, roundTrip := range []time.Duration{35 * time.Millisecond, 70 * time.Millisecond, 150 * time.Millisecond} {
+		inLab(t, func(l *lab) {
+			c := &slowCluster{lab: l}
+			c.leader, c.follower = l.startThree(newWAN(roundTrip).connect)
+			time.Sleep(3 * time.Second) // for all connections
+
+			var calls sync.WaitGroup
+			offer := func(count int, pause time.Duration, got *outcomes) {
+				for range count {
+					calls.Go(func() { got.note(c.increment(c.leader, roundTrip*5/2)) })
+					time.Sleep(pause)
+				}
+			}
+			var early, late outcomes
+			offer(2*n, 0, &early)
+			offer(n, 5*time.Millisecond, &early)
+			offer(n, 5*time.Millisecond, &late)
+			calls.Wait()
+			if late.applied.Load() != n {
+				t.Errorf("with a round trip of %v, %v", roundTrip, &late)
+			}
+		})
+	}
+}
+
 // One slow command says nothing about the next ones, so the callers that have waited for it are served.
 func TestStallRefusesNoCaller(t *testing.T) {
 	inSlowCluster(t, func(c *slowCluster) {

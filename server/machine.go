@@ -91,6 +91,9 @@ func (m *machine) runTask(t *replica.Task) {
 	if a := s.inbox.auditor; a != nil && kind == replica.TaskRestore {
 		a.Restoring()
 	}
+	if kind == replica.TaskApply {
+		s.meter.NoteApplying(begin)
+	}
 	s.runTask(t, stop)
 	m.broken = t.Err() != nil
 	switch took := time.Since(begin); kind {

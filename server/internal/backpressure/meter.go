@@ -6,6 +6,7 @@
 package backpressure
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -46,8 +47,26 @@ type Meter struct {
 	marginal atomic.Int64 // the average time for a command, without the overhead
 	usual    atomic.Int64 // the lower of the last two batches' averages, which a single stall does not raise
 	measured atomic.Int64 // the number of commands, up to countMax
-	worked   atomic.Int64 // the time for all of them
 	trip     atomic.Int64
+
+	busy stopwatch
+}
+
+// stopwatch adds up the time in which the state machine applies entries.
+type stopwatch struct {
+	mu    sync.Mutex
+	total time.Duration
+	since time.Time // zero while it is stopped
+}
+
+// until includes the current batch, because a leader may answer a follower before that has finished its own.
+func (s *stopwatch) until(now time.Time) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.since.IsZero() {
+		return s.total
+	}
+	return s.total + now.Sub(s.since)
 }
 
 const commandUnit = 16
@@ -57,13 +76,23 @@ type batch struct {
 	took     time.Duration
 }
 
+// NoteApplying records that a batch begins. NoteApplied must follow.
+func (m *Meter) NoteApplying(now time.Time) {
+	m.busy.mu.Lock()
+	defer m.busy.mu.Unlock()
+	m.busy.since = now
+}
+
 // NoteApplied records the time that a batch of commands has taken.
 func (m *Meter) NoteApplied(commands int, took time.Duration) {
+	m.busy.mu.Lock()
+	m.busy.total += took
+	m.busy.since = time.Time{}
+	m.busy.mu.Unlock()
 	if commands == 0 {
 		return
 	}
 
-	m.worked.Add(int64(took))
 	if took >= sampleTime {
 		m.took = 0
 		m.commands = 0

@@ -17,10 +17,6 @@ const (
 	// margin is the factor by which a caller's remaining time must exceed the expected wait for the answer. A command is
 	// answered with its whole batch, which may be as large again as the work before it, and a follower applies it later still.
 	margin = 3
-
-	// transitMin is the least time that counts as transit. A shorter one holds few callers back, and may be the only sign that
-	// the leader's state machine is slower than this replica's.
-	transitMin = 100 * time.Millisecond
 )
 
 // Errors of [Window.Enter].
@@ -42,8 +38,9 @@ type Window struct {
 
 	mu           sync.Mutex
 	inFlight     int
-	alone        bool      // the latest command has entered an empty window
-	queue, aside list.List // of *waiter, the oldest first
+	alone        bool          // the latest command has entered an empty window
+	workedBefore time.Duration // the state machine's busy time at that moment
+	queue, aside list.List     // of *waiter, the oldest first
 	waitingBytes uint64
 	transit      time.Duration // the part of each answer's time that the network and the disks take
 	latency      time.Duration // of the latest answer, without transit and overhead
@@ -118,8 +115,11 @@ func (w *Window) await(ctx context.Context, caller *waiter) (Slot, error) {
 
 func (w *Window) take(now time.Time) Slot {
 	w.alone = w.inFlight == 0
+	if w.alone {
+		w.workedBefore = w.meter.busy.until(now)
+	}
 	w.inFlight++
-	return Slot{window: w, since: now, worked: w.meter.worked.Load(), position: w.inFlight}
+	return Slot{window: w, since: now, position: w.inFlight}
 }
 
 // size returns how many commands may be in flight.
@@ -211,8 +211,7 @@ func (w *Window) InUse() bool {
 type Slot struct {
 	window   *Window
 	since    time.Time
-	worked   int64 // of the meter, at that time
-	position int   // among the commands in flight, when it entered
+	position int // among the commands in flight, when it entered
 }
 
 // Release frees the slot, unless that has been done. applied says that the command has been answered with its result.
@@ -240,13 +239,10 @@ func (s *Slot) Release(applied bool) {
 // callers back needlessly soon has such a command, and so corrects itself.
 func (w *Window) noteAnswer(s *Slot, took time.Duration) {
 	if w.alone {
-		worked := time.Duration(w.meter.worked.Load() - s.worked)
+		worked := w.meter.busy.until(s.since.Add(took)) - w.workedBefore
 		w.transit = max(took-worked, 0)
 	}
 	w.transit = min(max(w.transit, time.Duration(w.meter.trip.Load())), took)
-	if w.transit < transitMin {
-		w.transit = 0
-	}
 
 	// However few commands are in flight, one can wait for the overhead of the current batch, and of its own.
 	overhead := 2 * time.Duration(w.meter.overhead.Load())
