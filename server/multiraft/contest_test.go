@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -478,5 +479,44 @@ func TestContestIsLoggedOnce(t *testing.T) {
 	}
 	if got := strings.Count(log.String(), "contested"); got != 2 {
 		t.Errorf("two contests are logged as:\n%s", &log)
+	}
+}
+
+func TestRepeatedRemoveWaitsWhateverTheNameHasHadBefore(t *testing.T) {
+	for history, prepare := range map[string]func(w *world, a, spare *node) (name string){
+		"a drill that was given up": func(w *world, a, spare *node) string {
+			name := w.create(1, 0, 1, 2)[0]
+			w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
+			w.introduce()
+			w.must(spare.Remove(w.ctx(), name))
+			return name
+		},
+		"a group whose disk was wiped": func(w *world, a, spare *node) string {
+			name := w.create(1, 3)[0]
+			backup := w.backup(spare, name)
+			w.introduce()
+			spare.stop()
+			spare.wipe()
+			spare.start()
+			time.Sleep(5 * time.Second)
+			w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 1, 2)...))
+			return name
+		},
+	} {
+		t.Run(history, func(t *testing.T) {
+			simulate(t, 4, func(w *world) {
+				a := w.nodes[0]
+				name := prepare(w, a, w.nodes[3])
+				time.Sleep(time.Minute)
+
+				heal := w.split(w.nodes[1], w.nodes[2])
+				for range 2 {
+					time.Sleep(20 * time.Second)
+					w.refused(a.Remove(w.within(20*time.Second), name), context.DeadlineExceeded)
+				}
+				heal()
+				w.must(a.Remove(w.ctx(), name))
+			})
+		})
 	}
 }

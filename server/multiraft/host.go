@@ -311,6 +311,14 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 		if err := h.intake.reload(&g); err != nil {
 			return err
 		}
+		if g.SetAside != "" { // a full disk may have kept a failed Replace from recording that the old files are back
+			if err := h.eraser.finishErase(&g); err != nil {
+				return err
+			}
+			if err := h.intake.adopt(&g); err != nil {
+				return err
+			}
+		}
 		if err := h.eraser.eraseIfObsolete(&g); err != nil {
 			return err
 		}

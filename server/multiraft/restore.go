@@ -336,7 +336,10 @@ func (r *restoration) undo(before group, old trash.Item) error {
 	h := r.host
 	g := h.table.group(r.name)
 	if err := h.eraser.finishErase(&g); err != nil {
-		return err
+		// A full disk takes no record, but the old files can return as soon as the new ones have left.
+		if vacant, _ := trash.IsVacant(h.dir.DataPath(r.name)); !vacant {
+			return err
+		}
 	}
 	if before.State == "" {
 		return h.table.forget(r.name)

@@ -343,3 +343,44 @@ func TestRemoveSucceedsAfterAFailedRestore(t *testing.T) {
 		w.must(n.Create(w.ctx(), "g", n.address))
 	})
 }
+
+// fillsDisk is a state machine with its own files, whose restore fills the disk.
+type fillsDisk struct {
+	*counter
+	fill func()
+}
+
+func (f fillsDisk) Restore(io.Reader) error {
+	f.fill()
+	return syscall.ENOSPC
+}
+
+func TestOldGroupReturnsAfterAReplaceHasFilledTheDisk(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		simulate(t, 1, func(w *world) {
+			n := w.nodes[0]
+			name := w.create(1, 0)[0]
+			backup := w.backup(n, name)
+			w.add(n, name)
+			cluster := n.table.group(name).Cluster
+
+			var free func()
+			w.configure = func(_ *node, _ string, c *server.Config) error {
+				if c.Cluster != cluster {
+					c.Machine = fillsDisk{c.Machine.(*counter), func() { free = n.disk.Begin(hardware.Full) }}
+				}
+				return nil
+			}
+			w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address), "no space")
+			w.reports(n, name, problemFailed)
+
+			free()
+			if restarts {
+				n.crash()
+				n.start()
+			}
+			w.must(n.Resume(w.ctx(), name))
+			w.counts(n, name, 2)
+		})
+	}
+}

@@ -70,6 +70,10 @@ func Removal(g catalog.Group, c Caller) (catalog.Incarnation, error) {
 		return i.Fate != catalog.Live && len(filter(candidates, i.Spared)) > 0
 	}
 
+	unfinished := slices.IndexFunc(g.Incarnations, func(i catalog.Incarnation) bool {
+		return i.Fate == catalog.Ending && len(i.Committed.Voters) > 0 && !IsSucceeded(g, i.Cluster)
+	})
+
 	var named catalog.Incarnation
 	switch {
 	case c.Holds && last.Fate == catalog.Live:
@@ -83,6 +87,9 @@ func Removal(g catalog.Group, c Caller) (catalog.Incarnation, error) {
 		return named, ErrAmbiguous
 	case len(candidates) == 1:
 		named = candidates[0]
+	case unfinished >= 0:
+		// The call repeats one that has not ended its group, which may still have a quorum.
+		return catalog.Incarnation{Cluster: g.Incarnations[unfinished].Cluster, Fate: catalog.Ending}, nil
 	case len(claimants) > 0:
 		named = claimants[0]
 	default:
