@@ -152,7 +152,7 @@ func (w *World) newSpareDisk() *hardware.Disk { return w.newDiskWith(nil) }
 
 // In a plan with Options.Volume, the log has space for the six segments that the manual requires, and for some of the
 // largest commands, which exceed the segments of a simulation. Most runs write more than that.
-const volumeSegments, volumeCommands = 6, 8
+const volumeCommands = 8
 
 func (w *World) newDiskWith(injector *hardware.Injector) *hardware.Disk {
 	r := w.NewRandom()
@@ -162,7 +162,7 @@ func (w *World) newDiskWith(injector *hardware.Injector) *hardware.Disk {
 	}
 	var volumes []hardware.Volume
 	if w.Plan.Options.Volume != "" {
-		logBytes := volumeSegments*segmentBytes + volumeCommands*fillBytes
+		logBytes := hardware.SegmentsHeld*segmentBytes + volumeCommands*fillBytes
 		volumes = append(volumes, hardware.Volume{Path: strings.TrimSuffix(w.Plan.Options.Volume, "/"), LogBytes: logBytes})
 	}
 	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes, Volumes: volumes,

@@ -9,8 +9,8 @@
 // So is an older snapshot that a follower or a backup is still reading.
 //
 // Writes therefore never stop for lack of space if two snapshots and six segments fit on the disk. That assumes that
-// a command is much smaller than a segment, and adds no more than its own size to the state. A partly received snapshot
-// comes on top.
+// a batch of commands is much smaller than a segment, and adds no more than its own size to the state. A partly received
+// snapshot comes on top.
 package logspace
 
 import (

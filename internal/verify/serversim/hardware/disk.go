@@ -68,9 +68,10 @@ type Disk struct {
 	resumed  chan struct{}                // closed when a stall ends
 	relieved time.Time                    // the end of the latest shortage
 	busy     struct{ from, to time.Time } // the latest period without a gap between syncs
-	largest  int64                        // the size of the largest snapshot so far
 	trap     func()
 	trapIn   int // operations until trap is called
+
+	largestSnapshot, largestSegment int64 // so far; see Volume
 }
 
 // New returns an empty disk.

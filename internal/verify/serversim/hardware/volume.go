@@ -12,6 +12,7 @@ import (
 
 // A Volume holds the files of the logs at and below a path within the data directory, as far as they fit. It has space for
 // snapshotsHeld copies of the largest snapshot so far, as if its operator enlarged it with the state, and for LogBytes more.
+// That grows to SegmentsHeld times the largest segment so far, because a large write gets a segment of its own size.
 // A product that divides that space well never stops for lack of it. The other files take no space.
 type Volume struct {
 	Path     string
@@ -20,6 +21,9 @@ type Volume struct {
 
 // snapshotsHeld are the latest snapshot, the next one, and an older one that a follower is receiving.
 const snapshotsHeld = 3
+
+// SegmentsHeld is the number of segments that the manual requires.
+const SegmentsHeld = 6
 
 // ampleBytes is the free space outside the volumes.
 const ampleBytes = 1 << 30
@@ -33,7 +37,7 @@ func (d *Disk) free(path string) int64 {
 			continue
 		}
 
-		free := v.LogBytes + snapshotsHeld*d.largest
+		free := max(v.LogBytes, SegmentsHeld*d.largestSegment) + snapshotsHeld*d.largestSnapshot
 		for name, log := range d.logs {
 			if v.holds(name) {
 				free -= log.Used()
@@ -52,8 +56,11 @@ func (f *file) claim(size int64) error {
 		return nil
 	}
 
-	if strings.HasPrefix(path.Base(f.path), "snapshot-") {
-		d.largest = max(d.largest, size)
+	switch name := path.Base(f.path); {
+	case strings.HasPrefix(name, "snapshot-"):
+		d.largestSnapshot = max(d.largestSnapshot, size)
+	case strings.HasPrefix(name, "log-"):
+		d.largestSegment = max(d.largestSegment, size)
 	}
 	if size-before <= d.free(f.path) {
 		return nil
