@@ -117,6 +117,7 @@ internal/host/bearer < client, kvserver/internal/store
 internal/host/origin < kvserver/internal/httpapi
 internal/strictjson < sim/scenario
 core/ids < internal/kvapi < kv, client, kvserver/internal/store
+server < internal/verify/testcluster
 core < internal/verify/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/store, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit

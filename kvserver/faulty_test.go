@@ -6,7 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"net/http/httptest"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testcluster"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -28,45 +29,25 @@ type faultyCluster struct {
 
 func startFaulty(t *testing.T) *faultyCluster {
 	c := &faultyCluster{}
-	var members []core.Member
-	var peers []net.Listener
-	var webs []*httptest.Server
+	replicas, founding := testcluster.Founders(t, 3)
 	ids := map[string]core.ReplicaID{}
-	for id := core.ReplicaID(1); id <= 3; id++ {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		web := httptest.NewUnstartedServer(nil)
-		peers, webs, c.web = append(peers, l), append(webs, web), append(c.web, web.Listener.Addr().String())
-		members = append(members, core.Member{ID: id, Address: l.Addr().String() + " " + c.web[id-1]})
-		ids[l.Addr().String()] = id
+	for _, r := range replicas {
+		c.web = append(c.web, r.ClientAddress)
+		ids[r.PeerAddress] = r.ID
 	}
-	for i, m := range members {
-		s, err := server.Start(server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Listener: peers[i],
-			Machine: kv.New(kv.DefaultLimits()), Tick: 3 * time.Millisecond,
-			Dial: func(ctx context.Context, address string) (net.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-				if err != nil {
-					return nil, err
-				}
-				return &failingConn{conn, func() bool {
-					isolated := core.ReplicaID(c.isolated.Load())
-					return isolated == m.ID || isolated == ids[address]
-				}}, nil
-			}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		webs[i].Config.Handler = New(s, Options{})
-		webs[i].Start()
-		t.Cleanup(func() {
-			webs[i].Close()
-			if err := s.Close(); err != nil {
-				t.Error(err)
+	for _, r := range replicas {
+		config := server.Config{Founding: founding, Machine: kv.New(kv.DefaultLimits()), Tick: 3 * time.Millisecond}
+		config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+			if err != nil {
+				return nil, err
 			}
-		})
-		c.servers = append(c.servers, s)
+			return &failingConn{conn, func() bool {
+				isolated := core.ReplicaID(c.isolated.Load())
+				return isolated == r.ID || isolated == ids[address]
+			}}, nil
+		}
+		c.servers = append(c.servers, r.Start(t, config, func(s *server.Server) http.Handler { return New(s, Options{}) }))
 	}
 	c.redis, _ = serveRedis(t, c.servers)
 	var err error

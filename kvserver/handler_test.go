@@ -6,16 +6,14 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testcluster"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -34,34 +32,13 @@ func start(t *testing.T, n int, o Options) (urls []string, servers []*server.Ser
 // startUnheld is like start, but returns before the first election and keeps the default election timeout.
 func startUnheld(t *testing.T, n int, o Options) (urls []string, servers []*server.Server) {
 	t.Helper()
-	var founding []core.Member
-	var peers []net.Listener
-	var web []*httptest.Server
-	for i := range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		peers, web = append(peers, l), append(web, httptest.NewUnstartedServer(nil))
-		founding = append(founding, core.Member{ID: core.ReplicaID(i + 1), Address: l.Addr().String() + " " + web[i].Listener.Addr().String()})
-	}
-	for i := range n {
+	replicas, founding := testcluster.Founders(t, n)
+	for _, r := range replicas {
 		m := kv.New(kv.DefaultLimits())
 		o.Changes = NewChanges(m)
-		s, err := server.Start(server.Config{ID: founding[i].ID, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: founding,
-			Machine: m, Listener: peers[i]})
-		if err != nil {
-			t.Fatal(err)
-		}
-		web[i].Config.Handler = New(s, o)
-		web[i].Start()
-		t.Cleanup(func() {
-			web[i].Close()
-			if err := s.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		urls, servers = append(urls, web[i].URL), append(servers, s)
+		s := r.Start(t, server.Config{Founding: founding, Machine: m}, func(s *server.Server) http.Handler { return New(s, o) })
+		urls = append(urls, "http://"+r.ClientAddress)
+		servers = append(servers, s)
 	}
 	return urls, servers
 }

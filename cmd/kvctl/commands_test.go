@@ -11,6 +11,7 @@ import (
 	"io"
 	"log"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testcluster"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
@@ -39,49 +41,33 @@ type cluster struct {
 // startCluster starts n replicas with a leader that stays; see package testleader.
 func startCluster(t *testing.T, n int) *cluster {
 	c := &cluster{t: t}
-	var starts []func([]core.Member)
-	var founding []core.Member
+	replicas, founding := testcluster.Founders(t, n)
 	var at []string
-	for range n {
-		m, start := c.prepare()
-		starts, at = append(starts, start), append(at, m.Client)
-		founding = append(founding, core.Member{ID: m.ID, Address: m.Address + " " + m.Client})
-	}
-	for _, start := range starts {
-		start(founding)
+	for _, r := range replicas {
+		at = append(at, c.start(r, founding).Client)
 	}
 	testleader.Hold(t, c.servers)
 	c.flags = []string{"--at", strings.Join(at, ","), "--timeout", "1m"}
 	return c
 }
 
-// prepare reserves the addresses of the next replica, and returns a function that starts it.
-func (c *cluster) prepare() (kvapi.Member, func(founding []core.Member)) {
-	peers, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	web := httptest.NewUnstartedServer(nil)
-	m := kvapi.Member{ID: core.ReplicaID(len(c.members) + 1), Address: peers.Addr().String(), Client: web.Listener.Addr().String()}
+// startNext starts a replica that waits to be added.
+func (c *cluster) startNext() kvapi.Member {
+	return c.start(testcluster.Reserve(c.t, core.ReplicaID(len(c.members)+1)), nil)
+}
+
+func (c *cluster) start(r *testcluster.Replica, founding []core.Member) kvapi.Member {
+	machine := kv.New(kv.DefaultLimits())
+	changes := kvserver.NewChanges(machine)
+	s := r.Start(c.t, server.Config{Founding: founding, Machine: machine}, func(s *server.Server) http.Handler {
+		return kvserver.New(s, kvserver.Options{Changes: changes})
+	})
+	c.t.Cleanup(changes.Close)
+
+	m := kvapi.Member{ID: r.ID, Address: r.PeerAddress, Client: r.ClientAddress}
 	c.members = append(c.members, m)
-	return m, func(founding []core.Member) {
-		machine := kv.New(kv.DefaultLimits())
-		changes := kvserver.NewChanges(machine)
-		s, err := server.Start(server.Config{ID: m.ID, Cluster: 1, Dir: c.t.TempDir(), Founding: founding, Machine: machine, Listener: peers})
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		web.Config.Handler = kvserver.New(s, kvserver.Options{Changes: changes})
-		web.Start()
-		c.t.Cleanup(func() {
-			changes.Close()
-			web.Close()
-			if err := s.Close(); err != nil {
-				c.t.Error(err)
-			}
-		})
-		c.servers = append(c.servers, s)
-	}
+	c.servers = append(c.servers, s)
+	return m
 }
 
 // want runs kvctl, and checks its exit code and its whole output, which must match a regular expression.
@@ -206,8 +192,7 @@ func TestMemberCommands(t *testing.T) {
 	c.ok("status", `replica +role .*\n1 +leader .*\n2 +follower .*\n3 +follower .*\n`)
 	c.ok("status --json", `{"replicas":\[{"replica":1,"role":"leader".*\n`)
 
-	fourth, start := c.prepare()
-	start(nil)
+	fourth := c.startNext()
 	c.ok(fmt.Sprintf("members add 4 %s %s --learner", fourth.Address, fourth.Client), anything+`\n4 +learner .*\n`)
 	await("1:voter 2:voter 3:voter 4:learner")
 	c.ok("members promote 4", anything)
@@ -218,8 +203,7 @@ func TestMemberCommands(t *testing.T) {
 	await("1:voter 2:voter 4:learner")
 	c.ok("members remove 3", anything) // idempotent
 
-	fifth, start := c.prepare()
-	start(nil)
+	fifth := c.startNext()
 	c.want("", exitFailed, `kvctl: .*the next free one is 5\n`, "members", "add", "3", fifth.Address, fifth.Client)
 	c.want("", exitFailed, `kvctl: replica 4 .* other addresses; update them .* is 5\n`, "members", "add", "4", fifth.Address, fifth.Client)
 	c.want("", exitFailed, `kvctl: replica 4 .*; promote or demote it\n`, "members", "add", "4", fourth.Address, fourth.Client)
