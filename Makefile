@@ -20,6 +20,7 @@ PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt \
+	long-hunts long-core long-server long-mixed long-nemesis \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	bugs-long situations bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs release-tests installed
@@ -196,6 +197,44 @@ soak:
 	@echo "soak: the core and the server begin with seed $(BASE); to repeat: make soak BASE=$(BASE)"
 	$(GO) run ./cmd/simrun hunt --base $(BASE) --for $(SOAK)
 	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
+
+# The four runs that a release must pass, in about seven CPU hours. They keep their progress in LONG, so the same command
+# resumes them. make -k continues after one has failed. Example: make long-server SERVER_BASE=8000001
+LONG ?= .cache/long-hunts/$(shell git describe --always --dirty --exclude '*')
+CORE_SEEDS ?= 100000
+SERVER_SEEDS ?= 6000
+SERVER_BASE ?= 1
+# Each of the three TESTS gets this many.
+MIXED_SEEDS ?= 334
+NEMESIS_TIME ?= 20m
+# The commit or the tag in the last row of the table of releases.
+PREVIOUS_RELEASE = $(shell tr -d '`' < docs/releases.md | \
+	awk '$$2 ~ /^v[0-9]/ && $$4 != "not" { release = $$4 == "its" ? $$2 : $$4 } END { print release }')
+# $(call sharded,HUNT,SHARDS,NAME) runs all shards, and lets their merged result decide. Exit code 130 is an interruption.
+sharded = $(GO) build -o $(LONG)/ ./cmd/simrun && for shard in $$(seq $(2)); do \
+		$(LONG)/simrun $(1) --shard $$shard/$(2) --out $(LONG)/$(3); [ $$? != 130 ] || exit 130; \
+	done && $(LONG)/simrun merge $(LONG)/$(3)
+
+long-hunts: long-core long-server long-mixed long-nemesis
+
+long-core:
+	$(call sharded,hunt --seeds $(CORE_SEEDS),10,core)
+
+long-server:
+	$(call sharded,server hunt --seeds $(SERVER_SEEDS) --base $(SERVER_BASE),6,server)
+
+long-mixed:
+	$(GO) run ./internal/cmd/linkreleases
+	for test in $(TESTS); do \
+		$(call sharded,program hunt ./.cache/mixed --test Test$$test --seeds $(MIXED_SEEDS),1,mixed-$$test) || exit; \
+	done
+
+long-nemesis:
+	@mkdir -p $(LONG)
+	[ -f $(LONG)/nemesis.txt ] || { \
+		$(GO) run ./cmd/nemesis --for $(NEMESIS_TIME) --engine bbolt --other $(PREVIOUS_RELEASE) --quiet > $(LONG)/nemesis.part \
+		&& mv $(LONG)/nemesis.part $(LONG)/nemesis.txt || { cat $(LONG)/nemesis.part; exit 1; }; }
+	@cat $(LONG)/nemesis.txt
 
 server-hunt: SEEDS = 2000
 server-hunt:
