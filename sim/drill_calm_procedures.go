@@ -41,8 +41,14 @@ func (d *driller) conclude() bool {
 
 	// A change must not need a voter that is gone, nor wait behind the promotion of a learner that is.
 	complete := len(others)+1 == len(c.Voters) && len(c.Planned) == 0
+
 	// A resynchronization needs a quorum without the other voter. It also waits out the delay after a failed save.
-	spare := 2*len(others) > len(c.Voters)
+	remaining := len(others) - 1
+	if spec.Votes(&c, leader.id) { // a learner may lead while its promotion is planned
+		remaining++
+	}
+	spare := 2*remaining > len(c.Voters)
+
 	switch s := d.scenario; {
 	case s.Calm == plan.CalmTransfer && other != nil:
 		return d.concludeTransfer(leader, other)
