@@ -184,7 +184,16 @@ func (o *operation) awaitConvergence(name *groupName) bool {
 	if name == nil {
 		return o.await("convergence", o.converged)
 	}
-	return o.await(fmt.Sprint("the convergence of ", name), func(ctx context.Context) error { return o.nameConverged(ctx, name) })
+
+	began := o.Now()
+	return o.await(fmt.Sprint("the convergence of ", name), func(ctx context.Context) error {
+		err := o.nameConverged(ctx, name)
+		if errors.Is(err, errNameReturned) && o.Now()-began > patience { // the manual's way to free the name
+			o.insistOnRestore(restoration{name, o.latestBackup(name), o.pickSome(o.nodes, o.Plan.Replicas), true})
+			o.removeForGood(name)
+		}
+		return err
+	})
 }
 
 // problems returns what the nodes report about a name.

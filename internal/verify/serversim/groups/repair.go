@@ -184,11 +184,16 @@ func (f *fleet) nameConverged(ctx context.Context, name *groupName) error {
 	return nil
 }
 
+// errNameReturned means that a Remove has given a name back to an earlier group whose disks were wiped. That happens if the
+// host of a Replace had not heard of that group.
+var errNameReturned = errors.New("an earlier group has the name again")
+
 // vacated returns nil if a name may have no group, and every host has left it.
 func (f *fleet) vacated(ctx context.Context, name *groupName) error {
-	var lost bool
+	var lost, rivals bool
 	f.locked(func() {
 		all := name.candidates()
+		rivals = len(all) > 1
 		lost = slices.ContainsFunc(all, func(g *group) bool { return g.confirmed }) &&
 			!slices.ContainsFunc(all, func(g *group) bool { return g.removing })
 	})
@@ -202,6 +207,9 @@ func (f *fleet) vacated(ctx context.Context, name *groupName) error {
 		}
 	}
 	for _, p := range f.problems(ctx, name.text, f.nodes) {
+		if p.Kind == "lost" && rivals {
+			return fmt.Errorf("%w: %+v", errNameReturned, p)
+		}
 		if p.Kind != "fenced" {
 			return fmt.Errorf("no host runs %v, and one reports %+v", name, p)
 		}
