@@ -93,6 +93,7 @@ func (l *loop) spaceInput() logspace.Input {
 		Settings:     s.spaceSettings(&settings.Limits),
 		Latest:       p.latest,
 		Applied:      l.seen.Applied,
+		Commit:       l.seen.Commit,
 		Last:         l.seen.Last.Index,
 		StateBytes:   s.machine.stateBytes.Load(),
 		EntryBytes:   l.replica.Core().LogBytesAfter(p.latest.Index),

@@ -59,7 +59,7 @@ type Input struct {
 
 	Latest Snapshot
 	// Last is the index of the log's last entry.
-	Applied, Last core.Index
+	Applied, Commit, Last core.Index
 	// StateBytes is the state machine's own estimate of its size, or zero.
 	StateBytes uint64
 	// EntryBytes is the size of the entries after the latest snapshot, in memory or not.

@@ -23,7 +23,7 @@ type replicaModel struct {
 	entry, onDisk                 int64 // the bytes of one write
 	saveRate                      int64 // per step
 	followerLags                  bool
-	applyEvery                    int64 // steps for each entry; more than one makes commits lag
+	applyEvery                    int64 // steps for each entry; more than one makes the state machine lag
 
 	live     int64 // the segments of the log
 	liveFrom int64 // the value of Written at which they begin
@@ -83,6 +83,7 @@ func (m *replicaModel) step() {
 	m.in.Now += 10 * time.Millisecond
 	m.in.EntryBytes = uint64(m.entries)
 	m.in.Last = m.in.Applied + core.Index(m.unapplied)
+	m.in.Commit = m.in.Last
 	d := m.policy.Step(&m.in)
 
 	if f.BacklogBytes > int64(d.BacklogBytes) {
@@ -218,6 +219,27 @@ func TestSnapshotsCostAByteForEachByteOfLog(t *testing.T) {
 			t.Errorf("seed %d: three snapshots of %d bytes for %d bytes of log; the backlog is %d", seed, m.state, f.Written,
 				f.BacklogBytes)
 		}
+	}
+}
+
+func TestLaggingStateMachineCausesNoStreamOfSnapshots(t *testing.T) {
+	m := newReplicaModel(0)
+	m.stateMax = 1 << 20
+	m.state = m.stateMax
+	m.in.Latest.Bytes = uint64(m.state)
+	m.in.Files.SnapshotBytes = m.state
+	m.logCapacity = 2*m.state + 6*segment
+	m.snapshotCapacity = 0
+	m.onDisk = 64 << 10
+	m.entry = m.onDisk
+	m.applyEvery = 8
+	for m.in.Files.Written < 20*segment {
+		m.step()
+	}
+
+	// A snapshot is due after each segment at the earliest.
+	if m.snapshots > 20 {
+		t.Errorf("%d snapshots for 20 segments", m.snapshots)
 	}
 }
 

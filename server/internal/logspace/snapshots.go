@@ -54,7 +54,11 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 		entriesDue -= headStart(in.ID, entriesDue)
 		filesDue -= headStart(in.ID, filesDue)
 	}
-	large := in.EntryBytes >= entriesDue || uint64(in.Files.Written-p.disk.publishedAt) > filesDue || grown >= p.disk.limit/2
+	large := in.EntryBytes >= entriesDue || uint64(in.Files.Written-p.disk.publishedAt) > filesDue
+
+	// While the state machine works off a backlog, snapshots that free nothing would only slow it down.
+	frees := p.disk.appliedAt > p.disk.coveredAt || in.Applied >= in.Commit
+	large = large || grown >= p.disk.limit/2 && frees
 
 	age := in.Now - p.history.snapshotAt
 	idle := p.isIdle(in)
