@@ -43,8 +43,8 @@ func (l *loop) finishFetch(f *replica.Fetch) {
 			"index", f.First, "error", f.Err)
 		l.space.policy.Reclaim(l.seen.Applied) // a restart would fail on the file, even if it is compacted
 	case len(f.Entries) == 0:
-		logger.Warn("a follower lags by more than the log that is kept on disk, and gets a snapshot; if this repeats, "+
-			"free disk space or reduce the write rate", "peer", f.For, "index", f.First)
+		logger.WarnContext(cause.EntriesDropped.Context(), "a follower lags by more than the log that is kept on disk, and "+
+			"gets a snapshot; if this repeats, free disk space or reduce the write rate", "peer", f.For, "index", f.First)
 	case l.now >= l.nextFetchLog:
 		l.nextFetchLog = l.now + fetchLogInterval
 		logger.Info("a follower catches up from the log's files", "peer", f.For, "index", f.First)

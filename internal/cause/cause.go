@@ -17,6 +17,7 @@ const (
 	SnapshotUnneeded  Cause = "end of the wait for a snapshot's space"
 	FileNotWritten    Cause = "failure to write a file"
 	EntriesUnreadable Cause = "failure to read entries"
+	EntriesDropped    Cause = "snapshot in place of dropped entries"
 	JournalDamaged    Cause = "damaged journal"
 	JournalBypassed   Cause = "bypass of the journal"
 	ConnectionLost    Cause = "lost connection"

@@ -43,7 +43,7 @@ const (
 	slowDisk        = failedOperation | damage.Stalled | damage.Saturated | damage.Frozen
 	alteredFiles    = damage.Replaced | damage.Corrupted | damage.Wiped | damage.RolledBack | damage.Copied
 	// settings last as long as their process, and disturb nothing by themselves.
-	settings = damage.TightLeases | damage.SmallJournal | damage.Downgraded
+	settings = damage.TightLeases | damage.SmallJournal | damage.SmallVolume | damage.Downgraded
 	// disturbance has the facts that can delay or confuse a replica, wherever they occur.
 	disturbance = ^(damage.Starting | settings | damage.Drained)
 )
@@ -92,6 +92,8 @@ var permitted = map[cause.Cause][]damage.Query{
 	Election:             disturbed,
 	Warning:              disturbed,
 	cause.LogUnchecked:   disturbed,
+	// A leader with little space keeps no entries for a follower that is only a moment behind.
+	cause.EntriesDropped: append([]damage.Query{inProcess(damage.SmallVolume)}, disturbed...),
 
 	MachineError: {inProcess(damage.MachineFailed)},
 	Divergence:   {anywhere(damage.WrongState, damage.Lately)},

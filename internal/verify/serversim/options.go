@@ -36,6 +36,9 @@ func (p *Process) setOptions() {
 		c.LeaseDriftPPM = ClockDriftPPM / 2
 		p.Damage.Begin(damage.TightLeases)
 	}
+	if o.Volume != "" {
+		p.Damage.Begin(damage.SmallVolume)
+	}
 	if o.Record {
 		c.Record = filepath.Join(p.world.scratchDir(), "recordings-"+p.String())
 	}

@@ -51,11 +51,12 @@ const (
 	Drained
 	// Usurped means that a replica has started on an empty disk, at an address that another disk has had.
 	Usurped
-	// Misconfigured, Downgraded, TightLeases and SmallJournal describe the settings and the build of a process.
+	// Misconfigured, Downgraded, TightLeases, SmallJournal and SmallVolume describe the settings and the build of a process.
 	Misconfigured
 	Downgraded
 	TightLeases
 	SmallJournal
+	SmallVolume
 	// MachineStuck and MachineFailed mean that a state machine has blocked, or has returned an error.
 	MachineStuck
 	MachineFailed
@@ -72,7 +73,7 @@ var names = [...]string{
 	"a network fault", "garbled bytes", "a congested link", "a stranger's visit",
 	"a starting replica", "a stopped replica", "a frozen process", "a clock jump", "a transfer", "a membership change",
 	"a removal", "a drain", "an empty disk at a used address", "wrong settings", "a downgrade", "leases for too little drift",
-	"a journal of few segments",
+	"a journal of few segments", "a volume of few segments",
 	"a stuck state machine", "a failed state machine", "a wrong state", "a damaged state", "a user's state machine",
 }
 
