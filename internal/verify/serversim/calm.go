@@ -47,6 +47,9 @@ func (w *World) awaitNormal() bool {
 				return err
 			}
 		}
+		if w.visitors.Load() > 0 { // a replica waits for the rest of a hello for longer than a step lasts
+			return errors.New("a stranger is still connected")
+		}
 		return nil
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -167,7 +168,10 @@ func (c *Cluster) end() {
 func (c *Cluster) begin(nodes []*Node, withMistake bool) {
 	w := c.world
 	w.locked(func() { c.nodes, w.cluster = nodes, c })
-	cancel := nodes[0].maybeInterrupt()
+
+	// The errors must end early enough for the start to succeed in time, even after pauses that they have doubled.
+	cancel := sync.OnceFunc(nodes[0].maybeInterrupt())
+	defer time.AfterFunc(recoveryBound/4, cancel).Stop()
 	for _, n := range nodes {
 		n.Supervise()
 	}

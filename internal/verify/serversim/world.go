@@ -41,6 +41,7 @@ type World struct {
 	supervisors, others sync.WaitGroup
 	ending              atomic.Bool
 	readOnly            atomic.Int32
+	visitors            atomic.Int32 // strangers whose connections are open
 	tearing             atomic.Int32 // reasons for answers to break off
 
 	mu        sync.Mutex // never held while waiting
