@@ -168,6 +168,7 @@ type Process struct {
 	startedMarked    bool        // as diverged
 	resumed          bool        // its state machine had a state at the start
 	refusal          error       // see Node.refusal; the world's lock guards it
+	haltPermitted    bool        // at the moment of the halt; a fact may end before the process exits
 	launchErr        error
 	execution        execution
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
@@ -308,6 +309,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	case <-p.Dead.Done():
 	case <-p.Server.Done():
 		err = p.UnlessKilled(p.Server.Err())
+		p.haltPermitted = err != nil && p.Permits(CauseOf(err, true))
 		Sleep(p.Dead, time.Duration(w.IntN(30))*time.Millisecond) // requests still arrive until the process exits
 	case <-p.terminated.Done():
 		p.shutDown(stop)
@@ -429,7 +431,9 @@ func (p *Process) judgeExit(err error) {
 	w, c := p.world, CauseOf(err, p.Server != nil)
 	w.Logf("%v exits: %v", p, err)
 	w.Impair(p.Slot)()
-	p.Justify(plan.NoHalt, c, "%v has stopped: %v", p, err)
+	if !p.haltPermitted {
+		p.Justify(plan.NoHalt, c, "%v has stopped: %v", p, err)
+	}
 
 	// The next start may not meet the same fault.
 	if p.Damage.Has(inProcess(damage.IOError|damage.Unreadable)) || p.Server == nil && p.System.Faulted() {
