@@ -87,10 +87,23 @@ func restores[S any](version uint32, snapshot []byte) bool {
 	return err == nil && m.Restore(bytes.NewReader(snapshot)) == nil
 }
 
+// blankMarkBytes is the length of the mark after a snapshot's JSON. It and the exact encoding after it are white space.
+const blankMarkBytes = 4
+
+// truncate cuts a snapshot short. It keeps that mark or cuts the JSON, because the JSON alone is a whole snapshot in the
+// format of earlier releases.
+func truncate(r *rand.Rand, snapshot []byte) []byte {
+	n, endOfJSON := r.IntN(len(snapshot)), len(bytes.TrimRight(snapshot, " \t\r\n"))
+	if n >= endOfJSON && n < endOfJSON+blankMarkBytes {
+		n = endOfJSON - 1
+	}
+	return snapshot[:n]
+}
+
 // checkRefusals checks that no build accepts a snapshot from which it would lose something.
 func checkRefusals(r *rand.Rand, snapshot []byte, state *Ledger) error {
 	for what, accepted := range map[string]bool{
-		"a truncated one":                  restores[stampedLedger](latestVersion, snapshot[:r.IntN(len(snapshot))]),
+		"a truncated one":                  restores[stampedLedger](latestVersion, truncate(r, snapshot)),
 		"another program's":                restores[stampedLedger](latestVersion, append([]byte("other"), snapshot...)),
 		"one of a later version":           state.Receipt.Entry.Version > 1 && restores[stampedLedger](1, snapshot),
 		"one with fields that it lacks":    state.Receipt.Count > 0 && restores[struct{ Receipt Receipt }](latestVersion, snapshot),
