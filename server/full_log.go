@@ -45,7 +45,7 @@ func (l *loop) freeBytes(allowance logspace.Allowance) uint64 {
 		Joining:        len(members.Voters) == 0,
 		CanCompact:     st.Commit > covered,
 		CanEvict:       st.Commit > evictable,
-		Uncommitted:    st.Role == core.RoleLeader && st.Last.Index > st.Commit,
+		Uncommitted:    st.Last.Index > st.Commit && st.Last.Term == st.Term,
 	}, allowance)
 }
 

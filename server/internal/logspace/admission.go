@@ -12,7 +12,7 @@ type Log struct {
 	Joining bool
 	// CanCompact and CanEvict say that committed entries wait for a snapshot, and for their eviction from memory.
 	CanCompact, CanEvict bool
-	// Uncommitted says that a leader has entries that will commit without further proposals.
+	// Uncommitted says that the log ends with an uncommitted entry of the current term, which needs no later one to commit.
 	Uncommitted bool
 }
 
@@ -29,7 +29,7 @@ const (
 )
 
 // Free returns how many more bytes of entries the log may take. It is zero only if a snapshot or an eviction can free some,
-// now or once the leader's entries have committed.
+// now or once its entries have committed.
 func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
 	inMemory := p.memory.bytesMax
 	onDisk := p.disk.limit
