@@ -6,10 +6,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -316,5 +318,36 @@ func TestSnapshotsOnAnotherDiskNeedNoRoomBesideTheLog(t *testing.T) {
 		if n := l.snapshotsFor(state, 128<<10, func(c *Config) { c.SnapshotDir = snapshots }); n > 14 {
 			t.Errorf("%d snapshots, want one for each quarter of the log's space, less the write in flight", n)
 		}
+	})
+}
+
+// A distant follower gets a whole burst before it learns of any commit.
+func TestBurstDoesNotFillTheDiskOfAFollower(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.boundDisk(7 * 128 << 10)
+		network := newWAN(100 * time.Millisecond)
+		for id := core.ReplicaID(1); id <= 3; id++ {
+			l.start(id, scaledDown, padded(1), network.connect, func(c *Config) {
+				c.Limits.UnappliedBytes = 2 << 20
+				c.Limits.MessageBytes = 16 << 10
+			})
+		}
+		time.Sleep(5 * time.Second)
+		leader := l.servers[2]
+		_, err := leader.SubmitTransfer(l.within(time.Minute), 2)
+		l.must(err)
+
+		for range 3 {
+			_, err := l.servers[1].Snapshot(l.within(time.Minute)) // so that it has nothing to compact
+			l.must(err)
+
+			var writes sync.WaitGroup
+			for range 70 {
+				writes.Go(func() { _, _ = leader.Submit(l.within(time.Minute), noise(16<<10)) }) // it may be refused
+			}
+			writes.Wait()
+			time.Sleep(10 * time.Second) // for the follower to catch up
+		}
+		l.must(l.servers[1].Barrier(l.within(time.Minute)))
 	})
 }
