@@ -256,7 +256,12 @@ func (s *step) moveHosts() {
 
 	switch {
 	case s.Is("all"):
+		// Unlike Locate, Placement passes over a host that a fault has kept from answering.
+		began := o.Now()
 		o.introduce()
+		if !o.CalmSince(began) && o.awaitCalm() {
+			o.introduce()
+		}
 	case s.Is("all-located"):
 		at := o.pick(moving)
 		for _, n := range without(moving, at) {
