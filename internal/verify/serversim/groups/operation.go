@@ -179,6 +179,14 @@ func (o *operation) accepted(h *host, err error) error {
 	return err
 }
 
+// acceptedReplica is like accepted, for a call that gives a host a new replica. The host may have a cause to decline it.
+func (o *operation) acceptedReplica(h *host, err error) error {
+	if errors.Is(err, multiraft.ErrInvalid) && h.p.Permits(serversim.HostDeclines) {
+		return err
+	}
+	return o.accepted(h, err)
+}
+
 // awaitConvergence waits until a name is healthy, or all are if it is nil.
 func (o *operation) awaitConvergence(name *groupName) bool {
 	if name == nil {

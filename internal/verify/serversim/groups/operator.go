@@ -38,7 +38,7 @@ func (s *step) createGroup() {
 func (o *operation) found(name *groupName) {
 	g := o.holder(name)
 	ok := o.insist(fmt.Sprintf("Create(%v, %v)", name, name.founders), o.nodes, func(ctx context.Context, h *host) error {
-		return o.accepted(h, o.create(ctx, h, name))
+		return o.acceptedReplica(h, o.create(ctx, h, name))
 	})
 	if !ok {
 		return
@@ -99,7 +99,7 @@ func (s *step) moveGroup() {
 		known := o.read(g).replicas[h.p.Slot].ran != 0 && slices.Contains(hosts, h.p.Node) // another host may not find the group
 		err := o.move(ctx, h, name, from.Address(), to.Address())
 		if known {
-			return o.accepted(h, err)
+			return o.acceptedReplica(h, err)
 		}
 		return err
 	}
