@@ -33,6 +33,8 @@ func (l *loop) freeBytes(allowance logspace.Allowance) uint64 {
 	if l.s.markers { // a marker leaves out the last entry
 		covered++
 	}
+	// A state that is ahead of the log allows no snapshot until the log has caught up.
+	canCompact := st.Commit > covered && st.Commit >= l.replica.Ahead()
 	evictable := min(st.Applied, st.Persisted)
 	members := &l.s.membership.Load().committed
 
@@ -43,7 +45,7 @@ func (l *loop) freeBytes(allowance logspace.Allowance) uint64 {
 		UnwrittenBytes: c.BytesAfter(st.Persisted),
 		Written:        l.space.files.Written,
 		Joining:        len(members.Voters) == 0,
-		CanCompact:     st.Commit > covered,
+		CanCompact:     canCompact,
 		CanEvict:       st.Commit > evictable,
 		Uncommitted:    st.Last.Index > st.Commit && st.Last.Term == st.Term,
 	}, allowance)
@@ -115,9 +117,11 @@ func (l *loop) limitEntries(m *core.Message) (deliver bool) {
 		return true
 	}
 
+	// No snapshot can free space until the log has the entries that the state already includes.
+	required := l.replica.Ahead()
 	budget := l.budget(logspace.Follower)
 	n := slices.IndexFunc(a.Entries, func(e core.Entry) bool {
-		return e.Kind == core.EntryCommand && !budget.takes(len(e.Data), e.Bytes())
+		return e.Kind == core.EntryCommand && e.Index > required && !budget.takes(len(e.Data), e.Bytes())
 	})
 	if n < 0 {
 		return true

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
@@ -350,4 +351,37 @@ func TestBurstDoesNotFillTheDiskOfAFollower(t *testing.T) {
 		}
 		l.must(l.servers[1].Barrier(l.within(time.Minute)))
 	})
+}
+
+// A replica applies entries before they are durable in its own log, so a power loss can leave its state ahead. It can take no
+// snapshot until its log has caught up, however full that is.
+func TestFollowerWithAFullLogCatchesUpWithItsState(t *testing.T) {
+	for _, stored := range []int{5, 9, 10, 11} {
+		t.Run(fmt.Sprint(stored, " writes in its log"), func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				l.boundDisk(6*128<<10 + 16<<10)
+				var disks [4]tallyDisk
+				open := func(c *Config) { disks[c.ID].open(c) }
+				l.startThree(scaledDown, open)
+				leader := l.servers[2]
+				_, err := leader.SubmitTransfer(l.within(time.Minute), 2)
+				l.must(err)
+				_, err = leader.Snapshot(l.within(time.Minute))
+				l.must(err)
+				l.count(leader, stored)
+				time.Sleep(time.Second)
+
+				l.stop(1)
+				for range 30 {
+					l.write(leader, 8<<10)
+				}
+				l.stop(3)
+				disks[1].committed = disks[3].committed
+
+				follower := l.start(1, scaledDown, open)
+				l.await("the follower's log", time.Minute, func() bool { return follower.Barrier(l.within(time.Second)) == nil })
+				l.write(follower, 1)
+			})
+		})
+	}
 }

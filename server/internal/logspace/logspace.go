@@ -10,7 +10,8 @@
 //
 // Writes therefore never stop for lack of space if two snapshots and six segments fit on the disk. That assumes that
 // a batch of commands is much smaller than a segment, and adds no more than its own size to the state. A partly received
-// snapshot comes on top.
+// snapshot comes on top. A follower must also take all entries up to its next possible snapshot, and those may not fit if
+// its leader has a larger disk.
 package logspace
 
 import (
