@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A Row describes one kind of step. Drawing, validation and the manual's table follow from the rows, and package
+// A Row describes one kind of step. Drawing, validation and README.md's tables follow from the rows, and package
 // serversim has one function for each.
 type Row struct {
 	Kind Kind

@@ -9,16 +9,16 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite the manual's tables of steps")
+var update = flag.Bool("update", false, "rewrite the tables of steps in README.md")
 
 // The tables are the last part of the page.
-func TestManualListsTheSteps(t *testing.T) {
-	const page = "../../../../docs/simulating-the-server.md"
-	const first = "### Faults\n"
+func TestReadmeListsTheSteps(t *testing.T) {
+	const page = "README.md"
+	const first = "## Faults\n"
 	want := first + stepTable(func(r *Row) bool { return r.Weight > 0 && r.Class == Fault }) +
-		"\n### Procedures\n" + stepTable(func(r *Row) bool { return r.Weight > 0 && r.Class != Fault }) +
-		"\n### Steps that need groups\n" + stepTable(func(r *Row) bool { return r.Weight == 0 }) +
-		"\n### Steps that do not run with groups\n" + noGroupsTable()
+		"\n## Procedures\n" + stepTable(func(r *Row) bool { return r.Weight > 0 && r.Class != Fault }) +
+		"\n## Steps that need groups\n" + stepTable(func(r *Row) bool { return r.Weight == 0 }) +
+		"\n## Steps that do not run with groups\n" + noGroupsTable()
 
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -30,7 +30,7 @@ func TestManualListsTheSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if first+tables != want {
-		t.Error("the manual's tables of steps are out of date; run this test with -update")
+		t.Error("the tables of steps in README.md are out of date; run this test with -update")
 	}
 }
 
