@@ -21,19 +21,21 @@ type IOBudget struct {
 	hard    core.HardState
 	began   int64 // wal.Log.Written when the log was opened
 
-	// The log needs the entries after compact. marks map last indexes to the bytes written at the time; the first mark
-	// is the latest one that compaction covers. most is the largest number of bytes that the log has needed at once.
+	// The log needs the entries after compact. marks map values of highest to the bytes written at the time; the first
+	// mark is the latest one that compaction covers. most is the largest number of bytes that the log has needed at once.
 	compact core.Index
 	keep    core.Index // of the last write; the log needs the entries from there on too
-	last    core.Index
 	marks   []logMark
 	most    int64
+	// highest is the highest index that any process has written to this disk. A segment stays until compaction covers the
+	// index at which it ended, even if a truncation or the loss of a snapshot has since made the log shorter.
+	highest core.Index
 
 	filesChanged bool // the list of files may have changed since the last check
 }
 
 type logMark struct {
-	last    core.Index
+	highest core.Index
 	written int64
 }
 
@@ -55,11 +57,11 @@ const logBlocks = 3
 
 // Begin starts counting for a process that has just opened log on disk d, and found this state.
 func (f *IOBudget) Begin(d *Disk, l *wal.Log, found *core.State) {
-	last := EndOf(found).Index
+	highest := max(f.highest, EndOf(found).Index)
 	*f = IOBudget{
 		before: d.Files.Work, hard: found.HardState, began: l.Written(), most: l.Written(),
-		last: last, compact: found.Base.Index,
-		marks: append(f.marks[:0], logMark{}, logMark{last, l.Written()}), filesChanged: true,
+		highest: highest, compact: found.Base.Index,
+		marks: append(f.marks[:0], logMark{}, logMark{highest, l.Written()}), filesChanged: true,
 	}
 }
 
@@ -77,14 +79,15 @@ func (f *IOBudget) Note(w *replica.Write) {
 		f.hard = w.HardState
 	}
 	if n := len(w.Entries); n > 0 {
-		f.last = w.Entries[n-1].Index
+		f.highest = max(f.highest, w.Entries[n-1].Index)
 		for i := range w.Entries {
 			f.bytes += 2 * w.Entries[i].Bytes()
 		}
 	}
 	f.compact, f.keep = max(f.compact, w.Compact), w.Keep
 	if w.Reset {
-		f.compact, f.last = w.ResetTo.Index, w.ResetTo.Index
+		f.compact = w.ResetTo.Index
+		f.highest = max(f.highest, w.ResetTo.Index)
 	}
 	if w.ChunkSet && w.Chunk.Offset == 0 {
 		f.NoteSave(w.Chunk.Snapshot.Size)
@@ -123,9 +126,9 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 			written-f.began, most), nil
 	}
 	if end := f.marks[len(f.marks)-1]; written-end.written >= segment {
-		f.marks = append(f.marks, logMark{f.last, written})
+		f.marks = append(f.marks, logMark{f.highest, written})
 	}
-	for len(f.marks) > 1 && f.marks[1].last <= f.compact && (f.keep == 0 || f.marks[1].last < f.keep) {
+	for len(f.marks) > 1 && f.marks[1].highest <= f.compact && (f.keep == 0 || f.marks[1].highest < f.keep) {
 		f.marks = f.marks[1:]
 	}
 	f.most = max(f.most, written-f.marks[0].written)
