@@ -46,18 +46,19 @@ func (r *Raft) noteBlocked(p *progress.Progress, a *AppendEntriesResponse) {
 }
 
 // reliesMoreOnBlocked reports whether a majority of c's voters needs more blocked ones than a majority of the present
-// voters does. The configuration in effect must not be joint.
-func (r *Raft) reliesMoreOnBlocked(c *Configuration) bool {
-	return r.cfg.ExtendedResponses && r.shortfall(c.Voters) > r.shortfall(r.latestConfiguration().Voters)
+// voters does. active says which of c's voters respond. The configuration in effect must not be joint.
+func (r *Raft) reliesMoreOnBlocked(c *Configuration, active func(ReplicaID) quorum.Ballot) bool {
+	present := r.latestConfiguration().Voters
+	return r.cfg.ExtendedResponses && r.shortfall(c.Voters, active) > r.shortfall(present, r.activeBallot)
 }
 
 // shortfall returns by how many the voters that respond and are not blocked fall short of a majority.
-func (r *Raft) shortfall(voters []ReplicaID) int {
+func (r *Raft) shortfall(voters []ReplicaID, active func(ReplicaID) quorum.Ballot) int {
 	lacking := len(voters)/2 + 1
 	for _, id := range voters {
 		p := r.peer(id)
 		blocked := p.Blocked || id == r.cfg.ID && r.blocked()
-		if !blocked && !p.Missing && !r.PeerStuck(id) && r.activeBallot(id) == quorum.BallotYes {
+		if !blocked && !p.Missing && !r.PeerStuck(id) && active(id) == quorum.BallotYes {
 			lacking--
 		}
 	}

@@ -14,6 +14,7 @@ var follows = []string{
 	".log.baseBytes", ".log.end", ".log.entries", // the chain of digests covers all entries
 	".cfg.IgnoresPeerDisks", // from the version of a recording
 	".cfg.RulesOfV03",       // likewise
+	".cfg.RulesOfV04",       // likewise
 	".lead.peers[].Stream.Size", ".lead.peers[].Window",
 	".pages[].entries", ".pages[].prevDigest", // they are committed, so their position identifies them
 	".stored.base.bytes", ".stored.runs[].bytes",

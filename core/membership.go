@@ -159,7 +159,7 @@ func (r *Raft) handleChange(tag uint64, change *Change, out *Ready) {
 	case err != nil:
 		r.refuse(out, tag, refusalOf(err))
 		return
-	case !r.quorumActive(&next):
+	case !r.quorumActive(&next, r.activeBallot):
 		r.refuse(out, tag, RefusedQuorumSilent)
 		return
 	}
@@ -211,18 +211,29 @@ func (r *Raft) advanceChange(out *Ready) {
 			r.becomeFollower(out)
 		}
 	case len(c.Planned) > 0 && r.allCaughtUp(c):
-		if next := c.Enter(); r.quorumActive(&next) {
+		next := c.Enter()
+		if r.quorumActive(&next, r.respondedBallot) {
 			r.appendConfiguration(next, out)
 		}
 	}
+}
+
+// respondedBallot is activeBallot without a new leader's assumption that every peer is there. A plan may have been waiting
+// for that very peer under the previous leader.
+func (r *Raft) respondedBallot(id ReplicaID) quorum.Ballot {
+	assumed := id != r.cfg.ID && r.peer(id).Boot == 0
+	if assumed && !r.cfg.RulesOfV03 && !r.cfg.RulesOfV04 {
+		return quorum.BallotNo
+	}
+	return r.activeBallot(id)
 }
 
 // quorumActive reports whether a quorum of c is responding and able to commit. A configuration takes effect
 // immediately, so without such a quorum the leader could commit nothing more, and no replica that has the entry could
 // be elected. A replica with missing entries does not count, because it recovers only after something has been
 // committed without it. Neither does one that responds but stores nothing, or soon will; see blocked.go.
-func (r *Raft) quorumActive(c *Configuration) bool {
-	if r.reliesMoreOnBlocked(c) {
+func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ballot) bool {
+	if r.reliesMoreOnBlocked(c, active) {
 		return false
 	}
 
@@ -238,7 +249,7 @@ func (r *Raft) quorumActive(c *Configuration) bool {
 		if r.PeerStuck(id) && !r.cfg.RulesOfV03 {
 			return quorum.BallotNo
 		}
-		return r.activeBallot(id)
+		return active(id)
 	}) == quorum.Won
 }
 

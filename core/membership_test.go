@@ -786,6 +786,41 @@ func TestPlanWaitsForThoseWhoWouldDecide(t *testing.T) {
 	}
 }
 
+// A new leader has no reason yet to doubt the two that are down, but must not rely on them either.
+func TestNewLeaderKeepsAPlanWaiting(t *testing.T) {
+	c := newTestCluster(t, 5)
+	l := c.elect()
+	at := func(n ReplicaID) ReplicaID { return (l-1+n)%5 + 1 }
+	why := c.change(l, 1, Operation{Kind: confchange.AddVoter, ID: 6},
+		Operation{Kind: confchange.Remove, ID: at(1)}, Operation{Kind: confchange.Remove, ID: at(2)})
+	if why != RefusedNone {
+		t.Fatal(why)
+	}
+	c.run(3)
+	down := at(3)
+	disk := c.replicas[down].disk
+	c.crash(down)
+	c.crash(at(4))
+	c.run(30)
+	c.join(6)
+	c.run(30)
+
+	term, own := c.replicas[l].term, c.replicas[l]
+	c.crash(l)
+	c.start(l, own.disk, 9, own.cfg.Limits)
+	c.run(100)
+	next := c.leader()
+	if next == 0 || c.replicas[next].term == term || c.members(next).IsJoint() {
+		t.Fatalf("leader %d, %+v", next, c.members(l))
+	}
+
+	c.start(down, disk, 9, own.cfg.Limits)
+	c.run(60)
+	if m := c.members(c.leader()); !m.Votes(6) || m.IsJoint() {
+		t.Fatalf("%+v", m)
+	}
+}
+
 // The leader has promoted a learner, and no other replica knows. The next leader has sent its no-op only to that
 // learner, and is gone. Of the two remaining voters, one needs the learner's vote and does not get it. So the learner
 // campaigns, although it does not know yet that it is a voter.

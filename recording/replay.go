@@ -59,6 +59,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 	}
 	s.Config.IgnoresPeerDisks = s.Config.IgnoresPeerDisks || s.Version < 3
 	s.Config.RulesOfV03 = s.Config.RulesOfV03 || s.Version < 4
+	s.Config.RulesOfV04 = s.Config.RulesOfV04 || s.Version < 5
 	raft, err := core.New(s.Config, s.State)
 	if err != nil {
 		return result, err
