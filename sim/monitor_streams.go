@@ -39,6 +39,7 @@ type senders struct {
 	to      []outgoing // by position
 	at      uint64     // the tick of the previous turn
 	latest  core.Index // the leader's latest snapshot then
+	first   core.Index // the first entry that it could send then
 	olderAt uint64     // 1 + the last tick at which it may have kept an older snapshot for a peer, or zero
 }
 
@@ -176,7 +177,8 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 		o, streams := &s.to[p.ID-1], p.State == progress.Snapshot
 		quiet := o.quiet + now - s.at // the longest silence in this turn
 		if o.streams && (!streams || p.Stream.ID != o.stream) {
-			done := p.Match >= min(o.stream.Index, first-1)
+			// The peer may have reached stored entries that then proved unreadable in the same turn.
+			done := p.Match >= min(o.stream.Index, first-1, s.first-1)
 			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin() || useless || o.stream.Index <= mon.unreadable
 			marker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
 			if !done && !gone && !(streams && (marker || crowded && o.stream.Index == s.latest)) {
@@ -202,6 +204,7 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 		o.streams, o.stream, o.boot, o.quiet = streams, p.Stream.ID, p.Boot, uint64(p.QuietTicks)
 	})
 	s.at, s.latest = now, st.Snapshot.Index
+	s.first = first
 	if older {
 		s.olderAt = now + 1
 	}
