@@ -64,6 +64,11 @@ func (d *disk) append(h *host, wr *replica.Write) {
 
 // take appends a write to the log, unless the disk is full.
 func (d *disk) take(h *host, wr *replica.Write) error {
+	// A log refuses all writes after a failed sync. A replica that was paused may submit one before it learns of the error.
+	if h.writes.failed {
+		return nil
+	}
+
 	var err error
 	if wr.Fetch != nil {
 		err = d.appendFetch(h, wr)

@@ -294,6 +294,11 @@ func (d *driller) checkDue(leader int) {
 		if h.replica == nil || justStarted || !spec.Has(&c, h.id) || d.over() {
 			continue
 		}
+		st := h.replica.Core().Status()
+		if st.Applied+1 < st.First { // it is still reading old entries back, and so has the keys of that time
+			continue
+		}
+
 		if due, command := h.machine.Due(); command != nil && due+lateTimeouts*uint64(d.scenario.ElectionTicks) < now {
 			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf(
 				"without faults, it still has a key with the deadline %d, and the clock of the leader shows %d",
