@@ -36,6 +36,32 @@ func TestRemovalThatASnapshotCommitsIsTold(t *testing.T) {
 	}
 }
 
+// The addition of a replica was never committed, so a later request may still add it under the same ID.
+func TestLostAdditionIsNoRemoval(t *testing.T) {
+	const x = 4
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	c.run(3)
+	before := c.members(l)
+	c.join(x)
+	c.cut = func(m *Message) bool { return m.To != x && m.From != x }
+	why := c.change(l, 1, Operation{Kind: confchange.AddLearner, ID: x})
+	c.run(3)
+	f := c.replicas[x]
+	if why != RefusedNone || !c.members(x).Has(x) || f.log.commitIndex >= c.members(x).Index {
+		t.Fatalf("%v, and the members are %+v", why, c.members(x))
+	}
+
+	s := Snapshot{EntryID: EntryID{Term: f.term + 1, Index: f.log.lastIndex() + 10}, Digest: 1, Time: f.log.lastTime(),
+		Configuration: before.Clone()}
+	c.step(x, Input{Kind: InputMessage, Message: &Message{Cluster: 7, From: l%3 + 1, To: x, Boot: 1, Term: s.Term,
+		Kind: KindInstallSnapshot, InstallSnapshot: &InstallSnapshot{Snapshot: s}}})
+	c.step(x, Input{Kind: InputSnapshotInstalled, Snapshot: s})
+	if n := c.happened(x, Event{EventRemoved, x}); n != 0 || c.members(x).Has(x) {
+		t.Errorf("%d reports of a removal, and the members are %+v", n, c.members(x))
+	}
+}
+
 // If the target of a transfer cannot take over and the leader picks another voter, it reports both events.
 func TestNextTargetOfATransferIsTold(t *testing.T) {
 	c := newTestCluster(t, 3)

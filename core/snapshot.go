@@ -301,7 +301,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		if r.cfg.Fetches {
 			r.stored = storedLog{compacted: s.Index, keep: r.stored.keep}
 		}
-		if r.latestConfiguration().Has(r.cfg.ID) && !s.Configuration.Has(r.cfg.ID) {
+		if r.latestConfiguration().Has(r.cfg.ID) && s.Configuration.Retired(r.cfg.ID) {
 			out.Events = append(out.Events, Event{EventRemoved, r.cfg.ID})
 		}
 		r.configurations = []Configuration{s.Configuration}

@@ -85,8 +85,8 @@ func (c *Checker) expectMembers(i int, st *core.Status) {
 }
 
 // expectOwnRemoval is called when a snapshot is about to replace the whole log of replica i, up to base. If the replica
-// considered itself a member and no longer is one, it must report its own removal. It cannot report other removals,
-// because those entries are gone.
+// considered itself a member and can never be one again, it must report its own removal. If only its addition was lost, it
+// may still be added. It cannot report other removals, because those entries are gone.
 func (c *Checker) expectOwnRemoval(i int, base core.Index) {
 	r := &c.replicas[i]
 	n := len(r.configurations) - 1
@@ -94,7 +94,8 @@ func (c *Checker) expectOwnRemoval(i int, base core.Index) {
 		n--
 	}
 	known := c.configurations[r.configurations[n]].members | c.record(i).members
-	if known&^c.configurations[c.committedConfiguration(base)].members>>i&1 != 0 {
+	committed := &c.configurations[c.committedConfiguration(base)].conf
+	if known>>i&1 != 0 && spec.Retired(committed, r.id) {
 		r.reports.expect(core.EventRemoved, r.id)
 	}
 }
