@@ -109,7 +109,10 @@ func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
 		u.requested, u.idleSince = q, c.view.Ticks(i)
 	}
 	u.wanted = max(u.wanted, q.Index)
-	if q.Urgent && q.Index > u.newest.Index {
+
+	// A request that is already met still hastens the retry that a failed save has left.
+	waits := q.Index > u.newest.Index || !q.Data && u.owed > u.newest.Index
+	if q.Urgent && waits {
 		u.retryAt = 0
 	}
 }
