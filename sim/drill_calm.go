@@ -173,14 +173,15 @@ func (d *driller) returnToNormal() bool {
 }
 
 // writesToNormal returns after how many writes all must be normal, at most. Only a voter that follows shows that it takes
-// its disk for slow, so the other members need their least writes in any case.
+// its disk for slow, so the other members need their least writes in any case. So does a voter whose election timeout may
+// still be lowered, because the same disk may then count as slow again.
 func (d *driller) writesToNormal(leader *host) (least, most int) {
 	c := leader.replica.Core().Configuration()
 	least = 1
 	for _, h := range d.members(leader) {
 		writes := d.writesToFast(h)
 		most = max(most, writes)
-		if h == leader || !spec.Votes(&c, h.id) {
+		if h == leader || !spec.Votes(&c, h.id) || d.scenario.Settings.ElectionTicks != 0 {
 			least = max(least, writes)
 		}
 	}
