@@ -29,6 +29,8 @@ type outgoing struct {
 	sentAt  uint64
 	repeats uint32
 	fresh   bool
+	// wentBack is set if that chunk lies before the one that preceded it.
+	wentBack bool
 
 	inflight appendsInFlight
 }
@@ -78,6 +80,7 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 	o.repeats++
 	if o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
 		o.repeats = 0
+		o.wentBack = o.chunk == c.Snapshot.EntryID && c.Offset < o.offset
 	}
 	o.end = c.Offset + want
 	o.chunk, o.offset, o.sentAt, o.fresh = c.Snapshot.EntryID, c.Offset, mon.clock.Delivered, true
@@ -128,7 +131,7 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	same := forChunk && a.Snapshot == s.ID && a.Checksum == s.Checksum
 	repeats := o.repeats
 	// The first repetition may have gone back to an earlier chunk, also within a window from earlier limits.
-	if s.RewoundAt != 0 || s.TripTicks != 0 {
+	if s.RewoundAt != 0 || o.wentBack {
 		repeats++
 	}
 	wait := 2*uint64(mon.w.scenario.HeartbeatTicks)<<min(repeats, chunkDoublings) + 2*uint64(s.TripTicks)
