@@ -218,11 +218,14 @@ func (r *Raft) advanceChange(out *Ready) {
 	}
 }
 
+// replaysV04 reports whether membership changes follow the rules of v0.4.0 or an earlier release.
+func (r *Raft) replaysV04() bool { return r.cfg.RulesOfV03 || r.cfg.RulesOfV04 }
+
 // respondedBallot is activeBallot without a new leader's assumption that every peer is there. A plan may have been waiting
 // for that very peer under the previous leader.
 func (r *Raft) respondedBallot(id ReplicaID) quorum.Ballot {
 	assumed := id != r.cfg.ID && r.peer(id).Boot == 0
-	if assumed && !r.cfg.RulesOfV03 && !r.cfg.RulesOfV04 {
+	if assumed && !r.replaysV04() {
 		return quorum.BallotNo
 	}
 	return r.activeBallot(id)

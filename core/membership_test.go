@@ -690,6 +690,40 @@ func TestRemovedReplicaIsToldAndLeftAlone(t *testing.T) {
 	}
 }
 
+// A heartbeat that ends before the removal cannot commit it, whatever commit index it carries.
+func TestRemovedReplicaIsToldAfterAProbe(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	x := l%3 + 1
+	c.run(3)
+
+	var late Message
+	c.cut = func(m *Message) bool {
+		if m.To == x && len(m.AppendEntries.Entries) > 0 {
+			late = *m
+		}
+		return m.To == x
+	}
+	why := c.change(l, 1, Operation{Kind: confchange.Remove, ID: x})
+	c.deliver()
+	if why != RefusedNone || c.replicas[l].log.commitIndex < c.members(l).Index {
+		t.Fatalf("the removal is not committed: %v", why)
+	}
+
+	p := c.replicas[l].peer(x)
+	p.BecomeProbe(p.Match + 1)
+	c.cut = func(m *Message) bool { return m.From == x }
+	c.tick(l, c.replicas[l].cfg.HeartbeatTicks)
+	c.deliver()
+
+	c.cut = nil
+	c.step(x, Input{Kind: InputMessage, Message: &late})
+	c.run(6)
+	if n := c.happened(x, Event{EventRemoved, x}); n != 1 || c.replicas[l].peer(x) != nil {
+		t.Errorf("it is told %d times, and the leader has %+v", n, c.replicas[l].peer(x))
+	}
+}
+
 // A replica that learns of its removal in the step that brings the entry and its
 // commit knows it after a restart as well.
 func TestRemovedReplicaRemembersItsRemoval(t *testing.T) {

@@ -95,8 +95,8 @@ type Config struct {
 	// RulesOfV03 makes a leader retransmit entries, retain snapshots, change members and continue log time as v0.3.0 and
 	// earlier releases did. It exists so that their recordings can be replayed, and must not be set otherwise.
 	RulesOfV03 bool `json:",omitempty"`
-	// RulesOfV04 lets a new leader continue a planned membership change before it has heard from the voters, as v0.4.0 did.
-	// It exists so that recordings of that release can be replayed, and must not be set otherwise.
+	// RulesOfV04 makes a leader continue planned membership changes and drop removed peers as v0.4.0 did. It exists so that
+	// recordings of that release can be replayed, and must not be set otherwise.
 	RulesOfV04 bool `json:",omitempty"`
 	// Fetches says that the host can read entries back from storage, and handles Ready.Fetches, Keep and WantSnapshot. A
 	// leader then sends entries that are no longer in memory, instead of a snapshot, and InputEvict bounds the memory

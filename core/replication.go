@@ -81,6 +81,9 @@ func (r *Raft) sendAppend(p *progress.Progress, entries []Entry, out *Ready) {
 	a.Commit, a.Round, a.Sent = r.log.commitIndex, r.lead.reads.round, r.lead.ticks
 	a.Entries, a.Found = entries, r.recoveredBoot(p)
 	p.ToldCommit = a.Commit
+	if p.Leaving && !r.replaysV04() { // it commits only what this append verifies
+		p.ToldCommit = min(a.Commit, prev+Index(len(entries)))
+	}
 }
 
 // sendHeartbeats sends every peer the commit index and the current ReadIndex round. A heartbeat follows everything sent
