@@ -217,7 +217,7 @@ func (d *driller) write(leader *host, n int) replica.Answer {
 	before, last := d.peersOf(leader), raft.Status().Last
 	a := d.ask(plan.OpUpdate, leader, 0, operations...)
 	if now := raft.Status().Last; a.Kind == replica.AnswerApplied && now.Term == last.Term && now.Index == last.Index+1 {
-		d.checkWindowsReopen(leader, before)
+		d.checkWindowsReopen(leader, before, last.Index)
 	}
 	return a
 }
@@ -230,12 +230,15 @@ func (d *driller) peersOf(leader *host) []progress.Progress {
 }
 
 // checkWindowsReopen checks that one acknowledged entry has given back its share of each window that losses have narrowed.
-// To reopen a large window entirely would take more writes than the whole run has.
-func (d *driller) checkWindowsReopen(leader *host, before []progress.Progress) {
+// To reopen a large window entirely would take more writes than the whole run has. The log ended at last before that entry.
+func (d *driller) checkWindowsReopen(leader *host, before []progress.Progress, last core.Index) {
 	entryBytes := new(core.Entry).Bytes()
 	for i, p := range d.peersOf(leader) {
 		was := &before[i]
 		if was.State != progress.Replicate || p.State != progress.Replicate || p.Match <= was.Match {
+			continue
+		}
+		if was.Match < last { // the leader may only now have noticed a loss from before the calm
 			continue
 		}
 
