@@ -249,25 +249,43 @@ func (l *Log) readState(names []string) error {
 			l.noteCopies(stateNames[i], data)
 		}
 	}
-	// The second file is written only after the first is durable. That write may have been interrupted.
+
+	// The second file is written only after the first is durable. Either write may have been interrupted.
 	first, _ := latestState(files[0], state{})
-	if second, _ := latestState(files[1], state{}); second.number == 0 || second.number == first.number {
-		l.second = first.encode(nil)
+	second, _ := latestState(files[1], state{})
+	switch {
+	case second.number == 0 || second.number == first.number:
+		l.unfinished = stateWrite{first.encode(nil), 1}
+	case second.number < first.number:
+		l.unfinished = stateWrite{first.encode(nil), 0}
 	}
 	return nil
 }
 
-// secureSecond makes the second state file durable if only the first is known to be. The first is overwritten next, and
-// a power loss at that point would otherwise leave neither.
-func (l *Log) secureSecond() error {
-	if l.second == nil {
+// stateWrite is a write of the state that an earlier process may not have finished.
+type stateWrite struct {
+	data []byte // nil: there is none
+	from int    // the first file in which it may not be durable
+}
+
+// finishState makes the state that recovery has read durable in both files. Recovery acts on that state, and then
+// overwrites the first file. A power loss at that point must find the same state in the second.
+func (l *Log) finishState() error {
+	w := l.unfinished
+	l.unfinished = stateWrite{}
+	if w.data == nil {
 		return nil
 	}
-	if _, err := l.copies[1].WriteAt(l.second, 0); err != nil {
-		return err
+
+	for _, f := range l.copies[w.from:] {
+		if _, err := f.WriteAt(w.data, 0); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
 	}
-	l.second = nil
-	return l.copies[1].Sync()
+	return nil
 }
 
 // noteCopies records the corrupt copies of the state in a file, which has one in each of its first two blocks.
@@ -502,7 +520,7 @@ func (l *Log) resume(lost *lostPart) error {
 	if err := l.dir.Sync(); err != nil {
 		return err
 	}
-	if err := l.secureSecond(); err != nil {
+	if err := l.finishState(); err != nil {
 		return err
 	}
 	l.next.number = max(l.next.number, 1) // nothing may have been read

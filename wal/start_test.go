@@ -58,6 +58,31 @@ func TestVoteSurvivesTwoPowerLosses(t *testing.T) {
 	}
 }
 
+// Only the first state file names a new segment. The next start must write to that segment, because the log ends before its
+// snapshot, and the power fails again.
+func TestNewSegmentSurvivesTwoPowerLosses(t *testing.T) {
+	w := newWorkload()
+	ahead := core.Entry{EntryID: core.EntryID{Term: 1, Index: 100}, Digest: 1}
+	term := func() error { return w.write(replica.Write{HardStateSet: true, HardState: core.HardState{Term: 1}}) }
+	all(t, w.begin, term, w.grow(3000), w.sync, w.publish(ahead, 0), w.sync)
+	endAtSync(w.files, 1)
+	for w.grow(3000)() == nil && w.sync() == nil {
+	}
+
+	for sync := 1; sync <= 4; sync++ {
+		files := w.files.Clone()
+		files.Restart()
+		endAtSync(files, sync)
+		_, _ = New(files, w.options).Open()
+		vfs.Enumerate(1000, func(choose func(int) int) {
+			o, err := New(files.Crash(choose), w.options).Open()
+			if err != nil || o.State.Snapshot.EntryID != ahead.EntryID {
+				t.Fatalf("after sync %d of a start: the snapshot %v, %v", sync, o.State.Snapshot.EntryID, err)
+			}
+		})
+	}
+}
+
 // forbidden is a directory in which one file may not be opened.
 type forbidden struct {
 	vfs.Dir

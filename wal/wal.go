@@ -99,7 +99,7 @@ type Log struct {
 	damaged         bool             // the directory has quarantined files
 	corruptSnapshot uint64           // the snapshot file that this recovery found corrupt
 	missed          bool             // this recovery found that entries are missing
-	second          []byte           // what recovery must write to the second state file before anything else, or nil
+	unfinished      stateWrite       // what recovery must write before anything else
 	wasClosed       bool             // this recovery follows a clean shutdown
 	unclaimed       []string         // see Verdict
 	unpublished     []string         // likewise
