@@ -19,9 +19,19 @@ func (cm *clusterMonitor) awaitRecovery() {
 	p := cm.pace()
 	bound := min(p.BoundNanos(), never/4) + cm.backlogNanos(p)
 	cm.result.RecoveryBoundTicks = p.Ticks(bound)
-	deadline := cm.now + min(bound, never/4)
+	began := cm.now
+	deadline := began + min(bound, never/4)
 	for !cm.over() && cm.now < deadline {
 		cm.runUntil(min(cm.now+cm.scenario.TickNanos, deadline))
+
+		// A state that only markers have covered shows its size when the first snapshot with data is taken.
+		if cm.now >= deadline && cm.largestSnapshot() > p.OwedBytes {
+			p.OwedBytes += cm.largestSnapshot()
+			bound = min(p.BoundNanos(), never/4) + cm.backlogNanos(p)
+			cm.result.RecoveryBoundTicks = p.Ticks(bound)
+			deadline = began + min(bound, never/4)
+		}
+
 		cm.recovery.Observe(cm.checker, cm.links, cm.now, cm.probeAnswered, cm.settled())
 		cm.observeSteadyLeader()
 		if cm.recovery.Done() && cm.quiet() {
@@ -138,6 +148,14 @@ func (cm *clusterMonitor) pace() *check.Pace {
 		p.BytesPerSecond = min(p.BytesPerSecond, b)
 	}
 	return p
+}
+
+// largestSnapshot returns the size of the largest snapshot that a leader is sending.
+func (cm *clusterMonitor) largestSnapshot() (bytes uint64) {
+	if l := cm.leader(); l >= 0 {
+		cm.hosts[l].replica.Core().Peers(func(p *progress.Progress) { bytes = max(bytes, p.Stream.Size) })
+	}
+	return bytes
 }
 
 // tripNanos bounds a round trip in the healed cluster. It includes a sync and a task at either end, and one write of the
