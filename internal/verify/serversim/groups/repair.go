@@ -239,12 +239,17 @@ func (f *fleet) hasLeft(n *node, name *groupName) error {
 		if g.name != name || placed.ran == 0 || placed.lost {
 			continue
 		}
-		cluster := fmt.Sprintf(".%016x", uint64(state.cluster))
-		if !slices.ContainsFunc(setAside(n), func(item string) bool { return strings.Contains(item, cluster) }) {
+		if !f.isSetAside(n, g) {
 			return fmt.Errorf("%v has not set its replica of %v aside", n, g)
 		}
 	}
 	return nil
+}
+
+// isSetAside reports whether a node keeps the files of a removed replica of g.
+func (f *fleet) isSetAside(n *node, g *group) bool {
+	cluster := fmt.Sprintf(".%016x", uint64(f.read(g).cluster))
+	return slices.ContainsFunc(setAside(n), func(item string) bool { return strings.Contains(item, cluster) })
 }
 
 // groupConverged returns nil if a group serves on all hosts of its voters, and has left all others.
@@ -310,7 +315,9 @@ func (f *fleet) memberConverged(ctx context.Context, g *group, c *core.Configura
 // settled returns nil if all groups accept writes, their leaders are spread, and the hosts report exactly that.
 func (f *fleet) settled(ctx context.Context) error {
 	sleep(ctx, 300*time.Millisecond) // spreading takes seconds
-	if f.contended() {               // the work of a call that was given up may have continued
+
+	// The work of a call that was given up may have continued.
+	if f.contended() || f.hasAbandonedFounding() {
 		if err := f.converged(ctx); err != nil {
 			return err
 		}
@@ -354,6 +361,15 @@ func (f *fleet) settled(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// hasAbandonedFounding reports whether a name is vacant because its Create was given up. Any host that starts later founds
+// that group; see createAgain.
+func (f *fleet) hasAbandonedFounding() (found bool) {
+	f.locked(func() {
+		found = slices.ContainsFunc(f.names, func(name *groupName) bool { return name.vacant && !name.holder.confirmed })
+	})
+	return found
 }
 
 // isExpectedAlarm reports whether a problem is the fenced replica of a name that a restore or a rescue has taken.
