@@ -120,7 +120,7 @@ func (f *fleet) noteRemoval(h *host, name *groupName) {
 	}
 }
 
-// noteSetAside records whether a restore has set a host's replica aside, on a disk whose errors may have prevented its return.
+// noteSetAside records whether a restore has set a host's replica aside, and an I/O error or a crash may have interrupted it.
 // The host keeps those files, and rightly refuses the empty place.
 func (f *fleet) noteSetAside(h *host, name *groupName) {
 	i := slices.IndexFunc(f.nodes, func(n *node) bool { return n.Slot == h.p.Slot })
@@ -129,8 +129,8 @@ func (f *fleet) noteSetAside(h *host, name *groupName) {
 	}
 
 	n := f.nodes[i]
-	failed := h.p.Damage.Has(damage.Query{Kinds: damage.IOError, Where: damage.OnDisk, When: damage.Ever})
-	if !failed || slices.Contains(paths(n), "/groups/"+name.text+"/replica.json") {
+	interrupted := h.p.Damage.Has(damage.Query{Kinds: damage.IOError | damage.Stopped, Where: damage.OnDisk, When: damage.Ever})
+	if !interrupted || slices.Contains(paths(n), "/groups/"+name.text+"/replica.json") {
 		return
 	}
 
