@@ -3,12 +3,14 @@ package serversim
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 const (
@@ -46,13 +48,13 @@ func (s *Step) overload() {
 			writers.Go(p.writeOnce)
 		}
 	})
-	s.stopAll()
+	outpaced := s.stopAll()
 	if _, writes := w.workload.(Store); !writes {
 		// A user's workload may only read for a while. A leader then does not notice its disk, or rightly prefers a
 		// follower that has synced the last entry before the stall.
 		return
 	}
-	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
+	if _, now := c.agreedLeader(); now != term && !outpaced && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
 	if !s.Is("then-leader-alone") || len(c.Members()) < 3 {
@@ -67,8 +69,9 @@ func (s *Step) overload() {
 	}
 }
 
-// stopAll stalls the disks of all members, or freezes their processes. They resume one by one.
-func (s *Step) stopAll() {
+// stopAll stalls the disks of all members, or freezes their processes. They resume one by one. It reports whether a stall
+// has left the leader outpaced.
+func (s *Step) stopAll() (outpaced bool) {
 	c := s.cluster
 	w := c.world
 	defer w.ImpairAll()()
@@ -82,6 +85,7 @@ func (s *Step) stopAll() {
 			}
 		}
 		Sleep(w.Context(), min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
+		outpaced = outpaced || !s.Is("amid-faults") && !s.Is("processes") && c.leaderIsOutpaced()
 		w.NewRandom().Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for _, resume := range all {
 			resume()
@@ -89,6 +93,25 @@ func (s *Step) stopAll() {
 		}
 		Sleep(w.Context(), time.Duration(300+w.IntN(400))*time.Millisecond)
 	}
+	return outpaced
+}
+
+// leaderIsOutpaced reports whether a follower has stored the leader's whole log, and the leader has not. That lasts only if
+// a limit keeps the leader from appending. It then cannot tell that the follower's disk has stalled too.
+func (c *Cluster) leaderIsOutpaced() bool {
+	for _, n := range c.Members() {
+		p := n.serving()
+		if p == nil {
+			continue
+		}
+
+		st, err := p.Server.Status(c.world.Context())
+		whole := slices.ContainsFunc(st.Followers, func(f server.Follower) bool { return f.Match == st.Last.Index })
+		if err == nil && whole && st.Persisted < st.Last.Index {
+			return true
+		}
+	}
+	return false
 }
 
 // agreedLeader returns the leader that all members follow, and its term, or nil and zero.
