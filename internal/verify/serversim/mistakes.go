@@ -50,10 +50,15 @@ func (s *Step) wipe() {
 // isKnownToAFounder reports whether the node's flags lead it to a member that has recorded the ID of its directory.
 func (n *Node) isKnownToAFounder() bool {
 	return slices.Contains(n.founding, n.member()) && slices.ContainsFunc(n.cluster.others(n), func(other *Node) bool {
-		var identity struct{ Met map[core.ReplicaID]string }
-		err := json.Unmarshal(other.CurrentDisk().Files()[identityName], &identity)
-		return err == nil && identity.Met[n.id] != "" && slices.Contains(n.founding, other.member())
+		return other.hasRecorded(n) && slices.Contains(n.founding, other.member())
 	})
+}
+
+// hasRecorded reports whether the node has recorded the ID of a peer's directory.
+func (n *Node) hasRecorded(peer *Node) bool {
+	var identity struct{ Met map[core.ReplicaID]string }
+	err := json.Unmarshal(n.CurrentDisk().Files()[identityName], &identity)
+	return err == nil && identity.Met[peer.id] != ""
 }
 
 func (n *Node) wipe() {
