@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -102,6 +103,7 @@ func (o *operation) remedy(name *groupName) {
 		return
 	}
 	g := holders[0]
+	o.locateLearners(g)
 	for _, member := range o.membership(g).Members {
 		if o.mayNeedRebuild(g, member) && len(o.problems(o.Context(), name.text, o.nodes)) > 0 {
 			n := o.rebuildTarget(g, member)
@@ -110,6 +112,24 @@ func (o *operation) remedy(name *groupName) {
 				return o.move(ctx, h, name, member.Address, n.Address())
 			})
 		}
+	}
+}
+
+// locateLearners calls Locate for the learners whose hosts have moved and have met an I/O error. Such a host may have lost the
+// record of its move, and a learner that knows no members cannot announce its own address.
+func (o *operation) locateLearners(g *group) {
+	c := o.membership(g)
+	for _, id := range c.Learners {
+		from := c.Member(id).Address
+		n := o.nodeAt(from)
+		failed := n.CurrentDisk().Damage().Has(damage.Query{Kinds: damage.IOError, Where: damage.OnDisk, When: damage.Ever})
+		if from == n.Address() || !failed {
+			continue
+		}
+
+		_ = o.callAt(o.pick(o.nodes), fmt.Sprintf("Locate(%v)", n), serversim.AttemptTimeout, func(ctx context.Context, h *host) error {
+			return h.Locate(ctx, from, n.Address())
+		})
 	}
 }
 
