@@ -198,7 +198,7 @@ soak:
 	$(GO) run ./cmd/simrun hunt --base $(BASE) --for $(SOAK)
 	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
 
-# The four runs that a release must pass, in about seven CPU hours. They keep their progress in LONG, so the same command
+# The four runs that a release must pass, in about five CPU hours. They keep their progress in LONG, so the same command
 # resumes them. make -k continues after one has failed. Example: make long-server SERVER_BASE=8000001
 LONG ?= .cache/long-hunts/$(shell git describe --always --dirty --exclude '*')
 CORE_SEEDS ?= 100000
