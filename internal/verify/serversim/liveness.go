@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -122,18 +123,30 @@ func (w *World) monitorAvailability(ctx context.Context) {
 		}
 
 		n := AnyOf(w, healthy)
+		var backoff time.Duration
 		for w.Context().Err() == nil {
 			err := w.probeIn(set, n)
 			if err == nil || !slices.Contains(w.healthySince(set, began), n) {
 				break
 			}
-			if w.Now()-began > w.availabilityBound() {
+
+			backoff = max(backoff, w.backoffOf(set.ReplicaAt(n)))
+			if w.Now()-began > w.availabilityBound()+backoff {
 				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
 					"and its majority %v: %v", n, began.Seconds(), w.healthySince(set, began), err))
 			}
 			Sleep(w.Context(), RestartDelay)
 		}
 	}
+}
+
+// backoffOf returns how long a replica may wait before it accepts another snapshot, if disk errors have left it unfit. That
+// pause doubles after each failure, so it can grow as long as the fault has lasted. r may be nil.
+func (w *World) backoffOf(r *Replica) (longest time.Duration) {
+	if r != nil && r.Server.Unfit() != "" && r.Process.Permits(cause.FileNotWritten) {
+		w.locked(func() { longest = w.health.longest })
+	}
+	return longest
 }
 
 // availabilityBound returns how long a healthy majority may fail to serve: the time to replace a dead connection, and to
