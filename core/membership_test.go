@@ -720,7 +720,7 @@ func TestRemovedReplicaIsToldAfterAProbe(t *testing.T) {
 	c.step(x, Input{Kind: InputMessage, Message: &late})
 	c.run(6)
 	if n := c.happened(x, Event{EventRemoved, x}); n != 1 || c.replicas[l].peer(x) != nil {
-		t.Errorf("it is told %d times, and the leader has %+v", n, c.replicas[l].peer(x))
+		t.Errorf("it reports its removal %d times, and the leader has %+v", n, c.replicas[l].peer(x))
 	}
 }
 
