@@ -73,10 +73,7 @@ var faults = []fault{
 			}
 			return activeFault{what: "all", end: func() error { r.cluster.Links.Mend(); return nil }}, nil
 		}},
-	{name: "transfer", exclusive: true, description: "leadership is transferred",
-		begin: func(r *run, i int) (activeFault, error) {
-			return r.ask(fmt.Sprintf("leadership goes to %d", r.cluster.ID(i)), http.MethodPost, fmt.Sprintf("/v1/leader?to=%d", r.cluster.ID(i)), "")
-		}},
+	{name: "transfer", exclusive: true, description: "leadership is transferred", begin: transfer},
 	{name: "snapshot", exclusive: true, description: "a replica takes a snapshot and compacts its log",
 		begin: func(r *run, i int) (activeFault, error) {
 			return r.ask("a snapshot", http.MethodPost, "/v1/snapshot", r.cluster.Addresses()[i])
@@ -106,6 +103,11 @@ var faults = []fault{
 			}
 			return ""
 		}},
+}
+
+// transfer lets the leader choose a follower to take over.
+func transfer(r *run, _ int) (activeFault, error) {
+	return r.ask("leadership goes to a follower", http.MethodPost, "/v1/leader", "")
 }
 
 // sparesOne reports whether a majority remains without one replica.
