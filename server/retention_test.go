@@ -196,9 +196,10 @@ func TestReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
 	} {
 		inLab(t, func(l *lab) {
 			leader := l.startLedBy1(limit)
-			for range 60 {
-				l.write(leader, 50_000)
-				time.Sleep(time.Second)
+			// Each snapshot can come an entry earlier or later, so the entries are small beside the gaps.
+			for range 240 {
+				l.write(leader, 12_500)
+				time.Sleep(time.Second / 4)
 			}
 			var latest []core.Index
 			for _, s := range l.servers {
@@ -207,7 +208,7 @@ func TestReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
 				latest = append(latest, status.Snapshot.Index)
 			}
 			slices.Sort(latest)
-			if latest[0] < 30 || latest[1]-latest[0] < 3 || latest[2]-latest[1] < 3 {
+			if latest[0] < 120 || latest[1]-latest[0] < 8 || latest[2]-latest[1] < 8 {
 				t.Errorf("%s: the latest snapshots end at %v", name, latest)
 			}
 		})
