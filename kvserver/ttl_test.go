@@ -33,6 +33,9 @@ func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 	if err != nil || r.Status == kv.StatusOK && (r.Deadline == 0 || r.Lives > ttl) {
 		t.Errorf("%+v, %v", r, err)
 	}
+	for _, url := range urls { // a stale read also misses the key at a follower that has not applied the write yet
+		testkit.Ask(t, url, "GET /v1/kv/watch", nil, "")
+	}
 	for _, url := range urls {
 		for strings.HasPrefix(testkit.Ask(t, url, "GET /v1/kv/watch?consistency=stale", nil, ""), "200") {
 			time.Sleep(5 * time.Millisecond)
