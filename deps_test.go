@@ -83,7 +83,7 @@ internal/system < internal/verify/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output, internal/cputime < campaign
 internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
-internal/resources < internal/host/connlimit < cmd/kvd
+internal/resources < internal/servicekit/connlimit < cmd/kvd
 internal/resources, vfs/osfs < internal/system
 replica, wal, internal/system < server/internal/datadir < server
 replica, wal, internal/audit, internal/system < server/internal/transport < server
@@ -99,22 +99,22 @@ server/internal/backpressure < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
-internal/audit, internal/journal, internal/logqueue, internal/system < internal/hosting < server/internal/transport
-core < server/internal/trunk < server/multiraft/internal/exchange
-server/internal/membercheck < server/internal/catalog < server/multiraft/internal/rules < server/multiraft/internal/exchange
+internal/audit, internal/journal, internal/logqueue, internal/system < internal/serverenv < server/internal/transport
+core < server/multiraft/internal/trunk < server/multiraft/internal/exchange
+server/internal/membercheck < server/multiraft/internal/catalog < server/multiraft/internal/rules < server/multiraft/internal/exchange
 server/internal/membercheck < server/multiraft/internal/addrs < server/multiraft/internal/records
-server, server/internal/catalog < server/multiraft/internal/records < server/multiraft/internal/exchange
+server, server/multiraft/internal/catalog < server/multiraft/internal/records < server/multiraft/internal/exchange
 server < server/multiraft/internal/tasks < server/multiraft/internal/exchange < server/multiraft
-server/internal/datadir < server/internal/trash < server/multiraft
+server/internal/datadir < server/multiraft/internal/trash < server/multiraft
 server < server/multiraft < examples/sharded
 internal/verify/loopback < cmd/kvd, kvserver, nemesis, internal/verify/nginx
 recording < cmd/simrun
 internal/cmdline, internal/cputime < cmd/kvd
 internal/textfile < internal/strictjson < kv
-internal/textfile, internal/system < internal/host/secrets < cmd/kvd, cmd/kvctl
-internal/verify/testca < internal/host/secrets, nemesis
-internal/host/bearer < client, kvserver/internal/store
-internal/host/origin < kvserver/internal/httpapi
+internal/textfile, internal/system < internal/servicekit/secrets < cmd/kvd, cmd/kvctl
+internal/verify/testca < internal/servicekit/secrets, nemesis
+internal/servicekit/bearer < client, kvserver/internal/store
+internal/servicekit/origin < kvserver/internal/httpapi
 internal/strictjson < sim/scenario
 core/ids < internal/kvapi < kv, client, kvserver/internal/store
 server < internal/verify/testcluster
@@ -141,28 +141,28 @@ service, server/multiraft < internal/verify/mixed/programs < internal/verify/mix
 progsim < internal/verify/mixed
 internal/verify/serversim/plan, server < internal/verify/serversim
 internal/verify/serversim, server/multiraft < internal/verify/serversim/groups < internal/cmd/simworker
-internal/host/secrets, internal/host/failover < internal/verify/serversim
+internal/servicekit/secrets, internal/servicekit/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/toolchain, internal/cmdline, linearizability < server/servertest
-internal/verify/serversim, internal/host/daemon, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
+internal/verify/serversim, internal/servicekit/daemon, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
 internal/verify/serversim/plan, internal/verify/engine/runner, internal/verify/gocmd < internal/verify/serversim/worker < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
-server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/host/node < internal/host/node/web, internal/host/node/metrics, kvserver/internal/store
-internal/host/node < internal/host/node/statuspage
-internal/host/node/web, internal/host/node/metrics, internal/host/node/statuspage, internal/host/origin < internal/host/node/admin < kvserver/internal/httpapi
-internal/host/node/metrics < kvserver/internal/metrics
-internal/host/node/web < internal/host/node/watch < kvserver/internal/store, service/internal/machine
-internal/host/node/web < kvserver/internal/store < kvserver/internal/riotapi, kvserver/internal/httpapi
-internal/kvapi, internal/host/bearer < internal/host/failover < client
-internal/host/node, internal/host/failover, internal/host/secrets, internal/host/connlimit, internal/cli, internal/cmdline, internal/host/origin < internal/host/daemon < cmd/kvd
-server, internal/host/failover, internal/session < service/internal/machine < service
+server, internal/kvapi, internal/servicekit/bearer, internal/strictjson < internal/servicekit/node < internal/servicekit/node/web, internal/servicekit/node/metrics, kvserver/internal/store
+internal/servicekit/node < internal/servicekit/node/statuspage
+internal/servicekit/node/web, internal/servicekit/node/metrics, internal/servicekit/node/statuspage, internal/servicekit/origin < internal/servicekit/node/admin < kvserver/internal/httpapi
+internal/servicekit/node/metrics < kvserver/internal/metrics
+internal/servicekit/node/web < internal/servicekit/node/watch < kvserver/internal/store, service/internal/machine
+internal/servicekit/node/web < kvserver/internal/store < kvserver/internal/riotapi, kvserver/internal/httpapi
+internal/kvapi, internal/servicekit/bearer < internal/servicekit/failover < client
+internal/servicekit/node, internal/servicekit/failover, internal/servicekit/secrets, internal/servicekit/connlimit, internal/cli, internal/cmdline, internal/servicekit/origin < internal/servicekit/daemon < cmd/kvd
+server, internal/servicekit/failover, internal/session < service/internal/machine < service
 service/internal/values < service/internal/schema
 core/digest, service/internal/schema < service/internal/exact < service/internal/machine < service/internal/stored < service
-internal/host/node, internal/resp < service/internal/redis < service
-internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue, cmd/kvctl
-internal/host/openapi < service
-server, internal/host/failover < service/internal/worker < service < examples/outbox
+internal/servicekit/node, internal/resp < service/internal/redis < service
+internal/servicekit/daemon, internal/servicekit/node/admin, client < service < service/jobqueue, cmd/kvctl
+internal/servicekit/openapi < service
+server, internal/servicekit/failover < service/internal/worker < service < examples/outbox
 service, simtest, server/servertest < service/servicetest
 internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
 internal/verify/respclient < internal/verify/serversim, internal/verify/lockload, kvserver/internal/testkit, internal/cmd/apicheck
@@ -180,21 +180,21 @@ var foreign = map[string][]string{
 	"github.com/bluekeyes/go-gitdiff":       {"campaign/bugbank"},
 	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
 	"github.com/anishathalye/porcupine":     {"linearizability", "linearizability/internal/confirm"},
-	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
+	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/servicekit/daemon"},
 	"github.com/klauspost/compress":         {"internal/compressed"},
-	"github.com/dustin/go-humanize":         {"internal/cli", "campaign", "campaign/report", "cmd/simrun", "internal/host/node/statuspage", "internal/verify/explore"},
+	"github.com/dustin/go-humanize":         {"internal/cli", "campaign", "campaign/report", "cmd/simrun", "internal/servicekit/node/statuspage", "internal/verify/explore"},
 	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/unlinked", "internal/resources", "cmd/kvctl", "kv/bolt"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
-	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/host/node/metrics", "service", "internal/verify/serversim/serviceload"},
-	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/host/node/metrics"},
+	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/servicekit/node/metrics", "service", "internal/verify/serversim/serviceload"},
+	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/servicekit/node/metrics"},
 	"github.com/KimMachineGun/automemlimit": {"cmd/kvd"},
-	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/host/daemon"},
-	"github.com/spf13/pflag":                {"cmd/kvd", "internal/host/daemon", "service"},
+	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/servicekit/daemon"},
+	"github.com/spf13/pflag":                {"cmd/kvd", "internal/servicekit/daemon", "service"},
 	"pgregory.net/rapid":                    {"simtest", "kv/kvtest"},
 	"go.etcd.io/bbolt":                      {"kv/bolt", "examples/boltnode"},
 	"go.uber.org/goleak":                    {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                    {"kvserver", "internal/cmd/apicheck"},
-	"golang.org/x/sync":                     {"examples/sharded", "service", "kvserver/internal/store", "internal/host/node"},
+	"golang.org/x/sync":                     {"examples/sharded", "service", "kvserver/internal/store", "internal/servicekit/node"},
 }
 
 // kvForModels are the files of kv whose names linearizability may use: the models are
@@ -276,7 +276,7 @@ func TestLayers(t *testing.T) {
 			reach(f, verification, f.name, map[string]bool{})
 		}
 		// service.NewClient takes the store's client.Config, which is released.
-		if below(f.dir, "internal/host", "service/internal") || f.dir == "service" && f.name != "service/client.go" || f.dir == "server" {
+		if below(f.dir, "internal/servicekit", "service/internal") || f.dir == "service" && f.name != "service/client.go" || f.dir == "server" {
 			reach(f, []string{"kv", "kvserver", "client"}, f.name, map[string]bool{})
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

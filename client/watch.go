@@ -6,7 +6,7 @@ import (
 	"iter"
 	"net/url"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

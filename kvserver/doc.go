@@ -4,6 +4,6 @@
 // openapi.yaml and docs/http-api.md describe the HTTP API, and docs/redis.md the Redis commands. Package client is the
 // Go client.
 //
-// The logic lives in kvserver/internal/store, on top of internal/host/node, which every service shares. The packages
-// httpapi, redisapi and riotapi only translate their protocols, and do not import each other.
+// The logic lives in kvserver/internal/store, on top of internal/servicekit/node, which every service shares. The
+// packages httpapi, redisapi and riotapi only translate their protocols, and do not import each other.
 package kvserver

@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )

@@ -2,15 +2,15 @@ package server
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 func init() {
-	hosting.BuildsOf = func(server any) hosting.Builds { return builds{server.(*Server)} }
+	serverenv.BuildsOf = func(server any) serverenv.Builds { return builds{server.(*Server)} }
 }
 
-// builds implements hosting.Builds, and decides which revision the members allow.
+// builds implements serverenv.Builds, and decides which revision the members allow.
 type builds struct{ s *Server }
 
 // eachLink calls f for each other member. The link is nil if there are too many.
@@ -22,7 +22,7 @@ func (b builds) eachLink(f func(core.ReplicaID, *transport.Link)) {
 	})
 }
 
-// EachAnnouncement implements hosting.Builds.
+// EachAnnouncement implements serverenv.Builds.
 func (b builds) EachAnnouncement(f func(core.ReplicaID, string)) {
 	b.eachLink(func(id core.ReplicaID, k *transport.Link) {
 		var last transport.Build
@@ -33,7 +33,7 @@ func (b builds) EachAnnouncement(f func(core.ReplicaID, string)) {
 	})
 }
 
-// RevisionDue implements hosting.Builds.
+// RevisionDue implements serverenv.Builds.
 func (b builds) RevisionDue() bool {
 	return b.allowed(allowedRevision, b.holdsBackRevision) > b.s.Version().Revision
 }

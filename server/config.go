@@ -11,7 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -110,7 +110,7 @@ type Config struct {
 	// Measures.LogLinesDropped. A replica that stops waits up to a second for its last lines.
 	Logger *slog.Logger
 
-	env hosting.Env
+	env serverenv.Env
 }
 
 // Check validates the configuration, and returns all of its problems as one error. [Start] calls it.

@@ -1,18 +1,18 @@
 package server
 
 import (
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 )
 
 func init() {
-	hosting.EnvOf = func(configOrServer any) *hosting.Env {
+	serverenv.EnvOf = func(configOrServer any) *serverenv.Env {
 		s, ok := configOrServer.(*Server)
 		switch {
 		case !ok:
 			return &configOrServer.(*Config).env
 		case s == nil: // a front end can be built without a server
-			return &hosting.Env{Log: new(logqueue.Queue)}
+			return &serverenv.Env{Log: new(logqueue.Queue)}
 		}
 		return &s.config.env
 	}

@@ -2,20 +2,20 @@ package server
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
-// hosted implements hosting.Replica, so that its methods are not among those of Server.
+// hosted implements serverenv.Replica, so that its methods are not among those of Server.
 type hosted struct {
 	*Server
 	*transport.Transport
 }
 
-func (s hosted) View() hosting.View {
+func (s hosted) View() serverenv.View {
 	lead, m := s.leadership.Load(), s.membership.Load()
-	v := hosting.View{Term: lead.term, Latest: &m.latest, Committed: &m.committed}
+	v := serverenv.View{Term: lead.term, Latest: &m.latest, Committed: &m.committed}
 	v.Commit = core.Index(s.committed.Load())
 	v.Lost = s.lost.Load()
 	if lead.leader == s.config.ID || lead.leader != 0 && s.peers.Link(lead.leader).Conn() != nil {

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -37,8 +37,8 @@ type inbox struct {
 	commands, queries chunk // apart, because the log keeps commands
 	asyncCalls        sync.Pool
 
-	auditor *auditor      // or nil
-	seat    *hosting.Seat // or nil
+	auditor *auditor        // or nil
+	seat    *serverenv.Seat // or nil
 }
 
 // bound returns the bound of a queue, which a host or a simulation may lower.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
@@ -36,7 +36,7 @@ type Server struct {
 	process  uint64          // random
 	founders uint32          // see transport.Hello
 	clock    clock           // the loop has its own
-	seat     *hosting.Seat   // nil unless a multiraft.Host runs the replica
+	seat     *serverenv.Seat // nil unless a multiraft.Host runs the replica
 
 	peers      *transport.Transport
 	recorder   *recorder.Recorder // or nil

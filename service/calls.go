@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
@@ -140,7 +140,7 @@ func (r *Replica) awaitRevision(ctx context.Context) error {
 			return false
 		}
 		until := r.revisionDue.Load()
-		return until == nil || time.Now().Before(*until) || v.History == 0 && hosting.BuildsOf(running).RevisionDue()
+		return until == nil || time.Now().Before(*until) || v.History == 0 && serverenv.BuildsOf(running).RevisionDue()
 	}
 	if !expected() {
 		return nil

@@ -11,9 +11,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/watch"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 

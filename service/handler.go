@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
-	"github.com/seaworthy-raft/seaworthy/internal/host/origin"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/watch"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/origin"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
-	"github.com/seaworthy-raft/seaworthy/internal/host/openapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/openapi"
 )
 
 // describeRoute returns the route that serves the service's OpenAPI document.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
@@ -169,7 +169,7 @@ const stateDir = "state"
 func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	s := a.service()
 	build := s.definition().Schema()
-	hosting.EnvOf(c).Announcement = announcementOf(build)
+	serverenv.EnvOf(c).Announcement = announcementOf(build)
 	check, err := stored.Begin(c.Dir, build)
 	if err != nil {
 		return nil, err

@@ -15,11 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
@@ -67,7 +67,7 @@ func (s *untyped) newReplica(running *server.Server, o node.Options, profile boo
 	r.tasks = semaphore.NewWeighted(tasksMax)
 	r.workers = map[string]func(context.Context) error{}
 	r.mounted = http.NewServeMux()
-	hosting.EnvOf(running).Audit.RegisterLasting("waiting requests", func() bool { return r.waiting.open.Load() != 0 })
+	serverenv.EnvOf(running).Audit.RegisterLasting("waiting requests", func() bool { return r.waiting.open.Load() != 0 })
 
 	r.calls = metrics.Latencies("call_duration_seconds", "Latency of commands and queries, by operation, by the code of "+
 		"their error or ok, and by the reason of a rejection.", "operation", "code", "reason")

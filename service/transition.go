@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/schema"
@@ -24,7 +24,7 @@ import (
 func announcementOf(s *schema.Schema) string {
 	id := s.ID() + " "
 	names := strings.Join(slices.Sorted(maps.Keys(s.Commands)), " ") + " "
-	if len(id)+len(names) > hosting.AnnouncementBytesMax {
+	if len(id)+len(names) > serverenv.AnnouncementBytesMax {
 		return id
 	}
 	return id + names
@@ -45,9 +45,9 @@ func isOver(t *schema.Transition, running *server.Server) bool {
 		return running.Version().Cluster > t.Old.Version
 	}
 
-	own := hosting.EnvOf(running).Announcement
+	own := serverenv.EnvOf(running).Announcement
 	same := true
-	hosting.BuildsOf(running).EachAnnouncement(func(_ core.ReplicaID, theirs string) { same = same && theirs == own })
+	serverenv.BuildsOf(running).EachAnnouncement(func(_ core.ReplicaID, theirs string) { same = same && theirs == own })
 	return same
 }
 
@@ -76,8 +76,8 @@ func (r *Replica) refusal(c *machine.Call, op *machine.Op) (err error) {
 		}
 	}
 
-	own := hosting.EnvOf(running).Announcement
-	hosting.BuildsOf(running).EachAnnouncement(func(member core.ReplicaID, theirs string) {
+	own := serverenv.EnvOf(running).Announcement
+	serverenv.BuildsOf(running).EachAnnouncement(func(member core.ReplicaID, theirs string) {
 		if theirs != own && lacks(theirs, c.Name) {
 			err = node.NewError("refused", fmt.Sprintf("%s is refused until all members have that command; the build "+
 				"of replica %d lacks it", c.Name, member))

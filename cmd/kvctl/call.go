@@ -21,7 +21,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/host/openapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/openapi"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 	"github.com/seaworthy-raft/seaworthy/server/servertest"
 
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"

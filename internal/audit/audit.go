@@ -1,5 +1,5 @@
 // Package audit lets a simulation look inside a replica: at its memory budgets, at what it declares durable, and at the
-// answers that are outstanding. A replica gets its [Trail] in its hosting.Env. Outside a simulation that is nil.
+// answers that are outstanding. A replica gets its [Trail] in its serverenv.Env. Outside a simulation that is nil.
 package audit
 
 import "slices"

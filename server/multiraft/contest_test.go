@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
 )
 
 // passDay lets the time pass after which replicas that are set aside expire. The hosts are down for most of it.

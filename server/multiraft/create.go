@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
@@ -53,7 +53,7 @@ func (h *Host) Create(ctx context.Context, name string, hosts ...string) error {
 		}
 		select {
 		case h.founding <- struct{}{}:
-			defer hosting.Lease(h.founding, exchange.SurveyTimeout)()
+			defer serverenv.Lease(h.founding, exchange.SurveyTimeout)()
 			return f.attempt(ctx)
 		case <-ctx.Done():
 			return ctx.Err()

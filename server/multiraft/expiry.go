@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
 )
 
 // This file deletes what was set aside, and the records that are no longer needed.

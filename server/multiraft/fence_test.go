@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
 )
 
 // rescue makes the node's replica the only voter of its group.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
@@ -136,7 +136,7 @@ type run struct {
 	*server.Server
 	name    string
 	id      core.ReplicaID
-	seat    hosting.Seat
+	seat    serverenv.Seat
 	machine io.Closer // or nil
 
 	closing  atomic.Bool

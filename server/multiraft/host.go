@@ -30,13 +30,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trunk"
 )
 
 // GroupsMax is the most groups that one host holds, including those that are stopped.

@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -333,8 +333,8 @@ func TestBudgetsAreShared(t *testing.T) {
 			w.must(err)
 		}
 		w.await("all groups have a snapshot", func() bool { return saves.Load() == 16 })
-		if most.Load() != hosting.SnapshotsMax {
-			w.Errorf("%d snapshots were saved at once, want %d", most.Load(), hosting.SnapshotsMax)
+		if most.Load() != serverenv.SnapshotsMax {
+			w.Errorf("%d snapshots were saved at once, want %d", most.Load(), serverenv.SnapshotsMax)
 		}
 	})
 }

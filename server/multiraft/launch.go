@@ -14,14 +14,14 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/internal/trash"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
 )
 
 // launcher starts replicas, and connects them to their peers.
@@ -80,7 +80,7 @@ func (l *launcher) recover(g group) (err error) {
 }
 
 // trailingBytes is the default of core.Limits.TrailingBytes. A leader keeps more for followers that are catching up.
-const trailingBytes = hosting.LogBytesMin / 8
+const trailingBytes = serverenv.LogBytesMin / 8
 
 // configure returns the settings of a replica. founds says that the replica would found its group.
 func (l *launcher) configure(g *group, founds bool) (*server.Config, error) {
@@ -162,7 +162,7 @@ func (l *launcher) launch(g *group, c *server.Config, running records.Record) (e
 	r.machine, _ = c.Machine.(io.Closer)
 	r.seat.Budgets, r.seat.Epoch = l.table.budgets, l.epoch
 	r.seat.Moved = l.hasMovedFrom(g.Hosts)
-	env := hosting.EnvOf(c)
+	env := serverenv.EnvOf(c)
 	env.Seat = &r.seat
 	l.audit(env.Audit)
 	if !g.unjournaled {
@@ -181,7 +181,7 @@ func (l *launcher) launch(g *group, c *server.Config, running records.Record) (e
 
 	l.table.divideBudgets()
 	l.table.syncing <- struct{}{}
-	release := hosting.Lease(l.table.syncing, resignMax)
+	release := serverenv.Lease(l.table.syncing, resignMax)
 	r.Server, err = server.Start(*c)
 	release()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 )
@@ -155,7 +155,7 @@ type sample struct {
 
 // examine samples the commit index. It fails a replica that has lost data, which would otherwise never catch up. It
 // reads only the view, because a call of Status would wake each idle replica.
-func (r *run) examine(v *hosting.View) {
+func (r *run) examine(v *serverenv.View) {
 	if r.isRolledBack(v.Lost) {
 		r.abort(errRolledBack)
 	}

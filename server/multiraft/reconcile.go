@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
@@ -95,7 +95,7 @@ func (rc *reconciler) reconcile() {
 
 // tend starts what one group needs, and returns the view of its replica, if that runs. If retries is set, it also
 // repeats what has failed.
-func (rc *reconciler) tend(g group, retries bool) (v hosting.View) {
+func (rc *reconciler) tend(g group, retries bool) (v serverenv.View) {
 	if g.runs() && g.run.seat.Replica.CheckConns() {
 		v = g.run.seat.Replica.View()
 		known, _ := rc.catalog.Group(g.name).Find(g.Cluster)

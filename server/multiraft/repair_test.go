@@ -15,7 +15,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -194,13 +194,13 @@ func TestBackupsStopNoOtherGroup(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
 		w.configure = func(_ *node, group string, c *server.Config) error {
-			c.LogMemoryBytes = hosting.LogBytesMin
+			c.LogMemoryBytes = serverenv.LogBytesMin
 			if group != "g0-00" {
 				c.Machine.(*counter).saving = func() { time.Sleep(9 * time.Second) }
 			}
 			return nil
 		}
-		names := w.create(1+hosting.SnapshotsMax, 0)
+		names := w.create(1+serverenv.SnapshotsMax, 0)
 		var backups sync.WaitGroup
 		defer backups.Wait()
 		for _, name := range names[1:] {

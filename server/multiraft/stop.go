@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 )
 
 // This file closes replicas.
@@ -32,7 +32,7 @@ func (t *table) stop(g *group, graceful bool) error {
 	}
 
 	t.syncing <- struct{}{}
-	release := hosting.Lease(t.syncing, resignMax)
+	release := serverenv.Lease(t.syncing, resignMax)
 	r.beginClose()
 	<-r.closed
 	release()

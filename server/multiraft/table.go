@@ -12,13 +12,13 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -30,7 +30,7 @@ const syncingMax = 32
 // and closes their replicas.
 type table struct {
 	*environment
-	budgets *hosting.Budgets
+	budgets *serverenv.Budgets
 	syncing chan struct{} // a slot for each replica that is being started or closed
 
 	mu       sync.RWMutex // never held across a call that may block
@@ -44,7 +44,7 @@ type table struct {
 func newTable(env *environment) *table {
 	return &table{
 		environment: env,
-		budgets:     hosting.NewBudgets(cmp.Or(env.config.LogMemoryBytes, 1<<30)),
+		budgets:     serverenv.NewBudgets(cmp.Or(env.config.LogMemoryBytes, 1<<30)),
 		syncing:     make(chan struct{}, syncingMax),
 		groups:      map[string]group{},
 		busy:        map[string]chan struct{}{},

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
 // stopAsV030 stops a host, and leaves in its directory only what v0.3.0 writes.

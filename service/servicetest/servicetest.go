@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/servertest"

@@ -70,7 +70,7 @@ func jsonObjects(m *module) surface {
 	for _, p := range m.packages {
 		elements := strings.Split(p.dir, "/")
 		owner := elements[0]
-		if strings.HasPrefix(p.dir+"/", "internal/host/node/") { // It serves the routes that kvserver shares with other services.
+		if strings.HasPrefix(p.dir+"/", "internal/servicekit/node/") { // It serves the routes that kvserver shares with other services.
 			owner = "kvserver"
 		}
 		if owner == "internal" {

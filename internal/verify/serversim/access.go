@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
-	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
-	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 )

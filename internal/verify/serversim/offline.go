@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -184,7 +184,7 @@ func (s *Step) commandsAtRunning() {
 		}},
 		{"a second start", func(dir string) error {
 			config := running.Config
-			hosting.EnvOf(&config).Audit = nil
+			serverenv.EnvOf(&config).Audit = nil
 			config.Dir, config.Machine, config.Listener = dir, emptyMachine{}, w.Host.Listen(w.NewPeerAddress())
 			defer config.Listener.Close()
 			s, err := server.Start(config)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -46,7 +46,7 @@ type acknowledger struct {
 func (r *Replica) audit(c *server.Config) (end func()) {
 	endStart := r.Process.Damage.Begin(damage.Starting)
 	r.trail = audit.NewTrail(&observer{Replica: r, endStart: endStart})
-	hosting.EnvOf(c).Audit = r.trail
+	serverenv.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 
 	return func() {

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
@@ -37,7 +37,7 @@ func New(s *store.Service, m *metrics.Metrics, profile bool, others ...web.Route
 		Handler: admin.New(s.Node, m, profile, "openapi.yaml lists the routes")}
 	h.Match = h.matchKey
 	h.observeCall = h.Observer("POST /v1/command")
-	trail := hosting.EnvOf(s.Server).Audit
+	trail := serverenv.EnvOf(s.Server).Audit
 	trail.Register("transactions", h.txns.leaked)
 	trail.RegisterLasting("open watches", func() bool { return h.watches.open.Load() != 0 })
 	h.routes = append(h.ownRoutes(), others...)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
@@ -57,7 +57,7 @@ func New(s *store.Service) *Server {
 	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
 		retrying: make(chan struct{}, 1), listings: make(chan struct{}, listingsMax)}
 	r.metrics.server, r.metrics.since = r, r.started
-	trail := hosting.EnvOf(s.Server).Audit
+	trail := serverenv.EnvOf(s.Server).Audit
 	r.budget.Max = budgetBytes
 	r.timeout = commandTimeout
 	r.scripts.init()

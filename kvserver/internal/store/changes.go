@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/watch"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

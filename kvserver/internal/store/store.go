@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -61,7 +61,7 @@ func New(s *server.Server, o Options) *Service {
 		v.now = time.Now
 	}
 	v.batches.Max = batchesBytesMax
-	hosting.EnvOf(s).Audit.Register("batches", func() bool { return v.batches.Used() != 0 })
+	serverenv.EnvOf(s).Audit.Register("batches", func() bool { return v.batches.Used() != 0 })
 	v.monitor.quota, v.monitor.memory, v.monitor.refresh = o.QuotaBytes, o.MemoryBytes, make(chan chan struct{})
 	v.monitor.latest.Store(&kv.Usage{})
 	if s != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

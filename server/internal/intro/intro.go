@@ -27,7 +27,7 @@ type Text struct {
 	// VersionMax is Config.ClusterVersionMax.
 	VersionMax uint32         `json:"version_max,omitempty"`
 	Revision   revision.Offer `json:"revision,omitzero"`
-	// Announcement is hosting.Env.Announcement.
+	// Announcement is serverenv.Env.Announcement.
 	Announcement string `json:"announcement,omitempty"`
 	// Empty is set while the sender has neither a term nor an entry.
 	Empty bool `json:"empty,omitempty"`

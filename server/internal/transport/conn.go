@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/compressed"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -33,13 +33,13 @@ const (
 type Conn struct {
 	net.Conn
 	link           *Link
-	stream         hosting.Stream // nil outside a host
-	seat           *hosting.Seat  // likewise
-	accepted       bool           // the peer dialed it
-	sending        chan struct{}  // write lock; waiting for a Mutex would stop the clock of testing/synctest
-	received       atomic.Bool    // bytes have arrived since the last health check
-	sendingControl atomic.Bool    // a ping or an echo is being sent
-	silent         int            // consecutive health checks without a byte
+	stream         serverenv.Stream // nil outside a host
+	seat           *serverenv.Seat  // likewise
+	accepted       bool             // the peer dialed it
+	sending        chan struct{}    // write lock; waiting for a Mutex would stop the clock of testing/synctest
+	received       atomic.Bool      // bytes have arrived since the last health check
+	sendingControl atomic.Bool      // a ping or an echo is being sent
+	silent         int              // consecutive health checks without a byte
 	closed         chan struct{}
 	once           sync.Once
 
@@ -70,7 +70,7 @@ func newConn(nc net.Conn, k *Link, theirs *Hello, build Build) *Conn {
 	c := &Conn{Conn: nc, link: k, accepted: theirs.Kind == Ask, sending: make(chan struct{}, 1), closed: make(chan struct{}),
 		theirs: *theirs, Protocol: min(theirs.Protocol, protocolLatest), Build: build}
 	c.direct = newDirectWriter(nc)
-	c.stream, _ = nc.(hosting.Stream)
+	c.stream, _ = nc.(serverenv.Stream)
 	if c.stream != nil {
 		c.seat = k.t.config.Seat
 	}

@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
@@ -25,7 +25,7 @@ func newDirectWriter(c net.Conn) *directWriter {
 	if s, ok := c.(system.Socket); ok && s.SimulatedSocket() != nil {
 		return &directWriter{other: s.SimulatedSocket()}
 	}
-	if s, ok := c.(hosting.Stream); ok {
+	if s, ok := c.(serverenv.Stream); ok {
 		return &directWriter{other: s.TryWrite}
 	}
 	tcp, ok := c.(*net.TCPConn)

@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// The connections of a replica in a multiraft.Host are streams within the host's sockets; see hosting.Stream. The host pings
+// The connections of a replica in a multiraft.Host are streams within the host's sockets; see serverenv.Stream. The host pings
 // each socket once for all groups, and reports an unreachable peer once. Stacks are much of an idle group's memory, so the host
 // also calls Take and CheckConns in place of two goroutines, and a stream has a reader only while it is in use.
 

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 )
 
 // Handler is the owner of a Transport. Its methods are called concurrently.
@@ -46,7 +46,7 @@ type Handler interface {
 type Build struct {
 	Name                            string
 	Supported, VersionMax, Revision uint32
-	// Announcement is the hosting.Env.Announcement of the peer.
+	// Announcement is the serverenv.Env.Announcement of the peer.
 	Announcement string
 	// Underrates is set if the peer takes this replica for a build that supports less than it does.
 	Underrates bool
@@ -89,7 +89,7 @@ type Config struct {
 	// PublicError, if not nil, converts a refusal for Logger, whose handler may look for a server.HelloError.
 	PublicError func(*HelloError) error
 	// Seat is nil unless the replica is one of many in a host; see shared.go.
-	Seat *hosting.Seat
+	Seat *serverenv.Seat
 }
 
 // LinksMax bounds the number of peers that a transport tracks, apart from those given to SetAddresses.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/watch"
 )
 
 // The streams of a service share these bounds equally. An entry counts for its JSON and batchOverhead.

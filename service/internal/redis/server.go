@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 )
 
 const (

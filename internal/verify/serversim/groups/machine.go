@@ -12,7 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -26,7 +26,7 @@ type sequence struct {
 	f         *fleet
 	g         *group
 	r         *serversim.Replica
-	env       *hosting.Env
+	env       *serverenv.Env
 	disregard func() // ends the checks of the replica
 	closed    func()
 
@@ -57,7 +57,7 @@ func (f *fleet) newSequence(h *host, g *group, c *server.Config) *sequence {
 	r, disregard, endAudit := h.p.NewReplica(groupSet{f, g}, g.String(), c)
 	m := &sequence{f: f, g: g, r: r, disregard: disregard}
 	m.Supported = h.version
-	m.env = hosting.EnvOf(c)
+	m.env = serverenv.EnvOf(c)
 
 	f.locked(func() {
 		h.replicas[m.env.Audit] = m

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -225,7 +225,7 @@ func (f *fleet) running(h *host, name *groupName) (m *sequence) {
 	// A host does not announce that it has started a replica, so the handle is completed when it is first needed.
 	var first bool
 	f.locked(func() {
-		m = h.replicas[hosting.EnvOf(s).Audit]
+		m = h.replicas[serverenv.EnvOf(s).Audit]
 		first = m.r.Server == nil
 		if first {
 			m.r.Server = s

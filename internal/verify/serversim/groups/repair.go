@@ -13,7 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
@@ -408,7 +408,7 @@ func (f *fleet) groupSettled(ctx context.Context, g *group, leading [serversim.S
 		if r == nil {
 			return fmt.Errorf("%v does not run at %v", g, n)
 		}
-		if held := hosting.EnvOf(r.Server).Audit.Held(); len(held) > 0 {
+		if held := serverenv.EnvOf(r.Server).Audit.Held(); len(held) > 0 {
 			return fmt.Errorf("%v still holds memory for %v", r, held)
 		}
 

@@ -1,9 +1,11 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,7 +13,7 @@ import (
 // capacities, thresholds and periods that are meant for production. Package worker rewrites the constant's uses in the
 // functions of its own package, so the product needs no hook.
 type Limit struct {
-	// Name is the package's directory, a dot, and the constant.
+	// Name is the package's directory, a dot, and the constant. Saved plans contain it, so it stays when the package moves.
 	Name string
 	// Min is the lowest value with which all properties hold. A plan draws up to four times that.
 	Min int64
@@ -110,6 +112,21 @@ var Limits = []Limit{
 
 	{Name: "wal.compressMin", Min: 64},
 	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64", Unobserved: true},
+}
+
+// movedPackages has the directories of the packages that have moved since their limits were named.
+var movedPackages = map[string]string{
+	"internal/host/failover": "internal/servicekit/failover",
+	"internal/host/node":     "internal/servicekit/node",
+	"internal/host/node/web": "internal/servicekit/node/web",
+	"internal/hosting":       "internal/serverenv",
+	"server/internal/trunk":  "server/multiraft/internal/trunk",
+}
+
+// Constant returns the directory of the package that declares the limit's constant, and the constant's name.
+func (l Limit) Constant() (dir, name string) {
+	dir, name, _ = strings.Cut(l.Name, ".")
+	return cmp.Or(movedPackages[dir], dir), name
 }
 
 // CrossedText returns the line that ends the timeline of a run that has crossed the limit.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/bearer"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"

@@ -38,7 +38,7 @@ func limitsByPackage(root string) (map[string]map[string]plan.Limit, error) {
 		all[dir] = nil
 	}
 	for _, l := range plan.Limits {
-		dir, constant, _ := strings.Cut(l.Name, ".")
+		dir, constant := l.Constant()
 		if all[dir] == nil {
 			all[dir] = map[string]plan.Limit{}
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 

@@ -3,8 +3,8 @@ package exchange
 import (
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
 // This file follows hosts that have changed their addresses. The entry of a former address points to the next one, so

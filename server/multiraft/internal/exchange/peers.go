@@ -8,9 +8,9 @@ import (
 	"io"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trunk"
 )
 
 // Config connects Peers to its host.

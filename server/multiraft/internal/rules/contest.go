@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
 // Contenders returns the claimants of a name that count. found lists the incarnations of which some host has recently

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/catalog"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
 // This file models hosts with one name, which follow the rules as a multiraft.Host does. A group has one member at a

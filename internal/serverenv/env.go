@@ -1,0 +1,38 @@
+package serverenv
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+)
+
+// Env is everything that a server gets from its surroundings, besides its public configuration. The zero value is that of
+// a server that runs alone, outside a simulation.
+type Env struct {
+	// System has the clock and the files. server.Start sets it to the system that is mounted at the data directory, because
+	// the operations on a stopped replica take only a path, and must see the same files.
+	System system.System
+	// Journal, if not nil, makes the log's writes durable together with those of other logs.
+	Journal *journal.Journal
+	// Seat, if not nil, has the budgets and the time base of a multiraft.Host. The host then also supplies the inbound
+	// streams, and the server has no listener.
+	Seat *Seat
+	// CheckMove, if not nil, returns an error if Config.Address has changed to one that must stay out of the membership.
+	// The server itself understands only the part that peers dial.
+	CheckMove func(members *core.Configuration) error
+	// Log is the queue of the server's log, which its front ends share. server.Start sets it.
+	Log *logqueue.Queue
+	// Announcement describes the program to its peers, in up to AnnouncementBytesMax. The server does not interpret it.
+	Announcement string
+	// Audit is nil outside a simulation.
+	Audit *audit.Trail
+}
+
+// EnvOf returns the environment within a *server.Config, which may be changed before server.Start, or that of a
+// *server.Server, which is read-only. It panics on any other type.
+//
+// Package server sets EnvOf when it is initialized. The hook keeps Env out of the public API, and cannot name the two
+// types because server imports this package.
+var EnvOf func(configOrServer any) *Env

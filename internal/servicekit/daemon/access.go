@@ -1,0 +1,71 @@
+package daemon
+
+import (
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/connlimit"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
+)
+
+// Setup says where a replica listens, and who may connect to it.
+type Setup struct {
+	Peers, Clients string
+	Redis          string // empty: none
+	Secrets        *secrets.Store
+	Hosts          []string // as in kvserver.Options
+	Profile        bool
+	ClientsMax     int
+	Logger         *slog.Logger
+}
+
+// setup reads the secrets. It requires that config has succeeded.
+func (o *startOptions) setup(logger *slog.Logger) (a *Setup, err error) {
+	a = &Setup{Peers: o.peers, Clients: o.clients, Redis: o.redis, Profile: o.profile, ClientsMax: connlimit.Max(), Logger: logger}
+	if o.maxClients != 0 {
+		a.ClientsMax = int(min(uint64(o.maxClients), uint64(a.ClientsMax)))
+	}
+	var own []string
+	for _, at := range []string{o.self.Address, o.self.Client} {
+		if host, _, err := net.SplitHostPort(at); err == nil && !address.IsWildcard(at) {
+			own = append(own, host)
+		}
+	}
+	a.Hosts = slices.Concat(own, splitList(strings.Join(o.allowedHosts, ",")))
+	if !address.IsLoopback(o.clients) { // a sidecar proxy delivers the requests of other machines over loopback
+		a.Hosts = []string{"*"}
+	}
+	a.Secrets, err = secrets.Open(o.files, own, logger)
+	return a, err
+}
+
+// Options returns options that use the current secrets for each connection and request.
+func (a *Setup) Options() node.Options {
+	o := node.Options{Hosts: a.Hosts, Logger: a.Logger, Secrets: func() (certificate, ca time.Time, valid bool) {
+		status := a.Secrets.Status()
+		return status.CertificateExpiry, status.CAExpiry, status.Problem == nil
+	}}
+	if a.Secrets.Tokens() != nil {
+		o.Tokens = a.Secrets.Tokens
+	}
+	if a.Secrets.AdminTokens() != nil {
+		o.AdminTokens = a.Secrets.AdminTokens
+	}
+	if a.Secrets.HasTLS() {
+		o.DialTLS = a.Secrets.Dial
+	}
+	return o
+}
+
+// client returns a short-lived client that administers other replicas. It falls back to the clients' tokens, for a
+// replica that has no admin token yet.
+func (a *Setup) client(addresses ...string) (*failover.Client, error) {
+	tokens := func() []string { return slices.Concat(a.Secrets.AdminTokens(), a.Secrets.Tokens()) }
+	return failover.New(failover.Config{Addresses: addresses, TLS: a.Secrets.TLS(), Tokens: tokens})
+}
