@@ -38,7 +38,7 @@ check: staticcheck
 		echo "not formatted (make fix):"; echo "$$unformatted"; exit 1; fi
 	$(LINT)
 	$(GO) run ./internal/cmd/crosscheck
-	$(GO) test .
+	$(GO) test ./internal/lint
 	$(GO) run ./internal/cmd/apicheck
 	$(GO) run ./cmd/bugbank check
 

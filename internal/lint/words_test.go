@@ -1,4 +1,4 @@
-package seaworthy_test
+package lint
 
 import (
 	"regexp"
@@ -39,7 +39,7 @@ func TestWords(t *testing.T) {
 	}
 	banned := regexp.MustCompile(`(?i)\b(` + strings.Join(words, "|") + `)\b`)
 	for _, name := range projectFiles(t, ".go", ".md", ".txt", ".txtar") {
-		if name == "words_test.go" {
+		if name == "internal/lint/words_test.go" {
 			continue
 		}
 		for n, line := range strings.Split(readFile(t, name), "\n") {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package seaworthy_test
+package lint
 
 import (
 	"bufio"

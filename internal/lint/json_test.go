@@ -1,4 +1,4 @@
-package seaworthy_test
+package lint
 
 import (
 	"encoding"

@@ -1,7 +1,4 @@
-// Package seaworthy_test checks the rules of this module: which package may import which,
-// what the deterministic packages must not do, and that the documentation matches the code.
-// Each failure names the place and the remedy.
-package seaworthy_test
+package lint
 
 import (
 	"encoding/json"
@@ -307,7 +304,7 @@ func TestDeterminismRules(t *testing.T) {
 	}
 	for key, why := range exempt {
 		if _, err := os.Stat(filepath.FromSlash(key[0])); err == nil && !used[key] {
-			t.Errorf("deps_test.go: %s is exempt from %q (%s), but does not need it: delete the line", key[0], key[1], why)
+			t.Errorf("internal/lint/deps_test.go: %s is exempt from %q (%s), but does not need it: delete the line", key[0], key[1], why)
 		}
 	}
 }
@@ -514,7 +511,7 @@ func checkImports(files []source, tab table) []string {
 		}
 		allowed, known := tab[f.dir]
 		if !known {
-			out = append(out, fmt.Sprintf("%s: %s is a new package; add it to importTable (deps_test.go)", f.name, f.dir))
+			out = append(out, fmt.Sprintf("%s: %s is a new package; add it to importTable (internal/lint/deps_test.go)", f.name, f.dir))
 			continue
 		}
 		for _, imp := range f.imports {
@@ -536,7 +533,7 @@ func checkImports(files []source, tab table) []string {
 			}
 			switch {
 			case owner == "":
-				out = append(out, fmt.Sprintf("%s: %s imports %s, a module that no package may use yet: use the standard library, or add it to foreign (deps_test.go)", imp.at, f.dir, imp.path))
+				out = append(out, fmt.Sprintf("%s: %s imports %s, a module that no package may use yet: use the standard library, or add it to foreign (internal/lint/deps_test.go)", imp.at, f.dir, imp.path))
 			case !slices.Contains(foreign[owner], f.dir):
 				out = append(out, fmt.Sprintf("%s: %s imports %s, which is for %s only: call that package instead", imp.at, f.dir, owner, strings.Join(foreign[owner], ", ")))
 			}

@@ -1,4 +1,4 @@
-package seaworthy_test
+package lint
 
 import (
 	"go/scanner"
@@ -163,7 +163,7 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 func TestSourceNamesPagesThatExist(t *testing.T) {
 	pageName := regexp.MustCompile(`\bdocs/[a-z-]+\.md`)
 	for _, name := range projectFiles(t, ".go", ".yml", ".service") {
-		if name == "docs_test.go" {
+		if name == "internal/lint/docs_test.go" {
 			continue
 		}
 		for _, page := range pageName.FindAllString(readFile(t, name), -1) {
