@@ -34,10 +34,10 @@ func declaredCauses(t *testing.T, name string) (all []cause.Cause) {
 }
 
 func TestEveryCauseHasARow(t *testing.T) {
-	causes := append(declaredCauses(t, "../../cause/cause.go"), declaredCauses(t, "causes.go")...)
+	causes := append(declaredCauses(t, "../../cause/cause.go"), declaredCauses(t, "check_causes.go")...)
 	for _, c := range causes {
 		if len(permitted[c]) == 0 && c != cause.ReplicaFailed { // CauseOf never returns that
-			t.Errorf("no fact permits %q; add a row to causes.go", c)
+			t.Errorf("no fact permits %q; add a row to check_causes.go", c)
 		}
 	}
 	if len(permitted) != len(causes)-1 {

@@ -28,7 +28,7 @@ type observer struct {
 	reported core.SoftState // of the latest iteration
 	endStart func()         // ends damage.Starting; nil once that is scheduled
 
-	// For promotions.go.
+	// For check_promotions.go.
 	members core.Configuration // of the latest iteration
 	wasAble bool               // it has been a member with no snapshot to restore
 	joining atomic.Bool        // it follows a leader, and is not a voter
