@@ -26,7 +26,7 @@ var (
 // stopAfter returns a sim.Options.Stop that ends a run after d, or when stop does. stop may be nil.
 func stopAfter(d time.Duration, stop func() bool) func() bool {
 	deadline := time.Now().Add(d)
-	return func() bool { return time.Now().After(deadline) || stop != nil && stop() }
+	return func() bool { return time.Now().After(deadline) || (stop != nil && stop()) }
 }
 
 // limitedWriter fails once more than left bytes are written.

@@ -212,7 +212,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	s.Interrupted = pool.Run(ctx, p, run, func(_ uint64, out *Outcome) (more bool) {
 		// Beyond a gap only failures matter. A shard finds them again, because it resumes at the gap.
 		gap = gap || out.abandoned
-		if out.abandoned || gap && (!out.Failed() || kept != nil) {
+		if out.abandoned || (gap && (!out.Failed() || kept != nil)) {
 			return true
 		}
 

@@ -215,7 +215,7 @@ func (o *ConnectivityOptions) units(s *ConnectivitySummary) ([]connectivityUnit,
 			return nil, fmt.Errorf("graph %d: the graphs of %d replicas are numbered from 0 to %d", *o.Graph, size, len(graphs)-1)
 		}
 		for n, g := range graphs {
-			if o.Graph != nil && *o.Graph != n || n%max(o.Every, 1) != 0 && o.Graph == nil {
+			if (o.Graph != nil && *o.Graph != n) || (n%max(o.Every, 1) != 0 && o.Graph == nil) {
 				continue
 			}
 			add(rows[g.Class()], connectivityUnit{graph: g, command: fmt.Sprintf("--size %d --graph %d", size, n)})

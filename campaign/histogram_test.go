@@ -23,7 +23,7 @@ func TestHistogram(t *testing.T) {
 				exact = values[(n*p+99)/100-1]
 			}
 			got := h.percentile(p)
-			if got < exact || got-exact > exact>>(exactBits-1) || exact < 1<<exactBits && got != exact {
+			if got < exact || got-exact > exact>>(exactBits-1) || (exact < 1<<exactBits && got != exact) {
 				t.Fatalf("percentile %d of %v is %d, want about %d", p, values, got, exact)
 			}
 		}

@@ -94,7 +94,7 @@ type LeaseLine struct {
 }
 
 // Wrong reports whether the line shows a bug: a lease failed within the stated bound, or a run with ReadIndex failed.
-func (l *LeaseLine) Wrong() bool { return l.ReadIndex > 0 || l.Within && l.Broken+l.Stale > 0 }
+func (l *LeaseLine) Wrong() bool { return l.ReadIndex > 0 || (l.Within && l.Broken+l.Stale > 0) }
 
 // LeaseScenario returns the scenario for one drift. Its reads use leases if lease is true, and ReadIndex otherwise.
 func LeaseScenario(boundPPM uint32, driftPPM uint64, lease bool) *sim.Scenario {

@@ -92,7 +92,7 @@ func TestShardGoesOn(t *testing.T) {
 			}
 		}
 		unfinished := mustMerge(t, dir)
-		if unfinished.Seeds < 50 || killed && unfinished.Seeds > 100 || !reflect.DeepEqual(unfinished.Missing, []uint64{2}) ||
+		if unfinished.Seeds < 50 || (killed && unfinished.Seeds > 100) || !reflect.DeepEqual(unfinished.Missing, []uint64{2}) ||
 			!reflect.DeepEqual(unfinished.Unfinished, []uint64{1}) || unfinished.ExitCode() != ExitInterrupted {
 			t.Errorf("killed %v: after %d seeds missing %d, unfinished %d, exit code %d",
 				killed, unfinished.Seeds, unfinished.Missing, unfinished.Unfinished, unfinished.ExitCode())

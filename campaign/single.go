@@ -93,7 +93,7 @@ func (s *Single) Run() (*SingleOutcome, error) {
 	}
 	so := o.simOptions(s.Seed)
 	if s.Repro != nil {
-		if s.Workload == nil && s.Repro.Workload != "" || s.Disk == nil && s.Repro.Disk != "" || s.Host == nil && s.Repro.Host != "" {
+		if (s.Workload == nil && s.Repro.Workload != "") || (s.Disk == nil && s.Repro.Disk != "") || (s.Host == nil && s.Repro.Host != "") {
 			return nil, s.Repro.errForeign()
 		}
 		var err error
@@ -125,7 +125,7 @@ func (s *Single) Run() (*SingleOutcome, error) {
 	out.Loose = s.Repro != nil && !s.Repro.ScenarioGiven && so.Scenario != nil
 	out.Forks = so.Forks
 	out.Command, out.Folder = s.Command, s.Folder
-	out.Stopped = r.Abandoned || s.Until != 0 && r.Steps+1 >= s.Until
+	out.Stopped = r.Abandoned || (s.Until != 0 && r.Steps+1 >= s.Until)
 	switch {
 	case s.Repro != nil:
 		if !out.Stopped && !out.Repeated() && ThisCode().exact(s.Repro.Code) {
@@ -170,12 +170,12 @@ func (o *SingleOutcome) Repeated() bool {
 // failed.
 func (o *SingleOutcome) drifted() bool {
 	r := o.Repro
-	if o.Stopped || o.Repeated() || o.Failed() && o.Verdict == r.Verdict && o.Failure.Property == r.Property {
+	if o.Stopped || o.Repeated() || (o.Failed() && o.Verdict == r.Verdict && o.Failure.Property == r.Property) {
 		return false
 	}
 	d := o.Result.Drift
 	// If part of the tape was removed, there is no way to know whether the rest was followed.
-	return d != nil && !d.End || o.Loose
+	return (d != nil && !d.End) || o.Loose
 }
 
 // Line returns the outcome as a line of --json.

@@ -38,7 +38,7 @@ func TestFewRunsAreRare(t *testing.T) {
 			rare++
 		}
 	}
-	if rare > seeds/2 || rare == 0 && testsize.Full() {
+	if rare > seeds/2 || (rare == 0 && testsize.Full()) {
 		t.Errorf("%d of %d runs reach a rare situation, want about a fifth; run make situations", rare, seeds)
 	}
 }
@@ -85,7 +85,7 @@ func TestMixOfScenarios(t *testing.T) {
 				seen[tt.o.focusOf(n*ordinaryOneIn+shard)]++
 			}
 			ordinary := seen[tt.o.Focus]
-			if tt.rough == "" && ordinary != 100 || tt.rough != "" && (ordinary < 5 || seen[tt.rough] != 100-ordinary) {
+			if (tt.rough == "" && ordinary != 100) || (tt.rough != "" && (ordinary < 5 || seen[tt.rough] != 100-ordinary)) {
 				t.Errorf("focus %q, shard %d: %v", tt.o.Focus, shard, seen)
 			}
 		}

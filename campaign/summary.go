@@ -176,7 +176,7 @@ func (s *Summary) add(o *Outcome) {
 func (s *Summary) noteNearest(seed, ticks, bound uint64) {
 	n := &s.nearest
 	// a/b > c/d without fractions.
-	if a, b := ticks*n.bound, n.ticks*bound; bound > 0 && (n.bound == 0 || a > b || a == b && seed < n.seed) {
+	if a, b := ticks*n.bound, n.ticks*bound; bound > 0 && (n.bound == 0 || a > b || (a == b && seed < n.seed)) {
 		n.seed, n.ticks, n.bound = seed, ticks, bound
 	}
 }

@@ -160,7 +160,7 @@ func TestTryLockWaitsItsTurnButNotForTheDead(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			l, err := c.operator.TryLock(ctx, "helm", client.LockOptions{})
 			cancel()
-			if dead != (err == nil) || err != nil && err != client.ErrLocked {
+			if dead != (err == nil) || (err != nil && err != client.ErrLocked) {
 				t.Errorf("the waiters are dead: %t; TryLock: %v", dead, err)
 			}
 			if err == nil {

@@ -161,7 +161,7 @@ func (w *waiter) readRoll(ctx context.Context) (roll []kv.Item, _ error) {
 		}
 		for _, t := range page.Items {
 			order, state := bytes.Compare(t.Key, w.ticket), stateOf(&t)
-			if order < 0 && state != kvapi.TicketCalled || order > 0 && state == kvapi.TicketNew {
+			if (order < 0 && state != kvapi.TicketCalled) || (order > 0 && state == kvapi.TicketNew) {
 				roll = append(roll, t)
 			}
 		}

@@ -116,7 +116,7 @@ func (w *waiter) explain(err error) error {
 func isFull(err error) bool {
 	failed, _ := errors.AsType[*StatusError](err)
 	refused, _ := errors.AsType[*Error](err)
-	return failed != nil && failed.Status == kv.StatusFull || refused != nil && refused.Code == "quota_exceeded"
+	return (failed != nil && failed.Status == kv.StatusFull) || (refused != nil && refused.Code == "quota_exceeded")
 }
 
 // sleep waits for d or for the watch, and reports whether ctx is still live.

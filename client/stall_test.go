@@ -102,7 +102,7 @@ func TestBackupEndsIfItsReplicaHangs(t *testing.T) {
 		}, func(t *testing.T, cl *Client) {
 			var got strings.Builder
 			_, err := cl.Backup(t.Context(), &got)
-			if c.want == "" && !errors.Is(err, context.DeadlineExceeded) || c.want != "" && (err != nil || got.String() != c.want) {
+			if (c.want == "" && !errors.Is(err, context.DeadlineExceeded)) || (c.want != "" && (err != nil || got.String() != c.want)) {
 				t.Errorf("%s: %q, %v", c.name, got.String(), err)
 			}
 		})

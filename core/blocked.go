@@ -57,7 +57,7 @@ func (r *Raft) shortfall(voters []ReplicaID, active func(ReplicaID) quorum.Ballo
 	lacking := len(voters)/2 + 1
 	for _, id := range voters {
 		p := r.peer(id)
-		blocked := p.Blocked || id == r.cfg.ID && r.blocked()
+		blocked := p.Blocked || (id == r.cfg.ID && r.blocked())
 		if !blocked && !p.Missing && !r.PeerStuck(id) && active(id) == quorum.BallotYes {
 			lacking--
 		}

@@ -19,7 +19,7 @@ func replacedConfiguration(t *testing.T, of1, of2 Operation) (c *testCluster, ol
 		t.Fatalf("leader %d", l)
 	}
 	c.run(3)
-	c.cut = func(m *Message) bool { return m.From == 1 && m.To != 3 || m.To == 1 && m.From != 3 }
+	c.cut = func(m *Message) bool { return (m.From == 1 && m.To != 3) || (m.To == 1 && m.From != 3) }
 	c.propose(1, 1) // where 2 will have its no-op
 	if why := c.change(1, 2, of1); why != RefusedNone {
 		t.Fatal(why)

@@ -273,7 +273,7 @@ func TestLeaderGoesOnWithItsOwnSnapshotOnly(t *testing.T) {
 		if m.Kind == KindInstallSnapshot {
 			chunk = m.InstallSnapshot
 		}
-		return m.Kind == KindInstallSnapshot || m.To == l && m.From == x && chunk != nil
+		return m.Kind == KindInstallSnapshot || (m.To == l && m.From == x && chunk != nil)
 	}
 	c.runWhile(func() bool { return chunk == nil })
 	answer := Message{Kind: KindInstallSnapshotResponse, Cluster: 7, From: x, To: l, Boot: 1, Term: r.term,

@@ -170,7 +170,7 @@ func TestDeadlineAfterALateRefusal(t *testing.T) {
 	c.isolate(l)
 	id, other := l%3+1, (l+1)%3+1
 	isolated := c.cut
-	c.cut = func(m *Message) bool { return isolated(m) || m.Kind == KindRequestVote && !m.RequestVote.Pre }
+	c.cut = func(m *Message) bool { return isolated(m) || (m.Kind == KindRequestVote && !m.RequestVote.Pre) }
 	r := c.replicas[id]
 	c.tick(other, r.cfg.ElectionTicks) // it loses contact with the leader too
 	for ticks := 0; r.role != RoleCandidate || !r.electionDue() || r.NextDeadline() == 1; ticks++ {

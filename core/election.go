@@ -44,7 +44,7 @@ func (r *Raft) handleRequestVote(m *Message, out *Ready) {
 	} else {
 		grant = grant && v.For == r.term && r.mayVoteFor(m.From)
 		// Repeat the vote for a candidate that may have missed the answer.
-		grant = grant || !r.lost && v.For == r.term && r.vote == m.From
+		grant = grant || (!r.lost && v.For == r.term && r.vote == m.From)
 		if grant {
 			r.vote = m.From
 			r.electionElapsed = 0

@@ -51,7 +51,7 @@ func TestExpireActsLikeTicks(t *testing.T) {
 				a.Sent -= uint64(x.ticks)
 			}
 		}
-		if !reflect.DeepEqual(got, want) || len(got.Messages) == 0 && !got.LeaderChanged {
+		if !reflect.DeepEqual(got, want) || (len(got.Messages) == 0 && !got.LeaderChanged) {
 			t.Errorf("%s: an expired timer gives\n%+v\nand %d ticks give\n%+v", name, got, x.ticks, want)
 		}
 		if expired.Status().Clock != x.r.Status().Clock {

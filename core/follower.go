@@ -73,7 +73,7 @@ func (r *Raft) tickFollower(n uint32, out *Ready) {
 // the only voter may still be active, or may have been when this replica stopped, and its lease rests on this replica's
 // promise not to campaign. A cluster that still has an initial configuration with one voter never had such a leader.
 func (r *Raft) canElectItself() bool {
-	return r.voters().Alone(r.cfg.ID) && (!r.hasRecentLeader() || r.leader == 0 && r.latestConfiguration().Index == 0)
+	return r.voters().Alone(r.cfg.ID) && (!r.hasRecentLeader() || (r.leader == 0 && r.latestConfiguration().Index == 0))
 }
 
 // handleAppendEntries implements the receiver in dissertation figure 3.1. The response acknowledges the log only up to

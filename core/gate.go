@@ -61,7 +61,7 @@ func (r *Raft) checkRequestVote(m *Message) error {
 	if v.Pre {
 		ask++
 	}
-	if v.For != ask || v.For == 0 || v.Last.Term > m.Term || v.Pre && v.Transfer || v.Pre != (v.Round != 0) {
+	if v.For != ask || v.For == 0 || v.Last.Term > m.Term || (v.Pre && v.Transfer) || v.Pre != (v.Round != 0) {
 		return fmt.Errorf("%w: vote request for term %d (pre %t, round %d, transfer %t) in term %d, log ending in %v",
 			ErrBadMessage, v.For, v.Pre, v.Round, v.Transfer, m.Term, v.Last)
 	}
@@ -86,7 +86,7 @@ func (r *Raft) checkRequestVoteResponse(m *Message) error {
 // replica knows to be committed.
 func (r *Raft) checkAppendEntries(m *Message) error {
 	a := &m.AppendEntries
-	if m.Term == 0 || a.Prev.Term > m.Term || a.Prev.Index == 0 && (a.Prev.Term != 0 || a.PrevDigest != 0) {
+	if m.Term == 0 || a.Prev.Term > m.Term || (a.Prev.Index == 0 && (a.Prev.Term != 0 || a.PrevDigest != 0)) {
 		return fmt.Errorf("%w: append after %v in term %d", ErrBadMessage, a.Prev, m.Term)
 	}
 	if a.Lost && len(a.Entries) > 0 {
@@ -152,7 +152,7 @@ func (r *Raft) checkAppendEntries(m *Message) error {
 // checkSender rejects a second leader in a term: a term has only one, and a replica that
 // leads knows it.
 func (r *Raft) checkSender(m *Message) error {
-	if m.Term == r.term && (r.role == RoleLeader || r.leader != 0 && r.leader != m.From) {
+	if m.Term == r.term && (r.role == RoleLeader || (r.leader != 0 && r.leader != m.From)) {
 		return fmt.Errorf("%w: replica %d claims to lead term %d, which replica %d leads", ErrBadMessage, m.From, m.Term, r.leader)
 	}
 	return nil
@@ -166,7 +166,7 @@ func (r *Raft) checkAgainstCommitted(id EntryID, chain uint64) error {
 	if !ok {
 		return nil
 	}
-	if term != id.Term && id.Index <= r.log.commitIndex || term == id.Term && chain != own {
+	if (term != id.Term && id.Index <= r.log.commitIndex) || (term == id.Term && chain != own) {
 		return fmt.Errorf("%w: the leader has %v with digest %x, this log has term %d with digest %x there and is committed up to %d",
 			ErrBadMessage, id, chain, term, own, r.log.commitIndex)
 	}
@@ -204,7 +204,7 @@ func (r *Raft) checkAgainstSnapshot(a *AppendEntries) error {
 
 func (r *Raft) checkAppendEntriesResponse(m *Message) error {
 	a := &m.AppendEntriesResponse
-	if m.Term == 0 || a.Reject && (a.Hint.Index > a.Prev || a.Hint.Term > m.Term) {
+	if m.Term == 0 || (a.Reject && (a.Hint.Index > a.Prev || a.Hint.Term > m.Term)) {
 		return fmt.Errorf("%w: answer to an append after %d with hint %v in term %d", ErrBadMessage, a.Prev, a.Hint, m.Term)
 	}
 	if m.Term == r.term {
@@ -295,12 +295,12 @@ func (r *Raft) checkSnapshotContinues(s *Snapshot) error {
 	}
 	term, _, _ := r.log.position(i)
 	mayBeRecovery := s.Configuration.Index > i && s.Configuration.Term > term
-	if t := r.PositionTime(i); s.Term < term || s.Time < t && !mayBeRecovery {
+	if t := r.PositionTime(i); s.Term < term || (s.Time < t && !mayBeRecovery) {
 		return fmt.Errorf("%w: snapshot at %v with log time %d, but %v with log time %d is committed",
 			ErrBadMessage, s.EntryID, s.Time, EntryID{Term: term, Index: i}, t)
 	}
 	if c := r.configurationAt(i); s.Configuration.Index < c.Index ||
-		s.Configuration.Index <= i && s.Configuration.EntryID != c.EntryID {
+		(s.Configuration.Index <= i && s.Configuration.EntryID != c.EntryID) {
 		return fmt.Errorf("%w: snapshot with configuration %v, but configuration %v is committed", ErrBadMessage, s.Configuration.EntryID, c.EntryID)
 	}
 	return nil

@@ -251,7 +251,7 @@ func (c *testCluster) deliver() {
 		}
 		m := c.flight[0]
 		c.flight = c.flight[1:]
-		if c.cut != nil && c.cut(&m) || c.replicas[m.To] == nil {
+		if (c.cut != nil && c.cut(&m)) || c.replicas[m.To] == nil {
 			continue
 		}
 		if m.Kind == KindInstallSnapshot {

@@ -31,7 +31,7 @@ var invariants = [...]struct {
 		l := &r.log
 		restoring := r.snapshot.Index > l.appliedIndex // a snapshot waits to be loaded
 		replaying := len(r.stored.runs) > 0 && r.stored.base.Index <= l.applyingIndex
-		return l.base.Index > l.appliedIndex && !restoring && !replaying ||
+		return (l.base.Index > l.appliedIndex && !restoring && !replaying) ||
 			l.appliedIndex > l.applyingIndex || l.applyingIndex > l.commitIndex ||
 			l.commitIndex > l.lastIndex() || l.persistedIndex > l.lastIndex() ||
 			l.base.Index > l.persistedIndex
@@ -45,7 +45,7 @@ var invariants = [...]struct {
 	}},
 	{"there is at most one page for each peer and for this replica, besides those that are being fetched", func(r *Raft) bool {
 		for i := range r.pages {
-			if g := &r.pages[i]; r.pageOf(g.id) != g || g.pending == 0 && g.id != r.cfg.ID && r.peer(g.id) == nil {
+			if g := &r.pages[i]; r.pageOf(g.id) != g || (g.pending == 0 && g.id != r.cfg.ID && r.peer(g.id) == nil) {
 				return true
 			}
 		}
@@ -55,7 +55,7 @@ var invariants = [...]struct {
 		return r.log.last().Term > r.term || r.log.acceptTerm > r.term
 	}},
 	{"neither the term nor a durable vote is ever taken back", func(r *Raft) bool {
-		return r.durableTerm > r.term || r.durableTerm == r.term && r.durableVote != 0 && r.durableVote != r.vote
+		return r.durableTerm > r.term || (r.durableTerm == r.term && r.durableVote != 0 && r.durableVote != r.vote)
 	}},
 	{"log time does not run ahead of the clock", func(r *Raft) bool {
 		return r.log.lastTime() > r.clock+1 // see discountPartialTick
@@ -67,18 +67,18 @@ var invariants = [...]struct {
 		return r.role == RoleCandidate && r.vote != r.cfg.ID
 	}},
 	{"a candidate knows no leader, and only a follower has forwarded reads", func(r *Raft) bool {
-		return (r.role == RolePreCandidate || r.role == RoleCandidate) && r.leader != 0 ||
-			r.role != RoleFollower && r.follower.reads.len() > 0
+		return ((r.role == RolePreCandidate || r.role == RoleCandidate) && r.leader != 0) ||
+			(r.role != RoleFollower && r.follower.reads.len() > 0)
 	}},
 	{"only a leader has peers, and only a candidate has ballots", func(r *Raft) bool {
 		return (r.role == RoleLeader) != (len(r.lead.peers) > 0) ||
-			r.role != RolePreCandidate && r.role != RoleCandidate && len(r.candidate.ballots) > 0
+			(r.role != RolePreCandidate && r.role != RoleCandidate && len(r.candidate.ballots) > 0)
 	}},
 	{"every peer: match < next <= last+1, a window only in replicate, a stream only in snapshot", func(r *Raft) bool {
 		for i := range r.lead.peers {
-			if p := &r.lead.peers[i]; p.Match >= p.Next || p.Next > r.log.lastIndex()+1 && p.ID != r.cfg.ID ||
-				p.State != progress.Replicate && p.Window.Len() > 0 ||
-				p.State != progress.Snapshot && p.Stream.Size != 0 {
+			if p := &r.lead.peers[i]; p.Match >= p.Next || (p.Next > r.log.lastIndex()+1 && p.ID != r.cfg.ID) ||
+				(p.State != progress.Replicate && p.Window.Len() > 0) ||
+				(p.State != progress.Snapshot && p.Stream.Size != 0) {
 				return true
 			}
 		}
@@ -86,7 +86,7 @@ var invariants = [...]struct {
 	}},
 	{"every stream: offset <= next <= size, and a chunk is in flight until the peer has them all", func(r *Raft) bool {
 		for i := range r.lead.peers {
-			if s := &r.lead.peers[i].Stream; s.Offset > s.Next || s.Next > s.Size || s.Offset == s.Next && s.Next < s.Size {
+			if s := &r.lead.peers[i].Stream; s.Offset > s.Next || s.Next > s.Size || (s.Offset == s.Next && s.Next < s.Size) {
 				return true
 			}
 		}
@@ -148,7 +148,7 @@ var invariants = [...]struct {
 	}},
 	{"a follower's reads wait for a request that is out", func(r *Raft) bool {
 		f := &r.follower.reads
-		return f.len() > 0 && f.counter == 0 || f.counter != 0 && len(f.sent) == 0
+		return (f.len() > 0 && f.counter == 0) || (f.counter != 0 && len(f.sent) == 0)
 	}},
 	{"a leader's peers are the members, itself, and removed replicas that are marked as leaving", func(r *Raft) bool {
 		if r.role != RoleLeader {
@@ -165,7 +165,7 @@ var invariants = [...]struct {
 	{"configurations are in the order of their entries, and none is after the end of the log", func(r *Raft) bool {
 		for i := range r.configurations {
 			c := &r.configurations[i]
-			if c.Index > r.log.lastIndex() || i > 0 && c.Index <= r.configurations[i-1].Index {
+			if c.Index > r.log.lastIndex() || (i > 0 && c.Index <= r.configurations[i-1].Index) {
 				return true
 			}
 		}

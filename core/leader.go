@@ -122,7 +122,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 }
 
 func (r *Raft) activeBallot(id ReplicaID) quorum.Ballot {
-	if p := r.peer(id); id == r.cfg.ID || !p.Lost && p.QuietTicks < r.failureTicks() {
+	if p := r.peer(id); id == r.cfg.ID || (!p.Lost && p.QuietTicks < r.failureTicks()) {
 		return quorum.BallotYes
 	}
 	return quorum.BallotNo

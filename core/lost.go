@@ -42,7 +42,7 @@ func (r *Raft) detectDiskLoss(m *Message, out *Ready) bool {
 		return false
 	}
 	a := &m.AppendEntriesResponse
-	lacks := a.Reject && a.Prev <= p.Match || a.Hint.Index < p.Match
+	lacks := (a.Reject && a.Prev <= p.Match) || a.Hint.Index < p.Match
 	forgot := lacks && p.Match > 0 && a.Sent > 0 &&
 		(a.Sent > p.MatchSince || m.Boot > p.Boot)
 	reborn := m.Boot < p.Boot && a.Sent > p.BootSince

@@ -246,7 +246,7 @@ func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ball
 		slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && c.Votes(p.ID) })
 
 	return c.Joint().Tally(func(id ReplicaID) quorum.Ballot {
-		if p := r.peer(id); p.Missing || needsProof && p.Boot == 0 && id != r.cfg.ID {
+		if p := r.peer(id); p.Missing || (needsProof && p.Boot == 0 && id != r.cfg.ID) {
 			return quorum.BallotNo
 		}
 		if r.PeerStuck(id) && !r.cfg.RulesOfV03 {
@@ -261,7 +261,7 @@ func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ball
 // stored none for an election timeout.
 func (r *Raft) PeerStuck(id ReplicaID) bool {
 	// Other learners always say that they are unfit.
-	if c := r.latestConfiguration(); r.role != RoleLeader || !c.Votes(id) && !c.Promotes(id) {
+	if c := r.latestConfiguration(); r.role != RoleLeader || (!c.Votes(id) && !c.Promotes(id)) {
 		return false
 	}
 	p := r.peer(id)
@@ -297,7 +297,7 @@ func (r *Raft) catchUp(p *progress.Progress, a *AppendEntriesResponse) {
 	if r.cfg.ExtendedResponses && a.Match < u.Target {
 		return // a may be from before a snapshot that has raised p.Match, and that p is restoring now
 	}
-	if u.Done || !r.latestConfiguration().Promotes(p.ID) || u.Target != 0 && p.Match < u.Target {
+	if u.Done || !r.latestConfiguration().Promotes(p.ID) || (u.Target != 0 && p.Match < u.Target) {
 		return
 	}
 	u.Done = u.Target != 0 && u.Ticks < r.cfg.ElectionTicks

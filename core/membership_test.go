@@ -875,7 +875,7 @@ func TestLearnerWhoseVoteIsNeededStands(t *testing.T) {
 		}
 	}
 	c.cut = func(m *Message) bool {
-		return m.From == l || m.To == l || m.From == a && m.To == b && m.Kind == KindAppendEntries
+		return m.From == l || m.To == l || (m.From == a && m.To == b && m.Kind == KindAppendEntries)
 	}
 	for n := 0; c.replicas[a].role != RoleLeader; n++ {
 		c.tick(a, 1)

@@ -273,7 +273,7 @@ func TestChangeDoesNotRelyOnAnUnheardPeer(t *testing.T) {
 	l := c.elect()
 	x := l%4 + 1
 	c.cut = func(m *Message) bool {
-		return m.To == 5 || m.From == 5 || m.To == x && len(m.AppendEntries.Entries) > 0
+		return m.To == 5 || m.From == 5 || (m.To == x && len(m.AppendEntries.Entries) > 0)
 	}
 	c.propose(l, 1)
 	c.tear(x, 1, true)
@@ -346,7 +346,7 @@ func (c *chaos) forget(id ReplicaID) {
 			return
 		}
 		for i := range r.configurations {
-			if k := &r.configurations[i]; len(k.Voters) < 3 || len(k.Outgoing) > 0 && len(k.Outgoing) < 3 {
+			if k := &r.configurations[i]; len(k.Voters) < 3 || (len(k.Outgoing) > 0 && len(k.Outgoing) < 3) {
 				return
 			}
 		}

@@ -112,7 +112,7 @@ func (r *Raft) answerEarlierRequests(a *ReadIndexResponse, out *Ready) {
 // covers reports whether a response decides the request with that counter. A leader that has no capacity for one request
 // still serves those that it has accepted before.
 func covers(a *ReadIndexResponse, counter uint64) bool {
-	return counter == a.ID.Counter || counter < a.ID.Counter && a.Refused != RefusedReadsFull
+	return counter == a.ID.Counter || (counter < a.ID.Counter && a.Refused != RefusedReadsFull)
 }
 
 // awaits reports whether a grant of the request with that counter would confirm any reads.

@@ -361,8 +361,8 @@ func generatedStarts(t *testing.T) (starts []*Raft) {
 			c.quarter()
 			r := c.replicas[c.any()]
 			m := r.Configuration()
-			odd := m.IsJoint() && r.role == RoleLeader || r.transfer.active()
-			if i%400 == 0 || odd && i%3 == 0 {
+			odd := (m.IsJoint() && r.role == RoleLeader) || r.transfer.active()
+			if i%400 == 0 || (odd && i%3 == 0) {
 				starts = append(starts, r.Clone())
 				joint += count(m.IsJoint() && r.role == RoleLeader)
 				planned += count(len(m.Planned) > 0)
@@ -581,7 +581,7 @@ func TestTwoLeadersDoNotChangeTheSameConfiguration(t *testing.T) {
 
 	// D reaches S5 only.
 	appended := func() bool { return slices.Contains(c.members(1).Voters, 5) }
-	apart := func(m *Message) bool { return m.From == 1 && m.To <= 4 || m.To == 1 && m.From <= 4 }
+	apart := func(m *Message) bool { return (m.From == 1 && m.To <= 4) || (m.To == 1 && m.From <= 4) }
 	c.cut = func(m *Message) bool { return appended() && apart(m) }
 	if why := c.change(1, 1, Operation{Kind: confchange.Promote, ID: 5}); why != RefusedNone {
 		t.Fatal(why)
@@ -599,7 +599,7 @@ func TestTwoLeadersDoNotChangeTheSameConfiguration(t *testing.T) {
 	// change anything: E.
 	noop := Index(0)
 	c.cut = func(m *Message) bool {
-		return apart(m) || m.From == 5 || m.To == 5 || noop == 0 && m.Kind == KindAppendEntriesResponse
+		return apart(m) || m.From == 5 || m.To == 5 || (noop == 0 && m.Kind == KindAppendEntriesResponse)
 	}
 	for _, id := range []ReplicaID{2, 3, 4} {
 		c.replicas[id].electionTimeout = 15 + 3*uint32(id)
@@ -630,7 +630,7 @@ func TestTwoLeadersDoNotChangeTheSameConfiguration(t *testing.T) {
 	}
 	for range 300 {
 		c.run(1)
-		if r := c.replicas[1]; r.role == RoleLeader && r.term > c.replicas[2].term || r.log.commitIndex >= d {
+		if r := c.replicas[1]; (r.role == RoleLeader && r.term > c.replicas[2].term) || r.log.commitIndex >= d {
 			t.Fatalf("S1 decides with D: %+v", r.Status())
 		}
 	}
@@ -1201,7 +1201,7 @@ func TestChangesSurviveTheLossOfTheLeader(t *testing.T) {
 				c.run(60)
 				known := false
 				for _, id := range c.ids {
-					known = known || id != l && c.members(id).Index > before
+					known = known || (id != l && c.members(id).Index > before)
 					if id != l && c.members(id).IsJoint() {
 						t.Fatalf("after %d messages: replica %d is stuck in %+v", messages, id, c.members(id))
 					}
@@ -1237,7 +1237,7 @@ func TestChangesSurviveTheLossOfTheLeader(t *testing.T) {
 					}
 				}
 			}
-			if away == 0 || joint == 0 && name != "the leader is removed" {
+			if away == 0 || (joint == 0 && name != "the leader is removed") {
 				t.Errorf("%d changes took place, %d joint configurations were seen", away, joint)
 			}
 		})
@@ -1502,7 +1502,7 @@ func TestCloneAndCanonicalHash(t *testing.T) {
 	}
 	alone := newTestCluster(t, 1).replicas[1].Raft
 	h = alone.Hash()
-	if s, err := alone.TryTicks(1000, &out); err != nil || s.Role != RoleLeader && s.Role != RoleCandidate || alone.Hash() != h {
+	if s, err := alone.TryTicks(1000, &out); err != nil || (s.Role != RoleLeader && s.Role != RoleCandidate) || alone.Hash() != h {
 		t.Errorf("after 1000 ticks it would be a %v (%v); it has changed: %t", s.Role, err, alone.Hash() != h)
 	}
 

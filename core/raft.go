@@ -494,13 +494,13 @@ func (r *Raft) handleReports(in *Input, out *Ready) bool {
 // handlePersisted records what has become durable. It ignores a late mark for a log that has since been overwritten,
 // because the write with that change is still in flight.
 func (r *Raft) handlePersisted(p Persisted, out *Ready) {
-	if p.Term > r.term || p.Term == r.term && p.Vote != 0 && p.Vote != r.vote ||
+	if p.Term > r.term || (p.Term == r.term && p.Vote != 0 && p.Vote != r.vote) ||
 		p.Log.Term > r.log.acceptTerm ||
-		p.Log.Term == r.log.acceptTerm && p.Log.Index > r.log.lastIndex() {
+		(p.Log.Term == r.log.acceptTerm && p.Log.Index > r.log.lastIndex()) {
 		r.halt(HaltPersisted)
 		return
 	}
-	if p.Term > r.durableTerm || p.Term == r.durableTerm && r.durableVote == 0 {
+	if p.Term > r.durableTerm || (p.Term == r.durableTerm && r.durableVote == 0) {
 		r.diskMoved()
 		r.durableTerm, r.durableVote = p.Term, p.Vote
 		if r.role == RoleCandidate && r.durableTerm == r.term && r.durableVote == r.cfg.ID {

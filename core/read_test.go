@@ -134,7 +134,7 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 		// One follower has lost contact with the leader and is about to request votes. The others stay in contact to
 		// the end and then restart; they must keep their promises.
 		x := l%5 + 1
-		c.cut = func(m *Message) bool { return m.From == l && m.To == x || m.From == x && m.To == l }
+		c.cut = func(m *Message) bool { return (m.From == l && m.To == x) || (m.From == x && m.To == l) }
 		c.runWhile(func() bool { return c.replicas[x].electionElapsed+1 < c.replicas[x].electionTimeout })
 		if !c.leaseRead(l, 0) {
 			t.Fatal("no lease")
@@ -176,7 +176,7 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 	t.Run("a follower is told to stand", func(t *testing.T) {
 		c, l := start(t, 3)
 		x, y := l%3+1, (l+1)%3+1
-		c.cut = func(m *Message) bool { return m.From == y && m.To == l || m.From == l && m.To == y }
+		c.cut = func(m *Message) bool { return (m.From == y && m.To == l) || (m.From == l && m.To == y) }
 		c.run(10) // y is isolated, and the leader reaches only x
 		if c.leader() != l {
 			t.Fatal("the leader is meant to lead on")

@@ -75,14 +75,14 @@ func TestStateMachineIsTakenUpWhereItStands(t *testing.T) {
 				if err := r.CheckInvariants(); err != nil {
 					t.Fatal(err)
 				}
-				if out.RestoreSet != (tt.restore && step == 0) || out.RestoreSet && !out.Restore.equal(&st.Snapshot) {
+				if out.RestoreSet != (tt.restore && step == 0) || (out.RestoreSet && !out.Restore.equal(&st.Snapshot)) {
 					t.Errorf("step %d: restore %t of %v", step, out.RestoreSet, out.Restore.EntryID)
 				}
 				next := Index(0)
 				if len(out.Committed) > 0 {
 					next = out.Committed[0].Index
 				}
-				if step == 0 && next != tt.next || step == 1 && next != 0 {
+				if (step == 0 && next != tt.next) || (step == 1 && next != 0) {
 					t.Errorf("step %d: the first entry to apply is %d, want %d", step, next, tt.next)
 				}
 			}

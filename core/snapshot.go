@@ -259,8 +259,8 @@ func (r *Raft) dropObsoleteIncoming() {
 		return
 	}
 	term, chain, ok := r.log.position(in.snapshot.Index)
-	contradicts := ok && (term > in.snapshot.Term || term == in.snapshot.Term && chain != in.snapshot.Digest)
-	if in.snapshot.Index <= r.log.commitIndex || contradicts && r.log.acceptTerm >= in.term {
+	contradicts := ok && (term > in.snapshot.Term || (term == in.snapshot.Term && chain != in.snapshot.Digest))
+	if in.snapshot.Index <= r.log.commitIndex || (contradicts && r.log.acceptTerm >= in.term) {
 		*in = incomingSnapshot{}
 	}
 }

@@ -202,7 +202,7 @@ func (r *Raft) backlogOf(p *progress.Progress) (has Index, needs bool) {
 		return 0, false
 	}
 
-	if p.State == progress.Replicate || p.State == progress.Probe && p.Match > 0 { // what is in flight may be lost
+	if p.State == progress.Replicate || (p.State == progress.Probe && p.Match > 0) { // what is in flight may be lost
 		has = p.Match
 	}
 	return max(has, r.reach()), true

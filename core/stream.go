@@ -72,7 +72,7 @@ func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, ou
 	switch {
 	case a.Received > s.Offset:
 		r.advanceStream(p, a, out)
-	case a.Received < s.Offset && (a.Received == 0 || s.Repeats > 0 && a.Sent >= s.RewoundAt):
+	case a.Received < s.Offset && (a.Received == 0 || (s.Repeats > 0 && a.Sent >= s.RewoundAt)):
 		// The follower has lost its partial snapshot, and a late first chunk may have restarted the transfer since. A
 		// response that is merely late must not move the offset back, so that happens only if the follower has nothing
 		// or the chunk was overdue.

@@ -153,11 +153,11 @@ func (r *Raft) bestVoter(only ReplicaID) *progress.Progress {
 	var best *progress.Progress
 	for _, id := range r.latestConfiguration().Voters {
 		p := r.peer(id)
-		if id == r.cfg.ID || only != 0 && id != only || r.quiet(p) || p.Unfit || p.Lost || p.State == progress.Snapshot {
+		if id == r.cfg.ID || (only != 0 && id != only) || r.quiet(p) || p.Unfit || p.Lost || p.State == progress.Snapshot {
 			continue
 		}
 		if best == nil || p.Match > best.Match ||
-			p.Match == best.Match && r.latestConfiguration().Member(id).Priority > r.latestConfiguration().Member(best.ID).Priority {
+			(p.Match == best.Match && r.latestConfiguration().Member(id).Priority > r.latestConfiguration().Member(best.ID).Priority) {
 			best = p
 		}
 	}

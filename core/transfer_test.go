@@ -517,7 +517,7 @@ func TestPreferenceBehindACutLinkCostsLittle(t *testing.T) {
 		for a := ReplicaID(1); a <= size.running; a++ {
 			for b := ReplicaID(1); b <= size.running; b++ {
 				for _, both := range []bool{false, true} {
-					if a == b || both && a > b {
+					if a == b || (both && a > b) {
 						continue
 					}
 					c := newTestCluster(t, int(size.voters))
@@ -528,7 +528,7 @@ func TestPreferenceBehindACutLinkCostsLittle(t *testing.T) {
 						delete(c.replicas, id)
 					}
 					c.cut = func(m *Message) bool {
-						return m.From == a && m.To == b || both && m.From == b && m.To == a
+						return (m.From == a && m.To == b) || (both && m.From == b && m.To == a)
 					}
 					absent, leaders := 0, map[Term]bool{}
 					for range ticks {

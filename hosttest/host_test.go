@@ -254,8 +254,8 @@ func (h *host) queueWrite(out *core.Ready) {
 	}
 
 	changes := write.WriteSet || write.ChunkSet
-	early := h.makes("held messages do not wait") || h.makes("held messages wait only for their own write") && !changes
-	if early || !changes && len(h.unsynced) == 0 {
+	early := h.makes("held messages do not wait") || (h.makes("held messages wait only for their own write") && !changes)
+	if early || (!changes && len(h.unsynced) == 0) {
 		h.sendAll(write.Held)
 		write.Held = nil
 	}

@@ -180,7 +180,7 @@ func (c *Changes) forget(index uint64) {
 
 // trim drops the changes of the oldest entries, whole entries at a time, until the rest fit.
 func (c *Changes) trim() {
-	for c.bytes > c.most || c.list.begin < c.list.end && c.list.at(c.list.begin).index < c.first {
+	for c.bytes > c.most || (c.list.begin < c.list.end && c.list.at(c.list.begin).index < c.first) {
 		oldest := c.list.at(c.list.begin)
 		c.bytes -= oldest.bytes
 		c.first = oldest.index + 1

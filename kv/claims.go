@@ -28,7 +28,7 @@ type claim struct {
 func (m *Machine) updateClaims(c *Command) {
 	lost := m.reply.Status == StatusConflict
 	m.claims = slices.DeleteFunc(m.claims, func(one claim) bool {
-		return m.time-one.time >= ClaimTicks || one.sender == c.Claim && !lost
+		return m.time-one.time >= ClaimTicks || (one.sender == c.Claim && !lost)
 	})
 	if !lost {
 		return

@@ -418,7 +418,7 @@ func (c *Command) checkTransaction() error {
 		case OpPut, OpAppend:
 			size += len(w.Value)
 			value = max(value, len(w.Value))
-			ttl = ttl || w.Op == OpPut && ttlTooLong(w.TTL, KeepTTL, c.Clock != 0)
+			ttl = ttl || (w.Op == OpPut && ttlTooLong(w.TTL, KeepTTL, c.Clock != 0))
 		case OpExpire:
 			if w.When >= expireEnd {
 				return ErrBadCommand
@@ -633,9 +633,9 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 	if d.failed || version == 0 || uint32(version) > latest || op == 0 || op >= uint8(opEnd) {
 		return ErrBadCommand
 	}
-	if version == codecVersion && flags&(flagFingerprint|flagRevision) != 0 ||
+	if (version == codecVersion && flags&(flagFingerprint|flagRevision) != 0) ||
 		(version == versionWide) != (flags&flagOptions != 0) ||
-		version != versionWide && (version == versionBounded) != (flags&(flagClock|flagQuota) != 0) {
+		(version != versionWide && (version == versionBounded) != (flags&(flagClock|flagQuota) != 0)) {
 		return ErrBadCommand
 	}
 	c.Op = Op(op)
@@ -672,7 +672,7 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 		if options&optionClaim != 0 {
 			c.Claim = d.uvarint()
 		}
-		if options == 0 || options != c.options() || c.Count && c.Session != 0 {
+		if options == 0 || options != c.options() || (c.Count && c.Session != 0) {
 			return ErrBadCommand
 		}
 	}

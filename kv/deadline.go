@@ -69,7 +69,7 @@ func (m *Machine) deadline(ttl uint64) uint64 {
 // setClock applies Command.Clock. Setting the clock back must wait until the keys that it has expired are removed, or
 // they would exist again.
 func (m *Machine) setClock(clock uint64) {
-	if clock > m.clock || clock != 0 && m.clock-clock > ClockSkewMillisMax && !m.pending(wallClock) {
+	if clock > m.clock || (clock != 0 && m.clock-clock > ClockSkewMillisMax && !m.pending(wallClock)) {
 		m.clock = clock
 	}
 }

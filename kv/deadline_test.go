@@ -58,7 +58,7 @@ func TestWritesAndDeadlines(t *testing.T) {
 		c.command.Key = key
 		r := s.do(c.command)
 		equal(t, name, s.query(Command{Op: OpGet, Key: key}).Deadline, c.deadline)
-		if changed := r.Status == StatusOK; changed != (s.Revision() == 2) || !changed && (r.Version != 1 || r.Deadline != 50 || len(r.Value) > 0) {
+		if changed := r.Status == StatusOK; changed != (s.Revision() == 2) || (!changed && (r.Version != 1 || r.Deadline != 50 || len(r.Value) > 0)) {
 			t.Errorf("%s: %+v at revision %d", name, r, s.Revision())
 		}
 	}

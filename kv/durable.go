@@ -187,7 +187,7 @@ func (m *Machine) Commit(index, term uint64) error {
 	s.anchor, s.nextAnchor = s.nextAnchor, [2]uint64{}
 	// Each save writes the whole header, so a large one needs as many changes to pay for it.
 	due := s.durable.Unsaved() >= max(unsavedBytesMax, len(s.durable.Saved()))
-	if s.restored || due && m.StartSync() == nil {
+	if s.restored || (due && m.StartSync() == nil) {
 		return m.Sync()
 	}
 	return m.Err()

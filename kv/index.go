@@ -73,7 +73,7 @@ func (n *node[T]) floor(key []byte, orEqual bool) int {
 		if n.heads[mid] == head {
 			order = bytes.Compare(n.keys[mid], key)
 		}
-		if order < 0 || order == 0 && orEqual {
+		if order < 0 || (order == 0 && orEqual) {
 			at = mid + 1
 		} else {
 			end = mid

@@ -394,7 +394,7 @@ func (m *Machine) increment(key []byte, delta int64) (int64, Status) {
 		}
 	}
 	sum := n + delta
-	if delta > 0 && sum < n || delta < 0 && sum > n {
+	if (delta > 0 && sum < n) || (delta < 0 && sum > n) {
 		return 0, StatusOverflow
 	}
 	if status := m.put(r, key, strconv.AppendInt(m.digits[:0], sum, 10), KeepTTL); status != StatusOK {

@@ -152,8 +152,8 @@ func (m *model) execute(c *Command) (r Reply) {
 			if _, wasAbsolute := UnixDeadline(was); was != 0 && deadline != 0 && wasAbsolute != isAbsolute {
 				longer, shorter = false, false
 			}
-			if when == ExpireIfNone && was != 0 || when == ExpireIfAny && was == 0 ||
-				when == ExpireIfLater && !longer || when == ExpireIfSooner && !shorter {
+			if (when == ExpireIfNone && was != 0) || (when == ExpireIfAny && was == 0) ||
+				(when == ExpireIfLater && !longer) || (when == ExpireIfSooner && !shorter) {
 				return StatusConflict, 0
 			}
 			set(key, old.value, deadline)

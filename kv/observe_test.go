@@ -134,7 +134,7 @@ func TestSortUndoIsStable(t *testing.T) {
 	equal(t, "records", len(order), len(m.undo))
 	for i := 1; i < len(order); i++ {
 		a, b := order[i-1].at, order[i].at
-		if x, y := string(m.undo[a].key), string(m.undo[b].key); x > y || x == y && a >= b {
+		if x, y := string(m.undo[a].key), string(m.undo[b].key); x > y || (x == y && a >= b) {
 			t.Fatalf("write %d to %q precedes write %d to %q", a, x, b, y)
 		}
 	}

@@ -20,7 +20,7 @@ func (m *Machine) deleteRange(from, end []byte) uint64 {
 		return m.removeRange(from, end)
 	}
 	all, live := m.records.measure(from, end, m.now())
-	if live == 0 || all.n <= m.dropMin && all.bytes <= dropBytes {
+	if live == 0 || (all.n <= m.dropMin && all.bytes <= dropBytes) {
 		return m.removeRange(from, end)
 	}
 	m.notifyRange(KeyRange{from, end}, all)

@@ -59,7 +59,7 @@ func (e *countingEngine) Ascend(from, end []byte, visit func(key, value []byte) 
 func (e *countingEngine) Descend(from, end []byte, visit func(key, value []byte) bool) error {
 	e.pairs.DescendLessOrEqual([2]string{string(end)}, func(p [2]string) bool {
 		e.touched++
-		return p[0] == string(end) || p[0] >= string(from) && visit([]byte(p[0]), []byte(p[1]))
+		return p[0] == string(end) || (p[0] >= string(from) && visit([]byte(p[0]), []byte(p[1])))
 	})
 	return nil
 }

@@ -78,7 +78,7 @@ func (s *records) get(key []byte) *record {
 
 // add adds a record whose key is greater than all others.
 func (s *records) add(r *record) {
-	if l := s.leaves.last(); l.n >= s.leafMax || l.n > 0 && l.bytes+r.size() > leafBytes {
+	if l := s.leaves.last(); l.n >= s.leafMax || (l.n > 0 && l.bytes+r.size() > leafBytes) {
 		s.split(l, bytes.Clone(r.key), l.tally) // which need not read the engine, as halving would
 	}
 	s.put(r, footprint{})

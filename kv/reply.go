@@ -215,7 +215,7 @@ func DecodeReply(b []byte, r *Reply) error {
 	d := decoder{b: b}
 	version, status, present := d.byte(), d.byte(), d.byte()
 	expires := version == codecVersionDeadline
-	if d.failed || version != codecVersion && !expires || status == 0 || status >= uint8(statusEnd) {
+	if d.failed || (version != codecVersion && !expires) || status == 0 || status >= uint8(statusEnd) {
 		return ErrBadReply
 	}
 	r.Status = Status(status)
@@ -258,7 +258,7 @@ func DecodeReply(b []byte, r *Reply) error {
 			r.Items = append(r.Items, it)
 		}
 	}
-	d.failed = d.failed || expires && !r.expires()
+	d.failed = d.failed || (expires && !r.expires())
 	if d.failed || d.tooLarge || len(d.b) != 0 {
 		return ErrBadReply
 	}

@@ -97,7 +97,7 @@ func (s *records) loadLeaves() error {
 	e.note(e.engine.Ascend([]byte{engineLeaf}, []byte{engineLeaf + 1}, func(name, value []byte) bool {
 		var t tally
 		t, ok = decodeLeaf(value, name[1:])
-		if n := len(starts); n == 0 && len(name) > 1 || n > 0 && bytes.Compare(starts[n-1], name[1:]) >= 0 {
+		if n := len(starts); (n == 0 && len(name) > 1) || (n > 0 && bytes.Compare(starts[n-1], name[1:]) >= 0) {
 			ok = false
 		}
 		starts, totals = append(starts, bytes.Clone(name[1:])), append(totals, t)

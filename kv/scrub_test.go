@@ -9,7 +9,7 @@ import (
 
 // scrubAll makes one pass, and returns its number of steps.
 func scrubAll(m *Machine) (steps int, err error) {
-	for cursor := []byte(nil); steps == 0 || len(cursor) > 0 && err == nil; steps++ {
+	for cursor := []byte(nil); steps == 0 || (len(cursor) > 0 && err == nil); steps++ {
 		cursor, err = m.Scrub(cursor)
 	}
 	return steps, err

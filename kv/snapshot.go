@@ -522,7 +522,7 @@ func (r *blockReader) next() bool {
 	size := binary.LittleEndian.Uint32(b)
 	r.last = size&lastBlock != 0
 	size &^= lastBlock
-	if size == 0 || size > blockBytes || size < blockBytes && !r.last {
+	if size == 0 || size > blockBytes || (size < blockBytes && !r.last) {
 		r.fail("invalid block size %d", size)
 		return false
 	}
@@ -604,7 +604,7 @@ func (r *blockReader) uvarint() uint64 {
 		}
 	}
 	v, k := binary.Uvarint(b[:n])
-	if k != n || n > 1 && b[n-1] == 0 {
+	if k != n || (n > 1 && b[n-1] == 0) {
 		r.fail("a varint is not canonical")
 		return 0
 	}

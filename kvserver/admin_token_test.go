@@ -41,13 +41,13 @@ func TestAdminTokenOnEveryRoute(t *testing.T) {
 			q.Header.Set("Authorization", authorization)
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, q)
-			return w.Code == 401 || w.Code == 403 && strings.Contains(w.Body.String(), `"forbidden"`)
+			return w.Code == 401 || (w.Code == 403 && strings.Contains(w.Body.String(), `"forbidden"`))
 		}
 
 		basic := "Basic " + base64.StdEncoding.EncodeToString([]byte("root:client"))
 		for _, pattern := range patterns {
 			want := o.AdminTokens != nil && !clientRoutes.MatchString(pattern)
-			if refuses(pattern, "Bearer client") != want || refuses(pattern, basic) != want || want && !refuses(pattern, "") {
+			if refuses(pattern, "Bearer client") != want || refuses(pattern, basic) != want || (want && !refuses(pattern, "")) {
 				t.Errorf("%s: %s should refuse a client: %v", name, pattern, want)
 			}
 			if o.AdminTokens != nil && refuses(pattern, "Bearer root") {

@@ -90,7 +90,7 @@ func TestMetrics(t *testing.T) {
 			h := m.Histogram
 			count += h.GetSampleCount()
 			sum += h.GetSampleSum()
-			if len(h.Bucket) == 0 || h.GetSampleCount() > 0 && len(h.PositiveSpan) == 0 && h.GetZeroCount() == 0 {
+			if len(h.Bucket) == 0 || (h.GetSampleCount() > 0 && len(h.PositiveSpan) == 0 && h.GetZeroCount() == 0) {
 				t.Errorf("%s has %d classic buckets and %d spans of native ones, want both", name, len(h.Bucket), len(h.PositiveSpan))
 			}
 		}

@@ -92,7 +92,7 @@ func (c *faultyCluster) verify(t *testing.T, op *operation) {
 	}
 	a, b := string(r.Items[0].Value), string(r.Items[1].Value)
 	once, never := a == "1" && b == "1", a == "" && b == ""
-	if !(once && op.claim != refused && !op.doomed || never && op.claim != applied) {
+	if !((once && op.claim != refused && !op.doomed) || (never && op.claim != applied)) {
 		t.Errorf("%s (%s): the answer says %q, the model says doomed=%t, and the counters are %q and %q",
 			op.name, op.a, op.claim, op.doomed, a, b)
 	}
@@ -161,7 +161,7 @@ func (w *worker) request(method, path, body string, headers ...string) (string, 
 	switch riot := strings.HasPrefix(path, "/riot"); {
 	case err == nil && r.StatusCode == http.StatusOK:
 		return string(text), applied
-	case err == nil && json.Unmarshal(text, &e) == nil && (e.Applied == "no" || riot && e.Applied == ""):
+	case err == nil && json.Unmarshal(text, &e) == nil && (e.Applied == "no" || (riot && e.Applied == "")):
 		return string(text), refused
 	}
 	return string(text), unknown
@@ -242,7 +242,7 @@ func (w *worker) interfere(op *operation, guard string) {
 func (w *worker) inSession(send func() claim) claim {
 	outcome := refused
 	for range 3 {
-		if c := send(); c == applied || c == unknown && outcome == refused {
+		if c := send(); c == applied || (c == unknown && outcome == refused) {
 			outcome = c
 		}
 		w.hangUp()
@@ -305,7 +305,7 @@ var scripts = []struct {
 		}
 		txn := fmt.Sprint("/v1/txns/", opened.Txn)
 		text, read := w.request("GET", txn+"/kv/"+guard, "")
-		if read != applied && !strings.Contains(text, "no such key") ||
+		if (read != applied && !strings.Contains(text, "no such key")) ||
 			second(w.request("PUT", txn+"/kv/"+op.a, "1")) != applied || second(w.request("PUT", txn+"/kv/"+op.b, "1")) != applied {
 			return refused
 		}

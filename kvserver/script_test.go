@@ -145,5 +145,5 @@ func (s *session) find(ts *testscript.TestScript, role string) int {
 // fits reports whether an answer equals pattern, or matches it as a regular expression with literal braces.
 func fits(answer, pattern string) bool {
 	want, err := regexp.Compile("^" + strings.NewReplacer("{", `\{`, "}", `\}`).Replace(pattern) + "$")
-	return answer == pattern || err == nil && want.MatchString(answer)
+	return answer == pattern || (err == nil && want.MatchString(answer))
 }

@@ -30,7 +30,7 @@ func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := c.Do(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("watch")})
-	if err != nil || r.Status == kv.StatusOK && (r.Deadline == 0 || r.Lives > ttl) {
+	if err != nil || (r.Status == kv.StatusOK && (r.Deadline == 0 || r.Lives > ttl)) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	for _, url := range urls { // a stale read also misses the key at a follower that has not applied the write yet

@@ -41,7 +41,7 @@ func refusal(input []byte) kv.Status {
 	in := inputReader{rest: input[3:]}
 	op, session, reverse := kv.Op(input[1]), input[2]&1 != 0, input[2]&2 != 0
 	fields := commandFields[op]
-	if fields == "" || input[0] != 1 || input[2] > 7 || reverse && op != kv.OpScan && op != kv.OpScanPrefix {
+	if fields == "" || input[0] != 1 || input[2] > 7 || (reverse && op != kv.OpScan && op != kv.OpScanPrefix) {
 		return kv.StatusBadCommand
 	}
 	if input[2]&4 != 0 {
@@ -84,7 +84,7 @@ func (in *inputReader) refuse(s kv.Status) {
 
 func (in *inputReader) number() uint64 {
 	v, n := binary.Uvarint(in.rest)
-	if n <= 0 || n > 1 && in.rest[n-1] == 0 { // not the shortest encoding
+	if n <= 0 || (n > 1 && in.rest[n-1] == 0) { // not the shortest encoding
 		in.refuse(kv.StatusBadCommand)
 		in.rest = nil
 		return 0

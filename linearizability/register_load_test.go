@@ -208,7 +208,7 @@ func porcupineHistory(ops []timedOp) []porcupine.Operation {
 // explains returns the value after the operation, and whether the operation gives its recorded answer.
 func (o *timedOp) explains(value string) (after string, ok bool) {
 	after, failed := o.takes(value)
-	return after, o.outcome != OutcomeKnown || failed == o.failed && (o.Op != RegisterRead || o.found == value)
+	return after, o.outcome != OutcomeKnown || (failed == o.failed && (o.Op != RegisterRead || o.found == value))
 }
 
 // barePorcupine checks the operations without any code of this package. It gives up once the CPU time cpuMax has
@@ -222,7 +222,7 @@ func barePorcupine(ops []timedOp, cpuMax time.Duration) Verdict {
 		Init: func() any { return "" },
 		Step: func(state, input, _ any) (bool, any) {
 			steps++
-			late = late || cpuMax > 0 && steps%stepsPerLook == 0 && cputime.Process() > deadline
+			late = late || (cpuMax > 0 && steps%stepsPerLook == 0 && cputime.Process() > deadline)
 			after, ok := input.(*timedOp).explains(state.(string))
 			return ok && !late, after
 		},
@@ -259,7 +259,7 @@ func contradict(ops []timedOp, listed []OpID) bool {
 	}
 	history := slices.DeleteFunc(porcupineHistory(ops), func(op porcupine.Operation) bool {
 		o := op.Input.(*timedOp)
-		return !required[o] && (o.Op == RegisterRead || o.outcome == OutcomeKnown && o.failed)
+		return !required[o] && (o.Op == RegisterRead || (o.outcome == OutcomeKnown && o.failed))
 	})
 	return !porcupine.CheckOperations(model.ToModel(), history)
 }

@@ -67,7 +67,7 @@ func (c *Checker) replays(h *History, order []register.ID) bool {
 
 		op := &h.ops[id]
 		latestCall = max(latestCall, op.Call.Event)
-		if op.Outcome == OutcomeRefused || op.Outcome == OutcomeKnown && op.Return.Event < latestCall {
+		if op.Outcome == OutcomeRefused || (op.Outcome == OutcomeKnown && op.Return.Event < latestCall) {
 			return false
 		}
 		next, ok := run.step(state, op)

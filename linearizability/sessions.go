@@ -28,7 +28,7 @@ func (s *Sessions) Repeats(index, time uint64, command []byte, replyBytes int) b
 		return false
 	}
 	op := kv.Op(command[1])
-	if op != kv.OpRegister && command[2]&1 == 0 || refusal(command) != 0 {
+	if (op != kv.OpRegister && command[2]&1 == 0) || refusal(command) != 0 {
 		return false // it has no session, or no effect
 	}
 	if op == kv.OpRegister {

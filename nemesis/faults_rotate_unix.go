@@ -130,14 +130,14 @@ func (o *rotation) accepts(i int, token string, want bool) error {
 	}
 	defer c.Close()
 	_, err = c.Call(o.ctx, http.MethodGet, "/v1/status", nil)
-	if refusal, ok := errors.AsType[*client.Error](err); want && err != nil || !want && (!ok || refusal.Code != "unauthorized") {
+	if refusal, ok := errors.AsType[*client.Error](err); (want && err != nil) || (!want && (!ok || refusal.Code != "unauthorized")) {
 		return fmt.Errorf("HTTP answers with the error %v", err)
 	}
 	conn, err := o.credentials.dialRedis(o.ctx, o.RedisAddresses()[i], token)
 	if err == nil {
 		defer conn.Close()
 	}
-	if want && err != nil || !want && !strings.Contains(fmt.Sprint(err), "WRONGPASS") {
+	if (want && err != nil) || (!want && !strings.Contains(fmt.Sprint(err), "WRONGPASS")) {
 		return fmt.Errorf("AUTH answers with the error %v", err)
 	}
 	return nil

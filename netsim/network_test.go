@@ -77,7 +77,7 @@ func TestOrderedLinksKeepOrder(t *testing.T) {
 			}
 			last = max(last, out[0].At)
 		}
-		if ordered && overtaken > 0 || !ordered && overtaken < 100 {
+		if (ordered && overtaken > 0) || (!ordered && overtaken < 100) {
 			t.Errorf("ordered %t: %d of 1000 overtaken", ordered, overtaken)
 		}
 	}

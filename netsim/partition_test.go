@@ -88,7 +88,7 @@ func TestShapesAreWhatTheyAreCalled(t *testing.T) {
 			classes[m[i]] = true
 		}
 		slices.Sort(degrees)
-		if m.Open(End(n), 0) || n < EndsMax && m.Open(0, End(n)) {
+		if m.Open(End(n), 0) || (n < EndsMax && m.Open(0, End(n))) {
 			t.Fatal("reaches beyond its ends")
 		}
 		if shape != ShapeOneWay && shape != ShapeAny && !symmetric {
@@ -111,7 +111,7 @@ func TestShapesAreWhatTheyAreCalled(t *testing.T) {
 				t.Fatalf("not two sides: %v", m)
 			}
 		case ShapeIsolate:
-			if degrees[0] != 0 || degrees[n-1] != n-2 || n > 2 && degrees[1] != n-2 {
+			if degrees[0] != 0 || degrees[n-1] != n-2 || (n > 2 && degrees[1] != n-2) {
 				t.Fatalf("not one alone: %v", m)
 			}
 		case ShapeOneWay:
@@ -157,11 +157,11 @@ func TestShapesAreWhatTheyAreCalled(t *testing.T) {
 				t.Fatalf("not a ring: %v", m)
 			}
 		case ShapeChain:
-			if degrees[1] != 1 || degrees[n-1] > 2 || n > 2 && degrees[2] != 2 || reach(m, 0) != all {
+			if degrees[1] != 1 || degrees[n-1] > 2 || (n > 2 && degrees[2] != 2) || reach(m, 0) != all {
 				t.Fatalf("not a chain: %v", m)
 			}
 		case ShapeStar:
-			if degrees[n-1] != n-1 || degrees[0] != 1 || n > 2 && degrees[n-2] != 1 {
+			if degrees[n-1] != n-1 || degrees[0] != 1 || (n > 2 && degrees[n-2] != 1) {
 				t.Fatalf("not a star: %v", m)
 			}
 		}

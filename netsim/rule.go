@@ -103,7 +103,7 @@ func (r *Rule) inForce() ruleInForce {
 func (n *Network) judge(l *link, p Packet) Verdict {
 	for i := int(l.rule); i < len(n.rules); i++ {
 		r := &n.rules[i]
-		if r.Kinds>>(p.Kind&63)&1 == 0 || i > int(l.rule) && !r.Links.Open(p.From, p.To) {
+		if r.Kinds>>(p.Kind&63)&1 == 0 || (i > int(l.rule) && !r.Links.Open(p.From, p.To)) {
 			continue
 		}
 		fate := Fate(n.src.Pick(l.fate, r.odds))

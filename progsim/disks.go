@@ -158,7 +158,7 @@ func (w *World) restartAfterDiskErrors() {
 
 // waitsSince reports whether the process's start, one of its calls or a wait for a mutex has lasted since a time.
 func (b *boot) waitsSince(t time.Time) bool {
-	return !b.hasStarted() || len(b.calls) > 0 && !b.calls[0].After(t) || b.process.MutexWait() > time.Since(t)
+	return !b.hasStarted() || (len(b.calls) > 0 && !b.calls[0].After(t)) || b.process.MutexWait() > time.Since(t)
 }
 
 // fileCallTime is the mean duration of a call that changes a file.

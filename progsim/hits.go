@@ -36,7 +36,7 @@ func (u usage) exposesDataTo(kind engine.Kind) bool {
 
 // usesDisk reports whether the data is in the directory. A machine that writes there only while it starts, and also
 // writes elsewhere, has at most a lock file or its settings there.
-func (u usage) usesDisk() bool { return u.keepsWritingDir || u.writesDir && u.outside == "" }
+func (u usage) usesDisk() bool { return u.keepsWritingDir || (u.writesDir && u.outside == "") }
 
 // bursts counts events, but at most one a second.
 type bursts struct {

@@ -163,7 +163,7 @@ func (m *machine) up() {
 // at once. At the end of the run, they remain if the process still has to call functions of t.Cleanup.
 func (b *boot) endWithMain() {
 	b.stopped = true
-	if b.current != b || b.world.ending && b.process.HasCleanups() {
+	if b.current != b || (b.world.ending && b.process.HasCleanups()) {
 		return
 	}
 	kernel.Outside(func() {
@@ -346,7 +346,7 @@ func (w *World) exit(p *kernel.Process, code int, crash string) {
 	}
 
 	switch {
-	case b.stopping && (allowed || crash == "" && (code == 0 || code == terminated)), allowed && w.ending:
+	case b.stopping && (allowed || (crash == "" && (code == 0 || code == terminated))), allowed && w.ending:
 		b.stopping = true
 		b.stopped = true
 		b.calls = nil

@@ -57,7 +57,7 @@ func (w *World) sharedGoroutine(machines []*machine) (cause string) {
 		for _, g := range m.current.process.Stacks() {
 			if frames(g.Stack) == "" {
 				continue
-			} else if !g.Global && !g.Orphaned || w.crashes == 0 {
+			} else if (!g.Global && !g.Orphaned) || w.crashes == 0 {
 				return ""
 			}
 			cause = fmt.Sprintf("after the shutdown, %s waits in %s for a channel that killed processes have shared", m.name, innermost(g.Stack))

@@ -75,7 +75,7 @@ func (w *World) callChain(stack []uintptr) string {
 	ownShown := false
 	for i, f := range programFrames(stack) {
 		own := strings.HasPrefix(f.Function, w.module)
-		if i < chainFrames || own && !ownShown {
+		if i < chainFrames || (own && !ownShown) {
 			chain = append(chain, frameText(f))
 			ownShown = ownShown || own
 		}

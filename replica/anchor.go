@@ -47,7 +47,7 @@ func Commit(sm Persistent, last core.EntryID, anchor Anchor) error {
 func (o *Options) CheckState(cluster core.ClusterID, st *core.State) error {
 	own, at := position{o.Applied, o.Anchor}, &st.Snapshot
 	switch {
-	case !o.Persistent || own.Index == 0 || own.Index < at.Index && !at.IsMarker(): // a restore replaces the state
+	case !o.Persistent || own.Index == 0 || (own.Index < at.Index && !at.IsMarker()): // a restore replaces the state
 		return nil
 	case own.anchor != Anchor{} && own.anchor.Cluster != cluster:
 		return fmt.Errorf("%w: the state comes from another cluster", ErrForeignState)
@@ -97,5 +97,5 @@ func (p position) checkCommitted(index core.Index) error {
 // of the log, or while its last entry is being read back after a start. The host must not serve stale reads meanwhile: if
 // the state turns out to come from another history, the replica halts with ErrForeignState.
 func (r *Replica) Confirmed() bool {
-	return r.persistence.ahead.Index == 0 && !r.persistence.evicted || r.confirmed
+	return (r.persistence.ahead.Index == 0 && !r.persistence.evicted) || r.confirmed
 }

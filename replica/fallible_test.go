@@ -111,7 +111,7 @@ func TestStateMachineFails(t *testing.T) {
 		}
 		for i := range uint64(12) {
 			a, read := n.answers[i], n.answers[^i]
-			if a.Kind == 0 || read.Kind == 0 || a.Kind == AnswerApplied && a.reply != "ok command" || read.Kind == AnswerApplied && !strings.HasSuffix(read.reply, "?") {
+			if a.Kind == 0 || read.Kind == 0 || (a.Kind == AnswerApplied && a.reply != "ok command") || (read.Kind == AnswerApplied && !strings.HasSuffix(read.reply, "?")) {
 				t.Fatalf("it fails after %d calls, in %v: proposal %d %+v, read %+v", last, failed, i, a, read)
 			}
 		}

@@ -223,7 +223,7 @@ func (n *host) checkPromises(m *core.Message) {
 
 // keeps says whether a vote in a term cannot be given to another any more.
 func keeps(h core.HardState, term core.Term, vote core.ReplicaID) bool {
-	return h.Term > term || h.Term == term && h.Vote == vote
+	return h.Term > term || (h.Term == term && h.Vote == vote)
 }
 
 func (n *host) Submit(w *Write) {
@@ -535,7 +535,7 @@ func (w *walk) deliver(faults bool) {
 	if !faults || !w.chance(1, 20) {
 		w.flight = slices.Delete(w.flight, j, j+1)
 	}
-	if faults && w.chance(1, 20) || !w.up[m.To-1] {
+	if (faults && w.chance(1, 20)) || !w.up[m.To-1] {
 		return
 	}
 	to := w.hosts[m.To-1]

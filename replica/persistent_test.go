@@ -88,7 +88,7 @@ func TestFailedStorageDoesNotHideAFailedSync(t *testing.T) {
 		task.stage = taskHanded
 		task.Run(machine)
 
-		if halts := syncErr != nil; task.broken != halts || task.Err() == nil || halts && task.Err() != syncErr {
+		if halts := syncErr != nil; task.broken != halts || task.Err() == nil || (halts && task.Err() != syncErr) {
 			t.Errorf("the sync returns %v: the task halts the replica: %v, with the error %v", syncErr, task.broken, task.Err())
 		}
 	}

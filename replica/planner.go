@@ -81,7 +81,7 @@ func (p *planner) request(q SnapshotRequest) {
 		p.want = max(p.want, q.Index)
 	}
 	p.dropMet()
-	if q.Urgent && (q.Data && p.wantData != 0 || !q.Data && p.want != 0) {
+	if q.Urgent && ((q.Data && p.wantData != 0) || (!q.Data && p.want != 0)) {
 		p.backoffOf(q.Data).ticks = 0
 	}
 }
@@ -172,7 +172,7 @@ func (p *planner) tick(n uint32, handed core.Index) {
 	if p.usual.expires(n) && p.reach(handed, false) > p.latest {
 		p.request(SnapshotRequest{Index: p.latest + 1})
 	}
-	if p.usual.err == nil && p.data.err == nil || p.taking || p.next(handed) != 0 {
+	if (p.usual.err == nil && p.data.err == nil) || p.taking || p.next(handed) != 0 {
 		return
 	}
 	for _, b := range [...]*backoff{&p.usual, &p.data} {

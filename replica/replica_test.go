@@ -135,7 +135,7 @@ func TestDiskError(t *testing.T) {
 		t.Errorf("proposal after the end: %+v", o)
 	}
 	for _, tag := range []uint64{3, 4, 6} {
-		if o, ok := n.read(tag); !ok || o.Kind == AnswerUnknown || o.Kind == AnswerRefused && o.Reason != core.RefusedHalted {
+		if o, ok := n.read(tag); !ok || o.Kind == AnswerUnknown || (o.Kind == AnswerRefused && o.Reason != core.RefusedHalted) {
 			t.Errorf("read %d: %+v", tag, o)
 		}
 	}

@@ -136,5 +136,5 @@ func (s *Server) certified(c net.Conn, id core.ReplicaID) bool {
 	}
 	m := s.membership.Load()
 	given := s.addresses.givenFor(id) // an address that the peer itself announces proves nothing
-	return names(m.address(id)) || m.committed.Has(id) && names(m.committed.Member(id).Address) || given != "" && names(given)
+	return names(m.address(id)) || (m.committed.Has(id) && names(m.committed.Member(id).Address)) || (given != "" && names(given))
 }

@@ -153,7 +153,7 @@ const backupsName = "backups"
 
 // offerSnapshot has a new snapshot retained. It replaces an older one that is still waiting.
 func (s *Server) offerSnapshot(at core.Snapshot) {
-	if s.tuning.Load().RetainSnapshots == 0 || at.IsMarker() && !s.markers { // a marker from an earlier start
+	if s.tuning.Load().RetainSnapshots == 0 || (at.IsMarker() && !s.markers) { // a marker from an earlier start
 		return
 	}
 	select {

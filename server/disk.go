@@ -121,7 +121,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 			n++
 		}
 	}
-	if n == 0 || err != nil && !errors.Is(err, replica.ErrFull) {
+	if n == 0 || (err != nil && !errors.Is(err, replica.ErrFull)) {
 		return 0, err
 	}
 	seq := writes[n-1].Seq

@@ -71,7 +71,7 @@ func (s *Server) submit(ctx context.Context, r request) (Result, error) {
 		result, err := s.attempt(ctx, lead, r)
 		refused, _ := errors.AsType[*RefusedError](err)
 		opening := refused != nil && refused.Reason == core.RefusedTermNotOpen
-		if !errors.Is(err, ErrNotLeader) && !opening || errors.Is(err, ErrCannotForward) {
+		if (!errors.Is(err, ErrNotLeader) && !opening) || errors.Is(err, ErrCannotForward) {
 			return result, err
 		}
 		if m := &s.membership.Load().latest; lead.leader == 0 && m.Retired(s.config.ID) {

@@ -56,7 +56,7 @@ func (f *founding) welcomedBy(id core.ReplicaID) {
 func (f *founding) over(uptime time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.silent) == 0 || len(f.untried) == 0 && uptime >= foundingGrace
+	return len(f.silent) == 0 || (len(f.untried) == 0 && uptime >= foundingGrace)
 }
 
 // awaitEarlierCluster delays the only founder, which has no peer to ask. Requests wait meanwhile.
@@ -88,7 +88,7 @@ func (s *Server) checkOwnLife(theirs *transport.Hello, intro *introduction, c ne
 	life, _ := s.storage.Identity()
 	known := intro.Lives[s.config.ID]
 	switch empty := s.empty.Load(); {
-	case refused == transport.RefusedLife || known != "" && known != datadir.LifeText(life):
+	case refused == transport.RefusedLife || (known != "" && known != datadir.LifeText(life)):
 		s.supersede("", fmt.Sprintf("replica %d knows replica %d with another data directory, so this one has lost its data "+
 			"and votes. %s", theirs.From, s.config.ID, datadir.ReplaceAdvice))
 	case empty && refused == transport.RefusedRemoved:
@@ -107,7 +107,7 @@ func foundersDiffer(a, b uint32) bool { return a != 0 && b != 0 && a != b }
 // learnFounders lets a replica that has joined record the founders, from an admitted peer that has data.
 func (s *Server) learnFounders(h *transport.Hello, theirs *introduction) {
 	founders := cmp.Or(h.Founders, theirs.Founders)
-	credible := s.empty.Load() || s.dir.Identity().Founders == 0 && s.membership.Load().has(h.From)
+	credible := s.empty.Load() || (s.dir.Identity().Founders == 0 && s.membership.Load().has(h.From))
 	if s.founders != 0 || founders == 0 || theirs.Empty || !credible {
 		return
 	}

@@ -68,7 +68,7 @@ func (l *loop) budget(allowance logspace.Allowance) budget {
 
 // takes reports whether a command fits, and then counts the size of its entry.
 func (b *budget) takes(commandBytes int, entryBytes uint64) bool {
-	fits := b.used < b.free || b.used < b.reserve && commandBytes <= smallCommandBytes
+	fits := b.used < b.free || (b.used < b.reserve && commandBytes <= smallCommandBytes)
 	if fits {
 		b.used += entryBytes
 	}

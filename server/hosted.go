@@ -18,7 +18,7 @@ func (s hosted) View() serverenv.View {
 	v := serverenv.View{Term: lead.term, Latest: &m.latest, Committed: &m.committed}
 	v.Commit = core.Index(s.committed.Load())
 	v.Lost = s.lost.Load()
-	if lead.leader == s.config.ID || lead.leader != 0 && s.peers.Link(lead.leader).Conn() != nil {
+	if lead.leader == s.config.ID || (lead.leader != 0 && s.peers.Link(lead.leader).Conn() != nil) {
 		v.Leader = lead.leader
 	}
 	return v

@@ -75,7 +75,7 @@ func (in *inbox) init(proposalBytesMax uint64) {
 
 // hasWork reports whether an iteration is due. The caller holds the lock.
 func (in *inbox) hasWork() bool {
-	return !in.now.empty() || len(in.proposals) > 0 && !in.logFull && (!in.gathering || in.proposalBytes >= gatherBytesMax)
+	return !in.now.empty() || (len(in.proposals) > 0 && !in.logFull && (!in.gathering || in.proposalBytes >= gatherBytesMax))
 }
 
 // claimAndUnlock takes the turn if it is free and there is work, and then returns the loop. It releases the lock that

@@ -38,7 +38,7 @@ func (g lag) next(p *progress.Progress, last core.Index) lag {
 		installed := g.snapshot != 0 && p.Match >= g.snapshot
 		n.snapshot = p.Stream.ID.Index
 		n.grew = 0
-		n.outpaced = g.outpaced || installed && n.snapshot > g.snapshot
+		n.outpaced = g.outpaced || (installed && n.snapshot > g.snapshot)
 	case n.entries < g.entries:
 		n.grew = 0
 		n.outpaced = false

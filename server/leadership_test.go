@@ -80,7 +80,7 @@ func TestSubscriberLearnsOfEveryLoss(t *testing.T) {
 		}
 
 		read(eventsBuffered + 1)
-		if accounted+o.lost != sent || o.lost > 0 && last.Kind != EventLost {
+		if accounted+o.lost != sent || (o.lost > 0 && last.Kind != EventLost) {
 			t.Errorf("of %d events, %d are accounted for and %d lost; the last is %+v", sent, accounted, o.lost, last)
 		}
 	})

@@ -344,7 +344,7 @@ func (l *loop) reportChanges() {
 	st := l.replica.Core().Status()
 	before := &l.seen
 	l.publish(&st) // first, so that a subscriber finds what an event announces
-	if st.Leader != before.Leader || st.Leader != 0 && st.Term != before.Term {
+	if st.Leader != before.Leader || (st.Leader != 0 && st.Term != before.Term) {
 		l.s.observers.emit(Event{Kind: EventLeader, Replica: st.Leader, Term: st.Term})
 	}
 	if st.Snapshot.Index > before.Snapshot.Index {

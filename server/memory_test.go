@@ -123,7 +123,7 @@ func (n *pipes) cut(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.conns {
-		if c.from == a && c.to == b || c.from == b && c.to == a {
+		if (c.from == a && c.to == b) || (c.from == b && c.to == a) {
 			c.mu.Lock()
 			c.dead = true
 			c.mu.Unlock()

@@ -60,7 +60,7 @@ func (l *loop) dataIsUnused() bool {
 	spent := latest.Index != 0 && !latest.IsMarker
 	if spent && l.seen.Role == core.RoleLeader {
 		c.Peers(func(p *progress.Progress) {
-			spent = spent && (p.State != progress.Snapshot && p.Match > latest.Index || p.QuietTicks >= 2*l.s.config.ElectionTicks)
+			spent = spent && ((p.State != progress.Snapshot && p.Match > latest.Index) || p.QuietTicks >= 2*l.s.config.ElectionTicks)
 		})
 	}
 	return spent

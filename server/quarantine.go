@@ -15,7 +15,7 @@ import (
 
 // serves refuses a request that needs the state, if that has diverged.
 func (l *loop) serves(r *request) bool {
-	if !l.s.comparison.stopped() || r.kind != requestPropose && r.kind != requestRead && r.kind != requestBarrier {
+	if !l.s.comparison.stopped() || (r.kind != requestPropose && r.kind != requestRead && r.kind != requestBarrier) {
 		return true
 	}
 	r.done(Result{}, l.divergedError())
@@ -51,7 +51,7 @@ func (l *loop) withholds(m *core.Message) bool {
 		return false
 	}
 	lastResort := l.now-l.lastContact >= fitness.LagElections*l.electionTimeout()
-	return m.Kind == core.KindInstallSnapshot || m.Kind == core.KindRequestVote && m.RequestVote.Pre && !lastResort
+	return m.Kind == core.KindInstallSnapshot || (m.Kind == core.KindRequestVote && m.RequestVote.Pre && !lastResort)
 }
 
 // announceResumed records and reports the end of the quarantine.

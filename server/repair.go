@@ -126,7 +126,7 @@ func (l *loop) verifyRepair(r *repair) (done bool, err error) {
 		return false, nil
 	}
 	leader := l.connTo(l.replica.Leader())
-	if c.interval == 0 || leader != nil && !l.s.comparable(leader) { // nothing to compare with
+	if c.interval == 0 || (leader != nil && !l.s.comparable(leader)) { // nothing to compare with
 		if c.stopped() {
 			c.judge.Resume()
 			l.announceResumed(r.restored)

@@ -78,7 +78,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	members := s.membership.Load()
 	for _, link := range s.peers.Status() {
-		if members.has(link.Peer) || link.State == transport.LinkConnected && !members.retired(link.Peer) {
+		if members.has(link.Peer) || (link.State == transport.LinkConnected && !members.retired(link.Peer)) {
 			st.Links = append(st.Links, linkStatusOf(link))
 		}
 	}

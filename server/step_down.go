@@ -89,7 +89,7 @@ const chunkRepeatsMax = 3
 func (l *loop) sendErr() (err error) {
 	saveErr := l.replica.SnapshotErr(true)
 	unreadable, readErr := l.replica.UnreadableSnapshots()
-	if saveErr == nil && readErr == nil || l.seen.Role != core.RoleLeader {
+	if (saveErr == nil && readErr == nil) || l.seen.Role != core.RoleLeader {
 		return nil
 	}
 
@@ -137,5 +137,5 @@ func (l *loop) reportFitness(m *core.Message) {
 // declines reports whether m must be ignored, because of a repair, a tie, or because it asks an unfit replica to take over. The
 // leader learns of the latter from the next response.
 func (l *loop) declines(m *core.Message) bool {
-	return l.fitness.verdict.Declines && m.Kind == core.KindTimeoutNow || l.s.comparison.repair.drops(m) || l.s.seat.Yields(m, l.electionTimeout)
+	return (l.fitness.verdict.Declines && m.Kind == core.KindTimeoutNow) || l.s.comparison.repair.drops(m) || l.s.seat.Yields(m, l.electionTimeout)
 }

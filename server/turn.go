@@ -85,7 +85,7 @@ func (l *loop) yieldToProposers() {
 // unless the log already has all the work that it may hold.
 func (l *loop) takeProposals(b *batch) []*request {
 	bytesMin := uint64(0)
-	waits := l.gathers() || l.crowded && !l.yielded
+	waits := l.gathers() || (l.crowded && !l.yielded)
 	if waits && !slices.ContainsFunc(b.requests, func(r *request) bool { return r.kind != requestRead }) {
 		bytesMin = gatherBytesMax
 	}

@@ -132,7 +132,7 @@ func (l *loop) maybeUpgrade() {
 			func(id core.ReplicaID, k *transport.Link) bool {
 				// Until its log is replayed, a cluster that is in use looks new.
 				replaying := l.replica.Core().Status().Applied < l.revise.opened
-				return replaying && l.s.dir.Identity().Met[id] != "" || builds{l.s}.holdsBackRevision(id, k)
+				return (replaying && l.s.dir.Identity().Met[id] != "") || builds{l.s}.holdsBackRevision(id, k)
 			})
 	}
 	if now.Cluster < v.supported {

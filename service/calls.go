@@ -140,7 +140,7 @@ func (r *Replica) awaitRevision(ctx context.Context) error {
 			return false
 		}
 		until := r.revisionDue.Load()
-		return until == nil || time.Now().Before(*until) || v.History == 0 && serverenv.BuildsOf(running).RevisionDue()
+		return until == nil || time.Now().Before(*until) || (v.History == 0 && serverenv.BuildsOf(running).RevisionDue())
 	}
 	if !expected() {
 		return nil

@@ -229,7 +229,7 @@ func (l *local) follow(ctx context.Context, stream string, from uint64, deliver 
 			b, err := c.await(ctx, watch.ProgressInterval)
 			share.Release() // the caller gets its own copy, and may be slow
 			from = c.from
-			if err != nil || b.Index != 0 && !deliver(b.Index, []byte(b.JSON)) {
+			if err != nil || (b.Index != 0 && !deliver(b.Index, []byte(b.JSON))) {
 				return err
 			}
 		}

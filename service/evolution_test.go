@@ -185,7 +185,7 @@ func TestInspect(t *testing.T) {
 		var out, compact, log bytes.Buffer
 		code := run(t.Context(), []string{"inspect", filepath.Join(l.dir, path)}, &out, &log)
 		err := json.Compact(&compact, out.Bytes())
-		if code != wantCode || out.Len() > 0 && err != nil ||
+		if code != wantCode || (out.Len() > 0 && err != nil) ||
 			slices.ContainsFunc(wants, func(want string) bool { return !strings.Contains(compact.String(), want) }) {
 			t.Errorf("%s: want exit code %d and %q, got %d:\n%s%s", path, wantCode, wants, code, &out, &log)
 		}

@@ -94,7 +94,7 @@ const sessionWarningPause = 10 * time.Minute
 
 func (r *Replica) warnOfSessions() {
 	last := r.warnedAt.Load()
-	if last != nil && time.Since(*last) < sessionWarningPause || !r.warnedAt.CompareAndSwap(last, new(time.Now())) {
+	if (last != nil && time.Since(*last) < sessionWarningPause) || !r.warnedAt.CompareAndSwap(last, new(time.Now())) {
 		return
 	}
 	r.node.Logger.Warn("Replica.Handler serves sessions that belong to no user, so a caller can disturb another's calls " +

@@ -72,7 +72,7 @@ func TestChangesBehindMethods(t *testing.T) {
 			stop()
 
 			got, refusal := l.tryBuild(c.next(1, false))
-			if !strings.Contains(refusal, c.refusal) || c.refusal == "" && got != want || strings.Contains(refusal, "hunter2") {
+			if !strings.Contains(refusal, c.refusal) || (c.refusal == "" && got != want) || strings.Contains(refusal, "hunter2") {
 				t.Errorf("the old build had %s, and the new one has %s%s", want, got, refusal)
 			}
 			if got, refusal := l.tryBuild(c.old(1, false)); got != want {

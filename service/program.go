@@ -89,7 +89,7 @@ func programOf(current func() *untyped) *daemon.Program {
 func (s *untyped) checkSnapshot(r io.Reader) error {
 	trial := *s
 	trial.Rebuild = nil
-	if _, own := s.zero().(Snapshotter); s.Open != nil || own && s.Flags != nil {
+	if _, own := s.zero().(Snapshotter); s.Open != nil || (own && s.Flags != nil) {
 		return s.definition().TryHeader(r)
 	} else if s.Flags != nil {
 		trial.New = nil

@@ -113,7 +113,7 @@ func appendRedis(out *resp.Reply, v reflect.Value) {
 		v = v.Elem()
 	}
 	switch k := v.Kind(); {
-	case k == reflect.Invalid || k == reflect.Pointer && v.IsNil():
+	case k == reflect.Invalid || (k == reflect.Pointer && v.IsNil()):
 		out.Null()
 	case values.EncodesItself(v.Type()) && !values.IsStandard(v.Type().PkgPath()) && !values.ReadsBack(v):
 		appendMarshalled(out, v)

@@ -219,7 +219,7 @@ func TestRetypedMachines(t *testing.T) {
 					errs := map[testMachine]error{replayed: replayed.Err(), restored: restored.Restore(bytes.NewReader(snapshot.Bytes()))}
 
 					for m, err := range errs {
-						if err == nil && !slices.Equal(dataOf(m), want) || err != nil && old.name == next.name {
+						if (err == nil && !slices.Equal(dataOf(m), want)) || (err != nil && old.name == next.name) {
 							t.Errorf("%s from %s to %s, replayed %t: %q has become %q; error: %v", value, old.name, next.name,
 								m == replayed, want, dataOf(m), err)
 						}
@@ -289,7 +289,7 @@ func meetRetypedBuild(t *testing.T, r *rand.Rand, way string) (refused bool) {
 				l.want("200", "POST /v1/call/put", string(c.Argument))
 			}
 		}
-		if i == snapshotAt || in == inState && i == len(values)-1 {
+		if i == snapshotAt || (in == inState && i == len(values)-1) {
 			l.want("200", "POST /v1/snapshot", "")
 		}
 	}

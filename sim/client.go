@@ -173,8 +173,8 @@ func (c *client) begin() {
 		return // one answer proves recovery
 	}
 	t := &w.scenario.Traffic
-	if !probe && (t.OperationsMax != 0 && w.history.Len() >= t.OperationsMax ||
-		t.UnknownMax != 0 && w.result.UnknownOps >= t.UnknownMax) {
+	if !probe && ((t.OperationsMax != 0 && w.history.Len() >= t.OperationsMax) ||
+		(t.UnknownMax != 0 && w.result.UnknownOps >= t.UnknownMax)) {
 		return
 	}
 	o := c.next(probe)
@@ -311,7 +311,7 @@ func (c *client) askElsewhere(leader core.ReplicaID) {
 // retry retries the operation, after a backoff if wait is set, or gives up after too many attempts.
 func (c *client) retry(wait bool) {
 	w := c.w
-	if c.probe && w.probeAnswered || !c.probe && c.tries >= w.scenario.Traffic.RetriesMax {
+	if (c.probe && w.probeAnswered) || (!c.probe && c.tries >= w.scenario.Traffic.RetriesMax) {
 		c.giveUp()
 		return
 	}

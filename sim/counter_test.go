@@ -49,7 +49,7 @@ func (counterModel) Init() any { return uint64(0) }
 
 func (counterModel) Step(state any, input, output []byte) (any, bool, error) {
 	next := state.(uint64) + uint64(len(input))
-	return next, output == nil || len(output) == 8 && binary.BigEndian.Uint64(output) == next, nil
+	return next, output == nil || (len(output) == 8 && binary.BigEndian.Uint64(output) == next), nil
 }
 
 // counterWorkload has clients add and read.

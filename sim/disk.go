@@ -147,7 +147,7 @@ func (d *disk) nearlyFull() bool { return d.log != nil && d.log.Files.Room > 0 }
 
 // retry appends the writes that are waiting for disk space, once there is some. It is called on each tick.
 func (d *disk) retry(h *host) {
-	if d.log == nil || d.log.Files.Room == 0 && len(h.writes.waiting) == 0 {
+	if d.log == nil || (d.log.Files.Room == 0 && len(h.writes.waiting) == 0) {
 		return
 	}
 	if h.w.now >= d.fullUntil {
@@ -199,7 +199,7 @@ func (s storage) OpenSnapshot(snap *core.Snapshot) (io.ReadCloser, error) {
 func (s storage) ReadSnapshot(snap *core.Snapshot, offset uint64, p []byte) (int, error) {
 	// A replacement needs a later commit, which may need the very peer that waits. Only the end of the fault helps then.
 	excused := s.h.w.phase != phaseFaults && s.h.replica.Core().Status().Commit <= snap.Index
-	if s.h.unsendable || snap.EntryID == s.h.disk.decayed && !excused {
+	if s.h.unsendable || (snap.EntryID == s.h.disk.decayed && !excused) {
 		s.h.monitor.snapshotUnreadable(snap)
 		return 0, errUnreadable
 	}

@@ -273,7 +273,7 @@ func (d *driller) abnormal(leader *host, index core.Index) string {
 		case p.Match == last && (p.Window.Len() != 0 || p.Window.Bytes() != 0 || p.Window.Full()):
 			return fmt.Sprintf("replica %d has the whole log, but its window holds %d appends of %d bytes, or is full",
 				h.id, p.Window.Len(), p.Window.Bytes())
-		case p.Blocked || p.Missing || p.Lost || p.Unfit && spec.Votes(&c, h.id):
+		case p.Blocked || p.Missing || p.Lost || (p.Unfit && spec.Votes(&c, h.id)):
 			return fmt.Sprintf("the leader still cannot rely on replica %d: blocked %t, missing entries %t, lost %t, unfit to lead %t",
 				h.id, p.Blocked, p.Missing, p.Lost, p.Unfit)
 		}

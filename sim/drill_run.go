@@ -37,7 +37,7 @@ func (d *driller) run() {
 	s := d.scenario
 	kind := plan.Drill(slices.Index(plan.DrillNames[:], s.Drill))
 	// In these scenarios, messages or disks may take too long for the drills' time bounds.
-	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 && kind != plan.DrillStream || s.Beyond ||
+	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || (s.HugeBytes != 0 && kind != plan.DrillStream) || s.Beyond ||
 		s.LeaveCut != "" {
 		return
 	}
@@ -129,7 +129,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 	led := func() bool { l := d.leader(); return l >= 0 && l != leader && d.hosts[l].role.term > h.role.term }
 	switch kind {
 	case plan.DrillTransfer, plan.DrillPriority:
-		if !d.warmUp(leader, address) || other == 0 || kind == plan.DrillPriority && !mayPrefer(d.scenario) {
+		if !d.warmUp(leader, address) || other == 0 || (kind == plan.DrillPriority && !mayPrefer(d.scenario)) {
 			return "", nil
 		}
 		if kind == plan.DrillPriority {
@@ -261,7 +261,7 @@ func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 		d.runUntil(max(d.now, l.clock.Next-1))
 		whole := updates == 0
 		l.replica.Core().Peers(func(p *progress.Progress) {
-			whole = whole || p.ID == id && p.Match == l.replica.Core().Status().Last.Index
+			whole = whole || (p.ID == id && p.Match == l.replica.Core().Status().Last.Index)
 		})
 		if whole {
 			updates++

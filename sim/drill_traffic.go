@@ -209,7 +209,7 @@ func (d *driller) drillCatchUp(leader int) bool {
 // sendsSnapshot reports whether a leader is sending a snapshot to a replica.
 func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
 	d.hosts[leader].replica.Core().Peers(func(p *progress.Progress) {
-		sends = sends || p.ID == d.hosts[to].id && p.State == progress.Snapshot
+		sends = sends || (p.ID == d.hosts[to].id && p.State == progress.Snapshot)
 	})
 	return sends
 }
@@ -229,7 +229,7 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	term := h.role.term
 	d.network.Partition(nil)
 	d.traffic.begin(d.world, h)
-	caught := func() bool { return d.leader() != leader || to.Status().Last.Index >= last && d.stable() }
+	caught := func() bool { return d.leader() != leader || (to.Status().Last.Index >= last && d.stable()) }
 	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.traffic.on {
 		return false // the recovery check reports a replica that never catches up
 	}
@@ -270,7 +270,7 @@ func divergence(from, to *core.Raft) (at core.Index, terms uint64, last core.Ind
 	for at = min(st.Last.Index, last); at > 0; at-- {
 		term, chain, ok := to.Position(at)
 		own, same, kept := from.Position(at)
-		if !ok || !kept || term == own && chain == same {
+		if !ok || !kept || (term == own && chain == same) {
 			return at, terms, last, ok && kept
 		}
 		if term != previous {

@@ -46,7 +46,7 @@ type event struct {
 }
 
 func (e *event) earlier(o *event) bool {
-	return e.at < o.at || e.at == o.at && e.seq < o.seq
+	return e.at < o.at || (e.at == o.at && e.seq < o.seq)
 }
 
 // A queue holds the future events. Usually there are few, and a new one belongs near the front, so the next events are

@@ -54,7 +54,7 @@ func TestQueueHastens(t *testing.T) {
 		if e.kind == eventPacket {
 			want = min(want, 300)
 		}
-		if !ok || e.at != want || n > 0 && !last.earlier(&e) {
+		if !ok || e.at != want || (n > 0 && !last.earlier(&e)) {
 			t.Fatalf("%+v after %+v, want it at %d", e, last, want)
 		}
 		last = e

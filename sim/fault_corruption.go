@@ -30,7 +30,7 @@ func (m *rareFaults) damage(v int, kind FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
 	if h.replica == nil || h.disk.log == nil || h.disk.log.Files.Room > 0 ||
-		m.loss.stage != lossOver && v == m.loss.victim {
+		(m.loss.stage != lossOver && v == m.loss.victim) {
 		return
 	}
 	unsynced := h.disk.memory.Clone()

@@ -216,7 +216,7 @@ func (l *diskLoss) start() {
 		l.term = w.hosts[l.leader].role.term
 		last, knows := h.disk.memory.Durable().Last.Index, false
 		w.hosts[l.leader].replica.Core().Peers(func(p *progress.Progress) {
-			knows = knows || p.ID == h.id && p.Match > last
+			knows = knows || (p.ID == h.id && p.Match > last)
 		})
 		if !knows {
 			l.leader = -1
@@ -234,7 +234,7 @@ func (l *diskLoss) purge() {
 			return false
 		}
 		p := &w.packets.slots[e.arg]
-		if p.kind != packetMessage || int(e.who) != l.victim && int(p.from) != l.victim {
+		if p.kind != packetMessage || (int(e.who) != l.victim && int(p.from) != l.victim) {
 			return false
 		}
 		w.packets.release(e.arg)
@@ -272,7 +272,7 @@ func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
 
 // sawMissingReport handles the report of replica h that replica id is missing entries.
 func (l *diskLoss) sawMissingReport(h *host, id core.ReplicaID) {
-	l.damaged = l.damaged || h.index == l.leader && int(id)-1 == l.victim
+	l.damaged = l.damaged || (h.index == l.leader && int(id)-1 == l.victim)
 }
 
 // watch fails the run if the leader does not notice the loss in time.

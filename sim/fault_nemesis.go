@@ -321,7 +321,7 @@ func (n *nemesis) end(slot uint32) {
 	if !f.used {
 		return
 	}
-	if f.kind == FaultSwizzle && !n.swizzleOn(f, slot) || f.kind == FaultDepose && !n.continueDepose(slot) {
+	if (f.kind == FaultSwizzle && !n.swizzleOn(f, slot)) || (f.kind == FaultDepose && !n.continueDepose(slot)) {
 		return
 	}
 	n.undo(f, slot)

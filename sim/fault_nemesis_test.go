@@ -15,7 +15,7 @@ func TestEachFaultAlone(t *testing.T) {
 	for kind := range FaultCount {
 		t.Run(kind.String(), func(t *testing.T) {
 			happened := uint64(0)
-			for seed := uint64(0); seed < 4 && (happened == 0 || testsize.Full() && !testing.Short()); seed++ {
+			for seed := uint64(0); seed < 4 && (happened == 0 || (testsize.Full() && !testing.Short())); seed++ {
 				s := Bench()
 				s.Replicas = 5
 				s.FaultNanos = testsize.Pick[uint64](2e9, 5e9)

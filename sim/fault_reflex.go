@@ -133,8 +133,8 @@ func (r *reflexes) sawWrite(h *host, wr *replica.Write) {
 			r.maybeStrike(x, h)
 		}
 	}
-	if s := &r.held[h.index]; s.active && (wr.Truncate != 0 || wr.ChunkSet && wr.Chunk.Last ||
-		wr.HardStateSet && wr.HardState.Term > s.term) {
+	if s := &r.held[h.index]; s.active && (wr.Truncate != 0 || (wr.ChunkSet && wr.Chunk.Last) ||
+		(wr.HardStateSet && wr.HardState.Term > s.term)) {
 		s.active = false
 		r.later(r.upTo(2), reactRelease, h.index, 0)
 	}

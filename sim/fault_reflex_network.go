@@ -200,7 +200,7 @@ type strays struct {
 
 func (s *strays) keep(m *core.Message, p *packet) {
 	switch a := &m.InstallSnapshotResponse; {
-	case m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Offset > 0 || a.Received > 0 && a.Match == 0:
+	case (m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Offset > 0) || (a.Received > 0 && a.Match == 0):
 		s.middles++
 		s.kept[4+min(bits.TrailingZeros(s.middles)/2, 3)].copyMessage(p)
 	case m.Kind == core.KindInstallSnapshot || m.Kind == core.KindInstallSnapshotResponse:

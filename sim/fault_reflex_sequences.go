@@ -47,7 +47,7 @@ func (r *reflexes) reboot(kind FaultKind, set uint64) {
 // their disks work, so one replica lags at a time.
 func (r *reflexes) lag(h *host, leader int) {
 	w := r.w
-	if h.replica == nil || r.lagging != nil && !r.lagging.retired {
+	if h.replica == nil || (r.lagging != nil && !r.lagging.retired) {
 		return
 	}
 	r.lagging = h

@@ -110,6 +110,6 @@ func TestRoughRunsReachTheirAims(t *testing.T) {
 				seed, r.Failure, missing, persistent)
 		}
 		missing = slices.DeleteFunc(missing, func(m check.Mark) bool { return r.Marks[m] > 0 })
-		persistent = persistent || r.Scenario.PersistentState && r.SnapshotsInstalled > 0
+		persistent = persistent || (r.Scenario.PersistentState && r.SnapshotsInstalled > 0)
 	}
 }

@@ -70,7 +70,7 @@ func (d *scheduler) step(i int) {
 	target, targetKnown := d.who(targets)
 
 	// A step that names replicas by their role, or that asks something of the leader, waits until there is a leader.
-	if !setKnown || !peersKnown || !targetKnown || plan.OperationOf[a] != 0 && w.leader() < 0 {
+	if !setKnown || !peersKnown || !targetKnown || (plan.OperationOf[a] != 0 && w.leader() < 0) {
 		w.queue.push(w.now+w.scenario.TickNanos, eventDirect, 0, uint32(i))
 		return
 	}

@@ -111,7 +111,7 @@ func TestScheduleAsks(t *testing.T) {
 	for i := range trace {
 		switch e := &trace[i]; e.Kind {
 		case TraceRole:
-			led = led || e.Replica == 2 && e.Words[0] == 3 && e.At > 4e9 && e.At < 6e9
+			led = led || (e.Replica == 2 && e.Words[0] == 3 && e.At > 4e9 && e.At < 6e9)
 		case TraceMembers:
 			last = e.Words[1]
 		}

@@ -55,7 +55,7 @@ func TestTicksComeFirst(t *testing.T) {
 	h := &w.hosts[0]
 	h.jump(95e6)
 	*events = nil
-	for w.failure == nil && len(*events) == 0 || (*events)[0].Replica != 0 {
+	for (w.failure == nil && len(*events) == 0) || (*events)[0].Replica != 0 {
 		*events = nil
 		w.step()
 	}
@@ -165,12 +165,12 @@ func TestWithoutFaults(t *testing.T) {
 // reports that.
 func TestSecondJudgeGivesUp(t *testing.T) {
 	cut := 0
-	for seed := uint64(1); seed <= 40 && (cut == 0 || testsize.Full() && !testing.Short()); seed++ {
+	for seed := uint64(1); seed <= 40 && (cut == 0 || (testsize.Full() && !testing.Short())); seed++ {
 		if !testsize.Full() && !Draw(choice.New(seed), 0).Small {
 			continue
 		}
 		r := Run(&Options{Seed: seed, searchSteps: 1})
-		if r.Verdict != Passed || r.SearchCut && !r.Scenario.Small {
+		if r.Verdict != Passed || (r.SearchCut && !r.Scenario.Small) {
 			t.Fatalf("seed %d: %v, search cut %t", seed, r.Verdict, r.SearchCut)
 		}
 		if r.SearchCut {

@@ -19,7 +19,7 @@ func TestChecksDoNotCallTheRulesThatTheyJudge(t *testing.T) {
 			fn, ok := obj.(*types.Func)
 			use := fset.Position(id.Pos())
 			if !ok || fn.Pkg() == nil || !strings.HasPrefix(fn.Pkg().Path(), protocol) ||
-				dir == "." && family(use.Filename) != "monitor" && family(use.Filename) != "drill" {
+				(dir == "." && family(use.Filename) != "monitor" && family(use.Filename) != "drill") {
 				continue
 			}
 			calls++

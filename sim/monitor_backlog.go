@@ -27,7 +27,7 @@ func (mon *replicaMonitor) passRetention(t replica.Retention) {
 		mon.fail(check.PropertyCompaction, "it holds %d bytes of entries from %d on in memory, although those up to %d are applied and durable; want at most %d",
 			bytes, st.First, min(st.Applied, st.Persisted), t.MemoryBytes)
 	}
-	mon.backlog.limited = mon.backlog.limited || t.BacklogBytes < unlimitedBacklog || mon.disk.log != nil && mon.disk.log.Files.Room > 0
+	mon.backlog.limited = mon.backlog.limited || t.BacklogBytes < unlimitedBacklog || (mon.disk.log != nil && mon.disk.log.Files.Room > 0)
 	mon.checkBacklog(&st)
 }
 
@@ -60,7 +60,7 @@ func (mon *replicaMonitor) fetched(f *replica.Fetch, faulty bool) {
 func (mon *replicaMonitor) checkBacklog(st *core.Status) {
 	c, needed := mon.replica.Core(), false
 	c.Peers(func(p *progress.Progress) {
-		needed = needed || p.ID != mon.id && p.Match < st.Snapshot.Index
+		needed = needed || (p.ID != mon.id && p.Match < st.Snapshot.Index)
 		if p.State == progress.Snapshot && p.Stream.ID.Index+1 < c.FirstStored() && !mon.backlog.failed {
 			mon.fail(PropertyCatchUp, "it is sending the snapshot up to %v to replica %d, but keeps only the entries from %d on",
 				p.Stream.ID, p.ID, c.FirstStored())

@@ -62,7 +62,7 @@ func (mon *replicaMonitor) checkAppendSent(m *core.Message) {
 
 	// A single entry fits as long as the window is not full.
 	limits := mon.replica.Core().Settings().Limits
-	tooLarge := before >= limits.InflightBytes || len(a.Entries) > 1 && f.bytes > limits.InflightBytes
+	tooLarge := before >= limits.InflightBytes || (len(a.Entries) > 1 && f.bytes > limits.InflightBytes)
 	if tooLarge || uint64(len(f.appends)) > uint64(limits.InflightMessages) {
 		mon.fail(PropertyBounds, "it has %d appends of %d bytes in flight to replica %d; the limits are %d and %d",
 			len(f.appends), f.bytes, m.To, limits.InflightMessages, limits.InflightBytes)

@@ -44,7 +44,7 @@ func (v checkerWorld) LeaseDrift() (ppm uint32, ok bool) {
 	w, s := v.w, v.w.scenario
 	// A lease reaches back at most one election timeout, so the drift bound holds again soon after the faults end.
 	right := s.Faults&scenario.ClockFaults == 0 ||
-		w.phase == phaseHealed && w.now > w.recovery.HealedAt+2*electionNanos(s)
+		(w.phase == phaseHealed && w.now > w.recovery.HealedAt+2*electionNanos(s))
 	return cmp.Or(s.LeaseDriftPPM, plan.TrueDriftPPM(s.DriftPPM)), right && len(s.Rates) == 0
 }
 

@@ -40,7 +40,7 @@ func (mon *replicaMonitor) checkDurable() {
 	raft, disk := mon.replica.Core(), mon.disk.memory
 	st, held := raft.Status(), disk.Durable()
 	if hard := held.HardState; st.DurableTerm > hard.Term ||
-		st.DurableTerm == hard.Term && st.DurableVote != 0 && st.DurableVote != hard.Vote {
+		(st.DurableTerm == hard.Term && st.DurableVote != 0 && st.DurableVote != hard.Vote) {
 		mon.fail(PropertyTrueDurability,
 			"it takes term %d and vote %d to be durable, but its disk has term %d and vote %d",
 			st.DurableTerm, st.DurableVote, hard.Term, hard.Vote)

@@ -35,7 +35,7 @@ const heldSafely = 256
 
 // won reports whether the replica self has a quorum of c.
 func (t *tally) won(c *core.Configuration, self core.ReplicaID) bool {
-	return spec.Quorum(c, func(id core.ReplicaID) bool { return id == self || t.open && t.yes&bitOf(id) != 0 })
+	return spec.Quorum(c, func(id core.ReplicaID) bool { return id == self || (t.open && t.yes&bitOf(id) != 0) })
 }
 
 // lost reports whether no quorum of c is left.

@@ -62,7 +62,7 @@ func (mon *replicaMonitor) checkRead(before *usage, query []byte) {
 			bytes += uint64(len(q.bytes))
 		}
 	}
-	if l := &before.limits; before.reads == 0 || before.reads < int(l.Reads) && bytes <= l.UnappliedBytes {
+	if l := &before.limits; before.reads == 0 || (before.reads < int(l.Reads) && bytes <= l.UnappliedBytes) {
 		mon.fail(PropertyRoom,
 			"a query of %d bytes was refused as one too many, but only %d others were waiting, of %d bytes; its limits are %+v",
 			len(query), before.reads, bytes-uint64(len(query)), before.limits)

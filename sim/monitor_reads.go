@@ -81,7 +81,7 @@ func (mon *replicaMonitor) passOverlapReads() {
 	} else {
 		mon.w.result.RequestsOverlapped++
 	}
-	if r.CanOverlapReads() || mon.layer == nil && mon.results != results {
+	if r.CanOverlapReads() || (mon.layer == nil && mon.results != results) {
 		mon.fail(PropertyPromises, "it was told to overlap reads, and must begin a round for all that wait and answer none")
 	}
 }

@@ -25,7 +25,7 @@ func TestReadsAreRefusedInTime(t *testing.T) {
 		}
 		h.checks().reads.asked -= earlier
 		w.runUntil(w.now + 3*electionNanos(w.scenario))
-		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || !late && h.checks().reads.out != 0 {
+		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || (!late && h.checks().reads.out != 0) {
 			t.Errorf("asked %d ticks earlier: %d reads wait, and %+v", earlier, h.checks().reads.out, w.failure)
 		}
 	}

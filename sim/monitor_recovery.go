@@ -59,7 +59,7 @@ func (cm *clusterMonitor) settled() bool {
 	}
 	raft := cm.hosts[l].replica.Core()
 	st, c := raft.Status(), raft.Configuration()
-	if st.Successor != 0 || st.Commit < c.Index || spec.Joint(&c) || !spec.Votes(&c, st.ID) && !spec.Promotes(&c, st.ID) {
+	if st.Successor != 0 || st.Commit < c.Index || spec.Joint(&c) || (!spec.Votes(&c, st.ID) && !spec.Promotes(&c, st.ID)) {
 		return false
 	}
 	promotes := false
@@ -88,7 +88,7 @@ func (cm *clusterMonitor) settled() bool {
 // inTouch reports whether a replica can exchange messages with the leader, and has not lost its disk.
 func (cm *clusterMonitor) inTouch(leader int, id core.ReplicaID) bool {
 	h := &cm.hosts[int(id)-1]
-	return h.index == leader || h.replica != nil && !h.lost && cm.links.Both(leader, h.index)
+	return h.index == leader || (h.replica != nil && !h.lost && cm.links.Both(leader, h.index))
 }
 
 // quiet reports whether all clients are idle and all requests have been answered.

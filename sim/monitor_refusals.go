@@ -23,7 +23,7 @@ import (
 // that does not hold.
 func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	ask := q.admin.kind
-	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) ||
+	if (a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier)) ||
 		mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
 		return
 	}
@@ -111,7 +111,7 @@ func (q *request) mayGet(reason core.RefusalReason) bool {
 		may = []core.RefusalReason{core.RefusedTransferring}
 	default:
 		return reason == core.RefusedNotLeader || reason == core.RefusedTransferring ||
-			reason >= core.RefusedTermNotOpen && reason != core.RefusedDiskStalled
+			(reason >= core.RefusedTermNotOpen && reason != core.RefusedDiskStalled)
 	}
 	return slices.Contains(may, reason)
 }
@@ -150,8 +150,8 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		holds = some(func(op core.Operation) bool { return adds(op) && op.ID > spec.HighestID(&c)+confchange.IDLeapMax })
 	case core.RefusedNoMember:
 		holds = some(func(op core.Operation) bool {
-			return !adds(op) && !spec.Has(&c, op.ID) || op.Kind == confchange.Promote && !learns(&c, op.ID) ||
-				op.Kind == confchange.Demote && !spec.Votes(&c, op.ID) && !spec.Promotes(&c, op.ID)
+			return (!adds(op) && !spec.Has(&c, op.ID)) || (op.Kind == confchange.Promote && !learns(&c, op.ID)) ||
+				(op.Kind == confchange.Demote && !spec.Votes(&c, op.ID) && !spec.Promotes(&c, op.ID))
 		})
 	case core.RefusedTwice:
 		seen := map[core.ReplicaID]bool{}
@@ -165,7 +165,7 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 	case core.RefusedQuorumSilent:
 		silent, least := false, min(mon.configured.own.election, mon.configured.agreed.election)
 		raft.Peers(func(p *progress.Progress) {
-			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || p.Unfit && p.Match < st.Commit
+			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || (p.Unfit && p.Match < st.Commit)
 		})
 		holds = silent || some(adds) || mon.needsBlocked(&c, change)
 	}
@@ -187,7 +187,7 @@ func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) 
 		mon.fail(PropertyHalted, "it answers a request that came later: %v, %v", a.Kind, a.Reason)
 	}
 	switch done := a.Kind == replica.AnswerApplied; {
-	case q.kind == plan.OpTransfer && done && (a.Leader == 0 || q.target != 0 && a.Leader != q.target):
+	case q.kind == plan.OpTransfer && done && (a.Leader == 0 || (q.target != 0 && a.Leader != q.target)):
 		mon.fail(PropertyTransferAnswered,
 			"a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)",
 			q.target, a.Leader)

@@ -35,7 +35,7 @@ func TestUntrueAnswers(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w, _ := quietWorld(t, 1, nil)
 			tt.do(&w.hosts[w.leader()])
-			if got := w.failure; got == nil && tt.property.Name != "" || got != nil && got.Property != tt.property.Name {
+			if got := w.failure; (got == nil && tt.property.Name != "") || (got != nil && got.Property != tt.property.Name) {
 				t.Errorf("%+v, want %q", got, tt.property.Name)
 			}
 		})

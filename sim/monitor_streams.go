@@ -78,7 +78,7 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 		mon.checkSnapshotNeeded(&mon.w.hosts[m.To-1])
 	}
 	o.repeats++
-	if o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
+	if o.chunk != c.Snapshot.EntryID || (o.offset != c.Offset && want > 0) {
 		o.repeats = 0
 		o.wentBack = o.chunk == c.Snapshot.EntryID && c.Offset < o.offset
 	}
@@ -107,7 +107,7 @@ func (mon *replicaMonitor) streamAnswered(m *core.Message, s *core.SoftState) (p
 	o, from := mon.sender(s.Term, m.From), &mon.w.hosts[m.From-1]
 	// Append responses from a replica whose disk has lost data may be ignored.
 	if m.Kind == core.KindInstallSnapshotResponse ||
-		m.Kind == core.KindAppendEntriesResponse && o.streams && !m.AppendEntriesResponse.Reject && !from.torn && !from.lost {
+		(m.Kind == core.KindAppendEntriesResponse && o.streams && !m.AppendEntriesResponse.Reject && !from.torn && !from.lost) {
 		o.fresh, p = false, mon.peer(m.From)
 	}
 	return p
@@ -137,9 +137,9 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	wait := 2*uint64(mon.w.scenario.HeartbeatTicks)<<min(repeats, chunkDoublings) + 2*uint64(s.TripTicks)
 	limits := mon.replica.Core().Settings().Limits
 	switch {
-	case forChunk && p.Match >= s.ID.Index || !forChunk && p.Match+1 >= mon.replica.Core().FirstStored():
+	case (forChunk && p.Match >= s.ID.Index) || (!forChunk && p.Match+1 >= mon.replica.Core().FirstStored()):
 		fetches := mon.replica.Fetches() && p.Next < mon.replica.Core().Status().First
-		if goesOn || p.State == progress.Probe && !p.ProbeSent && !fetches {
+		if goesOn || (p.State == progress.Probe && !p.ProbeSent && !fetches) {
 			mon.fail(PropertySnapshotProgress,
 				"after %v it knows that replica %d no longer needs the snapshot up to %v, but sends no entries", m, m.From, s.ID)
 		}
@@ -149,7 +149,7 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	case same && a.Received > s.Offset && o.end > a.Received &&
 		(s.Window > 0 || limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes)):
 		o.sentAt, o.repeats = mon.clock.Delivered, 0 // later chunks are in flight
-	case same && (a.Received > s.Offset || a.Received < s.Offset && (a.Received == 0 || s.Repeats > 0 && a.Sent >= s.RewoundAt)):
+	case same && (a.Received > s.Offset || (a.Received < s.Offset && (a.Received == 0 || (s.Repeats > 0 && a.Sent >= s.RewoundAt)))):
 		if !o.fresh || o.offset != a.Received {
 			mon.fail(PropertySnapshotProgress,
 				"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",
@@ -184,7 +184,7 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 			done := p.Match >= min(o.stream.Index, first-1, s.first-1)
 			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin() || useless || o.stream.Index <= mon.unreadable
 			marker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
-			if !done && !gone && !(streams && (marker || crowded && o.stream.Index == s.latest)) {
+			if !done && !gone && !(streams && (marker || (crowded && o.stream.Index == s.latest))) {
 				mon.fail(PropertySnapshotProgress,
 					"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", o.stream, p.ID)
 			}
@@ -203,7 +203,7 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 			mon.fail(PropertySnapshotProgress,
 				"replica %d responds, and has needed a snapshot for %d ticks, but is sent none", p.ID, now+1-o.needsSince)
 		}
-		older = older || streams && p.Stream.ID.Index < st.Snapshot.Index
+		older = older || (streams && p.Stream.ID.Index < st.Snapshot.Index)
 		o.streams, o.stream, o.boot, o.quiet = streams, p.Stream.ID, p.Boot, uint64(p.QuietTicks)
 	})
 	s.at, s.latest = now, st.Snapshot.Index

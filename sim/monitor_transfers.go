@@ -91,7 +91,7 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 	c, now := mon.replica.Core().Configuration(), mon.clock.Delivered
 	heard := func(id core.ReplicaID) bool {
 		peer, at := &mon.w.hosts[id-1], t.heard[id-1]
-		return id == mon.id || at != 0 && now+1-at < mon.electionTicksMin() && !peer.lost
+		return id == mon.id || (at != 0 && now+1-at < mon.electionTicksMin() && !peer.lost)
 	}
 	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, heard) {
 		mon.fail(PropertyLeaderKept,

@@ -47,7 +47,7 @@ func (h *host) situation(m *core.Message) Situation {
 	for _, flag := range [...]bool{
 		m.Term < st.Term,
 		m.Term > st.Term,
-		st.DurableTerm < st.Term || st.Persisted < st.Last.Index && st.Last.Term < m.Term, // an overdue write
+		st.DurableTerm < st.Term || (st.Persisted < st.Last.Index && st.Last.Term < m.Term), // an overdue write
 		st.Commit < c.Index,
 		spec.Joint(&c),
 		!spec.Votes(&c, h.id),

@@ -97,7 +97,7 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 			return replica.Opened{}, fmt.Errorf("sim: no storage")
 		}
 	}
-	if err != nil && (t.corrupt || t.log != nil && t.log.Files.Room > 0 && errors.Is(err, replica.ErrFull)) {
+	if err != nil && (t.corrupt || (t.log != nil && t.log.Files.Room > 0 && errors.Is(err, replica.ErrFull))) {
 		t.tries++
 		return found, err
 	}
@@ -284,7 +284,7 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 		return err
 	}
 	if wr.ChunkSet {
-		t.lowSpace = full || t.lowSpace && wr.Chunk.Offset > 0
+		t.lowSpace = full || (t.lowSpace && wr.Chunk.Offset > 0)
 	}
 	failed := wr.SnapshotFailed
 	if failed && !t.lowSpace {

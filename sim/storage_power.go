@@ -24,7 +24,7 @@ func (t *shadowedStorage) burn(call func() error) error {
 	last := "" // the moment between two calls is reached by other faults
 	files.Fault = func(o vfs.Op) vfs.Fault {
 		name := o.Name + "/"
-		if o.Kind == vfs.OpRead || t.fuse == 0 || name == last && o.Kind == vfs.OpWrite {
+		if o.Kind == vfs.OpRead || t.fuse == 0 || (name == last && o.Kind == vfs.OpWrite) {
 			return vfs.FaultNone
 		}
 		if last != "" {

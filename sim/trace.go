@@ -409,7 +409,7 @@ const (
 // inTimeline reports whether an event with the given first word belongs in the timeline. Restores are the only tasks
 // that do, because a wrong state often begins with one.
 func inTimeline(kind TraceKind, first uint64) bool {
-	return timelineKinds>>kind&1 != 0 || kind == TraceTask && first == uint64(replica.TaskRestore)
+	return timelineKinds>>kind&1 != 0 || (kind == TraceTask && first == uint64(replica.TaskRestore))
 }
 
 func (s *timeline) add(e *TraceEvent) {

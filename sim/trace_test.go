@@ -73,7 +73,7 @@ func TestTraceTellsEverything(t *testing.T) {
 					t.Fatalf("seed %d: nobody sent it: %s", seed, e.Render())
 				}
 			case sim.TraceLost:
-				if e.Message == nil && !strings.Contains(e.Detail, " c") || e.Detail == "" {
+				if (e.Message == nil && !strings.Contains(e.Detail, " c")) || e.Detail == "" {
 					t.Fatalf("seed %d: what is lost, and why? %s", seed, e.Render())
 				}
 				if e.Message != nil {

@@ -51,7 +51,7 @@ func TestEngineUsesOnlyInterfaces(t *testing.T) {
 		}
 		file := fset.Position(obj.Pos()).Filename
 		switch to := family(file); {
-		case to == from || to == "engine" || to == "wiring" && obj.Name() == "wire":
+		case to == from || to == "engine" || (to == "wiring" && obj.Name() == "wire"):
 		case slices.Contains(mayUse[from], to):
 			crossings++
 		default:

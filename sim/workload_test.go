@@ -20,7 +20,7 @@ func TestSessionsEndInTime(t *testing.T) {
 			w.workload.(*kvload.Workload).SessionModel.Ticks += uint64(early)
 			w.startHosts()
 			w.runUntil(5e9)
-			found = found || w.failure != nil && w.failure.Property == PropertySessions.Name
+			found = found || (w.failure != nil && w.failure.Property == PropertySessions.Name)
 		}
 		if found != (early != 0) {
 			t.Errorf("%d ticks too early: found %v", early, found)

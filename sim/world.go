@@ -176,7 +176,7 @@ func (w *world) runUntil(until uint64) {
 
 // stopped reports whether the run has reached Options.Until, or Options.Stop has ended it.
 func (w *world) stopped() bool {
-	return w.result.Abandoned || w.options.Until != 0 && w.steps+1 >= w.options.Until
+	return w.result.Abandoned || (w.options.Until != 0 && w.steps+1 >= w.options.Until)
 }
 
 // fail records a violation. Only the first one is kept, because later ones may be its consequences.

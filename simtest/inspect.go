@@ -55,7 +55,7 @@ func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *campaign.Single
 		r := target.Repro
 		// The command of a seed or of a fuzzer's input names a subtest.
 		own, _, _ := strings.Cut(testCommand(s.pkg, s.test), "' ")
-		if r.Repeat != "" && !strings.Contains(r.Repeat, own) || (r.Workload != "") != (c.Workload != nil) {
+		if (r.Repeat != "" && !strings.Contains(r.Repeat, own)) || (r.Workload != "") != (c.Workload != nil) {
 			t.Skipf("%s names a run of another test: %s", envReplay, r.Repeat)
 		}
 		single.Seed, single.Focus, single.Repro, single.Folder = r.Seed, r.Focus, r, target.Folder

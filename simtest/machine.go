@@ -156,9 +156,9 @@ func (s *Spec[M]) check() error {
 	switch {
 	case (s.New == nil) == (s.Open == nil):
 		return errors.New("simtest: the Spec needs New or Open, but not both")
-	case s.Command != nil && s.NextCommand != nil || s.Query != nil && s.NextQuery != nil:
+	case (s.Command != nil && s.NextCommand != nil) || (s.Query != nil && s.NextQuery != nil):
 		return errors.New("simtest: the Spec has both Command and NextCommand, or both Query and NextQuery")
-	case (s.Command == nil && s.NextCommand == nil) == (s.Caller == nil) || s.Caller != nil && (s.Query != nil || s.NextQuery != nil):
+	case (s.Command == nil && s.NextCommand == nil) == (s.Caller == nil) || (s.Caller != nil && (s.Query != nil || s.NextQuery != nil)):
 		return errors.New("simtest: the Spec needs Command, with an optional Query, or else Caller")
 	case s.Operations < 0 || s.Operations > operationsMax:
 		return fmt.Errorf("simtest: Spec.Operations is %d: it must be from 1 to %d, or 0 for the default of %d",

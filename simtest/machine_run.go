@@ -141,7 +141,7 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 		run := func() *sim.Options { return m.options(seed, all) }
 		out := campaign.OutcomeOf(sim.Run(run()), "")
 		failed := all.failedRun()
-		if failed == nil && !out.Failed() || m.failed.Swap(true) {
+		if (failed == nil && !out.Failed()) || m.failed.Swap(true) {
 			return
 		}
 		out.Command = m.seedCommand(seed)

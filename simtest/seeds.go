@@ -209,7 +209,7 @@ func flagIsOn(name string) bool {
 
 // plainRune replaces the characters of a test's name that are not suitable for a file name.
 func plainRune(r rune) rune {
-	if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-=", r) {
+	if (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || strings.ContainsRune("._-=", r) {
 		return r
 	}
 	return '_'

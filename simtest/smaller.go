@@ -118,7 +118,7 @@ func withTraffic(s sim.Scenario, operations int, random *rand.Rand) *sim.Scenari
 	t := &s.Traffic
 	t.OperationsMax, t.Clients, t.RatePerSecond = operations, 1+random.IntN(4), 1<<random.IntN(7)
 	needs := uint64(operations+1)*1e9/t.RatePerSecond + 1e9
-	if s.Faults == 0 && len(s.Schedule) == 0 || needs > s.FaultNanos {
+	if (s.Faults == 0 && len(s.Schedule) == 0) || needs > s.FaultNanos {
 		s.FaultNanos = needs
 	} else if len(s.Schedule) == 0 {
 		s.FaultNanos = max(needs, s.FaultNanos>>random.IntN(5))

@@ -52,7 +52,7 @@ type upgradeCounts struct {
 //     log, whichever builds its state has passed through.
 func Upgrade(t *testing.T, spec UpgradeSpec) {
 	t.Helper()
-	if spec.Old == nil || spec.New == nil || spec.Command == nil && spec.NextCommand == nil || spec.Config.Workload != nil {
+	if spec.Old == nil || spec.New == nil || (spec.Command == nil && spec.NextCommand == nil) || spec.Config.Workload != nil {
 		t.Fatal("simtest: the UpgradeSpec needs Old, New and Command, and its Config must not set Workload")
 	}
 	c := spec.Config

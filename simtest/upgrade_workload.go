@@ -174,7 +174,7 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	}
 	agree := func(input, a, b []byte) bool {
 		w.counts.replies.Add(1)
-		return bytes.Equal(a, b) || w.spec.Agree != nil && w.spec.Agree(input, a, b)
+		return bytes.Equal(a, b) || (w.spec.Agree != nil && w.spec.Agree(input, a, b))
 	}
 	r.digests[newBuild] = newer.Digest()
 	if r.version <= w.oldVersion {

@@ -57,7 +57,7 @@ func (m *Mem) Durable() *Mem {
 // its operations, in order.
 func related(moved []move) (groups [][]int) {
 	share := func(a, b move) bool {
-		return a.from != "" && (a.from == b.from || a.from == b.to) || a.to != "" && (a.to == b.from || a.to == b.to)
+		return (a.from != "" && (a.from == b.from || a.from == b.to)) || (a.to != "" && (a.to == b.from || a.to == b.to))
 	}
 	for i, v := range moved {
 		group := []int{}

@@ -521,7 +521,7 @@ func TestCrashWhileRepairing(t *testing.T) {
 					ops := 0
 					files.Fault = func(o vfs.Op) vfs.Fault {
 						ops++
-						if ops > point && (fault == vfs.FaultError || o.Kind == vfs.OpWrite && strings.HasPrefix(o.Name, "log-")) {
+						if ops > point && (fault == vfs.FaultError || (o.Kind == vfs.OpWrite && strings.HasPrefix(o.Name, "log-"))) {
 							return fault
 						}
 						return vfs.FaultNone
@@ -539,7 +539,7 @@ func TestCrashWhileRepairing(t *testing.T) {
 					} {
 						o, text := w.judge(files.Crash(choose), want, before)
 						count[o]++
-						if o == outcomeWrong || o == outcomeLost && undisturbed != outcomeLost {
+						if o == outcomeWrong || (o == outcomeLost && undisturbed != outcomeLost) {
 							t.Fatalf("%s damaged at %d, operation %d of the start fails (%v): %s", name, at, point, fault, text)
 						}
 					}

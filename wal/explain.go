@@ -37,7 +37,7 @@ const (
 // Concerns reports whether the frame appends, truncates or replaces an entry in the range from first to last. An
 // unreadable frame concerns every range.
 func (f *Frame) Concerns(first, last core.Index) bool {
-	return f.Damage == DamageLost || f.first <= last && f.last >= first
+	return f.Damage == DamageLost || (f.first <= last && f.last >= first)
 }
 
 // ExplainLog calls each for every frame of the log in order, and then for the frames in quarantined segments. It stops
@@ -55,7 +55,7 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	for _, aside := range []bool{false, true} {
 		for _, name := range names {
 			n, ok := segmentNumber(strings.TrimPrefix(name, damagedPrefix))
-			if !ok || isDamaged(name) != aside || !aside && n < s.firstSegment {
+			if !ok || isDamaged(name) != aside || (!aside && n < s.firstSegment) {
 				continue
 			}
 			data, err := readAll(dir, name)

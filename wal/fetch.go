@@ -126,7 +126,7 @@ func (r *fetcher) read(landmarks []landmark) error {
 func (r *fetcher) next() core.Index { return r.First + core.Index(len(r.Entries)) }
 
 func (r *fetcher) done() bool {
-	return r.full || r.next() > r.Last || r.budget <= 0 && len(r.Entries) > 0
+	return r.full || r.next() > r.Last || (r.budget <= 0 && len(r.Entries) > 0)
 }
 
 // readFrom takes the entries up to last from the frames of a landmark.

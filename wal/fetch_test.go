@@ -70,7 +70,7 @@ func (l *backlogLog) fetch(first core.Index, bytesMax uint64) *replica.Fetch {
 		e := &f.Entries[i]
 		chain = e.Chain(chain)
 		bytes += e.Bytes()
-		if chain != l.all[int(first)+i].Digest || i > 0 && bytes > bytesMax {
+		if chain != l.all[int(first)+i].Digest || (i > 0 && bytes > bytesMax) {
 			l.t.Fatalf("a fetch of %d bytes from entry %d returns %v as number %d", bytesMax, first, e.EntryID, i+1)
 		}
 	}
@@ -288,7 +288,7 @@ func TestUnreadableSegmentFailsOnlyTheFetch(t *testing.T) {
 			l := newBacklogLog(t)
 			l.fill(10)
 			damage(l.files)
-			if f := l.fetch(1, 1<<20); len(f.Entries) > 0 || f.Err == nil || name == "corrupt" && !errors.Is(f.Err, replica.ErrCorrupt) {
+			if f := l.fetch(1, 1<<20); len(f.Entries) > 0 || f.Err == nil || (name == "corrupt" && !errors.Is(f.Err, replica.ErrCorrupt)) {
 				t.Errorf("%d entries, error %v", len(f.Entries), f.Err)
 			}
 			l.fill(1)

@@ -21,10 +21,10 @@ func (l *Log) tailCheck() uint64 {
 
 // syncJournal makes the buffered records durable in the journal, and reports whether that completes a Sync.
 func (l *Log) syncJournal() bool {
-	if l.journal == nil || len(l.content) == 0 && !l.commitChanged || l.synced != l.next.number-1 || l.voted {
+	if l.journal == nil || (len(l.content) == 0 && !l.commitChanged) || l.synced != l.next.number-1 || l.voted {
 		return false
 	}
-	if len(l.released) > 0 || l.damaged && l.state.hard.Missing == (core.EntryID{}) {
+	if len(l.released) > 0 || (l.damaged && l.state.hard.Missing == (core.EntryID{})) {
 		return false // files may be removed only when the log's own files do without them
 	}
 	l.deferred = true // even a Store that fails may leave the tail behind
@@ -37,7 +37,7 @@ func (l *Log) syncJournal() bool {
 
 // checkpointBefore syncs the log if w may write the state. The state's commit index must not exceed the log's own files.
 func (l *Log) checkpointBefore(w *replica.Write) error {
-	if !l.deferred || !w.HardStateSet || !l.changesBallot(&w.HardState) && l.fits(0) {
+	if !l.deferred || !w.HardStateSet || (!l.changesBallot(&w.HardState) && l.fits(0)) {
 		return nil
 	}
 	if err := l.flush(); err != nil {

@@ -79,7 +79,7 @@ func TestEveryCrashPointOfAMark(t *testing.T) {
 		var acknowledged []int64 // the ends of the frames
 		points := uint64(0)
 		w, s := markingWorkload(every, markBytes, func(op vfs.Op) vfs.Fault {
-			if len(acknowledged) == 0 || w.log.marking == nil && !slices.Contains(stateNames[:], op.Name) {
+			if len(acknowledged) == 0 || (w.log.marking == nil && !slices.Contains(stateNames[:], op.Name)) {
 				return vfs.FaultNone
 			}
 			now, allowed := w.files.Clone(), w.allowed()

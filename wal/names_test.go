@@ -116,7 +116,7 @@ func TestDamagedCopiesAreToldOf(t *testing.T) {
 			w.files.Restart()
 			l := New(w.files, Options{})
 			o, err := l.Open()
-			if err != nil || len(o.Repairs) != want || want > 0 && (o.Repairs[0].Kind != replica.RepairCopy || o.Repairs[0].File != name) {
+			if err != nil || len(o.Repairs) != want || (want > 0 && (o.Repairs[0].Kind != replica.RepairCopy || o.Repairs[0].File != name)) {
 				t.Errorf("%s: start %d finds %v: %v", name, start+1, o.Repairs, err)
 			}
 			if err := l.Close(); err != nil {

@@ -185,7 +185,7 @@ func (m *image) replay(b []byte, first bool) string {
 			m.size = int64(le.Uint64(b))
 			b = b[8:]
 			at := positionIn(b)
-			if !m.begun || m.hole && m.trail.count == 0 && at.Index == m.base.Index {
+			if !m.begun || (m.hole && m.trail.count == 0 && at.Index == m.base.Index) {
 				m.base, m.begun, m.hole = at, true, false
 			} else if at != m.last() {
 				return "the segment does not continue the one before"

@@ -647,7 +647,7 @@ func (l *Log) removeOthers() error {
 		}
 		n, segment := segmentNumber(name)
 		isFree := slices.ContainsFunc(l.free, func(f freeSegment) bool { return f.number == n })
-		if segment && (n >= l.state.firstSegment && n <= l.state.segments || isFree) {
+		if segment && ((n >= l.state.firstSegment && n <= l.state.segments) || isFree) {
 			continue
 		}
 		k, snapshot := snapshotNumber(name)

@@ -63,7 +63,7 @@ func (l *Log) rebuildHeader(n uint64, data []byte, at int) []byte {
 }
 
 func isZero(b []byte) bool {
-	return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1])
+	return len(b) == 0 || (b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]))
 }
 
 // headerAt returns the header of the frame that follows those read so far, if it is there.
@@ -76,7 +76,7 @@ func (l *Log) headerAt(n uint64, data []byte, at int) (frame, bool) {
 }
 
 func (l *Log) follows(f *frame) bool {
-	return l.next.number == 0 || f.number == l.next.number && f.before == l.next.before
+	return l.next.number == 0 || (f.number == l.next.number && f.before == l.next.before)
 }
 
 // contentAt returns the content of the frame whose header is at an offset, or nil if the content is incomplete or

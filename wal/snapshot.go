@@ -161,7 +161,7 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 		l.incoming = &incoming{stored: k, to: to, failed: err}
 	}
 	in := l.incoming
-	if in == nil || !in.Same(&c.Snapshot) || in.failed == nil && c.Offset != in.to.sum.Size() {
+	if in == nil || !in.Same(&c.Snapshot) || (in.failed == nil && c.Offset != in.to.sum.Size()) {
 		return nil, fmt.Errorf("%w: chunk of snapshot %v at offset %d does not continue the previous one",
 			replica.ErrWriteOrder, c.Snapshot.EntryID, c.Offset)
 	}

@@ -91,7 +91,7 @@ func (w *writer) writeChunk(c *core.SnapshotChunk) error {
 		data = data[p.Length:]
 
 		var err error
-		whole := len(w.block) == 0 && (p.Length == blockBytes || c.Last && len(data) == 0)
+		whole := len(w.block) == 0 && (p.Length == blockBytes || (c.Last && len(data) == 0))
 		if whole && p.IsCompressed() {
 			_, _ = w.sum.Write(part)
 			err = w.put(p.Bytes, true)

@@ -59,7 +59,7 @@ func (l *Log) disposeSnapshot(n uint64) error {
 
 	// Only l.image knows the end by now. l.here shares its positions, which a reset of the log has discarded.
 	corrupt := errors.Is(err, replica.ErrCorrupt)
-	if corrupt && l.isForeignSnapshot(n) || err == nil && l.wasClosed && s.Index > l.image.end().Index {
+	if (corrupt && l.isForeignSnapshot(n)) || (err == nil && l.wasClosed && s.Index > l.image.end().Index) {
 		l.unclaimed = append(l.unclaimed, name)
 		return l.dir.Rename(name, unclaimedPrefix+name)
 	}

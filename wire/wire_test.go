@@ -182,7 +182,7 @@ func TestEveryFieldTravels(t *testing.T) {
 		m := sample(core.KindReadIndex)
 		b := AppendMessage(nil, &m)
 		b[1] = byte(kind)
-		if err := DecodeMessage(reseal(b), &m); err == nil && kind != core.KindReadIndex || kind == 0 && !errors.Is(err, ErrKind) {
+		if err := DecodeMessage(reseal(b), &m); (err == nil && kind != core.KindReadIndex) || (kind == 0 && !errors.Is(err, ErrKind)) {
 			t.Errorf("kind %d with the body of a ReadIndex: %v", kind, err)
 		}
 	}

@@ -146,7 +146,7 @@ func TestImportNeverTakesAnOlderSnapshot(t *testing.T) {
 		must(t, damage(dirs[0], dirs[1]))
 		for _, from := range []raft.SnapshotStore{store, reversed{store}} {
 			meta, err := hashicorp.Import(from, server.Config{ID: 1, Cluster: 0x5ea, Dir: t.TempDir()}, "127.0.0.1:1")
-			if (err == nil) != (name == "none") || err == nil && meta.Index != 200 {
+			if (err == nil) != (name == "none") || (err == nil && meta.Index != 200) {
 				t.Errorf("%s, %T: imported %+v, %v", name, from, meta, err)
 			}
 		}

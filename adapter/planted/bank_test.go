@@ -46,7 +46,7 @@ func (b *bank) Update(e statemachine.Entry) (statemachine.Result, error) {
 		if len(names) > 0 {
 			b.Balances[slices.MinFunc(names, func(x, y string) int { return b.Balances[x] - b.Balances[y] })] += amount
 		}
-	case slices.Contains(b.Frozen, name) || verb == "withdraw" && !enough:
+	case slices.Contains(b.Frozen, name) || (verb == "withdraw" && !enough):
 		return statemachine.Result{Data: []byte("refused")}, nil
 	case verb == "freeze":
 		b.Frozen = append(b.Frozen, name)
@@ -124,7 +124,7 @@ func (bankModel) Step(state any, input, output []byte) (any, bool, error) {
 		if poorest != "" {
 			s[poorest] += amount
 		}
-	case s["!"+name] != 0 || verb == "withdraw" && s[name] < amount:
+	case s["!"+name] != 0 || (verb == "withdraw" && s[name] < amount):
 		want = "0 refused"
 	case verb == "freeze":
 		s["!"+name] = 1

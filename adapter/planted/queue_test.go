@@ -53,7 +53,7 @@ func (q *queue) Apply(index, now uint64, command, reply []byte) []byte {
 		return fmt.Append(reply, "job ", j.ID)
 	}
 	i := slices.IndexFunc(q.Jobs, func(j job) bool { return j.ID == id })
-	if i < 0 || q.Jobs[i].Worker == "" || q.Jobs[i].Worker != worker && bug != "queue-any-worker" {
+	if i < 0 || q.Jobs[i].Worker == "" || (q.Jobs[i].Worker != worker && bug != "queue-any-worker") {
 		return append(reply, "lost"...)
 	}
 	q.Jobs = slices.Delete(q.Jobs, i, i+1)

@@ -164,7 +164,7 @@ func (r *run) all(ctx context.Context) error {
 	for round := range r.rounds {
 		for _, s := range r.setups {
 			for _, c := range r.contestants {
-				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || s.Once && round > 0 {
+				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || (s.Once && round > 0) {
 					continue
 				}
 				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}.runInChild(r.procs)

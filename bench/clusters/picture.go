@@ -25,7 +25,7 @@ func (r *run) curves() (all []curve, clients []string) {
 		return nil, nil
 	}
 	s := r.setups[i]
-	loads := slices.DeleteFunc(slices.Clone(s.Loads), func(l load) bool { return l.Read || l.Rate > 0 || l.Clients > 1 && !l.Async })
+	loads := slices.DeleteFunc(slices.Clone(s.Loads), func(l load) bool { return l.Read || l.Rate > 0 || (l.Clients > 1 && !l.Async) })
 	for _, l := range loads {
 		clients = append(clients, report.Thousands(l.Clients))
 	}

@@ -81,7 +81,7 @@ func main() {
 	flag.DurationVar(&l.duration, "time", 0, "length of one measurement (default: each part's own)")
 	out := flag.String("out", "", "also replace the parts' tables in this Markdown `file`")
 	flag.Parse()
-	if flag.NArg() > 0 || l.keys < 0 || l.rounds < 0 || l.duration != 0 && l.duration < durationMin {
+	if flag.NArg() > 0 || l.keys < 0 || l.rounds < 0 || (l.duration != 0 && l.duration < durationMin) {
 		usage(fmt.Sprint("want no arguments, positive -keys and -rounds, and a -time of at least ", durationMin))
 	}
 

@@ -96,7 +96,7 @@ func (r *Bug) Hunt(ctx context.Context, program, unmutated string, o HuntOptions
 		if err := r.huntPiece(ctx, program, unmutated, &o, f, piece); err != nil {
 			return nil, fmt.Errorf("%s: hunt from %d: %w", r.ID, o.Base, err)
 		}
-		cut := o.CPU > 0 && f.CPUSeconds < o.CPU.Seconds() || o.CPU == 0 && f.passedOver() != before
+		cut := (o.CPU > 0 && f.CPUSeconds < o.CPU.Seconds()) || (o.CPU == 0 && f.passedOver() != before)
 		if f.Found || f.Seeds >= o.Seeds || !cut || len(f.FailsWithoutBug) == campaign.FailuresMax {
 			return f, nil
 		}
@@ -265,7 +265,7 @@ func runProgram(ctx context.Context, program string, args, env []string, lines *
 	if readErr != nil {
 		return code, fmt.Errorf("exit code %d: %w\n%s", code, readErr, tail(stderr.Bytes()))
 	}
-	if code == campaign.ExitUsage || code < 0 || lines.summary == nil && lines.run == nil {
+	if code == campaign.ExitUsage || code < 0 || (lines.summary == nil && lines.run == nil) {
 		return code, fmt.Errorf("exit code %d\n%s", code, tail(stderr.Bytes()))
 	}
 	return code, nil

@@ -196,7 +196,7 @@ func (f *finder) droppable(n ast.Stmt, parent ast.Node) bool {
 	case *ast.IncDecStmt:
 		return true
 	case *ast.BranchStmt:
-		return n.Tok == token.CONTINUE || n.Tok == token.BREAK && n.Label == nil
+		return n.Tok == token.CONTINUE || (n.Tok == token.BREAK && n.Label == nil)
 	case *ast.ReturnStmt:
 		return len(n.Results) == 0 && n != f.last
 	}

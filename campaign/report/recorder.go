@@ -278,7 +278,7 @@ func (r *Recorder) journey(from, to int, text string, damaged bool) (number int)
 		if n <= r.dropped {
 			continue
 		}
-		if s := &r.events[n-r.dropped-1]; s.replica == from && s.peer == to && (s.text == clip(text, textMax) || damaged && s.damaged) {
+		if s := &r.events[n-r.dropped-1]; s.replica == from && s.peer == to && (s.text == clip(text, textMax) || (damaged && s.damaged)) {
 			r.sent = slices.Delete(r.sent, i, i+1)
 			return n
 		}

@@ -95,7 +95,7 @@ func muted() *sim.Options {
 type starving struct{ replica.Host }
 
 func (h starving) Send(m *core.Message) {
-	if m.To != 3 || len(m.AppendEntries.Entries) == 0 && m.InstallSnapshot == nil {
+	if m.To != 3 || (len(m.AppendEntries.Entries) == 0 && m.InstallSnapshot == nil) {
 		h.Host.Send(m)
 	}
 }

@@ -57,7 +57,7 @@ func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 // fair reports whether s may replace old. Scenario.Check also allows scenarios in which correct code fails: a disk or a
 // link too slow for any election, or a nemesis that lets no time pass.
 func fair(old, s *sim.Scenario) bool {
-	if s.Check() != nil || s.Faults != 0 && s.Nemesis.EveryNanos < min(old.Nemesis.EveryNanos, s.TickNanos) {
+	if s.Check() != nil || (s.Faults != 0 && s.Nemesis.EveryNanos < min(old.Nemesis.EveryNanos, s.TickNanos)) {
 		return false
 	}
 	before := delays(old)

@@ -110,7 +110,7 @@ func (s *shrinker) leaveOut(plainer func()) {
 		}
 		s.shrinkTape(pieces)
 		if s.size() > before*7/8 {
-			if pieces > 2*before || s.size() > fragile && pieces > 8 {
+			if pieces > 2*before || (s.size() > fragile && pieces > 8) {
 				return
 			}
 			pieces *= 4

@@ -207,7 +207,7 @@ func (c *caller) operate(cmd *cobra.Command, name string, args []string) (err er
 		argument, _ = json.Marshal(args[0]) // A string always has an encoding.
 	}
 	var op service.Op[[]byte, []byte]
-	if o != nil && slices.Contains(o.Tags, openapi.Query) || o == nil && c.watch {
+	if (o != nil && slices.Contains(o.Tags, openapi.Query)) || (o == nil && c.watch) {
 		op = service.Query[struct{}, []byte, []byte](&c.remote, name, nil)
 	} else {
 		op = service.Command[struct{}, []byte, []byte](&c.remote, name, nil)

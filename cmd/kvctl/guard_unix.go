@@ -171,7 +171,7 @@ func (g *guard) watch(exits <-chan os.Signal) {
 		if g.status != nil && g.lingerEnd.IsZero() {
 			g.lingerEnd = now.Add(lingerTime)
 		}
-		if g.killAt.IsZero() && (g.lost || g.status != nil && !now.Before(g.lingerEnd)) {
+		if g.killAt.IsZero() && (g.lost || (g.status != nil && !now.Before(g.lingerEnd))) {
 			g.killAt = now.Add(g.ttl / 10)
 			if g.lost { // the guard may have noticed late
 				g.killAt = g.deadline.Add(g.ttl / 10)
@@ -228,7 +228,7 @@ func (g *guard) reap() bool {
 		case g.adopts:
 			return false
 		default:
-			return slices.ContainsFunc(g.doomed, running) || !g.shared && syscall.Kill(-g.cmd.Process.Pid, 0) == nil
+			return slices.ContainsFunc(g.doomed, running) || (!g.shared && syscall.Kill(-g.cmd.Process.Pid, 0) == nil)
 		}
 	}
 }

@@ -198,7 +198,7 @@ func (p *program) checkOneCluster(ctx context.Context, seen []replica) error {
 	var before replica
 	for _, at := range append(ready, ready[0]) {
 		if r, isReady := p.probe(ctx, at); isReady {
-			if r.Commit < before.Commit || before.History != "" && r.History == "" {
+			if r.Commit < before.Commit || (before.History != "" && r.History == "") {
 				return twoClusters(&before, &r)
 			}
 			before = r

@@ -45,7 +45,7 @@ func (r *lockRun) supervise(l *client.Lock, child *exec.Cmd, signals <-chan os.S
 	for lost := l.Context().Done(); ; {
 		select {
 		case s := <-signals:
-			if s != syscall.SIGINT && s != syscall.SIGQUIT || !inForeground() { // the terminal sends those to the whole group
+			if (s != syscall.SIGINT && s != syscall.SIGQUIT) || !inForeground() { // the terminal sends those to the whole group
 				tell(sendSignal, int64(s.(syscall.Signal)))
 			}
 		case <-lost:

@@ -52,7 +52,7 @@ func isScratch(file string) bool {
 		return false
 	}
 	head, ok := readHead(file)
-	return ok && head == [len(head)]byte{} || isBolt(file)
+	return (ok && head == [len(head)]byte{}) || isBolt(file)
 }
 
 func isBolt(file string) bool {

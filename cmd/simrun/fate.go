@@ -39,7 +39,7 @@ exit code is 1 if any of them still fails.`, fate.Tries),
 				return err
 			}
 			kept := fateline.Kept(s)
-			if out.Result.Tape == nil || out.Result.Failure == nil && (kept == nil || out.Loose) {
+			if out.Result.Tape == nil || (out.Result.Failure == nil && (kept == nil || out.Loose)) {
 				return notFailing(s, args[0])
 			}
 			ctx, stop := interruptible()

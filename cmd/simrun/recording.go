@@ -102,7 +102,7 @@ func (p *program) replayRecording(f *os.File, w watch, together *recording.Clust
 			fmt.Fprintln(out, "   input  role           term     last   commit  applied  what")
 		}
 		each = func(s *recording.Step) error {
-			if w.until > 0 && s.Number >= w.until || p.json {
+			if (w.until > 0 && s.Number >= w.until) || p.json {
 				return nil
 			}
 			st := s.Raft.Status()

@@ -192,7 +192,7 @@ func TestWhatIsNoConfiguration(t *testing.T) {
 		"plan to add":                   {Voters: set{1}, Learners: set{2}, Planned: []Planned{{AddVoter, 2}}},
 		"two plans for one, not sorted": {Voters: set{1, 3}, Learners: set{2}, Planned: []Planned{{Promote, 2}, {Remove, 1}}},
 	} {
-		if err := c.Check(); !errors.Is(err, ErrInvalid) || strings.HasPrefix(name, "too many") && !errors.Is(err, ErrTooMany) {
+		if err := c.Check(); !errors.Is(err, ErrInvalid) || (strings.HasPrefix(name, "too many") && !errors.Is(err, ErrTooMany)) {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}

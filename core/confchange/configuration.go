@@ -173,7 +173,7 @@ func (c *Configuration) Check() error {
 	}
 	for _, set := range [...][]ids.ReplicaID{c.Voters, c.Outgoing, c.Learners} {
 		for i, id := range set {
-			if id == 0 || id > IDMax || i > 0 && id <= set[i-1] {
+			if id == 0 || id > IDMax || (i > 0 && id <= set[i-1]) {
 				return fmt.Errorf("%w: the ids %v must be sorted, without duplicates, and from 1 to %d", ErrInvalid, set, uint64(IDMax))
 			}
 		}
@@ -185,7 +185,7 @@ func (c *Configuration) Check() error {
 	}
 	for i := range c.Members {
 		m := &c.Members[i]
-		if !c.Has(m.ID) || i > 0 && m.ID <= c.Members[i-1].ID || m.Address == "" && m.Priority == 0 ||
+		if !c.Has(m.ID) || (i > 0 && m.ID <= c.Members[i-1].ID) || (m.Address == "" && m.Priority == 0) ||
 			len(m.Address) > AddressBytesMax {
 			return fmt.Errorf("%w: %+v is not a member, is out of order, has neither address nor priority, or has too long an address", ErrInvalid, *m)
 		}
@@ -218,7 +218,7 @@ func (c *Configuration) checkPlanned() error {
 		case Demote, Remove:
 			ok = slices.Contains(c.Voters, op.ID)
 		}
-		if !ok || i > 0 && op.ID <= c.Planned[i-1].ID {
+		if !ok || (i > 0 && op.ID <= c.Planned[i-1].ID) {
 			return fmt.Errorf("%w: the planned %v of replica %d is impossible or out of order", ErrInvalid, op.Kind, op.ID)
 		}
 	}

@@ -252,7 +252,7 @@ func (w *Window) Full() bool {
 	if w.size >= messagesMin && (w.size >= w.messagesMax-w.withheldMessages || w.bytes >= w.bytesMax-w.withheldBytes) {
 		return true
 	}
-	return w.size >= w.messagesMax || w.size > 0 && w.bytes >= w.bytesMax
+	return w.size >= w.messagesMax || (w.size > 0 && w.bytes >= w.bytesMax)
 }
 
 // Room returns the remaining capacity in bytes. A single entry always fits into an empty window.

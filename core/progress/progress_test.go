@@ -52,7 +52,7 @@ func TestWindowAgreesWithAList(t *testing.T) {
 			} else if rapid.IntRange(0, 9).Draw(t, "resize") == 0 {
 				most = rapid.IntRange(1, 6).Draw(t, "messages")
 				w.Resize(uint32(most), rapid.Uint64Range(1, 80).Draw(t, "bytes max"))
-				if w.Full() != (len(list) >= most || len(list) > 0 && w.Room() == 0) {
+				if w.Full() != (len(list) >= most || (len(list) > 0 && w.Room() == 0)) {
 					t.Fatalf("full %t with %d of %d", w.Full(), len(list), most)
 				}
 				most = max(most, len(list))

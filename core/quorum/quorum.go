@@ -112,5 +112,5 @@ func (j Joint) Has(id ids.ReplicaID) bool {
 // Alone reports whether id is the only voter.
 func (j Joint) Alone(id ids.ReplicaID) bool {
 	return len(j.Incoming) == 1 && j.Incoming[0] == id &&
-		(len(j.Outgoing) == 0 || len(j.Outgoing) == 1 && j.Outgoing[0] == id)
+		(len(j.Outgoing) == 0 || (len(j.Outgoing) == 1 && j.Outgoing[0] == id))
 }

@@ -64,7 +64,7 @@ func (n *node) change(w http.ResponseWriter, r *http.Request, kind confchange.Op
 		return
 	}
 	address, err := io.ReadAll(http.MaxBytesReader(w, r.Body, confchange.AddressBytesMax))
-	if err != nil || kind == confchange.AddVoter && len(address) == 0 {
+	if err != nil || (kind == confchange.AddVoter && len(address) == 0) {
 		http.Error(w, "the body must be the replica's peer address", http.StatusBadRequest)
 		return
 	}

@@ -150,7 +150,7 @@ func (c *testCluster) read(want string) {
 			c.until(func(string) bool {
 				address := c.replicas[id].clients.Addr().String()
 				status, value, _ := call(c.t.Context(), http.MethodGet, address, fmt.Sprint("/keys/", key), "")
-				if status == http.StatusNotFound || status == http.StatusOK && value != want {
+				if status == http.StatusNotFound || (status == http.StatusOK && value != want) {
 					c.t.Fatalf("key %d at replica %d is %q, want %q", key, id, value, want)
 				}
 				return status == http.StatusOK

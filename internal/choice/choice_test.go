@@ -223,7 +223,7 @@ func TestPickFollowsItsWeights(t *testing.T) {
 		}
 		for i, c := range counts {
 			want := int(n * uint64(weights[i]) / total)
-			if slack := want/8 + 2; c < want-slack || c > want+slack || weights[i] == 0 && c > 0 {
+			if slack := want/8 + 2; c < want-slack || c > want+slack || (weights[i] == 0 && c > 0) {
 				t.Errorf("weights %v: alternative %d came %d times of %d, want about %d", weights, i, c, n, want)
 			}
 		}

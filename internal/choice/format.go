@@ -253,7 +253,7 @@ func (r *tapeReader) body() *Tape {
 	for i := range t.entries {
 		e := &t.entries[i]
 		at := expected[e.stream] + r.number("gap", maxUint32)
-		if at > maxUint32 || t.complete && at != expected[e.stream] {
+		if at > maxUint32 || (t.complete && at != expected[e.stream]) {
 			r.fail("gap")
 		}
 		e.occurrence = uint32(at)

@@ -488,7 +488,7 @@ func TestEveryAlternativeHasAByte(t *testing.T) {
 			t.Errorf("byte 0 means %d", w.byByte[0])
 		}
 		for i, n := range seen {
-			if n == 0 && weights[i] > 0 || n > 0 && weights[i] == 0 && i > 0 {
+			if (n == 0 && weights[i] > 0) || (n > 0 && weights[i] == 0 && i > 0) {
 				t.Errorf("weight %d of %d: %d bytes", weights[i], len(weights), n)
 			}
 			if n > 0 && int(w.byByte[w.firstByte[i]]) != i {

@@ -69,7 +69,7 @@ func (p process) program(name string) string {
 // Quote quotes s, if necessary, so that a POSIX shell reads it as one word.
 func Quote(s string) string {
 	special := func(r rune) bool {
-		alphanumeric := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
+		alphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
 		return !alphanumeric && !strings.ContainsRune("/._-+:=@%", r)
 	}
 	if s != "" && !strings.ContainsFunc(s, special) {

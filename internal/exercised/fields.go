@@ -66,7 +66,7 @@ func (s *Set) note(v reflect.Value) {
 
 	for i := range v.NumField() {
 		f := v.Field(i)
-		empty := f.IsZero() || f.Kind() == reflect.Slice && f.Len() == 0
+		empty := f.IsZero() || (f.Kind() == reflect.Slice && f.Len() == 0)
 		if !empty {
 			s.has[first+i] = true
 			s.note(f)

@@ -278,7 +278,7 @@ func TestOnlyAClosedLogOpensWithoutTheJournal(t *testing.T) {
 		for i, want := range []error{nil, logtail.ErrJournaled} {
 			dir := must(osfs.Open(filepath.Join(root, fmt.Sprint(i), "log")))
 			defer dir.Close()
-			if v := must(wal.Verify(dir)); (v.Start == wal.StartRefuses) != (want != nil) || want != nil && !strings.Contains(v.Next, "journal") {
+			if v := must(wal.Verify(dir)); (v.Start == wal.StartRefuses) != (want != nil) || (want != nil && !strings.Contains(v.Next, "journal")) {
 				t.Errorf("group %d: %+v", i, v)
 			}
 			if err := wal.ExplainLog(dir, func(*wal.Frame) error { return nil }); !errors.Is(err, want) {
@@ -286,7 +286,7 @@ func TestOnlyAClosedLogOpensWithoutTheJournal(t *testing.T) {
 			}
 			log := wal.New(dir, wal.Options{})
 			defer log.Close()
-			if o, err := log.Open(); !errors.Is(err, want) || want == nil && len(o.State.Entries) != 3 {
+			if o, err := log.Open(); !errors.Is(err, want) || (want == nil && len(o.State.Entries) != 3) {
 				t.Errorf("group %d opens with %d entries and %v, want %v", i, len(o.State.Entries), err, want)
 			}
 		}

@@ -273,7 +273,7 @@ func TestLayers(t *testing.T) {
 			reach(f, verification, f.name, map[string]bool{})
 		}
 		// service.NewClient takes the store's client.Config, which is released.
-		if below(f.dir, "internal/servicekit", "service/internal") || f.dir == "service" && f.name != "service/client.go" || f.dir == "server" {
+		if below(f.dir, "internal/servicekit", "service/internal") || (f.dir == "service" && f.name != "service/client.go") || f.dir == "server" {
 			reach(f, []string{"kv", "kvserver", "client"}, f.name, map[string]bool{})
 		}
 	}

@@ -102,7 +102,7 @@ func unitLast(name string) bool {
 		words = words[:len(words)-1]
 	}
 	for i, w := range words {
-		if slices.Contains(jsonNoUnit, w) || slices.Contains(jsonUnits, w) && i < len(words)-1 {
+		if slices.Contains(jsonNoUnit, w) || (slices.Contains(jsonUnits, w) && i < len(words)-1) {
 			return false
 		}
 	}

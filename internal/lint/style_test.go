@@ -11,8 +11,19 @@ import (
 	"testing"
 )
 
-// A reader who skims conditions must not miss an effect. The rule holds for all modules, and for tests too.
+// A reader who skims conditions must not miss an effect.
 func TestNoStatementIsFoldedIntoACondition(t *testing.T) {
+	checkStyle(t, foldedStatements, "put this statement on a line of its own, before the if or switch")
+}
+
+// A reader must not have to work out the precedence of a condition.
+func TestAndWithinOrHasParentheses(t *testing.T) {
+	checkStyle(t, bareConjunctions, "put parentheses around this operand of ||, as in a || (b && c)")
+}
+
+// checkStyle reports each place that find returns, with the remedy. It reads all modules, and their tests too.
+func checkStyle(t *testing.T, find func(*ast.File) []token.Pos, remedy string) {
+	t.Helper()
 	fset := token.NewFileSet()
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -30,8 +41,8 @@ func TestNoStatementIsFoldedIntoACondition(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		for _, pos := range foldedStatements(file) {
-			t.Errorf("%s: put this statement on a line of its own, before the if or switch", fset.Position(pos))
+		for _, pos := range find(file) {
+			t.Errorf("%s: %s", fset.Position(pos), remedy)
 		}
 		return nil
 	})
@@ -109,6 +120,46 @@ func TestFoldedStatementsAreRecognized(t *testing.T) {
 		}
 		if got := len(foldedStatements(file)) > 0; got != folded {
 			t.Errorf("%s: folded is %t, want %t", statement, got, folded)
+		}
+	}
+}
+
+// bareConjunctions finds the operands of || that are an && without parentheses.
+func bareConjunctions(file *ast.File) []token.Pos {
+	var found []token.Pos
+	for n := range ast.Preorder(file) {
+		or, ok := n.(*ast.BinaryExpr)
+		if !ok || or.Op != token.LOR {
+			continue
+		}
+		for _, operand := range []ast.Expr{or.X, or.Y} {
+			if and, ok := operand.(*ast.BinaryExpr); ok && and.Op == token.LAND {
+				found = append(found, and.Pos())
+			}
+		}
+	}
+	return found
+}
+
+func TestBareConjunctionsAreRecognized(t *testing.T) {
+	for condition, want := range map[string]int{
+		"a && b && c":             0,
+		"a || b || c":             0,
+		"a || (b && c)":           0,
+		"a && (b || c)":           0,
+		"a || f(b && c)":          0,
+		"a || b && c":             1,
+		"a && b || c":             1,
+		"a || b && c && d || e":   1,
+		"a && b || c && d":        2,
+		"a || (b && (c || d&&e))": 1,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; var _ = "+condition, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(bareConjunctions(file)); got != want {
+			t.Errorf("%s: found %d operands, want %d", condition, got, want)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func DiskFree(path string) int64 {
 
 func availableBytes(fs *syscall.Statfs_t) int64 {
 	unit := blockBytes(fs)
-	if unit <= 0 || fs.Blocks == 0 && fs.Bavail == 0 { // some FUSE file systems report no sizes
+	if unit <= 0 || (fs.Blocks == 0 && fs.Bavail == 0) { // some FUSE file systems report no sizes
 		return 0
 	}
 	blocks := min(uint64(max(fs.Bavail, 0)), uint64(math.MaxInt64/unit)) // FreeBSD's is negative within the reserve

@@ -55,7 +55,7 @@ func split(line []byte, args *[]span) error {
 
 const errQuotes = Error("unbalanced quotes in request")
 
-func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
+func isSpace(c byte) bool { return c == ' ' || (c >= '\t' && c <= '\r') }
 
 // escaped decodes the escape after a backslash, and returns its length.
 func escaped(rest []byte) (byte, int) {

@@ -123,7 +123,7 @@ func (r *Reader) Fill() error {
 		r.end = copy(r.buf, r.buf[r.begin:r.end])
 		r.begin = 0
 	}
-	if r.end == len(r.buf) || r.full && len(r.buf) < bufferKept {
+	if r.end == len(r.buf) || (r.full && len(r.buf) < bufferKept) {
 		r.buf = append(r.buf, make([]byte, len(r.buf))...)
 	}
 	n, err := r.from.Read(r.buf[r.end:])
@@ -229,7 +229,7 @@ func ParseInt(b []byte) (int64, bool) {
 	if len(b) > 0 && b[0] == '-' {
 		digits, negative = b[1:], true
 	}
-	if len(digits) == 0 || len(digits) > 19 || digits[0] == '0' && len(b) > 1 {
+	if len(digits) == 0 || len(digits) > 19 || (digits[0] == '0' && len(b) > 1) {
 		return 0, false
 	}
 	n := uint64(0)

@@ -75,7 +75,7 @@ type listing struct {
 func sessionLess(a, b *Session) bool { return a.ID < b.ID }
 
 func listingLess(a, b listing) bool {
-	return a.active < b.active || a.active == b.active && a.id < b.id
+	return a.active < b.active || (a.active == b.active && a.id < b.id)
 }
 
 // NewTable returns an empty table.

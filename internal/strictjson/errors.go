@@ -46,7 +46,7 @@ func syntaxError(text []byte) error {
 		what = "there is more after the JSON object"
 	case (r == '}' || r == ']') && bytes.HasSuffix(before, []byte(",")):
 		at, what = len(before)-1, fmt.Sprintf("remove the comma before %q", r)
-	case r == '\'' || r != '"' && unicode.Is(unicode.Quotation_Mark, r):
+	case r == '\'' || (r != '"' && unicode.Is(unicode.Quotation_Mark, r)):
 		what = `use straight double quotes (") around names and strings`
 	case r > unicode.MaxASCII || unicode.IsControl(r):
 		what = fmt.Sprintf("the character %#U is allowed only inside a string", r)

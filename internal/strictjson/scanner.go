@@ -134,7 +134,7 @@ func (s *scanner) word(word string) bool {
 func (s *scanner) number() bool {
 	const digits = "0123456789"
 	s.accept("-")
-	if !s.accept("0") && !s.acceptRun(digits) || s.accept(".") && !s.acceptRun(digits) {
+	if (!s.accept("0") && !s.acceptRun(digits)) || (s.accept(".") && !s.acceptRun(digits)) {
 		return false
 	}
 	if s.accept("eE") {

@@ -58,7 +58,7 @@ func CheckGeneration(log, snapshots vfs.Dir, path string, boot uint64) (known bo
 	if theirs == 0 {
 		return false, nil
 	}
-	if highest(logNames, logGeneration) < theirs || boot != 0 && boot < highest(names, lastBoot) {
+	if highest(logNames, logGeneration) < theirs || (boot != 0 && boot < highest(names, lastBoot)) {
 		return true, fmt.Errorf("%w: the snapshots in %s have been used with a later one. Start the replica on its current "+
 			"data directory. If that is lost, replace the replica by one with a new id, or restore a backup. To use this "+
 			"copy nevertheless, although it lacks later writes and votes, delete %s", ErrOutdated, path,

@@ -173,7 +173,7 @@ func (e *Engine) read(visiting *bool, f func() error) error {
 func (e *Engine) commit() error {
 	for {
 		err := e.file.commit()
-		if !isFull(err) || !e.failCompaction(err) && (e.onFull == nil || !e.onFull()) {
+		if !isFull(err) || (!e.failCompaction(err) && (e.onFull == nil || !e.onFull())) {
 			return err
 		}
 	}

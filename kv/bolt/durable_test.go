@@ -290,7 +290,7 @@ func TestDamagedDurableFileIsRefused(t *testing.T) {
 		if err != nil {
 			refused++
 		}
-		if err == nil && found.Digest() != m.Digest() || err != nil && !errors.Is(err, kv.ErrDamaged) {
+		if (err == nil && found.Digest() != m.Digest()) || (err != nil && !errors.Is(err, kv.ErrDamaged)) {
 			t.Errorf("damage at %d: %v", page, err)
 		}
 	}

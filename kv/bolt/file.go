@@ -191,7 +191,7 @@ func (f *file) apply(c change) error {
 
 // write adds a change to the transaction, which keeps both slices.
 func (f *file) write(name, value []byte) error {
-	f.shuffled = f.shuffled || len(f.changes) > 0 && bytes.Compare(name, f.changes[len(f.changes)-1].name) < 0
+	f.shuffled = f.shuffled || (len(f.changes) > 0 && bytes.Compare(name, f.changes[len(f.changes)-1].name) < 0)
 	f.changes = append(f.changes, change{name, value})
 	f.bytes += len(name) + len(value)
 	f.deleted = f.deleted || value == nil

@@ -51,7 +51,7 @@ func TestSaveWaitsIfTheFileCannotGrow(t *testing.T) {
 
 			refuseGrowth(t, errno)
 			err = e.Save([]byte("header"))
-			if err == nil || wantWait != (waits == 3) || wantWait && !errors.Is(err, errno) {
+			if err == nil || wantWait != (waits == 3) || (wantWait && !errors.Is(err, errno)) {
 				t.Errorf("after %d waits, Save returns %v", waits, err)
 			}
 		})

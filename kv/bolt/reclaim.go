@@ -55,7 +55,7 @@ func (f *file) collectable() bool {
 func (e *Engine) hasWork() bool {
 	r := &e.reclaim
 	return e.err == nil && e.file.unverified == nil && (r.next != nil || e.file.collectable() ||
-		r.retired == nil && e.file.wasteful() || r.retired != nil && len(r.retired.views) == 0)
+		(r.retired == nil && e.file.wasteful()) || (r.retired != nil && len(r.retired.views) == 0))
 }
 
 func (e *Engine) maybeReclaim() {

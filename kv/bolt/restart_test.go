@@ -123,7 +123,7 @@ func TestReadsOfAnUnverifiedFile(t *testing.T) {
 		if d.engine.damage == nil && what != "nothing" {
 			return readErr // the structure is valid, and the store's checksums cover the rest
 		}
-		if len(got) > len(want) || !slices.Equal(got, want[:len(got)]) || readErr == nil && len(got) != len(want) {
+		if len(got) > len(want) || !slices.Equal(got, want[:len(got)]) || (readErr == nil && len(got) != len(want)) {
 			t.Fatalf("%s: %d reads differ from the %d of the intact file; error: %v", what, len(got), len(want), readErr)
 		}
 		if d.engine.damage == nil {

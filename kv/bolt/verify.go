@@ -127,7 +127,7 @@ func (v *verifier) verifyRoot() (id uint64, err error) {
 	}
 	name, id := b[:e.keyLength], native.Uint64(b[e.keyLength:])
 	switch {
-	case !bytes.Equal(name, bucket) || id != 0 && e.valueLength != bucketBytes:
+	case !bytes.Equal(name, bucket) || (id != 0 && e.valueLength != bucketBytes):
 		return 0, damagedPage(root.id, "does not hold the bucket of keys")
 	case id != 0:
 		return id, nil
@@ -268,7 +268,7 @@ func (v *verifier) verifyBranch(p *page, elements []element, depth int, names []
 			err = v.verifyTree(elements[i-1].child, depth+1, before, nil)
 		}
 		before = key
-		if err == nil && (v.claimed != nil || own > 0 || v.neighbors && touched) {
+		if err == nil && (v.claimed != nil || own > 0 || (v.neighbors && touched)) {
 			before, err = nil, v.verifyTree(elements[i].child, depth+1, key, names[:own])
 		}
 		key, names, touched = next, names[own:], own > 0

@@ -49,7 +49,7 @@ func (v *verifier) walk(w *walk, id uint64, depth int, first, limit []byte) (mor
 		if err != nil {
 			return false, err
 		}
-		if e.flags != 0 || i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0 || limit != nil && bytes.Compare(keys[i], limit) >= 0 {
+		if e.flags != 0 || (i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0) || (limit != nil && bytes.Compare(keys[i], limit) >= 0) {
 			return false, damagedPage(id, "has a corrupt element %d", i)
 		}
 	}

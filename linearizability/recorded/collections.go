@@ -23,7 +23,7 @@ func mayBeginCollection(text string) bool {
 // some of its answers keeps its verdict, because its other reads find plain values.
 func (s *operations) checkNotCollections() error {
 	isOfRegister := func(o *operation) bool {
-		return o.storesCollection || len(o.found()) > 0 && !mayBeginCollection(string(o.found()))
+		return o.storesCollection || (len(o.found()) > 0 && !mayBeginCollection(string(o.found())))
 	}
 	for _, k := range s.keys {
 		if slices.ContainsFunc(k.ops, isOfRegister) {

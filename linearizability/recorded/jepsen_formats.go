@@ -80,7 +80,7 @@ func (s *ednStream) parse(step func(*edn) error) error {
 	for {
 		e := edn{s.rest}
 		err := step(&e)
-		if s.ended || len(e.rest) >= ednLookahead && !errors.Is(err, errEDNEnd) {
+		if s.ended || (len(e.rest) >= ednLookahead && !errors.Is(err, errEDNEnd)) {
 			s.lines.add(s.rest[:len(s.rest)-len(e.rest)])
 			s.rest = e.rest
 			return err

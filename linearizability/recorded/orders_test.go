@@ -42,7 +42,7 @@ func (o *tried) takes(value string) (after, answer string) {
 func explained(ops []tried, done uint, value string) bool {
 	open := false
 	for i := range ops {
-		open = open || ops[i].known && !ops[i].optional && done&(1<<i) == 0
+		open = open || (ops[i].known && !ops[i].optional && done&(1<<i) == 0)
 	}
 	if !open {
 		return true
@@ -97,7 +97,7 @@ func random(r *rand.Rand) []tried {
 	value, index := "", 0
 	for _, i := range order {
 		o := &ops[i]
-		if o.refused && r.IntN(8) > 0 || !o.known && r.IntN(2) == 0 {
+		if (o.refused && r.IntN(8) > 0) || (!o.known && r.IntN(2) == 0) {
 			continue
 		}
 		after, answer := o.takes(value)
@@ -179,7 +179,7 @@ func TestAllOrders(t *testing.T) {
 		if parts, err = Read(strings.NewReader(text)); err != nil {
 			t.Fatalf("%v\n%s", err, text)
 		}
-		if j, err = Judge(parts, StepsMax); err != nil || j.Verdict != want && !(parts[0].Placed && want == linearizability.Ok) {
+		if j, err = Judge(parts, StepsMax); err != nil || (j.Verdict != want && !(parts[0].Placed && want == linearizability.Ok)) {
 			t.Fatalf("with positions: %v, %v, want %v\n%s", j.Verdict, err, want, text)
 		}
 	}

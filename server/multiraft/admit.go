@@ -74,7 +74,7 @@ func (in *intake) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID,
 		return g.err
 	case g.State == records.Damaged && g.Cluster == 0:
 		return fmt.Errorf("%w: %s: %w", ErrInvalid, at, g.err)
-	case g.State == records.Removed && founder || slices.Contains(g.RemovedClusters(), cluster) ||
+	case (g.State == records.Removed && founder) || slices.Contains(g.RemovedClusters(), cluster) ||
 		known.Fate != catalog.Live:
 		return fmt.Errorf("%w: %s remembers a group %q; choose another name, or restore a backup",
 			ErrRemoved, at, g.name)
@@ -83,7 +83,7 @@ func (in *intake) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID,
 	case g.ID != 0 && g.Cluster != cluster && (founder || g.HasReplica()):
 		return fmt.Errorf("%w: %q at %s", ErrExists, g.name, at)
 	case id == 0:
-	case g.Cluster == cluster && (id < g.ID || id == g.ID && g.IsTombstone()):
+	case g.Cluster == cluster && (id < g.ID || (id == g.ID && g.IsTombstone())):
 		return fmt.Errorf("%w: replica %d of group %q has left %s, and never returns", ErrInvalid, id, g.name, at)
 	case known.Committed.Retired(id):
 		return fmt.Errorf("replica %d is no longer a member of group %q", id, g.name)

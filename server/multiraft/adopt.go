@@ -68,7 +68,7 @@ func (in *intake) checkAdoption(g *group, i *datadir.Identity) error {
 	dir := in.dir.DataPath(g.name)
 	all := in.catalog.Group(g.name)
 	known, ok := all.Find(i.Cluster)
-	if g.IsTombstone() && g.Cluster == i.Cluster || slices.Contains(g.Removed, i.Cluster) ||
+	if (g.IsTombstone() && g.Cluster == i.Cluster) || slices.Contains(g.Removed, i.Cluster) ||
 		known.Fate != catalog.Live || known.Committed.Retired(i.ID) {
 		return records.Refusef("%s is left alone, because %w. To use its data, give the directory a new name, and "+
 			"call Resume with that", dir, errPutBack)
@@ -108,7 +108,7 @@ func (in *intake) separateCopies() {
 
 		// A directory whose record cannot be read may have none, and never have been taken in.
 		other := in.table.group(original)
-		mayBeCopy := g.IsImported() || !other.IsImported() && other.State != records.Damaged
+		mayBeCopy := g.IsImported() || (!other.IsImported() && other.State != records.Damaged)
 		if original != "" && mayBeCopy {
 			in.config.Logger.Warn("this replica is a copy, and syncs its own log", "group", g.name,
 				"original", original)

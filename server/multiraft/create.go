@@ -86,7 +86,7 @@ func (f *founding) establishes(d exchange.Description) bool {
 	if !f.charter.HasFounded(i) || d.State == records.Removed {
 		return false
 	}
-	return d.Term > 0 || d.ID > core.ReplicaID(len(f.template.Hosts)) || d.State == records.Running && d.Failed ||
+	return d.Term > 0 || d.ID > core.ReplicaID(len(f.template.Hosts)) || (d.State == records.Running && d.Failed) ||
 		d.State == records.Left || d.State == records.Stopped || d.State == records.Damaged
 }
 

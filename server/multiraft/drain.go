@@ -190,7 +190,7 @@ func (d *drain) targets(replies []exchange.Reply) (load map[string]int, silent [
 		case len(d.to) == 0 && addrs.Peer(r.Address) != r.Host: // a former address, which still leads to the host
 		case drained && addrs.Has(d.to, r.Host): // only if no other target will do
 			load[r.Host] = len(r.Groups) + GroupsMax
-		case !drained && (addrs.Has(d.to, r.Host) || len(d.to) == 0 && len(r.Groups) > 0):
+		case !drained && (addrs.Has(d.to, r.Host) || (len(d.to) == 0 && len(r.Groups) > 0)):
 			load[r.Host] = len(r.Groups)
 		}
 	}
@@ -209,7 +209,7 @@ func (d *drain) chooseTarget(name string, p *placement, from string, load map[st
 	replaced := own && slices.ContainsFunc(addrs.MembersAt(c, from), c.Votes)
 	best := ""
 	for _, host := range slices.Sorted(maps.Keys(load)) {
-		if d.rebuilds || replaced && slices.ContainsFunc(addrs.MembersAt(c, host), c.Promotes) {
+		if d.rebuilds || (replaced && slices.ContainsFunc(addrs.MembersAt(c, host), c.Promotes)) {
 			// An earlier pass has chosen it.
 			return host, nil
 		}
@@ -223,8 +223,8 @@ func (d *drain) chooseTarget(name string, p *placement, from string, load map[st
 	}
 
 	missed := slices.DeleteFunc(slices.Clone(silent), func(host string) bool {
-		return len(d.to) > 0 && !addrs.Has(d.to, host) ||
-			!d.rebuilds && (host == d.from || addrs.Has(p.hosts, host) && !own)
+		return (len(d.to) > 0 && !addrs.Has(d.to, host)) ||
+			(!d.rebuilds && (host == d.from || (addrs.Has(p.hosts, host) && !own)))
 	})
 	switch {
 	case len(missed) > 0:

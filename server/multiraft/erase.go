@@ -86,7 +86,7 @@ func (e *eraser) hasForked(g *group, committed *core.Configuration) bool {
 	}
 	v := g.run.seat.Replica.View()
 	leaving := !v.Latest.Has(g.ID) || v.Latest.IsJoint() || isPlanned(v.Latest, g.ID)
-	if v.Leader == 0 || leaving && !committed.Retired(v.Leader) {
+	if v.Leader == 0 || (leaving && !committed.Retired(v.Leader)) {
 		// An ordinary move must not wait for a leader that no longer answers this replica.
 		return false
 	}

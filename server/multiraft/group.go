@@ -57,7 +57,7 @@ func (g *group) isLeaving() bool {
 		return g.retired
 	}
 	v := g.run.seat.Replica.View()
-	return v.Committed.Retired(g.ID) || g.run.seat.Retired.Load() && (v.Leader == 0 || !g.runs())
+	return v.Committed.Retired(g.ID) || (g.run.seat.Retired.Load() && (v.Leader == 0 || !g.runs()))
 }
 
 // noteMembers brings the record up to date with the replica.

@@ -101,7 +101,7 @@ func (h *handler) executeList(r *exchange.Request, a *exchange.Answer) error {
 // checkRequest validates what a request would have this host store or dial.
 func (h *handler) checkRequest(r *exchange.Request) error {
 	err := checkName(r.Group)
-	if r.Cluster == 0 || r.Kind == exchange.Create && r.ID == 0 || len(r.Hosts) > exchange.SurveyMax {
+	if r.Cluster == 0 || (r.Kind == exchange.Create && r.ID == 0) || len(r.Hosts) > exchange.SurveyMax {
 		err = errors.Join(err, fmt.Errorf("%w: it lacks a cluster or an ID, or lists too many hosts", ErrInvalid))
 	}
 	for _, host := range slices.Concat(r.Hosts, r.Voters.Hosts()) {

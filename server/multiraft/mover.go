@@ -153,7 +153,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 		Priority: c.Member(sources[0]).Priority}
 	var operations []core.Operation
 	c.Each(func(id core.ReplicaID) {
-		if slices.Contains(sources, id) || c.Promotes(id) && slices.ContainsFunc(sources, c.Votes) {
+		if slices.Contains(sources, id) || (c.Promotes(id) && slices.ContainsFunc(sources, c.Votes)) {
 			operations = append(operations, core.Operation{Kind: confchange.Remove, ID: id})
 			if c.Votes(id) || c.Promotes(id) {
 				added.Kind = confchange.AddVoter

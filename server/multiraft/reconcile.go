@@ -99,7 +99,7 @@ func (rc *reconciler) tend(g group, retries bool) (v serverenv.View) {
 	if g.runs() && g.run.seat.Replica.CheckConns() {
 		v = g.run.seat.Replica.View()
 		known, _ := rc.catalog.Group(g.name).Find(g.Cluster)
-		if v.Committed.Index > known.Committed.Index || v.Term > 0 && !known.Elected {
+		if v.Committed.Index > known.Committed.Index || (v.Term > 0 && !known.Elected) {
 			rc.catalog.Observe(g.describe())
 		}
 	}
@@ -111,7 +111,7 @@ func (rc *reconciler) tend(g group, retries bool) (v serverenv.View) {
 		rc.table.try(g.name, rc.table.recordMembers)
 	case g.run != nil && !g.runs(): // it holds descriptors, and its state machine
 		rc.table.try(g.name, func(g group) error {
-			if g.run == nil || g.runs() || g.run.closing.Load() && !isClosed(g.run.closed) {
+			if g.run == nil || g.runs() || (g.run.closing.Load() && !isClosed(g.run.closed)) {
 				return nil
 			}
 			return cmp.Or(rc.table.stopUnlessStuck(&g), rc.eraser.finishErase(&g))

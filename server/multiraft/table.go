@@ -328,7 +328,7 @@ func (t *table) originalOf(name, dir string) (string, error) {
 
 	// Unrelated servers may have the same cluster ID and replica ID, so only the logs can tell.
 	for _, other := range t.all() {
-		mayMatch := other.Cluster == i.Cluster && other.ID == i.ID || other.Cluster == 0 // its files could not be read
+		mayMatch := (other.Cluster == i.Cluster && other.ID == i.ID) || other.Cluster == 0 // its files could not be read
 		if other.name == name || !other.HasReplica() || !mayMatch {
 			continue
 		}

@@ -252,7 +252,7 @@ func (c *calls[S]) draw(r *rand.Rand, m *observed[S], name string, known func() 
 		if text := new(bytes.Buffer); spaced && json.Indent(text, argument, "", "") == nil { // as a person would type it
 			argument = bytes.ReplaceAll(text.Bytes(), []byte("\n"), []byte(" "))
 		}
-		if err == nil && (tries == triesMax || len(argument) <= machine.BytesMax && op.Check(argument) == nil) {
+		if err == nil && (tries == triesMax || (len(argument) <= machine.BytesMax && op.Check(argument) == nil)) {
 			return &machine.Call{Name: name, Argument: argument}
 		} else if tries == triesMax {
 			panic(fmt.Sprintf("servicetest: an argument of %s cannot be encoded; set Options.Arguments: %v", name, err))

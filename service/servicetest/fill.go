@@ -61,7 +61,7 @@ func oneOf[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values
 // fill sets v, which lies in a field behind some references, to a random value.
 func (f *filler) fill(v reflect.Value, field string, references int) {
 	r, odd := f.r, f.style == awkward && f.r.IntN(2) == 0
-	if !v.CanSet() && v.Kind() != reflect.Struct || v.CanSet() && f.fillSpecial(v, odd) || !odd && f.reuse(v, field) {
+	if (!v.CanSet() && v.Kind() != reflect.Struct) || (v.CanSet() && f.fillSpecial(v, odd)) || (!odd && f.reuse(v, field)) {
 		return
 	}
 	if v.CanSet() && f.fillOpaque(v, odd) {
@@ -100,7 +100,7 @@ func (f *filler) fill(v reflect.Value, field string, references int) {
 		for i := range v.Len() {
 			f.fill(v.Index(i), field, references)
 		}
-	case k == reflect.Slice || k == reflect.Map || k == reflect.Pointer || k == reflect.Interface && v.NumMethod() == 0:
+	case k == reflect.Slice || k == reflect.Map || k == reflect.Pointer || (k == reflect.Interface && v.NumMethod() == 0):
 		f.fillReference(v, field, references+1, odd)
 	}
 }
@@ -113,7 +113,7 @@ func (f *filler) fillReference(v reflect.Value, field string, references int, od
 	switch {
 	case f.style == deep:
 		n = 1
-	case references > referencesMax || odd && r.IntN(3) == 0:
+	case references > referencesMax || (odd && r.IntN(3) == 0):
 		return
 	case odd:
 		n = oneOf(r, 0, wide)

@@ -123,7 +123,7 @@ func related(a, b string) bool {
 		return strings.TrimRight(strings.TrimSuffix(strings.TrimSuffix(name, "s"), "id"), "_-")
 	}
 	x, y := stem(a), stem(b)
-	return a != "" && a == b || min(len(x), len(y)) >= 3 && (strings.Contains(x, y) || strings.Contains(y, x))
+	return (a != "" && a == b) || (min(len(x), len(y)) >= 3 && (strings.Contains(x, y) || strings.Contains(y, x)))
 }
 
 // fits reports whether v can hold the sample.
@@ -180,7 +180,7 @@ func (f *filler) reuse(v reflect.Value, field string) bool {
 		case loose:
 		case v.Type().PkgPath() != "" && v.Type() == s.value.Type():
 			tier = named
-		case related(field, s.field) || s.id && (field == "" || field == "id") && related(f.operation, s.field):
+		case related(field, s.field) || (s.id && (field == "" || field == "id") && related(f.operation, s.field)):
 			tier, recordSalt = named, f.salt
 		case s.id:
 			tier = id
@@ -200,7 +200,7 @@ func (f *filler) reuse(v reflect.Value, field string) bool {
 	}
 	// A number with a name of its own is more often an amount than an ID.
 	amount := v.Kind() != reflect.String && v.Kind() != reflect.Array && field != "" && !isID(field)
-	if best == nil || (amount && !(best.id && bestRank[0] == named) || bestRank[0] == plain) && f.r.IntN(2) == 0 {
+	if best == nil || (((amount && !(best.id && bestRank[0] == named)) || bestRank[0] == plain) && f.r.IntN(2) == 0) {
 		return false
 	}
 	best.assign(v)

@@ -64,7 +64,7 @@ func isOpaque(t reflect.Type) bool {
 func (f *filler) fillOpaque(v reflect.Value, odd bool) bool {
 	n := notationsOf(v.Type())
 	switch {
-	case len(n.usual) == 0 || !isOpaque(v.Type()) && f.r.IntN(2) == 0:
+	case len(n.usual) == 0 || (!isOpaque(v.Type()) && f.r.IntN(2) == 0):
 		return false
 	case f.r.IntN(12) == 0: // it stays zero
 		return true
@@ -89,7 +89,7 @@ func (c *calls[S]) undrawn(name string) (parts []string) {
 		valid := err == nil && op.Check(data) == nil
 		accepted = accepted || valid
 		visitOpaque(reflect.ValueOf(value).Elem(), "argument", func(part string, v reflect.Value) {
-			varies[part] = varies[part] || valid && !v.IsZero()
+			varies[part] = varies[part] || (valid && !v.IsZero())
 		})
 	}
 
@@ -109,7 +109,7 @@ func (c *calls[S]) undrawn(name string) (parts []string) {
 // innermost field and its type.
 func visitOpaque(v reflect.Value, field string, visit func(part string, v reflect.Value)) {
 	switch t, k := v.Type(), v.Kind(); {
-	case isOpaque(t) || values.DecodesItself(t) && k != reflect.Struct || k == reflect.Interface && t.NumMethod() > 0:
+	case isOpaque(t) || (values.DecodesItself(t) && k != reflect.Struct) || (k == reflect.Interface && t.NumMethod() > 0):
 		visit(fmt.Sprintf("%s (%s)", field, t), v)
 	case k == reflect.Struct:
 		for f, part := range v.Fields() {

@@ -70,7 +70,7 @@ func (l line) depth() (n int) {
 }
 
 func (j *journal) add(e service.Entry, l line) error {
-	if l.Amount <= 0 || l.Amount > math.MaxInt64-j.Total && mistake != "overflow" {
+	if l.Amount <= 0 || (l.Amount > math.MaxInt64-j.Total && mistake != "overflow") {
 		return errors.New("the amount is out of range")
 	}
 	switch {

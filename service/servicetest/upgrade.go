@@ -164,7 +164,7 @@ func (b builds[Old, S]) agree(input, older, newer []byte) bool {
 			return true
 		}
 	}
-	return bytes.Equal(older, newer) || status == machine.BadResult && newStatus == machine.BadResult
+	return bytes.Equal(older, newer) || (status == machine.BadResult && newStatus == machine.BadResult)
 }
 
 // events decodes the events of a reply as a client of the old build would.

@@ -111,7 +111,7 @@ func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
 	u.wanted = max(u.wanted, q.Index)
 
 	// A request that is already met still hastens the retry that a failed save has left.
-	waits := q.Index > u.newest.Index || !q.Data && u.owed > u.newest.Index
+	waits := q.Index > u.newest.Index || (!q.Data && u.owed > u.newest.Index)
 	if q.Urgent && waits {
 		u.retryAt = 0
 	}

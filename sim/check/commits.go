@@ -173,7 +173,7 @@ func (c *Checker) durableOnQuorum(j core.Index) bool {
 	return spec.Quorum(&c.configurations[c.decided].conf, func(id core.ReplicaID) bool {
 		k := c.position(id)
 		return c.holdsDurably(k, j, c.committed[j].digest) ||
-			k >= 0 && c.guards(k, core.EntryID{Term: c.committed[j].term, Index: j})
+			(k >= 0 && c.guards(k, core.EntryID{Term: c.committed[j].term, Index: j}))
 	})
 }
 

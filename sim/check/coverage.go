@@ -549,7 +549,7 @@ func (l *coverage) down(c *Checker, i int, power bool) {
 	l.markIf(s.truncates > s.completed, MarkTruncationLost)
 	d := r.disk.Durable()
 	l.markIf(d.Last.Index < st.Last.Index, MarkUnsyncedLost)
-	l.markIf(st.Vote != 0 && (d.HardState.Term < st.Term || d.HardState.Term == st.Term && d.HardState.Vote != st.Vote),
+	l.markIf(st.Vote != 0 && (d.HardState.Term < st.Term || (d.HardState.Term == st.Term && d.HardState.Vote != st.Vote)),
 		MarkUnsyncedVoteLost)
 	dark := func(id core.ReplicaID) bool {
 		k := c.position(id)

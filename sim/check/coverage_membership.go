@@ -107,7 +107,7 @@ func (l *coverage) held(c *Checker, i int, j core.Index) {
 
 // peer looks at the progress record p of leader l.looking.
 func (l *coverage) peer(p *progress.Progress) {
-	l.window = l.window || p.State == progress.Replicate && p.Window.Full()
+	l.window = l.window || (p.State == progress.Replicate && p.Window.Full())
 	targets := l.replicas[l.looking].targets
 	if k := int(p.ID) - 1; uint(k) < uint(len(targets)) && p.CatchUp.Target != targets[k] {
 		l.markIf(targets[k] != 0 && p.CatchUp.Target != 0 && !p.CatchUp.Done, MarkCatchUpRepeated)

@@ -41,7 +41,7 @@ func (c *Checker) observeTerm(i int, st *core.Status) *violation {
 			return v
 		}
 	}
-	r.stickiness.free = r.stickiness.free || old.Role == core.RoleLeader && st.Leader == 0
+	r.stickiness.free = r.stickiness.free || (old.Role == core.RoleLeader && st.Leader == 0)
 	c.coverage.term(c, i, st)
 	if st.Role == core.RoleLeader {
 		c.startedLeading(i, st)
@@ -184,7 +184,7 @@ func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	leads := st.Role == core.RoleLeader
 	again := !v.Pre && st.Term == v.For && st.Vote == m.From
 	worthy := spec.UpToDate(v.Last, st.Last)
-	if again || v.Transfer || !leads && (l.free || quiet >= uint64(least)) {
+	if again || v.Transfer || (!leads && (l.free || quiet >= uint64(least))) {
 		p.free = max(p.free, v.For)
 	}
 	if again || worthy {
@@ -192,8 +192,8 @@ func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	}
 	// There is no reason to reject the request, however the ticks around a change of role
 	// are counted.
-	open := v.For > st.Term || !v.Pre && v.For == st.Term && st.Vote == 0
-	if again || open && worthy && !leads && (v.Transfer || quiet >= 2*uint64(most)) {
+	open := v.For > st.Term || (!v.Pre && v.For == st.Term && st.Vote == 0)
+	if again || (open && worthy && !leads && (v.Transfer || quiet >= 2*uint64(most))) {
 		r.mustVote = expectedReply{to: m.From, term: v.For, pre: v.Pre}
 	}
 	return nil
@@ -217,7 +217,7 @@ func (c *Checker) checkVoteResponse(i int, m *core.Message) *violation {
 // each term, even if it restarts in between (dissertation §3.4, §3.8).
 func (c *Checker) checkVote(i int, term core.Term, to core.ReplicaID) *violation {
 	r := &c.replicas[i]
-	if d := r.disk.Durable().HardState; d.Term < term || d.Term == term && d.Vote != to {
+	if d := r.disk.Durable().HardState; d.Term < term || (d.Term == term && d.Vote != to) {
 		return c.violation(i, PropertyDurableSent,
 			"it votes for replica %d in term %d, but its disk has term %d, vote %d",
 			to, term, d.Term, d.Vote)
@@ -372,7 +372,7 @@ func (c *Checker) checkNewerTerm(i int) *violation {
 	r := &c.replicas[i]
 	newer := r.newer
 	r.newer = 0
-	if r.st.Term < newer || newer != 0 && r.st.Role != core.RoleFollower {
+	if r.st.Term < newer || (newer != 0 && r.st.Role != core.RoleFollower) {
 		return c.violation(i, PropertyNewerTerms,
 			"it is a %v in term %d after a message of term %d; it should have become a follower in that term",
 			r.st.Role, r.st.Term, newer)

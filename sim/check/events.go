@@ -137,7 +137,7 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	switch own := e.Replica == r.id; {
 	case t.settle(e):
 	case e.Kind == core.EventTransfer && (t.asked || r.resigning) && r.st.Successor == e.Replica:
-	case e.Kind == core.EventTransferAborted && (t.ended == e.Replica || r.st.Successor == e.Replica && !r.aborted):
+	case e.Kind == core.EventTransferAborted && (t.ended == e.Replica || (r.st.Successor == e.Replica && !r.aborted)):
 	case e.Kind == core.EventDiskStalled && own:
 		// After a change of timeouts it may have to wait again.
 		if now-t.movedAt < uint64(least) {
@@ -240,7 +240,7 @@ func (c *Checker) checkPeersReported(i int) *violation {
 	}
 	t := r.reports.of(r.st.Term, len(c.replicas))
 	r.core.Peers(func(p *progress.Progress) {
-		if k := c.position(p.ID); p.Lost && t.lost>>k&1 == 0 || p.Missing && t.missing[k] != p.MissingBoot {
+		if k := c.position(p.ID); (p.Lost && t.lost>>k&1 == 0) || (p.Missing && t.missing[k] != p.MissingBoot) {
 			untold = p.ID
 		}
 	})

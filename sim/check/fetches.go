@@ -37,7 +37,7 @@ func (c *Checker) checkFetched(i int, f *replica.Fetch, faulty bool) *violation 
 		e := &f.Entries[k]
 		bytes += e.Bytes()
 		if e.Index-f.First != core.Index(k) || e.Index > min(f.Last, c.top()) || e.Chain(chain) != c.committed[e.Index].digest ||
-			k > 0 && bytes > f.BytesMax {
+			(k > 0 && bytes > f.BytesMax) {
 			return c.violation(i, PropertyStateMachineSafety,
 				"it asks its storage for at most %d bytes of the committed entries %d to %d, and gets %v with digest %#x as number %d, after %d bytes",
 				f.BytesMax, f.First, f.Last, e.EntryID, e.Chain(chain), k+1, bytes-e.Bytes())

@@ -79,7 +79,7 @@ func (b *entryHistory) add(id core.EntryID, digest uint64, kind core.EntryKind) 
 // exists reports whether id names an entry that was ever in a log, or the position before
 // all entries.
 func (b *entryHistory) exists(id core.EntryID) bool {
-	return id == core.EntryID{} || id.Term != 0 && b.find(id) != nil
+	return id == core.EntryID{} || (id.Term != 0 && b.find(id) != nil)
 }
 
 // committedEntry is a committed entry, and the result of applying it for the first time.

@@ -61,7 +61,7 @@ func AllLinks(n int) Links {
 
 // Both reports whether the links between i and j are open in both directions. It is true if i equals j.
 func (l Links) Both(i, j int) bool {
-	return i == j || l[i]>>j&1 != 0 && l[j]>>i&1 != 0
+	return i == j || (l[i]>>j&1 != 0 && l[j]>>i&1 != 0)
 }
 
 // MayStall reports whether a cluster is excused from making progress.
@@ -94,7 +94,7 @@ func mayLead(replicas []Standing, l Links, c int) bool {
 	candidate := &replicas[c]
 	conf := &candidate.Configuration
 	if !candidate.Up || candidate.Missing != (core.EntryID{}) ||
-		!candidate.MayCampaign && !spec.Votes(conf, candidate.ID) {
+		(!candidate.MayCampaign && !spec.Votes(conf, candidate.ID)) {
 		return false
 	}
 	var in, out int

@@ -166,8 +166,8 @@ func couldStandStill(s []Standing, l Links) bool {
 					continue
 				}
 				a, b := s[c].Last, s[v].Last
-				worse := a.Term < b.Term || a.Term == b.Term && a.Index < b.Index
-				heard := v == c || l[c]&(1<<v) != 0 && l[v]&(1<<c) != 0
+				worse := a.Term < b.Term || (a.Term == b.Term && a.Index < b.Index)
+				heard := v == c || (l[c]&(1<<v) != 0 && l[v]&(1<<c) != 0)
 				if !s[v].Up || worse || !heard {
 					continue next
 				}

@@ -48,7 +48,7 @@ func (c *Checker) observeLog(i int, st *core.Status) (kept core.Index, v *violat
 		}
 		c.coverage.truncated(c, i, st, kept)
 	}
-	if n := len(r.configurations); kept < base || n > 1 && c.configurations[r.configurations[n-1]].id.Index > kept {
+	if n := len(r.configurations); kept < base || (n > 1 && c.configurations[r.configurations[n-1]].id.Index > kept) {
 		c.truncateConfigurations(i, base, kept)
 	}
 	for j := from + 1; j <= last; j++ {
@@ -143,7 +143,7 @@ func (c *Checker) checkAppendEntries(i int, m *core.Message) *violation {
 				"it sends an append after %v, digest %#x, but the digest there in its log is %#x",
 				a.Prev, chain, r.digests[prev])
 		}
-	} else if prev > r.st.Last.Index || a.Prev != (core.EntryID{}) && !c.entries.exists(a.Prev) {
+	} else if prev > r.st.Last.Index || (a.Prev != (core.EntryID{}) && !c.entries.exists(a.Prev)) {
 		return c.violation(i, PropertyTrueMessages,
 			"it sends an append after %v, which its log, ending in %v, does not have", a.Prev, r.st.Last)
 	}
@@ -151,8 +151,8 @@ func (c *Checker) checkAppendEntries(i int, m *core.Message) *violation {
 	if n > 0 {
 		last := &a.Entries[n-1]
 		if a.Entries[0].Index != prev+1 || last.Index != prev+core.Index(n) || last.Index > r.st.Last.Index ||
-			last.Index >= r.st.First && last.Digest != r.digests[last.Index] ||
-			last.Index < r.st.First && last.Index <= c.top() && last.Digest != c.committed[last.Index].digest {
+			(last.Index >= r.st.First && last.Digest != r.digests[last.Index]) ||
+			(last.Index < r.st.First && last.Index <= c.top() && last.Digest != c.committed[last.Index].digest) {
 			return c.violation(i, PropertyTrueMessages,
 				"it sends entries %v to %v after %v, but its log, which ends in %v, does not have them there",
 				a.Entries[0].EntryID, last.EntryID, a.Prev, r.st.Last)
@@ -355,7 +355,7 @@ func (c *Checker) checkRejection(i int) *violation {
 	// A leader that could not read entries back stops streaming them at any response, and waits for a snapshot.
 	unreadable := before.Next <= r.upkeep.unreadable
 	if p := &late.found; p.ID != 0 && !p.Lost && p.State == progress.Probe &&
-		(before.State != progress.Probe && !unreadable || p.Next != before.Next) {
+		((before.State != progress.Probe && !unreadable) || p.Next != before.Next) {
 		return c.violation(i, PropertyLateRejections,
 			"it acted on a late rejection by replica %d of an append after index %d: the next entry to send was %d, and is now %d",
 			late.from, late.prev, before.Next, p.Next)

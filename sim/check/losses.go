@@ -57,7 +57,7 @@ func (c *Checker) MayForget(i int, before *replica.Durable) bool {
 		default:
 			d := r.disk.Durable().HardState
 			if config != current || d.Term < term ||
-				d.Term == term && (leader < 0 || leader == i || d.Vote != c.replicas[leader].id) {
+				(d.Term == term && (leader < 0 || leader == i || d.Vote != c.replicas[leader].id)) {
 				return false
 			}
 			if c.holdsDurably(k, before.Last.Index, before.Digest) &&

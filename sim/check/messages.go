@@ -191,7 +191,7 @@ func (c *Checker) checkEcho(i int, m *core.Message, sent, round uint64) *violati
 	if m.Term < h.term {
 		return nil // the response has waited, and a later leader's message arrived meanwhile
 	}
-	if m.Term > h.term && sent|round != 0 || m.Term == h.term && (sent > h.sent || round > h.round) {
+	if (m.Term > h.term && sent|round != 0) || (m.Term == h.term && (sent > h.sent || round > h.round)) {
 		return c.violation(i, PropertyTrueMessages,
 			"it responds in term %d to a message of tick %d and round %d, but from the leader of term %d it has received only tick %d and round %d",
 			m.Term, sent, round, h.term, h.sent, h.round)

@@ -53,7 +53,7 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	const spare = 3 // ticks
 	if spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
 		k := c.position(id)
-		return k == i || k >= 0 && a.sent[k] != 0 && c.leaseLasts(i, now-a.sent[k]+spare, driftPPM)
+		return k == i || (k >= 0 && a.sent[k] != 0 && c.leaseLasts(i, now-a.sent[k]+spare, driftPPM))
 	}) {
 		return c.violation(i, PropertyLeaseValidity,
 			"it leads term %d and has no lease at tick %d of its leadership, although others have answered messages that it sent at ticks %v (by position); a lease lasts for %d ticks",
@@ -71,7 +71,7 @@ func (c *Checker) checkAudience(i int, now uint64) *violation {
 	_, most := c.view.ElectionTicks()
 	heard := a.term != r.st.Term || spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
 		k := c.position(id)
-		return k == i || k >= 0 && now-max(a.heard[k], a.since) <= uint64(most)
+		return k == i || (k >= 0 && now-max(a.heard[k], a.since) <= uint64(most))
 	})
 	if a.term != r.st.Term || a.members != r.st.Configuration {
 		if a.term != r.st.Term {

@@ -246,7 +246,7 @@ func (c *Checker) noteReadRequest(i int, m *core.Message) {
 	known := r.contact.requests[k]
 	if n := len(known); n > 0 {
 		last := &known[n-1]
-		later := id.Boot > last.id.Boot || id.Boot == last.id.Boot && id.Counter > last.id.Counter
+		later := id.Boot > last.id.Boot || (id.Boot == last.id.Boot && id.Counter > last.id.Counter)
 		if last.led.term != r.st.Term {
 			known = known[:0]
 		} else if !later {
@@ -318,7 +318,7 @@ func (c *Checker) confirmed(i int, led *leaderAtRead) bool {
 	for _, p := range r.configurations[n:] {
 		if spec.Quorum(&c.configurations[p].conf, func(id core.ReplicaID) bool {
 			k := c.position(id)
-			return k == i || k >= 0 && t.reached[k] > led.round
+			return k == i || (k >= 0 && t.reached[k] > led.round)
 		}) {
 			return true
 		}

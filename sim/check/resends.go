@@ -85,13 +85,13 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 // knowsBoot reports whether leader i has already learned of the process that has sent m, for example from a ReadIndex
 // request. A transfer that is in progress has then begun after that restart.
 func (c *Checker) knowsBoot(i int, m *core.Message) (yes bool) {
-	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || p.ID == m.From && p.Boot >= m.Boot })
+	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || (p.ID == m.From && p.Boot >= m.Boot) })
 	return yes
 }
 
 // precedesLoss reports whether leader i knows that the sender of m has lost entries since it sent m.
 func (c *Checker) precedesLoss(i int, m *core.Message) (yes bool) {
-	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || p.ID == m.From && m.Boot < p.MissingBoot })
+	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || (p.ID == m.From && m.Boot < p.MissingBoot) })
 	return yes
 }
 
@@ -127,7 +127,7 @@ func (c *Checker) checkEntriesOnce(i int, m *core.Message) *violation {
 // bornSince reports whether leader i has learned since that tick of its leadership that a peer has restarted, so that
 // everything in flight was lost.
 func (c *Checker) bornSince(i int, peer core.ReplicaID, tick uint64) (yes bool) {
-	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || p.ID == peer && p.BootSince >= tick })
+	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || (p.ID == peer && p.BootSince >= tick) })
 	return yes
 }
 

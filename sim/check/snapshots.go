@@ -96,14 +96,14 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		}
 		u.handed = t.Index
 		limit := c.view.SnapshotBytes()
-		u.due = u.due || limit != 0 && !u.underWay && u.retryAt == 0 &&
-			c.sizeUpTo(u.handed)-c.sizeUpTo(u.since) >= limit
+		u.due = u.due || (limit != 0 && !u.underWay && u.retryAt == 0 &&
+			c.sizeUpTo(u.handed)-c.sizeUpTo(u.since) >= limit)
 	case replica.TaskRestore:
 		u.handed, u.since, u.due = t.Snapshot.Index, t.Snapshot.Index, false
 		u.restoring = append(u.restoring, keeps(&t.Snapshot))
 	case replica.TaskSnapshot:
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
-		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt || u.retryAt == 0 && u.owed > c.replicas[i].st.Snapshot.Index
+		due := (u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt) || (u.retryAt == 0 && u.owed > c.replicas[i].st.Snapshot.Index)
 		if !u.unpaced && !u.estimated && !u.asked && !due && u.wanted <= c.replicas[i].st.Snapshot.Index && (limit == 0 || size < limit) {
 			return c.violation(i, PropertySnapshotPace,
 				"it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
@@ -162,7 +162,7 @@ func (u *upkeep) forget(gone keptSnapshot) {
 
 // noteCompleted records that the writes up to seq are durable, just before the replica is notified.
 func (u *upkeep) noteCompleted(seq uint64) {
-	u.durable = u.durable || u.published != 0 && seq >= u.published
+	u.durable = u.durable || (u.published != 0 && seq >= u.published)
 }
 
 // noteRestored: the state machine was restored from the first snapshot that it was given.
@@ -282,7 +282,7 @@ func (c *Checker) checkReleased(i int, quiet bool) *violation {
 		}
 		sent := !quiet
 		if quiet {
-			r.core.Peers(func(p *progress.Progress) { sent = sent || p.State == progress.Snapshot && p.Stream.ID == s.EntryID })
+			r.core.Peers(func(p *progress.Progress) { sent = sent || (p.State == progress.Snapshot && p.Stream.ID == s.EntryID) })
 		}
 		older++
 		if r.st.Role != core.RoleLeader || older > 1 || !sent {

@@ -19,7 +19,7 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	focus &= 1<<outBits - 1
 	rough, journal := focus.has(focusRough), focus.has(focusJournal)
 	focus &^= focusRough | focusJournal
-	s := Scenario{Strict: true, Journal: journal || focus == 0 && d.Chance("disk/journal", 1, 8)}
+	s := Scenario{Strict: true, Journal: journal || (focus == 0 && d.Chance("disk/journal", 1, 8))}
 	d.cluster(&s, focus)
 	if rough {
 		d.roughCluster(&s, focus)
@@ -271,7 +271,7 @@ func (d draw) lateRepeats(s *Scenario, focus Focus) {
 	if focus.has(focusTraffic) {
 		oneIn = 3
 	}
-	if focus != 0 && !focus.has(focusTraffic) || !d.Chance("late-repeats", 1, oneIn) {
+	if (focus != 0 && !focus.has(focusTraffic)) || !d.Chance("late-repeats", 1, oneIn) {
 		return
 	}
 	t, l := &s.Traffic, &s.Links

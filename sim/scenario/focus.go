@@ -151,8 +151,8 @@ func (f Focus) leaveOut(s *Scenario) {
 	}
 	for i := range s.Operator.Requests {
 		k := plan.Request(i)
-		if f.has(focusMembers) && slices.Contains(plan.MemberRequests[:], k) ||
-			f.has(focusTransfer) && slices.Contains(plan.TransferRequests[:], k) {
+		if (f.has(focusMembers) && slices.Contains(plan.MemberRequests[:], k)) ||
+			(f.has(focusTransfer) && slices.Contains(plan.TransferRequests[:], k)) {
 			s.Operator.Requests[i] = 0
 		}
 	}

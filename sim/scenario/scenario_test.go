@@ -168,7 +168,7 @@ func TestFocus(t *testing.T) {
 			if found := s.Faults & Features[i].focus.faults(); found != 0 || s.Check() != nil {
 				t.Errorf("focus -%s, seed %d: faults %v, error %v", Features[i].Word, seed, found.Names(), s.Check())
 			}
-			if drill := drillNeeds[slices.Index(plan.DrillNames[:], s.Drill)]; drill.has(Features[i].focus) || out == focusTransfer<<outBits && s.Priorities != nil {
+			if drill := drillNeeds[slices.Index(plan.DrillNames[:], s.Drill)]; drill.has(Features[i].focus) || (out == focusTransfer<<outBits && s.Priorities != nil) {
 				t.Errorf("focus -%s, seed %d: drill %q, priorities %v", Features[i].Word, seed, s.Drill, s.Priorities)
 			}
 			if out == focusMembers<<outBits && s.Spares != 0 && sum(s.Operator.Requests) == 0 {

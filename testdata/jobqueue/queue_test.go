@@ -175,7 +175,7 @@ func (l *ledger) list(c *Client) ([]Job, error) {
 	}
 
 	for _, job := range jobs {
-		if old := before[job.ID]; job.Token < old.Token || old.Done && !job.Done {
+		if old := before[job.ID]; job.Token < old.Token || (old.Done && !job.Done) {
 			l.w.Failf("FreshReads", "job %d has gone back to token %d, done %v", job.ID, job.Token, job.Done)
 		}
 		delete(before, job.ID)

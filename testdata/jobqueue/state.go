@@ -20,7 +20,7 @@ type Job struct {
 type position struct{ Epoch, Seq int }
 
 func (p position) before(q position) bool {
-	return p.Epoch < q.Epoch || p.Epoch == q.Epoch && p.Seq < q.Seq
+	return p.Epoch < q.Epoch || (p.Epoch == q.Epoch && p.Seq < q.Seq)
 }
 
 // A change adds or replaces a job. The first change of an epoch has no job.

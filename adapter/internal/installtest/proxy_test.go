@@ -31,7 +31,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	env := p.git
 	if !strings.HasPrefix(name+"/", module+"/") {
 		cached := filepath.Join(p.cache, "cache", "download", filepath.FromSlash(path.Clean(r.URL.Path)))
-		if _, err := os.Stat(cached); err == nil || kind != ".mod" && kind != ".zip" {
+		if _, err := os.Stat(cached); err == nil || (kind != ".mod" && kind != ".zip") {
 			http.ServeFile(w, r, cached)
 			return
 		}

@@ -10,7 +10,7 @@ import (
 // Encode returns nothing for nil, bytes and strings as they are, "error: " and the message for an error, and the result
 // of other for any other value.
 func Encode(v any, other func(any) []byte) []byte {
-	if r := reflect.ValueOf(v); v == nil || r.Kind() == reflect.Pointer && r.IsNil() {
+	if r := reflect.ValueOf(v); v == nil || (r.Kind() == reflect.Pointer && r.IsNil()) {
 		return nil
 	}
 	switch v := v.(type) {

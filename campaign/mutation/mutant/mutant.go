@@ -51,16 +51,16 @@ func Condition(n int, c bool) bool {
 }
 
 // Less returns a < b, and a <= b in the mutant.
-func Less[T cmp.Ordered](n int, a, b T) bool { return a < b || a == b && On(n) }
+func Less[T cmp.Ordered](n int, a, b T) bool { return a < b || (a == b && On(n)) }
 
 // LessEqual returns a <= b, and a < b in the mutant.
-func LessEqual[T cmp.Ordered](n int, a, b T) bool { return a < b || a == b && !On(n) }
+func LessEqual[T cmp.Ordered](n int, a, b T) bool { return a < b || (a == b && !On(n)) }
 
 // Greater returns a > b, and a >= b in the mutant.
-func Greater[T cmp.Ordered](n int, a, b T) bool { return a > b || a == b && On(n) }
+func Greater[T cmp.Ordered](n int, a, b T) bool { return a > b || (a == b && On(n)) }
 
 // GreaterEqual returns a >= b, and a > b in the mutant.
-func GreaterEqual[T cmp.Ordered](n int, a, b T) bool { return a > b || a == b && !On(n) }
+func GreaterEqual[T cmp.Ordered](n int, a, b T) bool { return a > b || (a == b && !On(n)) }
 
 // Number returns v. In the mutant it is one more if it is small, and otherwise half as large.
 func Number[T ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64](n int, v T) T {

@@ -94,7 +94,7 @@ func (c *cluster) metrics(ctx context.Context, released []fact) (surface, error)
 			lastErr = errors.Join(lastErr, statusErr, err)
 			addMetrics(&s, exposition)
 		}
-		if lastErr == nil && len(incompatibilities(released, s)) == 0 || time.Now().After(deadline) || ctx.Err() != nil {
+		if (lastErr == nil && len(incompatibilities(released, s)) == 0) || time.Now().After(deadline) || ctx.Err() != nil {
 			return s, lastErr
 		}
 	}

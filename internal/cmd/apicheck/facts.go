@@ -40,7 +40,7 @@ func incompatibilities(released []fact, current surface) []string {
 	for _, f := range released {
 		now := descriptions[f.item]
 		holds := slices.ContainsFunc(now, func(d string) bool {
-			return d == f.description || current.satisfies != nil && current.satisfies(d, f.description)
+			return d == f.description || (current.satisfies != nil && current.satisfies(d, f.description))
 		})
 		switch {
 		case holds:

@@ -43,7 +43,7 @@ func parseObject(description string) object {
 func missingFields(current, released string) object {
 	now, missing := parseObject(current), parseObject(released)
 	maps.DeleteFunc(missing, func(name, kind string) bool {
-		return now[name] == kind || now[name] == unknownKind || now[name] != "" && kind == unknownKind
+		return now[name] == kind || now[name] == unknownKind || (now[name] != "" && kind == unknownKind)
 	})
 	return missing
 }

@@ -100,7 +100,7 @@ func edit(t *testing.T, oldNew ...string) string {
 // wantProblem fails the test unless err contains want, or is nil if want is empty.
 func wantProblem(t *testing.T, err error, want string) {
 	t.Helper()
-	if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+	if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }

@@ -29,7 +29,7 @@ func testedDirs(tree fs.FS, module string) (dirs []string, err error) {
 		if err != nil {
 			return err
 		}
-		if _, err := fs.Stat(tree, name+"/go.mod"); err == nil && name != module || d.Name() == "testdata" {
+		if _, err := fs.Stat(tree, name+"/go.mod"); (err == nil && name != module) || d.Name() == "testdata" {
 			return fs.SkipDir
 		}
 		if strings.HasSuffix(name, "_test.go") && !slices.Contains(dirs, path.Dir(name)) {

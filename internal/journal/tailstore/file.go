@@ -197,7 +197,7 @@ func (f *File) write(w *replica.Write) error {
 // Due reports whether it is time for Compact. After a failed compaction, the file first grows a little more.
 func (f *File) Due() bool {
 	grown := f.grown()
-	return !f.compacting && (grown >= 2*f.compactBytes || grown >= f.compactBytes && f.log.Written()-f.attempted >= f.compactBytes/8)
+	return !f.compacting && (grown >= 2*f.compactBytes || (grown >= f.compactBytes && f.log.Written()-f.attempted >= f.compactBytes/8))
 }
 
 // A Compaction replaces the batches written so far with an image of the table.

@@ -80,7 +80,7 @@ func (w *writer) open(log *wal.Log) error {
 	}
 	w.log, w.seq = log, 0
 	found := o.State.Entries
-	if last(found) != last(w.entries) && (w.inFlight == nil || last(found) != last(w.inFlight)) || o.State.HardState.Missing != (core.EntryID{}) {
+	if (last(found) != last(w.entries) && (w.inFlight == nil || last(found) != last(w.inFlight))) || o.State.HardState.Missing != (core.EntryID{}) {
 		return fmt.Errorf("it opens with %d entries and %+v; %d were synced", len(found), o.State.HardState, len(w.entries))
 	}
 	w.entries, w.inFlight = found, nil

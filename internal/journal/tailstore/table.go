@@ -174,7 +174,7 @@ func (t *Table) replay(b []byte) error {
 			Last: core.EntryID{Term: core.Term(v(4)), Index: core.Index(v(5))}}
 		kept, length, old := v(6), v(7), t.tails[life]
 		if b = b[tailHeadBytes:]; length > uint64(len(b)) ||
-			kept > 0 && (old == nil || old.Check != head.Check || kept != uint64(len(old.Records))) {
+			(kept > 0 && (old == nil || old.Check != head.Check || kept != uint64(len(old.Records)))) {
 			return errChange
 		}
 		t.put(&head, int(kept), b[:length])

@@ -49,7 +49,7 @@ func (t *Transport) RoundTrip(q *http.Request) (*http.Response, error) {
 		}
 		refused = append(refused, q.Header.Get("Authorization"))
 		token, ok := t.next(refused)
-		if !ok || refused[0] == "" || len(refused) == attemptsMax || q.Body != nil && q.GetBody == nil {
+		if !ok || refused[0] == "" || len(refused) == attemptsMax || (q.Body != nil && q.GetBody == nil) {
 			if forbidden != nil && forbidden != r {
 				_ = r.Body.Close()
 				return forbidden, nil
@@ -108,7 +108,7 @@ func (t *Transport) next(refused []string) (string, bool) {
 // it, which looks like a network error and would be retried.
 func sendable(token string) string {
 	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
-	if strings.ContainsFunc(token, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+	if strings.ContainsFunc(token, func(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }) {
 		return strconv.Quote(token)
 	}
 	return token

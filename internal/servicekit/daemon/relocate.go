@@ -34,7 +34,7 @@ func (p *Process) relocate(ctx context.Context, self node.Member, join []string,
 		}
 		st, err := p.Replica.Status(ctx)
 		_, moving := p.Replica.Address()
-		if err != nil || st.Leader != 0 && !moving || st.Configuration.Retired(st.ID) {
+		if err != nil || (st.Leader != 0 && !moving) || st.Configuration.Retired(st.ID) {
 			return
 		}
 		addresses := slices.Clone(join)
@@ -76,7 +76,7 @@ func (p *Process) askForHelp(ctx context.Context, at string, self node.Member, g
 	}
 	// The history tells this cluster from another one of the same name, which may have taken over the old addresses.
 	own := p.Replica.Version().History
-	if _, moving := p.Replica.Address(); !moving || theirs.Leader == 0 || own != 0 && !hasHistory(&theirs, own) {
+	if _, moving := p.Replica.Address(); !moving || theirs.Leader == 0 || (own != 0 && !hasHistory(&theirs, own)) {
 		return nil
 	}
 	body, err := json.Marshal(self)

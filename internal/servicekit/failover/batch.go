@@ -170,7 +170,7 @@ func batchRefusal(r *http.Response, body []byte) *Error {
 	}
 
 	e := refusal(r.StatusCode, r.Status, body)
-	if e.Applied == "no" || e.Applied == "unknown" && Retryable(e) {
+	if e.Applied == "no" || (e.Applied == "unknown" && Retryable(e)) {
 		return e
 	}
 	return foreignRefusal(r.StatusCode, r.Status, body) // the JSON of a gateway may have a code too

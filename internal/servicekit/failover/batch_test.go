@@ -222,7 +222,7 @@ func TestCallThatGivesUpBeforeAConnectionHasNoEffect(t *testing.T) {
 		withdrawn := 0
 		for _, o := range e.crowd(100, "patient", "hasty") {
 			hasty := strings.HasPrefix(o.command, "hasty")
-			if o.Uncertain || o.succeeded() == hasty || hasty && e.executions(o.command) != 0 {
+			if o.Uncertain || o.succeeded() == hasty || (hasty && e.executions(o.command) != 0) {
 				t.Errorf("executed %d times: %+v", e.executions(o.command), o)
 			}
 			if hasty && e.wasBatched(o.command) {
@@ -323,7 +323,7 @@ func TestCallsSurviveTheFailureOfTheirBatch(t *testing.T) {
 				before := len(e.batches)
 				e.onBatch = nil
 				e.crowd(40, "later")
-				if before == 0 || c.pauses && len(e.batches) > before {
+				if before == 0 || (c.pauses && len(e.batches) > before) {
 					t.Errorf("%d batches, and then %d", before, len(e.batches))
 				}
 				time.Sleep(refusedTime)

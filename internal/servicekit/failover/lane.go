@@ -99,7 +99,7 @@ func (l *lane) join(ctx context.Context, r *request) *sharedCall {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open++
-	if !l.offered || ctx.Err() != nil || l.next == nil && l.isDue(1) {
+	if !l.offered || ctx.Err() != nil || (l.next == nil && l.isDue(1)) {
 		return nil
 	}
 

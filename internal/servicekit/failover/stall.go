@@ -107,7 +107,7 @@ func (c *Client) stream(ctx context.Context, ready, method, path string) (io.Rea
 			continue
 		}
 		body, err := c.openGuarded(ctx, at, method, path)
-		if refused, _ := errors.AsType[*Error](err); err == nil || refused != nil && !Retryable(refused) {
+		if refused, _ := errors.AsType[*Error](err); err == nil || (refused != nil && !Retryable(refused)) {
 			return body, err
 		}
 		failed = append(failed, err)

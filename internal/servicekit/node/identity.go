@@ -56,7 +56,7 @@ func (s *Node) CheckIdentity(ctx context.Context, cluster, history string, confi
 	if err1 != nil || err2 != nil {
 		return NewError("bad_request", kvapi.HistoryHeader+" must be a value of that header in a response")
 	}
-	if own.of.History == 0 || own.of.History == id && own.of.Epoch < epoch {
+	if own.of.History == 0 || (own.of.History == id && own.of.Epoch < epoch) {
 		if !confirm {
 			return nil
 		}

@@ -33,7 +33,7 @@ func (d *demand) noteRefusal() { d.refused.Store(new(time.Now())) }
 // Contended reports whether a request waits for the budget, or has just been refused.
 func (d *demand) Contended() bool {
 	refused := d.refused.Load()
-	return d.waiting.Load() > 0 || refused != nil && time.Since(*refused) <= paceInterval
+	return d.waiting.Load() > 0 || (refused != nil && time.Since(*refused) <= paceInterval)
 }
 
 // Pacer supervises one direction of a connection. One goroutine uses it at a time.

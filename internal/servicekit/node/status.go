@@ -208,7 +208,7 @@ func (s *Node) peerStatus(ctx context.Context, m Member, detail StatusDetail, in
 	if err := json.NewDecoder(io.LimitReader(r.Body, statusBytesMax)).Decode(into); err != nil {
 		return err
 	}
-	if own := s.Identity().Cluster; into.Replica != m.ID || into.Cluster != "" && into.Cluster != own {
+	if own := s.Identity().Cluster; into.Replica != m.ID || (into.Cluster != "" && into.Cluster != own) {
 		return fmt.Errorf("replica %d of cluster %q answers at %s", into.Replica, into.Cluster, m.Client)
 	}
 	return nil

@@ -64,7 +64,7 @@ func (s *schemas) of(t reflect.Type) *Schema {
 		return &Schema{Description: fmt.Sprint("whatever ", t, " encodes")}
 	case implements[encoding.TextMarshaler](t):
 		return &Schema{Type: "string"}
-	case t.Name() == "" || k != reflect.Struct && k != reflect.Slice && k != reflect.Map && k != reflect.Pointer:
+	case t.Name() == "" || (k != reflect.Struct && k != reflect.Slice && k != reflect.Map && k != reflect.Pointer):
 		return s.inline(t)
 	}
 	if s.names[t] == "" {
@@ -126,7 +126,7 @@ func (s *schemas) properties(t reflect.Type) map[string]*Schema {
 			}
 			embedded := f.Anonymous && inner.Kind() == reflect.Struct
 			switch name := cmp.Or(tag[0], f.Name); {
-			case f.Tag.Get("json") == "-" || !f.IsExported() && !embedded:
+			case f.Tag.Get("json") == "-" || (!f.IsExported() && !embedded):
 			case embedded && tag[0] == "":
 				if !slices.Contains(queue, inner) {
 					queue = append(queue, inner)

@@ -50,7 +50,7 @@ func parseTokens(name string, text []byte) (tokens []string, err error) {
 	for i, line := range strings.Split(all, "\n") {
 		line = strings.TrimSpace(line)
 		switch {
-		case line == "" || several && line[0] == '#', strings.HasPrefix(line, "# "): // a lone "#word" is a token
+		case line == "" || (several && line[0] == '#'), strings.HasPrefix(line, "# "): // a lone "#word" is a token
 		case strings.ContainsFunc(line, func(r rune) bool { return r != '\t' && r < unicode.MaxASCII && unicode.IsControl(r) }):
 			return nil, fmt.Errorf("%s: line %d has a control character; save the token as plain text", name, i+1)
 		default:

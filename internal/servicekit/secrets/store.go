@@ -249,10 +249,10 @@ func (s *Store) refreshTLS() {
 	if old == nil && s.tlsErr != nil {
 		return
 	}
-	if pairErr != nil || old != nil && slices.EqualFunc(pair.Certificate, old.pair.Certificate, bytes.Equal) {
+	if pairErr != nil || (old != nil && slices.EqualFunc(pair.Certificate, old.pair.Certificate, bytes.Equal)) {
 		pair = old.pair
 	}
-	if caErr != nil || old != nil && ca.Equal(old.ca) {
+	if caErr != nil || (old != nil && ca.Equal(old.ca)) {
 		ca = old.ca
 	}
 	newest := verify(pair, ca, s.hosts, now)

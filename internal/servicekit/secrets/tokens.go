@@ -27,7 +27,7 @@ func (f *tokenFile) current() []string {
 // refresh reads the file. Unless forced, it waits until two reads in a row agree, because the start of a half-written
 // token would be a weak one.
 func (f *tokenFile) refresh(name string, force bool, logger *slog.Logger) {
-	if name == "" || f.read(name) && !force {
+	if name == "" || (f.read(name) && !force) {
 		return
 	}
 

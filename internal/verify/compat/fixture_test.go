@@ -143,7 +143,7 @@ func (f fixture) checkKeys(t *testing.T, scan kv.Reply) {
 		}
 		// The fixture's TTL is one year, which is about 3.15e9 ticks of 10 ms.
 		hasTTL := bytes.HasSuffix(got.Key, []byte("/ttl"))
-		if hasTTL && (got.Deadline < 3.15e9 || got.Deadline > 3.16e9) || !hasTTL && got.Deadline != 0 {
+		if (hasTTL && (got.Deadline < 3.15e9 || got.Deadline > 3.16e9)) || (!hasTTL && got.Deadline != 0) {
 			t.Errorf("%q has the deadline %d", got.Key, got.Deadline)
 		}
 	}

@@ -106,7 +106,7 @@ func (w *World) Count(m Moment, site streams.Site, n int, conn *streams.Conn) (i
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for k, a := range w.aims {
-		if a.moment != m || a.site != AnySite && a.site != site {
+		if a.moment != m || (a.site != AnySite && a.site != site) {
 			continue
 		}
 		if a.left > n {

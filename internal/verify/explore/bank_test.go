@@ -38,7 +38,7 @@ func searchWith(t *testing.T, bug *bugbank.Bug) (r Result, cpuSeconds float64) {
 	if complaints.Len() > 0 {
 		t.Log(complaints.String())
 	}
-	if err != nil || strings.Contains(complaints.String(), ErrInternal.Error()) || bug.Control() && complaints.Len() > 0 {
+	if err != nil || strings.Contains(complaints.String(), ErrInternal.Error()) || (bug.Control() && complaints.Len() > 0) {
 		t.Fatalf("the search failed: %v", err)
 	}
 	if err := json.Unmarshal(out, &r); err != nil {

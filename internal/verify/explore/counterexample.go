@@ -133,7 +133,7 @@ func (s *space) counterexample(path []move, want *model.Violation) (*Counterexam
 // alike reports whether two messages are the same, apart from what the rejection of a merged request echoes.
 func (s *space) alike(a, b *core.Message) bool {
 	hash := func(m core.Message) uint64 {
-		if v := &m.RequestVoteResponse; !v.Granted && (v.For < m.Term || v.Pre && v.For == m.Term) {
+		if v := &m.RequestVoteResponse; !v.Granted && (v.For < m.Term || (v.Pre && v.For == m.Term)) {
 			v.For, v.Round = 0, 0
 		}
 		return s.hashers[0].Message(&m)

@@ -278,7 +278,7 @@ func (x *expander) reconsider(place int) {
 		if e == 0 {
 			e = x.delivery(r, m)
 		}
-		if e.kind() < effectEcho || e.kind() == effectEcho && x.has[uint16(e.number())] {
+		if e.kind() < effectEcho || (e.kind() == effectEcho && x.has[uint16(e.number())]) {
 			continue
 		}
 		if e.kind() >= effectDead {

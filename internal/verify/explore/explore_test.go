@@ -158,7 +158,7 @@ func TestPathsRunAsScripts(t *testing.T) {
 			for i, n := range w.cluster.Nodes() {
 				// Tags are opaque, and a script numbers them differently.
 				want := sample.head.replicas[i]
-				same := sp.hashers[0].Node(n) == want.hashes[0] || n.HoldsTags() && want.node.HoldsTags() && n.Raft.Status() == want.node.Raft.Status()
+				same := sp.hashers[0].Node(n) == want.hashes[0] || (n.HoldsTags() && want.node.HoldsTags() && n.Raft.Status() == want.node.Raft.Status())
 				if w.err != nil || !same {
 					t.Fatalf("%s: replica %d ends in another state (%v):\n%s", scope.Name, n.ID(), w.err, corescript.Format(w.blocks))
 				}

@@ -56,7 +56,7 @@ func (s *space) choices(n *model.Node) (all []choice) {
 			all = append(all, choice{inputOf(kind, argument), uses})
 		}
 	}
-	for torn := model.TornNothing; torn == model.TornNothing || torn <= model.TornLog && len(n.Writes) > 0; torn++ {
+	for torn := model.TornNothing; torn == model.TornNothing || (torn <= model.TornLog && len(n.Writes) > 0); torn++ {
 		offer(inputRestart, 2*int(torn), Restarts)
 		if s.scope.KeepMachines {
 			offer(inputRestart, 2*int(torn)+1, Restarts)

@@ -32,7 +32,7 @@ type Plain struct {
 // behaviour, which is the thing being checked. A message is therefore dropped only after it has been delivered in the
 // state that drops it, without an effect or a violation, and some scopes keep all messages (Scope.KeepStale).
 func (r *runner) reduce(from *replica, in input, st step) effect {
-	if st.to != from || st.violation != nil || len(st.claims) > 0 || in.kind() != inputDeliver && len(st.sent) > 0 {
+	if st.to != from || st.violation != nil || len(st.claims) > 0 || (in.kind() != inputDeliver && len(st.sent) > 0) {
 		return effectOf(effectStep, r.keep(st))
 	}
 	if in.kind() == inputDeliver && !r.plain.NoStale && !r.scope.KeepStale {

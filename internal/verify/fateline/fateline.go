@@ -27,7 +27,7 @@ func RunOf(s *campaign.Single, out *campaign.SingleOutcome) sim.Options {
 			o.MaxDecisions = shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
 		}
 	}
-	if out.Loose || s.Repro != nil && s.Repro.ScenarioGiven {
+	if out.Loose || (s.Repro != nil && s.Repro.ScenarioGiven) {
 		o.Focus, o.Scenario = "", &out.Result.Scenario
 	}
 	return o

@@ -55,7 +55,7 @@ func (c *call) write() (n uintptr, err syscall.Errno) {
 	}
 
 	const syncFlags = 0x2 | 0x4 // RWF_DSYNC and RWF_SYNC
-	if err == 0 && (d.synchronous || c.Number == sysPwritev2 && c.Args[5]&syncFlags != 0) {
+	if err == 0 && (d.synchronous || (c.Number == sysPwritev2 && c.Args[5]&syncFlags != 0)) {
 		err, _ = syncFile(int(fd)).(syscall.Errno)
 		if err != 0 && c.movesPosition() && descriptorOf(fd) == d { // Linux only moves it if the whole call succeeds
 			direct(syscall.SYS_LSEEK, fd, -n, io.SeekCurrent)
@@ -85,7 +85,7 @@ func (d *descriptor) allocated(off, n int64) int64 {
 
 // movesPosition reports whether a write uses the descriptor's position, and not an offset of its own.
 func (c *call) movesPosition() bool {
-	return c.Number == syscall.SYS_WRITE || c.Number == syscall.SYS_WRITEV || c.Number == sysPwritev2 && int64(c.Args[3]) == -1
+	return c.Number == syscall.SYS_WRITE || c.Number == syscall.SYS_WRITEV || (c.Number == sysPwritev2 && int64(c.Args[3]) == -1)
 }
 
 func (c *call) writeSize() (size int, vector bool) {
@@ -104,7 +104,7 @@ func (c *call) writeOffset() int64 {
 	fd := c.Args[0]
 	flags, _ := direct(syscall.SYS_FCNTL, fd, syscall.F_GETFL, 0)
 	switch {
-	case flags&syscall.O_APPEND != 0 || c.Number == sysPwritev2 && c.Args[5]&appendFlag != 0:
+	case flags&syscall.O_APPEND != 0 || (c.Number == sysPwritev2 && c.Args[5]&appendFlag != 0):
 		return statDescriptor(fd).Size
 	case c.movesPosition():
 		position, _ := direct(syscall.SYS_LSEEK, fd, 0, io.SeekCurrent)
@@ -157,7 +157,7 @@ func (c *call) resize() (_ uintptr, err syscall.Errno) {
 			size = max(size, off+n)
 		}
 	}
-	if d.file == nil || size < 0 || allocates && min(off, n) < 0 {
+	if d.file == nil || size < 0 || (allocates && min(off, n) < 0) {
 		return c.perform()
 	}
 
@@ -205,7 +205,7 @@ func (c *call) changeName(op powerloss.NameOp, target, source int) (_ uintptr, e
 		if source >= 0 {
 			change.From = c.place(source)
 		}
-		return p.Disk.contains(change.Path) || op != powerloss.Create && p.Disk.contains(change.From)
+		return p.Disk.contains(change.Path) || (op != powerloss.Create && p.Disk.contains(change.From))
 	}
 	if p.killed {
 		return 0, syscall.EPERM

@@ -130,7 +130,7 @@ func (c *packetConn) WriteTo(b []byte, address *syscall.SockaddrInet4) (int, err
 		return 0, os.ErrDeadlineExceeded
 	case len(b) > datagramBytesMax:
 		return 0, syscall.EMSGSIZE
-	case ip.IsMulticast() || ip.Is4() && ip.As4()[3] == 255:
+	case ip.IsMulticast() || (ip.Is4() && ip.As4()[3] == 255):
 		return 0, errMulticast
 	case c.local.Addr().IsLoopback() && !ip.IsLoopback() && ip != p.IP:
 		return 0, syscall.EINVAL

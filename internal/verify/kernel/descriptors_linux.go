@@ -133,7 +133,7 @@ func statIf(needed bool, path string) (syscall.Stat_t, bool) {
 // track records a descriptor that has just been opened.
 func (p *Process) track(fd, flags uintptr, isNew, changed bool) {
 	s := statDescriptor(fd)
-	if !isRegular(&s) && !isDirectory(&s) || flags&openPath != 0 {
+	if (!isRegular(&s) && !isDirectory(&s)) || flags&openPath != 0 {
 		forgetDescriptor(fd)
 		return
 	}

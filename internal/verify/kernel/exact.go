@@ -211,7 +211,7 @@ func describe(handle *runtime.SimGoroutine) (d Goroutine) {
 		d.MutexWait = time.Since(g.waitingSince)
 	}
 	handle.Channels(func(c *runtime.SimChannel, inSelect bool) {
-		d.Orphaned = d.Orphaned || isOrphaned(c) && !inSelect
+		d.Orphaned = d.Orphaned || (isOrphaned(c) && !inSelect)
 		d.Global = d.Global || !c.InBubble
 	})
 	return d
@@ -248,7 +248,7 @@ func panicked(value any) { exit(2, fmt.Sprintf("panic: %v\n\n%s", value, debug.S
 // exit ends the caller's process. It returns if the whole program should end instead.
 func exit(code int, crash string) {
 	p := Current()
-	if p == nil || options.Exit == nil && !p.killed {
+	if p == nil || (options.Exit == nil && !p.killed) {
 		return
 	}
 	if !p.killed {

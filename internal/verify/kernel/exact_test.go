@@ -258,7 +258,7 @@ func TestKillReleasesFilesAndSockets(t *testing.T) {
 		time.Sleep(time.Second)
 		b.Enter()
 		c, f := must(net.Dial("tcp", "a:1")), must(os.Create(path))
-		if flock, fcntl := lock(f); flock == nil || fcntl == nil && runtime.GOOS == "linux" {
+		if flock, fcntl := lock(f); flock == nil || (fcntl == nil && runtime.GOOS == "linux") {
 			t.Errorf("locking before the kill: %v, %v", flock, fcntl)
 		}
 		a.Enter()

@@ -195,7 +195,7 @@ func unlocked(mutex unsafe.Pointer) {
 		g.forget(i)
 	}
 	g.process().takeArgs() // Unlock may have yielded
-	if p := g.process(); g.reprieved || p != nil && p.killed {
+	if p := g.process(); g.reprieved || (p != nil && p.killed) {
 		g.maybeStop()
 	}
 }
@@ -258,7 +258,7 @@ const chainMax = 3
 //go:norace
 func (g *goroutine) needed(chain int) bool {
 	for w := waiting; w != nil && g.holds > 0; w = w.nextWaiting {
-		if w != g && g.find(w.wants) >= 0 && (w.process() != g.process() || chain > 0 && w.needed(chain-1)) {
+		if w != g && g.find(w.wants) >= 0 && (w.process() != g.process() || (chain > 0 && w.needed(chain-1))) {
 			return true
 		}
 	}
@@ -272,7 +272,7 @@ func (g *goroutine) needed(chain int) bool {
 //go:norace
 func Unblock() {
 	for w := waiting; w != nil; w = w.nextWaiting {
-		if p := w.process(); p != nil && p.killed || time.Since(w.waitingSince) < time.Second {
+		if p := w.process(); (p != nil && p.killed) || time.Since(w.waitingSince) < time.Second {
 			continue
 		}
 		holder, _ := newest(0, func(g *goroutine) bool { return g.process().killed && g.find(w.wants) >= 0 })
@@ -314,7 +314,7 @@ func newest(below uint64, meets func(*goroutine) bool) (found *goroutine, highes
 func resume() {
 	for link := &stopped; *link != nil; {
 		g := *link
-		if p := g.process(); !p.frozen && !p.killed || g.needed(chainMax) {
+		if p := g.process(); (!p.frozen && !p.killed) || g.needed(chainMax) {
 			*link, g.parked = g.nextStopped, false
 			g.handle.Ready()
 		} else if p.killed && g.holds == 0 {

@@ -49,7 +49,7 @@ func isolated() *Process {
 // own returns the caller's copy of a singleton of the standard library, or nil.
 func own(key any, inherited bool, create func() any) any {
 	p := isolated()
-	if p == nil || inherited && p.Parent {
+	if p == nil || (inherited && p.Parent) {
 		return nil
 	}
 	if p.singletons == nil {
@@ -122,7 +122,7 @@ type environment []string
 
 func ownEnvironment(change bool) syscall.SimEnvironment {
 	p := isolated()
-	if p == nil || p.Parent || p.environment == nil && !change {
+	if p == nil || p.Parent || (p.environment == nil && !change) {
 		return nil
 	}
 	if p.environment == nil {
@@ -162,13 +162,13 @@ const foreignMax = 256
 // usingShared precedes the use of a channel that the caller's process has not made.
 func usingShared(c *runtime.SimChannel, send bool, receiver unsafe.Pointer) {
 	p := isolated()
-	if p == nil || c.InBubble && c.Maker == 0 { // the latter belong to the simulation
+	if p == nil || (c.InBubble && c.Maker == 0) { // the latter belong to the simulation
 		return
 	}
 	if len(p.foreign) < foreignMax && !slices.Contains(p.foreign, c) {
 		p.foreign = append(p.foreign, c)
 	}
-	if r := (*Process)(receiver); send && p.lostSend == nil && (r != nil && r.killed || madeByKilled(c)) {
+	if r := (*Process)(receiver); send && p.lostSend == nil && ((r != nil && r.killed) || madeByKilled(c)) {
 		p.lostSend = callers()
 	}
 }

@@ -79,7 +79,7 @@ func (c *call) lockDescription(node *inode) syscall.Errno {
 		command = setDescriptionLock
 		flags, _ := direct(syscall.SYS_FCNTL, c.Args[0], syscall.F_GETFL, 0)
 		mode := flags & syscall.O_ACCMODE
-		if lock.Type == syscall.F_WRLCK && mode == syscall.O_RDONLY || lock.Type == syscall.F_RDLCK && mode == syscall.O_WRONLY {
+		if (lock.Type == syscall.F_WRLCK && mode == syscall.O_RDONLY) || (lock.Type == syscall.F_RDLCK && mode == syscall.O_WRONLY) {
 			return syscall.EBADF
 		}
 	}

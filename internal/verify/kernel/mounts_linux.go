@@ -77,7 +77,7 @@ func (c *call) checkMounts(change powerloss.NameChange) syscall.Errno {
 
 	disk := c.process.Disk
 	switch {
-	case change.Path == "" || change.Op == powerloss.Create && !c.canChange(change): // the call has its own error
+	case change.Path == "" || (change.Op == powerloss.Create && !c.canChange(change)): // the call has its own error
 		return 0
 	case within(options.ReadOnly, change.Path):
 		return syscall.EROFS

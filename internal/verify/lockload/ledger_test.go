@@ -24,7 +24,7 @@ func TestLedger(t *testing.T) {
 		var l Ledger
 		l.Add(first)
 		l.Add(c.second)
-		if _, err := l.Check(c.floor); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if _, err := l.Check(c.floor); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}

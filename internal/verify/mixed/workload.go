@@ -79,7 +79,7 @@ func (l workload) call(ctx context.Context, op string, register int) error {
 	return l.world.Call(key, linearizability.Register{}, call.Input(), func() ([]byte, error) {
 		found, ok, err := l.do(ctx, op, key, value)
 		_, refused := errors.AsType[refusal](err)
-		if refused || err != nil && op == programs.Read {
+		if refused || (err != nil && op == programs.Read) {
 			return nil, fmt.Errorf("%w: %w", progsim.ErrRefused, err)
 		}
 		if op == programs.Read {

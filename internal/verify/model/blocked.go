@@ -14,7 +14,7 @@ var ableQuorum = &Property{"Able Quorum",
 func (s *step) blocked() bool {
 	// A restore with index zero only empties the state machine.
 	restores := func(p page) bool { return p.restore != nil && p.restore.Index != 0 }
-	return s.diskFull || s.out.RestoreSet && s.out.Restore.Index != 0 || slices.ContainsFunc(s.pages, restores)
+	return s.diskFull || (s.out.RestoreSet && s.out.Restore.Index != 0) || slices.ContainsFunc(s.pages, restores)
 }
 
 // checkBlocked checks that a blocked replica says so, that its leader takes note, and that changes respect it.
@@ -26,7 +26,7 @@ func (s *step) checkBlocked() {
 		s.diskFull = s.in.DiskFull
 	}
 	c := s.Raft.Configuration()
-	s.wasAble = s.wasAble || c.Has(s.ID()) && !s.blocked()
+	s.wasAble = s.wasAble || (c.Has(s.ID()) && !s.blocked())
 
 	for _, m := range s.sent() {
 		if a := &m.AppendEntriesResponse; a.Sent != 0 && s.blocked() && !a.Blocked {
@@ -46,7 +46,7 @@ func (s *step) checkBlocked() {
 	unblocked := func(id core.ReplicaID) bool { return !s.peer(id).Blocked && !(id == s.ID() && s.blocked()) }
 	able := func(id core.ReplicaID) bool {
 		p := s.peer(id)
-		return unblocked(id) && (id == s.ID() || !p.Missing && !p.Unfit && p.QuietTicks < s.Config.ElectionTicks)
+		return unblocked(id) && (id == s.ID() || (!p.Missing && !p.Unfit && p.QuietTicks < s.Config.ElectionTicks))
 	}
 	if before := &s.configuration; c.Index > before.Index && quorum(before, able) && !quorum(&c, unblocked) {
 		violate(ableQuorum, "replica %d changes to the voters %v, whose quorum needs a blocked replica", s.ID(), c.Voters)

@@ -184,7 +184,7 @@ func (n *Node) checkDurableBeforeSent(m *core.Message) {
 func checkDurableBeforeElected(c *Claim, nodes []*Node) {
 	voted := func(id core.ReplicaID) bool {
 		n := find(nodes, id) // A voter that has moved to a later term no longer shows its vote.
-		return n != nil && (n.Disk.HardState.Term > c.term || n.Disk.HardState.Term == c.term && n.Disk.HardState.Vote == c.replica)
+		return n != nil && (n.Disk.HardState.Term > c.term || (n.Disk.HardState.Term == c.term && n.Disk.HardState.Vote == c.replica))
 	}
 	if !quorum(&c.before, voted) {
 		violate(durableBeforeElected, "replica %d is elected in term %d without the durable votes of a quorum", c.replica, c.term)
@@ -228,7 +228,7 @@ func quorum(c *core.Configuration, yes func(core.ReplicaID) bool) bool {
 
 // upToDate reports whether a log that ends in a is at least as up to date as one that ends in b (§3.6.1).
 func upToDate(a, b core.EntryID) bool {
-	return a.Term > b.Term || a.Term == b.Term && a.Index >= b.Index
+	return a.Term > b.Term || (a.Term == b.Term && a.Index >= b.Index)
 }
 
 func find(nodes []*Node, id core.ReplicaID) *Node {

@@ -114,7 +114,7 @@ func (s *step) sticky(v *core.RequestVote) bool {
 
 func (s *step) checkTerm() {
 	before, after := &s.before, &s.after
-	if after.Term < before.Term || after.Term == before.Term && before.Vote != 0 && after.Vote != before.Vote {
+	if after.Term < before.Term || (after.Term == before.Term && before.Vote != 0 && after.Vote != before.Vote) {
 		violate(termRule, "replica %d goes from term %d with vote %d to term %d with vote %d",
 			s.ID(), before.Term, before.Vote, after.Term, after.Vote)
 	}
@@ -141,7 +141,7 @@ func (s *step) checkVote(m *core.Message) {
 	}
 	want := !s.sticky(v) && upToDate(v.Last, before.Last) && upToDate(v.Last, before.Missing)
 	if !v.Pre {
-		want = want && vote == 0 || vote == m.From
+		want = (want && vote == 0) || vote == m.From
 	}
 	granted := s.response(voteRule, m, core.KindRequestVoteResponse).RequestVoteResponse.Granted
 	if granted != want && !before.Lost {
@@ -264,7 +264,7 @@ func (s *step) checkStale(m *core.Message) {
 	}
 	// Whatever its input, the first step after a start hands out what was recovered.
 	recovers := len(s.out.Committed) > 0 || s.out.RestoreSet || s.out.WriteSet
-	changed := s.after.SoftState != before.SoftState || !recovers && s.Raft.CanonicalHash(sameID) != s.hash
+	changed := s.after.SoftState != before.SoftState || (!recovers && s.Raft.CanonicalHash(sameID) != s.hash)
 	if changed || len(s.sent()) != answers {
 		violate(staleRule, "replica %d, in term %d, acts on %v", s.ID(), before.Term, m)
 	}
@@ -339,7 +339,7 @@ func follows(to, from *core.Configuration, asked *core.Change) bool {
 		if !slices.Contains(from.Voters, id) {
 			differences++
 			now := slices.Contains(asked.Operations, core.Operation{Kind: confchange.PromoteNow, ID: id})
-			ok = ok && (from.Promotes(id) || now && from.Has(id))
+			ok = ok && (from.Promotes(id) || (now && from.Has(id)))
 		}
 	}
 	for _, id := range from.Voters {
@@ -349,7 +349,7 @@ func follows(to, from *core.Configuration, asked *core.Change) bool {
 	}
 	from.Each(func(id core.ReplicaID) { ok = ok && (to.Has(id) || id <= to.Highest) })
 	to.Each(func(id core.ReplicaID) {
-		ok = ok && (from.Has(id) || id > from.HighestID() || asked.AnyOrder && id > from.Highest)
+		ok = ok && (from.Has(id) || id > from.HighestID() || (asked.AnyOrder && id > from.Highest))
 	})
 	switch {
 	case from.IsJoint():
@@ -397,7 +397,7 @@ func (s *step) checkOutcomes() {
 	for _, x := range s.out.Done {
 		r := take(x.Tag)
 		s.resigned = s.resigned || r.kind == core.InputResign
-		if r.kind == core.InputTransfer && (x.Leader != s.after.Leader || r.target != 0 && x.Leader != r.target) {
+		if r.kind == core.InputTransfer && (x.Leader != s.after.Leader || (r.target != 0 && x.Leader != r.target)) {
 			violate(transferRule, "replica %d reports a transfer to replica %d as done, but knows replica %d as the leader",
 				s.ID(), x.Leader, s.after.Leader)
 		}
@@ -409,7 +409,7 @@ func (s *step) checkOutcomes() {
 			others++
 		}
 	}
-	if others > 1 || others == 1 && s.after.Successor == 0 || len(s.requests)-others > s.after.ReadsWaiting {
+	if others > 1 || (others == 1 && s.after.Successor == 0) || len(s.requests)-others > s.after.ReadsWaiting {
 		violate(hostContract, "replica %d has forgotten a request", s.ID())
 	}
 }

@@ -23,7 +23,7 @@ func TestBlocksAgreeWithABitmap(t *testing.T) {
 
 		for i := range int64(blocks) {
 			first, next := i*BlockBytes, (i+1)*BlockBytes
-			if frees && off <= first && next <= end || !frees && off < next && first < end {
+			if (frees && off <= first && next <= end) || (!frees && off < next && first < end) {
 				allocated[i] = !frees
 			}
 		}

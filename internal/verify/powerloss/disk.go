@@ -116,7 +116,7 @@ func (d *Disk) EndSync(f *File, path string, began Time) {
 	}
 
 	for i, c := range slices.Backward(d.names) {
-		leadsToIt := c.Path == path || strings.HasPrefix(path, c.Path+"/") || f != nil && c.Inode == f.inode
+		leadsToIt := c.Path == path || strings.HasPrefix(path, c.Path+"/") || (f != nil && c.Inode == f.inode)
 		isEntry := f == nil && (filepath.Dir(c.Path) == path || filepath.Dir(c.From) == path)
 		if c.at <= began && (leadsToIt || isEntry) {
 			d.commitNames(i + 1)

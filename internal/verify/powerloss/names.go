@@ -50,7 +50,7 @@ type nameChange struct {
 func (d *Disk) ChangeName(change NameChange, perform func() bool) {
 	c := nameChange{NameChange: change, at: d.tick()}
 	c.spare = filepath.Join(d.attic, fmt.Sprint(c.at))
-	if c.Op == Rename && (c.From == c.Path || c.Inode != 0 && c.Inode == c.Victim) { // such a rename does nothing
+	if c.Op == Rename && (c.From == c.Path || (c.Inode != 0 && c.Inode == c.Victim)) { // such a rename does nothing
 		perform()
 		return
 	}

@@ -14,7 +14,7 @@ import (
 func (d *Disk) syncEntries(dir string, began Time) {
 	for i := range slices.Backward(d.names) {
 		c := &d.names[i]
-		if c.at <= began && (filepath.Dir(c.Path) == dir || filepath.Dir(c.From) == dir && c.Op != Create) {
+		if c.at <= began && (filepath.Dir(c.Path) == dir || (filepath.Dir(c.From) == dir && c.Op != Create)) {
 			d.forget(*c)
 			c.saved = false
 			c.synced = true
@@ -36,7 +36,7 @@ func (d *Disk) undoAnyNames(r *rand.Rand) (undone []NameChange) {
 
 	for _, c := range slices.Backward(d.names) {
 		needed := c.synced || later.include(c)
-		survives := needed || !losesAll && r.IntN(2) == 0
+		survives := needed || (!losesAll && r.IntN(2) == 0)
 		if c.movesDirectory() {
 			later = later.before(c)
 		}
@@ -113,7 +113,7 @@ func (d dependencies) before(move nameChange) dependencies {
 }
 
 func (c nameChange) movesDirectory() bool {
-	return c.Op == Rename && c.Inode == 0 || c.Op == Exchange && (c.Inode == 0 || c.Victim == 0)
+	return (c.Op == Rename && c.Inode == 0) || (c.Op == Exchange && (c.Inode == 0 || c.Victim == 0))
 }
 
 // pathBefore returns the path that a file had before the change, and pathAfter does the reverse.

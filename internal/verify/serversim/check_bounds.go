@@ -15,8 +15,8 @@ func (o *observer) checkBounds(m *core.Message) {
 	for _, e := range m.AppendEntries.Entries {
 		bytes += uint64(len(e.Data))
 	}
-	if len(m.AppendEntries.Entries) > 1 && bytes > o.loosest().MessageBytes ||
-		m.InstallSnapshot != nil && m.InstallSnapshot.Length > o.loosest().ChunkBytes {
+	if (len(m.AppendEntries.Entries) > 1 && bytes > o.loosest().MessageBytes) ||
+		(m.InstallSnapshot != nil && m.InstallSnapshot.Length > o.loosest().ChunkBytes) {
 		o.world.Fail(plan.Bounds, fmt.Sprintf("%v sends %v, and its limits are %+v", o, m, o.loosest()))
 	}
 }

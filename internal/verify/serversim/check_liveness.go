@@ -197,7 +197,7 @@ func (w *World) Await(what string, attempt func(context.Context) error) bool {
 			bound = max(bound, recoveryBound+d.delay)
 		}
 		// A pause that doubles after each failure can grow as long as the fault has lasted.
-		if h.faults == 0 && w.Now()-max(began, h.calm+h.longest) > bound || w.Now()-began > 10*bound {
+		if (h.faults == 0 && w.Now()-max(began, h.calm+h.longest) > bound) || w.Now()-began > 10*bound {
 			w.Fail(plan.Recovery, fmt.Sprintf("%s has not succeeded since %.3f s: %v", what, began.Seconds(), err))
 		}
 	}
@@ -284,7 +284,7 @@ func (w *World) compareStates(ctx context.Context, set ReplicaSet) error {
 		if err := errors.Join(err, err2); err != nil {
 			return err
 		}
-		if len(digest) == 0 || before.Applied != after.Last.Index || i > 0 && index != before.Applied {
+		if len(digest) == 0 || before.Applied != after.Last.Index || (i > 0 && index != before.Applied) {
 			return fmt.Errorf("%v has applied %d of %d entries, and another member %d", r, before.Applied, after.Last.Index, index)
 		}
 		index, digests = before.Applied, append(digests, <-digest)

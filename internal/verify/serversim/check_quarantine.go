@@ -23,7 +23,7 @@ func (n *Node) monitorQuarantine(ctx context.Context, corrupter Corrupter) {
 // checkQuarantine reports a violation if the node serves from a state that it has found to be wrong.
 func (n *Node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
 	p := n.serving()
-	if p == nil || !p.Wrong.Load() || !p.startedMarked && !p.Server.Divergence().Stopped {
+	if p == nil || !p.Wrong.Load() || (!p.startedMarked && !p.Server.Divergence().Stopped) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)

@@ -94,7 +94,7 @@ func (r *reports) look(events <-chan server.Event) string {
 		return "it reports another identity than it was started with"
 	case st.Term < before.Term || r.version.Cluster < version.Cluster || r.version.Cluster > r.version.Supported:
 		return fmt.Sprintf("after term %d and the version %+v, it has the version %+v", before.Term, version, r.version)
-	case leads != (st.Leader == st.ID) || leads && st.Silence != 0 || !leads && len(st.Followers) > 0:
+	case leads != (st.Leader == st.ID) || (leads && st.Silence != 0) || (!leads && len(st.Followers) > 0):
 		return "its role contradicts the rest"
 	case leads && !tracksAllFollowers(&st):
 		return "its followers are not the other members"

@@ -64,7 +64,7 @@ func adminToken(generation int) string { return "admin-" + token(generation) }
 
 // newCredentials returns nil unless the plan is secure and the workload supports that.
 func (w *World) newCredentials() *credentials {
-	if _, ok := w.workload.(Guarded); !ok && w.Plan.Groups == 0 || !w.Plan.Secure {
+	if _, ok := w.workload.(Guarded); (!ok && w.Plan.Groups == 0) || !w.Plan.Secure {
 		return nil
 	}
 	c := &credentials{clients: 1, flaws: map[*Node]flaw{}, hosts: map[core.ReplicaID][]string{},

@@ -53,7 +53,7 @@ func (s *fieldSet) note(v reflect.Value) {
 
 	for i := range v.NumField() {
 		f := v.Field(i)
-		empty := f.IsZero() || f.Kind() == reflect.Slice && f.Len() == 0
+		empty := f.IsZero() || (f.Kind() == reflect.Slice && f.Len() == 0)
 		if f.CanInterface() && !empty {
 			s.set[field{v.Type(), i}] = true
 			s.note(f)

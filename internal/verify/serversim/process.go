@@ -436,7 +436,7 @@ func (p *Process) judgeExit(err error) {
 	}
 
 	// The next start may not meet the same fault.
-	if p.Damage.Has(inProcess(damage.IOError|damage.Unreadable)) || p.Server == nil && p.System.Faulted() {
+	if p.Damage.Has(inProcess(damage.IOError|damage.Unreadable)) || (p.Server == nil && p.System.Faulted()) {
 		return
 	}
 

@@ -57,7 +57,7 @@ func (p *Process) NoteState(wrong bool, index uint64) {
 			c.suspectAll()
 		}
 		// The operator may have planted a wrong state, which the replica can refuse only once it has opened it.
-		excused = core.Index(index) <= p.Node.wrongUntil || p.isSuspect() && !p.started.Load()
+		excused = core.Index(index) <= p.Node.wrongUntil || (p.isSuspect() && !p.started.Load())
 	})
 	if !excused {
 		w.Fail(plan.Agreement, fmt.Sprintf("at index %d, %v has a state that is known to be wrong: it comes from a "+
@@ -79,7 +79,7 @@ func (*Cluster) ExpectsAlarm(r *Replica, e *server.Event) (expected bool) {
 		wrong := func(n *Node) bool { return n.wrongUntil > 0 && e.Index <= n.wrongUntil }
 		named := func(n *Node) bool { return n.id == e.Replica && wrong(n) }
 		expected = named(p.Node) || slices.ContainsFunc(p.Cluster.nodes, named) ||
-			p.Cluster.incident != nil && named(p.Cluster.incident.victim) || e.Kind == server.EventDisputed && wrong(p.Node)
+			(p.Cluster.incident != nil && named(p.Cluster.incident.victim)) || (e.Kind == server.EventDisputed && wrong(p.Node))
 	})
 	return expected
 }
@@ -272,7 +272,7 @@ func (c *Cluster) agrees(ctx context.Context, n *Node, sealed bool) error {
 	if n.refusal() != nil {
 		n.refetch()
 	}
-	if p := n.serving(); p != nil && (p.Wrong.Load() || p.Config.CompareInterval == 0 && p.Server.Divergence().Stopped) {
+	if p := n.serving(); p != nil && (p.Wrong.Load() || (p.Config.CompareInterval == 0 && p.Server.Divergence().Stopped)) {
 		err := p.Server.Repair(ctx)
 		c.world.Logf("operator: the repair of %v: %v", p, err)
 		if err != nil {
@@ -287,7 +287,7 @@ func (c *Cluster) agrees(ctx context.Context, n *Node, sealed bool) error {
 	}
 	for _, m := range c.Members() {
 		if err := m.whileServing(func(ctx context.Context, p *Process) error {
-			if d := p.Server.Divergence(); d.Alarm && n.comparing() || d.Stopped || p.Wrong.Load() || m.isMarked() {
+			if d := p.Server.Divergence(); (d.Alarm && n.comparing()) || d.Stopped || p.Wrong.Load() || m.isMarked() {
 				return fmt.Errorf("%v reports %+v; wrong: %t; marked: %t", p, d, p.Wrong.Load(), m.isMarked())
 			}
 			return m.isDurable(ctx)

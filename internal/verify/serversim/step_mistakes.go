@@ -176,7 +176,7 @@ func (s *Step) secondCluster() {
 	c, n := s.cluster, s.Node
 	w := c.world
 	defer w.disturb(n.Slot)()
-	if len(c.Members()) < 2 || w.Plan.Replicas < 2 && s.Is("same-id") || !w.Await("convergence before a second cluster", c.Converged) {
+	if len(c.Members()) < 2 || (w.Plan.Replicas < 2 && s.Is("same-id")) || !w.Await("convergence before a second cluster", c.Converged) {
 		return
 	}
 	defer n.Down(Kill)()

@@ -85,7 +85,7 @@ func (s *Step) stopAll() (outpaced bool) {
 			}
 		}
 		Sleep(w.Context(), min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
-		outpaced = outpaced || !s.Is("amid-faults") && !s.Is("processes") && c.leaderIsOutpaced()
+		outpaced = outpaced || (!s.Is("amid-faults") && !s.Is("processes") && c.leaderIsOutpaced())
 		w.NewRandom().Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for _, resume := range all {
 			resume()
@@ -123,7 +123,7 @@ func (c *Cluster) agreedLeader() (leader *Node, term core.Term) {
 			return nil, 0
 		}
 		st, err := p.Server.Status(c.world.Context())
-		if err != nil || st.Leader != leader.id || term != 0 && st.Term != term {
+		if err != nil || st.Leader != leader.id || (term != 0 && st.Term != term) {
 			return nil, 0
 		}
 		term = st.Term

@@ -226,7 +226,7 @@ func (p *Process) checkClosed() {
 			w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v is closed, and has answered call %d with the error %v", p, i, err))
 		}
 	}
-	if _, open := <-s.Events(ctx); open || ctx.Err() != nil && !p.Froze() || errors.Join(s.Resign(ctx), s.Close()) != nil {
+	if _, open := <-s.Events(ctx); open || (ctx.Err() != nil && !p.Froze()) || errors.Join(s.Resign(ctx), s.Close()) != nil {
 		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v is closed, but Events, Resign or a second Close does not say so", p))
 	}
 }

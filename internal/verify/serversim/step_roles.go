@@ -64,7 +64,7 @@ func (c *Cluster) changeIf(op core.Operation) {
 			return err
 		}
 		st, err := p.Server.Status(ctx)
-		if err != nil || reflects(&st.Configuration, op) && st.Configuration.Index <= st.Commit {
+		if err != nil || (reflects(&st.Configuration, op) && st.Configuration.Index <= st.Commit) {
 			return err
 		}
 		return p.Server.Change(ctx, core.Change{Operations: []core.Operation{op}, IfSet: true, If: st.Configuration.EntryID})

@@ -232,7 +232,7 @@ func (w *World) visit(n *Node, address string, v visit) {
 	defer conn.Close()
 	defer context.AfterFunc(w.Context(), func() { _ = conn.Close() })()
 	patience := 1500 * time.Millisecond // less than a silent connection may stay
-	if v.incomplete || w.Plan.Secure && beginsTLSRecord(v.bytes) {
+	if v.incomplete || (w.Plan.Secure && beginsTLSRecord(v.bytes)) {
 		patience = 6 * time.Second
 	}
 	_ = conn.SetDeadline(time.Now().Add(patience))

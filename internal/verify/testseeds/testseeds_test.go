@@ -20,7 +20,7 @@ func TestRead(t *testing.T) {
 		t.Setenv(countVariable, c.count)
 		t.Setenv("SINGLE", c.single)
 		got, err := Read(5, "SINGLE")
-		if (err != nil) != (c.want == Range{}) || err == nil && got != c.want {
+		if (err != nil) != (c.want == Range{}) || (err == nil && got != c.want) {
 			t.Errorf("%+v: got %+v, %v", c, got, err)
 		}
 	}

@@ -58,7 +58,7 @@ func TestUploadsAreBounded(t *testing.T) {
 			q.ContentLength = length
 			q.Header.Set("Timeout-Ms", "1")
 			h.ServeHTTP(w, q)
-			if body.read > 32<<10 || route.Traits&web.Body != 0 && w.Code != http.StatusTooManyRequests {
+			if body.read > 32<<10 || (route.Traits&web.Body != 0 && w.Code != http.StatusTooManyRequests) {
 				t.Errorf("%s, length %d: read %d bytes, and answered %d %s", route.Pattern, length, body.read, w.Code, w.Body)
 			}
 		}

@@ -249,7 +249,7 @@ func (r *rewriter) assignment(s *ast.AssignStmt) ast.Stmt {
 		if _, isSum := s.Rhs[0].(*ast.ArithmeticOpExpr); !isField && isSum {
 			return s
 		}
-		if isField && (isPlain(field.Key) && isPlain(s.Rhs[0]) || !r.isLocal(field.Object) && !r.isLocal(field.Key)) {
+		if isField && ((isPlain(field.Key) && isPlain(s.Rhs[0])) || (!r.isLocal(field.Object) && !r.isLocal(field.Key))) {
 			return r.callStatement(line, hookSet, field.Object, field.Key, s.Rhs[0])
 		}
 	}

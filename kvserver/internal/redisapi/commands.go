@@ -143,7 +143,7 @@ func (r *Server) find(args [][]byte) (call invocation) {
 		}
 		call.command = part
 	}
-	if n := call.arity; n > 0 && len(args) != n || len(args) < -n {
+	if n := call.arity; (n > 0 && len(args) != n) || len(args) < -n {
 		call.refused = wrongNumber(call.name)
 	} else if call.needsChange != nil && call.needsChange(args) {
 		call.command = call.asChange
@@ -186,7 +186,7 @@ func (c *clientConn) dispatch(args [][]byte) {
 	switch {
 	case !c.authenticated && (call.command == nil || call.flags&flagNoAuth == 0):
 		call.refused = "NOAUTH Authentication required."
-	case call.refused == "" && (c.queue != nil && call.flags&(flagNoMulti|flagKeyspace) != 0 || c.txn != nil && call.flags&flagKeyspace != 0):
+	case call.refused == "" && ((c.queue != nil && call.flags&(flagNoMulti|flagKeyspace) != 0) || (c.txn != nil && call.flags&flagKeyspace != 0)):
 		call.refused = errInTransaction
 	}
 	if c.queue != nil && (call.refused != "" || call.flags&flagImmediate == 0) {
@@ -195,7 +195,7 @@ func (c *clientConn) dispatch(args [][]byte) {
 		c.server.metrics.note(&call, outcomeOf(c.out.Bytes[begin:]))
 		return
 	}
-	if call.refused != "" || call.plan != nil && c.txn == nil && !call.countsManyKeys() {
+	if call.refused != "" || (call.plan != nil && c.txn == nil && !call.countsManyKeys()) {
 		c.calls = append(c.calls, call)
 		c.runNow = len(c.calls) == batchCallsMax
 		return

@@ -204,7 +204,7 @@ type overruns map[string]int
 // process. After overruns of two different scripts, only those that have been brief before are tried.
 func (o overruns) expected(j *job) bool {
 	return slices.ContainsFunc(j.scripts, func(e evaluation) bool {
-		return e.program != nil && (o[e.program.SHA] >= 2 || len(o) >= 2 && !e.program.Brief.Load())
+		return e.program != nil && (o[e.program.SHA] >= 2 || (len(o) >= 2 && !e.program.Brief.Load()))
 	})
 }
 

@@ -179,7 +179,7 @@ func (c *clientConn) discardTxn() {
 
 // fill waits for more input. It returns false if the connection must be closed.
 func (c *clientConn) fill() bool {
-	if begun := c.in.Buffered() > 0 || !c.authenticated; begun != c.hasDeadline || begun && c.authenticated && c.arrived {
+	if begun := c.in.Buffered() > 0 || !c.authenticated; begun != c.hasDeadline || (begun && c.authenticated && c.arrived) {
 		var end time.Time
 		c.hasDeadline, c.arrived = begun, false
 		if begun {
@@ -257,7 +257,7 @@ func (c *clientConn) flush() (gone, ok bool) {
 	for u.writing && u.err == nil && len(u.bytes) > unreadBytesMax {
 		u.drained.Wait()
 	}
-	if u.err != nil || u.writing && !c.server.budget.Take(len(out)) {
+	if u.err != nil || (u.writing && !c.server.budget.Take(len(out))) {
 		u.Unlock()
 		return false, false
 	}

@@ -92,7 +92,7 @@ func TestRedisAndBrowsers(t *testing.T) {
 		for _, head := range []string{"POST / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n"} {
 			c, r := pipeToRedis(t, nil)
 			go func() { _, _ = io.WriteString(c.Conn, head+"\r\nCLIENT SETNAME page\r\nCLIENT GETNAME\r\n") }()
-			if got, err := io.ReadAll(c.In); err != nil || len(got) > 0 && got[0] != '-' {
+			if got, err := io.ReadAll(c.In); err != nil || (len(got) > 0 && got[0] != '-') {
 				t.Errorf("%q, %v", got, err)
 			}
 			_ = c.Conn.Close()

@@ -75,7 +75,7 @@ func (c *clientConn) authenticate(args [][]byte) {
 		c.out.Error(errSyntax)
 	case len(args) == 2 && !c.server.service.NeedsToken() && !c.server.service.NeedsAdminToken():
 		c.out.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
-	case !c.allow("default", args[len(args)-1]) || len(args) == 3 && string(args[1]) != "default":
+	case !c.allow("default", args[len(args)-1]) || (len(args) == 3 && string(args[1]) != "default"):
 		c.out.Error(errPassword)
 	default:
 		c.token = c.adminToken(args[len(args)-1])

@@ -53,7 +53,7 @@ func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, err
 		exact := *p
 		exact.Wide, p = wide, &exact
 	}
-	if (p.Wide || p.Count) && !p.ReadOnly() || p.Wide && p.Session != 0 {
+	if ((p.Wide || p.Count) && !p.ReadOnly()) || (p.Wide && p.Session != 0) {
 		if err := c.server.service.RequireWide(ctx); err != nil {
 			return nil, err
 		}
@@ -280,7 +280,7 @@ func getEx(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 		switch {
 		case option == "persist" && l.number == nil:
 			persists = true
-		case is && len(option) <= len("exat") && !persists && i+1 < len(args) && (l.number == nil || l.seconds == unit.seconds && l.absolute == unit.absolute):
+		case is && len(option) <= len("exat") && !persists && i+1 < len(args) && (l.number == nil || (l.seconds == unit.seconds && l.absolute == unit.absolute)):
 			i++
 			l = unit
 			l.number = args[i]

@@ -123,7 +123,7 @@ func copyKey(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 		out.Int(0)
 		return err
 	}
-	if _, taken, err := tx.Get(args[2]); err != nil || taken && !replace {
+	if _, taken, err := tx.Get(args[2]); err != nil || (taken && !replace) {
 		out.Int(0)
 		return err
 	}

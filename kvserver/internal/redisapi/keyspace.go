@@ -265,7 +265,7 @@ func (c *clientConn) countKeys(_ [][]byte) {
 }
 
 func (c *clientConn) deleteAll(args [][]byte) {
-	if len(args) > 2 || len(args) == 2 && !strings.EqualFold(string(args[1]), "sync") && !strings.EqualFold(string(args[1]), "async") {
+	if len(args) > 2 || (len(args) == 2 && !strings.EqualFold(string(args[1]), "sync") && !strings.EqualFold(string(args[1]), "async")) {
 		c.out.Error(errSyntax)
 		return
 	}
@@ -333,7 +333,7 @@ func matchOne(pattern []byte, b byte) (n int, ok bool) {
 				ok = ok || pattern[i] == b
 			case i+2 < len(pattern) && pattern[i+1] == '-':
 				low, high := min(pattern[i], pattern[i+2]), max(pattern[i], pattern[i+2])
-				ok = ok || low <= b && b <= high
+				ok = ok || (low <= b && b <= high)
 				i += 2
 			default:
 				ok = ok || pattern[i] == b

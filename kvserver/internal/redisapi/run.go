@@ -96,11 +96,11 @@ func (c *clientConn) runBatch() {
 	for i := range c.calls {
 		call := &c.calls[i]
 		before := m.at()
-		if i > 0 && call.startsBatch || !m.add(call) {
+		if (i > 0 && call.startsBatch) || !m.add(call) {
 			break
 		}
 		// A condition must affect only its own command. Reads that precede all writes need not go through the log.
-		if i > 0 && (len(m.Conditions) > 0 || before.writes == 0 && before.reads > 0 && len(m.Writes) > 0) {
+		if i > 0 && (len(m.Conditions) > 0 || (before.writes == 0 && before.reads > 0 && len(m.Writes) > 0)) {
 			m.cut(before)
 			m.ends = m.ends[:i]
 			break

@@ -200,7 +200,7 @@ func (c *clientConn) scriptsExist(args [][]byte) {
 
 func (c *clientConn) flushScripts(args [][]byte) {
 	mode := strings.ToLower(string(args[len(args)-1]))
-	if len(args) > 3 || len(args) == 3 && mode != "sync" && mode != "async" {
+	if len(args) > 3 || (len(args) == 3 && mode != "sync" && mode != "async") {
 		c.out.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		return
 	}
@@ -237,7 +237,7 @@ func (c *clientConn) parseEval(args [][]byte) (e evaluation) {
 			e.refused = "NOSCRIPT No matching script. Please use EVAL."
 		}
 	}
-	e.readOnly = bytes.HasSuffix(name, []byte("_ro")) || e.program != nil && e.program.ReadOnly
+	e.readOnly = bytes.HasSuffix(name, []byte("_ro")) || (e.program != nil && e.program.ReadOnly)
 	return e
 }
 

@@ -50,7 +50,7 @@ func expectReplies(t *testing.T, c *testkit.RedisClient, all []exchange) {
 
 func matchesReply(got, want string) bool {
 	head, tail, open := strings.Cut(want, "…")
-	return got == want || open && strings.HasPrefix(got, head) && strings.HasSuffix(got, tail)
+	return got == want || (open && strings.HasPrefix(got, head) && strings.HasSuffix(got, tail))
 }
 
 const unlock = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return 0`

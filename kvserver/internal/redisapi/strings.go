@@ -105,20 +105,20 @@ func parseSet(args [][]byte) (o setOptions, refused string) {
 		case "ex", "px", "exat", "pxat":
 			unit := timeUnits[name]
 			i++
-			if i == len(args) || o.life.number != nil && (o.life.seconds != unit.seconds || o.life.absolute != unit.absolute) {
+			if i == len(args) || (o.life.number != nil && (o.life.seconds != unit.seconds || o.life.absolute != unit.absolute)) {
 				return o, errSyntax
 			}
 			o.life, o.life.number = unit, args[i]
 		default:
 			compare := comparisonOf(args[i])
 			i++
-			if compare == 0 || i == len(args) || o.compare != 0 && o.compare != compare {
+			if compare == 0 || i == len(args) || (o.compare != 0 && o.compare != compare) {
 				return o, errSyntax
 			}
 			o.compare, o.operand = compare, args[i]
 		}
 	}
-	if o.absent && o.exists || o.compare != 0 && (o.absent || o.exists) || o.keepTTL && o.life.number != nil {
+	if (o.absent && o.exists) || (o.compare != 0 && (o.absent || o.exists)) || (o.keepTTL && o.life.number != nil) {
 		return o, errSyntax
 	}
 	return o, ""

@@ -173,7 +173,7 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 		}
 	}
 	p, err := tx.Commit()
-	if err != nil || len(p.Writes) == 0 && fetched <= 1 && len(watched.conditions) == 0 { // a single read is already atomic
+	if err != nil || (len(p.Writes) == 0 && fetched <= 1 && len(watched.conditions) == 0) { // a single read is already atomic
 		return true, err
 	}
 	r, err := c.execute(ctx, p)

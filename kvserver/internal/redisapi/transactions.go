@@ -130,7 +130,7 @@ func (w *watchSet) addTo(p *kv.Command) bool {
 			continue
 		}
 		read := &p.Conditions[i]
-		if read.Kind != watched.Kind || read.Kind == kv.ConditionVersion && read.Version != watched.Version {
+		if read.Kind != watched.Kind || (read.Kind == kv.ConditionVersion && read.Version != watched.Version) {
 			return false
 		}
 		read.Version = min(read.Version, watched.Version)

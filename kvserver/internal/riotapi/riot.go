@@ -341,7 +341,7 @@ func (h api) findMember(q *web.Request) (asked member, found node.Member, err er
 			found = m
 		}
 	}
-	if err == nil && found.ID != 0 && (asked.ID != 0 && asked.ID != found.ID || asked.Client != "" && asked.Client != found.Client) {
+	if err == nil && found.ID != 0 && ((asked.ID != 0 && asked.ID != found.ID) || (asked.Client != "" && asked.Client != found.Client)) {
 		err = web.BadRequest(fmt.Sprintf("the member at that address has id %d and the client address %s", found.ID, found.Client))
 	}
 	return asked, found, err

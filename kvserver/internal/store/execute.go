@@ -226,7 +226,7 @@ func answers(r *kv.Reply, c *kv.Command) bool {
 // only requires the key to be absent. That misses only a key that comes and goes while the commit is in flight.
 func (s *Service) Commit(ctx context.Context, c *kv.Command, opts ExecOptions) (*Result, error) {
 	since := func(one kv.Condition) bool { return one.Kind == kv.ConditionAbsentSince }
-	if c.ReadOnly() && c.Session == 0 || !slices.ContainsFunc(c.Conditions, since) {
+	if (c.ReadOnly() && c.Session == 0) || !slices.ContainsFunc(c.Conditions, since) {
 		return s.Execute(ctx, c, opts)
 	}
 	if version, err := s.version(ctx, checkedVersion); err != nil {

@@ -418,7 +418,7 @@ func (tx *TxnBuffer) Apply(c *kv.Command) (*kv.Reply, error) {
 }
 
 func (tx *TxnBuffer) applyWrite(w *kv.TxnWrite) (kv.Status, error) {
-	if w.Op == kv.OpDelete || w.Op == kv.OpPut && w.TTL != kv.KeepTTL {
+	if w.Op == kv.OpDelete || (w.Op == kv.OpPut && w.TTL != kv.KeepTTL) {
 		return kv.StatusOK, tx.PutFor(w.Key, bytes.Clone(w.Value), w.Op == kv.OpPut, w.TTL)
 	}
 	old, exists, err := tx.Get(w.Key)

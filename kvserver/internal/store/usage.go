@@ -97,7 +97,7 @@ func (s *Service) maybeExpire(next int64) time.Duration {
 func (s *Service) maybeWarn(u *kv.Usage) {
 	m := &s.monitor
 	above := func(tenths uint64) bool {
-		return m.quota != 0 && u.Bytes > m.quota/10*tenths || m.memory != 0 && u.MemoryBytes > m.memory/10*tenths
+		return (m.quota != 0 && u.Bytes > m.quota/10*tenths) || (m.memory != 0 && u.MemoryBytes > m.memory/10*tenths)
 	}
 	if !m.warned && above(9) {
 		s.Logger.Warn("the store is nearly full, and will refuse writes that add data; delete keys or raise the limit",

@@ -27,7 +27,7 @@ func (w *walk) apply(f *frame, m move) bool {
 		p.usedHash ^= mix(tagUsed | uint64(m.id))
 	}
 	before := p.value
-	served := m.id == w.byReturn[p.next] || o.Needs() && !o.Optional
+	served := m.id == w.byReturn[p.next] || (o.Needs() && !o.Optional)
 	if o.Blind() {
 		flushed := w.flush(p)
 		served = served || flushed

@@ -225,7 +225,7 @@ func (d *Dir) admit(u use, c *Claim) error {
 	case d.superseded != "" && (u == useStart || u == useRewrite):
 		err := refusef("%s. To use this directory nevertheless, delete %s", d.superseded, d.name(supersededName))
 		return cause.Superseded.Mark(err)
-	case d.diverged != 0 && (u == useRescue || u == useStart && i.Fork != nil):
+	case d.diverged != 0 && (u == useRescue || (u == useStart && i.Fork != nil)):
 		return refusef("the state of replica %d has diverged from the majority's at entry %d, so a recovery must not "+
 			"begin with it. Recover another survivor, even one with an older log, or restore a backup. If there is "+
 			"neither, and you accept the wrong state, delete %s", i.ID, d.diverged, d.name(divergedName))
@@ -357,5 +357,5 @@ func isForeignLog(dir string) bool {
 			others = true
 		}
 	}
-	return others || len(files) > 0 && !locked
+	return others || (len(files) > 0 && !locked)
 }

@@ -272,8 +272,8 @@ func (m *Machine) forkState(log *openLog, st *core.State, plan *ForkPlan, cluste
 
 // continues reports whether a state machine that has applied the given entry can continue with the log.
 func continues(st *core.State, applied core.EntryID) bool {
-	return applied == st.Snapshot.EntryID || applied.Index > st.Snapshot.Index &&
-		slices.ContainsFunc(st.Entries, func(e core.Entry) bool { return e.EntryID == applied })
+	return applied == st.Snapshot.EntryID || (applied.Index > st.Snapshot.Index &&
+		slices.ContainsFunc(st.Entries, func(e core.Entry) bool { return e.EntryID == applied }))
 }
 
 // staysAhead reports whether a state machine has applied entries that the log lacks, and has no snapshot to go back to.

@@ -73,7 +73,7 @@ func checkEmpty(path string) error {
 func isUnfinishedRestore(part string) bool {
 	files, err := system.At(part).ReadDir(part)
 	return err == nil && (len(files) == 0 ||
-		len(files) == 1 && files[0] == system.Entry{Name: logName, IsDir: true} && !isForeignLog(filepath.Join(part, logName)))
+		(len(files) == 1 && files[0] == system.Entry{Name: logName, IsDir: true} && !isForeignLog(filepath.Join(part, logName))))
 }
 
 // restoreLog replaces the content of files by the log of a single-member cluster.

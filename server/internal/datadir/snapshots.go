@@ -49,7 +49,7 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 	owner, data, err := system.ReadOwner(p.path)
 	err = errors.Join(pathErr, dataErr, err)
 	switch {
-	case err != nil || kept == nil && p.record.Path == logName:
+	case err != nil || (kept == nil && p.record.Path == logName):
 		return nil, err
 	case kept != nil && owner != kept.Owner:
 		return nil, refusef("%s has kept its snapshots in %s, and they are not in %s, which is missing, empty or another "+
@@ -68,7 +68,7 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if owner != "" && (!strings.HasPrefix(owner, own) || data != p.data) || slices.ContainsFunc(files, func(f system.Entry) bool {
+	if (owner != "" && (!strings.HasPrefix(owner, own) || data != p.data)) || slices.ContainsFunc(files, func(f system.Entry) bool {
 		return f.Name != "LOCK" && f.Name != "lost+found" && f.Name != system.OwnerName && f.Name != system.OwnerName+".new"
 	}) {
 		return nil, refusef("the snapshot directory %s holds other files, or belongs to another data directory; give each "+
@@ -155,7 +155,7 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 	}
 	sys, ownerFile := system.At(p.path), filepath.Join(p.path, system.OwnerName)
 	switch {
-	case c == nil || d.identity.Snapshots != nil && !p.moved:
+	case c == nil || (d.identity.Snapshots != nil && !p.moved):
 		return nil
 	case p.record.Path == logName:
 		if err := d.Update(func(i *Identity) { i.Snapshots = nil }); err != nil {
@@ -185,11 +185,11 @@ func (d *Dir) checkCurrent(p *placement, v *wal.Verdict, logIsCurrent bool) erro
 	missing := func(f wal.Damage) bool {
 		return isSnapshot(f.File) && !slices.ContainsFunc(names, func(name string) bool {
 			newer := cmp.Or(len(name)-len(f.File), strings.Compare(name, f.File)) > 0 // the names end in decimal numbers
-			return name == f.File || recordMayBeLost && isSnapshot(name) && newer
+			return name == f.File || (recordMayBeLost && isSnapshot(name) && newer)
 		})
 	}
-	surplus := len(v.Unclaimed) > 0 || p.moved && v.Snapshot == nil && len(v.Unpublished) > 0
-	if slices.ContainsFunc(v.Damage, missing) || surplus && !logIsCurrent {
+	surplus := len(v.Unclaimed) > 0 || (p.moved && v.Snapshot == nil && len(v.Unpublished) > 0)
+	if slices.ContainsFunc(v.Damage, missing) || (surplus && !logIsCurrent) {
 		return refusef("the snapshots in %s do not match the log in %s. One of the two is an incomplete or outdated copy; "+
 			"start the replica on the originals, at their previous paths", p.path, d.path)
 	}

@@ -91,7 +91,7 @@ func (j *Judge) Step(in *Input) Verdict {
 	stall := j.logWrites.read(in.Now, in.LogWrites.Begun != in.LogWrites.Ended, in.LogWrites.Ended)
 	call := j.machineCalls.read(in.Now, in.MachineCalls.Begun != in.MachineCalls.Ended, in.MachineCalls.Ended)
 	v := j.judgeFitness(in, stall)
-	v.Stuck = call >= stuckAfter || stall >= stuckAfter && !in.DiskFull // a restart frees no space
+	v.Stuck = call >= stuckAfter || (stall >= stuckAfter && !in.DiskFull) // a restart frees no space
 	return v
 }
 
@@ -133,7 +133,7 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 		return unfit("its log is full, and its snapshot does not finish", nil)
 	}
 
-	v := Verdict{Declines: lag >= timeout || full >= timeout || in.DiskFull && stall >= timeout}
+	v := Verdict{Declines: lag >= timeout || full >= timeout || (in.DiskFull && stall >= timeout)}
 	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
 		j.yieldTerm = in.Term
 		j.nextYield = in.Now + yieldInterval

@@ -223,5 +223,5 @@ func (d *disk) beginsMeasurement(in *Input) bool {
 func (d *disk) isFull(in *Input) bool {
 	f := &in.Files
 	available := d.logFree + uint64(f.SpareBytes+f.BacklogBytes)
-	return f.Full || d.logFree != 0 && !f.Preallocating && available < uint64(f.UnallocatedBytes)
+	return f.Full || (d.logFree != 0 && !f.Preallocating && available < uint64(f.UnallocatedBytes))
 }

@@ -58,13 +58,13 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 
 	// While the state machine works off a backlog, snapshots that free nothing would only slow it down.
 	frees := p.disk.appliedAt > p.disk.coveredAt || in.Applied >= in.Commit
-	large = large || grown >= p.disk.limit/2 && frees
+	large = large || (grown >= p.disk.limit/2 && frees)
 
 	age := in.Now - p.history.snapshotAt
 	idle := p.isIdle(in)
-	convenient := idle || in.Interval > 0 && age >= in.Interval || in.DataIsUnused && age >= dataKeptFor
+	convenient := idle || (in.Interval > 0 && age >= in.Interval) || (in.DataIsUnused && age >= dataKeptFor)
 
-	d.Snapshot = large || convenient && !in.SendsBoth
+	d.Snapshot = large || (convenient && !in.SendsBoth)
 	d.FitsAgain = r.fits && p.history.lacked
 	p.history.lacked = !r.fits
 	d.SnapshotAll = p.hasShrunk(in)
@@ -74,7 +74,7 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 func (p *Policy) dueAt(in *Input, r room) (entries, files uint64) {
 	entries = p.memory.share()
 	files = usualBytes(in)
-	if r.tight || in.Markers && !in.SendsBoth { // a marker costs the same at any size
+	if r.tight || (in.Markers && !in.SendsBoth) { // a marker costs the same at any size
 		return entries, files
 	}
 

@@ -176,7 +176,7 @@ func (c *Conn) sendControl(b []byte) {
 // checkHealth is called every pingInterval. It pings the peer, and closes the connection if nothing has arrived for a
 // while, even if the socket looks healthy.
 func (c *Conn) checkHealth() {
-	if c.outdated() || c.generation != c.link.t.generation.Load() || c.overflowed.Load() || c.retired.Load() && c.calls.idle() {
+	if c.outdated() || c.generation != c.link.t.generation.Load() || c.overflowed.Load() || (c.retired.Load() && c.calls.idle()) {
 		_ = c.Close()
 		return
 	}

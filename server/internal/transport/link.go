@@ -190,7 +190,7 @@ func (k *Link) removed() bool {
 func (k *Link) closeIfObsolete() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.removed() || k.up || k.accepted != nil && !isClosed(k.accepted.closed) {
+	if !k.removed() || k.up || (k.accepted != nil && !isClosed(k.accepted.closed)) {
 		return false
 	}
 	k.obsolete.Store(true)
@@ -286,7 +286,7 @@ func (k *Link) setAddress(address string) {
 func (k *Link) noteProcess(boot core.Boot, process uint64) (copied bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if boot < k.boot || boot == k.boot && process != k.process {
+	if boot < k.boot || (boot == k.boot && process != k.process) {
 		return true
 	}
 	if k.boot != boot {

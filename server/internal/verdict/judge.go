@@ -137,7 +137,7 @@ func (j *Judge) judgeMembers(in *Input, out *Output) {
 	own := j.standings.of(j.self)
 	for _, s := range j.standings {
 		v, index := j.standings.judge(s, own, in.Committed.Joint(), in.Commit, in.Now-j.interval/2)
-		if v == Unknown || index < s.index || v == Disputed && s.verdict == Diverged {
+		if v == Unknown || index < s.index || (v == Disputed && s.verdict == Diverged) {
 			continue
 		}
 		if v != max(s.verdict, Agrees) {
@@ -199,7 +199,7 @@ func (j *Judge) summarize() {
 	d := &Summary{Stopped: j.stoppedAt != 0, Damaged: j.damaged, Verified: before.Verified}
 	for _, s := range j.standings {
 		switch {
-		case s.verdict == Diverged || s.id == j.self && d.Stopped:
+		case s.verdict == Diverged || (s.id == j.self && d.Stopped):
 			d.Diverged, d.Index = append(d.Diverged, s.id), max(d.Index, s.index)
 		case s.verdict == Disputed:
 			d.Disputed, d.Index = append(d.Disputed, s.id), max(d.Index, s.index)

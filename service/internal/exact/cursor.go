@@ -86,7 +86,7 @@ func touch(n *node, all []unsafe.Pointer, offset uintptr, levels int) (sum byte)
 		for i := range n.fields {
 			sum += touch(n.fields[i].node, all, offset+n.fields[i].offset, levels)
 		}
-	case n.kind == kindString || n.kind == kindBytes || n.kind == kindSlice && n.elem.size > 0:
+	case n.kind == kindString || n.kind == kindBytes || (n.kind == kindSlice && n.elem.size > 0):
 		for _, p := range all {
 			if s := *(*string)(unsafe.Add(p, offset)); s != "" { // a slice begins like a string
 				sum += s[0]

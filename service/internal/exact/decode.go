@@ -348,7 +348,7 @@ func (d *decoder) pointer(tag byte, n *node, p unsafe.Pointer, depth int) {
 			n.value(p).Set(reflect.MakeMap(n.t))
 			return
 		}
-		d.want(n, n.kind == kindPointer && o.n == n.elem || n.kind == kindMap && o.n == n.self, "a shared object of another type")
+		d.want(n, (n.kind == kindPointer && o.n == n.elem) || (n.kind == kindMap && o.n == n.self), "a shared object of another type")
 		if initial := *(*unsafe.Pointer)(p); initial != nil && o.n.kind == kindStruct {
 			keepLeftOut(o.n.value(o.p), o.n.value(initial))
 		}

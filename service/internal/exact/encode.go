@@ -337,7 +337,7 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	defer e.cursors.release(c)
 	e.tagged(tagMap, count)
 	e.memory += uint64(count) * uint64(n.key.size+n.elem.size)
-	e.doubtful = e.doubtful || count > 1 && !n.key.whole // two keys may have one encoding
+	e.doubtful = e.doubtful || (count > 1 && !n.key.whole) // two keys may have one encoding
 	c.start(m)
 	if count < 2 || count > e.sortable {
 		for c.next() {

@@ -170,7 +170,7 @@ func TestPrivateFieldsOfADependency(t *testing.T) {
 		atRestore := decode(filled, planOf(next), reflect.New(next).UnsafePointer(), ownCheck{})
 		atStart := schema.Compare(&schema.Schema{State: new(Shape(old))}, &schema.Schema{State: new(Shape(next))}).Err()
 		for _, err := range []error{atRestore, atStart} {
-			if (err == nil) != (change == "reordered") || err != nil && !strings.Contains(err.Error(), "Waiting") {
+			if (err == nil) != (change == "reordered") || (err != nil && !strings.Contains(err.Error(), "Waiting")) {
 				t.Errorf("%s: %v", change, err)
 			}
 		}

@@ -97,7 +97,7 @@ func TestSharedObjectsAndCycles(t *testing.T) {
 		length := 0
 		for l := back.First; l != nil; l = l.Next {
 			length++
-			if l.Value != n-length || l.Owner != back || l.Next != nil && l.Next.Previous != l {
+			if l.Value != n-length || l.Owner != back || (l.Next != nil && l.Next.Previous != l) {
 				t.Fatalf("link %d of %d is %+v", length, n, l)
 			}
 		}

@@ -69,7 +69,7 @@ func leavesOut(t reflect.Type, seen map[reflect.Type]bool) bool {
 		return leavesOut(t.Elem(), seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if f.Tag.Get("json") == "-" && !IsMutex(f.Type) || leavesOut(f.Type, seen) {
+			if (f.Tag.Get("json") == "-" && !IsMutex(f.Type)) || leavesOut(f.Type, seen) {
 				return true
 			}
 		}

@@ -65,7 +65,7 @@ func (e *encoder) noteExtra(extra int) {
 
 // noteCapacity notes the capacity of the slice at p, which is written next.
 func (e *encoder) noteCapacity(n *node, p unsafe.Pointer) {
-	if !e.saving || n.kind != kindSlice && n.kind != kindBytes {
+	if !e.saving || (n.kind != kindSlice && n.kind != kindBytes) {
 		return
 	}
 	s := *(*[]struct{})(p)

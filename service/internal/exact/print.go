@@ -86,7 +86,7 @@ func (w *printer) value(v reflect.Value, depth int) {
 		w.write("{")
 		w.fields(v, "", map[string]bool{}, depth+1)
 		w.write("}")
-	case k == reflect.Array || k == reflect.Slice && t.Elem() != reflect.TypeFor[byte]():
+	case k == reflect.Array || (k == reflect.Slice && t.Elem() != reflect.TypeFor[byte]()):
 		w.write("[")
 		for i := range v.Len() {
 			w.separate()

@@ -159,7 +159,7 @@ func (m *Machine) begin(index, now uint64, command []byte) (Entry, []byte) {
 
 // end publishes the events of the entry, and wakes the waiting queries.
 func (m *Machine) end() {
-	if m.unexecuted != nil || len(m.scope.events) > 0 && m.Err() != nil { // the replica halts, and what it has done may be wrong
+	if m.unexecuted != nil || (len(m.scope.events) > 0 && m.Err() != nil) { // the replica halts, and what it has done may be wrong
 		return
 	}
 	for _, e := range m.scope.events {

@@ -185,7 +185,7 @@ func (m *Machine) apply(e Entry, now uint64, command, reply []byte) []byte {
 		return m.call(&c, e, now, reply)
 	}
 	switch {
-	case (len(command) == 9 || len(command) == 17 && m.revision >= RevisionUsers) && command[0] == kindRegister:
+	case (len(command) == 9 || (len(command) == 17 && m.revision >= RevisionUsers)) && command[0] == kindRegister:
 		m.HistoryID = cmp.Or(m.HistoryID, binary.LittleEndian.Uint64(command[1:]))
 		m.sessions.Register(m.limits, e.Index, now)
 		if len(command) == 17 {

@@ -96,7 +96,7 @@ func TestUnknownFields(t *testing.T) {
 		}
 		restored := older{Own: 7}
 		err := decodeState(must(json.Marshal(&state)), hashOf(reflect.ValueOf(&state).Elem()), &restored)
-		if (err != nil) != loses || !loses && (restored.Text != "a" || restored.Own != 7) {
+		if (err != nil) != loses || (!loses && (restored.Text != "a" || restored.Own != 7)) {
 			t.Errorf("%s: restored %+v, %v", text, restored, err)
 		}
 	}

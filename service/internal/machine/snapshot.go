@@ -120,7 +120,7 @@ func (m *Machine) setHeader(d *decoder, revised bool) error {
 			sessions.SetUser(id, d.uvarint())
 		}
 	}
-	if d.failed || len(d.rest) > 0 && revision == 0 {
+	if d.failed || (len(d.rest) > 0 && revision == 0) {
 		return errCorrupt
 	}
 	if version > uint64(m.Supported) {
@@ -249,7 +249,7 @@ func (m *Machine) restore(r io.Reader) error {
 		return errors.Join(err, m.hooks.Restore(r))
 	case err != nil:
 		return fmt.Errorf("service: reading the snapshot: %w", err)
-	case magic != snapshotMagic && magic != revisedMagic && magic != formerMagic || size > headerBytesMax:
+	case (magic != snapshotMagic && magic != revisedMagic && magic != formerMagic) || size > headerBytesMax:
 		return fmt.Errorf("%w: its snapshot was written by another kind of program", server.ErrDirectory)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, size))

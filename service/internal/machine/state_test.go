@@ -76,7 +76,7 @@ func TestSnapshotsAcrossTheRevision(t *testing.T) {
 					restored.Digest() != m.Digest() || restored.Revised() != revised {
 					t.Errorf("history %d, revised %t: restored %+v; error: %v", history, revised, restored.State, err)
 				}
-				if old, err := restoreAsRelease(snapshot); (err != nil) != revised || !revised && old.Rate != 2 {
+				if old, err := restoreAsRelease(snapshot); (err != nil) != revised || (!revised && old.Rate != 2) {
 					t.Errorf("history %d, revised %t: the release restores %+v; error: %v", history, revised, old, err)
 				}
 				if _, _, blank := cutBlank(snapshot); blank != ((i == 1 || history == newHistory) && !revised) {

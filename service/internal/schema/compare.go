@@ -136,7 +136,7 @@ func (w *walk) compare(path, oldName, nextName string) {
 		w.compare(path+"[]", was.Elem, is.Elem)
 	case was.Kind == "ptr" && is.Kind == "ptr":
 		w.compare(path, was.Elem, is.Elem)
-	case w.argument && (was.Kind == "float32" && is.Kind == "float64" || was.Kind == "array" && is.Elem != "" && is.Length != was.Length):
+	case w.argument && ((was.Kind == "float32" && is.Kind == "float64") || (was.Kind == "array" && is.Elem != "" && is.Length != was.Length)):
 		w.loss("%s, so a replay would keep what the earlier build has rounded or cut; %s", change, argumentAdvice)
 	case holdsList(is, was):
 		w.compare(path+"[]", was.Elem, is.Elem)

@@ -252,7 +252,7 @@ func isEmpty(n node, v view) bool {
 	switch n := n.(type) {
 	case []node:
 		hasData := func(element node) bool { return !isEmpty(element, v.element()) }
-		return len(n) == 0 || v.Kind == "array" && !slices.ContainsFunc(n, hasData)
+		return len(n) == 0 || (v.Kind == "array" && !slices.ContainsFunc(n, hasData))
 	case map[string]node:
 		for name, member := range n {
 			if part, _ := v.member(name); v.Kind == "map" || !isEmpty(member, part) {
@@ -265,7 +265,7 @@ func isEmpty(n node, v view) bool {
 	case string:
 		// Decimals, UUIDs, durations and times write their zero values as text.
 		isZeroText := strings.Trim(n, "-0.") == "" || n == "0s" || n == "0001-01-01T00:00:00Z"
-		return n == "" || isZeroText && v.Kind != "string"
+		return n == "" || (isZeroText && v.Kind != "string")
 	}
 	return n == false
 }
@@ -296,14 +296,14 @@ func (v view) accepts(n node, other view) bool {
 	case []node:
 		return v.Kind == "slice" || v.Kind == "array"
 	case json.Number:
-		return v.number(string(n)) != nil || v.Kind == "string" && other.Kind == "string" // a json.Number
+		return v.number(string(n)) != nil || (v.Kind == "string" && other.Kind == "string") // a json.Number
 	case bool:
 		return v.Kind == "bool"
 	case string:
 		if numbers[other.Kind].bits > 0 { // the field has the option "string"
 			return v.Kind == "string" || v.number(n) != nil
 		}
-		return v.Kind == "string" || v.Kind == other.Kind || v.Kind == "slice" && v.element().Kind == "uint8"
+		return v.Kind == "string" || v.Kind == other.Kind || (v.Kind == "slice" && v.element().Kind == "uint8")
 	}
 	return true
 }

@@ -80,7 +80,7 @@ func heldPrivately(owner reflect.Type) (held []Member) {
 func isContent(owner, t reflect.Type) bool {
 	_, arguments, generic := strings.Cut(owner.Name(), "[")
 	if !generic {
-		public := token.IsExported(t.Name()) && !strings.Contains(t.String(), "[") || t.PkgPath() == "main"
+		public := (token.IsExported(t.Name()) && !strings.Contains(t.String(), "[")) || t.PkgPath() == "main"
 		return public && t.Kind() == reflect.Struct && len(values.Members(t)) > 0
 	}
 

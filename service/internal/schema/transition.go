@@ -25,7 +25,7 @@ func NewTransition(old, next *Schema) *Transition {
 	t.changes = Compare(old, next)
 	for name, was := range old.Commands {
 		is := next.Commands[name].Argument
-		t.changed[name] = was.Argument.Root != is.Root || len(is.Types) > 0 && !reflect.DeepEqual(was.Argument, is)
+		t.changed[name] = was.Argument.Root != is.Root || (len(is.Types) > 0 && !reflect.DeepEqual(was.Argument, is))
 	}
 	return t
 }

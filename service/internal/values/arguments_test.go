@@ -99,7 +99,7 @@ func TestPromotedUnmarshalLosesNoField(t *testing.T) {
 			Own    withdrawal
 			Only   struct{ Account }
 		}]())
-		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "skips the field Amount") {
+		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "skips the field Amount")) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -173,7 +173,7 @@ func TestDataBesideAPromotedMarshallerIsRefused(t *testing.T) {
 	} {
 		text, err := values.MarshalArgument(c.argument)
 		refusal := "would lose the field " + c.lost + " in JSON; give the embedded fields"
-		if c.lost == "" && err != nil || c.lost != "" && (err == nil || !strings.Contains(err.Error(), refusal)) {
+		if (c.lost == "" && err != nil) || (c.lost != "" && (err == nil || !strings.Contains(err.Error(), refusal))) {
 			t.Errorf("%+v is sent as %s: %v", c.argument, text, err)
 		}
 	}

@@ -59,7 +59,7 @@ func CheckEmbedding(t reflect.Type, doubtful bool) error {
 }
 
 func checkEmbedding(t reflect.Type, path string, doubtful bool, seen map[reflect.Type]bool) error {
-	if seen[t] || EncodesItself(t) && WritesItself(t) {
+	if seen[t] || (EncodesItself(t) && WritesItself(t)) {
 		return nil
 	}
 	seen[t] = true

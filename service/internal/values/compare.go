@@ -160,8 +160,8 @@ func (c *comparison) compare(sent, back reflect.Value) {
 }
 
 func exceedsFloat(v reflect.Value) bool {
-	return v.CanInt() && new(big.Float).SetInt64(v.Int()).MinPrec() > 53 ||
-		v.CanUint() && new(big.Float).SetUint64(v.Uint()).MinPrec() > 53
+	return (v.CanInt() && new(big.Float).SetInt64(v.Int()).MinPrec() > 53) ||
+		(v.CanUint() && new(big.Float).SetUint64(v.Uint()).MinPrec() > 53)
 }
 
 // resend records the JSON of a part that has not arrived at all, and then whatever that JSON changes.
@@ -222,7 +222,7 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 	for i := range members {
 		m := &members[i]
 		part, err := sent.FieldByIndexErr(m.Index)
-		if err != nil || m.OmitZero && isZero(Open(part)) {
+		if err != nil || (m.OmitZero && isZero(Open(part))) {
 			continue
 		}
 		other, err := back.FieldByIndexErr(m.Index)
@@ -231,9 +231,9 @@ func (c *comparison) compareMembers(sent, back reflect.Value) {
 		}
 
 		// Of a struct with a promoted marshaller, JSON has only the first member.
-		dropped := m.Ambiguous || promoted && i > 0
+		dropped := m.Ambiguous || (promoted && i > 0)
 		if partlyDecoded { // the method may change any other member on purpose
-			dropped = dropped || other.IsZero() && isUndecoded(sent.Type(), m) && !m.omits(Open(part))
+			dropped = dropped || (other.IsZero() && isUndecoded(sent.Type(), m) && !m.omits(Open(part)))
 			other = part
 		}
 		// A zero value cannot be lost, but in an argument a marshaller can replace it by a mask.

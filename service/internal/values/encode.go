@@ -166,15 +166,15 @@ var mayBypass = Cached(func(t reflect.Type) bool {
 	return slices.ContainsFunc(typesIn(t, EncodesItself), func(part Member) bool {
 		t := part.Type
 		k := t.Kind()
-		return !EncodesItself(t) && (k == reflect.Interface || k == reflect.Map && needsAddress(t.Elem()) ||
-			k == reflect.Struct && len(embeddedMarshallers(t)) > 0)
+		return !EncodesItself(t) && (k == reflect.Interface || (k == reflect.Map && needsAddress(t.Elem())) ||
+			(k == reflect.Struct && len(embeddedMarshallers(t)) > 0))
 	})
 })
 
 // needsAddress reports whether encoding/json calls a marshaller within a value of a type only if the value has an address.
 var needsAddress = Cached(func(t reflect.Type) bool {
 	opaque := func(t reflect.Type) bool {
-		return EncodesItself(t) || t.Kind() != reflect.Struct && t.Kind() != reflect.Array
+		return EncodesItself(t) || (t.Kind() != reflect.Struct && t.Kind() != reflect.Array)
 	}
 	return slices.ContainsFunc(typesIn(t, opaque), func(part Member) bool {
 		if implements[json.Marshaler](part.Type) { // a MarshalText with a value receiver must not take its place

@@ -118,7 +118,7 @@ func TestEmbeddedMarshallers(t *testing.T) {
 		"embeds values_test.byValue, which cannot be sent": {byValue: byValue{1}},
 	} {
 		text, err := values.MarshalResult(&v)
-		if err != nil && !strings.Contains(err.Error(), want) || err == nil && string(text) != want {
+		if (err != nil && !strings.Contains(err.Error(), want)) || (err == nil && string(text) != want) {
 			t.Errorf("got %q, %v; want %s", text, err, want)
 		}
 
@@ -268,7 +268,7 @@ func TestChangedStringIsRefusedInAnArgument(t *testing.T) {
 	} {
 		for _, argument := range arguments {
 			_, err := values.MarshalArgument(&argument)
-			if (err != nil) != refused || refused && (!strings.Contains(err.Error(), "plain type") || strings.Contains(err.Error(), "secret")) {
+			if (err != nil) != refused || (refused && (!strings.Contains(err.Error(), "plain type") || strings.Contains(err.Error(), "secret"))) {
 				t.Errorf("%T: %v", argument, err)
 			}
 		}

@@ -36,7 +36,7 @@ func findMembers(t reflect.Type) []Member {
 		hidden := false
 		for _, rival := range all {
 			if rival.Name == m.Name && rival.Path != m.Path {
-				hidden = hidden || rival.rank() < m.rank() || rival.rank() == m.rank() && rival.isPlaceholder()
+				hidden = hidden || rival.rank() < m.rank() || (rival.rank() == m.rank() && rival.isPlaceholder())
 				m.Ambiguous = m.Ambiguous || rival.rank() == m.rank()
 			}
 		}
@@ -121,7 +121,7 @@ func appendMembers(all []Member, chain []reflect.Type, prefix string, index []in
 		at := slices.Concat(index, f.Index)
 
 		switch {
-		case tag == "-" || !f.IsExported() && !embedded:
+		case tag == "-" || (!f.IsExported() && !embedded):
 		case !embedded || parts[0] != "":
 			all = append(all, Member{Name: cmp.Or(parts[0], f.Name), Path: prefix + f.Name, Index: at, Type: f.Type,
 				OmitZero: slices.Contains(parts[1:], "omitzero"), tag: tag, options: parts[1:], tagged: parts[0] != ""})

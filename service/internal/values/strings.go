@@ -31,7 +31,7 @@ func replacesString(v reflect.Value) bool {
 	// Methods may leave a string out of a larger value, or fill in a default. Only both together replace one.
 	replaced := inner.Kind() == reflect.String || isBytes(inner.Type())
 	for s := range received {
-		replaced = replaced || s != "" && !sent[s]
+		replaced = replaced || (s != "" && !sent[s])
 	}
 	for s := range sent {
 		unset := s == "" && inner.Kind() != reflect.String
@@ -102,7 +102,7 @@ func stringsIn(v reflect.Value) map[string]bool {
 			}
 		case k == reflect.Interface || k == reflect.Pointer:
 			pending = append(pending, v.Elem())
-		case k == reflect.Slice || k == reflect.Map || k == reflect.Array && v.Type().Elem().Kind() != reflect.Uint8:
+		case k == reflect.Slice || k == reflect.Map || (k == reflect.Array && v.Type().Elem().Kind() != reflect.Uint8):
 			for _, element := range v.Seq2() {
 				pending = append(pending, element)
 			}

@@ -92,7 +92,7 @@ func quotedCheck(m *Member) stringCheck {
 		return nil
 	}
 	return func(content string, escaped bool) error {
-		if valid(content) || content == "null" && !escaped && t != reflect.TypeFor[json.Number]() {
+		if valid(content) || (content == "null" && !escaped && t != reflect.TypeFor[json.Number]()) {
 			return nil
 		}
 		return fmt.Errorf("the string %.64q does not contain a valid %s", content, t)
@@ -101,7 +101,7 @@ func quotedCheck(m *Member) stringCheck {
 
 // startsNumber is the test that Go 1.26 applies before it parses a quoted number. Go 1.27 also accepts "+1" and "NaN".
 func startsNumber(content string) bool {
-	return content != "" && (content[0] == '-' || '0' <= content[0] && content[0] <= '9')
+	return content != "" && (content[0] == '-' || ('0' <= content[0] && content[0] <= '9'))
 }
 
 // A walker applies the checks of a type to a text.
@@ -157,7 +157,7 @@ func (w *walker) part(t reflect.Type, name string) error {
 			return skipError(t, m)
 		}
 		return nil
-	case DecodesItself(t) || m == nil && t.Kind() == reflect.Struct:
+	case DecodesItself(t) || (m == nil && t.Kind() == reflect.Struct):
 		return w.skip()
 	case m == nil:
 		return w.value(t.Elem())

@@ -41,7 +41,7 @@ func difference(t reflect.Type, path string) string {
 		}
 		for _, option := range f.options {
 			name, _, _ := strings.Cut(option, ":")
-			if name == "case" || name == "format" || name == "embed" || name == "string" && f.quotesMethods() {
+			if name == "case" || name == "format" || name == "embed" || (name == "string" && f.quotesMethods()) {
 				return fmt.Sprintf("%s has the JSON option %q", at, option)
 			}
 		}

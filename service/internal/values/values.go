@@ -91,7 +91,7 @@ func PlainResult(data []byte) []byte {
 func marshalValue(v Pointer, empty comparison) (text []byte, c comparison, err error) {
 	defer Survive(&err)
 	text, err = encode(reflect.ValueOf(v), empty.result)
-	if err != nil || isSimple(reflect.TypeOf(v).Elem()) && !hasReplacement(text) {
+	if err != nil || (isSimple(reflect.TypeOf(v).Elem()) && !hasReplacement(text)) {
 		return text, c, err
 	}
 

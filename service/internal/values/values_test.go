@@ -132,7 +132,7 @@ func TestCheckEmbedding(t *testing.T) {
 		reflect.TypeFor[wrapped](): "wrapped.posting embeds time.Time", reflect.TypeFor[sum](): "sum embeds *big.Int",
 		reflect.TypeFor[ledger](): "ledger.Days embeds time.Time",
 	} {
-		if err := values.CheckEmbedding(typ, false); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := values.CheckEmbedding(typ, false); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%v: got %v, want %q", typ, err, want)
 		}
 	}

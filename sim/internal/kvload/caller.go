@@ -74,7 +74,7 @@ func (k *caller) Next(dst []byte) workload.Operation {
 	k.maybeEdgeCase()
 	k.maybeExpire()
 	c := &k.command
-	if k.edge.turn.query || c.ReadOnly() && !k.c.Chance(uint32(k.w.s.ReadsInLog), 100) {
+	if k.edge.turn.query || (c.ReadOnly() && !k.c.Chance(uint32(k.w.s.ReadsInLog), 100)) {
 		return workload.Operation{Bytes: k.encode(dst), Read: true}
 	}
 	inSession := k.session != 0 && !k.edge.turn.bare

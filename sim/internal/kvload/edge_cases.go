@@ -375,8 +375,8 @@ func (k *caller) checkEdgeReply(r *kv.Reply) {
 	grows := c.Op == kv.OpAppend || c.Op == kv.OpTxn // the result may be too large even if the command is not
 	cautious := c.Op == kv.OpTxn && refusal == kv.ErrTooLarge && o.script.large()
 	if bad := refusal == kv.ErrBadCommand; bad != (r.Status == kv.StatusBadCommand) ||
-		refusal == kv.ErrTooLarge && r.Status != kv.StatusTooLarge && !cautious ||
-		refusal == nil && r.Status == kv.StatusTooLarge && !grows {
+		(refusal == kv.ErrTooLarge && r.Status != kv.StatusTooLarge && !cautious) ||
+		(refusal == nil && r.Status == kv.StatusTooLarge && !grows) {
 		panic(fmt.Sprintf("sim: Command.Check says %v of %v, and the store answers %v", refusal, c.Op, r.Status))
 	}
 	if notRead := o.turn.query && refusal == nil &&

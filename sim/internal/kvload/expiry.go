@@ -14,7 +14,7 @@ const ttlTicksMax = 4096
 func (k *caller) maybeExpire() {
 	c, t := &k.command, &k.edge.turn
 	const writesMax = 4 // larger transactions test other limits
-	if k.w.s.Deadlines == 0 || t.edge && (c.Op != kv.OpTxn || len(c.Writes) > writesMax) ||
+	if k.w.s.Deadlines == 0 || (t.edge && (c.Op != kv.OpTxn || len(c.Writes) > writesMax)) ||
 		!k.source.Chance(k.expiry, uint32(k.w.s.Deadlines), 100) {
 		return
 	}

@@ -155,7 +155,7 @@ func (f *IOBudget) CheckTrimmed(d *Disk, log *wal.Log) error {
 		return fmt.Errorf("after Trim, the log has %d segments for at most %d bytes; want at most %d: %s",
 			segments, needed, most, strings.Join(names, " "))
 	}
-	if u := log.Usage(); u.SpareBytes != 0 || u.Full || u.BacklogBytes != 0 && f.keep == 0 {
+	if u := log.Usage(); u.SpareBytes != 0 || u.Full || (u.BacklogBytes != 0 && f.keep == 0) {
 		return fmt.Errorf("after Trim on a disk with free space, the log reports %+v", u)
 	}
 	return nil

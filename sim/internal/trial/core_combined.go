@@ -38,7 +38,7 @@ func tryCombined(r *core.Raft, m *core.Message, written core.Persisted) error {
 	// At the end of each step a leader may continue a membership change, and entries are handed out.
 	got.Applying = want.Applying
 	if changes := between.Configuration != before.Configuration || between.Successor != before.Successor ||
-		before.Role == core.RoleLeader && between.Role != core.RoleLeader; !changes && got != want {
+		(before.Role == core.RoleLeader && between.Role != core.RoleLeader); !changes && got != want {
 		return fmt.Errorf("%s, and left it with %+v; separate steps leave it with %+v", what, got, want)
 	}
 	for i := max(got.First, before.Commit+1); i <= got.Last.Index; i++ {

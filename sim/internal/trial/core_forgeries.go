@@ -30,7 +30,7 @@ func tryForgeries(r *core.Raft, honest *core.Message, d *Rand) error {
 	}
 	m = honest.Clone()
 	_ = c.Step(&core.Input{Kind: core.InputMessage, Message: &m}, &out) // the run itself checks the honest message
-	if r.Hash() != before || c.Status() != st && c.Hash() == before {
+	if r.Hash() != before || (c.Status() != st && c.Hash() == before) {
 		return fmt.Errorf("%v changes the core that the copy was made of, or the state of the copy and not its hash",
 			honest)
 	}

@@ -39,7 +39,7 @@ func (c *isolatedCore) tryResignation(d *Rand) error {
 	done := slices.ContainsFunc(c.out.Done, func(d core.Done) bool { return d.Tag == tag })
 	refused := slices.ContainsFunc(c.out.Refusals, func(r core.Refusal) bool { return r.Tag == tag })
 	if role := c.Status().Role; err != nil || done != resigns || refused == resigns ||
-		resigns && role != core.RoleFollower {
+		(resigns && role != core.RoleFollower) {
 		return fmt.Errorf(
 			"no replica takes over from it (it resigns: %t), and it is a %v, with %v done and %v refused; error: %v",
 			resigns, role, c.out.Done, c.out.Refusals, err)

@@ -29,7 +29,7 @@ func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
 		for i := range c.out.Messages {
 			round = max(round, c.out.Messages[i].RequestVote.Round)
 		}
-		if now := c.Status(); now.Leader != 0 || campaigns && round == before {
+		if now := c.Status(); now.Leader != 0 || (campaigns && round == before) {
 			return fmt.Errorf("it was a %v, has received nothing for %d ticks, and begins no round of pre-votes: %+v",
 				st.Role, wait, now)
 		}

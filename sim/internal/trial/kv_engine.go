@@ -34,7 +34,7 @@ func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Comm
 		return fmt.Errorf("a store takes a snapshot after its error: %w", err)
 	}
 	if reported := errors.Is(err, errCall) || errors.Is(err, kv.ErrDamaged); reported != e.failed ||
-		err != nil && !reported || e.late || e.views != 0 {
+		(err != nil && !reported) || e.late || e.views != 0 {
 		return fmt.Errorf("the store reports %v; its engine has failed: %t, was used after that: %t, has %d views open",
 			err, e.failed, e.late, e.views)
 	}
@@ -73,7 +73,7 @@ func (e *failingEngine) due() bool {
 }
 
 func (e *failingEngine) call() error {
-	e.late = e.late || e.failed && !e.changes
+	e.late = e.late || (e.failed && !e.changes)
 	if !e.changes && e.due() {
 		return errCall
 	}

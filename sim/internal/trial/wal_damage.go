@@ -81,7 +81,7 @@ func (s *diskCopy) tryFrame(d *Rand) error {
 		ok = ok && preserves(st, &s.found)
 	} else { // the remaining frames may name a snapshot that is gone, and then the loss is unknown
 		ok = ok && err == nil && (st.HardState.Missing.String() == frames[len(frames)-1].Last ||
-			len(r) > 1 && st.HardState.Missing.Term == core.TermUnknown)
+			(len(r) > 1 && st.HardState.Missing.Term == core.TermUnknown))
 	}
 	if !ok {
 		return fmt.Errorf(

@@ -149,7 +149,7 @@ func (s *diskCopy) checkFrames(in *inspection) error {
 		}
 		before = f
 	}
-	if segments != v.Segments || size != v.LogBytes || v.LastIndex != 0 && end != v.LastIndex {
+	if segments != v.Segments || size != v.LogBytes || (v.LastIndex != 0 && end != v.LastIndex) {
 		return fmt.Errorf("the frames are in %d segments of %d bytes and end at entry %d, but the verdict is %+v",
 			segments, size, end, *v)
 	}

@@ -46,7 +46,7 @@ func (s *diskCopy) tryStart(d *Rand) error {
 		log := wal.New(dir, s.options)
 		found, err := log.Open()
 		switch {
-		case err == nil && (dir.failed.changes() && !dir.repeatsRemoval(log) || !simdisk.SameState(&found.State, &s.found.State)):
+		case err == nil && ((dir.failed.changes() && !dir.repeatsRemoval(log)) || !simdisk.SameState(&found.State, &s.found.State)):
 			return fmt.Errorf("a start cannot %v, and continues with %s%s; without the error it finds %s",
 				dir.failed, simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&s.found.State))
 		case err != nil && !errors.Is(err, errCall):

@@ -99,7 +99,7 @@ func (r *Run) crash(old *replica) {
 	}
 	index, term := r.noteDisk(c)
 	n := slices.IndexFunc(old.commits, func(at int) bool {
-		return at == 0 && index == 0 || at > 0 && uint64(r.log[at-1].Index) == index && uint64(r.log[at-1].Term) == term
+		return (at == 0 && index == 0) || (at > 0 && uint64(r.log[at-1].Index) == index && uint64(r.log[at-1].Term) == term)
 	})
 	switch {
 	case n >= 0:

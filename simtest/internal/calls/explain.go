@@ -139,7 +139,7 @@ func (x *explainer) classify() string {
 
 // blameAlias reports whether a restore has made two objects of one, and a later call has then gone wrong in it.
 func (x *explainer) blameAlias() bool {
-	if f := x.f; f.replica == reference || f.method != x.subject.Names.Apply && f.method != x.subject.Names.Query {
+	if f := x.f; f.replica == reference || (f.method != x.subject.Names.Apply && f.method != x.subject.Names.Query) {
 		return false
 	}
 	within := func(field, outer string) bool { return outer == "" || strings.HasPrefix(field+".", outer+".") }

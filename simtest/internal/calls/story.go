@@ -25,7 +25,7 @@ type event struct {
 
 // note records an event if the run keeps details. It merges entries that are applied one after another.
 func (r *Run) note(e event) {
-	if !r.detail || e.replica == reference && e.op != OpPause {
+	if !r.detail || (e.replica == reference && e.op != OpPause) {
 		return
 	}
 	e.batch = e.to > e.from+1
@@ -109,7 +109,7 @@ func (r *Run) snapshotText(s *snapshot, suspect bool) string {
 	if json.Valid(own) { // An encoder's final newline would make Quote escape every quotation mark.
 		own = bytes.TrimSpace(own)
 	}
-	if suspect && r.subject.SnapshotAdvice == "" && len(own) <= quotedBytesMax || utf8.Valid(own) && !bytes.ContainsFunc(own, isBinary) {
+	if (suspect && r.subject.SnapshotAdvice == "" && len(own) <= quotedBytesMax) || (utf8.Valid(own) && !bytes.ContainsFunc(own, isBinary)) {
 		return Quote(own)
 	}
 	return fmt.Sprintf("%d bytes.", len(own))

@@ -63,11 +63,11 @@ func (w *walker) note(kind GapKind, t reflect.Type) {
 
 // noteSkipped records that v is not compared, unless it is nil. It does not read a struct, which goroutines may use.
 func (w *walker) noteSkipped(v reflect.Value) {
-	if !v.IsValid() || v.Kind() != reflect.Struct && v.IsZero() || isLock(v.Type()) {
+	if !v.IsValid() || (v.Kind() != reflect.Struct && v.IsZero()) || isLock(v.Type()) {
 		return
 	}
 	t := v.Type()
-	if t.Kind() == reflect.UnsafePointer || t.Kind() == reflect.Pointer && (isForeign(t) || t.Elem().Kind() == reflect.UnsafePointer) {
+	if t.Kind() == reflect.UnsafePointer || (t.Kind() == reflect.Pointer && (isForeign(t) || t.Elem().Kind() == reflect.UnsafePointer)) {
 		w.note(Opaque, t)
 	} else {
 		w.note(Skipped, t)

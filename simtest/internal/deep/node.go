@@ -100,7 +100,7 @@ type differ struct {
 }
 
 func (d *differ) compare(a, b *Node, path, field string) {
-	if len(d.found) == d.most || a != nil && b != nil && a.sum == b.sum || d.seen[[2]*Node{a, b}] {
+	if len(d.found) == d.most || (a != nil && b != nil && a.sum == b.sum) || d.seen[[2]*Node{a, b}] {
 		return
 	}
 	d.seen[[2]*Node{a, b}] = true

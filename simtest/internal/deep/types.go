@@ -65,12 +65,12 @@ func infoOf(t reflect.Type) *structInfo {
 	info := &structInfo{skipped: isSkippedStruct(t), special: specialFor(t)}
 	for i := range t.NumField() {
 		f := t.Field(i)
-		info.incomplete = info.incomplete || f.Type.PkgPath() == "runtime/cgo" && f.Type.Name() == "Incomplete"
-		generated := f.Name == "XXX_sizecache" || f.Name == "sizeCache" && t.Field(0).Name == "state" // by protoc
+		info.incomplete = info.incomplete || (f.Type.PkgPath() == "runtime/cgo" && f.Type.Name() == "Incomplete")
+		generated := f.Name == "XXX_sizecache" || (f.Name == "sizeCache" && t.Field(0).Name == "state") // by protoc
 		if f.Name != "_" && !generated && !isLock(f.Type) {
 			hidden := isHidden(f.Type)
 			info.fields = append(info.fields, field{i, f.Name, hidden})
-			info.nested = info.nested || !hidden && !isScalar(f.Type.Kind())
+			info.nested = info.nested || (!hidden && !isScalar(f.Type.Kind()))
 		}
 	}
 	infos.Store(t, info)
@@ -92,7 +92,7 @@ func isLock(t reflect.Type) bool {
 // isForeign reports whether the pointer type t points to C's memory, of which Go knows at most the first element.
 func isForeign(t reflect.Type) bool {
 	t = t.Elem()
-	return strings.HasPrefix(t.Name(), "_Ctype_") || t.Kind() == reflect.Struct && infoOf(t).incomplete
+	return strings.HasPrefix(t.Name(), "_Ctype_") || (t.Kind() == reflect.Struct && infoOf(t).incomplete)
 }
 
 // isHidden reports whether a field of type t is left out altogether.
@@ -138,7 +138,7 @@ func specialFor(t reflect.Type) special {
 		return walkList
 	case name == "container/list.Element":
 		return func(w *walker, v reflect.Value) (uint64, *Node) { return w.walk(v.FieldByName("Value")) }
-	case name == "os.File" || name == "database/sql.DB" || within(pkg, handlePackages) && hasMethod(t, "Close"):
+	case name == "os.File" || name == "database/sql.DB" || (within(pkg, handlePackages) && hasMethod(t, "Close")):
 		return walkHandle
 	case name == "math/big.Float": // String would round it
 		return func(w *walker, v reflect.Value) (uint64, *Node) {

@@ -139,7 +139,7 @@ func Watch(limit time.Duration, f func(*Dog)) *Stall {
 				return &Stall{Overflow, quiet, d.last(), g}
 			}
 		}
-		if inside && quiet >= limit || quiet >= outsideFactor*limit {
+		if (inside && quiet >= limit) || quiet >= outsideFactor*limit {
 			g := working(id)
 			if g.Blocked() {
 				return &Stall{Deadlock, quiet, d.last(), g}

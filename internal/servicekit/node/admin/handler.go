@@ -194,7 +194,7 @@ func (h *Handler) noRoute(w http.ResponseWriter, q *http.Request) {
 		other := *q
 		other.Method = method
 		next, matched := h.match(&other)
-		if _, pattern := h.mux.Handler(&other); !matched && pattern != "/" || next != nil {
+		if _, pattern := h.mux.Handler(&other); (!matched && pattern != "/") || next != nil {
 			allowed = append(allowed, method)
 		}
 	}

@@ -77,7 +77,7 @@ func draw(title string, format func(float64) string, gaps bool, all ...series) c
 			x, y := node.SamplesMax-len(s.values)+i, 100*(1-value/top)
 			switch {
 			case gaps && value == 0:
-			case i == 0 || gaps && latest == 0:
+			case i == 0 || (gaps && latest == 0):
 				fmt.Fprintf(&path, "M%d %.1fh0", x, y) // h0 makes a single point visible
 			default:
 				fmt.Fprintf(&path, "L%d %.1f", x, y)

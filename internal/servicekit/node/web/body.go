@@ -74,7 +74,7 @@ func (q *Request) NoBody() error {
 		return nil
 	}
 	b, err := io.ReadAll(io.LimitReader(q.Body, smallBodyBytes+1))
-	if text := string(bytes.TrimSpace(b)); len(b) > smallBodyBytes || text != "" && text != "{}" && text != "null" {
+	if text := string(bytes.TrimSpace(b)); len(b) > smallBodyBytes || (text != "" && text != "{}" && text != "null") {
 		return BadRequest("this request takes no body")
 	} else if err != nil {
 		return BadRequest("the body cannot be read: " + err.Error())

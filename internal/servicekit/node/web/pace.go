@@ -48,7 +48,7 @@ func (w *pacedWriter) supervisor() *node.Pacer {
 
 // contended reports whether q holds memory that other requests need.
 func (q *Request) contended() bool {
-	return q.Share.Held() && q.node.RepliesContended() || q.upload.Contended() || q.Budget != nil && q.Budget.Contended()
+	return (q.Share.Held() && q.node.RepliesContended()) || q.upload.Contended() || (q.Budget != nil && q.Budget.Contended())
 }
 
 // Write implements io.Writer.

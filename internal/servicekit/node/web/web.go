@@ -121,7 +121,7 @@ func (r *Route) check(q *Request) (err error) {
 		why     string
 	}{
 		{"If-Match", conditional, " is not supported here; a transaction can have any condition"},
-		{"If-None-Match", conditional || !writes && q.Header.Get("If-None-Match") != "*",
+		{"If-None-Match", conditional || (!writes && q.Header.Get("If-None-Match") != "*"),
 			" is not supported here; a transaction can have any condition"},
 		{"If-Unmodified-Since", false, " is not supported: keys have no modification time; use If-Match"},
 		{"Content-Range", !writes, " is not supported: a write replaces the whole value"},

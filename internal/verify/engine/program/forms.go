@@ -46,7 +46,7 @@ func CutOf(s engine.Step) Cut {
 func LatencyOf(s engine.Step) time.Duration { return 10 * time.Millisecond << (s.Variant % 6) }
 
 // Vanishes reports whether a step leaves the connections of its victims half-open.
-func Vanishes(s engine.Step) bool { return s.Kind == PowerLoss || s.Kind == Kill && s.Variant%2 == 1 }
+func Vanishes(s engine.Step) bool { return s.Kind == PowerLoss || (s.Kind == Kill && s.Variant%2 == 1) }
 
 // StallsSyncs reports whether a SlowDisk holds syncs back until it ends.
 func StallsSyncs(s engine.Step) bool { return s.Variant%2 == 0 }

@@ -155,7 +155,7 @@ func (p *Plan) Has(k engine.Kind) bool {
 // drawKinds draws the kinds of fault of one plan. A kind that it returns twice is twice as frequent.
 func (m Model) drawKinds(r *rand.Rand) (kinds []engine.Kind) {
 	on := slices.DeleteFunc(slices.Concat(Faults, Optional), func(k engine.Kind) bool {
-		return !m.Injects(k) || k == Partition && len(m.Machines) == 1
+		return !m.Injects(k) || (k == Partition && len(m.Machines) == 1)
 	})
 	if len(on) == 0 {
 		return nil

@@ -45,7 +45,7 @@ func (r *Run) WriteReport(w io.Writer, command string) error {
 	var lines []reportLine
 	for text := range strings.Lines(string(r.Timeline)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(text), "  ")
-		own := strings.HasPrefix(rest, "-- ") && !strings.Contains(rest, " a goroutine of ") || strings.HasPrefix(rest, "VIOLATION")
+		own := (strings.HasPrefix(rest, "-- ") && !strings.Contains(rest, " a goroutine of ")) || strings.HasPrefix(rest, "VIOLATION")
 		lines = append(lines, reportLine{text, own})
 	}
 	omitted := max(0, len(lines)-reportLinesMax)

@@ -175,5 +175,5 @@ func (s Subject) sees(f *fact, where Where) bool {
 }
 
 func (r *Record) within(f *fact, when When) bool {
-	return f.lasts || when == Ever || when == Lately && f.calms == r.calms
+	return f.lasts || when == Ever || (when == Lately && f.calms == r.calms)
 }

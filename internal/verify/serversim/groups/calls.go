@@ -214,7 +214,7 @@ func (o *operation) restore(ctx context.Context, h *host, r restoration) error {
 	var born []*group
 	o.locked(func() {
 		for _, g := range earlier {
-			g.ended = g.ended || alone || r.replaces && own != nil && own.g == g
+			g.ended = g.ended || alone || (r.replaces && own != nil && own.g == g)
 		}
 		born = slices.DeleteFunc(slices.Clone(name.incarnations[len(earlier):]), func(g *group) bool { return g.bornAt != h.p })
 	})
@@ -232,7 +232,7 @@ func (o *operation) confirmRestore(g *group, r restoration) {
 	want, _ := readSequence(bytes.NewReader(snapshot)) // Replica.backUp has checked it
 	voters := len(o.membership(g).Voters)
 	alone := o.alone()
-	if got := o.read(g); got.base != want && !got.void || alone && voters != len(r.hosts) {
+	if got := o.read(g); (got.base != want && !got.void) || (alone && voters != len(r.hosts)) {
 		o.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has succeeded with %d voters and the state %+v; the backup has %+v",
 			r, voters, got.base, want))
 	}

@@ -220,7 +220,7 @@ func (m *sequence) inherit() {
 	all := m.f.allGroups()
 	m.f.locked(func() {
 		_, known := g.digests[s.Writes]
-		begins := len(g.digests) == 0 || g.parent != nil && !known
+		begins := len(g.digests) == 0 || (g.parent != nil && !known)
 		if begins && slices.ContainsFunc(all, func(other *group) bool { return other.hasState(s) }) {
 			g.digests[s.Writes] = s.Hash
 			g.base = s

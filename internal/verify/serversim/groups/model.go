@@ -229,7 +229,7 @@ func (f *fleet) running(h *host, name *groupName) (m *sequence) {
 		first = m.r.Server == nil
 		if first {
 			m.r.Server = s
-			name.recorded[h.p.Slot] = name.recorded[h.p.Slot] || h.p.Alive() && m.g.number == 0
+			name.recorded[h.p.Slot] = name.recorded[h.p.Slot] || (h.p.Alive() && m.g.number == 0)
 		}
 	})
 	if first {
@@ -265,7 +265,7 @@ func (m *sequence) noteMembership() {
 
 	f, g, c := m.f, m.g, seat.Replica.View().Committed
 	f.locked(func() {
-		if len(c.Voters) == 0 || len(g.committed.Voters) > 0 && c.Index <= g.committed.Index {
+		if len(c.Voters) == 0 || (len(g.committed.Voters) > 0 && c.Index <= g.committed.Index) {
 			return
 		}
 		g.committed = c.Clone()
@@ -457,7 +457,7 @@ func (f *fleet) checkStart(p *serversim.Process, g *group, c *server.Config) {
 		before = g.replicas[p.Slot]
 		stopped := g.name.stopped[p.Slot]
 		revived = !g.void && (c.ID <= before.gone || c.ID < before.ran ||
-			stopped != nil && stopped.g == g && stopped.r.Config.ID == c.ID)
+			(stopped != nil && stopped.g == g && stopped.r.Config.ID == c.ID))
 		g.replicas[p.Slot].opened = c.ID
 	})
 	if revived {

@@ -281,7 +281,7 @@ func (f *fleet) groupConverged(ctx context.Context, g *group) error {
 		return fmt.Errorf("%v must be restored", g)
 	case len(c.Voters) == 0 || len(c.Learners)+len(c.Outgoing) > 0:
 		return fmt.Errorf("the membership of %v is still changing: %+v", g, *c)
-	case len(state.hosts) != len(c.Voters) || state.size != 0 && state.size != len(c.Voters):
+	case len(state.hosts) != len(c.Voters) || (state.size != 0 && state.size != len(c.Voters)):
 		return fmt.Errorf("%v has begun with %d voters, and has %+v", g, state.size, c.Members)
 	case g.bornAt != nil && c.HighestID() == 1 && f.reported(ctx, g.name.text, state.hosts, "degraded") == nil:
 		return fmt.Errorf("the restore of %v has yet to add its voters", g)
@@ -353,7 +353,7 @@ func (f *fleet) settled(ctx context.Context) error {
 		st.Attention = slices.DeleteFunc(st.Attention, f.isExpectedAlarm)
 		leading[n.Slot] = st.Leading
 		if len(st.Attention) > 0 || st.Groups != len(h.Groups()) || st.Running != st.Groups ||
-			st.JournalBypassed && !h.p.Permits(cause.JournalBypassed) || st.WriteMetrics(io.Discard) != nil {
+			(st.JournalBypassed && !h.p.Permits(cause.JournalBypassed)) || st.WriteMetrics(io.Discard) != nil {
 			return fmt.Errorf("%v reports %+v", n, st)
 		}
 	}

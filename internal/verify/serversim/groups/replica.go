@@ -54,7 +54,7 @@ func (s groupSet) CheckSnapshot(index core.Index, snapshot io.Reader) error {
 
 	s.f.locked(func() {
 		next, written := s.g.indexes[got.Writes+1]
-		if !s.g.void && (!s.g.hasState(got) || s.g.indexes[got.Writes] > index || written && next <= index) {
+		if !s.g.void && (!s.g.hasState(got) || s.g.indexes[got.Writes] > index || (written && next <= index)) {
 			err = fmt.Errorf("it has the state %+v, which is not that of %v at that entry", got, s.g)
 		}
 	})
@@ -63,7 +63,7 @@ func (s groupSet) CheckSnapshot(index core.Index, snapshot io.Reader) error {
 
 func (s groupSet) ExpectsAlarm(_ *serversim.Replica, e *server.Event) bool {
 	g := s.f.read(s.g)
-	return g.void || slices.Contains(g.corrupted, e.Replica) || e.Kind == server.EventDisputed && len(g.corrupted) > 0
+	return g.void || slices.Contains(g.corrupted, e.Replica) || (e.Kind == server.EventDisputed && len(g.corrupted) > 0)
 }
 
 func (s groupSet) ReportsProblem(ctx context.Context, r *serversim.Replica) bool {

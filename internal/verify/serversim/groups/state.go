@@ -193,7 +193,7 @@ func (m *sequence) upgrade(command []byte) {
 	// In a trial, a host runs the current build without a limit.
 	tried := slices.ContainsFunc(f.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Upgrade && plan.Is(s, "after-trial") })
 	for _, n := range f.read(g).hosts {
-		if machine := f.machine(n); !machine.upgraded || machine.versionMax == 1 && !tried {
+		if machine := f.machine(n); !machine.upgraded || (machine.versionMax == 1 && !tried) {
 			f.Fail(plan.Refusals, fmt.Sprintf("the version of %v has risen, although %v does not allow that", g, n))
 		}
 	}

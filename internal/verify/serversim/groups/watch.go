@@ -49,7 +49,7 @@ func (f *fleet) rolledBack(h *host) (lost []*sequence) {
 		if m == nil || m.env.Seat.Retired.Load() || m.env.Seat.Replica.View().Committed.Retired(m.r.Config.ID) {
 			continue
 		}
-		if st, err := m.r.Peek(); err == nil && st.Lost || m.env.Seat.Outdated.Load() {
+		if st, err := m.r.Peek(); (err == nil && st.Lost) || m.env.Seat.Outdated.Load() {
 			lost = append(lost, m)
 		}
 	}

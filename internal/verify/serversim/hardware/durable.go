@@ -28,7 +28,7 @@ type Promise struct {
 
 // covers reports whether a log with this term, vote and last entry appears to keep a promise.
 func (k Promise) covers(p Promise) bool {
-	return (k.Term > p.Term || k.Term == p.Term && (p.Vote == 0 || k.Vote == p.Vote)) &&
+	return (k.Term > p.Term || (k.Term == p.Term && (p.Vote == 0 || k.Vote == p.Vote))) &&
 		k.Entry.Index >= p.Entry.Index && k.Entry.Term >= p.Entry.Term && k.Snapshot >= p.Snapshot
 }
 
@@ -141,7 +141,7 @@ func (p *Process) KeepsJournaled(dir string, promise Promise, thorough bool) err
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
 	files := p.disk.logs[p.local(dir)+"/log"]
-	if p.isDead() || files == nil || !thorough && p.syncedIn(files).covers(promise) {
+	if p.isDead() || files == nil || (!thorough && p.syncedIn(files).covers(promise)) {
 		return nil
 	}
 	journal := &tailstore.Inline{Dir: p.disk.logs[JournalPath].Durable(),
@@ -164,7 +164,7 @@ func (p *Process) recoverFor(promise Promise, durable vfs.Dir) (Promise, error) 
 		kept.Entry = s.Entries[n-1].EntryID
 	}
 	// A snapshot of a later term may have replaced the entry, and a corrupt log says by itself what it lacks.
-	has := want.Index <= s.Snapshot.Index || want.Term != 0 && want.Term < s.Snapshot.Term || s.HardState.Missing != core.EntryID{} ||
+	has := want.Index <= s.Snapshot.Index || (want.Term != 0 && want.Term < s.Snapshot.Term) || s.HardState.Missing != core.EntryID{} ||
 		slices.ContainsFunc(s.Entries, func(e core.Entry) bool { return e.Index == want.Index && (want.Term == 0 || e.Term == want.Term) })
 	if kept.Snapshot < promise.Snapshot {
 		return kept, fmt.Errorf("a power loss would leave a snapshot that ends at entry %d", kept.Snapshot)

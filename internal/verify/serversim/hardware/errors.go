@@ -130,7 +130,7 @@ func (in *Injector) choose(d *Disk, path string, e effect) *injection {
 			continue
 		}
 		if i.struck && i.Extent != OtherSites {
-			if i.Extent == WholeVolume || i.Extent == SameSite && s == i.first {
+			if i.Extent == WholeVolume || (i.Extent == SameSite && s == i.first) {
 				return i
 			}
 			continue
@@ -221,7 +221,7 @@ func (p *Process) inject(path string, e effect) (late bool, err error) {
 		return false, i.Err
 	}
 
-	late = e&closes != 0 || e&(overwrites|syncs|syncsLog) != 0 && d.random.IntN(3) == 0
+	late = e&closes != 0 || (e&(overwrites|syncs|syncsLog) != 0 && d.random.IntN(3) == 0)
 	return late, i.Err
 }
 
@@ -237,7 +237,7 @@ func IsState(path string) bool { return strings.Contains(path, statePath) }
 
 // IsLog reports whether a path belongs to a replica's log, apart from its snapshots, or to a host's journal.
 func IsLog(path string) bool {
-	return strings.Contains(path+"/", "/log/") && !IsSnapshot(path) || strings.HasPrefix(path, JournalPath)
+	return (strings.Contains(path+"/", "/log/") && !IsSnapshot(path)) || strings.HasPrefix(path, JournalPath)
 }
 
 // IsMetadata reports whether a path is none of the above, such as that of an identity file.

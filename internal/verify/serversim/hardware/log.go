@@ -93,7 +93,7 @@ func (p *Process) BreakSegments(corrupt bool) (end func()) {
 
 // breakRead applies BreakSegments to the bytes that were read from a file. The caller holds the disk's lock.
 func (p *Process) breakRead(path string, read []byte) error {
-	if !p.segmentsFail && !p.segmentsCorrupt || !strings.Contains(path, "/log/log-") || len(read) == 0 {
+	if (!p.segmentsFail && !p.segmentsCorrupt) || !strings.Contains(path, "/log/log-") || len(read) == 0 {
 		return nil
 	}
 

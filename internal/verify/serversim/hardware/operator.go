@@ -131,7 +131,7 @@ func (d *Disk) Intrude(dir string) *Process {
 
 // lock takes the lock of a log. The caller holds the disk's lock.
 func (p *Process) lock(log *vfs.Mem) error {
-	if holder := p.disk.locks[log]; p.intruder || holder != nil && !holder.isDead() {
+	if holder := p.disk.locks[log]; p.intruder || (holder != nil && !holder.isDead()) {
 		return osfs.ErrLocked
 	}
 	p.disk.locks[log] = p

@@ -115,7 +115,7 @@ func (p *Process) do(path string, e effect, op func() error) error {
 	d, name := p.disk, filepath.Base(path)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if e&syncsLog != 0 || d.options.WaitAnywhere && e&waits != 0 {
+	if e&syncsLog != 0 || (d.options.WaitAnywhere && e&waits != 0) {
 		p.wait(e, d.options.WaitAnywhere && e&allocates != 0 && strings.HasPrefix(name, "snapshot-"))
 	}
 	if trap := d.trap; e&renames != 0 && trap != nil {
@@ -187,7 +187,7 @@ func (p *Process) wait(e effect, snapshot bool) {
 		}
 		d.mu.Lock()
 	}
-	for (d.short[Stalled] > 0 || snapshot && d.short[SlowSnapshots] > 0) && !p.isDead() {
+	for (d.short[Stalled] > 0 || (snapshot && d.short[SlowSnapshots] > 0)) && !p.isDead() {
 		p.Damage.Note(damage.Stalled)
 		resumed := d.resumed
 		d.mu.Unlock()

@@ -32,7 +32,7 @@ type build struct {
 // asBuild returns the state machine of the build that a process runs. A corruptible store is always current.
 func (l *workload) asBuild(p *serversim.Process, store replica.StateMachine) replica.StateMachine {
 	m, plain := store.(*kv.Machine)
-	if l.world.Plan.OldVersion == 0 && !l.world.Plan.Has(plan.DiskError) && !l.world.Plan.Has(plan.FlakyDisks) || !plain {
+	if (l.world.Plan.OldVersion == 0 && !l.world.Plan.Has(plan.DiskError) && !l.world.Plan.Has(plan.FlakyDisks)) || !plain {
 		return store
 	}
 	_, supported := m.Versions()

@@ -20,7 +20,7 @@ const quotaCode = "quota_exceeded"
 func blamesQuota(err error) bool {
 	refusal, _ := errors.AsType[*client.Error](err)
 	failure, _ := errors.AsType[*client.StatusError](err)
-	return refusal != nil && refusal.Code == quotaCode || failure != nil && failure.Status == kv.StatusFull
+	return (refusal != nil && refusal.Code == quotaCode) || (failure != nil && failure.Status == kv.StatusFull)
 }
 
 // A redisCode is the first word of a Redis error.

@@ -65,7 +65,7 @@ func (e *election) campaign(ctx context.Context, name string) {
 				return errTermOver
 			})
 		cancel()
-		if err == nil || errors.Is(err, errTermOver) && (!led || lost) {
+		if err == nil || (errors.Is(err, errTermOver) && (!led || lost)) {
 			e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("Campaign has returned %v; the client has led: %t, and lost its lock: %t", err, led, lost))
 		}
 	}
@@ -180,6 +180,6 @@ func (c *goClient) tryLock(u *user) {
 		err = l.Unlock(ctx)
 		expect(!taken || err != nil || u.world.Now()-tried > options.TTL/2, "Unlock has missed that its key was overwritten", err)
 		holder, err := c.Holder(ctx, key)
-		expect(!taken || err != nil || holder.ID == "foreign" && string(holder.Value) == "taken", "Unlock has removed another value", err)
+		expect(!taken || err != nil || (holder.ID == "foreign" && string(holder.Value) == "taken"), "Unlock has removed another value", err)
 	}
 }

@@ -89,7 +89,7 @@ func (e embedded) write(submit bool) {
 	e.process.Bounded("a proposal", timeout, func(ctx context.Context) {
 		result, err := call(ctx, command)
 		clear(command)
-		if timeout == 0 && (err == nil || errors.Is(err, server.ErrUnknown)) || !submit && result.Forwarded != "" {
+		if (timeout == 0 && (err == nil || errors.Is(err, server.ErrUnknown))) || (!submit && result.Forwarded != "") {
 			e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nwith a timeout of %v, the result is %+v, %v", w, timeout, result, err))
 		}
 		e.finishProposal(w, result, err)
@@ -110,7 +110,7 @@ func (e embedded) finishProposal(w *write, result server.Result, err error) {
 		e.finish(w, refused, err.Error())
 	case !e.process.Alive():
 		e.finish(w, unknown, "the process was killed")
-	case kv.DecodeReply(result.Reply, &reply) != nil || result.Index == 0 || reply.Status != kv.StatusOK && reply.Status != kv.StatusFull:
+	case kv.DecodeReply(result.Reply, &reply) != nil || result.Index == 0 || (reply.Status != kv.StatusOK && reply.Status != kv.StatusFull):
 		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe command is valid, and its result is %+v", w, result))
 	case reply.Status == kv.StatusFull:
 		w.overQuota = true
@@ -126,8 +126,8 @@ func (e embedded) checkRefusal(request fmt.Stringer, err error) {
 	refusal, _ := errors.AsType[*server.RefusedError](err)
 	documented := []error{server.ErrNotLeader, server.ErrBusy, server.ErrClosed, server.ErrRemoved, context.Canceled, context.DeadlineExceeded}
 	_, isRead := request.(*read)
-	if errors.Is(err, server.ErrUnknown) || !slices.ContainsFunc(documented, func(d error) bool { return errors.Is(err, d) }) &&
-		!(isRead && refusal != nil && refusal.Reason == core.RefusedTimeout) {
+	if errors.Is(err, server.ErrUnknown) || (!slices.ContainsFunc(documented, func(d error) bool { return errors.Is(err, d) }) &&
+		!(isRead && refusal != nil && refusal.Reason == core.RefusedTimeout)) {
 		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe request is valid, but has failed with: %v", request, err))
 	}
 }
@@ -265,7 +265,7 @@ func (e embedded) finishRead(r *read, asked server.Level, result server.Result, 
 		e.checkRefusal(r, err)
 	case !e.process.Alive():
 	case kv.DecodeReply(result.Reply, &reply) != nil || result.Level > asked || result.Age < 0 ||
-		reply.Status != kv.StatusOK && reply.Status != kv.StatusNotFound:
+		(reply.Status != kv.StatusOK && reply.Status != kv.StatusNotFound):
 		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe %v read is valid, and its result is %+v", r, asked, result))
 	default:
 		r.index, r.version = uint64(result.Index), reply.Version

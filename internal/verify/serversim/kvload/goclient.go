@@ -155,8 +155,8 @@ func (u *user) checkValid(request string, err error) {
 	refusal, _ := errors.AsType[*client.Error](err)
 	failure, _ := errors.AsType[*client.StatusError](err)
 	expected := []kv.Status{kv.StatusConflict, kv.StatusFull, kv.StatusReplyTooLarge}
-	if refusal != nil && (refusal.Status == http.StatusBadRequest || refusal.Code == "serial_reused") ||
-		failure != nil && !slices.Contains(expected, failure.Status) && !failure.Status.Unknown() {
+	if (refusal != nil && (refusal.Status == http.StatusBadRequest || refusal.Code == "serial_reused")) ||
+		(failure != nil && !slices.Contains(expected, failure.Status) && !failure.Status.Unknown()) {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s\nthe request is valid, but has failed with: %v", request, err))
 	}
 }

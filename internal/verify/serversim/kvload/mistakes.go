@@ -38,7 +38,7 @@ func (c *goClient) refuseLocally(u *user) {
 	}
 	_, errs[10] = c.Read(ctx, long, client.ReadOptions{})
 	for i, err := range errs {
-		if !errors.Is(err, kv.ErrBadCommand) && !errors.Is(err, kv.ErrTooLarge) || errors.Is(err, client.ErrUnknown) {
+		if (!errors.Is(err, kv.ErrBadCommand) && !errors.Is(err, kv.ErrTooLarge)) || errors.Is(err, client.ErrUnknown) {
 			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("invalid call %d of the Go client has returned the error %v", i, err))
 		}
 	}
@@ -62,7 +62,7 @@ func (c *goClient) refuseRemotely(u *user) {
 		default:
 			_, err = c.Call(ctx, http.MethodGet, "/v1/kv/"+key+"?max_age=1s", nil)
 		}
-		if refusal, _ := errors.AsType[*client.Error](err); err == nil || refusal != nil && refusal.Code == "bad_request" && ctx.Err() != nil {
+		if refusal, _ := errors.AsType[*client.Error](err); err == nil || (refusal != nil && refusal.Code == "bad_request" && ctx.Err() != nil) {
 			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("an invalid call of the Go client has returned %v; its context: %v", err, ctx.Err()))
 		}
 	})

@@ -35,7 +35,7 @@ func (j *judge) checkReads() {
 		effects := j.byKey[r.key]
 		seen := slices.IndexFunc(effects, func(e *effect) bool { return e.gone == "" && e.value == r.value })
 		switch {
-		case r.value != "" && (seen < 0 || r.version != 0 && r.version != effects[seen].version):
+		case r.value != "" && (seen < 0 || (r.version != 0 && r.version != effects[seen].version)):
 			j.world.Fail(plan.Linearizability, fmt.Sprintf("%v, version %d\nthe key has never had that value", r, r.version))
 		case r.after != nil && seen < slices.IndexFunc(effects, func(e *effect) bool { return e.write == r.after }):
 			j.world.Fail(plan.Linearizability, fmt.Sprintf("%v\nit has missed an earlier command of its pipeline: %v", r, r.after))

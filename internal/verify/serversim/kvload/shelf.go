@@ -143,7 +143,7 @@ func (s *shelf) compare(ctx context.Context, story string, written kv.Item) bool
 	for i, item := range got.Items {
 		s.versions[string(item.Key)] = item.Version
 		if left := item.Deadline - result.Time; (item.Deadline == 0) != (want.Items[i].Deadline == 0) ||
-			item.Deadline != 0 && (left < shelfTicks-shelfSlack || left > shelfTicks+shelfSlack) {
+			(item.Deadline != 0 && (left < shelfTicks-shelfSlack || left > shelfTicks+shelfSlack)) {
 			s.fail(story, fmt.Sprintf("afterwards, %s has the deadline %d at log time %d, and should have a TTL of %d",
 				item.Key, item.Deadline, result.Time, want.Items[i].Deadline))
 		}

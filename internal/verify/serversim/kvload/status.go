@@ -22,7 +22,7 @@ func (u *user) httpStatus(ctx context.Context, slot int) {
 	var st kvserver.Status
 	if err := json.Unmarshal([]byte(r.Body), &st); err != nil || st.Client != serversim.ClientAddress(slot) ||
 		st.Applied > st.Commit || st.Commit > st.Last || st.Snapshot > st.Commit || st.QuotaBytes != u.world.Plan.QuotaBytes ||
-		st.Role == "leader" && st.Leader != st.Replica || st.ClusterVersion > st.SupportedVersion {
+		(st.Role == "leader" && st.Leader != st.Replica) || st.ClusterVersion > st.SupportedVersion {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s reports the status %s", serversim.ClientAddress(slot), r))
 	}
 }

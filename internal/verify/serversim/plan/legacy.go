@@ -64,7 +64,7 @@ const namedFormat = 3
 
 // checkVariant returns an error if a step gives its form in the way of another format.
 func (p *Plan) checkVariant(s Step) error {
-	if p.Format >= namedFormat && s.Variant != 0 || p.Format < namedFormat && s.Form != "" {
+	if (p.Format >= namedFormat && s.Variant != 0) || (p.Format < namedFormat && s.Form != "") {
 		return fmt.Errorf(`a step has a "form" from format %d on, and a "variant" before that`, namedFormat)
 	}
 	return nil

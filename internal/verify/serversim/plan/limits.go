@@ -172,7 +172,7 @@ func (p *Plan) refusingLimits() map[string]int64 {
 
 // Lowered returns the value of a limit in this plan, or zero for the product's own.
 func (p *Plan) Lowered(l Limit) int64 {
-	if l.Refuses && (!p.Dense || !p.Tight) || p.Limits[l.Name] <= 0 {
+	if (l.Refuses && (!p.Dense || !p.Tight)) || p.Limits[l.Name] <= 0 {
 		return 0
 	}
 	return max(p.Limits[l.Name], l.Min)

@@ -182,7 +182,7 @@ func (p *Plan) Check() error {
 		return errors.New("replicas must be from 1 to 5")
 	case !within(p.Duration, 0) || !within(p.Pause, time.Millisecond):
 		return errors.New("duration must be from 0 to 1 h, and pause from 1 ms to 1 h, in nanoseconds")
-	case p.OldVersion > oldVersionMax || p.QuotaBytes != 0 && (p.OldVersion != 0 || p.QuotaBytes < 64<<10):
+	case p.OldVersion > oldVersionMax || (p.QuotaBytes != 0 && (p.OldVersion != 0 || p.QuotaBytes < 64<<10)):
 		return errors.New("old_version must be at most 3; quota_bytes must be at least 65536, and excludes old_version")
 	case p.Options.SnapshotInterval < 0 || p.Options.RetainSnapshots < 0:
 		return errors.New("options must not be negative")

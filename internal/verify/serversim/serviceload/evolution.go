@@ -177,7 +177,7 @@ const (
 
 // checkCutResult checks and removes what the quirk cutResult has added to a receipt. Corrections begin with dates.
 func (u *user) checkCutResult(r *Receipt) {
-	if r.Key != mask || r.Filler != cutText && u.codec == nil && !r.Entry.Date.IsZero() {
+	if r.Key != mask || (r.Filler != cutText && u.codec == nil && !r.Entry.Date.IsZero()) {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("a result has arrived with the key %q and the text %q", r.Key, r.Filler))
 	}
 	r.Key = ""

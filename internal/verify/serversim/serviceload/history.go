@@ -122,11 +122,11 @@ func (t *tap) record(before Position, c change, ledger *Ledger) {
 		k = &link{Receipt: ledger.Receipt, change: c, parent: parent, history: h}
 		k.due, k.pending = ledger.nextAlarm()
 		w := l.writeOf(k)
-		k.native = h.parent == nil || parent.native && parent.history == h || k.isWrite() && w != nil && w.history == h
+		k.native = h.parent == nil || (parent.native && parent.history == h) || (k.isWrite() && w != nil && w.history == h)
 		l.links[k.Position] = k
 		l.checkLink(k, w)
 	}
-	if t.process.Alive() && (h.parent == nil || k.native && k.history == h) {
+	if t.process.Alive() && (h.parent == nil || (k.native && k.history == h)) {
 		l.extend(h, k, t.process)
 	}
 }
@@ -161,7 +161,7 @@ func (l *workload) checkLink(k *link, w *request) {
 	}
 	wrongDate := now.Date.Before(before.Date) || now.Date.After(time.Now().Add(time.Second+now.Time)) // log time may be fast
 	switch {
-	case now.Index < before.Index || now.Index == before.Index && k.parent.isWrite() || now.Time < before.Time:
+	case now.Index < before.Index || (now.Index == before.Index && k.parent.isWrite()) || now.Time < before.Time:
 		fail(plan.Forks, "the index or the log time has not advanced")
 	case now.Date.IsZero() && !before.Date.IsZero(), wrongDate && !l.world.Plan.Has(plan.ClockJump):
 		fail(plan.TimeBounds, fmt.Sprintf("the date has gone from %v to %v", before.Date, now.Date))

@@ -43,7 +43,7 @@ func (u *user) result(r *caller.Response, err error) answer {
 	}
 	a.receipt = new(Receipt)
 	index, err := strconv.ParseUint(cmp.Or(r.Header.Get("Index"), "0"), 10, 64)
-	if cmp.Or(err, u.decode([]byte(r.Body), a.receipt)) != nil || r.Status != http.StatusOK || index != 0 && index < a.receipt.Entry.Index ||
+	if cmp.Or(err, u.decode([]byte(r.Body), a.receipt)) != nil || r.Status != http.StatusOK || (index != 0 && index < a.receipt.Entry.Index) ||
 		!slices.Equal(r.Header[middlewareHeader], []string{"outer", "inner"}) {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has received a wrong body, index or order of middleware: %s %v", u.Name, a.text, r.Header))
 	}
@@ -137,7 +137,7 @@ func (u *user) useSession(ctx context.Context, slot int) {
 	switch {
 	case first.receipt != nil && second.receipt != nil && *first.receipt != *second.receipt:
 		u.world.Fail(plan.ExactlyOnce, fmt.Sprintf("%v\nits retry has another answer: %s, and then %s", w, first.text, second.text))
-	case second.receipt != nil || second.code != "" || first.receipt == nil && first.outcome == refused:
+	case second.receipt != nil || second.code != "" || (first.receipt == nil && first.outcome == refused):
 		first = second
 	}
 	if u.finish(w, first).receipt == nil {

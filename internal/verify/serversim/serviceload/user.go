@@ -156,7 +156,7 @@ func (u *user) finish(r *request, a answer) *request {
 		return r
 	}
 	switch k := u.links[a.receipt.Position]; {
-	case k == nil || a.outcome == acknowledged && k.Receipt != *a.receipt:
+	case k == nil || (a.outcome == acknowledged && k.Receipt != *a.receipt):
 		fail("no replica has had that state")
 	case a.outcome == acknowledged && r.order.Number > 0 && (k.Number != r.order.Number || !k.isWrite()):
 		fail(fmt.Sprint("the answer is that of ", k))
@@ -175,8 +175,8 @@ func (u *user) finish(r *request, a answer) *request {
 
 // mayGet reports whether an error code is a correct answer, besides the one that the request wants.
 func (r *request) mayGet(code string) bool {
-	return code == codeRejected && r.order.Picky || code == "session_unknown" && r.late ||
-		slices.Contains([]string{"refused", "not_found"}, code) && r.mayBeTooNew
+	return (code == codeRejected && r.order.Picky) || (code == "session_unknown" && r.late) ||
+		(slices.Contains([]string{"refused", "not_found"}, code) && r.mayBeTooNew)
 }
 
 // markNew notes that a request calls an operation of version 2. It may be refused unless that version is in effect.

@@ -220,7 +220,7 @@ func (c *Catalog) Since(version uint64, bytesMax int) Page {
 	hosts := changedAfter(c.hosts, version)
 	var p Page
 	for bytes := 0; bytes < bytesMax && len(groups)+len(hosts) > 0; {
-		if len(hosts) == 0 || len(groups) > 0 && groups[0].version < hosts[0].version {
+		if len(hosts) == 0 || (len(groups) > 0 && groups[0].version < hosts[0].version) {
 			p.Facts.Groups = append(p.Facts.Groups, groups[0].fact)
 			p.Through = groups[0].version
 			bytes += len(groups[0].text)

@@ -113,7 +113,7 @@ func (g Group) Stamp(nowMicros int64) int64 {
 func (o Origin) merge(other Origin) Origin {
 	o.Adopted = o.Adopted || other.Adopted
 	o.Restored = o.Restored || other.Restored
-	if o.Began == 0 || other.Began != 0 && other.Began < o.Began { // a rebuilt record must not make it younger
+	if o.Began == 0 || (other.Began != 0 && other.Began < o.Began) { // a rebuilt record must not make it younger
 		o.Began = other.Began
 	}
 
@@ -205,5 +205,5 @@ func (g Group) Merge(other Group) Group {
 // removed only when it is that old stays. Otherwise its removal would never spread, and other hosts would revive it.
 func (g Group) mayForget(i Incarnation) bool {
 	at := slices.IndexFunc(g.Incarnations, func(known Incarnation) bool { return known.Cluster == i.Cluster })
-	return i.Fate != Live && (at < 0 || at < historyMax && g.Incarnations[at].Fate != Live)
+	return i.Fate != Live && (at < 0 || (at < historyMax && g.Incarnations[at].Fate != Live))
 }

@@ -107,7 +107,7 @@ func (c *Catalog) Learn(f catalog.Facts) {
 
 func validFacts(f catalog.Facts) (valid catalog.Facts) {
 	invalid := func(i catalog.Incarnation) bool {
-		return i.Cluster == 0 || i.Fate > catalog.Ended || len(i.Committed.Voters) > 0 && i.Committed.Check() != nil
+		return i.Cluster == 0 || i.Fate > catalog.Ended || (len(i.Committed.Voters) > 0 && i.Committed.Check() != nil)
 	}
 	for _, g := range f.Groups {
 		if records.IsName(g.Name) && !slices.ContainsFunc(g.Incarnations, invalid) {

@@ -67,7 +67,7 @@ func (s *Reservations) Apply(r Reservation) error {
 	if old.Released {
 		return nil
 	}
-	if !known && len(s.held) >= reservationsMax || r.Group != "" && !records.IsName(r.Group) {
+	if (!known && len(s.held) >= reservationsMax) || (r.Group != "" && !records.IsName(r.Group)) {
 		return errors.New("too many calls are in progress, or the name is invalid")
 	}
 	for _, other := range s.held {

@@ -83,7 +83,7 @@ func FounderBit(id core.ReplicaID) uint64 { return 1 << (id - 1) }
 // IsFirstLife reports whether a directory without a record of the group has never held the replica of the founder id,
 // which is not zero. An empty replica must never take the ID of one that has voted.
 func IsFirstLife(i catalog.Incarnation, id core.ReplicaID, directory uint64) bool {
-	if i.Started&FounderBit(id) != 0 || id <= core.ReplicaID(len(i.Births)) && i.Births[id-1] != 0 {
+	if i.Started&FounderBit(id) != 0 || (id <= core.ReplicaID(len(i.Births)) && i.Births[id-1] != 0) {
 		return false
 	}
 	return id > core.ReplicaID(len(i.Founders)) || i.Founders[id-1] == 0 || i.Founders[id-1] == directory

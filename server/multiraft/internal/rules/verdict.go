@@ -98,11 +98,11 @@ func IsSucceeded(g catalog.Group, cluster core.ClusterID) bool {
 // maySucceed reports whether other has, or may have had, the name after i.
 func maySucceed(other, i catalog.Incarnation) bool {
 	earlier := i.Restored && other.Began < i.Began
-	return other.Cluster != i.Cluster && (other.Fate == catalog.Live || other.Restored && !earlier)
+	return other.Cluster != i.Cluster && (other.Fate == catalog.Live || (other.Restored && !earlier))
 }
 
 // MayExpire reports whether the files of a stopped replica may be deleted once they are old enough.
 func MayExpire(g catalog.Group, cluster core.ClusterID, retention Retention) bool {
 	i, _ := g.Find(cluster)
-	return retention == Expires || retention == UntilEnded && i.HasEnded() && !i.Refounded
+	return retention == Expires || (retention == UntilEnded && i.HasEnded() && !i.Refounded)
 }

@@ -13,7 +13,7 @@ import (
 // IsVacant reports whether dir is absent, or holds nothing but retained backups.
 func IsVacant(dir string) (bool, error) {
 	entries, err := readDir(dir)
-	return err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name == backupsName), err
+	return err == nil && (len(entries) == 0 || (len(entries) == 1 && entries[0].Name == backupsName)), err
 }
 
 // MakeRoom moves the backups out of a vacant directory, where a new replica would rotate them away. It leaves any other

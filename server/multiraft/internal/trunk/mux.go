@@ -228,7 +228,7 @@ func (m *Mux) accept() {
 	var loggedAt atomic.Int64 // a misconfigured peer dials several times a second
 	for {
 		c, err := m.config.Listener.Accept()
-		if errors.Is(err, net.ErrClosed) || err != nil && m.context.Err() != nil {
+		if errors.Is(err, net.ErrClosed) || (err != nil && m.context.Err() != nil) {
 			return
 		} else if err != nil {
 			m.config.Logger.Error("cannot accept a connection", "error", err)

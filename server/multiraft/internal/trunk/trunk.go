@@ -122,7 +122,7 @@ func (t *trunk) run() error {
 		if len(t.streams) > 0 || t.last != opened || !t.dialed {
 			used, opened = time.Now(), t.last
 		}
-		if e := &t.echo; e.sent < pinged && now-pinged > t.fastest+queuedMin || e.received-e.sent > t.fastest+queuedMin {
+		if e := &t.echo; (e.sent < pinged && now-pinged > t.fastest+queuedMin) || e.received-e.sent > t.fastest+queuedMin {
 			t.busy.Store(2)
 		} else {
 			t.busy.Store(max(t.busy.Load()-1, 0))
