@@ -1,5 +1,5 @@
 # make check never modifies files that git tracks; make fix does. .ci/run and the workflows in .github run the targets in
-# this file.
+# this file. The benchmarks are in bench/Makefile.
 
 GO ?= go
 # The tools are pinned, so that a new release does not turn an old commit red.
@@ -18,12 +18,10 @@ BASE     ?= 1
 FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
-.PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
-	progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt \
-	long-hunts long-core long-server long-mixed long-nemesis \
-	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
-	bugs-long situations bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key damage \
-	damage-page syncs release-tests installed
+.PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers \
+	campaign progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt long-hunts long-core long-server \
+	long-mixed long-nemesis vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage \
+	arch openapi wine scale states bugs ablation stopping bugs-long situations release-tests installed
 
 all: check test
 
@@ -321,61 +319,3 @@ stopping:
 # TestFewRunsAreRare fails.
 situations:
 	$(GO) test ./campaign -run TestFewRunsAreRare -situations
-
-bench:
-	$(GO) test -run '^$$' -bench . -benchmem ./...
-
-# Measure simulated seconds per CPU second, alternating with a bare loop of etcd's raft. On a shared
-# machine both figures vary by half from minute to minute, but their ratio varies much less.
-speed:
-	@mkdir -p .cache
-	$(GO) test -c -o .cache/sim.test ./sim
-	cd bench/etcd && $(GO) build -o ../../.cache/bare ./bare
-	@export GOGC=400 GOMAXPROCS=1; for round in 1 2 3 4 5 6 7 8 9; do \
-		{ .cache/sim.test -test.run '^$$' -test.bench 'Simulation$$' -test.benchtime 12x; .cache/bare -rounds 9; } | grep -o '[0-9.]* sim-s/cpu-s' | paste -s -; \
-	done | awk '{ printf "%.2f  %4.0f sim-s/cpu-s, the bare loop %4.0f\n", $$1 / $$3, $$1, $$3 }' | sort -n
-
-# Benchmark the core against other Raft libraries. The benchmarks are separate modules, to keep their dependencies out
-# of this one.
-peers:
-	cd bench && $(GO) run .
-
-# Benchmark whole clusters, with sockets and disks, against other Raft libraries.
-clusters:
-	cd bench/clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
-		-picture ../../docs/throughput.svg
-
-# Benchmark kvd beside etcd and Redis. Example: make stores STOREFLAGS='-only scale -keys 10000000'
-stores:
-	cd bench/stores && $(GO) run . $(STOREFLAGS) -out ../../docs/performance.md
-
-# Count round trips and snapshots in virtual time, which does not depend on the machine.
-counts:
-	SEAWORTHY_FULL=1 $(GO) test -count 1 -v ./server -run 'DistantReads|JoinsUnderWritesWithOneSnapshot|InProportionToTheState'
-
-# Measure clusters, many groups, and all parts of bench/stores. Run it on a quiet machine.
-performance: STOREFLAGS = -only etcd,redis,scale,join,delete
-performance: counts clusters stores
-	cd bench/clusters && $(GO) run ./groups -groups 1,256 -seconds 5 -out ../../docs/results/groups-compared.md
-
-# Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.
-clients:
-	cd bench/clients && $(GO) run . -out ../../docs/results/redis-clients.md
-
-# Run lock, rate-limit and cache libraries against kvd and Redis.
-clients-libraries:
-	cd bench/clients && $(GO) run . -libraries -out ../../docs/redis.md
-
-# Compare a script on one key with INCR.
-clients-hot-key:
-	cd bench/clients && $(GO) run . -hot-key -out ../../docs/results/redis-clients.md
-
-# Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
-damage:
-	cd bench/logs && $(GO) run .
-damage-page:
-	cd bench/logs && $(GO) run . -out ../../docs/results/logs-compared.md
-
-# Measure the cost of a durable entry in each of those logs, on the disk that holds temporary files.
-syncs:
-	cd bench/logs && $(GO) run . -syncs

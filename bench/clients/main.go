@@ -89,7 +89,7 @@ func run(ctx context.Context, measure func(*cluster) (string, error), what, page
 	if err != nil || page == "" {
 		return err
 	}
-	return report.ReplaceTable(page, "make "+what, table)
+	return report.ReplaceTable(page, "make -C bench "+what, table)
 }
 
 // compare returns the tables for the clients' increments and for redis-benchmark.

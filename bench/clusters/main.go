@@ -110,7 +110,7 @@ func compare() error {
 		}
 	}
 	if *summary != "" {
-		return report.ReplaceTable(*summary, "make clusters", r.summary().Markdown(1)+"\n"+r.durations().Markdown(1))
+		return report.ReplaceTable(*summary, "make -C bench clusters", r.summary().Markdown(1)+"\n"+r.durations().Markdown(1))
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ func page(results []result, stride int) string {
 	fmt.Fprintf(&b, `# Write-ahead logs under corruption
 
 A disk may return corrupt data, and a power loss may tear a write. This page shows how the logs of several projects handle
-both when they recover at startup. %[1]smake damage-page%[1]s generates the page in a few minutes; %[1]smake damage%[1]s only prints
+both when they recover at startup. %[1]smake -C bench damage-page%[1]s generates the page in a few minutes; %[1]smake -C bench damage%[1]s only prints
 the tables.
 
 ## What is compared

@@ -1,6 +1,6 @@
 // Command bare is the fastest possible simulation of three replicas of go.etcd.io/raft/v3 v3.6: events in a heap,
 // messages that take a millisecond, 100 commands a second, and no disk, faults, clients or checks. It prints simulated
-// seconds per CPU second. make speed compares that with this project's simulator, which has all of these.
+// seconds per CPU second. make -C bench speed compares that with this project's simulator, which has all of these.
 //
 //	cd bench/etcd && go run ./bare [-rounds 5]
 package main

@@ -1,0 +1,65 @@
+# The benchmarks. Run them from the root of the repository, as in make -C bench clusters.
+
+GO ?= go
+
+.PHONY: bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key damage \
+	damage-page syncs
+
+# Run the Go benchmarks of the library's own packages.
+bench:
+	$(GO) test -C .. -run '^$$' -bench . -benchmem ./...
+
+# Measure simulated seconds per CPU second, alternating with a bare loop of etcd's raft. On a shared
+# machine both figures vary by half from minute to minute, but their ratio varies much less.
+speed:
+	@mkdir -p ../.cache
+	$(GO) test -C .. -c -o .cache/sim.test ./sim
+	cd etcd && $(GO) build -o ../../.cache/bare ./bare
+	@cd .. && export GOGC=400 GOMAXPROCS=1; for round in 1 2 3 4 5 6 7 8 9; do \
+		{ .cache/sim.test -test.run '^$$' -test.bench 'Simulation$$' -test.benchtime 12x; .cache/bare -rounds 9; } | grep -o '[0-9.]* sim-s/cpu-s' | paste -s -; \
+	done | awk '{ printf "%.2f  %4.0f sim-s/cpu-s, the bare loop %4.0f\n", $$1 / $$3, $$1, $$3 }' | sort -n
+
+# Benchmark the core against other Raft libraries. The benchmarks are separate modules, to keep their dependencies out
+# of the library's.
+peers:
+	$(GO) run .
+
+# Benchmark whole clusters, with sockets and disks, against other Raft libraries.
+clusters:
+	cd clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
+		-picture ../../docs/throughput.svg
+
+# Benchmark kvd beside etcd and Redis. Example: make -C bench stores STOREFLAGS='-only scale -keys 10000000'
+stores:
+	cd stores && $(GO) run . $(STOREFLAGS) -out ../../docs/performance.md
+
+# Count round trips and snapshots in virtual time, which does not depend on the machine.
+counts:
+	SEAWORTHY_FULL=1 $(GO) test -C .. -count 1 -v ./server -run 'DistantReads|JoinsUnderWritesWithOneSnapshot|InProportionToTheState'
+
+# Measure clusters, many groups, and all parts of bench/stores. Run it on a quiet machine.
+performance: STOREFLAGS = -only etcd,redis,scale,join,delete
+performance: counts clusters stores
+	cd clusters && $(GO) run ./groups -groups 1,256 -seconds 5 -out ../../docs/results/groups-compared.md
+
+# Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.
+clients:
+	cd clients && $(GO) run . -out ../../docs/results/redis-clients.md
+
+# Run lock, rate-limit and cache libraries against kvd and Redis.
+clients-libraries:
+	cd clients && $(GO) run . -libraries -out ../../docs/redis.md
+
+# Compare a script on one key with INCR.
+clients-hot-key:
+	cd clients && $(GO) run . -hot-key -out ../../docs/results/redis-clients.md
+
+# Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
+damage:
+	cd logs && $(GO) run .
+damage-page:
+	cd logs && $(GO) run . -out ../../docs/results/logs-compared.md
+
+# Measure the cost of a durable entry in each of those logs, on the disk that holds temporary files.
+syncs:
+	cd logs && $(GO) run . -syncs
