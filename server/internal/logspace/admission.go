@@ -58,7 +58,10 @@ func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
 	// core.Limits may keep more of the compacted entries than a share.
 	m := &p.memory
 	used := log.EntryBytes + min(log.CompactedBytes, m.share())
-	free = min(free, inMemory, minus(inMemory+m.excess/2*5, used))
+
+	// A large state delays its snapshot by the excess, so the limit grows in the same proportion.
+	entriesMax := inMemory + wholeOf(m.excess)
+	free = min(free, inMemory, minus(entriesMax, used))
 	if m.excess == 0 || !log.CanEvict {
 		return free
 	}

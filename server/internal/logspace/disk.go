@@ -7,6 +7,11 @@ import (
 )
 
 const (
+	// roomPerLogByte is the room that a byte of log needs: itself, and the byte that it may add to the next snapshot.
+	roomPerLogByte = 2
+	// deletionQuarters is the part of its volume's space that the log may take while a snapshot does not fit. Only
+	// deletions can make it fit, so they get most of the space. The rest is left for the smaller snapshot.
+	deletionQuarters = 3
 	// slackSegments is the least that disk.retained is taken to be. The log begins and ends within a segment.
 	slackSegments = 2
 	// limitSegmentsMin is the least that the log may grow between snapshots, however little room there is.
@@ -168,10 +173,10 @@ func (d *disk) update(in *Input, state uint64) room {
 
 	least := limitSegmentsMin * segment
 	if segment == 0 { // a storage of the application may be on another volume
-		least = max(min(in.MemoryBytes, sizeMax), usualBytes(in)/2*5)
+		least = max(min(in.MemoryBytes, sizeMax), wholeOf(usualBytes(in)))
 	}
 
-	d.limit = max(r.bytes/2, least)
+	d.limit = max(r.bytes/roomPerLogByte, least)
 
 	free := minus(d.snapshotSpace, unmeasured+uint64(f.SegmentsBytes-f.SpareBytes-f.BacklogBytes))
 	r.fits = free >= d.next+in.EntryBytes
@@ -179,7 +184,8 @@ func (d *disk) update(in *Input, state uint64) room {
 
 	// A snapshot that does not fit may do so once data is deleted, so deletions get most of the space that was kept for it.
 	// If another program has taken the space, the log may already be larger than that, and must still take some.
-	deletions := max(minus(d.logSpace, d.retained)/4*3, min(d.emergencyLimit, d.grown(f.Written)+least))
+	deletions := quarters(minus(d.logSpace, d.retained), deletionQuarters)
+	deletions = max(deletions, min(d.emergencyLimit, d.grown(f.Written)+least))
 	d.emergencyLimit = d.limit + d.limit/reserveDivisor
 	if !r.fits {
 		d.emergencyLimit = max(d.emergencyLimit, deletions)

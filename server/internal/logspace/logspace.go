@@ -25,6 +25,10 @@ import (
 // sizeMax caps the sizes that the application gives, so that small multiples of them cannot overflow.
 const sizeMax = 1 << 58
 
+// trimDivisor gives the part of the previous snapshot's size below which a new one returns the spare segments. The log
+// follows the size of the state, so it would not reuse them all. A smaller change is not worth allocating them again.
+const trimDivisor = 2
+
 // unlimited is the room of a disk that cannot be measured.
 const unlimited = math.MaxInt64
 
@@ -151,7 +155,7 @@ func (p *Policy) Step(in *Input) Decision {
 }
 
 func (p *Policy) noteSnapshot(in *Input) {
-	if in.Latest.Bytes < p.latest.Bytes/2 { // the log will be smaller from now on
+	if in.Latest.Bytes < p.latest.Bytes/trimDivisor { // the log will be smaller from now on
 		p.history.trims = true
 	}
 	p.latest = in.Latest
@@ -169,6 +173,9 @@ func (p *Policy) stateBytes(in *Input) uint64 {
 
 // usualBytes returns how much the log on disk grows between the snapshots of a small state.
 func usualBytes(in *Input) uint64 { return min(in.SnapshotBytes, sizeMax) }
+
+// quarters returns n quarters of a size. It divides first, so that it cannot overflow.
+func quarters(size, n uint64) uint64 { return size / 4 * n }
 
 // minus returns a less b, or zero if b is larger.
 func minus(a, b uint64) uint64 { return a - min(a, b) }

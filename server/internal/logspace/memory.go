@@ -8,6 +8,10 @@ package logspace
 // the same proportions.
 
 const (
+	// A share is shareParts of the memoryParts in the picture above. Two shares must fit, because a compaction may keep
+	// the entries of one snapshot while those of the next arrive. The rest lets writes go on during the save.
+	shareParts  = 2
+	memoryParts = 5
 	// residentBytesMax bounds the applied entries in memory, if they can be read back. Followers rarely lag by more.
 	residentBytesMax = 256 << 20
 	// reserveDivisor gives the part by which a follower may exceed a limit, so that it takes what its leader has admitted.
@@ -28,8 +32,11 @@ func (m *memory) update(in *Input, state uint64) {
 	}
 }
 
-func (m *memory) share() uint64   { return m.bytesMax / 5 * 2 }
+func (m *memory) share() uint64   { return m.bytesMax / memoryParts * shareParts }
 func (m *memory) reserve() uint64 { return m.bytesMax / reserveDivisor }
+
+// wholeOf is the inverse of share: it returns the size at which writes wait, for a log whose snapshot is due at share.
+func wholeOf(share uint64) uint64 { return share / shareParts * memoryParts }
 
 func (m *memory) resident(in *Input) uint64 {
 	return min(m.share(), residentBytesMax) + min(in.TrailingBytes, sizeMax)

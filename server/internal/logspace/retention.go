@@ -7,6 +7,15 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // plus less than one that was written before.
 const backlogSnapshots = 4
 
+const (
+	// marginDivisor gives the part of disk.limit that stays free for the growth before the next decision. It applies to
+	// a small disk, on which the usual size would leave no room for a backlog or for spare segments.
+	marginDivisor = 4
+	// retainedDivisor gives the part of disk.limit that compacted entries may take in the log. They reduce the room, so
+	// more of them would bring snapshots ever closer together.
+	retainedDivisor = 2
+)
+
 // Reclaim asks for the space of the entries up to an index, as soon as a snapshot covers them.
 func (p *Policy) Reclaim(index core.Index) {
 	if index <= p.latest.Index {
@@ -20,8 +29,8 @@ func (p *Policy) Reclaim(index core.Index) {
 func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
 	// The log and the state may each grow by the usual size before the next decision takes effect.
 	usual := usualBytes(in)
-	margin := min(usual, p.disk.limit/4)
-	optional := minus(r.bytes, 2*(p.disk.grown(in.Files.Written)+margin))
+	margin := min(usual, p.disk.limit/marginDivisor)
+	optional := minus(r.bytes, roomPerLogByte*(p.disk.grown(in.Files.Written)+margin))
 	if r.tight {
 		optional = 0
 	}
@@ -45,5 +54,5 @@ func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
 	d.DropsOlder = p.disk.save.withData && !r.ample
 
 	// Small entries take whole blocks, so those that are kept for followers can take a hundred times their size on disk.
-	d.CompactsAll = in.Fetches && p.disk.retained > p.disk.limit/2
+	d.CompactsAll = in.Fetches && p.disk.retained > p.disk.limit/retainedDivisor
 }

@@ -7,8 +7,16 @@ import (
 )
 
 const (
+	// dueDivisor gives the part of disk.limit at which a snapshot is due. The rest takes the writes during the save.
+	dueDivisor = 2
+	// pressedQuarters is the part of disk.limit at which a snapshot stops waiting for those of other groups. Half of the
+	// space for the writes during the save is gone by then.
+	pressedQuarters = 3
 	// paddingFactor is how many times the size of a large snapshot the log's files may reach. Each sync writes whole blocks.
 	paddingFactor = 2
+	// shrinkDivisor gives the part of its peak size that the state must lose to cause a snapshot. That snapshot then
+	// writes at most two bytes for each one that was deleted.
+	shrinkDivisor = 3
 	// shrinkBytesMin keeps a small state that grows and shrinks from causing a stream of snapshots.
 	shrinkBytesMin = 8 << 20
 	// dataKeptFor is how long a snapshot with data stays the latest one, in case another follower or backup needs it.
@@ -20,6 +28,14 @@ const (
 	idleLogTime   = time.Second
 	idleLogBytes  = 16 << 10
 	idleLogFactor = 4
+	// An idle log must also be worth the snapshot's cost: as large as the snapshot, or as the part of Input.StateBytes that
+	// idleStateDivisor gives. The size of the previous snapshot alone would be too large for a state that has shrunk.
+	idleStateDivisor = 2
+
+	// A head start is a multiple of 1/staggerSteps of the usual size. Each further ID adds staggerStride steps, which is
+	// staggerSteps divided by the golden ratio. It is odd, so that all steps are used before one repeats.
+	staggerSteps  = 128
+	staggerStride = 79
 )
 
 // history is what the policy remembers of earlier snapshots and sizes.
@@ -49,7 +65,7 @@ func (h *history) noteSnapshot(latest *Snapshot, now time.Duration) {
 func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 	entriesDue, filesDue := p.dueAt(in, r)
 	grown := p.disk.grown(in.Files.Written)
-	d.Pressed = in.EntryBytes >= entriesDue+p.memory.reserve() || grown >= p.disk.limit/4*3
+	d.Pressed = in.EntryBytes >= entriesDue+p.memory.reserve() || grown >= quarters(p.disk.limit, pressedQuarters)
 	if in.Latest.Index == p.history.first {
 		entriesDue -= headStart(in.ID, entriesDue)
 		filesDue -= headStart(in.ID, filesDue)
@@ -58,7 +74,7 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 
 	// While the state machine works off a backlog, snapshots that free nothing would only slow it down.
 	frees := p.disk.appliedAt > p.disk.coveredAt || in.Applied >= in.Commit
-	large = large || (grown >= p.disk.limit/2 && frees)
+	large = large || (grown >= p.disk.limit/dueDivisor && frees)
 
 	age := in.Now - p.history.snapshotAt
 	idle := p.isIdle(in)
@@ -88,7 +104,8 @@ func (p *Policy) dueAt(in *Input, r room) (entries, files uint64) {
 // headStart returns how many bytes earlier than usual the first snapshot is due. Replicas would otherwise take all their
 // snapshots at the same time, and no quorum could avoid the stall. The golden ratio spreads consecutive IDs evenly.
 func headStart(id core.ReplicaID, usual uint64) uint64 {
-	return usual / 128 * (uint64(id-1) % 128 * 79 % 128)
+	steps := uint64(id-1) % staggerSteps * staggerStride % staggerSteps
+	return usual / staggerSteps * steps
 }
 
 // isIdle reports whether writes have paused, with enough log to be worth a snapshot.
@@ -101,7 +118,7 @@ func (p *Policy) isIdle(in *Input) bool {
 	before := h.idleBytes
 	h.idleBytes = in.EntryBytes
 	h.idleAt = in.Now
-	worth := max(p.memory.share()/idleLogFactor, min(p.stateBytes(in), in.StateBytes/2))
+	worth := max(p.memory.share()/idleLogFactor, min(p.stateBytes(in), in.StateBytes/idleStateDivisor))
 	return before >= worth && in.EntryBytes >= before && in.EntryBytes-before < idleLogBytes
 }
 
@@ -109,7 +126,7 @@ func (p *Policy) isIdle(in *Input) bool {
 func (p *Policy) hasShrunk(in *Input) bool {
 	h := &p.history
 	h.peakBytes = max(h.peakBytes, in.StateBytes)
-	if h.peakBytes-in.StateBytes < max(h.peakBytes/3, shrinkBytesMin) {
+	if h.peakBytes-in.StateBytes < max(h.peakBytes/shrinkDivisor, shrinkBytesMin) {
 		return false
 	}
 
