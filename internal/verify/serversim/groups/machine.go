@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
@@ -177,26 +178,43 @@ func (m *sequence) Scrub([]byte) ([]byte, error) {
 	return nil, nil
 }
 
-// Snapshot returns the state, with enough noise for several chunks in a tight plan.
+// sequenceBytes is the size of a snapshot without its padding. That makes several chunks in a tight plan.
+const sequenceBytes = 10 << 10
+
+// Snapshot returns the state, followed by noise. The log writes a snapshot in whole blocks, so only a longer one can meet a
+// disk error within WriteTo. If that matters, a block of zeros comes first.
 func (m *sequence) Snapshot() io.WriterTo {
 	b, _ := binary.Append(nil, binary.LittleEndian, m.state()) // its size is fixed
-	for word := m.hash; len(b) < 10<<10; {
+	for word := m.hash; len(b) < sequenceBytes; {
 		word = digest.Finish(word + 1)
 		b = binary.LittleEndian.AppendUint64(b, word)
 	}
-	return bytes.NewReader(b)
+	b = b[:sequenceBytes]
+
+	w := m.f.World
+	if w.Plan.DropsErrors && (w.Plan.Has(plan.DiskFull) || w.Plan.Has(plan.DiskError) || w.Plan.Has(plan.FlakyDisks)) {
+		b = append(make([]byte, compressed.BlockBytes), b...)
+	}
+	return w.CarelessSnapshot(bytes.NewReader(b))
 }
 
 // readSequence reads a snapshot to its end.
 func readSequence(r io.Reader) (s sequenceState, _ error) {
 	b, err := io.ReadAll(r)
-	if err == nil {
-		_, err = binary.Decode(b, binary.LittleEndian, &s)
+	if err != nil {
+		return s, err
 	}
+	if len(b) < sequenceBytes {
+		return s, fmt.Errorf("the snapshot has only %d bytes", len(b))
+	}
+
+	_, err = binary.Decode(b[len(b)-sequenceBytes:], binary.LittleEndian, &s)
 	return s, err
 }
 
-func (m *sequence) Restore(r io.Reader) error {
+func (m *sequence) Restore(r io.Reader) error { return m.f.CarelessRestore(r, m.restore) }
+
+func (m *sequence) restore(r io.Reader) error {
 	s, err := readSequence(r)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package kvload
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -20,8 +21,8 @@ func (l *workload) promises(version uint32) bool {
 	return l.world.Plan.OldVersion == 0 || l.world.Plan.OldVersion >= version
 }
 
-// build is the store in a run with upgrades or disk errors. It may support only an older cluster version, and checks
-// that the log holds nothing that such a build would misread.
+// build is the store in a run with upgrades, disk errors or DropsErrors. It may support only an older cluster version, and
+// checks that the log holds nothing that such a build would misread.
 type build struct {
 	*kv.Machine
 	load      *workload
@@ -32,7 +33,9 @@ type build struct {
 // asBuild returns the state machine of the build that a process runs. A corruptible store is always current.
 func (l *workload) asBuild(p *serversim.Process, store replica.StateMachine) replica.StateMachine {
 	m, plain := store.(*kv.Machine)
-	if (l.world.Plan.OldVersion == 0 && !l.world.Plan.Has(plan.DiskError) && !l.world.Plan.Has(plan.FlakyDisks)) || !plain {
+	run := l.world.Plan
+	needed := run.OldVersion != 0 || run.DropsErrors || run.Has(plan.DiskError) || run.Has(plan.FlakyDisks)
+	if !needed || !plain {
 		return store
 	}
 	_, supported := m.Versions()
@@ -46,6 +49,10 @@ func (b *build) Versions() (current, supported uint32) {
 	current, _ = b.Machine.Versions()
 	return current, b.supported
 }
+
+func (b *build) Snapshot() io.WriterTo { return b.load.world.CarelessSnapshot(b.Machine.Snapshot()) }
+
+func (b *build) Restore(r io.Reader) error { return b.load.world.CarelessRestore(r, b.Machine.Restore) }
 
 // Sync can fail without a trace in Err, as that of a state machine that is not a replica.Fallible does.
 func (b *build) Sync() error {

@@ -47,6 +47,8 @@ type Plan struct {
 	Secure bool `json:"secure,omitempty"`
 	// NoSockets hides the descriptors of connections, so that the transport cannot write to them directly.
 	NoSockets bool `json:"no_sockets,omitempty"`
+	// DropsErrors makes the state machines ignore the errors of the streams through which they write and read snapshots.
+	DropsErrors bool `json:"drops_errors,omitempty"`
 	// Dense makes the run short, with many requests in flight and faults in quick succession.
 	Dense bool `json:"dense,omitempty"`
 	// QuotaBytes, if not zero, bounds the size of the store.
@@ -166,6 +168,7 @@ func (p *Plan) Simpler() (plans []engine.Plan) {
 		add(true, func(q *Plan) { q.Limits = limits })
 	}
 	add(p.Options.Volume != "", func(q *Plan) { q.Options.Volume = "" })
+	add(p.DropsErrors, func(q *Plan) { q.DropsErrors = false })
 	add(p.Large, func(q *Plan) { q.Large = false })
 	add(p.Tight, func(q *Plan) { q.Tight = false })
 	add(p.Replicas > 3, func(q *Plan) { q.Replicas = 3 })

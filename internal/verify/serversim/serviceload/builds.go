@@ -95,7 +95,7 @@ func (l *ownLedger) Scrub([]byte) ([]byte, error) {
 func (l *ownLedger) Snapshot() io.WriterTo {
 	defer l.tap.enter()()
 	l.tap.snapshots.Add(1)
-	return &snapshot{l.encode(), l.tap, l.tap.failing}
+	return l.tap.load.world.CarelessSnapshot(&snapshot{l.encode(), l.tap, l.tap.failing})
 }
 
 type snapshot struct {
@@ -117,7 +117,9 @@ func (s *snapshot) Close() error {
 }
 
 // Restore implements service.Snapshotter.
-func (l *ownLedger) Restore(r io.Reader) error {
+func (l *ownLedger) Restore(r io.Reader) error { return l.tap.load.world.CarelessRestore(r, l.restore) }
+
+func (l *ownLedger) restore(r io.Reader) error {
 	defer l.tap.enter()()
 	l.tap.process.AwaitApply()
 	l.tap.damaged.Store(false)
