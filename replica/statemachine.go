@@ -34,11 +34,15 @@ type StateMachine interface {
 	// copy-on-write clone. The expensive work belongs in WriteTo, which may run later, in another goroutine and
 	// concurrently with Apply, and must write the same bytes on every call. If the result also implements io.Closer, it
 	// is closed, from any goroutine, once it has been written or is no longer needed, unless the host stops first.
+	//
+	// If a write fails, the snapshot fails, whatever WriteTo returns. The count that WriteTo returns is ignored, and it
+	// must have flushed its buffers by then.
 	Snapshot() io.WriterTo
 
 	// Restore replaces the state with a snapshot. r yields exactly the bytes that the snapshot's WriteTo wrote. If r is
 	// empty, Restore must reset the state machine to its initial state; that happens only if Options.Applied
-	// is set without Options.Persistent. After an error the state is unusable, and the replica halts.
+	// is set without Options.Persistent. After an error the state is unusable, and the replica halts. An error from r counts
+	// as such, whatever Restore returns.
 	Restore(r io.Reader) error
 
 	// Digest returns a hash of the whole state. It must be equal on replicas whose states are equal, and should differ

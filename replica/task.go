@@ -2,10 +2,12 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 )
 
 // TaskKind is the type of a Task.
@@ -203,12 +205,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 			t.broken = true
 			return
 		}
-		src := watchedSource{WriterTo: t.source}
-		t.err = t.storage.SaveSnapshot(&t.Snapshot, &src)
-		t.broken = t.fallible && src.failed && !errors.Is(t.err, ErrSnapshotDeclined)
-		if err := t.closeSource(); t.err == nil {
-			t.err = err
-		}
+		t.err = t.save()
 		return
 	}
 	if t.err == nil {
@@ -235,30 +232,14 @@ func (t *Task) interrupted(stop func() bool) bool {
 	return true
 }
 
-// watchedSource records whether WriteTo failed on its own, rather than because of its destination.
-type watchedSource struct {
-	io.WriterTo
-	failed bool
-}
+// save runs a TaskSave. It trusts neither the state machine nor the storage to pass on the other's error.
+func (t *Task) save() error {
+	source := sticky.Source{From: t.source}
+	saveErr := t.storage.SaveSnapshot(&t.Snapshot, &source)
+	t.broken = t.fallible && source.FailedItself() && !errors.Is(source.Err(), ErrSnapshotDeclined)
 
-// WriteTo implements io.WriterTo.
-func (s *watchedSource) WriteTo(w io.Writer) (int64, error) {
-	to := watchedWriter{Writer: w}
-	n, err := s.WriterTo.WriteTo(&to)
-	s.failed = err != nil && !to.failed
-	return n, err
-}
-
-type watchedWriter struct {
-	io.Writer
-	failed bool
-}
-
-// Write implements io.Writer.
-func (w *watchedWriter) Write(b []byte) (int, error) {
-	n, err := w.Writer.Write(b)
-	w.failed = w.failed || err != nil || n != len(b)
-	return n, err
+	closeErr := t.closeSource()
+	return cmp.Or(saveErr, source.Err(), closeErr)
 }
 
 // closeSource closes the snapshot of a TaskSnapshot or TaskSave, if it has to be closed.
@@ -282,7 +263,7 @@ func (t *Task) restore(sm StateMachine) error {
 	if err != nil {
 		return err
 	}
-	err = sm.Restore(r)
+	err = sticky.ReadWhole(r, t.Snapshot.Size, sm.Restore)
 	if e := r.Close(); err == nil {
 		err = e
 	}

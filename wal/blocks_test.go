@@ -1,9 +1,13 @@
 package wal
 
 import (
+	"errors"
+	"io"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -26,5 +30,57 @@ func TestCompressionBacksOffAndResumes(t *testing.T) {
 	}
 	if want := "------c--c"; got != want {
 		t.Errorf("the compressed blocks are %s, want %s", got, want)
+	}
+}
+
+// uncheckedBlocks writes blocks of a snapshot, and ignores the errors.
+type uncheckedBlocks int
+
+func (n uncheckedBlocks) WriteTo(w io.Writer) (int64, error) {
+	for range n {
+		_, _ = w.Write(make([]byte, blockBytes))
+	}
+	return 0, nil
+}
+
+// refusingDir fails the second write to each snapshot.
+type refusingDir struct{ vfs.Dir }
+
+func (d refusingDir) Create(name string) (vfs.File, error) {
+	f, err := d.Dir.Create(name)
+	if _, ok := snapshotNumber(name); ok && err == nil {
+		f = &refusingFile{File: f}
+	}
+	return f, err
+}
+
+type refusingFile struct {
+	vfs.File
+	writes int
+}
+
+func (f *refusingFile) WriteAt(b []byte, offset int64) (int, error) {
+	f.writes++
+	if f.writes == 2 {
+		return 0, vfs.ErrFull
+	}
+	return f.File.WriteAt(b, offset)
+}
+
+func TestWriteErrorThatTheSourceDrops(t *testing.T) {
+	files := vfs.NewMem()
+	members := core.Configuration{Voters: []core.ReplicaID{1}}
+	l := New(refusingDir{files}, Options{New: true, Life: Life{1}, Founding: members, SegmentBytes: 64 << 10})
+	if _, err := l.Open(); err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+
+	at := core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 1}, Configuration: members}
+	if err := l.SaveSnapshot(&at, uncheckedBlocks(3)); !errors.Is(err, vfs.ErrFull) {
+		t.Errorf("got %v, want the error of the write", err)
+	}
+	if names, _ := files.Names(); slices.Contains(names, snapshotName(1)) {
+		t.Errorf("the incomplete file is among %v", names)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -99,7 +100,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	}
 	k, to, err := l.create(s, c)
 	if err == nil {
-		_, err = src.WriteTo(&to)
+		_, err = sticky.WriteTo(&to, src)
 	}
 	if err == nil {
 		k.Size, k.Checksum = to.sum.Size(), to.sum.Sum64()

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/lni/dragonboat/v4/statemachine"
 
@@ -126,5 +127,24 @@ func TestSnapshotFormat(t *testing.T) {
 		if err := m.Restore(strings.NewReader(golden[:n] + "\xff" + golden[n+1:])); err == nil && n < len(golden)-len("xyy") {
 			t.Errorf("it was restored with a wrong byte at %d", n)
 		}
+	}
+}
+
+// unchecked takes a read error for the end of its snapshot.
+type unchecked struct{ archive }
+
+func (*unchecked) RecoverFromSnapshot(r io.Reader, _ []statemachine.SnapshotFile, _ <-chan struct{}) error {
+	_, _ = io.ReadAll(r)
+	return nil
+}
+
+func TestReadErrorThatTheMachineDrops(t *testing.T) {
+	const withoutFiles = "dragon\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00state"
+	m := &dragonboat.Machine{SM: new(unchecked)}
+	if err := m.Restore(strings.NewReader(withoutFiles)); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Restore(iotest.TimeoutReader(strings.NewReader(withoutFiles))); err != iotest.ErrTimeout {
+		t.Errorf("got %v, want the error of the read", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/statemachine"
 
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/lent"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -95,7 +96,9 @@ func (s *snapshot) Close() (err error) {
 }
 
 // Restore implements replica.StateMachine.
-func (m *Machine) Restore(r io.Reader) (err error) {
+func (m *Machine) Restore(r io.Reader) error { return lent.Read(r, m.restore) }
+
+func (m *Machine) restore(r io.Reader) (err error) {
 	in := bufio.NewReader(r)
 	var head struct {
 		Magic [len(magic)]byte

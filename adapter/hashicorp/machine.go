@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/lent"
 	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -166,7 +167,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	if m.pending != nil { // The FSM may rely on Restore being concurrent with nothing.
 		_ = m.pending.Close()
 	}
-	return m.FSM.Restore(io.NopCloser(r))
+	return lent.Read(r, func(r io.Reader) error { return m.FSM.Restore(io.NopCloser(r)) })
 }
 
 // Digest implements replica.StateMachine. It is zero, unless the FSM has a method Digest() uint64.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -159,5 +160,21 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 	must(t, s.Close())
 	if m.taken < 3 || !strings.Contains(backup.String(), `"Data":"YQ=="`) {
 		t.Errorf("after %d snapshots, the backup is %s", m.taken, &backup)
+	}
+}
+
+// unchecked takes a read error for the end of its snapshot.
+type unchecked struct{ journal }
+
+func (*unchecked) Restore(r io.ReadCloser) error {
+	_, _ = io.ReadAll(r)
+	return nil
+}
+
+func TestReadErrorThatTheFSMDrops(t *testing.T) {
+	m := &hashicorp.Machine{FSM: new(unchecked)}
+	must(t, m.Restore(strings.NewReader("{}")))
+	if err := m.Restore(iotest.TimeoutReader(strings.NewReader("{}"))); err != iotest.ErrTimeout {
+		t.Errorf("got %v, want the error of the read", err)
 	}
 }

@@ -88,6 +88,9 @@ func (s *sink) Write(p []byte) (n int, err error) {
 	if s.err == nil {
 		n, s.err = s.to.Write(p)
 		s.written += int64(n)
+		if s.err == nil && n != len(p) {
+			s.err = io.ErrShortWrite
+		}
 	}
 	return n, s.err
 }

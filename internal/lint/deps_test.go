@@ -29,7 +29,7 @@ const module = "github.com/seaworthy-raft/seaworthy"
 // be added here.
 const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
-replica < replica/storagetest
+internal/sticky < replica < replica/storagetest
 replica, wire < hosttest < examples/boltnode
 core < core/coretest < examples/barecore
 core < internal/verify/model < internal/verify/corescript < internal/verify/explore < cmd/simrun
@@ -93,7 +93,7 @@ core, vfs, internal/resources < server/internal/shortage < server
 core < server/internal/fitness < server
 wal < server/internal/logspace < server
 server/internal/backpressure < server
-core, vfs/osfs < server/internal/backupfile < server
+replica, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
 internal/audit, internal/journal, internal/logqueue, internal/system < internal/serverenv < server/internal/transport
@@ -201,7 +201,7 @@ var kvForModels = []string{"command.go", "reply.go"}
 // deterministic lists the packages in which a seed determines the whole run. It includes
 // all packages below them, except for those in notDeterministic.
 var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice",
-	"internal/session", "internal/exercised", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
+	"internal/session", "internal/sticky", "internal/exercised", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
 
 var notDeterministic = []string{"vfs/osfs", "kv/bolt", "kv/kvtest"}
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -82,6 +83,7 @@ func inspectBackup(path string, inspector Inspector, out io.Writer) error {
 	if _, err := file.Seek(-int64(info.Bytes), io.SeekEnd); err != nil {
 		return err
 	}
-	c := server.Contents{Snapshot: bufio.NewReader(file), SnapshotIndex: info.Last.Index, Commit: info.Last.Index}
-	return inspector.Inspect("", c, out)
+	return sticky.Read(bufio.NewReader(file), func(r io.Reader) error {
+		return inspector.Inspect("", server.Contents{Snapshot: r, SnapshotIndex: info.Last.Index, Commit: info.Last.Index}, out)
+	})
 }

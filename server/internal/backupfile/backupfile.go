@@ -13,6 +13,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // Format 2 adds the tick.
@@ -72,15 +74,27 @@ func ReadHead(in *bufio.Reader) (head Head, err error) {
 	return head, nil
 }
 
-// Write writes a backup of the snapshot at, whose bytes from yields.
+// Write writes a backup of the snapshot at, whose bytes from yields. It fails if a write is short, or if those bytes are
+// not the snapshot's.
 func Write(w io.Writer, cluster core.ClusterID, tick time.Duration, at *core.Snapshot, from io.Reader) error {
 	head, err := Head{Backup: format, Cluster: cluster, Term: at.Term, Index: at.Index, Digest: at.Digest,
 		Time: at.Time, Tick: tick, Size: at.Size, Checksum: at.Checksum}.line()
 	if err != nil {
 		return err
 	}
-	if _, err = w.Write(head); err == nil {
-		_, err = io.Copy(w, from)
+
+	to := &sticky.Writer{W: w}
+	if _, err := to.Write(head); err != nil {
+		return err
 	}
-	return err
+	var sum replica.Checksum
+	if _, err := io.Copy(io.MultiWriter(&sum, to), from); err != nil {
+		return err
+	}
+
+	// A storage of the application need not check what it reads.
+	if sum.Size() != at.Size || sum.Sum64() != at.Checksum {
+		return fmt.Errorf("%w: snapshot %v does not match its size or checksum", replica.ErrCorrupt, at.EntryID)
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -311,7 +312,8 @@ func (m *Machine) replay(log *openLog, st *core.State, applied core.EntryID, clu
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(machine.Restore(r), r.Close()); err != nil {
+		err = errors.Join(sticky.ReadWhole(r, st.Snapshot.Size, machine.Restore), r.Close())
+		if err != nil {
 			return fmt.Errorf("server: restore snapshot %v: %w", st.Snapshot.EntryID, err)
 		}
 		applied = st.Snapshot.EntryID

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -52,7 +53,10 @@ func Inspect(at Paths, f func(Contents) error) error {
 		if err != nil {
 			return err
 		}
-		c.Snapshot = snapshot
-		return errors.Join(f(c), snapshot.Close())
+		err = sticky.Read(snapshot, func(r io.Reader) error {
+			c.Snapshot = r
+			return f(c)
+		})
+		return errors.Join(err, snapshot.Close())
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -216,6 +217,9 @@ func saveState(storage replica.Storage, at *core.Snapshot, machine replica.State
 			return err
 		}
 	}
-	source := machine.Snapshot()
-	return errors.Join(storage.SaveSnapshot(at, source), closeIfCloser(source), replica.Failure(machine))
+
+	source := &sticky.Source{From: machine.Snapshot()}
+	saveErr := storage.SaveSnapshot(at, source)
+	closeErr := closeIfCloser(source.From)
+	return errors.Join(cmp.Or(saveErr, source.Err()), closeErr, replica.Failure(machine))
 }

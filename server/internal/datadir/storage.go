@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -267,7 +268,9 @@ func copyLog(storage replica.Storage, from *openLog) error {
 		if err != nil {
 			return err
 		}
-		err = errors.Join(to.SaveSnapshot(&at, stream{data}), data.Close())
+		source := &sticky.Source{From: stream{data}} // the log is removed afterwards, so its errors must not get lost
+		err = to.SaveSnapshot(&at, source)
+		err = errors.Join(cmp.Or(err, source.Err()), data.Close())
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/internal/session"
+	"github.com/seaworthy-raft/seaworthy/internal/sticky"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
@@ -183,12 +185,14 @@ func (s *snapshot) write(w io.Writer) (_ int64, err error) {
 	}
 	b := s.header.append(binary.LittleEndian.AppendUint64([]byte(magic+"size"), hash))
 	binary.LittleEndian.PutUint32(b[len(snapshotMagic):], uint32(len(b)-prefixBytes))
-	n, err := w.Write(b)
+
+	to := &sticky.Writer{W: w}
+	n, err := to.Write(b)
 	if err != nil {
 		return int64(n), err
 	}
-	more, err := state.WriteTo(w)
-	return int64(n) + more, err
+	more, err := state.WriteTo(to)
+	return int64(n) + more, cmp.Or(to.Err(), err)
 }
 
 // Close implements io.Closer.
@@ -201,7 +205,7 @@ func (s *snapshot) Close() error {
 
 // Restore implements replica.StateMachine.
 func (m *Machine) Restore(r io.Reader) error {
-	if err := m.restore(r); err != nil {
+	if err := sticky.Read(r, m.restore); err != nil {
 		return err
 	}
 	m.rebuild()
