@@ -1,140 +1,101 @@
 package server
 
 import (
-	"crypto/tls"
-	"encoding/json"
-	"errors"
-	"maps"
-	"net"
+	"context"
+	"fmt"
+	"math"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
-	"github.com/seaworthy-raft/seaworthy/internal/cause"
-	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
-	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
-// This file has the handler's part of a handshake: what this replica tells its peers, and which of them it admits.
+// admission decides how many commands may be in flight, and makes the other callers wait. It is the only user of package
+// backpressure. Any goroutine may use it.
+//
+// It has two limits. A synchronous proposal needs a slot before it is queued or forwarded (awaitOwnSlot, awaitSlot), and
+// the leader's loop takes only so many proposals from the inbox (proposalsMax). Both follow from the measurements that
+// the state machine and the loop report (noteApplying, noteApplied, noteRoundTrip). The bounds in bytes are elsewhere:
+// the inbox has its own, and logLimit that of the log.
+type admission struct {
+	id              core.ReplicaID
+	waitingBytesMax uint64
 
-type introduction = intro.Text
+	published *published
 
-func (s *Server) introduction(to core.ReplicaID) *introduction {
-	members := s.membership.Load()
-	identity := s.dir.Identity()
-	lives := maps.Clone(identity.Met)
-	maps.DeleteFunc(lives, func(id core.ReplicaID, _ string) bool { return id != to && !members.has(id) })
-	leader := s.leadership.Load().leader
-	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
-		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick, VersionMax: s.Tuning().ClusterVersionMax,
-		Revision:     s.versions.revision.Offer(),
-		Founders:     identity.Founders,
-		Announcement: s.config.env.Announcement,
-		Moves:        s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
+	meter backpressure.Meter
 }
 
-// Greet implements transport.Handler.
-func (s peerHandler) Greet(to core.ReplicaID) (transport.Hello, []byte) {
-	life, boot := s.storage.Identity()
-	ours := s.introduction(to)
-	ours.Capable = ours.Supported
-	ours.Supported = s.announcedVersion()
-	text, _ := json.Marshal(ours) // its types cannot fail
-	return transport.Hello{Cluster: s.config.Cluster, From: s.config.ID, Boot: boot, Process: s.process, Life: life,
-		Founders: s.founders}, text
+type (
+	// admissionWindow has this replica's commands for one leader in one term.
+	admissionWindow = backpressure.Window
+	// admissionSlot is the place of one command in a window. Its holder releases it when the command has its outcome. The
+	// zero value holds nothing.
+	admissionSlot = backpressure.Slot
+)
+
+// newWindow returns the window for a leadership. Callers stop waiting for it when ended is closed.
+func (a *admission) newWindow(ended <-chan struct{}) *admissionWindow {
+	return backpressure.NewWindow(&a.meter, a.waitingBytesMax, ended)
 }
 
-// Check implements transport.Handler.
-func (s peerHandler) Check(h *transport.Hello, c net.Conn) transport.Refusal {
-	switch {
-	case h.Cluster != s.config.Cluster:
-		return transport.RefusedCluster
-	case h.From == s.config.ID:
-		return transport.RefusedSelf
-	case h.To != s.config.ID:
-		return transport.RefusedTo
-	case s.otherFounders(h), s.mistakenFounder(h):
-		return transport.RefusedFounders
-	case !s.certified(c, h.From):
-		return transport.RefusedCertificate
-	case s.removed(h.From):
-		return transport.RefusedRemoved
-	case s.dir.Contradicts(h.From, h.Life):
-		return transport.RefusedLife
-	case h.Protocol < transport.ProtocolIntroduced && (s.versions.required.Load() > 1 || s.versions.revision.Required() > 0):
-		return transport.RefusedVersion
+// awaitSlot waits until a request may be sent to the leader lead. Only proposals need a slot. After an error, the request
+// has had no effect.
+func (a *admission) awaitSlot(ctx context.Context, lead *leadership, r *request) (admissionSlot, error) {
+	if r.kind != requestPropose {
+		return admissionSlot{}, nil
 	}
-	// An unknown peer is admitted, because it may be a new member. Only the directory IDs of known members are
-	// recorded, so that other peers cannot fill the identity file.
-	if s.membership.Load().has(h.From) {
-		switch same, err := s.dir.RecordPeer(h.From, h.Life); {
-		case err != nil:
-			s.logger.ErrorContext(cause.FileNotWritten.Context(), "cannot write the identity file", "error", err)
-			return transport.RefusedIdentity
-		case !same:
-			return transport.RefusedLife
+
+	slot, err := lead.window.Enter(ctx, r.bytes())
+	switch {
+	case err == nil:
+		return slot, nil
+	case err == backpressure.ErrEnded:
+		return slot, &RefusedError{Reason: core.RefusedLeadershipLost}
+	case ctx.Err() != nil:
+		return slot, fmt.Errorf("%w: %w", &RefusedError{Reason: core.RefusedUnappliedFull}, ctx.Err())
+	}
+	return slot, &RefusedError{Reason: core.RefusedUnappliedFull}
+}
+
+// awaitOwnSlot is awaitSlot for a request to this replica's loop. One that does not lead needs no slot to refuse it.
+func (a *admission) awaitOwnSlot(ctx context.Context, r *request) (admissionSlot, error) {
+	for lead := a.published.leadership(); lead.leader == a.id; lead = a.published.leadership() {
+		slot, err := a.awaitSlot(ctx, lead, r)
+		if err == nil || ctx.Err() != nil || !isClosed(lead.ended) {
+			return slot, err
 		}
 	}
-	return 0
+	return admissionSlot{}, nil
 }
 
-// Admit implements transport.Handler. Both sides reach the same verdict on the introductions.
-func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error) {
-	peer := h.Hello.From
-	theirs, err := intro.Of(h)
-	if err != nil {
-		return b, err
+// proposalsMax returns how many more proposals the loop may take from the inbox.
+func (a *admission) proposalsMax(st *core.Status) int {
+	if st.Role != core.RoleLeader { // it refuses them all
+		return math.MaxInt
 	}
-	if what := s.introduction(peer).Conflict(theirs); what != "" {
-		return b, &HelloError{Peer: peer, What: what}
-	}
-	if theirs.Required > s.versions.heard.Load() {
-		s.versions.heard.Store(theirs.Required)
-	}
-	switch adopted, err := s.dir.Follow(theirs.Recovery); {
-	case errors.Is(err, datadir.ErrRival):
-		return b, &HelloError{Peer: peer, What: err.Error()}
-	case err != nil:
-		return b, err
-	case adopted && !s.empty.Load():
-		s.logger.Warn("this replica follows a recovery from the loss of quorum, and discards any later entries of the old "+
-			"history, even committed ones", "peer", peer, "after", theirs.Recovery.After, "committed", s.committed.Load())
-	}
-	if err := s.dir.LearnPeers(theirs.Lives, transport.LinksMax); err != nil {
-		s.logger.Warn("cannot record the data directories that a peer knows", "peer", peer, "error", err)
-	}
-	s.learnFounders(h.Hello, theirs)
-	s.addresses.learn(peer, s.config.ID, theirs.Moves, s.membership.Load())
-	s.addresses.learnLeader(theirs.Leader, theirs.LeaderAt, s.membership.Load())
-	return transport.Build{Name: theirs.Build, Supported: theirs.Supported, VersionMax: theirs.VersionMax,
-		Announcement: theirs.Announcement,
-		Revision:     theirs.Revision.Supported, Underrates: theirs.Capable == 0 && s.announcedVersion() < s.versions.supported}, nil
+
+	bound := core.Index(a.meter.LogMax())
+	return int(bound - min(bound, st.Last.Index-st.Applied))
 }
 
-func (s *Server) otherFounders(h *transport.Hello) bool {
-	return foundersDiffer(h.Founders, s.founders)
+// noteApplying is called when the state machine begins to apply entries.
+func (a *admission) noteApplying(begin time.Time) { a.meter.NoteApplying(begin) }
+
+// noteApplied measures a task that has applied entries.
+func (a *admission) noteApplied(t *replica.Task, took time.Duration) {
+	commands := 0
+	for i := range t.Entries {
+		if t.Entries[i].Kind == core.EntryCommand && !t.Skipped() {
+			commands++
+		}
+	}
+	a.meter.NoteApplied(commands, took)
 }
 
-// removed reports whether id has left the cluster permanently. Only a committed configuration proves that: a later one
-// may still be truncated, and the replica that it removes may be needed for the quorum that does so.
-func (s *Server) removed(id core.ReplicaID) bool {
-	return s.membership.Load().retired(id)
-}
+// noteRoundTrip takes the time that the network needs for a command, or zero if the replicas are near.
+func (a *admission) noteRoundTrip(trip time.Duration) { a.meter.SetRoundTrip(trip) }
 
-// certified reports whether the peer's certificate names the address of the member that it claims to be. Without TLS,
-// or without a known address, there is nothing to check.
-func (s *Server) certified(c net.Conn, id core.ReplicaID) bool {
-	secure, ok := c.(interface{ ConnectionState() tls.ConnectionState })
-	if !ok {
-		return true
-	}
-	shown := secure.ConnectionState().PeerCertificates
-	names := func(address string) bool {
-		peers, _ := SplitAddress(address)
-		host, _, err := net.SplitHostPort(peers)
-		return err != nil || len(shown) == 0 || shown[0].VerifyHostname(host) == nil
-	}
-	m := s.membership.Load()
-	given := s.addresses.givenFor(id) // an address that the peer itself announces proves nothing
-	return names(m.address(id)) || (m.committed.Has(id) && names(m.committed.Member(id).Address)) || (given != "" && names(given))
-}
+// inUse reports whether a command holds a slot, or waits for one.
+func (a *admission) inUse() bool { return a.published.leadership().window.InUse() }

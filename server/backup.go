@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -24,59 +23,7 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 	if err := s.Barrier(ctx); err != nil {
 		return 0, err
 	}
-	for {
-		at, err := s.awaitSnapshot(ctx, true)
-		if err != nil {
-			return 0, err
-		}
-
-		var from *snapshotReader
-		open := func() (err error) {
-			from, err = s.openSnapshot(&at)
-			return err
-		}
-		err = awaitRead(ctx, s.opening, open, func() { _ = from.Close() })
-		if errors.Is(err, replica.ErrNoSnapshot) && ctx.Err() == nil { // a newer snapshot has replaced this one
-			continue
-		}
-		if err != nil {
-			return at.Index, err
-		}
-		return at.Index, s.writeBackup(w, &at, from)
-	}
-}
-
-// backupOpensMax bounds the backups that are opening a snapshot. It is more than one, so that a file which hangs does not
-// hold up the backups of later snapshots.
-const backupOpensMax = 64
-
-// snapshotReader reads the data of a snapshot.
-type snapshotReader struct {
-	*bufio.Reader
-	io.Closer
-}
-
-// openSnapshot opens a snapshot and reads its beginning, so that a disk which hangs or fails does so before a backup
-// has begun.
-func (s *Server) openSnapshot(at *core.Snapshot) (*snapshotReader, error) {
-	file, err := s.storage.OpenSnapshot(at)
-	if err != nil {
-		return nil, err
-	}
-
-	file = s.readers.track(at.Index, file)
-	from := &snapshotReader{bufio.NewReader(file), file}
-	if _, err := from.Peek(1); err != nil && err != io.EOF {
-		_ = file.Close()
-		return nil, err
-	}
-	return from, nil
-}
-
-// writeBackup writes the snapshot at as a backup, and closes from.
-func (s *Server) writeBackup(w io.Writer, at *core.Snapshot, from *snapshotReader) error {
-	defer from.Close()
-	return backupfile.Write(w, s.config.Cluster, s.config.Tick, at, from)
+	return s.backups.write(ctx, w)
 }
 
 // Restore creates a data directory from a backup, for the first replica of a new cluster. That replica is the only
@@ -146,70 +93,4 @@ func CheckBackup(backup io.Reader) (BackupInfo, error) {
 		return BackupInfo{}, err
 	}
 	return BackupInfo{Cluster: head.Cluster, Last: core.EntryID{Term: head.Term, Index: head.Index}, Bytes: head.Size}, nil
-}
-
-// backupsName is the directory of the snapshots that Config.RetainSnapshots keeps.
-const backupsName = "backups"
-
-// offerSnapshot has a new snapshot retained. It replaces an older one that is still waiting.
-func (s *Server) offerSnapshot(at core.Snapshot) {
-	if s.tuning.Load().RetainSnapshots == 0 || (at.IsMarker() && !s.markers) { // a marker from an earlier start
-		return
-	}
-	select {
-	case <-s.retained:
-	default:
-	}
-	s.retained <- at // only the loop sends
-	s.retaining.Do(func() { s.running.Go(s.retainSnapshots) })
-}
-
-// noteRetention has the surplus backups removed at startup, and when their number is changed. That must not wait for the
-// next snapshot, which may need their space.
-func (l *loop) noteRetention(keep int) {
-	if keep == l.backups {
-		return
-	}
-	l.backups = keep
-
-	s := l.s
-	select {
-	case s.prune <- struct{}{}:
-	default:
-	}
-	s.retaining.Do(func() { s.running.Go(s.retainSnapshots) })
-}
-
-// retainSnapshots copies new snapshots to backup files until the server is closed.
-func (s *Server) retainSnapshots() {
-	backups := backupfile.Dir{Path: filepath.Join(s.config.snapshotDir(), backupsName), Cluster: s.config.Cluster,
-		CheckPath: s.dir.CheckPaths}
-	for {
-		select {
-		case <-s.context.Done():
-			return
-		case <-s.prune:
-			if keep := s.Tuning().RetainSnapshots; keep > 0 {
-				if err := backups.Prune(keep); err != nil {
-					s.logger.Error("cannot remove old backup files", "error", err)
-				}
-			}
-		case at := <-s.retained:
-			var err error
-			if at.IsMarker() { // Tune has turned retention on; the snapshot with data is offered in its turn
-				_, err = s.awaitSnapshot(s.context, true)
-			} else if keep := s.Tuning().RetainSnapshots; keep > 0 { // otherwise the existing files stay
-				err = backups.Retain(at.Index, keep, func(w io.Writer) error {
-					from, err := s.openSnapshot(&at)
-					if err != nil {
-						return err
-					}
-					return s.writeBackup(w, &at, from)
-				})
-			}
-			if err != nil && !errors.Is(err, replica.ErrNoSnapshot) && !isClosed(s.closed) {
-				s.logger.Error("cannot retain a snapshot as a backup file", "index", at.Index, "error", err)
-			}
-		}
-	}
 }

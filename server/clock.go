@@ -23,3 +23,10 @@ func (c *clock) now() time.Duration { return time.Since(c.start) + c.suspended }
 
 // wake adds any suspension since the last call.
 func (c *clock) wake() { c.suspended = c.system.ClockOffset() - c.before }
+
+// read returns the time since startup. It works on a copy, so it is safe from any goroutine if none calls wake.
+func (c *clock) read() time.Duration {
+	own := *c
+	own.wake()
+	return own.now()
+}

@@ -200,7 +200,10 @@ func TestRequestsInFlightGetNoAnswerFromADivergedState(t *testing.T) {
 		go func() { _, err := s.Propose(l.t.Context(), nil); write <- err }()
 		go func() { read <- s.Barrier(l.t.Context()) }()
 		time.Sleep(time.Millisecond)
-		s.onLoop(func() { s.comparison.judge = verdict.NewJudge(1, s.comparison.interval, 100) })
+		s.inbox.onLoop(func() {
+			s.comparison.judge = verdict.NewJudge(1, s.comparison.interval, 100)
+			s.comparison.quarantine.stoppedAt.Store(100)
+		})
 		time.Sleep(time.Millisecond)
 		release()
 		if w, r := <-write, <-read; !errors.Is(w, ErrUnknown) || !errors.Is(r, ErrDiverged) {

@@ -176,3 +176,10 @@ func (c *Config) founding() (f core.Configuration) {
 	}
 	return f
 }
+
+// closeListener closes the Listener. A replica in a multiraft.Host has none.
+func (c *Config) closeListener() {
+	if c.Listener != nil {
+		_ = c.Listener.Close()
+	}
+}

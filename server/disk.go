@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -17,31 +18,33 @@ import (
 )
 
 // disk appends the replica's writes to the log and syncs them. Writes that arrive during one fsync share the next.
+// It has its own goroutine, takes the writes from its queue, and reports to the inbox.
 type disk struct {
-	s         *Server
+	tick      time.Duration
+	markers   bool // most snapshots have no data; see replica.Persistent
+	logger    *slog.Logger
+	measures  *Measures
+	shortages *shortage.Tracker
+	dir       *datadir.Dir
+	storage   datadir.Storage
+
+	lifetime *lifetime
+	versions *versions
+	inbox    *inbox
+
 	queue     queue[*replica.Write]
 	recorded  [2]uint32              // the cluster version and the revision in the identity file
 	tickKept  bool                   // the identity file has the tick
 	seq       uint64                 // of the latest durable write
 	trimAfter atomic.Pointer[uint64] // see orderTrim; the loop gives one order at a time
 
-	history         atomic.Uint64 // see loop.noteHistory
+	history         atomic.Uint64 // see noteHistory
 	historyRecorded uint64
 	historyRetry    time.Time // after a failure
 
 	gate       shortage.Gate
 	receiveErr atomic.Pointer[error] // of the latest snapshot from a leader, while the replica needs one
 }
-
-// DiskStatus describes a replica's disk.
-type DiskStatus struct {
-	// Full is set while the log or a snapshot lacks disk space or a file descriptor. The replica waits until it has them.
-	Full bool
-	// SnapshotBytes is the uncompressed size of the latest snapshot.
-	SnapshotBytes int64
-}
-
-func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.s.snapshotBytes.Load()} }
 
 // run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
@@ -59,23 +62,23 @@ func (d *disk) run() {
 				continue
 			}
 			if !errors.Is(err, replica.ErrFull) {
-				d.s.inbox.complete(0, err)
+				d.inbox.complete(0, err)
 				return
 			}
-			d.s.shortages.Set(shortage.Log, true)
+			d.shortages.Set(shortage.Log, true)
 			if pause == 0 {
-				d.s.logger.Warn("a write to the log waits", "error", err)
+				d.logger.Warn("a write to the log waits", "error", err)
 			}
 			pause = shortage.Retry(pause)
 			if !d.queue.pause(pause) {
 				return
 			}
 		}
-		d.s.shortages.Set(shortage.Log, false)
+		d.shortages.Set(shortage.Log, false)
 
 		err := d.tidy(len(writes) == 0)
 		if err != nil {
-			d.s.inbox.complete(0, err)
+			d.inbox.complete(0, err)
 			return
 		}
 	}
@@ -90,7 +93,7 @@ func (d *disk) orderTrim(after uint64) {
 // tidy carries out an order to trim. If the goroutine was woken without writes, it reports the log's usage again, and lets
 // the log retry a failed preallocation.
 func (d *disk) tidy(woken bool) (err error) {
-	storage := d.s.storage
+	storage := d.storage
 	after := d.trimAfter.Load()
 	trims := after != nil && *after <= d.seq
 	switch {
@@ -103,14 +106,13 @@ func (d *disk) tidy(woken bool) (err error) {
 		err = storage.Sync(d.seq)
 	}
 
-	d.s.inbox.noteUsage(storage.Usage(), trims)
-	d.s.inbox.process()
+	d.inbox.noteUsage(storage.Usage(), trims)
+	d.inbox.process()
 	return err
 }
 
 // write makes as many writes durable as fit on the disk, and returns their number.
 func (d *disk) write(writes []*replica.Write) (n int, err error) {
-	s := d.s
 	if err := d.recordIdentity(writes); errors.Is(err, vfs.ErrFull) || resources.OutOfDescriptors(err) {
 		return 0, fmt.Errorf("%w: %w", replica.ErrFull, err)
 	} else if err != nil {
@@ -126,31 +128,31 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	}
 	seq := writes[n-1].Seq
 	begin := time.Now()
-	if err := s.storage.Sync(seq); err != nil {
+	if err := d.storage.Sync(seq); err != nil {
 		return 0, err
 	}
-	if !s.markers && slices.ContainsFunc(writes[:n], func(w *replica.Write) bool { return w.PublishSet }) {
-		_ = s.dir.Update(func(i *datadir.Identity) { i.Markers = false }) // on failure, older builds merely stay locked out
+	if !d.markers && slices.ContainsFunc(writes[:n], func(w *replica.Write) bool { return w.PublishSet }) {
+		_ = d.dir.Update(func(i *datadir.Identity) { i.Markers = false }) // on failure, older builds merely stay locked out
 	}
-	s.measures.Syncs.Add(time.Since(begin), 1)
+	d.measures.Syncs.Add(time.Since(begin), 1)
 	d.seq = seq
-	usage := s.storage.Usage()
-	s.measures.LogBytes.Store(usage.Written - usage.Skipped)
-	s.inbox.noteUsage(usage, false)
-	s.inbox.complete(seq, nil) // returns ownership of the writes to the replica
+	usage := d.storage.Usage()
+	d.measures.LogBytes.Store(usage.Written - usage.Skipped)
+	d.inbox.noteUsage(usage, false)
+	d.inbox.complete(seq, nil) // returns ownership of the writes to the replica
 	return n, err
 }
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.
 func (d *disk) recordIdentity(writes []*replica.Write) error {
-	if needs := [2]uint32{d.s.versions.required.Load(), d.s.versions.revision.Required()}; needs != d.recorded {
-		if err := d.s.dir.Require(needs[0], needs[1]); err != nil {
+	if needs := [2]uint32{d.versions.required.Load(), d.versions.revision.Required()}; needs != d.recorded {
+		if err := d.dir.Require(needs[0], needs[1]); err != nil {
 			return err
 		}
 		d.recorded = needs
 	}
-	if d.s.markers && slices.ContainsFunc(writes, func(w *replica.Write) bool { return w.PublishSet && w.Publish.IsMarker() }) {
-		if err := d.s.dir.Update(func(i *datadir.Identity) { i.Markers = true }); err != nil {
+	if d.markers && slices.ContainsFunc(writes, func(w *replica.Write) bool { return w.PublishSet && w.Publish.IsMarker() }) {
+		if err := d.dir.Update(func(i *datadir.Identity) { i.Markers = true }); err != nil {
 			return err
 		}
 	}
@@ -159,7 +161,7 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 	if d.tickKept || !slices.ContainsFunc(writes, (*replica.Write).ChangesLog) {
 		return nil
 	}
-	err := d.s.dir.Update(func(i *datadir.Identity) { i.Tick = d.s.config.Tick })
+	err := d.dir.Update(func(i *datadir.Identity) { i.Tick = d.tick })
 	d.tickKept = err == nil
 	return err
 }
@@ -167,14 +169,17 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 // historyPause follows a failure to record the history ID, which the log does not depend on.
 const historyPause = 10 * time.Second
 
+// noteHistory has a history ID recorded with the next write.
+func (d *disk) noteHistory(history uint64) { d.history.Store(history) }
+
 func (d *disk) recordHistory() {
 	history := d.history.Load()
 	if history == d.historyRecorded || time.Now().Before(d.historyRetry) {
 		return
 	}
 
-	if err := d.s.dir.RecordHistory(history); err != nil {
-		d.s.logger.Warn("cannot record the history ID", "error", err, "retry", historyPause)
+	if err := d.dir.RecordHistory(history); err != nil {
+		d.logger.Warn("cannot record the history ID", "error", err, "retry", historyPause)
 		d.historyRetry = time.Now().Add(historyPause)
 		return
 	}
@@ -183,7 +188,6 @@ func (d *disk) recordHistory() {
 
 // append appends a write, and notices if a snapshot from the leader cannot be stored.
 func (d *disk) append(w *replica.Write) error {
-	s := d.s
 	if w.Fetch != nil {
 		return d.fetch(w)
 	}
@@ -191,10 +195,10 @@ func (d *disk) append(w *replica.Write) error {
 		if len(w.Entries) > 0 {
 			d.needsNoSnapshot()
 		}
-		return s.storage.Append(w)
+		return d.storage.Append(w)
 	}
 
-	if err := s.storage.Append(w); err != nil {
+	if err := d.storage.Append(w); err != nil {
 		return err
 	}
 	if w.Chunk.Offset == 0 {
@@ -202,7 +206,7 @@ func (d *disk) append(w *replica.Write) error {
 	}
 	if errors.Is(w.ChunkErr, vfs.ErrFull) {
 		d.gate.Starve()
-		s.shortages.Set(shortage.Receive, true)
+		d.shortages.Set(shortage.Receive, true)
 	}
 
 	switch {
@@ -210,7 +214,7 @@ func (d *disk) append(w *replica.Write) error {
 		cause := cmp.Or(w.ChunkErr, errSnapshotRejected)
 		d.receiveErr.Store(&cause)
 		pause := d.gate.Close(w.Chunk.Snapshot.Size)
-		s.logger.Error("cannot store the leader's snapshot", "error", cause, "retry", pause)
+		d.logger.Error("cannot store the leader's snapshot", "error", cause, "retry", pause)
 	case w.Chunk.Last:
 		d.needsNoSnapshot()
 	}
@@ -221,72 +225,64 @@ var errSnapshotRejected = errors.New("the storage has rejected it; it may not ma
 
 // needsNoSnapshot forgets the failures to receive one.
 func (d *disk) needsNoSnapshot() {
-	d.s.shortages.Set(shortage.Receive, false)
+	d.shortages.Set(shortage.Receive, false)
 	d.receiveErr.Store(nil)
 	d.gate.Reset()
 }
 
-// queue passes items from the loop to one other goroutine, which takes them in batches.
-type queue[T any] struct {
-	mu       sync.Mutex
-	items    []T
-	woken    bool
-	nonEmpty sync.Cond
-	closed   chan struct{}
-}
+// takesSnapshots reports whether a snapshot from the leader may be stored now. After a failure, it may not for a while.
+func (d *disk) takesSnapshots() bool { return d.gate.IsOpen() }
 
-func (q *queue[T]) init() {
-	q.nonEmpty.L = &q.mu
-	q.closed = make(chan struct{})
-}
+// receiveFailure returns why the latest snapshot from a leader was not stored, or nil if the replica needs none.
+func (d *disk) receiveFailure() error { return valueOf(&d.receiveErr) }
 
-// add appends items. The caller may reuse the slice.
-func (q *queue[T]) add(items []T) {
-	if len(items) == 0 {
-		return
+// fetch starts the read that a write carries. It runs on a goroutine of its own, so that old and uncached files do not
+// delay the log. The core has at most one fetch in progress for each member.
+func (d *disk) fetch(w *replica.Write) error {
+	f := w.Fetch
+	read := d.storage.PrepareFetch(f)
+	f.Deferred = read != nil
+	err := d.storage.Append(w)
+	if err != nil {
+		return err
 	}
-	q.mu.Lock()
-	q.items = append(q.items, items...)
-	q.mu.Unlock()
-	q.nonEmpty.Signal()
-}
 
-// wake makes take return even if there are no items.
-func (q *queue[T]) wake() {
-	q.mu.Lock()
-	q.woken = true
-	q.mu.Unlock()
-	q.nonEmpty.Signal()
-}
-
-// take waits for items and returns all of them. The queue takes over spare as its next buffer.
-func (q *queue[T]) take(spare []T) (items []T, open bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for len(q.items) == 0 && !q.woken {
-		if isClosed(q.closed) {
-			return nil, false
+	f.Deferred = true // the loop reports all results in one way
+	d.lifetime.running.Go(func() {
+		if read != nil {
+			read()
 		}
-		q.nonEmpty.Wait()
-	}
-	q.woken = false
-	items, q.items = q.items, spare[:0]
-	return items, true
+		d.inbox.fetched(f)
+	})
+	return nil
 }
 
-// pause sleeps for d. It returns false if the queue is closed first.
-func (q *queue[T]) pause(d time.Duration) bool {
-	select {
-	case <-q.closed:
-		return false
-	case <-time.After(d):
-		return true
-	}
+// freeSpace is the result of a measurement, in bytes. Zero means that it is unknown.
+type freeSpace struct {
+	log, snapshots int64
+	began          time.Time
+	removalErr     error
 }
 
-func (q *queue[T]) close() {
-	q.mu.Lock()
-	close(q.closed)
-	q.mu.Unlock()
-	q.nonEmpty.Broadcast()
+// measureSpace removes obsolete files, and reports the free space. It needs a goroutine of its own, because removing a
+// large file takes long, and a volume may hang.
+func (d *disk) measureSpace() {
+	free := freeSpace{began: time.Now()}
+	free.removalErr = d.storage.RemoveObsolete()
+
+	log, snapshots := d.dir.Volumes()
+	free.log = system.At(log).DiskFree(log)
+	free.snapshots = free.log
+	if snapshots != log {
+		free.snapshots = system.At(snapshots).DiskFree(snapshots)
+	}
+	d.inbox.measured(&free)
+}
+
+// noteFree takes the result of measureSpace. If retry is set, the log tries again to allocate its next segment.
+func (d *disk) noteFree(free *freeSpace, retry bool) {
+	d.gate.NoteFree(free.snapshots, free.began)
+	if retry {
+		d.queue.wake() // see tidy
+	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -40,4 +41,15 @@ type Divergence struct {
 
 // Divergence returns the latest result of the comparison of states, without blocking. The caller must not modify its
 // slices.
-func (s *Server) Divergence() Divergence { return *s.comparison.published.Load() }
+func (s *Server) Divergence() Divergence { return *s.published.divergence() }
+
+// ErrRepair means that [Server.Repair] was refused or has failed. The wrapping error gives the cause and the remedy.
+var ErrRepair = errors.New("server: cannot repair this replica")
+
+// Repair replaces this replica's state with a new snapshot from the leader, and returns once the state agrees with the
+// others again; see [Divergence]. The replica keeps its ID and remains a member. It acknowledges no entries until the
+// snapshot has arrived, so the other voters must form a quorum.
+//
+// If no majority decides, transfer leadership to the replica that you trust, and repair the others one by one. The
+// leader itself cannot be repaired. If ctx is done first, the repair is abandoned, and may be started again.
+func (s *Server) Repair(ctx context.Context) error { return s.repairer.run(ctx) }

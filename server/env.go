@@ -16,11 +16,5 @@ func init() {
 		}
 		return &s.config.env
 	}
-}
-
-// closeListener closes Config.Listener. A replica in a multiraft.Host has none.
-func (s *Server) closeListener() {
-	if s.config.Listener != nil {
-		_ = s.config.Listener.Close()
-	}
+	serverenv.BuildsOf = func(server any) serverenv.Builds { return server.(*Server).builds }
 }

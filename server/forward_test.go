@@ -138,9 +138,9 @@ func TestLeaderRefusesARequestOfAnotherTerm(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)
-		lead := *follower.leadership.Load()
+		lead := *follower.published.leadership()
 		lead.term++
-		if _, err := follower.attempt(l.t.Context(), &lead, request{data: []byte("late")}); !errors.Is(err, ErrNotLeader) {
+		if _, err := follower.forwarder.attempt(l.t.Context(), &lead, request{data: []byte("late")}); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("error %v", err)
 		}
 		if got := l.commandsAt(leader); got != "[]" {
@@ -219,8 +219,8 @@ func TestSubmitReturnsWhileTheLoopIsStuck(t *testing.T) {
 		leader, follower := l.startThree()
 		stuck := make(chan struct{})
 		time.AfterFunc(time.Minute, func() { close(stuck) })
-		leader.onLoop(func() { time.Sleep(100 * time.Millisecond) })
-		follower.onLoop(func() { <-stuck })
+		leader.inbox.onLoop(func() { time.Sleep(100 * time.Millisecond) })
+		follower.inbox.onLoop(func() { <-stuck })
 		time.AfterFunc(10*time.Millisecond, func() { _ = leader.Close() })
 		began := time.Now()
 		if _, err := follower.Submit(l.within(time.Second), []byte("x")); err == nil || time.Since(began) > time.Second {

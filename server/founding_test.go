@@ -79,8 +79,8 @@ func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
 		l.start(1)
 		time.Sleep(5 * time.Second)
 		for _, s := range []*Server{second, third} {
-			if !errors.Is(s.Err(), ErrDirectory) || !s.empty.Load() {
-				t.Errorf("replica %d: error %v, took part in an election: %t", s.config.ID, s.Err(), !s.empty.Load())
+			if !errors.Is(s.Err(), ErrDirectory) || !s.published.isEmpty() {
+				t.Errorf("replica %d: error %v, took part in an election: %t", s.config.ID, s.Err(), !s.published.isEmpty())
 			}
 		}
 		l.stop(1, 2, 3)

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -23,10 +24,10 @@ type inbox struct {
 	mu        sync.Mutex
 	now       batch
 	proposals []*request
-	idle      *loop         // set while nobody holds the turn
+	idle      iterator      // set while nobody holds the turn
 	wake      chan struct{} // passes the turn to the loop's goroutine; capacity 1
-	gathering bool          // proposals wait for another input; see loop.gathers
-	logFull   bool          // proposals wait for the state machine; see loop.proposalsMax
+	gathering bool          // proposals wait for another input; see batcher.gathers
+	logFull   bool          // proposals wait for the state machine; see admission.proposalsMax
 	drained   sync.Cond     // signaled when the loop takes a full inbox
 	closed    bool
 
@@ -35,10 +36,17 @@ type inbox struct {
 	proposalBytesMax uint64
 
 	commands, queries chunk // apart, because the log keeps commands
-	asyncCalls        sync.Pool
 
 	auditor *auditor        // or nil
 	seat    *serverenv.Seat // or nil
+}
+
+// iterator is the loop, as the goroutine that takes the turn sees it.
+type iterator interface {
+	// iterate runs one iteration, and returns false if the loop must end.
+	iterate() bool
+	// rest gives up the turn by calling inbox.release, and returns that call's result.
+	rest() bool
 }
 
 // bound returns the bound of a queue, which a host or a simulation may lower.
@@ -67,6 +75,18 @@ type arrival struct {
 	bytes   int
 }
 
+var arrivals = sync.Pool{New: func() any { return new(arrival) }}
+
+// release returns a to the pool. Only the message's entry slice is reused.
+func (a *arrival) release() {
+	entries := a.message.AppendEntries.Entries
+	clear(entries)
+	transport.ReleaseChunk(&a.message)
+	a.message = core.Message{}
+	a.message.AppendEntries.Entries = entries[:0]
+	arrivals.Put(a)
+}
+
 func (in *inbox) init(proposalBytesMax uint64) {
 	in.wake = make(chan struct{}, 1)
 	in.drained.L = &in.mu
@@ -80,7 +100,7 @@ func (in *inbox) hasWork() bool {
 
 // claimAndUnlock takes the turn if it is free and there is work, and then returns the loop. It releases the lock that
 // the caller holds.
-func (in *inbox) claimAndUnlock() (l *loop) {
+func (in *inbox) claimAndUnlock() (l iterator) {
 	if in.idle != nil && in.hasWork() {
 		l, in.idle = in.idle, nil
 	}
@@ -103,7 +123,7 @@ func (in *inbox) runAndUnlock() {
 }
 
 // release gives up the turn, unless there is more work.
-func (in *inbox) release(l *loop, gathering, logFull bool) (released bool) {
+func (in *inbox) release(l iterator, gathering, logFull bool) (released bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.logFull = logFull
@@ -120,6 +140,12 @@ func (in *inbox) add(r *request) error {
 	in.mu.Lock()
 	defer in.wakeAndUnlock()
 	return in.queue(r)
+}
+
+// onLoop queues f for the loop, and reports whether there was room.
+func (in *inbox) onLoop(f func()) bool {
+	return in.add(&request{kind: requestInspect, inspect: func(*replica.Replica) { f() },
+		done: func(Result, error) {}}) == nil
 }
 
 // addFromPeer is like add, but the request may wait until the caller calls process.
@@ -266,6 +292,13 @@ func (in *inbox) queuedProposalBytes() uint64 {
 	return in.proposalBytes
 }
 
+// holdsRequests reports whether any request is queued.
+func (in *inbox) holdsRequests() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.requestBytes != 0 || in.proposalBytes != 0
+}
+
 // takeProposals returns up to countMax of the queued proposals, if all together amount to at least bytesMin. It reuses spare.
 func (in *inbox) takeProposals(spare []*request, bytesMin uint64, countMax int) (proposals []*request) {
 	in.mu.Lock()
@@ -293,6 +326,24 @@ func (in *inbox) close() []*request {
 	left := append(in.proposals, in.now.requests...)
 	in.now, in.proposals, in.proposalBytes, in.requestBytes = batch{}, nil, 0, 0
 	return left
+}
+
+// audit checks the inbox's bookkeeping. The caller holds the turn.
+func (in *inbox) audit(require func(ok bool, want string)) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	require(in.idle == nil, "the loop runs only while it has the turn")
+	require(in.proposalBytes == sumOf(in.proposals, (*request).bytes), "the size of the queued proposals is right")
+	require(in.proposalBytes <= in.proposalBytesMax || len(in.proposals) == 1, "the queued proposals are within their bound")
+	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
+	require(in.requestBytes <= inboxBytes || len(in.now.requests) == 1, "the queued requests are within their bound")
+
+	messageBytes, lastBytes := 0, 0
+	for _, m := range in.now.messages {
+		messageBytes, lastBytes = messageBytes+m.bytes, m.bytes
+	}
+	require(in.now.messageBytes == messageBytes, "the size of the queued messages is right")
+	require(messageBytes-lastBytes <= inboxBytes, "the queued messages are within their bound")
 }
 
 func (b *batch) empty() bool {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 
@@ -13,6 +14,11 @@ const lagPeriod = 5 * time.Second
 
 // lags finds the followers that do not catch up; see Follower.Outpaced.
 type lags struct {
+	*raftState
+	logger *slog.Logger
+
+	publisher *publisher
+
 	at    time.Duration
 	peers []lag
 }
@@ -49,18 +55,18 @@ func (g lag) next(p *progress.Progress, last core.Index) lag {
 	return n
 }
 
-// watchLags publishes the followers that are outpaced, and logs when one becomes so.
-func (l *loop) watchLags() {
-	w := &l.lags
-	if l.now-w.at < lagPeriod {
+// watch publishes the followers that are outpaced, and logs when one becomes so.
+func (w *lags) watch() {
+	if w.now-w.at < lagPeriod {
 		return
 	}
 
 	before := w.peers
-	*w = lags{at: l.now}
+	w.peers = nil
+	w.at = w.now
 	var outpaced []core.ReplicaID
-	l.replica.Core().Peers(func(p *progress.Progress) {
-		if p.ID == l.s.config.ID || p.Lost || p.QuietTicks >= 2*l.s.config.ElectionTicks || p.Match+1 >= l.seen.First {
+	w.replica.Core().Peers(func(p *progress.Progress) {
+		if p.ID == w.id || p.Lost || w.isQuiet(p) || p.Match+1 >= w.seen.First {
 			return
 		}
 
@@ -68,21 +74,15 @@ func (l *loop) watchLags() {
 		if i := slices.IndexFunc(before, func(g lag) bool { return g.id == p.ID }); i >= 0 {
 			old = before[i]
 		}
-		g := old.next(p, max(l.seen.Last.Index, p.Match))
+		g := old.next(p, max(w.seen.Last.Index, p.Match))
 		w.peers = append(w.peers, g)
 		if g.outpaced {
 			outpaced = append(outpaced, p.ID)
 		}
 		if g.outpaced && !old.outpaced {
-			l.s.logger.Warn("a follower does not catch up, because its link, disk or state machine is slower than the writes; "+
+			w.logger.Warn("a follower does not catch up, because its link, disk or state machine is slower than the writes; "+
 				"make it faster, or reduce the write rate", "peer", p.ID, "lag_entries", g.entries)
 		}
 	})
-	l.s.outpaced.Store(&outpaced)
-}
-
-// isOutpaced reports whether the latest observation has found a follower outpaced.
-func (s *Server) isOutpaced(id core.ReplicaID) bool {
-	all := s.outpaced.Load()
-	return all != nil && slices.Contains(*all, id)
+	w.publisher.setOutpaced(outpaced)
 }

@@ -18,16 +18,20 @@ var (
 // command, a query or a write to the log has not returned for five minutes. Live does not block and needs no quorum, so it
 // suits a liveness probe. For problems that may pass, see [Server.Unfit].
 func (s *Server) Live() error {
-	if isClosed(s.done) {
-		return s.err
+	if isClosed(s.lifetime.done) {
+		return s.lifetime.err
 	}
 
-	began := time.Duration(s.iterating.Load())
 	switch {
-	case began != 0 && time.Since(s.clock.start)-began > iterationMax:
+	case s.published.iterationTime() > iterationMax:
 		return errLoopStuck
-	case s.stuck.Load():
+	case s.published.isStuck():
 		return errWorkStuck
 	}
 	return nil
 }
+
+// Unfit returns why this replica cannot do its work, or "" if it can. The causes are local: a disk that is full, failing
+// or hung, or a state machine that is stuck or wrong. An unfit replica declines leadership, and transfers it to a fit voter
+// if there is one. The text is meant for people. Unfit does not block.
+func (s *Server) Unfit() string { return s.published.unfitReason() }

@@ -48,7 +48,7 @@ func TestBlockedLogHandlerDelaysNothing(t *testing.T) {
 		}
 
 		for range 10_000 {
-			follower.noteBadMessage(1, errors.New("garbage"))
+			follower.logger.Error("invalid message from a peer", "peer", 1, "error", errors.New("garbage"))
 		}
 		if err := follower.Live(); err != nil || follower.Measures().LogLinesDropped() == 0 {
 			t.Errorf("%d lines are dropped, and the liveness is %v", follower.Measures().LogLinesDropped(), err)

@@ -1,17 +1,36 @@
 package server
 
 import (
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
 
-// machine owns the state machine. It applies entries, answers reads, and takes and restores snapshots.
+// machine owns the state machine. It applies entries, answers reads, and takes and restores snapshots. It has its own
+// goroutine, takes the work from its queue, and reports to the inbox.
 type machine struct {
-	s       *Server
+	id       core.ReplicaID
+	state    replica.StateMachine
+	seat     *serverenv.Seat
+	logger   *slog.Logger
+	log      *logqueue.Queue // that of the logger
+	measures *Measures
+	dir      *datadir.Dir
+
+	lifetime  *lifetime
+	versions  *versions
+	auditor   *auditor // or nil
+	admission *admission
+	inbox     *inbox
+
 	queue   queue[work]
 	saving  sync.WaitGroup
 	applied core.Index
@@ -59,20 +78,20 @@ func (m *machine) run() {
 // runs even while the replica stops, to release the snapshot; its writes then fail.
 func (m *machine) save(t *replica.Task) {
 	m.saving.Go(func() {
-		defer m.s.seat.AwaitSave(m.s.closed)()
+		defer m.seat.AwaitSave(m.lifetime.closed)()
 		begin := time.Now()
 		t.Run(nil)
-		m.s.measures.Snapshots.Add(time.Since(begin), 1)
-		m.s.inbox.apply(t)
+		m.measures.Snapshots.Add(time.Since(begin), 1)
+		m.inbox.apply(t)
 
-		if err := m.s.dir.CheckPaths(); err != nil {
-			m.s.logger.Error("this replica keeps using its own files, but would not find them at its next start", "error", err)
+		if err := m.dir.CheckPaths(); err != nil {
+			m.logger.Error("this replica keeps using its own files, but would not find them at its next start", "error", err)
 		}
 	})
 }
 
 // stopping reports whether the remaining work can be dropped, because the next start repeats it.
-func (m *machine) stopping() bool { return isClosed(m.s.closed) }
+func (m *machine) stopping() bool { return isClosed(m.lifetime.closed) }
 
 // beginCall is called before each command or batch of queries. It reports whether to stop instead.
 func (m *machine) beginCall() (stop bool) {
@@ -81,51 +100,53 @@ func (m *machine) beginCall() (stop bool) {
 }
 
 func (m *machine) runTask(t *replica.Task) {
-	s := m.s
 	m.applied = t.Index
 	kind, begin := t.Kind, time.Now()
 	stop := m.stopping // other tasks take as long as the state is large
 	if kind == replica.TaskApply || kind == replica.TaskQuery {
 		stop = m.beginCall
 	}
-	if a := s.inbox.auditor; a != nil && kind == replica.TaskRestore {
+	if a := m.auditor; a != nil && kind == replica.TaskRestore {
 		a.Restoring()
 	}
 	if kind == replica.TaskApply {
-		s.meter.NoteApplying(begin)
+		m.admission.noteApplying(begin)
 	}
-	s.runTask(t, stop)
+	m.runGuarded(t, stop)
 	m.broken = t.Err() != nil
 	switch took := time.Since(begin); kind {
 	case replica.TaskApply:
-		s.measures.Applies.Add(took, 1)
-		s.noteApplied(t, took)
+		m.measures.Applies.Add(took, 1)
+		m.admission.noteApplied(t, took)
 	case replica.TaskRestore:
 		if !t.Skipped() {
-			s.measures.Restores.Add(took, 1)
+			m.measures.Restores.Add(took, 1)
 		}
 	}
 	if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
 		m.failure.Store(nil) // a restore may have cured it
-		s.versions.noteState()
-		if sized, ok := s.config.Machine.(Sized); ok {
+		m.versions.noteState()
+		if sized, ok := m.state.(Sized); ok {
 			m.stateBytes.Store(sized.StateBytes())
 		}
-		if a := s.inbox.auditor; a != nil && !m.stopping() {
+		if a := m.auditor; a != nil && !m.stopping() {
 			a.Applied(m.applied)
 		}
 	}
-	s.inbox.apply(t)
+	m.inbox.apply(t)
 }
 
 // reserve accounts for a read that is about to be queued, and reports whether it fits.
 func (m *machine) reserve(r *request) bool {
-	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > uint64(m.s.inbox.bound(queuedReadBytes)) {
+	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > uint64(m.inbox.bound(queuedReadBytes)) {
 		return false
 	}
 	m.readBytes.Add(r.queuedBytes())
 	return true
 }
+
+// holdsReads reports whether a read is queued.
+func (m *machine) holdsReads() bool { return m.readBytes.Load() != 0 }
 
 // query answers a read that is not a task of the replica.
 func (m *machine) query(r *request) {
@@ -139,7 +160,7 @@ func (m *machine) query(r *request) {
 		return
 	}
 
-	state := m.s.config.Machine
+	state := m.state
 	var result Result
 	if r.kind == requestState {
 		r.state(state)
@@ -155,4 +176,12 @@ func (m *machine) query(r *request) {
 		return
 	}
 	r.done(result, nil)
+}
+
+// failed returns the error of a state machine that has failed outside a task, or nil.
+func (m *machine) failed() error { return valueOf(&m.failure) }
+
+// calls counts the commands and queries that have begun and ended.
+func (m *machine) calls() fitness.Work {
+	return fitness.Work{Ended: m.callsEnded.Load(), Begun: m.callsBegun.Load()}
 }

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 )
 
@@ -30,9 +29,8 @@ type Measures struct {
 	// LogBytes counts the bytes written to the log.
 	LogBytes atomic.Int64
 
-	busy     atomic.Int64
-	refusing atomic.Int64 // Status.RefusingWrites
-	log      *logqueue.Queue
+	busy atomic.Int64
+	log  *logqueue.Queue
 }
 
 // Measures returns the replica's live metrics, which keep changing after the call.
@@ -49,38 +47,4 @@ func (m *Measures) LogLinesDropped() uint64 {
 		return 0
 	}
 	return m.log.Dropped()
-}
-
-// proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
-type proposalBatches []proposalBatch
-
-// proposalBatch describes the commands accepted in one iteration.
-type proposalBatch struct {
-	last  core.Index // the index of the last one
-	count int
-	since time.Duration
-}
-
-// measure updates the measures after an iteration.
-func (l *loop) measure(before, now *core.Status) {
-	m := &l.s.measures
-	if now.Leader != 0 && now.Term != l.leaderTerm {
-		l.leaderTerm = now.Term
-		m.Elections.Add(l.now-l.lastContact, 1)
-	}
-	l.lastContact = max(l.lastContact, l.leaderMessage)
-	if now.Role == core.RoleLeader {
-		l.lastContact = l.now
-	}
-	if now.Role != core.RoleLeader || now.Term != before.Term {
-		l.inFlight = l.inFlight[:0]
-	}
-	done := 0
-	for ; done < len(l.inFlight) && l.inFlight[done].last <= now.Commit; done++ {
-		m.Commits.Add(l.now-l.inFlight[done].since, l.inFlight[done].count)
-	}
-	if done > 0 {
-		l.inFlight = l.inFlight[:copy(l.inFlight, l.inFlight[done:])]
-	}
-	m.busy.Store(int64(l.now - l.idle))
 }

@@ -47,7 +47,7 @@ func TestMeasures(t *testing.T) {
 // An election is timed from the last contact with the previous leader, also on that leader itself. A command is timed
 // from its proposal, and is not counted if leadership is lost before it commits.
 func TestWhatIsMeasured(t *testing.T) {
-	l := &loop{s: &Server{}}
+	l := &timings{raftState: new(raftState), measures: new(Measures)}
 	turn := func(at time.Duration, contact bool, term core.Term, role core.Role, leader core.ReplicaID, commit core.Index) {
 		l.now = at
 		if contact {
@@ -57,7 +57,7 @@ func TestWhatIsMeasured(t *testing.T) {
 		l.measure(&l.seen, &now)
 		l.seen = now
 	}
-	m := &l.s.measures
+	m := l.measures
 	want := func(what string, times *Times, count uint64, total time.Duration) {
 		t.Helper()
 		if r := times.Read(); r.Count != count || r.Total != total {

@@ -1,11 +1,6 @@
 package server
 
-import (
-	"strings"
-
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // membership is the latest configuration in the log and the latest one known to be committed. Until they are the same,
 // either may prevail, so the transport serves the members of both.
@@ -28,38 +23,4 @@ func (m *membership) address(id core.ReplicaID) string {
 func committedConfiguration(r *core.Raft) core.Configuration {
 	at, _ := r.SnapshotAt(r.Status().Commit)
 	return at.Configuration
-}
-
-// noteMembers publishes the core's configurations, and points the links at the members.
-func (s *Server) noteMembers(r *core.Raft) {
-	m := &membership{r.Configuration(), committedConfiguration(r)}
-	s.membership.Store(m)
-	s.addresses.prune(m)
-	var peers []core.Member
-	for _, c := range []*core.Configuration{&m.latest, &m.committed} {
-		c.Each(func(id core.ReplicaID) {
-			if id != s.config.ID {
-				peers = append(peers, core.Member{ID: id, Address: peerAddress(m.address(id))})
-			}
-		})
-	}
-	s.peers.SetAddresses(peers)
-}
-
-// ErrAddress means that a member's peer address is malformed, belongs to another member, or is a wildcard such as
-// 0.0.0.0 although some member is on another machine. The request had no effect.
-var ErrAddress = membercheck.ErrAddress
-
-// SplitAddress splits a member's address at the first space, into the address for peers and the rest, which is for
-// clients. "10.0.0.1:7000 10.0.0.1:8000" yields "10.0.0.1:7000" and "10.0.0.1:8000".
-func SplitAddress(address string) (peers, clients string) {
-	peers, clients, _ = strings.Cut(address, " ")
-	return peers, clients
-}
-
-func peerAddress(address string) string { return membercheck.PeerAddress(address) }
-
-// checkChange validates the addresses that a change sets in c.
-func (s *Server) checkChange(c *core.Configuration, change *core.Change) error {
-	return membercheck.Change(c, change, s.dialsTCP, s.addresses.announcedBy)
 }

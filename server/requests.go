@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,52 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
-
-// Errors of requests. Match them with errors.Is, and use errors.As with a *[RefusedError] for details.
-var (
-	// ErrNotLeader means that this replica is not the leader, or that there is no leader. The request had no effect.
-	ErrNotLeader = errors.New("server: this replica is not the leader")
-	// ErrBusy means that the cluster is overloaded, the disk has stalled, or an earlier membership change or the new
-	// leader's first entry is not committed yet. The request had no effect; retry it later.
-	ErrBusy = errors.New("server: busy")
-	// ErrUnknown means that the outcome of the request is unknown. It may have taken effect, may take effect later, or
-	// may never do so, but it takes effect at most once.
-	ErrUnknown = errors.New("server: outcome unknown")
-	// ErrClosed means that the server was closed or has failed. The request had no effect.
-	ErrClosed = errors.New("server: closed")
-)
-
-// RefusedError reports that a request had no effect and never will. For some reasons, errors.Is matches it with
-// [ErrNotLeader], [ErrBusy] or [ErrClosed]. For the others, such as core.RefusedTooLarge or an invalid membership
-// change, inspect Reason.
-type RefusedError struct {
-	Reason core.RefusalReason
-	// Leader and Address identify the leader, at which the request can be retried. They are zero if it is unknown.
-	Leader  core.ReplicaID
-	Address string
-}
-
-func (e *RefusedError) Error() string {
-	if e.Leader == 0 {
-		return fmt.Sprintf("server: refused: %v", e.Reason)
-	}
-	return fmt.Sprintf("server: refused: %v; replica %d leads, at %s", e.Reason, e.Leader, e.Address)
-}
-
-// Is reports whether Reason belongs to target, for errors.Is.
-func (e *RefusedError) Is(target error) bool {
-	switch e.Reason {
-	case core.RefusedNotLeader, core.RefusedNoLeader, core.RefusedLeadershipLost, core.RefusedTransferring:
-		return target == ErrNotLeader
-	case core.RefusedUnappliedFull, core.RefusedReadsFull, core.RefusedDiskStalled, core.RefusedTermNotOpen, core.RefusedChangePending:
-		return target == ErrBusy
-	case core.RefusedHalted:
-		return target == ErrClosed
-	}
-	return false
-}
 
 // Result is the outcome of a successful command or read.
 type Result struct {
@@ -113,60 +67,6 @@ func ParseLevel(name string) (Level, error) {
 	return 0, fmt.Errorf("unknown consistency %q: want linearizable, lease or stale", name)
 }
 
-type requestKind uint8
-
-const (
-	// The first three have the values of transport.RequestKind.
-	requestPropose requestKind = iota
-	requestChange
-	requestTransfer
-	requestResign
-	// The following kinds are read-only.
-	requestRead
-	requestBarrier
-	requestSnapshot
-	requestInspect
-	requestState
-)
-
-// request is an operation for the loop to execute. The fields that proposals and reads use come first, and share a cache
-// line.
-type request struct {
-	// done is called exactly once, normally by the loop. It must not block.
-	done  func(Result, error)
-	data  []byte
-	term  core.Term     // for a forwarded request: the only term in which it may be accepted
-	since time.Duration // when the loop took it up, for a linearizable read or a proposal that is held
-	kind  requestKind
-	level Level
-	// unanswered is used only by the auditor.
-	unanswered bool
-
-	age      time.Duration // Result.Age as of queued
-	queued   time.Time
-	time     uint64       // the log time when the loop took up a read
-	clock    *leaderClock // the latest reading at that moment
-	change   core.Change
-	target   core.ReplicaID
-	snapshot replica.SnapshotRequest
-	inspect  func(*replica.Replica)
-	state    func(replica.StateMachine)
-}
-
-// reuse prepares an answered request for a proposal or a read, and touches only their fields.
-func (r *request) reuse(kind requestKind, data []byte, level Level) {
-	r.kind, r.data, r.level, r.term, r.since = kind, cloneLarge(data), level, 0, 0
-}
-
-// changes reports whether the request can modify state.
-func (r *request) changes() bool { return r.kind < requestRead }
-
-// bytes returns the size that the request counts for in queue limits.
-func (r *request) bytes() uint64 { return (&core.Entry{Data: r.data}).Bytes() }
-
-// queuedBytes returns roughly the memory that a request other than a proposal occupies while it waits.
-func (r *request) queuedBytes() uint64 { return uint64(len(r.data)) + 512 }
-
 // Propose replicates a command, waits until this replica has applied it, and returns the state machine's reply. The
 // command is copied.
 //
@@ -175,7 +75,7 @@ func (r *request) queuedBytes() uint64 { return uint64(len(r.data)) + 512 }
 // waiting. If ctx is done or leadership is lost after the command was queued, Propose returns [ErrUnknown]: the command may
 // still be applied. After any other error it never will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
-	return s.executeData(ctx, requestPropose, command, Linearizable)
+	return s.caller.executeData(ctx, requestPropose, command, Linearizable)
 }
 
 // Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
@@ -183,16 +83,13 @@ func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
 // start, it does so at every level until the other founders have answered or about two seconds have passed, and likewise
 // while a [replica.Persistent] state machine is ahead of the log.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
-	return s.executeData(ctx, requestRead, query, level)
+	return s.caller.executeData(ctx, requestRead, query, level)
 }
 
 // Barrier waits until this replica's state machine has applied every write that was acknowledged, by any replica,
 // before the call. It works on followers too, and appends nothing to the log. It does not wait for a leader: it returns
 // [ErrNotLeader] while none is known.
-func (s *Server) Barrier(ctx context.Context) error {
-	_, err := s.execute(ctx, request{kind: requestBarrier})
-	return err
-}
+func (s *Server) Barrier(ctx context.Context) error { return s.caller.barrier(ctx) }
 
 // State calls f with exclusive access to the state machine. f must be fast, and must not modify the state.
 //
@@ -204,7 +101,7 @@ func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error 
 	wanted := new(atomic.Pointer[func(replica.StateMachine)])
 	wanted.Store(&f)
 	defer wanted.Store(nil)
-	_, err := s.execute(ctx, request{kind: requestState, state: func(m replica.StateMachine) {
+	_, err := s.caller.execute(ctx, request{kind: requestState, state: func(m replica.StateMachine) {
 		if f := wanted.Load(); f != nil {
 			(*f)(m)
 		}
@@ -221,7 +118,7 @@ func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error 
 // delays the promotion of others by only a few election timeouts, unless they are to replace voters together.
 func (s *Server) Change(ctx context.Context, change core.Change) error {
 	change.Operations = slices.Clone(change.Operations)
-	_, err := s.execute(ctx, request{kind: requestChange, change: change})
+	_, err := s.caller.execute(ctx, request{kind: requestChange, change: change})
 	return err
 }
 
@@ -229,7 +126,7 @@ func (s *Server) Change(ctx context.Context, change core.Change) error {
 // replica is the leader. Only the leader accepts it. The errors are those of [Server.Propose], and a *[RefusedError] if
 // no target can take over or the transfer is aborted.
 func (s *Server) Transfer(ctx context.Context, target core.ReplicaID) error {
-	_, err := s.execute(ctx, request{kind: requestTransfer, target: target})
+	_, err := s.caller.execute(ctx, request{kind: requestTransfer, target: target})
 	return err
 }
 
@@ -248,80 +145,9 @@ func (s *Server) Settings(ctx context.Context) (core.Settings, error) {
 // inspect runs f on the loop, and returns its result. If ctx is done first, f may still be called later.
 func inspect[T any](ctx context.Context, s *Server, f func(*replica.Replica) T) (found T, err error) {
 	out := make(chan T, 1)
-	if _, err = s.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) { out <- f(r) }}); err == nil {
+	_, err = s.caller.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) { out <- f(r) }})
+	if err == nil {
 		found = <-out
 	}
 	return found, err
-}
-
-// call is a synchronous request. The loop owns it until the outcome is delivered; then it is reused.
-type call struct {
-	result   Result
-	err      error
-	answered chan struct{} // capacity 1
-	slot     backpressure.Slot
-	request  request
-}
-
-// takeCall returns an unused call. Each server has its own pool, because a channel must not leave its testing/synctest
-// bubble.
-func (s *Server) takeCall() *call {
-	if c, ok := s.calls.Get().(*call); ok {
-		return c
-	}
-	c := &call{answered: make(chan struct{}, 1)}
-	c.request.done = func(result Result, err error) {
-		s.inbox.auditor.deliver(&c.request)
-		c.slot.Release(err == nil)
-		c.result, c.err = result, err
-		c.result.Reply = bytes.Clone(result.Reply)
-		c.answered <- struct{}{}
-	}
-	return c
-}
-
-// execute queues a request, and waits for its outcome. It copies r.data, and sets r.done.
-func (s *Server) execute(ctx context.Context, r request) (Result, error) {
-	c := s.takeCall()
-	r.data, r.done = cloneLarge(r.data), c.request.done
-	c.request = r
-	return s.await(ctx, c)
-}
-
-// executeData is like execute, but cheaper, for a proposal or a read.
-func (s *Server) executeData(ctx context.Context, kind requestKind, data []byte, level Level) (Result, error) {
-	c := s.takeCall()
-	c.request.reuse(kind, data, level)
-	return s.await(ctx, c)
-}
-
-// await queues the call's request, and waits for its outcome.
-func (s *Server) await(ctx context.Context, c *call) (result Result, err error) {
-	if err := ctx.Err(); err != nil {
-		return Result{}, err
-	}
-	changes := c.request.changes()
-	c.slot, err = s.awaitOwnSlot(ctx, &c.request)
-	if err != nil {
-		return Result{}, err
-	}
-	if err := s.inbox.add(&c.request); err != nil {
-		c.slot.Release(false)
-		return Result{}, err
-	}
-	select {
-	case <-c.answered:
-		result, err = c.result, c.err
-		c.result.Reply, c.request.data = nil, nil
-		if c.request.kind > requestBarrier { // let go of its function
-			c.request = request{done: c.request.done}
-		}
-		s.calls.Put(c)
-		return result, err
-	case <-ctx.Done():
-		if changes {
-			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
-		}
-		return Result{}, ctx.Err()
-	}
 }

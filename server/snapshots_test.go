@@ -89,7 +89,7 @@ func TestPeerGetsDataAfterMarkersAreTurnedOff(t *testing.T) {
 			l.must(err)
 			l.stop(id)
 		}
-		for id := range leader.membership.Load().latest.HighestID() {
+		for id := range leader.published.membership().latest.HighestID() {
 			l.start(id+1, disks[id+1].open, func(c *Config) { c.RetainSnapshots = 1 })
 		}
 		l.wantCount(l.servers[away], 30)

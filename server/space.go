@@ -1,28 +1,18 @@
 package server
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/logspace"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
-
-// Package logspace decides on snapshots and on the size of the log. This file supplies its inputs, and carries out its
-// decisions.
-
-// Sized is a state machine that knows its size. When the state has shrunk by a third, and by at least 8 MiB, the server
-// takes a snapshot, which returns the disk space of the previous snapshot and of the log.
-type Sized interface {
-	replica.StateMachine
-	// StateBytes estimates the size of the state. It is called after each batch of commands, and must be fast.
-	StateBytes() uint64
-}
 
 const (
 	// measurePeriod is the time between two measurements of the free space, which other programs may take.
@@ -31,8 +21,23 @@ const (
 	saveDelayMax = time.Second
 )
 
-// space is the loop's part of that.
+// space decides when snapshots are taken, and how much memory and disk space the log may use. Package logspace has the
+// policy; this part supplies its inputs, and carries out its decisions.
 type space struct {
+	*raftState
+	markers   bool // most snapshots have no data; see replica.Persistent
+	seat      *serverenv.Seat
+	logger    *slog.Logger
+	shortages *shortage.Tracker
+
+	lifetime  *lifetime
+	published *published
+	tuning    *tuner
+	readers   *snapshotReaders
+	disk      *disk
+	machine   *machine
+	outputs   *outputs
+
 	policy   *logspace.Policy
 	decision logspace.Decision // the latest
 	latest   logspace.Snapshot
@@ -40,7 +45,7 @@ type space struct {
 
 	// The Seq of the write that publishes a snapshot, until it is complete, and of the latest that frees space.
 	publishing, releasing uint64
-	published             core.Index // of that snapshot
+	publishingIndex       core.Index // of that snapshot
 
 	// heldSave is a task that waits until the space that it may need has been returned, or nil.
 	heldSave *replica.Task
@@ -50,115 +55,109 @@ type space struct {
 	removalFailed bool
 }
 
-// freeSpace is the result of a measurement, in bytes. Zero means that it is unknown.
-type freeSpace struct {
-	log, snapshots int64
-	began          time.Time
-	removalErr     error
-}
-
-func (s *Server) spaceSettings(limits *core.Limits) logspace.Settings {
-	t := s.tuning.Load()
+func spaceSettings(id core.ReplicaID, t *Tuning, seat *serverenv.Seat, markers bool, limits *core.Limits) logspace.Settings {
 	return logspace.Settings{
-		ID:            s.config.ID,
-		SnapshotBytes: s.seat.LogOnDisk(t.SnapshotBytes),
-		MemoryBytes:   s.seat.LogMemory(t.LogMemoryBytes),
+		ID:            id,
+		SnapshotBytes: seat.LogOnDisk(t.SnapshotBytes),
+		MemoryBytes:   seat.LogMemory(t.LogMemoryBytes),
 		MemoryPercent: t.LogMemoryPercent,
 		Interval:      t.SnapshotInterval,
 		TrailingBytes: limits.TrailingBytes,
-		Markers:       s.markers,
-		MeasurePeriod: s.seat.Idle(measurePeriod),
+		Markers:       markers,
+		MeasurePeriod: seat.Idle(measurePeriod),
 	}
 }
 
-// beginSpace precedes the first iteration, and the disk goroutine.
-func (l *loop) beginSpace() {
-	l.noteLatest()
-	l.space.files = l.s.storage.Usage()
-	l.space.policy = logspace.New(new(l.spaceInput()))
+// begin precedes the first iteration, and the disk goroutine.
+func (s *space) begin(files wal.Usage) {
+	s.noteLatest()
+	s.files = files
+	s.policy = logspace.New(new(s.input()))
 }
 
 // noteLatest is called when the latest snapshot has changed.
-func (l *loop) noteLatest() {
-	latest := l.replica.Core().Snapshot()
-	l.space.latest = logspace.Snapshot{Index: latest.Index, Bytes: latest.Size, IsMarker: latest.IsMarker()}
-	l.s.snapshotBytes.Store(int64(latest.Size))
+func (s *space) noteLatest() {
+	latest := s.replica.Core().Snapshot()
+	s.latest = logspace.Snapshot{Index: latest.Index, Bytes: latest.Size, IsMarker: latest.IsMarker()}
 }
 
-func (l *loop) spaceInput() logspace.Input {
-	s, p := l.s, &l.space
-	settings := l.replica.Settings()
+func (s *space) input() logspace.Input {
+	settings := s.replica.Settings()
 	in := logspace.Input{
-		Now:          l.now,
-		Settings:     s.spaceSettings(&settings.Limits),
-		Latest:       p.latest,
-		Applied:      l.seen.Applied,
-		Commit:       l.seen.Commit,
-		Last:         l.seen.Last.Index,
+		Now:          s.now,
+		Settings:     spaceSettings(s.id, s.tuning.load(), s.seat, s.markers, &settings.Limits),
+		Latest:       s.latest,
+		Applied:      s.seen.Applied,
+		Commit:       s.seen.Commit,
+		Last:         s.seen.Last.Index,
 		StateBytes:   s.machine.stateBytes.Load(),
-		EntryBytes:   l.replica.Core().LogBytesAfter(p.latest.Index),
-		Files:        p.files,
-		Releasing:    l.isReleasing(),
-		Trimming:     p.trimming,
+		EntryBytes:   s.replica.Core().LogBytesAfter(s.latest.Index),
+		Files:        s.files,
+		Releasing:    s.isReleasing(),
+		Trimming:     s.trimming,
 		Short:        s.shortages.Any() || s.seat.DiskIsShort(),
-		SendsBoth:    l.markerWouldEndTransfer(),
-		DataIsUnused: l.dataIsUnused(),
+		SendsBoth:    s.markerWouldEndTransfer(),
+		DataIsUnused: s.dataIsUnused(),
 	}
-	in.Fetches = l.replica.Fetches()
+	in.Fetches = s.replica.Fetches()
 	return in
 }
 
-// manageSpace carries out the decisions of an iteration.
-func (l *loop) manageSpace() {
-	s, p := l.s, &l.space
-	in := l.spaceInput()
-	p.decision = p.policy.Step(&in)
-	d := &p.decision
+// manage carries out the decisions of an iteration.
+func (s *space) manage() {
+	in := s.input()
+	s.decision = s.policy.Step(&in)
+	d := &s.decision
 
 	s.shortages.Set(shortage.Segment, d.Full)
 	if s.shortages.Any() {
 		s.seat.NoteShortage()
 	}
 	s.seat.NoteLogPressure(d.Pressed)
-	l.replica.SetRetention(replica.Retention{MemoryBytes: d.ResidentBytes, BacklogBytes: d.BacklogBytes})
+	s.replica.SetRetention(replica.Retention{MemoryBytes: d.ResidentBytes, BacklogBytes: d.BacklogBytes})
 
 	if d.Trim {
-		p.trimming = true
-		s.disk.orderTrim(l.fitness.writes.Begun)
+		s.trimming = true
+		s.disk.orderTrim(s.outputs.logWrites.Begun)
 	}
 	if d.DropsOlder {
-		l.dropOlderSnapshots()
+		s.dropOlderSnapshots()
 	}
-	if !d.HoldsSave || l.now-p.heldAt >= saveDelayMax {
-		l.startSave()
+	if !d.HoldsSave || s.now-s.heldAt >= saveDelayMax {
+		s.startSave()
 	}
 	if d.Measure {
-		s.running.Go(s.measureSpace)
+		s.lifetime.running.Go(s.disk.measureSpace)
 	}
 
 	if d.SnapshotAll {
-		l.replica.RequestSnapshot(replica.SnapshotRequest{})
+		s.replica.RequestSnapshot(replica.SnapshotRequest{})
 	}
-	if d.FitsAgain && l.savesFail() {
-		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: p.latest.Index + 1, Urgent: true})
+	if d.FitsAgain && s.savesFail() {
+		s.replica.RequestSnapshot(replica.SnapshotRequest{Index: s.latest.Index + 1, Urgent: true})
 	}
 	if d.Snapshot { // one that is in progress suffices
-		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: p.latest.Index + 1})
+		s.replica.RequestSnapshot(replica.SnapshotRequest{Index: s.latest.Index + 1})
 	}
 }
 
-func (l *loop) isReleasing() bool { return l.space.releasing > l.fitness.writes.Ended }
+func (s *space) isReleasing() bool { return s.releasing > s.outputs.logWrites.Ended }
+
+func (s *space) savesFail() bool { return s.replica.SnapshotErr(false) != nil }
+
+// reclaim has the space of the log up to an index returned soon; see logspace.Policy.Reclaim.
+func (s *space) reclaim(upTo core.Index) { s.policy.Reclaim(upTo) }
 
 // dropOlderSnapshots frees the snapshots that a follower or a backup still reads, except for the latest.
-func (l *loop) dropOlderSnapshots() {
-	s, latest := l.s, l.space.latest.Index
+func (s *space) dropOlderSnapshots() {
+	latest := s.latest.Index
 	for _, f := range s.readers.takeBefore(latest) {
 		s.logger.Info("the disk has no space to keep the snapshot that a backup is reading; that backup fails", "index", f.index)
-		s.running.Go(func() { _ = f.Close() }) // it was only read
+		s.lifetime.running.Go(func() { _ = f.Close() }) // it was only read
 	}
 
 	var older core.Snapshot
-	l.replica.Core().Peers(func(p *progress.Progress) {
+	s.replica.Core().Peers(func(p *progress.Progress) {
 		if p.State == progress.Snapshot && p.Stream.ID.Index < latest {
 			older = core.Snapshot{EntryID: p.Stream.ID, Size: p.Stream.Size, Checksum: p.Stream.Checksum}
 		}
@@ -166,87 +165,88 @@ func (l *loop) dropOlderSnapshots() {
 	if !older.IsZero() {
 		s.logger.Info("the disk has no space to keep the snapshot that a follower is receiving; that follower starts again "+
 			"with the latest", "index", older.Index)
-		l.replica.ChunkFailed(&older, errSnapshotGivenUp)
+		s.replica.ChunkFailed(&older, errSnapshotGivenUp)
 	}
 }
 
-func (l *loop) startSave() {
-	if l.space.heldSave != nil {
-		l.s.machine.save(l.space.heldSave)
-		l.space.heldSave = nil
+// noteSnapshot is called before a task that takes a snapshot joins the state machine's queue.
+func (s *space) noteSnapshot(t *replica.Task) {
+	withData := t.Snapshot.Index == t.Index // a marker leaves out the last entry
+	s.policy.NoteSave(t.Snapshot.Index, withData)
+}
+
+// holdSave takes over a task that saves a snapshot, until manage finds room for it.
+func (s *space) holdSave(t *replica.Task) {
+	s.heldSave = t
+	s.heldAt = s.now
+}
+
+func (s *space) startSave() {
+	if s.heldSave != nil {
+		s.machine.save(s.heldSave)
+		s.heldSave = nil
 	}
 }
 
-// measureSpace has a goroutine of its own, because removing a large file takes long, and a volume may hang.
-func (s *Server) measureSpace() {
-	free := freeSpace{began: time.Now()}
-	free.removalErr = s.storage.RemoveObsolete()
+func (s *space) noteSaveEnded() { s.policy.NoteSaveEnded() }
 
-	log, snapshots := s.dir.Volumes()
-	free.log = system.At(log).DiskFree(log)
-	free.snapshots = free.log
-	if snapshots != log {
-		free.snapshots = system.At(snapshots).DiskFree(snapshots)
-	}
-	s.inbox.measured(&free)
+// noteUsage takes the log's use of the disk. trimmed says that the disk goroutine has carried out its order.
+func (s *space) noteUsage(files *wal.Usage, trimmed bool) {
+	s.files = *files
+	s.trimming = s.trimming && !trimmed
 }
 
-// noteFree takes the result of measureSpace.
-func (l *loop) noteFree(free *freeSpace) {
-	s, p := l.s, &l.space
-	p.policy.NoteFree(uint64(free.log), uint64(free.snapshots))
-	s.disk.gate.NoteFree(free.snapshots, free.began)
-	if p.files.Full || p.files.Preallocating {
-		s.disk.queue.wake() // see disk.tidy
-	}
+// noteFree takes the result of disk.measureSpace.
+func (s *space) noteFree(free *freeSpace) {
+	s.policy.NoteFree(uint64(free.log), uint64(free.snapshots))
+	s.disk.noteFree(free, s.files.Full || s.files.Preallocating)
 
-	if free.removalErr != nil && !p.removalFailed {
+	if free.removalErr != nil && !s.removalFailed {
 		s.logger.WarnContext(cause.FileNotWritten.Context(), "cannot remove an obsolete file of the log; the replica "+
 			"keeps trying", "error", free.removalErr)
 	}
-	p.removalFailed = free.removalErr != nil
+	s.removalFailed = free.removalErr != nil
 }
 
 // noteSubmitted follows the writes that replace snapshots.
-func (p *space) noteSubmitted(w *replica.Write) {
+func (s *space) noteSubmitted(w *replica.Write) {
 	if w.PublishSet || w.Compact != 0 || w.Reset || len(w.Released) > 0 {
-		p.releasing = w.Seq
+		s.releasing = w.Seq
 	}
 	if w.PublishSet {
-		p.publishing = w.Seq
-		p.published = w.Publish.Index
-		p.policy.NotePublished()
+		s.publishing = w.Seq
+		s.publishingIndex = w.Publish.Index
+		s.policy.NotePublished()
 	}
 }
 
 // complete reports durable writes. If one of them publishes a snapshot, the core compacts its log. The limits that
 // say how much it keeps are changed for that moment: raised for a follower that is catching up, or lowered if space is short.
-func (l *loop) complete(seq uint64, err error) {
-	p := &l.space
-	if p.publishing != 0 && seq >= p.publishing {
-		p.publishing = 0
-		usual := l.replica.Settings()
+func (s *space) complete(seq uint64, err error) {
+	if s.publishing != 0 && seq >= s.publishing {
+		s.publishing = 0
+		usual := s.replica.Settings()
 		changed := usual
-		changed.Limits.TrailingBytes = max(usual.Limits.TrailingBytes, l.neededByFollowers())
-		if p.decision.CompactsAll {
+		changed.Limits.TrailingBytes = max(usual.Limits.TrailingBytes, s.neededByFollowers())
+		if s.decision.CompactsAll {
 			changed.Limits.TrailingBytes = 0
 			changed.Limits.UnappliedBytes = 1 // the core keeps as much for a follower that receives a snapshot
 		}
 		if changed.Limits != usual.Limits {
-			_ = l.replica.Configure(changed) // both are valid, and the loop notices a halt
-			defer l.replica.Configure(usual)
+			_ = s.replica.Configure(changed) // both are valid, and the loop notices a halt
+			defer s.replica.Configure(usual)
 		}
 	}
-	l.replica.Completed(seq, err)
+	s.replica.Completed(seq, err)
 }
 
 // neededByFollowers returns how much of the log before the new snapshot the responsive followers still need.
-func (l *loop) neededByFollowers() (bytes uint64) {
-	c, published := l.replica.Core(), l.space.published
+func (s *space) neededByFollowers() (bytes uint64) {
+	c, published := s.replica.Core(), s.publishingIndex
 	c.Peers(func(p *progress.Progress) {
 		has := p.Match
 		switch {
-		case p.ID == l.s.config.ID || p.Lost || p.QuietTicks >= 2*l.s.config.ElectionTicks:
+		case p.ID == s.id || p.Lost || s.isQuiet(p):
 			return
 		case p.State == progress.Snapshot:
 			has = p.Stream.ID.Index
@@ -255,12 +255,50 @@ func (l *loop) neededByFollowers() (bytes uint64) {
 		}
 
 		needs := c.BytesAfter(min(has, published)) - c.BytesAfter(published)
-		if needs <= l.space.policy.ShareBytes() {
+		if needs <= s.policy.ShareBytes() {
 			bytes = max(bytes, needs)
-		} else if !l.replica.Fetches() {
-			l.s.logger.Warn("a follower lags by more than the log in memory, and will need a snapshot; if this repeats, "+
+		} else if !s.replica.Fetches() {
+			s.logger.Warn("a follower lags by more than the log in memory, and will need a snapshot; if this repeats, "+
 				"allow the log more memory or reduce the write rate", "peer", p.ID, "bytes", needs)
 		}
 	})
 	return bytes
+}
+
+// dataIsUnused reports whether a marker may replace the latest snapshot. Its data takes disk space, and each start would
+// verify it.
+func (s *space) dataIsUnused() bool {
+	c, latest := s.replica.Core(), &s.latest
+	if !s.markers || s.seen.Applied <= latest.Index+1 || s.tuning.load().RetainSnapshots > 0 {
+		return false
+	}
+	spent := latest.Index != 0 && !latest.IsMarker
+	if spent && s.seen.Role == core.RoleLeader {
+		c.Peers(func(p *progress.Progress) {
+			spent = spent && ((p.State != progress.Snapshot && p.Match > latest.Index) || s.isQuiet(p))
+		})
+	}
+	return spent
+}
+
+// markerWouldEndTransfer reports whether a peer is receiving the latest snapshot, and would lose it to a marker. The core
+// keeps only one older snapshot, and another peer may be receiving that, or may be stuck on it with a full disk. Markers
+// are so frequent that each new transfer of a large state would end in the same way.
+func (s *space) markerWouldEndTransfer() bool {
+	if !s.markers || s.seen.Role != core.RoleLeader {
+		return false
+	}
+
+	latest := &s.latest
+	var sendsLatest, sendsOlder bool
+	s.replica.Core().Peers(func(p *progress.Progress) {
+		switch {
+		case p.State != progress.Snapshot:
+		case p.Stream.ID.Index == latest.Index:
+			sendsLatest = true
+		default:
+			sendsOlder = true
+		}
+	})
+	return sendsLatest && sendsOlder && !latest.IsMarker
 }

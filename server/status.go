@@ -50,10 +50,18 @@ type Follower struct {
 	Outpaced bool `json:"outpaced,omitempty"`
 }
 
+// DiskStatus describes a replica's disk.
+type DiskStatus struct {
+	// Full is set while the log or a snapshot lacks disk space or a file descriptor. The replica waits until it has them.
+	Full bool
+	// SnapshotBytes is the uncompressed size of the latest snapshot.
+	SnapshotBytes int64
+}
+
 // Status returns this replica's current status. It does not contact other replicas.
 func (s *Server) Status(ctx context.Context) (Status, error) {
 	out := make(chan Status, 1)
-	inspected, err := s.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) {
+	inspected, err := s.caller.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) {
 		var st Status
 		st.Status, st.Configuration, st.UnappliedBytes = r.Core().Status(), r.Core().Configuration(), r.Core().UnappliedBytes()
 		st.First = min(st.First, st.Snapshot.Index+1) // entries that have only left memory are still in the log
@@ -62,7 +70,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 			r.Core().Peers(func(p *progress.Progress) {
 				if p.ID != s.config.ID && !p.Leaving {
 					st.Followers = append(st.Followers, Follower{Replica: p.ID, Match: p.Match, State: p.State.String(),
-						QuietTicks: p.QuietTicks, Outpaced: s.isOutpaced(p.ID)})
+						QuietTicks: p.QuietTicks, Outpaced: s.published.isOutpaced(p.ID)})
 				}
 			})
 		}
@@ -74,9 +82,11 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	st := <-out
 	st.Silence, st.Divergence = inspected.Age, s.Divergence()
 	st.Unfit = s.Unfit()
-	st.RefusingWrites = time.Duration(s.measures.refusing.Load())
-	st.Disk, st.Events = s.disk.status(), s.observers.recent()
-	members := s.membership.Load()
+	st.RefusingWrites = s.published.refusingWrites()
+	st.Disk.Full = s.shortages.Any()
+	_, st.Disk.SnapshotBytes = s.published.snapshot()
+	st.Events = s.observers.recent()
+	members := s.published.membership()
 	for _, link := range s.peers.Status() {
 		if members.has(link.Peer) || (link.State == transport.LinkConnected && !members.retired(link.Peer)) {
 			st.Links = append(st.Links, linkStatusOf(link))

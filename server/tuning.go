@@ -1,12 +1,9 @@
 package server
 
 import (
-	"cmp"
 	"errors"
 	"time"
 )
-
-const logMemoryDefault = 160 << 20
 
 // Tuning holds the fields of [Config] that [Server.Tune] can change. They have the same meanings and defaults. The limits
 // and timeouts of the Raft core change with [Server.Configure].
@@ -25,7 +22,7 @@ func (c *Config) Tuning() Tuning {
 }
 
 // Tuning returns the values in effect, with defaults filled in.
-func (s *Server) Tuning() Tuning { return *s.tuning.Load() }
+func (s *Server) Tuning() Tuning { return *s.tuning.load() }
 
 // Tune replaces this replica's [Tuning] while it runs, unless t is invalid. The change is not persisted. If it changes the
 // cluster version that this replica allows, the replica reconnects to its peers to tell them, and commands that are being
@@ -34,11 +31,10 @@ func (s *Server) Tune(t Tuning) error {
 	if err := t.check(); err != nil {
 		return err
 	}
-	t.SnapshotBytes = cmp.Or(t.SnapshotBytes, 64<<20)
-	t.LogMemoryBytes = cmp.Or(t.LogMemoryBytes, max(logMemoryDefault, min(t.SnapshotBytes, 1<<60)/2*5))
-	old := s.tuning.Swap(&t)
-	if old != nil && old.ClusterVersionMax != t.ClusterVersionMax &&
-		(s.Version().Cluster < s.versions.supported || s.Version().Revision < s.versions.revision.Supported) {
+
+	old := s.tuning.replace(t)
+	if old.ClusterVersionMax != t.ClusterVersionMax &&
+		(s.versions.current().Cluster < s.versions.supported || s.versions.current().Revision < s.versions.revision.Supported) {
 		s.peers.Reconnect()
 	}
 	return nil

@@ -76,7 +76,7 @@ func TestOneMemberDefersTheClusterVersion(t *testing.T) {
 		holder := l.start(3, supporting(4), held)
 		want("after the upgrade", 2)
 		for _, s := range []*Server{holder, l.servers[2], l.servers[1]} {
-			for s.leadership.Load().leader != s.config.ID {
+			for s.published.leadership().leader != s.config.ID {
 				_, _ = s.SubmitTransfer(l.within(time.Second), s.config.ID)
 			}
 			want("under another leader", 2)

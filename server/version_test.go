@@ -40,7 +40,7 @@ func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
 		late := l.start(4, foundedBy(), oldBuild)
 		l.change(l.servers[1], confchange.AddLearner, 4)
 		wantContains(t, refusalFrom(l.t, l.servers[1], 4), "supports only 1; upgrade it")
-		if !late.empty.Load() {
+		if !late.published.isEmpty() {
 			t.Error("an old build has received entries")
 		}
 	})
@@ -54,7 +54,7 @@ func TestNothingIsSentToAnOutdatedPeer(t *testing.T) {
 		l.start(2)
 		old := l.start(3, oldBuild)
 		l.submit(old, incrementN)
-		for l.servers[1].leadership.Load().leader != 1 {
+		for l.servers[1].published.leadership().leader != 1 {
 			_, _ = old.SubmitTransfer(l.within(time.Second), 1)
 		}
 		time.Sleep(time.Second)
@@ -146,7 +146,7 @@ func TestOldBuildRefusesNewerData(t *testing.T) {
 func TestVersionLimitBindsBuildsThatDoNotKnowIt(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
-		s := peerHandler{l.start(1, func(c *Config) { c.ClusterVersionMax = 1 })}
+		s := l.start(1, func(c *Config) { c.ClusterVersionMax = 1 }).handler
 		announced := func() uint32 {
 			var old struct{ Supported uint32 }
 			_, text := s.Greet(2)

@@ -22,7 +22,7 @@ import (
 
 // A stranger is a program at a replica's peer port that is no member: a port scanner, a misdirected client, or a broken
 // build. It must be turned away, and have no effect. It writes the peer protocol by itself, from the description in
-// server/internal/transport and server/admission.go.
+// server/internal/transport and server/handshaker.go.
 type stranger struct {
 	*rand.Rand
 	id, to  core.ReplicaID

@@ -12,16 +12,40 @@ import (
 // therefore promotes a learner on its own once it has waited for promotionElections election timeouts.
 const promotionElections = 4
 
+// memberChanges passes membership changes to the replica, and promotes the learners that others would block.
+type memberChanges struct {
+	*raftState
+
+	published *published
+	addresses *addressBook
+	pending   *pending
+
+	promotion promotion
+}
+
 // promotion is a learner that has caught up, and since when it has been waiting for others.
 type promotion struct {
 	id    core.ReplicaID
 	since time.Duration
 }
 
+// change starts a change, unless its addresses are invalid.
+func (m *memberChanges) change(r *request) {
+	if c := m.replica.Core().Configuration(); m.replica.Leader() == m.id {
+		if err := m.addresses.checkChange(&c, &r.change); err != nil {
+			committed := committedConfiguration(m.replica.Core())
+			r.done(Result{Reply: committed.Append(nil)}, err)
+			return
+		}
+	}
+	r.change.AnyOrder = true
+	m.replica.Change(m.pending.wait(r), r.change)
+}
+
 // maybePromote promotes a learner that has waited long enough. Planned removals must take effect together with their
 // replacements, so at least that many promotions stay in the plan.
-func (l *loop) maybePromote() {
-	c := &l.s.membership.Load().latest
+func (m *memberChanges) maybePromote() {
+	c := &m.published.membership().latest
 	surplus, ready := 0, core.ReplicaID(0)
 	for _, op := range c.Planned {
 		if op.Kind == confchange.Promote {
@@ -30,22 +54,22 @@ func (l *loop) maybePromote() {
 			surplus--
 		}
 	}
-	if self := l.s.config.ID; surplus > 0 && l.replica.Leader() == self && c.Promotes(self) {
+	if self := m.id; surplus > 0 && m.replica.Leader() == self && c.Promotes(self) {
 		ready = self // a learner that is to be promoted can win an election, and then has nothing to catch up with
 	} else if surplus > 0 {
-		l.replica.Core().Peers(func(p *progress.Progress) {
+		m.replica.Core().Peers(func(p *progress.Progress) {
 			if ready == 0 && c.Promotes(p.ID) && p.CatchUp.Done {
 				ready = p.ID
 			}
 		})
 	}
-	if ready != l.promotion.id {
-		l.promotion = promotion{ready, l.now}
+	if ready != m.promotion.id {
+		m.promotion = promotion{ready, m.now}
 	}
-	if ready == 0 || l.now-l.promotion.since < promotionElections*l.electionTimeout() {
+	if ready == 0 || m.now-m.promotion.since < promotionElections*m.electionTimeout() {
 		return
 	}
-	l.promotion.since += l.electionTimeout() // when to retry after a refusal
+	m.promotion.since += m.electionTimeout() // when to retry after a refusal
 	change := core.Change{Operations: []core.Operation{{Kind: confchange.PromoteNow, ID: ready}}, AnyOrder: true}
-	l.replica.Change(l.wait(&request{kind: requestChange, done: func(Result, error) {}}), change)
+	m.replica.Change(m.pending.wait(&request{kind: requestChange, done: func(Result, error) {}}), change)
 }

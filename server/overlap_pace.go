@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 )
 
 // Between distant replicas, a read does not wait until the ReadIndex round before it has ended; see
@@ -20,46 +21,59 @@ const (
 	overlapIntervalMin = 100 * time.Microsecond
 )
 
-// overlapPace decides when the next overlapping round, or request of a follower, begins.
+// overlapPace decides when the next overlapping round, or request of a follower, begins. It also estimates the
+// round trip for admission.
 type overlapPace struct {
+	*raftState
+	seat *serverenv.Seat
+
+	admission *admission
+	senders   *senders
+
 	last time.Duration // when the latest began
 	due  time.Duration // when the loop must wake for the next, or zero
 
-	// trip is the result of confirmationTime. It is valid while loop.ticked is below tripUntil.
+	// trip is the result of confirmationTime. It is valid while ticked is below tripUntil.
 	trip      time.Duration
 	tripUntil int64
 }
 
 // maybeOverlapReads begins a round for the reads that wait, or sets the time for it.
-func (l *loop) maybeOverlapReads() {
-	p := &l.overlap
+func (p *overlapPace) maybeOverlapReads() {
 	p.due = 0
-	if !l.replica.Core().CanOverlapReads() {
+	if !p.replica.Core().CanOverlapReads() {
 		return
 	}
-	l.updateTrip()
+	p.updateTrip()
 	if !p.distant() {
 		return
 	}
 
-	if due := p.last + max(p.trip/overlapRounds, overlapIntervalMin); l.now < due {
+	if due := p.last + max(p.trip/overlapRounds, overlapIntervalMin); p.now < due {
 		p.due = due
 		return
 	}
 	// If the host has no round to spare, only another input makes the loop ask again. Timers would cost what this saves.
-	if l.s.seat.TakeReadRound() {
-		p.last = l.now
-		l.replica.OverlapReads()
+	if p.seat.TakeReadRound() {
+		p.last = p.now
+		p.replica.OverlapReads()
 	}
 }
 
+// deadline returns when maybeOverlapReads next has work, if that is before latest.
+func (p *overlapPace) deadline(latest time.Duration) time.Duration {
+	if p.due == 0 {
+		return latest
+	}
+	return min(latest, p.due)
+}
+
 // updateTrip estimates the round trip, at most once per tick.
-func (l *loop) updateTrip() {
-	p := &l.overlap
-	if l.ticked >= p.tripUntil {
-		p.trip = l.confirmationTime()
-		p.tripUntil = l.ticked + 1
-		l.s.meter.SetRoundTrip(p.trip)
+func (p *overlapPace) updateTrip() {
+	if p.ticked >= p.tripUntil {
+		p.trip = p.confirmationTime()
+		p.tripUntil = p.ticked + 1
+		p.admission.noteRoundTrip(p.trip)
 	}
 }
 
@@ -68,12 +82,12 @@ func (p *overlapPace) distant() bool { return p.trip >= overlapTripMin }
 // confirmationTime estimates how long the network takes to confirm a read: a round trip to a quorum, and at a follower
 // also one to the leader. A follower takes its own distance from a quorum for the leader's. The result is zero if the
 // replicas are near, or their distance is unknown.
-func (l *loop) confirmationTime() time.Duration {
-	members := l.replica.Core().Configuration()
+func (p *overlapPace) confirmationTime() time.Duration {
+	members := p.replica.Core().Configuration()
 	// Reached finds the greatest value, so this counts down from the maximum. Zero stands for an unknown distance.
 	nearness := members.Joint().Reached(func(id core.ReplicaID) uint64 {
-		distance := l.distance(id)
-		if distance == 0 && id != l.s.config.ID {
+		distance := p.senders.distance(id)
+		if distance == 0 && id != p.id {
 			return 0
 		}
 		return uint64(math.MaxInt64 - distance)
@@ -83,19 +97,9 @@ func (l *loop) confirmationTime() time.Duration {
 		toQuorum = math.MaxInt64 - time.Duration(nearness)
 	}
 
-	toLeader := l.distance(l.replica.Leader())
+	toLeader := p.senders.distance(p.replica.Leader())
 	if max(toLeader, toQuorum) < overlapTripMin {
 		return 0
 	}
 	return toLeader + toQuorum
-}
-
-// distance returns the round trip to a peer, or zero if it is unknown. It opens no link.
-func (l *loop) distance(id core.ReplicaID) time.Duration {
-	for _, k := range l.links {
-		if k.Peer() == id {
-			return k.Distance()
-		}
-	}
-	return 0
 }

@@ -6,22 +6,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// runTask runs a task on the state machine until stop returns true.
-func (s *Server) runTask(t *replica.Task, stop func() bool) {
+// runGuarded runs a task on the state machine until stop returns true.
+func (m *machine) runGuarded(t *replica.Task, stop func() bool) {
 	returned := false
 	defer func() {
 		if !returned { // the process is about to end
-			s.config.env.Log.Flush()
+			m.log.Flush()
 		}
 	}()
-	defer s.namePanic(t, &returned)
-	t.RunUntil(s.config.Machine, stop)
+	defer m.namePanic(t, &returned)
+	t.RunUntil(m.state, stop)
 	returned = true
 }
 
 // namePanic, when deferred, adds the entry to a panic in Apply. The panic continues, because the state may be half
 // changed. The runtime still prints the original value and stack.
-func (s *Server) namePanic(t *replica.Task, returned *bool) {
+func (m *machine) namePanic(t *replica.Task, returned *bool) {
 	if *returned || t.Kind != replica.TaskApply {
 		return
 	}
@@ -29,17 +29,17 @@ func (s *Server) namePanic(t *replica.Task, returned *bool) {
 	if cause == nil { // runtime.Goexit
 		return
 	}
-	entries := t.Applying(s.config.Machine)
+	entries := t.Applying(m.state)
 	first := &entries[0]
 	where := fmt.Sprintf("entry %d (term %d, %d bytes)", first.Index, first.Term, len(first.Data))
 	if len(entries) > 1 {
 		where = fmt.Sprintf("one of the entries %d to %d", first.Index, entries[len(entries)-1].Index)
 	}
-	if m, ok := s.config.Machine.(interface{ Executing() string }); ok { // a service knows its commands' names
-		where = m.Executing() + " of " + where
+	if named, ok := m.state.(interface{ Executing() string }); ok { // a service knows its commands' names
+		where = named.Executing() + " of " + where
 	}
-	s.logger.Error("the state machine has panicked", "in", where, "panic", cause)
+	m.logger.Error("the state machine has panicked", "in", where, "panic", cause)
 	panic(fmt.Sprintf("server: the state machine of replica %d panicked in %s: %v. The entry is committed, so every "+
 		"start applies it again; deploy a build that can apply it (see docs/state-checks-and-upgrades.md)",
-		s.config.ID, where, cause))
+		m.id, where, cause))
 }

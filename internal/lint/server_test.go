@@ -1,0 +1,215 @@
+package lint
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// These tests keep package server divided as ARCHITECTURE.md describes it.
+
+// serverFiles returns the files of package server by name, without its tests.
+func serverFiles(t *testing.T) map[string]*ast.File {
+	t.Helper()
+	names, err := filepath.Glob("server/*.go")
+	if err != nil || len(names) == 0 {
+		t.Fatalf("cannot list package server: %v", err)
+	}
+
+	files := map[string]*ast.File{}
+	for _, name := range names {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		files[name], err = parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return files
+}
+
+// fieldTypes returns the names of the types that occur in the fields of the structs below n, such as "inbox" or
+// "datadir.Dir".
+func fieldTypes(n ast.Node) map[string]bool {
+	names := map[string]bool{}
+	var note func(ast.Node) bool
+	note = func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.Field: // its name is not a type
+			ast.Inspect(n.Type, note)
+			return false
+		case *ast.SelectorExpr:
+			names[types.ExprString(n)] = true
+			return false
+		case *ast.Ident:
+			names[n.Name] = true
+		}
+		return true
+	}
+	for n := range ast.Preorder(n) {
+		if s, ok := n.(*ast.StructType); ok {
+			ast.Inspect(s, note)
+		}
+	}
+	return names
+}
+
+// receiverOf returns the name of the type that a declaration is a method of, or "".
+func receiverOf(d ast.Decl) string {
+	f, ok := d.(*ast.FuncDecl)
+	if !ok || f.Recv == nil {
+		return ""
+	}
+	return strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")
+}
+
+// A serverPart is a row of the table of parts.
+type serverPart struct {
+	name   string
+	uses   []string
+	onLoop bool
+}
+
+// serverParts returns the rows of the table in the section on package server, in order.
+func serverParts(t *testing.T) (parts []serverPart) {
+	t.Helper()
+	text, err := os.ReadFile("ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "\n## Inside `server`\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+
+	quoted := regexp.MustCompile("`([^`]+)`")
+	onLoop := false
+	for line := range strings.Lines(section) {
+		if strings.HasPrefix(line, "| **") {
+			onLoop = strings.Contains(line, "On the loop")
+		}
+		if !strings.HasPrefix(line, "| `") {
+			continue
+		}
+
+		cells := strings.Split(line, "|")
+		p := serverPart{name: quoted.FindStringSubmatch(cells[1])[1], onLoop: onLoop}
+		for _, used := range quoted.FindAllStringSubmatch(cells[3], -1) {
+			p.uses = append(p.uses, used[1])
+		}
+		parts = append(parts, p)
+	}
+	if len(parts) == 0 {
+		t.Fatal("ARCHITECTURE.md has no table of the parts of package server")
+	}
+	return parts
+}
+
+func TestServerHasOnlyTheCallsOfTheAPI(t *testing.T) {
+	for name, file := range serverFiles(t) {
+		if fieldTypes(file)["Server"] {
+			t.Errorf("%s: a struct holds a Server; give it only the parts that it needs", name)
+		}
+		for _, d := range file.Decls {
+			if receiverOf(d) == "Server" && !d.(*ast.FuncDecl).Name.IsExported() {
+				t.Errorf("%s: Server.%s is not part of the API; move it to the part that owns its state", name, d.(*ast.FuncDecl).Name)
+			}
+		}
+	}
+}
+
+func TestServerPartsUseWhatTheirTableSays(t *testing.T) {
+	fields := map[string]map[string]bool{}
+	for _, file := range serverFiles(t) {
+		for n := range ast.Preorder(file) {
+			if declared, ok := n.(*ast.TypeSpec); ok {
+				fields[declared.Name.Name] = fieldTypes(declared)
+			}
+		}
+	}
+
+	parts := serverParts(t)
+	for i, p := range parts {
+		if fields[p.name] == nil && !strings.Contains(p.name, ".") {
+			t.Errorf("ARCHITECTURE.md lists %s, which package server does not declare", p.name)
+		}
+
+		var uses []string
+		for j, other := range parts {
+			// The table says these two things once, in words.
+			implied := (p.onLoop && other.name == "raftState") || (p.name == "loop" && other.onLoop)
+			switch {
+			case !fields[p.name][other.name]:
+			case j >= i:
+				t.Errorf("%s uses %s, which is not above it in ARCHITECTURE.md; pass in the value, or return a result", p.name, other.name)
+			case !implied:
+				uses = append(uses, other.name)
+			}
+		}
+		if !slices.Equal(uses, p.uses) {
+			t.Errorf("%s uses %v, but ARCHITECTURE.md says %v", p.name, uses, p.uses)
+		}
+		delete(fields, p.name)
+	}
+
+	// These only combine parts, or belong to the one part that they refer to.
+	for _, name := range []string{"Server", "peerHandler", "opened", "auditedStorage", "revocable"} {
+		delete(fields, name)
+	}
+	for name, held := range fields {
+		if i := slices.IndexFunc(parts, func(p serverPart) bool { return held[p.name] }); i >= 0 {
+			t.Errorf("%s uses the part %s; add it to the table in ARCHITECTURE.md", name, parts[i].name)
+		}
+	}
+}
+
+func TestAServerFileHasMethodsOfOnePart(t *testing.T) {
+	isPart := map[string]bool{"Server": true}
+	for _, p := range serverParts(t) {
+		isPart[p.name] = true
+	}
+
+	for name, file := range serverFiles(t) {
+		receivers := map[string]bool{}
+		for _, d := range file.Decls {
+			if r := receiverOf(d); isPart[r] {
+				receivers[r] = true
+			}
+		}
+		if len(receivers) > 1 {
+			t.Errorf("%s declares methods on %v; give each its own file", name, slices.Sorted(maps.Keys(receivers)))
+		}
+	}
+}
+
+// The table has the publisher on the loop, so this makes the loop the only writer.
+func TestOnlyThePublisherWritesWhatIsPublished(t *testing.T) {
+	files := serverFiles(t)
+	isField := map[string]bool{}
+	for n := range ast.Preorder(files[filepath.Join("server", "published.go")]) {
+		if declared, ok := n.(*ast.TypeSpec); ok && declared.Name.Name == "published" {
+			for _, f := range declared.Type.(*ast.StructType).Fields.List {
+				for _, id := range f.Names {
+					isField[id.Name] = true
+				}
+			}
+		}
+	}
+
+	throughAPart := regexp.MustCompile(`\bpublishe[dr]$`)
+	for name, file := range files {
+		for n := range ast.Preorder(file) {
+			e, ok := n.(*ast.SelectorExpr)
+			if ok && isField[e.Sel.Name] && throughAPart.MatchString(types.ExprString(e.X)) {
+				t.Errorf("%s: %s is a field of published; use a method of that or of publisher", name, types.ExprString(e))
+			}
+		}
+	}
+}

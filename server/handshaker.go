@@ -1,0 +1,232 @@
+package server
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"net"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+)
+
+// handshaker decides what this replica tells its peers, which of them it admits, and what it concludes from their
+// answers. It is the half of transport.Handler that concerns connections, and the transport's goroutines call it.
+type handshaker struct {
+	id           core.ReplicaID
+	cluster      core.ClusterID
+	tick         time.Duration
+	process      uint64 // random
+	founders     uint32 // see transport.Hello
+	announcement string // see serverenv.Env
+	seat         *serverenv.Seat
+	logger       *slog.Logger
+	dir          *datadir.Dir
+	storage      datadir.Storage
+
+	published    *published
+	observers    *observers
+	tuning       *tuner
+	versions     *versions
+	addresses    *addressBook
+	founding     *founding
+	auditor      *auditor // or nil
+	supersession *supersession
+}
+
+type introduction = intro.Text
+
+func (k *handshaker) introduction(to core.ReplicaID) *introduction {
+	members := k.published.membership()
+	identity := k.dir.Identity()
+	lives := maps.Clone(identity.Met)
+	maps.DeleteFunc(lives, func(id core.ReplicaID, _ string) bool { return id != to && !members.has(id) })
+	leader := k.published.leadership().leader
+	return &introduction{
+		Build:        buildinfo.Version(),
+		Supported:    k.versions.supported,
+		Required:     k.versions.required.Load(),
+		Empty:        k.published.isEmpty(),
+		Lives:        lives,
+		Recovery:     identity.Recovery,
+		Tick:         k.tick,
+		VersionMax:   k.tuning.load().ClusterVersionMax,
+		Revision:     k.versions.revision.Offer(),
+		Founders:     identity.Founders,
+		Announcement: k.announcement,
+		Moves:        k.addresses.moves(k.id),
+		Leader:       leader,
+		LeaderAt:     peerAddress(members.latest.Member(leader).Address),
+	}
+}
+
+// Greet implements transport.Handler.
+func (k *handshaker) Greet(to core.ReplicaID) (transport.Hello, []byte) {
+	life, boot := k.storage.Identity()
+	ours := k.introduction(to)
+	ours.Capable = ours.Supported
+	ours.Supported = k.announcedVersion()
+	text, _ := json.Marshal(ours) // its types cannot fail
+	return transport.Hello{Cluster: k.cluster, From: k.id, Boot: boot, Process: k.process, Life: life,
+		Founders: k.founders}, text
+}
+
+// announcedVersion returns what older builds take for this one's highest version.
+func (k *handshaker) announcedVersion() uint32 {
+	return k.versions.announced(k.tuning.load().ClusterVersionMax)
+}
+
+// Check implements transport.Handler.
+func (k *handshaker) Check(h *transport.Hello, c net.Conn) transport.Refusal {
+	switch {
+	case h.Cluster != k.cluster:
+		return transport.RefusedCluster
+	case h.From == k.id:
+		return transport.RefusedSelf
+	case h.To != k.id:
+		return transport.RefusedTo
+	case k.otherFounders(h), k.mistakenFounder(h):
+		return transport.RefusedFounders
+	case !k.certified(c, h.From):
+		return transport.RefusedCertificate
+	case k.removed(h.From):
+		return transport.RefusedRemoved
+	case k.dir.Contradicts(h.From, h.Life):
+		return transport.RefusedLife
+	case h.Protocol < transport.ProtocolIntroduced && (k.versions.required.Load() > 1 || k.versions.revision.Required() > 0):
+		return transport.RefusedVersion
+	}
+	// An unknown peer is admitted, because it may be a new member. Only the directory IDs of known members are
+	// recorded, so that other peers cannot fill the identity file.
+	if k.published.membership().has(h.From) {
+		switch same, err := k.dir.RecordPeer(h.From, h.Life); {
+		case err != nil:
+			k.logger.ErrorContext(cause.FileNotWritten.Context(), "cannot write the identity file", "error", err)
+			return transport.RefusedIdentity
+		case !same:
+			return transport.RefusedLife
+		}
+	}
+	return 0
+}
+
+// Admit implements transport.Handler. Both sides reach the same verdict on the introductions.
+func (k *handshaker) Admit(h *transport.Handshake) (b transport.Build, err error) {
+	peer := h.Hello.From
+	theirs, err := intro.Of(h)
+	if err != nil {
+		return b, err
+	}
+	if what := k.introduction(peer).Conflict(theirs); what != "" {
+		return b, &HelloError{Peer: peer, What: what}
+	}
+	k.versions.noteRequiredByPeer(theirs.Required)
+	switch adopted, err := k.dir.Follow(theirs.Recovery); {
+	case errors.Is(err, datadir.ErrRival):
+		return b, &HelloError{Peer: peer, What: err.Error()}
+	case err != nil:
+		return b, err
+	case adopted && !k.published.isEmpty():
+		k.logger.Warn("this replica follows a recovery from the loss of quorum, and discards any later entries of the old "+
+			"history, even committed ones", "peer", peer, "after", theirs.Recovery.After,
+			"committed", uint64(k.published.commit()))
+	}
+	if err := k.dir.LearnPeers(theirs.Lives, transport.LinksMax); err != nil {
+		k.logger.Warn("cannot record the data directories that a peer knows", "peer", peer, "error", err)
+	}
+	k.learnFounders(h.Hello, theirs)
+	k.addresses.learn(peer, k.id, theirs.Moves, k.published.membership())
+	k.addresses.learnLeader(theirs.Leader, theirs.LeaderAt, k.published.membership())
+	return transport.Build{
+		Name:         theirs.Build,
+		Supported:    theirs.Supported,
+		VersionMax:   theirs.VersionMax,
+		Announcement: theirs.Announcement,
+		Revision:     theirs.Revision.Supported,
+		Underrates:   theirs.Capable == 0 && k.announcedVersion() < k.versions.supported,
+	}, nil
+}
+
+// Addresses implements transport.Handler.
+func (k *handshaker) Addresses(peer core.ReplicaID, configured string) []string {
+	return k.addresses.candidates(peer, configured)
+}
+
+// Standing implements transport.Handler.
+func (k *handshaker) Standing(peer core.ReplicaID, b *transport.Build) (outdated, removed bool) {
+	return b.Supported < k.versions.required.Load() || b.Revision < k.versions.revision.Required(), k.removed(peer)
+}
+
+// Report implements transport.Handler.
+func (k *handshaker) Report(e transport.Event) {
+	switch e.Kind {
+	case transport.Heard:
+		k.reportRefusal(e.Handshake.Hello)
+		if theirs, err := intro.Of(e.Handshake); err == nil { // otherwise Admit fails
+			k.checkOwnLife(e.Handshake.Hello, theirs, e.Handshake.Conn, e.Handshake.Expected)
+		}
+	case transport.Refused:
+		k.checkOwnLife(e.Handshake.Hello, &introduction{Empty: true}, e.Handshake.Conn, true)
+	case transport.Malformed:
+		if a := k.auditor; a != nil {
+			a.Malformed(e.Peer, e.Err)
+		}
+	case transport.Welcomed:
+		k.founding.welcomedBy(e.Peer)
+	case transport.Tried:
+		k.founding.tried(e.Peer)
+	case transport.Connected:
+		k.observers.emit(Event{Kind: EventConnected, Replica: e.Peer})
+	case transport.Disconnected:
+		k.observers.emit(Event{Kind: EventDisconnected, Replica: e.Peer})
+	}
+}
+
+// reportRefusal tells the host, if there is one, of a peer's hello that suggests that this replica is obsolete.
+func (k *handshaker) reportRefusal(theirs *transport.Hello) {
+	switch {
+	case k.seat == nil || theirs.Kind != transport.Refuse:
+	case theirs.Reason == transport.RefusedRemoved:
+		k.seat.Retired.Store(true)
+	case theirs.Reason == transport.RefusedCluster:
+		k.seat.Doubted.Store(true)
+	case theirs.Reason == transport.RefusedProcess:
+		k.seat.Outdated.Store(true)
+	}
+}
+
+func (k *handshaker) otherFounders(h *transport.Hello) bool {
+	return foundersDiffer(h.Founders, k.founders)
+}
+
+// removed reports whether id has left the cluster permanently. Only a committed configuration proves that: a later one
+// may still be truncated, and the replica that it removes may be needed for the quorum that does so.
+func (k *handshaker) removed(id core.ReplicaID) bool {
+	return k.published.membership().retired(id)
+}
+
+// certified reports whether the peer's certificate names the address of the member that it claims to be. Without TLS,
+// or without a known address, there is nothing to check.
+func (k *handshaker) certified(c net.Conn, id core.ReplicaID) bool {
+	secure, ok := c.(interface{ ConnectionState() tls.ConnectionState })
+	if !ok {
+		return true
+	}
+	shown := secure.ConnectionState().PeerCertificates
+	names := func(address string) bool {
+		peers, _ := SplitAddress(address)
+		host, _, err := net.SplitHostPort(peers)
+		return err != nil || len(shown) == 0 || shown[0].VerifyHostname(host) == nil
+	}
+	m := k.published.membership()
+	given := k.addresses.givenFor(id) // an address that the peer itself announces proves nothing
+	return names(m.address(id)) || (m.committed.Has(id) && names(m.committed.Member(id).Address)) || (given != "" && names(given))
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+)
+
+// This file has what a handshake shows about this replica's own data directory and its founders; see founding.go.
+
+// checkOwnLife stops this replica if a handshake shows that it has lost its data, or would found a cluster beside a
+// running one of the same name. expected says that the dialer has found the replica that it was looking for.
+func (k *handshaker) checkOwnLife(theirs *transport.Hello, told *introduction, c net.Conn, expected bool) {
+	// Unrelated clusters may share a name. One that reaches this replica by mistake must not stop it once it has data.
+	unrelated := !k.published.isEmpty() && (!expected || k.otherFounders(theirs))
+	if unrelated || !k.credible(theirs, c) {
+		return
+	}
+	refused := transport.Refusal(0)
+	if theirs.Kind == transport.Refuse {
+		refused = theirs.Reason
+	}
+	life, _ := k.storage.Identity()
+	known := told.Lives[k.id]
+	switch empty := k.published.isEmpty(); {
+	case refused == transport.RefusedLife || (known != "" && known != datadir.LifeText(life)):
+		k.supersession.supersede("", fmt.Sprintf("replica %d knows replica %d with another data directory, so this one "+
+			"has lost its data and votes. %s", theirs.From, k.id, datadir.ReplaceAdvice))
+	case empty && refused == transport.RefusedRemoved:
+		k.supersession.supersede(cause.IDRetired, fmt.Sprintf("replica %d reports that id %d was used before or removed. "+
+			"Join the cluster under a new id", theirs.From, k.id))
+	case empty && !told.Empty && (k.otherFounders(theirs) || foundersDiffer(told.Founders, k.founders)):
+		k.supersession.supersede("", fmt.Sprintf("replica %d belongs to a running cluster of this name with other founding "+
+			"members, as after a restore or a change to the list of members. Start this replica on an empty directory and "+
+			"join that cluster instead of founding one", theirs.From))
+	}
+}
+
+// foundersDiffer compares two hashes of founders, of which zero means unknown.
+func foundersDiffer(a, b uint32) bool { return a != 0 && b != 0 && a != b }
+
+// learnFounders lets a replica that has joined record the founders, from an admitted peer that has data.
+func (k *handshaker) learnFounders(h *transport.Hello, theirs *introduction) {
+	founders := cmp.Or(h.Founders, theirs.Founders)
+	credible := k.published.isEmpty() || (k.dir.Identity().Founders == 0 && k.published.membership().has(h.From))
+	if k.founders != 0 || founders == 0 || theirs.Empty || !credible {
+		return
+	}
+	if err := k.dir.Update(func(i *datadir.Identity) { i.Founders = founders }); err != nil {
+		k.logger.Warn("cannot record the cluster's founders", "error", err)
+	}
+}
+
+// mistakenFounder reports whether a replica that has joined must refuse a peer as the founders would. Otherwise it would
+// record the peer's directory, and might give it entries, although the peer must start again with an empty one. What the
+// replica has only heard never shuts out a peer that the cluster has met.
+func (k *handshaker) mistakenFounder(h *transport.Hello) bool {
+	identity := k.dir.Identity()
+	return !k.published.isEmpty() && identity.Met[h.From] == "" && foundersDiffer(h.Founders, identity.Founders)
+}
+
+// credible reports whether a peer's claim may stop this replica. A peer that this replica refuses as removed or wiped
+// is not credible: a stale process must not bring down a healthy cluster.
+func (k *handshaker) credible(theirs *transport.Hello, c net.Conn) bool {
+	return theirs.Cluster == k.cluster && theirs.From != k.id && k.certified(c, theirs.From) &&
+		!k.dir.Contradicts(theirs.From, theirs.Life) && (k.published.isEmpty() || !k.removed(theirs.From))
+}

@@ -1,0 +1,35 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// A follower's log time continues from the last entry that it has received, so after a restart or a delayed entry it
+// lags. Keys expire by the leader's clock, which therefore accompanies heartbeats (transport.FrameClock).
+
+// leaderClock is a reading of a leader's log time.
+type leaderClock struct {
+	leader   core.ReplicaID
+	term     core.Term
+	ticks    uint64
+	received time.Time
+}
+
+// leaderTime holds the latest reading of a leader's clock. Any goroutine may use it.
+type leaderTime struct {
+	published *published
+
+	reading atomic.Pointer[leaderClock]
+}
+
+func (t *leaderTime) handleClock(from core.ReplicaID, term core.Term, ticks uint64) {
+	if term >= t.published.leadership().term {
+		t.reading.Store(&leaderClock{from, term, ticks, time.Now()})
+	}
+}
+
+// latest returns the latest reading, or nil.
+func (t *leaderTime) latest() *leaderClock { return t.reading.Load() }

@@ -1,0 +1,51 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// lifetime holds the signals by which a replica stops, and the goroutines that [Server.Close] waits for. The signals
+// come in the order of their fields. A replica that fails closes done first, and the others wait for Close.
+type lifetime struct {
+	closed chan struct{} // closed by Close: no more requests
+	done   chan struct{} // closed when the loop has exited
+	err    error         // why it exited; valid once done is closed
+
+	context context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup // all goroutines but the loop's and the transport's
+}
+
+func newLifetime() *lifetime {
+	t := &lifetime{closed: make(chan struct{}), done: make(chan struct{})}
+	t.context, t.cancel = context.WithCancel(context.Background())
+	return t
+}
+
+// end announces that the loop has exited. err is nil after a normal Close.
+func (t *lifetime) end(err error) {
+	t.err = err
+	close(t.done)
+}
+
+// isClosed reports whether c is closed. c must be a channel that is never sent on.
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// sleep returns after d, or when ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}

@@ -1,0 +1,53 @@
+package server
+
+import "time"
+
+// This file has the loop's side of the turn: when it iterates, and when it sleeps.
+
+// run is the loop's own goroutine. It holds the first turn and the last; see inbox.
+func (l *loop) run() {
+	l.begin()
+	l.timer = time.NewTimer(0)
+	defer l.timer.Stop()
+	for l.iterate() {
+		if l.rest() {
+			l.awaitTurn()
+		}
+		l.batcher.yieldToProposers()
+	}
+	l.shutdown()
+}
+
+// awaitTurn returns when the loop's goroutine holds the turn. Another goroutine may handle its nudges.
+func (l *loop) awaitTurn() {
+	for closed := l.lifetime.closed; ; l.inbox.nudge() {
+		select {
+		case <-l.inbox.wake:
+			return
+		case <-l.timer.C:
+		case <-closed:
+			closed = nil
+		}
+	}
+}
+
+// rest gives up the turn, unless there is more work. The caller must not use the loop after it has returned true.
+func (l *loop) rest() bool {
+	now := l.ticker.clock.now()
+	// A timer that fires early costs only an iteration, which is less than moving it every time.
+	if at := l.deadline(); at < l.timerAt || l.timerAt == 0 {
+		l.timerAt = at
+		l.timer.Reset(at - now)
+	}
+	l.timings.noteRest(now)
+	return l.inbox.release(l, l.batcher.gathers(), l.batcher.proposalsMax() == 0)
+}
+
+// deadline returns when the loop next has work without any input.
+func (l *loop) deadline() time.Duration {
+	tick := l.ticker.nextTick()
+	if l.founded {
+		tick = l.ticker.deadline()
+	}
+	return l.senders.postponedDeadline(l.overlap.deadline(tick))
+}

@@ -1,0 +1,232 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
+	"github.com/seaworthy-raft/seaworthy/server/internal/logspace"
+	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
+	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
+)
+
+// opener opens the data directory, and creates the replica from its content. It is used only by Start.
+type opener struct {
+	config    *Config
+	logger    *slog.Logger
+	shortages *shortage.Tracker
+
+	lifetime  *lifetime
+	tuning    *tuner
+	versions  *versions
+	addresses *addressBook
+	auditor   *auditor // or nil
+
+	opened
+}
+
+// opened is the result of an opener. No part keeps it.
+type opened struct {
+	dir      *datadir.Dir
+	files    *shortage.Dir // wraps the files of the log
+	storage  datadir.Storage
+	recorder *recorder.Recorder // or nil
+	replica  *replica.Replica
+
+	options    replica.Options // with which the replica has started
+	markers    bool            // most snapshots have no data; see replica.Persistent
+	stateBytes uint64          // of a Sized state machine that has resumed from its own disk
+	founders   uint32          // see transport.Hello
+	diverged   core.Index      // the checkpoint at which a quarantine began that still lasts, or zero
+	moving     bool            // Config.Address is not in the membership yet
+}
+
+// open creates the replica from the content of the data directory. After an error, call abandon.
+func (o *opener) open(host replica.Host) (err error) {
+	c := o.config
+	o.dir, err = datadir.Open(c.Dir, o.claim())
+	if err != nil {
+		return err
+	}
+	isNew, identity := o.dir.IsNew(), o.dir.Identity()
+	o.versions.require(identity.Version)
+	o.versions.revision.Require(identity.Revision)
+	o.files = &shortage.Dir{Dir: o.dir.Files(), Shortages: o.shortages,
+		Closed: o.lifetime.closed, ErrClosed: ErrClosed}
+	storage := &datadir.StorageOptions{Files: o.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
+		Journal: c.env.Journal, Logger: o.logger}
+	options, err := o.resume(isNew) // no snapshot interval: package logspace decides
+	if err != nil {
+		return err
+	}
+	if err := o.dir.CheckState(c.Machine, options.Applied); err != nil {
+		return datadir.RefuseDamaged(err)
+	}
+	if identity.Fork != nil {
+		machine := &datadir.Machine{State: c.Machine, Options: options, Tick: c.Tick, Check: o.versions.checkState,
+			History: newHistory()}
+		options.Applied, err = o.dir.Fork(storage, machine)
+		if err != nil {
+			return refuseData(o.dir, err, core.EntryID{})
+		}
+		options.Resume(c.Machine)
+	}
+	if options.Applied.Index > 0 {
+		if err := o.noteResumed(); err != nil {
+			return err
+		}
+	}
+	options.Fetches = true
+	storage.LoadBytes = logspace.LoadBytes(spaceSettings(c.ID, o.tuning.load(), c.env.Seat, o.markers, &c.Limits))
+	o.storage, err = o.dir.Storage(storage)
+	if err != nil {
+		return datadir.RefuseDamaged(err)
+	}
+	if a := o.auditor; a != nil {
+		o.storage = auditedStorage{o.storage, a}
+		options.Recorder, _ = a.Observer.(replica.Recorder) // an observer may follow the core's inputs
+	}
+	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
+		Jitter: rand.Uint32(), Limits: c.Limits, ExtendedResponses: true}
+	if c.Record != "" {
+		o.recorder = recorder.New(c.Record, o.logger)
+		options.Recorder = o.recorder
+	}
+	// The mark holds even if the comparison is off: only a repair ends the quarantine then.
+	o.diverged = o.dir.Diverged()
+	if o.diverged != 0 {
+		c.Logger.Error(stoppedMessage, "replica", c.ID, "index", o.diverged)
+	}
+	options.CheckpointTicks = checkpointTicks(c)
+	options.HostReadsChunks = true
+	o.replica, err = replica.New(config, options, o.storage, host)
+	if err != nil {
+		return refuseData(o.dir, err, core.EntryID{})
+	}
+	if err := o.dir.ClearForeign(); err != nil {
+		return err
+	}
+	o.options = options
+	founders := o.storage.Founding()
+	o.founders = intro.Founders(&founders)
+	if isNew {
+		// Either update marks the directory as used. If the log is missing later, the replica has lost its votes.
+		if c.env.Seat != nil && c.env.Seat.Moved {
+			o.moving = true
+			return o.announceMove()
+		}
+		return o.dir.Update(func(i *datadir.Identity) { i.Address = c.Address })
+	}
+	members := o.replica.Core().Configuration()
+	moved, err := o.noteOwnAddress(&members)
+	if err != nil {
+		return err
+	}
+	o.moving = moved
+	membercheck.ReportOverridden(o.logger, core.Member{ID: c.ID, Address: c.Address}, c.Founding, &members, moved)
+	return nil
+}
+
+// abandon closes what a failed open has left open.
+func (o *opener) abandon() {
+	if o.storage != nil {
+		_ = o.storage.Close()
+	}
+	if o.dir != nil {
+		_ = o.dir.Close()
+	}
+}
+
+// claim returns the settings that the data directory must agree with.
+func (o *opener) claim() datadir.Claim {
+	c := o.config
+	claim := datadir.Claim{Cluster: c.Cluster, ID: c.ID, Tick: c.Tick, Supported: o.versions.supported,
+		Revision:    o.versions.revision.Supported,
+		SnapshotDir: c.SnapshotDir, Founders: c.founding().Voters, IfNew: membercheck.Founders(c.Founding, o.addresses.dialsTCP)}
+	if c.ForbidFounding && len(c.Founding) > 0 {
+		claim.IfNew = fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a "+
+			"new cluster, allow it once. If replica %d has run before, it has lost its data. %s",
+			ErrDirectory, c.Dir, c.ID, datadir.ReplaceAdvice)
+	}
+	return claim
+}
+
+// resume returns the options with which the replica continues from the state machine's own disk, if it has one.
+func (o *opener) resume(isNew bool) (options replica.Options, err error) {
+	c := o.config
+	options.Resume(c.Machine)
+	options.SnapshotData = c.RetainSnapshots > 0
+	o.markers = options.Persistent && !options.SnapshotData
+	if isNew && options.Applied.Index > 0 {
+		return options, fmt.Errorf("%w: %s holds no replica, but the state machine has applied entry %v. If the directory has "+
+			"lost replica.json or its log, put them back. For a new replica, remove the state machine's files too",
+			ErrDirectory, c.Dir, options.Applied)
+	}
+	if err := replica.Failure(c.Machine); err != nil && options.Persistent {
+		return options, fmt.Errorf("server: the state machine has failed: %w", err)
+	}
+	return options, nil
+}
+
+// noteResumed publishes what no task will, because the state machine already has its state.
+func (o *opener) noteResumed() error {
+	o.versions.noteState()
+	if v := o.versions.current(); v.Cluster > v.Supported {
+		return fmt.Errorf("%w: the state machine is at cluster version %d, and this build supports only %d; upgrade it",
+			ErrDirectory, v.Cluster, v.Supported)
+	}
+	if sized, ok := o.config.Machine.(Sized); ok {
+		o.stateBytes = sized.StateBytes()
+	}
+	return nil
+}
+
+// noteOwnAddress compares Config.Address with that of the previous start, and reports whether the replica has moved.
+// An unchanged setting never overrides the membership, which an operator may have updated.
+func (o *opener) noteOwnAddress(members *core.Configuration) (moved bool, err error) {
+	own, before := o.config.Address, o.dir.Identity().Address
+	if founders := o.storage.Founding(); before == "" {
+		before = founders.Member(o.config.ID).Address
+	}
+	switch {
+	case own == "" || own == before:
+		return false, nil
+	case address.IsWildcard(peerAddress(own)),
+		membercheck.Address(core.Member{ID: o.config.ID, Address: own}, nil, o.addresses.dialsTCP) != nil:
+		o.logger.Warn("ignoring this replica's new address, which others cannot dial", "address", own)
+		return false, nil
+	}
+	if check := o.config.env.CheckMove; check != nil {
+		if err := check(members); err != nil {
+			o.logger.Error("ignoring this replica's new address; correct it and restart", "address", own, "error", err)
+			return false, nil
+		}
+	}
+	return true, o.announceMove()
+}
+
+// announceMove has the introductions carry this replica's address, until the membership has it.
+func (o *opener) announceMove() error {
+	o.addresses.announceOwn(o.config.ID, o.config.Address)
+	// The move may be committed just before a crash. If the replica then returns to its old address, that is a move too.
+	return o.dir.Update(func(i *datadir.Identity) { i.Address = addressUnsettled })
+}
+
+// addressUnsettled is Identity.Address during a move. It equals no Config.Address that a replica can move to.
+const addressUnsettled = "\x00"
+
+// refuseData adds the remedy to an error about the data, and marks the directory if its state is foreign; see
+// datadir.Dir.MarkForeign for at.
+func refuseData(dir *datadir.Dir, err error, at core.EntryID) error {
+	if errors.Is(err, replica.ErrForeignState) {
+		return errors.Join(datadir.RefuseDamaged(err), dir.MarkForeign(at))
+	}
+	return datadir.RefuseDamaged(err)
+}

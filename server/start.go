@@ -1,0 +1,236 @@
+package server
+
+import (
+	"math/rand/v2"
+	"path/filepath"
+
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+)
+
+// This file connects the parts of a server. It is the only one that sees them all; see ARCHITECTURE.md.
+
+// Start opens the data directory and starts a replica. It returns once the log has been read; the replica connects to
+// its peers and catches up in the background. To wait for that, call [Server.Barrier] until it succeeds; it returns
+// [ErrNotLeader] while no leader is known. Call [Server.Shutdown] or [Server.Close] to stop the replica.
+//
+// An error that matches [ErrDirectory] is permanent.
+func Start(c Config) (_ *Server, err error) {
+	if err := c.Check(); err != nil {
+		return nil, err
+	}
+
+	s := newServer(c)
+
+	// The replica needs its host when it is opened, but makes no call until the first iteration.
+	l := &loop{seat: c.env.Seat, logger: s.logger, peers: s.peers, lifetime: s.lifetime, inbox: &s.inbox, auditor: s.auditor}
+	if s.auditor != nil {
+		s.auditor.Overlooked = l.overlooked
+	}
+	o := &opener{config: &s.config, logger: s.logger, shortages: &s.shortages, lifetime: s.lifetime, tuning: &s.tuning,
+		versions: &s.versions, addresses: &s.addresses, auditor: s.auditor}
+	if err := o.open(l); err != nil {
+		s.config.closeListener()
+		o.abandon()
+		s.ownLog.Flush()
+		return nil, err
+	}
+	data := &o.opened
+	s.dir = data.dir
+	s.storage = data.storage
+	s.recorder = data.recorder
+	_, boot := s.storage.Identity()
+	s.dir.NoteStarted(boot, s.logger)
+
+	connectWorkers(s, data)
+	connectCallers(s, data)
+	connectLoop(s, l, data)
+	connectPeers(s, l, data)
+	launch(s, l, data)
+	return s, nil
+}
+
+// newServer returns a server with the parts that need no files.
+func newServer(c Config) *Server {
+	dialsTCP := c.Dial == nil
+	c.setDefaults()
+	c.env.System = system.At(c.Dir)
+	ownLog := new(logqueue.Queue)
+	c.Logger = ownLog.Wrap(c.Logger)
+	c.env.Log = logqueue.Of(c.Logger)
+
+	s := &Server{config: c, logger: c.Logger.With("replica", c.ID), ownLog: ownLog, process: rand.Uint64(),
+		lifetime: newLifetime()}
+	uptime := startClock(c.env.System)
+	s.published = &published{started: uptime.start}
+	s.shortages.Logger = s.logger
+	s.measures.log = c.env.Log
+	s.tuning.replace(c.Tuning())
+	s.addresses.init(c.Founding, dialsTCP)
+	s.auditor = newAuditor(c.env.Audit)
+	s.admission = &admission{id: c.ID, waitingBytesMax: c.Limits.UnappliedBytes, published: s.published}
+	s.inbox.seat = c.env.Seat
+	s.inbox.auditor = s.auditor
+	s.inbox.init(c.Limits.UnappliedBytes)
+
+	s.handler = new(peerHandler) // the transport makes no call until it has addresses; see connectPeers
+	s.peers = transport.New(s.lifetime.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: uptime.read,
+		Tick: c.Tick, Seat: c.env.Seat, DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
+		PublicError: helloErrorOf}, s.handler)
+	s.versions.init(c.Machine)
+	return s
+}
+
+// connectWorkers creates the parts that carry out the loop's writes and tasks.
+func connectWorkers(s *Server, data *opened) {
+	c := &s.config
+
+	s.disk = &disk{tick: c.Tick, markers: data.markers, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
+		dir: s.dir, storage: s.storage, lifetime: s.lifetime, versions: &s.versions, inbox: &s.inbox}
+	s.disk.queue.init()
+
+	s.machine = &machine{id: c.ID, state: c.Machine, seat: c.env.Seat, logger: s.logger, log: c.env.Log,
+		measures: &s.measures, dir: s.dir, lifetime: s.lifetime, versions: &s.versions, auditor: s.auditor,
+		admission: s.admission, inbox: &s.inbox}
+	s.machine.applied = max(data.replica.Core().Status().Applied, data.replica.Ahead())
+	s.machine.stateBytes.Store(data.stateBytes)
+	s.machine.queue.init()
+}
+
+// connectCallers creates the parts that send requests to the loop, or only read what it publishes.
+func connectCallers(s *Server, data *opened) {
+	c := &s.config
+
+	s.caller = &caller{auditor: s.auditor, admission: s.admission, inbox: &s.inbox}
+	s.forwarder = &forwarder{id: c.ID, tick: c.Tick, electionTicks: c.ElectionTicks, heartbeatTicks: c.HeartbeatTicks,
+		inFlightBytesMax: c.Limits.UnappliedBytes, peers: s.peers, lifetime: s.lifetime, published: s.published,
+		addresses: &s.addresses, admission: s.admission, caller: s.caller}
+	s.snapshotter = &snapshotter{logger: s.logger, storage: s.storage, lifetime: s.lifetime, published: s.published,
+		inbox: &s.inbox, caller: s.caller, verifying: make(chan struct{}, 1)}
+	s.backups = &backups{cluster: c.Cluster, tick: c.Tick, path: filepath.Join(c.snapshotDir(), backupsName),
+		markers: data.markers, logger: s.logger, dir: s.dir, storage: s.storage, lifetime: s.lifetime, tuning: &s.tuning,
+		readers: &s.readers, snapshotter: s.snapshotter}
+	s.backups.init()
+	s.mover = &mover{id: c.ID, address: c.Address, logger: s.logger, dir: s.dir, lifetime: s.lifetime,
+		published: s.published, caller: s.caller, forwarder: s.forwarder}
+	s.mover.moving.Store(data.moving)
+	s.builds = &builds{id: c.ID, dir: s.dir, peers: s.peers, published: s.published, tuning: &s.tuning, versions: &s.versions}
+}
+
+// connectLoop creates the parts that run on the loop.
+func connectLoop(s *Server, l *loop, data *opened) {
+	c, seat := &s.config, s.config.env.Seat
+	raft := &raftState{id: c.ID, tick: c.Tick, startElectionTicks: c.ElectionTicks, replica: data.replica}
+	publisher := newPublisher(s.published, s.admission)
+
+	l.raftState = raft
+	l.recorder = s.recorder
+	l.versions = &s.versions
+	l.disk = s.disk
+	l.backups = s.backups
+	l.founding = new(founding)
+	l.supersession = &supersession{logger: s.logger, dir: s.dir, inbox: &s.inbox, marked: make(chan struct{})}
+	l.finisher = &finisher{id: c.ID, resumed: data.options, logger: s.logger, ownLog: s.ownLog, dir: s.dir,
+		lifetime: s.lifetime, supersession: l.supersession}
+	l.publisher = publisher
+
+	// The replica's inputs and outputs.
+	l.pending = new(pending)
+	l.senders = &senders{raftState: raft, peers: s.peers, chunks: transport.NewChunkSource(s.storage, s.snapshotter.chunkFailed)}
+	l.outputs = &outputs{raftState: raft, disk: s.disk, machine: s.machine}
+	l.ticker = &ticker{raftState: raft, peers: s.peers, senders: l.senders}
+	l.timings = &timings{raftState: raft, measures: &s.measures}
+
+	// The comparison of states.
+	l.quarantine = &quarantine{raftState: raft, logger: s.logger, dir: s.dir, lifetime: s.lifetime}
+	l.quarantine.init(data.diverged)
+	l.comparison = &comparison{raftState: raft, logger: s.logger, measures: &s.measures, observers: &s.observers,
+		versions: &s.versions, inbox: &s.inbox, publisher: publisher, senders: l.senders, outputs: l.outputs,
+		quarantine: l.quarantine}
+	l.comparison.init(c, data.diverged)
+	l.repairer = &repairer{raftState: raft, lastAttempt: s.process, lifetime: s.lifetime, published: s.published,
+		inbox: &s.inbox, senders: l.senders, outputs: l.outputs, quarantine: l.quarantine, comparison: l.comparison}
+	s.comparison = l.comparison
+	s.repairer = l.repairer
+
+	// The space of the log.
+	l.space = &space{raftState: raft, markers: data.markers, seat: seat, logger: s.logger, shortages: &s.shortages,
+		lifetime: s.lifetime, published: s.published, tuning: &s.tuning, readers: &s.readers, disk: s.disk,
+		machine: s.machine, outputs: l.outputs}
+	l.fetches = &fetches{raftState: raft, logger: s.logger, space: l.space}
+	l.saves = &saves{raftState: raft, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
+		quarantine: l.quarantine, space: l.space}
+	l.refusals = &refusals{raftState: raft, logger: s.logger, publisher: publisher, space: l.space}
+	l.logLimit = &logLimit{raftState: raft, space: l.space, refusals: l.refusals}
+
+	// Requests.
+	l.batcher = &batcher{raftState: raft, admission: s.admission, inbox: &s.inbox, ticker: l.ticker}
+	l.reads = &reads{raftState: raft, leaseDriftPPM: c.LeaseDriftPPM, seat: seat, peers: s.peers, published: s.published,
+		leaderTime: &leaderTime{published: s.published}, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
+		quarantine: l.quarantine}
+	l.overlap = &overlapPace{raftState: raft, seat: seat, admission: s.admission, senders: l.senders}
+	l.changes = &memberChanges{raftState: raft, published: s.published, addresses: &s.addresses, pending: l.pending}
+	l.upgrader = &upgrader{raftState: raft, logger: s.logger, versions: &s.versions, builds: s.builds, pending: l.pending}
+
+	// Monitoring.
+	l.lags = &lags{raftState: raft, logger: s.logger, publisher: publisher}
+	l.health = &health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: s.disk,
+		machine: s.machine, publisher: publisher, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
+		quarantine: l.quarantine, space: l.space}
+	l.reporter = &reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
+		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: s.disk, backups: s.backups,
+		publisher: publisher, quarantine: l.quarantine}
+}
+
+// connectPeers creates the parts that the transport calls.
+func connectPeers(s *Server, l *loop, data *opened) {
+	c := &s.config
+
+	s.handler.handshaker = &handshaker{id: c.ID, cluster: c.Cluster, tick: c.Tick, process: s.process, founders: data.founders,
+		announcement: c.env.Announcement, seat: c.env.Seat, logger: s.logger, dir: s.dir, storage: s.storage,
+		published: s.published, observers: &s.observers, tuning: &s.tuning, versions: &s.versions, addresses: &s.addresses,
+		founding: l.founding, auditor: s.auditor, supersession: l.supersession}
+	s.handler.receiver = &receiver{inbox: &s.inbox, leaderTime: l.reads.leaderTime, comparison: l.comparison,
+		repairer: l.repairer}
+}
+
+// launch publishes the replica's first state, and starts the goroutines.
+func launch(s *Server, l *loop, data *opened) {
+	c, seat := &s.config, s.config.env.Seat
+
+	l.reporter.begin()
+	if s.published.isEmpty() {
+		l.founding.begin(c.ID, new(data.replica.Core().Configuration()))
+	}
+	l.reporter.noteMembers() // the transport dials from here on
+	l.space.begin(s.storage.Usage())
+	data.files.Started.Store(true)
+	l.ticker.start(c.env.System, seat)
+	registerBudgets(c.env.Audit, s.machine, &s.inbox, s.admission, s.peers)
+
+	running := &s.lifetime.running
+	running.Go(s.disk.run)
+	running.Go(s.machine.run)
+	s.peers.Start()
+	if s.recorder != nil {
+		s.recorder.Open()
+		running.Go(s.recorder.Run)
+	}
+	if data.moving {
+		running.Go(s.mover.move)
+	}
+	if seat != nil {
+		seat.Replica = &hosted{id: c.ID, dir: s.dir, storage: s.storage, Transport: s.peers, published: s.published}
+	}
+	go l.run()
+}
+
+// registerBudgets lets a simulation check that an idle replica holds no memory for requests.
+func registerBudgets(trail *audit.Trail, m *machine, in *inbox, a *admission, peers *transport.Transport) {
+	trail.Register("stale reads", m.holdsReads)
+	trail.Register("the inbox", in.holdsRequests)
+	trail.Register("the window of commands", a.inUse)
+	trail.Register("forwarded requests", peers.Forwarding)
+}

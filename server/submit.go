@@ -1,0 +1,46 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// Additional errors of Submit, SubmitChange and SubmitTransfer. In both cases the request had no effect.
+var (
+	// ErrCannotForward means that the leader runs a build that accepts no forwarded requests. The error also wraps a
+	// *RefusedError with the leader's address.
+	ErrCannotForward = errors.New("server: the leader's build accepts no forwarded requests")
+	// ErrRemoved means that this replica is no longer a member, and knows no leader.
+	ErrRemoved = errors.New("server: this replica was removed from the cluster")
+)
+
+// Submit replicates a command from any replica, and returns the reply of the leader's state machine. A follower
+// forwards the command to the leader. While there is no leader, Submit waits for one. The command is copied.
+//
+// The command is applied at most once. If the leader fails before it answers, Submit sends the command to the next
+// leader only after the log has proved that the first copy will never be committed.
+//
+// If the error is [ErrUnknown], the command may still be applied. After any other error it never will be. In
+// particular, Submit returns [ErrNotLeader] if ctx is done while it waits for a leader, and [ErrBusy] under overload, as
+// [Server.Propose] does.
+func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
+	return s.forwarder.submit(ctx, request{kind: requestPropose, data: command})
+}
+
+// SubmitChange is like [Server.Change], but works on any replica and has the errors of [Server.Submit]. If the leader
+// has accepted or refused the change, SubmitChange also returns the leader's committed configuration; otherwise the
+// configuration is zero.
+func (s *Server) SubmitChange(ctx context.Context, change core.Change) (core.Configuration, error) {
+	change.Operations = slices.Clone(change.Operations)
+	return s.forwarder.submitChange(ctx, change)
+}
+
+// SubmitTransfer is like [Server.Transfer], but works on any replica and has the errors of [Server.Submit]. It returns
+// the new leader.
+func (s *Server) SubmitTransfer(ctx context.Context, target core.ReplicaID) (core.ReplicaID, error) {
+	r, err := s.forwarder.submit(ctx, request{kind: requestTransfer, target: target})
+	return r.Leader, err
+}

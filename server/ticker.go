@@ -1,0 +1,66 @@
+package server
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/patience"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+)
+
+// ticker owns the loop's clock, and turns its time into the replica's ticks. It also widens the election timeout under
+// overload; see package patience.
+type ticker struct {
+	*raftState
+	peers *transport.Transport
+
+	senders *senders
+
+	clock    clock
+	patience patience.Estimator
+}
+
+// start starts the clock. The groups of a host tick together.
+func (t *ticker) start(on system.System, seat *serverenv.Seat) {
+	t.clock = startClock(on)
+	t.clock.start = seat.Align(t.clock.start, t.tick)
+}
+
+// beginIteration sets the time of an iteration.
+func (t *ticker) beginIteration() { t.now = t.clock.now() }
+
+// skipTicks drops the ticks that are due.
+func (t *ticker) skipTicks() { t.ticked = int64(t.now / t.tick) }
+
+// deliverTicks delivers the ticks that are due. They precede all other inputs: a process that was paused must not rely
+// on a lease that has expired meanwhile.
+func (t *ticker) deliverTicks() {
+	t.now = t.clock.now()
+	if int64(t.now/t.tick) <= t.ticked {
+		return
+	}
+	t.clock.wake()
+	t.now = t.clock.now()
+	due := max(int64(t.now/t.tick)-t.ticked, 0)
+	t.ticked += due
+	ticks := uint32(min(due, 1<<30))
+	t.peers.SetElectionTicks(t.replica.Settings().ElectionTicks)
+	t.replica.SetPatience(t.patience.Update(t.replica, ticks, t.senders.roundTrip))
+	t.replica.Tick(ticks, rand.Uint32(), t.replica.WantJitter())
+}
+
+// catchUp is like deliverTicks, but notices a suspension of the machine even if no tick seems due.
+func (t *ticker) catchUp() {
+	t.clock.wake()
+	t.deliverTicks()
+}
+
+// nextTick returns when the next tick is due.
+func (t *ticker) nextTick() time.Duration { return time.Duration(t.ticked+1) * t.tick }
+
+// deadline returns when the replica next needs a tick.
+func (t *ticker) deadline() time.Duration {
+	return time.Duration(t.ticked+int64(patience.Deadline(t.replica))) * t.tick
+}

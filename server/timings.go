@@ -1,0 +1,66 @@
+package server
+
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// timings measures elections, commits and the loop's busy time, for [Measures].
+type timings struct {
+	*raftState
+	measures *Measures
+
+	restedAt    time.Duration // the end of the previous iteration
+	idle        time.Duration // in total
+	lastContact time.Duration // with a leader, before this iteration
+	leaderTerm  core.Term     // of that leader
+	inFlight    proposalBatches
+}
+
+// proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
+type proposalBatches []proposalBatch
+
+// proposalBatch describes the commands accepted in one iteration.
+type proposalBatch struct {
+	last  core.Index // the index of the last one
+	count int
+	since time.Duration
+}
+
+// noteRest is called when the loop may become idle, and noteWork when the next iteration begins.
+func (t *timings) noteRest(at time.Duration) { t.restedAt = at }
+
+func (t *timings) noteWork() { t.idle += t.now - t.restedAt }
+
+// noteProposed is called when the log has accepted count commands, up to the index last.
+func (t *timings) noteProposed(last core.Index, count int) {
+	t.inFlight = append(t.inFlight, proposalBatch{last, count, t.now})
+}
+
+// sinceContact returns the time since the last contact with a leader before this iteration.
+func (t *timings) sinceContact() time.Duration { return t.now - t.lastContact }
+
+// measure updates the measures after an iteration.
+func (t *timings) measure(before, now *core.Status) {
+	m := t.measures
+	if now.Leader != 0 && now.Term != t.leaderTerm {
+		t.leaderTerm = now.Term
+		m.Elections.Add(t.now-t.lastContact, 1)
+	}
+	t.lastContact = max(t.lastContact, t.leaderMessage)
+	if now.Role == core.RoleLeader {
+		t.lastContact = t.now
+	}
+	if now.Role != core.RoleLeader || now.Term != before.Term {
+		t.inFlight = t.inFlight[:0]
+	}
+	done := 0
+	for ; done < len(t.inFlight) && t.inFlight[done].last <= now.Commit; done++ {
+		m.Commits.Add(t.now-t.inFlight[done].since, t.inFlight[done].count)
+	}
+	if done > 0 {
+		t.inFlight = t.inFlight[:copy(t.inFlight, t.inFlight[done:])]
+	}
+	m.busy.Store(int64(t.now - t.idle))
+}

@@ -1,0 +1,113 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/revision"
+)
+
+// A build must never apply an upgrade entry that it does not understand. Three rules ensure that:
+//
+//   - The leader proposes an upgrade only while every member is connected and has announced support for it.
+//   - A replica that appends the entry raises versions.required before it sends anything, and from then on sends
+//     nothing to a peer that supports less. That covers a member that is rolled back, or added, in the meantime.
+//   - It records the version in its identity file before it writes the entry, so an older build refuses the directory.
+
+// versions holds the cluster versions and revisions that this replica supports, has applied, and requires of its peers.
+// Any goroutine may read it.
+type versions struct {
+	machine   replica.Versioned // nil: the version is always 1
+	supported uint32
+	required  atomic.Uint32 // of peers, and of builds that open the data directory
+	heard     atomic.Uint32 // what peers have required of this replica
+	applied   atomic.Pointer[Version]
+	revision  revision.Gate
+}
+
+func (v *versions) init(machine replica.StateMachine) {
+	v.supported = 1
+	v.machine, _ = machine.(replica.Versioned)
+	if v.machine != nil {
+		_, v.supported = v.machine.Versions()
+	}
+	revised, _ := machine.(revision.Machine)
+	v.revision.Init(revised)
+	v.required.Store(1)
+	v.applied.Store(&Version{Cluster: 1, Supported: v.supported})
+}
+
+// current returns the versions as of the last applied entry. The caller must not modify them.
+func (v *versions) current() *Version { return v.applied.Load() }
+
+func (v *versions) require(version uint32) {
+	for old := v.required.Load(); old < version && !v.required.CompareAndSwap(old, version); {
+		old = v.required.Load()
+	}
+}
+
+// noteEntries looks for upgrades among entries that are being appended to the log.
+func (v *versions) noteEntries(entries []core.Entry) {
+	v.revision.NoteEntries(entries)
+	if v.required.Load() == v.supported {
+		return
+	}
+	for i := range entries {
+		if e := &entries[i]; e.Kind == core.EntryCommand {
+			if version := v.machine.UpgradeVersion(e.Data); version <= v.supported {
+				v.require(version)
+			}
+		}
+	}
+}
+
+// noteState publishes the state machine's versions. Only its owner may call it.
+func (v *versions) noteState() {
+	if v.machine == nil {
+		return
+	}
+	now := Version{Supported: v.supported, Revision: v.revision.NoteState()}
+	now.Cluster, _ = v.machine.Versions()
+	now.History, now.Epoch = v.machine.History()
+	if now != *v.applied.Load() {
+		v.require(now.Cluster) // a snapshot brings a version without its entry
+		changed := now
+		v.applied.Store(&changed)
+	}
+}
+
+// checkState returns an error if the state has a version that this build does not support. Only a backup can cause
+// that, because it comes without an identity file.
+func (v *versions) checkState() error {
+	if v.machine == nil {
+		return nil
+	}
+	if current, _ := v.machine.Versions(); current > v.supported {
+		return fmt.Errorf("%w: the backup needs cluster version %d, and this build supports only %d; start this "+
+			"directory with a newer build", ErrDirectory, current, v.supported)
+	}
+	return nil
+}
+
+// allowedVersion applies Config.ClusterVersionMax to the highest version of a build.
+func allowedVersion(supported, limit uint32) uint32 { return min(supported, cmp.Or(limit, supported)) }
+
+// announced returns what older builds take for this one's highest version, given Config.ClusterVersionMax. It is never
+// below a version that the cluster is known to have reached, or they would refuse this replica.
+func (v *versions) announced(limit uint32) uint32 {
+	return max(allowedVersion(v.supported, limit), v.required.Load(), v.heard.Load())
+}
+
+// noteRequiredByPeer records the version that a peer requires of this replica.
+func (v *versions) noteRequiredByPeer(version uint32) {
+	if version > v.heard.Load() {
+		v.heard.Store(version)
+	}
+}
+
+// newHistory returns an even ID. Commit 3456f39 drew odd ones, by which package service recognizes its clusters.
+func newHistory() uint64 { return rand.Uint64()&^1 | 2 }
