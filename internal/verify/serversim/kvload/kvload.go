@@ -92,7 +92,7 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	}
 	l.readInherited(h)
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
-		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests()} {
+		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests(), (*user).redisResendable} {
 		l.startUser(ctx, h, run, l.world.Pause)
 	}
 	if l.world.Plan.Dense {

@@ -45,7 +45,11 @@ func (l *workload) Writers(p *serversim.Process) []serversim.Writer {
 
 	overRedis := func(ctx context.Context, bytes int) (uint64, error) {
 		w := u.newPaddedWrite(bytes, key)
-		reply := u.CallAt(ctx, p.Slot, "SET", key, w.value)
+		send := u.CallAt
+		if u.Random.IntN(2) == 0 {
+			send = u.PipelineAt
+		}
+		reply := send(ctx, p.Slot, "SET", key, w.value)
 		if reply == respclient.Lost {
 			u.finish(w, refused, serversim.Unanswered)
 		} else {

@@ -32,7 +32,11 @@ func (l *workload) Writers(p *serversim.Process) []serversim.Writer {
 	}
 
 	overRedis := func(ctx context.Context, argument string) answer {
-		reply := u.CallAt(ctx, p.Slot, "CALL", "append", argument)
+		send := u.CallAt
+		if u.Random.IntN(2) == 0 {
+			send = u.PipelineAt
+		}
+		reply := send(ctx, p.Slot, "CALL", "append", argument)
 		if reply == lost {
 			return unanswered
 		}

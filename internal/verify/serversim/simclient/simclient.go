@@ -130,10 +130,35 @@ func (c *Client) Send(ctx context.Context, slot int, method, path, body string, 
 // CallAt sends a Redis command to a slot, and waits for the reply until the deadline of ctx. It keeps the connection, so a
 // client that uses it must always name the same slot.
 func (c *Client) CallAt(ctx context.Context, slot int, words ...string) string {
+	c.aimAt(ctx, slot)
+	return c.Redis.Call(words...)
+}
+
+// pipelineGapMax bounds the time between the two parts of a pipeline. It is well below the pause that ends a pipeline.
+const pipelineGapMax = 20 * time.Millisecond
+
+// PipelineAt is like CallAt, but sends a PING after the command, as a second part of the same pipeline. It returns the reply
+// to the command, or respclient.Lost if either reply is missing: go-redis and redis-py then send both again.
+func (c *Client) PipelineAt(ctx context.Context, slot int, words ...string) string {
+	c.aimAt(ctx, slot)
+	if !c.Redis.Connected() && c.Redis.Connect() != nil {
+		return respclient.Lost
+	}
+
+	c.Redis.Exchange(respclient.Append(nil, words...), 0) // the next exchange reports a failure
+	time.Sleep(time.Duration(c.Random.Int64N(int64(pipelineGapMax))))
+	replies := c.Redis.Exchange(respclient.Append(nil, "PING"), 2)
+	if replies[1] == respclient.Lost {
+		return respclient.Lost
+	}
+	return replies[0]
+}
+
+// aimAt makes the Redis connection use a slot, and the deadline of ctx.
+func (c *Client) aimAt(ctx context.Context, slot int) {
 	deadline, _ := ctx.Deadline()
 	c.Redis.Timeout = func() time.Duration { return time.Until(deadline) }
 	c.Redis.Dial = func() (net.Conn, error) { return c.cluster.DialRedis(ctx, slot) }
-	return c.Redis.Call(words...)
 }
 
 // Disconnect closes the client's connections.
