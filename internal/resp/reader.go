@@ -1,5 +1,6 @@
 // Package resp implements the server side of the Redis protocol. It parses commands, including inline ones, and writes
-// replies in RESP2 or RESP3. Its protocol errors are those of redis-server 7.0, word for word.
+// replies in RESP2 or RESP3. Its protocol errors are those of redis-server 7.0, word for word. A [Guard] finds the end of a
+// pipeline, where that keeps clients from applying one twice.
 package resp
 
 import (

@@ -5,10 +5,6 @@ import (
 	"time"
 )
 
-// DrainPause is how long a connection waits for the rest of a pipeline in a graceful stop. A client such as go-redis resends
-// a whole pipeline if one reply is missing, so a connection is closed only between two pipelines, as far as that shows.
-const DrainPause = 250 * time.Millisecond
-
 const (
 	// lingerSilence is how long a client must have sent nothing before its connection is closed.
 	lingerSilence = time.Second

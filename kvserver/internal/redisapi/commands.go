@@ -60,6 +60,7 @@ const (
 	flagScript                             // runs a script
 	flagInScript                           // a script may call it, although it is implemented by do
 	flagCounts                             // replies with the number of its keys that exist, and deletes them if it writes
+	flagState                              // changes the state of the connection, so it also runs while the guard refuses commands
 )
 
 // commandTable returns all commands by name, each with fresh counters.
@@ -213,12 +214,15 @@ func isHTTP(name []byte) bool {
 func (c *clientConn) run(call *invocation) {
 	begin, began := len(c.out.Bytes), time.Now()
 	defer func() {
+		c.guard.Note(begin)
 		c.server.metrics.note(call, outcomeOf(c.out.Bytes[begin:]))
 		c.server.metrics.took(call.kind(), time.Since(began), 1)
 	}()
 	switch {
 	case call.refused != "":
 		c.out.Error(call.refused)
+	case c.guard.Refusal() != "" && call.flags&flagState == 0:
+		c.out.Error(c.guard.Refusal())
 	case c.txn != nil && (call.do == nil || call.flags&flagScript != 0):
 		c.runInTxn(call)
 	case call.do != nil:

@@ -40,6 +40,7 @@ type clientConn struct {
 	conn   net.Conn
 	in     *resp.Reader
 	out    resp.Reply
+	guard  *resp.Guard
 	share  node.Share // for out
 	id     int64
 
@@ -47,7 +48,7 @@ type clientConn struct {
 	token         string // the admin token, if it has authenticated with one
 	name          string
 	library       [2]string // its name and version
-	hasDeadline   bool      // a read deadline is set
+	deadline      time.Time // for reading, or zero
 	arrived       bool      // a command has arrived since the deadline was set
 	reserved      int       // bytes taken from the server's budget, for a long command
 	closing       bool      // close after sending the replies
@@ -81,6 +82,7 @@ type clientConn struct {
 func newClientConn(r *Server, conn net.Conn) *clientConn {
 	c := &clientConn{server: r, conn: conn, in: resp.NewReader(conn, argsMax, commandBytesMax), id: r.ids.Add(1),
 		share: r.service.NewShare()}
+	c.guard = resp.NewGuard(conn, c.in, &c.out)
 	c.setAuthenticated(!r.service.NeedsToken())
 	c.unread.drained.L = &c.unread
 	c.stalled = time.AfterFunc(time.Hour, c.takeOver)
@@ -138,6 +140,9 @@ func (c *clientConn) serve() {
 				continue
 			}
 		}
+		if c.closing {
+			c.guard.End()
+		}
 		if gone, ok := c.flush(); gone {
 			return
 		} else if !ok || c.closing || !c.fill() {
@@ -177,26 +182,20 @@ func (c *clientConn) discardTxn() {
 	c.queue, c.txn, c.watched = nil, nil, watchSet{}
 }
 
-// fill waits for more input. It returns false if the connection must be closed.
+// fill waits for more input, or until the guard has replies to send. It returns false if the connection must be closed.
 func (c *clientConn) fill() bool {
-	if begun := c.in.Buffered() > 0 || !c.authenticated; begun != c.hasDeadline || (begun && c.authenticated && c.arrived) {
-		var end time.Time
-		c.hasDeadline, c.arrived = begun, false
-		if begun {
-			end = time.Now().Add(ioTimeout)
-		}
-		_ = c.conn.SetReadDeadline(end)
+	switch {
+	case c.in.Buffered() == 0 && c.authenticated: // an idle connection stays open
+		c.deadline = time.Time{}
+	case c.deadline.IsZero() || (c.authenticated && c.arrived):
+		c.deadline = time.Now().Add(ioTimeout)
+		c.arrived = false
 	}
-	if c.server.closing.Load() { // if it is set later, Shutdown sets the deadline
-		if !c.in.Midway() {
-			return false
-		}
-		_ = c.conn.SetReadDeadline(time.Now().Add(node.DrainPause))
-	}
+
 	if cap(c.calls) > batchCallsMax/2 { // most clients send fewer at a time
 		c.calls, c.merged = nil, merged{}
 	}
-	if c.read() != nil {
+	if !c.guard.Await(c.deadline, c.read) {
 		return false
 	}
 	if more := c.in.Size() - bufferKept - c.reserved; more > 0 || c.reserved > 0 {
@@ -248,6 +247,7 @@ func (c *clientConn) releaseBuffer() {
 func (c *clientConn) flush() (gone, ok bool) {
 	answer := c.share.Detach()
 	defer answer.Release()
+	c.guard.Withhold()
 	out := c.out.Bytes
 	if len(out) == 0 {
 		return false, true

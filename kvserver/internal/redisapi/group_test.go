@@ -40,6 +40,8 @@ func holdGroup(t *testing.T, setup string) *heldGroup {
 	return h
 }
 
+func (h *heldGroup) dial() *testkit.RedisClient { return testkit.DialRedis(h.t, h.address) }
+
 // join sends a command, and returns when it is a member of the group.
 func (h *heldGroup) join(command string) *testkit.RedisClient {
 	members := func() int {

@@ -112,7 +112,9 @@ func (c *clientConn) runBatch() {
 	n, began := len(m.ends), time.Now()
 	r, err := &m.whole, error(nil)
 	m.whole = kv.Reply{Status: kv.StatusOK}
-	if len(m.Reads)+len(m.Writes) > 0 {
+	if refusal := c.guard.Refusal(); refusal != "" {
+		err = refusalError(refusal)
+	} else if len(m.Reads)+len(m.Writes) > 0 {
 		r, err = c.executeBatch(m)
 	}
 	if err == nil && r.Status == kv.StatusReplyTooLarge && n == 1 && c.retryLarge() {
@@ -127,6 +129,7 @@ func (c *clientConn) runBatch() {
 		for i := range n {
 			begin := len(c.out.Bytes)
 			c.out.Error(orElse(c.calls[i].refused, text))
+			c.guard.Note(begin)
 			c.calls[i].outcome = outcomeOf(c.out.Bytes[begin:])
 		}
 	} else {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -120,10 +121,10 @@ func (r *Server) drop(c *clientConn) {
 	r.mu.Unlock()
 }
 
-// Shutdown stops accepting clients, closes each connection once its commands are answered, and closes the rest when ctx
+// Shutdown stops accepting clients, closes each connection once its pipeline is answered, and closes the rest when ctx
 // is done.
 func (r *Server) Shutdown(ctx context.Context) error {
-	r.stopAccepting(func(c *clientConn) { _ = c.conn.SetReadDeadline(time.Now().Add(node.DrainPause)) })
+	r.stopAccepting(func(c *clientConn) { c.guard.Stop() })
 	done := make(chan struct{})
 	go func() {
 		r.running.Wait()
@@ -131,7 +132,14 @@ func (r *Server) Shutdown(ctx context.Context) error {
 	}()
 	select {
 	case <-done:
+		return r.Close()
 	case <-ctx.Done():
+	}
+
+	r.stopAccepting(func(c *clientConn) { c.guard.Release() })
+	select {
+	case <-done:
+	case <-time.After(resp.ReleaseTime):
 	}
 	return r.Close()
 }
@@ -158,9 +166,18 @@ func (r *Server) stopAccepting(interrupt func(*clientConn)) {
 	}
 }
 
+// refusalError is the reply with which the guard of a connection refuses a command.
+type refusalError string
+
+func (e refusalError) Error() string { return string(e) }
+
 // errorReply returns the Redis error for err. Some clients retry automatically after certain error codes, so those
 // codes must not be used if the command may have taken effect.
 func errorReply(err error) string {
+	if refusal, ok := errors.AsType[refusalError](err); ok {
+		return string(refusal)
+	}
+
 	e := node.ErrorOf(err)
 	switch status, _ := node.StatusOf(e); {
 	case e.Applied == "unknown":

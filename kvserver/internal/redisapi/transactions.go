@@ -13,22 +13,22 @@ import (
 // transactionCommands implement two kinds of transaction. MULTI queues commands and EXEC runs them atomically, as in
 // Redis. After BEGIN, as in SQL, each command is answered immediately, and the writes take effect at COMMIT.
 var transactionCommands = []command{
-	{name: "multi", arity: 1, flags: flagImmediate,
+	{name: "multi", arity: 1, flags: flagImmediate | flagState,
 		summary: "Start queuing commands for EXEC", do: (*clientConn).multi},
-	{name: "exec", arity: 1, flags: flagImmediate,
+	{name: "exec", arity: 1, flags: flagImmediate | flagState,
 		summary: "Execute the queued commands atomically", do: (*clientConn).exec},
-	{name: "discard", arity: 1, flags: flagImmediate,
+	{name: "discard", arity: 1, flags: flagImmediate | flagState,
 		summary: "Discard the queued commands", do: (*clientConn).discard},
-	{name: "watch", arity: -2, flags: flagImmediate, keys: allKeys,
+	{name: "watch", arity: -2, flags: flagImmediate | flagState, keys: allKeys,
 		summary: "Abort the next EXEC if one of these keys changes", do: (*clientConn).watch},
-	{name: "unwatch", arity: 1, summary: "Stop watching all keys", do: (*clientConn).unwatch},
-	{name: "begin", arity: 1, flags: flagNoMulti,
+	{name: "unwatch", arity: 1, flags: flagState, summary: "Stop watching all keys", do: (*clientConn).unwatch},
+	{name: "begin", arity: 1, flags: flagNoMulti | flagState,
 		summary: "Open a transaction, whose writes take effect with COMMIT", do: (*clientConn).beginTxn},
-	{name: "commit", arity: 1, flags: flagNoMulti,
+	{name: "commit", arity: 1, flags: flagNoMulti | flagState,
 		summary: "Commit the open transaction, unless a key that it has read has changed", do: (*clientConn).commitTxn},
-	{name: "rollback", arity: 1, flags: flagNoMulti,
+	{name: "rollback", arity: 1, flags: flagNoMulti | flagState,
 		summary: "Discard the open transaction", do: (*clientConn).rollbackTxn},
-	{name: "autocommit", arity: 2, flags: flagNoMulti,
+	{name: "autocommit", arity: 2, flags: flagNoMulti | flagState,
 		summary: "With OFF, a transaction is always open; ON commits it", do: (*clientConn).autocommit},
 }
 
@@ -92,6 +92,8 @@ func (c *clientConn) exec(_ [][]byte) {
 		c.out.Error("EXECABORT Transaction discarded because of previous errors.")
 	case watched.failed:
 		c.out.NullArray()
+	case c.guard.Refusal() != "":
+		c.out.Error(c.guard.Refusal())
 	case len(q.calls) == 0 && len(watched.conditions) == 0:
 		c.out.Array(0)
 	case len(watched.conditions) == 0 && c.execInLane(q.calls):
@@ -147,6 +149,11 @@ func (c *clientConn) watch(args [][]byte) {
 	if len(w.conditions)+len(args)-1 > kv.TxnConditionsMax {
 		w.failed = true
 		c.out.Error("ERR too large: a client may watch 128 keys")
+		return
+	}
+	if refusal := c.guard.Refusal(); refusal != "" {
+		w.failed = true
+		c.out.Error(refusal)
 		return
 	}
 	ctx, cancel := c.context()
@@ -236,6 +243,8 @@ func (c *clientConn) commit() string {
 	c.closeTxn()
 	switch {
 	case err != nil:
+	case c.guard.Refusal() != "":
+		return c.guard.Refusal()
 	case !watched.addTo(p):
 		return errConflict
 	default:

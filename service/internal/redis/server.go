@@ -58,13 +58,27 @@ type Server struct {
 
 	mu       sync.Mutex
 	listener net.Listener
-	conns    map[net.Conn]bool
+	conns    map[net.Conn]*client
 	closing  bool
+}
+
+// client is the connection of one client.
+type client struct {
+	conn  net.Conn
+	in    *resp.Reader
+	out   resp.Reply
+	guard *resp.Guard
+}
+
+func newClient(conn net.Conn) *client {
+	c := &client{conn: conn, in: resp.NewReader(conn, argsMax, commandBytesMax)}
+	c.guard = resp.NewGuard(conn, c.in, &c.out)
+	return c
 }
 
 // New returns a server that calls dispatch, which must append one reply.
 func New(n *node.Node, dispatch func(context.Context, *Command, *resp.Reply)) *Server {
-	s := &Server{Budget: node.Budget{Max: BudgetBytes}, node: n, dispatch: dispatch, conns: map[net.Conn]bool{}}
+	s := &Server{Budget: node.Budget{Max: BudgetBytes}, node: n, dispatch: dispatch, conns: map[net.Conn]*client{}}
 	s.context, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -79,11 +93,17 @@ func (s *Server) Serve(l net.Listener) error {
 		} else if err != nil { // too many open files, for example
 			s.node.Logger.Warn("cannot accept a Redis connection", "error", err)
 			open = node.Pause(s.context)
-		} else if open = s.unlessClosing(func() { s.conns[conn] = true; s.running.Go(func() { s.serve(conn) }) }); !open {
+		} else if open = s.unlessClosing(func() { s.start(newClient(conn)) }); !open {
 			_ = conn.Close()
 		}
 	}
 	return nil
+}
+
+// start serves a new client. The caller holds s.mu.
+func (s *Server) start(c *client) {
+	s.conns[c.conn] = c
+	s.running.Go(func() { s.serve(c) })
 }
 
 func (s *Server) unlessClosing(f func()) bool {
@@ -101,35 +121,50 @@ func (s *Server) isClosing() bool {
 	return s.closing
 }
 
-// Shutdown closes each connection once its commands are answered, and closes the rest when ctx is done.
+// Shutdown closes each connection once its pipeline is answered, and closes the rest when ctx is done.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.interrupt(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Now().Add(node.DrainPause)) })
-	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
-	s.running.Wait()
+	s.interrupt(func(c *client) { c.guard.Stop() })
+	done := make(chan struct{})
+	go func() {
+		s.running.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+		return s.Close()
+	case <-ctx.Done():
+	}
+
+	s.interrupt(func(c *client) { c.guard.Release() })
+	select {
+	case <-done:
+	case <-time.After(resp.ReleaseTime):
+	}
 	return s.Close()
 }
 
 // Close closes all connections, and returns when their goroutines have exited.
 func (s *Server) Close() error {
 	s.stop()
-	s.interrupt(func(conn net.Conn) { _ = conn.Close() })
+	s.interrupt(func(c *client) { _ = c.conn.Close() })
 	s.running.Wait()
 	return nil
 }
 
-func (s *Server) interrupt(f func(net.Conn)) {
+func (s *Server) interrupt(f func(*client)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
 	if s.listener != nil {
 		_ = s.listener.Close()
 	}
-	for conn := range s.conns {
-		f(conn)
+	for _, c := range s.conns {
+		f(c)
 	}
 }
 
-func (s *Server) serve(conn net.Conn) {
+func (s *Server) serve(from *client) {
+	conn, in, out, guard := from.conn, from.in, &from.out, from.guard
 	held, c := 0, Command{Client: conn.RemoteAddr().String()}
 	defer func() {
 		s.Budget.Take(-held)
@@ -149,10 +184,8 @@ func (s *Server) serve(conn net.Conn) {
 		held += more
 		return true
 	}
-	in := resp.NewReader(conn, argsMax, commandBytesMax)
 	pacer := &node.Pacer{Contended: func() bool { return held > 0 && s.Budget.Contended() }, Interrupt: conn.Close}
 	for open := true; open; {
-		var out resp.Reply
 		in.Guest = !s.node.Accepts([]byte(c.Token)) // a token may be withdrawn at any time
 		args, err := in.Next()
 		switch {
@@ -167,25 +200,29 @@ func (s *Server) serve(conn net.Conn) {
 				hold(0)
 				pacer.Reset()
 			}
-			if s.isClosing() {
-				if !in.Midway() {
-					return
-				}
-				_ = conn.SetReadDeadline(time.Now().Add(node.DrainPause))
-			}
-			open = fill(in, pacer, held > 0) == nil
-			continue
+			open = guard.Await(time.Time{}, func() error { return fill(in, pacer, held > 0) })
+		case guard.Refusal() != "":
+			out.Error(guard.Refusal())
 		default:
-			open = s.execute(&c, args, &out)
+			open = s.execute(&c, args, out)
+			if open && !hold(in.Size()+len(out.Bytes)) {
+				out.Bytes = nil
+				out.Error("UNKNOWN the reply was dropped, because too many clients are slow to read large replies")
+			}
 		}
-		if open && !hold(in.Size()+len(out.Bytes)) {
-			out = resp.Reply{}
-			out.Error("UNKNOWN the reply was dropped, because too many clients are slow to read large replies")
+
+		if !open {
+			guard.End()
+		}
+		guard.Withhold()
+		if len(out.Bytes) == 0 {
+			continue
 		}
 		_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if _, err := pacer.Write(conn, out.Bytes); err != nil {
 			return
 		}
+		out.Bytes = nil
 	}
 }
 

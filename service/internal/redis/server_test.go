@@ -27,7 +27,7 @@ func TestBudget(t *testing.T) {
 	talk := func(text string) string {
 		near, far := net.Pipe()
 		done := make(chan struct{})
-		go func() { s.serve(far); close(done) }()
+		go func() { s.serve(newClient(far)); close(done) }()
 		go func() { _, _ = io.WriteString(near, text+"QUIT\r\n") }()
 		replies, _ := io.ReadAll(near)
 		<-done
@@ -86,4 +86,46 @@ func TestShutdown(t *testing.T) {
 			t.Error("the hook waits for the client")
 		}
 	})
+}
+
+// A stop answers every command of a pipeline that arrives over a slow link. It executes the commands unless they take too
+// long to arrive, and its timeout cuts no reply short.
+func TestShutdownAnswersASlowPipeline(t *testing.T) {
+	const gap = 25 * time.Millisecond
+	for name, c := range map[string]struct {
+		commands int
+		timeout  time.Duration
+		refuses  bool
+	}{
+		"short":       {20, time.Minute, false},
+		"out of time": {20, 20 * gap, false},
+		"long":        {140, time.Minute, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var executed atomic.Int64
+			s := New(node.New(nil, node.Options{}), func(_ context.Context, _ *Command, out *resp.Reply) {
+				executed.Add(1)
+				out.Status("OK")
+			})
+			near, far := net.Pipe()
+			s.unlessClosing(func() { s.start(newClient(far)) })
+
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			time.AfterFunc(5*gap, func() { _ = s.Shutdown(ctx) }) // it has no error
+			go func() {
+				for range c.commands {
+					_, _ = io.WriteString(near, "INCR n\r\n") // the replies report a failure
+					time.Sleep(gap)
+				}
+			}()
+
+			replies, _ := io.ReadAll(near) // it ends with the connection
+			done, refused := strings.Count(string(replies), "+OK\r\n"), strings.Count(string(replies), "nothing was done\r\n")
+			if done+refused != c.commands || done != int(executed.Load()) || (refused > 0) != c.refuses {
+				t.Errorf("%s: %d commands were executed, %d acknowledged and %d refused", name, executed.Load(), done, refused)
+			}
+			time.Sleep(time.Duration(c.commands) * gap) // for the goroutines to end
+		})
+	}
 }

@@ -1,0 +1,278 @@
+package resp
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// pauseTime is how long a client must send nothing for its pipeline to count as complete. It exceeds the shortest
+	// retransmission timeout of TCP on Linux.
+	pauseTime = 250 * time.Millisecond
+	// pausePolls is the number of reads into which a pause is divided. A single read can time out although input has
+	// arrived, if this process was not running.
+	pausePolls = 2
+	pollTime   = pauseTime / pausePolls
+
+	// refuseTimeMax bounds a refusal. A connection that many callers share may never pause.
+	refuseTimeMax = time.Second
+	// finishTime is how long a connection keeps executing commands in a graceful stop, if its input does not pause.
+	// Together with refuseTimeMax it is below the time that a process allows for its requests to drain.
+	finishTime = 3 * time.Second
+
+	// heldBytesMax bounds the replies that a Guard withholds.
+	heldBytesMax = 64 << 10
+
+	// ReleaseTime is how long a server should wait between [Guard.Release] and closing the connection.
+	ReleaseTime = 100 * time.Millisecond
+)
+
+// The error codes of a refusal. Clients may resend a pipeline after the first, but report the second to their caller.
+const (
+	codeResent   = "CLUSTERDOWN"
+	codeReported = "BUSY"
+)
+
+// The messages of a refusal.
+const (
+	afterFailure = " an earlier command has failed, and nothing was done"
+	whileStopped = " this replica is stopping, and nothing was done"
+)
+
+// Guard keeps client libraries from applying a pipeline twice. go-redis resends a whole pipeline if its first reply is
+// CLUSTERDOWN, and several libraries do so if the connection closes before the last reply. A connection must therefore
+// resume after a CLUSTERDOWN, or close in a graceful stop, only at the end of a pipeline.
+//
+// The protocol does not mark that end, so a Guard takes a pause in the input for it. Meanwhile it withholds at least the last
+// byte of the replies. A client that waits for them cannot begin its next pipeline, so all that it sends belongs to the
+// current one, and the pause is sure to come.
+//
+// Stop and Release may be called at any time. The other methods belong to the goroutine that serves the connection.
+type Guard struct {
+	conn net.Conn
+	in   *Reader
+	out  *Reply
+
+	// refusal is the error reply to further commands, or "" while they are executed.
+	refusal   string
+	refusedAt time.Time
+	// unfinishedAt is when a read during the refusal last showed that the pipeline had not ended.
+	unfinishedAt time.Time
+	// While holding is set, the replies since the refusal began are withheld: held, and then out from position begin on.
+	holding bool
+	held    []byte
+	begin   int
+	// last is the withheld end of the replies that have been sent, or empty.
+	last []byte
+	// ended is set if no more input is read.
+	ended bool
+
+	mu        sync.Mutex // orders the changes of the read deadline
+	deadline  time.Time  // as last set by Await
+	stoppedAt atomic.Pointer[time.Time]
+	released  atomic.Bool
+}
+
+// NewGuard returns the guard of a connection whose commands come from in, and whose replies are collected in out. The guard
+// owns the read deadline of conn.
+func NewGuard(conn net.Conn, in *Reader, out *Reply) *Guard {
+	return &Guard{conn: conn, in: in, out: out}
+}
+
+// Refusal returns the error with which to answer the next command without executing it, or "". A command that changes only
+// the state of the connection should be executed anyway, so that the client and the server agree on that state.
+func (g *Guard) Refusal() string { return g.refusal }
+
+// Note examines the last reply, which starts at position begin of out. A CLUSTERDOWN begins a refusal.
+func (g *Guard) Note(begin int) {
+	if g.refusal == "" && bytes.HasPrefix(g.out.Bytes[begin:], []byte("-"+codeResent+" ")) {
+		g.refuse(afterFailure, begin)
+	}
+}
+
+func (g *Guard) refuse(message string, begin int) {
+	g.refusal = codeResent + message
+	g.refusedAt = time.Now()
+	g.holding = true
+	g.begin = begin
+}
+
+// Withhold leaves in out exactly what may be sent now. The caller must then send it, and empty out.
+func (g *Guard) Withhold() {
+	if g.holding {
+		g.hold()
+		if len(g.held) > heldBytesMax {
+			g.sendEarly()
+		}
+	}
+
+	out := g.out
+	if len(g.last) > 0 {
+		out.Bytes = append(g.last, out.Bytes...)
+		g.last = nil
+	}
+
+	clientWaits := len(g.held) > 0 || g.in.Buffered() > 0
+	if g.seeksEnd() && !clientWaits && len(out.Bytes) > 0 {
+		end := len(out.Bytes) - 1
+		g.last = []byte{out.Bytes[end]}
+		out.Bytes = out.Bytes[:end]
+	}
+}
+
+// seeksEnd reports whether the guard is waiting for the end of a pipeline.
+func (g *Guard) seeksEnd() bool {
+	return !g.ended && (g.refusal != "" || g.stoppedAt.Load() != nil)
+}
+
+// hold moves the withheld replies from out to held.
+func (g *Guard) hold() {
+	g.held = append(g.held, g.out.Bytes[g.begin:]...)
+	g.out.Bytes = g.out.Bytes[:g.begin]
+	g.begin = 0
+}
+
+// send returns the withheld replies to out.
+func (g *Guard) send() {
+	if !g.holding {
+		return
+	}
+	g.hold()
+	g.out.Bytes = append(g.out.Bytes, g.held...)
+	g.held = nil
+	g.holding = false
+}
+
+// sendEarly is like send, for a pipeline that may not have ended. Its later commands may yet be executed, so the first
+// withheld reply must not make the client resend it.
+func (g *Guard) sendEarly() {
+	if !g.holding {
+		return
+	}
+	rest, isResent := bytes.CutPrefix(g.held, []byte("-"+codeResent))
+	if isResent {
+		g.held = append([]byte("-"+codeReported), rest...)
+	}
+	g.refusal = codeReported + g.refusal[len(codeResent):]
+	g.send()
+}
+
+// Await waits for input with read, which calls [Reader.Fill]. Call it after the replies have been sent. deadline applies
+// unless the guard is looking for the end of a pipeline, and may be zero.
+//
+// Await returns false if the connection must be closed. Otherwise there is new input, or there are replies to send.
+func (g *Guard) Await(deadline time.Time, read func() error) bool {
+	if g.ended {
+		return false
+	}
+
+	for silent := 0; silent < pausePolls; {
+		if g.giveUp() {
+			return true
+		}
+
+		err := g.setDeadline(deadline)
+		if err == nil {
+			err = read()
+		}
+		polled := errors.Is(err, os.ErrDeadlineExceeded) && g.seeksEnd()
+		if err != nil && !polled {
+			g.End()
+			return true
+		}
+
+		// A pipeline does not end within a command, but a stop cannot wait for that command forever.
+		if polled && (g.in.Buffered() == 0 || g.overdue()) {
+			silent++
+		} else if g.refusal != "" {
+			g.unfinishedAt = time.Now()
+		}
+		if err == nil {
+			return true
+		}
+	}
+
+	// The pipeline has ended.
+	g.send()
+	g.refusal = ""
+	if g.stoppedAt.Load() != nil {
+		g.End()
+	}
+	return true
+}
+
+// giveUp applies the time limits to input that does not pause. It reports whether the search for a pause is over.
+func (g *Guard) giveUp() bool {
+	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
+	switch {
+	case g.released.Load():
+		g.End()
+		return true
+	case !g.overdue():
+		if expired {
+			g.sendEarly()
+			g.refusal = ""
+		}
+		return expired
+	case g.in.Midway(): // a long pipeline is still arriving, and only the server's deadline may cut it
+	case expired:
+		g.End()
+		return true
+	case g.refusal == "":
+		g.refuse(whileStopped, len(g.out.Bytes))
+	}
+	return false
+}
+
+// overdue reports whether a graceful stop began more than finishTime ago.
+func (g *Guard) overdue() bool {
+	at := g.stoppedAt.Load()
+	return at != nil && time.Since(*at) >= finishTime
+}
+
+// setDeadline prepares the next read.
+func (g *Guard) setDeadline(deadline time.Time) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	switch {
+	case g.released.Load():
+		deadline = time.Now()
+	case g.seeksEnd():
+		deadline = time.Now().Add(pollTime)
+	case deadline.Equal(g.deadline): // the usual case, which should cost nothing
+		return nil
+	}
+	g.deadline = deadline
+	return g.conn.SetReadDeadline(deadline)
+}
+
+// End stops withholding replies, because the connection will execute no further command.
+func (g *Guard) End() {
+	g.send()
+	g.ended = true
+}
+
+// Stop begins a graceful stop: Await returns false once the current pipeline has been answered.
+func (g *Guard) Stop() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	if g.stoppedAt.CompareAndSwap(nil, new(time.Now())) {
+		_ = g.conn.SetReadDeadline(time.Now().Add(pollTime)) // for a read in progress, which reports a broken connection
+	}
+}
+
+// Release ends a graceful stop that has run out of time, so that the withheld replies are sent. Call it after Stop.
+func (g *Guard) Release() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	g.released.Store(true)
+	_ = g.conn.SetReadDeadline(time.Now()) // for a read in progress, which reports a broken connection
+}

@@ -1,0 +1,241 @@
+package resp
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// guarded is a connection to a server whose command DOWN gets CLUSTERDOWN, and which executes all other commands.
+type guarded struct {
+	conn  net.Conn
+	guard *Guard
+
+	mu       sync.Mutex
+	executed int
+	codes    []string // of the complete replies that have arrived
+	closed   bool
+}
+
+func startGuarded(t *testing.T) *guarded {
+	near, far := net.Pipe()
+	t.Cleanup(func() { _ = near.Close() })
+	in, out := NewReader(far, 10, 1<<10), &Reply{}
+	c := &guarded{conn: near, guard: NewGuard(far, in, out)}
+	go c.serve(far, in, out)
+	go c.receive()
+	return c
+}
+
+func (c *guarded) serve(conn net.Conn, in *Reader, out *Reply) {
+	defer conn.Close()
+	for open := true; open; {
+		args, _ := in.Next() // the tests send valid commands
+		switch {
+		case args == nil:
+			open = c.guard.Await(time.Time{}, in.Fill)
+		case c.guard.Refusal() != "":
+			out.Error(c.guard.Refusal())
+		case string(args[0]) == "DOWN":
+			out.Error("CLUSTERDOWN as told")
+			c.guard.Note(0)
+		default:
+			c.mu.Lock()
+			c.executed++
+			c.mu.Unlock()
+			out.Status("OK")
+		}
+
+		c.guard.Withhold()
+		if len(c.guard.held) > heldBytesMax {
+			panic("too many replies are withheld")
+		}
+		if len(out.Bytes) > 0 {
+			_, _ = conn.Write(out.Bytes) // the next read fails too
+		}
+		out.Bytes = nil
+	}
+}
+
+func (c *guarded) receive() {
+	in := bufio.NewReader(c.conn)
+	for {
+		line, err := in.ReadString('\n')
+		c.mu.Lock()
+		c.closed = err != nil
+		if err == nil {
+			c.codes = append(c.codes, strings.Fields(line[1:])[0])
+		}
+		c.mu.Unlock()
+		if err != nil {
+			return
+		}
+	}
+}
+
+// send sends text n times, and waits for gap after each. It returns how often that has succeeded.
+func (c *guarded) send(text string, n int, gap time.Duration) (sent int) {
+	for ; sent < n; sent++ {
+		_, err := io.WriteString(c.conn, text)
+		if err != nil {
+			break
+		}
+		time.Sleep(gap)
+	}
+	return sent
+}
+
+// want takes the replies that have arrived, and checks their codes, in which repetitions count as one. It returns their
+// number.
+func (c *guarded) want(t *testing.T, codes string, closed bool) int {
+	t.Helper()
+	synctest.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	acknowledged := strings.Count(strings.Join(c.codes, " "), "OK")
+	replies := len(c.codes)
+	got := strings.Join(slices.Compact(c.codes), " ")
+	if got != codes || c.closed != closed {
+		t.Errorf("the replies are %q and closed is %v, want %q and %v", got, c.closed, codes, closed)
+	}
+	if replies > 0 && c.executed != acknowledged {
+		t.Errorf("%d commands were executed, and %d acknowledged", c.executed, acknowledged)
+	}
+	if replies > 0 {
+		c.codes = nil
+		c.executed = 0
+	}
+	return replies
+}
+
+const (
+	command = "INCR\r\n"
+	down    = "DOWN\r\n"
+	// gap is the time between the parts of a pipeline on a slow link.
+	gap = pauseTime - time.Millisecond
+)
+
+// After a CLUSTERDOWN the rest of the pipeline is refused. A client that resends it at once is served.
+func TestGuardRefusesTheRestOfAPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startGuarded(t)
+		c.send(down+command, 1, gap)
+		c.send(command, 3, gap)
+		c.want(t, "", false)
+		time.Sleep(pauseTime - gap)
+		if n := c.want(t, "CLUSTERDOWN", false); n != 5 {
+			t.Errorf("%d replies", n)
+		}
+
+		c.send(command, 1, 0)
+		c.want(t, "OK", false)
+		time.Sleep(time.Hour)
+		c.want(t, "", false)
+	})
+}
+
+func TestGuardSeesNoPauseWithinACommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startGuarded(t)
+		c.send(down+"IN", 1, 3*pauseTime)
+		c.send("CR\r\n", 1, pauseTime)
+		c.want(t, "CLUSTERDOWN", false)
+
+		c.guard.Stop()
+		c.send(command+"IN", 1, 3*pauseTime)
+		c.send("CR\r\n", 1, pauseTime)
+		if n := c.want(t, "OK", true); n != 2 {
+			t.Errorf("%d replies", n)
+		}
+	})
+}
+
+// A connection that never pauses is served again, and the first reply then does not invite a client to resend.
+func TestGuardResumesWithoutAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startGuarded(t)
+		c.send(down, 1, gap)
+		sent := c.send(command, int(refuseTimeMax/gap)+2, gap)
+		if n := c.want(t, "BUSY CLUSTERDOWN OK", false); n != 1+sent {
+			t.Errorf("%d replies to %d commands", n, 1+sent)
+		}
+
+		c.send(down+"IN", 1, refuseTimeMax+pauseTime)
+		c.send("CR\r\n", 1, 0)
+		c.want(t, "BUSY OK", false)
+	})
+}
+
+// The replies to a long pipeline are sent early, and all of it is refused.
+func TestGuardBoundsWithheldReplies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const commands = heldBytesMax / 10
+		c := startGuarded(t)
+		c.send(down+strings.Repeat(command, commands), 1, gap)
+		early := c.want(t, "BUSY CLUSTERDOWN BUSY", false)
+		time.Sleep(pauseTime - gap)
+		if last := c.want(t, "BUSY", false); early != commands || last != 1 {
+			t.Errorf("%d replies before the pause, and %d after it", early, last)
+		}
+
+		c.send(command, 1, 0)
+		c.want(t, "OK", false)
+	})
+}
+
+// A stop executes a whole pipeline, and closes the connection before its client can begin another.
+func TestGuardStopsAfterAPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startGuarded(t)
+		c.send(command, 1, time.Second)
+		c.want(t, "OK", false)
+
+		c.guard.Stop()
+		time.Sleep(gap)
+		c.send(command, 1, gap)
+		c.want(t, "", false)
+		c.send(command, 9, gap)
+		time.Sleep(pauseTime - gap)
+		if n := c.want(t, "OK", true); n != 10 {
+			t.Errorf("%d replies", n)
+		}
+	})
+}
+
+func TestGuardStopsWithoutAPause(t *testing.T) {
+	const limit = finishTime + refuseTimeMax + 2*pauseTime
+	synctest.Test(t, func(t *testing.T) {
+		c := startGuarded(t)
+		c.guard.Stop()
+		began := time.Now()
+		sent := c.send(command, 1000, gap)
+		if n := c.want(t, "OK CLUSTERDOWN", true); n != sent || time.Since(began) > limit {
+			t.Errorf("%d replies to %d commands, in %v", n, sent, time.Since(began))
+		}
+
+		c = startGuarded(t)
+		c.guard.Stop()
+		c.send(command+"IN", 1, finishTime+pauseTime)
+		c.want(t, "OK", true)
+	})
+}
+
+// A stop that runs out of time still delivers the replies.
+func TestGuardReleases(t *testing.T) {
+	for pipeline, codes := range map[string]string{command: "OK", command + down + command: "OK CLUSTERDOWN"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startGuarded(t)
+			c.guard.Stop()
+			c.send(pipeline, 1, time.Millisecond)
+			c.guard.Release()
+			c.want(t, codes, true)
+		})
+	}
+}
