@@ -2,8 +2,8 @@
 
 GO ?= go
 
-.PHONY: bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key damage \
-	damage-page syncs
+.PHONY: bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key \
+	clients-pipelines damage damage-page syncs
 
 # Run the Go benchmarks of the library's own packages.
 bench:
@@ -53,6 +53,10 @@ clients-libraries:
 # Compare a script on one key with INCR.
 clients-hot-key:
 	cd clients && $(GO) run . -hot-key -out ../../docs/results/redis-clients.md
+
+# Check that no pipeline is applied twice, through losses of quorum and graceful stops.
+clients-pipelines:
+	cd clients && $(GO) run . -pipelines -out ../../docs/results/redis-clients.md
 
 # Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
 damage:

@@ -1,5 +1,5 @@
 // Increments a key repeatedly with the given client until stdin closes. Usage: clients.mjs CLIENT HOST:PORT KEY
-// PAUSE_MS
+// PAUSE_MS. The client ioredis-pipelines sends a GET and 20 increments at a time.
 import Redis from 'ioredis'
 import { createClient } from 'redis'
 
@@ -18,6 +18,14 @@ if (name === 'redis') {
 
 let ended = false
 process.stdin.on('end', () => { ended = true }).resume()
+while (!ended && name === 'ioredis-pipelines') {
+  const pipeline = client.pipeline().get(key)
+  for (let i = 0; i < 20; i++) pipeline.incr(key)
+  for (const [error, number] of (await pipeline.exec()).slice(1)) {
+    console.log(JSON.stringify(error ? { error: error.message || String(error) } : { number }))
+  }
+  await new Promise(resolve => setTimeout(resolve, Number(pause)))
+}
 while (!ended) {
   const begin = performance.now()
   const outcome = {}

@@ -19,11 +19,13 @@ type cluster struct {
 	replicas procs.Cluster
 }
 
-// newCluster builds kvd, and prepares the replicas in dir. The first call of lead starts them.
-func newCluster(ctx context.Context, dir string) (*cluster, error) {
-	program := filepath.Join(dir, "kvd")
-	if err := procs.Run(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./cmd/kvd")); err != nil {
-		return nil, err
+// newCluster prepares the replicas in dir, and builds kvd if program is "". The first call of lead starts them.
+func newCluster(ctx context.Context, dir, program string) (*cluster, error) {
+	if program == "" {
+		program = filepath.Join(dir, "kvd")
+		if err := procs.Run(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./cmd/kvd")); err != nil {
+			return nil, err
+		}
 	}
 	replicas, err := procs.NewCluster(dir, 3, loopback.Free)
 	replicas.Found(program, "--log-level=error")

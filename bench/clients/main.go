@@ -6,10 +6,12 @@
 //	cd bench/clients && go run . [-kills 5] [-only redigo,ioredis] [-out FILE]
 //	cd bench/clients && go run . -libraries [-only redlock] [-out FILE]
 //	cd bench/clients && go run . -hot-key [-out FILE]
+//	cd bench/clients && go run . -pipelines [-faults 50] [-kvd PROGRAM] [-out FILE]
 //
 // With -out, the table replaces the one between the markers in that page. Clients that cannot be installed are skipped,
 // and the table lists them. With -libraries, no replica is killed: the command checks libraries for locks, rate limits
-// and caches against the cluster and against redis-server. With -hot-key, it compares a script on one key with INCR.
+// and caches against the cluster and against redis-server. With -hot-key, it compares a script on one key with INCR. With
+// -pipelines, clients send pipelines through losses of quorum and graceful stops, and a wrong counter is an error.
 package main
 
 import (
@@ -33,6 +35,9 @@ func main() {
 	only := flag.String("only", "", "comma-separated clients to test (default: all)")
 	libraries := flag.Bool("libraries", false, "check libraries for locks, rate limits and caches instead")
 	hotKey := flag.Bool("hot-key", false, "compare the throughput of a script on one key with that of INCR instead")
+	pipelines := flag.Bool("pipelines", false, "check pipelines during losses of quorum and graceful stops instead")
+	faults := flag.Int("faults", 50, "number of faults of each kind, with -pipelines")
+	kvd := flag.String("kvd", "", "the kvd program to test (default: build it)")
 	out := flag.String("out", "", "Markdown page in which to replace the table between the markers")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -43,8 +48,10 @@ func main() {
 		what, measure = "clients-libraries", func(c *cluster) (string, error) { return compareLibraries(ctx, c, *only) }
 	case *hotKey:
 		what, measure = "clients-hot-key", func(c *cluster) (string, error) { return compareHotKey(ctx, c) }
+	case *pipelines:
+		what, measure = "clients-pipelines", func(c *cluster) (string, error) { return comparePipelines(ctx, c, *faults) }
 	}
-	if err := run(ctx, measure, what, *out); err != nil {
+	if err := run(ctx, *kvd, measure, what, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "clients:", err)
 		os.Exit(1)
 	}
@@ -74,13 +81,13 @@ var victims = []struct {
 }
 
 // run starts a cluster, measures it, and writes the table into page unless that is "".
-func run(ctx context.Context, measure func(*cluster) (string, error), what, page string) (err error) {
+func run(ctx context.Context, kvd string, measure func(*cluster) (string, error), what, page string) (err error) {
 	dir, err := os.MkdirTemp("", "clients")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	c, err := newCluster(ctx, dir)
+	c, err := newCluster(ctx, dir, kvd)
 	if err != nil {
 		return err
 	}
