@@ -149,7 +149,7 @@ func TestPrograms(t *testing.T) {
 	if os.Getenv(engine.ScratchVariable) == "" {
 		t.Skip("TestDefectsAreFound runs it")
 	}
-	for _, p := range slices.Concat(programs, processPrograms, verdictPrograms, weakPrograms, diskPrograms, patterns) {
+	for _, p := range slices.Concat(programs, kernelPrograms, processPrograms, verdictPrograms, weakPrograms, diskPrograms, patterns) {
 		t.Run(p.name, func(t *testing.T) { progsim.Run(t, 1, p.setup) })
 	}
 	t.Run("bolt", func(t *testing.T) { progsim.Run(t, 1, func(w *progsim.World) { checkBolt(w, nil) }) })
@@ -206,7 +206,7 @@ func TestDefectsAreFound(t *testing.T) {
 		}
 		return run
 	}
-	all := slices.Concat(programs, processPrograms, verdictPrograms)
+	all := slices.Concat(programs, kernelPrograms, processPrograms, verdictPrograms)
 	if hasDisks {
 		all = append(all, diskPrograms...)
 	}

@@ -46,6 +46,7 @@ func Start(o Options) {
 	r.WallAheadOf = wallAheadOf
 	os.Sim.Boots = earlierBoots
 	r.Own = own
+	r.Poll = polling
 	r.Shared = usingShared
 	os.Sim.Pipe = openPipe
 	os.Sim.Rank = listingRank
@@ -131,9 +132,7 @@ func (p *Process) SetWallClock(ahead time.Duration) { p.wallAhead = ahead }
 
 //go:norace
 func wallAhead() int64 {
-	if options.Isolate {
-		self().countClock()
-	}
+	polling()
 	return int64(Current().wallAhead)
 }
 
@@ -265,6 +264,6 @@ func report(m Moment) {
 	if p := Current(); p != nil && !p.killed && options.Moment != nil {
 		var d time.Duration
 		outside(func() { d = options.Moment(p, m) })
-		time.Sleep(d)
+		sleep(d)
 	}
 }

@@ -34,10 +34,10 @@ type goroutine struct {
 	// locks counts its locks, and countedAt is the time at which that count was last a multiple of busyLocks.
 	locks     int
 	countedAt time.Time
-	// clockReads and clockAt are the same for its readings of the clock, and clockSleep is the pause that it has last got.
-	clockReads int
-	clockAt    time.Time
-	clockSleep time.Duration
+	// polls counts its polls since the time polledAt, and pollSleep is the pause that it has last got for them.
+	polls     int
+	polledAt  time.Time
+	pollSleep time.Duration
 	// channelAt is the time of its latest channel operation, if processes are isolated.
 	channelAt time.Time
 	// raw is the connection whose RawConn has called it back.
@@ -106,26 +106,53 @@ func (g *goroutine) countLock() {
 	}
 }
 
-// A goroutine that reads the clock busyReads times at one instant is waiting for it, and sleeps for longer and longer.
+// A poll is a call with which a loop can wait without blocking: a reading of the clock, a channel operation, a sleep, a
+// TryLock or a context's Err. A goroutine that polls busyPolls times within busySpan sleeps for longer and longer, since
+// the time that it waits for would otherwise never come.
 const (
-	busyReads     = 10_000
-	clockSleepMax = 100 * time.Millisecond
+	busyPolls = 10_000
+	// busySpan also covers a loop whose sleeps are far shorter than an operating system's.
+	busySpan = 20 * time.Millisecond
+
+	pollSleepMin = 10 * time.Microsecond
+	pollSleepMax = 100 * time.Millisecond
+	// Each sleep is longer by one part in pollSleepGrowth. A loop that polls once for each piece of real work looks the
+	// same, and at this rate a million pieces cost it about a second.
+	pollSleepGrowth = 16
 )
 
-func (g *goroutine) countClock() {
-	g.clockReads++
-	if g.clockReads%busyReads != 0 || runtime.SimPinned() || g.holdsNetwork() {
+// polling precedes a poll by a goroutine of a process.
+//
+//go:norace
+func polling() {
+	if !options.Isolate {
 		return
 	}
-	outside(func() {
-		if time.Now().Equal(g.clockAt) {
-			g.clockSleep = min(2*g.clockSleep+10*time.Microsecond, clockSleepMax)
-			time.Sleep(g.clockSleep)
-		} else {
-			g.clockSleep = 0
-		}
-		g.clockAt = time.Now()
-	})
+	g := self()
+	g.polls++
+	if g.polls < busyPolls || runtime.SimPinned() || g.holdsNetwork() {
+		return
+	}
+	g.polls = 0
+	outside(g.sleepIfBusy)
+}
+
+//go:norace
+func (g *goroutine) sleepIfBusy() {
+	if time.Since(g.polledAt) < busySpan {
+		g.pollSleep = min(g.pollSleep+g.pollSleep/pollSleepGrowth+pollSleepMin, pollSleepMax)
+		time.Sleep(g.pollSleep)
+	} else {
+		g.pollSleep = 0
+	}
+	g.polledAt = time.Now()
+}
+
+// sleep is time.Sleep, but does not count as a poll if d is zero.
+func sleep(d time.Duration) {
+	if d > 0 {
+		time.Sleep(d)
+	}
 }
 
 // holdsNetwork reports whether a pause of the goroutine would stop the network of all machines.
@@ -141,6 +168,7 @@ func usingChannel() {
 	if runtime.SimPinned() {
 		return
 	}
+	polling()
 	g := self()
 	g.maybePause()
 	if options.Isolate {
@@ -154,7 +182,7 @@ func (g *goroutine) maybePause() {
 	if p := g.process(); p != nil && options.Pause != nil && !g.holdsNetwork() {
 		var d time.Duration
 		outside(func() { d = options.Pause(p) })
-		time.Sleep(d)
+		sleep(d)
 	}
 }
 

@@ -202,6 +202,9 @@ type conn struct {
 
 func (c *conn) Close() error { return c.close(c.stream) }
 
+// SetResetOnClose receives the effect of net.TCPConn.SetLinger.
+func (c *conn) SetResetOnClose(reset bool) { c.stream.SetResetOnClose(reset) }
+
 func (c *conn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, c.RawControl(nil)

@@ -70,6 +70,7 @@ func (l *Listener) stop() {
 		delete(l.host.n.listeners, l.address)
 	}
 	for _, c := range l.backlog {
+		c.resetOnClose = true // the connection was never accepted
 		c.close()
 	}
 	l.closed, l.backlog = true, nil
@@ -116,6 +117,8 @@ type Conn struct {
 	readClosed, writeClosed     bool
 	vanished                    bool // in a power loss, so that the peer was not notified
 	shifted                     bool // see Garble
+	resetOnClose                bool // see SetResetOnClose
+	aborted                     bool // it has been closed, and has sent a reset
 }
 
 // PeerLabel returns the Label of the host at the other end.
@@ -163,7 +166,7 @@ func (c *Conn) read(b []byte, wait bool) (int, error) {
 			return c.fail("read", os.ErrDeadlineExceeded)
 		case c.readClosed:
 			return 0, io.EOF
-		case len(p.segments) == 0 || p.holds > 0 || n.cut[path{c.peer.host.site, c.host.site}] > 0:
+		case len(p.segments) == 0 || c.peer.heldBack():
 		case !passed(p.segments[0].arrival):
 			if next := p.segments[0].arrival; until.IsZero() || next.Before(until) {
 				until = next
@@ -234,8 +237,12 @@ func (c *Conn) write(b []byte, wait bool) (int, error) {
 		case passed(c.writeDeadline):
 			return c.fail("write", os.ErrDeadlineExceeded)
 		}
+		if c.peer.aborted && !c.peer.heldBack() && passed(c.in.last) { // the peer's reset has arrived
+			c.reset = true
+			return c.fail("write", syscall.ECONNRESET)
+		}
 		if c.peer.closed && !c.out.muted && !n.at(c.peer.host.site).off { // the peer's kernel responds with a reset
-			c.peer.send(segment{end: syscall.ECONNRESET})
+			c.peer.abort()
 			c.reset = true
 			return len(b), nil
 		}
@@ -293,7 +300,7 @@ func (c *Conn) sever() {
 	}
 }
 
-// Close implements net.Conn.
+// Close implements net.Conn. It resets the connection where Linux would; see sendEnd.
 func (c *Conn) Close() error {
 	c.host.n.mu.Lock()
 	defer c.host.n.mu.Unlock()
@@ -335,7 +342,7 @@ func (c *Conn) close() {
 	if c.vanished {
 		c.loseTail()
 	} else if !c.out.muted {
-		c.send(segment{end: io.EOF})
+		c.sendEnd()
 	}
 	c.in.changed.broadcast()
 	c.out.changed.broadcast()

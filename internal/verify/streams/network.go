@@ -223,6 +223,11 @@ func (h *Host) Kill(powerLoss bool) {
 			return
 		}
 		h.dead, n.at(h.site).off = true, powerLoss
+		for _, c := range n.conns {
+			if c.host == h {
+				c.vanished = powerLoss
+			}
+		}
 		for _, l := range h.listeners {
 			l.stop()
 		}
@@ -233,7 +238,6 @@ func (h *Host) Kill(powerLoss bool) {
 		}
 		for _, c := range slices.Clone(n.conns) {
 			if c.host == h {
-				c.vanished = powerLoss
 				c.close()
 			}
 		}

@@ -20,6 +20,7 @@ var Sim struct {
 
 	// These are only called on a goroutine with a Process.
 	Woken, Channel func()
+	Poll           func()
 	Panic          func(any)
 	WallAhead      func() int64
 	// Shared precedes the use of a channel that the caller's process has not made. For a send, receiver is the process
@@ -130,6 +131,13 @@ func (s *SimGoroutine) g() *g { return (*g)(unsafe.Add(unsafe.Pointer(s), -int(u
 func SimPinned() bool { return getg().m.locks != 0 }
 
 func SimYield() { goyield() }
+
+// SimPoll precedes a call with which a loop may wait without blocking.
+func SimPoll() {
+	if simInProcess() {
+		Sim.Poll()
+	}
+}
 
 // SimPark blocks until Ready is called.
 func SimPark() {
@@ -304,6 +312,8 @@ import (
 
 func simOn() bool { return runtime.Sim.On }
 
+func simPoll() { runtime.SimPoll() }
+
 func (m *Mutex) simLock() {
 	if simLocking(); !m.mu.TryLock() {
 		m.simWaiting()
@@ -336,6 +346,13 @@ func (m *Mutex) simUnlocked() {
 		runtime.Sim.Unlocked(unsafe.Pointer(m))
 	}
 }
+`,
+
+	"context/simulation.go": `package context
+
+import "runtime"
+
+func simPoll() { runtime.SimPoll() }
 `,
 
 	"time/simulation.go": `package time
@@ -790,6 +807,13 @@ func (fd *FD) simWriteMsg(p []byte, to syscall.Sockaddr) (n, oob int, err error)
 	address, _ := to.(*syscall.SockaddrInet4)
 	n, err = fd.simWriteTo(p, address)
 	return n, 0, err
+}
+
+func (fd *FD) simLinger(l *syscall.Linger) error {
+	if s, ok := fd.Sim.(interface{ SetResetOnClose(bool) }); ok {
+		s.SetResetOnClose(l.Onoff != 0 && l.Linger == 0)
+	}
+	return nil
 }
 
 func simWritev(s SimSocket, v *[][]byte) (int64, error) {

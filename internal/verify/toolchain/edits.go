@@ -67,6 +67,12 @@ var edits = []edit{
 	{file: "sync/rwmutex.go", text: "runtime_SemacquireRWMutex(&rw.writerSem, false, 0)",
 		replace: "rw.w.simWaiting(); runtime_SemacquireRWMutex(&rw.writerSem, false, 0); (*Mutex)(nil).simLocked()"},
 
+	// A loop may poll with these calls, as with a channel or the clock, and simulated time must advance meanwhile.
+	{file: "runtime/time.go", text: "func timeSleep(ns int64) {", insert: "SimPoll()"},
+	{file: "sync/mutex.go", text: "func (m *Mutex) TryLock() bool {", insert: "simPoll()"},
+	{file: "sync/rwmutex.go", text: "func (rw *RWMutex) TryRLock() bool {", insert: "simPoll()"},
+	{file: "context/context.go", text: "func (c *cancelCtx) Err() error {", insert: "simPoll()"},
+
 	// A channel in a package variable outlives the processes that use it.
 	{file: "runtime/chan.go", text: "bubble   *synctestBubble", insert: "sim SimChannel"},
 	{file: "runtime/chan.go", text: "c.bubble = b", insert: "c.sim = SimChannel{InBubble: true, Maker: uintptr(getg().sim.Process)}"},
@@ -220,7 +226,7 @@ var edits = []edit{
 	socket("fd_unix.go", "WriteMsg(p []byte, oob []byte, sa syscall.Sockaddr) (int, int, error) {", "fd.simWriteMsg(p, sa)"),
 	socket("writev.go", "Writev(v *[][]byte) (int64, error) {", "simWritev(fd.Sim, v)"),
 	socket("sockopt.go", "SetsockoptInt(level, name, arg int) error {", "nil"),
-	socket("sockopt.go", "SetsockoptLinger(level, name int, l *syscall.Linger) error {", "nil"),
+	socket("sockopt.go", "SetsockoptLinger(level, name int, l *syscall.Linger) error {", "fd.simLinger(l)"),
 	{file: "internal/poll/fd_poll_runtime.go", text: "func setDeadlineImpl(fd *FD, t time.Time, mode int) error {",
 		insert: "if fd.Sim != nil { return fd.Sim.SetDeadline(t, mode != 'w', mode != 'r') }"},
 }
