@@ -1,25 +1,88 @@
 package hosttest
 
-import "github.com/seaworthy-raft/seaworthy/core"
+import (
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
 
 // requests holds the latest request of each tag. Reads have tags of their own.
 type requests struct {
 	proposals map[uint64]proposal
 	reads     map[uint64]read
+	// refused has the tags whose client was told that its request had no effect.
+	refused map[uint64]bool
+	// arrived has the tags of the reads that have arrived since the latest InputRead with that tag.
+	arrived map[uint64]bool
+}
+
+func newRequests() requests {
+	return requests{
+		proposals: map[uint64]proposal{},
+		reads:     map[uint64]read{},
+		refused:   map[uint64]bool{},
+		arrived:   map[uint64]bool{},
+	}
 }
 
 // proposal is a command, a membership change or a leadership request.
 type proposal struct {
+	content uint64       // a hash of the command or the change
 	entry   core.EntryID // from Ready.Accepted
 	done    bool
 	refusal core.RefusalReason
 }
+
+// pending reports whether the core has said nothing about the proposal.
+func (q proposal) pending() bool { return q == proposal{content: q.content} }
 
 type read struct {
 	confirmed bool
 	index     core.Index
 	// answered is Cluster.answered at the time of the request.
 	answered core.Index
+}
+
+// Arrived announces that the host has received a client's read, and will serve it after the InputRead with this tag. Call
+// it before that input. Reads may share an InputRead if all of them have arrived before it; each InputRead needs a tag
+// that no unanswered read has. A host of package replica need not call Arrived for reads.
+//
+// A proposal needs the call only if it reuses the tag of one that was refused; see Refused.
+func (p *Process) Arrived(tag uint64) {
+	if p == nil {
+		return
+	}
+	defer p.cluster.unlock()
+	if !p.lock() {
+		return
+	}
+	p.cluster.seen[sawArrived] = true
+	p.note(topicRequests, "a request arrives for tag %d", tag)
+
+	if p.requests.refused[tag] {
+		delete(p.requests.refused, tag)
+		return
+	}
+	p.requests.arrived[tag] = true
+}
+
+// Replied takes the place of Answered, Refused and Read in a host of package replica. Call it with every Answer that the
+// host gets, before a client learns of it. A host that refuses a proposal by itself still calls Refused.
+func (p *Process) Replied(a *replica.Answer) {
+	if p == nil {
+		return
+	}
+	p.cluster.noteReplicaHost()
+
+	switch {
+	case a.Read: // the Replica has served it, under a tag of its own
+	case a.Kind == replica.AnswerApplied:
+		p.Answered(a.Tag)
+	case a.Kind == replica.AnswerRefused:
+		p.Refused(a.Tag)
+	}
 }
 
 // Answered announces that a client is about to learn that its proposal, membership change or leadership request has
@@ -34,13 +97,15 @@ func (p *Process) Answered(tag uint64) {
 		return
 	}
 	c.seen[sawAnswered] = true
+	c.checked[checkedAnswers]++
 
 	const success = "the host reports success for tag %d, but "
 	q, known := p.requests.proposals[tag]
 	e, committed := c.committed[q.entry.Index]
 	switch {
 	case !known:
-		p.fail(trueOutcomes, success+"the core got no proposal with that tag; for a read, call Read", tag)
+		p.fail(trueOutcomes, success+"the core got no proposal with that tag. For a read, a host of package core "+
+			"calls Read. A host of package replica passes each Answer to Replied, which looks at Answer.Read", tag)
 	case q.done:
 	case q.refusal != core.RefusedNone:
 		p.fail(trueOutcomes, success+"the core has refused it: %v", tag, q.refusal)
@@ -55,6 +120,8 @@ func (p *Process) Answered(tag uint64) {
 
 // Refused announces that a client is about to learn that its proposal or membership change had no effect, and is safe
 // to retry. tag is as in Answered. An unknown outcome needs no call, and neither does a read that has failed.
+//
+// The core must not get the refused request afterwards. So give a client's retry a new tag, or announce it with Arrived.
 func (p *Process) Refused(tag uint64) {
 	if p == nil {
 		return
@@ -65,10 +132,18 @@ func (p *Process) Refused(tag uint64) {
 		return
 	}
 	c.seen[sawRefused] = true
+	c.checked[checkedAnswers]++
 
-	entry := p.requests.proposals[tag].entry
+	q, proposed := p.requests.proposals[tag]
+	if asked, isRead := p.requests.reads[tag]; isRead && !asked.confirmed && !proposed {
+		return // it is a read that has failed, and a later proposal may have the same tag
+	}
+	p.note(topicRequests, "the host reports that tag %d had no effect", tag)
+	p.requests.refused[tag] = true
+
+	entry := q.entry
 	if entry.Index == 0 {
-		return // it never entered the log
+		return // it has not entered the log
 	}
 
 	const refusal = "the host reports that tag %d had no effect, but its entry %v "
@@ -92,23 +167,28 @@ func (p *Process) Read(tag uint64) {
 		return
 	}
 	p.cluster.seen[sawRead] = true
+	p.cluster.checked[checkedReads]++
 
 	const serves = "the host serves read %d from the state at entry %d, but "
 	q, current := p.requests.reads[tag], p.readable()
 	switch {
 	case !q.confirmed:
 		p.fail(readsCurrent, serves+"Ready.Reads has not confirmed it", tag, current)
+	case p.requests.arrived[tag]:
+		p.fail(readsCurrent, serves+"a read with that tag has arrived after its InputRead", tag, current)
 	case current < q.index:
 		p.fail(readsCurrent, serves+"its read index is %d", tag, current, q.index)
 	case current < q.answered:
 		p.fail(readsCurrent, serves+"a client had learned of entry %d before the read began", tag, current, q.answered)
+	case p.machine.current() < q.index:
+		p.failIfAnnounced(&p.member.applies, readsCurrent, serves+"its read index is %d", tag, p.machine.current(), q.index)
 	}
 }
 
 // readable returns the entry up to which a read sees the state. Without calls of Applied, that is at most what the core
 // has delivered.
 func (p *Process) readable() core.Index {
-	if p.member.applies {
+	if p.member.applies.made {
 		return p.machine.current()
 	}
 	return max(p.machine.delivered, p.machine.ahead)
@@ -119,13 +199,33 @@ func (p *Process) noteRequests(in *core.Input) {
 	switch in.Kind {
 	case core.InputPropose:
 		for i := range in.Proposals {
-			p.requests.proposals[in.Proposals[i].Tag] = proposal{}
+			p.noteProposal(in.Proposals[i].Tag, digest.Bytes(0, in.Proposals[i].Data))
 		}
-	case core.InputChange, core.InputTransfer, core.InputCampaign, core.InputResign:
+	case core.InputChange:
+		p.noteProposal(in.Tag, digest.String(1, fmt.Sprint(in.Change)))
+	case core.InputTransfer, core.InputCampaign, core.InputResign:
+		delete(p.requests.refused, in.Tag) // these add no entry, so a repetition does no harm
 		p.requests.proposals[in.Tag] = proposal{}
 	case core.InputRead:
+		p.note(topicRequests, "the core gets read %d", in.Tag)
+		delete(p.requests.arrived, in.Tag)
 		p.requests.reads[in.Tag] = read{answered: p.cluster.answered}
 	}
+}
+
+// noteProposal records a command or a membership change, and checks that its client has not been refused.
+func (p *Process) noteProposal(tag, content uint64) {
+	r := &p.requests
+	earlier, known := r.proposals[tag]
+	reused := known && earlier.content != content
+	if r.refused[tag] && !reused {
+		p.fail(trueOutcomes, "the core gets a proposal with tag %d, but the host has reported that it had no effect. "+
+			"If this is a client's retry, give it a new tag, or announce it with Arrived", tag)
+	}
+
+	delete(r.refused, tag)
+	delete(r.arrived, tag)
+	r.proposals[tag] = proposal{content: content}
 }
 
 // noteOutcomes records what the latest step says about requests.
@@ -133,23 +233,27 @@ func (p *Process) noteOutcomes() {
 	r, out, seen := &p.requests, &p.out, &p.cluster.seen
 	for _, a := range out.Accepted {
 		p.note(topicRequests, "the core accepts tag %d as entry %v", a.Tag, a.ID)
-		r.proposals[a.Tag] = proposal{entry: a.ID}
+		if r.refused[a.Tag] {
+			p.fail(trueOutcomes, "the core accepts tag %d as entry %v, but the host has reported that it had no effect", a.Tag, a.ID)
+		}
+		r.proposals[a.Tag] = proposal{content: r.proposals[a.Tag].content, entry: a.ID}
 	}
 	for _, d := range out.Done {
-		r.proposals[d.Tag] = proposal{done: true}
+		r.proposals[d.Tag] = proposal{content: r.proposals[d.Tag].content, done: true}
 	}
 	for _, f := range out.Refusals {
 		p.note(topicRequests, "the core refuses tag %d: %v", f.Tag, f.Reason)
 		// The tag may be that of a read, and a proposal with the same tag has an outcome already.
 		q, known := r.proposals[f.Tag]
-		if known && q == (proposal{}) {
-			r.proposals[f.Tag] = proposal{refusal: f.Reason}
+		if known && q.pending() {
+			r.proposals[f.Tag] = proposal{content: q.content, refusal: f.Reason}
 		}
 	}
 
 	for _, confirmed := range out.Reads {
 		p.note(topicRequests, "the core confirms read %d at index %d", confirmed.Tag, confirmed.Index)
 		r.reads[confirmed.Tag] = read{confirmed: true, index: confirmed.Index, answered: r.reads[confirmed.Tag].answered}
+		seen[sawReadConfirmed] = true
 		seen[sawReadWait] = seen[sawReadWait] || confirmed.Index > p.readable()
 	}
 

@@ -20,6 +20,9 @@ type Cluster struct {
 	found   *violation // waits for unlock to report it
 	off     map[*rule]bool
 	seen    [situationCount]bool
+	checked [checkedActCount]int
+	// replicaHost means that the host has made a call that is meant for hosts of package replica.
+	replicaHost bool
 
 	replicas  map[core.ReplicaID]*member
 	leaders   map[core.Term]core.ReplicaID
@@ -38,8 +41,8 @@ type member struct {
 	starts map[core.Boot]*Process
 	latest *Process
 	events [topicCount]events
-	// syncs and applies are set once the host has shown that it calls Synced, and Applied or its siblings.
-	syncs, applies bool
+	// syncs stands for Synced, and applies for Applied and its siblings.
+	syncs, applies optionalCall
 }
 
 // committedEntry is an entry that a core has delivered in Ready.Committed.
@@ -56,7 +59,9 @@ type violation struct {
 }
 
 // New returns a Cluster that passes its first violation to fail, and then stops checking. fail has the signature of
-// progsim's World.Failf. It is called on the goroutine that made the mistake.
+// progsim's World.Failf. It is called on the goroutine whose call reveals the mistake.
+//
+// Such a Cluster does not know when the test ends. Pass it to progsim's World.Attach, or call Checked at the end.
 func New(fail func(rule, format string, args ...any)) *Cluster {
 	return &Cluster{
 		report:    fail,
@@ -78,8 +83,8 @@ type TB interface {
 	Cleanup(func())
 }
 
-// Test returns a Cluster that fails t at the first violation. If t passes, it logs Unseen. Call Test before you start
-// the replicas, so that the cleanup functions that stop them run first.
+// Test returns a Cluster that fails t at the first violation, or at its end if nothing was checked. If t passes, it logs
+// Checked and Unseen. Call Test before you start the replicas, so that the cleanup functions that stop them run first.
 func Test(t TB) *Cluster {
 	c := New(func(rule, format string, args ...any) {
 		t.Errorf("hosttest: %s: %s", rule, fmt.Sprintf(format, args...))
@@ -90,8 +95,19 @@ func Test(t TB) *Cluster {
 		c.stopped = true
 		c.mu.Unlock()
 
+		skipper, canSkip := t.(interface{ Skipped() bool })
+		if t.Failed() || (canSkip && skipper.Skipped()) {
+			return
+		}
+		checked, err := c.Checked()
+		if err != nil {
+			t.Errorf("%v", err)
+			return
+		}
+
+		t.Logf("%s", checked)
 		missed := c.Unseen()
-		if len(missed) > 0 && !t.Failed() {
+		if len(missed) > 0 {
 			t.Logf("hosttest found no violation, but this test did not exercise:\n  %s", strings.Join(missed, "\n  "))
 		}
 	})
@@ -120,25 +136,13 @@ func (c *Cluster) Process() *Process {
 	return &Process{cluster: c}
 }
 
-// Unseen lists the calls and situations that the test has not reached, each after the rule that needs it, as in
-// "Stored As Written: no log was truncated". A mistake in those parts of the host would have gone unnoticed.
-func (c *Cluster) Unseen() []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	var lines []string
-	for _, r := range rules {
-		if c.off[r] {
-			lines = append(lines, r.name+": the rule is turned off")
-			continue
-		}
-		for s, u := range unseen {
-			if u.rule == r && !c.seen[s] {
-				lines = append(lines, r.name+": "+u.text)
-			}
-		}
+// raise makes v the violation that unlock reports, unless it is not the first, or its rule is off.
+func (c *Cluster) raise(v *violation) {
+	if c.stopped || c.off[v.rule] {
+		return
 	}
-	return lines
+	c.stopped = true
+	c.found = v
 }
 
 // unlock releases c.mu, and then reports a violation that was found meanwhile. The report may block, or call Unseen.

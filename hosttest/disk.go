@@ -22,6 +22,8 @@ type disk struct {
 	synced         int
 	syncedSnapshot core.Index
 	readBack       *image
+	// receiving means that the core has asked to store some chunks of a snapshot, but not the last.
+	receiving bool
 }
 
 // promises is what a host has declared durable, by a report to its core or by a message.
@@ -64,7 +66,7 @@ func (p *Process) Synced(read func() (core.State, error)) {
 	if !p.lock() {
 		return
 	}
-	p.member.syncs = true
+	p.cluster.announce(&p.member.syncs)
 	p.cluster.seen[sawSynced] = true
 	if err != nil {
 		p.fail(storedAsWritten, "after a sync, the stored state cannot be recovered: %v", err)
@@ -77,6 +79,9 @@ func (p *Process) Synced(read func() (core.State, error)) {
 		p.fail(storedAsWritten, "after a sync, the disk has %s", wrong)
 	}
 	p.note(topicDisk, "Synced finds %v", found)
+	if d.latest() > 0 {
+		p.cluster.checked[checkedSyncs]++
+	}
 	d.synced = max(d.synced, upTo)
 	d.syncedSnapshot = max(d.syncedSnapshot, found.snapshot.Index)
 	d.readBack = found
@@ -119,10 +124,8 @@ func (c *Cluster) wasTaken(s *core.Snapshot) bool {
 // checkRestart compares what p has found at its start with the writes and promises of the previous process.
 func (p *Process) checkRestart(previous *Process, found *image) {
 	c, d := p.cluster, &previous.disk
-	c.seen[sawRestart] = true
-	if !found.snapshot.IsZero() {
-		c.seen[sawRestartFromSnapshot] = true
-	}
+	c.checked[checkedRestarts]++
+	c.noteRecovery(d, found)
 
 	if found.hard.Missing != (core.EntryID{}) {
 		// The storage has declared a loss, which the protocol repairs. Only the term and the vote must have survived.
@@ -149,6 +152,20 @@ func (p *Process) checkRestart(previous *Process, found *image) {
 	}
 }
 
+// noteRecovery records which paths of recovery a start has taken. d is the disk of the previous process.
+func (c *Cluster) noteRecovery(d *disk, found *image) {
+	c.seen[sawRestart] = true
+	if !found.snapshot.IsZero() {
+		c.seen[sawRestartFromSnapshot] = true
+	}
+	if d.receiving {
+		c.seen[sawRestartInTransfer] = true
+	}
+	if d.replacedBySnapshot(d.writes[d.latest()].last, found) {
+		c.seen[sawRestartBeforeReset] = true
+	}
+}
+
 // noteWrite records the write of the latest step, if it has one.
 func (p *Process) noteWrite() {
 	out, seen := &p.out, &p.cluster.seen
@@ -157,6 +174,7 @@ func (p *Process) noteWrite() {
 		p.note(topicDisk, "the core asks to store bytes %d to %d of snapshot %v, which has %d",
 			chunk.Offset, chunk.Offset+uint64(len(chunk.Data)), chunk.Snapshot.EntryID, chunk.Snapshot.Size)
 		seen[sawSecondChunk] = seen[sawSecondChunk] || chunk.Offset > 0
+		p.disk.receiving = !chunk.Last
 	}
 	if !out.WriteSet {
 		return
@@ -187,6 +205,7 @@ func (p *Process) checkDurabilityReports(in *core.Input) {
 }
 
 func (p *Process) checkPersisted(report core.Persisted) {
+	p.cluster.checked[checkedReports]++
 	n := p.disk.reports[report]
 	if n == 0 {
 		p.fail(trueDurability, "the host reports %+v, but no Ready with a write had these values", report)
@@ -200,8 +219,9 @@ func (p *Process) checkPersisted(report core.Persisted) {
 // promiseWrite records that an act of the host declares the writes up to n durable. It breaks the rule r if they are not.
 func (p *Process) promiseWrite(n int, r *rule, act string) {
 	d := &p.disk
-	if p.member.syncs && n > d.synced {
-		p.fail(r, "%s, which needs %v to be durable, but the last sync left %v", act, d.writes[n], d.readBack)
+	if n > d.synced {
+		p.failIfAnnounced(&p.member.syncs, r, "%s, which needs %v to be durable, but the last sync left %v",
+			act, d.writes[n], d.readBack)
 	}
 	p.note(topicDisk, "%s, which declares write %d durable", act, n)
 	d.promised.write = n
@@ -209,8 +229,10 @@ func (p *Process) promiseWrite(n int, r *rule, act string) {
 
 func (p *Process) promiseSnapshot(s *core.Snapshot, how string) {
 	d := &p.disk
-	if p.member.syncs && s.Index > d.syncedSnapshot {
-		p.fail(trueDurability, "the host reports snapshot %v as %s, but the last sync left %v", s.EntryID, how, d.readBack)
+	p.cluster.checked[checkedReports]++
+	if s.Index > d.syncedSnapshot {
+		p.failIfAnnounced(&p.member.syncs, trueDurability, "the host reports snapshot %v as %s, but the last sync left %v",
+			s.EntryID, how, d.readBack)
 	}
 	p.note(topicDisk, "the host reports snapshot %v as %s", s.EntryID, how)
 

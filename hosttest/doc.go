@@ -10,10 +10,11 @@
 //	Sent                       before a message leaves
 //	Synced                     after each sync, before anything that waits for it
 //	Applied, Restored, Ran     after the state machine has changed
-//	Answered, Refused, Read    before a client gets its answer
+//	Arrived                    when a client's read arrives at a host of package core
+//	Answered, Refused, Read    before a client gets its answer; a host of package replica calls Replied instead
 //
-// Only the first row is required. Each further row enables more rules, and [Cluster.Unseen] lists what a test has left
-// out. A nil Process does nothing, so the calls can stay in production code.
+// Only the first row is required. Each further row enables more rules, [Cluster.Checked] says what a test has
+// verified, and [Cluster.Unseen] what it has left out. A nil Process does nothing, so the calls can stay in production code.
 //
 // All replicas must run in one operating system process, either in an ordinary test or under package progsim. All
 // methods are safe for concurrent use. docs/testing-your-host.md has the rules and their limits.

@@ -24,7 +24,6 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	check.Synced(func() (core.State, error) { return state, nil })
 
 	var out core.Ready
 	step := func(in core.Input) {
@@ -41,12 +40,13 @@ func Example() {
 		RequestVoteResponse: core.RequestVoteResponse{Pre: true, For: preVote.For, Round: preVote.Round, Granted: true},
 	}})
 	check.Sent(&out.Held[0])
+	state.HardState = out.HardState
+	check.Synced(func() (core.State, error) { return state, nil })
 
 	// Output:
 	// Durable Before Sent: replica 1, boot 1, step 2: the host sends "RequestVote term=1 for-term=1 last=0@0", which needs write 1 (term 1, vote 1, commit 0, a log up to 0@0) to be durable, but the last sync left term 0, vote 0, commit 0, a log up to 0@0.
 	// Earlier, at replica 1:
 	//   boot 1, step 0: starts with term 0, vote 0, commit 0, a log up to 0@0
-	//   boot 1, step 0: Synced finds term 0, vote 0, commit 0, a log up to 0@0
 	//   boot 1, step 2: the core asks for write 1 (term 1, vote 1, commit 0, a log up to 0@0)
 	// Remedy: Send Ready.Held only after the write of its step and all earlier writes are stored and synced, even if the step has no write. With package replica, call Completed only after Storage.Sync. Call Synced before either.
 }
@@ -75,6 +75,9 @@ func ExampleProcess_replica() {
 		task.Run(machine)
 		check.Ran(task, machine)
 	}
+	_ = func(answer *replica.Answer) { // in Host.Answer
+		check.Replied(answer)
+	}
 }
 
 // Each seed has its own Cluster, and each boot of a machine its own Process.
@@ -85,7 +88,7 @@ func ExampleNew_progsim() {
 		progsim.Run(t, 10, func(w *progsim.World) {
 			w.With("power-loss")
 			cluster := hosttest.New(w.Failf)
-			t.Cleanup(func() { t.Log("not exercised:", cluster.Unseen()) })
+			w.Attach(cluster)
 			for id := core.ReplicaID(1); id <= 3; id++ {
 				w.Machine(fmt.Sprint("node", id), func(dir string) error { return runNode(id, dir, cluster.Process()) })
 			}

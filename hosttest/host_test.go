@@ -156,6 +156,7 @@ type host struct {
 	applied  core.Index
 	waiting  map[core.Index]core.Accepted
 	reads    []core.ReadReady
+	lastRead uint64
 	buffer   [8]byte
 }
 
@@ -210,11 +211,26 @@ func (h *host) propose() {
 	if h.makes("a proposal's buffer is reused") {
 		command = append(h.buffer[:0], command...)
 	}
-	h.step(core.Input{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: h.tag(), Data: command}}})
+	in := core.Input{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: h.tag(), Data: command}}}
+	if h.makes("a refused proposal stays queued") && h.raft.Status().Role != core.RoleLeader {
+		h.optional.Refused(in.Proposals[0].Tag)
+	}
+	h.step(in)
+	if h.makes("a refused proposal is retried") && len(h.out.Refusals) > 0 {
+		h.step(in)
+	}
 }
 
 func (h *host) read() {
+	if h.makes("a read joins one in flight") && h.lastRead != 0 {
+		h.optional.Arrived(h.lastRead)
+		h.lastRead = 0
+		return
+	}
+
 	tag := h.tag()
+	h.lastRead = tag
+	h.optional.Arrived(tag)
 	if h.makes("the leader reads locally") && h.raft.Status().Role == core.RoleLeader {
 		h.optional.Read(tag)
 		return

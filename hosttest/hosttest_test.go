@@ -34,8 +34,8 @@ var mistakes = map[string][]string{
 		"uncommitted entries are applied", "Restore is ignored", "a snapshot is restored twice"},
 	"Same State": {"a restore keeps old state", "a snapshot has an older state"},
 	"True Outcomes": {"accepted proposals succeed", "refused proposals succeed", "answers ignore the term",
-		"unknown outcomes are refusals"},
-	"Reads Current":        {"reads do not wait", "the leader reads locally"},
+		"unknown outcomes are refusals", "a refused proposal stays queued", "a refused proposal is retried"},
+	"Reads Current":        {"reads do not wait", "the leader reads locally", "a read joins one in flight"},
 	"Fresh Timeouts":       {"there is no jitter", "the jitter is constant"},
 	"No Halt":              {"too much is reported as applied"},
 	"Election Safety":      {"each replica founds its own cluster"},
@@ -169,9 +169,11 @@ func startAlone(c *hosttest.Cluster, boot core.Boot) (*hosttest.Process, core.St
 func TestPassListsWhatWasNotExercised(t *testing.T) {
 	var f fakeTest
 	p, _ := startAlone(hosttest.Test(&f), 1)
+	p.Refused(1)
 	f.cleanup()
 	p.Answered(1) // after the end of the test, where Errorf would panic
-	if f.errors != "" || !strings.Contains(f.log, "\n  Stored As Written: no log was truncated\n") {
+	unseen := strings.Contains(f.log, "\n  Stored As Written: no log was truncated\n")
+	if f.errors != "" || !unseen || !strings.Contains(f.log, "answers to proposals: 1") {
 		t.Errorf("errors %q, log %q", f.errors, f.log)
 	}
 }
@@ -229,6 +231,8 @@ func TestNilCostsNothing(t *testing.T) {
 		p.Answered(1)
 		p.Refused(1)
 		p.Read(1)
+		p.Arrived(1)
+		p.Replied(nil)
 	})
 	if allocations != 0 || calls != 0 {
 		t.Errorf("%v allocations and %d calls", allocations, calls)

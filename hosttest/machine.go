@@ -75,7 +75,11 @@ func (p *Process) Restored(index core.Index, digest func() uint64) {
 // Ran takes the place of Applied and Restored in a host of package replica. Call it after each t.Run(sm), on the same
 // goroutine and before Replica.Applied.
 func (p *Process) Ran(t *replica.Task, sm replica.StateMachine) {
-	if p == nil || t.Err() != nil || t.Skipped() {
+	if p == nil {
+		return
+	}
+	p.cluster.noteReplicaHost()
+	if t.Err() != nil || t.Skipped() {
 		return
 	}
 
@@ -119,13 +123,15 @@ func (p *Process) did(w work, digest func() uint64) {
 	if !p.lock() {
 		return
 	}
-	p.member.applies = true
+	p.cluster.checked[checkedWork]++
 
 	if w.restore {
 		p.checkRestore(w.index)
 	} else {
 		p.checkCommand(w.index)
 	}
+	// If this work is wrong in itself, that explains an earlier report too, so it is judged first.
+	p.cluster.announce(&p.member.applies)
 	if digest != nil {
 		p.checkState(w, sum)
 	}
@@ -222,11 +228,12 @@ func (p *Process) checkAppliedReport(index core.Index) {
 
 	// Until the host's first call of Applied, the work stays due, so that this call is checked against all of it.
 	next, pending := p.machine.next()
-	if p.member.applies && pending && next.index <= index {
-		p.fail(appliedInOrder, "the host reports InputApplied up to %d, but has not completed %v", index, next)
+	if pending && next.index <= index {
+		p.failIfAnnounced(&p.member.applies, appliedInOrder, "the host reports InputApplied up to %d, but has not completed %v",
+			index, next)
 	}
 	p.note(topicMachine, "the host reports InputApplied up to %d", index)
-	if p.member.applies {
+	if p.member.applies.made {
 		p.machine.dropUpTo(index)
 	}
 }

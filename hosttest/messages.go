@@ -61,6 +61,7 @@ func (p *Process) checkArrival(m *core.Message) {
 // checkMessage checks that p's core has produced m, and that m has not left too early. chunkSize is the length of the
 // data in an InstallSnapshot. act says where m was seen.
 func (p *Process) checkMessage(m *core.Message, chunkSize int, act string) {
+	p.cluster.checked[checkedMessages]++
 	write, produced := p.messages[p.hash(m, chunkSize)]
 	if !produced {
 		p.fail(trueMessages, "%s %q for replica %d, but the core has not produced it, or not with these fields and data",

@@ -70,7 +70,7 @@ func (p *Process) Start(config *core.Config, state *core.State) {
 	p.messages = map[uint64]int{}
 	p.disk.start(state, found)
 	p.startMachine(state.Applied)
-	p.requests = requests{proposals: map[uint64]proposal{}, reads: map[uint64]read{}}
+	p.requests = newRequests()
 	p.jitter = jitter{last: config.Jitter, patience: config.ElectionTicks}
 }
 
@@ -157,18 +157,19 @@ func (p *Process) note(t topic, format string, args ...any) {
 
 // fail records a violation, unless it is not the first, or its rule is off.
 func (p *Process) fail(r *rule, format string, args ...any) {
-	c := p.cluster
-	if c.stopped || c.off[r] || p.superseded() {
-		return
+	if !p.cluster.off[r] && !p.superseded() {
+		p.cluster.raise(p.describe(r, fmt.Sprintf(format, args...)))
 	}
+}
 
-	text := fmt.Sprintf("replica %d, boot %d, step %d: %s.\n", p.id, p.boot, p.step, fmt.Sprintf(format, args...))
+// describe returns the violation for a mistake of the current step, with the events that precede it.
+func (p *Process) describe(r *rule, mistake string) *violation {
+	text := fmt.Sprintf("replica %d, boot %d, step %d: %s.\n", p.id, p.boot, p.step, mistake)
 	earlier := &p.member.events[r.topic]
 	if earlier.count > 0 {
 		text += fmt.Sprintf("Earlier, at replica %d:\n%v", p.id, earlier)
 	}
-	c.stopped = true
-	c.found = &violation{rule: r, text: text + "Remedy: " + r.remedy}
+	return &violation{rule: r, text: text + "Remedy: " + r.remedy}
 }
 
 // cloneInput copies the memory that a core retains. If the host reuses that memory, its core then departs from the

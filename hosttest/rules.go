@@ -42,10 +42,11 @@ var (
 			"must replace the whole state. A state on disk must be stored atomically with its State.Applied."}
 	trueOutcomes = &rule{"True Outcomes", topicRequests,
 		"Report success only when Ready.Committed has the index and the term that Ready.Accepted gave to that tag. " +
-			"After LostLeadership or a timeout, tell the client that the outcome is unknown."}
+			"After LostLeadership or a timeout, tell the client that the outcome is unknown. " +
+			"Drop a request from every queue before you refuse it."}
 	readsCurrent = &rule{"Reads Current", topicRequests,
 		"Answer a read only after Ready.Reads has confirmed its tag, and the state machine has applied that Index. " +
-			"For a lease read, deliver all elapsed ticks first."}
+			"A read must not join an InputRead that precedes its arrival. For a lease read, deliver all elapsed ticks first."}
 	freshTimeouts = &rule{"Fresh Timeouts", topicNetwork,
 		"After a Ready with WantJitter, pass a new random uint32 with the next tick, and set JitterSet."}
 	noHalt = &rule{"No Halt", topicMachine,
@@ -69,6 +70,8 @@ type situation uint8
 const (
 	sawRestart situation = iota
 	sawRestartFromSnapshot
+	sawRestartInTransfer
+	sawRestartBeforeReset
 	sawWriteLost
 	sawSynced
 	sawTruncation
@@ -85,7 +88,9 @@ const (
 	sawAnswered
 	sawRefused
 	sawProposalOrphaned
+	sawArrived
 	sawRead
+	sawReadConfirmed
 	sawReadWait
 	sawSecondLeader
 	sawMembershipChange
@@ -99,6 +104,8 @@ var unseen = [situationCount]struct {
 }{
 	sawRestart:             {restartKeepsPromises, "no replica was restarted"},
 	sawRestartFromSnapshot: {restartKeepsPromises, "no replica was restarted from a snapshot"},
+	sawRestartInTransfer:   {restartKeepsPromises, "no replica was restarted with a part of a snapshot"},
+	sawRestartBeforeReset:  {restartKeepsPromises, "no start found a snapshot that had not replaced the log yet; storagetest does that"},
 	sawWriteLost:           {restartKeepsPromises, "no restart lost a write that was in flight"},
 	sawSynced:              {storedAsWritten, "Synced was never called"},
 	sawTruncation:          {storedAsWritten, "no log was truncated"},
@@ -115,8 +122,19 @@ var unseen = [situationCount]struct {
 	sawAnswered:            {trueOutcomes, "Answered was never called"},
 	sawRefused:             {trueOutcomes, "Refused was never called"},
 	sawProposalOrphaned:    {trueOutcomes, "no leader stepped down with uncommitted entries"},
+	sawArrived:             {readsCurrent, "Arrived was never called"},
+	sawReadConfirmed:       {readsCurrent, "the core confirmed no read"},
 	sawRead:                {readsCurrent, "Read was never called"},
 	sawReadWait:            {readsCurrent, "no read had to wait for the state machine"},
 	sawSecondLeader:        {electionSafety, "there was no second election"},
 	sawMembershipChange:    {stateMachineSafety, "the membership never changed"},
+}
+
+// unseenWithReplica replaces those words for a host of package replica. An empty text stands for a call that such a host
+// does not make.
+var unseenWithReplica = map[situation]string{
+	sawAnswered: "Replied got no proposal that had succeeded",
+	sawRefused:  "Replied got no proposal that was refused",
+	sawArrived:  "",
+	sawRead:     "",
 }

@@ -320,6 +320,10 @@ var (
 
 // weakPrograms never fail, but some of their seeds prove nothing. says is a part of the reason.
 var weakPrograms = []testProgram{
+	{"idle-checker", "", "the checker is idle", alone(func(w *progsim.World) error {
+		w.Attach(idleChecker{})
+		return nil
+	})},
 	{"hard-history", "", "every history of Call is too hard to check", hardHistory},
 	{"shared-semaphore", "", "for a channel that a killed process has used", alone(func(w *progsim.World) error {
 		w.Repeat(10*time.Millisecond, func(context.Context) error {

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -107,6 +109,10 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 	if n := s.Reached[runner.Unchecked]; n > 0 {
 		t.Logf("in %d seeds, a history was too hard to check; use more objects, or ErrRefused where it applies", n)
 	}
+	reasons := runner.VacuousReasons(s)
+	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
+		t.Logf("%d seeds were vacuous: %s", reasons[reason], reason)
+	}
 	if inconclusive != nil {
 		seed, _ := inconclusive.Plan.Schedule()
 		t.Logf("%d seeds were inconclusive; in seed %d, %s", s.Reached[runner.Inconclusive], seed, inconclusive.Inconclusive)
@@ -127,6 +133,9 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 	}
 
 	t.Log(h.tally.Text(test.Model))
+	if unseen := runner.Unseen(s); len(unseen) > 0 {
+		t.Logf("none of the %d seeds has exercised:\n  %s", s.Seeds, strings.Join(unseen, "\n  "))
+	}
 	if off := test.Model.Off(); off != "" {
 		t.Log(off)
 	}

@@ -162,6 +162,12 @@ func hardHistory(w *progsim.World) {
 	_ = w.Call("empty", journal{}, nil, func() ([]byte, error) { return nil, progsim.ErrRefused })
 }
 
+// idleChecker is a progsim.Checker that the program never calls.
+type idleChecker struct{}
+
+func (idleChecker) Checked() (string, error) { return "", errors.New("the checker is idle") }
+func (idleChecker) Unseen() []string         { return nil }
+
 // verdictPrograms must be neither inconclusive nor vacuous.
 var verdictPrograms = []testProgram{
 	{"waits-for-a-channel", engine.Recovery, "down", neverRecovers(awaitChannel)},

@@ -53,6 +53,11 @@ type World struct {
 	crashes      int
 	inconclusive string
 
+	// checkers are those of Attach. asked means that they have given their evidence, and unseen is what they have missed.
+	checkers []Checker
+	asked    bool
+	unseen   []string
+
 	// The phases of the run. calm is closed when the faults have ended.
 	injecting         bool
 	calm              chan struct{}
@@ -105,7 +110,8 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 			vacuous = w.vacuous()
 			w.shutDown()
 			undecided := w.checkHistories()
-			vacuous = cmp.Or(vacuous, undecided)
+			unchecked := w.askCheckers()
+			vacuous = cmp.Or(vacuous, undecided, unchecked)
 			w.cleanUp()
 		}
 		if survey {
@@ -120,6 +126,8 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 	result.Onset = w.onset
 	result.Inconclusive = w.inconclusive
 	result.Vacuous = vacuous
+	result.Attached = w.asked
+	result.Unseen = w.unseen
 	if w.model.Skipped {
 		result.Vacuous = "the test has called t.Skip"
 	}

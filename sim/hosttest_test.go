@@ -33,13 +33,7 @@ func (c *checkedHost) Send(m *core.Message) {
 }
 
 func (c *checkedHost) Answer(a *replica.Answer) {
-	switch {
-	case a.Read:
-	case a.Kind == replica.AnswerApplied:
-		c.Answered(a.Tag)
-	case a.Kind == replica.AnswerRefused:
-		c.Refused(a.Tag)
-	}
+	c.Replied(a)
 	c.hostMonitor.Answer(a)
 }
 

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +42,8 @@ type workerSummaryLine struct {
 	Missing          []uint64                `json:"missing_shards,omitempty"`
 	Unfinished       []uint64                `json:"unfinished_shards,omitempty"`
 	Missed           []engine.Kind           `json:"faults_never_hit,omitempty"`
+	VacuousReasons   map[string]uint64       `json:"vacuous_reasons,omitempty"`
+	Unseen           []string                `json:"never_exercised,omitempty"`
 }
 
 // workerResult prints the summary of a hunt with workers, or of its merged shards, and sets the exit code.
@@ -94,12 +98,14 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			fmt.Fprintf(&table, "%8d seeds  lowered the constant %s\n", 0, name)
 		}
 	}
+	vacuous := runner.VacuousReasons(s)
+	unseen := runner.Unseen(s)
 	if p.json {
 		return campaign.WriteLine(p.stdout, workerSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
 			l.SimulatedSeconds, s.CPU.Seconds(), l.TraceHash, !strings.HasPrefix(s.Executor, runner.InexactPrefix), l.Interrupted,
 			p.code, seeds, uncrossed, unset, unlowered,
 			s.Reached[runner.Unchecked], s.Reached[runner.Inconclusive], s.Reached[runner.Vacuous],
-			s.Missing, s.Unfinished, missed})
+			s.Missing, s.Unfinished, missed, vacuous, unseen})
 	}
 	verdict := "all passed"
 	if s.Failures > 0 {
@@ -130,8 +136,11 @@ func (p *program) workerResult(s *campaign.Summary) error {
 	if n := s.Reached[runner.Inconclusive]; n > 0 {
 		notes += fmt.Sprintf("  inconclusive %s seeds, in which a package variable has outlived a kill\n", humanize.Comma(int64(n)))
 	}
-	if n := s.Reached[runner.Vacuous]; n > 0 {
-		notes += fmt.Sprintf("  vacuous      %s seeds, in which no call has succeeded\n", humanize.Comma(int64(n)))
+	for _, reason := range slices.Sorted(maps.Keys(vacuous)) {
+		notes += fmt.Sprintf("  vacuous      %s seeds: %s\n", humanize.Comma(int64(vacuous[reason])), reason)
+	}
+	for _, line := range unseen {
+		notes += fmt.Sprintf("  unexercised  %s\n", line)
 	}
 	_, err := fmt.Fprintf(p.stdout, `%s%s seeds of %s from %d: %s
   simulated    %v in %v of CPU, with %s steps

@@ -82,7 +82,11 @@ func (n *node) loop(ctx context.Context) error {
 			}
 			inputs = append(inputs, core.Input{Kind: core.InputMessage, Message: &a.message})
 		case r := <-n.requests:
-			inputs = append(inputs, n.pending.add(r))
+			in := n.pending.add(r)
+			if in.Kind == core.InputRead {
+				n.check.Arrived(in.Tag)
+			}
+			inputs = append(inputs, in)
 		case b := <-n.writer.done:
 			if b.err != nil { // what is on the disk is unknown, so only a restart is safe
 				return fmt.Errorf("write: %w", b.err)

@@ -32,7 +32,7 @@ func TestSimulatedProgram(t *testing.T) {
 	progsim.Run(t, seeds, func(w *progsim.World) {
 		w.With("power-loss")
 		cluster := hosttest.New(w.Failf)
-		t.Cleanup(func() { t.Log("not exercised:", cluster.Unseen()) })
+		w.Attach(cluster)
 		for i, name := range machines {
 			w.Machine(name, func(dir string) error {
 				c := testConfig(core.ReplicaID(i+1), dir, name+":7000", []string{"a:7000", "b:7000", "c:7000"})

@@ -29,6 +29,9 @@ type Result struct {
 	Inconclusive string `json:"inconclusive,omitempty"`
 	// Vacuous is the reason why a run that has not failed has checked nothing, or "".
 	Vacuous string `json:"vacuous,omitempty"`
+	// Attached means that checkers of the test's own have given their evidence. Unseen is what they have not exercised.
+	Attached bool     `json:"attached,omitempty"`
+	Unseen   []string `json:"unseen,omitempty"`
 	// Hits counts what each kind of fault has affected. It has a zero for a kind that the test has requested and the plan
 	// has tried, without any effect.
 	Hits map[Kind]int `json:"hits,omitempty"`

@@ -23,6 +23,41 @@ func ProvesNothing(s *campaign.Summary) bool {
 	return s.Seeds > 0 && s.Reached[Inconclusive]+s.Reached[Vacuous] == s.Seeds
 }
 
+// These are in the Reached of an outcome too. The prefixes precede the texts of engine.Result.
+const (
+	attached      = "attached"
+	unseenPrefix  = "unseen: "
+	vacuousPrefix = "vacuous: "
+)
+
+// VacuousReasons returns the number of vacuous seeds of a hunt for each reason.
+func VacuousReasons(s *campaign.Summary) map[string]uint64 {
+	reasons := map[string]uint64{}
+	explained := uint64(0)
+	for name, seeds := range s.Reached {
+		reason, found := strings.CutPrefix(name, vacuousPrefix)
+		if found {
+			reasons[reason] = seeds
+			explained += seeds
+		}
+	}
+	if explained < s.Reached[Vacuous] {
+		reasons["the release that ran them did not record why"] = s.Reached[Vacuous] - explained
+	}
+	return reasons
+}
+
+// Unseen returns what the test's own checkers have not exercised in any seed of a hunt.
+func Unseen(s *campaign.Summary) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(s.Reached)) {
+		line, found := strings.CutPrefix(name, unseenPrefix)
+		if found && s.Reached[name] == s.Reached[attached] {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
 // These precede a kind of fault in the Reached of an outcome; see engine.Result.Hits.
 const (
 	hitPrefix    = "hit "
@@ -86,7 +121,13 @@ func (r *Run) Outcome() *campaign.Outcome {
 	case r.Inconclusive != "":
 		o.Reached = append([]string{Inconclusive}, o.Reached...)
 	case r.Vacuous != "":
-		o.Reached = append([]string{Vacuous}, o.Reached...)
+		o.Reached = append([]string{Vacuous, vacuousPrefix + r.Vacuous}, o.Reached...)
+	}
+	if r.Attached {
+		o.Reached = append([]string{attached}, o.Reached...)
+		for _, line := range r.Unseen {
+			o.Reached = append(o.Reached, unseenPrefix+line)
+		}
 	}
 	if r.Property != "" {
 		o.Failure = &sim.Failure{Property: string(r.Property), Meaning: r.Plan.Meaning(r.Property), Detail: r.Detail, Replica: -1}
