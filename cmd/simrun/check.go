@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,9 +23,16 @@ import (
 // 1 GB.
 const checkGCPercent = 150
 
+// checkOptions has the flags of check.
+type checkOptions struct {
+	recorded.Options
+	picture string
+	steps   uint64
+}
+
 func (p *program) check() *cobra.Command {
-	picture := ""
-	steps := uint64(0)
+	var o checkOptions
+	initial := ""
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Check a recorded history of any key-value store for linearizability",
@@ -38,20 +46,25 @@ check reads these formats; docs/checking-histories.md has examples.
   simrun   history.json from the directory of a failing seed
 
 A FILE of - means standard input. The exit code is 0 for a linearizable history,
-1 for a violation, 2 for an unreadable file, and 6 if there is no verdict.`,
+1 for a violation, 2 for an unreadable file, and 6 if there is no verdict. A
+history without any answer that could be wrong gets no verdict.`,
 		Example: `  simrun check history.jsonl
   simrun check --picture why.html store/latest/history.edn
+  simrun check --initial 0 history.edn
   simrun check --steps 30000000 hard.jsonl`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: func(_ *cobra.Command, names []string) error {
-			if picture != "" && len(names) > 1 {
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if o.picture != "" && len(names) > 1 {
 				return errors.New("--picture is for a single file")
 			}
-			if steps == 0 {
+			if o.steps == 0 {
 				return errors.New("--steps must be at least 1")
 			}
-			if picture != "" {
-				if err := checkPictureFile(picture); err != nil {
+			if cmd.Flags().Changed("initial") {
+				o.Initial = &initial
+			}
+			if o.picture != "" {
+				if err := checkPictureFile(o.picture); err != nil {
 					return err
 				}
 			}
@@ -59,31 +72,37 @@ A FILE of - means standard input. The exit code is 0 for a linearizable history,
 				defer debug.SetGCPercent(debug.SetGCPercent(checkGCPercent))
 			}
 			for _, name := range names {
-				if err := p.checkFile(name, picture, steps); err != nil {
+				if err := p.checkFile(name, &o); err != nil {
 					return err
 				}
 			}
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&picture, "picture", "", "also draw the violation as an HTML page in this `file`")
-	cmd.Flags().Uint64Var(&steps, "steps", recorded.StepsMax, "give up on a key after this `number` of search steps")
+	cmd.Flags().StringVar(&o.picture, "picture", "", "also draw the violation as an HTML page in this `file`")
+	cmd.Flags().StringVar(&initial, "initial", "", "the `value` that every key starts with (default: none)")
+	cmd.Flags().Uint64Var(&o.steps, "steps", recorded.StepsMax, "give up on a key after this `number` of search steps")
 	return cmd
 }
 
 // historyLine is the JSON result for one history.
 type historyLine struct {
-	Type       string       `json:"type"`
-	File       string       `json:"file"`
-	Verdict    string       `json:"verdict"`
-	Operations int          `json:"operations"`
-	Keys       int          `json:"keys"`
-	Key        *string      `json:"key,omitempty"`
-	Detail     string       `json:"detail,omitempty"`
-	Answers    []answerLine `json:"answers,omitempty"`
-	Source     *answerLine  `json:"source,omitempty"`
-	Undecided  []stallLine  `json:"undecided,omitempty"`
-	Exit       int          `json:"exit_code"`
+	Type         string       `json:"type"`
+	File         string       `json:"file"`
+	Verdict      string       `json:"verdict"`
+	Operations   int          `json:"operations"`
+	Answered     int          `json:"answered"`
+	Observations int          `json:"observations"`
+	Keys         int          `json:"keys"`
+	Reordered    string       `json:"reordered,omitempty"`
+	Key          *string      `json:"key,omitempty"`
+	Detail       string       `json:"detail,omitempty"`
+	Answers      []answerLine `json:"answers,omitempty"`
+	Source       *answerLine  `json:"source,omitempty"`
+	Undecided    []stallLine  `json:"undecided,omitempty"`
+	Exit         int          `json:"exit_code"`
+
+	clientNames map[int]string // see recorded.File
 }
 
 // stallLine is a key without a verdict, and the line at which the search stalled.
@@ -97,10 +116,12 @@ type answerLine struct {
 	Client int    `json:"client"`
 	Lines  [2]int `json:"lines"`
 	Text   string `json:"text"`
+	// Process is the client's name in the file, if that is not a number.
+	Process string `json:"process,omitempty"`
 }
 
 // checkFile checks one file. The first file that does not pass determines the exit code.
-func (p *program) checkFile(name, picture string, steps uint64) error {
+func (p *program) checkFile(name string, o *checkOptions) error {
 	in := io.Reader(os.Stdin)
 	if name != "-" {
 		f, err := os.Open(name)
@@ -110,14 +131,14 @@ func (p *program) checkFile(name, picture string, steps uint64) error {
 		defer f.Close()
 		in = f
 	}
-	parts, j, err := p.judge(name, in, steps)
+	file, j, err := p.judge(name, in, o)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 
-	line := newHistoryLine(name, parts, &j)
-	if picture != "" && j.Verdict == linearizability.Illegal {
-		if err := drawViolation(picture, &line, &j); err != nil {
+	line := newHistoryLine(name, &file, &j)
+	if o.picture != "" && j.Verdict == linearizability.Illegal {
+		if err := drawViolation(o.picture, &line, &j); err != nil {
 			return err
 		}
 	}
@@ -127,31 +148,45 @@ func (p *program) checkFile(name, picture string, steps uint64) error {
 	if p.json {
 		return internal(campaign.WriteLine(p.stdout, &line))
 	}
-	_, err = io.WriteString(p.stdout, line.text(&j, steps))
+	_, err = io.WriteString(p.stdout, line.text(&j, o.steps)+line.notes(&j))
 	return internal(err)
 }
 
 // judge reads and checks a history, and shows its progress meanwhile.
-func (p *program) judge(name string, in io.Reader, steps uint64) ([]recorded.Part, recorded.Judgement, error) {
+func (p *program) judge(name string, in io.Reader, o *checkOptions) (recorded.File, recorded.Judgement, error) {
 	progress := &checkProgress{name: name, in: in}
 	stop := progress.show(newStatusLine(p.stderr, false))
 	defer stop()
 
-	parts, err := recorded.Read(progress)
+	file, err := recorded.ReadWith(progress, o.Options)
 	if err != nil {
-		return nil, recorded.Judgement{}, err
+		return file, recorded.Judgement{}, err
 	}
-	j, err := recorded.JudgeWithProgress(parts, steps, progress.reach)
-	return parts, j, err
+	j, err := recorded.JudgeWithProgress(file.Parts, o.steps, progress.reach)
+	return file, j, err
 }
 
-func newHistoryLine(name string, parts []recorded.Part, j *recorded.Judgement) historyLine {
-	line := historyLine{Type: "history", File: name, Verdict: j.Verdict.String(), Keys: len(parts)}
-	for i := range parts {
-		line.Operations += parts[i].History.Len()
+func newHistoryLine(name string, file *recorded.File, j *recorded.Judgement) historyLine {
+	evidence := recorded.EvidenceOf(file.Parts)
+	line := historyLine{
+		Type:         "history",
+		File:         name,
+		Verdict:      j.Verdict.String(),
+		Operations:   evidence.Operations,
+		Answered:     evidence.Answered,
+		Observations: evidence.Observations,
+		Keys:         len(file.Parts),
+		Reordered:    file.Reordered,
+		clientNames:  file.ClientNames,
 	}
 
 	switch j.Verdict {
+	case linearizability.Ok:
+		if line.Observations == 0 {
+			line.Verdict = linearizability.Unknown.String()
+			line.Exit = sim.Unknown.ExitCode()
+			line.Detail = line.whyNothingIsChecked()
+		}
 	case linearizability.Unknown:
 		line.Exit = sim.Unknown.ExitCode()
 		for _, place := range j.Undecided {
@@ -161,29 +196,40 @@ func newHistoryLine(name string, parts []recorded.Part, j *recorded.Judgement) h
 		line.Exit = sim.Linearizability.ExitCode()
 		line.Key = &j.Part.Key
 		for _, id := range j.Contradiction.Ops {
-			line.Answers = append(line.Answers, newAnswerLine(j.Part, id))
+			line.Answers = append(line.Answers, line.answer(j.Part, id))
 		}
 		if len(line.Answers) == 0 {
 			line.Detail = j.Violation.Text
 		} else if j.Contradiction.Source >= 0 {
-			line.Source = new(newAnswerLine(j.Part, j.Contradiction.Source))
+			line.Source = new(line.answer(j.Part, j.Contradiction.Source))
 		}
 	}
 	return line
 }
 
-func newAnswerLine(part *recorded.Part, id linearizability.OpID) answerLine {
+func (l *historyLine) whyNothingIsChecked() string {
+	if l.Answered == 0 {
+		return "No operation was answered, so nothing was checked. See whether the clients reach the store."
+	}
+	return "No read or cas was answered, so nothing was checked: writes alone fit any order."
+}
+
+func (l *historyLine) answer(part *recorded.Part, id linearizability.OpID) answerLine {
 	op := part.History.Op(id)
 	text := part.Model.(linearizability.Describer).Describe(op.Input, op.Output)
-	return answerLine{Client: op.Client, Lines: part.Lines[id], Text: text}
+	return answerLine{Client: op.Client, Lines: part.Lines[id], Text: text, Process: l.clientNames[op.Client]}
 }
 
 // place names the lines and the client of the operation.
 func (a *answerLine) place() string {
-	if a.Lines[1] == a.Lines[0] || a.Lines[1] == 0 {
-		return fmt.Sprintf("line %d, client %d", a.Lines[0], a.Client)
+	client := cmp.Or(keyText(a.Process), strconv.Itoa(a.Client))
+	switch {
+	case a.Lines[0] == 0:
+		return "the start (--initial)"
+	case a.Lines[1] == a.Lines[0] || a.Lines[1] == 0:
+		return fmt.Sprintf("line %d, client %s", a.Lines[0], client)
 	}
-	return fmt.Sprintf("lines %d and %d, client %d", a.Lines[0], a.Lines[1], a.Client)
+	return fmt.Sprintf("lines %d and %d, client %s", a.Lines[0], a.Lines[1], client)
 }
 
 // text formats the result for a terminal.
@@ -196,8 +242,11 @@ func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
 		size = fmt.Sprintf("%d operations on one key", l.Operations)
 	}
 	switch {
+	case j.Verdict == linearizability.Ok && l.Observations == 0:
+		return fmt.Sprintf("%s: no verdict; %s\n%s\n", l.File, size, l.Detail)
 	case j.Verdict == linearizability.Ok:
-		return fmt.Sprintf("%s: linearizable; %s\n", l.File, size)
+		return fmt.Sprintf("%s: linearizable; %s\n%d answered, of which %d could have been wrong\n",
+			l.File, size, l.Answered, l.Observations)
 	case j.Verdict == linearizability.Unknown:
 		return fmt.Sprintf("%s: no verdict; %s\n%s", l.File, size, l.stallsText(steps))
 	case len(l.Answers) == 0:
@@ -216,6 +265,30 @@ func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
 		text += "The search ran out of steps, so this list may not be minimal.\n"
 	}
 	return text
+}
+
+// notes returns the lines that follow the result, about assumptions that may have decided it.
+func (l *historyLine) notes(j *recorded.Judgement) (text string) {
+	if l.Reordered != "" {
+		text += fmt.Sprintf("Note: %s.\n", l.Reordered)
+	}
+	if mayHaveFoundInitialValue(j) {
+		text += "If the key had a value before the history began, give it with --initial.\n"
+	}
+	return text
+}
+
+// mayHaveFoundInitialValue reports whether a violation is a single answer, which no acknowledged write precedes.
+func mayHaveFoundInitialValue(j *recorded.Judgement) bool {
+	if len(j.Contradiction.Ops) != 1 || j.Part.Initial {
+		return false
+	}
+	_, isRegister := j.Part.Model.(linearizability.Register)
+	call := j.Part.History.Op(j.Contradiction.Last).Call.Event
+	return isRegister && !slices.ContainsFunc(j.Part.History.Operations(), func(op linearizability.Operation) bool {
+		earlier := op.Outcome == linearizability.OutcomeKnown && op.Return.Event < call
+		return earlier && len(op.Input) > 0 && linearizability.RegisterOp(op.Input[0]) == linearizability.RegisterWrite
+	})
 }
 
 // claim says what the listed answers prove.

@@ -85,7 +85,7 @@ func drawContradiction(w io.Writer, line *historyLine, j *recorded.Judgement) er
 	}
 	for _, id := range ids {
 		op := j.Part.History.Op(id)
-		answer := newAnswerLine(j.Part, id)
+		answer := line.answer(j.Part, id)
 		row := contradictionRow{Place: answer.place(), Text: answer.Text, From: gridLine(op.Call.Event)}
 		row.To = len(events) + 1 // without an answer
 		if op.Outcome == linearizability.OutcomeKnown {

@@ -18,6 +18,7 @@ type note struct {
 	line             int
 	process, kind, f string
 	key, value       value // key is nil if there is none besides the value
+	index, time      value
 }
 
 // jepsen converts events into operations as they are read.
@@ -27,7 +28,10 @@ type note struct {
 type jepsen struct {
 	plain  reading
 	paired *reading // nil once an invocation has had no pair
-	events uint64   // their count serves as the time
+	// stamps has the clients' events. Their positions serve as the time, unless they record another order.
+	stamps []stamp
+	// named numbers the clients whose process is not an integer, from -1 downwards.
+	named map[string]int
 }
 
 // reading is one interpretation of the events.
@@ -48,20 +52,47 @@ type invocation struct {
 
 func newJepsen() *jepsen {
 	return &jepsen{
+		named:  map[string]int{},
 		plain:  reading{inFlight: map[int]invocation{}},
 		paired: &reading{pairs: true, inFlight: map[int]invocation{}},
 	}
 }
 
-// add takes the next event. It returns false if the result is an error, whatever follows.
-func (j *jepsen) add(n note) bool {
-	now := j.events
-	j.events++
-	process, err := strconv.Atoi(n.process)
-	if err != nil {
-		// This is an event of the nemesis.
+// isClient reports whether an event is a client's. The nemesis and its like have a name, and functions of their own.
+func (j *jepsen) isClient(n *note) bool {
+	_, err := processNumber(n.process)
+	_, known := j.named[n.process]
+	if err == nil || known {
 		return true
 	}
+	return n.op() != 0 && n.kind != ":info" && !strings.Contains(n.process, "nemesis")
+}
+
+// processNumber parses an integer, which some encoders write as a float.
+func processNumber(process string) (int, error) {
+	return strconv.Atoi(strings.TrimSuffix(process, ".0"))
+}
+
+// clientOf returns the number of a client's process.
+func (j *jepsen) clientOf(process string) int {
+	number, err := processNumber(process)
+	if err == nil {
+		return number
+	}
+	if j.named[process] == 0 {
+		j.named[strings.Clone(process)] = -1 - len(j.named)
+	}
+	return j.named[process]
+}
+
+// add takes the next event. It returns false if the result is an error, whatever follows.
+func (j *jepsen) add(n note) bool {
+	if !j.isClient(&n) {
+		return true
+	}
+	process := j.clientOf(n.process)
+	now := uint64(len(j.stamps))
+	j.stamps = append(j.stamps, stamp{line: n.line, process: process, index: numberOf(n.index), time: numberOf(n.time)})
 
 	j.plain.add(&n, process, now)
 	if n.kind == ":invoke" && !n.pair() {
@@ -78,10 +109,16 @@ func (j *jepsen) add(n note) bool {
 }
 
 func (j *jepsen) result() (*operations, error) {
-	if j.paired != nil {
-		return &j.paired.ops, j.paired.err
+	r := cmp.Or(j.paired, &j.plain)
+	if r.err != nil {
+		return nil, r.err
 	}
-	return &j.plain.ops, j.plain.err
+
+	r.ops.clientNames = map[int]string{}
+	for name, number := range j.named {
+		r.ops.clientNames[number] = name
+	}
+	return &r.ops, r.ops.reorder(j.stamps)
 }
 
 func (r *reading) add(n *note, process int, now uint64) {
@@ -108,7 +145,7 @@ func (r *reading) add(n *note, process int, now uint64) {
 
 func (r *reading) invoke(n *note, process int, now uint64) error {
 	if _, busy := r.inFlight[process]; busy {
-		return fmt.Errorf("process %s already has an operation in flight", n.process)
+		return fmt.Errorf("process %s already has an operation in flight", printable(n.process))
 	}
 	call, err := n.call()
 	if err != nil {
@@ -132,7 +169,7 @@ func (r *reading) invoke(n *note, process int, now uint64) error {
 func (r *reading) complete(n *note, process int, now uint64, outcome linearizability.Outcome) (err error) {
 	invoked, busy := r.inFlight[process]
 	if !busy {
-		return fmt.Errorf("process %s has no operation in flight", n.process)
+		return fmt.Errorf("process %s has no operation in flight", printable(n.process))
 	}
 	delete(r.inFlight, process)
 
@@ -156,7 +193,7 @@ func (r *reading) complete(n *note, process int, now uint64, outcome linearizabi
 func (r *reading) match(n *note, invoked *invocation) error {
 	op := n.op()
 	if op != 0 && op.String() != invoked.call.Op.String() {
-		return fmt.Errorf("process %s has a :%s in flight, but this answers a %s", n.process, invoked.call.Op, n.f)
+		return fmt.Errorf("process %s has a :%s in flight, but this answers a %s", printable(n.process), invoked.call.Op, n.f)
 	}
 	if n.key.isNil() || n.key.plain() == invoked.key {
 		return nil

@@ -129,6 +129,10 @@ func noteOf(m value) (note, error) {
 			n.key = entry[1]
 		case ":value":
 			n.value = entry[1]
+		case ":index":
+			n.index = entry[1]
+		case ":time":
+			n.time = entry[1]
 		}
 	}
 	if process.isNil() && !kind.isNil() { // to skip it could change the verdict
@@ -140,13 +144,15 @@ func noteOf(m value) (note, error) {
 	return n, nil
 }
 
-// jsonEvent is a Jepsen event in JSON, where keywords are strings. Its other fields, such as time, do not matter.
+// jsonEvent is a Jepsen event in JSON, where keywords are strings. Its other fields, such as error, do not matter.
 type jsonEvent struct {
 	Process value `json:"process"`
 	Type    value `json:"type"`
 	F       value `json:"f"`
 	Key     value `json:"key"`
 	Value   value `json:"value"`
+	Index   value `json:"index"`
+	Time    value `json:"time"`
 }
 
 // readJepsenJSON reads objects such as {"process":0,"type":"invoke","f":"write","value":3}.
@@ -165,7 +171,7 @@ func readJepsenJSON(s *jsonStream) (*operations, error) {
 			return nil, atLine(line, errNoJSONProcess)
 		}
 
-		n := note{line: line, process: e.Process.plain(), key: e.Key, value: e.Value}
+		n := note{line: line, process: e.Process.plain(), key: e.Key, value: e.Value, index: e.Index, time: e.Time}
 		n.kind = keyword(e.Type)
 		n.f = keyword(e.F)
 		if !j.add(n) {
@@ -244,11 +250,14 @@ func readLog(in io.Reader) (*operations, error) {
 	for number := 1; lines.Scan(); number++ {
 		line := lines.Text()
 		m := logEvent.FindStringSubmatch(line)
-		if m == nil || m[1][0] == ':' { // the nemesis
+		if m == nil {
 			continue
 		}
 
 		n := note{line: number, process: m[1], kind: m[2], f: m[3]}
+		if !j.isClient(&n) {
+			continue
+		}
 		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text
 			var err error
 			n.value, err = (&edn{line[len(m[0]):]}).value(0)

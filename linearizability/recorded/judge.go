@@ -9,7 +9,7 @@ const StepsMax = 3_000_000
 
 // Judgement is the result of checking a history.
 type Judgement struct {
-	// Verdict is Ok only if every part is linearizable, and Illegal if one is not.
+	// Verdict is Ok only if every part is linearizable, and Illegal if one is not. See also EvidenceOf.
 	Verdict linearizability.Verdict
 	// Part is the first part that is not linearizable, and Violation explains why. Contradiction lists the conflicting
 	// answers; it is empty if the part is wrong only in log order.

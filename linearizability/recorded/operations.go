@@ -13,6 +13,9 @@ type operations struct {
 	keys  []*keyOperations
 	byKey map[string]*keyOperations
 	count int
+
+	reordered   string         // see File
+	clientNames map[int]string // likewise
 }
 
 type keyOperations struct {
@@ -69,8 +72,8 @@ func (s *operations) add(key string, o *operation) {
 	k.ops = append(k.ops, o)
 }
 
-// parts builds a history for each key, in order of first use. It consumes the operations.
-func (s *operations) parts() []Part {
+// parts builds a history for each key, in order of first use. It consumes the operations. initial may be nil.
+func (s *operations) parts(initial *string) []Part {
 	for _, k := range s.keys {
 		slices.SortFunc(k.ops, compareCalls)
 	}
@@ -78,7 +81,7 @@ func (s *operations) parts() []Part {
 
 	parts := make([]Part, len(s.keys))
 	for i, k := range s.keys {
-		parts[i] = k.part()
+		parts[i] = k.part(initial)
 		k.ops = nil
 	}
 	return parts
@@ -88,22 +91,26 @@ func compareCalls(a, b *operation) int {
 	return cmp.Or(cmp.Compare(a.call, b.call), cmp.Compare(a.number, b.number))
 }
 
-// part builds the history from operations in call order, so that their indexes become their IDs.
-func (k *keyOperations) part() Part {
+// part builds the history from operations in call order.
+func (k *keyOperations) part(initial *string) Part {
 	h := new(linearizability.History)
 	h.Grow(len(k.ops))
 	p := Part{Key: k.key, Model: linearizability.Register{}, History: h, Placed: true}
-	p.Lines = make([][2]int, len(k.ops))
+	p.Lines = make([][2]int, 0, len(k.ops)+1)
+	if initial != nil {
+		k.writeInitial(&p, *initial)
+	}
+	first := linearizability.OpID(h.Len()) // the ID of k.ops[0]
 
 	ends := k.byEnd()
-	for i, o := range k.ops {
+	for _, o := range k.ops {
 		// Events with the same time are concurrent, so the calls among them come first.
 		for len(ends) > 0 && k.ops[ends[0]].end < o.call {
-			k.ops[ends[0]].recordEnd(h, ends[0])
+			k.ops[ends[0]].recordEnd(h, first+ends[0])
 			ends = ends[1:]
 		}
 		id := h.Call(o.client, o.call, o.input)
-		p.Lines[i] = o.lines
+		p.Lines = append(p.Lines, o.lines)
 		switch o.point {
 		case linearizability.PointWrite:
 			h.Wrote(id, o.index)
@@ -114,12 +121,30 @@ func (k *keyOperations) part() Part {
 		}
 	}
 	for _, id := range ends {
-		k.ops[id].recordEnd(h, id)
+		k.ops[id].recordEnd(h, first+id)
 	}
 	return p
 }
 
-// byEnd returns the operations that have an end, in that order.
+// writeInitial begins a part with the write of the value that its key starts with.
+func (k *keyOperations) writeInitial(p *Part, value string) {
+	write := linearizability.RegisterCall{Op: linearizability.RegisterWrite, A: value}
+	id := p.History.Call(0, 0, write.Input())
+	p.History.Return(id, 0, linearizability.Done(true))
+	p.Lines = append(p.Lines, [2]int{})
+	p.Initial = true
+
+	hasPoint := func(o *operation) bool { return o.point != linearizability.PointNone }
+	takesIndexZero := func(o *operation) bool { return o.point == linearizability.PointWrite && o.index == 0 }
+	switch {
+	case slices.ContainsFunc(k.ops, takesIndexZero): // no index is left before it
+		p.Placed = false
+	case slices.ContainsFunc(k.ops, hasPoint):
+		p.History.Wrote(id, 0)
+	}
+}
+
+// byEnd returns the positions of the operations that have an end, in that order.
 func (k *keyOperations) byEnd() []linearizability.OpID {
 	ids := make([]linearizability.OpID, 0, len(k.ops))
 	for i, o := range k.ops {

@@ -7,9 +7,11 @@ package recorded
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
@@ -26,6 +28,25 @@ type Part struct {
 	// Placed reports whether every operation that took effect has a point. If not, an operation without a point may
 	// have taken effect too.
 	Placed bool
+	// Initial reports that the first operation is not in the file, but writes Options.Initial. Its Lines are zero.
+	Initial bool
+}
+
+// Options says what a file cannot.
+type Options struct {
+	// Initial, if not nil, is the value that every key starts with, as a file would write it but without quotes.
+	// Otherwise keys start without a value.
+	Initial *string
+}
+
+// A File is the content of a file.
+type File struct {
+	Parts []Part
+	// Reordered is empty if Jepsen's events are in the order of their lines. Otherwise it names the first line that their
+	// :index or :time contradicts, and the field whose order the parts have.
+	Reordered string
+	// ClientNames has the processes of Jepsen that are not integers, by the negative numbers that their operations have.
+	ClientNames map[int]string
 }
 
 // bufferBytes is how much of a file is read at a time. The first bufferBytes decide its format.
@@ -33,26 +54,53 @@ const bufferBytes = 64 << 10
 
 // Read parses a file as a stream, and keeps only its operations. Syntax errors include the line number.
 func Read(in io.Reader) ([]Part, error) {
+	f, err := ReadWith(in, Options{})
+	return f.Parts, err
+}
+
+// ReadWith is Read with options, and also returns how it has understood the file.
+func ReadWith(in io.Reader, o Options) (File, error) {
 	text, start, err := decode(in)
 	if err != nil {
-		return nil, err
+		return File{}, err
 	}
 	if strings.HasPrefix(start, ownHistory) {
-		return readOwn(text, start)
+		if o.Initial != nil {
+			return File{}, errors.New("a history in seaworthy's own format starts empty, and takes no initial value")
+		}
+		parts, err := readOwn(text, start)
+		return File{Parts: parts}, err
 	}
 
 	ops, err := formatOf(start)(text)
+	if err == nil && len(ops.keys) == 0 {
+		err = errors.New("it has no operations in any supported format")
+	}
 	if err != nil {
-		return nil, err
+		return File{}, cmp.Or(explainPreamble(start), err)
 	}
-	if len(ops.keys) == 0 {
-		return nil, errors.New("it has no operations in any supported format")
+	if o.Initial == nil || !mayBeginCollection(*o.Initial) {
+		err = ops.checkNotCollections()
 	}
-	err = ops.checkNotCollections()
 	if err != nil {
-		return nil, err
+		return File{}, err
 	}
-	return ops.parts(), nil
+	return File{Parts: ops.parts(o.Initial), Reordered: ops.reordered, ClientNames: ops.clientNames}, nil
+}
+
+// preamble matches comments at the start of a file, if JSON follows them, or if they are not those of EDN.
+var preamble = regexp.MustCompile(`^(?:((?:\s*(?:#|//|;|--).*\n)+\s*)[\[\s]*\{\s*"|((?:\s*(?:#\s|//|--).*\n)+\s*)[\[(\s]*\{\s*:)`)
+
+// explainPreamble returns an error if comments keep a file from being read, and otherwise nil.
+func explainPreamble(start string) error {
+	m := preamble.FindStringSubmatch(start)
+	if m == nil {
+		return nil
+	}
+	var lines lineCounter
+	lines.add(m[1] + m[2])
+	return fmt.Errorf("the operations begin at line %d, and their format does not allow the comment before them; remove it",
+		lines.line())
 }
 
 // decode returns the text of a file in UTF-8 and without a byte order mark, and a copy of its start.
