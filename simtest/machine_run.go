@@ -65,11 +65,7 @@ func (m *machineTest) run(t *testing.T) {
 			t.Logf("ran %d of %d seeds in the default time; set Spec.Config.Seeds or SEAWORTHY_SEEDS to run them all",
 				ran.Load(), m.seeds.n)
 		}
-		if why := m.subject.Vacuous(); why != "" && ran.Load() >= seedsShort && !t.Failed() {
-			t.Errorf("%s\n%s", why, m.subject.Coverage())
-		} else if !t.Failed() {
-			t.Log(m.subject.Coverage())
-		}
+		m.conclude(t, ran.Load(), evidence{verified: m.subject.Coverage(), vacuous: m.subject.Vacuous()})
 	})
 	limited := m.config.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
 	end := sync.OnceValue(func() time.Time { return time.Now().Add(defaultTime) })

@@ -44,6 +44,10 @@ func (t *table) makeMistake(verb, key string) {
 	switch mistake {
 	case "clock":
 		t.values["deleted"] = int(time.Now().UnixMilli())
+	case "stamp", "ignored-stamp":
+		t.node = uint64(time.Now().UnixNano())
+	case "sequence":
+		t.node++
 	case "count":
 		t.values["deleted"]++
 	case "panic":
@@ -74,6 +78,8 @@ func TestMistakenMachine(t *testing.T) {
 		}
 	case "no-effect":
 		spec.Command = func(*rand.Rand) []byte { return []byte("del a 0") }
+	case "ignored-stamp":
+		spec.Ignore = []string{"node"}
 	case "file":
 		f, _ := os.Open(".")
 		spec.State = func(*table) any { return struct{ db *os.File }{f} }

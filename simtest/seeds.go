@@ -86,14 +86,15 @@ func ScenarioFile(t testing.TB, name string) *sim.Scenario {
 
 // Seeds runs one simulation per seed, as parallel subtests named "seed=N". The first failure of each kind is reported
 // in full and, without -short, shrunk. Later ones get one line each, and the test ends with a summary by property. An
-// invalid Config fails the test at once.
+// invalid Config fails the test at once. A test that passes logs how much it has checked.
 func Seeds(t *testing.T, c Config) {
 	t.Helper()
-	runSeeds(t, c, func(uint64) *sim.Scenario { return c.Scenario })
+	runSeeds(t, c, func(uint64) *sim.Scenario { return c.Scenario }, nil)
 }
 
-// runSeeds is Seeds with a scenario for each seed, which is drawn as usual if it is nil.
-func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario) {
+// runSeeds is Seeds with a scenario for each seed, which is drawn as usual if it is nil. compared, if not nil, returns
+// the evidence of the workloads' own checks.
+func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario, compared func() evidence) {
 	t.Helper()
 	s := newSuite(t, &c)
 	if single := s.inspected(t, scenario(s.seeds.first)); single != nil {
@@ -101,10 +102,18 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario) 
 		return
 	}
 	tally := newTally(c.FailuresMax)
+	var totals seedTotals
 	t.Cleanup(func() {
 		if text := tally.text(); text != "" {
 			t.Log(text)
 		}
+		e := totals.evidence()
+		if compared != nil {
+			own := compared()
+			e.verified += "\n" + own.verified
+			e.vacuous = own.vacuous
+		}
+		s.conclude(t, totals.seeds.Load(), e)
 	})
 	s.each(t, func(t *testing.T, seed uint64) {
 		if failed, ok := tally.full(); ok {
@@ -138,6 +147,7 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario) 
 				text = s.explain(ctx, dog, out, again, !testing.Short())
 			}
 		})
+		totals.add(out)
 		switch {
 		case out.Failed():
 			fail(t, text)

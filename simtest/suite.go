@@ -26,6 +26,7 @@ type suite struct {
 	config      *Config
 	pkg, test   string
 	seeds       seedRange
+	chosen      bool // the user has asked for one particular seed, with -run or the environment
 	callTimeout time.Duration
 	describe    func(input []byte) string
 
@@ -48,8 +49,10 @@ func newSuite(t testing.TB, c *Config) *suite {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.chosen = s.seeds.n == 1 && os.Getenv("SEAWORTHY_BASE") != ""
 	if seed, ok := seedNamed(runPattern(), t.Name()); ok {
 		s.seeds = seedRange{seed, 1}
+		s.chosen = true
 	}
 	if text := os.Getenv(envCallTimeout); text != "" {
 		s.callTimeout, err = time.ParseDuration(text)

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -39,7 +40,20 @@ type UpgradeSpec struct {
 // upgradeCounts says how much the seeds of a test have compared.
 type upgradeCounts struct {
 	replies, digests atomic.Int64
-	changed          atomic.Bool // a command has changed the digest
+	changed          [2]atomic.Bool // by build: a command of a client has changed its digest
+}
+
+func (c *upgradeCounts) evidence() evidence {
+	e := evidence{verified: fmt.Sprintf("compared %d replies between the builds, and %d digests with a reference",
+		c.replies.Load(), c.digests.Load())}
+	if !c.changed[oldBuild].Load() {
+		e.verified += "\nnot compared: the states of the old build, because no command has changed its Digest"
+	}
+	if !c.changed[newBuild].Load() {
+		e.vacuous = "no command changed the new build's Digest, so no states were compared. Check that the commands are " +
+			"valid, and that Digest covers the whole state"
+	}
+	return e
 }
 
 // Upgrade tests a rolling upgrade of a state machine. In each seed the cluster starts with the old build. Under faults,
@@ -50,6 +64,8 @@ type upgradeCounts struct {
 //   - Readable Snapshots: each build restores the snapshots that it is given by the other.
 //   - Same As Reference: a replica's replies and digest equal those of a copy of its build that has only applied the
 //     log, whichever builds its state has passed through.
+//
+// The test fails if no command changes the new build's Digest, because it has then compared no states.
 func Upgrade(t *testing.T, spec UpgradeSpec) {
 	t.Helper()
 	if spec.Old == nil || spec.New == nil || (spec.Command == nil && spec.NextCommand == nil) || spec.Config.Workload != nil {
@@ -57,13 +73,6 @@ func Upgrade(t *testing.T, spec UpgradeSpec) {
 	}
 	c := spec.Config
 	var counts upgradeCounts
-	t.Cleanup(func() {
-		t.Logf("compared %d replies between the builds, and %d digests with a reference",
-			counts.replies.Load(), counts.digests.Load())
-		if !counts.changed.Load() {
-			t.Log("not compared: the states, because the new build's Digest has never changed")
-		}
-	})
 	c.Workload = func() sim.Workload { return newUpgradeWorkload(&spec, &counts) }
-	runSeeds(t, c, func(seed uint64) *sim.Scenario { return shortScenario(&spec.Config, upgradeOperations, seed) })
+	runSeeds(t, c, func(seed uint64) *sim.Scenario { return shortScenario(&spec.Config, upgradeOperations, seed) }, counts.evidence)
 }

@@ -193,8 +193,14 @@ func (w *upgradeWorkload) record(e core.Entry) {
 		}
 		r.digests[oldBuild] = older.Digest()
 	}
-	if len(w.log) > 1 && r.digests[newBuild] != w.log[1].digests[newBuild] {
-		w.counts.changed.Store(true)
+	// A digest may cover the version, and the command that raises it says nothing about the rest of the state.
+	before := &w.log[len(w.log)-1]
+	if len(w.log) > 1 && e.Kind == core.EntryCommand && r.version == before.version {
+		for b := range r.digests {
+			if r.digests[b] != before.digests[b] {
+				w.counts.changed[b].Store(true)
+			}
+		}
 	}
 	w.log = append(w.log, r)
 }

@@ -53,7 +53,7 @@ func (s *Subject) Coverage() string {
 		why := "if it holds replicated state, set Spec.State"
 		switch {
 		case g.Kind == deep.Ignored && slices.Contains(c.local, g.Field):
-			why = "it differs between two new state machines"
+			why = "it differs between two new state machines, and no command has changed it"
 		case g.Kind == deep.Ignored:
 			why = "it is in Spec.Ignore"
 		case g.Kind == deep.Address:

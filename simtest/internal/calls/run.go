@@ -67,8 +67,9 @@ type result struct {
 }
 
 type state struct {
-	sum, digest uint64     // by reflection, and by the machine's own Digest
-	node        *deep.Node // nil unless the run keeps details
+	sum, digest uint64                // by reflection, and by the machine's own Digest
+	node        *deep.Node            // nil unless the run keeps details
+	local       map[string]*deep.Node // the fields that Subject.IgnoreLocal has left out of sum
 }
 
 type question struct {
@@ -321,6 +322,7 @@ func (r *Run) advance(n int) bool {
 			if next.state.sum != r.results[0].state.sum || next.state.digest != r.results[0].state.digest {
 				r.subject.changed.Store(true)
 			}
+			r.checkLocal(c, e, next.state)
 		}
 		r.results = append(r.results, next)
 		if e.Kind == core.EntryCommand && r.failure == nil {
@@ -470,6 +472,7 @@ func (r *Run) observe(c *replica) (s state) {
 			s.sum, seen = deep.Digest(c.State(), r.options(c))
 		}
 	})
+	s.local = seen.Watched
 	r.subject.coverage.add(seen)
 	if i := slices.IndexFunc(seen.Gaps, func(g deep.Gap) bool { return g.Kind == deep.Opaque }); i >= 0 {
 		r.fail(c, unseen(seen.Gaps[i]))
@@ -481,7 +484,7 @@ func (r *Run) observe(c *replica) (s state) {
 }
 
 func (r *Run) options(c *replica) deep.Options {
-	return deep.Options{Ignore: r.subject.Ignore, Dir: c.dir}
+	return deep.Options{Ignore: r.subject.Ignore, Watch: r.subject.coverage.local, Dir: c.dir}
 }
 
 func (r *Run) capture(c *replica) (n *deep.Node) {

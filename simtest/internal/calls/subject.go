@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"sync/atomic"
@@ -70,7 +71,7 @@ type Subject struct {
 }
 
 // IgnoreLocal adds to Ignore the fields that differ between two new instances, such as a node ID or a start time.
-// Call it before any run.
+// Call it before any run. A run fails if a command changes such a field.
 func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	const fieldsMax = 32
 	r := NewRun(s, dog)
@@ -95,6 +96,24 @@ func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 		}
 	}
 	return nil
+}
+
+// checkLocal fails the run if the reference, which has just applied e, has changed a field of IgnoreLocal. Such a field
+// is state that starts from a clock or a random number, and not the identity of a node.
+func (r *Run) checkLocal(c *replica, e *core.Entry, now state) {
+	for _, field := range r.subject.coverage.local {
+		was, is := r.results[0].state.local[field], now.local[field]
+		changes := deep.Diff(was, is, 1)
+		if len(changes) == 0 || (was == nil && is == nil) {
+			continue
+		}
+		r.fail(c, &Failure{symptom: misuse, text: fmt.Sprintf(
+			"nondeterministic state: field %s differs between two new state machines, and %s of %s changes it\n"+
+				"  before: %s\n  after:  %s\n"+
+				"  A field that a command changes is replicated state. Give it the same value in every new state machine,\n"+
+				"  and derive changes only from commands and their log time. If it is not replicated, list it in Spec.Ignore.",
+			field, r.subject.Names.Apply, r.subject.Text(commandOf(e)), changes[0].A, changes[0].B)})
+	}
 }
 
 // Vacuous returns the reason why the runs so far have tested nothing, or "".

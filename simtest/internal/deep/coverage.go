@@ -12,6 +12,8 @@ type Coverage struct {
 	Values int // numbers, strings and other values without parts
 	Bytes  int // in strings and byte slices
 	Gaps   []Gap
+	// Watched has the fields of Options.Watch that the value has.
+	Watched map[string]*Node
 }
 
 // A Gap is a part of a value that is not compared.

@@ -22,6 +22,8 @@ type Options struct {
 	// Ignore lists struct fields. "hits" matches every field of that name, "stats.hits" only those below a field
 	// "stats", and ".stats.hits" only the one at that path from the root. Indexes and keys are not part of a path.
 	Ignore []string
+	// Watch lists fields of Ignore, by their paths from the root. Coverage.Watched gets their values.
+	Watch []string
 	// Dir, if not empty, is replaced by "$DIR" in strings, because each state machine has its own directory.
 	Dir string
 }
@@ -272,6 +274,7 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 		w.fields = append(w.fields, f.name)
 		if w.ignored() {
 			w.note(Ignored, v.Field(f.index).Type())
+			w.watch(v.Field(f.index))
 		} else if f.hidden {
 			w.noteSkipped(v.Field(f.index))
 		} else {
@@ -284,6 +287,23 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 		w.fields = w.fields[:len(w.fields)-1]
 	}
 	return w.node(shapeStruct, sum, parts)
+}
+
+// watch captures the current field if it is listed in Watch.
+func (w *walker) watch(field reflect.Value) {
+	if len(w.Watch) == 0 {
+		return
+	}
+	path := strings.Join(w.fields, ".")
+	if !slices.Contains(w.Watch, path) {
+		return
+	}
+
+	own := walker{Options: w.Options, sorted: true, build: true, fields: slices.Clone(w.fields)}
+	if w.Watched == nil {
+		w.Watched = map[string]*Node{}
+	}
+	_, w.Watched[path] = own.walk(readable(field))
 }
 
 // readable lifts the restrictions on an unexported field, which must be addressable unless it is a scalar.
