@@ -119,7 +119,9 @@ func (r *Replica) perform(rd *core.Ready) {
 func (r *Replica) performRefusals(rd *core.Ready) {
 	for _, f := range rd.Refusals {
 		if f.Tag == timeTag {
-			r.dueTimer.pause = uint64(r.core.Settings().HeartbeatTicks)
+			// The retry shares the core's next deadline, which at a leader is at most a heartbeat interval away. With a
+			// timer of its own, it would wake the host between the heartbeats too.
+			r.dueTimer.pause = uint64(min(r.core.NextDeadline(), r.core.Settings().HeartbeatTicks))
 		} else if f.Tag&readTag != 0 {
 			r.refuse(r.reads.remove(f.Tag), true, f.Reason, f.Leader)
 		} else {

@@ -103,8 +103,8 @@ func TestTimeEntryThatIsRefused(t *testing.T) {
 	if got := times(n); len(got) != 0 {
 		t.Fatalf("entries at %v, although there is no room", got)
 	}
-	if d, _ := n.replica.ticksUntilDue(); d != uint64(s.HeartbeatTicks) {
-		t.Errorf("after a refusal it tries again in %d ticks, want %d", d, s.HeartbeatTicks)
+	if d, _ := n.replica.ticksUntilDue(); d == 0 || d > uint64(s.HeartbeatTicks) {
+		t.Errorf("after a refusal it tries again in %d ticks, want 1 to %d", d, s.HeartbeatTicks)
 	}
 	n.settle()
 	s.Limits.UnappliedBytes = room
@@ -116,5 +116,47 @@ func TestTimeEntryThatIsRefused(t *testing.T) {
 	}
 	if got := times(n); len(got) != 1 {
 		t.Errorf("entries at %v, once there is room again", got)
+	}
+}
+
+// The retries of a refused entry wake a sleeping host no more often than its heartbeats do, whenever they begin.
+func TestRetriesOfTimeEntryShareTheHeartbeat(t *testing.T) {
+	const heartbeatTicks, beats = 2, 20
+	for offset := range uint64(heartbeatTicks) {
+		n := newHost(t, 1, 1, Options{})
+		for n.replica.Core().Status().Role != core.RoleLeader {
+			n.tick()
+			n.settle()
+		}
+		n.sm.alarm = n.replica.Core().Status().Clock + 1 + offset
+		n.replica.Propose(1, []byte("a"))
+		n.settle()
+
+		// The state machine does not apply this command, so all later proposals are refused.
+		s := n.replica.Settings()
+		if s.HeartbeatTicks != heartbeatTicks {
+			t.Fatalf("the heartbeat interval is %d ticks", s.HeartbeatTicks)
+		}
+		s.Limits.UnappliedBytes = s.Limits.EntryBytes
+		if err := n.replica.Configure(s); err != nil {
+			t.Fatal(err)
+		}
+		n.replica.Propose(2, make([]byte, s.Limits.EntryBytes))
+		n.sync(len(n.writes))
+
+		wakes := 0
+		for ticks := uint32(0); ticks < beats*heartbeatTicks; wakes++ {
+			for range n.replica.NextDeadline() {
+				n.tick()
+				ticks++
+			}
+		}
+		if got := times(n); len(got) != 0 {
+			t.Fatalf("offset %d: entries at %v, although the log is full", offset, got)
+		}
+		// The first attempt has a deadline of its own.
+		if wakes > beats+2 {
+			t.Errorf("offset %d: the host wakes %d times in %d heartbeat intervals", offset, wakes, beats)
+		}
 	}
 }
