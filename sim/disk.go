@@ -138,6 +138,8 @@ var errSync = errors.New("sim: sync failed")
 // reportSyncError notifies the replica that the sync in flight has failed.
 func (h *host) reportSyncError() {
 	h.writes.failed = false
+	h.w.publish(TraceEvent{Kind: TraceFault, Replica: h.index, Words: [4]uint64{uint64(FaultDiskFail)},
+		Detail: fmt.Sprintf("r%d, its sync up to write %d fails", h.id, h.writes.syncing)})
 	h.replica.Completed(h.writes.syncing, errSync)
 	h.w.faults.handleError(h, failedSync, errSync)
 }

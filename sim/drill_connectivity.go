@@ -260,13 +260,14 @@ func (p *prober) lead(c *Connectivity, order []int) bool {
 
 // partition cuts the links that m does not have.
 func (p *prober) partition(m netsim.Matrix) {
-	p.w.network.Partition(m)
+	cut := p.w.partition(m)
 	p.w.fault(FaultMatrix)
 	rows := uint64(0)
 	for i, row := range m {
 		rows |= row << (8 * i)
 	}
-	p.w.emitFault(-1, uint64(FaultMatrix), 0, rows, 0, false, show.Links(m)+", permanently")
+	p.w.emitLasting(lastingFault{kind: FaultMatrix, replica: -1, what: show.Links(m), until: never, inEffect: cut},
+		[2]uint64{rows})
 }
 
 func (p *prober) tickFor(nanos uint64) { p.tickUntil(p.w.now+nanos, func() bool { return false }) }

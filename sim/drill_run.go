@@ -8,10 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -181,9 +179,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 		h.stop(downCrash)
 		return "its process ended, and another replica was to lead", led
 	}
-	cut := netsim.TwoSides(len(d.hosts), 1<<leader)
-	d.network.Partition(cut)
-	d.emitFault(leader, uint64(FaultIsolate), 0, 1<<leader, 0, false, show.Replica(uint64(h.id)))
+	d.isolate(leader)
 	return "it was cut off, another replica was to lead, and it was to notice", func() bool { return led() && h.role.role != core.RoleLeader }
 }
 
@@ -208,11 +204,10 @@ func (d *driller) failTransfer(leader int, to core.ReplicaID) {
 	if check.MayStall(standings, d.links) {
 		return
 	}
-	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<(to-1)))
-	d.emitFault(int(to)-1, uint64(FaultIsolate), 0, 1<<(to-1), 0, false, show.Replica(uint64(to)))
+	d.isolate(int(to) - 1)
 	d.operator.send(plan.OpTransfer, leader, core.Change{}, to)
 	d.await(drillTimeouts, func() bool { return false })
-	d.network.Partition(nil)
+	d.partition(nil)
 	d.await(1, func() bool { return false }) // until the leader is in contact with it again
 	d.await(electTimeouts, d.stable)
 }
@@ -225,7 +220,7 @@ func (d *driller) endDrill(kind plan.Drill, leader int) {
 			d.restart(leader, d.hosts[leader].incarnation)
 		}
 	case plan.DrillIsolate:
-		d.network.Partition(nil)
+		d.partition(nil)
 	}
 }
 

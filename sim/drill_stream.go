@@ -5,7 +5,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
@@ -40,13 +39,12 @@ func (d *driller) drillStream(leader int) bool {
 	undisturbed := func() bool { return !d.over() && d.starts() == starts && d.leader() == leader && h.role.term == term }
 	behind := func() bool { return away.replica.Core().Status().Last.Index+1 < h.replica.Core().FirstStored() }
 
-	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<away.index))
-	d.emitFault(away.index, uint64(FaultIsolate), 0, 1<<away.index, 0, false, show.Replica(uint64(other)))
+	d.isolate(away.index)
 	d.stays(leader, 3) // the leader gives up what it was sending
 	for n := 0; n < outrunWrites && undisturbed() && !behind() && d.operate(0, leader); n++ {
 		d.queue.push(d.now, eventWantSnapshot, uint8(leader), h.incarnation)
 	}
-	d.network.Partition(nil)
+	d.partition(nil)
 	if !undisturbed() || !behind() {
 		return false
 	}

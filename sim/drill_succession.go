@@ -128,7 +128,8 @@ func (d *driller) drillStall(h *host) {
 	const timeouts = stallTimeouts + 2*transferTimeouts
 	nanos := (timeouts + 1) * electionNanos(d.scenario)
 	h.disk.stalledUntil = d.now + nanos
-	d.emitFault(h.index, uint64(FaultDiskStall), 0, 1<<h.index, nanos, false, show.Replica(uint64(h.id)))
+	d.emitLasting(lastingFault{kind: FaultDiskStall, replica: h.index, what: show.Replica(uint64(h.id)),
+		until: d.now + nanos, inEffect: func() bool { return h.disk.stalled(d.world) }}, [2]uint64{1 << h.index, nanos})
 	d.beginDrill(plan.DrillUpdate, h.index, "drill.stalled")
 	d.awaitSuccessor(h, h.role.term, timeouts, "its disk stalled")
 	h.disk.stalledUntil = 0

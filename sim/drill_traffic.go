@@ -5,10 +5,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -182,9 +180,8 @@ func (d *driller) drillCatchUp(leader int) bool {
 		return true
 	}
 	receiving := d.sendsSnapshot(leader, away)
-	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<away))
-	d.emitFault(away, uint64(FaultIsolate), 0, 1<<away, 0, false, show.Replica(uint64(d.hosts[away].id)))
-	defer d.network.Partition(nil)
+	d.isolate(away)
+	defer d.partition(nil)
 	d.steady = steadyLeader{} // the leader may lose its leadership
 	if away == leader {
 		// These commands stay in the old leader's log, and conflict with later entries.
@@ -227,7 +224,7 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	known = known && !receiving && !d.sendsSnapshot(leader, away)
 	ticks := h.clock.Delivered
 	term := h.role.term
-	d.network.Partition(nil)
+	d.partition(nil)
 	d.traffic.begin(d.world, h)
 	caught := func() bool { return d.leader() != leader || (to.Status().Last.Index >= last && d.stable()) }
 	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.traffic.on {

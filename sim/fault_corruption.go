@@ -49,7 +49,7 @@ func (m *rareFaults) damage(v int, kind FaultKind) {
 		simdisk.Corrupt(w.source, files, simdisk.Corruption(k-FaultDiskSector), m.victims)
 		if m.acceptDamage(h, files, unsynced, k) {
 			w.fault(kind)
-			w.emitFault(v, uint64(kind), 0, 1<<v, 0, false, show.Replica(uint64(v)+1))
+			w.emitFault(v, uint64(kind), 0, 1<<v, 0, show.Replica(uint64(v)+1))
 			return
 		}
 	}
@@ -143,5 +143,6 @@ func (m *rareFaults) fill(v int) {
 	d.fullUntil = w.now + nanos
 	d.log.Files.Room = d.log.Files.Used() + int64(w.source.ChooseLog(m.victims, 1, 64<<10))
 	w.fault(FaultDiskFull)
-	w.emitFault(v, uint64(FaultDiskFull), 0, 1<<v, nanos, false, show.Replica(uint64(v)+1)+", for "+show.Seconds(nanos))
+	w.emitLasting(lastingFault{kind: FaultDiskFull, replica: v, what: show.Replica(uint64(v) + 1), until: never,
+		inEffect: d.nearlyFull}, [2]uint64{1 << v, nanos})
 }

@@ -149,7 +149,7 @@ func (l *diskLoss) strike() {
 		h.disk.corrupt = true
 		l.stage = lossStarted
 		w.fault(l.kind)
-		w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, show.Replica(uint64(l.victim)+1))
+		w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, show.Replica(uint64(l.victim)+1))
 		h.start()
 		if w.failure == nil && !h.out {
 			w.failAt(Safety, l.victim, PropertyDamage, "the replica started on a damaged disk")
@@ -201,7 +201,7 @@ func (l *diskLoss) start() {
 	}
 	l.purge()
 	w.fault(l.kind)
-	w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, show.Replica(uint64(l.victim)+1))
+	w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, show.Replica(uint64(l.victim)+1))
 	if backup == nil {
 		h.machineDisk = nil // after a rollback, a persistent state machine is ahead of the log instead
 		w.mark(check.MarkDiskWiped)
@@ -237,7 +237,7 @@ func (l *diskLoss) purge() {
 		if p.kind != packetMessage || (int(e.who) != l.victim && int(p.from) != l.victim) {
 			return false
 		}
-		w.packets.release(e.arg)
+		w.dropInFlight(e.arg, int(e.who), "disk loss")
 		return true
 	})
 	// Paused processes have packets waiting.
@@ -247,7 +247,7 @@ func (l *diskLoss) purge() {
 		for _, e := range h.waiting {
 			if e.kind == eventPacket {
 				if p := &w.packets.slots[e.arg]; p.kind == packetMessage && int(p.from) == l.victim {
-					w.packets.release(e.arg)
+					w.dropInFlight(e.arg, i, "disk loss")
 					continue
 				}
 			}

@@ -45,9 +45,11 @@ type fault struct {
 	at   int  // for swizzle and depose: the next step of the plan
 	plan netsim.Swizzle
 	rate uint64 // for a clock fault: the previous rate
-	// For a clog: the link.
+	// For a clog: the link, and whether it is still clogged. A depose unclogs all links to its leader.
 	from, to netsim.End
-	what     string // a description for the trace
+	clogged  bool
+	// slowUntil is, for a slow device, the end of the fault. A later fault of that device replaces it.
+	slowUntil uint64
 }
 
 func (n *nemesis) begin() {
@@ -218,14 +220,43 @@ func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) u
 		n.faults = append(n.faults, fault{})
 		slot = uint32(len(n.faults) - 1)
 	}
-	n.faults[slot] = fault{kind: kind, used: true, host: int8(host), what: what}
+	n.faults[slot] = fault{kind: kind, used: true, host: int8(host)}
 	n.w.queue.push(n.w.now+nanos, eventEnd, 0, slot)
-	if nanos > 0 {
-		what += ", for " + show.Seconds(nanos)
-	}
-	n.w.emitFault(host, uint64(kind), uint64(slot), 0, nanos, true, what)
+	n.w.emitLasting(lastingFault{kind: kind, replica: host, what: what, slot: slot, hasSlot: true, until: never,
+		inEffect: func() bool { return n.inEffect(slot) }}, [2]uint64{0, nanos})
 	n.w.fault(kind)
 	return slot
+}
+
+// inEffect reports whether the fault in a slot still has its effect. It may lose that before its eventEnd.
+func (n *nemesis) inEffect(slot uint32) bool {
+	w, f := n.w, &n.faults[slot]
+	if !f.used {
+		return false
+	}
+	switch f.kind {
+	case FaultSplit, FaultIsolate, FaultOneWay, FaultBridge, FaultRing, FaultMatrix:
+		return n.partition == slot+1
+	case FaultDepose:
+		return f.at == 0 || n.partition == slot+1 // its partition begins with its second step
+	case FaultClog:
+		return f.clogged
+	case FaultPause:
+		return w.hosts[f.host].paused
+	case FaultDiskSlow, FaultApplySlow:
+		return w.hosts[f.host].deviceOf(f.kind).slowUntil == f.slowUntil
+	case FaultDiskStall, FaultApplyStall:
+		return w.hosts[f.host].deviceOf(f.kind).stalled(w)
+	}
+	return true
+}
+
+// deviceOf returns the device that a fault of this kind slows or stalls.
+func (h *host) deviceOf(kind FaultKind) *device {
+	if kind == FaultApplySlow || kind == FaultApplyStall {
+		return &h.applier
+	}
+	return &h.disk.device
 }
 
 // kill ends the processes in set at the same instant, and schedules their restarts.
@@ -243,7 +274,7 @@ func (n *nemesis) kill(kind FaultKind, set uint64, why downReason) {
 	}
 	if hit != 0 {
 		w.fault(kind)
-		w.emitFault(-1, uint64(kind), 0, set, 0, false, show.Set(hit))
+		w.emitFault(-1, uint64(kind), 0, set, 0, show.Set(hit))
 	}
 }
 
@@ -262,16 +293,13 @@ func (n *nemesis) pauseProcess(v int) {
 
 func (n *nemesis) slow(kind FaultKind, v int) {
 	w := n.w
-	h := &w.hosts[v]
-	d := &h.disk.device
-	if kind == FaultApplySlow || kind == FaultApplyStall {
-		d = &h.applier
-	}
+	d := w.hosts[v].deviceOf(kind)
 	nanos := n.duration()
 	if kind == FaultDiskSlow || kind == FaultApplySlow {
 		d.slowUntil = w.now + nanos
 		d.slowFactor = w.source.ChooseLog(n.times, 4, 256)
-		n.slotFor(kind, v, nanos, fmt.Sprintf("%d times slower", d.slowFactor))
+		slot := n.slotFor(kind, v, nanos, fmt.Sprintf("%d times slower", d.slowFactor))
+		n.faults[slot].slowUntil = d.slowUntil
 	} else {
 		n.slot(kind, v, nanos)
 		d.stalledUntil = max(d.stalledUntil, w.now+nanos)
@@ -310,7 +338,7 @@ func (n *nemesis) jump(v int, nanos uint64) {
 		w.mark(check.MarkClockJump)
 	}
 	w.fault(FaultClockJump)
-	w.emitFault(v, uint64(FaultClockJump), 0, nanos, 0, false,
+	w.emitFault(v, uint64(FaultClockJump), 0, nanos, 0,
 		show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 	w.hosts[v].jump(nanos)
 }
@@ -330,7 +358,11 @@ func (n *nemesis) end(slot uint32) {
 // undo ends a fault.
 func (n *nemesis) undo(f *fault, slot uint32) {
 	w := n.w
-	w.emitWith(TraceFaultEnd, int(f.host), uint64(f.kind), uint64(slot), 0, 0, func() string { return f.what })
+	// The hashes of saved failures cover this moment, even if the fault has lost its effect earlier.
+	w.fold(TraceFaultEnd, int(f.host), uint64(f.kind), uint64(slot), 0, 0)
+	f.used = false
+	w.announceEnds(w.now)
+
 	if n.partition == slot+1 {
 		n.reconnect()
 	}

@@ -67,8 +67,9 @@ func (n *nemesis) part(kind FaultKind, chosen int) {
 		m = netsim.ShapeAny.Draw(w.source, n.victims, size)
 	}
 	nanos := n.duration()
+	n.partition = 0
+	w.partition(m)
 	n.partition = n.slotFor(kind, -1, nanos, show.Links(m)) + 1
-	w.network.Partition(m)
 	n.partClients(m)
 }
 
@@ -76,7 +77,7 @@ func (n *nemesis) part(kind FaultKind, chosen int) {
 func (n *nemesis) reconnect() {
 	w := n.w
 	n.partition = 0
-	w.network.Partition(nil)
+	w.partition(nil)
 	for i := range w.clients {
 		w.clients[i].reach = 1<<len(w.hosts) - 1
 	}
@@ -125,6 +126,7 @@ func (n *nemesis) clog(chosen int) {
 	}
 	f := &n.faults[n.slotFor(FaultClog, -1, n.duration(), fmt.Sprintf("r%d to r%d", from+1, to+1))]
 	f.from, f.to = netsim.End(from), netsim.End(to)
+	f.clogged = true
 	w.network.Clog(f.from, f.to)
 }
 
@@ -201,7 +203,7 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 	leader := netsim.End(f.host)
 	if f.at == 0 {
 		n.partition = slot + 1
-		w.network.Partition(netsim.Isolate(len(w.hosts), leader))
+		w.partition(netsim.Isolate(len(w.hosts), leader))
 		n.unclogLeader(leader, true)
 	}
 	f.at++
@@ -231,6 +233,13 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 // unclogLeader releases what a leader's peers have sent it. With late, each packet gets a random delay.
 func (n *nemesis) unclogLeader(leader netsim.End, late bool) {
 	w := n.w
+	for i := range n.faults {
+		if f := &n.faults[i]; f.kind == FaultClog && f.to == leader {
+			f.clogged = false
+		}
+	}
+	w.announceEnds(w.now)
+
 	n.released = n.released[:0]
 	for p := range w.hosts {
 		if p != int(leader) {

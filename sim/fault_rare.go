@@ -96,7 +96,8 @@ func (m *rareFaults) failSaves(v int) {
 		}
 	}
 	w.fault(FaultSaveFail)
-	w.emitFault(v, uint64(FaultSaveFail), 0, set, nanos, false, show.Set(set)+", for "+show.Seconds(nanos))
+	w.emitLasting(lastingFault{kind: FaultSaveFail, replica: v, what: show.Set(set), until: w.now + nanos,
+		inEffect: func() bool { return !m.stopped }}, [2]uint64{set, nanos})
 }
 
 // failRestore makes the snapshot of one replica unreadable, or makes its state machine fail.
@@ -107,18 +108,21 @@ func (m *rareFaults) failRestore(v int) {
 		return
 	}
 	if w.source.Chance(w.stream("mishap/machine", 0, 0), 1, 3) {
-		w.emitFault(v, uint64(FaultRestoreFail), 0, 1<<v, 0, false, show.Replica(uint64(v)+1)+", its state machine")
+		w.emitFault(v, uint64(FaultRestoreFail), 0, 1<<v, 0, show.Replica(uint64(v)+1)+", its state machine")
 		h.machine.failing = true
 		return
 	}
 	if h.disk.memory.Durable().Snapshot.Index == 0 {
 		return
 	}
-	w.emitFault(v, uint64(FaultRestoreFail), 0, 1<<v, 0, false, show.Replica(uint64(v)+1))
+	name := show.Replica(uint64(v) + 1)
 	if w.source.Chance(w.stream("mishap/unsendable", 0, 0), 1, 4) {
 		h.unsendable = true
+		w.emitLasting(lastingFault{kind: FaultRestoreFail, replica: v, what: name + ", its snapshots for peers",
+			until: never, inEffect: func() bool { return h.unsendable && h.replica != nil }}, [2]uint64{1 << v})
 		return
 	}
+	w.emitFault(v, uint64(FaultRestoreFail), 0, 1<<v, 0, name)
 	if w.source.Chance(w.stream("mishap/decayed", 0, 0), 1, 3) {
 		m.decaySnapshots()
 		return
@@ -146,7 +150,7 @@ func (m *rareFaults) leap(v int) {
 	nanos = min(nanos, w.scenario.TickNanos<<29)
 	w.fault(FaultClockLeap)
 	w.mark(check.MarkClockLeap)
-	w.emitFault(v, uint64(FaultClockLeap), 0, 1<<v, nanos, false,
+	w.emitFault(v, uint64(FaultClockLeap), 0, 1<<v, nanos,
 		show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 	w.hosts[v].jump(nanos)
 }

@@ -308,7 +308,7 @@ func (r *reflexes) holdSync(h *host) {
 func (r *reflexes) cutPower() {
 	for i := range r.w.hosts {
 		if h := &r.w.hosts[i]; h.disk.lastFiles != nil {
-			r.w.emitFault(i, uint64(FaultPowerOne), 0, 1<<i, 0, false,
+			r.w.emitFault(i, uint64(FaultPowerOne), 0, 1<<i, 0,
 				show.Replica(uint64(h.id))+", between operations on two files")
 			r.w.fault(FaultPowerOne)
 			h.stop(downPower)

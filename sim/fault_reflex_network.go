@@ -54,8 +54,8 @@ func (r *reflexes) separate(at int, side uint64) {
 		nanos += 2 * electionNanos(w.scenario)
 	}
 	n.reconnect()
+	w.partition(m)
 	n.partition = n.slotFor(FaultIsolate, -1, nanos, show.Links(m)) + 1
-	w.network.Partition(m)
 	if w.source.Chance(r.details, 1, 4) {
 		return
 	}
@@ -66,7 +66,7 @@ func (r *reflexes) separate(at int, side uint64) {
 		if p := &w.packets.slots[e.arg]; p.kind != packetMessage || int(p.from) != at {
 			return false
 		}
-		w.packets.release(e.arg)
+		w.dropInFlight(e.arg, int(e.who), "partition")
 		return true
 	})
 }
@@ -116,8 +116,12 @@ func (r *reflexes) filter(h *host) {
 	w.setRules(rule)
 	r.filters++
 	r.later(nanos, reactUnfilter, h.index, r.filters)
-	w.emitFault(h.index, uint64(kind), 0, rule.Kinds, nanos, false, fmt.Sprintf("some kinds of message %s %s, for %s",
-		[...]string{1: "from", 2: "to", 3: "from and to"}[ways], show.Replica(uint64(h.id)), show.Seconds(nanos)))
+
+	serial := r.filters
+	what := fmt.Sprintf("some kinds of message %s %s", [...]string{1: "from", 2: "to", 3: "from and to"}[ways],
+		show.Replica(uint64(h.id)))
+	w.emitLasting(lastingFault{kind: kind, replica: h.index, what: what, until: w.now + nanos,
+		inEffect: func() bool { return r.filters == serial && !r.stopped }}, [2]uint64{rule.Kinds, nanos})
 }
 
 // An inbox keeps a few of the messages of each kind that a host has received.

@@ -39,7 +39,7 @@ func (r *reflexes) reboot(kind FaultKind, set uint64) {
 		}
 	}
 	w.fault(kind)
-	w.emitFault(-1, uint64(kind), 0, set, 0, false, show.Set(set)+", briefly")
+	w.emitFault(-1, uint64(kind), 0, set, 0, show.Set(set)+", briefly")
 }
 
 // lag stalls the disk of h, lets its memory run ahead with commands and a snapshot, and then cuts the power: soon

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"math/bits"
 	"strconv"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // This file executes Scenario.Schedule, the faults and changes that the user has listed. scenario.Step describes them.
@@ -153,17 +155,22 @@ func (d *scheduler) doTo(h *host, a plan.Action, p *Step, target uint64) {
 		h.writes.failing = true
 	case plan.ActDiskSlow:
 		h.disk.slowUntil, h.disk.slowFactor = w.now+p.ForNanos, p.Factor
+		d.publishSlow(h, FaultDiskSlow, p)
 	case plan.ActApplySlow:
 		h.applier.slowUntil, h.applier.slowFactor = w.now+p.ForNanos, p.Factor
+		d.publishSlow(h, FaultApplySlow, p)
 	case plan.ActDiskStall:
 		h.disk.stalledUntil = max(h.disk.stalledUntil, w.now+p.ForNanos)
+		d.publishStall(h, FaultDiskStall, p)
 	case plan.ActApplyStall:
 		h.applier.stalledUntil = max(h.applier.stalledUntil, w.now+p.ForNanos)
+		d.publishStall(h, FaultApplyStall, p)
 	case plan.ActClockRate:
 		if d.rates[h.index] == 0 {
 			d.rates[h.index] = h.clock.Rate
 		}
 		h.setRate(p.RatePPM)
+		d.publishRate(h, p)
 	case plan.ActClockJump:
 		h.jump(p.JumpNanos)
 	case plan.ActTransfer:
@@ -177,6 +184,35 @@ func (d *scheduler) doTo(h *host, a plan.Action, p *Step, target uint64) {
 	case plan.ActResign:
 		d.operator.send(plan.OpResign, h.index, core.Change{}, 0)
 	}
+}
+
+// publishSlow publishes the fault of a step that has slowed a device of h.
+func (d *scheduler) publishSlow(h *host, kind FaultKind, p *Step) {
+	dev := h.deviceOf(kind)
+	until := dev.slowUntil
+	d.w.publishLasting(lastingFault{kind: kind, replica: h.index, what: fmt.Sprintf("r%d, %d times slower", h.id, p.Factor),
+		until: until, inEffect: func() bool { return dev.slowUntil == until }}, [2]uint64{0, p.ForNanos})
+}
+
+// publishStall publishes the fault of a step that has stalled a device of h.
+func (d *scheduler) publishStall(h *host, kind FaultKind, p *Step) {
+	w, dev := d.w, h.deviceOf(kind)
+	w.publishLasting(lastingFault{kind: kind, replica: h.index, what: show.Replica(uint64(h.id)),
+		until: w.now + p.ForNanos, inEffect: func() bool { return dev.stalled(w) }}, [2]uint64{0, p.ForNanos})
+}
+
+// publishRate publishes the fault of a step that has set the rate of the clock of h.
+func (d *scheduler) publishRate(h *host, p *Step) {
+	kind := FaultClockFast
+	if p.RatePPM == 0 {
+		kind = FaultClockStop
+	} else if p.RatePPM < plan.ClockExact {
+		kind = FaultClockSlow
+	}
+	rate := h.clock.Rate
+	what := fmt.Sprintf("r%d, at %d %%", h.id, p.RatePPM*100/plan.ClockExact)
+	d.w.publishLasting(lastingFault{kind: kind, replica: h.index, what: what, until: never,
+		inEffect: func() bool { return d.rates[h.index] != 0 && h.clock.Rate == rate }}, [2]uint64{0, p.ForNanos})
 }
 
 // link cuts or reconnects links. The schedule's cuts replace any partition of the nemesis.
@@ -207,10 +243,16 @@ func (d *scheduler) link(u *undoing, closed bool) {
 	}
 	d.nemesis.partition = 0
 	if all == 0 {
-		w.network.Partition(nil)
+		w.partition(nil)
 		return
 	}
-	w.network.Partition(netsim.FromRows(rows))
+	for i := range rows {
+		rows[i] &= 1<<len(rows) - 1
+	}
+	m := netsim.FromRows(rows)
+	cut := w.partition(m)
+	w.publishLasting(lastingFault{kind: FaultMatrix, replica: -1, what: show.Links(m), until: never, inEffect: cut},
+		[2]uint64{})
 }
 
 // change asks the leader for one membership change, with an operation for each replica in set. A replica to be added is

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"fmt"
-
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
@@ -52,14 +50,6 @@ func (h *host) fetchMark(f *replica.Fetch, fault fetchFault) int {
 		return fetchedCompacted
 	}
 	return fetchedEvicted
-}
-
-// fetchText describes the read of a write for the trace. It is empty if f is nil.
-func fetchText(f *replica.Fetch) string {
-	if f == nil {
-		return ""
-	}
-	return fmt.Sprintf("reads up to %d bytes of the entries %d to %d for r%d", f.BytesMax, f.First, f.Last, f.For)
 }
 
 // retain has the replica evict entries. As a server does, it gives up the backlog while snapshots cannot be saved. It

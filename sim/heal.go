@@ -21,11 +21,13 @@ func (w *world) heal() {
 	for _, d := range w.faults.toHeal {
 		d.heal()
 	}
+	w.partition(nil)
 	w.release(w.network.Heal(w.now, latency, nil))
 	w.queue.hasten(eventPacket, w.now+latency) // including stragglers
 	for i := range w.hosts {
 		w.hosts[i].heal()
 	}
+	w.announceEnds(w.now)
 	w.saveNanos, w.restoreNanos = min(w.saveNanos, s.TickNanos), min(w.restoreNanos, s.TickNanos)
 	w.queue.hasten(eventSave, w.now+w.saveNanos) // including saves in progress
 	w.startAll()
@@ -124,7 +126,7 @@ func (w *world) leaveCut() {
 		return
 	}
 	w.links = l
-	w.network.Partition(m)
-	w.publish(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true,
-		Detail: show.Links(m) + ", permanently"})
+	cut := w.partition(m)
+	w.publishLasting(lastingFault{kind: FaultMatrix, replica: -1, what: show.Links(m) + ", permanently", until: never,
+		inEffect: cut}, [2]uint64{})
 }

@@ -551,7 +551,7 @@ func (h *host) Submit(wr *replica.Write) {
 		last = uint64(wr.Entries[n-1].Index)
 	}
 	w.emitWith(TraceSubmit, h.index, wr.Seq, uint64(len(wr.Entries)), last, uint64(wr.HardState.Term),
-		func() string { return fetchText(wr.Fetch) })
+		func() string { return show.Write(wr) })
 	for _, d := range w.faults.writes {
 		d.sawWrite(h, wr)
 	}

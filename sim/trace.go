@@ -158,10 +158,10 @@ func (w *world) emitWith(kind TraceKind, replica int, a, b, c, d uint64, detail 
 	}
 }
 
-// emitFault emits a TraceFault. lasts becomes TraceEvent.Lasts.
-func (w *world) emitFault(replica int, a, b, c, d uint64, lasts bool, what string) {
+// emitFault emits the TraceFault of a fault that takes no time, or never ends. See emitLasting for the others.
+func (w *world) emitFault(replica int, a, b, c, d uint64, what string) {
 	w.fold(TraceFault, replica, a, b, c, d)
-	w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{a, b, c, d}, Lasts: lasts, Detail: what})
+	w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{a, b, c, d}, Detail: what})
 }
 
 // emitStart emits a TraceStart. The hash covers the host's incarnation in place of the boot number, because that is what
@@ -181,8 +181,11 @@ func (w *world) fold(kind TraceKind, replica int, a, b, c, d uint64) {
 }
 
 // publish passes an event to Options.Trace, and keeps it if it belongs in the timeline. It does not affect the hash.
-func (w *world) publish(e TraceEvent) {
-	e.Step, e.At = w.steps, w.now
+func (w *world) publish(e TraceEvent) { w.publishAt(w.now, e) }
+
+// publishAt is like publish, for an event at a time between the current step and the next.
+func (w *world) publishAt(at uint64, e TraceEvent) {
+	e.Step, e.At = w.steps, at
 	if e.Replica >= 0 {
 		e.Tick = w.hosts[e.Replica].clock.Delivered
 	}
@@ -223,6 +226,16 @@ func (w *world) traceReleased(r *netsim.Released) {
 		e.Message = &w.shown
 	}
 	w.publish(e)
+}
+
+// dropInFlight loses the message in a packet that is on its way to the replica at position to.
+func (w *world) dropInFlight(slot uint32, to int, why string) {
+	p := &w.packets.slots[slot]
+	if w.sink != nil && wire.DecodeMessage(p.bytes, &w.shown) == nil {
+		w.publish(TraceEvent{Kind: TraceLost, Replica: int(p.from), Words: [4]uint64{uint64(to) + 1}, Message: &w.shown,
+			Detail: "in flight, " + why})
+	}
+	w.packets.release(slot)
 }
 
 // emitUnheard emits the arrival of a packet at a replica that is down.

@@ -36,6 +36,7 @@ type world struct {
 	installed   int    // hosts[:installed] exist or have existed
 	timeouts    timing // what a replica is configured with when it starts
 	network     *netsim.Network
+	partitions  uint64 // counts the calls of partition
 	packets     packets
 	arrivals    [2]netsim.Delivery // of the message being sent
 	message     core.Message       // the message being delivered
@@ -88,6 +89,7 @@ type world struct {
 	published TraceEvent   // the event being passed to sink
 	shown     core.Message // its message, if that had to be decoded again
 	timeline  timeline
+	lasting   []lastingFault
 }
 
 // A phase says how far a run has come.
@@ -107,6 +109,9 @@ func (w *world) step() bool {
 	var e event
 	if !w.queue.pop(&e) {
 		return false
+	}
+	if len(w.lasting) > 0 {
+		w.announceEnds(e.at)
 	}
 	w.now = e.at
 	w.steps++
@@ -170,6 +175,7 @@ func (w *world) runUntil(until uint64) {
 		w.step()
 	}
 	if w.failure == nil && !w.stopped() && !w.faultsCutShort {
+		w.announceEnds(until)
 		w.now = until
 	}
 }

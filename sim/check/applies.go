@@ -56,9 +56,13 @@ func (c *Checker) checkApply(i int, index core.Index, time uint64, e *core.Entry
 	k := &c.committed[index]
 	given := core.Entry{EntryID: core.EntryID{Term: k.term, Index: index}, Kind: k.kind, Time: time, Data: e.Data}
 	if got := given.Chain(c.committed[index-1].digest); k.kind != core.EntryCommand || got != k.digest {
+		if e.Term != k.term {
+			return c.violation(i, PropertyStateMachineSafety, "it applies %v, but %v is committed",
+				core.EntryID{Term: e.Term, Index: index}, given.EntryID)
+		}
 		return c.violation(i, PropertyStateMachineSafety,
-			"it applies the command %.64q at index %d and log time %d, which gives digest %#x, but the entry committed there has digest %#x",
-			e.Data, index, time, got, k.digest)
+			"it applies the command %.64q at index %d and log time %d, but the committed %v has another command or time",
+			e.Data, index, time, given.EntryID)
 	}
 	answer := digest.Bytes(0, reply)
 	if !k.applied {
@@ -72,6 +76,15 @@ func (c *Checker) checkApply(i int, index core.Index, time uint64, e *core.Entry
 	r.applied, r.state = index, state
 	c.coverage.applied(i, index, k)
 	return nil
+}
+
+// conflictText contrasts an entry with another one that is committed at its index.
+// Only if their IDs are equal does it give the digests of the two logs up to there.
+func conflictText(id, committed core.EntryID, chain, committedChain uint64) string {
+	if id == committed {
+		return fmt.Sprintf("%v with digest %#x, but %v with digest %#x is committed", id, chain, committed, committedChain)
+	}
+	return fmt.Sprintf("%v, but %v is committed", id, committed)
 }
 
 // replyKeptBytes is how much of a reply is kept, to be shown in a violation.
@@ -232,11 +245,14 @@ func (c *Checker) checkAnswer(i int, a *replica.Answer, request []byte, asked Pe
 			"it acknowledges a command as applied at index %d, where no command was applied", a.Index)
 	default:
 		k := &c.committed[a.Index]
-		if command, reply := digest.Bytes(0, request), digest.Bytes(0, a.Reply); k.command != command ||
-			k.reply != reply {
+		if k.command != digest.Bytes(0, request) {
 			return c.violation(i, PropertyAnswers,
-				"it answers that the command %.64q (digest %#x) was applied at index %d, with reply %.64q (digest %#x), but the command there has digest %#x and its reply %#x",
-				request, command, a.Index, a.Reply, reply, k.command, k.reply)
+				"it answers that the command %.64q was applied at index %d, but the committed %v is another command",
+				request, a.Index, core.EntryID{Term: k.term, Index: a.Index})
+		}
+		if k.reply != digest.Bytes(0, a.Reply) {
+			return c.violation(i, PropertyAnswers, "it answers the command at index %d with the reply %.64q, but that entry gave %q",
+				a.Index, a.Reply, c.replies[k.said+1:][:c.replies[k.said]])
 		}
 	}
 	c.acknowledged = max(c.acknowledged, a.Index)

@@ -47,9 +47,8 @@ func (c *Checker) checkStateMachineSafety(i int, st *core.Status) *violation {
 	if want := &c.committed[st.Commit]; c.replicas[i].digests[st.Commit] != want.digest {
 		id := core.EntryID{Index: st.Commit}
 		id.Term, _, _ = c.replicas[i].core.Position(st.Commit)
-		return c.violation(i, PropertyStateMachineSafety,
-			"it considers %v committed, with digest %#x, but the entry committed there is %v, with digest %#x",
-			id, c.replicas[i].digests[st.Commit], core.EntryID{Term: want.term, Index: st.Commit}, want.digest)
+		return c.violation(i, PropertyStateMachineSafety, "it commits %s",
+			conflictText(id, core.EntryID{Term: want.term, Index: st.Commit}, c.replicas[i].digests[st.Commit], want.digest))
 	}
 	return nil
 }
@@ -126,10 +125,10 @@ func (c *Checker) checkLeaderHas(i int, st *core.Status, j core.Index) *violatio
 			st.Term, st.Last, core.EntryID{Term: want.term, Index: j}, want.seen)
 	case c.replicas[i].digests[j] != want.digest:
 		term, _, _ := c.replicas[i].core.Position(j)
-		return c.violation(i, PropertyLeaderCompleteness,
-			"it leads term %d with %v in its log, digest %#x, but %v was committed there in term %d, digest %#x",
-			st.Term, core.EntryID{Term: term, Index: j}, c.replicas[i].digests[j],
-			core.EntryID{Term: want.term, Index: j}, want.seen, want.digest)
+		conflict := conflictText(core.EntryID{Term: term, Index: j}, core.EntryID{Term: want.term, Index: j},
+			c.replicas[i].digests[j], want.digest)
+		return c.violation(i, PropertyLeaderCompleteness, "it leads term %d with a log that has %s since term %d",
+			st.Term, conflict, want.seen)
 	}
 	return nil
 }

@@ -87,15 +87,13 @@ func (c *Checker) checkLogMatching(i int, st *core.Status, j core.Index) *violat
 		e, _ := r.core.Entry(j)
 		if want := e.Chain(r.digests[j-1]); e.EntryID != id || chain != want {
 			return c.violation(i, PropertyLogMatching,
-				"entry %v has digest %#x, but its content, chained to the previous digest %#x, gives %#x",
-				id, chain, r.digests[j-1], want)
+				"the digest of entry %v does not match its content and the entries before it in this log", id)
 		}
 		c.entries.add(id, chain, e.Kind)
 		kind = e.Kind
 	} else if known.digest != chain {
 		return c.violation(i, PropertyLogMatching,
-			"entry %v has digest %#x here and %#x in another log, so the two logs differ at that entry or before it",
-			id, chain, known.digest)
+			"entry %v has another digest here than in another log, so the two logs differ at that entry or before it", id)
 	} else {
 		kind = known.kind
 	}
@@ -228,8 +226,8 @@ func (c *Checker) checkMatch(i int, m *core.Message, match core.Index) *violatio
 	}
 	if chain != want && r.core.Status().Term == m.Term {
 		return c.violation(i, PropertyTrueMessages,
-			"it acknowledges entries up to %d, where its disk has %v with digest %#x, but the leader of term %d, replica %d, has digest %#x there",
-			match, id, chain, m.Term, l.id, want)
+			"it acknowledges entries up to %d, where its disk has %v, but the leader of term %d, replica %d, has another entry there",
+			match, id, m.Term, l.id)
 	}
 	return nil
 }
@@ -291,9 +289,8 @@ func (c *Checker) checkSnapshot(i int, s *core.Snapshot, verb string) *violation
 			"it %s a snapshot up to %v, but only entries up to %d are committed", verb, s.EntryID, c.top())
 	}
 	if k := &c.committed[s.Index]; s.Term != k.term || s.Digest != k.digest {
-		return c.violation(i, PropertyStateMachineSafety,
-			"it %s a snapshot up to %v, digest %#x, but the entry committed there is of term %d, digest %#x",
-			verb, s.EntryID, s.Digest, k.term, k.digest)
+		return c.violation(i, PropertyStateMachineSafety, "it %s a snapshot up to %s",
+			verb, conflictText(s.EntryID, core.EntryID{Term: k.term, Index: s.Index}, s.Digest, k.digest))
 	}
 	return c.checkSnapshotConfiguration(i, s, verb)
 }

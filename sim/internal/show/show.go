@@ -94,6 +94,42 @@ func Refusal(a *replica.Answer) string {
 	return text
 }
 
+// Write lists the parts of a write, in the order in which a storage performs them.
+func Write(w *replica.Write) string {
+	var parts []string
+	add := func(format string, values ...any) { parts = append(parts, fmt.Sprintf(format, values...)) }
+	if w.HardStateSet {
+		add("term %d, vote %s, commit %d", w.HardState.Term, Replica(uint64(w.HardState.Vote)), w.HardState.Commit)
+	}
+	if w.ChunkSet {
+		add("snapshot %v from byte %d", w.Chunk.Snapshot.EntryID, w.Chunk.Offset)
+	}
+	if w.PublishSet {
+		add("publish snapshot %v", w.Publish.EntryID)
+	}
+	if w.Reset {
+		add("reset the log to %v", w.ResetTo.EntryID)
+	}
+	if w.Truncate != 0 {
+		add("truncate from %d", w.Truncate)
+	}
+	if n := len(w.Entries); n == 1 {
+		add("entry %v", w.Entries[0].EntryID)
+	} else if n > 1 {
+		add("entries %v..%v", w.Entries[0].EntryID, w.Entries[n-1].EntryID)
+	}
+	if w.Compact != 0 {
+		add("compact up to %d", w.Compact)
+	}
+	for i := range w.Released {
+		add("release snapshot %v", w.Released[i].EntryID)
+	}
+	if f := w.Fetch; f != nil {
+		add("reads up to %d bytes of the entries %d to %d for r%d", f.BytesMax, f.First, f.Last, f.For)
+	}
+	return strings.Join(parts, ", ")
+}
+
 // Change lists the operations of a membership change.
 func Change(c *core.Change) string {
 	var texts []string
