@@ -32,10 +32,10 @@ type Options struct {
 }
 
 // Run shrinks failed, which must be a failed run with its tape, and returns the smallest run that it found. That may be
-// failed itself. If ctx is done, Run returns the best run so far. Size is measured by Bulk, so a run with far fewer
-// decisions may be longer.
+// failed itself. If ctx is done, Run returns the best run so far. Size is measured by Bulk, but the result never has more
+// steps than failed.
 func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
-	s := &shrinker{Options: o, ctx: ctx, best: failed, chances: chances, runStepsMax: 2*failed.Steps + runStepsFree}
+	s := &shrinker{Options: o, ctx: ctx, best: failed, chances: chances, runStepsMax: failed.Steps}
 	// From here on the scenario is given, so remove the decisions that drew it.
 	tape := failed.Tape.Clone()
 	if n := ScenarioDecisions(tape); n > 0 {
@@ -45,11 +45,14 @@ func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	if !Same(failed, r) {
 		return failed
 	}
-	s.rounds(r)
+	s.best = r
+	s.quietClients()
+	s.rounds(s.best)
 	s.insist()
 	if s.size() > few {
 		s.startAgain()
 	}
+	s.quietClients()
 	s.walk(longWalk)
 	s.lowerTape()
 	return s.best
@@ -72,6 +75,7 @@ func (s *shrinker) rounds(from *sim.Result) {
 		s.best = from
 		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*from.Steps+10_000 })
 		s.leaveOut(s.shrinkScenario)
+		s.quietClients()
 		s.walk(shortWalk)
 		if Bulk(s.best) <= Bulk(least) {
 			least = s.best
@@ -125,10 +129,6 @@ func (s *shrinker) leaveOut(plainer func()) {
 // recovers, therefore gets fewer attempts.
 const stepsMax = 150_000_000
 
-// runStepsFree is how many steps an attempt may have beyond twice those of the original run. Without that bound, the
-// best run could double again and again, and its memory with it.
-const runStepsFree = 100_000
-
 type shrinker struct {
 	Options
 	ctx      context.Context
@@ -138,7 +138,7 @@ type shrinker struct {
 	attempts int
 	steps    uint64
 
-	runStepsMax uint64
+	runStepsMax uint64 // of the original run; no longer one is kept
 
 	// See thin.go.
 	seedsInVain  int      // the fresh seeds since the last one that had the failure
@@ -172,10 +172,13 @@ func (s *shrinker) run(a *attempt) *sim.Result {
 	return s.runWith(&a.scenario, choice.NewRecording(a.seed))
 }
 
+// slackSteps lets an attempt run a little beyond its limit, because the final checks do not run if Until ends a run.
+const slackSteps = 1000
+
 // runWith runs a scenario. It stops a run that takes much longer than the best one, because that cannot be better.
 func (s *shrinker) runWith(scenario *sim.Scenario, source *choice.Source) *sim.Result {
 	o := s.Run
-	o.Focus, o.Scenario, o.Until = "", scenario, min(2*s.best.Steps+1000, s.runStepsMax)
+	o.Focus, o.Scenario, o.Until = "", scenario, min(2*s.best.Steps, s.runStepsMax)+slackSteps
 	o.Stop = func() bool { return s.ctx.Err() != nil }
 	o.Source = source
 	return sim.Run(&o)
@@ -237,7 +240,7 @@ func (s *shrinker) each(inRow int, list func(from, most int) []attempt, better f
 				}
 			}
 
-			kept := same && better(r)
+			kept := same && r.Steps <= s.runStepsMax && better(r)
 			if kept {
 				s.best = r
 			}

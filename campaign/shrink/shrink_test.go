@@ -131,3 +131,61 @@ func TestGivenScenarioEndsAsTheDrawnOne(t *testing.T) {
 		}
 	}
 }
+
+// impatient is the counter with an invariant that fails once a second leader is elected. Such runs are short, and grow
+// when their decisions become benign, because clients then retry after the shortest backoff.
+type impatient struct{ sim.Workload }
+
+func (impatient) Invariants() []sim.Invariant {
+	return []sim.Invariant{{Name: "One Term", Check: func(v *sim.View) error {
+		for _, r := range v.Replicas {
+			if r.Term > 1 {
+				return errors.New("a second term has begun")
+			}
+		}
+		return nil
+	}}}
+}
+
+func TestShrunkRunIsNeverLonger(t *testing.T) {
+	const shortSteps = 1000
+	workload := func() sim.Workload { return impatient{faulty.Counter()} }
+	shrunk := 0
+	for seed := uint64(1); shrunk < testsize.Pick(4, 20); seed++ {
+		failed := sim.Run(&sim.Options{Seed: seed, Workload: workload, Source: choice.NewRecording(seed), Until: shortSteps})
+		if failed.Failure == nil {
+			continue
+		}
+
+		shrunk++
+		small := Run(t.Context(), failed, Options{Run: sim.Options{Seed: seed, Workload: workload}, Runs: 150, Workers: 1})
+		if small.Steps > failed.Steps || small.Tape.Faults() >= failed.Tape.Faults() {
+			t.Errorf("seed %d: %d steps and %d decisions shrink to %d and %d", seed, failed.Steps, failed.Tape.Faults(),
+				small.Steps, small.Tape.Faults())
+		}
+	}
+}
+
+// Retries that a failure does not need are removed, although they take no decision.
+func TestClientsBecomeQuiet(t *testing.T) {
+	scenario := plain()
+	scenario.Traffic.RetriesMax = 1000
+	scenario.Schedule = []sim.Step{{AtNanos: 500e6, Do: "crash", Replicas: []string{"leader"}}}
+	o := Options{Run: sim.Options{Scenario: &scenario, Workload: func() sim.Workload { return impatient{faulty.Counter()} }}, Runs: 100}
+	run := o.Run
+	run.Source = choice.NewRecording(1)
+	failed := sim.Run(&run)
+
+	s := &shrinker{Options: o, ctx: t.Context(), best: failed, runStepsMax: failed.Steps}
+	s.quietClients()
+	attempts := 0
+	again := o.Again(s.best)
+	again.Trace = func(e *sim.TraceEvent) {
+		if e.Kind == sim.TraceAttempt {
+			attempts++
+		}
+	}
+	if r := sim.Run(again); !Same(failed, r) || attempts > 1 {
+		t.Errorf("%v after %d requests, want the failure after one", r.Verdict, attempts)
+	}
+}
