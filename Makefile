@@ -312,7 +312,7 @@ stopping:
 	@mkdir -p .cache
 	$(GO) build -o .cache ./cmd/simrun
 	@set -e; for seeds in $(STOPS); do \
-		.cache/simrun hunt --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (coverage|mark pairs|known bugs) )' .cache/hunt.txt; \
+		.cache/simrun hunt --marks --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (coverage|mark pairs|known bugs) )' .cache/hunt.txt; \
 	done
 
 # List the situations that rough runs often reach; a hunt branches at all others. Takes a minute, and is needed when

@@ -33,8 +33,8 @@ type Outcome struct {
 	ExitCode int
 	// Failure is nil if the run passed.
 	Failure *sim.Failure
-	// Story is the timeline: the last elections, leader changes and faults before the failure, one per line. It is
-	// empty if the run passed.
+	// Story is the events that led to the failure, one per line; see report.Recorder.Story. It is empty if the run
+	// passed.
 	Story []string
 	// Folder is the directory of a failing run, or "". NotWritten lists the files that could not be written, each with
 	// the reason. The run can be replayed from Folder even if some files are missing.

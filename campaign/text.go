@@ -10,6 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/seaworthy-raft/seaworthy/campaign/internal/story"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
@@ -62,7 +63,7 @@ func (o *Outcome) headline(b *strings.Builder, st Style) {
 	if m := f.Meaning; m != "" {
 		fmt.Fprintf(b, "  %s\n", m)
 	}
-	detail := firstLines(f.Detail, detailLines)
+	detail := firstLines(story.WithoutDump(f.Detail), detailLines)
 	fmt.Fprintf(b, "  %s\n", strings.ReplaceAll(detail, "\n", "\n  "))
 	if at := whereText(f); at != "" {
 		fmt.Fprintf(b, "  %s\n", st.faint(at))
@@ -220,12 +221,12 @@ func summaryFileText(o *Outcome, r *sim.Result, code Code, others []string) stri
 // WriteText writes the outcome of one run.
 func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	var b strings.Builder
+	// The verdict comes last, so that it is at the end of the screen.
+	if o.Failed() && len(o.Story) > 0 && !o.Watched {
+		fmt.Fprintf(&b, "before the failure:\n  %s\n\n", strings.Join(o.Story, "\n  "))
+	}
 	switch {
 	case o.Failed() && (o.Repro != nil || o.Failure == nil):
-		// The verdict comes last, so that it is at the end of the screen.
-		if len(o.Story) > 0 && !o.Watched {
-			fmt.Fprintf(&b, "before the failure:\n  %s\n\n", strings.Join(o.Story, "\n  "))
-		}
 		o.headline(&b, st)
 	case o.Failed():
 		if err := o.Outcome.WriteText(&b, st); err != nil {
@@ -310,8 +311,13 @@ func (s *Summary) faults() uint64 {
 	return n
 }
 
-// WriteText writes the summary, which fits on a screen of 24 lines.
-func (s *Summary) WriteText(w io.Writer, st Style) error {
+// WriteText writes the summary with its estimates of coverage. It fits on a screen of 24 lines.
+func (s *Summary) WriteText(w io.Writer, st Style) error { return s.write(w, st, true) }
+
+// WriteBrief is like WriteText, but writes only what was run and what was found.
+func (s *Summary) WriteBrief(w io.Writer, st Style) error { return s.write(w, st, false) }
+
+func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 	var b strings.Builder
 	how := st.good("all passed")
 	switch {
@@ -339,19 +345,18 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	for _, v := range s.verdictsInOrder() {
 		verdicts = append(verdicts, fmt.Sprintf("%s %s", v, humanize.Comma(int64(s.Verdicts[v]))))
 	}
-	row("verdicts", "%s", strings.Join(verdicts, ", "))
+	if coverage || s.Failures > 0 {
+		row("verdicts", "%s", strings.Join(verdicts, ", "))
+	}
 	row("simulated", "%s in %s (%s of CPU), %sx real time", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), humanize.Comma(int64(s.speed())))
 	row("deliveries", "%s messages in %s steps", humanize.Comma(int64(s.Deliveries)), humanize.Comma(int64(s.Steps)))
 	row("operations", "%s; %s acknowledged, %s with unknown outcome", humanize.Comma(int64(s.Operations)), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))
-	if r := s.recoveryLine(); r.NearestBound == 0 {
-		row("recovery", "not measured in any run")
-	} else {
-		row("recovery", "median %d, p99 %d, max %d ticks; closest to its limit: %d of %d (seed %d)",
-			r.Median, r.P99, r.Max, r.Nearest, r.NearestBound, r.NearestSeed)
+	if coverage {
+		row("recovery", "%s", s.recoveryText())
 	}
 	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
 		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
-	if s.Branches > 0 {
+	if coverage && s.Branches > 0 {
 		row("branches", "%s from rare situations", counted(s.Branches, "further run"))
 	}
 	alike := ", with identical results"
@@ -371,18 +376,11 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	}
 
 	reached, missing := reachedText(sim.FaultNames[:], s.FaultHits[:])
-	row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
-	reached, missing = reachedText(check.MarkNames[:], s.MarkHits[:])
-	row("coverage", "%s marks reached%s", reached, missing)
-	if seeds := s.fieldSeeds(); seeds != nil {
-		reached, missing = reachedText(exercised.Fields, seeds)
-		row("fields", "%s set%s", reached, missing)
-		reached, missing = reachedText(exercised.Constants, make([]uint64, len(exercised.Constants)))
-		row("constants", "%s lowered%s", reached, missing)
-	}
-	row("mark pairs", "%s", s.pairsText())
-	if s.plain {
-		row("known bugs", "%s", s.knownText())
+	if coverage {
+		row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
+		s.coverageRows(row)
+	} else {
+		row("faults", "%s injected, %s kinds", humanize.Comma(int64(s.faults())), reached)
 	}
 	if len(s.Failed) > 0 {
 		b.WriteByte('\n')
@@ -394,6 +392,31 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+func (s *Summary) recoveryText() string {
+	r := s.recoveryLine()
+	if r.NearestBound == 0 {
+		return "not measured in any run"
+	}
+	return fmt.Sprintf("median %d, p99 %d, max %d ticks; closest to its limit: %d of %d (seed %d)",
+		r.Median, r.P99, r.Max, r.Nearest, r.NearestBound, r.NearestSeed)
+}
+
+// coverageRows adds the estimates of what the seeds have covered.
+func (s *Summary) coverageRows(row func(name, format string, args ...any)) {
+	reached, missing := reachedText(check.MarkNames[:], s.MarkHits[:])
+	row("coverage", "%s marks reached%s", reached, missing)
+	if seeds := s.fieldSeeds(); seeds != nil {
+		reached, missing = reachedText(exercised.Fields, seeds)
+		row("fields", "%s set%s", reached, missing)
+		reached, missing = reachedText(exercised.Constants, make([]uint64, len(exercised.Constants)))
+		row("constants", "%s lowered%s", reached, missing)
+	}
+	row("mark pairs", "%s", s.pairsText())
+	if s.plain {
+		row("known bugs", "%s", s.knownText())
+	}
 }
 
 // runners describes the workers or shards that ran the seeds.

@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 
+	"github.com/seaworthy-raft/seaworthy/campaign/internal/story"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -81,7 +82,7 @@ func (n *notes) add(e *sim.TraceEvent) {
 			n.begin(paused, e, span{kind: spanPaused, text: "paused"})
 		}
 	case sim.TraceFault:
-		s := span{kind: spanFault, text: faultText(e)}
+		s := span{kind: spanFault, text: story.FaultText(e)}
 		if !e.Lasts { // instantaneous, like a crash
 			s.replica, s.from, s.to = -1, e.At, e.At
 			n.keep(s)
@@ -91,14 +92,6 @@ func (n *notes) add(e *sim.TraceEvent) {
 	case sim.TraceFaultEnd:
 		n.end(faultKey(e), e.At)
 	}
-}
-
-func faultText(e *sim.TraceEvent) string {
-	text := sim.FaultKind(e.Field("fault")).String()
-	if e.Detail != "" {
-		text += ": " + e.Detail
-	}
-	return text
 }
 
 func faultKey(e *sim.TraceEvent) spanKey {

@@ -161,6 +161,3 @@ func shortSeconds(nanos uint64) string {
 	text := fmt.Sprintf("%d.%06d", nanos/1e9, nanos%1e9/1e3)
 	return strings.TrimRight(strings.TrimRight(text, "0"), ".") + " s"
 }
-
-// seconds formats a time to the millisecond.
-func seconds(nanos uint64) string { return fmt.Sprintf("%d.%03d s", nanos/1e9, nanos%1e9/1e6) }

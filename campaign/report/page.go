@@ -73,7 +73,9 @@ type page struct {
 	Found    string // when the violation was detected, if that was later
 	Step     uint64
 	Commands []Command
-	Story    []line
+	Causes   []line   // of the step that failed
+	State    []string // of its replica
+	Story    []line   // the timeline
 	StoryOut int
 	Fate     *Fate
 	Strip    strip
@@ -129,7 +131,12 @@ func Write(w io.Writer, run *Run) error {
 	}
 	p.Replicas, p.Who = rec.standings(p.Step, f, run.Verdict == sim.Liveness.String())
 	p.Story, p.StoryOut = rec.story()
-	if f != nil && f.Replica >= 0 {
+	if told := rec.causes.Tell(); told != nil {
+		for _, e := range told.Events {
+			p.Causes = append(p.Causes, rec.line(e.Step, e.At, e.Text))
+		}
+		p.State = told.State
+	} else if f != nil && f.Replica >= 0 {
 		p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until), rec.acknowledged(f.Replica, p.Step))
 	}
 	p.Strip = rec.strip(r.SimulatedNanos, failed)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/campaign/internal/story"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -12,15 +13,14 @@ import (
 
 // Limits on the per-event data of a page. They keep it below 5 MB.
 const (
-	eventsMax      = 24_000    // up to the failure
-	eventsAfter    = 1_000     // after it
-	textBytesMax   = 1_500_000 // of the texts of all events, as JSON
-	textMax        = 400       // bytes of the text of one event
-	looksMax       = 16_000    // changes of the state of replicas
-	notesMax       = 20_000    // spans of roles, faults and pauses in the whole run
-	commitsMax     = 100_000   // changes of the commit index of a replica in the whole run
-	inFlightMax    = 2_000     // messages whose arrival is linked to their departure, which takes a linear search
-	termsOfLogsMax = 64        // changes of term within one log that are shown
+	eventsMax    = 24_000    // up to the failure
+	eventsAfter  = 1_000     // after it
+	textBytesMax = 1_500_000 // of the texts of all events, as JSON
+	textMax      = 400       // bytes of the text of one event
+	looksMax     = 16_000    // changes of the state of replicas
+	notesMax     = 20_000    // spans of roles, faults and pauses in the whole run
+	commitsMax   = 100_000   // changes of the commit index of a replica in the whole run
+	inFlightMax  = 2_000     // messages whose arrival is linked to their departure, which takes a linear search
 )
 
 // Recorder collects what a report needs from the trace of a run: an outline of the whole run, and every event around
@@ -31,6 +31,7 @@ type Recorder struct {
 	healed   uint64       // virtual time at which the recovery phase began
 	replicas []seen
 	notes    notes
+	causes   *story.Recorder
 	notable  []notable   // for the timeline
 	counts   [256]uint64 // of all events, by sim.TraceKind
 
@@ -90,7 +91,7 @@ type look struct {
 
 // NewRecorder returns a recorder for a run that is known to end with the failure f. f is nil for a passing run.
 func NewRecorder(f *sim.Failure) *Recorder {
-	r := &Recorder{failure: f, until: ^uint64(0), latest: map[way]event{}}
+	r := &Recorder{failure: f, until: ^uint64(0), latest: map[way]event{}, causes: story.NewRecorder(f)}
 	if f != nil && f.To != 0 {
 		r.until = f.To
 	}
@@ -104,7 +105,8 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 		r.step = e.Step
 	}
 	r.at = e.At
-	if e.Kind != sim.TraceLost || e.Message != nil { // not the requests and answers of clients
+	// The counts leave out the packets of clients, and count no message twice.
+	if e.Kind != sim.TraceLost || (e.Message != nil && !story.LostInFlight(e)) {
 		r.counts[e.Kind]++
 	}
 	if e.Replica >= 0 {
@@ -112,6 +114,7 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 		s.core, s.touched = e.Core, true
 	}
 	r.notes.add(e)
+	r.causes.Add(e)
 	r.addToTimeline(e)
 	if e.Kind != sim.TraceTick {
 		r.keep(e)
@@ -141,7 +144,7 @@ func (r *Recorder) look() {
 			now.learner = members.Has(now.ID) && !members.Votes(now.ID)
 			now.terms = s.last.terms
 			if now.Last != s.last.Last || now.First != s.last.First || now.LastDigest != s.last.LastDigest {
-				now.terms = termsOf(s.core, &now.Status)
+				now.terms = story.Terms(s.core, &now.Status)
 			}
 			if n := len(s.commits); (n == 0 || s.commits[n-1].index != uint64(now.Commit)) && n < commitsMax {
 				s.commits = append(s.commits, commit{r.at, uint64(now.Commit)})
@@ -184,37 +187,6 @@ func (r *Recorder) fold(n int) {
 	r.looks = slices.Delete(r.looks, 0, n)
 }
 
-// termsOf returns the first entry of each term in a log. Terms never decrease within a log, so there are few.
-func termsOf(c *core.Raft, st *core.Status) []core.EntryID {
-	var terms []core.EntryID
-	for i := st.First - 1; i <= st.Last.Index; {
-		term, _, ok := c.Position(i)
-		if !ok {
-			break
-		}
-		terms = append(terms, core.EntryID{Term: term, Index: i})
-		// Find the next index with another term by exponential search.
-		lo, hi := i, i+1
-		for same := true; same && hi <= st.Last.Index; {
-			t, _, ok := c.Position(hi)
-			if same = ok && t == term; same {
-				lo, hi = hi, hi+2*(hi-i)
-			}
-		}
-		hi = min(hi, st.Last.Index+1)
-		for hi-lo > 1 {
-			middle := lo + (hi-lo)/2
-			if t, _, ok := c.Position(middle); ok && t == term {
-				lo = middle
-			} else {
-				hi = middle
-			}
-		}
-		i = hi
-	}
-	return terms[max(0, len(terms)-termsOfLogsMax):]
-}
-
 // keep adds an event to the event list.
 func (r *Recorder) keep(e *sim.TraceEvent) {
 	if e.At > r.until && e.Kind != sim.TraceFailure {
@@ -243,6 +215,9 @@ func (r *Recorder) keep(e *sim.TraceEvent) {
 			for range max(1, arrivals(e.Detail)) {
 				r.sent = append(r.sent, number)
 			}
+		}
+		if story.LostInFlight(e) {
+			r.journey(e.Replica, k.peer, e.Message.String(), false) // It must not be taken for a later, equal message.
 		}
 		if e.Kind == sim.TraceRelease {
 			k.sent = r.journey(e.Replica, k.peer, k.text, false)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/campaign/internal/story"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -39,7 +40,7 @@ type line struct {
 }
 
 // addToTimeline adds an event to the timeline if it is notable: an election, a leader or membership change, a crash or
-// restart, or a fault.
+// restart, or the beginning or end of a fault.
 func (r *Recorder) addToTimeline(e *sim.TraceEvent) {
 	if e.At > r.until && e.Kind != sim.TraceFailure {
 		return
@@ -97,18 +98,20 @@ func (r *Recorder) addToTimeline(e *sim.TraceEvent) {
 			t.text = who + " restarts."
 		}
 	case sim.TraceDown:
-		t.down, t.text = true, fmt.Sprintf("%s goes down (%s).", who, whyDown(e))
+		t.down, t.text = true, fmt.Sprintf("%s goes down (%s).", who, story.WhyDown(e))
 		if r.healed > 0 && e.At == r.healed {
 			t.text = who + " is stopped on purpose: the others must recover without it."
 		}
-	case sim.TraceFault: // The event includes the fault's duration.
+	case sim.TraceFault:
 		if n := len(r.notable); !e.Lasts && n > 0 && r.notable[n-1].down && r.notable[n-1].at == e.At {
 			return // The previous line already shows its effect.
 		}
-		t.replica, t.text = -1, "Fault: "+faultText(e)+"."
-		if r.healed > 0 && e.Lasts {
-			t.text = "Permanent fault: " + faultText(e) + "."
+		t.replica, t.text = -1, "Fault: "+story.FaultText(e)+"."
+		if strings.HasSuffix(e.Detail, ", permanently") {
+			t.text = "Permanent fault: " + story.FaultText(e) + "."
 		}
+	case sim.TraceFaultEnd:
+		t.replica, t.text = -1, "Fault ends: "+story.FaultText(e)+"."
 	case sim.TracePhase:
 		if e.Field("phase") != 1 {
 			return
@@ -127,9 +130,17 @@ func (r *Recorder) addToTimeline(e *sim.TraceEvent) {
 	}
 }
 
-// Story returns the timeline: the last notable events before the failure, one sentence each, with its time. Call it
-// only after the run has ended.
+// Story returns the events that led to the failure, one sentence each, with its time. They are the causes of the step
+// that failed, followed by the state of its replica. If no single step failed, as when a cluster does not recover, they
+// are the timeline: the last elections and faults. Call Story only after the run has ended.
 func (r *Recorder) Story() (all []string) {
+	if told := r.causes.Tell(); told != nil {
+		for _, e := range told.Events {
+			all = append(all, fmt.Sprintf("%10s  %s", seconds(e.At), e.Text))
+		}
+		return append(all, told.State...)
+	}
+
 	lines, left := r.story()
 	if f := r.failure; f != nil && f.Replica >= 0 && f.At <= r.until && f.Property != sim.PropertyNoPanic.Name { // A panic leaves a step half done.
 		r.look()
@@ -162,15 +173,6 @@ func membersText(c *core.Configuration) string {
 		text += ". Learners (non-voting): " + list(c.Learners)
 	}
 	return text + "."
-}
-
-// whyDown returns the reason why a replica's process stopped.
-func whyDown(e *sim.TraceEvent) string {
-	why := [...]string{"not started", "crash", "power loss", "shut down", "removed"}[min(e.Field("why"), 4)]
-	if e.Field("lost") != 0 {
-		why += "; unsynced writes are lost"
-	}
-	return why
 }
 
 // leads reports whether the replica led before this step.
@@ -261,3 +263,5 @@ func (r *Recorder) changed(replica int, step, at uint64) []line {
 	}
 	return []line{r.line(step, at, fmt.Sprintf("Replica %d, in term %d, changes %s.", replica+1, b.Term, strings.Join(parts, ", ")))}
 }
+
+func seconds(nanos uint64) string { return story.Seconds(nanos) }

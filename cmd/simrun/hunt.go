@@ -121,7 +121,7 @@ func features() string {
 
 // marksFlag adds --marks to a command that runs a campaign.
 func (p *program) marksFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&p.marks, "marks", false, "print a count for each fault and each coverage mark; see simrun marks")
+	cmd.Flags().BoolVar(&p.marks, "marks", false, "print the estimates of coverage, and a count for each fault and each mark; see simrun marks")
 }
 
 // campaign runs a campaign and prints its results.
@@ -183,9 +183,8 @@ func (p *program) result(s *campaign.Summary) error {
 		return internal(campaign.WriteLine(p.stdout, s.Line()))
 	}
 	style := styleFor(p.stdout)
-	var err error
-	if p.marks {
-		err = s.WriteMarks(p.stdout, style)
+	if !p.marks {
+		return internal(s.WriteBrief(p.stdout, style))
 	}
-	return internal(errors.Join(err, s.WriteText(p.stdout, style)))
+	return internal(errors.Join(s.WriteMarks(p.stdout, style), s.WriteText(p.stdout, style)))
 }

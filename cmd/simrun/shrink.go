@@ -82,7 +82,10 @@ by default with 500 attempts.`,
 			if p.json {
 				return internal(campaign.WriteLine(p.stdout, small.line()))
 			}
-			err = small.WriteText(p.stdout, styleFor(p.stdout))
+			if len(small.Story) > 0 {
+				err = p.print("before the failure:\n  " + strings.Join(small.Story, "\n  ") + "\n\n")
+			}
+			err = errors.Join(err, small.WriteText(p.stdout, styleFor(p.stdout)))
 			return internal(errors.Join(err, p.print("  "+small.text+"\n")))
 		},
 	}
@@ -270,6 +273,11 @@ func (p *program) printSmall(small *smallRun) error {
 		return campaign.WriteLine(p.stdout, line)
 	}
 	lines := append([]string{fmt.Sprintf("seed %d, shrunk: %s", small.Seed, small.text)}, small.Story...)
+	if f := small.Failure; f != nil {
+		what, _, _ := strings.Cut(f.Detail, "\n")
+		what, _, _ = strings.Cut(what, ": {") // The story has the state that such a dump shows.
+		lines = append(lines, f.Property+": "+what)
+	}
 	for _, file := range small.NotWritten {
 		lines = append(lines, "not written: "+file)
 	}

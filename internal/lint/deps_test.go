@@ -56,7 +56,7 @@ replica, netsim < sim/internal/show < sim
 wal, sim/internal/spec < sim/internal/simdisk
 sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim
 campaign/pool < campaign
-sim < campaign/report < campaign
+sim < campaign/internal/story < campaign/report < campaign
 sim < campaign < simtest, cmd/simrun
 internal/grace < campaign
 sim < campaign/shrink < campaign
