@@ -345,9 +345,7 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 	for _, v := range s.verdictsInOrder() {
 		verdicts = append(verdicts, fmt.Sprintf("%s %s", v, humanize.Comma(int64(s.Verdicts[v]))))
 	}
-	if coverage || s.Failures > 0 {
-		row("verdicts", "%s", strings.Join(verdicts, ", "))
-	}
+	row("verdicts", "%s", strings.Join(verdicts, ", "))
 	row("simulated", "%s in %s (%s of CPU), %sx real time", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), humanize.Comma(int64(s.speed())))
 	row("deliveries", "%s messages in %s steps", humanize.Comma(int64(s.Deliveries)), humanize.Comma(int64(s.Steps)))
 	row("operations", "%s; %s acknowledged, %s with unknown outcome", humanize.Comma(int64(s.Operations)), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))

@@ -184,7 +184,7 @@ var pages = []struct {
 	{"safety", func() *sim.Options {
 		return &sim.Options{Workload: func() sim.Workload { return tight{workload{"c"}} }}
 	}, sim.Safety,
-		[]string{"“Few Commands” is violated", "has applied", "Timeline: what led to the violation", "becomes leader of term"}},
+		[]string{"“Few Commands” is violated", "has applied", "Causes of the violation", "Before the last step, r", "Timeline: what led to the violation", "becomes leader of term"}},
 	{"linearizability", workload{"c"}.options, sim.Linearizability,
 		[]string{"got a wrong answer, one that no single copy of the data could have given", "Each operation appears to take effect atomically", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
