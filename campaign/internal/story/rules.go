@@ -282,10 +282,14 @@ func (c *causes) followReplica(t *turn, named names) {
 	}
 	c.tell(c.previous(t, (*turn).changesSnapshot), snapshot)
 	c.tell(c.previous(t, (*turn).truncates), background)
+	c.tell(c.previous(t, func(u *turn) bool { return u.input.Kind == sim.TraceAsk }), background)
 
 	for _, peer := range named.replicas {
 		c.tell(c.previous(t, func(u *turn) bool { return u.message != nil && u.message.from == peer }), indirect)
-		c.tell(c.latest(func(u *turn) bool { return u.replica == peer && u.stops() }), indirect)
+		if peer != t.replica {
+			c.tell(c.latest(func(u *turn) bool { return u.replica == peer && u.stops() }), indirect)
+			c.tell(c.latest(func(u *turn) bool { return u.replica == peer && u.truncates() }), indirect)
+		}
 	}
 }
 

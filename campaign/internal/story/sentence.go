@@ -40,10 +40,13 @@ func (f *fact) sentence() string {
 		parts = append(parts, input)
 	}
 	if t.runs() {
-		parts = slices.Concat(parts, f.roleEffects(), t.logEffects())
+		parts = slices.Concat(parts, f.roleEffects(), t.logEffects(f.rank == deciding || t.changesSnapshot()))
 	}
 	if f.writes && !t.stops() && len(t.writes) > 0 {
 		parts = append(parts, "submits "+writesText(t.writes))
+	}
+	if len(parts) == 1 && len(f.shows) == 0 { // What it sends is its only effect.
+		parts = append(parts, sendsText(t.sent)...)
 	}
 	parts = append(parts, sendsText(f.shows)...)
 	if f.rank == deciding {
@@ -202,7 +205,8 @@ func (f *fact) roleEffects() (parts []string) {
 }
 
 // logEffects describes how a turn changes the log of its replica, with its snapshot, configuration and commit index.
-func (t *turn) logEffects() (parts []string) {
+// compacts says whether to mention that too.
+func (t *turn) logEffects(compacts bool) (parts []string) {
 	before, after := &t.before, &t.after
 	if t.changesSnapshot() {
 		parts = append(parts, fmt.Sprintf("adopts the snapshot %v", after.Snapshot))
@@ -214,6 +218,9 @@ func (t *turn) logEffects() (parts []string) {
 	}
 	if first := max(agreed+1, after.First); first <= after.Last.Index {
 		parts = append(parts, "appends "+after.entriesText(first))
+	}
+	if after.First > before.First && compacts {
+		parts = append(parts, fmt.Sprintf("drops the entries up to %d from memory", after.First-1))
 	}
 	if t.changesMembers() {
 		parts = append(parts, fmt.Sprintf("uses the configuration %v (%s)", after.Configuration, after.members))

@@ -66,6 +66,9 @@ func membersText(c *core.Configuration) string {
 	if len(c.Learners) > 0 {
 		text += ", learners " + join(c.Learners)
 	}
+	for _, step := range c.Planned {
+		text += fmt.Sprintf(", plan to %v %s", step.Kind, nameOf(step.ID))
+	}
 	return text
 }
 
@@ -114,14 +117,13 @@ func answerText(e *sim.TraceEvent) string {
 }
 
 func adminAnswerText(e *sim.TraceEvent) string {
-	request := word(e, "request")
 	switch replica.AnswerKind(e.Field("answer")) {
 	case replica.AnswerApplied:
-		return fmt.Sprintf("answers that the request %s has succeeded (%s)", request, word(e, "what"))
+		return fmt.Sprintf("answers that the operator's request has succeeded (%s)", word(e, "what"))
 	case replica.AnswerRefused:
-		return fmt.Sprintf("refuses the request %s (%s)", request, word(e, "what"))
+		return fmt.Sprintf("refuses the operator's request (%s)", word(e, "what"))
 	}
-	return fmt.Sprintf("answers that the outcome of the request %s is unknown", request)
+	return "answers that the outcome of the operator's request is unknown"
 }
 
 func reportText(e *sim.TraceEvent) string {
@@ -144,13 +146,16 @@ func (s *state) describe(replica int) string {
 
 func (s *state) logText() string {
 	text := fmt.Sprintf("last entry %v, commit %d", s.Last, s.Commit)
+	if s.First > 1 {
+		text = fmt.Sprintf("first entry %d, %s", s.First, text)
+	}
 	if s.Snapshot.Index != 0 {
 		text += fmt.Sprintf(", snapshot %v", s.Snapshot)
 	}
 	return text
 }
 
-// progressText describes a leader's view of its peers. It is empty unless c leads some.
+// progressText describes a leader's view of its peers. It is empty unless c leads.
 func progressText(c *core.Raft) string {
 	if c == nil || c.SoftState().Role != core.RoleLeader {
 		return ""
@@ -159,12 +164,18 @@ func progressText(c *core.Raft) string {
 	own := c.Status().ID
 	var parts []string
 	c.Peers(func(p *progress.Progress) {
-		if p.ID != own {
-			parts = append(parts, fmt.Sprintf("%s has match %d, next %d (%v)", nameOf(p.ID), p.Match, p.Next, p.State))
+		if p.ID == own {
+			parts = append(parts, fmt.Sprintf("it has match %d itself", p.Match))
+			return
 		}
+		mode := p.State.String()
+		if p.Leaving {
+			mode += ", leaving"
+		}
+		if p.Lost || p.Missing {
+			mode += ", has lost entries"
+		}
+		parts = append(parts, fmt.Sprintf("%s has match %d, next %d (%s)", nameOf(p.ID), p.Match, p.Next, mode))
 	})
-	if len(parts) == 0 {
-		return ""
-	}
 	return fmt.Sprintf("After it, in the view of %s, %s.", nameOf(own), strings.Join(parts, "; "))
 }
