@@ -207,8 +207,15 @@ func (c *causes) followEntry(index core.Index, atFault int) {
 		}
 	}
 
-	if appended != nil {
-		c.followLosses(index, appended, committed)
+	if appended == nil {
+		return
+	}
+	c.followLosses(index, appended, committed)
+
+	// The entry's leader may have lost its leadership before it could commit the entry.
+	deposed := c.next(appended, func(u *turn) bool { return u.changesRole() || u.stops() })
+	if deposed != nil && (committed == nil || deposed.serial < committed.serial) {
+		c.tell(deposed, indirect)
 	}
 }
 

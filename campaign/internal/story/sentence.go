@@ -267,8 +267,8 @@ func writesText(writes []write) string {
 }
 
 // sendsText describes the first of some messages. Equal ones to several peers count as one.
-func sendsText(messages []*message) (parts []string) {
-	var texts []string
+func sendsText(messages []*message) []string {
+	var texts, sends []string
 	for _, m := range messages {
 		if !slices.Contains(texts, m.text) && len(texts) < listedMax {
 			texts = append(texts, m.text)
@@ -281,7 +281,10 @@ func sendsText(messages []*message) (parts []string) {
 				peers = append(peers, m.to)
 			}
 		}
-		parts = append(parts, fmt.Sprintf("sends %s to %s", text, listReplicas(peers)))
+		sends = append(sends, text+" to "+listReplicas(peers))
 	}
-	return parts
+	if len(sends) == 0 {
+		return nil
+	}
+	return []string{"sends " + strings.Join(sends, ", then ")}
 }

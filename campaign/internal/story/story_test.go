@@ -84,6 +84,7 @@ func TestEntryIsFollowedBack(t *testing.T) {
 		`^r\d receives the operator's request \(add-learner r4\), appends 2@1`,
 		`^AppendEntries\(.*entry=2@1\) from r\d to r\d is lost \(partition\)`,
 		`has 2@1 on its disk`,
+		`steps down to follower in term 1`,
 		`^r\d is elected leader of term [2-9] by r\d and r\d, and appends 2@[2-9]`,
 		`commits up to 2@[2-9]`,
 		`^Fault ends: matrix`,
