@@ -93,7 +93,7 @@ func (c *Checker) checkLogMatching(i int, st *core.Status, j core.Index) *violat
 		kind = e.Kind
 	} else if known.digest != chain {
 		return c.violation(i, PropertyLogMatching,
-			"entry %v has another digest here than in another log, so the two logs differ at that entry or before it", id)
+			"the digest of entry %v differs between this log and another, so the two differ at that entry or before it", id)
 	} else {
 		kind = known.kind
 	}
