@@ -423,6 +423,9 @@ func (h *host) dispatch(e *event) {
 		h.disk.saveFailed = t.Err() != nil
 		h.monitor.passSaved(t)
 	case eventBatch:
+		if h.w.sink != nil {
+			h.w.publish(TraceEvent{Kind: TraceBatch, Replica: h.index, Words: [4]uint64{uint64(len(h.batch))}})
+		}
 		h.propose(h.batch)
 		h.batch = h.batch[:0]
 	case eventAdmin:

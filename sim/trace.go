@@ -59,6 +59,7 @@ const (
 	TraceHeld    // a message was sent, and a clogged link holds it
 	TraceRelease // a clogged link released a message
 	TraceLost    // a message, request or answer was lost
+	TraceBatch   // the commands that a host has gathered go to its replica
 	traceKinds
 )
 
@@ -99,6 +100,7 @@ var traceFields = [traceKinds]struct {
 	TraceHeld:     {"held", [4]string{"to"}},
 	TraceRelease:  {"release", [4]string{"to"}},
 	TraceLost:     {"lost", [4]string{"to"}},
+	TraceBatch:    {"batch", [4]string{"commands"}},
 }
 
 // forProgramsOnly reports whether a field appears only in JSON, and not in text.

@@ -23,8 +23,9 @@ type fact struct {
 	moment
 	rank  rank
 	found int // its position among the facts, in the order in which the rules found them
-	// with is a fact without which this one would mislead: the end of a fault, or the restart after a crash.
-	with *fact
+	// with are the facts without which this one would mislead: the end of a fault, the restart after a crash, or the
+	// fault that has lost a message.
+	with []*fact
 
 	turn   *turn
 	shows  []*message // those of the turn's messages that matter
@@ -69,7 +70,7 @@ func (c *causes) tell(t *turn, r rank) *fact {
 	}
 	if t.stops() {
 		if start := c.next(t, (*turn).starts); start != nil {
-			f.with = c.tell(start, r)
+			f.with = []*fact{c.tell(start, r)}
 		}
 	}
 	return f
@@ -100,8 +101,8 @@ func (c *causes) choose() (chosen []*fact) {
 	slices.SortStableFunc(candidates, func(a, b *fact) int { return cmp.Compare(a.rank, b.rank) })
 	for _, f := range candidates {
 		more := slices.Clone(chosen)
-		for _, g := range []*fact{f, f.with} {
-			if g != nil && !slices.Contains(more, g) {
+		for _, g := range append([]*fact{f}, f.with...) {
+			if !slices.Contains(more, g) {
 				more = append(more, g)
 			}
 		}

@@ -24,8 +24,8 @@ type moment struct {
 type turn struct {
 	moment
 	replica int
-	// input is the event that began the turn. Its Kind is sim.TraceSubmit if no event shows the input, as for a batch of
-	// proposals. Its Message and Core are nil.
+	// input is the event that began the turn. Its Kind is sim.TraceSubmit if no event shows the input, as for a request
+	// for a snapshot. Its Message and Core are nil.
 	input sim.TraceEvent
 	// message is the message that was delivered, and repeated is set if that was delivered before.
 	message  *message
@@ -91,6 +91,8 @@ type fault struct {
 	text  string
 	lasts bool
 	end   *moment // nil if it has not ended
+	// upgrade is set for a step of a rolling upgrade, which is no fault, and whose text is a sentence.
+	upgrade bool
 }
 
 // A faultKey is what the beginning and the end of a fault have in common.
@@ -144,10 +146,11 @@ func (h *history) next(of *turn, matches func(*turn) bool) *turn {
 	return nil
 }
 
-// changes reports whether the turn changes more of the replica's state than its clock.
+// changes reports whether the turn changes more of the replica's state than its clock and its queue of tasks.
 func (t *turn) changes() bool {
 	before, after := t.before.Status, t.after.Status
 	before.Clock = after.Clock
+	before.Applying = after.Applying
 	return before != after || t.before.up != t.after.up
 }
 

@@ -24,6 +24,8 @@ type Recorder struct {
 	failure *sim.Failure
 	verdict sim.Verdict
 	serial  int
+	// failedAt is the serial of the last event before the violation was found, or zero.
+	failedAt int
 
 	replicas []observed
 	sent     map[messageKey][]*message
@@ -62,6 +64,7 @@ func NewRecorder(f *sim.Failure) *Recorder {
 func (r *Recorder) Add(e *sim.TraceEvent) {
 	if e.Kind == sim.TraceFailure {
 		r.verdict = sim.Verdict(e.Field("verdict"))
+		r.failedAt = r.serial
 	}
 	// A wrong history is found only at the end of the run, which may be long after the wrong answer.
 	if r.failure == nil || (r.failure.To != 0 && e.At > r.failure.To) {
@@ -71,7 +74,7 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 	r.serial++
 	switch e.Kind {
 	case sim.TraceTick, sim.TraceDeliver, sim.TraceDurable, sim.TraceTask, sim.TraceRequest, sim.TraceAsk, sim.TraceStart,
-		sim.TraceDown, sim.TraceSettings:
+		sim.TraceDown, sim.TraceSettings, sim.TraceBatch:
 		r.addInput(e)
 	case sim.TraceSubmit, sim.TraceAnswer, sim.TraceAnswered, sim.TraceTold:
 		r.addEffect(e)
@@ -281,6 +284,8 @@ func (r *Recorder) addFault(e *sim.TraceEvent) {
 		}
 	case key.kind == sim.FaultDiskFail: // The replica is given the error of a sync.
 		r.addInput(e)
+	case key.kind == sim.FaultCrash && e.Words[2] == 0: // It hits no replica: the trace shows an upgrade in this way.
+		r.faults = append(r.faults, &fault{moment: r.now(e), key: key, text: e.Detail, upgrade: true})
 	case sim.FaultCrash <= key.kind && key.kind <= sim.FaultPowerAll: // Each replica's TraceDown shows it.
 	default:
 		r.faults = append(r.faults, &fault{moment: r.now(e), key: key, text: FaultText(e), lasts: e.Lasts})

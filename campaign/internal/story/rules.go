@@ -300,18 +300,20 @@ func (c *causes) followReplica(t *turn, named names) {
 	}
 }
 
-// The faults that count as causes are those behind a lost message of the story, and the latest faultsClose others. Earlier
-// ones are background.
+// faultsClose is how many of the latest faults count as causes. Earlier ones are background, unless a lost message of the
+// story needs them.
 const faultsClose = 1
 
-// explainsLoss reports whether f is a fault of the network that was in effect when a message of the story was lost.
-func (c *causes) explainsLoss(f *fault) bool {
+// explainLosses ties facts about the fault f to the messages of the story that were lost while it was in effect.
+func (c *causes) explainLosses(f *fault, about []*fact) {
 	if !f.lasts || !f.onNetwork() {
-		return false
+		return
 	}
-	return slices.ContainsFunc(c.facts, func(l *fact) bool {
-		return l.loss && l.rank < background && l.serial > f.serial && (f.end == nil || l.serial < f.end.serial)
-	})
+	for _, l := range c.facts {
+		if l.loss && l.serial > f.serial && (f.end == nil || l.serial < f.end.serial) {
+			l.with = append(l.with, about...)
+		}
+	}
 }
 
 // followFaults tells the faults that were in effect since the first close cause, and the restarts of the replicas that the
@@ -331,6 +333,10 @@ func (c *causes) followFaults() {
 
 	told := 0
 	for _, f := range slices.Backward(c.faults) {
+		if f.upgrade {
+			c.followUpgrade(f, last.replica)
+			continue
+		}
 		ended := f.end != nil && f.end.serial < last.serial
 		if (ended && f.end.serial < since) || (!f.lasts && f.serial < since) {
 			continue
@@ -344,16 +350,15 @@ func (c *causes) followFaults() {
 		}
 
 		r := background
-		if c.explainsLoss(f) {
-			r = indirect
-		} else if told < faultsClose {
+		if told < faultsClose {
 			r = indirect
 			told++
 		}
 		begin := c.add(&fact{moment: f.moment, rank: r, text: "Fault: " + f.text + "."})
 		if ended {
-			begin.with = &fact{moment: *f.end, text: "Fault ends: " + f.text + "."}
+			begin.with = []*fact{{moment: *f.end, text: "Fault ends: " + f.text + "."}}
 		}
+		c.explainLosses(f, append([]*fact{begin}, begin.with...))
 	}
 
 	for _, t := range slices.Backward(c.turns) {
@@ -361,4 +366,17 @@ func (c *causes) followFaults() {
 			c.tell(t, background)
 		}
 	}
+}
+
+// followUpgrade tells a step of a rolling upgrade. Which build the replica at fault runs is a direct cause of whatever it
+// does, however long ago it got that build.
+func (c *causes) followUpgrade(f *fault, atFault int) {
+	r := background
+	isLatest := !slices.ContainsFunc(c.faults, func(g *fault) bool {
+		return g.upgrade && g.key.replica == f.key.replica && g.serial > f.serial
+	})
+	if isLatest && (f.key.replica == atFault || f.key.replica < 0) {
+		r = direct
+	}
+	c.add(&fact{moment: f.moment, rank: r, text: "Upgrade: " + f.text + "."})
 }

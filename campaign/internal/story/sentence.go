@@ -80,6 +80,8 @@ func (t *turn) inputText() string {
 		return t.receiptText()
 	case sim.TraceDurable:
 		return "syncs " + writesText(t.synced)
+	case sim.TraceBatch:
+		return "proposes the commands that it has gathered"
 	case sim.TraceFault:
 		return "learns that a sync has failed"
 	case sim.TraceTask:
@@ -132,7 +134,7 @@ func taskText(e *sim.TraceEvent) string {
 		}
 		return fmt.Sprintf("applies entry %d", index)
 	case replica.TaskRestore:
-		return fmt.Sprintf("restores its state machine from the snapshot at %d", index)
+		return fmt.Sprintf("gives its state machine the snapshot at %d to restore", index)
 	case replica.TaskQuery:
 		return "queries its state machine"
 	case replica.TaskSnapshot:

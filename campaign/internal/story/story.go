@@ -90,9 +90,13 @@ func (r *Recorder) decidingTurns() []*turn {
 	return eventful
 }
 
+// turnsOf returns the turns of a replica in a step, up to the violation. The event of a task follows its work, and so a
+// violation during that work.
 func (r *Recorder) turnsOf(step uint64, replica int) (turns []*turn) {
 	for _, t := range r.turns {
-		if t.step == step && t.replica == replica {
+		during := t.input.Kind == sim.TraceTask && t.serial == r.failedAt+2
+		later := r.failedAt != 0 && t.serial > r.failedAt && !during
+		if t.step == step && t.replica == replica && !later {
 			turns = append(turns, t)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -184,6 +185,15 @@ func TestAnyStepHasAStory(t *testing.T) {
 		if len(s.Events) > eventsMax || !ordered || s.Events[len(s.Events)-1].Step != step || strings.Contains(text, "%!") {
 			t.Fatalf("seed %d, step %d:\n%v", seed, step, s)
 		}
+		if strings.Contains(text, "is lost (partition)") && !strings.Contains(text, "Fault: ") {
+			t.Errorf("seed %d: no fault explains the loss:\n%v", seed, s)
+		}
+		for _, e := range s.Events {
+			if strings.Contains(e.Text, "counts its log as synced") && !strings.Contains(e.Text, " syncs ") &&
+				!strings.Contains(e.Text, "snapshot") && !strings.Contains(e.Text, "is elected") {
+				t.Errorf("seed %d: the effect of a sync is told with another input: %s", seed, e.Text)
+			}
+		}
 		for _, m := range regexp.MustCompile(`(?m)^Fault: ((?:isolate|split|pause|clog|disk-stall).*)\.$`).FindAllStringSubmatch(text, -1) {
 			if !strings.Contains(text, "Fault ends: "+m[1]) && !slices.Contains(inEffect, m[1]) {
 				t.Errorf("seed %d: %q has ended:\n%v", seed, m[1], s)
@@ -211,5 +221,22 @@ func TestNames(t *testing.T) {
 	if !slices.Equal(got.indexes, []core.Index{7, 9}) || !slices.Equal(got.terms, []core.Term{4}) ||
 		!slices.Equal(got.replicas, []int{2, 0}) || got.vote {
 		t.Errorf("got %+v", got)
+	}
+}
+
+// What a replica does after the violation is no cause of it. Its build is one.
+func TestUpgradeAndFailedTask(t *testing.T) {
+	r := NewRecorder(&sim.Failure{Step: 9, Replica: 0})
+	for _, e := range []sim.TraceEvent{
+		{Step: 1, Kind: sim.TraceFault, Words: [4]uint64{uint64(sim.FaultCrash)}, Detail: "r1 is upgraded"},
+		{Step: 9, Kind: sim.TraceFailure, Words: [4]uint64{uint64(sim.Safety)}},
+		{Step: 9, Kind: sim.TraceTask, Words: [4]uint64{uint64(replica.TaskRestore), 7}},
+		{Step: 9, Kind: sim.TraceTask, Words: [4]uint64{uint64(replica.TaskApply), 8}},
+	} {
+		r.Add(&e)
+	}
+	want := "Upgrade: r1 is upgraded.\nr1 gives its state machine the snapshot at 7 to restore.\n"
+	if got := r.Tell().String(); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }

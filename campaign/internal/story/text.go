@@ -2,6 +2,7 @@ package story
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -119,7 +120,11 @@ func answerText(e *sim.TraceEvent) string {
 func adminAnswerText(e *sim.TraceEvent) string {
 	switch replica.AnswerKind(e.Field("answer")) {
 	case replica.AnswerApplied:
-		return fmt.Sprintf("answers that the operator's request has succeeded (%s)", word(e, "what"))
+		what := word(e, "what") // the index of a configuration, or the new leader
+		if _, err := strconv.Atoi(what); err == nil {
+			return "answers that the operator's request has succeeded with entry " + what
+		}
+		return "answers that the operator's request has succeeded, and names as leader " + what
 	case replica.AnswerRefused:
 		return fmt.Sprintf("refuses the operator's request (%s)", word(e, "what"))
 	}
