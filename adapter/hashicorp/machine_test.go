@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -121,6 +122,49 @@ func TestPropose(t *testing.T) {
 	must(t, s.Close())
 	if _, _, err := m.Propose(t.Context(), s, nil); !errors.Is(err, server.ErrClosed) {
 		t.Errorf("after Close: %v", err)
+	}
+}
+
+// gated is a journal whose Apply waits until open is closed.
+type gated struct {
+	journal
+	open chan struct{}
+}
+
+func (g *gated) Apply(l *raft.Log) any {
+	<-g.open
+	return g.journal.Apply(l)
+}
+
+// Proposals that give up under overload leave no work behind, except the few that have reached the log.
+func TestExpiredProposalsAreWithdrawn(t *testing.T) {
+	const proposals = 5000
+	fsm := &gated{open: make(chan struct{})}
+	m := &hashicorp.Machine{FSM: fsm}
+	s := servertest.Start(t, m)[0]
+	eventually(t, s.Barrier)
+
+	var unknown atomic.Int64
+	var all sync.WaitGroup
+	for range proposals {
+		all.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+			_, _, err := m.Propose(ctx, s, []byte("x"))
+			if errors.Is(err, server.ErrUnknown) {
+				unknown.Add(1)
+			}
+		})
+	}
+	all.Wait()
+
+	close(fsm.open)
+	eventually(t, func(ctx context.Context) error {
+		_, _, err := m.Propose(ctx, s, nil)
+		return err
+	})
+	if applied := int64(len(fsm.text())); applied > unknown.Load() || applied > proposals/2 {
+		t.Errorf("of %d expired proposals, %d were applied, and %d had an unknown outcome", proposals, applied, unknown.Load())
 	}
 }
 

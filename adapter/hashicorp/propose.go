@@ -5,7 +5,6 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -19,36 +18,18 @@ import (
 //
 // A Go value cannot be forwarded. To write at any replica, use server.Server.Submit, which returns the encoded reply.
 func (m *Machine) Propose(ctx context.Context, s *server.Server, command []byte) (response any, index uint64, err error) {
-	if err := ctx.Err(); err != nil {
-		return nil, 0, err
-	}
-	type outcome struct {
-		response any
-		index    core.Index
-		err      error
-	}
-	done := make(chan outcome, 1)
 	wait := m.responses.expect()
-	err = s.ProposeAsync(command, func(r server.Result, err error) {
-		if err != nil {
-			r.Index = 0
-		}
-		response, ok := m.responses.take(wait, r.Index)
-		if err == nil && !ok {
-			err = errors.Join(server.ErrUnknown, errors.New("hashicorp: the server does not run this Machine"))
-		}
-		done <- outcome{response, r.Index, err}
-	})
+	result, err := s.Propose(ctx, command)
 	if err != nil {
 		m.responses.take(wait, 0)
 		return nil, 0, err
 	}
-	select {
-	case o := <-done:
-		return o.response, uint64(o.index), o.err
-	case <-ctx.Done():
-		return nil, 0, fmt.Errorf("%w: %w", server.ErrUnknown, ctx.Err())
+
+	response, ok := m.responses.take(wait, result.Index)
+	if !ok {
+		err = errors.Join(server.ErrUnknown, errors.New("hashicorp: the server does not run this Machine"))
 	}
+	return response, uint64(result.Index), err
 }
 
 // responses keeps what Apply returns for as long as a Propose may ask for it: the responses since the oldest call that
