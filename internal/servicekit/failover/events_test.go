@@ -1,16 +1,20 @@
 package failover
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 // streamer answers each request with a stream.
@@ -87,4 +91,63 @@ func TestCommentsDoNotHideAHungReplica(t *testing.T) {
 			t.Errorf("the client has gone on with %q", got)
 		}
 	})
+}
+
+// After a silent attempt, a watch asks for brief streams. It returns to lasting ones unless a proxy buffers the responses.
+func TestBriefStreamsEndUnlessAProxyBuffers(t *testing.T) {
+	for buffers, want := range map[bool]string{false: "lasting brief lasting", true: "lasting brief brief brief brief"} {
+		synctest.Test(t, func(t *testing.T) {
+			c, err := New(Config{Addresses: []string{"replica.invalid:1"}})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			var asked []string
+			c.HTTP.Transport = streamer(func(q *http.Request) io.Reader {
+				brief := q.Header.Get(kvapi.BriefHeader) != ""
+				asked = append(asked, map[bool]string{false: "lasting", true: "brief"}[brief])
+				silent := len(asked) == 1 || (buffers && !brief)
+
+				r, w := io.Pipe()
+				go func() {
+					defer w.Close()
+					if silent {
+						<-q.Context().Done()
+					} else {
+						streamChanges(q, w, brief, buffers)
+					}
+				}()
+				context.AfterFunc(q.Context(), func() { _ = r.Close() })
+				return r
+			})
+
+			changes := 0
+			_ = c.Follow(t.Context(), "/", url.Values{}, 5, func(uint64, []byte) (bool, error) { // it returns nil
+				changes++
+				return changes < 4, nil
+			})
+			if got := strings.Join(asked, " "); got != want {
+				t.Errorf("with buffering %v, the streams are %q, want %q", buffers, got, want)
+			}
+		})
+	}
+}
+
+// streamChanges writes a progress event, and then a change every second until the request or a brief stream ends.
+func streamChanges(q *http.Request, w io.Writer, brief, buffers bool) {
+	if buffers {
+		buffer := bufio.NewWriter(w)
+		defer buffer.Flush()
+		w = buffer
+	}
+
+	index, _ := strconv.Atoi(q.URL.Query().Get("from")) // Follow has set it
+	fmt.Fprintf(w, "id: %d\nevent: progress\ndata: []\n\n", index-1)
+	for ; q.Context().Err() == nil; index++ {
+		Pause(q.Context(), time.Second)
+		fmt.Fprintf(w, "id: %d\ndata: [1]\n\n", index)
+		if brief {
+			return
+		}
+	}
 }

@@ -107,7 +107,7 @@ type follower struct {
 	locating  overlap // the open requests for the starting index
 	locateErr error   // of the latest one that has ended
 	// buffered has the addresses from which a stream has delivered nothing at all. A proxy may be holding their responses
-	// back, so they are asked for brief streams.
+	// back, so they are asked for brief streams, until one of those has arrived piece by piece.
 	buffered map[string]bool
 }
 
@@ -200,10 +200,18 @@ func (f *follower) stream(ctx context.Context, at string) (progressed bool, err 
 	defer body.Close()
 
 	events := newEventReader(body, func() { idle.Reset(silence()) })
+	firstCameAlone := false
 	for {
 		id, data, err := events.next()
 		if err != nil {
 			return progressed, err
+		}
+
+		// A proxy that buffers would have delivered the first two events together.
+		if !progressed {
+			firstCameAlone = events.in.Buffered() == 0
+		} else if firstCameAlone {
+			delete(f.buffered, at)
 		}
 
 		idle.Stop() // the caller may be slow
