@@ -113,7 +113,7 @@ change.`),
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
 			logger := setup.Logger
-			launched := extendStart()
+			launched := extendStart(workDone)
 			p, err := Launch(c, setup, o.app)
 			launched()
 			if err != nil {
