@@ -17,6 +17,8 @@ type health struct {
 	logger    *slog.Logger
 	shortages *shortage.Tracker
 	files     *shortage.Dir
+	// machineAwaitsSpace is serverenv.Env.MachineAwaitsSpace, and may be nil.
+	machineAwaitsSpace func() bool
 
 	disk       *disk
 	machine    *machine
@@ -73,6 +75,7 @@ func (h *health) condition() fitness.Input {
 		SendErr:         h.sendErr(),
 	}
 	in.MachineCalls = h.machine.calls()
+	in.MachineAwaitsSpace = h.machineAwaitsSpace != nil && h.machineAwaitsSpace()
 	in.SnapshotIO.Begun, in.SnapshotIO.Ended = h.files.SnapshotCalls()
 	return in
 }

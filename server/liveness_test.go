@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -132,4 +133,30 @@ func TestStuckReplicaIsNotLive(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A restart frees no space, so the time for which a command has waited for it does not count.
+func TestMachineThatAwaitsSpaceIsLive(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var full atomic.Bool
+		full.Store(true)
+		s := l.start(1, foundedBy(1), beforeEachCommand(func() { time.Sleep(13 * time.Minute) }), func(c *Config) {
+			c.Tick = 100 * time.Millisecond
+			c.env.MachineAwaitsSpace = full.Load
+		})
+		time.Sleep(10 * time.Second)
+		l.must(s.ProposeAsync(kv.AppendCommand(nil, &incrementN), func(Result, error) {}))
+
+		time.Sleep(6 * time.Minute)
+		l.must(s.Live())
+		full.Store(false)
+		time.Sleep(4 * time.Minute)
+		l.must(s.Live())
+
+		time.Sleep(2 * time.Minute)
+		if err := s.Live(); err != errWorkStuck {
+			t.Errorf("six minutes after space was freed, the liveness is %v", err)
+		}
+		time.Sleep(2 * time.Minute)
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -174,14 +175,17 @@ func logFailedCompactions(engine io.Closer, logger *slog.Logger) {
 	}
 }
 
-// waitWhenFull makes an engine wait for disk space instead of failing, until ctx is done.
-func waitWhenFull(ctx context.Context, engine io.Closer, logger *slog.Logger) {
+// waitWhenFull makes an engine wait for disk space instead of failing, until ctx is done. It sets waiting meanwhile.
+func waitWhenFull(ctx context.Context, engine io.Closer, waiting *atomic.Bool, logger *slog.Logger) {
 	e, ok := engine.(interface{ OnFull(wait func() bool) })
 	if !ok {
 		return
 	}
 	var logged time.Time
 	e.OnFull(func() bool {
+		waiting.Store(true)
+		defer waiting.Store(false)
+
 		if time.Since(logged) > time.Minute {
 			logger.Error("the disk is full; the store cannot save, and will stop applying commands unless space is freed")
 			logged = time.Now()

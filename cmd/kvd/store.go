@@ -7,10 +7,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/pflag"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -49,6 +51,8 @@ type store struct {
 	io.Closer // the engine
 	options   kvserver.Options
 	limits    storeOptions
+	// awaitsSpace is set while the engine waits for disk space.
+	awaitsSpace atomic.Bool
 }
 
 func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
@@ -57,7 +61,8 @@ func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &store{engine, kvserver.Options{Changes: kvserver.NewChanges(machine), OfferBatches: true}, o}
+	s := &store{Closer: engine, options: kvserver.Options{Changes: kvserver.NewChanges(machine), OfferBatches: true}, limits: o}
+	serverenv.EnvOf(c).MachineAwaitsSpace = s.awaitsSpace.Load
 	o.limit(c, &s.options)
 	c.Machine = machine
 	return s, nil
@@ -71,7 +76,7 @@ func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Front
 	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(setup.Secrets.Status()) }
 	running, stop := context.WithCancel(context.Background())
 	logFailedCompactions(s.Closer, setup.Logger)
-	waitWhenFull(running, s.Closer, setup.Logger)
+	waitWhenFull(running, s.Closer, &s.awaitsSpace, setup.Logger)
 	redis := kvserver.NewRedis(replica, o)
 	return daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: o.Changes.Close, Stop: stop,
 		Limit: func(c *server.Config) { s.limits.limit(c, new(kvserver.Options)) }}, nil

@@ -22,6 +22,9 @@ type Env struct {
 	// CheckMove, if not nil, returns an error if Config.Address has changed to one that must stay out of the membership.
 	// The server itself understands only the part that peers dial.
 	CheckMove func(members *core.Configuration) error
+	// MachineAwaitsSpace, if not nil, reports whether the state machine is waiting for space on its own disk. It does not
+	// count as stuck then. The function must not block.
+	MachineAwaitsSpace func() bool
 	// Log is the queue of the server's log, which its front ends share. server.Start sets it.
 	Log *logqueue.Queue
 	// Announcement describes the program to its peers, in up to AnnouncementBytesMax. The server does not interpret it.

@@ -48,6 +48,8 @@ type Input struct {
 	LogWrites, SnapshotIO, MachineCalls Work
 	// DiskFull is set while the log waits for disk space or a file descriptor.
 	DiskFull bool
+	// MachineAwaitsSpace is set while the state machine waits for space on its own disk.
+	MachineAwaitsSpace bool
 	// LogFull is set while the log has used up its memory, which only a snapshot can free.
 	LogFull bool
 	// SaveErr and ReceiveErr are the errors of the latest attempts to save and to receive a snapshot, or nil. SendErr is
@@ -89,7 +91,8 @@ type Judge struct {
 // Step returns the verdict on the current condition. It does not allocate.
 func (j *Judge) Step(in *Input) Verdict {
 	stall := j.logWrites.read(in.Now, in.LogWrites.Begun != in.LogWrites.Ended, in.LogWrites.Ended)
-	call := j.machineCalls.read(in.Now, in.MachineCalls.Begun != in.MachineCalls.Ended, in.MachineCalls.Ended)
+	inCall := in.MachineCalls.Begun != in.MachineCalls.Ended && !in.MachineAwaitsSpace
+	call := j.machineCalls.read(in.Now, inCall, in.MachineCalls.Ended)
 	v := j.judgeFitness(in, stall)
 	v.Stuck = call >= stuckAfter || (stall >= stuckAfter && !in.DiskFull) // a restart frees no space
 	return v
