@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -269,13 +268,7 @@ type freeSpace struct {
 func (d *disk) measureSpace() {
 	free := freeSpace{began: time.Now()}
 	free.removalErr = d.storage.RemoveObsolete()
-
-	log, snapshots := d.dir.Volumes()
-	free.log = system.At(log).DiskFree(log)
-	free.snapshots = free.log
-	if snapshots != log {
-		free.snapshots = system.At(snapshots).DiskFree(snapshots)
-	}
+	free.log, free.snapshots = d.dir.FreeSpace()
 	d.inbox.measured(&free)
 }
 

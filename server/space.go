@@ -152,7 +152,8 @@ func (s *space) reclaim(upTo core.Index) { s.policy.Reclaim(upTo) }
 func (s *space) dropOlderSnapshots() {
 	latest := s.latest.Index
 	for _, f := range s.readers.takeBefore(latest) {
-		s.logger.Info("the disk has no space to keep the snapshot that a backup is reading; that backup fails", "index", f.index)
+		s.logger.InfoContext(cause.SnapshotGivenUp.Context(),
+			"the disk has no space to keep the snapshot that a backup is reading; that backup fails", "index", f.index)
 		s.lifetime.running.Go(func() { _ = f.Close() }) // it was only read
 	}
 
@@ -163,8 +164,8 @@ func (s *space) dropOlderSnapshots() {
 		}
 	})
 	if !older.IsZero() {
-		s.logger.Info("the disk has no space to keep the snapshot that a follower is receiving; that follower starts again "+
-			"with the latest", "index", older.Index)
+		s.logger.InfoContext(cause.SnapshotGivenUp.Context(), "the disk has no space to keep the snapshot that a follower is "+
+			"receiving; that follower starts again with the latest", "index", older.Index)
 		s.replica.ChunkFailed(&older, errSnapshotGivenUp)
 	}
 }

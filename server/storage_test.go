@@ -98,6 +98,33 @@ func TestOwnStorage(t *testing.T) {
 	})
 }
 
+// beforeWrites is a backup's destination that calls a function before each write.
+type beforeWrites func()
+
+func (f beforeWrites) Write(b []byte) (int, error) {
+	f()
+	return len(b), nil
+}
+
+// The data directory could never hold a log of this size, but it does not have to.
+func TestOwnStorageIgnoresTheSpaceOfTheDataDirectory(t *testing.T) {
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), storageIn(t.TempDir()), padded(64<<10), func(c *Config) { c.SnapshotBytes = 1 << 50 })
+		l.write(s, 1)
+
+		slow := beforeWrites(func() {
+			for range 2 {
+				l.write(s, 1)
+				_, err := s.Snapshot(l.within(time.Minute))
+				l.must(err)
+			}
+		})
+		if _, err := s.Backup(l.within(time.Hour), slow); err != nil {
+			t.Errorf("a backup that spans several snapshots has failed: %v", err)
+		}
+	})
+}
+
 // Peers must see the same replica afterwards: the same directory ID, and a higher boot number.
 func TestLogMovesIntoOwnStorage(t *testing.T) {
 	inLab(t, func(l *lab) {

@@ -15,6 +15,7 @@ const (
 	DiskFull          Cause = "full disk"
 	NoDescriptors     Cause = "lack of file descriptors"
 	SnapshotUnneeded  Cause = "end of the wait for a snapshot's space"
+	SnapshotGivenUp   Cause = "end of a transfer or backup for lack of space"
 	FileNotWritten    Cause = "failure to write a file"
 	EntriesUnreadable Cause = "failure to read entries"
 	EntriesDropped    Cause = "snapshot in place of dropped entries"

@@ -41,10 +41,11 @@ func (r *Replica) loosest() core.Limits {
 
 // checkLoaded reports a violation if a start, a verification or an offline command has held more of a log's committed
 // entries in memory than a running replica may. The journal of a host is a log too, which is always read as a whole.
+// An application's storage decides for itself.
 func (w *World) checkLoaded() {
 	resident := probe.Value[uint64]("server/internal/logspace.residentBytesMax", LogMemoryBytes/5*2) + Limits(false).TrailingBytes
 	bound := max(resident, probe.Value[uint64]("wal.verifyLoadBytes", 4<<20))
-	if w.Plan.Groups == 0 && probe.Loaded() > bound {
+	if w.Plan.Groups == 0 && !w.Plan.Options.OwnStorage && probe.Loaded() > bound {
 		w.Fail(plan.Bounds, fmt.Sprintf("a log was opened with %d bytes of committed entries in memory; the bound is %d",
 			probe.Loaded(), bound))
 	}

@@ -75,6 +75,7 @@ var permitted = map[cause.Cause][]damage.Query{
 	// The log also reports a full disk if it lacks a descriptor for the identity file.
 	cause.DiskFull:          {inProcess(damage.NoSpace | damage.NoDescriptors)},
 	cause.SnapshotUnneeded:  {inProcess(damage.NoSpace)},
+	cause.SnapshotGivenUp:   {inProcess(damage.NoSpace | damage.SmallVolume)},
 	cause.NoDescriptors:     {inProcess(damage.NoDescriptors)},
 	cause.FileNotWritten:    {inProcess(failedOperation)},
 	cause.EntriesUnreadable: {inProcess(failedOperation)},

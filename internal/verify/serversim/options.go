@@ -30,6 +30,9 @@ func (p *Process) setOptions() {
 	if o.SnapshotDir {
 		c.SnapshotDir = filepath.Join(c.Dir, hardware.SnapshotsName)
 	}
+	if o.OwnStorage {
+		c.Storage = p.openStorage
+	}
 	if o.NoLeases {
 		c.LeaseDriftPPM = 0
 	} else if o.ExcessDrift { // replicas find too much drift; in whole ticks, a lease is as short as before

@@ -206,6 +206,8 @@ func (r *Replica) backUpToUnrulyFile(ctx context.Context) error {
 		if i == nth && how == 2 { // a newer snapshot replaces the one that is being copied
 			r.writeOnce()
 			r.Attempt((*Replica).TakeSnapshot)
+			r.writeOnce() // and the one after that may want its space
+			r.Attempt((*Replica).backUpToFile)
 		}
 		return nil
 	}})

@@ -65,6 +65,8 @@ type Dir struct {
 	paired *pairedDir    // nil without a separate snapshot directory
 	boot   core.Boot     // zero until NoteStarted
 
+	hasOwnStorage bool // Storage has returned a Config.Storage
+
 	pin, snapshotsPin system.Pin // of the data directory, and of the one with the snapshots and backups
 
 	// What open has found.

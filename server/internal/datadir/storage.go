@@ -66,6 +66,7 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 			return nil, err
 		}
 	}
+	d.hasOwnStorage = true
 	record := *d.identity.Storage
 	own, err := o.Own(record.Founding)
 	if err != nil {
@@ -95,6 +96,21 @@ func (d *Dir) logOptions(o *StorageOptions) wal.Options {
 func (d *Dir) Volumes() (log, snapshots string) {
 	log = d.name(logName)
 	return log, cmp.Or(d.given, log)
+}
+
+// FreeSpace measures those volumes, in bytes. Zero means that it is unknown, as it always is for a Config.Storage: the
+// data directory holds none of that.
+func (d *Dir) FreeSpace() (log, snapshots int64) {
+	if d.hasOwnStorage {
+		return 0, 0
+	}
+
+	logPath, snapshotsPath := d.Volumes()
+	log = system.At(logPath).DiskFree(logPath)
+	if snapshotsPath == logPath {
+		return log, log
+	}
+	return log, system.At(snapshotsPath).DiskFree(snapshotsPath)
 }
 
 // checkDiscard keeps a log that has an unreadable file, if no leader could replace what depends on that. An intact copy of

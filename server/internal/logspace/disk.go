@@ -96,7 +96,8 @@ func (p *Policy) NotePublished() {
 	d.published = d.save.index
 }
 
-// NoteFree reports the result of Decision.Measure. Zero means that a volume could not be measured.
+// NoteFree reports the result of Decision.Measure. Zero means that a volume could not be measured. Its space is then
+// unlimited, because nothing may be given up on a guess.
 func (p *Policy) NoteFree(log, snapshots uint64) {
 	d := &p.disk
 	m := &d.measurement
@@ -105,6 +106,7 @@ func (p *Policy) NoteFree(log, snapshots uint64) {
 	// A save in progress has taken an unknown part of what is reserved for it, so only a larger loss is news.
 	update := func(space *uint64, free uint64) {
 		if free == 0 {
+			*space = unlimited
 			return
 		}
 		now := min(free, sizeMax) + m.logBytes
@@ -172,10 +174,6 @@ func (d *disk) update(in *Input, state uint64) room {
 	r.bytes = minus(r.bytes, max(d.retained, slackSegments*segment))
 
 	least := limitSegmentsMin * segment
-	if segment == 0 { // a storage of the application may be on another volume
-		least = max(min(in.MemoryBytes, sizeMax), wholeOf(usualBytes(in)))
-	}
-
 	d.limit = max(r.bytes/roomPerLogByte, least)
 
 	free := minus(d.snapshotSpace, unmeasured+uint64(f.SegmentsBytes-f.SpareBytes-f.BacklogBytes))

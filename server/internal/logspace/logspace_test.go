@@ -315,3 +315,16 @@ func TestOnlyTheVolumeOfTheSnapshotsEndsTheirReaders(t *testing.T) {
 		}
 	}
 }
+
+func TestVolumeThatCannotBeMeasuredCostsNothing(t *testing.T) {
+	p, in := measured(segment, segment)
+	p.NoteSave(2, true)
+	if d := p.Step(in); !d.DropsOlder || d.BacklogBytes != 0 {
+		t.Fatalf("on a full volume: %+v", d)
+	}
+
+	p.NoteFree(0, 0)
+	if d := p.Step(in); d.DropsOlder || d.BacklogBytes == 0 || d.CompactsAll || d.Full || d.Trim {
+		t.Errorf("on a volume that cannot be measured: %+v", d)
+	}
+}

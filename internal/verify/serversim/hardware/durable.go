@@ -2,6 +2,7 @@ package hardware
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -108,6 +109,11 @@ func (f *file) promisesIn(b []byte) (all []unsynced) {
 // SnapshotsName is where a data directory may keep its snapshots apart from the log.
 const SnapshotsName = "snapshots"
 
+// StoragePath is the log of a server.Config.Storage, in Logs. It has a volume of its own, which only NearlyFull can fill.
+const StoragePath = "/storage/log"
+
+func inStorage(path string) bool { return strings.HasPrefix(path, StoragePath) }
+
 type unlocked struct{ vfs.Dir }
 
 func (unlocked) Close() error { return nil }
@@ -119,7 +125,7 @@ func (unlocked) Close() error { return nil }
 func (p *Process) Keeps(promise Promise) error {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
-	files := p.disk.logs["/log"]
+	files := cmp.Or(p.disk.logs[StoragePath], p.disk.logs["/log"])
 	if p.isDead() || files == nil || p.syncedIn(files).covers(promise) {
 		return nil
 	}

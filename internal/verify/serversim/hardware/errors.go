@@ -169,6 +169,8 @@ func (f *Failure) covers(d *Disk, path string, e effect) bool {
 		return f.Network && e == usesNetwork
 	case f.Disk != nil && f.Disk != d, f.Volume != nil && !f.Volume(path), f.Reads != (e&readsLog != 0):
 		return false
+	case inStorage(path) && (f.Err == syscall.ENOSPC || f.Err == syscall.EMFILE):
+		return false
 	case f.Err == syscall.ENOSPC:
 		return e&allocates != 0
 	case f.Err == syscall.EMFILE:

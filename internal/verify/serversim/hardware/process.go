@@ -129,12 +129,13 @@ func (p *Process) do(path string, e effect, op func() error) error {
 	}
 	var late bool
 	var err error
+	shared := !inStorage(p.local(path)) // it shares the shortages of the data directory
 	switch {
 	case p.isDead():
 		err = errDead
-	case e&opens != 0 && d.short[NoDescriptors] > 0:
+	case shared && e&opens != 0 && d.short[NoDescriptors] > 0:
 		err = syscall.EMFILE
-	case e&allocates != 0 && d.short[Full] > 0, e&(allocates|overwrites) != 0 && d.short[FullCopyOnWrite] > 0:
+	case shared && e&allocates != 0 && d.short[Full] > 0, shared && e&(allocates|overwrites) != 0 && d.short[FullCopyOnWrite] > 0:
 		spare := name == "log-new" // the log prepares its next segment early, and does without if that fails
 		err = errors.Join(vfs.ErrFull, syscall.ENOSPC)
 		if e&syncs == 0 && !spare && !p.refused.After(d.relieved) {

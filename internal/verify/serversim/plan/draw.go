@@ -74,6 +74,7 @@ func drawFrom(allowed []family, seed uint64) *Plan {
 	p.sortSteps()
 	p.drawLimits(r)
 	p.DropsErrors = r.IntN(2) == 0
+	p.drawStorage(r)
 	return p
 }
 

@@ -73,6 +73,8 @@ type Options struct {
 	// Volume, if not empty, is the directory of a volume that has space for the snapshots and only a few segments: "/" for
 	// the data directory, or "/log".
 	Volume string `json:"volume,omitempty"`
+	// OwnStorage keeps the log in a server.Config.Storage, on another volume, and leaves the data directory little space.
+	OwnStorage bool `json:"own_storage,omitempty"`
 	// Record makes each process record its inputs, which are replayed when it exits.
 	Record   bool `json:"record,omitempty"`
 	NoLeases bool `json:"no_leases,omitempty"`
@@ -168,6 +170,7 @@ func (p *Plan) Simpler() (plans []engine.Plan) {
 		add(true, func(q *Plan) { q.Limits = limits })
 	}
 	add(p.Options.Volume != "", func(q *Plan) { q.Options.Volume = "" })
+	add(p.Options.OwnStorage, func(q *Plan) { q.Options.OwnStorage = false })
 	add(p.DropsErrors, func(q *Plan) { q.DropsErrors = false })
 	add(p.Large, func(q *Plan) { q.Large = false })
 	add(p.Tight, func(q *Plan) { q.Tight = false })
@@ -191,6 +194,8 @@ func (p *Plan) Check() error {
 		return errors.New("options must not be negative")
 	case !slices.Contains([]string{"", "/", "/log"}, p.Options.Volume):
 		return errors.New(`volume must be "/" or "/log"`)
+	case p.Options.OwnStorage && (p.Options.SnapshotDir || p.Options.Volume != "" || p.OldVersion != 0):
+		return errors.New("own_storage excludes snapshot_dir, volume and old_version")
 	case min(p.Latency, p.SyncTime) < 0 || max(p.Latency, p.SyncTime) > 20*time.Millisecond:
 		return errors.New("latency and sync_time must be from 0 to 20 ms, in nanoseconds, so that elections can succeed; " +
 			"for more, use the steps delay and disk-stall")
@@ -216,6 +221,8 @@ func (p *Plan) checkStep(s Step) error {
 		return fmt.Errorf("%s does not work with groups, because %s", s.Kind, row.NoGroups)
 	case p.Groups == 0 && row.Weight == 0:
 		return fmt.Errorf("%s works only with groups", s.Kind)
+	case p.Options.OwnStorage && needsBuiltInLog(s):
+		return fmt.Errorf("%s does not work with own_storage", s.Kind)
 	case s.On != "" && !row.Aimable:
 		aimable := kinds(func(row *Row) bool { return row.Aimable })
 		return fmt.Errorf("%s cannot wait for a moment; these kinds can: %v", s.Kind, aimable)
