@@ -84,6 +84,27 @@ func TestMemberJoinsUnderWritesWithOneSnapshot(t *testing.T) {
 	}
 }
 
+// The writes outrun the leader's backlog many times during the first restore, and each time a newer snapshot is offered.
+func TestObsoleteSnapshotsDoNotQueueUpBehindARestore(t *testing.T) {
+	inLab(t, func(l *lab) {
+		small := func(c *Config) {
+			scaledDown(c)
+			c.SnapshotBytes = 128 << 10
+			c.Limits.UnappliedBytes = 256 << 10
+		}
+		j := joinCase{state: 1 << 10, link: 16 << 20, writes: 400 << 10, restore: time.Minute, limits: small}
+		leader, member, stop := j.begin(l)
+		time.Sleep(40 * time.Second)
+		stop()
+
+		l.await("the join", time.Hour, func() bool { return member.count.Load() == hookedOf(leader).count.Load() })
+		// Two were received, one more had been begun, and the last is the leader's latest.
+		if restores := member.restores.Load(); restores > 4 {
+			t.Errorf("%d snapshots were restored", restores)
+		}
+	})
+}
+
 // largeTally is a tallyMachine whose snapshots have padding bytes of noise.
 type largeTally struct {
 	tallyMachine

@@ -174,7 +174,7 @@ func (l *loop) receive(m *core.Message) {
 	switch {
 	case l.health.declines(m), l.repairer.drops(m), l.seat.Yields(m, l.electionTimeout):
 		return
-	case m.Kind == core.KindInstallSnapshot && !l.disk.takesSnapshots():
+	case m.Kind == core.KindInstallSnapshot && !l.space.takesSnapshots():
 		return
 	case m.Kind == core.KindAppendEntries:
 		if !l.logLimit.limitEntries(m) {

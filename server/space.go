@@ -303,3 +303,8 @@ func (s *space) markerWouldEndTransfer() bool {
 	})
 	return sendsLatest && sendsOlder && !latest.IsMarker
 }
+
+// takesSnapshots reports whether the chunks of a leader's snapshot are accepted now. The leader repeats those that are not.
+func (s *space) takesSnapshots() bool {
+	return s.disk.takesSnapshots() && s.outputs.restores < logspace.RestoresMax
+}

@@ -328,3 +328,15 @@ func TestVolumeThatCannotBeMeasuredCostsNothing(t *testing.T) {
 		t.Errorf("on a volume that cannot be measured: %+v", d)
 	}
 }
+
+func TestFrequentSnapshotsLeaveAUsefulBacklog(t *testing.T) {
+	for memory, want := range map[uint64]uint64{1 << 20: 2 * segment, 160 << 20: 160 << 20} {
+		in := &Input{
+			Settings: Settings{ID: 1, SnapshotBytes: 16 << 10, MemoryBytes: memory, Fetches: true},
+			Files:    wal.Usage{NextBytes: segment, SegmentsBytes: segment},
+		}
+		if got := New(in).Step(in).BacklogBytes; got != want {
+			t.Errorf("with %d bytes of memory, the backlog may have %d bytes, want %d", memory, got, want)
+		}
+	}
+}

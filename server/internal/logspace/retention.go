@@ -16,6 +16,18 @@ const (
 	retainedDivisor = 2
 )
 
+// RestoresMax bounds the snapshots that a follower has received and not yet restored. Each keeps its disk space, and takes
+// the whole time of a restore although the next one has made it obsolete. Two let a transfer overlap with a restore.
+const RestoresMax = 2
+
+// backlogBytesMax returns the size of the backlog on a disk with ample space. Round trips, syncs and the fixed cost of a
+// restore do not shrink with the state or with SnapshotBytes, so it is at least as large as the log in memory. It consists
+// of whole segments, and would keep nothing if it were smaller than one.
+func backlogBytesMax(in *Input, state uint64) uint64 {
+	least := max(min(in.MemoryBytes, sizeMax), slackSegments*uint64(in.Files.NextBytes))
+	return max(backlogSnapshots*max(state, usualBytes(in)), least)
+}
+
 // Reclaim asks for the space of the entries up to an index, as soon as a snapshot covers them.
 func (p *Policy) Reclaim(index core.Index) {
 	if index <= p.latest.Index {
@@ -38,7 +50,7 @@ func (p *Policy) decideRetention(in *Input, d *Decision, r room, state uint64) {
 	// A backlog without its oldest entries is of no use to the follower that needs them.
 	backlog := uint64(in.Files.BacklogBytes)
 	if backlog <= optional {
-		d.BacklogBytes = min(backlogSnapshots*max(state, usual), optional)
+		d.BacklogBytes = min(backlogBytesMax(in, state), optional)
 	}
 
 	h := &p.history
