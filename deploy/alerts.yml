@@ -61,6 +61,16 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full; its writes wait until space is freed"
 
+      # The counter gets its value when the process starts, so increase() would not see it. The alert lasts for a day.
+      - alert: SeaworthyCorruptionRepaired
+        expr: >-
+          seaworthy_startup_repairs_total{kind="corruption"} > 0
+          unless on (job, instance) time() - process_start_time_seconds > 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found corrupt files when it started; its disk may be failing"
+          description: "The replica's log names the files. Check the disk, and replace the replica if this repeats."
+
       - alert: SeaworthyUnfit
         expr: seaworthy_unfit == 1
         for: 5m

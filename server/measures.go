@@ -26,6 +26,9 @@ type Measures struct {
 	// comparison of states has raised; see Divergence.
 	Checkpoints Times
 	Divergences atomic.Uint64
+	// Corruptions counts the corrupt parts of files that the start has repaired, or has left for a leader to replace. They
+	// suggest a failing disk. TornWrites counts the incomplete writes that it has discarded, which a crash can leave.
+	Corruptions, TornWrites atomic.Uint64
 	// LogBytes counts the bytes written to the log.
 	LogBytes atomic.Int64
 

@@ -22,6 +22,7 @@ type opener struct {
 	config    *Config
 	logger    *slog.Logger
 	shortages *shortage.Tracker
+	measures  *Measures
 
 	lifetime  *lifetime
 	tuning    *tuner
@@ -61,7 +62,7 @@ func (o *opener) open(host replica.Host) (err error) {
 	o.files = &shortage.Dir{Dir: o.dir.Files(), Shortages: o.shortages,
 		Closed: o.lifetime.closed, ErrClosed: ErrClosed}
 	storage := &datadir.StorageOptions{Files: o.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
-		Journal: c.env.Journal, Logger: o.logger}
+		Journal: c.env.Journal, Logger: o.logger, Repaired: o.noteRepaired}
 	options, err := o.resume(isNew) // no snapshot interval: package logspace decides
 	if err != nil {
 		return err
@@ -132,6 +133,19 @@ func (o *opener) open(host replica.Host) (err error) {
 	o.moving = moved
 	membercheck.ReportOverridden(o.logger, core.Member{ID: c.ID, Address: c.Address}, c.Founding, &members, moved)
 	return nil
+}
+
+// noteRepaired logs and counts a repair that the storage has made.
+func (o *opener) noteRepaired(r replica.Repair) {
+	message := "a file was corrupt, and the start has handled that; check the disk"
+	count := &o.measures.Corruptions
+	if r.Kind == replica.RepairTorn {
+		message = "an incomplete write was discarded, which is normal after a crash or a power loss"
+		count = &o.measures.TornWrites
+	}
+
+	count.Add(1)
+	o.logger.Warn(message, "dir", o.config.Dir, "file", r.File, "offset", r.Offset, "repair", r.Kind.String(), "detail", r.What)
 }
 
 // abandon closes what a failed open has left open.

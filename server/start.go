@@ -30,7 +30,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.auditor.Overlooked = l.overlooked
 	}
 	o := &opener{config: &s.config, logger: s.logger, shortages: &s.shortages, lifetime: s.lifetime, tuning: &s.tuning,
-		versions: &s.versions, addresses: &s.addresses, auditor: s.auditor}
+		versions: &s.versions, addresses: &s.addresses, auditor: s.auditor, measures: &s.measures}
 	if err := o.open(l); err != nil {
 		s.config.closeListener()
 		o.abandon()

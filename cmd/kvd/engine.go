@@ -150,10 +150,17 @@ func openBolt(at server.Offline) (*kv.Machine, io.Closer, error) {
 		if err := os.Rename(file, file+damagedSuffix); err != nil {
 			return nil, nil, err
 		}
-		return resumeBolt(file)
+		m, engine, err = resumeBolt(file)
+		if err != nil {
+			return nil, nil, err
+		}
+		return m, rebuiltEngine{engine}, nil
 	}
 	return m, engine, err
 }
+
+// rebuiltEngine is an engine whose corrupt file was replaced at this start.
+type rebuiltEngine struct{ io.Closer }
 
 func resumeBolt(file string) (*kv.Machine, io.Closer, error) {
 	engine, err := bolt.OpenDurable(file)

@@ -53,6 +53,7 @@ type store struct {
 	limits    storeOptions
 	// awaitsSpace is set while the engine waits for disk space.
 	awaitsSpace atomic.Bool
+	rebuilt     bool // the engine's file was corrupt
 }
 
 func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
@@ -63,6 +64,10 @@ func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
 	}
 	s := &store{Closer: engine, options: kvserver.Options{Changes: kvserver.NewChanges(machine), OfferBatches: true}, limits: o}
 	serverenv.EnvOf(c).MachineAwaitsSpace = s.awaitsSpace.Load
+	if rebuilt, ok := engine.(rebuiltEngine); ok {
+		s.Closer = rebuilt.Closer
+		s.rebuilt = true
+	}
 	o.limit(c, &s.options)
 	c.Machine = machine
 	return s, nil
@@ -74,6 +79,9 @@ func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Front
 	o.Tokens, o.Hosts, o.DialTLS, o.Logger, o.Profile = access.Tokens, access.Hosts, access.DialTLS, setup.Logger, setup.Profile
 	o.AdminTokens = access.AdminTokens
 	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(setup.Secrets.Status()) }
+	if s.rebuilt {
+		replica.Measures().Corruptions.Add(1)
+	}
 	running, stop := context.WithCancel(context.Background())
 	logFailedCompactions(s.Closer, setup.Logger)
 	waitWhenFull(running, s.Closer, &s.awaitsSpace, setup.Logger)

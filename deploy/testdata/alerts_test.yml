@@ -65,3 +65,18 @@ tests:
       - eval_time: 10m
         expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="SeaworthyStoreNearlyFull",instance="a"}', value: 1}]
+
+  - name: one start has repaired corruption, one a torn write, and one has repaired corruption two days ago
+    interval: 1m
+    input_series:
+      - {series: 'seaworthy_term{job="kvd",instance="a"}', values: 1x20}
+      - {series: 'seaworthy_startup_repairs_total{job="kvd",instance="a",kind="corruption"}', values: 1x20}
+      - {series: 'process_start_time_seconds{job="kvd",instance="a"}', values: 0x20}
+      - {series: 'seaworthy_startup_repairs_total{job="kvd",instance="b",kind="corruption"}', values: 0x20}
+      - {series: 'seaworthy_startup_repairs_total{job="kvd",instance="b",kind="torn_write"}', values: 1x20}
+      - {series: 'seaworthy_startup_repairs_total{job="kvd",instance="c",kind="corruption"}', values: 1x20}
+      - {series: 'process_start_time_seconds{job="kvd",instance="c"}', values: -172800x20}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="SeaworthyCorruptionRepaired",instance="a"}', value: 1}]

@@ -55,6 +55,8 @@ type Status struct {
 	Syncs, Writes, Checkpoints uint64
 	// Bytes is the size of what a restart would replay, and BufferedBytes that of the tails in memory.
 	Bytes, BufferedBytes int64
+	// Corruptions and TornWrites count what Open has repaired.
+	Corruptions, TornWrites uint64
 	// Bypassed is set while the logs sync themselves because the journal is full or has failed.
 	Bypassed bool
 }
@@ -121,9 +123,16 @@ func open(path string, logger *slog.Logger, o tailstore.Options, age time.Durati
 		logger.WarnContext(cause.JournalDamaged.Context(),
 			"the journal is damaged; groups that were not stopped cleanly get their latest entries from their leaders",
 			"path", path, "copy", aside, "error", j.file.Damage)
+		j.status.Corruptions++
 	}
 	for _, r := range j.file.Repairs {
-		logger.Info("the journal was repaired", "repair", r.String())
+		logger.Warn("the journal was repaired", "path", path, "file", r.File, "offset", r.Offset, "repair", r.Kind.String(),
+			"detail", r.What)
+		if r.Kind == replica.RepairTorn {
+			j.status.TornWrites++
+		} else {
+			j.status.Corruptions++
+		}
 	}
 	j.id, j.status.Bytes, j.close = j.file.ID(), j.file.Bytes(), sync.OnceValue(j.shutDown)
 	go j.run()

@@ -24,6 +24,10 @@ type Status struct {
 	// groups have shared, since it started.
 	Commands     uint64 `json:"commands"`
 	JournalSyncs uint64 `json:"journal_syncs"`
+	// Corruptions and TornWrites count the repairs of the journal and of the replicas, at all their starts since the host's;
+	// see server.Measures.
+	Corruptions uint64 `json:"corruptions"`
+	TornWrites  uint64 `json:"torn_writes"`
 	// JournalBypassed is set while the journal is full or has failed, and each group syncs its own log.
 	JournalBypassed bool `json:"journal_bypassed"`
 	// Links describes the connections to other hosts, in the order of their addresses. It leaves out a host that is
@@ -83,7 +87,10 @@ func (h *Host) Status(ctx context.Context) Status {
 		}
 		s.Links = append(s.Links, link)
 	}
-	s.Commands = h.table.committedCommands()
+	counts := h.table.totals()
+	s.Commands = counts.commands
+	s.Corruptions = counts.corruptions + j.Corruptions
+	s.TornWrites = counts.tornWrites + j.TornWrites
 
 	var mu sync.Mutex
 	replicas := slices.DeleteFunc(h.table.all(), func(g group) bool { return !g.HasReplica() })
@@ -139,6 +146,9 @@ func (s Status) WriteMetrics(w io.Writer) error {
 	plain("host_commands_total", "counter", "Commands committed by this host's leaders.", s.Commands)
 	plain("journal_syncs_total", "counter", "Fsyncs of the journal.", s.JournalSyncs)
 	plain("journal_bypassed", "gauge", "1 while each group syncs its own log.", number[s.JournalBypassed])
+	head("startup_repairs_total", "counter", "Repairs that starts have made: of corruption, or of a torn write after a crash.")
+	fmt.Fprintf(&b, "seaworthy_startup_repairs_total{kind=\"corruption\"} %d\n", s.Corruptions)
+	fmt.Fprintf(&b, "seaworthy_startup_repairs_total{kind=\"torn_write\"} %d\n", s.TornWrites)
 	head("host_connected", "gauge", "1 if another host is connected.")
 	for _, k := range s.Links {
 		fmt.Fprintf(&b, "seaworthy_host_connected{host=%s} %d\n", quote(k.Address), number[k.Connected])

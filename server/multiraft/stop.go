@@ -43,7 +43,7 @@ func (t *table) stop(g *group, graceful bool) error {
 	g.run = nil
 	t.mu.Lock()
 	t.groups[g.name] = *g
-	t.commands += r.Measures().Commits.Read().Count
+	t.stopped.add(r.Measures())
 	t.mu.Unlock()
 
 	if r.closeErr != nil {

@@ -37,7 +37,7 @@ type table struct {
 	groups   map[string]group
 	order    []string                 // the sorted keys of groups; it is replaced, never modified
 	replicas int                      // groups that count for GroupsMax, including those being created
-	commands uint64                   // committed by replicas that have stopped; see Status.Commands
+	stopped  totals                   // of the replicas that have stopped
 	busy     map[string]chan struct{} // the groups that an operation holds; closed when it ends
 }
 
@@ -126,14 +126,23 @@ func (t *table) lacksReplica(name string, i *catalog.Incarnation) bool {
 	return !g.HasReplica() && slices.ContainsFunc(addrs.MembersAt(&i.Committed, t.address), i.Committed.Votes)
 }
 
-// committedCommands returns Status.Commands.
-func (t *table) committedCommands() uint64 {
+// totals are sums of the replicas' measures.
+type totals struct{ commands, corruptions, tornWrites uint64 }
+
+func (t *totals) add(m *server.Measures) {
+	t.commands += m.Commits.Read().Count
+	t.corruptions += m.Corruptions.Load()
+	t.tornWrites += m.TornWrites.Load()
+}
+
+// totals covers the replicas that run, and those that have stopped.
+func (t *table) totals() totals {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	sum := t.commands
+	sum := t.stopped
 	for _, g := range t.groups {
 		if g.run != nil {
-			sum += g.run.Measures().Commits.Read().Count
+			sum.add(g.run.Measures())
 		}
 	}
 	return sum

@@ -45,6 +45,8 @@ type StorageOptions struct {
 	SegmentBytes int64
 	Own          func(founding core.Configuration) (replica.Storage, error)
 	Logger       *slog.Logger
+	// Repaired, if not nil, is called for each repair that opening a storage has made.
+	Repaired func(replica.Repair)
 	// LoadBytes is wal.Options.LoadBytes. Zero means as little as possible.
 	LoadBytes uint64
 }
@@ -54,6 +56,14 @@ func (d *Dir) Files() vfs.Dir { return d.files }
 
 // Storage returns the replica's storage, unopened.
 func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
+	storage, err := d.selectStorage(o)
+	if err != nil {
+		return nil, err
+	}
+	return o.reportRepairs(storage), nil
+}
+
+func (d *Dir) selectStorage(o *StorageOptions) (Storage, error) {
 	switch i := &d.identity; {
 	case o.Own == nil && i.Storage != nil:
 		return nil, refusef("the log of %s is in a storage of the application; set Config.Storage", d.path)
@@ -236,7 +246,7 @@ func closeIfCloser[T any](v T) error {
 // migrate moves the write-ahead log into Config.Storage. It takes effect when the identity file is saved.
 func (d *Dir) migrate(o *StorageOptions) (err error) {
 	log := d.newLog(o)
-	from, err := openStorage(log)
+	from, err := openStorage(o.reportRepairs(log))
 	if err != nil {
 		return err
 	}

@@ -103,10 +103,12 @@ var (
 	clusterVersion   = Describe("cluster_version", "The cluster version in effect at this replica.")
 	supportedVersion = Describe("cluster_version_supported", "The highest cluster version that this build supports.")
 	snapshotsFailed  = Describe("snapshots_failed_total", "Snapshots that could not be saved.")
-	divergences      = Describe("divergences_total", "Times that this replica has raised the divergence alarm.")
-	logBytes         = Describe("log_written_bytes_total", "Bytes written to the log, including its size at startup.")
-	linesDropped     = Describe("log_lines_dropped_total", "Log messages dropped because their reader was too slow.")
-	busy             = Describe("busy_seconds_total",
+	startupRepairs   = Describe("startup_repairs_total",
+		"Repairs that the start has made: of corruption, or of a torn write after a crash.", "kind")
+	divergences  = Describe("divergences_total", "Times that this replica has raised the divergence alarm.")
+	logBytes     = Describe("log_written_bytes_total", "Bytes written to the log, including its size at startup.")
+	linesDropped = Describe("log_lines_dropped_total", "Log messages dropped because their reader was too slow.")
+	busy         = Describe("busy_seconds_total",
 		"Time that the event loop has spent working; a rate of 1 is saturation.")
 )
 
@@ -132,7 +134,7 @@ func (c replicaCollector) Describe(out chan<- *prometheus.Desc) {
 		out <- t.Desc
 	}
 	for _, d := range []*prometheus.Desc{role, peerUp, peerRoundTrip, peerClock, peerSent, peerLost, peerLag, peerSnapshot, snapshotsFailed, logBytes, busy,
-		buildInfo, clusterVersion, supportedVersion, divergences, linesDropped} {
+		buildInfo, clusterVersion, supportedVersion, divergences, linesDropped, startupRepairs} {
 		out <- d
 	}
 }
@@ -151,6 +153,8 @@ func (c replicaCollector) Collect(out chan<- prometheus.Metric) {
 	emit(clusterVersion, prometheus.GaugeValue, float64(version.Cluster))
 	emit(supportedVersion, prometheus.GaugeValue, float64(version.Supported))
 	emit(snapshotsFailed, prometheus.CounterValue, float64(m.SnapshotsFailed.Load()))
+	emit(startupRepairs, prometheus.CounterValue, float64(m.Corruptions.Load()), "corruption")
+	emit(startupRepairs, prometheus.CounterValue, float64(m.TornWrites.Load()), "torn_write")
 	emit(divergences, prometheus.CounterValue, float64(m.Divergences.Load()))
 	emit(logBytes, prometheus.CounterValue, float64(m.LogBytes.Load()))
 	emit(linesDropped, prometheus.CounterValue, float64(m.LogLinesDropped()))
