@@ -169,6 +169,9 @@ func (r *Replica) diskUseIsNormal(st *server.Status) error {
 	segments, snapshots := p.disk.Usage(strings.TrimPrefix(r.Config.Dir, p.Dir()))
 	due := max(int64(r.Server.Tuning().SnapshotBytes), 2*st.Disk.SnapshotBytes)
 	limit := due + LogMemoryBytes + spareSegments*p.System.SegmentBytes()
+	if r.world.Plan.Options.OwnStorage { // the server cannot make it return the segments that it keeps for reuse
+		segments = 0
+	}
 	if segments > limit || snapshots > snapshotsMax {
 		return fmt.Errorf("it keeps %d snapshots and %d bytes of log; the bounds are %d and %d: %w",
 			snapshots, segments, snapshotsMax, limit, errNeedsSnapshot)
