@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -86,7 +87,26 @@ func NewGuard(conn net.Conn, in *Reader, out *Reply) *Guard {
 
 // Refusal returns the error with which to answer the next command without executing it, or "". A command that changes only
 // the state of the connection should be executed anyway, so that the client and the server agree on that state.
-func (g *Guard) Refusal() string { return g.refusal }
+func (g *Guard) Refusal() string {
+	g.refuseIfOverdue()
+	return g.refusal
+}
+
+// ForbidResend turns every CLUSTERDOWN of the current refusal into BUSY, including those that are withheld. Call it when
+// the pipeline would have another meaning if it were sent again. It does nothing while commands are executed.
+func (g *Guard) ForbidResend() {
+	message, isResent := strings.CutPrefix(g.refusal, codeResent)
+	if isResent {
+		g.refusal = codeReported + message
+	}
+}
+
+// refuseIfOverdue begins a refusal once a graceful stop has executed commands for long enough.
+func (g *Guard) refuseIfOverdue() {
+	if g.refusal == "" && g.overdue() {
+		g.refuse(whileStopped, len(g.out.Bytes))
+	}
+}
 
 // Note examines the last reply, which starts at position begin of out. A CLUSTERDOWN begins a refusal.
 func (g *Guard) Note(begin int) {
@@ -143,22 +163,41 @@ func (g *Guard) send() {
 		return
 	}
 	g.hold()
+	if strings.HasPrefix(g.refusal, codeReported) {
+		g.held = withoutResends(g.held)
+	}
 	g.out.Bytes = append(g.out.Bytes, g.held...)
 	g.held = nil
 	g.holding = false
 }
 
-// sendEarly is like send, for a pipeline that may not have ended. Its later commands may yet be executed, so the first
-// withheld reply must not make the client resend it.
+// withoutResends returns a copy of whole replies in which each CLUSTERDOWN error is a BUSY error.
+func withoutResends(replies []byte) []byte {
+	var changed []byte
+	for len(replies) > 0 {
+		rest, isResent := bytes.CutPrefix(replies, []byte("-"+codeResent))
+		end := bytes.IndexByte(replies, '\n') + 1
+		if isResent {
+			changed = append(changed, "-"+codeReported...)
+			end -= len(replies) - len(rest)
+			replies = rest
+		} else if replies[0] == '$' || replies[0] == '=' { // a string follows, which may look like an error
+			length, _ := ParseInt(replies[1 : end-len("\r\n")]) // Reply has written it
+			if length >= 0 {
+				end += int(length) + len("\r\n")
+			}
+		}
+
+		changed = append(changed, replies[:end]...)
+		replies = replies[end:]
+	}
+	return changed
+}
+
+// sendEarly is like send, for a pipeline that may not have ended. Its later commands may yet be executed, so no reply
+// may make the client resend it.
 func (g *Guard) sendEarly() {
-	if !g.holding {
-		return
-	}
-	rest, isResent := bytes.CutPrefix(g.held, []byte("-"+codeResent))
-	if isResent {
-		g.held = append([]byte("-"+codeReported), rest...)
-	}
-	g.refusal = codeReported + g.refusal[len(codeResent):]
+	g.ForbidResend()
 	g.send()
 }
 
@@ -208,6 +247,7 @@ func (g *Guard) Await(deadline time.Time, read func() error) bool {
 
 // giveUp applies the time limits to input that does not pause. It reports whether the search for a pause is over.
 func (g *Guard) giveUp() bool {
+	g.refuseIfOverdue()
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {
 	case g.released.Load():
@@ -219,12 +259,10 @@ func (g *Guard) giveUp() bool {
 			g.refusal = ""
 		}
 		return expired
-	case g.in.Midway(): // a long pipeline is still arriving, and only the server's deadline may cut it
+	case g.in.Midway(): // a long pipeline is still arriving, and only the server's deadline may close the connection
 	case expired:
 		g.End()
 		return true
-	case g.refusal == "":
-		g.refuse(whileStopped, len(g.out.Bytes))
 	}
 	return false
 }

@@ -157,13 +157,13 @@ func TestGuardSeesNoPauseWithinACommand(t *testing.T) {
 	})
 }
 
-// A connection that never pauses is served again, and the first reply then does not invite a client to resend.
+// A connection that never pauses is served again, and no reply then invites a client to resend.
 func TestGuardResumesWithoutAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startGuarded(t)
 		c.send(down, 1, gap)
 		sent := c.send(command, int(refuseTimeMax/gap)+2, gap)
-		if n := c.want(t, "BUSY CLUSTERDOWN OK", false); n != 1+sent {
+		if n := c.want(t, "BUSY OK", false); n != 1+sent {
 			t.Errorf("%d replies to %d commands", n, 1+sent)
 		}
 
@@ -179,7 +179,7 @@ func TestGuardBoundsWithheldReplies(t *testing.T) {
 		const commands = heldBytesMax / 10
 		c := startGuarded(t)
 		c.send(down+strings.Repeat(command, commands), 1, gap)
-		early := c.want(t, "BUSY CLUSTERDOWN BUSY", false)
+		early := c.want(t, "BUSY", false)
 		time.Sleep(pauseTime - gap)
 		if last := c.want(t, "BUSY", false); early != commands || last != 1 {
 			t.Errorf("%d replies before the pause, and %d after it", early, last)
@@ -237,5 +237,33 @@ func TestGuardReleases(t *testing.T) {
 			c.guard.Release()
 			c.want(t, codes, true)
 		})
+	}
+}
+
+// A stop refuses a long pipeline in time, although every read ends within a command, and answers all of it.
+func TestGuardStopsWithinALongPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const parts = int(2 * (finishTime + refuseTimeMax) / gap)
+		c := startGuarded(t)
+		c.guard.Stop()
+		c.send("IN", 1, 0)
+		c.send("CR\r\nIN", parts, gap)
+		c.send("CR\r\n", 1, pauseTime)
+
+		c.mu.Lock()
+		executed := c.executed
+		c.mu.Unlock()
+		replies := c.want(t, "OK CLUSTERDOWN", true)
+		if replies != parts+1 || executed != int(finishTime/gap)+1 {
+			t.Errorf("of %d commands, %d were answered and %d executed", parts+1, replies, executed)
+		}
+	})
+}
+
+func TestWithoutResendsLeavesStringsAlone(t *testing.T) {
+	const others = "$-1\r\n$0\r\n\r\n$14\r\n-CLUSTERDOWN x\r\n+OK\r\n"
+	got := string(withoutResends([]byte("-CLUSTERDOWN a\r\n" + others + "-CLUSTERDOWN b\r\n")))
+	if got != "-BUSY a\r\n"+others+"-BUSY b\r\n" {
+		t.Errorf("%q", got)
 	}
 }

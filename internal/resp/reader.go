@@ -5,6 +5,7 @@ package resp
 
 import (
 	"bytes"
+	"errors"
 	"io"
 )
 
@@ -24,7 +25,12 @@ const (
 	bufferKept = 16 << 10
 	// argsKept is the largest argument list that is kept between commands.
 	argsKept = 4 << 10
+	// skippedKept bounds what is kept of a skipped command: its name, and a line that holds a length. No valid one is longer.
+	skippedKept = 32
 )
+
+// ErrSkipped is the error of [Reader.Next] at the end of a command that [Reader.Skip] has discarded. The stream goes on.
+var ErrSkipped = errors.New("the command was skipped")
 
 // Error is a protocol error. The rest of the stream cannot be parsed.
 type Error string
@@ -55,6 +61,11 @@ type Reader struct {
 	bulk int // the length of the next argument; -1 if not known yet
 	args []span
 
+	// While skipping is set, the bytes of the partly parsed command are dropped instead of kept.
+	skipping bool
+	dropped  int
+	name     []byte
+
 	all [][]byte // the arguments returned since the last Fill
 }
 
@@ -66,15 +77,19 @@ func NewReader(from io.Reader, argsMax, bytesMax int) *Reader {
 }
 
 // Next returns the next complete command, or nil if the caller must call Fill first. A command has at least one
-// argument, and its arguments are valid until the next Fill. Any error is of type Error.
+// argument, and its arguments are valid until the next Fill. With ErrSkipped the only argument is the command's name,
+// which may be cut short or empty. Any other error is of type Error.
 func (r *Reader) Next() ([][]byte, error) {
 	for r.begin < r.end {
 		var done bool
 		var err error
-		if r.left == 0 && r.buf[r.begin] != '*' {
+		if r.isInline() {
 			done, err = r.inline()
 		} else {
 			done, err = r.array()
+		}
+		if err == nil && r.skipping {
+			return r.drop(done)
 		}
 		if err != nil || !done {
 			return nil, err
@@ -92,8 +107,54 @@ func (r *Reader) Next() ([][]byte, error) {
 	return nil, nil
 }
 
-// Buffered returns the number of bytes that have arrived and are not yet returned as a command.
-func (r *Reader) Buffered() int { return r.end - r.begin }
+// isInline reports whether the current command, of which some bytes have arrived, is an inline command.
+func (r *Reader) isInline() bool {
+	return r.left == 0 && (r.dropped > 0 || r.buf[r.begin] != '*')
+}
+
+// Skip discards the command that is arriving, so that the buffer need not grow. Call it instead of Fill if there is no
+// memory for [Reader.NextSize], and then call Next.
+func (r *Reader) Skip() {
+	if r.skipping || r.Buffered() == 0 {
+		return
+	}
+
+	var name []byte
+	arrived := r.buf[r.begin:r.end]
+	if r.isInline() {
+		name = bytes.TrimLeft(arrived, blanksAndQuotes)
+		end := bytes.IndexAny(name, blanksAndQuotes)
+		if end >= 0 {
+			name = name[:end]
+		}
+	} else if len(r.args) > 0 {
+		name = arrived[r.args[0].from:r.args[0].to]
+	}
+	r.name = bytes.Clone(name[:min(len(name), skippedKept)])
+	r.args = nil
+	r.skipping = true
+}
+
+// blanksAndQuotes are the bytes that surround the name of an inline command.
+const blanksAndQuotes = " \t\r\v\f\"'"
+
+// drop discards the parsed bytes of a skipped command, and returns the results of Next.
+func (r *Reader) drop(done bool) ([][]byte, error) {
+	r.begin += r.at
+	r.dropped += r.at
+	r.at = 0
+	r.args = r.args[:0]
+	if !done {
+		return nil, nil
+	}
+
+	r.skipping = false
+	r.dropped = 0
+	return [][]byte{r.name}, ErrSkipped
+}
+
+// Buffered returns the number of bytes that have arrived and are not yet returned as a command, even if they were skipped.
+func (r *Reader) Buffered() int { return r.end - r.begin + r.dropped }
 
 // Midway reports whether the client has probably sent more than has been read: the input ends within a command, or the
 // last read has filled the buffer. Call it after Next has returned no command.
@@ -101,6 +162,20 @@ func (r *Reader) Midway() bool { return r.Buffered() > 0 || r.full }
 
 // Size returns the size of the read buffer.
 func (r *Reader) Size() int { return len(r.buf) }
+
+// NextSize returns the size that the read buffer will have in the next Fill. Beyond 16 KiB, it grows only if one command
+// fills it. Call it after Next has returned no command.
+func (r *Reader) NextSize() int {
+	size := len(r.buf)
+	kept := r.end - r.begin
+	switch {
+	case size == 0, size > bufferKept && (kept == 0 || r.skipping):
+		return bufferMin
+	case kept == size, r.full && size < bufferKept:
+		return 2 * size
+	}
+	return size
+}
 
 // Fill blocks until more bytes have arrived.
 func (r *Reader) Fill() error {
@@ -111,22 +186,18 @@ func (r *Reader) Fill() error {
 	if cap(r.args) > argsKept && len(r.args) == 0 {
 		r.args = nil
 	}
-	if r.begin == r.end {
-		r.begin, r.end = 0, 0
-		if len(r.buf) > bufferKept {
-			r.buf = nil
-		}
+
+	kept := r.buf[r.begin:r.end]
+	size := r.NextSize()
+	resized := size != len(r.buf)
+	if resized {
+		r.buf = make([]byte, size)
 	}
-	if r.buf == nil {
-		r.buf = make([]byte, bufferMin)
-	}
-	if r.begin > 0 && r.end == len(r.buf) {
-		r.end = copy(r.buf, r.buf[r.begin:r.end])
+	if resized || len(kept) == 0 || r.end == size {
+		r.end = copy(r.buf, kept)
 		r.begin = 0
 	}
-	if r.end == len(r.buf) || (r.full && len(r.buf) < bufferKept) {
-		r.buf = append(r.buf, make([]byte, len(r.buf))...)
-	}
+
 	n, err := r.from.Read(r.buf[r.end:])
 	r.end += n
 	r.full = r.end == len(r.buf)
@@ -147,13 +218,16 @@ func (r *Reader) inline() (done bool, err error) {
 		length = r.end - r.begin
 		r.at = length
 	}
-	if length > r.lineMax() {
+	if r.dropped+length > r.lineMax() {
 		return false, Error("too big inline request")
 	}
 	if n < 0 {
 		return false, nil
 	}
 	r.at = length + 1
+	if r.skipping {
+		return true, nil
+	}
 	line := r.buf[r.begin : r.begin+length]
 	return true, split(line, &r.args)
 }
@@ -190,14 +264,20 @@ func (r *Reader) array() (done bool, err error) {
 			switch {
 			case err != nil || !ok:
 				return false, err
-			case n < 0 || n > int64(r.BytesMax-r.at):
+			case n < 0 || n > int64(r.BytesMax-r.dropped-r.at):
 				return false, Error("invalid bulk length")
 			case n > GuestBulkMax && r.Guest:
 				return false, ErrGuestBulk
 			}
 			r.bulk = int(n)
 		}
-		if r.end-r.begin < r.at+r.bulk+2 {
+		arrived := r.end - r.begin - r.at
+		if arrived < r.bulk+2 {
+			if r.skipping { // what is still to come counts as the whole argument
+				passed := min(arrived, r.bulk)
+				r.at += passed
+				r.bulk -= passed
+			}
 			return false, nil
 		}
 		r.args = append(r.args, span{r.at, r.at + r.bulk})
@@ -214,7 +294,11 @@ func (r *Reader) length(short, long string) (n int64, ok bool, err error) {
 	if end < 0 && len(rest) > r.lineMax() {
 		return 0, false, Error("too big " + short + " count string")
 	}
-	if end < 0 || end+1 == len(rest) {
+	incomplete := end < 0 || end+1 == len(rest)
+	if incomplete && r.skipping && len(rest) > skippedKept {
+		return 0, false, Error("invalid " + long + " length")
+	}
+	if incomplete {
 		return 0, false, nil
 	}
 	if n, ok = ParseInt(rest[1:end]); !ok {

@@ -203,3 +203,77 @@ func BenchmarkReader(b *testing.B) {
 		}
 	}
 }
+
+// A reader without memory skips exactly the commands that do not fit, however the stream is cut into reads.
+func TestSkip(t *testing.T) {
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var sent, want, got strings.Builder
+		for range 10 {
+			long := strings.Repeat("*", 2*bufferKept+random.IntN(bufferKept))
+			switch random.IntN(4) {
+			case 0:
+				fmt.Fprintf(&sent, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$0\r\n\r\n", len(long), long)
+				want.WriteString("skipped SET\n")
+			case 1:
+				fmt.Fprintf(&sent, " 'WATCH' %s\r\n", long)
+				want.WriteString("skipped WATCH\n")
+			case 2:
+				sent.WriteString("*901\r\n$3\r\nDEL\r\n" + strings.Repeat("$40\r\n"+long[:40]+"\r\n", 900))
+				want.WriteString("skipped DEL\n")
+			default:
+				sent.WriteString("*1\r\n$4\r\nPING\r\n")
+				want.WriteString("PING\n")
+			}
+		}
+
+		var parts []io.Reader
+		for rest := sent.String(); rest != ""; {
+			n := min(len(rest), 1+random.IntN(1<<random.IntN(14)))
+			parts = append(parts, strings.NewReader(rest[:n]))
+			rest = rest[n:]
+		}
+		r := NewReader(io.MultiReader(parts...), argsMax, bytesMax)
+		err := readWithin(t, r, bufferKept<<(seed%2), &got)
+		if err != io.EOF || got.String() != want.String() || r.Buffered() != 0 {
+			t.Fatalf("seed %d: %v after\n%swant\n%s", seed, err, &got, &want)
+		}
+	}
+}
+
+// The limits of a command also hold while it is skipped.
+func TestSkipKeepsTheLimits(t *testing.T) {
+	half := fmt.Sprintf("$%d\r\n%s\r\n", bytesMax/2, strings.Repeat("x", bytesMax/2))
+	digits := strings.Repeat("1", 2*lineMax)
+	for _, sent := range []string{"*2\r\n" + half + half, "*2\r\n" + half + "$" + digits, "*" + digits, digits} {
+		err := readWithin(t, NewReader(strings.NewReader(sent), argsMax, bytesMax), bufferKept, io.Discard)
+		_, isProtocolError := errors.AsType[Error](err)
+		if !isProtocolError {
+			t.Errorf("%.20q: %v", sent, err)
+		}
+	}
+}
+
+// readWithin writes the names of r's commands to names, and skips those that need a buffer of more than size bytes.
+func readWithin(t *testing.T, r *Reader, size int, names io.Writer) error {
+	for {
+		args, err := r.Next()
+		switch {
+		case errors.Is(err, ErrSkipped):
+			_, err = fmt.Fprintf(names, "skipped %s\n", args[0])
+		case err != nil:
+		case args != nil:
+			_, err = fmt.Fprintf(names, "%s\n", args[0])
+		case r.NextSize() > size:
+			r.Skip()
+		default:
+			err = r.Fill()
+		}
+		if r.Size() > size {
+			t.Fatalf("the buffer has %d bytes", r.Size())
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

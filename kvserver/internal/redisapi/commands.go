@@ -175,8 +175,11 @@ func cString(b []byte) []byte {
 	return before
 }
 
-// dispatch refuses, queues, batches or holds a command that has arrived.
-func (c *clientConn) dispatch(args [][]byte) {
+// errSkipped is the reply to a command whose arguments did not fit into the memory budget.
+const errSkipped = "BUSY the clients have sent too much at once" + nothingDone + "; try again later"
+
+// dispatch refuses, queues, batches or holds a command that has arrived. Of a skipped command, args holds only the name.
+func (c *clientConn) dispatch(args [][]byte, skipped bool) {
 	c.arrived = true
 	call := c.server.find(args)
 	if call.command == nil && isHTTP(args[0]) {
@@ -187,6 +190,11 @@ func (c *clientConn) dispatch(args [][]byte) {
 	switch {
 	case !c.authenticated && (call.command == nil || call.flags&flagNoAuth == 0):
 		call.refused = "NOAUTH Authentication required."
+	case skipped:
+		call.refused = errSkipped
+		if call.command != nil && call.name == "watch" {
+			c.watched.failed = true
+		}
 	case call.refused == "" && ((c.queue != nil && call.flags&(flagNoMulti|flagKeyspace) != 0) || (c.txn != nil && call.flags&flagKeyspace != 0)):
 		call.refused = errInTransaction
 	}
@@ -213,8 +221,12 @@ func isHTTP(name []byte) bool {
 // run executes a command outside a batch.
 func (c *clientConn) run(call *invocation) {
 	begin, began := len(c.out.Bytes), time.Now()
+	before := c.txnState()
 	defer func() {
 		c.guard.Note(begin)
+		if !c.canRepeat(before) {
+			c.guard.ForbidResend()
+		}
 		c.server.metrics.note(call, outcomeOf(c.out.Bytes[begin:]))
 		c.server.metrics.took(call.kind(), time.Since(began), 1)
 	}()

@@ -2,6 +2,7 @@ package redisapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"runtime/debug"
@@ -127,12 +128,13 @@ func (c *clientConn) serve() {
 		}
 		if !c.closing {
 			args, err := c.in.Next()
-			if err != nil {
+			skipped := errors.Is(err, resp.ErrSkipped)
+			if err != nil && !skipped {
 				c.held, c.runNow, c.closing = &invocation{refused: "ERR " + err.Error()}, true, true
 				continue
 			}
 			if args != nil {
-				c.dispatch(args)
+				c.dispatch(args, skipped)
 				continue
 			}
 			if len(c.calls) > 0 {
@@ -184,6 +186,11 @@ func (c *clientConn) discardTxn() {
 
 // fill waits for more input, or until the guard has replies to send. It returns false if the connection must be closed.
 func (c *clientConn) fill() bool {
+	if !c.reserveBuffer() {
+		c.in.Skip() // a closed connection would make clients resend the commands before this one
+		return true
+	}
+
 	switch {
 	case c.in.Buffered() == 0 && c.authenticated: // an idle connection stays open
 		c.deadline = time.Time{}
@@ -195,26 +202,23 @@ func (c *clientConn) fill() bool {
 	if cap(c.calls) > batchCallsMax/2 { // most clients send fewer at a time
 		c.calls, c.merged = nil, merged{}
 	}
-	if !c.guard.Await(c.deadline, c.read) {
+	return c.guard.Await(c.deadline, c.read)
+}
+
+// reserveBuffer adjusts the reserved memory to what the next read needs. It returns false if the budget lacks that.
+func (c *clientConn) reserveBuffer() bool {
+	more := max(c.in.NextSize()-bufferKept, 0) - c.reserved
+	if more != 0 && !c.server.budget.Take(more) {
 		return false
 	}
-	if more := c.in.Size() - bufferKept - c.reserved; more > 0 || c.reserved > 0 {
-		more = max(more, -c.reserved)
-		if !c.server.budget.Take(more) {
-			c.out.Error("BUSY the clients have sent too much at once")
-			c.closing = true
-			return true
-		}
-		c.reserved += more
-	}
+	c.reserved += more
 	return true
 }
 
 // read waits for input, at a minimum pace if the client holds much of the budget.
 func (c *clientConn) read() error {
 	before := c.in.Buffered()
-	if before == 0 { // between commands, the reader drops a long buffer
-		c.releaseBuffer()
+	if before == 0 {
 		c.reading.Reset()
 	}
 
@@ -254,10 +258,11 @@ func (c *clientConn) flush() (gone, ok bool) {
 	}
 	u := &c.unread
 	u.Lock()
-	for u.writing && u.err == nil && len(u.bytes) > unreadBytesMax {
+	// Without memory to queue the replies, the connection waits for its client to read the earlier ones.
+	for u.writing && u.err == nil && (len(u.bytes) > unreadBytesMax || !c.server.budget.Take(len(out))) {
 		u.drained.Wait()
 	}
-	if u.err != nil || (u.writing && !c.server.budget.Take(len(out))) {
+	if u.err != nil {
 		u.Unlock()
 		return false, false
 	}

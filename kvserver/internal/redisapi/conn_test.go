@@ -118,7 +118,7 @@ func TestRedisHasRoomForSoMany(t *testing.T) {
 		go func() {
 			_, _ = fmt.Fprintf(first.Conn, "*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\n", 200_000, strings.Repeat("x", 200_000))
 		}()
-		if got := first.Reply(); got != "-BUSY the clients have sent too much at once" {
+		if got := first.Reply(); got != "-"+errSkipped {
 			t.Errorf("%.100q", got)
 		}
 		_ = first.Conn.Close()

@@ -149,7 +149,15 @@ func (c *clientConn) runScripts(all []evaluation) (starts []int) {
 		return c.deliver(c.runAlone(j))
 	}
 	for i := range all { // most of them are probably brief
-		starts = append(starts, c.runScripts(all[i:i+1])...)
+		begin := len(c.out.Bytes)
+		starts = append(starts, begin)
+		refusal := c.guard.Refusal()
+		if refusal != "" {
+			c.out.Error(refusal)
+			continue
+		}
+		c.runScripts(all[i : i+1])
+		c.guard.Note(begin)
 	}
 	return starts
 }

@@ -368,7 +368,7 @@ func (c *clientConn) eval(args [][]byte) {
 		}
 		call := c.server.find(next)
 		if call.refused != "" || call.flags&flagScript == 0 {
-			defer c.dispatch(next)
+			defer c.dispatch(next, false) // a skipped command is always the first of a read
 			break
 		}
 		all, followers = append(all, c.parseEval(next)), append(followers, call)

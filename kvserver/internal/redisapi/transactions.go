@@ -45,6 +45,27 @@ const (
 		"retry the transaction"
 )
 
+// txnState is the state of a connection that decides which transaction a command belongs to, and what guards it.
+type txnState struct {
+	txn     *store.TxnBuffer
+	manual  bool
+	queuing bool
+	watches int
+}
+
+func (c *clientConn) txnState() txnState {
+	return txnState{txn: c.txn, manual: c.manual, queuing: c.queue != nil, watches: len(c.watched.conditions)}
+}
+
+// canRepeat reports whether commands that were sent in the state before would mean the same if they were sent again now.
+func (c *clientConn) canRepeat(before txnState) bool {
+	now := c.txnState()
+	if !now.queuing { // MULTI and EXEC are resent together, and an EXEC by itself is an error
+		before.queuing = false
+	}
+	return now == before
+}
+
 func (c *clientConn) multi(_ [][]byte) {
 	switch {
 	case c.queue != nil:

@@ -189,21 +189,22 @@ func (s *Server) serve(from *client) {
 		in.Guest = !s.node.Accepts([]byte(c.Token)) // a token may be withdrawn at any time
 		args, err := in.Next()
 		switch {
+		case errors.Is(err, resp.ErrSkipped):
+			out.Error("BUSY too many clients are sending large commands, and nothing was done; try again later")
 		case err != nil:
 			out.Error("ERR " + err.Error())
 			open = false
-		case !hold(in.Size()):
-			out.Error("BUSY too many clients are sending large commands, and nothing was done; try again later")
-			open = false
+		case args == nil && !hold(in.NextSize()):
+			in.Skip() // a closed connection would make clients resend the commands before this one
 		case args == nil:
-			if in.Buffered() == 0 { // between commands, the reader drops a long buffer
-				hold(0)
+			if in.Buffered() == 0 {
 				pacer.Reset()
 			}
 			open = guard.Await(time.Time{}, func() error { return fill(in, pacer, held > 0) })
 		case guard.Refusal() != "":
 			out.Error(guard.Refusal())
 		default:
+			hold(in.Size()) // releases the previous reply
 			open = s.execute(&c, args, out)
 			if open && !hold(in.Size()+len(out.Bytes)) {
 				out.Bytes = nil

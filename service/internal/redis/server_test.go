@@ -45,6 +45,24 @@ func TestBudget(t *testing.T) {
 	}
 }
 
+// A command that exceeds the budget does not end its pipeline, which clients would send again.
+func TestBudgetKeepsAPipeline(t *testing.T) {
+	s := New(node.New(nil, node.Options{}), func(_ context.Context, _ *Command, out *resp.Reply) { out.Int(1) })
+	s.Budget.Take(BudgetBytes)
+	near, far := net.Pipe()
+	defer near.Close()
+	go s.serve(newClient(far))
+	go func() {
+		_, _ = io.WriteString(near, "INCR\r\n*1\r\n$200000\r\n"+strings.Repeat("x", 200000)+"\r\nPING\r\nQUIT\r\n")
+	}()
+
+	all, _ := io.ReadAll(near) // it ends with the connection
+	replies := string(all)
+	if !strings.HasPrefix(replies, ":1\r\n-BUSY ") || !strings.HasSuffix(replies, "later\r\n+PONG\r\n+OK\r\n") {
+		t.Errorf("the replies are %q", replies)
+	}
+}
+
 // A stop answers a whole pipeline, and runs the hooks without waiting for a client that keeps sending.
 func TestShutdown(t *testing.T) {
 	const commands = 2000
