@@ -1,11 +1,14 @@
 package simtest_test
 
 import (
+	"errors"
+	"io"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
@@ -29,6 +32,27 @@ type blindLedger struct{ *ledgerV2 }
 
 func (l blindLedger) Digest() uint64 { return uint64(l.Current) }
 
+// unreadableLedger restores no snapshot, and forgetfulLedger only pretends to.
+type (
+	unreadableLedger struct{ *ledgerV2 }
+	forgetfulLedger  struct{ *ledgerV2 }
+)
+
+func (unreadableLedger) Restore(io.Reader) error { return errors.New("unknown format") }
+func (forgetfulLedger) Restore(io.Reader) error  { return nil }
+
+func TestEverySeedRestoresTheOldBuild(t *testing.T) {
+	t.Parallel()
+	oneSeed := []string{"SEAWORTHY_SEEDS=1"}
+	user{t, "TestMistakenUpgrade", "unreadable"}.fails(oneSeed, "the new build cannot restore the snapshot that the old build")
+	user{t, "TestMistakenUpgrade", "forgetful"}.fails(oneSeed, "it was restored from the snapshot that the old build")
+
+	out, passed := user{t, "TestMistakenUpgrade", "none"}.run(oneSeed...)
+	if !passed || !strings.Contains(out, "snapshots of the old one") || strings.Contains(out, "restored 0 ") {
+		t.Errorf("%s", out)
+	}
+}
+
 func TestMistakenUpgrade(t *testing.T) {
 	spec := ledgerUpgrade(func(l *ledgerV2) replica.StateMachine { return l })
 	switch mistake {
@@ -36,6 +60,12 @@ func TestMistakenUpgrade(t *testing.T) {
 		t.Skip("other tests run it")
 	case "blind-digest":
 		spec = ledgerUpgrade(func(l *ledgerV2) replica.StateMachine { return blindLedger{l} })
+	case "unreadable":
+		spec = ledgerUpgrade(func(l *ledgerV2) replica.StateMachine { return unreadableLedger{l} })
+		spec.Config.Scenario = new(sim.Plain())
+	case "forgetful":
+		spec = ledgerUpgrade(func(l *ledgerV2) replica.StateMachine { return forgetfulLedger{l} })
+		spec.Config.Scenario = new(sim.Plain())
 	case "no-effect":
 		spec.Command = func(*rand.Rand, uint32) []byte { return []byte("?a") }
 	}

@@ -40,12 +40,13 @@ type UpgradeSpec struct {
 // upgradeCounts says how much the seeds of a test have compared.
 type upgradeCounts struct {
 	replies, digests atomic.Int64
+	handedOver       atomic.Int64   // snapshots of the old build that the new one has restored
 	changed          [2]atomic.Bool // by build: a command of a client has changed its digest
 }
 
 func (c *upgradeCounts) evidence() evidence {
-	e := evidence{verified: fmt.Sprintf("compared %d replies between the builds, and %d digests with a reference",
-		c.replies.Load(), c.digests.Load())}
+	e := evidence{verified: fmt.Sprintf("compared %d replies between the builds, and %d digests with a reference; "+
+		"the new build restored %d snapshots of the old one", c.replies.Load(), c.digests.Load(), c.handedOver.Load())}
 	if !c.changed[oldBuild].Load() {
 		e.verified += "\nnot compared: the states of the old build, because no command has changed its Digest"
 	}
@@ -61,7 +62,8 @@ func (c *upgradeCounts) evidence() evidence {
 // new one. It checks these properties, and reports failures as [Seeds] does:
 //
 //   - Builds Agree: until the version rises, both builds give the same reply to each command and query.
-//   - Readable Snapshots: each build restores the snapshots that it is given by the other.
+//   - Readable Snapshots: each build restores the snapshots that it is given by the other. In every seed, the new build
+//     gets some of the old one.
 //   - Same As Reference: a replica's replies and digest equal those of a copy of its build that has only applied the
 //     log, whichever builds its state has passed through.
 //

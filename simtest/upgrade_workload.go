@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 
@@ -45,7 +46,7 @@ type upgradeWorkload struct {
 	spec    *UpgradeSpec
 	counts  *upgradeCounts
 	subject calls.Subject // for its texts
-	// references apply the log and nothing else. The old one stops when the version rises above oldVersion.
+	// references apply the log, and are never restored. The old one stops when the version rises above oldVersion.
 	references [2]replica.StateMachine
 	oldVersion uint32
 	log        []upgradeEntry // by index
@@ -202,7 +203,30 @@ func (w *upgradeWorkload) record(e core.Entry) {
 			}
 		}
 	}
+
+	// Replicas exchange snapshots only by chance. So each seed also hands over states of growing size, and the last one.
+	if before.version <= w.oldVersion && r.version > w.oldVersion {
+		w.handOver()
+	}
 	w.log = append(w.log, r)
+	if r.version <= w.oldVersion && e.Kind == core.EntryCommand && bits.OnesCount(uint(len(w.past))) == 1 {
+		w.handOver()
+	}
+}
+
+// handOver restores a snapshot of the old reference, which must be at the end of the log, into a new state machine of the
+// new build. It compares that as it would a replica.
+func (w *upgradeWorkload) handOver() {
+	index := len(w.log) - 1
+	if w.failure != nil || index == 0 {
+		return
+	}
+	s := &upgradeSnapshot{w: w, build: oldBuild, ticket: ticket{Index: uint64(index)}}
+	s.source = w.references[oldBuild].Snapshot()
+	s.write()
+
+	p := &upgradeProxy{w: w, build: newBuild, machine: w.open(newBuild), index: core.Index(index)}
+	p.restore(s)
 }
 
 // An upgradeProxy stands for one start of a replica.
@@ -340,14 +364,21 @@ func (p *upgradeProxy) Snapshot() io.WriterTo {
 	return s
 }
 
+// write takes the bytes from the source, unless it has done so.
+func (s *upgradeSnapshot) write() {
+	if s.source == nil {
+		return
+	}
+	_, err := s.source.WriteTo(&s.bytes)
+	if err != nil {
+		s.w.fail(readableSnapshots, "%v cannot be written: %v", s, err)
+	}
+	_ = s.Close()
+}
+
 // WriteTo implements io.WriterTo.
 func (s *upgradeSnapshot) WriteTo(w io.Writer) (int64, error) {
-	if s.source != nil {
-		if _, err := s.source.WriteTo(&s.bytes); err != nil {
-			s.w.fail(readableSnapshots, "%v cannot be written: %v", s, err)
-		}
-		_ = s.Close()
-	}
+	s.write()
 	b, _ := binary.Append(nil, binary.LittleEndian, s.checked()) // It has a fixed size.
 	n, err := w.Write(b)
 	return int64(n), err
@@ -368,18 +399,29 @@ func (p *upgradeProxy) Restore(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	w := p.w
-	p.index, p.last, p.origin = core.Index(t.Index), core.Index(t.Last), w.snapshots[t.Snapshot]
-	if w.failure != nil {
-		return nil
-	}
-	if err := p.machine.Restore(bytes.NewReader(p.origin.bytes.Bytes())); err != nil {
-		w.fail(readableSnapshots, "%v cannot restore %v: %v; a build must read all earlier formats, and write a new one "+
-			"only once the cluster version has risen", p.build, p.origin, err)
-	} else {
-		p.checkState()
-	}
+	p.index = core.Index(t.Index)
+	p.last = core.Index(t.Last)
+	p.restore(p.w.snapshots[t.Snapshot])
 	return nil
+}
+
+func (p *upgradeProxy) restore(s *upgradeSnapshot) {
+	w := p.w
+	p.origin = s
+	if w.failure != nil {
+		return
+	}
+	err := p.machine.Restore(bytes.NewReader(s.bytes.Bytes()))
+	if err != nil {
+		w.fail(readableSnapshots, "%v cannot restore %v: %v; a build must read all earlier formats, and write a new one "+
+			"only once the cluster version has risen", p.build, s, err)
+		return
+	}
+
+	if s.build == oldBuild && p.build == newBuild {
+		w.counts.handedOver.Add(1)
+	}
+	p.checkState()
 }
 
 // readTicket reads the snapshot of a proxy.
