@@ -1,10 +1,7 @@
 package hosttest
 
 import (
-	"fmt"
-
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -14,29 +11,31 @@ type requests struct {
 	reads     map[uint64]read
 	// refused has the tags whose client was told that its request had no effect.
 	refused map[uint64]bool
-	// arrived has the tags of the reads that have arrived since the latest InputRead with that tag.
+	// arrived has the tags of the requests that Arrived has announced, and that the core has not got since.
 	arrived map[uint64]bool
+	// turnedAway has the tags whose latest request was refused while it was in arrived.
+	turnedAway map[uint64]bool
 }
 
 func newRequests() requests {
 	return requests{
-		proposals: map[uint64]proposal{},
-		reads:     map[uint64]read{},
-		refused:   map[uint64]bool{},
-		arrived:   map[uint64]bool{},
+		proposals:  map[uint64]proposal{},
+		reads:      map[uint64]read{},
+		refused:    map[uint64]bool{},
+		arrived:    map[uint64]bool{},
+		turnedAway: map[uint64]bool{},
 	}
 }
 
 // proposal is a command, a membership change or a leadership request.
 type proposal struct {
-	content uint64       // a hash of the command or the change
 	entry   core.EntryID // from Ready.Accepted
 	done    bool
 	refusal core.RefusalReason
 }
 
 // pending reports whether the core has said nothing about the proposal.
-func (q proposal) pending() bool { return q == proposal{content: q.content} }
+func (q proposal) pending() bool { return q == proposal{} }
 
 type read struct {
 	confirmed bool
@@ -49,7 +48,8 @@ type read struct {
 // it before that input. Reads may share an InputRead if all of them have arrived before it; each InputRead needs a tag
 // that no unanswered read has. A host of package replica need not call Arrived for reads.
 //
-// A proposal needs the call only if it reuses the tag of one that was refused; see Refused.
+// A host may also announce its proposals and membership changes, under tags that no unanswered read has; see Refused. It
+// must then announce each one, including a client's retry.
 func (p *Process) Arrived(tag uint64) {
 	if p == nil {
 		return
@@ -61,10 +61,7 @@ func (p *Process) Arrived(tag uint64) {
 	p.cluster.seen[sawArrived] = true
 	p.note(topicRequests, "a request arrives for tag %d", tag)
 
-	if p.requests.refused[tag] {
-		delete(p.requests.refused, tag)
-		return
-	}
+	delete(p.requests.turnedAway, tag)
 	p.requests.arrived[tag] = true
 }
 
@@ -121,7 +118,8 @@ func (p *Process) Answered(tag uint64) {
 // Refused announces that a client is about to learn that its proposal or membership change had no effect, and is safe
 // to retry. tag is as in Answered. An unknown outcome needs no call, and neither does a read that has failed.
 //
-// The core must not get the refused request afterwards. So give a client's retry a new tag, or announce it with Arrived.
+// If the host itself refuses a request that Arrived has announced, the core must not get that tag until it arrives again.
+// In all other cases, a later proposal with the same tag counts as a new request.
 func (p *Process) Refused(tag uint64) {
 	if p == nil {
 		return
@@ -139,6 +137,11 @@ func (p *Process) Refused(tag uint64) {
 		return // it is a read that has failed, and a later proposal may have the same tag
 	}
 	p.note(topicRequests, "the host reports that tag %d had no effect", tag)
+	if p.requests.arrived[tag] {
+		delete(p.requests.arrived, tag)
+		p.requests.turnedAway[tag] = true
+		return // q belongs to an earlier request
+	}
 	p.requests.refused[tag] = true
 
 	entry := q.entry
@@ -199,12 +202,13 @@ func (p *Process) noteRequests(in *core.Input) {
 	switch in.Kind {
 	case core.InputPropose:
 		for i := range in.Proposals {
-			p.noteProposal(in.Proposals[i].Tag, digest.Bytes(0, in.Proposals[i].Data))
+			p.noteProposal(in.Proposals[i].Tag)
 		}
 	case core.InputChange:
-		p.noteProposal(in.Tag, digest.String(1, fmt.Sprint(in.Change)))
+		p.noteProposal(in.Tag)
 	case core.InputTransfer, core.InputCampaign, core.InputResign:
 		delete(p.requests.refused, in.Tag) // these add no entry, so a repetition does no harm
+		delete(p.requests.arrived, in.Tag)
 		p.requests.proposals[in.Tag] = proposal{}
 	case core.InputRead:
 		p.note(topicRequests, "the core gets read %d", in.Tag)
@@ -214,18 +218,17 @@ func (p *Process) noteRequests(in *core.Input) {
 }
 
 // noteProposal records a command or a membership change, and checks that its client has not been refused.
-func (p *Process) noteProposal(tag, content uint64) {
+func (p *Process) noteProposal(tag uint64) {
 	r := &p.requests
-	earlier, known := r.proposals[tag]
-	reused := known && earlier.content != content
-	if r.refused[tag] && !reused {
+	if r.turnedAway[tag] {
 		p.fail(trueOutcomes, "the core gets a proposal with tag %d, but the host has reported that it had no effect. "+
-			"If this is a client's retry, give it a new tag, or announce it with Arrived", tag)
+			"If this is a new request, announce it with Arrived", tag)
 	}
 
+	delete(r.turnedAway, tag)
 	delete(r.refused, tag)
 	delete(r.arrived, tag)
-	r.proposals[tag] = proposal{content: content}
+	r.proposals[tag] = proposal{}
 }
 
 // noteOutcomes records what the latest step says about requests.
@@ -236,17 +239,17 @@ func (p *Process) noteOutcomes() {
 		if r.refused[a.Tag] {
 			p.fail(trueOutcomes, "the core accepts tag %d as entry %v, but the host has reported that it had no effect", a.Tag, a.ID)
 		}
-		r.proposals[a.Tag] = proposal{content: r.proposals[a.Tag].content, entry: a.ID}
+		r.proposals[a.Tag] = proposal{entry: a.ID}
 	}
 	for _, d := range out.Done {
-		r.proposals[d.Tag] = proposal{content: r.proposals[d.Tag].content, done: true}
+		r.proposals[d.Tag] = proposal{done: true}
 	}
 	for _, f := range out.Refusals {
 		p.note(topicRequests, "the core refuses tag %d: %v", f.Tag, f.Reason)
 		// The tag may be that of a read, and a proposal with the same tag has an outcome already.
 		q, known := r.proposals[f.Tag]
 		if known && q.pending() {
-			r.proposals[f.Tag] = proposal{content: q.content, refusal: f.Reason}
+			r.proposals[f.Tag] = proposal{refusal: f.Reason}
 		}
 	}
 

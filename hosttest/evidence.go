@@ -73,6 +73,7 @@ func (c *Cluster) Unseen() []string {
 				lines = append(lines, r.name+": "+text)
 			}
 		}
+		lines = append(lines, c.unjudged(r)...)
 	}
 	return lines
 }

@@ -111,15 +111,62 @@ func TestActsBeforeTheFirstOptionalCall(t *testing.T) {
 	})
 }
 
+func TestReplicaWithoutAnOptionalCallIsListed(t *testing.T) {
+	const want = "True Durability: replica 1 never called Synced"
+	s := newSole(t)
+	listed := func() bool {
+		return slices.ContainsFunc(s.cluster.Unseen(), func(line string) bool { return strings.HasPrefix(line, want) })
+	}
+	s.elect()
+	if listed() {
+		t.Error("a replica is listed although no replica makes the call")
+	}
+
+	boot, state := coretest.NewDisk(core.Configuration{Voters: []core.ReplicaID{1, 2}}).Start()
+	other := s.cluster.Process()
+	other.Start(&core.Config{ID: 2, Cluster: 1, Boot: boot, ElectionTicks: 10, HeartbeatTicks: 2, Limits: core.DefaultLimits()}, &state)
+	other.Synced(func() (core.State, error) { return state, nil })
+	if !listed() || s.violation != "" {
+		t.Errorf("Unseen is %q, and the violation %q", s.cluster.Unseen(), s.violation)
+	}
+}
+
 func TestTagsAfterARefusal(t *testing.T) {
 	change := core.Input{Kind: core.InputChange, Tag: 1}
 	runSoleCases(t, []soleCase{
 		{"a change is made", "True Outcomes", func(s *sole) {
+			s.Arrived(1)
 			s.Refused(1)
 			s.step(change)
 		}},
-		{"a retry is announced", "", func(s *sole) {
+		{"a tag that has succeeded before is refused and proposed", "True Outcomes: replica 1", func(s *sole) {
+			s.elect()
 			s.propose(1, "a")
+			s.Answered(1)
+			s.Arrived(1)
+			s.Refused(1)
+			if s.violation == "" {
+				s.propose(1, "b")
+			} else {
+				s.violation = "too early: " + s.violation
+			}
+		}},
+		{"the host does not announce its proposals", "", func(s *sole) {
+			s.Refused(1)
+			s.elect()
+			s.propose(1, "b")
+			s.Answered(1)
+		}},
+		{"the core has refused", "", func(s *sole) {
+			s.Arrived(1)
+			s.propose(1, "a")
+			s.Refused(1)
+			s.elect()
+			s.propose(1, "a")
+			s.Answered(1)
+		}},
+		{"a retry is announced", "", func(s *sole) {
+			s.Arrived(1)
 			s.Refused(1)
 			s.Arrived(1)
 			s.propose(1, "a")

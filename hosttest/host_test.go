@@ -212,13 +212,11 @@ func (h *host) propose() {
 		command = append(h.buffer[:0], command...)
 	}
 	in := core.Input{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: h.tag(), Data: command}}}
+	h.optional.Arrived(in.Proposals[0].Tag)
 	if h.makes("a refused proposal stays queued") && h.raft.Status().Role != core.RoleLeader {
 		h.optional.Refused(in.Proposals[0].Tag)
 	}
 	h.step(in)
-	if h.makes("a refused proposal is retried") && len(h.out.Refusals) > 0 {
-		h.step(in)
-	}
 }
 
 func (h *host) read() {

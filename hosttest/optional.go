@@ -1,6 +1,10 @@
 package hosttest
 
-import "fmt"
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
 
 // An optionalCall is one that a host may leave out altogether, such as Synced. Until a replica's host first makes it, the
 // checker cannot tell an act that is too early from a host without that call. So it keeps the violation until then.
@@ -25,4 +29,20 @@ func (c *Cluster) announce(call *optionalCall) {
 		c.raise(call.early)
 	}
 	call.made = true
+}
+
+// unjudged lists the replicas that keep a violation of r for a call that only other replicas make. That is no failure,
+// because the replicas of a cluster may have different hosts.
+func (c *Cluster) unjudged(r *rule) (lines []string) {
+	for _, id := range slices.Sorted(maps.Keys(c.replicas)) {
+		list := func(call *optionalCall, name string, othersCall bool) {
+			if othersCall && !call.made && call.early != nil && call.early.rule == r {
+				lines = append(lines, fmt.Sprintf("%s: replica %d never called %s, although others did; "+
+					"if its host makes that call, it has broken this rule", r.name, id, name))
+			}
+		}
+		list(&c.replicas[id].syncs, "Synced", c.seen[sawSynced])
+		list(&c.replicas[id].applies, "Applied", c.seen[sawApplied] || c.seen[sawRestored])
+	}
+	return lines
 }
