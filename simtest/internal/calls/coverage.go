@@ -3,6 +3,7 @@ package calls
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,8 @@ type coverage struct {
 	deep.Coverage             // the largest state, and the gaps in any
 	states, restored int      // comparisons with the reference, and those that followed a restore
 	local            []string // the fields that differ between two new instances
+	// constant has the fields that have had the same hash in all states. It is nil before the first.
+	constant map[string]uint64
 }
 
 func (c *coverage) add(seen deep.Coverage) {
@@ -25,6 +28,27 @@ func (c *coverage) add(seen deep.Coverage) {
 	for _, g := range seen.Gaps {
 		c.Add(g)
 	}
+
+	if c.constant == nil {
+		c.constant = maps.Clone(seen.Fields)
+	}
+	maps.DeleteFunc(c.constant, func(field string, sum uint64) bool { return seen.Fields[field] != sum })
+}
+
+// neverChanged returns a line about the outermost fields that have had one value in all states, or "".
+func (c *coverage) neverChanged() string {
+	var fields []string
+	for field := range c.constant {
+		_, covered := c.constant[field[:max(0, strings.LastIndexByte(field, '.'))]]
+		if !covered {
+			fields = append(fields, field)
+		}
+	}
+	if len(fields) == 0 {
+		return ""
+	}
+	slices.Sort(fields)
+	return "\nnever changed: " + strings.Join(fields, ", ") + "; if commands should change these fields, check that they are valid"
 }
 
 func (c *coverage) count(restored bool) {
@@ -63,5 +87,5 @@ func (s *Subject) Coverage() string {
 	}
 	slices.Sort(lines)
 	return fmt.Sprintf("compared %d states with the reference, %d of them just restored; the largest had %d values, "+
-		"and up to %d bytes were in strings%s", c.states, c.restored, c.Values, c.Bytes, strings.Join(lines, ""))
+		"and up to %d bytes were in strings%s", c.states, c.restored, c.Values, c.Bytes, strings.Join(lines, "")+c.neverChanged())
 }

@@ -14,6 +14,8 @@ type Coverage struct {
 	Gaps   []Gap
 	// Watched has the fields of Options.Watch that the value has.
 	Watched map[string]*Node
+	// Fields has the hashes of the outer struct fields that are in no list or map, by their paths.
+	Fields map[string]uint64
 }
 
 // A Gap is a part of a value that is not compared.
@@ -62,6 +64,22 @@ func (w *walker) note(kind GapKind, t reflect.Type) {
 		w.Gaps = append(w.Gaps, Gap{strings.Join(w.fields, "."), t, kind})
 	}
 }
+
+// fieldDepthMax bounds the paths in Coverage.Fields, which a tree of pointers would otherwise fill.
+const fieldDepthMax = 3
+
+// noteField records the hash of the current field.
+func (w *walker) noteField(sum uint64) {
+	if w.collections > 0 || len(w.fields) > fieldDepthMax {
+		return
+	}
+	if w.Fields == nil {
+		w.Fields = map[string]uint64{}
+	}
+	w.Fields[strings.Join(w.fields, ".")] = sum
+}
+
+func (w *walker) leaveCollection() { w.collections-- }
 
 // noteSkipped records that v is not compared, unless it is nil. It does not read a struct, which goroutines may use.
 func (w *walker) noteSkipped(v reflect.Value) {

@@ -51,14 +51,15 @@ func Capture(v any, o Options) *Node {
 type walker struct {
 	Options
 	Coverage
-	build   bool // make nodes as well as hashes
-	sorted  bool // visit maps in a fixed order
-	shallow int  // if not zero, 1 + the number of references that may still be followed
-	seen    map[reference]visit
-	fields  []string // the path to the current value
-	cyclic  bool
-	handles map[uint64]*any // the values of cgo handles
-	places  *places         // if not nil, it collects aliases
+	build       bool // make nodes as well as hashes
+	sorted      bool // visit maps in a fixed order
+	shallow     int  // if not zero, 1 + the number of references that may still be followed
+	seen        map[reference]visit
+	fields      []string // the path to the current value
+	cyclic      bool
+	collections int             // the lists, maps and special types around the current value
+	handles     map[uint64]*any // the values of cgo handles
+	places      *places         // if not nil, it collects aliases
 }
 
 // A reference identifies the target of a pointer, map or slice.
@@ -79,6 +80,13 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 	if w.places != nil {
 		w.places.visit(v, w.fields)
 	}
+	switch v.Kind() {
+	case reflect.Array, reflect.Slice, reflect.Map:
+		w.collections++
+		defer w.leaveCollection()
+	default:
+	}
+
 	switch v.Kind() {
 	case reflect.Invalid:
 		return w.word("nil")
@@ -267,6 +275,8 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 		v = own
 	}
 	if info.special != nil {
+		w.collections++
+		defer w.leaveCollection()
 		return info.special(w, v)
 	}
 	sum, parts := uint64(0), []part(nil)
@@ -279,6 +289,7 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 			w.noteSkipped(v.Field(f.index))
 		} else {
 			one, n := w.walk(readable(v.Field(f.index)))
+			w.noteField(one)
 			sum = digest.Word(sum, one)
 			if w.build {
 				parts = append(parts, part{f.name, n})
