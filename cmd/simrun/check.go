@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -95,6 +96,8 @@ type historyLine struct {
 	Observations int          `json:"observations"`
 	Keys         int          `json:"keys"`
 	Reordered    string       `json:"reordered,omitempty"`
+	NamedClients []string     `json:"named_clients,omitempty"`
+	Skipped      []string     `json:"skipped,omitempty"`
 	Key          *string      `json:"key,omitempty"`
 	Detail       string       `json:"detail,omitempty"`
 	Answers      []answerLine `json:"answers,omitempty"`
@@ -177,6 +180,8 @@ func newHistoryLine(name string, file *recorded.File, j *recorded.Judgement) his
 		Observations: evidence.Observations,
 		Keys:         len(file.Parts),
 		Reordered:    file.Reordered,
+		NamedClients: slices.Sorted(maps.Values(file.ClientNames)),
+		Skipped:      file.Skipped,
 		clientNames:  file.ClientNames,
 	}
 
@@ -189,6 +194,7 @@ func newHistoryLine(name string, file *recorded.File, j *recorded.Judgement) his
 		}
 	case linearizability.Unknown:
 		line.Exit = sim.Unknown.ExitCode()
+		line.Detail = j.Ambiguity
 		for _, place := range j.Undecided {
 			line.Undecided = append(line.Undecided, stallLine{Key: place.Part.Key, Line: place.Line()})
 		}
@@ -242,7 +248,7 @@ func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
 		size = fmt.Sprintf("%d operations on one key", l.Operations)
 	}
 	switch {
-	case j.Verdict == linearizability.Ok && l.Observations == 0:
+	case j.Ambiguity != "" || (j.Verdict == linearizability.Ok && l.Observations == 0):
 		return fmt.Sprintf("%s: no verdict; %s\n%s\n", l.File, size, l.Detail)
 	case j.Verdict == linearizability.Ok:
 		return fmt.Sprintf("%s: linearizable; %s\n%d answered, of which %d could have been wrong\n",
@@ -272,10 +278,30 @@ func (l *historyLine) notes(j *recorded.Judgement) (text string) {
 	if l.Reordered != "" {
 		text += fmt.Sprintf("Note: %s.\n", l.Reordered)
 	}
+	if len(l.NamedClients) > 0 {
+		text += fmt.Sprintf("Note: these processes were taken for clients: %s.\n", namesText(l.NamedClients))
+	}
+	if len(l.Skipped) > 0 {
+		text += fmt.Sprintf("Note: these processes use no register, and were skipped: %s.\n", namesText(l.Skipped))
+	}
 	if mayHaveFoundInitialValue(j) {
 		text += "If the key had a value before the history began, give it with --initial.\n"
 	}
 	return text
+}
+
+// namesShown is how many names of processes a terminal lists.
+const namesShown = 10
+
+func namesText(names []string) string {
+	var shown []string
+	for _, name := range names[:min(len(names), namesShown)] {
+		shown = append(shown, keyText(name))
+	}
+	if len(names) > namesShown {
+		shown = append(shown, fmt.Sprintf("and %d more", len(names)-namesShown))
+	}
+	return strings.Join(shown, ", ")
 }
 
 // mayHaveFoundInitialValue reports whether a violation is a single answer, which no acknowledged write precedes.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -32,6 +34,11 @@ type jepsen struct {
 	stamps []stamp
 	// named numbers the clients whose process is not an integer, from -1 downwards.
 	named map[string]int
+	// numbered reports whether the process of any client is an integer.
+	numbered bool
+	// skipped has the first line of each process that has had an operation, and was not taken for a client then.
+	skipped map[string]int
+	err     error // ends both readings
 }
 
 // reading is one interpretation of the events.
@@ -52,20 +59,50 @@ type invocation struct {
 
 func newJepsen() *jepsen {
 	return &jepsen{
-		named:  map[string]int{},
-		plain:  reading{inFlight: map[int]invocation{}},
-		paired: &reading{pairs: true, inFlight: map[int]invocation{}},
+		named:   map[string]int{},
+		skipped: map[string]int{},
+		plain:   reading{inFlight: map[int]invocation{}},
+		paired:  &reading{pairs: true, inFlight: map[int]invocation{}},
 	}
 }
 
-// isClient reports whether an event is a client's. The nemesis and its like have a name, and functions of their own.
-func (j *jepsen) isClient(n *note) bool {
+// admit reports whether an event is a client's, and otherwise records that it is skipped. The nemesis and its like have
+// a name, and functions of their own.
+func (j *jepsen) admit(n *note) bool {
 	_, err := processNumber(n.process)
 	_, known := j.named[n.process]
-	if err == nil || known {
+	switch {
+	case err == nil || known:
+		return true
+	case n.kind == ":info" || strings.Contains(n.process, "nemesis"):
+		return false
+	case n.op() != 0 && !n.deletesSomethingElse():
 		return true
 	}
-	return n.op() != 0 && n.kind != ":info" && !strings.Contains(n.process, "nemesis")
+
+	if j.skipped[n.process] == 0 {
+		j.skipped[strings.Clone(n.process)] = n.line
+	}
+	return false
+}
+
+// deletesSomethingElse reports whether the event is a :delete that names its object in place of a key, as a fault does.
+func (n *note) deletesSomethingElse() bool {
+	return n.op() == linearizability.RegisterDelete && n.key.isNil() && !n.value.isNil() && !n.pair()
+}
+
+// namedClients is the doubt about processes with a name among clients with a number: they may act on something else.
+var namedClients = doubt{
+	lenient: true,
+	change: func(o *operation) {
+		if o.client < 0 && o.outcome == linearizability.OutcomeKnown {
+			o.outcome = linearizability.OutcomeUnknown
+		}
+	},
+	text: func(linearizability.Verdict) string {
+		return "The history has a violation only if the processes with a name are clients. " +
+			"Give them numbers if they are, and otherwise remove their events."
+	},
 }
 
 // processNumber parses an integer, which some encoders write as a float.
@@ -87,12 +124,23 @@ func (j *jepsen) clientOf(process string) int {
 
 // add takes the next event. It returns false if the result is an error, whatever follows.
 func (j *jepsen) add(n note) bool {
-	if !j.isClient(&n) {
+	// An answer may leave out what has made its invocation suspect, so only an invocation turns a process into a client.
+	skippedAt := j.skipped[n.process]
+	if !j.admit(&n) || (skippedAt != 0 && n.kind != ":invoke") {
 		return true
 	}
+	if skippedAt != 0 {
+		j.err = atLine(skippedAt, fmt.Errorf("this operation is not supported, and line %d shows that its process %s is a client",
+			n.line, printable(n.process)))
+		return false
+	}
+
 	process := j.clientOf(n.process)
+	j.numbered = j.numbered || process >= 0
 	now := uint64(len(j.stamps))
-	j.stamps = append(j.stamps, stamp{line: n.line, process: process, index: numberOf(n.index), time: numberOf(n.time)})
+	j.stamps = append(j.stamps, stamp{
+		line: n.line, process: process, index: numberOf(n.index), time: numberOf(n.time), invokes: n.kind == ":invoke",
+	})
 
 	j.plain.add(&n, process, now)
 	if n.kind == ":invoke" && !n.pair() {
@@ -110,15 +158,22 @@ func (j *jepsen) add(n note) bool {
 
 func (j *jepsen) result() (*operations, error) {
 	r := cmp.Or(j.paired, &j.plain)
-	if r.err != nil {
-		return nil, r.err
+	err := cmp.Or(j.err, r.err)
+	if err != nil {
+		return nil, err
 	}
 
 	r.ops.clientNames = map[int]string{}
 	for name, number := range j.named {
 		r.ops.clientNames[number] = name
 	}
-	return &r.ops, r.ops.reorder(j.stamps)
+	r.ops.skipped = slices.Sorted(maps.Keys(j.skipped))
+
+	err = r.ops.reorder(j.stamps)
+	if j.numbered && len(j.named) > 0 {
+		r.ops.doubts = append(r.ops.doubts, namedClients)
+	}
+	return &r.ops, err
 }
 
 func (r *reading) add(n *note, process int, now uint64) {

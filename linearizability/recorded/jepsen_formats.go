@@ -255,7 +255,7 @@ func readLog(in io.Reader) (*operations, error) {
 		}
 
 		n := note{line: number, process: m[1], kind: m[2], f: m[3]}
-		if !j.isClient(&n) {
+		if !j.admit(&n) {
 			continue
 		}
 		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text

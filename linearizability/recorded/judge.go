@@ -18,6 +18,9 @@ type Judgement struct {
 	Contradiction linearizability.Contradiction
 	// Undecided lists the parts without a verdict if Verdict is Unknown.
 	Undecided []Place
+	// Ambiguity is set instead of Undecided if the file can be understood in two ways with different verdicts. It says
+	// which, and what to do.
+	Ambiguity string
 }
 
 // Place is an operation that the search in a part has reached.
@@ -45,6 +48,15 @@ func Judge(parts []Part, stepsMax uint64) (j Judgement, err error) {
 // JudgeWithProgress is Judge, but passes the place that the search has reached to progress, unless that is nil. The
 // calls may be frequent. They do not overlap, but may come from another goroutine.
 func JudgeWithProgress(parts []Part, stepsMax uint64, progress func(Place)) (Judgement, error) {
+	judge := func(parts []Part) (Judgement, error) { return judgeParts(parts, stepsMax, progress) }
+	first, err := judge(parts)
+	if err != nil || first.Verdict == linearizability.Unknown {
+		return first, err
+	}
+	return confirm(first, parts, judge)
+}
+
+func judgeParts(parts []Part, stepsMax uint64, progress func(Place)) (Judgement, error) {
 	left := make([]attempt, len(parts))
 	for i := range parts {
 		left[i] = attempt{part: &parts[i], steps: min(firstSteps+uint64(parts[i].History.Len()), stepsMax)}

@@ -16,6 +16,8 @@ type operations struct {
 
 	reordered   string         // see File
 	clientNames map[int]string // likewise
+	skipped     []string       // likewise
+	doubts      []doubt
 }
 
 type keyOperations struct {
@@ -79,9 +81,13 @@ func (s *operations) parts(initial *string) []Part {
 	}
 	slices.SortFunc(s.keys, func(a, b *keyOperations) int { return compareCalls(a.ops[0], b.ops[0]) })
 
+	doubts := withCombinations(s.doubts)
 	parts := make([]Part, len(s.keys))
 	for i, k := range s.keys {
 		parts[i] = k.part(initial)
+		for d := range doubts {
+			parts[i].variants = append(parts[i].variants, k.variant(&doubts[d], initial))
+		}
 		k.ops = nil
 	}
 	return parts

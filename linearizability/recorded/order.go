@@ -7,15 +7,19 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
 // Jepsen writes its events in the order in which they happened. A file that was joined from several, or sorted, has
-// another order, and only the fields :index and :time tell the true one.
+// another order, and only the fields :index and :time tell the true one. An :index is exact. A :time may go back in a file
+// that is in order too, by an amount and in a unit that the file does not tell, so it only raises a doubt.
 
 // A stamp is what an event says about its place in the history. A field that it lacks is NaN.
 type stamp struct {
 	line, process int
 	index, time   float64
+	invokes       bool
 }
 
 // A field is :index or :time.
@@ -49,27 +53,6 @@ func numberOf(v value) float64 {
 	return math.NaN()
 }
 
-// A thread reads the clock a moment before it appends its event, so :time has small inversions even in a file that is in
-// order. Those of Knossos's files reach about a millisecond. An inversion is small if it is within both of these bounds.
-const (
-	jitterNanosMax = 10e6
-	// jitterShareMax is a share of the history's duration. It covers files whose times have another unit.
-	jitterShareMax = 1e-3
-)
-
-// jitterOf returns the largest inversion of :time that is small.
-func jitterOf(stamps []stamp) float64 {
-	first := math.Inf(1)
-	last := math.Inf(-1)
-	for _, s := range stamps {
-		if !math.IsNaN(s.time) {
-			first = min(first, s.time)
-			last = max(last, s.time)
-		}
-	}
-	return min(jitterNanosMax, max(0, last-first)*jitterShareMax)
-}
-
 // An inversion is a pair of events of which the later one has the lower value of a field.
 type inversion struct {
 	field          field
@@ -81,8 +64,8 @@ func (v *inversion) Error() string {
 	return fmt.Sprintf("line %d: its %s is before that of line %d", v.later.line, v.field.name, v.earlier.line)
 }
 
-// inversion returns the first inversion of f that exceeds a tolerance, or nil.
-func (f field) inversion(stamps []stamp, tolerance float64) *inversion {
+// inversion returns the first inversion of f, or nil.
+func (f field) inversion(stamps []stamp) *inversion {
 	var highest *stamp
 	for i := range stamps {
 		s := &stamps[i]
@@ -90,26 +73,46 @@ func (f field) inversion(stamps []stamp, tolerance float64) *inversion {
 		case math.IsNaN(f.of(s)):
 		case highest == nil || f.of(s) > f.of(highest):
 			highest = s
-		case f.of(s) < f.of(highest)-tolerance:
+		case f.of(s) < f.of(highest):
 			return &inversion{field: f, earlier: highest, later: s}
 		}
 	}
 	return nil
 }
 
-// missing returns the first event without f, or nil.
-func (f field) missing(stamps []stamp) *stamp {
-	i := slices.IndexFunc(stamps, func(s stamp) bool { return math.IsNaN(f.of(&s)) })
-	if i < 0 {
-		return nil
+// count returns the number of events that have f.
+func (f field) count(stamps []stamp) (n int) {
+	for i := range stamps {
+		if !math.IsNaN(f.of(&stamps[i])) {
+			n++
+		}
 	}
-	return &stamps[i]
+	return n
+}
+
+// copied reports whether all answers repeat f from their invocations. It then belongs to operations, and not to events.
+func (f field) copied(stamps []stamp) bool {
+	answered := false
+	invoked := map[int]float64{} // by process
+	for i := range stamps {
+		s := &stamps[i]
+		switch {
+		case s.invokes:
+			invoked[s.process] = f.of(s)
+		case math.IsNaN(f.of(s)):
+		case f.of(s) != invoked[s.process]:
+			return false
+		default:
+			answered = true
+		}
+	}
+	return answered
 }
 
 // sortedByIndex returns the events in the order of :index, or nil unless each has an index of its own. Files that were
 // joined may each have counted from zero.
 func sortedByIndex(stamps []stamp) []stamp {
-	if indexField.missing(stamps) != nil {
+	if indexField.count(stamps) < len(stamps) {
 		return nil
 	}
 	sorted := slices.Clone(stamps)
@@ -121,58 +124,67 @@ func sortedByIndex(stamps []stamp) []stamp {
 	return sorted
 }
 
-// trueOrder returns the field that orders the events, and the inversion that rules out the order of the lines. That is
-// nil if the lines are in order.
-func trueOrder(stamps []stamp, jitter float64) (field, *inversion, error) {
-	found := cmp.Or(indexField.inversion(stamps, 0), timeField.inversion(stamps, jitter))
-	if found == nil {
-		return field{}, nil, nil
+// recordedOrder returns the inversion that speaks against the order of the lines, or nil. sure means that the order of
+// its field is the true one.
+func recordedOrder(stamps []stamp) (found *inversion, sure bool, err error) {
+	timed := timeField.count(stamps) > 0 && !timeField.copied(stamps)
+	var byTime, byIndex *inversion
+	if timed {
+		byTime = timeField.inversion(stamps)
+	}
+	if indexField.count(stamps) < len(stamps) || indexField.copied(stamps) {
+		return byTime, false, nil
 	}
 
+	byIndex = indexField.inversion(stamps)
 	sorted := sortedByIndex(stamps)
-	if sorted != nil {
-		conflict := timeField.inversion(sorted, jitter)
-		if conflict != nil {
-			return field{}, nil, fmt.Errorf("%w, but its :index is higher; remove the field that is wrong", conflict)
-		}
-		return indexField, found, nil
+	switch {
+	case sorted != nil:
+		timeConfirmsLines := timed && byTime == nil && timeField.inversion(sorted) != nil
+		return byIndex, !timeConfirmsLines, nil
+	case byIndex != nil && !timed:
+		return nil, false, fmt.Errorf("%w, and there is no :time to sort by; "+
+			"give every event a :time from one clock, or an :index of its own", byIndex)
 	}
+	return byTime, false, nil
+}
 
-	untimed := timeField.missing(stamps)
-	if untimed != nil {
-		return field{}, nil, fmt.Errorf("%w, and line %d has no :time to sort by; "+
-			"give every event a :time from one clock, or an :index of its own", found, untimed.line)
+// places returns a value of f for each event. Answers were matched with invocations by their lines, so the values of a
+// process never go back; if f is sure, that is an error. An event without f makes its operation as long as possible.
+func (f field) places(stamps []stamp, sure bool) ([]float64, error) {
+	values := make([]float64, len(stamps))
+	latest := map[int]*stamp{} // by process, the event with the highest value
+	for i := range stamps {
+		s := &stamps[i]
+		previous := latest[s.process]
+		switch {
+		case math.IsNaN(f.of(s)) && !s.invokes:
+			values[i] = math.Inf(1)
+		case math.IsNaN(f.of(s)) && previous == nil:
+			values[i] = math.Inf(-1)
+		case previous == nil || f.of(s) >= f.of(previous):
+			values[i] = f.of(s)
+			latest[s.process] = s
+		case sure:
+			return nil, fmt.Errorf("%w, which is an event of the same process; sort the file, and give each client its own process",
+				&inversion{field: f, earlier: previous, later: s})
+		default:
+			values[i] = f.of(previous)
+		}
 	}
-	return timeField, found, nil
+	return values, nil
 }
 
 // reorder gives the operations the order that their events have recorded, if the lines contradict it. Until then, the
-// times of the operations are positions in stamps.
+// times of the operations are positions in stamps. Unless that order is sure, the order of the lines remains as a doubt.
 func (s *operations) reorder(stamps []stamp) error {
-	jitter := jitterOf(stamps)
-	by, found, err := trueOrder(stamps, jitter)
+	found, sure, err := recordedOrder(stamps)
 	if err != nil || found == nil {
 		return err
 	}
-	if by.name == indexField.name {
-		jitter = 0
-	}
-
-	// Answers were matched with invocations by their lines, so the lines of each process must be in order.
-	values := make([]float64, len(stamps))
-	latest := map[int]int{} // by process
-	for i := range stamps {
-		values[i] = by.of(&stamps[i])
-		previous, known := latest[stamps[i].process]
-		latest[stamps[i].process] = i
-		if !known {
-			continue
-		}
-		if values[i] < values[previous]-jitter {
-			return fmt.Errorf("%w, which is an event of the same process; sort the file, and give each client its own process",
-				&inversion{field: by, earlier: &stamps[previous], later: &stamps[i]})
-		}
-		values[i] = max(values[i], values[previous])
+	values, err := found.field.places(stamps, sure)
+	if err != nil {
+		return err
 	}
 
 	sorted := slices.Clone(values)
@@ -181,12 +193,34 @@ func (s *operations) reorder(stamps []stamp) error {
 		first, _ := slices.BinarySearch(sorted, values[event])
 		return uint64(first)
 	}
+	positions := make([][2]uint64, s.count) // by operation
 	for _, k := range s.keys {
 		for _, o := range k.ops {
+			positions[o.number] = [2]uint64{o.call, o.end}
 			o.call = rank(o.call)
 			o.end = rank(o.end)
 		}
 	}
-	s.reordered = fmt.Sprintf("%v, so the events were put in the order of %s", found, by.name)
+
+	name := found.field.name
+	if sure {
+		s.reordered = fmt.Sprintf("%v, so the events were put in the order of %s", found, name)
+		return nil
+	}
+	s.reordered = fmt.Sprintf("%v, so the events were checked in the order of %s and in that of the lines", found, name)
+	s.doubts = append(s.doubts, doubt{
+		text: func(first linearizability.Verdict) string {
+			legal, illegal := name, "the lines"
+			if first == linearizability.Illegal {
+				legal, illegal = illegal, legal
+			}
+			return fmt.Sprintf("The history is linearizable in the order of %s, but not in that of %s. "+
+				"Number the events with :index in their true order.", legal, illegal)
+		},
+		change: func(o *operation) {
+			o.call = positions[o.number][0]
+			o.end = positions[o.number][1]
+		},
+	})
 	return nil
 }

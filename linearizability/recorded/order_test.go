@@ -95,7 +95,9 @@ func TestJoinedFilesKeepTheirVerdicts(t *testing.T) {
 			}
 			want := verdictWithInitial(t, write(events), "1")
 			verdicts[want]++
-			if got := verdictWithInitial(t, write(joined), "1"); got != want {
+			got := verdictWithInitial(t, write(joined), "1")
+			indexed := strings.Contains(format[1], "index %[1]d") || strings.Contains(format[1], `"index"`)
+			if got != want && (indexed || got != linearizability.Unknown) {
 				t.Fatalf("seed %d: got %v, want %v:\n%s", seed, got, want, write(joined))
 			}
 		}
@@ -116,16 +118,21 @@ func TestStampsThatContradictTheLines(t *testing.T) {
 		stamps [4]string
 		want   string
 	}{
-		{"a small inversion", [...]string{":time 0", ":time 5000100000", ":time 5000000000", ":time 9000000000"}, violation},
-		{"a large one", [...]string{":time 0", ":time 6000000000", ":time 5000000000", ":time 9000000000"}, "ok"},
+		{"a small inversion", [...]string{":time 0", ":time 5000100000", ":time 5000000000", ":time 9000000000"}, "unknown"},
+		{"a large one", [...]string{":time 0", ":time 6", ":time 5", ":time 9"}, "unknown"},
+		{"one that does not matter", [...]string{":time 2", ":time 1", ":time 5", ":time 9"}, violation},
+		{"copied times", [...]string{":time 2", ":time 2", ":time 1", ":time 1"}, violation},
+		{"indexes of operations", [...]string{":index 1", ":index 1", ":index 0", ":index 0"}, violation},
+		{"indexes of a log", [...]string{"", ":index 7", "", ":index 6"}, violation},
+		{"the time confirms the lines", [...]string{":index 2 :time 1", ":index 3 :time 2", ":index 0 :time 3", ":index 1 :time 4"},
+			"unknown"},
 		{"a coarse clock", [...]string{":time 1", ":time 1", ":time 1", ":time 1"}, violation},
 		{"fields that were not set", [...]string{":index 0 :time 5", ":index -1 :time -1", ":time nil", ":time :later"}, violation},
-		{"only some times", [...]string{":time 9", "", ":time 1", ""},
-			"line 3: its :time is before that of line 1, and line 2 has no :time"},
+		{"only some times", [...]string{":time 9", "", ":time 1", ""}, "unknown"},
 		{"indexes that start again", [...]string{":index 0", ":index 1", ":index 0", ":index 1"},
-			"line 3: its :index is before that of line 2, and line 1 has no :time"},
-		{"the time contradicts the index", [...]string{":index 0 :time 5", ":index 1 :time 6", ":index 2 :time 1", ":index 3 :time 2"},
-			"line 3: its :time is before that of line 2, but its :index is higher"},
+			"line 3: its :index is before that of line 2, and there is no :time"},
+		{"the index confirms the lines", [...]string{":index 0 :time 5", ":index 1 :time 6", ":index 2 :time 1", ":index 3 :time 2"},
+			violation},
 		{"an answer precedes its invocation", [...]string{":index 1", ":index 0", ":index 2", ":index 3"},
 			"line 2: its :index is before that of line 1, which is an event of the same process"},
 	} {
@@ -140,10 +147,33 @@ func TestEveryClientCounts(t *testing.T) {
 	const staleRead = `{:process 0 :type :invoke :f :write :value 1} {:process 0 :type :ok}
 		{:process %[1]s :type :invoke :f :read} {:process %[1]s :type :ok}`
 	for process, want := range map[string]string{
-		"1.0": "illegal", `"1"`: "illegal", `"reader"`: "illegal", ":reader": "illegal", "[1 2]": "illegal", ":nemesis": "ok",
+		"1.0": "illegal", `"1"`: "illegal", `"reader"`: "unknown", ":reader": "unknown", "[1 2]": "unknown", ":nemesis": "ok",
 	} {
 		if got := judge(t, fmt.Sprintf(staleRead, process)); !strings.HasPrefix(got, want) {
 			t.Errorf("with the process %s: %s, want %s", process, got, want)
+		}
+	}
+}
+
+func TestProcessesWithNames(t *testing.T) {
+	operation := func(process, f, value string) string {
+		return fmt.Sprintf("{:process %[1]s :type :invoke :f %[2]s :value %[3]s}\n{:process %[1]s :type :ok :f %[2]s :value %[3]s}\n",
+			process, f, value)
+	}
+	write := operation("0", ":write", "1")
+	read := operation("0", ":read", "1")
+	for _, c := range []struct{ name, text, want string }{
+		{"a fault deletes a pod", write + operation(":chaos", ":delete", `"pod-1"`) + read, "ok"},
+		{"a fault may write a file", write + operation(":chaos", ":write", `"junk"`) + read, "unknown"},
+		{"a client writes", operation(":a", ":write", "1") + read, "ok"},
+		{"the violation is another's", write + operation(":a", ":read", "1") + operation("0", ":read", "2"), "illegal"},
+		{"all clients have names", operation(":a", ":write", "1") + operation(":b", ":read", "nil"), "illegal"},
+		{"a client begins with a transaction", write + operation(":b", ":txn", "[[:r :x 7]]") + operation(":b", ":read", "1"),
+			"line 3: this operation is not supported, and line 5 shows that its process :b is a client"},
+	} {
+		got := judge(t, c.text)
+		if !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: %s\nwant %s", c.name, got, c.want)
 		}
 	}
 }

@@ -30,6 +30,8 @@ type Part struct {
 	Placed bool
 	// Initial reports that the first operation is not in the file, but writes Options.Initial. Its Lines are zero.
 	Initial bool
+
+	variants []variant // which Judge checks too
 }
 
 // Options says what a file cannot.
@@ -43,10 +45,13 @@ type Options struct {
 type File struct {
 	Parts []Part
 	// Reordered is empty if Jepsen's events are in the order of their lines. Otherwise it names the first line that their
-	// :index or :time contradicts, and the field whose order the parts have.
+	// :index or :time contradicts, and the field whose order the parts have. If that order is not sure, Judge checks
+	// the order of the lines too.
 	Reordered string
 	// ClientNames has the processes of Jepsen that are not integers, by the negative numbers that their operations have.
 	ClientNames map[int]string
+	// Skipped lists the processes, other than the nemesis, whose operations were left out because they are no clients.
+	Skipped []string
 }
 
 // bufferBytes is how much of a file is read at a time. The first bufferBytes decide its format.
@@ -85,7 +90,7 @@ func ReadWith(in io.Reader, o Options) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
-	return File{Parts: ops.parts(o.Initial), Reordered: ops.reordered, ClientNames: ops.clientNames}, nil
+	return File{Parts: ops.parts(o.Initial), Reordered: ops.reordered, ClientNames: ops.clientNames, Skipped: ops.skipped}, nil
 }
 
 // preamble matches comments at the start of a file, if JSON follows them, or if they are not those of EDN.
