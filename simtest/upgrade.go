@@ -40,13 +40,13 @@ type UpgradeSpec struct {
 // upgradeCounts says how much the seeds of a test have compared.
 type upgradeCounts struct {
 	replies, digests atomic.Int64
-	handedOver       atomic.Int64   // snapshots of the old build that the new one has restored
+	transferred      atomic.Int64   // snapshots of the old build that the new one has restored
 	changed          [2]atomic.Bool // by build: a command of a client has changed its digest
 }
 
 func (c *upgradeCounts) evidence() evidence {
 	e := evidence{verified: fmt.Sprintf("compared %d replies between the builds, and %d digests with a reference; "+
-		"the new build restored %d snapshots of the old one", c.replies.Load(), c.digests.Load(), c.handedOver.Load())}
+		"the new build restored %d snapshots of the old one", c.replies.Load(), c.digests.Load(), c.transferred.Load())}
 	if !c.changed[oldBuild].Load() {
 		e.verified += "\nnot compared: the states of the old build, because no command has changed its Digest"
 	}

@@ -204,19 +204,19 @@ func (w *upgradeWorkload) record(e core.Entry) {
 		}
 	}
 
-	// Replicas exchange snapshots only by chance. So each seed also hands over states of growing size, and the last one.
+	// Replicas exchange snapshots only by chance. So each seed also transfers states of growing size, and the last one.
 	if before.version <= w.oldVersion && r.version > w.oldVersion {
-		w.handOver()
+		w.transferState()
 	}
 	w.log = append(w.log, r)
 	if r.version <= w.oldVersion && e.Kind == core.EntryCommand && bits.OnesCount(uint(len(w.past))) == 1 {
-		w.handOver()
+		w.transferState()
 	}
 }
 
-// handOver restores a snapshot of the old reference, which must be at the end of the log, into a new state machine of the
+// transferState restores a snapshot of the old reference, which must be at the end of the log, into a new state machine of the
 // new build. It compares that as it would a replica.
-func (w *upgradeWorkload) handOver() {
+func (w *upgradeWorkload) transferState() {
 	index := len(w.log) - 1
 	if w.failure != nil || index == 0 {
 		return
@@ -419,7 +419,7 @@ func (p *upgradeProxy) restore(s *upgradeSnapshot) {
 	}
 
 	if s.build == oldBuild && p.build == newBuild {
-		w.counts.handedOver.Add(1)
+		w.counts.transferred.Add(1)
 	}
 	p.checkState()
 }
