@@ -124,15 +124,31 @@ func received(c, other <-chan time.Time) bool {
 	return false
 }
 
-// pollsWhileWorking looks for a cancellation before each piece of its work, which must not take long for that.
+// pollsWhileWorking looks for a cancellation before each piece of its work, which must take no longer for that than on
+// a real machine. To pass the pieces through a channel takes no time.
 func pollsWhileWorking(w *progsim.World) error {
 	withoutFaults(w)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+
 	began := time.Now()
-	for range 200_000 {
-		received(nil, nil)
+	for range 2_000_000 {
+		_ = ctx.Err()
 	}
-	if took := time.Since(began); took > 10*time.Millisecond {
+	if took := time.Since(began); took > 250*time.Millisecond {
 		w.Failf("Polling", "the work takes %v", took)
+	}
+
+	began = time.Now()
+	pieces := make(chan time.Time, 1)
+	for range 30_000 {
+		pieces <- began
+		received(pieces, nil)
+		pieces <- began
+		received(pieces, pieces)
+	}
+	if took := time.Since(began); took > time.Millisecond {
+		w.Failf("Polling", "the channel takes %v", took)
 	}
 	return nil
 }

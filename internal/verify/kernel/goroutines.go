@@ -34,10 +34,9 @@ type goroutine struct {
 	// locks counts its locks, and countedAt is the time at which that count was last a multiple of busyLocks.
 	locks     int
 	countedAt time.Time
-	// polls counts its polls since the time polledAt, and pollSleep is the pause that it has last got for them.
-	polls     int
-	polledAt  time.Time
-	pollSleep time.Duration
+	// polls counts its polls since the time polledAt.
+	polls    int
+	polledAt time.Time
 	// channelAt is the time of its latest channel operation, if processes are isolated.
 	channelAt time.Time
 	// raw is the connection whose RawConn has called it back.
@@ -106,19 +105,15 @@ func (g *goroutine) countLock() {
 	}
 }
 
-// A poll is a call with which a loop can wait without blocking: a reading of the clock, a channel operation, a sleep, a
-// TryLock or a context's Err. A goroutine that polls busyPolls times within busySpan sleeps for longer and longer, since
-// the time that it waits for would otherwise never come.
+// A poll is a call with which a loop can wait without blocking: a reading of the clock or of a timer, a channel operation
+// that moves no value, a sleep, a TryLock or a context's Err. Polls take time, since the time that such a loop waits for
+// would otherwise never come.
 const (
+	// pollTime is about what a poll takes on a real machine. It does not grow, because a loop that polls once for each
+	// piece of real work looks the same as one that waits.
+	pollTime = 100 * time.Nanosecond
+	// A goroutine pays for busyPolls polls at once, and only if less time than that has passed anyway.
 	busyPolls = 10_000
-	// busySpan also covers a loop whose sleeps are far shorter than an operating system's.
-	busySpan = 20 * time.Millisecond
-
-	pollSleepMin = 10 * time.Microsecond
-	pollSleepMax = 100 * time.Millisecond
-	// Each sleep is longer by one part in pollSleepGrowth. A loop that polls once for each piece of real work looks the
-	// same, and at this rate a million pieces cost it about a second.
-	pollSleepGrowth = 16
 )
 
 // polling precedes a poll by a goroutine of a process.
@@ -139,12 +134,7 @@ func polling() {
 
 //go:norace
 func (g *goroutine) sleepIfBusy() {
-	if time.Since(g.polledAt) < busySpan {
-		g.pollSleep = min(g.pollSleep+g.pollSleep/pollSleepGrowth+pollSleepMin, pollSleepMax)
-		time.Sleep(g.pollSleep)
-	} else {
-		g.pollSleep = 0
-	}
+	sleep(busyPolls*pollTime - time.Since(g.polledAt))
 	g.polledAt = time.Now()
 }
 
@@ -168,7 +158,6 @@ func usingChannel() {
 	if runtime.SimPinned() {
 		return
 	}
-	polling()
 	g := self()
 	g.maybePause()
 	if options.Isolate {

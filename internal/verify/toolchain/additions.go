@@ -139,6 +139,20 @@ func SimPoll() {
 	}
 }
 
+// simPollSend counts a send as a poll if it will give up at once.
+func simPollSend(c *hchan, block bool) {
+	if !block && (c == nil || full(c)) {
+		Sim.Poll()
+	}
+}
+
+// simPollReceive counts a receive as a poll if it reads a timer, or will return at once without a value.
+func simPollReceive(c *hchan, block bool) {
+	if c == nil || c.timer != nil || (empty(c) && (!block || c.closed != 0)) {
+		Sim.Poll()
+	}
+}
+
 // SimPark blocks until Ready is called.
 func SimPark() {
 	gp := getg()

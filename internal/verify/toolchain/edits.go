@@ -53,8 +53,8 @@ var edits = []edit{
 	// These are the places at which a goroutine can yield, pause, or stop with its process.
 	{file: "runtime/proc.go", text: "mcall(park_m)", insert: "if reason.isIdleInSynctest() && simInProcess() { Sim.Woken() }"},
 	{file: "runtime/proc.go", text: "func Gosched() {", insert: "if simulated() { Sim.Gosched(); return }"},
-	{file: "runtime/chan.go", text: "block bool, callerpc uintptr) bool {", insert: "if simInProcess() { Sim.Channel(); simUse(c, true) }"},
-	{file: "runtime/chan.go", text: "block bool) (selected, received bool) {", insert: "if simInProcess() { Sim.Channel(); simUse(c, false) }"},
+	{file: "runtime/chan.go", text: "block bool, callerpc uintptr) bool {", insert: "if simInProcess() { simPollSend(c, block); Sim.Channel(); simUse(c, true) }"},
+	{file: "runtime/chan.go", text: "block bool) (selected, received bool) {", insert: "if simInProcess() { simPollReceive(c, block); Sim.Channel(); simUse(c, false) }"},
 	{file: "runtime/chan.go", text: "func closechan(c *hchan) {", insert: "if simInProcess() { Sim.Channel() }"},
 	{file: "runtime/select.go", text: "block bool) (int, bool) {", insert: "if simInProcess() { Sim.Channel() }"},
 	{file: "sync/mutex.go", text: "m.mu.Lock()", replace: "m.simLock()"},
@@ -68,6 +68,8 @@ var edits = []edit{
 		replace: "rw.w.simWaiting(); runtime_SemacquireRWMutex(&rw.writerSem, false, 0); (*Mutex)(nil).simLocked()"},
 
 	// A loop may poll with these calls, as with a channel or the clock, and simulated time must advance meanwhile.
+	{file: "runtime/select.go", text: "return casi, recvOK",
+		replace: "if casi < 0 || (casi >= nsends && (!recvOK || scases[casi].c.timer != nil)) { SimPoll() }; return casi, recvOK"},
 	{file: "runtime/time.go", text: "func timeSleep(ns int64) {", insert: "SimPoll()"},
 	{file: "sync/mutex.go", text: "func (m *Mutex) TryLock() bool {", insert: "simPoll()"},
 	{file: "sync/rwmutex.go", text: "func (rw *RWMutex) TryRLock() bool {", insert: "simPoll()"},
