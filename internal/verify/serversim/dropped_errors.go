@@ -3,10 +3,50 @@ package serversim
 import (
 	"bufio"
 	"io"
+	"slices"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 )
 
 // In a plan with DropsErrors, the state machines handle their snapshots as carelessly as Go code often does. The errors
 // that they drop are the library's own, so it must notice them without their help.
+
+// streamFaults holds the disk faults in effect that also aim at the streams of snapshots. Few of a disk's operations happen
+// within WriteTo or Restore, so an error would seldom reach a state machine by chance.
+type streamFaults struct {
+	mu     sync.Mutex
+	active []*hardware.Failure
+}
+
+// aimAtStreams makes half of the snapshots that are written, or restored if f.Reads is set, meet one error like those of f,
+// until end is called.
+func (w *World) aimAtStreams(f hardware.Failure) (end func()) {
+	aimed := &hardware.Failure{Disk: f.Disk, Err: f.Err, Reads: f.Reads, Volume: hardware.IsSnapshot, Extent: hardware.Once, Odds: 1}
+	s := &w.streamFaults
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.active = append(s.active, aimed)
+
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.active = slices.DeleteFunc(s.active, func(other *hardware.Failure) bool { return other == aimed })
+	}
+}
+
+// strikeStream may begin a fault for a stream that is being written or read. The fault lasts until end is called.
+func (w *World) strikeStream(reads bool) (end func()) {
+	s := &w.streamFaults
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	i := slices.IndexFunc(s.active, func(f *hardware.Failure) bool { return f.Reads == reads })
+	if i < 0 || w.IntN(2) == 0 {
+		return func() {}
+	}
+	return w.injector.Begin(*s.active[i])
+}
 
 // CarelessSnapshot returns a snapshot like s. In a plan with DropsErrors, it ignores the errors of its destination, and
 // returns a wrong count.
@@ -14,10 +54,11 @@ func (w *World) CarelessSnapshot(s io.WriterTo) io.WriterTo {
 	if !w.Plan.DropsErrors {
 		return s
 	}
-	return &carelessSnapshot{snapshot: s, buffered: w.IntN(2) == 0, count: int64(w.IntN(2) * w.IntN(1<<20))}
+	return &carelessSnapshot{world: w, snapshot: s, buffered: w.IntN(2) == 0, count: int64(w.IntN(2) * w.IntN(1<<20))}
 }
 
 type carelessSnapshot struct {
+	world    *World
 	snapshot io.WriterTo
 	// buffered loses everything after the first error, as a bufio.Writer with a deferred Flush does. Otherwise the
 	// writes go on, as unchecked prints do.
@@ -27,6 +68,7 @@ type carelessSnapshot struct {
 
 // WriteTo implements io.WriterTo. It returns only the snapshot's own errors.
 func (s *carelessSnapshot) WriteTo(w io.Writer) (int64, error) {
+	defer s.world.strikeStream(false)()
 	if s.buffered {
 		buffer := bufio.NewWriter(w)
 		defer buffer.Flush()
@@ -59,6 +101,7 @@ func (w *World) CarelessRestore(r io.Reader, restore func(io.Reader) error) erro
 		return restore(r)
 	}
 
+	defer w.strikeStream(true)()
 	unchecked := &uncheckedReader{from: r}
 	err := restore(unchecked)
 	if unchecked.failed {

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
@@ -48,6 +49,9 @@ func (s *Step) diskError() {
 		f.Odds = 20
 	}
 	defer s.world.injector.Begin(f)()
+	if s.Is("snapshots") || s.Is("any-file") {
+		defer s.world.aimAtStreams(f)()
+	}
 
 	if s.Is("state") || s.Is("snapshots") { // these volumes are idle between snapshots
 		s.startSnapshot()
@@ -58,7 +62,14 @@ func (s *Step) diskError() {
 
 func (s *Step) flakyDisks() {
 	odds := 4 << s.world.IntN(3)
-	s.last(s.world.injector.Begin(hardware.Failure{Err: s.errno(), Extent: hardware.OtherSites, Odds: odds, Rare: true}))
+	f := hardware.Failure{Err: s.errno(), Extent: hardware.OtherSites, Odds: odds, Rare: true}
+	defer s.world.injector.Begin(f)()
+	defer s.world.aimAtStreams(f)()
+
+	if s.world.Plan.DropsErrors {
+		s.startSnapshot()
+	}
+	s.last()
 }
 
 // flakyStart restarts a machine on a disk that fails. Each start gets further than the one before, because the sites that it
@@ -137,9 +148,11 @@ func (s *Step) readError() {
 	}
 	defer w.disturb(n.Slot)()
 
-	end := w.injector.Begin(hardware.Failure{
-		Disk: n.CurrentDisk(), Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 5, Reads: true,
-	})
+	f := hardware.Failure{Disk: n.CurrentDisk(), Err: syscall.EIO, Extent: hardware.OtherSites, Odds: 5, Reads: true}
+	if w.Plan.DropsErrors { // the start must get as far as the restore
+		f.Odds *= 4
+	}
+	end := engine.Undo{w.injector.Begin(f), w.aimAtStreams(f)}
 	if r := s.replica(); r != nil {
 		ctx, cancel := context.WithTimeout(w.Context(), AttemptTimeout)
 		_, _ = r.BackUp(ctx) // it checks a backup that succeeds
@@ -147,7 +160,7 @@ func (s *Step) readError() {
 	}
 	n.Down(Ending(w.IntN(3)))()
 	Sleep(w.Context(), 2*RestartDelay+s.For/4)
-	end()
+	end.Run()
 
 	n.Down(Kill)() // the process may be about to halt
 	w.Await(fmt.Sprint("the return of ", n), n.isDurable)

@@ -28,15 +28,16 @@ type World struct {
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
-	damage      damage.Record
-	fields      fieldSet
-	deployment  Deployment
-	workload    Workload // nil if the plan has Groups
-	admin       Administrator
-	credentials *credentials // nil unless the run is secure
-	injector    *hardware.Injector
-	root        string          // of the data directories
-	serving     context.Context // is done when the clients must stop
+	damage       damage.Record
+	fields       fieldSet
+	deployment   Deployment
+	workload     Workload // nil if the plan has Groups
+	admin        Administrator
+	credentials  *credentials // nil unless the run is secure
+	injector     *hardware.Injector
+	streamFaults streamFaults
+	root         string          // of the data directories
+	serving      context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	ending              atomic.Bool
