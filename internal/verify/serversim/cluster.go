@@ -166,7 +166,7 @@ func (w *World) newDiskWith(injector *hardware.Injector) *hardware.Disk {
 		volumes = append(volumes, hardware.Volume{Path: strings.TrimSuffix(w.Plan.Options.Volume, "/"), LogBytes: logBytes})
 	}
 	if w.Plan.Options.OwnStorage { // far too small for the log, which is elsewhere
-		volumes = append(volumes, hardware.Volume{Path: "/log", LogBytes: 2 * segmentBytes})
+		volumes = append(volumes, hardware.Volume{Path: "/log", LogBytes: segmentBytes, Fixed: true})
 	}
 	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes, Volumes: volumes,
 		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact, Injector: injector, Damage: w.damage.NewDisk()})

@@ -17,6 +17,8 @@ import (
 type Volume struct {
 	Path     string
 	LogBytes int64
+	// Fixed limits the volume to LogBytes, for a directory that should hold no log and no snapshots.
+	Fixed bool
 }
 
 // snapshotsHeld are the latest snapshot, the next one, and an older one that a follower is receiving.
@@ -38,6 +40,9 @@ func (d *Disk) free(path string) int64 {
 		}
 
 		free := max(v.LogBytes, SegmentsHeld*d.largestSegment) + snapshotsHeld*d.largestSnapshot
+		if v.Fixed {
+			free = v.LogBytes
+		}
 		for name, log := range d.logs {
 			if v.holds(name) {
 				free -= log.Used()
