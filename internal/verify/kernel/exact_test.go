@@ -268,7 +268,7 @@ func TestKillReleasesFilesAndSockets(t *testing.T) {
 		if err := errors.Join(lock(f)); err != nil {
 			t.Errorf("locking after the kill: %v", err)
 		}
-		if _, err := c.Read(make([]byte, 1)); err != io.EOF {
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) { // it was never accepted
 			t.Errorf("reading from the killed process: %v", err)
 		}
 		time.Sleep(time.Hour)
