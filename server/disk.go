@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -274,7 +275,12 @@ func (d *disk) measureSpace() {
 
 // noteFree takes the result of measureSpace. If retry is set, the log tries again to allocate its next segment.
 func (d *disk) noteFree(free *freeSpace, retry bool) {
-	d.gate.NoteFree(free.snapshots, free.began)
+	// No measurement would show that an application's storage has space again, so only an early attempt can find that.
+	snapshots := free.snapshots
+	if d.dir.HasOwnStorage() {
+		snapshots = math.MaxInt64
+	}
+	d.gate.NoteFree(snapshots, free.began)
 	if retry {
 		d.queue.wake() // see tidy
 	}

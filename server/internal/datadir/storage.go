@@ -108,6 +108,9 @@ func (d *Dir) Volumes() (log, snapshots string) {
 	return log, cmp.Or(d.given, log)
 }
 
+// HasOwnStorage reports whether the log and the snapshots are in a Config.Storage.
+func (d *Dir) HasOwnStorage() bool { return d.hasOwnStorage }
+
 // FreeSpace measures those volumes, in bytes. Zero means that it is unknown, as it always is for a Config.Storage: the
 // data directory holds none of that.
 func (d *Dir) FreeSpace() (log, snapshots int64) {

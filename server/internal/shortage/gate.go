@@ -70,8 +70,7 @@ func (g *Gate) backoff(shortest, longest time.Duration) time.Duration {
 }
 
 // NoteFree takes a measurement of the free space, which began at the given time. After a lack of space, more of it ends the
-// pause. Space that has been enough all along only shortens it, because a quota may be the cause. So does zero, which
-// means that the space is unknown.
+// pause. Space that has been enough all along only shortens it, because a quota may be the cause.
 func (g *Gate) NoteFree(free int64, began time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,7 +81,7 @@ func (g *Gate) NoteFree(free int64, began time.Time) {
 	switch {
 	case g.least != 0 && free > g.least+max(1<<20, g.least/16):
 		g.pause = 0
-	case free == 0 || uint64(free) >= g.size:
+	case uint64(free) >= g.size:
 		g.pause = min(g.pause, g.usualPause())
 	}
 	if g.least == 0 || free < g.least {

@@ -14,7 +14,7 @@ func TestGateFollowsTheFreeSpace(t *testing.T) {
 	}{
 		"nothing is freed":                     {[]int64{size / 2}, fullPauseMin},
 		"an operator frees some space":         {[]int64{1, 1, 1, size / 2}, 4 * time.Second},
-		"the volume cannot be measured":        {[]int64{0}, pauseMin},
+		"the volume cannot be measured":        {[]int64{0}, fullPauseMin},
 		"space was freed at once, or is quota": {[]int64{1 << 30}, pauseMin},
 	} {
 		synctest.Test(t, func(t *testing.T) {
