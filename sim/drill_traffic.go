@@ -181,7 +181,7 @@ func (d *driller) drillCatchUp(leader int) bool {
 	}
 	receiving := d.sendsSnapshot(leader, away)
 	d.isolate(away)
-	defer d.partition(nil)
+	defer func() { d.partition(nil) }()
 	d.steady = steadyLeader{} // the leader may lose its leadership
 	if away == leader {
 		// These commands stay in the old leader's log, and conflict with later entries.

@@ -17,7 +17,12 @@ func TestFieldsThatNeverChangeAreListed(t *testing.T) {
 
 	var s Subject
 	for index := range 3 {
-		_, seen := deep.Digest(&machine{counter: counter{applied: index}, items: []counter{{applied: index}}}, deep.Options{})
+		state := machine{
+			counter: counter{count: 1, applied: index},
+			limits:  counter{count: 10},
+			items:   []counter{{applied: index}},
+		}
+		_, seen := deep.Digest(&state, deep.Options{})
 		s.coverage.add(seen)
 	}
 	got := s.Coverage()
