@@ -37,7 +37,7 @@ func TestReplicaKnowsThatTheEngineAwaitsSpace(t *testing.T) {
 		stop()
 		synctest.Wait()
 		if !during || awaitsSpace() {
-			t.Errorf("the replica is told %v during the wait, and %v after it", during, awaitsSpace())
+			t.Errorf("awaitsSpace returned %v during the wait, and %v after it", during, awaitsSpace())
 		}
 	})
 }

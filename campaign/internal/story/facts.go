@@ -95,7 +95,7 @@ func (c *causes) votersOf(t *turn) []int {
 	return slices.Compact(voters)
 }
 
-// choose returns the facts that are told: the closest to the violation, as far as they fit.
+// choose returns the facts to report: the closest to the violation, as far as they fit.
 func (c *causes) choose() (chosen []*fact) {
 	candidates := slices.Clone(c.facts)
 	slices.SortStableFunc(candidates, func(a, b *fact) int { return cmp.Compare(a.rank, b.rank) })

@@ -47,7 +47,7 @@ func (c *causes) followInput(t *turn, r rank) {
 	var cause *turn
 	switch t.input.Kind {
 	case sim.TraceDeliver:
-		// A turn that only sends is told by the receipt of its message, unless that message decides.
+		// A turn that only sends is shown by the receipt of its message, unless that message decides.
 		cause = t.message.sender
 		if cause != nil && (r == direct || cause.changes()) {
 			c.tell(cause, r).show(t.message)

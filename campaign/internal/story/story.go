@@ -57,7 +57,7 @@ func (r *Recorder) Tell() *Story {
 	return s
 }
 
-// decidingTurnsMax is how many turns of the last step are told. With an instant disk and state machine, one message can
+// decidingTurnsMax is how many turns of the last step are shown. With an instant disk and state machine, one message can
 // cause many.
 const decidingTurnsMax = 3
 
@@ -118,7 +118,7 @@ func (r *Recorder) answerTurns() []*turn {
 func merge(facts []*fact) (events []Event) {
 	slices.SortFunc(facts, func(a, b *fact) int { return cmp.Or(cmp.Compare(a.serial, b.serial), cmp.Compare(a.found, b.found)) })
 
-	// A sync that is told in full needs no second sentence.
+	// A sync that is shown in full needs no second sentence.
 	all := slices.Clone(facts)
 	facts = slices.DeleteFunc(facts, func(f *fact) bool {
 		return f.stored != "" && slices.ContainsFunc(all, func(g *fact) bool { return g.turn != nil && g.serial == f.serial })

@@ -191,7 +191,7 @@ func TestAnyStepHasAStory(t *testing.T) {
 		for _, e := range s.Events {
 			if strings.Contains(e.Text, "counts its log as synced") && !strings.Contains(e.Text, " syncs ") &&
 				!strings.Contains(e.Text, "snapshot") && !strings.Contains(e.Text, "is elected") {
-				t.Errorf("seed %d: the effect of a sync is told with another input: %s", seed, e.Text)
+				t.Errorf("seed %d: the effect of a sync is reported with another input: %s", seed, e.Text)
 			}
 		}
 		for _, m := range regexp.MustCompile(`(?m)^Fault: ((?:isolate|split|pause|clog|disk-stall).*)\.$`).FindAllStringSubmatch(text, -1) {
