@@ -71,8 +71,8 @@ job)
 	(setsid "$0" orphan &)
 	setsid "$0" stopped &
 	(setsid "$0" deaf &)
-	echo "job $$ $PPID" >&3
 	trap 'exit 3' USR1
+	echo "job $$ $PPID" >&3
 	wait ;;
 deaf)
 	trap '' TERM
