@@ -78,7 +78,7 @@ func newServer(c Config) *Server {
 	s.handler = new(peerHandler) // the transport makes no call until it has addresses; see connectPeers
 	s.peers = transport.New(s.lifetime.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: uptime.read,
 		Tick: c.Tick, Seat: c.env.Seat, DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
-		PublicError: helloErrorOf}, s.handler)
+		PublicError: helloErrorOf, Answer: c.env.Answer}, s.handler)
 	s.versions.init(c.Machine)
 	return s
 }

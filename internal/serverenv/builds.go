@@ -1,18 +1,38 @@
 package serverenv
 
-import "github.com/seaworthy-raft/seaworthy/core"
+import (
+	"context"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
 
 // AnnouncementBytesMax leaves most of a handshake to the server.
 const AnnouncementBytesMax = 4 << 10
 
-// Builds is what a running server knows about the programs of its cluster's members. The methods do not block, and are
-// safe for concurrent use.
+// Builds is what a running server knows about the programs of its cluster's members. The methods are safe for concurrent
+// use, and only Ask blocks.
 type Builds interface {
 	// EachAnnouncement calls f for each other member, with the Env.Announcement of their latest handshake. That is empty
 	// if this process has had no handshake with the member, or if the member has announced nothing.
 	EachAnnouncement(f func(member core.ReplicaID, announcement string))
+	// Peers appends the other members to dst.
+	Peers(dst []Peer) []Peer
+	// Ask returns what Env.Answer of a peer makes of a question. It reports false if the peer is not connected with that
+	// announcement, cannot answer or is too busy, or if ctx is done first.
+	Ask(ctx context.Context, peer Peer, question []byte) (answer []byte, ok bool)
+	// IsQuorum reports whether this replica and the members for which with returns true are a quorum.
+	IsQuorum(with func(core.ReplicaID) bool) bool
 	// RevisionDue reports whether this replica would raise the library's revision if it were the leader.
 	RevisionDue() bool
+}
+
+// Peer is another member of the cluster.
+type Peer struct {
+	ID core.ReplicaID
+	// Met is set if this process has had a handshake with the member. Announcement is its Env.Announcement in the latest.
+	Met          bool
+	Announcement string
+	Connected    bool
 }
 
 // BuildsOf returns the Builds of a *server.Server. Package server sets it, like EnvOf.

@@ -29,6 +29,8 @@ type Env struct {
 	Log *logqueue.Queue
 	// Announcement describes the program to its peers, in up to AnnouncementBytesMax. The server does not interpret it.
 	Announcement string
+	// Answer, if not nil, answers the question of a peer's Builds.Ask. It is called concurrently, and must not panic.
+	Answer func(question []byte) []byte
 	// Audit is nil outside a simulation.
 	Audit *audit.Trail
 }

@@ -64,6 +64,8 @@ type Conn struct {
 	calls      forwardCalls
 	overflowed atomic.Bool // an answer was dropped
 	retired    atomic.Bool // the link no longer uses it; it stays open only for answers to forwarded calls
+
+	questionBytes atomic.Int64 // of the peer's questions that are being answered
 }
 
 func newConn(nc net.Conn, k *Link, theirs *Hello, build Build) *Conn {
@@ -232,6 +234,8 @@ func (t *Transport) readFrames(c *Conn) error {
 		}
 		if kind := c.kindOf(b); kind == frameAnswer {
 			err = c.handleAnswer(b)
+		} else if kind == frameQuestion {
+			err = c.handleQuestion(b)
 		} else {
 			err = t.handler.Receive(c, kind, b)
 		}

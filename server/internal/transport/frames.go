@@ -29,6 +29,9 @@ const (
 	FrameRepairRefusal FrameKind = 0xf8 // attempt: the other voters cannot commit without that follower
 
 	// From protocol 5 on, a FrameMessage that begins with 0xf9 is a snapshot chunk; see package compressed.
+
+	// Protocol 7; see question.go.
+	frameQuestion FrameKind = 0xfa
 )
 
 // kindOf returns the kind of a frame under the connection's protocol.
@@ -39,6 +42,7 @@ func (c *Conn) kindOf(frame []byte) FrameKind {
 	switch kind := FrameKind(frame[0]); {
 	case (kind == FrameRequest || kind == frameAnswer) && c.Protocol >= ProtocolIntroduced,
 		kind == FrameClock && c.Protocol >= protocolClock,
+		kind == frameQuestion && c.Protocol >= protocolQuestions,
 		kind >= FrameDigest && kind <= FrameRepairRefusal && c.Protocol >= ProtocolCompare:
 		return kind
 	}

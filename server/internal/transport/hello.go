@@ -36,7 +36,9 @@ const (
 	protocolCompressed = 5
 	// protocolExtended adds the flags of core.Config.ExtendedResponses.
 	protocolExtended = 6
-	protocolLatest   = protocolExtended
+	// protocolQuestions adds the questions of one program to another.
+	protocolQuestions = 7
+	protocolLatest    = protocolQuestions
 )
 
 // Kind is the role of a hello.

@@ -90,6 +90,8 @@ type Config struct {
 	PublicError func(*HelloError) error
 	// Seat is nil unless the replica is one of many in a host; see shared.go.
 	Seat *serverenv.Seat
+	// Answer is serverenv.Env.Answer.
+	Answer func(question []byte) []byte
 }
 
 // LinksMax bounds the number of peers that a transport tracks, apart from those given to SetAddresses.

@@ -1,0 +1,46 @@
+package transport
+
+import (
+	"bytes"
+	"testing"
+	"testing/synctest"
+)
+
+func TestQuestions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second := startPair(t)
+		c := first.Link(2).Conn()
+		if _, ok := c.Ask(t.Context(), []byte("a")); ok {
+			t.Error("a peer without a program has answered")
+		}
+
+		release := make(chan struct{})
+		second.config.Answer = func(question []byte) []byte {
+			<-release
+			return bytes.ToUpper(question[:1])
+		}
+		const fitting = 3
+		large := bytes.Repeat([]byte("a"), questionBytesMax/(fitting+1))
+		answers := make(chan string, fitting)
+		for range fitting {
+			go func() {
+				answer, _ := c.Ask(t.Context(), large)
+				answers <- string(answer)
+			}()
+			synctest.Wait()
+		}
+		if _, ok := c.Ask(t.Context(), large); ok {
+			t.Error("a question beyond the bound has been answered")
+		}
+
+		close(release)
+		for range fitting {
+			if answer := <-answers; answer != "A" {
+				t.Errorf("the answer is %q", answer)
+			}
+		}
+		if answer, ok := c.Ask(t.Context(), large); !ok || string(answer) != "A" {
+			t.Errorf("after the others, the answer is %q, %t", answer, ok)
+		}
+	})
+}
