@@ -36,13 +36,17 @@ func submit(t *testing.T, s *server.Server, name, argument string) {
 	})
 }
 
-// brittle cannot read back all that it writes.
-type brittle struct{ text string }
+// brittle cannot read back all that it writes. It leaves out a field, so its other ones cannot be stored instead.
+type brittle struct {
+	text   string
+	Length int `json:"-"`
+}
 
 func (b brittle) MarshalText() ([]byte, error) { return []byte(b.text), nil }
 
 func (b *brittle) UnmarshalText(text []byte) error {
 	b.text = string(text)
+	b.Length = len(text)
 	if b.text == "odd" {
 		return errors.New("too odd")
 	}
@@ -74,7 +78,7 @@ func TestRevisionWaitsForAllMembers(t *testing.T) {
 	Command(s, "add", func(n *int, _ Entry, _ struct{}) (int, error) { *n++; return *n, nil })
 	current := servertest.Start(t, machineOf(t, s), machineOf(t, s), machineOf(t, s))
 	mixed := servertest.Start(t, machineOf(t, s), machineOf(t, s), struct{ replica.Versioned }{machineOf(t, s).(replica.Versioned)})
-	eventually(t, "the revision", func() bool { return current[2].Version().Revision == 3 })
+	eventually(t, "the revision", func() bool { return current[2].Version().Revision == 4 })
 	for _, member := range mixed {
 		submit(t, member, "add", "")
 		if member.Barrier(t.Context()) == nil && member.Version().Revision != 0 {

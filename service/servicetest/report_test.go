@@ -51,8 +51,11 @@ type line struct {
 	Parts  []line
 }
 
-// rounded loses its last digit in JSON.
-type rounded struct{ n int64 }
+// rounded loses its last digit in JSON. It leaves out a field, so a snapshot has to use its methods.
+type rounded struct {
+	n     int64
+	Cache string `json:"-"`
+}
 
 func (r rounded) MarshalJSON() ([]byte, error) { return json.Marshal(r.n / 10) }
 

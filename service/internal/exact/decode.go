@@ -201,6 +201,9 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 		d.repointed[site{d.at, n}] = true
 		d.value(n.elem, d.allocate(n, p), depth+1)
 		return
+	case tag == tagFields:
+		d.storedFields(n, p, depth)
+		return
 	case n.kind == kindOwn && n.methods == onlyMarshal && tag == tagStruct:
 		d.value(n.plain, p, depth)
 		return
@@ -272,6 +275,8 @@ func (d *decoder) empty(kind error, why func() string, depth int) {
 		fallthrough
 	case tagBytes, tagSlice:
 		ok = d.uvarint() == 0
+	case tagFields:
+		count = 1
 	case tagArray:
 		count = d.count()
 	case tagStruct:

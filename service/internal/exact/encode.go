@@ -24,6 +24,8 @@ type Options struct {
 	CheckKeys bool
 	// ByFields is set if no reader is from v0.4.0 or earlier; see encoder.displayed.
 	ByFields bool
+	// Faithful is set if no reader is from v0.5.0 or earlier; see encoder.faithful.
+	Faithful bool
 }
 
 // Save returns the encoding of *v, or an error that names a field.
@@ -33,7 +35,8 @@ type Options struct {
 func Save(v values.Pointer, o Options) (b []byte, sure bool, err error) {
 	p := planFor(v)
 	e := &encoder{b: make([]byte, 0, o.SizeHint), sortable: sortedMax, saving: true, byFields: o.ByFields,
-		arrayEnds: map[uintptr]bool{}}
+		checksMethods: o.Faithful,
+		arrayEnds:     map[uintptr]bool{}}
 	if o.CheckKeys {
 		e.keyZones = declaredZones(p.root, addressOf(v))
 	}
@@ -63,13 +66,15 @@ type encoder struct {
 	shapeOf  []int // by node: 1 + its position in shapes
 	names    map[name][]byte
 
-	saving    bool // the encoding is to be decoded, and so has notes
-	byFields  bool // see Options
-	extras    []byte
-	lastExtra int              // the offset of the last value in extras
-	arrayEnds map[uintptr]bool // see noteCapacity
-	inKey     bool
-	keyZones  map[string]*time.Location // the named zones that keys may have; nil allows all
+	saving        bool    // the encoding is to be decoded, and so has notes
+	byFields      bool    // see Options
+	checksMethods bool    // see Options.Faithful
+	comparer      *hasher // see comesBack
+	extras        []byte
+	lastExtra     int              // the offset of the last value in extras
+	arrayEnds     map[uintptr]bool // see noteCapacity
+	inKey         bool
+	keyZones      map[string]*time.Location // the named zones that keys may have; nil allows all
 }
 
 // pending is the value of a tagLater.
@@ -194,6 +199,8 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 	case kindBinary, kindOwn, kindUnkept:
 		if e.saving && n.kind == kindOwn && n.methods == onlyMarshal {
 			e.displayed(n, p, depth)
+		} else if e.checksMethods && n.byFields && (!e.inKey || n.fieldsInKey) {
+			e.faithful(n, p, depth)
 		} else {
 			e.opaque(n, p)
 		}

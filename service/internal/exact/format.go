@@ -39,6 +39,7 @@ const (
 	tagText           // string
 	tagJSON           // string
 	tagEmpty          // precedes a tagText or a tagJSON that stands for the zero value
+	tagFields         // precedes the plain value of a type whose methods do not give it back
 )
 
 // Magic begins every encoding. No JSON text begins with it.

@@ -45,6 +45,7 @@ const (
 
 type hasher struct {
 	emptyIsNil bool
+	byFields   bool // it hashes the fields of a type with methods, if those can be kept
 	cursors    cursors
 	known      map[object]summary
 	steps      int64 // values visited, as if nothing were known
@@ -125,6 +126,9 @@ func (h *hasher) value(n *node, p unsafe.Pointer, depth int) (sum uint64) {
 			return digest.String(digest.Word(mix(uint64(t.Unix()), uint64(t.Nanosecond())), uint64(offset)), name)
 		}
 	case kindBinary, kindOwn:
+		if h.byFields && n.byFields {
+			return h.value(n.plain, p, depth)
+		}
 		if !n.value(p).IsZero() {
 			if b, _ := n.marshal(p); n.zero == nil || !bytes.Equal(b, n.zero) { // Save reports an error
 				h.steps += int64(len(b))

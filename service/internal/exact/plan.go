@@ -3,8 +3,8 @@
 // It keeps unexported fields, keys of any plain type, the bits of floats, the bytes of strings, nil as distinct from
 // empty, capacities, time zones, and which pointers and maps are the same object, so also cycles.
 //
-// It leaves out mutexes and fields tagged `json:"-"`. A struct with JSON or text methods in both directions is whatever
-// those write, because they may leave out a cache or rebuild an index. Slices that share an array, and pointers into
+// It leaves out mutexes and fields tagged `json:"-"`. A struct with JSON or text methods in both directions is stored
+// through those, unless they do not give the value back; see faithful.go. Slices that share an array, and pointers into
 // other values, come back as copies.
 //
 // No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
@@ -53,22 +53,23 @@ const (
 
 // node is what the package has worked out about a type.
 type node struct {
-	t         reflect.Type
-	id        int
-	kind      kind
-	size      uintptr
-	length    int // of an array
-	key, elem *node
-	fields    []field
-	methods   methods      // of kindOwn, and of an integer that has names
-	as        reflect.Type // of kindBinary: the type that has the methods
-	zero      []byte       // of kindOwn and kindBinary: the encoding of the zero value, if it has one
-	plain     *node        // of kindOwn: the same type without its methods
-	self      *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
-	problem   string       // why the type is not fit for a state
-	byFields  bool         // of onlyMarshal: all of its fields can be kept
-	whole     bool         // the encoding has everything that == compares
-	finite    bool         // the type bounds the depth of its values
+	t           reflect.Type
+	id          int
+	kind        kind
+	size        uintptr
+	length      int // of an array
+	key, elem   *node
+	fields      []field
+	methods     methods      // of kindOwn, and of an integer that has names
+	as          reflect.Type // of kindBinary: the type that has the methods
+	zero        []byte       // of kindOwn and kindBinary: the encoding of the zero value, if it has one
+	plain       *node        // of kindOwn: the same type without its methods
+	self        *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
+	problem     string       // why the type is not fit for a state
+	byFields    bool         // of kindOwn: all of its fields can be kept
+	fieldsInKey bool         // of kindOwn: even in the key of a map
+	whole       bool         // the encoding has everything that == compares
+	finite      bool         // the type bounds the depth of its values
 }
 
 type field struct {
@@ -80,6 +81,7 @@ type field struct {
 	seed   uint64
 
 	exported   bool
+	standard   bool   // it is private to the standard library
 	optional   bool   // JSON omits it if it is empty
 	privateTo  string // see plan.privateTo
 	dependency string // if privateTo is set: the prefix of path that leads to that package's outermost struct
@@ -112,7 +114,10 @@ func newPlan(t reflect.Type) *plan {
 		}
 	}
 	for _, n := range p.nodes {
-		n.byFields = n.kind == kindOwn && n.methods == onlyMarshal && checkNode(n.plain) == nil
+		if n.kind == kindOwn {
+			n.byFields = (n.methods == onlyMarshal && checkNode(n.plain) == nil) || n.mayStoreFields()
+			n.fieldsInKey = n.byFields && !n.hasObjects()
+		}
 	}
 	return p
 }
@@ -319,7 +324,7 @@ func (p *plan) addFields(n *node, t reflect.Type, prefix, dependency string, off
 			continue
 		}
 		one := field{node: p.nodeOf(f.Type), name: name, path: prefix + f.Name, label: prefix + f.Name,
-			offset: offset + f.Offset, seed: digest.String(1, name), exported: f.IsExported(),
+			offset: offset + f.Offset, seed: digest.String(1, name), exported: f.IsExported(), standard: values.IsStandard(f.PkgPath),
 			privateTo: p.privateTo(t, f), dependency: dependency, optional: strings.Contains(f.Tag.Get("json"), ",omit")}
 		if n.t.Name() != "" {
 			one.label = n.t.String() + "." + one.path

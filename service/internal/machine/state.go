@@ -68,7 +68,7 @@ func (m *Machine) save() *saved {
 	s := &saved{zero: reflect.New(m.Definition.State).Interface(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
 	s.encoding, s.sure, s.err = exact.Save(m.State, exact.Options{SizeHint: m.stateBytes + m.stateBytes/8,
-		CheckKeys: !m.forked, ByFields: m.revision >= revisionByFields})
+		CheckKeys: !m.forked, ByFields: m.revision >= revisionByFields, Faithful: m.revision >= revisionFaithful})
 	if s.err == nil {
 		m.stateBytes = len(s.encoding)
 	}

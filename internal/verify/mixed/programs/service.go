@@ -24,6 +24,22 @@ type change struct {
 	Time   time.Duration
 	Date   time.Time
 	Random uint64
+	Author author
+}
+
+// An author has methods that do not give it back, so the format of its snapshots depends on the revision.
+type author struct {
+	name  string
+	calls int
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (a author) MarshalText() ([]byte, error) { return []byte(a.name), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (a *author) UnmarshalText(text []byte) error {
+	a.name = string(text)
+	return nil
 }
 
 var errTaken = errors.New("the register has a value")
@@ -33,7 +49,8 @@ func (s *serviceState) update(e service.Entry, q request) (response, error) {
 	if !r.OK {
 		return r, fmt.Errorf("%w under the key %s", errTaken, q.Key)
 	}
-	s.Changes[q.Key] = &change{Index: e.Index, Time: e.Time, Date: e.Date, Random: e.Rand().Uint64()}
+	s.Changes[q.Key] = &change{Index: e.Index, Time: e.Time, Date: e.Date, Random: e.Rand().Uint64(),
+		Author: author{name: q.Value, calls: 1}}
 	return r, nil
 }
 
