@@ -33,7 +33,8 @@ type comparison struct {
 	spelling    [][2]string // each json.RawMessage as it was decoded and as it was sent
 
 	path       []step
-	interfaces int // the number of interfaces on the path
+	interfaces int  // the number of interfaces on the path
+	plain      bool // the current value is sent without the marshallers that need its address; see staysPlain
 }
 
 // step leads from a value to one of its parts.
@@ -116,7 +117,7 @@ func (c *comparison) compare(sent, back reflect.Value) {
 			c.compareMembers(sent, back)
 			return
 		}
-		if EncodesItself(t) {
+		if EncodesItself(t) && !(c.plain && needsAddress(t) && !t.Implements(textMarshaler)) {
 			if !c.result && replacesString(sent) {
 				c.differs(fmt.Sprintf("needs a plain type, because the marshaller of %s would change a string", t), correction{})
 			}
@@ -133,6 +134,11 @@ func (c *comparison) compare(sent, back reflect.Value) {
 		if DecodesItself(t) && (c.event || len(undecodedMembers(t)) == 0) { // it may change the value on purpose
 			back = sent
 		}
+	}
+
+	if k := t.Kind(); k != reflect.Struct && k != reflect.Array && !c.result && (c.interfaces > 0 || k == reflect.Interface) {
+		defer func(outer bool) { c.plain = outer }(c.plain)
+		c.plain = (k == reflect.Interface && !sent.IsNil() && staysPlain(sent.Elem().Type())) || (k == reflect.Map && staysPlain(t.Elem()))
 	}
 
 	switch k := t.Kind(); {

@@ -7,9 +7,10 @@ import (
 	"slices"
 )
 
-// A type's marshaller is always called. encoding/json bypasses one with a pointer receiver for a value in an interface or
-// a map, so such a value is replaced by a pointer to a copy. It also bypasses those of some embedded structs; see
-// embedded.go. This file rewrites the parts of a value that lead to such a place, and leaves all others to encoding/json.
+// A type's marshaller is called wherever its value is, except as staysPlain says. encoding/json bypasses one with a
+// pointer receiver for a value in an interface or a map, so such a value is replaced by a pointer to a copy. It also
+// bypasses those of some embedded structs; see embedded.go. This file rewrites the parts of a value that lead to such a
+// place, and leaves all others to encoding/json.
 
 // MarshalFields returns the JSON of v as a client receives it, without corrections.
 func MarshalFields(v reflect.Value) (_ []byte, err error) {
@@ -28,9 +29,10 @@ func encode(pointer reflect.Value, result bool) ([]byte, error) {
 }
 
 type rewriter struct {
-	result bool
-	depth  int
-	err    error
+	result     bool
+	depth      int
+	interfaces int // the number of interfaces around the current value
+	err        error
 }
 
 // value returns what to encode in place of v, or nil if encoding/json calls all marshallers in v, given its address.
@@ -53,6 +55,9 @@ func (r *rewriter) value(v reflect.Value) Pointer {
 		return r.elements(v)
 	case v.IsNil():
 		return nil
+	case k == reflect.Interface:
+		r.interfaces++
+		defer func() { r.interfaces-- }()
 	}
 	return r.element(v.Elem())
 }
@@ -60,7 +65,8 @@ func (r *rewriter) value(v reflect.Value) Pointer {
 // element is like value, but v may lack an address.
 func (r *rewriter) element(v reflect.Value) Pointer {
 	rewritten := r.value(v)
-	if !v.CanAddr() && needsAddress(v.Type()) {
+	plain := !r.result && r.interfaces > 0 && staysPlain(v.Type())
+	if !v.CanAddr() && needsAddress(v.Type()) && !plain {
 		return orPlain(rewritten, v)
 	}
 	return rewritten
@@ -172,14 +178,26 @@ var mayBypass = Cached(func(t reflect.Type) bool {
 })
 
 // needsAddress reports whether encoding/json calls a marshaller within a value of a type only if the value has an address.
-var needsAddress = Cached(func(t reflect.Type) bool {
+var needsAddress = Cached(func(t reflect.Type) bool { return len(addressedIn(t)) > 0 })
+
+// staysPlain reports whether a value without an address is left to encoding/json if it is in an interface of an argument.
+// No Unmarshal method will read it there, so a marshaller that is meant for display could only lose its data. The
+// exception is a struct such as big.Int, of which nothing would arrive without its marshaller.
+var staysPlain = Cached(func(t reflect.Type) bool {
+	return needsAddress(t) && !slices.ContainsFunc(addressedIn(t), func(part Member) bool {
+		return part.Type.Kind() == reflect.Struct && len(Members(part.Type)) == 0
+	})
+})
+
+// addressedIn returns the types within a value of type t whose marshallers need that value's address.
+func addressedIn(t reflect.Type) []Member {
 	opaque := func(t reflect.Type) bool {
 		return EncodesItself(t) || (t.Kind() != reflect.Struct && t.Kind() != reflect.Array)
 	}
-	return slices.ContainsFunc(typesIn(t, opaque), func(part Member) bool {
+	return slices.DeleteFunc(typesIn(t, opaque), func(part Member) bool {
 		if implements[json.Marshaler](part.Type) { // a MarshalText with a value receiver must not take its place
-			return !part.Type.Implements(jsonMarshaler)
+			return part.Type.Implements(jsonMarshaler)
 		}
-		return EncodesItself(part.Type) && !part.Type.Implements(textMarshaler)
+		return !EncodesItself(part.Type) || part.Type.Implements(textMarshaler)
 	})
-})
+}

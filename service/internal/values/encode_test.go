@@ -3,6 +3,7 @@ package values_test
 import (
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"net"
 	"reflect"
 	"slices"
@@ -49,16 +50,36 @@ func placesOf[T any](v T) []any {
 	return []any{v, &v, []any{nil, 1, v}, map[string]T{"b": v, "a": v}, [1]T{v}, full, outer[T]{Empty: []T{}}, []T(nil)}
 }
 
-// Wherever a value is, its JSON is what encoding/json would write if the marshaller had a value receiver.
+// Wherever a value is in a result, its JSON is what encoding/json would write if the marshaller had a value receiver.
 func TestReceiverMakesNoDifference(t *testing.T) {
 	want := placesOf(byValue{3})
 	for i, place := range placesOf(byPointer{3}) {
-		for _, marshal := range []func(values.Pointer) ([]byte, error){values.MarshalResult, values.MarshalArgument} {
-			got, err := marshal(&place)
-			if want := must(values.Marshal(want[i], false)); string(got) != string(want) || err != nil {
-				t.Errorf("got  %s, %v\nwant %s", got, err, want)
-			}
+		got, err := values.MarshalResult(&place)
+		if want := must(values.Marshal(want[i], false)); string(got) != string(want) || err != nil {
+			t.Errorf("got  %s, %v\nwant %s", got, err, want)
 		}
+	}
+}
+
+type maskedByPointer string
+
+func (*maskedByPointer) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
+
+// In an interface of an argument, a value arrives as encoding/json writes it, unless that writes none of it.
+func TestArgumentInAnInterface(t *testing.T) {
+	for _, place := range append(placesOf(byPointer{3}), maskedByPointer("secret"), settings{[]string{"PASSWORD=secret"}}) {
+		got, err := values.MarshalArgument(&place)
+		if want := must(values.Marshal(place, false)); string(got) != string(want) || err != nil {
+			t.Errorf("got  %s, %v\nwant %s", got, err, want)
+		}
+	}
+
+	typed := struct {
+		ByName map[string]byPointer
+		Any    []any
+	}{map[string]byPointer{"a": {3}}, []any{*big.NewInt(7), byPointer{3}}}
+	if got, err := values.MarshalArgument(&typed); string(got) != `{"ByName":{"a":"<3>"},"Any":[7,{"N":3}]}` {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
 
@@ -261,7 +282,7 @@ func (s *settings) MarshalJSON() ([]byte, error) {
 
 func TestChangedStringIsRefusedInAnArgument(t *testing.T) {
 	for refused, arguments := range map[bool][]any{
-		true: {card("4111111111111111"), twoWay("secret"), twoWay(""), settings{[]string{"A=1", "PASSWORD=secret"}},
+		true: {card("4111111111111111"), twoWay("secret"), twoWay(""), &settings{[]string{"A=1", "PASSWORD=secret"}},
 			map[string]card{"a": "4111111111111111"}, pair{"ada", "secret"}},
 		false: {card("411111*111111111"), twoWay("***"), verbatim("Ada & Bob"), rawText(`{"a": 1}`), sorted{"b", "a"},
 			optional{Text: "unset"}, net.IPv4(192, 0, 2, 1).To4()},
