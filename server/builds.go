@@ -36,17 +36,6 @@ func (b *builds) eachLink(f func(core.ReplicaID, *transport.Link)) {
 	})
 }
 
-// EachAnnouncement implements serverenv.Builds.
-func (b *builds) EachAnnouncement(f func(core.ReplicaID, string)) {
-	b.eachLink(func(id core.ReplicaID, k *transport.Link) {
-		var last transport.Build
-		if k != nil {
-			last, _ = k.LastBuild()
-		}
-		f(id, last.Announcement)
-	})
-}
-
 // RevisionDue implements serverenv.Builds.
 func (b *builds) RevisionDue() bool {
 	return b.allowed(allowedRevision, b.holdsBackRevision) > b.versions.current().Revision

@@ -95,25 +95,24 @@ func resultOf(name string, op *machine.Op, reply []byte) ([]byte, error) {
 	return nil, buildsDiffer("the leader's build cannot decode the argument of " + name)
 }
 
-// buildsDiffer returns the error for a command that the leader has refused, and that this replica's build executes.
+// buildsDiffer returns the error for a command that the leader has refused, and that this replica's build executes. Only a
+// leader that could not be asked about the command does that.
 func buildsDiffer(what string) *node.Error {
 	return node.WithStatus(&node.Error{Code: "refused", Applied: node.Unknown, Message: what + ", but this replica executes it. " +
 		"Unless it rejects the call until its Service.Version is in effect, their states now differ"},
 		http.StatusConflict)
 }
 
-// submitCall proposes a call, unless the version in effect does not allow it.
+// submitCall proposes a call, unless the version in effect or a member's build does not allow it.
 func (r *Replica) submitCall(ctx context.Context, c machine.Call, op *machine.Op) (server.Result, error) {
-	if err := r.checkAllowed(ctx, &c, op); err != nil {
-		return server.Result{}, err
-	}
 	if err := r.awaitRevision(ctx); err != nil {
 		return server.Result{}, err
 	}
 	r.ensureHistory(ctx)
 
-	if v := r.node.Server.Version(); v.Revision >= machine.RevisionAcceptedBy {
-		c.AcceptedBy = r.acceptedBy(v.Cluster)
+	// Nothing waits between the decision and the proposal, because a member may meanwhile restart with another build.
+	if err := r.vet(ctx, &c, op); err != nil {
+		return server.Result{}, err
 	}
 	return r.submit(ctx, c.Encode())
 }

@@ -65,7 +65,7 @@ func TestBuildThatWouldDropAFieldIsRefused(t *testing.T) {
 			value:  `{"A":77}`, next: keeping[b](1, false)},
 		"fitting build of a lower version": {
 			builds: []runFunc{keeping[a](1, false), keeping[ab](2, false)},
-			value:  `{"A":77,"B":1}`, next: keeping[struct{ A int64 }](1, false), accepted: true},
+			value:  `{"A":77,"B":0}`, next: keeping[struct{ A int64 }](1, false), accepted: true},
 		"argument with UnmarshalJSON": {
 			builds: []runFunc{keeping[validated[a]](1, false)},
 			value:  `{"In":{"A":77}}`, next: keeping[validated[b]](2, false)},

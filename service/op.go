@@ -161,7 +161,8 @@ func (e encoding) encode(v pointer, withJSON func(pointer) ([]byte, error)) ([]b
 	return e.own.Marshal(v)
 }
 
-// decodeArgument decodes an argument that a replica has accepted. A later build may have accepted unknown fields.
+// decodeArgument decodes an argument that a replica has accepted. Another build may have accepted empty fields that
+// this one lacks.
 func (e encoding) decodeArgument(data []byte, argument pointer) error {
 	switch {
 	case e.own != nil:

@@ -169,7 +169,6 @@ const stateDir = "state"
 func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	s := a.service()
 	build := s.definition().Schema()
-	serverenv.EnvOf(c).Announcement = announcementOf(build)
 	check, err := stored.Begin(c.Dir, build)
 	if err != nil {
 		return nil, err
@@ -193,6 +192,13 @@ func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 		return nil, errors.Join(err, m.Close())
 	}
 	m.Live = true
+
+	env := serverenv.EnvOf(c)
+	if env.Program == "" {
+		env.Program = programID()
+	}
+	env.Announcement = string(announcementOf(build, env.Program))
+	env.Answer = m.Answer
 	return &instance{service: s, machine: m, check: check}, nil
 }
 

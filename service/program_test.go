@@ -29,14 +29,14 @@ func must[T any](value T, err error) T {
 
 // lone is a cluster of one replica, which runs as a program within the test.
 type lone struct {
-	t                        *testing.T
+	t                        testing.TB
 	dir, peers, web, redisAt string
 	client                   *service.Client
 }
 
 const token = "sesame"
 
-func newLone(t *testing.T) *lone {
+func newLone(t testing.TB) *lone {
 	l := &lone{t: t, dir: t.TempDir(), peers: must(loopback.Free()), web: must(loopback.Free()), redisAt: must(loopback.Free())}
 	if err := os.WriteFile(filepath.Join(l.dir, "token"), []byte(token), 0o600); err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func (l *lone) start(run runFunc, flags ...string) (stop func()) {
 	return stop
 }
 
-func eventually(t *testing.T, what string, done func() bool) {
+func eventually(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
 		if t.Failed() || time.Now().After(deadline) {

@@ -34,7 +34,7 @@ type Replica struct {
 	metrics     *metrics.Metrics
 	calls       *prometheus.HistogramVec // see execute
 	ops         map[string]*machine.Op
-	acceptedBy  func(version uint32) uint32
+	definition  *machine.Definition
 	transition  *atomic.Pointer[schema.Transition] // the machine's
 	contentType string
 	client      *Client
@@ -78,7 +78,7 @@ func (s *untyped) newReplica(running *server.Server, o node.Options, profile boo
 	if s.Codec != nil {
 		r.contentType = "application/octet-stream"
 	}
-	r.acceptedBy = s.definition().AcceptedBy
+	r.definition = s.definition()
 	r.transition = cmp.Or(transition, new(atomic.Pointer[schema.Transition]))
 	r.admin = admin.New(r.node, r.metrics, profile, "commands and queries are at "+callPath+"NAME")
 	r.client = &Client{transport: &local{replica: r}}

@@ -22,14 +22,14 @@ import (
 
 // trio is a cluster of three replicas, each of which runs as a program within the test.
 type trio struct {
-	t     *testing.T
+	t     testing.TB
 	at    [3]*lone
 	stops [3]func()
 	flags []string
 }
 
-func newTrio(t *testing.T, flags ...string) *trio {
-	c := &trio{t: t, flags: append(flags, "--log-level=warn")}
+func newTrio(t testing.TB, flags ...string) *trio {
+	c := &trio{t: t, flags: append([]string{"--log-level=warn"}, flags...)}
 	for i := range c.at {
 		c.at[i] = newLone(t)
 		c.stops[i] = func() {}
@@ -40,6 +40,14 @@ func newTrio(t *testing.T, flags ...string) *trio {
 
 // run restarts some replicas with a build, and waits until they are ready. A replica that halts fails the test.
 func (c *trio) run(build runFunc, replicas ...int) {
+	c.launch(build, replicas...)
+	for _, i := range replicas {
+		c.await(i, "200", "GET /readyz", "")
+	}
+}
+
+// launch is like run, but does not wait.
+func (c *trio) launch(build runFunc, replicas ...int) {
 	for _, i := range replicas {
 		c.stops[i]()
 		ctx, cancel := context.WithCancel(context.Background())
@@ -53,9 +61,6 @@ func (c *trio) run(build runFunc, replicas ...int) {
 		}()
 		c.stops[i] = func() { cancel(); <-exited }
 		c.t.Cleanup(c.stops[i])
-	}
-	for _, i := range replicas {
-		c.await(i, "200", "GET /readyz", "")
 	}
 }
 
@@ -115,13 +120,10 @@ func TestCallsThatOnlyTheNewBuildAllows(t *testing.T) {
 			c.run(next, 2)
 			c.await(2, "lacks the command", "POST /v1/call/new", "{}")
 			c.await(2, "$.Count does not fit", "POST /v1/call/mark", `{"Count":777}`)
-			eventually(t, "a rejection", func() bool {
-				got := c.at[2].ask("POST /v1/call/mark", `{"Status":"refunded"}`)
-				return strings.Contains(got, "not yet") || strings.Contains(got, "cannot decode")
-			})
+			c.await(2, "cannot decode", "POST /v1/call/mark", `{"Status":"refunded"}`)
 			c.await(0, "200", "POST /v1/call/mark", `{"Status":"shipped"}`)
-			c.run(old, 1) // it replays the call that it has skipped
-			c.run(old, 2) // so does a replica that is rolled back
+			c.run(old, 1)
+			c.run(old, 2)
 			for i := range c.at {
 				c.await(i, "200 true", "POST /v1/call/has", "1")
 				c.await(i, "200 false", "POST /v1/call/has", "2")
@@ -150,8 +152,8 @@ func summing[N int8 | int64](version uint32) *machine.Machine {
 	return m
 }
 
-// A replica without the earlier schema logs a value that the earlier build cannot decode. The builds agree only because
-// the command rejects it, so the earlier one must warn, and must not skip it if the version is unchanged.
+// v0.5.0 may have logged a value that the earlier build cannot decode. That build still skips it, with a warning, unless
+// the version is unchanged. It never skips a call that a replica has vetted.
 func TestValueThatOnlyTheNewBuildDecodes(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
@@ -174,6 +176,14 @@ func TestValueThatOnlyTheNewBuildDecodes(t *testing.T) {
 	old.Apply(2, 0, call.Encode(), nil)
 	if !old.Halted() {
 		t.Error("the earlier build has skipped a command that a build of its own version has accepted")
+	}
+
+	call.AcceptedBy = 2
+	call.Vetting = machine.Vetted
+	absent := summing[int8](1)
+	absent.Apply(1, 0, call.Encode(), nil)
+	if !absent.Halted() {
+		t.Error("the earlier build has skipped a vetted call")
 	}
 }
 

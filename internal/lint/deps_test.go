@@ -154,8 +154,8 @@ internal/servicekit/node/web < kvserver/internal/store < kvserver/internal/riota
 internal/kvapi, internal/servicekit/bearer < internal/servicekit/failover < client
 internal/servicekit/node, internal/servicekit/failover, internal/servicekit/secrets, internal/servicekit/connlimit, internal/cli, internal/cmdline, internal/servicekit/origin < internal/servicekit/daemon < cmd/kvd
 server, internal/servicekit/failover, internal/session < service/internal/machine < service
-service/internal/values < service/internal/schema
-core/digest, service/internal/schema < service/internal/exact < service/internal/machine < service/internal/stored < service
+core/digest, service/internal/values < service/internal/schema
+service/internal/schema < service/internal/exact < service/internal/machine < service/internal/stored < service
 internal/servicekit/node, internal/resp < service/internal/redis < service
 internal/servicekit/daemon, internal/servicekit/node/admin, client < service < service/jobqueue, cmd/kvctl
 internal/servicekit/openapi < service

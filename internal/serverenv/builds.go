@@ -12,9 +12,6 @@ const AnnouncementBytesMax = 4 << 10
 // Builds is what a running server knows about the programs of its cluster's members. The methods are safe for concurrent
 // use, and only Ask blocks.
 type Builds interface {
-	// EachAnnouncement calls f for each other member, with the Env.Announcement of their latest handshake. That is empty
-	// if this process has had no handshake with the member, or if the member has announced nothing.
-	EachAnnouncement(f func(member core.ReplicaID, announcement string))
 	// Peers appends the other members to dst.
 	Peers(dst []Peer) []Peer
 	// Ask returns what Env.Answer of a peer makes of a question. It reports false if the peer is not connected with that

@@ -29,6 +29,8 @@ type Env struct {
 	Log *logqueue.Queue
 	// Announcement describes the program to its peers, in up to AnnouncementBytesMax. The server does not interpret it.
 	Announcement string
+	// Program, if not empty, stands for the identity of the executable in a service's Announcement. A simulation sets it.
+	Program string
 	// Answer, if not nil, answers the question of a peer's Builds.Ask. It is called concurrently, and must not panic.
 	Answer func(question []byte) []byte
 	// Audit is nil outside a simulation.

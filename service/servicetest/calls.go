@@ -152,6 +152,7 @@ func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
 		return machine.TimerCommand
 	}
 	call.AcceptedBy = c.definition.AcceptedBy(version)
+	call.Vetting = machine.Vetted
 	return machine.StampWith(date, seed, call.Encode())
 }
 

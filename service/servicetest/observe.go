@@ -87,6 +87,8 @@ type observed[S any] struct {
 	alone bool
 	// rewrite, if not nil, is applied to replies.
 	rewrite *strings.Replacer
+	// refuses, if not nil, reports whether a replica would keep a call out of the log while a version is in effect.
+	refuses func(c *machine.Call, version uint32) bool
 	// after, if not nil, is called after each command.
 	after func()
 }
@@ -156,7 +158,7 @@ func (o *observed[S]) Apply(index, time uint64, command, reply []byte) []byte {
 	// A server proposes such a command only after the upgrade has been committed.
 	if call, ok := machine.DecodeCall(command); ok && o.alone {
 		version, _ := o.Versions()
-		if op := o.Definition.Ops[call.Name]; op == nil || op.Since > version {
+		if op := o.Definition.Ops[call.Name]; op == nil || op.Since > version || (o.refuses != nil && o.refuses(&call, version)) {
 			command = machine.TimerCommand
 		}
 	}

@@ -3,6 +3,7 @@ package servicetest
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -18,7 +19,7 @@ var (
 	usualTexts = strings.Fields(`0 1 2 3 5 10 42 100 -1 0.5 0.01 1.25 12.50 99.99 -2.75 1/3 a b c true
 		192.0.2.1 192.0.2.2 2001:db8::1 192.0.2.1:80 [2001:db8::1]:443 192.0.2.0/24 2001:db8::/32 00:00:5e:00:53:01
 		ada@example.com Bob@example.org https://example.com/a example.org +12025550100 1.2.3 v1.2.3 #00ff7f
-		2027-12-31 2028-02-29 2028-01-01T12:00:00Z 2028-01-01T12:00:00 12:30 12:30:00 1s 1h30m UTC EUR USD en de-CH
+		2027-12-31 2028-02-29 2028-01-01T12:00:00Z 2028-01-01T12:00:00 12:30 12:30:00 1s 1h30m 36h 90m 7d 10% 5KB UTC EUR USD en de-CH
 		6ba7b810-9dad-41d1-80b4-00c04fd430c8 6ba7b811-9dad-41d1-80b4-00c04fd430c8 01ARZ3NDEKTSV4RRFFQ69G5FAV
 		[1] [1,2] ["a"] ["a","b"] {"a":1} {"b":"c"}`)
 	amountTexts = []string{"1 EUR", "12.50 EUR", "3 USD", "EUR 1", "EUR 12.50", "USD 3", "$1.25"}
@@ -52,6 +53,39 @@ func acceptedBy(t reflect.Type, texts []string) (accepted []string) {
 func decodeInto(v reflect.Value, text string) (ok bool) {
 	defer func() { _ = recover() }()
 	return json.Unmarshal([]byte(text), v.Addr().Interface()) == nil
+}
+
+// withNotations returns the JSON of a t in which each part with an Unmarshal method has a notation that this accepts. A
+// type need not have a marshaller that writes those, or may write only one of them.
+func withNotations(r *rand.Rand, text json.RawMessage, t reflect.Type) json.RawMessage {
+	if usual := notationsOf(t).usual; len(usual) > 0 {
+		return json.RawMessage(oneOf(r, usual...))
+	}
+
+	var list []json.RawMessage
+	var object map[string]json.RawMessage
+	switch k := t.Kind(); {
+	case k == reflect.Pointer && string(text) != "null":
+		return withNotations(r, text, t.Elem())
+	case (k == reflect.Slice || k == reflect.Array) && json.Unmarshal(text, &list) == nil:
+		for i := range list {
+			list[i] = withNotations(r, list[i], t.Elem())
+		}
+		text, _ = values.Marshal(list, false) // its parts are valid JSON
+	case (k == reflect.Map || k == reflect.Struct) && json.Unmarshal(text, &object) == nil:
+		for _, m := range values.Members(t) {
+			if part, ok := object[m.Name]; ok {
+				object[m.Name] = withNotations(r, part, m.Type)
+			}
+		}
+		if k == reflect.Map {
+			for _, key := range slices.Sorted(maps.Keys(object)) {
+				object[key] = withNotations(r, object[key], t.Elem())
+			}
+		}
+		text, _ = values.Marshal(object, false) // likewise
+	}
+	return text
 }
 
 // isOpaque reports whether a struct has fields, but none that reflection may set.

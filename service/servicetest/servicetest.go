@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"reflect"
 	"sync"
 	"testing"
 
@@ -45,6 +46,9 @@ type Options[S any] struct {
 	// Exact makes the seeds of the whole server repeat exactly under go test; see [servertest.Service.Exact]. Those of
 	// the other simulation always do.
 	Exact bool
+	// AcceptTypes lists types that the test would otherwise report, because their JSON drops fields of an argument or a
+	// result, or may reveal a masked value. The report names the type.
+	AcceptTypes []reflect.Type
 }
 
 // Simulate tests a service under faults, in both simulations.
@@ -56,10 +60,13 @@ type Options[S any] struct {
 // that are not deterministic, queries and rejected commands that change the state, and snapshots that lose something.
 // Commands get dates and random numbers from the seed, and their events are compared like replies. The test logs how
 // much state it has compared, and how often each operation has succeeded.
+//
+// Simulate also fails for a type whose JSON drops fields or may reveal a masked value; see [Options].AcceptTypes.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
 	calls.warn(t)
+	calls.checkMarshallers(t)
 	t.Run("server", func(t *testing.T) {
 		whole := serverOf(t, calls)
 		whole.Exact = o.Exact

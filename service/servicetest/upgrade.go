@@ -20,7 +20,8 @@ import (
 
 // Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
 // [simtest.Upgrade]. next must have the same Version or a higher one. Clients call all its operations that a replica
-// would accept, with arguments of the new build's types and of the old one's.
+// would accept, with arguments of the new build's types and of the old one's. Upgrade also fails if the new
+// build refuses an argument that the old one may have logged, or decodes it to another value.
 //
 // Until the version rises, the builds must look alike to a client of the old one. So next may add queries, streams,
 // codes of errors, and fields in results, in events and in the arguments of queries. It may also reword errors.
@@ -31,6 +32,7 @@ func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.
 		t.Fatal(err)
 	}
 	b.next.warn(t)
+	b.next.checkMarshallers(t)
 	simtest.Upgrade(t, b.spec(t))
 }
 
@@ -42,14 +44,20 @@ type builds[Old, S any] struct {
 
 func (b builds[Old, S]) spec(t *testing.T) simtest.UpgradeSpec {
 	o, check := b.next.options, b.next.options.checker(t)
+	refuses := b.refusals()
 	spec := simtest.UpgradeSpec{
-		Old: func() replica.StateMachine { return nullForEmpty(observeAlone[Old](mustOpen(t, b.old.service)), b.old) },
+		Old: func() replica.StateMachine {
+			m := observeAlone[Old](mustOpen(t, b.old.service))
+			m.refuses = refuses
+			return nullForEmpty(m, b.old)
+		},
 		New: func() replica.StateMachine {
 			m := observeAlone[S](mustOpen(t, b.next.service))
+			m.refuses = refuses
 			m.after = func() { check(m.state()) }
 			return nullForEmpty(m, b.next)
 		},
-		NextCommand: b.command(), Agree: b.agree, Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
+		NextCommand: b.command(refuses), Agree: b.agree, Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
 	}
 	if len(b.next.queries) > 0 {
 		spec.NextQuery = b.query
@@ -66,10 +74,31 @@ func nullForEmpty[S any](m *observed[S], c *calls[S]) *observed[S] {
 	return m
 }
 
+func (b builds[Old, S]) transition() *schema.Transition {
+	return schema.NewTransition(b.old.definition.Schema(), b.next.definition.Schema())
+}
+
+// refusals returns a function that reports whether replicas of the two builds would refuse a call.
+func (b builds[Old, S]) refusals() func(c *machine.Call, version uint32) bool {
+	transition := b.transition()
+	return func(c *machine.Call, version uint32) bool {
+		if version > transition.Old.Version {
+			return false
+		}
+		return transition.CheckCall(c.Name, c.Argument, b.next.definition.Ops[c.Name].Decode) != nil || b.checkReadings(c) != nil
+	}
+}
+
+// checkReadings returns an error unless both builds decode the argument of a command to the same value.
+func (b builds[Old, S]) checkReadings(c *machine.Call) error {
+	was, oldErr := b.old.definition.Read(c)
+	is, err := b.next.definition.Read(c)
+	return cmp.Or(err, oldErr, was.Differs(is))
+}
+
 // command returns a generator that draws from the new build's types, and now and then from the old one's. An operation
 // with a generator of its own gets only the arguments from that, because it may not be meant for others.
-func (b builds[Old, S]) command() func(*rand.Rand, replica.StateMachine, []simtest.Exchange) []byte {
-	transition := schema.NewTransition(b.old.definition.Schema(), b.next.definition.Schema())
+func (b builds[Old, S]) command(refuses func(*machine.Call, uint32) bool) func(*rand.Rand, replica.StateMachine, []simtest.Exchange) []byte {
 	return func(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
 		m := reference.(*observed[S])
 		command := b.next.command(r, m)
@@ -80,12 +109,18 @@ func (b builds[Old, S]) command() func(*rand.Rand, replica.StateMachine, []simte
 			}
 		}
 
+		// Instead of a call that would be refused, send what an old client would make of it.
 		version, _ := m.Versions()
 		call, ok := machine.DecodeCall(command)
-		if ok && version <= transition.Old.Version && transition.CheckCall(call.Name, call.Argument) != nil {
-			return machine.TimerCommand // a replica would refuse the call
+		if _, own := b.next.own[call.Name]; !ok || own || !refuses(&call, version) || b.old.definition.Ops[call.Name] == nil {
+			return command
 		}
-		return command
+		op := b.old.definition.Ops[call.Name]
+		call.Argument, ok = b.narrow(call.Argument, op.Argument)
+		if !ok || op.Check(call.Argument) != nil {
+			return machine.TimerCommand
+		}
+		return machine.StampWith(nextDate(r, m), r.Uint64(), call.Encode())
 	}
 }
 
@@ -93,15 +128,19 @@ func (b builds[Old, S]) command() func(*rand.Rand, replica.StateMachine, []simte
 func (b builds[Old, S]) oldCall(r *rand.Rand, name string, known func() []sample) *machine.Call {
 	op := b.old.definition.Ops[name]
 	argument, err := b.old.marshal(newFiller(r, name, known, b.old.definition.JSON).argument(op.Argument))
+	if b.old.definition.JSON && err == nil && (op.Check(argument) != nil || r.IntN(2) == 0) {
+		argument = withNotations(r, argument, op.Argument)
+	}
 	if err != nil || op.Check(argument) != nil {
 		return nil
 	}
-	return &machine.Call{Name: name, Argument: argument}
+	return &machine.Call{Name: name, Argument: argument, Vetting: machine.Vetted}
 }
 
-// checkOldArguments checks that the new build can decode what the old one may have logged.
+// checkOldArguments checks that the new build reads what the old one may have logged as that one has.
 func (b builds[Old, S]) checkOldArguments() error {
 	const draws = 500
+	transition := b.transition()
 	r := rand.New(rand.NewPCG(1, 1))
 	for _, name := range b.old.commands {
 		for range draws {
@@ -109,7 +148,9 @@ func (b builds[Old, S]) checkOldArguments() error {
 			if call == nil {
 				continue
 			}
-			if _, err := b.next.definition.Ops[name].Decode(call.Argument); err != nil {
+			decode := b.next.definition.Ops[name].Decode
+			_, err := decode(call.Argument)
+			if err = cmp.Or(err, b.checkReadings(call), transition.CheckLogged(name, call.Argument, 0, decode)); err != nil {
 				return fmt.Errorf("it cannot replay %.300s: %w", machine.Describe(call.Encode()), err)
 			}
 		}
@@ -151,9 +192,6 @@ func (b builds[Old, S]) agree(input, older, newer []byte) bool {
 		return false
 	}
 	status, newStatus := machine.Status(older[0]), machine.Status(newer[0])
-	if _, rejected := machine.RejectionOf(newStatus, newer[1:]); rejected && status == machine.BadArgument {
-		return true // The old build has skipped an argument that only the new one can decode.
-	}
 	if was, rejected := machine.RejectionOf(status, older[1:]); rejected {
 		is, rejected := machine.RejectionOf(newStatus, newer[1:])
 		return rejected && (was.Reason == "" || was.Reason == is.Reason)

@@ -135,7 +135,7 @@ func nextNotes(version uint32, mistake string) *service.Service[taggedNotes] {
 		}}
 	written, keys := service.Events[taggedNote](s, "written"), service.Events[string](s, "keys")
 	service.Command(s, "put", func(s *taggedNotes, e service.Entry, n taggedNote) (taggedNote, error) {
-		if n.Key == "" || (n.Tag == "a" && (e.Version >= 2 || mistake == "early")) {
+		if n.Key == "" || (n.Tag == "a" && e.Version >= 2) || (n.Body == "a" && mistake == "early") || (n.Tag != "" && e.Version < 2) {
 			return n, errKey
 		}
 		if e.Version < 2 {

@@ -20,6 +20,9 @@ import (
 //	'd' i64(date) u64(seed) u64(seed) command                               a command with a stamp; see entry.go
 //	0xff ...                                                                an upgrade; see replica.ClusterVersion
 //
+// In a call, len(name) has as many needless bytes as its Vetting says. Earlier releases read the same number, so this
+// mark needs no revision, and also protects a cluster whose revision is held back.
+//
 // A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection,
 // u64(session), or for NoSuchOp the version in effect as a decimal number.
 const (
@@ -63,7 +66,21 @@ type Call struct {
 	AcceptedBy uint32
 	// User identifies the user whose session this is, or is zero.
 	User uint64
+	// Vetting says what the proposer has found out about the other builds.
+	Vetting Vetting
 }
+
+// Vetting is how far a call has been checked before it was proposed. The log stores it, so the values must not change.
+type Vetting uint8
+
+const (
+	// Unvetted is for a call from v0.5.0 or earlier, or from a cluster with such a member.
+	Unvetted Vetting = iota
+	// Vetted means that the other connected builds read the call as its proposer does.
+	Vetted
+	// VettedAlone is like Vetted, but another build may meet the call whose fields the proposer has not known.
+	VettedAlone
+)
 
 // fieldsUnknown keeps v0.4.0 from examining an argument. That release wrote the number of the argument's fields, and
 // leaves the argument alone if the number is higher than its own.
@@ -81,8 +98,12 @@ func (c *Call) Encode() []byte {
 	}
 	b = append(b, kindCall)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.Session), c.Serial)
-	b = append(binary.AppendUvarint(b, uint64(len(c.Name))), c.Name...)
-	return append(b, c.Argument...)
+	b = binary.AppendUvarint(b, uint64(len(c.Name)))
+	for range c.Vetting {
+		b[len(b)-1] |= 0x80
+		b = append(b, 0)
+	}
+	return append(append(b, c.Name...), c.Argument...)
 }
 
 // DecodeCall is the inverse of Encode, and skips a stamp. The argument shares b's memory.
@@ -107,7 +128,13 @@ func DecodeCall(b []byte) (c Call, ok bool) {
 		return c, false
 	}
 	d := decoder{rest: b[1:]}
-	c.Session, c.Serial, c.Name = d.uvarint(), d.uvarint(), string(d.bytes())
+	c.Session = d.uvarint()
+	c.Serial = d.uvarint()
+	if length, size := binary.Uvarint(d.rest); size > 1 {
+		var shortest [binary.MaxVarintLen64]byte
+		c.Vetting = min(Vetting(size-binary.PutUvarint(shortest[:], length)), VettedAlone)
+	}
+	c.Name = string(d.bytes())
 	c.Argument = d.rest
 	return c, !d.failed && (c.Session == 0) == (c.Serial == 0)
 }

@@ -13,8 +13,11 @@ import (
 // A replica proposes only commands that its own build can execute, so a client may have been told that any command in
 // the log has taken effect. A build that cannot execute one must halt: to skip it would lose that effect silently.
 //
-// The exception is an argument that only a later build can decode, such as a new constant. That build must reject the
-// command until its version is in effect, so the earlier one has the same state if it skips the command.
+// That is rare, because the proposer has asked the other builds; see question.go. Only a member that was absent, or one
+// that is rolled back, can meet such a command.
+//
+// Up to v0.5.0, a build skipped an argument that only a later one could decode, and relied on that one to reject it. Logs
+// still have such calls, and a member with that release still proposes them. They are Unvetted.
 
 // AcceptedBy returns Call.AcceptedBy for a call that this build proposes while a version is in effect.
 func (d *Definition) AcceptedBy(version uint32) uint32 {
@@ -35,7 +38,7 @@ func (d *Definition) CheckLogged(c *Call, index uint64, version uint32, t *schem
 	case op.Since > version:
 		return cannotExecute(c, index, fmt.Sprintf("it was logged at version %d, and this build has it only since "+
 			"version %d; remove Since, which is only for a new command", version, op.Since))
-	case c.AcceptedBy > d.Version:
+	case c.Vetting == Unvetted && c.AcceptedBy > d.Version:
 		return nil
 	}
 
@@ -43,38 +46,71 @@ func (d *Definition) CheckLogged(c *Call, index uint64, version uint32, t *schem
 		return cannotExecute(c, index, whyUndecodable(err)+"; keep the argument's old type, and add a field or a "+
 			"command for the new one")
 	}
-	return checkRead(c, index, t)
-}
-
-// checkRead returns an error if this build would lose part of an argument. t may be nil.
-func checkRead(c *Call, index uint64, t *schema.Transition) error {
-	if t == nil {
-		return nil
-	}
-	if err := t.CheckLogged(c.Name, c.Argument, c.AcceptedBy); err != nil {
-		return cannotExecute(c, index, "in its argument, "+err.Error()+"; keep each field with its stored name and its type")
+	if err := cmp.Or(d.checkKnown(op, c), checkRead(op, c, t)); err != nil {
+		return cannotRead(c, index, err)
 	}
 	return nil
 }
 
-// execute runs an operation. During a Transition, it halts at a command whose data this build would lose.
-func (m *Machine) execute(op *Op, c *Call, e Entry) (Status, []byte) {
+// checkKnown returns an error if a call has data in a field that this build lacks, and its proposer could not know that.
+func (d *Definition) checkKnown(op *Op, c *Call) error {
+	if c.Vetting != VettedAlone || !d.JSON {
+		return nil
+	}
+	err := schema.CheckKnown(c.Argument, schema.DescribeArgument(op.Argument))
+	if err != nil && op.Check(c.Argument) == nil { // a build must never halt at a call that it would accept itself
+		return nil
+	}
+	return err
+}
+
+// checkRead returns an error if this build would lose part of an argument of the earlier build. t may be nil.
+func checkRead(op *Op, c *Call, t *schema.Transition) error {
+	if t == nil {
+		return nil
+	}
+	return t.CheckLogged(c.Name, c.Argument, c.AcceptedBy, op.Decode)
+}
+
+func cannotRead(c *Call, index uint64, why error) error {
+	return cannotExecute(c, index, "in its argument, "+why.Error()+"; keep each field with its stored name and its type")
+}
+
+// checkExecutable returns an error if the running replica would lose data of a command while a version is in effect.
+func (m *Machine) checkExecutable(op *Op, c *Call, version uint32) error {
+	if err := m.Definition.checkKnown(op, c); err != nil {
+		return err
+	}
 	t := m.Transition.Load()
-	if t == nil || op.Read || !m.Definition.JSON {
-		return op.Run(m.State, e, c.Argument)
+	if t == nil || !m.Definition.JSON {
+		return nil
 	}
 
 	// Without a new version, the call may come from this build, unless this build would not have accepted it.
-	mayBeOwn := !t.IsUpgrade() || e.Version > t.Old.Version
-	if err := checkRead(c, e.Index, t); err != nil && (!mayBeOwn || op.Check(c.Argument) != nil) {
-		m.unexecuted = cmp.Or(m.unexecuted, err)
+	mayBeOwn := !t.IsUpgrade() || version > t.Old.Version
+	if err := checkRead(op, c, t); err != nil && (!mayBeOwn || op.Check(c.Argument) != nil) {
+		return err
+	}
+	return nil
+}
+
+// execute runs an operation. It halts at a command whose data this build would lose.
+func (m *Machine) execute(op *Op, c *Call, e Entry) (Status, []byte) {
+	if op.Read {
+		return op.Run(m.State, e, c.Argument)
+	}
+	if err := m.checkExecutable(op, c, e.Version); err != nil {
+		m.unexecuted = cmp.Or(m.unexecuted, cannotRead(c, e.Index, err))
 		return BadArgument, nil
 	}
 	return op.Run(m.State, e, c.Argument)
 }
 
-// MaySkip reports whether a call may come from a later build than this one.
+// MaySkip reports whether v0.5.0 would skip a call that it cannot decode, because that may come from a later build.
 func (m *Machine) MaySkip(c *Call) bool {
+	if c.Vetting != Unvetted {
+		return false
+	}
 	if m.revision >= RevisionAcceptedBy {
 		return c.AcceptedBy > m.Supported
 	}

@@ -287,3 +287,24 @@ func TestFormatsOfRevision3(t *testing.T) {
 		t.Errorf("a retry after a restore gets %q", reply)
 	}
 }
+
+// Every release must read the length of the name in these calls.
+func TestGoldenVetting(t *testing.T) {
+	for vetting, want := range []string{"c\x00\x00\x03add7", "c\x00\x00\x83\x00add7", "c\x00\x00\x83\x80\x00add7"} {
+		c := Call{Name: "add", Argument: []byte("7"), Vetting: Vetting(vetting)}
+		back, ok := DecodeCall([]byte(want))
+		if got := c.Encode(); string(got) != want || !ok || back.Name != c.Name || back.Vetting != c.Vetting {
+			t.Errorf("got %q and %+v", got, back)
+		}
+	}
+
+	m := newStock(t, 1)
+	for question, want := range map[string]string{
+		"":                    `{"refusal":"it does not understand the question","reading":null}`,
+		"q\x01c\x00\x00\x01x": `{"refusal":"it lacks the command","reading":null}`,
+	} {
+		if got := m.Answer([]byte(question)); string(got) != want {
+			t.Errorf("the answer to %q is %s", question, got)
+		}
+	}
+}

@@ -75,14 +75,30 @@ func (v view) member(name string) (view, bool) {
 	if !v.hasFields() {
 		return v.element(), true
 	}
+	f := v.field(name)
+	if f == nil {
+		return view{}, false
+	}
+	return viewOf(v.shape, f.Type, v.wrapped), true
+}
+
+// field returns the field that encoding/json chooses for a member, or nil.
+func (v view) field(name string) *Field {
 	i := slices.IndexFunc(v.Fields, func(f Field) bool { return f.Name == name })
 	if i < 0 {
 		i = slices.IndexFunc(v.Fields, func(f Field) bool { return strings.EqualFold(f.Name, name) })
 	}
 	if i < 0 {
-		return view{}, false
+		return nil
 	}
-	return viewOf(v.shape, v.Fields[i].Type, v.wrapped), true
+	return &v.Fields[i]
+}
+
+func parse(text []byte) (root node, ok bool) {
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.UseNumber()
+	err := in.Decode(&root)
+	return root, err == nil
 }
 
 // A visitor judges one node, for which the old build has the type was, and the next one the type is.
@@ -90,10 +106,8 @@ type visitor func(n node, was, is view, path string) error
 
 // visitAll visits each node that both builds read. old may be nil. A text that is not JSON is left to the decoder.
 func visitAll(text []byte, old, next *Shape, visit visitor) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	in.UseNumber()
-	var root node
-	if in.Decode(&root) != nil {
+	root, ok := parse(text)
+	if !ok {
 		return nil
 	}
 
@@ -136,7 +150,7 @@ func (visit visitor) descend(n node, was, is view, path string) error {
 }
 
 // CheckKnown returns an error if text has data in a member for which a plain struct of the shape has no field.
-func CheckKnown(text []byte, s *Shape) error { return checkKept(text, nil, s) }
+func CheckKnown(text []byte, s *Shape) error { return checkKept(text, nil, s, false) }
 
 // CheckFit returns an error if the plain types of a shape would round a number or shorten a list, as encoding/json does
 // silently. It is for a text that an encoder has written, and that therefore has no needless digits.
@@ -165,38 +179,142 @@ func isRounded(number string, bits int) bool {
 	return err != nil || digits(number) != digits(strconv.FormatFloat(x, 'e', -1, bits))
 }
 
-// checkKept returns an error if next drops or changes data that old reads from text.
-func checkKept(text []byte, old, next *Shape) error {
+// checkKept returns an error if next drops or changes data that old reads from text. For an argument, it also refuses data
+// at a place whose kind has changed in a way that is not known to keep it.
+func checkKept(text []byte, old, next *Shape, argument bool) error {
+	empty := mayBeEmpty // a marshaller has written the text, and not a client
+	if argument {
+		empty = isEmpty
+	}
 	return visitAll(text, old, next, func(n node, was, is view, path string) error {
+		if argument && !keepsMeaning(n, was, is) {
+			return fmt.Errorf("the type at %.200s has changed from %s to %s, which may read its value differently", path,
+				was.label(), is.label())
+		}
+
 		switch n := n.(type) {
 		case map[string]node:
-			return checkMembers(n, was, is, path)
+			return checkMembers(n, was, is, path, empty)
 		case []node:
 			shorter := min(was.capacity(len(n)), is.capacity(len(n)))
 			longer := max(was.capacity(len(n)), is.capacity(len(n)))
-			hasData := func(element node) bool { return !isEmpty(element, was.element()) }
+			hasData := func(element node) bool { return !empty(element, was.element()) }
 			if was.Kind != "" && slices.ContainsFunc(n[shorter:longer], hasData) {
 				return fmt.Errorf("the list at %.200s would be cut to another length", path)
 			}
 		case json.Number:
-			before := was.number(string(n))
-			after := is.number(string(n))
-			if before != nil && after != nil && before.Cmp(after) != 0 {
-				return fmt.Errorf("the number at %.200s differs between %s and %s", path, was.Kind, is.Kind)
+			return checkNumber(string(n), was, is, path)
+		case string:
+			if was.class(n) == asNumber { // the field has the option "string"
+				return checkNumber(n, was, is, path)
 			}
 		}
 		return nil
 	})
 }
 
-func checkMembers(object map[string]node, was, is view, path string) error {
+func checkNumber(text string, was, is view, path string) error {
+	before := was.number(text)
+	after := is.number(text)
+	if before != nil && after != nil && before.Cmp(after) != 0 {
+		return fmt.Errorf("the number at %.200s differs between %s and %s", path, was.Kind, is.Kind)
+	}
+	return nil
+}
+
+// class is what a type makes of a node. Types of one class keep each other's values, apart from sizes and parts.
+type class uint8
+
+const (
+	asItself class = iota // a list, an object or a truth value
+	asNumber
+	asText
+	asBytes
+	asUnknown // only an Unmarshal method knows
+)
+
+func (v view) class(n node) class {
+	_, isNumber := n.(json.Number)
+	_, isString := n.(string)
+	switch {
+	case v.Kind == Opaque && !v.hasFields():
+		return asUnknown
+	case !isNumber && !isString:
+		return asItself
+	case numbers[v.Kind].bits > 0 || (isNumber && v.Kind == "interface"):
+		return asNumber
+	case v.Kind == "string" || v.Kind == "interface":
+		return asText
+	case v.Kind == "slice" && v.element().Kind == "uint8":
+		return asBytes
+	}
+	return asItself
+}
+
+// keepsMeaning reports whether two types are known to make the same of a node, apart from its size and its parts. A new
+// Unmarshal method is left to checkDecoded, and one that both builds have to its author.
+func keepsMeaning(n node, was, is view) bool {
+	switch {
+	case was.Kind == "" || is.Kind == "" || n == nil:
+		return true
+	case was.wrapped && !is.wrapped: // the method that is gone may have computed anything, even from a zero
+		return false
+	case was.wrapped != is.wrapped || was.class(n) == asUnknown || is.class(n) == asUnknown:
+		return true
+	}
+
+	object, isObject := n.(map[string]node)
+	if !isObject {
+		return was.class(n) == is.class(n) || (isEmpty(n, was) && isEmpty(n, is))
+	}
+	for name := range object {
+		if was.Kind == "map" && was.key().wrapped && !is.key().wrapped {
+			return false
+		}
+		if !was.key().wrapped && !is.key().wrapped && was.keyName(name) != is.keyName(name) {
+			return false
+		}
+		// A member moves between fields whose names differ only in case, if one of the builds has both.
+		before := was.field(name)
+		after := is.field(name)
+		if before != nil && after != nil && (is.field(before.Name) != after || was.field(after.Name) != before) {
+			return false
+		}
+	}
+	return true
+}
+
+// key returns the view of a map's keys.
+func (v view) key() view {
+	if v.Kind != "map" {
+		return view{}
+	}
+	return viewOf(v.shape, v.Key, v.wrapped)
+}
+
+// keyName returns the name under which a type keeps a member. An integer loses its needless digits.
+func (v view) keyName(name string) string {
+	if x := v.key().number(name); x != nil {
+		return x.Text('f', 0)
+	}
+	return name
+}
+
+func (v view) label() string {
+	if v.wrapped {
+		return "one with an Unmarshal method"
+	}
+	return v.Kind
+}
+
+func checkMembers(object map[string]node, was, is view, path string, empty func(node, view) bool) error {
 	// An Unmarshal method may have been meant to skip a member, unless the earlier build had a field for it.
 	if is.wrapped && !was.hasFields() {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		part, had := was.member(name)
-		if _, has := is.member(name); had && !has && !isEmpty(object[name], part) {
+		if _, has := is.member(name); had && !has && !empty(object[name], part) {
 			if was.Kind == "map" {
 				name = "*"
 			}
@@ -245,17 +363,22 @@ func (v view) number(text string) *big.Float {
 var floatBits = map[string]int{"float32": 32, "float64": 64}
 
 // isEmpty reports whether a node stands for the zero value, or for an empty collection.
-func isEmpty(n node, v view) bool {
+func isEmpty(n node, v view) bool { return standsForZero(n, v, false) }
+
+// mayBeEmpty is like isEmpty, but also accepts the texts that marshallers commonly write for a zero value.
+func mayBeEmpty(n node, v view) bool { return standsForZero(n, v, true) }
+
+func standsForZero(n node, v view, usualTexts bool) bool {
 	if n == nil || v.pointer {
 		return n == nil
 	}
 	switch n := n.(type) {
 	case []node:
-		hasData := func(element node) bool { return !isEmpty(element, v.element()) }
+		hasData := func(element node) bool { return !standsForZero(element, v.element(), usualTexts) }
 		return len(n) == 0 || (v.Kind == "array" && !slices.ContainsFunc(n, hasData))
 	case map[string]node:
 		for name, member := range n {
-			if part, _ := v.member(name); v.Kind == "map" || !isEmpty(member, part) {
+			if part, _ := v.member(name); v.Kind == "map" || !standsForZero(member, part, usualTexts) {
 				return false
 			}
 		}
@@ -263,9 +386,12 @@ func isEmpty(n node, v view) bool {
 	case json.Number:
 		return strings.Trim(string(n), "-0.") == ""
 	case string:
+		if n == "" || v.class(n) == asText || v.class(n) == asBytes {
+			return n == ""
+		}
 		// Decimals, UUIDs, durations and times write their zero values as text.
-		isZeroText := strings.Trim(n, "-0.") == "" || n == "0s" || n == "0001-01-01T00:00:00Z"
-		return n == "" || (isZeroText && v.Kind != "string")
+		isZero := strings.Trim(n, "-0.") == "" || n == "0s"
+		return n == "0001-01-01T00:00:00Z" || (isZero && (usualTexts || v.class(n) == asNumber))
 	}
 	return n == false
 }

@@ -1,5 +1,5 @@
 // Package schema describes the types of a service's state and arguments, and finds the changes between two builds that
-// endanger stored data. A replica keeps a schema in its data directory, and package servicetest in a golden file.
+// endanger stored data or a call. A replica keeps a schema in its data directory, and package servicetest in a golden file.
 package schema
 
 import (

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Transition is the change from one build to the next. A change of types is no reason to refuse a build, so a Transition
@@ -36,12 +38,15 @@ func (t *Transition) Findings() []string { return slices.Concat(t.changes.Losses
 // IsUpgrade reports whether the next build has a higher version than a known earlier one.
 func (t *Transition) IsUpgrade() bool { return t.Old != nil && t.Old.Version < t.Next.Version }
 
+// A Decoder returns what the next build makes of an argument.
+type Decoder = func(argument []byte) (values.Pointer, error)
+
 // CheckLogged returns an error if the next build would skip or change data in a logged argument. acceptedBy is the
 // version of the build that has accepted it, or zero if that is unknown.
-func (t *Transition) CheckLogged(command string, argument []byte, acceptedBy uint32) error {
+func (t *Transition) CheckLogged(command string, argument []byte, acceptedBy uint32, decode Decoder) error {
 	is := t.Next.Commands[command].Argument
 	switch {
-	case acceptedBy > t.Next.Version: // no command may use the new fields of that build yet
+	case acceptedBy > t.Next.Version: // that build has checked the call against this one's schema
 		return nil
 	case t.Old == nil && !t.Next.OwnCodec:
 		return CheckKnown(argument, &is)
@@ -53,11 +58,11 @@ func (t *Transition) CheckLogged(command string, argument []byte, acceptedBy uin
 		return nil
 	}
 	was := t.Old.Commands[command].Argument
-	return checkKept(argument, &was, &is)
+	return checkAlike(argument, &was, &is, decode, true)
 }
 
 // CheckCall returns an error if the earlier build would not execute a call as the next one does.
-func (t *Transition) CheckCall(command string, argument []byte) error {
+func (t *Transition) CheckCall(command string, argument []byte, decode Decoder) error {
 	if t.Old == nil {
 		return nil
 	}
@@ -73,14 +78,26 @@ func (t *Transition) CheckCall(command string, argument []byte) error {
 	if err := checkAccepted(argument, &old.Argument, &is); err != nil {
 		return err
 	}
-	return checkKept(argument, &old.Argument, &is)
+	return checkAlike(argument, &old.Argument, &is, decode, false)
+}
+
+// checkAlike returns an error if two builds would see other data in an argument. accepted is as for checkDecoded.
+func checkAlike(argument []byte, old, next *Shape, decode Decoder, accepted bool) error {
+	if err := checkKept(argument, old, next, true); err != nil {
+		return err
+	}
+	value, undecodable := decode(argument)
+	if undecodable != nil { // the caller finds that out
+		return nil
+	}
+	return checkDecoded(argument, old, value, accepted)
 }
 
 // CheckStored returns an error if the methods of a type in the state would skip or change data in JSON that the earlier
 // build has stored.
 func (t *Transition) CheckStored(typ reflect.Type, text []byte) error {
 	for _, was := range t.changes.changedTexts[typ.String()] {
-		if err := checkKept(text, was, DescribeArgument(typ)); err != nil {
+		if err := checkKept(text, was, DescribeArgument(typ), false); err != nil {
 			return err
 		}
 	}

@@ -6,22 +6,41 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
-// Only the presence of these methods matters, because no check may call one.
 type (
 	checked[T any]  struct{ In T }
 	optional[T any] struct{ value *T }
 )
 
-func (*checked[T]) UnmarshalJSON([]byte) error    { panic("called") }
-func (o *optional[T]) UnmarshalJSON([]byte) error { panic(o.value) }
+func (c *checked[T]) UnmarshalJSON(text []byte) error {
+	return json.Unmarshal(text, &struct{ In *T }{&c.In})
+}
+func (o *optional[T]) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &o.value) }
 
-func edit[Old, Next any]() *Transition {
+type upper string
+
+func (u *upper) UnmarshalText(text []byte) error {
+	*u = upper(strings.ToUpper(string(text)))
+	return nil
+}
+
+// change is a transition with the next build's decoder.
+type change struct {
+	*Transition
+	decode Decoder
+}
+
+func edit[Old, Next any]() change {
 	of := func(version uint32, t reflect.Type) *Schema {
 		return &Schema{Version: version, Commands: map[string]Command{"put": {Argument: *DescribeArgument(t)}}}
 	}
-	return NewTransition(of(1, reflect.TypeFor[Old]()), of(2, reflect.TypeFor[Next]()))
+	return change{NewTransition(of(1, reflect.TypeFor[Old]()), of(2, reflect.TypeFor[Next]())), func(text []byte) (values.Pointer, error) {
+		argument := new(Next)
+		return argument, json.Unmarshal(text, argument)
+	}}
 }
 
 type (
@@ -37,7 +56,7 @@ type (
 func TestLoggedArguments(t *testing.T) {
 	const large = "9007199254740993"
 	for i, c := range []struct {
-		edit       *Transition
+		edit       change
 		kept, lost string
 	}{
 		{edit[with[string], a](), `{"A":1} {"B":""} {"C":1}`, `{"B":"secret"} {"b":"0"}`},
@@ -57,19 +76,25 @@ func TestLoggedArguments(t *testing.T) {
 		{edit[optional[a], optional[b]](), `null {"A":0}`, `{"A":1}`},
 		{edit[optional[int64], optional[float64]](), `7`, large},
 		{edit[map[string]string, map[string]any](), `{"a":"b"}`, ``},
-		{edit[a, json.RawMessage](), `{"A":1}`, ``},
-		{NewTransition(nil, edit[a, with[checked[a]]]().Next), `{"C":0} {"B":{"C":1}}`, `{"C":1}`},
+		{edit[a, json.RawMessage](), `null`, `{"A":1}`},
+		{edit[[]byte, string](), `"" null`, `"c2VjcmV0" "0000"`},
+		{edit[string, upper](), `"" "A"`, `"secret"`},
+		{edit[upper, string](), `null`, `"secret"`},
+		{edit[string, time.Time](), `"2030-01-31T12:00:00Z"`, `"2030-01-31T12:00:00.50Z"`},
+		{edit[map[int]bool, map[string]bool](), `{"1":true}`, `{"01":true}`},
+		{edit[struct{ ID int }, struct{ ID, Id int }](), `{"ID":1} {"id":1}`, `{"Id":1}`},
+		{change{Transition: NewTransition(nil, edit[a, with[checked[a]]]().Next)}, `{"C":0} {"B":{"C":1}}`, `{"C":1}`},
 	} {
 		for text := range strings.FieldsSeq(c.kept) {
-			if err := c.edit.CheckLogged("put", []byte(text), 0); err != nil {
+			if err := c.edit.CheckLogged("put", []byte(text), 0, c.edit.decode); err != nil {
 				t.Errorf("edit %d, %s: %v", i, text, err)
 			}
 		}
 		for text := range strings.FieldsSeq(c.lost) {
-			if err := c.edit.CheckLogged("put", []byte(text), 0); err == nil || strings.Contains(err.Error(), "secret") {
+			if err := c.edit.CheckLogged("put", []byte(text), 0, c.edit.decode); err == nil || strings.Contains(err.Error(), "secret") {
 				t.Errorf("edit %d, %s: %v", i, text, err)
 			}
-			if err := c.edit.CheckLogged("put", []byte(text), 3); err != nil {
+			if err := c.edit.CheckLogged("put", []byte(text), 3, c.edit.decode); err != nil {
 				t.Errorf("edit %d, %s from a later build: %v", i, text, err)
 			}
 		}
@@ -78,7 +103,7 @@ func TestLoggedArguments(t *testing.T) {
 
 func TestCallsDuringAnUpgrade(t *testing.T) {
 	for i, c := range []struct {
-		edit             *Transition
+		edit             change
 		allowed, refused string
 	}{
 		{edit[int32, int64](), `-2147483648 null`, `2147483648`},
@@ -87,19 +112,21 @@ func TestCallsDuringAnUpgrade(t *testing.T) {
 		{edit[map[string]string, map[string]any](), `{"a":"b"}`, `{"a":1} {"a":true} {"a":[]} {"a":{}}`},
 		{edit[map[int8]bool, map[string]bool](), `{"7":true}`, `{"a":true}`},
 		{edit[with[int8], with[int64]](), `{"B":"7"}`, `{"B":"777"}`}, // with the option "string"
-		{edit[with[[]byte], with[string]](), `{"B":"YQ=="}`, ``},
-		{edit[a, with[string]](), `{"A":1,"B":"new"}`, ``},
+		{edit[with[[]byte], with[string]](), `{"B":""}`, `{"B":"YQ=="}`},
+		{edit[a, with[string]](), `{"A":1,"B":""}`, `{"A":1,"B":"new"}`},
+		{edit[a, with[*int]](), `{"B":null}`, `{"B":0}`},
+		{edit[a, with[[2]time.Time]](), `{"B":["0001-01-01T00:00:00Z",null]}`, `{"B":["2030-01-31T12:00:00Z"]}`},
 		{edit[optional[int8], optional[int64]](), `7`, ``},
 	} {
 		for allowed, texts := range map[bool]string{true: c.allowed, false: c.refused} {
 			for text := range strings.FieldsSeq(texts) {
-				if err := c.edit.CheckCall("put", []byte(text)); (err == nil) != allowed {
+				if err := c.edit.CheckCall("put", []byte(text), c.edit.decode); (err == nil) != allowed {
 					t.Errorf("edit %d, %s: %v", i, text, err)
 				}
 			}
 		}
 	}
-	if edit[a, a]().CheckCall("new", nil) == nil {
+	if edit[a, a]().CheckCall("new", nil, nil) == nil {
 		t.Error("a new command is allowed")
 	}
 }

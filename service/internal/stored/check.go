@@ -90,8 +90,8 @@ func Begin(dir string, build *schema.Schema) (*Check, error) {
 
 	// An abandoned upgrade returns to a build beside which the other members have already run.
 	if last.Previous != nil && last.Previous.ID() == build.ID() {
-		// They have skipped the calls that only the abandoned build can decode. That does not hold for the calls of another
-		// build of this version, which has run in between.
+		// The abandoned build has known its schema, and has logged only calls that fit it. That does not hold for the calls
+		// of another build of this version, which has run in between.
 		if last.Version > build.Version && author != nil && author.ID() == build.ID() {
 			c.change = nil
 		}
@@ -165,7 +165,9 @@ func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err 
 		}
 		// The stored commit index lags. The build that has last run here must not be kept out by an entry that a
 		// leader may yet replace, or that it has skipped. If another build is kept out, that one still starts.
-		uncertain := c.change == nil && (e.Index > contents.Commit || version == m.Supported)
+		call, isCall := machine.DecodeCall(e.Data)
+		skippable := call.Vetting == machine.Unvetted && version == m.Supported
+		uncertain := c.change == nil && (e.Index > contents.Commit || skippable)
 		if e.Kind != core.EntryCommand || e.Index <= core.Index(applied) || uncertain {
 			continue
 		}
@@ -173,7 +175,7 @@ func checkContents(c *Check, contents server.Contents, m *machine.Machine) (err 
 		if version > m.Supported { // server.Start refuses the directory
 			return nil
 		}
-		if call, ok := machine.DecodeCall(e.Data); ok {
+		if isCall {
 			if err := m.Definition.CheckLogged(&call, uint64(e.Index), version, c.change); err != nil {
 				return err
 			}

@@ -1,0 +1,101 @@
+package schema
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// defaulted has a default for each field that its type has.
+type defaulted[T any] struct{ In T }
+
+func (d *defaulted[T]) UnmarshalJSON(text []byte) error {
+	_ = json.Unmarshal([]byte(`{"B":60}`), &d.In)
+	return json.Unmarshal(text, &d.In)
+}
+
+// colour numbers its constants from the length of Skipped on.
+type colour[Skipped ~[1]bool | ~[2]bool] int
+
+var colours = []string{"red", "green"}
+
+func (c colour[Skipped]) MarshalText() ([]byte, error) {
+	return []byte(colours[int(c)-len(*new(Skipped))]), nil
+}
+
+func (c *colour[Skipped]) UnmarshalText(text []byte) error {
+	*c = colour[Skipped](slices.Index(colours, string(text)) + len(*new(Skipped)))
+	return nil
+}
+
+// ring has a cycle once it is decoded.
+type ring struct{ Next *ring }
+
+func (r *ring) UnmarshalJSON([]byte) error {
+	r.Next = r
+	return nil
+}
+
+type tree struct{ Left, Right *tree }
+
+func readingOf[T any](text string) Reading {
+	v := new(T)
+	if err := json.Unmarshal([]byte(text), v); err != nil {
+		panic(err)
+	}
+	return Read(v, []byte(text), false)
+}
+
+func TestReadings(t *testing.T) {
+	for i, c := range []struct {
+		ours, theirs    func(string) Reading
+		same, different string
+	}{
+		{readingOf[a], readingOf[with[*int]], `{"A":1} {"B":null}`, `{"B":0}`},
+		{readingOf[a], readingOf[with[json.RawMessage]], `{"B":null}`, `{"B":"secret"}`},
+		{readingOf[a], readingOf[with[time.Time]], `{"B":"0001-01-01T00:00:00Z"}`, `{"B":"2030-01-31T12:00:00Z"}`},
+		{readingOf[struct{ A int8 }], readingOf[struct{ A *float64 }], `{"A":0} {"A":-7}`, ``},
+		{readingOf[struct{ Id int }], readingOf[struct{ ID int }], `{"id":7}`, ``},
+		{readingOf[map[string]float32], readingOf[map[string]float64], `{"secret":0.5}`, `{"secret":0.1}`},
+		{readingOf[[]string], readingOf[[]upper], `["A","B"]`, `["A","secret"]`},
+		{readingOf[defaulted[a]], readingOf[defaulted[with[int]]], `{"A":1}`, `{"B":7}`},
+		{readingOf[colour[[1]bool]], readingOf[colour[[2]bool]], `"red" "green"`, ``},
+		{readingOf[optional[a]], readingOf[optional[with[int]]], `null {"A":1}`, `{"B":1}`},
+		{readingOf[ring], readingOf[ring], `{}`, ``},
+	} {
+		for same, texts := range map[bool]string{true: c.same, false: c.different} {
+			for text := range strings.FieldsSeq(texts) {
+				for _, err := range []error{c.ours(text).Differs(c.theirs(text)), c.theirs(text).Differs(c.ours(text))} {
+					if (err == nil) != same || (err != nil && strings.Contains(err.Error(), "secret")) {
+						t.Errorf("pair %d, %s: %v", i, text, err)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestReadingIsSmall(t *testing.T) {
+	const depth = 5000
+	deepTree := strings.Repeat(`{"Left":{"Right":`, depth/2) + "{}" + strings.Repeat("}", depth)
+	deepList := strings.Repeat("[", depth) + strings.Repeat("]", depth)
+	for _, reading := range []Reading{readingOf[tree](deepTree), readingOf[any](deepList)} {
+		if len(reading) == 0 || len(reading) > pathBytesMax {
+			t.Errorf("a reading has %d places", len(reading))
+		}
+	}
+}
+
+// Builds with different releases of the library compare their readings.
+func TestGoldenReading(t *testing.T) {
+	got := readingOf[with[map[string][]float32]](`{"A":7,"B":{"k":[0.5,0]}}`)
+	data := func(sum uint64) Place { return Place{Values: sum, Names: sum, Data: true} }
+	want := Reading{"$": {}, "$.A": data(0xe85b6f4118584768), "$.B": data(0x88b8ab45a244a8da), "$.B[]": data(0x7e4ef740ec85f874),
+		"$.B[][]": data(0x76ae8a8f8eb771ae)}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v", got)
+	}
+}

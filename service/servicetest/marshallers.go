@@ -1,0 +1,253 @@
+package servicetest
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
+)
+
+// At run time, arguments and results mean what encoding/json makes of them. This file finds the types for which that is
+// probably not what their author means. It tries their methods on samples, which a replica must not do.
+
+// A finding is a problem of one type.
+type finding struct {
+	t       reflect.Type
+	problem string
+}
+
+// checkMarshallers fails the test for each finding that Options.AcceptTypes does not list.
+func (c *calls[S]) checkMarshallers(t *testing.T) {
+	t.Helper()
+	for _, report := range reportMarshallers(c.definition, c.options.AcceptTypes) {
+		t.Error(report)
+	}
+}
+
+func reportMarshallers(d *machine.Definition, accepted []reflect.Type) (reports []string) {
+	inspect := func(place string, root reflect.Type, checks ...func(reflect.Type) []finding) {
+		for _, t := range sentTypes(root) {
+			for _, check := range checks {
+				for _, f := range check(t) {
+					if slices.Contains(accepted, f.t) {
+						continue
+					}
+					accepted = append(slices.Clip(accepted), f.t) // one report is enough
+					reports = append(reports, fmt.Sprintf("%s: %s. If that is intended, add reflect.TypeFor[%v]() to "+
+						"Options.AcceptTypes", place, f.problem, f.t))
+				}
+			}
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(d.Ops)) {
+		if d.JSON {
+			inspect("the argument of "+name, d.Ops[name].Argument, findEmbedded, findDropped)
+			inspect("the result of "+name, d.Ops[name].Result, findEmbedded, findRevealed)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.Streams)) {
+		inspect("the stream "+name, d.Streams[name], findRevealed)
+	}
+	return reports
+}
+
+// sentTypes returns root and the types in its elements and exported fields.
+func sentTypes(root reflect.Type) []reflect.Type {
+	all := []reflect.Type{root}
+	for i := 0; i < len(all); i++ {
+		var parts []reflect.Type
+		switch t := all[i]; t.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			parts = append(parts, t.Elem())
+		default:
+			for _, m := range values.Members(t) {
+				parts = append(parts, m.Type)
+			}
+		}
+		for _, part := range parts {
+			if !slices.Contains(all, part) {
+				all = append(all, part)
+			}
+		}
+	}
+	return all
+}
+
+// findEmbedded finds a struct whose promoted marshaller omits its other fields. Beside a type of the standard library,
+// those are refused or corrected instead.
+func findEmbedded(t reflect.Type) []finding {
+	if t.Kind() != reflect.Struct || !values.HasOwnMarshaller(t) || values.WritesItself(t) {
+		return nil
+	}
+	var omitted []string
+	for _, f := range values.FieldsOf(t) {
+		info := t.Field(f.Index)
+		promotes := info.Anonymous && (values.EncodesItself(info.Type) || values.EncodesItself(baseOf(info.Type)))
+		if !promotes && (info.IsExported() || info.Anonymous) && info.Type.Size() > 0 {
+			omitted = append(omitted, info.Name)
+		}
+	}
+	if len(omitted) == 0 {
+		return nil
+	}
+	return []finding{{t, fmt.Sprintf("%v has the marshaller of a type that it embeds, which drops %s; give the embedded "+
+		"field a name", t, strings.Join(omitted, ", "))}}
+}
+
+// findDropped finds a struct whose marshaller omits or masks exported fields, so that they arrive the same whatever a
+// client has set.
+func findDropped(t reflect.Type) []finding {
+	if t.Kind() != reflect.Struct || values.IsStandard(t.PkgPath()) || !values.WritesItself(t) {
+		return nil
+	}
+
+	var sent, received [2]reflect.Value
+	for i := range sent {
+		sent[i] = newSpecimen(t, i).value
+		received[i] = reflect.New(t).Elem()
+		text, err := values.MarshalFields(sent[i])
+		if err != nil || !decodeInto(received[i], string(text)) { // the sample is not valid
+			return nil
+		}
+	}
+
+	var dropped []string
+	for _, m := range values.Members(t) {
+		same := func(pair [2]reflect.Value) bool {
+			a, errA := pair[0].FieldByIndexErr(m.Index)
+			b, errB := pair[1].FieldByIndexErr(m.Index)
+			if errA != nil || errB != nil { // an embedded pointer is nil
+				return errA != nil && errB != nil
+			}
+			return reflect.DeepEqual(values.Open(a).Interface(), values.Open(b).Interface())
+		}
+		if !same(sent) && same(received) {
+			dropped = append(dropped, m.Path)
+		}
+	}
+	if len(dropped) == 0 {
+		return nil
+	}
+	return []finding{{t, fmt.Sprintf("the marshaller of %v drops or masks %s, so a Go client cannot send that; give the "+
+		"argument a type without that marshaller", t, strings.Join(dropped, ", "))}}
+}
+
+// findRevealed finds the types within t whose marshaller hides a string that the JSON of t shows.
+func findRevealed(t reflect.Type) (found []finding) {
+	if t.Kind() != reflect.Map && !values.HasOwnMarshaller(t) { // a replica calls the marshallers of any other's parts
+		return nil
+	}
+	s := newSpecimen(t, 1)
+	whole, err := values.MarshalFields(s.value)
+	if err != nil {
+		return nil
+	}
+
+	for _, part := range s.marshalled {
+		own, err := values.MarshalFields(part.value)
+		hidden := slices.ContainsFunc(part.markers, func(marker string) bool {
+			return bytes.Contains(whole, []byte(marker)) && !bytes.Contains(bytes.ToLower(own), []byte(marker))
+		})
+		if err == nil && hidden {
+			found = append(found, finding{part.value.Type(), fmt.Sprintf("%v may reveal what the marshaller of %v masks; give "+
+				"that marshaller a value receiver, and do not use its type as a key", t, part.value.Type())})
+		}
+	}
+	return found
+}
+
+// A specimen is a value in which everything is set, also private fields, and each string is a marker of its own.
+type specimen struct {
+	value   reflect.Value
+	variant int // 0 or 1; the values of the two differ everywhere
+	markers []string
+	// marshalled has the parts that have a marshaller.
+	marshalled []markedPart
+	filling    []reflect.Type
+}
+
+type markedPart struct {
+	value   reflect.Value
+	markers []string
+}
+
+func newSpecimen(t reflect.Type, variant int) *specimen {
+	s := &specimen{value: reflect.New(t).Elem(), variant: variant}
+	s.fill(s.value)
+	return s
+}
+
+func (s *specimen) fill(v reflect.Value) {
+	const markersMax = 1000 // private fields may lead to much that is not data
+	t := v.Type()
+	if slices.Contains(s.filling, t) || len(s.markers) > markersMax {
+		return
+	}
+	s.filling = append(s.filling, t)
+	defer func() { s.filling = s.filling[:len(s.filling)-1] }()
+
+	v = values.Open(v)
+	first := len(s.markers)
+	switch k := t.Kind(); {
+	case t == reflect.TypeFor[json.Number]():
+		v.SetString(fmt.Sprint(1 + s.variant))
+	case values.IsStandard(t.PkgPath()) && values.DecodesItself(t):
+		if usual := notationsOf(t).usual; len(usual) > s.variant {
+			decodeInto(v, usual[s.variant])
+		}
+	case k == reflect.Bool:
+		v.SetBool(s.variant == 1)
+	case v.CanInt():
+		v.SetInt(min(specimenNumbers[s.variant], 1<<(t.Bits()-2)+int64(s.variant)))
+	case v.CanUint():
+		v.SetUint(uint64(min(specimenNumbers[s.variant], 1<<(t.Bits()-2)+int64(s.variant))))
+	case v.CanFloat():
+		v.SetFloat(float64(1 + s.variant))
+	case k == reflect.String:
+		s.markers = append(s.markers, fmt.Sprintf("%dmarker%dx%[1]d", s.variant, first))
+		v.SetString(s.markers[first])
+	case k == reflect.Pointer:
+		v.Set(reflect.New(t.Elem()))
+		s.fill(v.Elem())
+	case k == reflect.Slice:
+		v.Set(reflect.MakeSlice(t, 1, 1))
+		s.fill(v.Index(0))
+	case k == reflect.Array && t.Len() > 0:
+		s.fill(v.Index(0))
+	case k == reflect.Map:
+		key := reflect.New(t.Key()).Elem()
+		element := reflect.New(t.Elem()).Elem()
+		s.fill(key)
+		s.fill(element)
+		v.Set(reflect.MakeMap(t))
+		v.SetMapIndex(key, element)
+	case k == reflect.Struct:
+		for f, part := range v.Fields() {
+			if !values.IsStandard(f.PkgPath) { // such as the state of a mutex
+				s.fill(part)
+			}
+		}
+	}
+
+	if k := t.Kind(); k != reflect.Pointer && values.HasOwnMarshaller(t) {
+		s.marshalled = append(s.marshalled, markedPart{v, s.markers[first:len(s.markers):len(s.markers)]})
+	}
+}
+
+// specimenNumbers still differ after a marshaller has changed their unit, as from nanoseconds to hours.
+var specimenNumbers = [2]int64{3600e9, 7200e9}
+
+func baseOf(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
