@@ -68,6 +68,8 @@ replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < sim
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 internal/verify/gocmd < campaign/bugbank, internal/cmd/apicheck, internal/cmd/crosscheck, internal/cmd/releasetests
 internal/verify/gocmd < internal/cmd/linkreleases
+internal/verify/goodput, internal/verify/gocmd, internal/verify/toolchain, internal/verify/serversim/plan, campaign/pool < internal/cmd/goodput
+internal/verify/goodput, internal/verify/kernel, internal/verify/respclient, kvserver < internal/verify/goodput/worker
 internal/verify/gocmd < internal/verify/patchset < campaign/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis

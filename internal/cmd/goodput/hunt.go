@@ -1,0 +1,156 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/campaign/pool"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/goodput"
+)
+
+// The percentages of the points that may serve too little, and that may have any flaw. A few points have no good answer,
+// for example because every disk is too slow for a leadership transfer.
+const (
+	shortPercentMax  = 2
+	flawedPercentMax = 5
+)
+
+const progressInterval = 30 * time.Second
+
+// hunt runs consecutive seeds on the first of its builds, and compares it with the others.
+type hunt struct {
+	base, seeds uint64
+	jobs        int
+	json        bool
+	builds      []build
+	out         io.Writer
+	logs        io.Writer // of the first build's replicas, or nil
+
+	summary summary
+}
+
+// result is the verdict on one point.
+type result struct {
+	Point       goodput.Point
+	Outcome     goodput.Outcome
+	Served      float64
+	OldServed   []float64
+	Flaws       []goodput.Flaw
+	Regressions []string
+
+	err error
+}
+
+// summary counts points.
+type summary struct {
+	Points, Overloaded     uint64
+	Short, ShortOverloaded uint64
+	Flawed, Worse          uint64
+	Passed                 bool
+}
+
+func (h *hunt) run(ctx context.Context) (err error) {
+	reported := time.Now()
+	options := pool.Options{Workers: h.jobs, Jobs: h.seeds, Tick: func() {
+		if time.Since(reported) >= progressInterval {
+			reported = time.Now()
+			fmt.Fprintf(os.Stderr, "%d of %d points\n", h.summary.Points, h.seeds)
+		}
+	}}
+	pool.Run(ctx, options, func(job uint64) result { return h.judge(ctx, h.base+job) }, func(_ uint64, r result) bool {
+		err = r.err
+		if err == nil {
+			h.summary.add(&r)
+			err = h.print(&r)
+		}
+		return err == nil
+	})
+	if err := cmp.Or(ctx.Err(), err); err != nil {
+		return err
+	}
+
+	s := &h.summary
+	s.Passed = s.Worse == 0 && 100*s.Short <= shortPercentMax*s.Points && 100*s.Flawed <= flawedPercentMax*s.Points
+	if h.json {
+		err = json.NewEncoder(h.out).Encode(s)
+	} else {
+		_, err = fmt.Fprintf(h.out, "%d of %d points below capacity, and %d of %d above it, serve less than 90 %% of what is "+
+			"possible; %d have any flaw, and %d are clearly worse than in an old build\n",
+			s.Short-s.ShortOverloaded, s.Points-s.Overloaded, s.ShortOverloaded, s.Overloaded, s.Flawed, s.Worse)
+	}
+	if !s.Passed {
+		return cmp.Or(err, errFailed)
+	}
+	return err
+}
+
+func (h *hunt) judge(ctx context.Context, seed uint64) (r result) {
+	r.Point = goodput.Draw(seed)
+	r.Outcome, r.err = h.builds[0].run(ctx, seed, h.logs)
+	if r.err != nil {
+		return r
+	}
+	r.Served = r.Point.Served(&r.Outcome)
+	r.Flaws = r.Point.Judge(&r.Outcome)
+	if !r.Point.CanRegress(&r.Outcome) {
+		return r
+	}
+
+	for _, old := range h.builds[1:] {
+		var earlier goodput.Outcome
+		earlier, r.err = old.run(ctx, seed, nil)
+		if r.err != nil {
+			return r
+		}
+		r.OldServed = append(r.OldServed, r.Point.Served(&earlier))
+		if how := r.Point.Regression(&r.Outcome, &earlier); how != "" {
+			r.Regressions = append(r.Regressions, fmt.Sprintf("worse than %s: %s", old.name, how))
+		}
+	}
+	return r
+}
+
+func (s *summary) add(r *result) {
+	count := func(n *uint64, is bool) {
+		if is {
+			*n++
+		}
+	}
+
+	short := len(r.Flaws) > 0 && r.Flaws[0].Kind == goodput.Goodput
+	s.Points++
+	count(&s.Overloaded, r.Point.Overloaded())
+	count(&s.Short, short)
+	count(&s.ShortOverloaded, short && r.Point.Overloaded())
+	count(&s.Flawed, len(r.Flaws) > 0)
+	count(&s.Worse, len(r.Regressions) > 0)
+}
+
+func (h *hunt) print(r *result) error {
+	if h.json {
+		return json.NewEncoder(h.out).Encode(r)
+	}
+	if len(r.Flaws)+len(r.Regressions) == 0 && h.logs == nil {
+		return nil
+	}
+
+	text := fmt.Sprintf("seed %d: %v\n", r.Point.Seed, r.Point)
+	for _, f := range r.Flaws {
+		text += fmt.Sprintf("  %s: %s\n", f.Kind, f.Detail)
+	}
+	for _, how := range r.Regressions {
+		text += "  " + how + "\n"
+	}
+	if h.logs != nil {
+		text += fmt.Sprintf("  %+v\n", r.Outcome)
+	} else {
+		text += fmt.Sprintf("  go run ./internal/cmd/goodput -new %s -replay %d\n", h.builds[0].name, r.Point.Seed)
+	}
+	_, err := io.WriteString(h.out, text)
+	return err
+}

@@ -1,0 +1,112 @@
+// Command goodput hunts for operating points at which a cluster serves less than its healthy replicas could, or less than
+// an earlier release did. See package internal/verify/goodput.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+)
+
+const usage = `usage: go run ./internal/cmd/goodput [flags]
+
+Runs operating points, which it draws from consecutive seeds, in virtual time, and
+prints those that fall short. Run it in the root of the repository.
+
+  -seeds N      number of points (default 100)
+  -base N       the first seed (default 1)
+  -replay N     run only this seed, and print the replicas' logs
+  -new COMMIT   the build to judge (default: the working tree)
+  -old COMMITS  the builds to compare it with, separated by commas, or none
+                (default: the latest release, if git has it)
+  -jobs N       number of workers (default: one per core)
+  -json         write one object for each point, and then the summary
+
+All builds must be v0.4.0 or later. For example:
+
+  go run ./internal/cmd/goodput -seeds 1000 -base 5000 -old ea2f65b,a7202de6
+  go run ./internal/cmd/goodput -replay 42
+
+The exit code is 1 if more than 2 % of the points serve less than 90 % of what is
+possible, if more than 5 % have any flaw, or if one is clearly worse than in an
+old build. It is 2 after any other error.`
+
+var errFailed = errors.New("the hunt has failed")
+
+func main() {
+	h := hunt{out: os.Stdout}
+	flag.Uint64Var(&h.seeds, "seeds", 100, "")
+	flag.Uint64Var(&h.base, "base", 1, "")
+	flag.IntVar(&h.jobs, "jobs", 0, "")
+	flag.BoolVar(&h.json, "json", false, "")
+	replay := flag.Uint64("replay", 0, "")
+	newer := flag.String("new", workingTree, "")
+	older := flag.String("old", "", "")
+	flag.Usage = func() { fmt.Fprintln(os.Stderr, usage) }
+	flag.Parse()
+	if flag.NArg() > 0 || h.seeds == 0 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	if *replay != 0 {
+		h.base = *replay
+		h.seeds = 1
+		h.logs = os.Stderr
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	err := run(ctx, &h, *newer, *older)
+	stop()
+	switch {
+	case errors.Is(err, errFailed):
+		os.Exit(1)
+	case err != nil:
+		fmt.Fprintln(os.Stderr, "goodput:", err)
+		os.Exit(2)
+	}
+}
+
+func run(ctx context.Context, h *hunt, newer, older string) error {
+	names, err := oldBuilds(ctx, older)
+	if err != nil {
+		return err
+	}
+	tmp, err := os.MkdirTemp("", "goodput")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(tmp)
+
+	for _, name := range append([]string{newer}, names...) {
+		b, err := compile(ctx, name, tmp)
+		if err != nil {
+			return err
+		}
+		h.builds = append(h.builds, b)
+	}
+	return h.run(ctx)
+}
+
+// oldBuilds returns the commits that the flag -old names.
+func oldBuilds(ctx context.Context, list string) ([]string, error) {
+	releases, err := gocmd.Releases(".")
+	switch {
+	case err != nil || list == "none":
+		return nil, err
+	case list != "":
+		return strings.Split(list, ","), nil
+	}
+
+	latest := releases[len(releases)-1]
+	if _, err := gocmd.CommitFiles(ctx, ".", latest.Commit); err != nil {
+		fmt.Fprintf(os.Stderr, "goodput: the comparison with %s is SKIPPED: %v\n", latest.Version, err)
+		return nil, nil
+	}
+	return []string{latest.Commit}, nil
+}

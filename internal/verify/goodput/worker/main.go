@@ -1,0 +1,53 @@
+// Command worker runs the operating point of one seed, and prints its outcome as JSON. Its arguments are the seed and an
+// empty directory. The replicas' logs go to standard error.
+//
+// It is also built against earlier releases, so it may use only what v0.4.0 has; see internal/cmd/goodput.
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strconv"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/goodput"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+)
+
+func main() {
+	if len(os.Args) != 3 {
+		check(errors.New("usage: worker SEED DIR"))
+	}
+	seed, err := strconv.ParseUint(os.Args[1], 10, 64)
+	check(err)
+	check(os.Chdir(os.Args[2]))
+	var logs bytes.Buffer // a write to a pipe could block, and change the order of goroutines
+	logger := slog.New(slog.NewTextHandler(&logs, nil))
+
+	// Only a test can create a synctest bubble.
+	run := func(t *testing.T) {
+		cryptotest.SetGlobalRandom(t, seed)
+		kernel.Start(kernel.Options{Seed: seed})
+		synctest.Test(t, func(*testing.T) {
+			point := goodput.Draw(seed)
+			outcome := offer(found(&point, logger))
+			fmt.Fprint(os.Stderr, &logs)
+			check(json.NewEncoder(os.Stdout).Encode(outcome))
+			os.Exit(0) // calls without a deadline may still be waiting
+		})
+	}
+	testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "Run", F: run}}, nil, nil)
+}
+
+func check(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "goodput worker:", err)
+		os.Exit(2)
+	}
+}
