@@ -60,6 +60,12 @@ func (r *Raft) NextDeadline() uint32 {
 	case RoleLeader:
 		d.at(r.lead.heartbeatElapsed, r.cfg.HeartbeatTicks)
 		d.at(r.lead.preferredTicks, r.preferredAfter())
+		if r.cfg.follows(rulesOfV06) && l.commitIndex < l.lastIndex() {
+			d.at(r.lead.stuckTicks, r.stuckTicksMax())
+		}
+		if r.blocksQuorum() {
+			d.next = 1 // another voter has stored the pending entries
+		}
 		lost := false
 		for i := range r.lead.peers {
 			p := &r.lead.peers[i]

@@ -25,6 +25,15 @@ func (r *Raft) restartElectionTimer() {
 	r.jitterUsed = true
 }
 
+// narrowElectionTimeout folds a timeout that was chosen for a slow disk into the usual range, once the disk has recovered. A
+// follower chooses no other for as long as its leader lasts.
+func (r *Raft) narrowElectionTimeout() {
+	least := r.cfg.ElectionTicks
+	if r.electionTimeout >= 2*least && !r.diskSlow() && r.cfg.follows(rulesOfV06) {
+		r.electionTimeout = least + r.electionTimeout%least
+	}
+}
+
 func (r *Raft) tickElection(n uint32) {
 	r.electionElapsed = saturatingAdd(r.electionElapsed, n)
 	r.contactTicks = min(saturatingAdd(r.contactTicks, n), r.cfg.ElectionTicks)

@@ -32,6 +32,7 @@ func (r *Raft) followLeader(leader ReplicaID, out *Ready) {
 	}
 	r.leader = leader
 	r.electionElapsed = 0
+	r.narrowElectionTimeout()
 	r.contactTicks = 0
 	if r.transfer.active() {
 		r.endTransfer(leader, out)

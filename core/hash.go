@@ -336,7 +336,7 @@ func (h *hasher) leaderPart(r *Raft) {
 			h.word(uint64(last))
 			h.word(bytes)
 		})
-		if messages, bytes := p.Window.Withheld(); messages != 0 || bytes != 0 { // both are zero with RulesOfV03
+		if messages, bytes := p.Window.Withheld(); messages != 0 || bytes != 0 { // both are zero under the rules of v0.3.0
 			h.word(uint64(messages))
 			h.word(bytes)
 		}
@@ -371,6 +371,9 @@ func (h *hasher) leaderPart(r *Raft) {
 	h.word(uint64(l.termStart))
 	h.word(l.ticks)
 	h.timer(l.preferredTicks, r.preferredAfter())
+	if (h.exact && l.stuckTicks != 0) || l.stuckTicks >= r.stuckTicksMax() { // earlier rules keep their hashes
+		h.timer(l.stuckTicks, r.stuckTicksMax())
+	}
 	h.flag(l.leaseVoid)
 	h.word(l.leaseAfter)
 	h.timer(l.heartbeatElapsed, cfg.HeartbeatTicks)

@@ -13,6 +13,7 @@ var follows = []string{
 	".appendedFrom", ".cfg.Jitter", ".lead.reads.index", // the latter while no round is out
 	".log.baseBytes", ".log.end", ".log.entries", // the chain of digests covers all entries
 	".cfg.IgnoresPeerDisks", // from the version of a recording
+	".cfg.Rules",            // likewise
 	".cfg.RulesOfV03",       // likewise
 	".cfg.RulesOfV04",       // likewise
 	".lead.peers[].Stream.Size", ".lead.peers[].Window",
@@ -25,7 +26,8 @@ var timeOnly = []string{
 	".clock", ".ticks", ".jitter", ".election", ".contactTicks", ".diskMeasured", ".diskWrites", ".preference.ledTicks",
 	".candidate.elapsedTicks", ".follower.reads.elapsedTicks", ".follower.reads.ageTicks", ".transfer.elapsedTicks",
 	".follower.reads.earlier[].ageTicks",
-	".transfer.askedTicks", ".lead.heartbeatElapsed", ".lead.preferredTicks", ".lead.peers[].QuietTicks",
+	".transfer.askedTicks", ".lead.heartbeatElapsed", ".lead.preferredTicks", ".lead.stuckTicks",
+	".lead.peers[].QuietTicks",
 	".lead.peers[].Stream.AgeTicks", ".lead.peers[].CatchUp.Ticks", ".writtenCommit",
 }
 

@@ -20,6 +20,8 @@ type leaderState struct {
 	// preferredTicks is the time since this replica became leader, or since it last tried to transfer leadership to a
 	// voter with a higher priority.
 	preferredTicks uint32
+	// stuckTicks is the time for which entries have been pending since the last commit; see stuck.go.
+	stuckTicks uint32
 	// leaseVoid is set once this leader has sent a TimeoutNow in this term.
 	leaseVoid bool
 	// leaseAfter is a tick: messages sent at or before it do not establish a lease.
@@ -55,7 +57,7 @@ func (r *Raft) becomeLeader(out *Ready) {
 // and its first tick may have come an instant after that entry. If that counted as a whole tick, log time could gain one
 // with every change of leader, and keys would expire early.
 func (r *Raft) discountPartialTick() {
-	if r.log.lastIndex() > 0 && !r.cfg.RulesOfV03 {
+	if r.log.lastIndex() > 0 && r.cfg.follows(rulesOfV04) {
 		r.clock = max(r.clock, r.log.lastTime(), 1) - 1
 	}
 }
@@ -110,7 +112,8 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	}
 	r.dropLeaving()
 	r.releaseSending(out)
-	if r.voters().Tally(r.activeBallot) != quorum.Won {
+	r.tickStuck(n)
+	if r.voters().Tally(r.activeBallot) != quorum.Won || r.blocksQuorum() {
 		r.becomeFollower(out)
 		return
 	}

@@ -219,7 +219,7 @@ func (r *Raft) advanceChange(out *Ready) {
 }
 
 // replaysV04 reports whether membership changes follow the rules of v0.4.0 or an earlier release.
-func (r *Raft) replaysV04() bool { return r.cfg.RulesOfV03 || r.cfg.RulesOfV04 }
+func (r *Raft) replaysV04() bool { return !r.cfg.follows(rulesOfV05) }
 
 // respondedBallot is activeBallot without a new leader's assumption that every peer is there. A plan may have been waiting
 // for that very peer under the previous leader.
@@ -242,14 +242,14 @@ func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ball
 
 	// A new leader assumes for one timeout that every peer is there. If that is wrong it steps down, unless a replica
 	// with missing entries completes its quorum. Beside such a replica, only peers that have responded may count.
-	needsProof := !r.cfg.RulesOfV03 &&
+	needsProof := r.cfg.follows(rulesOfV04) &&
 		slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && c.Votes(p.ID) })
 
 	return c.Joint().Tally(func(id ReplicaID) quorum.Ballot {
 		if p := r.peer(id); p.Missing || (needsProof && p.Boot == 0 && id != r.cfg.ID) {
 			return quorum.BallotNo
 		}
-		if r.PeerStuck(id) && !r.cfg.RulesOfV03 {
+		if r.PeerStuck(id) && r.cfg.follows(rulesOfV04) {
 			return quorum.BallotNo
 		}
 		return active(id)

@@ -89,14 +89,20 @@ type Config struct {
 	// Jitter is the random number for the first election timeout; see Input.Jitter.
 	Jitter uint32
 	Limits Limits
-	// IgnoresPeerDisks makes a leader judge its disk without comparing it with those of its peers, as earlier releases did.
-	// It exists so that their recordings can be replayed.
+	// Rules selects the rules of an earlier release, so that its recordings can be replayed. It is the version of the
+	// recording. Leave it zero, which selects the latest rules.
+	Rules uint32 `json:",omitempty"`
+	// IgnoresPeerDisks makes a leader judge its disk without comparing it with those of its peers, as rules 1 and 2 do.
+	//
+	// Deprecated: Use Rules.
 	IgnoresPeerDisks bool `json:",omitempty"`
-	// RulesOfV03 makes a leader retransmit entries, retain snapshots, change members and continue log time as v0.3.0 and
-	// earlier releases did. It exists so that their recordings can be replayed, and must not be set otherwise.
+	// RulesOfV03 selects the rules of v0.3.0.
+	//
+	// Deprecated: Set Rules to 3.
 	RulesOfV03 bool `json:",omitempty"`
-	// RulesOfV04 makes a leader continue planned membership changes and drop removed peers as v0.4.0 did. It exists so that
-	// recordings of that release can be replayed, and must not be set otherwise.
+	// RulesOfV04 selects the rules of v0.4.0.
+	//
+	// Deprecated: Set Rules to 4.
 	RulesOfV04 bool `json:",omitempty"`
 	// Fetches says that the host can read entries back from storage, and handles Ready.Fetches, Keep and WantSnapshot. A
 	// leader then sends entries that are no longer in memory, instead of a snapshot, and InputEvict bounds the memory
@@ -731,6 +737,8 @@ func checkConfig(cfg *Config) error {
 	case l.EntryBytes > LimitBytesMax || l.MessageBytes > LimitBytesMax || l.ChunkBytes > LimitBytesMax:
 		return fmt.Errorf("%w: entries of %d bytes, messages of %d, chunks of %d: each may have at most %d",
 			ErrConfig, l.EntryBytes, l.MessageBytes, l.ChunkBytes, LimitBytesMax)
+	case cfg.Rules > rulesLatest:
+		return fmt.Errorf("%w: rules %d are those of a later release: this one has rules up to %d", ErrConfig, cfg.Rules, rulesLatest)
 	case l.InflightMessages > 1<<12:
 		return fmt.Errorf("%w: %d messages in flight: at most %d are allowed", ErrConfig, l.InflightMessages, 1<<12)
 	}

@@ -179,7 +179,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		switch {
 		case p.Agreed(a.Prev):
 			p.StreamOn()
-		case a.Match < p.Next-1 && !r.cfg.RulesOfV03:
+		case a.Match < p.Next-1 && r.cfg.follows(rulesOfV04):
 			// This acknowledges an append from before the probe, and must not reopen the window.
 		case p.Probed(a.Match, news):
 			p.BecomeReplicate()
@@ -201,7 +201,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 
 // noteRejection goes back to probing p, unless the rejection is stale.
 func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
-	if p.State == progress.Replicate && a.Prev > p.Match && !r.cfg.RulesOfV03 {
+	if p.State == progress.Replicate && a.Prev > p.Match && r.cfg.follows(rulesOfV04) {
 		if a.Prev >= p.Next {
 			return // the append was sent before the leader last went back
 		}

@@ -81,7 +81,7 @@ func (r *Raft) releaseIfObsolete(s *Snapshot, out *Ready) bool {
 // receiving it, unless an even older one is still kept for that reason: at most two are
 // kept.
 func (r *Raft) adoptSnapshot(s *Snapshot, out *Ready) {
-	if !r.cfg.RulesOfV03 {
+	if r.cfg.follows(rulesOfV04) {
 		// The receiver of the older snapshot may have restarted or left since the last tick, which frees its place.
 		r.releaseSending(out)
 	}

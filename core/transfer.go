@@ -253,7 +253,12 @@ func (r *Raft) handleTimeoutNow(m *Message, out *Ready) {
 // allows for a transfer. With a slow disk it would campaign only after the leader has given
 // up the transfer, and would depose that leader although its own log is out of date by
 // then.
-func (r *Raft) mayTakeOver() bool { return r.mayCampaign() && !r.diskSlow() }
+func (r *Raft) mayTakeOver() bool {
+	if !r.cfg.follows(rulesOfV06) {
+		return r.mayCampaign() && !r.diskSlow()
+	}
+	return r.mayCampaign() && r.diskPace() <= r.failureTicks()/2
+}
 
 // targetUnfit ends a transfer to a voter that cannot take over. A leader that must step
 // down, or whose disk has stalled, tries the next best voter, in the time that is left.
@@ -301,7 +306,7 @@ func (r *Raft) reportStall(before bool, out *Ready) {
 // outpacedTicks returns for how much longer another voter's disk is known to do better than this leader's: it is
 // ahead, and has either the whole log or recent progress. A replica that does not lead cannot compare, and assumes so.
 func (r *Raft) outpacedTicks() (ticks uint32) {
-	if r.role != RoleLeader || r.cfg.IgnoresPeerDisks {
+	if r.role != RoleLeader || !r.cfg.follows(rulesPeerDisks) {
 		return ^uint32(0)
 	}
 	for _, id := range r.latestConfiguration().Voters {

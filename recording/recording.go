@@ -50,10 +50,9 @@ type start struct {
 	State   core.State  `json:"state"`
 }
 
-// Version 1 had no times. Up to version 2, cores behaved as with Config.IgnoresPeerDisks, up to version 3 as with
-// Config.RulesOfV03, and up to version 4 as with Config.RulesOfV04. Version 5 adds Config.ExtendedResponses, and the inputs
-// from InputDiskFull on.
-const version = 5
+// A version also selects the rules of the core; see core.Config.Rules. Version 1 had no times. Version 5 adds
+// Config.ExtendedResponses, and the inputs from InputDiskFull on.
+const version = 6
 
 // AppendStart appends the first frame of a recording, which holds the arguments of core.New. machine identifies the
 // current boot of the machine; timestamps are compared only between recordings with the same value.

@@ -1,6 +1,7 @@
 package recording
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -57,9 +58,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 	if err := json.Unmarshal(b[1:], &s); err != nil || s.Version < 1 || s.Version > version {
 		return result, ErrMalformed
 	}
-	s.Config.IgnoresPeerDisks = s.Config.IgnoresPeerDisks || s.Version < 3
-	s.Config.RulesOfV03 = s.Config.RulesOfV03 || s.Version < 4
-	s.Config.RulesOfV04 = s.Config.RulesOfV04 || s.Version < 5
+	s.Config.Rules = cmp.Or(s.Config.Rules, uint32(s.Version))
 	raft, err := core.New(s.Config, s.State)
 	if err != nil {
 		return result, err

@@ -1,0 +1,27 @@
+package core
+
+// The values of Config.Rules. A change that makes a replica respond differently to the same inputs needs the next one, and
+// the same version in package recording.
+const (
+	// rulesPeerDisks adds that a leader compares its disk with those of its peers.
+	rulesPeerDisks = 3
+	// rulesOfV04 changes how a leader retransmits entries, retains snapshots, changes members and continues log time.
+	rulesOfV04 = 4
+	// rulesOfV05 changes how a leader continues planned membership changes and drops removed peers.
+	rulesOfV05 = 5
+	// rulesOfV06 adds that a leader that commits nothing steps down, that a widened election timeout narrows again, and that
+	// patience lets a replica with a slow disk take over.
+	rulesOfV06  = 6
+	rulesLatest = rulesOfV06
+)
+
+// follows reports whether the replica follows a rule set, which includes all earlier ones.
+func (c *Config) follows(rules uint32) bool {
+	switch {
+	case c.RulesOfV03 && rules >= rulesOfV04, c.RulesOfV04 && rules >= rulesOfV05:
+		return false
+	case c.IgnoresPeerDisks && rules == rulesPeerDisks:
+		return false
+	}
+	return c.Rules == 0 || c.Rules >= rules
+}

@@ -1,0 +1,132 @@
+package core
+
+import "testing"
+
+// hungVoter returns five voters. Their leader reaches only two others, the first of which has a hung disk, and has one
+// pending entry.
+func hungVoter(t *testing.T, rules uint32, othersHang bool) (d *slowDisks, leader ReplicaID) {
+	hung := map[ReplicaID]bool{}
+	d = newSlowDisks(t, 5, func(id ReplicaID) int {
+		if hung[id] {
+			return 1 << 30
+		}
+		return 0
+	})
+	for _, r := range d.replicas {
+		r.cfg.Rules = rules
+	}
+	d.begin()
+	d.pass(5)
+
+	leader = d.leader()
+	first, second := leader%5+1, (leader+1)%5+1
+	hung[first] = true
+	hung[second] = othersHang
+	d.cut = func(m *Message) bool {
+		other := m.From + m.To - leader
+		return (m.From == leader || m.To == leader) && other != first && other != second
+	}
+	d.propose(leader, 1)
+	return d, leader
+}
+
+func TestLeaderThatCommitsNothingStepsDown(t *testing.T) {
+	d, old := hungVoter(t, 0, false)
+	limit := int(d.replicas[old].stuckTicksMax())
+	d.pass(limit - 1)
+	if d.leader() != old {
+		t.Fatalf("replica %d has stepped down early", old)
+	}
+	d.pass(1)
+	if d.replicas[old].role == RoleLeader {
+		t.Fatalf("replica %d keeps leading", old)
+	}
+
+	d.pass(2 * limit)
+	next := d.leader()
+	if next == 0 || next == old {
+		t.Fatalf("replica %d leads after %d", next, old)
+	}
+	d.propose(next, 2)
+	d.pass(3)
+	if applied := d.replicas[next].applied; string(applied[len(applied)-1].Data) != "command 2" {
+		t.Errorf("the new leader has last applied %+v", applied[len(applied)-1])
+	}
+}
+
+func TestLeaderThatCommitsNothingStays(t *testing.T) {
+	for name, c := range map[string]struct {
+		rules      uint32
+		othersHang bool
+	}{
+		"if the others have no quorum": {othersHang: true},
+		"in a recording of v0.5.0":     {rules: rulesOfV05},
+	} {
+		d, old := hungVoter(t, c.rules, c.othersHang)
+		d.pass(3 * int(d.replicas[old].stuckTicksMax()))
+		if d.leader() != old || len(d.terms) != 1 {
+			t.Errorf("%s: replica %d leads after %d, in terms %v", name, d.leader(), old, d.terms)
+		}
+	}
+}
+
+func TestElectionTimeoutNarrowsWhenTheDiskHasRecovered(t *testing.T) {
+	for rules, narrows := range map[uint32]bool{0: true, rulesOfV05: false} {
+		delay := 25
+		d := newSlowDisks(t, 5, func(ReplicaID) int { return delay })
+		wide := func() (replicas int) {
+			for _, r := range d.replicas {
+				if r.role == RoleFollower && r.electionTimeout >= 2*r.cfg.ElectionTicks {
+					replicas++
+				}
+			}
+			return replicas
+		}
+		for _, r := range d.replicas {
+			r.cfg.Rules = rules
+		}
+		d.begin()
+		d.pass(100)
+		d.step(d.leader(), Input{Kind: InputResign, Tag: 1})
+		d.pass(50)
+		d.now, d.begun = 0, map[ReplicaID][]int{}
+		d.begin()
+		d.pass(100)
+		if wide() == 0 {
+			t.Fatal("the slow disks have widened no timeout")
+		}
+
+		delay = 0
+		for tag := range uint64(30) {
+			d.propose(d.leader(), 2+tag)
+			d.pass(1)
+		}
+		if (wide() == 0) != narrows {
+			t.Errorf("with rules %d, %d followers have a wide timeout", rules, wide())
+		}
+	}
+}
+
+func TestRules(t *testing.T) {
+	for _, c := range []struct {
+		config Config
+		want   [3]bool // rulesPeerDisks, rulesOfV04, rulesOfV06
+	}{
+		{Config{}, [3]bool{true, true, true}},
+		{Config{Rules: 2}, [3]bool{}},
+		{Config{Rules: 5}, [3]bool{true, true, false}},
+		{Config{RulesOfV03: true}, [3]bool{true, false, false}},
+		{Config{RulesOfV04: true}, [3]bool{true, true, false}},
+		{Config{IgnoresPeerDisks: true}, [3]bool{false, true, true}},
+	} {
+		f := c.config.follows
+		if got := [3]bool{f(rulesPeerDisks), f(rulesOfV04), f(rulesOfV06)}; got != c.want {
+			t.Errorf("%+v follows %v, want %v", c.config, got, c.want)
+		}
+	}
+
+	later := Config{ID: 1, Cluster: 1, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 2, Limits: DefaultLimits(), Rules: rulesLatest + 1}
+	if _, err := New(later, State{}); err == nil {
+		t.Error("the rules of a later release are accepted")
+	}
+}
