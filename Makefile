@@ -133,12 +133,13 @@ progsim-losses:
 progsim-cost:
 	$(GO) test -C examples/peers/programs -bench DiskModel -benchtime 4x -timeout 1h ./stores
 
-# A short run of each tool: the two simulators, the model checker, and faults on real processes, the second time with
+# A short run of each tool: the two simulators, the goodput hunt, the model checker, and faults on real processes, the second time with
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.
 campaign:
 	$(GO) run ./cmd/simrun hunt --seeds 500
 	$(GO) run ./cmd/simrun server hunt --seeds 50
 	$(GO) run ./cmd/simrun server hunt --seeds 10 --base 51 --twice
+	$(GO) run ./internal/cmd/goodput -seeds 100
 	$(GO) run ./cmd/simrun explore
 	$(GO) run ./cmd/nemesis --for 30s --quiet
 	$(GO) run ./cmd/nemesis --for 30s --engine bbolt --other 3456f39 --quiet

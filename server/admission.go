@@ -1,101 +1,149 @@
 package server
 
 import (
-	"context"
-	"fmt"
-	"math"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
-// admission decides how many commands may be in flight, and makes the other callers wait. It is the only user of package
-// backpressure. Any goroutine may use it.
+// admission decides which queued proposals may enter a leader's log, and refuses those that have waited too long. Package
+// backpressure has the rule. A follower admits nothing: it forwards each call with its remaining time. The bounds in bytes
+// are elsewhere: the inbox has its own, and logLimit that of the log.
 //
-// It has two limits. A synchronous proposal needs a slot before it is queued or forwarded (awaitOwnSlot, awaitSlot), and
-// the leader's loop takes only so many proposals from the inbox (proposalsMax). Both follow from the measurements that
-// the state machine and the loop report (noteApplying, noteApplied, noteRoundTrip). The bounds in bytes are elsewhere:
-// the inbox has its own, and logLimit that of the log.
+// A transfer, a resignation or a change waits here for the proposals that were queued before it. It does so for at most
+// half of its time, because an operator must be able to get through to an overloaded leader.
 type admission struct {
-	id              core.ReplicaID
-	waitingBytesMax uint64
+	*raftState
 
-	published *published
+	meter   *backpressure.Meter
+	inbox   *inbox
+	timings *timings
 
-	meter backpressure.Meter
+	turnout turnout
+	queue   queueState    // after the latest take
+	sweepAt time.Duration // the earliest time of the next sweep
+	heldAt  time.Duration // when a proposal last had to wait for the state machine
+	changes []heldChange  // oldest first
 }
 
-type (
-	// admissionWindow has this replica's commands for one leader in one term.
-	admissionWindow = backpressure.Window
-	// admissionSlot is the place of one command in a window. Its holder releases it when the command has its outcome. The
-	// zero value holds nothing.
-	admissionSlot = backpressure.Slot
+// heldChange is a transfer, a resignation or a change that waits for earlier proposals.
+type heldChange struct {
+	*request
+	// after is the entry that must be applied first. It is zero unless the state machine has delayed those proposals; a new
+	// leader would then take over before they are answered, and their outcome would be unknown.
+	after   core.Index
+	delayed bool
+}
+
+const (
+	// sweepPause is the time between two sweeps for each queued proposal. It is about a hundred times what a sweep takes.
+	sweepPause = time.Microsecond
+	// changesMax bounds admission.changes. Each has at most transport.OperationsMax operations that the core could accept.
+	changesMax = 256
 )
 
-// newWindow returns the window for a leadership. Callers stop waiting for it when ended is closed.
-func (a *admission) newWindow(ended <-chan struct{}) *admissionWindow {
-	return backpressure.NewWindow(&a.meter, a.waitingBytesMax, ended)
+// holdChanges takes the requests that must not overtake proposals, and returns the others.
+func (a *admission) holdChanges(requests []*request) []*request {
+	return slices.DeleteFunc(requests, func(r *request) bool {
+		if !r.changes() {
+			return false
+		}
+		if len(a.changes) >= changesMax {
+			r.done(Result{}, &RefusedError{Reason: core.RefusedUnappliedFull})
+			return true
+		}
+
+		if !r.deadline.IsZero() {
+			r.expiry = r.deadline.Add(-time.Until(r.deadline) / 2)
+		}
+		a.changes = append(a.changes, heldChange{request: r})
+		return true
+	})
 }
 
-// awaitSlot waits until a request may be sent to the leader lead. Only proposals need a slot. After an error, the request
-// has had no effect.
-func (a *admission) awaitSlot(ctx context.Context, lead *leadership, r *request) (admissionSlot, error) {
-	if r.kind != requestPropose {
-		return admissionSlot{}, nil
+// takeProposals returns the proposals that may enter the log now, unless all queued ones together have less than bytesMin.
+// The result is valid until releaseProposals.
+func (a *admission) takeProposals(bytesMin uint64) []*request {
+	gate := a.gate()
+	order := takeOrder{gate: &gate, bytesMin: bytesMin}
+	if len(a.changes) > 0 { // a larger batch is not worth their wait
+		order.bytesMin = 0
+	}
+	if a.holdsProposals() && a.now >= a.sweepAt {
+		order.sweeps = true
+		a.sweepAt = a.now + max(a.tick/2, time.Duration(a.queue.length)*sweepPause)
 	}
 
-	slot, err := lead.window.Enter(ctx, r.bytes())
+	a.queue = a.inbox.takeProposals(&order, &a.turnout)
+	if a.holdsProposals() {
+		a.heldAt = a.now
+	}
+	for _, r := range a.turnout.refused {
+		r.done(Result{}, &RefusedError{Reason: core.RefusedUnappliedFull})
+	}
+	return a.turnout.admitted
+}
+
+func (a *admission) gate() backpressure.Gate {
+	st := a.replica.Core().Status()
+	if st.Role != core.RoleLeader { // the core refuses them all
+		return backpressure.Gate{Now: time.Now()}
+	}
+	return a.meter.Gate(time.Now(), int(st.Last.Index-st.Applied), a.timings.commitTime())
+}
+
+// releaseProposals lets go of the result of takeProposals.
+func (a *admission) releaseProposals() {
+	t := &a.turnout
+	clear(t.admitted)
+	clear(t.refused)
+	t.admitted = t.admitted[:0]
+	t.refused = t.refused[:0]
+}
+
+// takeChange returns the next request of holdChanges whose wait is over, or nil.
+func (a *admission) takeChange() *request {
+	for i := range a.changes {
+		if c := &a.changes[i]; a.isDue(c) {
+			r := c.request
+			a.changes = slices.Delete(a.changes, i, i+1)
+			return r
+		}
+	}
+	return nil
+}
+
+func (a *admission) isDue(c *heldChange) bool {
+	st := a.replica.Core().Status()
 	switch {
-	case err == nil:
-		return slot, nil
-	case err == backpressure.ErrEnded:
-		return slot, &RefusedError{Reason: core.RefusedLeadershipLost}
-	case ctx.Err() != nil:
-		return slot, fmt.Errorf("%w: %w", &RefusedError{Reason: core.RefusedUnappliedFull}, ctx.Err())
+	case st.Role != core.RoleLeader || c.isExpired(time.Now()):
+		return true
+	case c.serial > a.queue.passed:
+		c.delayed = true
+		return false
+	case c.delayed && c.after == 0:
+		c.after = st.Last.Index
 	}
-	return slot, &RefusedError{Reason: core.RefusedUnappliedFull}
+	return st.Applied >= c.after
 }
 
-// awaitOwnSlot is awaitSlot for a request to this replica's loop. One that does not lead needs no slot to refuse it.
-func (a *admission) awaitOwnSlot(ctx context.Context, r *request) (admissionSlot, error) {
-	for lead := a.published.leadership(); lead.leader == a.id; lead = a.published.leadership() {
-		slot, err := a.awaitSlot(ctx, lead, r)
-		if err == nil || ctx.Err() != nil || !isClosed(lead.ended) {
-			return slot, err
-		}
+// abandon fails the changes that wait, when the loop exits.
+func (a *admission) abandon() {
+	for _, c := range a.changes {
+		c.done(Result{}, ErrClosed)
 	}
-	return admissionSlot{}, nil
 }
 
-// proposalsMax returns how many more proposals the loop may take from the inbox.
-func (a *admission) proposalsMax(st *core.Status) int {
-	if st.Role != core.RoleLeader { // it refuses them all
-		return math.MaxInt
+// holdsProposals reports whether proposals wait for the state machine.
+func (a *admission) holdsProposals() bool { return a.queue.blocked || a.queue.hasLate }
+
+// deadline returns when admission next has work, if that is before latest. The backlog shrinks while a batch runs, and
+// proposals expire, without any input.
+func (a *admission) deadline(latest time.Duration) time.Duration {
+	if !a.holdsProposals() && len(a.changes) == 0 {
+		return latest
 	}
-
-	bound := core.Index(a.meter.LogMax())
-	return int(bound - min(bound, st.Last.Index-st.Applied))
+	return min(latest, time.Duration(a.ticked+1)*a.tick)
 }
-
-// noteApplying is called when the state machine begins to apply entries.
-func (a *admission) noteApplying(begin time.Time) { a.meter.NoteApplying(begin) }
-
-// noteApplied measures a task that has applied entries.
-func (a *admission) noteApplied(t *replica.Task, took time.Duration) {
-	commands := 0
-	for i := range t.Entries {
-		if t.Entries[i].Kind == core.EntryCommand && !t.Skipped() {
-			commands++
-		}
-	}
-	a.meter.NoteApplied(commands, took)
-}
-
-// noteRoundTrip takes the time that the network needs for a command, or zero if the replicas are near.
-func (a *admission) noteRoundTrip(trip time.Duration) { a.meter.SetRoundTrip(trip) }
-
-// inUse reports whether a command holds a slot, or waits for one.
-func (a *admission) inUse() bool { return a.published.leadership().window.InUse() }

@@ -85,8 +85,8 @@ func TestTheInboxQueuesAllOfABatchOrNone(t *testing.T) {
 	if err := in.addProposals([]*request{one(), one()}); err != nil {
 		t.Fatal(err)
 	}
-	if err := in.addProposals([]*request{one(), one()}); !errors.Is(err, ErrBusy) || len(in.proposals) != 2 {
-		t.Errorf("the second batch ends with %v, and %d proposals are queued", err, len(in.proposals))
+	if err := in.addProposals([]*request{one(), one()}); !errors.Is(err, ErrBusy) || in.proposals.len() != 2 {
+		t.Errorf("the second batch ends with %v, and %d proposals are queued", err, in.proposals.len())
 	}
 }
 

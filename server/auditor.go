@@ -43,8 +43,9 @@ func (a *auditor) accept(r *request) {
 	}
 	r.done = func(result Result, err error) {
 		if r.kind == requestPropose && err == nil {
-			a.Require(audit.Accounting, ticket > a.applied, "proposals are applied in the order in which they were queued")
-			a.applied = ticket
+			a.Require(audit.Accounting, ticket > a.applied || !r.deadline.IsZero(),
+				"no proposal overtakes an earlier one that has no deadline")
+			a.applied = max(a.applied, ticket)
 		}
 		a.Answer(ticket)
 		if !forwarded { // it may be reused; see deliver

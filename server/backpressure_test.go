@@ -83,20 +83,17 @@ func TestOverloadEndsWithTheLoad(t *testing.T) {
 	follower := func(c *slowCluster) []*Server { return []*Server{c.follower} }
 	all := func(c *slowCluster) []*Server { return []*Server{c.servers[1], c.servers[2], c.servers[3]} }
 	for name, load := range map[string]struct {
-		at             func(*slowCluster) []*Server
-		cost, timeout  time.Duration
-		afterFast      bool  // the commands have been fast until the burst
-		onlyLeader     bool  // is slow
-		unknownPercent int64 // a replica can only estimate the work and the speed of the others
+		at            func(*slowCluster) []*Server
+		cost, timeout time.Duration
+		afterFast     bool // the commands have been fast until the burst
 	}{
 		"at the leader":           {at: leader, cost: 5 * ms, timeout: 2000 * ms},
 		"at a follower":           {at: follower, cost: 5 * ms, timeout: 2000 * ms},
-		"at all replicas":         {at: all, cost: 5 * ms, timeout: 2000 * ms, unknownPercent: 1},
+		"at all replicas":         {at: all, cost: 5 * ms, timeout: 2000 * ms},
 		"slower commands":         {at: leader, cost: 50 * ms, timeout: 2000 * ms},
 		"after fast commands":     {at: leader, cost: 5 * ms, timeout: 2000 * ms, afterFast: true},
 		"short deadlines":         {at: leader, cost: 5 * ms, timeout: 200 * ms},
-		"short deadlines, spread": {at: all, cost: 5 * ms, timeout: 500 * ms, unknownPercent: 1},
-		"only the leader is slow": {at: follower, cost: 5 * ms, timeout: 2000 * ms, onlyLeader: true, unknownPercent: 10},
+		"short deadlines, spread": {at: all, cost: 5 * ms, timeout: 500 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSlowCluster(t, func(c *slowCluster) {
@@ -107,10 +104,6 @@ func TestOverloadEndsWithTheLoad(t *testing.T) {
 				calls.Wait()
 				time.Sleep(100 * ms) // for the followers to apply them
 				c.setCost(load.cost)
-				if load.onlyLeader {
-					c.setCost(0)
-					c.costs[c.leader.config.ID].Store(int64(load.cost))
-				}
 
 				var got outcomes
 				var offered, appliedInTime int64
@@ -128,11 +121,8 @@ func TestOverloadEndsWithTheLoad(t *testing.T) {
 				calls.Wait()
 
 				capacity := int64(burst / load.cost)
-				if appliedInTime < capacity*8/10 || got.unknown.Load() > offered*load.unknownPercent/100 {
+				if appliedInTime < capacity*8/10 || got.unknown.Load() > 0 {
 					t.Errorf("%v; %d during the burst, of a capacity of %d", &got, appliedInTime, capacity)
-				}
-				if load.onlyLeader { // the follower may have sent commands that end after their deadline
-					time.Sleep(time.Second)
 				}
 				c.wantServed(2*load.cost + 100*ms)
 
@@ -196,7 +186,7 @@ func TestOverheadOfBatchesIsNoOverload(t *testing.T) {
 	}
 }
 
-// Callers that give up without a deadline do not free their slots for further commands.
+// The commands of callers that give up without a deadline leave the leader's queue.
 func TestCanceledCallsLeaveNoBacklog(t *testing.T) {
 	inSlowCluster(t, func(c *slowCluster) {
 		c.setCost(5 * time.Millisecond)
@@ -269,7 +259,7 @@ func TestDistanceRefusesNoCaller(t *testing.T) {
 	}
 }
 
-// After a burst, a round trip of any length must not keep the window shut.
+// After a burst, a round trip of any length must not delay later commands.
 func TestBurstLeavesNoThrottle(t *testing.T) {
 	const n = 200
 	for _, roundTrip := range []time.Duration{35 * time.Millisecond, 70 * time.Millisecond, 150 * time.Millisecond} {
@@ -319,14 +309,17 @@ func TestStallRefusesNoCaller(t *testing.T) {
 	})
 }
 
-// Waiting callers have sent nothing, so they move to the next leader.
+// The next leader's log proves that queued commands were lost, so their callers move to that leader.
 func TestWaitingCallersSurviveAFailover(t *testing.T) {
 	inSlowCluster(t, func(c *slowCluster) {
 		c.setCost(5 * time.Millisecond)
 		var here, forwarded outcomes
 		var calls sync.WaitGroup
-		for range 500 {
-			calls.Go(func() { forwarded.note(c.increment(c.follower, time.Minute)) })
+		for i := range 500 {
+			calls.Go(func() {
+				_, err := c.follower.Submit(c.within(time.Minute), fmt.Append(nil, i))
+				forwarded.note(err)
+			})
 			calls.Go(func() {
 				if _, err := c.leader.Propose(c.t.Context(), nil); !errors.Is(err, ErrClosed) {
 					here.note(err)
@@ -337,8 +330,8 @@ func TestWaitingCallersSurviveAFailover(t *testing.T) {
 		c.stop(c.leader.config.ID)
 		calls.Wait()
 
-		const window = 50
-		if here.unknown.Load() > window || forwarded.unknown.Load() > window || forwarded.refused.Load() > 0 {
+		const inLog = 2 * 80 // the batch that is being applied, and the backlog
+		if here.unknown.Load()+forwarded.unknown.Load() > inLog || forwarded.refused.Load() > 0 {
 			t.Errorf("at the leader, %v; at the follower, %v", &here, &forwarded)
 		}
 	})

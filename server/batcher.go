@@ -16,8 +16,6 @@ type batcher struct {
 	inbox     *inbox
 	ticker    *ticker
 
-	taken []*request // in this iteration
-
 	// The last index of the latest batch of proposals, and the value of ticked at that time.
 	proposed   core.Index
 	proposedAt int64
@@ -40,12 +38,6 @@ func (b *batcher) gathers() bool {
 	return st.Role == core.RoleLeader && b.proposed > max(st.Persisted, st.Commit)
 }
 
-// proposalsMax returns how many more proposals may be taken.
-func (b *batcher) proposalsMax() int {
-	st := b.replica.Core().Status()
-	return b.admission.proposalsMax(&st)
-}
-
 // yieldMax is the time after which yieldToProposers does not yield again.
 const yieldMax = 4 * time.Millisecond
 
@@ -66,24 +58,21 @@ func (b *batcher) yieldToProposers() {
 	}
 }
 
-// takeProposals returns the proposals for this iteration, given its other requests. A request that is not a read never
-// overtakes a proposal, unless the log already has all the work that it may hold.
+// takeProposals returns the proposals for this iteration, given its other requests. Only reads overtake proposals that wait
+// merely for a larger batch. The result is valid until admission.releaseProposals.
 func (b *batcher) takeProposals(others []*request) []*request {
 	bytesMin := uint64(0)
 	waits := b.gathers() || (b.crowded && !b.yielded)
 	if waits && !slices.ContainsFunc(others, func(r *request) bool { return r.kind != requestRead }) {
 		bytesMin = gatherBytesMax
 	}
-	b.taken = b.inbox.takeProposals(b.taken, bytesMin, b.proposalsMax())
+	taken := b.admission.takeProposals(bytesMin)
 	b.yielded = false
-	if len(b.taken) > 0 {
-		b.crowded = len(b.taken) > 1
+	if len(taken) > 0 {
+		b.crowded = len(taken) > 1
 	}
-	return b.taken
+	return taken
 }
-
-// releaseProposals lets go of the result of takeProposals.
-func (b *batcher) releaseProposals() { clear(b.taken) }
 
 // noteProposed is called when the log has accepted proposals up to the index last.
 func (b *batcher) noteProposed(last core.Index) {

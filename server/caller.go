@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/core"
 )
 
 // caller queues requests for this replica's loop, and delivers their outcomes. Any goroutine may use it.
 type caller struct {
-	auditor   *auditor // or nil
-	admission *admission
-	inbox     *inbox
+	auditor *auditor // or nil
+	inbox   *inbox
 
 	calls      sync.Pool // of *call
 	asyncCalls sync.Pool // of *asyncCall
@@ -23,7 +24,6 @@ type call struct {
 	result   Result
 	err      error
 	answered chan struct{} // capacity 1
-	slot     admissionSlot
 	request  request
 }
 
@@ -36,7 +36,6 @@ func (k *caller) takeCall() *call {
 	c := &call{answered: make(chan struct{}, 1)}
 	c.request.done = func(result Result, err error) {
 		k.auditor.deliver(&c.request)
-		c.slot.Release(err == nil)
 		c.result, c.err = result, err
 		c.result.Reply = bytes.Clone(result.Reply)
 		c.answered <- struct{}{}
@@ -71,12 +70,8 @@ func (k *caller) await(ctx context.Context, c *call) (result Result, err error) 
 		return Result{}, err
 	}
 	changes := c.request.changes()
-	c.slot, err = k.admission.awaitOwnSlot(ctx, &c.request)
-	if err != nil {
-		return Result{}, err
-	}
+	c.request.deadline, _ = ctx.Deadline()
 	if err := k.inbox.add(&c.request); err != nil {
-		c.slot.Release(false)
 		return Result{}, err
 	}
 	select {
@@ -89,6 +84,9 @@ func (k *caller) await(ctx context.Context, c *call) (result Result, err error) 
 		k.calls.Put(c)
 		return result, err
 	case <-ctx.Done():
+		if changes && k.inbox.withdraw(&c.request) {
+			return Result{}, fmt.Errorf("%w: %w", &RefusedError{Reason: core.RefusedUnappliedFull}, ctx.Err())
+		}
 		if changes {
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 		}

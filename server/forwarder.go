@@ -27,7 +27,6 @@ type forwarder struct {
 	lifetime  *lifetime
 	published *published
 	addresses *addressBook
-	admission *admission
 	caller    *caller
 }
 
@@ -85,11 +84,6 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request) (R
 	case f.id:
 		return f.caller.execute(ctx, r)
 	}
-	slot, err := f.admission.awaitSlot(ctx, lead, &r)
-	if err != nil {
-		return Result{}, err
-	}
-	defer slot.Release(false)
 	c := f.peers.Link(lead.leader).Conn()
 	switch {
 	case c == nil || isClosed(c.Done()):
@@ -103,40 +97,29 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request) (R
 	}
 	forwarded := r // only this copy escapes to the heap
 	forwarded.term = lead.term
-	return f.forward(ctx, c, lead, &forwarded, &slot)
+	return f.forward(ctx, c, lead, &forwarded)
 }
 
 // forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
-func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request,
-	slot *admissionSlot) (Result, error) {
+func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request) (Result, error) {
 	committed := f.published.commit() // the request's entry, if any, comes later
 	call := c.Forward(&transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change,
-		Target: r.target}, f.inFlightBytesMax)
+		Target: r.target, Timeout: timeoutOf(ctx)}, f.inFlightBytesMax)
 	if call == nil {
 		return Result{}, &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
-	abandoned := false
-	defer func() {
-		if !abandoned {
-			c.Forget(call)
-		}
-	}()
+	defer c.Forget(call)
 	answers := call.Answer
 	select {
 	case a := <-answers:
 		if a.Outcome != replica.AnswerUnknown {
-			slot.Release(a.Outcome == replica.AnswerApplied)
 			return f.outcomeOf(&a, lead)
 		}
 		answers = nil
 	case <-c.Done():
 	case <-lead.ended:
 	case <-ctx.Done():
-		abandoned = r.kind == requestPropose
-		if abandoned {
-			go releaseWhenAnswered(c, call, lead, *slot)
-			*slot = admissionSlot{}
-		}
+		c.Cancel(call)
 		return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 	}
 
@@ -182,17 +165,13 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 	return Result{}, ErrUnknown
 }
 
-// releaseWhenAnswered keeps the slot of a command whose caller has given up, because the leader still has its work to do.
-func releaseWhenAnswered(c *transport.Conn, call *transport.Call, lead *leadership, slot admissionSlot) {
-	applied := false
-	select {
-	case a := <-call.Answer:
-		applied = a.Outcome == replica.AnswerApplied
-	case <-c.Done():
-	case <-lead.ended:
+// timeoutOf returns the remaining time of a call, or zero if it has no deadline.
+func timeoutOf(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return 0
 	}
-	c.Forget(call)
-	slot.Release(applied)
+	return max(time.Until(deadline), 1)
 }
 
 func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, error) {

@@ -28,6 +28,7 @@ type health struct {
 	ticker     *ticker
 	quarantine *quarantine
 	space      *space
+	succession *succession
 
 	judge   fitness.Judge
 	verdict fitness.Verdict
@@ -43,17 +44,26 @@ func (h *health) check() {
 	h.publishFitness()
 	h.publisher.setStuck(h.verdict.Stuck)
 
-	if st.Role != core.RoleLeader || st.Successor != 0 || !h.verdict.Resigns || h.now-h.tried < in.ElectionTimeout/2 {
+	if st.Role != core.RoleLeader || st.Successor != 0 || h.now-h.tried < in.ElectionTimeout/2 {
 		return
 	}
 	h.tried = h.now
-	reason := h.verdict.Reason()
-	// The core refuses the transfer, and nothing happens, unless another voter is fit.
+	if better := h.succession.betterLeader(); better != 0 {
+		h.transfer(better, "its state machine is saturated, and that of the new leader is faster", h.succession.noteYielded)
+	} else if h.verdict.Resigns {
+		h.transfer(0, h.verdict.Reason(), func() {})
+	}
+}
+
+// transfer starts a transfer, and calls succeeded if it does. The core refuses it, and nothing happens, unless the target
+// is fit, or with a target of zero, any other voter.
+func (h *health) transfer(target core.ReplicaID, reason string, succeeded func()) {
 	h.replica.Transfer(h.pending.wait(&request{kind: requestTransfer, done: func(r Result, err error) {
 		if err == nil {
+			succeeded()
 			h.logger.Warn("transferred leadership, because this replica cannot do its work", "to", r.Leader, "reason", reason)
 		}
-	}}), 0)
+	}}), target)
 }
 
 func (h *health) condition() fitness.Input {

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -23,16 +24,15 @@ const inboxBytes = 32 << 20
 type inbox struct {
 	mu        sync.Mutex
 	now       batch
-	proposals []*request
+	proposals proposalQueue
 	idle      iterator      // set while nobody holds the turn
 	wake      chan struct{} // passes the turn to the loop's goroutine; capacity 1
 	gathering bool          // proposals wait for another input; see batcher.gathers
-	logFull   bool          // proposals wait for the state machine; see admission.proposalsMax
+	logFull   bool          // proposals wait for the state machine; see admission
 	drained   sync.Cond     // signaled when the loop takes a full inbox
 	closed    bool
 
 	requestBytes     uint64
-	proposalBytes    uint64
 	proposalBytesMax uint64
 
 	commands, queries chunk // apart, because the log keeps commands
@@ -95,7 +95,8 @@ func (in *inbox) init(proposalBytesMax uint64) {
 
 // hasWork reports whether an iteration is due. The caller holds the lock.
 func (in *inbox) hasWork() bool {
-	return !in.now.empty() || (len(in.proposals) > 0 && !in.logFull && (!in.gathering || in.proposalBytes >= gatherBytesMax))
+	return !in.now.empty() ||
+		(len(in.proposals.waiting) > 0 && !in.logFull && (!in.gathering || in.proposals.bytes >= gatherBytesMax))
 }
 
 // claimAndUnlock takes the turn if it is free and there is work, and then returns the loop. It releases the lock that
@@ -172,6 +173,7 @@ func (in *inbox) queue(r *request) error {
 		return &RefusedError{Reason: core.RefusedReadsFull}
 	}
 	r.data = in.queries.copySmall(r.data)
+	r.serial = in.proposals.added
 	in.requestBytes += r.queuedBytes()
 	in.now.requests = append(in.now.requests, r)
 	if in.auditor != nil {
@@ -188,23 +190,22 @@ func (in *inbox) queueProposals(proposals ...*request) error {
 	for _, r := range proposals {
 		size += r.bytes()
 	}
-	if in.proposalBytes+size > in.proposalBytesMax && (in.proposalBytes > 0 || len(proposals) > 1) {
+	if in.proposals.bytes+size > in.proposalBytesMax && (in.proposals.bytes > 0 || len(proposals) > 1) {
 		if size > in.proposalBytesMax && len(proposals) > 1 { // a retry would not help
 			return &RefusedError{Reason: core.RefusedTooLarge}
 		}
 		return &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
-	if in.seat != nil && in.proposalBytes > 0 && in.proposalBytes+size > uint64(in.seat.Queue(int(min(in.proposalBytesMax, 1<<30)))) {
+	if in.seat != nil && in.proposals.bytes > 0 && in.proposals.bytes+size > uint64(in.seat.Queue(int(min(in.proposalBytesMax, 1<<30)))) {
 		return &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
 	for _, r := range proposals {
 		r.data = in.commands.copySmall(r.data)
-		in.proposals = append(in.proposals, r)
+		in.proposals.add(r)
 		if in.auditor != nil {
 			in.auditor.accept(r)
 		}
 	}
-	in.proposalBytes += size
 	return nil
 }
 
@@ -289,32 +290,56 @@ func (in *inbox) take(spare batch) (b batch) {
 func (in *inbox) queuedProposalBytes() uint64 {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.proposalBytes
+	return in.proposals.bytes
 }
 
 // holdsRequests reports whether any request is queued.
 func (in *inbox) holdsRequests() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.requestBytes != 0 || in.proposalBytes != 0
+	return in.requestBytes != 0 || in.proposals.bytes != 0
 }
 
-// takeProposals returns up to countMax of the queued proposals, if all together amount to at least bytesMin. It reuses spare.
-func (in *inbox) takeProposals(spare []*request, bytesMin uint64, countMax int) (proposals []*request) {
+// takeOrder says which proposals the loop takes.
+type takeOrder struct {
+	gate     *backpressure.Gate
+	bytesMin uint64 // none, unless all together have that size
+	sweeps   bool
+}
+
+// queueState describes the proposals that the loop has left in the queue.
+type queueState struct {
+	length           int
+	passed           uint64 // see proposalQueue.passed
+	blocked, hasLate bool   // blocked: the next one waits for the gate
+}
+
+// takeProposals moves proposals from the queue to out.
+func (in *inbox) takeProposals(o *takeOrder, out *turnout) queueState {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.proposalBytes < bytesMin {
-		return spare[:0]
+	q := &in.proposals
+	if o.sweeps {
+		q.sweep(o.gate.Now, out)
 	}
-	if len(in.proposals) > countMax {
-		proposals = append(spare[:0], in.proposals[:countMax]...)
-		clear(in.proposals[:countMax])
-		in.proposals = in.proposals[countMax:]
-		in.proposalBytes -= sumOf(proposals, (*request).bytes)
-		return proposals
+	if q.bytes >= o.bytesMin {
+		q.take(o.gate, out)
 	}
-	proposals, in.proposals, in.proposalBytes = in.proposals, spare[:0], 0
-	return proposals
+	return queueState{length: q.len(), passed: q.passed(), blocked: len(q.waiting) > 0 && !o.gate.Open(), hasLate: len(q.late) > 0}
+}
+
+// withdraw reports whether a request is a proposal that is still queued. If so, it will be refused.
+func (in *inbox) withdraw(r *request) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.proposals.withdraw(r)
+}
+
+// cancel is like withdraw for a forwarded request, but may come too late for one that is still queued.
+func (in *inbox) cancel(o origin) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.proposals.cancel(o)
 }
 
 // close makes the inbox refuse further inputs, and returns the requests that are still queued.
@@ -323,8 +348,9 @@ func (in *inbox) close() []*request {
 	defer in.mu.Unlock()
 	in.closed = true
 	in.drained.Broadcast()
-	left := append(in.proposals, in.now.requests...)
-	in.now, in.proposals, in.proposalBytes, in.requestBytes = batch{}, nil, 0, 0
+	left := append(in.proposals.drain(), in.now.requests...)
+	in.now = batch{}
+	in.requestBytes = 0
 	return left
 }
 
@@ -333,8 +359,9 @@ func (in *inbox) audit(require func(ok bool, want string)) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	require(in.idle == nil, "the loop runs only while it has the turn")
-	require(in.proposalBytes == sumOf(in.proposals, (*request).bytes), "the size of the queued proposals is right")
-	require(in.proposalBytes <= in.proposalBytesMax || len(in.proposals) == 1, "the queued proposals are within their bound")
+	q := &in.proposals
+	require(q.bytes == sumOf(q.waiting, (*request).bytes)+sumOf(q.late, (*request).bytes), "the size of the queued proposals is right")
+	require(q.bytes <= in.proposalBytesMax || q.len() == 1, "the queued proposals are within their bound")
 	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
 	require(in.requestBytes <= inboxBytes || len(in.now.requests) == 1, "the queued requests are within their bound")
 

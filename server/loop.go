@@ -48,12 +48,14 @@ type loop struct {
 	saves      *saves
 	refusals   *refusals
 	logLimit   *logLimit
+	admission  *admission
 	batcher    *batcher
 	reads      *reads
 	overlap    *overlapPace
 	changes    *memberChanges
 	upgrader   *upgrader
 	lags       *lags
+	succession *succession
 	health     *health
 	reporter   *reporter
 
@@ -149,7 +151,6 @@ func (l *loop) step(b *batch) {
 			l.space.noteSaveEnded()
 		}
 		l.replica.Applied(t)
-		l.overlap.updateTrip()
 	}
 
 	for _, a := range b.messages {
@@ -160,12 +161,14 @@ func (l *loop) step(b *batch) {
 	}
 
 	l.upgrader.maybeUpgrade()
+	b.requests = l.admission.holdChanges(b.requests)
 	l.propose(l.logLimit.admit(l.batcher.takeProposals(b.requests)))
-	l.batcher.releaseProposals()
+	l.admission.releaseProposals()
+	for r := l.admission.takeChange(); r != nil; r = l.admission.takeChange() {
+		l.request(r)
+	}
 	for _, r := range b.requests {
-		if l.inTerm(r) && l.quarantine.serves(r) {
-			l.request(r)
-		}
+		l.request(r)
 	}
 }
 
@@ -228,6 +231,9 @@ func (l *loop) inTerm(r *request) bool {
 
 // request starts a request other than a proposal.
 func (l *loop) request(r *request) {
+	if !l.inTerm(r) || !l.quarantine.serves(r) {
+		return
+	}
 	switch r.kind {
 	case requestRead:
 		if l.founded {
@@ -276,6 +282,7 @@ func (l *loop) maintain() {
 		l.comparison.advance()
 		l.repairer.advance()
 	}
+	l.succession.advance()
 	l.health.check()
 	l.changes.maybePromote()
 	l.reads.maybeRefresh()
@@ -316,6 +323,7 @@ func (l *loop) shutdown() {
 	l.space.startSave()
 	l.pending.abandon()
 	l.saves.abandon()
+	l.admission.abandon()
 	for _, r := range slices.Concat(l.logLimit.held, l.batch.requests, l.inbox.close()) {
 		r.done(Result{}, ErrClosed)
 	}

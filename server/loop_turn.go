@@ -40,7 +40,7 @@ func (l *loop) rest() bool {
 		l.timer.Reset(at - now)
 	}
 	l.timings.noteRest(now)
-	return l.inbox.release(l, l.batcher.gathers(), l.batcher.proposalsMax() == 0)
+	return l.inbox.release(l, l.batcher.gathers(), l.admission.queue.blocked)
 }
 
 // deadline returns when the loop next has work without any input.
@@ -49,5 +49,5 @@ func (l *loop) deadline() time.Duration {
 	if l.founded {
 		tick = l.ticker.deadline()
 	}
-	return l.senders.postponedDeadline(l.overlap.deadline(tick))
+	return l.senders.postponedDeadline(l.overlap.deadline(l.admission.deadline(tick)))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
@@ -25,11 +26,11 @@ type machine struct {
 	measures *Measures
 	dir      *datadir.Dir
 
-	lifetime  *lifetime
-	versions  *versions
-	auditor   *auditor // or nil
-	admission *admission
-	inbox     *inbox
+	lifetime *lifetime
+	versions *versions
+	auditor  *auditor // or nil
+	meter    *backpressure.Meter
+	inbox    *inbox
 
 	queue   queue[work]
 	saving  sync.WaitGroup
@@ -110,14 +111,14 @@ func (m *machine) runTask(t *replica.Task) {
 		a.Restoring()
 	}
 	if kind == replica.TaskApply {
-		m.admission.noteApplying(begin)
+		m.meter.Begin(commandsOf(t), begin)
 	}
 	m.runGuarded(t, stop)
 	m.broken = t.Err() != nil
 	switch took := time.Since(begin); kind {
 	case replica.TaskApply:
 		m.measures.Applies.Add(took, 1)
-		m.admission.noteApplied(t, took)
+		m.meter.End(took, t.Skipped())
 	case replica.TaskRestore:
 		if !t.Skipped() {
 			m.measures.Restores.Add(took, 1)
@@ -134,6 +135,16 @@ func (m *machine) runTask(t *replica.Task) {
 		}
 	}
 	m.inbox.apply(t)
+}
+
+// commandsOf returns the number of commands that a TaskApply has.
+func commandsOf(t *replica.Task) (commands int) {
+	for i := range t.Entries {
+		if t.Entries[i].Kind == core.EntryCommand {
+			commands++
+		}
+	}
+	return commands
 }
 
 // reserve accounts for a read that is about to be queued, and reports whether it fits.

@@ -21,14 +21,12 @@ const (
 	overlapIntervalMin = 100 * time.Microsecond
 )
 
-// overlapPace decides when the next overlapping round, or request of a follower, begins. It also estimates the
-// round trip for admission.
+// overlapPace decides when the next overlapping round, or request of a follower, begins.
 type overlapPace struct {
 	*raftState
 	seat *serverenv.Seat
 
-	admission *admission
-	senders   *senders
+	senders *senders
 
 	last time.Duration // when the latest began
 	due  time.Duration // when the loop must wake for the next, or zero
@@ -73,7 +71,6 @@ func (p *overlapPace) updateTrip() {
 	if p.ticked >= p.tripUntil {
 		p.trip = p.confirmationTime()
 		p.tripUntil = p.ticked + 1
-		p.admission.noteRoundTrip(p.trip)
 	}
 }
 

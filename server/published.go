@@ -35,9 +35,6 @@ type leadership struct {
 	leader core.ReplicaID // zero: none
 	term   core.Term
 	ended  chan struct{} // closed when either changes
-	// window has this replica's commands for that leader. Those that an earlier one never answered do not count. Only
-	// admission uses it.
-	window *admissionWindow
 }
 
 func (p *published) membership() *membership { return p.members.Load() }

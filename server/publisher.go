@@ -7,20 +7,15 @@ import (
 )
 
 // publisher is the only writer of [published]. Only the loop and the parts that run on it have one.
-type publisher struct {
-	*published
-	admission *admission
+type publisher struct{ *published }
+
+func newPublisher(to *published) *publisher {
+	to.lead.Store(newLeadership(0, 0))
+	return &publisher{to}
 }
 
-func newPublisher(to *published, a *admission) *publisher {
-	p := &publisher{published: to, admission: a}
-	p.lead.Store(p.newLeadership(0, 0))
-	return p
-}
-
-func (p *publisher) newLeadership(leader core.ReplicaID, term core.Term) *leadership {
-	ended := make(chan struct{})
-	return &leadership{leader: leader, term: term, ended: ended, window: p.admission.newWindow(ended)}
+func newLeadership(leader core.ReplicaID, term core.Term) *leadership {
+	return &leadership{leader: leader, term: term, ended: make(chan struct{})}
 }
 
 // setLeadership publishes a leader and a term, unless they are the current ones.
@@ -29,7 +24,7 @@ func (p *publisher) setLeadership(leader core.ReplicaID, term core.Term) {
 	if old.leader == leader && old.term == term {
 		return
 	}
-	p.lead.Store(p.newLeadership(leader, term))
+	p.lead.Store(newLeadership(leader, term))
 	close(old.ended)
 }
 

@@ -2,9 +2,12 @@ package server
 
 import (
 	"errors"
+	"math"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -15,6 +18,7 @@ type receiver struct {
 	leaderTime *leaderTime
 	comparison *comparison
 	repairer   *repairer
+	succession *succession
 }
 
 // Receive implements transport.Handler.
@@ -41,10 +45,18 @@ func (v *receiver) Receive(c *transport.Conn, kind transport.FrameKind, frame []
 		v.leaderTime.handleClock(c.Peer(), core.Term(first), second)
 	case kind == transport.FrameDigest:
 		v.comparison.handleDigest(c, core.Index(first), second)
+	case kind == transport.FrameLoad:
+		v.succession.handleLoad(c.Peer(), fitness.Load{Cost: durationOf(first), BusyPermille: second})
+	case kind == transport.FramePatience:
+		v.succession.handlePatience(c.Peer(), durationOf(first))
 	default:
 		v.repairer.handleRepair(c.Peer(), first, kind == transport.FrameRepairRefusal)
 	}
 	return err
+}
+
+func durationOf(nanoseconds uint64) time.Duration {
+	return time.Duration(min(nanoseconds, math.MaxInt64))
 }
 
 // Flush implements transport.Handler. The frames of one read thus share an iteration of the loop.
@@ -56,7 +68,15 @@ func (v *receiver) handleRequest(c *transport.Conn, frame []byte) error {
 	if err != nil {
 		return err
 	}
-	r := &request{term: f.Term, kind: requestKind(f.Kind), data: f.Data, change: f.Change, target: f.Target}
+	if f.Kind == transport.Cancel {
+		v.inbox.cancel(origin{c, id})
+		return nil
+	}
+
+	r := &request{term: f.Term, kind: requestKind(f.Kind), data: f.Data, change: f.Change, target: f.Target, origin: origin{c, id}}
+	if f.Timeout != 0 {
+		r.deadline = time.Now().Add(f.Timeout)
+	}
 	r.done = func(result Result, err error) { c.Answer(answerOf(id, &result, err)) }
 	if err := v.inbox.addFromPeer(r); err != nil {
 		r.done(Result{}, err)

@@ -37,6 +37,13 @@ type request struct {
 	// unanswered is used only by the auditor.
 	unanswered bool
 
+	// For a proposal or a change; see proposalQueue and admission. A change has the serial of the proposal before it.
+	place            place
+	serial           uint64
+	deadline, expiry time.Time // the caller's, and the end of the wait; zero: none
+	lateAt           time.Time // valid with expiry
+	origin           origin
+
 	age      time.Duration // Result.Age as of queued
 	queued   time.Time
 	time     uint64       // the log time when the loop took up a read

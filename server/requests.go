@@ -71,9 +71,9 @@ func ParseLevel(name string) (Level, error) {
 // command is copied.
 //
 // Only the leader accepts proposals. Other replicas return [ErrNotLeader]; use [Server.Submit] to have them forward the
-// command. Under overload, Propose waits for its turn, and returns [ErrBusy] if ctx is done first or too many bytes are
-// waiting. If ctx is done or leadership is lost after the command was queued, Propose returns [ErrUnknown]: the command may
-// still be applied. After any other error it never will be.
+// command. Under overload, Propose waits for its turn. It returns [ErrBusy] if ctx is done first, if too little of its time
+// is left, or if too many bytes are waiting. If ctx is done or leadership is lost after the command has entered the log,
+// Propose returns [ErrUnknown]: the command may still be applied. After any other error it never will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
 	return s.caller.executeData(ctx, requestPropose, command, Linearizable)
 }
@@ -125,6 +125,9 @@ func (s *Server) Change(ctx context.Context, change core.Change) error {
 // Transfer transfers leadership to target or, if target is zero, to the most up-to-date voter. It returns once that
 // replica is the leader. Only the leader accepts it. The errors are those of [Server.Propose], and a *[RefusedError] if
 // no target can take over or the transfer is aborted.
+//
+// Transfer, [Server.Change] and [Server.Resign] first wait for the proposals that were queued before them, but for at most
+// half of the time that ctx has left.
 func (s *Server) Transfer(ctx context.Context, target core.ReplicaID) error {
 	_, err := s.caller.execute(ctx, request{kind: requestTransfer, target: target})
 	return err

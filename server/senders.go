@@ -59,7 +59,7 @@ func (s *senders) connTo(id core.ReplicaID) *transport.Conn {
 	return nil
 }
 
-// sendControl sends a frame of protocol 4. It reports whether the peer is connected and speaks that protocol.
+// sendControl sends a control frame. It reports whether the peer is connected, and its protocol has that kind.
 func (s *senders) sendControl(to core.ReplicaID, kind transport.FrameKind, numbers ...uint64) bool {
 	return s.connTo(to) != nil && s.link(to).SendControl(kind, numbers...)
 }

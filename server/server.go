@@ -42,7 +42,6 @@ type Server struct {
 	addresses   addressBook
 	readers     snapshotReaders
 	auditor     *auditor // or nil
-	admission   *admission
 	inbox       inbox
 	disk        *disk
 	machine     *machine

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -70,7 +71,6 @@ func newServer(c Config) *Server {
 	s.tuning.replace(c.Tuning())
 	s.addresses.init(c.Founding, dialsTCP)
 	s.auditor = newAuditor(c.env.Audit)
-	s.admission = &admission{id: c.ID, waitingBytesMax: c.Limits.UnappliedBytes, published: s.published}
 	s.inbox.seat = c.env.Seat
 	s.inbox.auditor = s.auditor
 	s.inbox.init(c.Limits.UnappliedBytes)
@@ -93,7 +93,7 @@ func connectWorkers(s *Server, data *opened) {
 
 	s.machine = &machine{id: c.ID, state: c.Machine, seat: c.env.Seat, logger: s.logger, log: c.env.Log,
 		measures: &s.measures, dir: s.dir, lifetime: s.lifetime, versions: &s.versions, auditor: s.auditor,
-		admission: s.admission, inbox: &s.inbox}
+		meter: new(backpressure.Meter), inbox: &s.inbox}
 	s.machine.applied = max(data.replica.Core().Status().Applied, data.replica.Ahead())
 	s.machine.stateBytes.Store(data.stateBytes)
 	s.machine.queue.init()
@@ -103,10 +103,10 @@ func connectWorkers(s *Server, data *opened) {
 func connectCallers(s *Server, data *opened) {
 	c := &s.config
 
-	s.caller = &caller{auditor: s.auditor, admission: s.admission, inbox: &s.inbox}
+	s.caller = &caller{auditor: s.auditor, inbox: &s.inbox}
 	s.forwarder = &forwarder{id: c.ID, tick: c.Tick, electionTicks: c.ElectionTicks, heartbeatTicks: c.HeartbeatTicks,
 		inFlightBytesMax: c.Limits.UnappliedBytes, peers: s.peers, lifetime: s.lifetime, published: s.published,
-		addresses: &s.addresses, admission: s.admission, caller: s.caller}
+		addresses: &s.addresses, caller: s.caller}
 	s.snapshotter = &snapshotter{logger: s.logger, storage: s.storage, lifetime: s.lifetime, published: s.published,
 		inbox: &s.inbox, caller: s.caller, verifying: make(chan struct{}, 1)}
 	s.backups = &backups{cluster: c.Cluster, tick: c.Tick, path: filepath.Join(c.snapshotDir(), backupsName),
@@ -123,7 +123,7 @@ func connectCallers(s *Server, data *opened) {
 func connectLoop(s *Server, l *loop, data *opened) {
 	c, seat := &s.config, s.config.env.Seat
 	raft := &raftState{id: c.ID, tick: c.Tick, startElectionTicks: c.ElectionTicks, replica: data.replica}
-	publisher := newPublisher(s.published, s.admission)
+	publisher := newPublisher(s.published)
 
 	l.raftState = raft
 	l.recorder = s.recorder
@@ -166,19 +166,23 @@ func connectLoop(s *Server, l *loop, data *opened) {
 	l.logLimit = &logLimit{raftState: raft, space: l.space, refusals: l.refusals}
 
 	// Requests.
-	l.batcher = &batcher{raftState: raft, admission: s.admission, inbox: &s.inbox, ticker: l.ticker}
+	l.admission = &admission{raftState: raft, meter: s.machine.meter, inbox: &s.inbox, timings: l.timings}
+	l.batcher = &batcher{raftState: raft, admission: l.admission, inbox: &s.inbox, ticker: l.ticker}
 	l.reads = &reads{raftState: raft, leaseDriftPPM: c.LeaseDriftPPM, seat: seat, peers: s.peers, published: s.published,
 		leaderTime: &leaderTime{published: s.published}, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
 		quarantine: l.quarantine}
-	l.overlap = &overlapPace{raftState: raft, seat: seat, admission: s.admission, senders: l.senders}
+	l.overlap = &overlapPace{raftState: raft, seat: seat, senders: l.senders}
 	l.changes = &memberChanges{raftState: raft, published: s.published, addresses: &s.addresses, pending: l.pending}
 	l.upgrader = &upgrader{raftState: raft, logger: s.logger, versions: &s.versions, builds: s.builds, pending: l.pending}
 
 	// Monitoring.
 	l.lags = &lags{raftState: raft, logger: s.logger, publisher: publisher}
+	l.succession = &succession{raftState: raft, meter: s.machine.meter, inbox: &s.inbox, senders: l.senders,
+		ticker: l.ticker, timings: l.timings, admission: l.admission}
 	l.health = &health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: s.disk,
 		machine: s.machine, publisher: publisher, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
-		quarantine: l.quarantine, space: l.space, machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
+		quarantine: l.quarantine, space: l.space, succession: l.succession,
+		machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
 	l.reporter = &reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
 		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: s.disk, backups: s.backups,
 		publisher: publisher, quarantine: l.quarantine}
@@ -193,7 +197,7 @@ func connectPeers(s *Server, l *loop, data *opened) {
 		published: s.published, observers: &s.observers, tuning: &s.tuning, versions: &s.versions, addresses: &s.addresses,
 		founding: l.founding, auditor: s.auditor, supersession: l.supersession}
 	s.handler.receiver = &receiver{inbox: &s.inbox, leaderTime: l.reads.leaderTime, comparison: l.comparison,
-		repairer: l.repairer}
+		repairer: l.repairer, succession: l.succession}
 }
 
 // launch publishes the replica's first state, and starts the goroutines.
@@ -208,7 +212,7 @@ func launch(s *Server, l *loop, data *opened) {
 	l.space.begin(s.storage.Usage())
 	data.files.Started.Store(true)
 	l.ticker.start(c.env.System, seat)
-	registerBudgets(c.env.Audit, s.machine, &s.inbox, s.admission, s.peers)
+	registerBudgets(c.env.Audit, s.machine, &s.inbox, s.peers)
 
 	running := &s.lifetime.running
 	running.Go(s.disk.run)
@@ -228,9 +232,8 @@ func launch(s *Server, l *loop, data *opened) {
 }
 
 // registerBudgets lets a simulation check that an idle replica holds no memory for requests.
-func registerBudgets(trail *audit.Trail, m *machine, in *inbox, a *admission, peers *transport.Transport) {
+func registerBudgets(trail *audit.Trail, m *machine, in *inbox, peers *transport.Transport) {
 	trail.Register("stale reads", m.holdsReads)
 	trail.Register("the inbox", in.holdsRequests)
-	trail.Register("the window of commands", a.inUse)
 	trail.Register("forwarded requests", peers.Forwarding)
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -49,6 +50,11 @@ func (t *ticker) deliverTicks() {
 	t.peers.SetElectionTicks(t.replica.Settings().ElectionTicks)
 	t.replica.SetPatience(t.patience.Update(t.replica, ticks, t.senders.roundTrip))
 	t.replica.Tick(ticks, rand.Uint32(), t.replica.WantJitter())
+}
+
+// extendTimeouts lengthens the replica's timeouts by d, from the next tick on and for a while.
+func (t *ticker) extendTimeouts(d time.Duration) {
+	t.patience.Extend(t.replica, uint32(min(d/t.tick, math.MaxUint32)))
 }
 
 // catchUp is like deliverTicks, but notices a suspension of the machine even if no tick seems due.

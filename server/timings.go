@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// timings measures elections, commits and the loop's busy time, for [Measures].
+// timings measures elections, commits and the loop's busy time, for [Measures] and for admission.
 type timings struct {
 	*raftState
 	measures *Measures
@@ -16,6 +16,7 @@ type timings struct {
 	lastContact time.Duration // with a leader, before this iteration
 	leaderTerm  core.Term     // of that leader
 	inFlight    proposalBatches
+	lastCommit  time.Duration // how long the latest batch of this term has taken
 }
 
 // proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
@@ -38,6 +39,14 @@ func (t *timings) noteProposed(last core.Index, count int) {
 	t.inFlight = append(t.inFlight, proposalBatch{last, count, t.now})
 }
 
+// commitTime returns how long the latest commit has taken, or the oldest one in progress if that has taken longer.
+func (t *timings) commitTime() time.Duration {
+	if len(t.inFlight) == 0 {
+		return t.lastCommit
+	}
+	return max(t.lastCommit, t.now-t.inFlight[0].since)
+}
+
 // sinceContact returns the time since the last contact with a leader before this iteration.
 func (t *timings) sinceContact() time.Duration { return t.now - t.lastContact }
 
@@ -54,10 +63,12 @@ func (t *timings) measure(before, now *core.Status) {
 	}
 	if now.Role != core.RoleLeader || now.Term != before.Term {
 		t.inFlight = t.inFlight[:0]
+		t.lastCommit = 0
 	}
 	done := 0
 	for ; done < len(t.inFlight) && t.inFlight[done].last <= now.Commit; done++ {
-		m.Commits.Add(t.now-t.inFlight[done].since, t.inFlight[done].count)
+		t.lastCommit = t.now - t.inFlight[done].since
+		m.Commits.Add(t.lastCommit, t.inFlight[done].count)
 	}
 	if done > 0 {
 		t.inFlight = t.inFlight[:copy(t.inFlight, t.inFlight[done:])]

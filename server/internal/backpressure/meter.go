@@ -1,123 +1,101 @@
-// Package backpressure bounds the work in the log by the time that the state machine will need for it.
+// Package backpressure bounds the work in a leader's log by the time that the state machine will need for it.
 //
-// A [Meter] measures what a command costs. Each replica passes the commands of its own callers through a [Window], before
-// it proposes or forwards them. The callers that do not fit wait there, where a deadline can still end a call without
-// effect. The leader also keeps its log within [Meter.LogMax], for the commands that pass no window.
+// A [Meter] estimates what a command and a batch cost. From those two estimates, a [Gate] decides which proposals may
+// enter the log now. The others wait in the leader's queue, where they can still be refused without effect.
 package backpressure
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
 const (
-	// workTime is the work that one replica keeps in flight. It is long enough for batching, and far below the usual
-	// timeouts of clients.
-	workTime = 250 * time.Millisecond
-	// The state machine may idle for a round trip after each window, so workTime grows by workTrips round trips, each of
-	// which counts as at most tripMax. It grows as much for the overhead of a batch, which a larger batch spreads.
-	workTrips = 4
-	tripMax   = 200 * time.Millisecond
-
 	// sampleTime is the length from which a batch replaces all earlier measurements. Many fast commands would otherwise hide
 	// that the latest ones are slow.
-	sampleTime = workTime / 5
-
-	// windowMin lets even very slow commands share a batch.
-	windowMin = 4
-	// firstWindow applies while nothing is known about the state machine. Each command that it applies adds one.
-	firstWindow = 16
-	// logWindows is the size of the log's bound, in windows: one that is being applied, and one that is being committed.
-	logWindows = 2
-	// countMax keeps counts of commands, and their small multiples, within an int32.
-	countMax = 1 << 24
+	sampleTime = 50 * time.Millisecond
+	// overheadMax bounds the estimate of a batch's overhead, and thereby the harm of a wrong one.
+	overheadMax = time.Second
+	// firstCommands is how many commands the log may hold while nothing is known about the state machine. Each command that
+	// it applies adds one.
+	firstCommands = 16
+	// commandUnit is the precision of Meter.commands.
+	commandUnit = 16
 )
 
-// Meter estimates the time that the state machine takes for a command. The zero value has measured nothing. Its methods are
-// safe for concurrent use, except that calls of NoteApplied must not overlap.
+// Meter measures the batches of a state machine. The zero value has measured nothing. It is safe for concurrent use.
 type Meter struct {
+	mu sync.Mutex
+
 	// Sums over the recent batches, of which each new one forgets a quarter. commands is in units of 1/commandUnit.
-	took, commands int64
-	previous       time.Duration // per command of the previous batch
-	reference      batch         // the one with which later batches are compared, to find the overhead
+	took     time.Duration
+	commands int64
+	// overhead is the part of a batch's time that does not depend on its size, such as a database's commit. reference is the
+	// batch with which later ones are compared, to find it.
+	overhead  time.Duration
+	reference batch
+	// ownShare is the part of the latest batch's time that is not overhead.
+	ownShare float64
 
-	cost     atomic.Int64 // the average time for a command
-	overhead atomic.Int64 // the part of a batch's time that does not depend on its size, such as a database's commit
-	marginal atomic.Int64 // the average time for a command, without the overhead
-	usual    atomic.Int64 // the lower of the last two batches' averages, which a single stall does not raise
-	measured atomic.Int64 // the number of commands, up to countMax
-	trip     atomic.Int64
-
-	busy stopwatch
+	running int // the commands of the batch in progress
+	began   time.Time
+	totals  Totals
 }
 
-// stopwatch adds up the time in which the state machine applies entries.
-type stopwatch struct {
-	mu    sync.Mutex
-	total time.Duration
-	since time.Time // zero while it is stopped
+// Totals add up the batches of a state machine.
+type Totals struct {
+	Commands int64 // of the finished batches
+	// Busy includes the batch in progress. It leaves out up to OverheadIgnored of each batch's overhead: a state machine that spends its time
+	// on many short commits could do more work in fewer.
+	Busy time.Duration
 }
 
-// until includes the current batch, because a leader may answer a follower before that has finished its own.
-func (s *stopwatch) until(now time.Time) time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.since.IsZero() {
-		return s.total
-	}
-	return s.total + now.Sub(s.since)
-}
-
-const commandUnit = 16
+// OverheadIgnored is the overhead of a batch that does not count as load.
+const OverheadIgnored = 30 * time.Millisecond
 
 type batch struct {
 	commands int
 	took     time.Duration
 }
 
-// NoteApplying records that a batch begins. NoteApplied must follow.
-func (m *Meter) NoteApplying(now time.Time) {
-	m.busy.mu.Lock()
-	defer m.busy.mu.Unlock()
-	m.busy.since = now
+// Begin records that the state machine begins a batch of commands. End must follow.
+func (m *Meter) Begin(commands int, now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.running = commands
+	m.began = now
 }
 
-// NoteApplied records the time that a batch of commands has taken.
-func (m *Meter) NoteApplied(commands int, took time.Duration) {
-	m.busy.mu.Lock()
-	m.busy.total += took
-	m.busy.since = time.Time{}
-	m.busy.mu.Unlock()
-	if commands == 0 {
+// End records the time that the batch has taken. skipped says that the state machine already had its commands.
+func (m *Meter) End(took time.Duration, skipped bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	b := batch{m.running, took}
+	m.running = 0
+	if b.commands == 0 || skipped {
 		return
 	}
 
-	if took >= sampleTime {
+	// A much larger batch is the better sample too, so that one slow command is soon forgotten.
+	commands := int64(b.commands) * commandUnit
+	if took >= sampleTime || commands >= 2*m.commands {
 		m.took = 0
 		m.commands = 0
 	}
-	m.took += int64(took) - m.took/4
-	m.commands += int64(commands)*commandUnit - m.commands/4
-	m.cost.Store(m.took * commandUnit / m.commands)
+	m.took += took - m.took/4
+	m.commands += commands - m.commands/4
 
-	overhead := m.noteOverhead(batch{commands, took})
-	share := 1 - float64(overhead)/float64(max(took, 1))
-	m.marginal.Store(int64(float64(m.cost.Load()) * share))
-
-	latest := took / time.Duration(commands)
-	m.usual.Store(int64(min(latest, m.previous)))
-	m.previous = latest
-	m.measured.Store(min(m.measured.Load()+int64(commands), countMax))
+	m.noteOverhead(b)
+	m.ownShare = 1 - float64(m.overhead)/float64(max(took, 1))
+	m.totals.Commands += int64(b.commands)
+	m.totals.Busy += took - min(m.overhead, OverheadIgnored)
 }
 
-// noteOverhead returns the overhead of a batch. Without it, a smaller window would raise the cost of a command, which
-// would shrink the window further.
+// noteOverhead updates the overhead. Without it, smaller batches would raise the cost of a command, which would make the
+// batches smaller still.
 //
 // The overhead is the time of an empty batch, on the line through two batches of which one is at least twice as large.
 // It never exceeds the time of either, or of a later batch.
-func (m *Meter) noteOverhead(b batch) time.Duration {
-	overhead := time.Duration(m.overhead.Load())
+func (m *Meter) noteOverhead(b batch) {
 	small, large := m.reference, b
 	if small.commands > large.commands {
 		small, large = large, small
@@ -125,26 +103,43 @@ func (m *Meter) noteOverhead(b batch) time.Duration {
 
 	if large.commands >= 2*small.commands {
 		perCommand := max(large.took-small.took, 0) / time.Duration(large.commands-small.commands)
-		overhead = min(small.took-perCommand*time.Duration(small.commands), large.took)
+		m.overhead = min(small.took-perCommand*time.Duration(small.commands), large.took)
 		m.reference = b
 	}
-
-	overhead = max(min(overhead, b.took, promptTime), 0)
-	m.overhead.Store(int64(overhead))
-	return overhead
+	m.overhead = max(min(m.overhead, b.took, overheadMax), 0)
 }
 
-// SetRoundTrip records the time that the network takes to commit a command of this replica.
-func (m *Meter) SetRoundTrip(trip time.Duration) { m.trip.Store(int64(min(trip, tripMax))) }
+// Totals returns the sums over all batches, and the overhead of one.
+func (m *Meter) Totals(now time.Time) (totals Totals, overhead time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	totals = m.totals
+	if m.running > 0 {
+		totals.Busy += max(now.Sub(m.began)-OverheadIgnored, 0)
+	}
+	return totals, m.overhead
+}
 
-// LogMax returns how many unapplied entries a leader's log may hold.
-func (m *Meter) LogMax() int { return logWindows * m.fitting(logWindows*m.trusted()) }
+// Gate returns the gate of a log that has unapplied entries, and whose commits take the given time.
+func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 
-// trusted returns the number of commands to which the estimate may be extended.
-func (m *Meter) trusted() int { return firstWindow + int(m.measured.Load()) }
+	// The estimate is extended only to as many commands as it rests on.
+	unproven := backlogMax / time.Duration(firstCommands+m.totals.Commands)
+	cost := m.took * commandUnit / time.Duration(max(m.commands, 1))
+	own := time.Duration(float64(cost) * m.ownShare)
 
-// fitting returns how many commands amount to one window of work, up to limit.
-func (m *Meter) fitting(limit int) int {
-	work := int64(workTime) + workTrips*(m.trip.Load()+m.overhead.Load())
-	return int(min(max(work/max(m.cost.Load(), 1), int64(windowMin)), int64(limit)))
+	var elapsed time.Duration
+	if m.running > 0 {
+		elapsed = now.Sub(m.began)
+	}
+	return Gate{
+		Now:      now,
+		entries:  unapplied,
+		commit:   commit,
+		overhead: m.overhead,
+		whole:    newBacklog(max(cost, unproven), unapplied, m.running, elapsed),
+		own:      newBacklog(max(own, unproven), unapplied, m.running, max(elapsed-m.overhead, 0)),
+	}
 }

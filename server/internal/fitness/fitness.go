@@ -16,6 +16,9 @@ import (
 const (
 	// LagElections is how many election timeouts a leader's state machine may lag.
 	LagElections = 4
+	// declineElections is the lag from which a follower declines to take over. It exceeds the backlog of a saturated state
+	// machine, so that an operator can move leadership under overload.
+	declineElections = 3
 	// HoldMax is how long proposals wait for memory in the log before they are refused.
 	HoldMax = 3 * time.Second
 	// stallElections is how many election timeouts a write to the log may take. The core, which can compare the disks,
@@ -136,7 +139,7 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 		return unfit("its log is full, and its snapshot does not finish", nil)
 	}
 
-	v := Verdict{Declines: lag >= timeout || full >= timeout || (in.DiskFull && stall >= timeout)}
+	v := Verdict{Declines: lag >= declineElections*timeout || full >= timeout || (in.DiskFull && stall >= timeout)}
 	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
 		j.yieldTerm = in.Term
 		j.nextYield = in.Now + yieldInterval

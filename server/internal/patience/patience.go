@@ -1,11 +1,13 @@
 // Package patience decides how much longer than its election timeout a replica waits before it concludes that a peer or
-// its disk has failed; see core.InputPatience. There are two reasons to wait.
+// its disk has failed; see core.InputPatience. There are three reasons to wait.
 //
 // A replica whose own timers fire late runs on an overloaded machine. It may not have read the messages that it misses,
 // and its peers are probably just as slow, so another leader would do no better. The idea is that of Lifeguard (Dadgar,
 // Phillips and Currey, 2018).
 //
 // Between distant replicas, the timeout must cover the round trips of an election or a leadership transfer.
+//
+// If commits are slow, a leadership transfer does not fit into the timeout, which is therefore extended for a while.
 package patience
 
 import (
@@ -58,6 +60,11 @@ func (e *Estimator) Update(r *replica.Replica, due uint32, roundTrip func(core.R
 	distance += e.stagger(r.Core().Status, distance-min(distance, timeout), pauseTimeouts*timeout)
 	e.ticks = min(e.overloadLeft/decayTicks+distance-min(distance, timeout), pauseTimeouts*timeout)
 	return e.ticks
+}
+
+// Extend raises the patience to the given ticks, from which it decays.
+func (e *Estimator) Extend(r *replica.Replica, ticks uint32) {
+	e.overloadLeft = max(e.overloadLeft, min(ticks, pauseTimeouts*r.Settings().ElectionTicks)*decayTicks)
 }
 
 // stagger returns a random part of the extension for distance while an election is undecided. The core spreads its timers

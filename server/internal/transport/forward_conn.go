@@ -105,14 +105,18 @@ type forwardCalls struct {
 type Call struct {
 	id     uint64
 	bytes  uint64
+	term   core.Term
 	Answer chan Answer // buffered
 }
 
 // Forward queues a request. It returns nil if that would exceed bytesMax in flight; one request always fits. The caller
-// must pass the call to Forget.
+// must pass the call to Forget. Forward clears r.Timeout if the leader's protocol has none.
 func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
 	f := &c.calls
-	call := &Call{bytes: (&core.Entry{Data: r.Data}).Bytes(), Answer: make(chan Answer, 1)}
+	call := &Call{bytes: (&core.Entry{Data: r.Data}).Bytes(), term: r.Term, Answer: make(chan Answer, 1)}
+	if c.Protocol < protocolAdmission {
+		r.Timeout = 0
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fits := false
@@ -150,6 +154,16 @@ func (f *forwardCalls) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.waiting) == 0
+}
+
+// Cancel asks the leader to drop a call's command if that is still queued, unless the leader's protocol cannot. Call it at
+// most once, so that the bound of Forward also limits these frames.
+func (c *Conn) Cancel(call *Call) {
+	if c.Protocol >= protocolAdmission {
+		c.out.post(func(dst []byte, _ int) []byte {
+			return appendForwardRequest(dst, call.id, &Request{Term: call.term, Kind: Cancel})
+		})
+	}
 }
 
 // Forget ends a call, whether or not it was answered.

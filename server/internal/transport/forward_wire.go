@@ -3,6 +3,8 @@ package transport
 import (
 	"bytes"
 	"errors"
+	"math"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -16,7 +18,10 @@ import (
 //	  kind 0  the command
 //	  kind 1  ifSet if.term if.index n n × { kind priority id length address }
 //	  kind 2  target
+//	  kind 3  nothing; it cancels the request with that id (protocol 7)
 //	answer    0xf4 id outcome reason leader index time reply
+//
+// From protocol 7 on, a request with a deadline adds 4 to its kind, and its body begins with the remaining nanoseconds.
 //
 // outcome is a replica.AnswerKind and reason a core.RefusalReason. The reply to a change is the leader's committed
 // configuration.
@@ -33,6 +38,10 @@ const (
 	Propose RequestKind = iota
 	Change
 	Transfer
+	Cancel
+
+	// timedKind marks a kind that is followed by a timeout.
+	timedKind = 4
 )
 
 // Request is what a follower forwards to the leader, which may accept it only in Term.
@@ -42,6 +51,8 @@ type Request struct {
 	Data   []byte
 	Change core.Change
 	Target core.ReplicaID
+	// Timeout is the time that the caller will still wait, or zero if it has no deadline.
+	Timeout time.Duration
 }
 
 // Answer is the outcome of the request with the same ID.
@@ -58,7 +69,12 @@ type Answer struct {
 func appendForwardRequest(dst []byte, id uint64, r *Request) []byte {
 	b := wire.BeginFrame(dst)
 	payload := len(b)
-	b = appendNumbers(append(b, byte(FrameRequest)), id, uint64(r.Term), uint64(r.Kind))
+	b = appendNumbers(append(b, byte(FrameRequest)), id, uint64(r.Term))
+	if r.Timeout > 0 {
+		b = appendNumbers(b, uint64(r.Kind)+timedKind, uint64(r.Timeout))
+	} else {
+		b = appendNumbers(b, uint64(r.Kind))
+	}
 	switch r.Kind {
 	case Propose:
 		b = append(b, r.Data...)
@@ -89,7 +105,11 @@ func appendForwardAnswer(dst []byte, a *Answer) []byte {
 func DecodeRequest(frame []byte) (id uint64, r Request, err error) {
 	d := newFrameDecoder(frame)
 	id = d.number()
-	r = Request{Term: core.Term(d.number()), Kind: RequestKind(d.numberUpTo(uint64(Transfer)))}
+	r = Request{Term: core.Term(d.number()), Kind: RequestKind(d.numberUpTo(timedKind + uint64(Transfer)))}
+	if r.Kind >= timedKind {
+		r.Kind -= timedKind
+		r.Timeout = time.Duration(d.numberUpTo(math.MaxInt64))
+	}
 	switch r.Kind {
 	case Propose:
 		r.Data, d.rest = bytes.Clone(d.rest), nil

@@ -30,8 +30,10 @@ const (
 
 	// From protocol 5 on, a FrameMessage that begins with 0xf9 is a snapshot chunk; see package compressed.
 
-	// Protocol 7; see question.go.
-	frameQuestion FrameKind = 0xfa
+	// Protocol 7.
+	frameQuestion FrameKind = 0xfa // see question.go
+	FrameLoad     FrameKind = 0xfb // nanoseconds permille: a follower's time for a command, and its utilization
+	FramePatience FrameKind = 0xfc // nanoseconds: the additional time that a leader allows for a transfer
 )
 
 // kindOf returns the kind of a frame under the connection's protocol.
@@ -42,6 +44,7 @@ func (c *Conn) kindOf(frame []byte) FrameKind {
 	switch kind := FrameKind(frame[0]); {
 	case (kind == FrameRequest || kind == frameAnswer) && c.Protocol >= ProtocolIntroduced,
 		kind == FrameClock && c.Protocol >= protocolClock,
+		(kind == FrameLoad || kind == FramePatience) && c.Protocol >= protocolAdmission,
 		kind == frameQuestion && c.Protocol >= protocolQuestions,
 		kind >= FrameDigest && kind <= FrameRepairRefusal && c.Protocol >= ProtocolCompare:
 		return kind
@@ -51,14 +54,14 @@ func (c *Conn) kindOf(frame []byte) FrameKind {
 
 var errControlFrame = errors.New("malformed control frame")
 
-// DecodeControl returns the one or two numbers in a frame of protocol 3 or 4.
+// DecodeControl returns the one or two numbers in a control frame.
 func DecodeControl(kind FrameKind, frame []byte) (first, second uint64, err error) {
 	d := newFrameDecoder(frame)
 	first = d.number()
 	switch kind {
 	case FrameClock:
 		second = d.numberUpTo(1 << 62)
-	case FrameDigest:
+	case FrameDigest, FrameLoad:
 		second = d.number()
 	}
 	if d.failed {

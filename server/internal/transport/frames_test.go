@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -56,6 +57,27 @@ func TestForwardedAnswersAreBounded(t *testing.T) {
 	}
 }
 
+func TestTimeoutsAndCancellationsGoOnlyToPeersThatCanDecodeThem(t *testing.T) {
+	for protocol, want := range map[uint8][]Request{
+		6: {{Term: 2, Kind: Transfer}},
+		7: {{Term: 2, Kind: Transfer, Timeout: time.Second}, {Term: 2, Kind: Cancel}},
+	} {
+		c := newConn(nil, nil, &Hello{Protocol: protocol}, Build{})
+		c.out.wait() // so that it writes nothing
+		c.Cancel(c.Forward(&Request{Term: 2, Kind: Transfer, Timeout: time.Second}, 1<<20))
+
+		var got []Request
+		frames := wire.NewFrameReader(bytes.NewReader(c.out.batches[0]), wire.MessageBytesMax)
+		for frame, err := frames.Next(); err == nil; frame, err = frames.Next() {
+			_, r, _ := DecodeRequest(frame)
+			got = append(got, r)
+		}
+		if !reflect.DeepEqual(got, want) || (c.kindOf([]byte{byte(FrameLoad)}) == FrameLoad) != (protocol == 7) {
+			t.Errorf("with protocol %d the leader gets %+v", protocol, got)
+		}
+	}
+}
+
 func payloadOf(t testing.TB, frame []byte) []byte {
 	b, err := wire.NewFrameReader(bytes.NewReader(frame), wire.MessageBytesMax).Next()
 	if err != nil {
@@ -64,7 +86,7 @@ func payloadOf(t testing.TB, frame []byte) []byte {
 	return b
 }
 
-// These bytes are protocols 2 to 4. Package server checks the introductions in the same files.
+// These bytes are protocols 2 to 4, and 7. Package server checks the introductions in the same files.
 func TestGoldenFrames(t *testing.T) {
 	change := core.Change{IfSet: true, If: core.EntryID{Term: 2, Index: 3},
 		Operations: []core.Operation{{Kind: confchange.AddVoter, Priority: 1, ID: 4, Address: "a:1"}}}
@@ -76,6 +98,10 @@ func TestGoldenFrames(t *testing.T) {
 		3: {appendControlFrame(nil, FrameClock, 2, 300)},
 		4: {appendControlFrame(nil, FrameDigest, 300, 1<<63), appendControlFrame(nil, FrameRepair, 7),
 			appendControlFrame(nil, FrameRepairRefusal, 7)},
+		7: {appendForwardRequest(nil, 7, &Request{Term: 2, Data: []byte("put"), Timeout: time.Second}),
+			appendForwardRequest(nil, 9, &Request{Term: 2, Kind: Transfer, Target: 3, Timeout: 1}),
+			appendForwardRequest(nil, 7, &Request{Term: 2, Kind: Cancel}),
+			appendControlFrame(nil, FrameLoad, 2000, 750), appendControlFrame(nil, FramePatience, 300)},
 	} {
 		got := ""
 		for _, frame := range frames {
@@ -92,6 +118,8 @@ func FuzzForwardFrames(f *testing.F) {
 	f.Add([]byte{1, 1, 0, 'p', 'u', 't'})
 	f.Add([]byte{1, 1, 1, 1, 2, 3, 1, 2, 1, 4, 1, 'a'})
 	f.Add([]byte{1, 1, 2, 3})
+	f.Add([]byte{1, 1, 3})
+	f.Add([]byte{1, 1, 4, 100, 'p'})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		frame := payloadOf(t, sealFrame(append(append(wire.BeginFrame(nil), byte(FrameRequest)), body...), 0, 8))
 		if id, r, err := DecodeRequest(frame); err == nil && len(body) < confchange.AddressBytesMax {

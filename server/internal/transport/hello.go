@@ -38,6 +38,8 @@ const (
 	protocolExtended = 6
 	// protocolQuestions adds the questions of one program to another.
 	protocolQuestions = 7
+	// protocolAdmission adds the timeouts and cancellation of forwarded requests, FrameLoad and FramePatience.
+	protocolAdmission = 7
 	protocolLatest    = protocolQuestions
 )
 

@@ -41,9 +41,9 @@ func (k *Sender) Send(m *core.Message, r *core.Raft, now time.Duration) {
 	k.expedite(m, r)
 }
 
-// SendControl adds a frame of protocol 4. It reports whether the peer is connected and speaks that protocol.
+// SendControl adds a control frame. It reports whether the peer is connected, and its protocol has that kind.
 func (k *Sender) SendControl(kind FrameKind, numbers ...uint64) bool {
-	if c := k.serving.Load(); c == nil || c.Protocol < ProtocolCompare {
+	if c := k.serving.Load(); c == nil || c.kindOf([]byte{byte(kind)}) != kind {
 		return false
 	}
 	k.next = appendControlFrame(k.next, kind, numbers...)

@@ -279,10 +279,11 @@ var (
 	})
 	Backlog = add(Row{
 		Kind: "backlog", Class: LongProcedure, Weight: 6, DenseWeight: 1, NoGroups: ownSteps,
-		About:  "A member needs entries that the leader must read from disk, where they may be unreadable.",
-		Forms:  []Choice{oneOf("isolated", "stalled"), {{"intact", 2}, {"read-errors", 1}, {"corrupt-segments", 1}}},
-		Limits: []string{"server.residentBytesMax", "server.backlogSnapshots", "server.lagPeriod", "wal.landmarkBytes"},
-		Needs:  needRareSnapshots,
+		About: "A member needs entries that the leader must read from disk, where they may be unreadable.",
+		Forms: []Choice{oneOf("isolated", "stalled"), {{"intact", 2}, {"read-errors", 1}, {"corrupt-segments", 1}}},
+		Limits: []string{"server/internal/logspace.residentBytesMax", "server/internal/logspace.backlogSnapshots",
+			"server.lagPeriod", "wal.landmarkBytes"},
+		Needs: needRareSnapshots,
 	})
 	Restore = add(Row{
 		Kind: "restore", Class: LongProcedure, Weight: 4, NoGroups: ownSteps,

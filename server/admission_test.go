@@ -1,0 +1,167 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// offer submits increments at a rate for a time, and returns when all have ended.
+func (c *slowCluster) offer(s *Server, perSecond int, d, timeout time.Duration) *outcomes {
+	got := new(outcomes)
+	var calls sync.WaitGroup
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second / time.Duration(perSecond)) {
+		calls.Go(func() { got.note(c.increment(s, timeout)) })
+	}
+	calls.Wait()
+	return got
+}
+
+// inSlowDiskCluster is like inSlowCluster, but each sync also takes the time that syncTime holds.
+func inSlowDiskCluster(t *testing.T, test func(c *slowCluster, syncTime *atomic.Int64)) {
+	inLab(t, func(l *lab) {
+		c, syncTime := &slowCluster{lab: l}, new(atomic.Int64)
+		defer syncTime.Store(0)
+		c.leader, c.follower = l.startThree(func(config *Config) {
+			beforeEachCommand(func() { time.Sleep(time.Duration(c.costs[config.ID].Load())) })(config)
+		}, l.hookStorage(func(core.ReplicaID) hookedStorage {
+			return hookedStorage{sync: func() error {
+				for began := time.Now(); time.Since(began) < time.Duration(syncTime.Load()); {
+					time.Sleep(10 * time.Millisecond)
+				}
+				return nil
+			}}
+		}))
+		test(c, syncTime)
+	})
+}
+
+func TestSlowLeaderYields(t *testing.T) {
+	for _, sync := range []time.Duration{0, 200 * time.Millisecond} { // the latter is too slow for an ordinary transfer
+		inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+			syncTime.Store(int64(sync))
+			c.costs[c.leader.config.ID].Store(int64(20 * time.Millisecond))
+			c.offer(c.follower, 100, 8*time.Second, 3*time.Second)
+			if got := c.offer(c.follower, 100, 2*time.Second, 3*time.Second); got.applied.Load() != 200 {
+				t.Errorf("with syncs of %v, %v", sync, got)
+			}
+		})
+	}
+}
+
+func TestLeadershipStaysIfAllAreOverloaded(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		term := c.status(c.leader).Term
+		c.setCost(20 * time.Millisecond)
+		c.offer(c.follower, 200, 10*time.Second, 2*time.Second)
+		c.wantLeader(c.leader, term)
+	})
+}
+
+func TestSlowFollowerForwardsEverything(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.costs[c.follower.config.ID].Store(int64(100 * time.Millisecond))
+		defer c.setCost(0)
+		if got := c.offer(c.follower, 200, 3*time.Second, time.Second); got.applied.Load() != 600 {
+			t.Error(got)
+		}
+	})
+}
+
+func TestSlowCommitsAreNoOverload(t *testing.T) {
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		c.setCost(2 * time.Millisecond)
+		c.offer(c.leader, 100, time.Second, time.Second)
+		syncTime.Store(int64(1200 * time.Millisecond))
+		c.offer(c.leader, 5, 4*time.Second, time.Minute)
+		if got := c.offer(c.leader, 250, 8*time.Second, 10*time.Second); got.applied.Load() != 2000 {
+			t.Error(got)
+		}
+	})
+}
+
+func TestStalledDisksRefuseWrites(t *testing.T) {
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		c.setCost(10 * time.Millisecond)
+		c.offer(c.leader, 50, time.Second, time.Second)
+		syncTime.Store(int64(time.Hour))
+		c.offer(c.leader, 200, 5*time.Second, time.Second)
+
+		began := time.Now()
+		_, err := c.leader.Propose(c.within(time.Minute), nil)
+		took, refusing := time.Since(began), c.status(c.leader).RefusingWrites
+		if !errors.Is(err, ErrBusy) || took > 100*time.Millisecond || refusing == 0 {
+			t.Errorf("Propose returns after %v with %v; RefusingWrites is %v", took, err, refusing)
+		}
+	})
+}
+
+func TestChangesWaitForQueuedProposals(t *testing.T) {
+	const n = 1000
+	learner := core.Change{Operations: []core.Operation{{Kind: confchange.AddLearner, ID: 9, Address: "9"}}}
+	for name, call := range map[string]func(*slowCluster, context.Context) error{
+		"Transfer": func(c *slowCluster, ctx context.Context) error { return c.leader.Transfer(ctx, c.follower.config.ID) },
+		"Resign":   func(c *slowCluster, ctx context.Context) error { return c.leader.Resign(ctx) },
+		"Change":   func(c *slowCluster, ctx context.Context) error { return c.leader.Change(ctx, learner) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSlowCluster(t, func(c *slowCluster) {
+				c.setCost(time.Millisecond)
+				var got outcomes
+				c.queue(n, &got)
+				c.must(call(c, c.within(time.Minute)))
+				if got.applied.Load() != n {
+					t.Error(&got)
+				}
+			})
+		})
+		t.Run(name+", but not beyond their deadline", func(t *testing.T) {
+			inSlowCluster(t, func(c *slowCluster) {
+				c.setCost(20 * time.Millisecond)
+				c.queue(n, new(outcomes))
+				c.must(call(c, c.within(4*time.Second)))
+			})
+		})
+	}
+}
+
+// queue gives the leader increments without a deadline.
+func (c *slowCluster) queue(n int, got *outcomes) {
+	for range n {
+		c.must(c.leader.ProposeAsync(kv.AppendCommand(nil, &incrementN), func(_ Result, err error) { got.note(err) }))
+	}
+}
+
+func TestWaitingChangesAreBounded(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.setCost(5 * time.Millisecond)
+		c.queue(500, new(outcomes))
+		var got outcomes
+		var calls sync.WaitGroup
+		for range changesMax + 10 {
+			calls.Go(func() { got.note(c.leader.Transfer(c.t.Context(), c.leader.config.ID)) })
+		}
+		calls.Wait()
+		if got.applied.Load() != changesMax || got.refused.Load() != 10 {
+			t.Error(&got)
+		}
+	})
+}
+
+func TestCancellationsAreBounded(t *testing.T) {
+	var q proposalQueue
+	q.add(new(request))
+	for id := range uint64(canceledMax + 10) {
+		q.cancel(origin{id: id + 1})
+	}
+	if len(q.canceled) != canceledMax {
+		t.Errorf("the queue remembers %d", len(q.canceled))
+	}
+}

@@ -1,0 +1,63 @@
+package backpressure
+
+import "time"
+
+const (
+	// backlogMax is the work that may wait for the state machine. It is long enough for batching, and far below the usual
+	// timeouts of clients. It grows by overheads times the overhead of a batch, which larger batches spread.
+	backlogMax = 400 * time.Millisecond
+	overheads  = 8
+	// entriesMin lets even very slow commands share a batch, which shows the meter whether they are slow or their batch is.
+	entriesMin = 4
+	// margin is the factor by which a caller's remaining time must exceed the backlog. A command is answered with its whole
+	// batch, which may be as large again as the work before it. The rest is for errors of the estimate.
+	margin = 3
+)
+
+// Gate decides which proposals may enter the log at one moment. The zero value admits all.
+//
+// The backlog of a command is the work that will still be ahead of it when it has been committed. Work that is done during
+// the commit does not count, so neither slow disks nor distance are taken for overload.
+type Gate struct {
+	Now time.Time
+
+	entries          int // unapplied
+	commit, overhead time.Duration
+	// whole spreads the overhead of a batch over its commands, and so never lets the log grow far beyond the batches that
+	// were measured. own leaves it out, because a caller waits for it however short the log is.
+	whole, own backlog
+}
+
+// backlog is the work in the log.
+type backlog struct{ work, cost time.Duration }
+
+// newBacklog returns the backlog of entries of a cost, of which the state machine has been applying some for a time. A batch
+// that takes longer than expected raises the cost, so that a state machine that hangs gets no more work.
+func newBacklog(cost time.Duration, entries, running int, elapsed time.Duration) backlog {
+	if running > 0 {
+		cost = max(cost, elapsed/time.Duration(running))
+	}
+	return backlog{work: time.Duration(entries)*cost - elapsed, cost: cost}
+}
+
+// Open reports whether the log may take another command.
+func (g *Gate) Open() bool {
+	return g.entries < entriesMin || g.whole.work-g.commit < backlogMax+overheads*g.overhead
+}
+
+// InTime reports whether the next command would be answered before a deadline, as far as its backlog is concerned. One that
+// would not costs as much as any other, and ends with an unknown outcome.
+func (g *Gate) InTime(deadline time.Time) bool {
+	ahead := g.own.work - g.commit
+	if deadline.IsZero() || ahead <= g.overhead { // waiting would not shorten its time
+		return true
+	}
+	return deadline.Sub(g.Now) >= g.commit+2*g.overhead+margin*ahead+g.own.cost
+}
+
+// Admit accounts for a command that enters the log.
+func (g *Gate) Admit() {
+	g.entries++
+	g.whole.work += g.whole.cost
+	g.own.work += g.own.cost
+}

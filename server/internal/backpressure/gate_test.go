@@ -1,0 +1,79 @@
+package backpressure
+
+import (
+	"testing"
+	"time"
+)
+
+const ms = time.Millisecond
+
+var epoch = time.Unix(1000, 0)
+
+// meterOf returns a meter that has seen many batches of a state machine.
+func meterOf(command, overhead time.Duration) *Meter {
+	m := new(Meter)
+	for range 500 {
+		for _, commands := range []int{10, 100} {
+			m.Begin(commands, epoch)
+			m.End(overhead+time.Duration(commands)*command, false)
+		}
+	}
+	return m
+}
+
+// fill returns how many commands with a timeout the gate admits, up to 10,000.
+func fill(g Gate, timeout time.Duration) (n int) {
+	var deadline time.Time
+	if timeout != 0 {
+		deadline = g.Now.Add(timeout)
+	}
+	for ; n < 10000 && g.Open() && g.InTime(deadline); n++ {
+		g.Admit()
+	}
+	return n
+}
+
+func TestGate(t *testing.T) {
+	for name, c := range map[string]struct {
+		meter           *Meter
+		unapplied       int
+		commit, timeout time.Duration
+		want            int
+	}{
+		"nothing is known":           {meter: new(Meter), want: firstCommands},
+		"an empty log":               {meter: meterOf(10*ms, 0), want: 40},
+		"a log with work":            {meter: meterOf(10*ms, 0), unapplied: 30, want: 10},
+		"very slow commands":         {meter: meterOf(time.Second, 0), want: entriesMin},
+		"free commands":              {meter: meterOf(0, 0), want: 10000},
+		"a slow commit":              {meter: meterOf(10*ms, 0), commit: time.Second, want: 140},
+		"a short timeout":            {meter: meterOf(10*ms, 0), timeout: 310 * ms, want: 11},
+		"a timeout below the commit": {meter: meterOf(10*ms, 0), commit: time.Second, timeout: 500 * ms, want: 101},
+		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 1000},
+	} {
+		if got := fill(c.meter.Gate(epoch, c.unapplied, c.commit), c.timeout); got != c.want {
+			t.Errorf("with %s, %d commands are admitted, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestBacklogFollowsTheRunningBatch(t *testing.T) {
+	m := meterOf(10*ms, 0)
+	m.Begin(40, epoch)
+	for elapsed, want := range map[time.Duration]int{0: 0, 100 * ms: 10, 400 * ms: 40, 1600 * ms: 10, time.Minute: 1} {
+		if got := fill(m.Gate(epoch.Add(elapsed), 40, 0), 0); got != want {
+			t.Errorf("after %v, %d commands are admitted, want %d", elapsed, got, want)
+		}
+	}
+}
+
+func TestOneSlowCommandIsSoonForgotten(t *testing.T) {
+	m := meterOf(0, 0)
+	m.Begin(1, epoch)
+	m.End(time.Second, false)
+	admitted := fill(m.Gate(epoch, 0, 0), 0)
+	m.Begin(admitted, epoch)
+	m.End(0, false)
+	if after := fill(m.Gate(epoch, 0, 0), 0); admitted != entriesMin || after != 10000 {
+		t.Errorf("%d commands are admitted after it, and %d after those", admitted, after)
+	}
+}

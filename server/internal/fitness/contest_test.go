@@ -1,0 +1,79 @@
+package fitness
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+const ms = time.Millisecond
+
+func anyPeer(core.ReplicaID) bool { return true }
+
+// contestAfter returns a contest in which a leader has been busy for some periods of a second, with 100 commands in each.
+func contestAfter(periods int, busy time.Duration, delayed bool) (c *Contest, now time.Duration) {
+	c = new(Contest)
+	for range periods {
+		c.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: busy, Delayed: delayed})
+		now += time.Second
+	}
+	return c, now
+}
+
+func TestWinner(t *testing.T) {
+	fast := Load{BusyPermille: 300, Cost: 3 * ms}
+	for name, c := range map[string]struct {
+		periods int
+		busy    time.Duration
+		delayed bool
+		peer    Load
+		want    core.ReplicaID
+	}{
+		"a faster peer":           {2, time.Second, true, fast, 2},
+		"a short burst":           {1, time.Second, true, fast, 0},
+		"no delayed call":         {2, time.Second, false, fast, 0},
+		"a mostly idle leader":    {2, 400 * ms, true, Load{10, ms / 10}, 0},
+		"a slightly faster peer":  {2, time.Second, true, Load{800, 8 * ms}, 0},
+		"a peer without entries":  {2, time.Second, true, Load{100, 10 * ms}, 0},
+		"a peer with big batches": {2, time.Second, true, Load{1000, 3 * ms}, 0},
+	} {
+		contest, now := contestAfter(c.periods, c.busy, c.delayed)
+		contest.NotePeer(2, c.peer, now)
+		if got := contest.Winner(now, anyPeer); got != c.want {
+			t.Errorf("with %s, the winner is %d", name, got)
+		}
+	}
+}
+
+func TestFastestEligiblePeerWinsWhileItsReportIsRecent(t *testing.T) {
+	c, now := contestAfter(2, time.Second, true)
+	for id := range core.ReplicaID(2 * peersMax) {
+		c.NotePeer(id+2, Load{300, time.Duration(id+1) * ms}, now-ms)
+	}
+	if got := c.Winner(now, func(id core.ReplicaID) bool { return id != 2 }); got != 3 || len(c.reports) != peersMax {
+		t.Errorf("the winner is %d, of %d", got, len(c.reports))
+	}
+
+	c.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: time.Second, Delayed: true})
+	if got := c.Winner(now+time.Second, anyPeer); got != 0 {
+		t.Errorf("replica %d wins with an old report", got)
+	}
+}
+
+// Whichever replica leads is slow.
+func TestYieldingBacksOff(t *testing.T) {
+	var c Contest
+	yields := 0
+	for now := time.Duration(0); now < time.Hour; now += time.Second {
+		c.NoteOwn(Period{Began: now - time.Second, Ended: now, Commands: 100, Busy: time.Second, Delayed: true})
+		c.NotePeer(2, Load{100, ms}, now)
+		if c.Winner(now, anyPeer) != 0 {
+			c.NoteYielded(now)
+			yields++
+		}
+	}
+	if yields != 10 {
+		t.Errorf("a replica yields %d times in an hour", yields)
+	}
+}

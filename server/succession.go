@@ -1,0 +1,103 @@
+package server
+
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+)
+
+// succession finds a voter that would do better than a saturated leader, and gives a transfer the time that it needs. Each
+// replica measures the utilization of its state machine, and a follower reports it to its leader. Package fitness has the
+// policy, and health starts the transfer.
+type succession struct {
+	*raftState
+
+	meter     *backpressure.Meter
+	inbox     *inbox
+	senders   *senders
+	ticker    *ticker
+	timings   *timings
+	admission *admission
+
+	began   time.Duration // the current period
+	before  backpressure.Totals
+	contest fitness.Contest
+}
+
+// advance does the periodic work.
+func (s *succession) advance() {
+	// If the leader gave up too early, the successor would depose it with a log that is out of date by then.
+	if s.seen.Role == core.RoleLeader && s.seen.Successor != 0 {
+		s.ticker.extendTimeouts(s.extension())
+	}
+	s.measure()
+}
+
+// measure ends the current period, if it is over.
+func (s *succession) measure() {
+	timeout := s.electionTimeout()
+	if s.now-s.began < fitness.PeriodElections*timeout {
+		return
+	}
+	totals, overhead := s.meter.Totals(time.Now())
+	p := fitness.Period{Began: s.began, Ended: s.now, Commands: totals.Commands - s.before.Commands,
+		Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began || overhead >= timeout/2}
+	s.began = s.now
+	s.before = totals
+
+	s.contest.NoteOwn(p)
+	if s.seen.Role == core.RoleFollower && p.Commands > 0 {
+		load := p.Load()
+		s.senders.sendControl(s.seen.Leader, transport.FrameLoad, uint64(load.Cost), load.BusyPermille)
+	}
+}
+
+// handleLoad takes a follower's report. Any goroutine may call it.
+func (s *succession) handleLoad(from core.ReplicaID, load fitness.Load) {
+	s.inbox.onLoop(func() { s.contest.NotePeer(from, load, s.now) })
+}
+
+// handlePatience prepares this follower for a slow transfer. Any goroutine may call it.
+func (s *succession) handlePatience(from core.ReplicaID, d time.Duration) {
+	s.inbox.onLoop(func() {
+		if from == s.seen.Leader {
+			s.ticker.extendTimeouts(d)
+		}
+	})
+}
+
+// transferCommits is the time that a transfer may need, in commits: for the rest of the log, the successor's vote, and the
+// votes of the others, each of which may wait for an earlier write.
+const transferCommits = 4
+
+// extension returns how much longer than an election timeout a transfer may take.
+func (s *succession) extension() time.Duration {
+	return max(transferCommits*s.timings.lastCommit-s.electionTimeout(), 0)
+}
+
+// betterLeader returns the voter to which this leader should transfer leadership now, or zero. If commits are too slow for a
+// transfer, it first gives both sides more time; the voter declines until then.
+func (s *succession) betterLeader() core.ReplicaID {
+	needed := s.extension()
+	return s.contest.Winner(s.now, func(id core.ReplicaID) (eligible bool) {
+		members := s.replica.Core().Configuration()
+		s.replica.Core().Peers(func(p *progress.Progress) {
+			if p.ID != id || !members.Votes(id) || p.Match < s.seen.Applied {
+				return
+			}
+			eligible = !p.Unfit
+			if needed > 0 {
+				s.ticker.extendTimeouts(needed)
+				s.senders.sendControl(id, transport.FramePatience, uint64(needed))
+			}
+		})
+		return eligible
+	})
+}
+
+// noteYielded is called when leadership has moved to the result of betterLeader.
+func (s *succession) noteYielded() { s.contest.NoteYielded(s.now) }
