@@ -2,7 +2,7 @@
 
 GO ?= go
 
-.PHONY: bench speed peers clusters stores counts performance clients clients-libraries clients-hot-key \
+.PHONY: bench speed peers clusters goodput stores counts performance clients clients-libraries clients-hot-key \
 	clients-pipelines damage damage-page syncs
 
 # Run the Go benchmarks of the library's own packages.
@@ -28,6 +28,10 @@ peers:
 clusters:
 	cd clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
 		-picture ../../docs/throughput.svg
+
+# Measure goodput against offered load with a slow leader, beside other Raft libraries.
+goodput:
+	cd clusters && $(GO) run . -goodput ../../docs/goodput.svg
 
 # Benchmark kvd beside etcd and Redis. Example: make -C bench stores STOREFLAGS='-only scale -keys 10000000'
 stores:

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // A command is a key followed by a value. A query is a key.
@@ -19,15 +20,17 @@ type shape struct {
 	CommandBytes, Keys int
 	// SnapshotBytes is how much log every library writes between snapshots.
 	SnapshotBytes uint64
+	// cost, if not nil, holds the nanoseconds for which one replica sleeps for each command.
+	cost *atomic.Int64
 }
 
 // The interval of 64 MiB is seaworthy's default, and so is an interval as large as the state. Small commands get a
 // shorter one, so that a measurement can span several snapshots.
 var (
-	smallCommands = shape{16, 100_000, 16 << 20}
-	largeCommands = shape{1 << 10, 10_000, 64 << 20}
-	hugeCommands  = shape{commandBytesMax, 2 << 10, 64 << 20}
-	hugeState     = shape{commandBytesMax, 16 << 10, 256 << 20}
+	smallCommands = shape{CommandBytes: 16, Keys: 100_000, SnapshotBytes: 16 << 20}
+	largeCommands = shape{CommandBytes: 1 << 10, Keys: 10_000, SnapshotBytes: 64 << 20}
+	hugeCommands  = shape{CommandBytes: commandBytesMax, Keys: 2 << 10, SnapshotBytes: 64 << 20}
+	hugeState     = shape{CommandBytes: commandBytesMax, Keys: 16 << 10, SnapshotBytes: 256 << 20}
 )
 
 // snapshotEntries converts SnapshotBytes for the libraries that count entries, as seaworthy sizes an entry.
@@ -54,10 +57,12 @@ func (s shape) command(n uint64) []byte {
 type table struct {
 	valueBytes int
 	values     []byte
+	cost       *atomic.Int64 // see shape
 }
 
 func newTable(s shape) table {
-	t := table{s.CommandBytes - keyBytes, make([]byte, (s.Keys+1)*(s.CommandBytes-keyBytes))} // the last key is for markers
+	t := table{valueBytes: s.CommandBytes - keyBytes, cost: s.cost}
+	t.values = make([]byte, (s.Keys+1)*t.valueBytes) // the last key is for markers
 	for rest := t.values; len(rest) > 0; {
 		rest = rest[copy(rest, noise):]
 	}
@@ -68,12 +73,17 @@ func (t table) value(key []byte) []byte {
 	return t.values[int(binary.BigEndian.Uint64(key))*t.valueBytes:][:t.valueBytes]
 }
 
-func (t table) put(command []byte) { copy(t.value(command), command[keyBytes:]) }
+func (t table) put(command []byte) {
+	if t.cost != nil {
+		time.Sleep(time.Duration(t.cost.Load()))
+	}
+	copy(t.value(command), command[keyBytes:])
+}
 
 // get appends the value to reply.
 func (t table) get(key, reply []byte) []byte { return append(reply, t.value(key)...) }
 
-func (t table) clone() table { return table{t.valueBytes, slices.Clone(t.values)} }
+func (t table) clone() table { return table{valueBytes: t.valueBytes, values: slices.Clone(t.values)} }
 
 // snapshots counts the snapshots that the replicas in this process have written.
 var snapshots atomic.Int64

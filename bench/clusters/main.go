@@ -4,6 +4,7 @@
 //
 //	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 3] [-procs 8]
 //		[-out FILE] [-summary FILE] [-picture FILE] [-profile FILE] [-trace FILE]
+//	cd bench/clusters && go run . -goodput FILE
 //
 // The command in the directory groups does the same for many groups on three hosts.
 package main
@@ -87,6 +88,7 @@ func compare() error {
 	out := flag.String("out", "", "also write a Markdown page to this file")
 	summary := flag.String("summary", "", "also replace the tables of ratios and durations in this Markdown file")
 	picture := flag.String("picture", "", "also draw latency against throughput into this SVG file")
+	goodput := flag.String("goodput", "", "only measure goodput with a slow leader, and draw it into this SVG file")
 	flag.Parse()
 	r.length = time.Duration(*seconds * float64(time.Second))
 	if err := r.choose(*only, *loads); err != nil {
@@ -95,6 +97,9 @@ func compare() error {
 	runtime.GOMAXPROCS(proxyProcs)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt) // the children end, and their files are removed
 	defer stop()
+	if *goodput != "" {
+		return measureGoodput(ctx, *goodput)
+	}
 	if err := r.all(ctx); err != nil {
 		return err
 	}
