@@ -174,6 +174,9 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		return
 	}
 	news := p.Accepted(a.Match, r.lead.ticks)
+	if news {
+		r.noteCatchUp(p.ID)
+	}
 	switch p.State {
 	case progress.Probe:
 		switch {

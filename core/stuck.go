@@ -6,9 +6,11 @@ import "github.com/seaworthy-raft/seaworthy/core/quorum"
 // nothing, and the healthy voters that hear the leader deny their votes to all others. Such a leader steps down if the
 // others could form a quorum without it: those that have stored its pending entries, and those that it cannot reach.
 //
-// If they could not, as when all disks stall, it keeps leading, because it can still serve reads.
+// If they could not, as when all disks stall, it keeps leading, because it can still serve reads. It also does while the voters
+// that it needs only catch up, however long that takes: the ones that it cannot reach may be dead, and the next leader would
+// begin a snapshot anew.
 
-// tickStuck counts the time for which entries have been pending without any commit.
+// tickStuck counts the time for which entries have been pending, without a commit or any step towards one.
 func (r *Raft) tickStuck(n uint32) {
 	if r.cfg.follows(rulesOfV06) && r.log.commitIndex < r.log.lastIndex() {
 		r.lead.stuckTicks = saturatingAdd(r.lead.stuckTicks, n)
@@ -24,13 +26,34 @@ func (r *Raft) blocksQuorum() bool {
 		return false
 	}
 
-	// An entry of an earlier term may have been stored before the disk hung.
-	pending := max(r.log.commitIndex+1, r.lead.termStart)
-	return r.voters().Tally(func(id ReplicaID) quorum.Ballot {
-		p := r.peer(id)
-		if id != r.cfg.ID && !p.Lost && (r.activeBallot(id) == quorum.BallotNo || r.matchOf(id) >= uint64(pending)) {
-			return quorum.BallotYes
+	commits := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
+		if id == r.cfg.ID {
+			return ballotOf(!r.diskStalled())
 		}
-		return quorum.BallotNo
-	}) == quorum.Won
+		return ballotOf(r.hasPending(id) || (r.activeBallot(id) == quorum.BallotYes && !r.peer(id).Unfit))
+	})
+	others := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
+		return ballotOf(id != r.cfg.ID && !r.peer(id).Lost && (r.hasPending(id) || r.activeBallot(id) == quorum.BallotNo))
+	})
+	return commits != quorum.Won && others == quorum.Won
+}
+
+// hasPending reports whether a peer has stored the next entry that this leader can commit. An entry of an earlier term may
+// have been stored before its disk hung.
+func (r *Raft) hasPending(id ReplicaID) bool {
+	return r.matchOf(id) > uint64(r.log.commitIndex) && r.matchOf(id) >= uint64(r.lead.termStart)
+}
+
+// noteCatchUp is called when a peer has stored more entries, or more of a snapshot.
+func (r *Raft) noteCatchUp(id ReplicaID) {
+	if r.lead.stuckTicks != 0 && r.voters().Has(id) && !r.hasPending(id) {
+		r.lead.stuckTicks = 0
+	}
+}
+
+func ballotOf(yes bool) quorum.Ballot {
+	if yes {
+		return quorum.BallotYes
+	}
+	return quorum.BallotNo
 }

@@ -37,7 +37,7 @@ func TestLeaderThatCommitsNothingStepsDown(t *testing.T) {
 	if d.leader() != old {
 		t.Fatalf("replica %d has stepped down early", old)
 	}
-	d.pass(1)
+	d.pass(1 + 2*int(d.replicas[old].cfg.HeartbeatTicks)) // for the hung voter to report itself
 	if d.replicas[old].role == RoleLeader {
 		t.Fatalf("replica %d keeps leading", old)
 	}
@@ -66,6 +66,48 @@ func TestLeaderThatCommitsNothingStays(t *testing.T) {
 		d.pass(3 * int(d.replicas[old].stuckTicksMax()))
 		if d.leader() != old || len(d.terms) != 1 {
 			t.Errorf("%s: replica %d leads after %d, in terms %v", name, d.leader(), old, d.terms)
+		}
+	}
+}
+
+// Two voters are dead, and the leader needs a third that takes longer to catch up than it would wait for a hung one.
+func TestLeaderWaitsForAVoterThatCatchesUp(t *testing.T) {
+	for name, slowDisk := range map[string]bool{"a slow link": false, "a slow disk": true} {
+		var behind ReplicaID
+		d := newSlowDisks(t, 5, func(id ReplicaID) int {
+			if id == behind && slowDisk {
+				return 20
+			}
+			return 0
+		})
+		d.begin()
+		d.pass(5)
+		leader := d.leader()
+		d.replicas[leader].cfg.Limits.MessageBytes = 1 << 10
+		behind = leader%5 + 1
+		d.isolate(behind)
+		for tag := range uint64(4000) {
+			d.propose(leader, tag+1)
+			d.settle()
+		}
+
+		limit := int(d.replicas[leader].stuckTicksMax())
+		opens, dead := d.now+2*limit, map[ReplicaID]bool{behind%5 + 1: true, (behind+1)%5 + 1: true}
+		d.cut = func(m *Message) bool {
+			delayed := !slowDisk && d.now < opens && m.To == behind && len(m.AppendEntries.Entries) > 0
+			return dead[m.From] || dead[m.To] || delayed
+		}
+		d.propose(leader, 9999)
+		began, r := d.now, d.replicas[leader]
+		d.pass(limit + 1)
+		if r.log.commitIndex == r.log.lastIndex() {
+			t.Fatalf("with %s, the voter has caught up too soon", name)
+		}
+		for r.log.commitIndex < r.log.lastIndex() && r.role == RoleLeader && d.now < began+100*limit {
+			d.pass(1)
+		}
+		if r.role != RoleLeader || r.log.commitIndex < r.log.lastIndex() {
+			t.Errorf("with %s, the leader is a %v after %d ticks", name, r.role, d.now-began)
 		}
 	}
 }
