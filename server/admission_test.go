@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // offer submits increments at a rate for a time, and returns when all have ended.
@@ -62,6 +63,50 @@ func TestLeadershipStaysIfAllAreOverloaded(t *testing.T) {
 		c.setCost(20 * time.Millisecond)
 		c.offer(c.follower, 200, 10*time.Second, 2*time.Second)
 		c.wantLeader(c.leader, term)
+	})
+}
+
+// The backlog that admission allows such a state machine is more than the lag at which a replica is usually unfit.
+func TestLeadershipStaysIfAllHaveSlowBatches(t *testing.T) {
+	inLab(t, func(l *lab) {
+		c := &slowCluster{lab: l}
+		c.leader, c.follower = l.startThree(func(config *Config) {
+			config.Machine = mixedStore{config.Machine, time.Duration(39+config.ID) * time.Millisecond}
+		})
+		term := c.status(c.leader).Term
+		if got := c.offer(c.leader, 50, 20*time.Second, 10*time.Second); got.unknown.Load() > 0 {
+			t.Error(got)
+		}
+		c.wantLeader(c.leader, term)
+	})
+}
+
+// mixedStore takes 200 ms for a batch, and a further time for each entry.
+type mixedStore struct {
+	replica.StateMachine
+	cost time.Duration
+}
+
+func (s mixedStore) ApplyEntries(entries []core.Entry) [][]byte {
+	time.Sleep(200*time.Millisecond + time.Duration(len(entries))*s.cost)
+	return make([][]byte, len(entries))
+}
+
+func TestFirstBurstAcrossADistanceIsServed(t *testing.T) {
+	inLab(t, func(l *lab) {
+		c := &slowCluster{lab: l}
+		c.leader, c.follower = l.startThree(newWAN(100 * time.Millisecond).connect)
+		time.Sleep(3 * time.Second) // for all connections
+
+		var got outcomes
+		var calls sync.WaitGroup
+		for range 500 {
+			calls.Go(func() { got.note(c.increment(c.leader, 500*time.Millisecond)) })
+		}
+		calls.Wait()
+		if got.applied.Load() != 500 {
+			t.Error(&got)
+		}
 	})
 }
 

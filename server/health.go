@@ -72,6 +72,7 @@ func (h *health) condition() fitness.Input {
 		ElectionTimeout: h.electionTimeout(),
 		Patience:        time.Duration(h.ticker.patience.Ticks()) * h.tick,
 		Term:            h.seen.Term,
+		BacklogMax:      h.machine.meter.BacklogMax(),
 		Applied:         h.seen.Applied,
 		Commit:          h.seen.Commit,
 		Restoring:       h.outputs.restores > 0,

@@ -39,13 +39,12 @@ func (s *succession) advance() {
 
 // measure ends the current period, if it is over.
 func (s *succession) measure() {
-	timeout := s.electionTimeout()
-	if s.now-s.began < fitness.PeriodElections*timeout {
+	if s.now-s.began < fitness.PeriodElections*s.electionTimeout() {
 		return
 	}
-	totals, overhead := s.meter.Totals(time.Now())
+	totals := s.meter.Totals(time.Now())
 	p := fitness.Period{Began: s.began, Ended: s.now, Commands: totals.Commands - s.before.Commands,
-		Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began || overhead >= timeout/2}
+		Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began}
 	s.began = s.now
 	s.before = totals
 

@@ -42,8 +42,10 @@ func newBacklog(cost time.Duration, entries, running int, elapsed time.Duration)
 
 // Open reports whether the log may take another command.
 func (g *Gate) Open() bool {
-	return g.entries < entriesMin || g.whole.work-g.commit < backlogMax+overheads*g.overhead
+	return g.entries < entriesMin || g.whole.work-g.commit < backlogLimit(g.overhead)
 }
+
+func backlogLimit(overhead time.Duration) time.Duration { return backlogMax + overheads*overhead }
 
 // InTime reports whether the next command would be answered before a deadline, as far as its backlog is concerned. One that
 // would not costs as much as any other, and ends with an unknown outcome.

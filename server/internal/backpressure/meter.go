@@ -16,8 +16,9 @@ const (
 	// overheadMax bounds the estimate of a batch's overhead, and thereby the harm of a wrong one.
 	overheadMax = time.Second
 	// firstCommands is how many commands the log may hold while nothing is known about the state machine. Each command that
-	// it applies adds one.
-	firstCommands = 16
+	// it applies adds trustedCommands.
+	firstCommands   = 16
+	trustedCommands = 8
 	// commandUnit is the precision of Meter.commands.
 	commandUnit = 16
 )
@@ -109,15 +110,22 @@ func (m *Meter) noteOverhead(b batch) {
 	m.overhead = max(min(m.overhead, b.took, overheadMax), 0)
 }
 
-// Totals returns the sums over all batches, and the overhead of one.
-func (m *Meter) Totals(now time.Time) (totals Totals, overhead time.Duration) {
+// Totals returns the sums over all batches.
+func (m *Meter) Totals(now time.Time) Totals {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	totals = m.totals
+	totals := m.totals
 	if m.running > 0 {
 		totals.Busy += max(now.Sub(m.began)-OverheadIgnored, 0)
 	}
-	return totals, m.overhead
+	return totals
+}
+
+// BacklogMax returns the backlog from which a [Gate] is closed.
+func (m *Meter) BacklogMax() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return backlogLimit(m.overhead)
 }
 
 // Gate returns the gate of a log that has unapplied entries, and whose commits take the given time.
@@ -125,8 +133,8 @@ func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	// The estimate is extended only to as many commands as it rests on.
-	unproven := backlogMax / time.Duration(firstCommands+m.totals.Commands)
+	// An estimate that rests on few commands must not fill the log. That is no reason to refuse any caller, though.
+	unproven := backlogMax / time.Duration(firstCommands+trustedCommands*m.totals.Commands)
 	cost := m.took * commandUnit / time.Duration(max(m.commands, 1))
 	own := time.Duration(float64(cost) * m.ownShare)
 
@@ -140,6 +148,6 @@ func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
 		commit:   commit,
 		overhead: m.overhead,
 		whole:    newBacklog(max(cost, unproven), unapplied, m.running, elapsed),
-		own:      newBacklog(max(own, unproven), unapplied, m.running, max(elapsed-m.overhead, 0)),
+		own:      newBacklog(own, unapplied, m.running, max(elapsed-m.overhead, 0)),
 	}
 }

@@ -10,10 +10,12 @@ import (
 const (
 	// PeriodElections is the length of a [Period], in election timeouts.
 	PeriodElections = 3
-	// A leader is saturated after strainedPeriods periods in which it has delayed calls, and was busy for at least
-	// busyPermilleMin of the time. The followers' latest periods then lie within that time.
+	// A period is strained if the state machine was busy for saturatedPermille of it. If calls had to wait, delayingPermille is
+	// enough, because short deadlines and slow commits leave gaps between the batches.
+	saturatedPermille = 900
+	delayingPermille  = 500
+	// A leader is saturated after strainedPeriods in a row. The followers' latest periods then lie within that time.
 	strainedPeriods = 2
-	busyPermilleMin = 500
 	// advantage is how much faster a follower must be. Leading costs something too.
 	advantage = 1.5
 	// A replica that has yielded does not do so again for a pause that doubles. If leading is what makes a replica slow,
@@ -75,7 +77,8 @@ type report struct {
 func (c *Contest) NoteOwn(p Period) {
 	c.reports = slices.DeleteFunc(c.reports, func(r report) bool { return r.at < p.Began })
 	c.own = p.Load()
-	if p.Delayed && c.own.BusyPermille >= busyPermilleMin {
+	busy := c.own.BusyPermille
+	if busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille) {
 		c.strained++
 	} else {
 		c.strained = 0

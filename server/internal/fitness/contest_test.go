@@ -32,7 +32,9 @@ func TestWinner(t *testing.T) {
 	}{
 		"a faster peer":           {2, time.Second, true, fast, 2},
 		"a short burst":           {1, time.Second, true, fast, 0},
-		"no delayed call":         {2, time.Second, false, fast, 0},
+		"a pool of callers":       {2, time.Second, false, fast, 2},
+		"time to spare":           {2, 800 * ms, false, fast, 0},
+		"gaps between batches":    {2, 800 * ms, true, fast, 2},
 		"a mostly idle leader":    {2, 400 * ms, true, Load{10, ms / 10}, 0},
 		"a slightly faster peer":  {2, time.Second, true, Load{800, 8 * ms}, 0},
 		"a peer without entries":  {2, time.Second, true, Load{100, 10 * ms}, 0},

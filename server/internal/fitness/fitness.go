@@ -16,9 +16,8 @@ import (
 const (
 	// LagElections is how many election timeouts a leader's state machine may lag.
 	LagElections = 4
-	// declineElections is the lag from which a follower declines to take over. It exceeds the backlog of a saturated state
-	// machine, so that an operator can move leadership under overload.
-	declineElections = 3
+	// backlogFactor keeps the lag that admission allows from making a replica unfit. It leaves time for a second batch.
+	backlogFactor = 2
 	// HoldMax is how long proposals wait for memory in the log before they are refused.
 	HoldMax = 3 * time.Second
 	// stallElections is how many election timeouts a write to the log may take. The core, which can compare the disks,
@@ -42,6 +41,9 @@ type Input struct {
 	// Now never decreases. Patience is the addition to the election timeout under overload.
 	Now, ElectionTimeout, Patience time.Duration
 	Term                           core.Term
+
+	// BacklogMax is the work that a leader admits under overload.
+	BacklogMax time.Duration
 
 	Applied, Commit     core.Index
 	Restoring, Diverged bool
@@ -133,13 +135,13 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 		return unfit("it cannot store the leader's snapshot", in.ReceiveErr)
 	case lag >= lagMax && in.Restoring:
 		return unfit("its state machine is being restored from a snapshot", nil)
-	case lag >= lagMax:
+	case lag >= max(lagMax, min(backlogFactor*in.BacklogMax, stallMax)):
 		return unfit("its state machine is stuck or far behind", nil)
 	case full >= max(HoldMax, 2*timeout):
 		return unfit("its log is full, and its snapshot does not finish", nil)
 	}
 
-	v := Verdict{Declines: lag >= declineElections*timeout || full >= timeout || (in.DiskFull && stall >= timeout)}
+	v := Verdict{Declines: lag >= timeout || full >= timeout || (in.DiskFull && stall >= timeout)}
 	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
 		j.yieldTerm = in.Term
 		j.nextYield = in.Now + yieldInterval
