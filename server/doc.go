@@ -38,18 +38,17 @@
 //
 // # Backpressure
 //
-// The work in the log is bounded by the time that the state machine will take for it, which the replicas measure. Each
-// replica keeps about a quarter of a second of its callers' commands in flight, and more if the quorum is distant. Further
-// callers wait in order, and get ErrBusy if their context is done first. One that could probably not be answered before its
-// deadline lets the others pass. That is an estimate, so a few calls can still end in ErrUnknown, mostly at a follower whose
-// state machine is faster than the leader's.
+// The leader bounds the work in its log by the time that its state machine will take for it, which it measures: about 0.4 s,
+// beyond what is done during a commit. Further commands, its own callers' and forwarded ones, wait in its queue. One that
+// could probably not be answered before its deadline lets the others pass, and gets ErrBusy. That is an estimate, so a few
+// calls can still end in ErrUnknown. A leader whose state machine is saturated yields to a voter with a faster one.
 //
 // Every queue is also bounded in size:
 //
 //	queue               limit                                       beyond the limit
-//	waiting callers     core.Limits.UnappliedBytes                  ErrBusy
 //	proposals           core.Limits.UnappliedBytes queued for the   ErrBusy
 //	                    event loop, and as much again in the log
+//	waiting changes     256, including transfers                    ErrBusy
 //	forwarded requests  core.Limits.UnappliedBytes in flight        ErrBusy
 //	forwarded replies   64 MiB per follower                         ErrUnknown
 //	log in memory       Config.LogMemoryBytes                       proposals wait, then ErrBusy

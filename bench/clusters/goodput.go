@@ -98,7 +98,8 @@ func (c *cluster) offer(ctx context.Context, rate int, calls *sync.WaitGroup) in
 			call, cancel := context.WithTimeout(ctx, goodputDeadline)
 			defer cancel()
 			err := at.write(call, c.shape.command(n))
-			if err == nil && call.Err() == nil && time.Since(began) >= goodputSettling {
+			measured := time.Since(began) - goodputSettling
+			if err == nil && call.Err() == nil && 0 <= measured && measured < goodputLength {
 				served.Add(1)
 			}
 		})
