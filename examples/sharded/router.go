@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
@@ -55,12 +56,62 @@ func (r *router) handler() http.Handler {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		_ = r.host.Status(q.Context()).WriteMetrics(w)
 	})
-	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, q *http.Request) {
-		if err := r.host.Drain(q.Context(), q.FormValue("from"), q.Form["to"]...); err != nil {
+	mux.HandleFunc("POST /drain", operate(r.drain))
+	mux.HandleFunc("DELETE /groups/{name}", operate(r.remove))
+	mux.HandleFunc("PUT /groups/{name}", operate(r.replace))
+	mux.HandleFunc("GET /groups/{name}/backup", r.backUp)
+	return mux
+}
+
+// operate serves an administrative call. Those take the IDs that /status shows, so a job may repeat them.
+func operate(call func(*http.Request) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, q *http.Request) {
+		if err := call(q); err != nil {
 			http.Error(w, err.Error(), http.StatusConflict)
 		}
-	})
-	return mux
+	}
+}
+
+// drain takes the ID of a host, or the address that it has now.
+func (r *router) drain(q *http.Request) error {
+	if from := q.FormValue("from"); from != "" {
+		return r.host.Drain(q.Context(), from, q.Form["to"]...)
+	}
+	id, err := strconv.ParseUint(q.FormValue("id"), 10, 64)
+	if err == nil {
+		err = r.host.DrainHost(q.Context(), multiraft.HostID(id), q.Form["to"]...)
+	}
+	return err
+}
+
+func (r *router) remove(q *http.Request) error {
+	id, err := strconv.ParseUint(q.FormValue("id"), 10, 64)
+	if err == nil {
+		err = r.host.RemoveGroup(q.Context(), q.PathValue("name"), core.ClusterID(id))
+	}
+	return err
+}
+
+// replace restores the backup in the request's body, on this host and those in the parameter with.
+func (r *router) replace(q *http.Request) error {
+	query := q.URL.Query() // FormValue could consume the body
+	id, err := strconv.ParseUint(query.Get("id"), 10, 64)
+	if err == nil {
+		hosts := append(query["with"], r.address)
+		err = r.host.ReplaceGroup(q.Context(), q.PathValue("name"), core.ClusterID(id), q.Body, hosts...)
+	}
+	return err
+}
+
+func (r *router) backUp(w http.ResponseWriter, q *http.Request) {
+	group, err := r.host.Group(q.PathValue("name"))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	if _, err := group.Backup(q.Context(), w); err != nil {
+		panic(http.ErrAbortHandler) // the client must not take a part for the whole
+	}
 }
 
 func (r *router) add(w http.ResponseWriter, q *http.Request) {

@@ -100,7 +100,7 @@ core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
 internal/audit, internal/journal, internal/logqueue, internal/system < internal/serverenv < server/internal/transport
 core < server/multiraft/internal/trunk < server/multiraft/internal/exchange
-server/internal/membercheck < server/multiraft/internal/catalog < server/multiraft/internal/rules < server/multiraft/internal/exchange
+server/multiraft/internal/addrs < server/multiraft/internal/catalog < server/multiraft/internal/rules < server/multiraft/internal/exchange
 server/internal/membercheck < server/multiraft/internal/addrs < server/multiraft/internal/records
 server, server/multiraft/internal/catalog < server/multiraft/internal/records < server/multiraft/internal/exchange
 server < server/multiraft/internal/tasks < server/multiraft/internal/exchange < server/multiraft

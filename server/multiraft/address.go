@@ -31,34 +31,52 @@ func (h *Host) Locate(ctx context.Context, from, to string) error {
 		if err := h.peers.ExchangeWith(ctx, addrs.Peer(to)); err != nil {
 			return err
 		}
-		h.catalog.NoteMove(from, addrs.Peer(to), false)
+		h.noteMove(from, to)
 		return h.peers.ExchangeWith(ctx, addrs.Peer(to))
 	})
 }
 
-// hasOtherMembers reports whether the catalog has a member at an address whose replica this host has never had.
-func (h *Host) hasOtherMembers(address string) bool {
-	for _, i := range h.catalog.Existing() {
-		g := h.table.group(i.Name)
-		other := func(id core.ReplicaID) bool { return g.Cluster != i.Cluster || g.ID != id }
-		if slices.ContainsFunc(addrs.MembersAt(&i.Committed, address), other) {
-			return true
-		}
-	}
-	return false
+// noteMove tells the hosts of v0.5.0 and earlier that a host has left its address.
+func (h *Host) noteMove(from, to string) {
+	h.catalog.UpdateHost(from, func(host *catalog.Host) {
+		host.MovedTo = addrs.Peer(to)
+		host.Reused = false
+	})
 }
 
-// followMove acts on the news that a host has left its address.
-func (h *Host) followMove(host catalog.Host) {
-	if host.Address == h.address && host.IsVacated() {
-		h.catalog.UpdateHost(h.address, func(host *catalog.Host) { host.Reused = true })
-	}
+// announce records this host's address in the catalog.
+func (env *environment) announce() {
+	env.catalog.UpdateDirectory(env.identity.ID, func(d *catalog.Directory) { d.Address = env.address })
+}
 
-	for _, g := range h.table.all() {
-		if g.runs() { // it may list the host under an even earlier address
-			h.launcher.locateMembers(g.run)
-		}
+// resolve surveys some names, and returns what an address stands for. A call does that once, so that it follows a host
+// that moves, and leaves alone the next one at that address.
+func (h *Host) resolve(ctx context.Context, address string, names, hosts []string) (catalog.Place, []exchange.Reply) {
+	place := h.catalog.PlaceAt(address)
+	replies := h.peers.Survey(ctx, names, append([]string{address}, hosts...))
+	if now := placeOf(exchange.ReplyOf(replies, address)); len(now.Directories) > 0 {
+		place = now
 	}
+	return h.catalog.Widen(place), replies
+}
+
+// placeOf returns the place of the host that has replied under its own address, if any, and of no other.
+func placeOf(r exchange.Reply) catalog.Place {
+	if r.Directory == 0 || addrs.Peer(r.Address) != r.Host {
+		return catalog.Place{Address: r.Host}
+	}
+	return catalog.Place{Address: r.Host, Directories: []uint64{r.Directory}}
+}
+
+// membersOn returns the members of a group that are at a place.
+func (env *environment) membersOn(p catalog.Place, r *run, c *core.Configuration) []core.ReplicaID {
+	return env.catalog.MembersOn(p, env.incarnationOf(r), c.Members)
+}
+
+// incarnationOf returns what the catalog has on a replica's group.
+func (env *environment) incarnationOf(r *run) *catalog.Incarnation {
+	known, _ := env.catalog.Group(r.name).Find(r.Cluster())
+	return &known
 }
 
 // greetTimeout is how long Start waits for the catalogs of the other hosts.
@@ -73,7 +91,9 @@ func (h *Host) greet() error {
 
 	var checks sync.WaitGroup
 	checks.Go(func() { h.copies.checkOwnAddress(ctx) })
-	checks.Go(func() { h.copies.checkFormerAddress(ctx) })
+	if before == h.address && h.identity.Moved == 0 { // any other directory had its ID before it could be copied
+		checks.Go(func() { h.copies.checkFormerAddress(ctx) })
+	}
 	var greeted []string
 	for ctx.Err() == nil { // the answers may name further hosts, such as a copy of this one
 		next := slices.DeleteFunc(h.peers.Others(), func(address string) bool {
@@ -100,8 +120,9 @@ func (h *Host) greet() error {
 			return err
 		}
 		h.moved.Store(moved.Moved)
-		h.catalog.NoteMove(before, h.address, h.hasOtherMembers(before))
+		h.noteMove(before, h.address)
 	}
+	h.announce()
 	h.catalog.UpdateHost(h.address, func(*catalog.Host) {}) // the latest hosts are the last to be forgotten
 	return nil
 }

@@ -69,6 +69,7 @@ func (in *intake) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID,
 	}
 
 	known, _ := in.catalog.Group(g.name).Find(cluster)
+	stays := known.Committed.Has(g.ID) && !isPlanned(&known.Committed, g.ID) // the new replica replaces another member
 	switch at := in.address; {
 	case g.isUnreadable():
 		return g.err
@@ -87,7 +88,7 @@ func (in *intake) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID,
 		return fmt.Errorf("%w: replica %d of group %q has left %s, and never returns", ErrInvalid, id, g.name, at)
 	case known.Committed.Retired(id):
 		return fmt.Errorf("replica %d is no longer a member of group %q", id, g.name)
-	case id > g.ID && g.HasReplica() && (g.failure() == nil || known.Refounded):
+	case id > g.ID && g.HasReplica() && (g.failure() == nil || known.Refounded || stays):
 		return fmt.Errorf("%s still has replica %d of group %q", at, g.ID, g.name)
 	}
 	return nil
@@ -113,6 +114,9 @@ func (g *group) noteAttempt() {
 
 // refresh brings g up to date before a new replica may take its place.
 func (in *intake) refresh(g *group) error {
+	if g.Displaced != nil {
+		return fmt.Errorf("%s is still undoing a restore of group %q: %v", in.address, g.name, g.err)
+	}
 	if err := in.eraser.eraseIfObsolete(g); err != nil || g.HasReplica() {
 		return err
 	}
@@ -165,7 +169,7 @@ func (in *intake) create(g group, r *exchange.Request) error {
 
 	g.noteAttempt()
 	fresh := records.Record{State: records.New, Cluster: r.Cluster, ID: r.ID, Founding: r.Founding, Hosts: r.Hosts,
-		Voters: r.Voters, Origin: r.Origin, Removed: g.RemovedClusters()}
+		Voters: r.Voters, Origin: r.Origin, Removed: g.RemovedClusters(), Home: in.identity.ID}
 	g = group{name: g.name, Record: fresh, createdAt: g.createdAt, backoff: g.backoff}
 	founds = founds && !known.Elected
 	if founds {
@@ -175,10 +179,18 @@ func (in *intake) create(g group, r *exchange.Request) error {
 	if err != nil {
 		return err
 	}
-	if draining == nil && in.catalog.Host(in.address).Drained {
-		in.catalog.UpdateHost(in.address, func(host *catalog.Host) { host.Drained = false })
+	if draining == nil {
+		in.endDrain()
 	}
 	return in.launcher.launch(&g, c, g.Started())
+}
+
+// endDrain records that a call has given this host a replica, so that it no longer counts as drained.
+func (in *intake) endDrain() {
+	in.catalog.UpdateDirectory(in.identity.ID, func(d *catalog.Directory) { d.Drain = catalog.Serving })
+	if in.catalog.Host(in.address).Drained {
+		in.catalog.UpdateHost(in.address, func(host *catalog.Host) { host.Drained = false })
+	}
 }
 
 // register saves the record of a new replica, if the host has room and the application accepts it.

@@ -26,7 +26,7 @@ func (in *intake) adopt(g *group) error {
 	dir := in.dir.DataPath(g.name)
 	vacant, _ := trash.IsVacant(dir)
 	i, err := datadir.ReadIdentity(dir)
-	if vacant || errors.Is(err, fs.ErrNotExist) || g.SetAside != "" || g.run != nil {
+	if vacant || errors.Is(err, fs.ErrNotExist) || g.SetAside != "" || g.Displaced != nil || g.run != nil {
 		in.table.publish(g)
 		return nil
 	}

@@ -21,6 +21,13 @@ func checkName(name string) error {
 	return nil
 }
 
+func checkID[T HostID | core.ClusterID](id T) error {
+	if id == 0 {
+		return fmt.Errorf("%w: the ID is zero; Status shows the IDs of hosts and groups", ErrInvalid)
+	}
+	return nil
+}
+
 // checkAddress validates the address of a host. Unless tcp is set, it need not be HOST:PORT.
 func checkAddress(a string, tcp bool) error {
 	if err := addrs.Check(a, tcp); err != nil {
@@ -37,14 +44,12 @@ func (env *environment) checkAddresses(hosts ...string) (err error) {
 }
 
 func (env *environment) checkFounders(founders []core.Member) error {
-	c := core.Configuration{Members: founders}
 	for _, m := range founders {
 		if err := checkAddress(m.Address, env.dialsTCP); err != nil {
 			return err
 		}
-		c.Voters = append(c.Voters, m.ID)
 	}
-	err := c.Check()
+	err := founded(founders).Check()
 	if len(founders) == 0 {
 		err = confchange.ErrNoVoters
 	} else if err == nil {

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
 )
@@ -123,7 +123,7 @@ func TestRepeatedRemoveSparesASilentGroup(t *testing.T) {
 	})
 }
 
-func TestRepeatedRemoveOnAFormerHostSparesItsGroup(t *testing.T) {
+func TestRemoveOnAFormerHostDoesNotChooseByWhoAnswers(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		former, heir, spare := w.nodes[0], w.nodes[1], w.nodes[2]
 		name := w.create(1, 0)[0]
@@ -131,11 +131,14 @@ func TestRepeatedRemoveOnAFormerHostSparesItsGroup(t *testing.T) {
 		heal := w.isolate(heir)
 		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(heir, name)), spare.address))
 		w.introduce()
-		w.must(former.Remove(w.ctx(), name))
+		w.refused(former.Remove(w.ctx(), name), ErrExists)
 
 		heal()
-		time.Sleep(5 * time.Second)
-		w.refused(former.Remove(w.ctx(), name), ErrExists)
+		drill := w.replica(spare, name).Cluster()
+		for range 2 {
+			w.must(former.RemoveGroup(w.ctx(), name, drill))
+		}
+		w.allReport(name, "")
 		w.counts(heir, name, 1)
 	})
 }
@@ -180,26 +183,26 @@ func TestOnlyReplaceEndsASparedGroupWhoseHostsAreSilent(t *testing.T) {
 	})
 }
 
-func TestRemoveDoesNotTakeAWipedGroupForASilentOne(t *testing.T) {
+func TestWipedGroupContestsItsNameUntilItIsRemoved(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		a, spare, third := w.nodes[0], w.nodes[1], w.nodes[2]
 		name := w.create(1, 0)[0]
 		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
+		wiped := w.replica(spare, name).Cluster()
 		w.introduce()
 		spare.stop()
 		spare.wipe()
 		spare.start()
-		heal := w.isolate(a)
-		time.Sleep(30 * time.Second)
-		w.refused(third.Remove(w.ctx(), name), ErrNoReplica)
+		w.allReport(name, problemContested)
+		w.refused(third.Remove(w.ctx(), name), ErrExists)
 
-		heal()
-		time.Sleep(5 * time.Second)
-		w.must(third.Remove(w.ctx(), name))
-		w.empty(a)
-		w.reports(spare, name, problemLost)
-		w.must(third.Remove(w.ctx(), name))
+		err := third.RemoveGroup(w.ctx(), name, wiped)
+		w.refused(err, ErrUnconfirmed)
+		if errors.Is(err, context.DeadlineExceeded) {
+			w.Errorf("the call has waited for a host that answers: %v", err)
+		}
 		w.allReport(name, "")
+		w.counts(a, name, 1)
 	})
 }
 
@@ -225,7 +228,7 @@ func TestReplaceNamesTheGroupOfItsBackup(t *testing.T) {
 	})
 }
 
-func TestDeadGroupContestsNothing(t *testing.T) {
+func TestSilentGroupContestsItsName(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		dead, b := w.nodes[:2], w.nodes[2]
 		name := w.create(1, 0, 1)[0]
@@ -236,19 +239,20 @@ func TestDeadGroupContestsNothing(t *testing.T) {
 		}
 
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
-		w.must(b.Drain(w.ctx(), dead[0].address))
+		w.reports(b, name, problemContested)
+		w.mentions(b.Drain(w.within(10*time.Second), dead[0].address), "contested")
 		w.must(b.Create(w.ctx(), "new", b.address))
-		time.Sleep(2 * exchange.DownAfter)
-		if kind := b.problem(name); kind != "" {
-			w.Errorf("the name is %s", kind)
-		}
 
-		for _, n := range dead {
-			n.start()
+		groups := b.Status(w.ctx()).Catalog
+		if len(groups) != 3 || groups[0].ID != w.replica(b, name).Cluster() || len(groups[1].Hosts) != 2 {
+			w.Fatalf("the catalog is %+v", groups)
 		}
-		w.allReport(name, problemContested)
-		dead[1].stop()
-		w.mentions(b.Drain(w.within(10*time.Second), dead[1].address), "contested")
+		w.refused(b.RemoveGroup(w.within(5*time.Second), name, groups[1].ID), ErrUnconfirmed)
+		w.reports(b, name, "")
+		w.must(b.DrainHost(w.ctx(), groups[1].Hosts[0].ID))
+
+		dead[0].start()
+		w.reports(dead[0], name, problemFenced)
 	})
 }
 
@@ -267,6 +271,7 @@ func TestOutdatedCatalogStopsNoGroup(t *testing.T) {
 		w.must(a.Remove(w.ctx(), name))
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
 		w.add(b, name)
+		time.Sleep((sweepRounds + 1) * roundInterval) // the names of the removed replicas now show the proof
 		a.stopAsV030()
 		b.stopAsV030()
 		b.putFile("/"+catalogName, outdated)

@@ -81,8 +81,12 @@ func (cg *copyGuard) checkFormerAddress(ctx context.Context) {
 // checkOriginal refuses a replica whose directory was copied from another host, if it runs there.
 func (cg *copyGuard) checkOriginal(g *group) error {
 	known, _ := cg.catalog.Group(g.name).Find(g.Cluster)
-	at := addrs.Peer(known.Committed.Member(g.ID).Address)
-	if at == "" || at == cg.address || cg.catalog.Whereabouts(at) == cg.address || cg.eraser.isObsolete(g) {
+	member := known.Committed.Member(g.ID)
+	at := cg.catalog.HostOf(&known, member).Address
+	if !known.HasJoined(g.ID) { // the only home that is known may be that of the copy
+		at = cg.catalog.Whereabouts(addrs.Peer(member.Address))
+	}
+	if g.Home == cg.identity.ID || at == "" || at == cg.address || cg.eraser.isObsolete(g) {
 		return nil
 	}
 

@@ -44,8 +44,9 @@ func (h *Host) Create(ctx context.Context, name string, hosts ...string) error {
 		peers = append(peers, addrs.Peer(host))
 	}
 	f := founding{host: h, charter: rules.NewCharter(h.config.Cluster, name, peers)}
+	first := founded(founders)
 	f.template = exchange.Request{Group: name, Cluster: core.ClusterID(f.charter), Founding: founders, Hosts: hosts,
-		Voters: records.Voters{Sets: []records.VoterSet{{Hosts: hosts}}}}
+		Voters: records.VotersOf(first, first)}
 
 	return h.tasks.Retry(ctx, func(ctx context.Context) error {
 		if g := h.table.group(name); f.establishes(g.describe()) && h.eraser.judge(&g).Order != rules.Removed {
@@ -67,6 +68,15 @@ func numbered(hosts []string) (members []core.Member) {
 		members = append(members, core.Member{ID: core.ReplicaID(i + 1), Address: host})
 	}
 	return members
+}
+
+// founded returns the first membership of a group.
+func founded(founders []core.Member) *core.Configuration {
+	c := &core.Configuration{Members: founders}
+	for _, m := range founders {
+		c.Voters = append(c.Voters, m.ID)
+	}
+	return c
 }
 
 // founding is a call of Create.
@@ -106,23 +116,23 @@ func (f *founding) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	if refusal != nil {
-		return refusal
+
+	counted := addrs.Union(h.holders(replies), exchange.HostsOf(checks))
+	uncertain := exchange.CheckAnswered(counted, replies)
+	if uncertain != nil {
+		uncertain = fmt.Errorf("cannot tell whether group %q exists: %w", r.Group, uncertain)
+	}
+	uncertain = cmp.Or(uncertain, exchange.CheckSettled(r.Hosts, replies))
+	if errors.Is(refusal, ErrInvalid) { // the group may exist, and other hosts may have its founders' addresses by now
+		return cmp.Or(uncertain, refusal)
 	}
 	directories, err := vouchedDirectories(r.Group, checks)
-	if err != nil {
-		return err
-	}
-	counted := addrs.Union(h.catalog.ExistingHolders(), exchange.HostsOf(checks))
-	if err := exchange.CheckAnswered(counted, replies); err != nil {
-		return fmt.Errorf("cannot tell whether group %q exists: %w", r.Group, err)
-	}
-	if err := exchange.CheckSettled(r.Hosts, replies); err != nil {
+	if err = cmp.Or(refusal, err, uncertain); err != nil {
 		return err
 	}
 
-	founded := f.charter.Found(directories)
-	replies, release, err := h.peers.Hold(ctx, exchange.Reservation{Group: r.Group, Cluster: founded.Cluster},
+	chosen := f.charter.Found(directories)
+	replies, release, err := h.peers.Hold(ctx, exchange.Reservation{Group: r.Group, Cluster: chosen.Cluster},
 		exchange.Answered(replies))
 	defer release()
 	if err != nil {
@@ -133,10 +143,23 @@ func (f *founding) attempt(ctx context.Context) error {
 	}
 
 	r.Kind = exchange.Create
-	r.Cluster = founded.Cluster
-	r.Origin = founded.Origin
+	r.Cluster = chosen.Cluster
+	r.Origin = chosen.Origin
 	r.Began = time.Now().UnixMicro()
 	return exchange.CheckMajority(h.callFounders(ctx, r, replies))
+}
+
+// holders returns the peer addresses of the hosts that have replicas, and so count for a majority of all hosts. The silent
+// hosts of a contested name do not: a Restore after their death must not hold up other names.
+func (h *Host) holders(replies []exchange.Reply) (all []string) {
+	for _, i := range h.catalog.Claims() {
+		for _, host := range h.catalog.AddressesOf(&i.Incarnation) {
+			if !slices.Contains(all, host) && (!i.Contested || exchange.ReplyOf(replies, host).Err == nil) {
+				all = append(all, host)
+			}
+		}
+	}
+	return all
 }
 
 // resume reports whether a survey shows that the name is used. If so, it returns the result of Create, after it has
@@ -147,7 +170,7 @@ func (f *founding) resume(ctx context.Context, replies []exchange.Reply) (used b
 	if len(known.Claimants()) == 0 {
 		known = withReplicas(known, replies)
 	}
-	use, current := f.charter.Lookup(known, h.catalog.Sighted(r.Group))
+	use, current := f.charter.Lookup(known)
 	established := exchange.AnyGroup(replies, func(d exchange.Description) bool {
 		return (use == rules.Unused || d.Cluster == current.Cluster) && f.establishes(d)
 	})
@@ -182,11 +205,15 @@ func (f *founding) resume(ctx context.Context, replies []exchange.Reply) (used b
 func (h *Host) callFounders(ctx context.Context, r exchange.Request, survey []exchange.Reply) []exchange.Reply {
 	replies := make([]exchange.Reply, len(r.Founding))
 	tasks.Each(r.Founding, len(r.Founding), func(m core.Member) {
-		p := exchange.ReplyOf(survey, m.Address)
+		at := m.Address
+		if r.Kind == exchange.Create && int(m.ID) <= len(r.Founders) { // it may have moved since the founding began
+			at = cmp.Or(h.catalog.Directory(r.Founders[m.ID-1]).Address, at)
+		}
+		p := exchange.ReplyOf(survey, at)
 		if p.Err == nil {
 			own := r
 			own.ID = m.ID
-			p.Answer, p.Err = h.peers.Call(ctx, m.Address, &own)
+			p.Answer, p.Err = h.peers.Call(ctx, at, &own)
 		}
 		replies[m.ID-1] = p
 	})

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
@@ -19,63 +20,124 @@ import (
 // drainingMax is the number of groups that Drain moves at once.
 const drainingMax = 16
 
-// Drain moves all replicas away from a host, which may be dead, as [Host.Move] does. Each goes to the one of the hosts
-// to that has the fewest replicas and none of its group. So one target replaces a host, and from itself as the only
-// target rebuilds the replicas that it has lost. Without targets, Drain uses all hosts that have a replica and were not
-// drained.
+// Drain is [Host.DrainHost] for the host that has the address from when the call begins, and for those that were last
+// heard of there, such as the same machine before its disk was wiped. A repeated call may find another host there.
 //
-// Drain returns nil only if no group has a member on the host, as far as the hosts that answer know, and the host, if
-// it answers, holds no replica. A wiped or new host knows nothing, so repeat a call that was made during a partition.
-// A group that cannot move does not hold up the others, and the error names it. During the call, the host refuses new
-// replicas with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself
-// waits until another host answers, and returns ErrInvalid if it knows none. Its targets count only if a group is known.
-//
-// If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the host has
-// taken replicas to a new one. Drain then also waits for any group with a majority on silent hosts, which may have
-// moved there.
+// If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the last one
+// has taken replicas to a new one.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
 		return err
 	}
-	d := &drain{host: h, from: addrs.Peer(from), to: to, finished: map[string]error{}, excluded: map[string]bool{}}
-	d.rebuilds = len(to) == 1 && addrs.Peer(to[0]) == d.from
-
-	if !d.rebuilds {
-		d.excluded[d.from] = true
-		_, release, _ := h.peers.Hold(ctx, exchange.Reservation{}, []string{d.from}) // it may be dead
-		defer release()
-	}
-	return h.tasks.Retry(ctx, d.pass)
+	source, _ := h.resolve(ctx, from, []string{exchange.ControlStream}, to)
+	return h.drain(ctx, &drain{source: source, to: to, byAddress: true})
 }
 
-// drain is a call of Drain.
+// DrainHost moves all replicas away from a host, which may be dead, as [Host.Move] does. [Status] shows the IDs of
+// hosts; an unknown one is [ErrInvalid]. Each replica goes to the one of the hosts to that has the fewest replicas and
+// none of its group. So one target replaces a host, and its own address as the only target rebuilds the replicas that
+// it has lost. Without targets, DrainHost uses all hosts that have a replica and were not drained.
+//
+// It returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. If the host
+// is silent, the call also waits for any group with a majority on silent hosts, which may have moved there. A group
+// that a silent host restores by itself is reported as "drained" once that host returns.
+//
+// A group that cannot move does not hold up the others, and the error names it. During the call, the host refuses new
+// replicas with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself
+// waits until another host answers, and returns ErrInvalid if it knows none. Its targets count only if a group is known.
+func (h *Host) DrainHost(ctx context.Context, id HostID, to ...string) error {
+	if err := errors.Join(checkID(id), h.checkAddresses(to...)); err != nil {
+		return err
+	}
+	if _, err := h.survey(ctx, []string{exchange.ControlStream}, to); err != nil {
+		return err
+	}
+	known := h.catalog.Directory(uint64(id))
+	if known.ID == 0 {
+		return fmt.Errorf("%w: no host that answers has heard of a host with the ID %d", ErrInvalid, id)
+	}
+	return h.drain(ctx, &drain{source: catalog.Place{Address: known.Address, Directories: []uint64{known.ID}}, to: to})
+}
+
+func (h *Host) drain(ctx context.Context, d *drain) error {
+	d.host = h
+	d.finished = map[string]error{}
+	d.excluded = map[string]bool{}
+	d.rebuilds = len(d.to) == 1 && addrs.Peer(d.to[0]) == d.source.Address
+	if len(d.source.Directories) > 0 {
+		d.id = d.source.Directories[0]
+	}
+	d.release = func() {}
+	defer func() { d.release() }()
+
+	err := h.tasks.Retry(ctx, d.pass)
+	if err == nil {
+		d.mark(catalog.Drained)
+	}
+	return err
+}
+
+// drain is a call of Drain or DrainHost.
 type drain struct {
-	host     *Host
-	from     string
-	to       []string
-	rebuilds bool
-	marked   bool             // the catalog has the host as drained
-	finished map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
-	excluded map[string]bool  // the hosts that were being drained at some time during the call
+	host      *Host
+	source    catalog.Place
+	id        uint64 // of its first host, or zero
+	from      string // the present address of that host
+	release   func() // ends the reservation there
+	to        []string
+	byAddress bool
+	rebuilds  bool
+	marked    bool             // the catalog has the host as draining
+	finished  map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
+	excluded  map[string]bool  // the targets that were being drained at some time during the call
+}
+
+// follow finds the host's present address, and makes it refuse new replicas.
+func (d *drain) follow(ctx context.Context) {
+	d.source = d.host.catalog.Follow(d.source)
+	if d.from == d.source.Address {
+		return
+	}
+
+	d.byAddress = d.byAddress && d.from == "" // the hosts before it at a later address are not meant
+	d.from = d.source.Address
+	if d.rebuilds {
+		d.to = []string{d.from}
+		return
+	}
+	d.release()
+	_, d.release, _ = d.host.peers.Hold(ctx, exchange.Reservation{Directory: d.id}, []string{d.from}) // it may be dead
 }
 
 // pass advances the move of each group once. It returns nil only if it has found nothing left to move.
 func (d *drain) pass(ctx context.Context) error {
 	h := d.host
+	d.follow(ctx)
 	replies := h.peers.Survey(ctx, nil, append([]string{d.from}, d.to...))
 	source := exchange.ReplyOf(replies, d.from)
-	if source.Err == nil && addrs.Peer(source.Address) != d.from { // no group lists it under this name
+	switch {
+	case source.Err == nil && addrs.Peer(source.Address) != d.from: // no group lists it under this name
 		return errAlias(d.from, source.Address)
+	case h.catalog.Follow(d.source).Address != d.from:
+		return fmt.Errorf("the host has left %s", d.from)
+	case source.Err == nil && d.id != 0 && source.Directory != d.id && !source.IsLegacy():
+		source = exchange.Reply{Err: fmt.Errorf("another host has the address %s", d.from)}
+	case source.Err == nil && (d.byAddress || d.rebuilds): // a wiped host learns only gradually what it was before
+		d.source = h.catalog.Widen(d.source)
 	}
+
 	found := h.placements(replies)
-	d.mark(source, found)
+	listed := slices.ContainsFunc(slices.Collect(maps.Values(found)), d.isOn)
+	if !d.marked && (source.Err == nil || listed || h.catalog.Knows(d.from)) { // a mistyped address must stay unknown
+		d.mark(catalog.Draining)
+	}
 	if len(found) == 0 && source.Err != nil {
 		return fmt.Errorf("%s does not answer, and no other host knows any group; call Drain on a host that does",
 			d.from)
 	}
 
 	errs := d.unreachable(ctx, found)
-	maps.Copy(errs, d.advance(ctx, found, replies))
+	maps.Copy(errs, d.advance(ctx, found, source, replies))
 	for name, err := range errs {
 		switch {
 		case errors.Is(err, exchange.ErrDraining), errors.Is(err, ErrRemoved): // the next pass sees that
@@ -90,32 +152,41 @@ func (d *drain) pass(ctx context.Context) error {
 	return cmp.Or(ctx.Err(), summarize(errs), d.checkEmpty(source, replies), d.checkForks(replies))
 }
 
-// mark notes in the catalog that the host is drained, once there is a sign of it. A mistyped address must stay unknown.
-func (d *drain) mark(source exchange.Reply, found map[string]*placement) {
-	if d.marked || d.rebuilds {
+// mark notes in the catalog how far the drain has come.
+func (d *drain) mark(state catalog.Drain) {
+	if d.rebuilds {
 		return
 	}
-	listed := slices.ContainsFunc(slices.Collect(maps.Values(found)), func(p *placement) bool {
-		return addrs.Has(p.hosts, d.from)
-	})
-	if source.Err == nil || listed || d.host.catalog.Knows(d.from) {
-		d.host.catalog.UpdateHost(d.from, func(host *catalog.Host) { host.Drained = true })
-		d.marked = true
+	d.marked = true
+	d.host.catalog.UpdateHost(d.from, func(host *catalog.Host) { host.Drained = true })
+	for _, id := range d.source.Directories {
+		d.host.catalog.UpdateDirectory(id, func(host *catalog.Directory) { host.Drain = state })
 	}
+}
+
+// members returns those of a group's committed members that are at a place.
+func (d *drain) members(p *placement, at catalog.Place) []core.ReplicaID {
+	return d.host.catalog.MembersOn(at, &p.Incarnation, p.Committed.Members)
+}
+
+// isOn reports whether a group has a member on the host. Without a membership, the records stand in.
+func (d *drain) isOn(p *placement) bool {
+	return len(d.members(p, d.source)) > 0 || (len(p.Committed.Members) == 0 && addrs.Has(p.hosts, d.from))
 }
 
 // unreachable returns an error for each group that the catalog places on the host, and that a survey has not found.
 func (d *drain) unreachable(ctx context.Context, found map[string]*placement) map[string]error {
 	errs := map[string]error{}
-	for _, i := range d.host.catalog.Existing() {
+	for _, i := range d.host.catalog.Claims() {
 		p := newPlacement(&i.Incarnation)
 		switch {
-		case d.addressIn(p) == "":
+		case !d.isOn(p):
 		case found[i.Name] == nil:
 			errs[i.Name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove "+
 				"the group", p.hosts)
-		case found[i.Name].cluster != i.Cluster:
-			errs[i.Name] = errors.New("its name is contested; call Remove on a host of the group to give up")
+		case found[i.Name].Cluster != i.Cluster:
+			errs[i.Name] = fmt.Errorf("its name is contested; to give up the group on this host, call RemoveGroup with "+
+				"the ID %d", i.Cluster)
 		}
 	}
 	if len(errs) > 0 { // a v0.3.0 host mentions a removal only if it is asked for the name
@@ -125,27 +196,26 @@ func (d *drain) unreachable(ctx context.Context, found map[string]*placement) ma
 }
 
 // advance takes a step in the move of each group that has a member on the host, and returns the results.
-func (d *drain) advance(ctx context.Context, found map[string]*placement, replies []exchange.Reply) map[string]error {
-	load, silent := d.targets(replies)
+func (d *drain) advance(ctx context.Context, found map[string]*placement, source exchange.Reply,
+	replies []exchange.Reply) map[string]error {
+	load, silent := d.targets(source, replies)
 	var names []string
-	sources := map[string]string{}
 	targets := map[string]string{}
 	errs := map[string]error{}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		p := found[name]
-		from := d.addressIn(p)
 		_, over := d.finished[name]
+		chosen := slices.ContainsFunc(p.Homes, func(h catalog.Home) bool { return h.Directory == d.id })
 		switch {
 		case over:
-		case from != "":
-			sources[name] = from
-			targets[name], errs[name] = d.chooseTarget(name, p, from, load, silent)
+		case d.isOn(p):
+			targets[name], errs[name] = d.chooseTarget(name, p, load, silent)
 			if errs[name] == nil {
 				names = append(names, name)
 			}
-		case addrs.Has(p.awaited, d.from) && !d.rebuilds:
+		case len(p.awaited) > 0 && (chosen || addrs.Has(p.awaited, d.from)) && !d.rebuilds:
 			errs[name] = errors.New("its restore has yet to add a voter on the host")
-		case !p.membersKnown && exchange.ReplyOf(replies, d.from).Err != nil:
+		case !p.membersKnown && source.Err != nil:
 			errs[name] = fmt.Errorf("its members are unknown, because none of its replicas on %q runs; Resume one",
 				p.holders)
 		}
@@ -153,7 +223,7 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, replie
 
 	var mu sync.Mutex
 	tasks.Each(names, drainingMax, func(name string) {
-		err := d.host.askToMove(ctx, name, found[name], sources[name], targets[name])
+		err := d.host.askToMove(ctx, name, found[name], d.source, targets[name])
 		mu.Lock()
 		defer mu.Unlock()
 		errs[name] = err
@@ -161,32 +231,18 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, replie
 	return errs
 }
 
-// addressIn returns the address under which a group lists the host, or "". That is an earlier one if the host has
-// changed its address, and its replica has not run since.
-func (d *drain) addressIn(p *placement) string {
-	if addrs.Has(p.hosts, d.from) {
-		return d.from
-	}
-	for _, m := range p.committed.Members {
-		if !d.rebuilds && !p.located[m.ID] && !p.committed.Promotes(m.ID) && d.host.catalog.MovedTo(m.Address, d.from) {
-			return addrs.Peer(m.Address)
-		}
-	}
-	return ""
-}
-
 // targets returns the load of each possible target that has answered a survey, and the hosts that have not.
-func (d *drain) targets(replies []exchange.Reply) (load map[string]int, silent []string) {
+func (d *drain) targets(source exchange.Reply, replies []exchange.Reply) (load map[string]int, silent []string) {
 	load = map[string]int{}
 	for _, r := range replies {
-		if r.Draining {
+		if r.Draining && r.Host != source.Host {
 			d.excluded[r.Host] = true
 		}
-		drained := d.host.catalog.Host(r.Host).Drained
+		drained := d.host.isDrained(catalog.Directory{ID: r.Directory, Address: r.Host})
 		switch {
 		case r.Err != nil:
 			silent = append(silent, r.Host)
-		case d.excluded[r.Host]:
+		case d.excluded[r.Host], r.Host == source.Host && !d.rebuilds:
 		case len(d.to) == 0 && addrs.Peer(r.Address) != r.Host: // a former address, which still leads to the host
 		case drained && addrs.Has(d.to, r.Host): // only if no other target will do
 			load[r.Host] = len(r.Groups) + GroupsMax
@@ -197,23 +253,32 @@ func (d *drain) targets(replies []exchange.Reply) (load map[string]int, silent [
 	return load, silent
 }
 
-// chooseTarget returns where a group's member at the address from moves, and adds it to that host's load.
-func (d *drain) chooseTarget(name string, p *placement, from string, load map[string]int,
-	silent []string) (string, error) {
-	c := &p.committed
+// isDrained reports whether a drain of a host has begun since it last took a replica.
+func (h *Host) isDrained(host catalog.Directory) bool {
+	if known := h.catalog.Directory(host.ID); known.ID != 0 {
+		return known.Drain != catalog.Serving
+	}
+	return h.catalog.Host(host.Address).Drained
+}
+
+// chooseTarget returns where a group's member on the host moves, and adds it to that host's load.
+func (d *drain) chooseTarget(name string, p *placement, load map[string]int, silent []string) (string, error) {
+	c := &p.Committed
 	if !d.rebuilds && c.IsJoint() {
 		return "", errors.New("its membership is changing, which needs a majority of both the old and the new voters")
 	}
 
-	own := isPlanned(c, addrs.MembersAt(c, from)...)
-	replaced := own && slices.ContainsFunc(addrs.MembersAt(c, from), c.Votes)
+	sources := d.members(p, d.source)
+	own := isPlanned(c, sources...)
+	replaced := own && slices.ContainsFunc(sources, c.Votes)
+	taken := append(d.host.catalog.AddressesOf(&p.Incarnation), p.hosts...)
 	best := ""
 	for _, host := range slices.Sorted(maps.Keys(load)) {
-		if d.rebuilds || (replaced && slices.ContainsFunc(addrs.MembersAt(c, host), c.Promotes)) {
+		if d.rebuilds || (replaced && slices.ContainsFunc(d.members(p, d.host.catalog.PlaceAt(host)), c.Promotes)) {
 			// An earlier pass has chosen it.
 			return host, nil
 		}
-		if !addrs.Has(p.hosts, host) && (best == "" || load[host] < load[best]) {
+		if !addrs.Has(taken, host) && (best == "" || load[host] < load[best]) {
 			best = host
 		}
 	}
@@ -224,7 +289,7 @@ func (d *drain) chooseTarget(name string, p *placement, from string, load map[st
 
 	missed := slices.DeleteFunc(slices.Clone(silent), func(host string) bool {
 		return (len(d.to) > 0 && !addrs.Has(d.to, host)) ||
-			(!d.rebuilds && (host == d.from || (addrs.Has(p.hosts, host) && !own)))
+			(!d.rebuilds && (host == d.from || (addrs.Has(taken, host) && !own)))
 	})
 	switch {
 	case len(missed) > 0:
@@ -283,7 +348,7 @@ func (d *drain) hasWitness(replies []exchange.Reply) bool {
 // checkForks returns an error if the catalog's membership of a group may be that of another history with the same
 // cluster ID, and so does not prove that the group has left the host.
 func (d *drain) checkForks(replies []exchange.Reply) error {
-	for _, i := range d.host.catalog.Existing() {
+	for _, i := range d.host.catalog.Claims() {
 		if i.Refounded {
 			return fmt.Errorf("cannot tell whether group %q has a member on %s, because it is contested; Replace it",
 				i.Name, d.from)
@@ -295,7 +360,8 @@ func (d *drain) checkForks(replies []exchange.Reply) error {
 
 	for _, r := range replies {
 		for _, g := range r.Groups {
-			if g.Runs && g.Leader == g.ID && addrs.Has(addrs.Of(&g.Committed), d.from) {
+			known, _ := d.host.catalog.Group(g.Name).Find(g.Cluster)
+			if g.Runs && g.Leader == g.ID && len(d.host.catalog.MembersOn(d.source, &known, g.Committed.Members)) > 0 {
 				return fmt.Errorf("the leader of group %q still lists %s; if copies of its hosts have run, Replace "+
 					"the group", g.Name, d.from)
 			}
@@ -307,22 +373,24 @@ func (d *drain) checkForks(replies []exchange.Reply) error {
 // checkOthers returns an error unless most other hosts have answered. Silent ones may share groups with the host that
 // the rest have not heard of.
 func (d *drain) checkOthers(replies []exchange.Reply) error {
-	others := slices.DeleteFunc(d.host.catalog.ExistingHolders(), func(host string) bool { return host == d.from })
+	others := slices.DeleteFunc(d.host.holders(replies), func(host string) bool { return host == d.from })
 	return exchange.CheckAnswered(addrs.Union(others, exchange.Answered(replies)), replies)
 }
 
 // checkAddress returns an error if a silent address has no members only because it is not the host's.
 func (d *drain) checkAddress(replies []exchange.Reply) error {
 	h := d.host
+	if d.id != 0 {
+		return nil
+	}
 	if !h.catalog.Knows(d.from) {
 		return fmt.Errorf("%w: %s does not answer, and no host is known to have had that address; check its spelling",
 			ErrInvalid, d.from)
 	}
 
 	now := h.catalog.Whereabouts(d.from)
-	if now != d.from && (len(exchange.ReplyOf(replies, now).Groups) > 0 ||
-		slices.Contains(h.catalog.ExistingHolders(), now)) {
-		return fmt.Errorf("%w: the host at %s has moved to %s, and has replicas; give that address",
+	if now != d.from && (len(exchange.ReplyOf(replies, now).Groups) > 0 || slices.Contains(h.holders(replies), now)) {
+		return fmt.Errorf("%w: the host at %s has moved to %s, and has replicas; call DrainHost",
 			ErrInvalid, d.from, now)
 	}
 	return nil
@@ -330,11 +398,13 @@ func (d *drain) checkAddress(replies []exchange.Reply) error {
 
 // checkQuorums returns an error if silent hosts may have changed a group's membership unnoticed.
 func (d *drain) checkQuorums(replies []exchange.Reply) error {
-	for _, i := range d.host.catalog.Existing() {
+	for _, i := range d.host.catalog.Claims() {
 		c := i.Committed
 		var silent []string
 		for _, id := range c.Voters {
-			if p := exchange.ReplyOf(replies, c.Member(id).Address); p.Err != nil {
+			host := d.host.catalog.HostOf(&i.Incarnation, c.Member(id))
+			p := exchange.ReplyOf(replies, host.Address)
+			if p.Err != nil || (host.ID != 0 && p.Directory != 0 && p.Directory != host.ID && i.Elected) {
 				silent = append(silent, p.Host)
 			}
 		}

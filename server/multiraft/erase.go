@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
@@ -32,10 +34,12 @@ type eraser struct {
 
 // judge returns the verdict on this host's replica.
 func (e *eraser) judge(g *group) rules.Verdict {
-	isOwn := func(address string) bool {
-		return addrs.Peer(address) == e.address || e.catalog.MovedTo(address, e.address)
+	all := e.catalog.Group(g.name)
+	isOwn := func(m core.Member) bool {
+		known, _ := all.Find(g.Cluster)
+		return m.Address != "" && (addrs.Peer(m.Address) == e.address || e.catalog.HostOf(&known, m).Address == e.address)
 	}
-	return rules.Judge(e.catalog.Group(g.name), g.facts(), isOwn)
+	return rules.Judge(all, g.facts(e.identity.ID), isOwn)
 }
 
 // isObsolete reports whether a call has ordered this host to give up its replica.
@@ -118,7 +122,9 @@ func (e *eraser) erase(g *group, why records.State, retention rules.Retention, h
 		item.Forked = retention == rules.Forever
 		g.SetAside = item.String()
 		level := slog.LevelInfo
-		if fenced {
+		isRival := func(i catalog.Incarnation) bool { return i.Cluster != g.Cluster }
+		replaced := slices.ContainsFunc(e.catalog.Group(g.name).Claimants(), isRival)
+		if item.Forked || (fenced && replaced) { // even an ordinary removal begins without its proof
 			level = slog.LevelWarn
 		}
 		e.config.Logger.Log(e.tasks.Context, level, "setting a replica aside", "group", g.name, "replica", g.ID,
@@ -127,12 +133,13 @@ func (e *eraser) erase(g *group, why records.State, retention rules.Retention, h
 	g.State = why
 	g.Founding = nil
 	g.Grow = nil
+	g.GrowHomes = nil
 	if !e.table.save(g) {
 		g.Record = before // the caller must not act on a tombstone that a restart would not find
 		return g.err
 	}
 
-	e.catalog.Observe(g.describe())
+	e.catalog.Observe(g.describe(), e.identity.ID)
 	if g.run != nil && why == records.Left && !fenced {
 		e.table.resign(g.run)
 	}
@@ -153,11 +160,8 @@ func (e *eraser) finishErase(g *group) error {
 	if !pending {
 		return nil
 	}
-	// The operator may have put another replica there.
-	if i, err := datadir.ReadIdentity(e.dir.DataPath(g.name)); err != nil || i.Cluster == g.Cluster {
-		if err := e.setAside(item); err != nil {
-			return e.table.fail(g, err)
-		}
+	if err := e.setAsideOwn(g, item); err != nil {
+		return e.table.fail(g, err)
 	}
 
 	g.SetAside = ""
@@ -166,6 +170,61 @@ func (e *eraser) finishErase(g *group) error {
 		return g.err
 	}
 	return nil
+}
+
+// setAsideOwn sets the files of a tombstone aside, unless the operator has put another replica in their place.
+func (e *eraser) setAsideOwn(g *group, item trash.Item) error {
+	if i, err := datadir.ReadIdentity(e.dir.DataPath(g.name)); err == nil && i.Cluster != g.Cluster {
+		return nil
+	}
+	return e.setAside(item)
+}
+
+// undoRestore brings back what a restore has displaced, if that has failed or was interrupted. It can be repeated.
+func (e *eraser) undoRestore(g *group) error {
+	if g.Displaced == nil {
+		return nil
+	}
+	before := group{name: g.name, Record: *g.Displaced, starting: g.starting}
+	if err := e.takeBack(g, &before); err != nil {
+		return e.table.fail(g, err)
+	}
+	if before.State == "" && len(g.Removed) == 0 {
+		*g = before
+		return e.table.forget(g.name)
+	}
+
+	before.State = cmp.Or(before.State, records.Left)
+	before.SetAside = ""
+	before.Removed = g.Removed
+	if !e.table.save(&before) {
+		return e.table.fail(g, before.err)
+	}
+	*g = before
+	return nil
+}
+
+// takeBack sets the files of a restore aside, and returns those of the replica before it, if any.
+func (e *eraser) takeBack(g, before *group) error {
+	defer e.listTrash()
+	failed := trash.Item{Group: g.name, At: time.Now(), Cluster: g.Cluster}
+	old, hadFiles := before.pendingItem()
+	if !hadFiles {
+		return e.setAsideOwn(g, failed)
+	}
+
+	// Unless the old files are in the trash, they are in their place, but their snapshots may not be.
+	inPlace, err := trash.IsVacant(e.trash.Path(old))
+	if err != nil {
+		return err
+	}
+	if inPlace {
+		failed = old
+	}
+	if err := e.setAside(failed); err != nil {
+		return err
+	}
+	return e.trash.TakeBack(old)
 }
 
 // pendingItem returns where the files of a tombstone still have to go.
@@ -219,13 +278,14 @@ func (e *eraser) remove(ctx context.Context, r *exchange.Request) error {
 			if !e.table.save(&g) {
 				return g.err
 			}
-			e.catalog.Observe(g.describe())
+			e.catalog.Observe(g.describe(), e.identity.ID)
 			return nil
 		}
 
 		g.Cluster = r.Cluster
 		g.Voters = g.Voters.Merge(r.Voters)
-		err := e.erase(&g, records.Removed, rules.RetentionAfterRemoval(e.catalog.Group(g.name), g.facts()), r.Hosts)
+		retention := rules.RetentionAfterRemoval(e.catalog.Group(g.name), g.facts(e.identity.ID))
+		err := e.erase(&g, records.Removed, retention, r.Hosts)
 		if errors.Is(err, errStuck) && isClosed(g.run.Done()) { // it no longer votes, and Status reports the rest
 			return nil
 		}

@@ -49,6 +49,12 @@ func (e *eraser) alarms() []trash.Item {
 
 // sweep deletes the replicas that have expired. Each was proved obsolete when it was set aside.
 func (e *eraser) sweep() {
+	for _, item := range e.listTrash() {
+		if item.Fenced && !e.needsOperator(item) && e.dir.CheckPath() == nil { // the catalog may forget the proof
+			_ = e.trash.Unfence(item) // the next sweep tries again
+		}
+	}
+
 	for _, item := range e.trash.Expired(slices.DeleteFunc(e.listTrash(), e.needsOperator), time.Now()) {
 		// A copy that was brought back may have a tail in the journal, under the same ID.
 		remove := e.journal.Remove
@@ -85,7 +91,7 @@ func (e *eraser) dropTombstones() {
 
 // isSpent reports whether a record is a tombstone that says nothing that the catalog does not.
 func (e *eraser) isSpent(g *group) bool {
-	if !g.IsTombstone() || g.run != nil || g.SetAside != "" || g.refused != nil {
+	if !g.IsTombstone() || g.run != nil || g.SetAside != "" || g.Displaced != nil || g.refused != nil {
 		return false
 	}
 	known, _ := e.catalog.Group(g.name).Find(g.Cluster)

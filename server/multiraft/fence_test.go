@@ -102,7 +102,7 @@ func TestNewHostsDoNotStandInForOldVoters(t *testing.T) {
 				if call == "Replace" {
 					w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 3, 4)...))
 				} else {
-					w.must(a.Remove(w.ctx(), name))
+					w.refused(a.Remove(w.ctx(), name), ErrUnconfirmed)
 					w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 3, 4)...))
 				}
 				w.counts(old[0], name, 1)

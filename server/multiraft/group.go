@@ -90,10 +90,12 @@ func (g *group) isUnreadable() bool {
 }
 
 // facts returns what the rules need to know of a replica.
-func (g *group) facts() rules.Replica {
-	r := rules.Replica{Cluster: g.Cluster, ID: g.ID, Origin: g.Origin, Committed: g.Voters.Committed}
+func (g *group) facts(directory uint64) rules.Replica {
+	r := rules.Replica{Cluster: g.Cluster, ID: g.ID, Origin: g.Origin, Committed: g.Voters.Committed, Directory: directory}
 	if g.run != nil {
-		r.Committed = max(r.Committed, g.run.seat.Replica.View().Committed.Index)
+		v := g.run.seat.Replica.View()
+		r.Committed = max(r.Committed, v.Committed.Index)
+		r.Unused = v.Term == 0 && g.Home == directory
 	}
 	return r
 }

@@ -37,12 +37,6 @@ func (h *handler) execute(ctx context.Context, r *exchange.Request) (a exchange.
 		return a, err
 	}
 
-	// After a crash, this host could not tell the others where a member at an unrecorded address has gone.
-	unrecorded := h.identity.Address != h.address && a.Moved == h.identity.Moved
-	if unrecorded && (r.Kind == exchange.Check || r.Kind == exchange.Create) {
-		return a, fmt.Errorf("the host at %s is still starting at its new address", h.address)
-	}
-
 	switch r.Kind {
 	case exchange.Check:
 		err = h.intake.check(ctx, r)
@@ -84,7 +78,7 @@ func (h *handler) executeList(r *exchange.Request, a *exchange.Answer) error {
 		a.Page = h.catalog.Since(version, exchange.PageBytes)
 		return nil
 	}
-	if r.Reserve != nil {
+	if r.Reserve != nil && (r.Reserve.Directory == 0 || r.Reserve.Directory == h.identity.ID) {
 		if err := h.intake.reservations.Apply(*r.Reserve); err != nil {
 			return err
 		}

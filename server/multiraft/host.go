@@ -5,9 +5,9 @@
 // and disk, and the hosts spread the leaders among themselves.
 //
 // Call [Start] in each process, [Host.Create] for each group, and [Host.Group] to use one. [Host.Move] and [Host.Drain]
-// change where the replicas are. Those calls and [Host.Remove] can be repeated after any interruption. Each retries
+// change where the replicas are. Those calls and [Host.RemoveGroup] can be repeated after any interruption. Each retries
 // until it succeeds, its context is done, or it fails with one of this package's errors. [Host.Restore] and
-// [Host.Replace] bring a group back from a backup. Every host keeps a catalog of all groups and hosts, so that one name
+// [Host.ReplaceGroup] bring a group back from a backup. Every host keeps a catalog of all groups and hosts, so that one name
 // stays one group.
 //
 // A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
@@ -55,6 +55,9 @@ var (
 	ErrFull = exchange.ErrFull
 	// ErrInvalid means that a name, an address or a move is invalid, or that Config.Configure has refused the group.
 	ErrInvalid = exchange.ErrInvalid
+	// ErrUnconfirmed means that a removal is in effect, but no majority of the group's voters is known to have given up
+	// its replicas. Such a majority may still serve. The files stay until a repeated call succeeds.
+	ErrUnconfirmed = errors.New("multiraft: the removal is not confirmed")
 )
 
 // Config configures a host. Cluster, Dir, Address, Listener and Configure are required.
@@ -243,13 +246,20 @@ func (h *Host) connect() {
 
 // catalogChanged acts on new facts. It does not block.
 func (h *Host) catalogChanged(changed catalog.Facts) {
-	for _, g := range changed.Groups {
-		h.eraser.enforce(h.table.group(g.Name))
+	for _, changed := range changed.Groups {
+		g := h.table.group(changed.Name)
+		h.eraser.enforce(g)
+		h.launcher.locateMembers(g)
 	}
-	for _, host := range changed.Hosts {
-		if host.MovedTo != "" {
-			h.followMove(host)
-		}
+	if len(changed.Hosts)+len(changed.Directories) == 0 {
+		return
+	}
+
+	if h.catalog.Host(h.address).IsVacated() {
+		h.catalog.UpdateHost(h.address, func(host *catalog.Host) { host.Reused = true })
+	}
+	for g := range h.table.each() {
+		h.launcher.locateMembers(g)
 	}
 }
 
@@ -311,11 +321,11 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 		if err := h.intake.reload(&g); err != nil {
 			return err
 		}
-		if g.SetAside != "" { // a full disk may have kept a failed Replace from recording that the old files are back
-			if err := h.eraser.finishErase(&g); err != nil {
-				return err
-			}
-			if err := h.intake.adopt(&g); err != nil {
+		if err := h.eraser.undoRestore(&g); err != nil {
+			return err
+		}
+		if g.SetAside != "" { // a directory is taken in only once the files of the last replica have left
+			if err := errors.Join(h.eraser.finishErase(&g), h.intake.adopt(&g)); err != nil {
 				return err
 			}
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
@@ -73,6 +72,9 @@ func (l *launcher) isConfiguring() bool {
 func (l *launcher) recover(g group) (err error) {
 	g.starting = false
 	l.table.publish(&g)
+	if err := l.eraser.undoRestore(&g); err != nil {
+		return err
+	}
 	if g.run == nil && (g.State == records.New || g.State == records.Running) {
 		err = l.start(&g)
 	}
@@ -161,7 +163,7 @@ func (l *launcher) launch(g *group, c *server.Config, running records.Record) (e
 	r := &run{name: g.name, id: c.ID, closed: make(chan struct{}), refusals: map[string]int{}}
 	r.machine, _ = c.Machine.(io.Closer)
 	r.seat.Budgets, r.seat.Epoch = l.table.budgets, l.epoch
-	r.seat.Moved = l.hasMovedFrom(g.Hosts)
+	r.seat.Moved = l.isListedElsewhere(g)
 	env := serverenv.EnvOf(c)
 	env.Seat = &r.seat
 	l.audit(env.Audit)
@@ -200,9 +202,9 @@ func (l *launcher) launch(g *group, c *server.Config, running records.Record) (e
 	g.err, g.retired = nil, false
 	l.observeRescue(g) // first, or the other side would take the rescued membership for an ordinary change
 	l.table.publish(g)
-	l.catalog.Observe(g.describe())
+	l.catalog.Observe(g.describe(), l.identity.ID)
 	l.eraser.enforce(*g)
-	l.locateMembers(r)
+	l.locateMembers(*g)
 	close(started)
 	return nil
 }
@@ -214,18 +216,24 @@ func (l *launcher) observeRescue(g *group) {
 	}
 }
 
-// locateMembers tells a replica where to look for the members whose hosts have moved.
-func (l *launcher) locateMembers(r *run) {
-	for _, m := range r.seat.Replica.View().Latest.Members {
-		if to := l.catalog.Host(addrs.Peer(m.Address)).MovedTo; to != "" && m.ID != r.id {
-			r.Locate(m.ID, l.catalog.Whereabouts(to))
+// locateMembers tells a replica where the hosts of the other members are.
+func (l *launcher) locateMembers(g group) {
+	if !g.runs() {
+		return
+	}
+	known := l.incarnationOf(g.run)
+	for _, m := range g.run.seat.Replica.View().Latest.Members {
+		if at := l.catalog.HostOf(known, m).Address; at != "" && m.ID != g.ID {
+			g.run.Locate(m.ID, at)
 		}
 	}
 }
 
-// hasMovedFrom reports whether hosts lists this one only under an earlier address.
-func (l *launcher) hasMovedFrom(hosts []string) bool {
-	return !addrs.Has(hosts, l.address) && slices.ContainsFunc(hosts, func(host string) bool {
-		return l.catalog.MovedTo(host, l.address)
-	})
+// isListedElsewhere reports whether a new replica was made a member under another address than its host has now.
+func (l *launcher) isListedElsewhere(g *group) bool {
+	known, _ := l.catalog.Group(g.name).Find(g.Cluster)
+	if listed := known.Committed.Member(g.ID).Address; listed != "" {
+		return listed != l.config.Address
+	}
+	return len(g.Hosts) > 0 && !slices.Contains(g.Hosts, l.config.Address)
 }

@@ -5,13 +5,15 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 )
 
 // Move moves a group's replica from one host to another, and returns when the old one has left the membership. It works
 // on any host. The group keeps serving: a new replica, with a new ID, catches up and then replaces the old one. The
 // group needs a quorum, but from may be dead; if it returns, it gives up its replica. Move finds the group as
-// [Host.Placement] does.
+// [Host.Placement] does. Each address stands for the host that has it when the call begins.
 //
 // If from and to are the same, Move rebuilds a replica that has failed or whose data is lost or rolled back. It leaves
 // any other alone, but waits until a running one has caught up, and cancels a rebuild that has become unnecessary.
@@ -24,15 +26,28 @@ func (h *Host) Move(ctx context.Context, name, from, to string) error {
 	if err := errors.Join(checkName(name), h.checkAddresses(from, to)); err != nil {
 		return err
 	}
+	names := []string{name}
+	var source, target catalog.Place
 	var p *placement
 	return h.tasks.Retry(ctx, func(ctx context.Context) error {
 		if p == nil || len(p.runners) == 0 {
-			replies := h.peers.Survey(ctx, []string{name}, []string{from, to})
-			if p = h.placements(replies)[name]; p == nil {
+			place, replies := h.resolve(ctx, from, names, []string{to})
+			found := h.placements(replies)[name]
+			if found == nil {
 				return h.whyNotFound(name, replies)
 			}
+			if p == nil { // a host that has not found the group may not know who has had the addresses either
+				source = place
+				target = placeOf(exchange.ReplyOf(replies, to))
+			}
+			p = found
 		}
-		return h.askToMove(ctx, name, p, from, to)
+
+		source = h.catalog.Follow(source)
+		if addrs.Peer(from) == addrs.Peer(to) {
+			return h.askToMove(ctx, name, p, source, source.Address)
+		}
+		return h.askToMove(ctx, name, p, source, h.catalog.Follow(target).Address)
 	})
 }
 
@@ -51,13 +66,18 @@ func (h *Host) whyNotFound(name string, replies []exchange.Reply) (err error) {
 }
 
 // askToMove has the first of p.runners advance a move, and drops it from them.
-func (h *Host) askToMove(ctx context.Context, name string, p *placement, from, to string) error {
+func (h *Host) askToMove(ctx context.Context, name string, p *placement, source catalog.Place, to string) error {
 	if len(p.runners) == 0 {
 		return fmt.Errorf("group %q has no leader", name)
 	}
 	runner := p.runners[0]
 	p.runners = p.runners[1:]
-	_, err := h.peers.Call(ctx, runner, &exchange.Request{Kind: exchange.Move, Group: name, Cluster: p.cluster,
-		From: from, To: to})
+
+	from := source.Address
+	if ids := h.catalog.MembersOn(source, &p.Incarnation, p.Committed.Members); len(ids) > 0 && from != to {
+		from = p.Committed.Member(ids[0]).Address // v0.5.0 knows members by their addresses
+	}
+	_, err := h.peers.Call(ctx, runner, &exchange.Request{Kind: exchange.Move, Group: name, Cluster: p.Cluster,
+		From: from, To: to, Source: source, Facts: h.catalog.FactsOf(name)})
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
@@ -32,7 +33,10 @@ var errMoving = errors.New("the new replica is still catching up")
 
 // advanceMove takes the steps of a move for a few seconds, and returns nil if it is complete.
 func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
-	if err := mv.checkAddresses(r.From, r.To); err != nil {
+	if r.Source.Address == "" { // the caller runs v0.5.0 or earlier
+		r.Source = mv.catalog.PlaceAt(r.From)
+	}
+	if err := mv.checkAddresses(r.Source.Address, r.To); err != nil {
 		return err
 	}
 	copied := mv.copies.checkAlone()
@@ -45,12 +49,13 @@ func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
 		if !g.runs() || g.Cluster != r.Cluster {
 			return fmt.Errorf("%s no longer runs group %q", mv.address, r.Group)
 		}
-		if len(g.pendingVoters(g.run.seat.Replica.View().Latest)) > 0 { // they would be forgotten with this replica
+		if len(g.Grow) > 0 && g.run.seat.Replica.View().Latest.HighestID() == 1 {
+			// They would be forgotten with this replica.
 			return fmt.Errorf("the restore of group %q has yet to add its voters: %v",
 				r.Group, mv.grow(ctx, r.Group, r.Cluster))
 		}
 
-		err := mv.stepMove(ctx, g.run, r.From, r.To, first)
+		err := mv.stepMove(ctx, g.run, r.Source, r.To, first)
 		if err != errMoving || time.Now().After(end) || !tasks.Sleep(ctx, tasks.RetryInterval) {
 			return err
 		}
@@ -60,7 +65,7 @@ func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
 // stepMove derives the next step of a move from the membership alone, which is why any replica can continue it. Only
 // the first step of a request changes the membership: by a later one, the caller may have given up and canceled the
 // move.
-func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bool) error {
+func (mv *mover) stepMove(ctx context.Context, r *run, source catalog.Place, to string, first bool) error {
 	if err := r.Barrier(ctx); err != nil {
 		return fmt.Errorf("group %q: %w", r.name, err)
 	}
@@ -69,7 +74,13 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 	if c.EntryID != v.Committed.EntryID || c.IsJoint() {
 		return errMoving
 	}
-	sources, targets, rebuilds := addrs.MembersAt(c, from), addrs.MembersAt(c, to), addrs.Peer(from) == addrs.Peer(to)
+	from := source.Address
+	sources := mv.membersOn(source, r, c)
+	targets := mv.membersOn(mv.catalog.PlaceAt(to), r, c)
+	rebuilds := from == addrs.Peer(to) || (len(sources) > 0 && slices.Equal(sources, targets)) // from may be a former address
+	if rebuilds { // a host that was wiped has another ID
+		sources = targets
+	}
 	var failure error // of the replica at to
 	change := func(operations ...core.Operation) error {
 		if !first {
@@ -81,20 +92,16 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 	case len(sources) == 0 && len(targets) == 0:
 		return fmt.Errorf("%w: group %q has no replica on %s", ErrInvalid, r.name, from)
 	case len(slices.DeleteFunc(slices.Clone(sources), c.Promotes)) > 1: // one new replica would replace them all
-		return fmt.Errorf("replicas %v of group %q all have the address %s, because a host has taken that of another. "+
-			"Give either host a new address, or replace the dead replica with SubmitChange", sources, r.name,
-			addrs.Peer(from))
+		return fmt.Errorf("replicas %v of group %q are all at %s, because a host has taken the address of another; "+
+			"call DrainHost with the ID of the dead one", sources, r.name, from)
 	case len(sources) == 0 && !c.Promotes(targets[len(targets)-1]):
 		// It would also find out by itself, but later.
 		tell, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout)
 		defer cancel()
-		a, _ := mv.peers.Call(tell, from, &exchange.Request{Kind: exchange.Retire, Group: r.name, Cluster: r.Cluster(),
+		_, _ = mv.peers.Call(tell, from, &exchange.Request{Kind: exchange.Retire, Group: r.name, Cluster: r.Cluster(),
 			Committed: *c, Facts: mv.catalog.FactsOf(r.name)})
-		for _, d := range a.Groups {
-			if d.HasReplica() && d.Cluster == r.Cluster() && c.Has(d.ID) {
-				return fmt.Errorf("group %q lists the replica at %s under the address %q; give that",
-					r.name, addrs.Peer(from), c.Member(d.ID).Address)
-			}
+		if len(mv.membersOn(source, r, c)) > 0 { // the answer has shown the home of a member
+			return errMoving
 		}
 		return nil
 	case !rebuilds && len(targets) > 0 && len(sources) == 1 && c.Promotes(sources[0]) && isPlanned(c, targets[0]):
@@ -102,7 +109,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 	}
 
 	if len(c.Planned) > 0 && !isPlanned(c, slices.Concat(sources, targets)...) {
-		if id := mv.abandonedTarget(c); id != 0 {
+		if id := mv.abandonedTarget(r, c); id != 0 {
 			return change(core.Operation{Kind: confchange.Remove, ID: id})
 		}
 	}
@@ -115,6 +122,9 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 		return errAlias(to, a.Address)
 	}
 	for _, d := range a.Groups {
+		if d.HasReplica() && d.Cluster == r.Cluster() && c.Has(d.ID) && !slices.Contains(targets, d.ID) {
+			return fmt.Errorf("the host at %s has replica %d of group %q, and has yet to announce its address", to, d.ID, r.name)
+		}
 		if d.Failed && d.HasReplica() {
 			failure = fmt.Errorf("the replica of group %q at %s has failed: %s",
 				r.name, to, cmp.Or(d.Cause, "see its Status"))
@@ -139,7 +149,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 			return errMoving
 		case present:
 			return nil
-		case !r.seat.Replica.HasMet(target):
+		case !mv.launcher.hasRun(r, target):
 			return cmp.Or(mv.launcher.invite(ctx, r, to), errMoving)
 		}
 		// The replica there is lost, possibly in the middle of this move.
@@ -160,7 +170,12 @@ func (mv *mover) stepMove(ctx context.Context, r *run, from, to string, first bo
 			}
 		}
 	})
-	return change(append(operations, added)...)
+	err = change(append(operations, added)...)
+	if err == errMoving && a.Directory != 0 { // another host may get the target's address before the replica exists
+		home := catalog.Home{Replica: added.ID, Directory: a.Directory}
+		mv.catalog.Note(r.name, catalog.Incarnation{Cluster: r.Cluster(), Homes: []catalog.Home{home}})
+	}
+	return err
 }
 
 // isPlanned reports whether a change that is in progress concerns one of the members.
@@ -170,11 +185,11 @@ func isPlanned(c *core.Configuration, ids ...core.ReplicaID) bool {
 
 // abandonedTarget returns the new member of a move whose host is down, or zero. Removing it cancels the move. A
 // promotion that replaces no voter is left alone, because canceling it would leave the group too small.
-func (mv *mover) abandonedTarget(c *core.Configuration) core.ReplicaID {
+func (mv *mover) abandonedTarget(r *run, c *core.Configuration) core.ReplicaID {
 	contacts := mv.peers.Contacts()
 	for _, id := range c.Learners {
 		if len(c.Planned) == 2 && isPlanned(c, c.Voters...) && c.Promotes(id) &&
-			contacts[addrs.Peer(c.Member(id).Address)].IsDown() {
+			contacts[mv.catalog.HostOf(mv.incarnationOf(r), c.Member(id)).Address].IsDown() {
 			return id
 		}
 	}
@@ -229,18 +244,29 @@ func (mv *mover) grow(ctx context.Context, name string, cluster core.ClusterID) 
 
 	v := g.run.seat.Replica.View()
 	c := v.Latest
-	if operations := g.pendingVoters(c); len(operations) > 0 {
+	mv.catalog.Note(name, catalog.Incarnation{Cluster: cluster, Homes: g.GrowHomes})
+	known := mv.incarnationOf(g.run)
+	if len(g.Grow) > 0 && c.HighestID() == 1 { // only the record of this replica knows of the others
+		var operations []core.Operation
+		for _, m := range numbered(g.Grow) {
+			m.ID++
+			if at := mv.catalog.HostOf(known, m).Address; at != addrs.Peer(m.Address) {
+				m.Address = at // its replica adds the text
+			}
+			operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: m.ID, Address: m.Address})
+		}
 		return g.run.change(ctx, c, operations...)
 	}
 
 	for _, id := range c.Learners {
-		if g.run.seat.Replica.HasMet(id) {
+		if mv.launcher.hasRun(g.run, id) {
 			continue
 		}
 		// The leader would do this too, but cannot report a refusal.
-		err := mv.launcher.invite(ctx, g.run, c.Member(id).Address)
+		at := mv.catalog.HostOf(known, c.Member(id)).Address
+		err := mv.launcher.invite(ctx, g.run, at)
 		if errors.Is(err, ErrExists) {
-			return fmt.Errorf("%s still has a replica of the replaced group %q", c.Member(id).Address, name)
+			return fmt.Errorf("%s still has a replica of the replaced group %q", at, name)
 		}
 		if err != nil {
 			return err
@@ -255,18 +281,7 @@ func (mv *mover) grow(ctx context.Context, name string, cluster core.ClusterID) 
 			return nil
 		}
 		g.Grow = nil
+		g.GrowHomes = nil
 		return mv.table.recordMembers(g)
 	})
-}
-
-// pendingVoters returns the operations that add the other voters of a restored group, unless its membership c plans
-// them. Until then, only the record of the first replica knows of them.
-func (g *group) pendingVoters(c *core.Configuration) (operations []core.Operation) {
-	if c.HighestID() != 1 {
-		return nil
-	}
-	for _, m := range numbered(g.Grow) {
-		operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: 1 + m.ID, Address: m.Address})
-	}
-	return operations
 }

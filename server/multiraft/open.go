@@ -34,8 +34,10 @@ func (h *Host) openIdentity() (err error) {
 	}
 	h.moved.Store(h.identity.Moved)
 
-	// Copies of a directory without replicas, such as a machine image, are different hosts.
-	if h.identity.ID != 0 && (h.identity.Address == h.address || len(h.Groups()) > 0) {
+	// Copies of a directory without replicas, such as a machine image, are different hosts. A fenced replica may
+	// still be needed for the proof of a removal.
+	holds := len(h.Groups()) > 0 || len(h.eraser.alarms()) > 0
+	if h.identity.ID != 0 && (h.identity.Address == h.address || holds) {
 		return nil
 	}
 	existed := h.identity.Format != 0
@@ -61,8 +63,11 @@ func (h *Host) readDirectory() error {
 
 	// All records come first, so that it is the copy of a directory that is refused, and not the original.
 	for _, name := range names {
-		_ = h.table.readRecord(&group{name: name, starting: true})
+		g := group{name: name, starting: true}
+		_ = h.table.readRecord(&g)
+		_ = h.eraser.undoRestore(&g) // the reconciler tries again
 	}
+	h.eraser.listTrash()
 	if err := h.openIdentity(); err != nil {
 		return err
 	}
@@ -72,11 +77,10 @@ func (h *Host) readDirectory() error {
 		if !g.HasReplica() {
 			_ = h.intake.adopt(&g)
 		}
-		h.catalog.Observe(g.describe())
+		h.catalog.Observe(g.describe(), h.identity.ID)
 		h.catalog.NoteHosts(g.Hosts...)
 	}
 
 	h.intake.separateCopies()
-	h.eraser.listTrash()
 	return nil
 }

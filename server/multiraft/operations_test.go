@@ -16,8 +16,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 )
 
 func TestLeaderInvitesMembers(t *testing.T) {
@@ -386,17 +388,21 @@ func TestRemovalCountsOnlyVoters(t *testing.T) {
 	})
 	t.Run("a majority reveals later voters", func(t *testing.T) {
 		set := func(index core.Index, hosts ...string) records.Voters {
-			return records.Voters{Committed: index, Sets: []records.VoterSet{{Index: index, Hosts: hosts}}}
+			s := records.VoterSet{Index: index, Hosts: hosts}
+			for _, host := range hosts {
+				s.IDs = append(s.IDs, core.ReplicaID(host[0]))
+			}
+			return records.Voters{Committed: index, Sets: []records.VoterSet{s}}
 		}
-		r := &exchange.Request{Cluster: 1, Voters: set(1, "a", "b", "c")}
-		removed := func(host string, v records.Voters) exchange.Reply {
-			return exchange.Reply{Host: host, Answer: exchange.Answer{Groups: []exchange.Description{{Cluster: 1, Voters: v}}}}
-		}
-		replies := []exchange.Reply{removed("a", r.Voters), removed("b", set(5, "b", "c", "d"))}
-		if checkRemoved(r, replies) == nil {
+		later := exchange.Description{Cluster: 1, Voters: set(5, "b", "c", "d")}
+		voters := mergeVoters(set(1, "a", "b", "c"), 1, []exchange.Reply{{Answer: exchange.Answer{Groups: []exchange.Description{later}}}})
+
+		h := newHost(Config{})
+		witnesses := []rules.Witness{{Replica: 'a'}, {Replica: 'b'}}
+		if h.checkProof(new(catalog.Incarnation), voters, witnesses) == nil {
 			t.Error("c and d are a quorum")
 		}
-		if err := checkRemoved(r, append(replies, removed("d", records.Voters{}))); err != nil {
+		if err := h.checkProof(new(catalog.Incarnation), voters, append(witnesses, rules.Witness{Replica: 'd'})); err != nil {
 			t.Error(err)
 		}
 	})

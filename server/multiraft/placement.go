@@ -13,15 +13,11 @@ import (
 
 // placement is where a survey has found one group.
 type placement struct {
-	cluster   core.ClusterID
-	origin    catalog.Origin
-	committed core.Configuration // the latest
-	hosts     []string           // the addresses of its members, as far as they are known
-	holders   []string           // the hosts that have a replica
-	runners   []string           // those whose replicas run and know a leader, the leader's first
-	awaited   []string           // the hosts of a restore whose voters the membership does not plan yet
-
-	located      map[core.ReplicaID]bool // the replicas that were found at their addresses in committed
+	catalog.Incarnation
+	hosts        []string // the addresses of its members, as far as they are known
+	holders      []string // the hosts that have a replica
+	runners      []string // those whose replicas run and know a leader, the leader's first
+	awaited      []string // the hosts of a restore whose voters the membership does not plan yet
 	membersKnown bool
 }
 
@@ -69,16 +65,12 @@ func (h *Host) placements(replies []exchange.Reply) map[string]*placement {
 
 func newPlacement(i *catalog.Incarnation) *placement {
 	hosts := addrs.Of(&i.Committed)
-	return &placement{cluster: i.Cluster, origin: i.Origin, committed: i.Committed, hosts: hosts,
-		membersKnown: len(hosts) > 0, located: map[core.ReplicaID]bool{}}
+	return &placement{Incarnation: *i, hosts: hosts, membersKnown: len(hosts) > 0}
 }
 
 func (p *placement) add(r *exchange.Reply, d *exchange.Description) {
 	p.holders = append(p.holders, r.Address)
-	if addrs.Peer(p.committed.Member(d.ID).Address) == r.Host {
-		p.located[d.ID] = true
-	}
-	if p.committed.HighestID() <= 1 {
+	if p.Committed.HighestID() <= 1 {
 		p.awaited = addrs.Union(p.awaited, d.Grow)
 	}
 	if d.Leader == d.ID {
@@ -87,7 +79,7 @@ func (p *placement) add(r *exchange.Reply, d *exchange.Description) {
 		p.runners = append(p.runners, r.Host)
 	}
 
-	if len(p.committed.Members) == 0 { // the records have to stand in
+	if len(p.Committed.Members) == 0 { // the records have to stand in
 		p.hosts = addrs.Union(p.hosts, append(slices.Clone(d.Hosts), r.Address))
 		p.membersKnown = p.membersKnown || len(d.Hosts) > 0
 	}
@@ -99,10 +91,10 @@ func (p *placement) isPreferredTo(rival *placement, own core.ClusterID) bool {
 	switch {
 	case p.isLed() != rival.isLed():
 		return p.isLed()
-	case p.cluster == own || rival.cluster == own:
-		return p.cluster == own
+	case p.Cluster == own || rival.Cluster == own:
+		return p.Cluster == own
 	}
-	return p.origin.Began < rival.origin.Began
+	return p.Began < rival.Began
 }
 
 // withReplicas adds to g the incarnations of which a survey of its name has found replicas. The catalog lacks those
@@ -129,15 +121,22 @@ func (h *Host) Placement(ctx context.Context, hosts ...string) (map[string][]str
 	if err := h.checkAddresses(hosts...); err != nil {
 		return nil, err
 	}
-	found := h.placements(h.peers.Survey(ctx, nil, hosts))
-	if h.tasks.Context.Err() != nil {
-		return nil, server.ErrClosed
-	} else if ctx.Err() != nil {
-		return nil, ctx.Err()
+	replies, err := h.survey(ctx, nil, hosts)
+	if err != nil {
+		return nil, err
 	}
 	all := map[string][]string{}
-	for name, p := range found {
+	for name, p := range h.placements(replies) {
 		all[name] = addrs.Union(p.hosts, nil)
 	}
 	return all, nil
+}
+
+// survey is exchange.Peers.Survey, with an error if it was interrupted.
+func (h *Host) survey(ctx context.Context, names, hosts []string) ([]exchange.Reply, error) {
+	replies := h.peers.Survey(ctx, names, hosts)
+	if h.tasks.Context.Err() != nil {
+		return nil, server.ErrClosed
+	}
+	return replies, ctx.Err()
 }

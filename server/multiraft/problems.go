@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
 // The values of Problem.Kind.
@@ -30,13 +31,14 @@ const (
 	problemRefusingWrites = "refusing_writes"
 	problemMemberDown     = "member_down"
 	problemDegraded       = "degraded"
+	problemDrained        = "drained"
 	problemRefused        = "refused"
 )
 
 // problemKinds has the most serious kind first.
 var problemKinds = []string{problemContested, problemFailed, problemLost, problemStopped, problemStalled,
 	problemDiverged, problemDiskFull, problemUnreachable, problemNoLeader, problemRefusingWrites, problemMemberDown,
-	problemDegraded, problemFenced, problemRefused}
+	problemDegraded, problemFenced, problemDrained, problemRefused}
 
 const rebuildAdvice = "rebuild it with Move or Drain from this host to itself"
 
@@ -112,12 +114,16 @@ func (h *Host) otherProblems() (all []Problem) {
 	}
 
 	for _, item := range h.eraser.alarms() {
-		add(item.Group, problemFenced, "another history has taken the group's name, and may lack writes that are in "+
-			"%s. Save what you need, and delete that directory", h.eraser.trash.Path(item))
+		add(item.Group, problemFenced, "group %d was removed, replaced or rescued while a majority of its voters may "+
+			"have been serving, so %s may hold later writes. Save what you need and delete that directory, or repeat a "+
+			"removal that has failed", item.Cluster, h.eraser.trash.Path(item))
 	}
 	for _, g := range h.table.all() {
 		if item, pending := g.pendingItem(); pending && g.ID != 0 && time.Since(item.At) >= closeMax {
 			add(g.name, problemStalled, "%v", cmp.Or(g.err, errStuck))
+		}
+		if g.Displaced != nil && g.err != nil {
+			add(g.name, problemFailed, "a restore has failed, and cannot be undone yet: %v", g.err)
 		}
 		if g.refused != nil {
 			add(g.name, problemRefused, "%v", g.refused)
@@ -125,15 +131,23 @@ func (h *Host) otherProblems() (all []Problem) {
 	}
 
 	contacts := h.peers.Contacts()
-	for _, i := range h.catalog.Existing() {
-		name, hosts := i.Name, addrs.Of(&i.Committed)
+	for _, i := range h.catalog.Claims() {
+		name, hosts := i.Name, h.catalog.AddressesOf(&i.Incarnation)
 		switch {
 		case h.table.lacksReplica(name, &i.Incarnation) && i.Elected:
 			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group",
 				rebuildAdvice)
 		case h.table.group(name).run == nil && len(hosts) > 0 &&
-			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[addrs.Peer(host)].IsDown() }):
+			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[host].IsDown() }):
 			add(name, problemUnreachable, "none of its hosts %q answers; start them, or Replace the group", hosts)
+		}
+
+		for _, m := range i.Committed.Members {
+			host := h.catalog.HostOf(&i.Incarnation, m)
+			if host.Drain == catalog.Drained && i.Home(m.ID).Version >= catalog.Created {
+				add(name, problemDrained, "host %d at %s has a replica that its drain did not know of; keep its disk, "+
+					"and drain it again", host.ID, host.Address)
+			}
 		}
 	}
 	return append(all, h.reconciler.contested()...)

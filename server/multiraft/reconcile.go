@@ -3,11 +3,12 @@ package multiraft
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
@@ -74,6 +75,9 @@ func (rc *reconciler) reconcile() {
 			}
 		}
 		rc.leading.Store(uint32(len(led)))
+		if rc.catalog.Directory(rc.identity.ID).Address != rc.address && rc.copies.checkAlone() == nil {
+			rc.announce() // a start that this host has forgotten, or a copy, has announced another address
+		}
 
 		if round%reviewRounds == 0 || leaving {
 			background(&reviewing, func() { rc.review(doubtful) })
@@ -99,8 +103,10 @@ func (rc *reconciler) tend(g group, retries bool) (v serverenv.View) {
 	if g.runs() && g.run.seat.Replica.CheckConns() {
 		v = g.run.seat.Replica.View()
 		known, _ := rc.catalog.Group(g.name).Find(g.Cluster)
-		if v.Committed.Index > known.Committed.Index || (v.Term > 0 && !known.Elected) {
-			rc.catalog.Observe(g.describe())
+		home := known.Home(g.ID)
+		isNews := !known.Elected || home.Version < catalog.Joined || home.Directory != rc.identity.ID
+		if v.Committed.Index > known.Committed.Index || (v.Term > 0 && isNews) {
+			rc.catalog.Observe(g.describe(), rc.identity.ID)
 		}
 	}
 
@@ -117,6 +123,8 @@ func (rc *reconciler) tend(g group, retries bool) (v serverenv.View) {
 			return cmp.Or(rc.table.stopUnlessStuck(&g), rc.eraser.finishErase(&g))
 		})
 	case !retries:
+	case g.Displaced != nil:
+		rc.table.try(g.name, rc.intake.launcher.recover)
 	case g.SetAside != "":
 		rc.table.try(g.name, func(g group) error { return rc.eraser.finishErase(&g) })
 	case g.isUnreadable() || g.refused != nil:
@@ -143,16 +151,16 @@ func (rc *reconciler) continueRestores() {
 // names. The answers go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
 func (rc *reconciler) review(names []string) {
 	defer func() { rc.contests.log(rc.config.Logger, rc.contested()) }()
-	for name, claimants := range rc.catalog.Live() {
-		if len(claimants) > 1 || rc.table.lacksReplica(name, &claimants[0]) {
-			names = append(names, name)
+	for _, i := range rc.catalog.Claims() {
+		if i.Contested || rc.table.lacksReplica(i.Name, &i.Incarnation) {
+			names = append(names, i.Name)
 		}
 	}
 	if len(names) == 0 {
 		return
 	}
 
-	slices.Sort(names)
+	names = addrs.Union(names, nil)
 	for _, name := range names {
 		if g := rc.table.group(name); g.run != nil {
 			g.run.seat.Doubted.Store(false)

@@ -1,47 +1,69 @@
 package multiraft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
 )
 
-// Remove ends a group on all hosts. Each sets its replica aside for up to a day, and keeps the retained backups. Remove
-// returns once a majority of the voters' hosts have done so, after which the group commits nothing; the others follow
-// when they hear of it. An empty host at a voter's address counts as having lost that voter. If the majority is dead,
-// Remove waits until ctx is done, and the group stays removed. It returns [ErrNoReplica], and changes nothing, if it
-// reaches none of the group's hosts, unless [Host.Drain] was called for each of them.
+// RemoveGroup ends the group that has the given name and ID on all hosts. [Status] shows the IDs. It affects no other
+// group, however often it is repeated, and resolves a contested name. If no host that answers has heard of the group,
+// the error is [ErrNoReplica]. If copies of its hosts share its ID, the error is [ErrExists]. Neither changes anything.
 //
-// Remove affects only the group that had the name when it was called. If this host has not heard of a restore by then,
-// or has only a fenced replica under the name, the error is [ErrExists], and nothing is removed. If [Status] reports
-// the name as "contested", Remove ends the group that has a replica on this host, and returns ErrExists on a host that
-// has none, or whose directory also runs as a copy. The group that remains can be removed only on a host that has a
-// replica of it. A repeated call can still end a group that the first one did not know of, so check [Host.Placement]
-// before you repeat it.
+// It returns nil once a majority of the voters have given up their replicas, after which the group commits nothing. The
+// others follow when they hear of it. Each host sets its replica aside for up to a day, and keeps the retained backups.
+//
+// If that majority is silent, RemoveGroup waits until ctx is done. If other hosts have its addresses, as after a wipe,
+// it does not wait. Both errors match [ErrUnconfirmed]: the group stays removed, and each host that has a replica keeps
+// the files, and reports them as "fenced", until a repeated call succeeds.
+func (h *Host) RemoveGroup(ctx context.Context, name string, id core.ClusterID) error {
+	if err := errors.Join(checkName(name), checkID(id)); err != nil {
+		return err
+	}
+	replies, err := h.survey(ctx, []string{name}, nil)
+	if err != nil {
+		return err
+	}
+
+	named, found := withReplicas(h.catalog.Group(name), replies).Find(id)
+	if !found {
+		return fmt.Errorf("%w with the ID %d", errNotReached(name), id)
+	}
+	if err := h.checkSeparable(name, named); err != nil {
+		return err
+	}
+	return h.remove(ctx, name, id, replies)
+}
+
+// Remove is [Host.RemoveGroup] for the group that has the name now, so a repeated call can end a group that the first
+// one did not know of. If no group has the name, Remove waits for every removal that is not confirmed. It returns
+// [ErrNoReplica], and changes nothing, if it reaches none of the group's hosts, unless all of them were drained.
+//
+// If this host has not heard of a restore by the time of the call, or has only a fenced replica under the name, the
+// error is [ErrExists], and nothing is removed. If the name is contested, Remove ends the group that has a replica on
+// this host. On a host without a replica it returns ErrExists, also for the group that then remains.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
 	before := h.catalog.Group(name)
 	held := h.table.group(name).Cluster
-	replies := h.peers.Survey(ctx, []string{name}, nil)
-	if h.tasks.Context.Err() != nil {
-		return server.ErrClosed
+	replies, err := h.survey(ctx, []string{name}, nil)
+	if err != nil {
+		return err
 	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	order, err := h.chooseRemoval(before, held, replies)
+	named, err := h.chooseRemoval(before, held, replies)
 	if errors.Is(err, ErrNoReplica) && h.isUnusedAfterRestore(ctx, name) {
 		return nil
 	}
@@ -49,238 +71,231 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		return err
 	}
 
-	cluster := order.Cluster
-	if len(order.Spared) > 0 {
-		// This must be durable before the removal is, or a call that is repeated after a crash would name a rival.
-		h.catalog.Note(name, catalog.Incarnation{Cluster: cluster, Spared: order.Spared})
-		if err := h.tasks.Retry(ctx, func(context.Context) error { return h.catalog.Save() }); err != nil {
+	for _, i := range named {
+		if err := h.spareRivals(ctx, name, i); err != nil {
 			return err
 		}
+		err = errors.Join(err, h.remove(ctx, name, i.Cluster, replies))
 	}
-
-	return h.tasks.Retry(ctx, func(ctx context.Context) error {
-		if replies == nil {
-			replies = h.peers.Survey(ctx, []string{name}, nil)
-		}
-		survey := replies
-		replies = nil
-		ended, err := h.removeReplicas(ctx, name, cluster, survey)
-		if err != nil {
-			return err
-		}
-
-		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
-		if ended != nil && !rules.IsSucceeded(h.catalog.Group(name), cluster) {
-			h.catalog.Note(name, *ended)
-		}
-		tasks.Each(exchange.Answered(survey), exchange.SurveyMax, func(host string) {
-			_, _ = h.peers.Ask(ctx, host, []string{name}) // or it hears of the end later
-		})
-		return nil
-	})
+	return err
 }
 
-// chooseRemoval returns the incarnation that a call of Remove names. before and held are what the host's catalog and its
+// spareRivals records the other claimants of a name. That must be durable before the removal is, or a call that is
+// repeated after a crash would name one of them.
+func (h *Host) spareRivals(ctx context.Context, name string, named catalog.Incarnation) error {
+	order := catalog.Incarnation{Cluster: named.Cluster}
+	for _, rival := range h.catalog.Group(name).Claimants() {
+		if rival.Cluster != named.Cluster && named.Fate == catalog.Live {
+			order.Spared = append(order.Spared, rival.Cluster)
+		}
+	}
+	if len(order.Spared) == 0 {
+		return nil
+	}
+	h.catalog.Note(name, order)
+	return h.tasks.Retry(ctx, func(context.Context) error { return h.catalog.Save() })
+}
+
+// chooseRemoval returns the incarnations that a call of Remove names. before and held are what the host's catalog and its
 // record said at the call, and replies is a survey since then.
-func (h *Host) chooseRemoval(before catalog.Group, held core.ClusterID,
-	replies []exchange.Reply) (none catalog.Incarnation, _ error) {
+func (h *Host) chooseRemoval(before catalog.Group, held core.ClusterID, replies []exchange.Reply) ([]catalog.Incarnation, error) {
 	name := before.Name
 	all := h.catalog.Group(name)
 	if len(all.Claimants()) == 0 {
 		all = withReplicas(all, replies)
 	}
+	if len(all.Incarnations) == 0 {
+		return nil, errNotReached(name)
+	}
 
 	own := h.table.group(name)
-	copied := h.copies.checkAlone()
-	if copied != nil && own.HasReplica() {
-		return none, fmt.Errorf("%w: Remove would end %q on both sides: %w", ErrExists, name, copied)
+	named, err := rules.Removal(all, own.Cluster, own.HasReplica() && own.Cluster != 0)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %q: %w", ErrExists, name, err)
+	}
+	shows := func(i catalog.Incarnation) bool {
+		return exchange.AnyGroup(replies, func(d exchange.Description) bool { return d.Cluster == i.Cluster })
+	}
+	if len(named) != 1 || named[0].Fate != catalog.Live {
+		// Of a group that v0.3.0 has removed, only the ID may be left.
+		return slices.DeleteFunc(named, func(i catalog.Incarnation) bool {
+			return len(i.Committed.Voters) == 0 && !shows(i)
+		}), nil
 	}
 
-	order, err := rules.Removal(all, h.callerOf(&own, all, replies))
-	switch {
-	case err != nil:
-		return none, fmt.Errorf("%w: %q: %w", ErrExists, name, err)
-	case order.Cluster == 0:
-		return repeatedRemoval(all, replies)
+	current := named[0]
+	members := current.Committed.Members
+	answers := func(m core.Member) bool {
+		return exchange.ReplyOf(replies, h.catalog.HostOf(&current, m).Address).Err == nil
 	}
-
-	current, _ := all.Find(order.Cluster)
-	members := addrs.Of(&current.Committed)
-	reached := exchange.AnyGroup(replies, func(d exchange.Description) bool { return d.Cluster == current.Cluster }) ||
-		slices.ContainsFunc(exchange.Answered(replies), func(host string) bool { return addrs.Has(members, host) })
-	mayReturn := len(members) == 0 || slices.ContainsFunc(members, func(a string) bool {
-		return !h.catalog.Host(addrs.Peer(a)).Drained
-	})
-	if !reached && mayReturn {
-		return none, errNotReached(name)
-	}
-
-	if own.Cluster != current.Cluster {
-		for _, item := range h.eraser.alarms() {
-			if item.Group == name {
-				return none, fmt.Errorf("%w: this host's replica of %q is fenced. To discard it, delete %s; to remove "+
-					"the group that has replaced it, call Remove on one of that group's hosts", ErrExists, name,
-					h.eraser.trash.Path(item))
-			}
-		}
-	}
-
-	// A restore may even have given this host a replica during the survey.
+	mayReturn := func(m core.Member) bool { return !h.isDrained(h.catalog.HostOf(&current, m)) }
+	reached := shows(current) || slices.ContainsFunc(members, answers)
+	fenced := slices.ContainsFunc(h.eraser.alarms(), func(item trash.Item) bool { return item.Group == name })
 	_, knew := before.Find(current.Cluster)
-	if !knew && held != current.Cluster && len(before.Incarnations) > 0 {
-		return none, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to "+
+	switch {
+	case !reached && (len(members) == 0 || slices.ContainsFunc(members, mayReturn)):
+		return nil, errNotReached(name)
+	case fenced && own.Cluster != current.Cluster:
+		return nil, fmt.Errorf("%w: this host's replica of %q is fenced, and Status tells how to discard it. To remove "+
+			"the group that has replaced it, call RemoveGroup with the ID %d", ErrExists, name, current.Cluster)
+	case !knew && held != current.Cluster && len(before.Incarnations) > 0:
+		// A restore may even have given this host a replica during the survey.
+		return nil, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to "+
 			"remove the restored group", ErrExists, name)
 	}
-	return order, nil
+	return named, h.checkSeparable(name, current)
 }
 
-// callerOf returns what this host's record and a survey show of a name.
-func (h *Host) callerOf(own *group, all catalog.Group, replies []exchange.Reply) rules.Caller {
-	c := rules.Caller{
-		Own:   own.Cluster,
-		Holds: own.HasReplica() && own.Cluster != 0,
-		Found: h.catalog.Sighted(all.Name),
+// checkSeparable returns an error if the removal of an incarnation would also end another group with its ID.
+func (h *Host) checkSeparable(name string, i catalog.Incarnation) error {
+	own := h.table.group(name)
+	if copied := h.copies.checkAlone(); copied != nil && own.HasReplica() {
+		return fmt.Errorf("%w: the call would end %q on both sides: %w", ErrExists, name, copied)
 	}
-	for _, i := range withReplicas(catalog.Group{Name: all.Name}, replies).Incarnations {
-		c.Found = append(c.Found, i.Cluster)
+	if i.Refounded && i.Fate == catalog.Live {
+		return fmt.Errorf("%w: %q was founded twice with one ID, so the call would end both groups; call Replace with "+
+			"a backup of the one to keep", ErrExists, name)
 	}
-
-	isSilent := func(member string) bool { return exchange.ReplyOf(replies, member).Err != nil }
-	for _, i := range all.Claimants() {
-		members := addrs.Of(&i.Committed)
-		if len(members) == 0 || slices.ContainsFunc(members, isSilent) {
-			c.Silent = append(c.Silent, i.Cluster)
-		}
-	}
-	return c
-}
-
-// repeatedRemoval returns the incarnation that Remove names if no group claims the name: the call is repeated, or only
-// former members answer.
-func repeatedRemoval(g catalog.Group, replies []exchange.Reply) (catalog.Incarnation, error) {
-	if len(g.Incarnations) > 0 {
-		return catalog.Incarnation{Cluster: g.Incarnations[0].Cluster}, nil
-	}
-	for _, r := range replies {
-		for _, d := range r.Groups {
-			if d.ID != 0 {
-				return catalog.Incarnation{Cluster: d.Cluster}, nil
-			}
-		}
-	}
-	return catalog.Incarnation{}, errNotReached(g.Name)
+	return nil
 }
 
 func errNotReached(name string) error {
 	return fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
 }
 
-// removeReplicas sends the removal of an incarnation to its hosts, given a survey. It returns nil if the group has no
-// quorum left at its members' addresses. ended is the fact for the catalog, if the hosts that have had its replicas
-// prove it: an empty host may have lost a replica, but it may also have taken the address of a host that still serves.
+// errUnprovable means that waiting for the voters of a removed group is of no use.
+var errUnprovable = errors.New("other hosts, or wiped ones, have their addresses")
+
+// remove ends an incarnation, given a survey, and waits for the proof.
+func (h *Host) remove(ctx context.Context, name string, cluster core.ClusterID, survey []exchange.Reply) error {
+	var result error
+	err := h.tasks.Retry(ctx, func(ctx context.Context) error {
+		if result != nil {
+			survey = h.peers.Survey(ctx, []string{name}, nil)
+		}
+		var ended catalog.Incarnation
+		ended, result = h.removeReplicas(ctx, name, cluster, survey)
+		if result != nil && !errors.Is(result, errUnprovable) {
+			return result
+		}
+
+		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
+		if known, _ := h.catalog.Group(name).Find(cluster); result == nil && !known.Succeeded {
+			h.catalog.Note(name, ended)
+			_ = h.catalog.Save() // otherwise a restart may raise an alarm
+		}
+		tasks.Each(exchange.Answered(survey), exchange.SurveyMax, func(host string) {
+			_, _ = h.peers.Ask(ctx, host, []string{name}) // or it hears of the end later
+		})
+		return nil
+	})
+
+	err = cmp.Or(err, result)
+	if known, _ := h.catalog.Group(name).Find(cluster); err != nil && known.Fate != catalog.Live {
+		return fmt.Errorf("%w: %w", ErrUnconfirmed, err)
+	}
+	return err
+}
+
+// removeReplicas sends the removal of an incarnation to the hosts that a survey has found. If their answers prove that
+// it has no quorum left, it returns that fact for the catalog.
 func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.ClusterID,
-	survey []exchange.Reply) (ended *catalog.Incarnation, _ error) {
-	before, _ := h.catalog.Group(name).Find(cluster)
-	ended = &catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended}
-	if before.Fate != catalog.Ended { // otherwise the catalog has dropped the voters, and this call proves nothing new
-		ended.EndedAfter = before.Rescued
+	survey []exchange.Reply) (catalog.Incarnation, error) {
+	known, _ := withReplicas(h.catalog.Group(name), survey).Find(cluster)
+	ended := catalog.Incarnation{Cluster: cluster, Fate: catalog.Ended}
+	if known.Fate != catalog.Ended { // otherwise the catalog has dropped the voters, and this call proves nothing new
+		ended.EndedAfter = known.Rescued
 	}
 
+	c := &known.Committed
+	r := &exchange.Request{Kind: exchange.Remove, Group: name, Cluster: cluster}
+	r.Voters = mergeVoters(records.VotersOf(c, c), cluster, survey)
+	r.Hosts = r.Voters.Hosts()
+
 	// This host's record makes the removal durable, and lets a later call find the members that remain.
-	r := h.removal(name, cluster, survey)
 	if err := h.eraser.remove(ctx, r); err != nil {
-		return nil, err
+		return ended, err
 	}
-	if len(r.Hosts) == 0 {
+	r.Facts = h.catalog.FactsOf(name)
+	addresses := append(h.catalog.AddressesOf(&known), r.Hosts...)
+	concerned := slices.DeleteFunc(slices.Clone(survey), func(p exchange.Reply) bool {
+		return p.Err != nil || (replicaOf(cluster, p) == 0 && !addrs.Has(addresses, p.Host))
+	})
+	replies := h.peers.CallAll(ctx, exchange.HostsOf(concerned), func(int) *exchange.Request { return r })
+	if now, _ := h.catalog.Group(name).Find(cluster); now.HasEnded() {
 		return ended, nil
 	}
 
-	r.Facts = h.catalog.FactsOf(name)
-	replies := h.peers.CallAll(ctx, r.Hosts, func(int) *exchange.Request { return r })
-	if known, _ := h.catalog.Group(name).Find(cluster); known.HasEnded() {
-		return &known, nil
-	}
-	if err := checkRemoved(r, replies); err != nil {
-		return nil, err
+	var witnesses []rules.Witness
+	var failures error
+	for n, p := range replies {
+		w := rules.Witness{Address: p.Host, Directory: p.Directory, Replica: replicaOf(cluster, p)}
+		if p.Directory == concerned[n].Directory { // a restore may have overwritten the record since the survey
+			w.Replica = cmp.Or(w.Replica, replicaOf(cluster, concerned[n]))
+		}
+		if p.Err == nil {
+			witnesses = append(witnesses, w)
+		}
+		failures = errors.Join(failures, p.Err)
 	}
 
-	member := func(d exchange.Description) bool { return d.Cluster == cluster && d.ID != 0 }
-	for i, p := range replies {
-		// A restore may have overwritten the host's record since the survey.
-		if !exchange.AnyGroup([]exchange.Reply{p, exchange.ReplyOf(survey, p.Host)}, member) {
-			replies[i].Err = ErrNoReplica
-		}
-	}
-	if checkRemoved(r, replies) != nil {
-		return nil, nil
+	// Each host answers with the voters that its replica knew at its end, so a majority of one configuration reveals
+	// any that has succeeded it.
+	if err := h.checkProof(&known, mergeVoters(r.Voters, cluster, replies), witnesses); err != nil {
+		return ended, errors.Join(fmt.Errorf("group %q (ID %d) %w", name, cluster, err), failures)
 	}
 	return ended, nil
 }
 
-// removal returns the request that removes an incarnation, given a survey. Its Hosts are those that it must be sent to.
-func (h *Host) removal(name string, cluster core.ClusterID, replies []exchange.Reply) *exchange.Request {
-	known, _ := h.catalog.Group(name).Find(cluster)
-	c := &known.Committed
-	r := &exchange.Request{Kind: exchange.Remove, Group: name, Cluster: cluster, Hosts: addrs.Of(c),
-		Voters: records.VotersOf(c, c)}
-
-	var recorded []string
+// mergeVoters adds what some replies show of an incarnation's voters.
+func mergeVoters(v records.Voters, cluster core.ClusterID, replies []exchange.Reply) records.Voters {
 	for _, p := range replies {
 		for _, d := range p.Groups {
-			if d.Cluster != cluster {
-				continue
-			}
-			r.Voters = r.Voters.Merge(d.Voters)
-			recorded = append(recorded, d.Hosts...)
-			if d.HasReplica() {
-				r.Hosts = append(r.Hosts, p.Address)
+			if d.Cluster == cluster {
+				v = v.Merge(d.Voters)
 			}
 		}
 	}
-	if len(r.Voters.Sets) > 0 {
-		recorded = r.Voters.Hosts()
-	}
-	r.Hosts = slices.CompactFunc(addrs.Union(r.Hosts, recorded), func(a, b string) bool {
-		return addrs.Peer(a) == addrs.Peer(b)
-	})
-	return r
+	return v
 }
 
-// checkRemoved returns nil if the replies to a removal prove that the group has no quorum left. Each host answers with
-// the voters that its replica knew at its end, so a majority of one configuration reveals any that has succeeded it.
-func checkRemoved(r *exchange.Request, replies []exchange.Reply) error {
-	known := r.Voters
-	var done []string
-	var errs []error
-	for _, p := range replies {
-		if exchange.IsPermanent(p.Err) {
-			return p.Err
-		}
-		errs = append(errs, p.Err)
-		if p.Err == nil {
-			done = append(done, p.Host)
-		}
-		for _, d := range p.Groups {
-			if d.Cluster == r.Cluster {
-				known = known.Merge(d.Voters)
-			}
+// replicaOf returns the latest replica of an incarnation that a host has had, or zero.
+func replicaOf(cluster core.ClusterID, p exchange.Reply) core.ReplicaID {
+	for _, d := range p.Groups {
+		if d.Cluster == cluster {
+			return d.ID
 		}
 	}
-	if len(known.Sets) == 0 {
-		return exchange.CheckMajority(replies)
+	return 0
+}
+
+// checkProof returns nil if the witnesses include a majority of each set of voters.
+func (h *Host) checkProof(i *catalog.Incarnation, voters records.Voters, witnesses []rules.Witness) error {
+	if len(voters.Sets) == 0 {
+		return fmt.Errorf("has never shown its voters: %w", errUnprovable)
 	}
-	done = addrs.Union(done, nil)
-	for _, set := range known.Sets {
-		left := slices.Clone(set.Hosts)
-		for _, host := range done { // it has only one of the voters that share its address
-			if at := slices.IndexFunc(left, func(voter string) bool { return addrs.Peer(voter) == host }); at >= 0 {
+
+	for _, set := range voters.Sets {
+		left := set.Members()
+		for _, w := range witnesses {
+			if at := slices.IndexFunc(left, func(m core.Member) bool { return w.HasGivenUp(i, m) }); at >= 0 {
 				left = slices.Delete(left, at, at+1)
 			}
 		}
-		if 2*len(left) >= len(set.Hosts) {
-			return errors.Join(fmt.Errorf("group %q may still have a quorum on %q", r.Group, left),
-				errors.Join(errs...))
+		if 2*len(left) < len(set.Hosts) {
+			continue
 		}
+
+		why := errUnprovable
+		var hosts []string
+		for _, m := range left {
+			at := h.catalog.HostOf(i, m).Address
+			hosts = append(hosts, at)
+			if !slices.ContainsFunc(witnesses, func(w rules.Witness) bool { return w.Address == at }) {
+				why = errors.New("start those hosts, and repeat the call")
+			}
+		}
+		return fmt.Errorf("may still have a quorum on %q: %w", hosts, why)
 	}
 	return nil
 }

@@ -279,28 +279,6 @@ func TestHostChangesItsAddressBeforeAReplicaHasStarted(t *testing.T) {
 	})
 }
 
-func TestHostTakesNoReplicaBeforeItHasRecordedItsAddress(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		a, b := w.nodes[0], w.nodes[1]
-		names := w.create(2, 0)
-		w.must(a.Move(w.ctx(), names[0], a.address, b.address))
-		w.introduce()
-		defer w.isolate(w.nodes[2])() // a start now waits for its catalog
-
-		b.stop()
-		b.address = "new" + b.address
-		var starting sync.WaitGroup
-		starting.Go(b.start)
-		time.Sleep(greetTimeout / 10)
-		check := &exchange.Request{Kind: exchange.Check, Group: names[1], Cluster: a.table.group(names[1]).Cluster}
-		_, err := a.peers.Call(w.ctx(), b.address, check)
-		starting.Wait()
-		w.mentions(err, "still starting")
-
-		w.must(a.Move(w.ctx(), names[1], a.address, b.address))
-	})
-}
-
 func TestRemovalOfAStuckGroup(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		n := w.nodes[0]
@@ -421,12 +399,12 @@ func TestTwoVotersAtOneAddress(t *testing.T) {
 				})
 			}
 		}
-		own := a.address
+		id := dead.Status(w.ctx()).ID
 		dead.stop()
 		restartAt(dead.address)
 
 		for _, to := range []*node{dead, d} {
-			w.mentions(c.Drain(w.within(5*time.Second), dead.address, to.address), "a host has taken that of another")
+			w.mentions(c.Drain(w.within(5*time.Second), dead.address, to.address), "call DrainHost")
 		}
 
 		// The other two voters may still form a quorum.
@@ -434,9 +412,8 @@ func TestTwoVotersAtOneAddress(t *testing.T) {
 		w.mentions(a.Remove(w.within(exchange.RequestTimeout), names[1]), "may still have a quorum")
 		heal()
 
-		names = names[:1]
-		restartAt(own)
-		w.must(c.Drain(w.ctx(), dead.address, d.address))
+		w.must(c.DrainHost(w.ctx(), id, d.address))
+		a.relocate("host0:1 text0")
 		w.placed(names[0], 0, 2, 3)
 	})
 }

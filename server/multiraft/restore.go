@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/backupfile"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
@@ -26,9 +27,9 @@ import (
 // Restore creates a group from a backup that server.Server.Backup has written, with a voter on each of the given hosts,
 // which must include this one. It waits for all of them to be up, and returns when all vote.
 //
-// If any host that answers has a replica of a group with this name, the error is [ErrExists]; see [Host.Replace]. Of
-// several concurrent calls, one succeeds. Restore stops no group. If one whose hosts were all silent returns, both run,
-// and [Status] reports the name as "contested".
+// If any host that answers has a replica of a group with this name, the error is [ErrExists]; see [Host.ReplaceGroup]. Of
+// several concurrent calls, one succeeds. Restore stops no group: one whose hosts are all silent keeps its claim, and
+// [Status] reports the name as "contested".
 //
 // Nothing changes until the whole backup is verified, and the state machine has restored it. From then on the group
 // serves, and its other voters are added even if ctx is done; [Status] reports it until they are. If ctx is done first,
@@ -38,32 +39,52 @@ func (h *Host) Restore(ctx context.Context, name string, backup io.Reader, hosts
 	return r.run(ctx, backup)
 }
 
-// Replace is like [Host.Restore], but takes the name from the existing groups, whether or not they have a quorum: those
-// that this host can find or has heard of, and the one that made the backup, if it has this name. If the backup cannot
-// be restored, they continue.
+// ReplaceGroup is like [Host.Restore], but takes the name from the group with the given ID, whether or not that has a
+// quorum. [Status] shows the IDs. If the backup cannot be restored, or the host crashes before it is, the group
+// continues. If another group has the name, the error is [ErrExists].
+//
+// A call with the same ID and the same backup repeats the first one: it waits for the voters of the restored group, or
+// returns [ErrRemoved] if that was removed since.
 //
 // Each host stops its old replica as soon as it hears of the new group, and sets the files aside. Until then, old hosts
-// that form a quorum keep serving, and the new group lacks their writes. So unless Replace has reached a majority of
+// that form a quorum keep serving, and the new group lacks their writes. So unless the call has reached a majority of
 // the old voters, each host keeps the files and reports the group as "fenced" until an operator deletes them.
+func (h *Host) ReplaceGroup(ctx context.Context, name string, id core.ClusterID, backup io.Reader, hosts ...string) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	r := &restoration{host: h, name: name, hosts: hosts, replaces: true, named: id, previous: []core.ClusterID{id}}
+	err := r.run(ctx, backup)
+	if errors.Is(err, errRepeated) {
+		return h.tasks.Retry(ctx, r.awaitEarlierCall)
+	}
+	return err
+}
+
+// Replace is like [Host.ReplaceGroup], but ends all groups of the name that this host can find or has heard of, and the
+// one that made the backup, if it has this name. A repeated call therefore ends the group that the first one restored.
 func (h *Host) Replace(ctx context.Context, name string, backup io.Reader, hosts ...string) error {
 	r := &restoration{host: h, name: name, hosts: hosts, replaces: true}
 	return r.run(ctx, backup)
 }
 
-// restoration is a call of Restore or Replace.
+// restoration is a call of Restore, Replace or ReplaceGroup.
 type restoration struct {
 	host     *Host
 	name     string
 	hosts    []string
 	replaces bool
+	named    core.ClusterID // the ID that ReplaceGroup was given
+	call     uint64         // see catalog.Origin
 
 	cluster  core.ClusterID // of the new incarnation
 	began    time.Time
 	known    catalog.Group    // what this host knew of the name at the call
 	previous []core.ClusterID // the incarnations that claimed the name at the call
-	source   core.ClusterID   // the incarnation that made the backup
+	source   core.ClusterID   // named, or else the incarnation that made the backup
 	survey   []exchange.Reply // the latest of a settled host
 	others   []string         // the hosts but this one, as in their Config.Address
+	homes    []catalog.Home   // of their replicas
 }
 
 func (r *restoration) run(ctx context.Context, backup io.Reader) error {
@@ -79,6 +100,15 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 	r.cluster = core.ClusterID(rand.Uint64() | 1)
 	r.began = time.Now()
 	r.known = h.catalog.Group(r.name)
+	if r.named != 0 {
+		err := h.tasks.Await(ctx, func() (err error) {
+			backup, err = r.readHead(backup)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("multiraft: restore group %q: %w", r.name, err)
+		}
+	}
 	if err := h.tasks.Retry(ctx, r.prepare); err != nil {
 		return err
 	}
@@ -110,10 +140,36 @@ func (r *restoration) removePrevious(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout+closeMax)
 	defer cancel()
 	tasks.Each(r.previous, exchange.SurveyMax, func(cluster core.ClusterID) {
-		if ended, _ := r.host.removeReplicas(ctx, r.name, cluster, r.survey); ended != nil {
-			r.host.catalog.Note(r.name, *ended)
+		if ended, err := r.host.removeReplicas(ctx, r.name, cluster, r.survey); err == nil {
+			r.host.catalog.Note(r.name, ended)
 		}
 	})
+}
+
+// errRepeated means that an earlier call of ReplaceGroup with the same arguments has restored a group.
+var errRepeated = fmt.Errorf("%w: it was restored by the same call", ErrExists)
+
+// earlierCall returns the incarnation for errRepeated.
+func (r *restoration) earlierCall(replies []exchange.Reply) (catalog.Incarnation, bool) {
+	for _, i := range withReplicas(r.host.catalog.Group(r.name), replies).Incarnations {
+		if r.call != 0 && i.Call == r.call {
+			return i, true
+		}
+	}
+	return catalog.Incarnation{}, false
+}
+
+// awaitEarlierCall returns nil once the group of an earlier call has its voters. Its first host adds them.
+func (r *restoration) awaitEarlierCall(ctx context.Context) error {
+	i, _ := r.earlierCall(r.host.peers.Survey(ctx, []string{r.name}, r.hosts))
+	c := &i.Committed
+	switch {
+	case i.Fate != catalog.Live:
+		return fmt.Errorf("%w: %q, after an earlier call had restored it", ErrRemoved, r.name)
+	case int(c.HighestID()) < len(r.hosts) || c.IsJoint() || len(c.Planned) > 0:
+		return fmt.Errorf("an earlier call has restored group %q, which does not have all its voters yet", r.name)
+	}
+	return nil
 }
 
 // noteFailedRestore serves programs that call Remove after a failed Restore, as v0.3.0 required.
@@ -155,6 +211,7 @@ func (r *restoration) prepare(ctx context.Context) error {
 	}
 
 	r.others = nil
+	r.homes = nil
 	check := func(int) *exchange.Request {
 		return &exchange.Request{Kind: exchange.Check, Group: r.name, Cluster: r.cluster}
 	}
@@ -169,6 +226,7 @@ func (r *restoration) prepare(ctx context.Context) error {
 			return errAlias(p.Host, p.Address)
 		case p.Host != h.address:
 			r.others = append(r.others, p.Address)
+			r.homes = append(r.homes, catalog.Home{Replica: core.ReplicaID(1 + len(r.others)), Directory: p.Directory})
 		}
 	}
 	return nil
@@ -185,12 +243,16 @@ func (r *restoration) predecessors(survey []exchange.Reply) (all []core.ClusterI
 }
 
 func (r *restoration) checkName(replies []exchange.Reply) error {
+	if _, found := r.earlierCall(replies); found {
+		return errRepeated
+	}
 	if p := r.host.placements(replies)[r.name]; p != nil && !r.replaces {
-		return fmt.Errorf("%w: %q is on %q; use Replace, or choose another name", ErrExists, r.name, p.holders)
+		return fmt.Errorf("%w: %q is on %q; use ReplaceGroup, or choose another name", ErrExists, r.name, p.holders)
 	}
 	for _, i := range withReplicas(r.host.catalog.Group(r.name), replies).Claimants() {
 		if !slices.Contains(r.previous, i.Cluster) {
-			return fmt.Errorf("%w: %q was created or restored during this call", ErrExists, r.name)
+			return fmt.Errorf("%w: %q has the ID %d, which this call was not meant to replace", ErrExists, r.name,
+				i.Cluster)
 		}
 	}
 	return nil
@@ -228,17 +290,23 @@ func (r *restoration) begin(ctx context.Context, backup io.Reader) error {
 	return cmp.Or(err, installed)
 }
 
-// stage makes a data directory from the backup.
-func (r *restoration) stage(dir string, backup io.Reader) error {
+// readHead identifies the backup, and returns a reader of all of it.
+func (r *restoration) readHead(backup io.Reader) (io.Reader, error) {
 	var read bytes.Buffer
 	head, err := backupfile.ReadHead(bufio.NewReader(io.TeeReader(backup, &read)))
-	if err != nil {
-		return err
+	r.source = cmp.Or(r.named, head.Cluster)
+	if r.named != 0 {
+		r.call = digest.Word(head.Check, uint64(r.named)) | 1
 	}
-	r.source = head.Cluster
+	return io.MultiReader(&read, backup), err
+}
 
-	first := core.Member{ID: 1, Address: r.host.config.Address}
-	_, err = server.Restore(dir, r.cluster, first, io.MultiReader(&read, backup))
+// stage makes a data directory from the backup.
+func (r *restoration) stage(dir string, backup io.Reader) error {
+	backup, err := r.readHead(backup)
+	if err == nil {
+		_, err = server.Restore(dir, r.cluster, core.Member{ID: 1, Address: r.host.config.Address}, backup)
+	}
 	return err
 }
 
@@ -272,55 +340,57 @@ func (r *restoration) install(g group, staged string) error {
 		}
 	}
 
-	if !g.HasReplica() {
+	before := g.Record
+	old := trash.Item{Group: r.name, At: time.Now(), Cluster: g.Cluster, Fenced: true}
+	if g.HasReplica() {
+		before.SetAside = old.String()
+	} else {
 		if err := h.eraser.vacate(&g); err != nil {
 			return err
+		}
+		if vacant, err := trash.IsVacant(h.dir.DataPath(r.name)); !vacant {
+			return cmp.Or(err, records.Refusef("%s holds other files; move them away", h.dir.DataPath(r.name)))
 		}
 		if err := h.table.reserve(); err != nil {
 			return err
 		}
 		defer h.table.unreserve()
+		before = g.Record
+	}
+	if before.State == records.Damaged { // its directory has supplied the cluster and the ID
+		before.State = records.Stopped
 	}
 
-	before := g
-	old := trash.Item{Group: r.name, At: time.Now(), Cluster: g.Cluster, Fenced: true}
-	var err error
-	if g.HasReplica() {
-		err = h.eraser.setAside(old)
-	}
-	if err == nil {
-		err = r.start(g, staged)
-	}
-	if err != nil {
-		return errors.Join(err, r.undo(before, old))
+	// Until the new replica runs, its record is a tombstone: no other host hears of it, and a restart undoes it.
+	g = group{name: r.name}
+	g.Record = records.Record{State: records.Left, Cluster: r.cluster, Removed: before.RemovedClusters(), Displaced: &before}
+	if err := r.start(g, old, staged); err != nil {
+		return errors.Join(err, h.launcher.recover(h.table.group(r.name)))
 	}
 	return nil
 }
 
-// start starts the staged replica in a vacant place. Until it runs, its record is a tombstone: no other host hears of
-// it, and after a crash it is set aside.
-func (r *restoration) start(old group, staged string) error {
+// start saves the tombstone g, sets the displaced replica aside as old, and starts the staged one.
+func (r *restoration) start(g group, old trash.Item, staged string) error {
 	h := r.host
-	failed := trash.Item{Group: r.name, At: time.Now(), Cluster: r.cluster}
-	g := group{name: r.name}
-	g.Record = records.Record{State: records.Left, Cluster: r.cluster, Removed: old.RemovedClusters(),
-		SetAside: failed.String()}
-	if vacant, err := trash.IsVacant(h.dir.DataPath(r.name)); !vacant {
-		return cmp.Or(err, records.Refusef("%s holds other files; move them away", h.dir.DataPath(r.name)))
-	}
 	if !h.table.save(&g) {
 		return g.err
+	}
+	if g.Displaced.HasReplica() {
+		if err := h.eraser.setAside(old); err != nil {
+			return err
+		}
 	}
 	if err := trash.MoveInto(staged, h.dir.DataPath(r.name)); err != nil {
 		return err
 	}
 
-	running := records.Record{State: records.Running, Cluster: r.cluster, ID: 1, Removed: g.Removed, Grow: r.others}
-	running.Origin = catalog.Origin{Adopted: true, Restored: true,
+	running := records.Record{State: records.Running, Cluster: r.cluster, ID: 1, Home: h.identity.ID, Removed: g.Removed,
+		Grow: r.others, GrowHomes: r.homes}
+	running.Origin = catalog.Origin{Adopted: true, Restored: true, Call: r.call,
 		Began: h.catalog.Group(r.name).Stamp(time.Now().UnixMicro())}
 	if r.replaces {
-		running.Removed = records.WithCluster(running.Removed, r.source)
-		for _, cluster := range r.previous {
+		for _, cluster := range append([]core.ClusterID{r.source}, r.previous...) {
 			running.Removed = records.WithCluster(running.Removed, cluster)
 		}
 	}
@@ -328,42 +398,15 @@ func (r *restoration) start(old group, staged string) error {
 	if err != nil {
 		return err
 	}
-	return h.launcher.launch(&g, c, running)
-}
+	if err := h.launcher.launch(&g, c, running); err != nil {
+		return err
+	}
 
-// undo brings back what the host had before install.
-func (r *restoration) undo(before group, old trash.Item) error {
-	h := r.host
-	g := h.table.group(r.name)
-	if err := h.eraser.finishErase(&g); err != nil {
-		// A full disk takes no record, but the old files can return as soon as the new ones have left.
-		if vacant, _ := trash.IsVacant(h.dir.DataPath(r.name)); !vacant {
-			return err
+	h.intake.endDrain()
+	for _, i := range h.catalog.Group(r.name).Incarnations {
+		if i.Fate == catalog.Ending {
+			h.catalog.Note(r.name, catalog.Incarnation{Cluster: i.Cluster, Succeeded: true})
 		}
 	}
-	if before.State == "" {
-		return h.table.forget(r.name)
-	}
-
-	if before.HasReplica() {
-		if err := h.eraser.trash.TakeBack(old); err != nil {
-			return err
-		}
-		h.eraser.listTrash()
-	}
-	if before.State == records.Damaged { // its directory has supplied the cluster and the ID
-		before.State = records.Stopped
-	}
-	if h.table.save(&before) {
-		return h.launcher.recover(before)
-	}
-	if !before.HasReplica() {
-		return before.err
-	}
-
-	// The files are back, so the host must report the replica. Resume writes the record of a stopped one before it serves.
-	if before.State == records.Running {
-		before.State = records.Stopped
-	}
-	return h.table.fail(&before, before.err)
+	return nil
 }

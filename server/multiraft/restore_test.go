@@ -222,26 +222,20 @@ func TestReplicaIsReportedIfAFailedReplaceCannotRecordIt(t *testing.T) {
 		w.add(n, name)
 		cluster := n.table.group(name).Cluster
 
-		// The first write of the record gives up the restored replica, and the second brings back the old one.
-		writes := 0
-		isSecondWrite := func(path string) bool {
-			if strings.HasSuffix(path, "/"+name+".json") {
-				writes++
-				return writes == 2
-			}
-			return false
-		}
+		isRecord := func(path string) bool { return strings.HasSuffix(path, "/"+name+".json") }
+		var heal func()
 		w.configure = func(_ *node, _ string, c *server.Config) error {
 			if c.Cluster == cluster {
 				return nil
 			}
-			n.injector.Begin(hardware.Failure{Volume: isSecondWrite, Err: syscall.ENOSPC, Odds: 1})
+			heal = n.injector.Begin(hardware.Failure{Volume: isRecord, Err: syscall.ENOSPC, Extent: hardware.WholeVolume, Odds: 1})
 			return errors.New("not this one")
 		}
 		w.mentions(n.Replace(w.ctx(), name, bytes.NewReader(backup), n.address), "no space")
 		w.reports(n, name, problemFailed)
 
-		w.must(n.Resume(w.ctx(), name))
+		heal()
+		w.counts(n, name, 2)
 		w.add(n, name)
 		n.crash()
 		n.start()

@@ -11,11 +11,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // Status summarizes a host. For the details of one group, call Status on its replica.
 type Status struct {
+	// ID is this host's.
+	ID HostID `json:"id,string"`
 	// Groups counts this host's replicas, Running those that run, and Leading those that lead.
 	Groups  int `json:"groups"`
 	Running int `json:"running"`
@@ -36,6 +39,29 @@ type Status struct {
 	// Attention lists the groups that have a problem, in the order of their names. It leaves out a replica that
 	// has been moved away, and is about to be set aside.
 	Attention []Problem `json:"attention"`
+	// Catalog lists the groups of the whole cluster that this host has heard of, and that no call has removed, in the
+	// order of their names. A contested name has several, the latest first.
+	Catalog []GroupInfo `json:"catalog"`
+}
+
+// HostID identifies a host, whatever its address is. It is stored in the host's directory. A host gets a new one if that
+// is wiped, or if it changes its address while it holds no replica.
+type HostID uint64
+
+// GroupInfo describes a group.
+type GroupInfo struct {
+	Name string `json:"name"`
+	// ID is the server.Server.Cluster of its replicas. A restored group has a new one.
+	ID core.ClusterID `json:"id,string"`
+	// Hosts has the host of each member.
+	Hosts []HostInfo `json:"hosts"`
+}
+
+// HostInfo describes a host. Its ID is zero if that is unknown, as for a host that has been dead since v0.5.0.
+type HostInfo struct {
+	ID HostID `json:"id,string"`
+	// Address is the latest peer address that it has announced.
+	Address string `json:"address"`
 }
 
 // Link describes the connection to another host.
@@ -57,8 +83,9 @@ type Problem struct {
 	//   - "degraded": a voter is connected, but does not have the group's data, or a restore still lacks voters.
 	//   - "lost": this host is a voter, and has no replica.
 	//   - "unreachable": none of the group's hosts answers.
-	//   - "fenced": a restore or a rescue has taken the name, and this host keeps the files of the old one.
-	//   - "contested": several groups have replicas under this name, or a copy of this host runs. Both keep running.
+	//   - "fenced": this host keeps the files of a removed, replaced or rescued group, which may hold later writes.
+	//   - "contested": several groups have this name, or a copy of this host runs. Both keep running.
+	//   - "drained": a host has a replica that its drain did not know of.
 	//   - "refused": Dir/groups has a directory that the host does not take in.
 	Kind string `json:"kind"`
 	// Detail gives the cause and the remedy.
@@ -75,6 +102,17 @@ func (h *Host) Status(ctx context.Context) Status {
 	defer cancel()
 	j := h.journal.Status()
 	s := Status{JournalSyncs: j.Syncs, JournalBypassed: j.Bypassed, Links: []Link{}, Attention: []Problem{}}
+	s.ID = HostID(h.identity.ID)
+	s.Catalog = []GroupInfo{}
+	for _, i := range h.catalog.Claims() {
+		info := GroupInfo{Name: i.Name, ID: i.Cluster, Hosts: []HostInfo{}}
+		for _, m := range i.Committed.Members {
+			host := h.catalog.HostOf(&i.Incarnation, m)
+			info.Hosts = append(info.Hosts, HostInfo{HostID(host.ID), host.Address})
+		}
+		s.Catalog = append(s.Catalog, info)
+	}
+
 	_, members := h.table.list(nil)
 	for _, k := range h.mux.Links() {
 		if !k.Connected && len(members) > 0 && !slices.Contains(members, k.Address) {

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
@@ -75,6 +76,11 @@ func (l *launcher) accept(name string, s *trunk.Stream) trunk.Refusal {
 	return trunk.RefusedAbsent
 }
 
+// hasRun reports whether a member of a replica's group has ever run.
+func (l *launcher) hasRun(r *run, id core.ReplicaID) bool {
+	return r.seat.Replica.HasMet(id) || l.incarnationOf(r).HasJoined(id)
+}
+
 // invite creates the replica of the latest member at a host, unless that member has run before. An empty replica must
 // never take the ID of one that has voted.
 func (l *launcher) invite(ctx context.Context, r *run, host string) error {
@@ -86,11 +92,12 @@ func (l *launcher) invite(ctx context.Context, r *run, host string) error {
 				return err
 			}
 		}
-		at := addrs.MembersAt(r.seat.Replica.View().Latest, host)
+		at := l.membersOn(l.catalog.PlaceAt(host), r, r.seat.Replica.View().Latest)
 		if len(at) == 0 {
 			return fmt.Errorf("%s is not a member", host)
 		}
-		if id = at[len(at)-1]; r.seat.Replica.HasMet(id) {
+		id = at[len(at)-1]
+		if l.hasRun(r, id) {
 			return fmt.Errorf("replica %d has failed or is lost; call Resume at its host, or rebuild it with Move", id)
 		}
 	}
@@ -98,7 +105,8 @@ func (l *launcher) invite(ctx context.Context, r *run, host string) error {
 	if !v.Committed.Has(id) { // if the entry were lost, no membership would retire the replica
 		return fmt.Errorf("replica %d is not a committed member yet", id)
 	}
-	known, _ := l.catalog.Group(r.name).Find(r.Cluster())
+	l.catalog.Note(r.name, catalog.Incarnation{Cluster: r.Cluster(), Committed: *v.Committed})
+	known := l.incarnationOf(r)
 	create := exchange.Request{Kind: exchange.Create, Group: r.name, Cluster: r.Cluster(), ID: id,
 		Hosts: addrs.Of(v.Latest), Voters: records.VotersOf(v.Committed, v.Latest), Origin: known.Origin, Invited: true,
 		Facts: l.catalog.FactsOf(r.name)}

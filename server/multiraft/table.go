@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
@@ -123,7 +124,9 @@ func (t *table) list(names []string) (groups []exchange.Description, hosts []str
 // lacksReplica reports whether the catalog has a voter on this host, which has no replica.
 func (t *table) lacksReplica(name string, i *catalog.Incarnation) bool {
 	g := t.group(name)
-	return !g.HasReplica() && slices.ContainsFunc(addrs.MembersAt(&i.Committed, t.address), i.Committed.Votes)
+	return !g.HasReplica() && slices.ContainsFunc(i.Committed.Voters, func(id core.ReplicaID) bool {
+		return t.catalog.HostOf(i, i.Committed.Member(id)).Address == t.address
+	})
 }
 
 // totals are sums of the replicas' measures.

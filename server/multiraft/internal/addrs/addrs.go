@@ -1,5 +1,5 @@
 // Package addrs works with the addresses of hosts. An address may be followed by a space and any text; the part before
-// that, the peer address, identifies the host.
+// that, the peer address, is what is dialed.
 package addrs
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
 )
 
-// Peer returns the part of an address that is dialed, which identifies the host.
+// Peer returns the part of an address that is dialed.
 func Peer(address string) string { return membercheck.PeerAddress(address) }
 
 // Check validates the address of a host. Unless tcp is set, it need not be HOST:PORT.
@@ -24,16 +24,6 @@ func Check(a string, tcp bool) error {
 		err = address.Check(Peer(a))
 	}
 	return err
-}
-
-// MembersAt returns the members at a host, in ascending order. There are two while a replica is rebuilt.
-func MembersAt(c *core.Configuration, host string) (ids []core.ReplicaID) {
-	for _, m := range c.Members {
-		if Peer(m.Address) == Peer(host) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
 }
 
 // Has reports whether one of the addresses is that of the host.

@@ -11,61 +11,39 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 )
-
-// Host is what is known of the host at one peer address. The higher Version wins.
-type Host struct {
-	Address string `json:"address"`
-	Version int64  `json:"version,omitempty"`
-	// Drained is set from the beginning of a drain until the host takes a replica again.
-	Drained bool `json:"drained,omitempty"`
-	// MovedTo is the peer address at which the host has continued.
-	MovedTo string `json:"moved_to,omitempty"`
-	// Reused is set if the address stands for another host too: one that has run there since, or has left members there.
-	Reused bool `json:"reused,omitempty"`
-}
-
-// IsVacated reports whether the last host at the address has moved away.
-func (h Host) IsVacated() bool { return h.MovedTo != "" && !h.Reused }
-
-func (h Host) supersedes(old Host) bool {
-	if order := cmp.Or(cmp.Compare(h.Version, old.Version), cmp.Compare(h.MovedTo, old.MovedTo)); order != 0 {
-		return order > 0
-	}
-	if h.Drained != old.Drained {
-		return h.Drained
-	}
-	return h.Reused && !old.Reused
-}
 
 // Facts is a part of a catalog.
 type Facts struct {
-	Groups []Group `json:"groups,omitempty"`
-	Hosts  []Host  `json:"hosts,omitempty"`
+	Groups      []Group     `json:"groups,omitempty"`
+	Hosts       []Host      `json:"hosts,omitempty"`
+	Directories []Directory `json:"directories,omitempty"`
 }
 
 // IsZero reports whether there are no facts.
-func (f Facts) IsZero() bool { return len(f.Groups)+len(f.Hosts) == 0 }
+func (f Facts) IsZero() bool { return len(f.Groups)+len(f.Hosts)+len(f.Directories) == 0 }
 
 // Catalog is one host's copy. Its methods are safe for concurrent use.
 type Catalog struct {
-	mu      sync.RWMutex
-	version uint64 // counts the changes since New
-	groups  map[string]entry[Group]
-	hosts   map[string]entry[Host]
-	live    map[string][]Incarnation // the claimants of each name that has any
-	members map[string]int           // the number of their members at each peer address
+	mu          sync.RWMutex
+	version     uint64 // counts the changes since New
+	groups      map[string]entry[Group]
+	hosts       map[string]entry[Host]
+	directories map[uint64]entry[Directory]
+	live        map[string][]Incarnation // the claimants of each name that has any
+	members     map[string]int           // the number of their members at each peer address
+	homes       map[uint64]int           // and in each directory
 }
 
 // entry is a fact, with its encoding and the version of the catalog at which it last changed.
-type entry[T Group | Host] struct {
+type entry[T Group | Host | Directory] struct {
 	fact    T
 	text    []byte
 	version uint64
 }
 
-func newEntry[T Group | Host](fact T, version uint64) entry[T] {
+func newEntry[T Group | Host | Directory](fact T, version uint64) entry[T] {
 	text, _ := json.Marshal(fact) // its types cannot fail
 	return entry[T]{fact, text, version}
 }
@@ -73,10 +51,12 @@ func newEntry[T Group | Host](fact T, version uint64) entry[T] {
 // New returns an empty catalog.
 func New() *Catalog {
 	return &Catalog{
-		groups:  map[string]entry[Group]{},
-		hosts:   map[string]entry[Host]{},
-		live:    map[string][]Incarnation{},
-		members: map[string]int{},
+		groups:      map[string]entry[Group]{},
+		hosts:       map[string]entry[Host]{},
+		directories: map[uint64]entry[Directory]{},
+		live:        map[string][]Incarnation{},
+		members:     map[string]int{},
+		homes:       map[uint64]int{},
 	}
 }
 
@@ -105,18 +85,24 @@ func (c *Catalog) Merge(f Facts) (changed Facts) {
 		c.hosts[h.Address] = newEntry(h, c.version)
 		changed.Hosts = append(changed.Hosts, h)
 	}
+
+	for _, d := range f.Directories {
+		old := c.directories[d.ID].fact
+		if merged := old.merge(d); merged != old {
+			c.version++
+			c.directories[d.ID] = newEntry(merged, c.version)
+			changed.Directories = append(changed.Directories, merged)
+		}
+	}
 	return changed
 }
 
-// index updates live and members, so that no recurring work depends on the number of removed groups.
+// index updates live, members and homes, so that no recurring work depends on the number of removed groups.
 func (c *Catalog) index(g Group) {
 	count := func(i Incarnation, by int) {
 		for _, m := range i.Committed.Members {
-			address := membercheck.PeerAddress(m.Address)
-			c.members[address] += by
-			if c.members[address] == 0 || address == "" {
-				delete(c.members, address)
-			}
+			addCount(c.members, addrs.Peer(m.Address), by)
+			addCount(c.homes, i.Home(m.ID).Directory, by)
 		}
 	}
 
@@ -130,6 +116,15 @@ func (c *Catalog) index(g Group) {
 	c.live[g.Name] = claimants
 	if len(claimants) == 0 {
 		delete(c.live, g.Name)
+	}
+}
+
+// addCount changes a count. It keeps neither a zero count nor the zero key.
+func addCount[K comparable](counts map[K]int, key K, by int) {
+	var none K
+	counts[key] += by
+	if counts[key] == 0 || key == none {
+		delete(counts, key)
 	}
 }
 
@@ -154,51 +149,24 @@ func (c *Catalog) HasGroups() bool {
 	return len(c.groups) > 0
 }
 
-// Live returns the claimants of every name that has any. The caller must not modify the slices.
-func (c *Catalog) Live() map[string][]Incarnation {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return maps.Clone(c.live)
+// Claim is an incarnation that no call has removed.
+type Claim struct {
+	Name string
+	Incarnation
+	// Contested is set if the name has other claimants.
+	Contested bool
 }
 
-// Host returns what is known of a peer address.
-func (c *Catalog) Host(address string) Host {
+// Claims returns the groups that exist, in the order of their names.
+func (c *Catalog) Claims() (all []Claim) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	h := c.hosts[address].fact
-	h.Address = address
-	return h
-}
-
-// Knows reports whether a peer address has an entry, or is that of a member.
-func (c *Catalog) Knows(address string) bool {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	_, known := c.hosts[address]
-	return known || c.members[address] > 0
-}
-
-// Holders returns the sorted peer addresses of the members of all claimants.
-func (c *Catalog) Holders() []string {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return slices.Sorted(maps.Keys(c.members))
-}
-
-// EmptyHosts returns the peer addresses of the other known hosts, the latest to have changed first.
-func (c *Catalog) EmptyHosts() (addresses []string) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-
-	for address := range c.hosts {
-		if c.members[address] == 0 {
-			addresses = append(addresses, address)
+	for _, name := range slices.Sorted(maps.Keys(c.live)) {
+		for _, i := range c.live[name] {
+			all = append(all, Claim{name, i, len(c.live[name]) > 1})
 		}
 	}
-	slices.SortFunc(addresses, func(a, b string) int {
-		return cmp.Or(cmp.Compare(c.hosts[b].fact.Version, c.hosts[a].fact.Version), cmp.Compare(a, b))
-	})
-	return addresses
+	return all
 }
 
 // Page holds the changes of a catalog up to its version Through. More is set if there are later ones.
@@ -216,33 +184,35 @@ func (c *Catalog) Since(version uint64, bytesMax int) Page {
 		return Page{Through: c.version}
 	}
 
-	groups := changedAfter(c.groups, version)
-	hosts := changedAfter(c.hosts, version)
 	var p Page
-	for bytes := 0; bytes < bytesMax && len(groups)+len(hosts) > 0; {
-		if len(hosts) == 0 || (len(groups) > 0 && groups[0].version < hosts[0].version) {
-			p.Facts.Groups = append(p.Facts.Groups, groups[0].fact)
-			p.Through = groups[0].version
-			bytes += len(groups[0].text)
-			groups = groups[1:]
-		} else {
-			p.Facts.Hosts = append(p.Facts.Hosts, hosts[0].fact)
-			p.Through = hosts[0].version
-			bytes += len(hosts[0].text)
-			hosts = hosts[1:]
-		}
+	changes := slices.Concat(changesAfter(c.groups, version, &p.Facts.Groups),
+		changesAfter(c.hosts, version, &p.Facts.Hosts), changesAfter(c.directories, version, &p.Facts.Directories))
+	slices.SortFunc(changes, byVersion)
+	for bytes := 0; bytes < bytesMax && len(changes) > 0; changes = changes[1:] {
+		changes[0].add()
+		p.Through = changes[0].version
+		bytes += len(changes[0].text)
 	}
 	p.More = p.Through < c.version
 	return p
 }
 
-// changedAfter returns the entries that have changed after a version, oldest first.
-func changedAfter[T Group | Host](entries map[string]entry[T], version uint64) (changed []entry[T]) {
-	for _, e := range entries {
+// change is an entry of any type. add appends its fact to a list.
+type change struct {
+	text    []byte
+	version uint64
+	add     func()
+}
+
+func byVersion(a, b change) int { return cmp.Compare(a.version, b.version) }
+
+// changesAfter returns the entries that have changed after a version, in no order.
+func changesAfter[K comparable, T Group | Host | Directory](all map[K]entry[T], version uint64, list *[]T) []change {
+	var changes []change
+	for _, e := range all {
 		if e.version > version {
-			changed = append(changed, e)
+			changes = append(changes, change{e.text, e.version, func() { *list = append(*list, e.fact) }})
 		}
 	}
-	slices.SortFunc(changed, func(a, b entry[T]) int { return cmp.Compare(a.version, b.version) })
-	return changed
+	return changes
 }

@@ -76,11 +76,12 @@ func TestSecondFoundingIsRecognized(t *testing.T) {
 		other Origin
 		want  bool
 	}{
-		"a concurrent Create":         {Origin{Began: 2, Founders: []uint64{1, 2, 3}, Births: []uint32{0, 0, 9}}, false},
-		"a record of v0.3.0":          {Origin{}, false},
-		"one founder wiped meanwhile": {Origin{Began: 2, Founders: []uint64{1, 5, 3}}, false},
-		"wiped founders on v0.4.0":    {Origin{Began: 2, Founders: []uint64{4, 5, 6}}, true},
-		"rolled-back founders":        {Origin{Began: 2, Founders: []uint64{1, 2, 3}, Births: []uint32{0, 6, 0}}, true},
+		"a concurrent Create":               {Origin{Began: 2, Founders: []uint64{1, 2, 3}, Births: []uint32{0, 0, 9}}, false},
+		"a record of v0.3.0":                {Origin{}, false},
+		"one founder wiped meanwhile":       {Origin{Began: 2, Founders: []uint64{1, 5, 3}}, false},
+		"wiped founders on v0.4.0":          {Origin{Began: 2, Founders: []uint64{4, 5, 6}}, false},
+		"the same, as v0.5.0 has marked it": {Origin{Founders: []uint64{4, 5, 6}, Refounded: true}, false},
+		"rolled-back founders":              {Origin{Began: 2, Founders: []uint64{1, 2, 3}, Births: []uint32{0, 6, 0}}, true},
 	} {
 		if first.merge(test.other).Refounded != test.want || test.other.merge(first).Refounded != test.want {
 			t.Errorf("%s: want Refounded to be %t", name, test.want)
@@ -92,7 +93,7 @@ func TestPagesCarryEverything(t *testing.T) {
 	from, to := New(), New()
 	for i := range 50 {
 		from.Merge(fact(fmt.Sprint(i%20), Incarnation{Cluster: 1, Committed: members(core.Index(i), "a")}))
-		from.Merge(Facts{Hosts: []Host{{Address: fmt.Sprint(i)}}})
+		from.Merge(Facts{Hosts: []Host{{Address: fmt.Sprint(i)}}, Directories: []Directory{{ID: uint64(i + 1), Address: "a"}}})
 	}
 	for p := (Page{More: true}); p.More; {
 		p = from.Since(p.Through, 300)
@@ -101,7 +102,8 @@ func TestPagesCarryEverything(t *testing.T) {
 		}
 		to.Merge(p.Facts)
 	}
-	if !reflect.DeepEqual(from.Live(), to.Live()) || !slices.Equal(from.EmptyHosts(), to.EmptyHosts()) {
+	if !reflect.DeepEqual(from.Claims(), to.Claims()) || !slices.Equal(from.EmptyHosts(), to.EmptyHosts()) ||
+		len(to.PlaceAt("a").Directories) != 50 {
 		t.Error("the copy differs")
 	}
 }
@@ -114,10 +116,19 @@ func TestGoldenFile(t *testing.T) {
 		}}},
 		Hosts: []Host{{Address: "b:1", Version: 4, Drained: true, MovedTo: "c:1"}},
 	}
+	earlier, err := os.ReadFile("testdata/format1.json")
+	if got, failed := Decode(earlier); err != nil || failed != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("the file of v0.4.0 yields %+v, %v, %v", got, err, failed)
+	}
+
+	want.Directories = []Directory{{ID: 11, Address: "c:1", Version: 6, Drain: Drained, DrainVersion: 8}}
+	want.Groups[0].Incarnations[0].Call = 13
+	want.Groups[0].Incarnations[0].Homes = []Home{{Replica: 1, Directory: 11, Version: Joined}}
+	want.Groups[0].Incarnations[1].Succeeded = true
 	c := New()
 	c.Merge(want)
 	text, _ := c.Encode()
-	golden, err := os.ReadFile("testdata/format1.json")
+	golden, err := os.ReadFile("testdata/format1-directories.json")
 	if err != nil || !bytes.Equal(text, golden) {
 		t.Errorf("the encoding has changed (%v):\n%s", err, text)
 	}

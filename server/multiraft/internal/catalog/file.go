@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 )
 
 // A stored catalog is one JSON object, with a line for each entry:
 //
-//	{"format":1,"checksum":CRC-32 of the text of the facts,"facts":{"groups":[...],"hosts":[...]}}
+//	{"format":1,"checksum":CRC-32 of the text of the facts,"facts":{"groups":[...],"hosts":[...],"directories":[...]}}
 //
 // Without the checksum, one wrong digit would spread to all hosts.
 const format = 1
@@ -21,13 +22,14 @@ func (c *Catalog) Encode() (text []byte, version uint64) {
 
 	facts := appendEntries([]byte(`{"groups":[`), c.groups)
 	facts = appendEntries(append(facts, `],"hosts":[`...), c.hosts)
+	facts = appendEntries(append(facts, `],"directories":[`...), c.directories)
 	facts = append(facts, "]}"...)
 	text = fmt.Appendf(nil, `{"format":%d,"checksum":%d,"facts":%s}`+"\n", format, crc32.ChecksumIEEE(facts), facts)
 	return text, c.version
 }
 
-func appendEntries[T Group | Host](text []byte, entries map[string]entry[T]) []byte {
-	for i, e := range changedAfter(entries, 0) {
+func appendEntries[K comparable, T Group | Host | Directory](text []byte, entries map[K]entry[T]) []byte {
+	for i, e := range slices.SortedFunc(slices.Values(changesAfter(entries, 0, nil)), byVersion) {
 		if i > 0 {
 			text = append(text, ',')
 		}

@@ -18,6 +18,8 @@ type Incarnation struct {
 	Cluster core.ClusterID `json:"cluster"`
 	Origin
 	Fate Fate `json:"fate,omitempty"`
+	// Succeeded is set once a restore has begun in its place. No later proof of its end lets its files expire.
+	Succeeded bool `json:"succeeded,omitempty"`
 	// Spared lists, in ascending order, the rivals that the call of Remove for this incarnation knew of.
 	Spared []core.ClusterID `json:"spared,omitempty"`
 	// Started has bit ID-1 set for each founder whose replica has run. Elected is set once the group has had a term.
@@ -25,10 +27,45 @@ type Incarnation struct {
 	Elected bool   `json:"elected,omitempty"`
 	// Committed is the latest membership that is known to be committed.
 	Committed core.Configuration `json:"committed,omitzero"`
+	// Homes has at most one entry for each replica that is not retired, in the order of their IDs.
+	Homes []Home `json:"homes,omitempty"`
 	// Rescued is the index at which the latest recovery from the loss of quorum has continued the log, or zero.
 	Rescued core.Index `json:"rescued,omitempty"`
 	// EndedAfter is Rescued, as the call that has set Fate to Ended knew it.
 	EndedAfter core.Index `json:"ended_after,omitempty"`
+}
+
+// Home is the directory of a replica. The higher Version wins: if a host fails while it creates a replica, the host that
+// gets its address creates the same one.
+type Home struct {
+	Replica   core.ReplicaID `json:"replica"`
+	Directory uint64         `json:"directory"`
+	Version   uint64         `json:"version,omitempty"`
+}
+
+// The first values of Home.Version. A replica that has a leader outbids any other home.
+const (
+	Chosen  = iota // a call has chosen the directory
+	Created        // it holds the replica
+	Joined         // the replica has had a term
+)
+
+// Home returns the home of a replica, which has no Directory if it is unknown.
+func (i *Incarnation) Home(id core.ReplicaID) Home {
+	for _, h := range i.Homes {
+		if h.Replica == id {
+			return h
+		}
+	}
+	if id >= 1 && id <= core.ReplicaID(len(i.Founders)) {
+		return Home{Replica: id, Directory: i.Founders[id-1]}
+	}
+	return Home{Replica: id}
+}
+
+// HasJoined reports whether a replica is known to have had a term. In a forked history, its ID may stand for two.
+func (i *Incarnation) HasJoined(id core.ReplicaID) bool {
+	return i.Home(id).Version >= Joined && i.Rescued == 0 && !i.Refounded
 }
 
 // HasEnded reports whether the incarnation is known to have had no quorum left. The voters that a recovery has
@@ -42,6 +79,8 @@ type Origin struct {
 	// v0.3.0 and v0.4.0 accepts no other ID without it. Restored is set if the group began with a backup.
 	Adopted  bool `json:"adopted,omitempty"`
 	Restored bool `json:"restored,omitempty"`
+	// Call identifies the arguments of the ReplaceGroup that has restored it, or is zero.
+	Call uint64 `json:"call,omitempty"`
 	// Began is in microseconds since the Unix epoch; see Group.Stamp. Concurrent calls of Create record different times
 	// for one group, so it does not identify anything.
 	Began int64 `json:"began,omitempty"`
@@ -113,14 +152,15 @@ func (g Group) Stamp(nowMicros int64) int64 {
 func (o Origin) merge(other Origin) Origin {
 	o.Adopted = o.Adopted || other.Adopted
 	o.Restored = o.Restored || other.Restored
+	o.Call = max(o.Call, other.Call)
 	if o.Began == 0 || (other.Began != 0 && other.Began < o.Began) { // a rebuilt record must not make it younger
 		o.Began = other.Began
 	}
 
-	// A founding creates each founder's replica once. v0.4.0 may record different directories for a founder that was
-	// wiped during the founding, but not for a majority.
-	o.Refounded = o.Refounded || other.Refounded || conflicts(o.Births, other.Births) > 0 ||
-		2*conflicts(o.Founders, other.Founders) > len(o.Founders)
+	// A founding creates each founder's replica once. Different Founders prove only that v0.4.0 has merged a second
+	// founding, which it has also stopped, so a mark that v0.5.0 has set for that reason is dropped.
+	o.Refounded = (o.Refounded && len(o.Births) > 0) || (other.Refounded && len(other.Births) > 0) ||
+		conflict(o.Births, other.Births)
 	if slices.Compare(other.Founders, o.Founders) > 0 {
 		o.Founders = other.Founders
 	}
@@ -128,14 +168,14 @@ func (o Origin) merge(other Origin) Origin {
 	return o
 }
 
-// conflicts counts the positions at which both lists have a value, and disagree.
-func conflicts[T uint32 | uint64](a, b []T) (count int) {
+// conflict reports whether both lists have a value at some position, and disagree.
+func conflict(a, b []uint32) bool {
 	for n := range min(len(a), len(b)) {
 		if a[n] != 0 && b[n] != 0 && a[n] != b[n] {
-			count++
+			return true
 		}
 	}
-	return count
+	return false
 }
 
 // mergeBirths returns the maximum at each position. It allocates only if that differs from the longer list.
@@ -155,6 +195,7 @@ func mergeBirths(a, b []uint32) []uint32 {
 func (i Incarnation) merge(other Incarnation) Incarnation {
 	i.Origin = i.Origin.merge(other.Origin)
 	i.Fate = max(i.Fate, other.Fate)
+	i.Succeeded = i.Succeeded || other.Succeeded
 	if len(other.Spared) > 0 {
 		i.Spared = slices.Compact(slices.Sorted(slices.Values(slices.Concat(i.Spared, other.Spared))))
 	}
@@ -164,6 +205,16 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 	i.EndedAfter = max(i.EndedAfter, other.EndedAfter)
 	if len(other.Committed.Voters) > 0 && (len(i.Committed.Voters) == 0 || other.Committed.Index > i.Committed.Index) {
 		i.Committed = other.Committed
+	}
+
+	homes := slices.Concat(i.Homes, other.Homes)
+	slices.SortFunc(homes, func(a, b Home) int {
+		return cmp.Or(cmp.Compare(a.Replica, b.Replica), cmp.Compare(b.Version, a.Version), cmp.Compare(b.Directory, a.Directory))
+	})
+	homes = slices.CompactFunc(homes, func(a, b Home) bool { return a.Replica == b.Replica })
+	i.Homes = slices.DeleteFunc(homes, func(h Home) bool { return i.Committed.Retired(h.Replica) })
+	if len(i.Homes) == 0 || i.Fate == Ended {
+		i.Homes = nil
 	}
 
 	if i.Fate == Ended { // a tombstone keeps only what decides about the files of replicas that return

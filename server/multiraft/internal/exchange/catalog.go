@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -26,9 +25,6 @@ type Catalog struct {
 	unsaved, unsent tasks.Signal  // the catalog has changed
 	saving          chan struct{} // a lock, which guards saved
 	saved           uint64        // the version on disk
-
-	mu      sync.Mutex
-	sighted map[string]map[core.ClusterID]time.Time // see sight
 }
 
 // NewCatalog returns an empty catalog. changed receives the entries that Learn has changed, and must not block.
@@ -41,7 +37,6 @@ func NewCatalog(dir *records.Dir, logger *slog.Logger, changed func(catalog.Fact
 		unsaved: tasks.NewSignal(),
 		unsent:  tasks.NewSignal(),
 		saving:  make(chan struct{}, 1),
-		sighted: map[string]map[core.ClusterID]time.Time{},
 	}
 }
 
@@ -119,6 +114,11 @@ func validFacts(f catalog.Facts) (valid catalog.Facts) {
 			valid.Hosts = append(valid.Hosts, host)
 		}
 	}
+	for _, d := range f.Directories {
+		if d.ID != 0 && addrs.Check(d.Address, false) == nil {
+			valid.Directories = append(valid.Directories, d)
+		}
+	}
 	return valid
 }
 
@@ -127,9 +127,9 @@ func (c *Catalog) Note(name string, incarnations ...catalog.Incarnation) {
 	c.Learn(catalog.Facts{Groups: []catalog.Group{{Name: name, Incarnations: incarnations}}})
 }
 
-// Observe adds what a replica on this or another host shows. Only a running replica proves that its incarnation exists,
-// because its start has checked the record against the data.
-func (c *Catalog) Observe(d Description) {
+// Observe adds what a replica shows, in the directory of this or another host. Only a running replica proves that its
+// incarnation exists, because its start has checked the record against the data.
+func (c *Catalog) Observe(d Description, directory uint64) {
 	var all []catalog.Incarnation
 	for _, cluster := range d.Removed {
 		all = append(all, catalog.Incarnation{Cluster: cluster, Fate: catalog.Ending})
@@ -141,17 +141,53 @@ func (c *Catalog) Observe(d Description) {
 		}
 		all = append(all, i)
 	}
+
+	known, exists := c.Group(d.Name).Find(d.Cluster)
+	if d.HasReplica() && directory != 0 && (exists || d.Runs) {
+		home := catalog.Home{Replica: d.ID, Directory: directory, Version: catalog.Created}
+		if d.Term > 0 {
+			home.Version = catalog.Joined
+		}
+		rival := known.Home(d.ID)
+		if d.Leader != 0 && rival.Directory != directory && d.Committed.Index >= known.Rescued && !known.Refounded {
+			home.Version = max(catalog.Joined, rival.Version+1)
+		}
+		all = append(all, catalog.Incarnation{Cluster: d.Cluster, Homes: []catalog.Home{home}})
+	}
 	c.Note(d.Name, all...)
 }
 
-// FactsOf returns what the catalog has on some names.
+// FactsOf returns what the catalog has on some names, and on the hosts of their replicas.
 func (c *Catalog) FactsOf(names ...string) (f catalog.Facts) {
 	for _, name := range names {
-		if g := c.Group(name); len(g.Incarnations) > 0 {
+		g := c.Group(name)
+		if len(g.Incarnations) > 0 {
 			f.Groups = append(f.Groups, g)
+		}
+		for _, i := range g.Claimants() {
+			for _, home := range i.Homes {
+				if d := c.Directory(home.Directory); d.ID != 0 && !slices.Contains(f.Directories, d) {
+					f.Directories = append(f.Directories, d)
+				}
+			}
 		}
 	}
 	return f
+}
+
+// UpdateDirectory changes what the catalog says about a host. It ignores one that has no address.
+func (c *Catalog) UpdateDirectory(id uint64, change func(*catalog.Directory)) {
+	old := c.Directory(id)
+	d := old
+	d.ID = id
+	change(&d)
+	if d.Address != old.Address {
+		d.Version = max(d.Version+1, time.Now().UnixMicro())
+	}
+	if d.Drain != old.Drain {
+		d.DrainVersion = max(d.DrainVersion+1, time.Now().UnixMicro())
+	}
+	c.Learn(catalog.Facts{Directories: []catalog.Directory{d}})
 }
 
 // NoteHosts adds hosts to the catalog, unless it has them.
@@ -163,7 +199,7 @@ func (c *Catalog) NoteHosts(addresses ...string) {
 	c.Learn(f)
 }
 
-// UpdateHost changes what the catalog says about a host.
+// UpdateHost changes what the catalog says about an address.
 func (c *Catalog) UpdateHost(address string, change func(*catalog.Host)) {
 	host := c.Host(addrs.Peer(address))
 	change(&host)

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trunk"
 )
@@ -55,8 +56,13 @@ func (ps *Peers) Call(ctx context.Context, host string, r *Request) (a Answer, e
 	}
 
 	ps.Catalog.Learn(a.Facts)
+	if known := ps.Catalog.Directory(a.Directory); known.ID == 0 || a.Moved > known.Version {
+		// v0.4.0 and v0.5.0 announce their addresses only in their answers.
+		announced := catalog.Directory{ID: a.Directory, Address: addrs.Peer(a.Address), Version: a.Moved}
+		ps.Catalog.Learn(catalog.Facts{Directories: []catalog.Directory{announced}})
+	}
 	for _, d := range a.Groups {
-		ps.Catalog.Observe(d)
+		ps.Catalog.Observe(d, a.Directory)
 	}
 	return a, err
 }

@@ -23,6 +23,8 @@ type Reservation struct {
 	// Group is reserved for the incarnation Cluster. If it is empty, the host is being drained.
 	Group   string         `json:"group,omitempty"`
 	Cluster core.ClusterID `json:"cluster,omitempty"`
+	// Directory, unless it is zero, is the only host that grants it.
+	Directory uint64 `json:"directory,omitempty"`
 	// Released ends the reservation. The host remembers that, because an earlier request may arrive late.
 	Released bool `json:"released,omitempty"`
 

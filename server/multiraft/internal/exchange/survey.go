@@ -65,7 +65,6 @@ func (ps *Peers) Survey(ctx context.Context, names, hosts []string) (replies []R
 			hosts = append(hosts, r.Hosts...)
 		}
 	}
-	ps.Catalog.sight(replies)
 	return replies
 }
 

@@ -28,14 +28,19 @@ type Record struct {
 	// Cluster and ID are the replica's. After it has left, no ID up to that one may run here again.
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
+	// Home is the ID of the directory in which the replica was created. v0.5.0 and earlier leave it out.
+	Home uint64 `json:"home,omitempty"`
 	// Founding is server.Config.Founding, until the replica has started.
 	Founding []core.Member `json:"founding,omitempty"`
 	// Hosts are the addresses of the members, and Voters tells which of them vote. Both lag behind a running replica.
 	Hosts  []string `json:"hosts,omitempty"`
 	Voters Voters   `json:"voters,omitzero"`
 	catalog.Origin
-	// Grow lists the hosts on which a restore has yet to add voters.
-	Grow []string `json:"grow,omitempty"`
+	// Grow lists the hosts on which a restore has yet to add voters, and GrowHomes their directories.
+	Grow      []string       `json:"grow,omitempty"`
+	GrowHomes []catalog.Home `json:"grow_homes,omitempty"`
+	// Displaced is the record that returns unless a restore finishes. Its SetAside is where its files are meanwhile.
+	Displaced *Record `json:"displaced,omitempty"`
 	// SetAside is the trash.Item that the files of a tombstone become, until they have.
 	SetAside string `json:"set_aside,omitempty"`
 	// Removed lists the other groups of this name that were removed. Their replicas may still return from an outage.

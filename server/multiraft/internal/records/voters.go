@@ -18,6 +18,20 @@ type Voters struct {
 type VoterSet struct {
 	Index core.Index `json:"index"`
 	Hosts []string   `json:"hosts"`
+	// IDs are in the order of Hosts. v0.5.0 and earlier leave them out.
+	IDs []core.ReplicaID `json:"ids,omitempty"`
+}
+
+// Members returns the voters. Their IDs are zero if the set has none.
+func (s VoterSet) Members() []core.Member {
+	members := make([]core.Member, len(s.Hosts))
+	for n, host := range s.Hosts {
+		members[n].Address = host
+		if len(s.IDs) == len(s.Hosts) {
+			members[n].ID = s.IDs[n]
+		}
+	}
+	return members
 }
 
 // VotersOf returns the voters of a committed configuration and of the latest one.
@@ -25,11 +39,12 @@ func VotersOf(committed, latest *core.Configuration) Voters {
 	v := Voters{Committed: committed.Index}
 	for _, c := range []*core.Configuration{committed, latest} {
 		for _, ids := range [][]core.ReplicaID{c.Voters, c.Outgoing} {
-			members := slices.DeleteFunc(slices.Clone(c.Members), func(m core.Member) bool {
-				return !slices.Contains(ids, m.ID)
-			})
-			if hosts := addrs.Of(&core.Configuration{Members: members}); len(hosts) > 0 {
-				v.Sets = append(v.Sets, VoterSet{c.Index, hosts})
+			set := VoterSet{Index: c.Index, IDs: ids}
+			for _, id := range ids {
+				set.Hosts = append(set.Hosts, c.Member(id).Address)
+			}
+			if len(ids) > 0 && !slices.Contains(set.Hosts, "") {
+				v.Sets = append(v.Sets, set)
 			}
 		}
 	}
@@ -40,9 +55,16 @@ func VotersOf(committed, latest *core.Configuration) Voters {
 func (v Voters) Merge(other Voters) Voters {
 	all := Voters{Committed: max(v.Committed, other.Committed)}
 	for _, set := range slices.Concat(v.Sets, other.Sets) {
-		same := func(s VoterSet) bool { return s.Index == set.Index && slices.Equal(s.Hosts, set.Hosts) }
-		if set.Index >= all.Committed && !slices.ContainsFunc(all.Sets, same) {
+		at := slices.IndexFunc(all.Sets, func(s VoterSet) bool {
+			sameIDs := len(s.IDs) == 0 || len(set.IDs) == 0 || slices.Equal(s.IDs, set.IDs)
+			return s.Index == set.Index && slices.Equal(s.Hosts, set.Hosts) && sameIDs
+		})
+		switch {
+		case set.Index < all.Committed:
+		case at < 0:
 			all.Sets = append(all.Sets, set)
+		case len(set.IDs) > 0:
+			all.Sets[at] = set
 		}
 	}
 	return all

@@ -8,102 +8,47 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
-// Contenders returns the claimants of a name that count. found lists the incarnations of which some host has recently
-// shown a replica. A claimant whose hosts are dead or wiped is left out as long as another one is found, because no
-// host is left on which Remove could name it.
-func Contenders(claimants []catalog.Incarnation, found []core.ClusterID) []catalog.Incarnation {
-	if present := filter(claimants, found); len(present) > 0 {
-		return present
-	}
-	return claimants
-}
-
-// IsContested reports whether several groups have replicas under one name.
-func IsContested(claimants []catalog.Incarnation, found []core.ClusterID) bool {
-	refounded := func(i catalog.Incarnation) bool { return i.Refounded }
-	return len(filter(claimants, found)) > 1 || slices.ContainsFunc(Contenders(claimants, found), refounded)
-}
-
-// filter returns the incarnations that have one of the cluster IDs.
-func filter(all []catalog.Incarnation, clusters []core.ClusterID) (some []catalog.Incarnation) {
-	for _, i := range all {
-		if slices.Contains(clusters, i.Cluster) {
-			some = append(some, i)
-		}
-	}
-	return some
+// IsContested reports whether several groups claim one name, whether or not their hosts answer.
+func IsContested(claimants []catalog.Incarnation) bool {
+	return len(claimants) > 1 || (len(claimants) == 1 && claimants[0].Refounded)
 }
 
 // The reasons why a call of Remove names no incarnation.
 var (
-	ErrAmbiguous = errors.New("several groups claim it; call Remove on a host of the one to give up")
-	ErrRefounded = errors.New("it was founded twice with one cluster ID, so Remove would end both groups; call " +
-		"Replace with a backup of the one to keep")
-	ErrSpared = errors.New("a group of this name was already removed in favor of another one; to remove that too, " +
-		"call Remove on one of its hosts, or Replace it first if those are dead")
+	ErrAmbiguous = errors.New("several groups claim it; call RemoveGroup with the ID of the one to give up")
+	ErrSpared    = errors.New("a group of this name was already removed in favor of another one; to remove that too, " +
+		"call RemoveGroup with its ID")
 )
 
-// Caller is what a host knows when it calls Remove, besides its catalog.
-type Caller struct {
-	// Own is the incarnation of the host's replica, or of its latest one unless Holds is set.
-	Own   core.ClusterID
-	Holds bool
-	// Found is as for Contenders. Silent lists the incarnations that may have a replica on a host that has not
-	// answered.
-	Found, Silent []core.ClusterID
-}
-
-// candidates returns the claimants that the call may mean, which excludes those that are known to have no replica.
-func (c Caller) candidates(claimants []catalog.Incarnation) []catalog.Incarnation {
-	if present := filter(claimants, c.Found); len(present) > 0 {
-		return present
-	}
-	return filter(claimants, c.Silent)
-}
-
-// Removal returns the order that a call of Remove gives, which has no Cluster if no group claims the name.
-func Removal(g catalog.Group, c Caller) (catalog.Incarnation, error) {
+// Removal returns the incarnations that a call of Remove, which gives only the name, means. own is the incarnation of
+// the caller's replica, or of its latest one unless holds is set.
+func Removal(g catalog.Group, own core.ClusterID, holds bool) ([]catalog.Incarnation, error) {
 	claimants := g.Claimants()
-	candidates := c.candidates(claimants)
-	last, _ := g.Find(c.Own)
+	last, _ := g.Find(own)
 	yielded := func(i catalog.Incarnation) bool {
-		return i.Fate != catalog.Live && len(filter(candidates, i.Spared)) > 0
+		spared := func(rival catalog.Incarnation) bool { return slices.Contains(i.Spared, rival.Cluster) }
+		return i.Fate != catalog.Live && slices.ContainsFunc(claimants, spared)
 	}
 
-	unfinished := slices.IndexFunc(g.Incarnations, func(i catalog.Incarnation) bool {
-		return i.Fate == catalog.Ending && len(i.Committed.Voters) > 0 && !IsSucceeded(g, i.Cluster)
-	})
-
-	var named catalog.Incarnation
 	switch {
-	case c.Holds && last.Fate == catalog.Live:
-		named = last
+	case holds && last.Fate == catalog.Live:
+		// The caller's replica tells which group is meant, even in a contest.
+		return []catalog.Incarnation{last}, nil
 	case yielded(last) && !last.HasEnded():
-		return catalog.Incarnation{Cluster: c.Own, Fate: catalog.Ending}, nil
+		// The call repeats one on this host that has given up a contest, and has no proof yet.
+		return []catalog.Incarnation{last}, nil
 	case slices.ContainsFunc(g.Incarnations, yielded):
-		// A call that is repeated, on any host, must not remove the group that the first one was meant to keep.
-		return named, ErrSpared
-	case len(candidates) > 1:
-		return named, ErrAmbiguous
-	case len(candidates) == 1:
-		named = candidates[0]
-	case unfinished >= 0:
-		// The call repeats one that has not ended its group, which may still have a quorum.
-		return catalog.Incarnation{Cluster: g.Incarnations[unfinished].Cluster, Fate: catalog.Ending}, nil
-	case len(claimants) > 0:
-		named = claimants[0]
-	default:
-		return named, nil
-	}
-	if named.Refounded {
-		return catalog.Incarnation{}, ErrRefounded
+		// The call may repeat one that was meant to keep the group that has the name now.
+		return nil, ErrSpared
+	case len(claimants) > 1:
+		// Nothing tells the groups apart. Silent hosts may still serve.
+		return nil, ErrAmbiguous
+	case len(claimants) == 1:
+		// A name means the group that has it now.
+		return claimants, nil
 	}
 
-	order := catalog.Incarnation{Cluster: named.Cluster, Fate: catalog.Ending}
-	for _, rival := range g.Incarnations {
-		if maySucceed(rival, named) {
-			order.Spared = append(order.Spared, rival.Cluster)
-		}
-	}
-	return order, nil
+	// The call repeats an earlier one, which may have meant any removal that has neither a proof nor a successor.
+	settled := func(i catalog.Incarnation) bool { return i.HasEnded() || i.Succeeded }
+	return slices.DeleteFunc(slices.Clone(g.Incarnations), settled), nil
 }

@@ -60,9 +60,9 @@ const (
 	Ended
 )
 
-// Lookup returns the use of a name, and the incarnation if that is Founded. found is as for Contenders.
-func (c Charter) Lookup(g catalog.Group, found []core.ClusterID) (Use, catalog.Incarnation) {
-	claimants := Contenders(g.Claimants(), found)
+// Lookup returns the use of a name, and the incarnation if that is Founded.
+func (c Charter) Lookup(g catalog.Group) (Use, catalog.Incarnation) {
+	claimants := g.Claimants()
 	founded := slices.IndexFunc(claimants, c.HasFounded)
 	switch {
 	case slices.ContainsFunc(claimants, catalog.Incarnation.IsImported):

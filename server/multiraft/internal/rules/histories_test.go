@@ -193,8 +193,7 @@ func (e *explorer) checkReported(a, b *host) error {
 	if !a.runs || !b.runs || a.record.lineage == b.record.lineage || e.hear(a, b) != a || e.hear(b, a) != b {
 		return nil
 	}
-	found := []core.ClusterID{a.record.Cluster, b.record.Cluster}
-	if !IsContested(a.catalog.Claimants(), found) || !IsContested(b.catalog.Claimants(), found) {
+	if !IsContested(a.catalog.Claimants()) || !IsContested(b.catalog.Claimants()) {
 		return fmt.Errorf("%v and %v: %w", a.record, b.record, errUnreported)
 	}
 	return nil
@@ -214,7 +213,7 @@ func TestAllHistories(t *testing.T) {
 // outranking returns the rules with a replica that also stops if another incarnation outranks its own.
 func outranking(outranks func(other catalog.Incarnation, own catalog.Origin) bool) variant {
 	v := actual
-	v.judge = func(g catalog.Group, r Replica, isOwn func(string) bool) Verdict {
+	v.judge = func(g catalog.Group, r Replica, isOwn func(core.Member) bool) Verdict {
 		for _, other := range g.Incarnations {
 			if other.Cluster != r.Cluster && outranks(other, r.Origin) {
 				return Verdict{Removed, UntilEnded}
@@ -232,12 +231,15 @@ func founding(found func(c Charter, directory uint64) catalog.Incarnation) varia
 	return v
 }
 
-// ignoringSilence returns the rules with a Remove that takes a group whose hosts are silent for one without replicas.
-func ignoringSilence() variant {
+// sparingNothing returns the rules with a Remove that always ends the only claimant.
+func sparingNothing() variant {
 	v := actual
-	v.removal = func(g catalog.Group, c Caller) (catalog.Incarnation, error) {
-		c.Silent = nil
-		return Removal(g, c)
+	v.removal = func(g catalog.Group, own core.ClusterID, holds bool) ([]catalog.Incarnation, error) {
+		named, err := Removal(g, own, holds)
+		if err == ErrSpared {
+			return g.Claimants(), nil
+		}
+		return named, err
 	}
 	return v
 }
@@ -262,7 +264,7 @@ func TestHistoriesExposeFaultyRules(t *testing.T) {
 			founding(func(c Charter, directory uint64) catalog.Incarnation {
 				return c.Found([]uint64{directory})
 			}), errExpires},
-		{"a repeated Remove spares only a group that answers", ignoringSilence(), errInferred},
+		{"a repeated Remove ends the rival that the first one has kept", sparingNothing(), errInferred},
 	} {
 		_, err := explore(test.rules, 2, 4)
 		if !errors.Is(err, test.want) {

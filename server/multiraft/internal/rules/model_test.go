@@ -39,9 +39,9 @@ type host struct {
 
 // variant holds the rules that a test may replace with faulty ones.
 type variant struct {
-	judge   func(catalog.Group, Replica, func(string) bool) Verdict
+	judge   func(catalog.Group, Replica, func(core.Member) bool) Verdict
 	found   func(c Charter, directory uint64, birth uint32) catalog.Incarnation
-	removal func(catalog.Group, Caller) (catalog.Incarnation, error)
+	removal func(catalog.Group, core.ClusterID, bool) ([]catalog.Incarnation, error)
 }
 
 var actual = variant{
@@ -85,7 +85,7 @@ func (h *host) enforce(v variant) {
 	if !h.runs {
 		return
 	}
-	verdict := v.judge(h.catalog, h.record.Replica, func(string) bool { return true })
+	verdict := v.judge(h.catalog, h.record.Replica, func(core.Member) bool { return true })
 	if verdict.Order == Serve {
 		return
 	}
@@ -104,11 +104,11 @@ func (h *host) hear(other *host, v variant) {
 }
 
 // remove carries out an order of Remove or Replace. A host that had the only member can prove the group's end.
-func (h *host) remove(order catalog.Incarnation, replaces bool, v variant) {
+func (h *host) remove(order catalog.Incarnation, v variant) {
 	proves := h.runs && h.record.Cluster == order.Cluster
 	h.note(order)
 	h.enforce(v)
-	if proves && (replaces || !IsSucceeded(h.catalog, order.Cluster)) {
+	if proves {
 		h.note(catalog.Incarnation{Cluster: order.Cluster, Fate: catalog.Ended})
 	}
 }
@@ -161,7 +161,7 @@ var events = []event{
 	{name: "Restore", do: restore},
 	{name: "Replace", do: replace},
 	{name: "Remove", do: remove},
-	{name: "Remove behind a partition", do: removeAlone},
+	{name: "RemoveGroup", pairs: true, do: removeGroup},
 	{name: "Move", pairs: true, do: move},
 	{name: "Restore under v0.3.0", do: restoreUndated},
 	{name: "wipe", do: func(w *world, h *host, _ int, _ *host, _ variant) bool {
@@ -187,7 +187,7 @@ var events = []event{
 
 func create(w *world, h *host, at int, _ *host, v variant) bool {
 	c := NewCharter(1, "g", []string{addressOf(at)})
-	if use, _ := c.Lookup(h.catalog, nil); use != Unused {
+	if use, _ := c.Lookup(h.catalog); use != Unused {
 		return false
 	}
 
@@ -237,34 +237,37 @@ func replace(w *world, h *host, at int, _ *host, v variant) bool {
 	i := restored(w, h)
 	previous := h.catalog.Claimants()
 	h.note(i)
-	h.remove(catalog.Incarnation{Cluster: w.clusters[0], Fate: catalog.Ending}, true, v)
+	h.remove(catalog.Incarnation{Cluster: w.clusters[0], Fate: catalog.Ending}, v)
 	for _, old := range previous {
-		h.remove(catalog.Incarnation{Cluster: old.Cluster, Fate: catalog.Ending}, true, v)
+		h.remove(catalog.Incarnation{Cluster: old.Cluster, Fate: catalog.Ending}, v)
 	}
 	h.start(i, 1, at, w.begin(i.Cluster))
 	return true
 }
 
-// remove reaches all hosts for its survey, but only its own with the order.
-func remove(w *world, h *host, at int, _ *host, v variant) bool {
-	return callRemove(w, h, at, Caller{Found: w.found()}, v)
-}
-
-// removeAlone reaches no other host, and is not refused for that, as on a wiped voter of each claimant.
-func removeAlone(w *world, h *host, at int, _ *host, v variant) bool {
-	var c Caller
-	for _, i := range h.catalog.Claimants() {
-		c.Silent = append(c.Silent, i.Cluster)
-	}
-	return callRemove(w, h, at, c, v)
-}
-
-func callRemove(w *world, h *host, at int, c Caller, v variant) bool {
-	c.Own = h.record.Cluster
-	c.Holds = h.runs
-	order, err := v.removal(h.catalog, c)
-	if err != nil || order.Cluster == 0 {
+// removeGroup names the group that runs on another host, if this one has heard of it.
+func removeGroup(w *world, h *host, at int, other *host, v variant) bool {
+	i, known := h.catalog.Find(other.record.Cluster)
+	if !other.runs || !known || i.Refounded {
 		return false
+	}
+	w.images[at] = w.hosts[at]
+	w.named |= h.heard & w.lineages(i.Cluster)
+	h.remove(catalog.Incarnation{Cluster: i.Cluster, Fate: catalog.Ending}, v)
+	return true
+}
+
+// remove reaches only its own host with the order.
+func remove(w *world, h *host, at int, _ *host, v variant) bool {
+	named, _ := v.removal(h.catalog, h.record.Cluster, h.runs)
+	if len(named) != 1 || named[0].Fate != catalog.Live || named[0].Refounded {
+		return false
+	}
+	order := catalog.Incarnation{Cluster: named[0].Cluster, Fate: catalog.Ending}
+	for _, rival := range h.catalog.Claimants() {
+		if rival.Cluster != order.Cluster {
+			order.Spared = append(order.Spared, rival.Cluster)
+		}
 	}
 
 	w.images[at] = w.hosts[at]
@@ -274,18 +277,8 @@ func callRemove(w *world, h *host, at int, c Caller, v variant) bool {
 	} else { // a repeated call does not mean a running group that the first one has kept
 		w.named |= h.heard & w.lineages(order.Cluster) &^ (h.kept & w.running())
 	}
-	h.remove(order, false, v)
+	h.remove(order, v)
 	return true
-}
-
-// found returns the incarnations of which a replica runs.
-func (w *world) found() (all []core.ClusterID) {
-	for _, h := range w.hosts {
-		if h != nil && h.runs {
-			all = append(all, h.record.Cluster)
-		}
-	}
-	return all
 }
 
 // running returns the lineages of which a replica runs.

@@ -7,9 +7,8 @@
 package rules
 
 import (
-	"slices"
-
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
@@ -20,6 +19,9 @@ type Replica struct {
 	Origin  catalog.Origin
 	// Committed is the index of the latest membership that the replica itself knows to be committed.
 	Committed core.Index
+	// Directory is that of its host. Unused is set if the replica is known never to have had a term.
+	Directory uint64
+	Unused    bool
 }
 
 // Order is what the calls so far demand of a replica.
@@ -40,7 +42,7 @@ type Retention uint8
 const (
 	// Expires applies to files that hold nothing that their group lacks, or that an operator has given up.
 	Expires Retention = iota
-	// UntilEnded applies if the group may have acknowledged writes after another one had taken its name.
+	// UntilEnded applies until a majority of a removed group's voters are proved to have given up their replicas.
 	UntilEnded
 	// Forever applies if the replica's history has forked, so that the call may have meant only the other branch.
 	Forever
@@ -52,8 +54,8 @@ type Verdict struct {
 	Retention Retention
 }
 
-// Judge returns the verdict on a replica. isOwn reports whether an address is, or was, that of the replica's host.
-func Judge(g catalog.Group, r Replica, isOwn func(address string) bool) Verdict {
+// Judge returns the verdict on a replica. isOwn reports whether a member is on the replica's host.
+func Judge(g catalog.Group, r Replica, isOwn func(core.Member) bool) Verdict {
 	i := g.With(r.Cluster, r.Origin)
 	switch {
 	case i.Fate != catalog.Live:
@@ -63,12 +65,16 @@ func Judge(g catalog.Group, r Replica, isOwn func(address string) bool) Verdict 
 		// The membership may be that of the other founding.
 		return Verdict{}
 
-	case r.Committed < i.Rescued && i.Rescued <= i.Committed.Index && !isOwn(i.Committed.Member(r.ID).Address):
+	case r.Committed < i.Rescued && i.Rescued <= i.Committed.Index && !isOwn(i.Committed.Member(r.ID)):
 		// A Rescue has abandoned the replica's history. That may have added members since, whose IDs the rescued
 		// history has not retired, or has given to other hosts.
 		return Verdict{Retired, Forever}
 
 	case i.Committed.Retired(r.ID):
+		return Verdict{Retired, Expires}
+
+	case r.Unused && i.HasJoined(r.ID) && i.Home(r.ID).Directory != r.Directory:
+		// The host has failed while it created the replica, and the next one at its address has become the member.
 		return Verdict{Retired, Expires}
 	}
 	return Verdict{}
@@ -80,29 +86,36 @@ func RetentionAfterRemoval(g catalog.Group, r Replica) Retention {
 	switch {
 	case i.Refounded, r.Committed < i.Rescued:
 		return Forever
-	case !i.HasEnded() && IsSucceeded(g, r.Cluster):
+	case !i.HasEnded():
 		return UntilEnded
 	}
 	return Expires
-}
-
-// IsSucceeded reports whether another incarnation may have begun while a removed one still had a quorum. Those that its
-// removal has spared do not count, because they came before the call.
-func IsSucceeded(g catalog.Group, cluster core.ClusterID) bool {
-	i, _ := g.Find(cluster)
-	return slices.ContainsFunc(g.Incarnations, func(other catalog.Incarnation) bool {
-		return maySucceed(other, i) && !slices.Contains(i.Spared, other.Cluster)
-	})
-}
-
-// maySucceed reports whether other has, or may have had, the name after i.
-func maySucceed(other, i catalog.Incarnation) bool {
-	earlier := i.Restored && other.Began < i.Began
-	return other.Cluster != i.Cluster && (other.Fate == catalog.Live || (other.Restored && !earlier))
 }
 
 // MayExpire reports whether the files of a stopped replica may be deleted once they are old enough.
 func MayExpire(g catalog.Group, cluster core.ClusterID, retention Retention) bool {
 	i, _ := g.Find(cluster)
 	return retention == Expires || (retention == UntilEnded && i.HasEnded() && !i.Refounded)
+}
+
+// Witness is a host that has recorded the removal of an incarnation, and so runs no replica of it.
+type Witness struct {
+	Address   string // its peer address
+	Directory uint64
+	Replica   core.ReplicaID // the latest that it has had, or zero
+}
+
+// HasGivenUp reports whether a witness proves that a voter has given up its replica. The voter's ID is zero if only
+// v0.5.0 or earlier has recorded it.
+func (w Witness) HasGivenUp(i *catalog.Incarnation, voter core.Member) bool {
+	home := i.Home(voter.ID)
+	switch {
+	case voter.ID == 0:
+		return w.Replica != 0 && !i.Committed.Retired(w.Replica) && w.Address == addrs.Peer(voter.Address)
+	case w.Directory != 0 && w.Directory == home.Directory:
+		// A restore may have overwritten the host's record, or the host may never have created the replica.
+		return true
+	}
+	// Of two directories with one replica ID, only the one that has joined counts.
+	return w.Replica == voter.ID && (w.Directory == 0 || !i.HasJoined(voter.ID))
 }

@@ -124,6 +124,11 @@ func (b Bin) TakeBack(i Item) error {
 	return MoveInto(b.Path(i), b.home(i))
 }
 
+// Unfence renames an item to one that is not fenced.
+func (b Bin) Unfence(i Item) error {
+	return move(b.Path(i), b.Path(Item{Group: i.Group, At: i.At, Cluster: i.Cluster}))
+}
+
 // snapshots returns the separate snapshot directory of the replica in dir, at its recorded path plus suffix. It returns ""
 // unless the owner file there names both this replica and this data directory: a copy records the path of the original.
 func (b Bin) snapshots(i Item, dir, suffix string) (string, error) {

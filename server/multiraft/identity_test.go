@@ -1,0 +1,288 @@
+package multiraft
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+)
+
+// The tests in this file reuse addresses, as an orchestrator does, and repeat calls, as its jobs do.
+
+func TestGroupSurvivesARolloutThatIsRolledBack(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		name := w.create(1, 0, 1, 2)[0]
+		a, b, c := w.nodes[0].address, w.nodes[1].address, w.nodes[2].address
+		rollOut := func(addresses ...string) {
+			for i, n := range w.nodes {
+				n.relocate(addresses[i])
+			}
+		}
+
+		w.configure = func(*node, string, *server.Config) error { return errors.New("wrong setting") }
+		rollOut("new:1", a, b)
+		w.configure = nil
+		rollOut(c, "new:1", a)
+		for _, n := range w.nodes {
+			w.counts(n, name, 1)
+		}
+	})
+}
+
+func TestReplicaThatIsCreatedTwiceIsGivenUp(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		a, c, target, next := w.nodes[0], w.nodes[2], w.nodes[3], w.nodes[4]
+		name := w.create(1, 0, 1, 2)[0]
+		other := w.create(1, 3)[0]
+		w.introduce()
+
+		var once sync.Once
+		var heal func()
+		w.configure = func(n *node, group string, _ *server.Config) error {
+			if n == target && group == name {
+				once.Do(func() { heal = w.isolate(target) })
+			}
+			return nil
+		}
+		w.refused(a.Move(w.within(5*time.Second), name, c.address, target.address), context.DeadlineExceeded)
+		target.stop()
+		heal()
+		next.relocate(target.address)
+		w.counts(next, name, 1)
+
+		target.address = "new:1"
+		target.start()
+		w.counts(target, other, 1)
+		w.await("the duplicate is set aside", func() bool { return !slices.Contains(target.Groups(), name) })
+		w.allReport(name, "")
+	})
+}
+
+func TestDrainFollowsItsHost(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, drained, target, next := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 1)[0]
+		other := w.create(1, 3)[0]
+		w.introduce()
+		target.stop()
+
+		address := drained.address
+		result := make(chan error)
+		go func() { result <- a.Drain(w.ctx(), address, target.address) }()
+		time.Sleep(3 * time.Second)
+		drained.relocate("new:1")
+		next.relocate(address)
+		target.start()
+
+		w.must(<-result)
+		w.empty(drained)
+		w.counts(target, name, 1)
+		w.counts(next, other, 1)
+	})
+}
+
+func TestDrainFindsAReplicaThatHasNotRunAtItsAddress(t *testing.T) {
+	for _, byID := range []bool{false, true} {
+		simulate(t, 5, func(w *world) {
+			a, c, d, e := w.nodes[0], w.nodes[2], w.nodes[3], w.nodes[4]
+			name := w.create(1, 0, 1, 2)[0]
+			w.create(1, 4)
+			w.introduce()
+			w.must(c.Stop(w.ctx(), name))
+			id, former := c.Status(w.ctx()).ID, c.address
+			c.relocate("x:1")
+			e.relocate(former)
+			e.relocate("y:1")
+			c.stop()
+
+			if hosts := a.Status(w.ctx()).Catalog[0].Hosts; hosts[2] != (HostInfo{id, "x:1"}) {
+				w.Errorf("the group is on %+v", hosts)
+			}
+			if byID {
+				w.refused(a.DrainHost(w.ctx(), id+2), ErrInvalid)
+				w.must(a.DrainHost(w.ctx(), id, d.address))
+			} else {
+				w.must(a.Drain(w.ctx(), c.address, d.address))
+			}
+			w.placed(name, 0, 1, 3)
+		})
+	}
+}
+
+// A host that is cut off cannot tell that from the death of all others, so its Restore succeeds.
+func TestRestoreThatADrainHasMissedIsReported(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, d := w.nodes[0], w.nodes[1]
+		backup := w.backup(a, w.create(1, 0)[0])
+		w.introduce()
+		heal := w.isolate(d)
+		w.must(d.Restore(w.ctx(), "copy", bytes.NewReader(backup), d.address))
+		w.must(a.Drain(w.ctx(), d.address))
+
+		heal()
+		w.allReport("copy", problemDrained)
+		w.must(a.Drain(w.ctx(), d.address))
+		w.allReport("copy", "")
+		w.counts(a, "copy", 1)
+	})
+}
+
+func TestOnlyVotersProveARemoval(t *testing.T) {
+	for _, replaces := range []bool{false, true} {
+		simulate(t, 4, func(w *world) {
+			former, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+			name := w.create(1, 0, 1, 2)[0]
+			w.must(former.Create(w.ctx(), "other", former.address)) // so that it keeps its ID
+			w.must(former.Move(w.ctx(), name, former.address, d.address))
+			backup, id := w.backup(b, name), w.replica(b, name).Cluster()
+
+			heal := w.split(c, d)
+			address := d.address
+			d.relocate("new:1")
+			former.relocate(address)
+			if replaces {
+				w.must(b.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(backup), b.address))
+			} else {
+				w.refused(b.RemoveGroup(w.within(10*time.Second), name, id), ErrUnconfirmed)
+			}
+			w.counts(c, name, 1)
+			w.add(c, name)
+
+			heal()
+			w.keepsFenced(name, 2, c, d)
+		})
+	}
+}
+
+func TestRepeatedRemovalLetsTheFilesExpire(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a := w.nodes[0]
+		name := w.create(1, 0, 1, 2)[0]
+		id := w.replica(a, name).Cluster()
+		w.refused(a.RemoveGroup(w.ctx(), name, id+2), ErrNoReplica)
+		w.refused(a.RemoveGroup(w.ctx(), "other", id), ErrNoReplica)
+
+		heal := w.isolate(a)
+		w.refused(a.RemoveGroup(w.within(10*time.Second), name, id), ErrUnconfirmed)
+		heal()
+		w.allReport(name, problemFenced)
+
+		w.must(w.nodes[1].RemoveGroup(w.ctx(), name, id))
+		w.allReport(name, "")
+		w.passDay()
+		for _, n := range w.nodes {
+			if items := n.eraser.listTrash(); len(items) > 0 {
+				w.Errorf("%s keeps %v", n.address, items)
+			}
+		}
+	})
+}
+
+func TestRepeatedRemovalTellsADrillFromTheLiveGroup(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, spare := w.nodes[0], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
+		drill := w.replica(spare, name).Cluster()
+		w.must(spare.RemoveGroup(w.ctx(), name, drill))
+		w.introduce()
+		w.must(spare.RemoveGroup(w.ctx(), name, drill))
+		w.counts(a, name, 1)
+
+		// The end of the drill proves nothing about the other group.
+		defer w.split(w.nodes[1:3]...)()
+		for range 2 {
+			w.refused(a.Remove(w.within(10*time.Second), name), ErrUnconfirmed)
+		}
+	})
+}
+
+func TestRemoveDoesNotWaitForAGroupThatWasReplaced(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		dead, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		backup := w.backup(dead, name)
+		w.introduce()
+		dead.stop()
+		w.must(b.Replace(w.ctx(), name, bytes.NewReader(backup), b.address))
+		for range 2 {
+			w.must(b.Remove(w.ctx(), name))
+		}
+	})
+}
+
+func TestReplaceGroupEndsOnlyTheGroupThatItNames(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a := w.nodes[0]
+		name := w.create(1, 0, 1, 2)[0]
+		backup, id := w.backup(a, name), w.replica(a, name).Cluster()
+		w.add(a, name)
+		later := w.backup(a, name)
+		replace := func(n *node, backup []byte) error {
+			return n.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(backup), w.addresses(0, 1, 2)...)
+		}
+		w.refused(a.ReplaceGroup(w.ctx(), name, id+2, bytes.NewReader(backup), a.address), ErrExists)
+
+		w.must(replace(a, backup))
+		w.counts(a, name, 1)
+		w.add(a, name)
+		w.add(a, name)
+		for _, n := range w.nodes {
+			w.must(replace(n, backup))
+			w.refused(replace(n, later), ErrExists)
+			w.counts(n, name, 3)
+		}
+
+		w.must(a.Remove(w.ctx(), name))
+		w.refused(replace(a, backup), ErrRemoved)
+	})
+}
+
+// Each sync takes a millisecond, so the crashes fall between all steps of the call.
+func TestCrashDuringReplaceGroupLeavesOneGroup(t *testing.T) {
+	step := testsize.Pick(2*time.Millisecond, time.Millisecond)
+	outcomes := map[uint64]bool{}
+	for delay := time.Duration(0); !outcomes[1]; delay += step {
+		simulate(t, 1, func(w *world) {
+			n := w.nodes[0]
+			name := w.create(1, 0)[0]
+			backup, id := w.backup(n, name), w.replica(n, name).Cluster()
+			w.add(n, name)
+			replace := func(h *Host) error {
+				return h.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(backup), addrs.Peer(n.address))
+			}
+
+			var call sync.WaitGroup
+			h := n.Host
+			call.Go(func() { _ = replace(h) }) // the crash may come first
+			time.Sleep(delay)
+			n.crash()
+			call.Wait()
+			n.start()
+
+			count := uint64(1)
+			if w.replica(n, name).Cluster() == id {
+				count = 2
+				w.reports(n, name, "")
+			}
+			w.counts(n, name, count)
+			outcomes[count] = true
+
+			w.must(replace(n.Host))
+			w.counts(n, name, 1)
+		})
+		if t.Failed() {
+			t.Fatalf("the crash came after %v", delay)
+		}
+	}
+	if !outcomes[2] {
+		t.Error("no crash has interrupted the call")
+	}
+}
