@@ -20,6 +20,9 @@ func (c *hosts) found() {
 	await(func() bool {
 		return !slices.ContainsFunc(c.machines, func(m *machine) bool { return m.booted != m.installed })
 	})
+	if c.machines[0].installed.build == c.Old && c.oneIn(2) {
+		c.livePast()
+	}
 	c.caller = c.machines[0]
 	c.create(c.groups[0]).run()
 	c.caller = nil

@@ -67,4 +67,7 @@ const (
 	// replicasStay means that a replica of a group stops only because of a call that names the group or drains the
 	// host.
 	replicasStay = "Replicas Stay"
+	// pastStaysPast means that a group which has lost its name on the old build does not serve again on the new one,
+	// unless an alarm has announced that.
+	pastStaysPast = "Past Stays Past"
 )

@@ -26,9 +26,11 @@ func (w *World) NewHosts(count int) []*Node {
 func (n *Node) Address() string { return n.member().Address }
 
 // Readdress gives a node that is down a new peer address, and returns the old one.
-func (n *Node) Readdress() (old string) {
+func (n *Node) Readdress() (old string) { return n.MoveTo(n.cluster.world.NewPeerAddress()) }
+
+// MoveTo is like Readdress, with a peer address that no other node has now.
+func (n *Node) MoveTo(address string) (old string) {
 	w := n.cluster.world
-	address := w.NewPeerAddress()
 	w.locked(func() {
 		old = n.peerAddress
 		n.peerAddress = address

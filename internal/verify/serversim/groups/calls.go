@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
@@ -27,9 +28,10 @@ func (f *fleet) create(ctx context.Context, h *host, name *groupName) error {
 		return err
 	}
 
-	// A host that has forgotten a group may find only the hosts that are left of it.
+	// A host that has forgotten a group may find only the hosts that are left of it, or others at their addresses.
 	exists := before != nil && before.number == 0 && before == f.certain(name) && !f.mayFoundAgain(name)
-	if !exists || !isPermanent(err) {
+	misled := hasHad(h.p.Node, damage.Wiped|damage.RolledBack) && !slices.Equal(addresses(name.founders), name.founding)
+	if !exists || misled || !isPermanent(err) {
 		return err
 	}
 
@@ -71,6 +73,9 @@ func (f *fleet) createRival(ctx context.Context, h *host, name *groupName) error
 type departure struct {
 	g       *group
 	members []core.Member
+	// from is the node, if the call names it by an address. That leads to the node only until it draws another.
+	from  *node
+	began time.Duration
 }
 
 // departure returns the members of a name's incarnation at an address.
@@ -80,20 +85,42 @@ func (f *fleet) departure(name *groupName, from string) departure {
 		return departure{}
 	}
 	members := slices.Clone(f.membership(g).Members)
-	return departure{g, slices.DeleteFunc(members, func(m core.Member) bool { return m.Address != from })}
+	members = slices.DeleteFunc(members, func(m core.Member) bool { return m.Address != from })
+	return departure{g, members, f.nodeAt(from), f.Now()}
 }
+
+// departureFromDisk returns the member of a name's incarnation whose replica is on a node's disk, whatever its address is.
+func (f *fleet) departureFromDisk(name *groupName, n *node) departure {
+	g := f.certain(name)
+	if g == nil {
+		return departure{}
+	}
+	placed := f.read(g).replicas[n.Slot]
+	members := slices.Clone(f.membership(g).Members)
+	members = slices.DeleteFunc(members, func(m core.Member) bool { return m.ID != placed.ran || placed.lost })
+	return departure{g: g, members: members}
+}
+
+// resolveTime is how long a call may take to find out which host has an address.
+const resolveTime = 4 * time.Second
 
 // checkDeparture reports a violation if one of the members has stayed although a call has succeeded.
 func (f *fleet) checkDeparture(h *host, call string, d departure) {
 	if d.g == nil || f.certain(d.g.name) != d.g || !h.p.Alive() {
 		return
 	}
+	if d.from != nil {
+		at := f.machine(d.from).rescheduledAt
+		if at != 0 && at < d.began+resolveTime {
+			return
+		}
+	}
 
 	c := f.membership(d.g)
 	for _, m := range d.members {
-		if c.Has(m.ID) && c.Member(m.ID).Address == m.Address {
+		if c.Has(m.ID) && (d.from == nil || c.Member(m.ID).Address == m.Address) {
 			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has succeeded at %v, and replica %d of %v is still a member at %q",
-				call, h.p, m.ID, d.g, m.Address))
+				call, h.p, m.ID, d.g, c.Member(m.ID).Address))
 		}
 	}
 }
@@ -102,26 +129,39 @@ func (f *fleet) checkDeparture(h *host, call string, d departure) {
 func (f *fleet) move(ctx context.Context, h *host, name *groupName, from, to string) error {
 	leaving := f.departure(name, from)
 	err := h.Move(ctx, name.text, from, to)
-	if err == nil && from != to {
+	stays := f.nodeAt(from) == f.nodeAt(to) // a sound replica under a former address
+	if err == nil && !samePeer(from, to) && !stays {
 		f.checkDeparture(h, "Move", leaving)
 	}
 	return err
+}
+
+func samePeer(a, b string) bool {
+	a, _ = server.SplitAddress(a)
+	b, _ = server.SplitAddress(b)
+	return a == b
 }
 
 // drain calls Drain.
 func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) error {
 	var leaving []departure
 	h.p.Damage.Note(damage.Drained)
-	amnesic := hasHad(h.p.Node, damage.Wiped|damage.RolledBack) // such a host may take itself for a new cluster
-	if !slices.Contains(to, from) && !amnesic {
-		for _, name := range f.allNames() {
-			leaving = append(leaving, f.departure(name, from))
+	n := f.nodeAt(from)
+	f.locked(func() { f.machines[n.Slot].drained = true })
+	rebuilds := slices.ContainsFunc(to, func(target string) bool { return samePeer(target, from) })
+	for _, name := range f.allNames() {
+		d := f.departure(name, from)
+		if hasHad(h.p.Node, damage.Wiped) { // it may not know which disks have had the address before
+			d.members = f.departureFromDisk(name, n).members
+		}
+		if !rebuilds && !hasHad(h.p.Node, damage.RolledBack) {
+			leaving = append(leaving, d)
 		}
 	}
 
 	// Only its own host is certain to answer.
 	held := map[string]*sequence{}
-	if !slices.Contains(to, from) && from == h.p.Config.Address {
+	if !rebuilds && from == h.p.Config.Address {
 		for _, name := range f.allNames() {
 			held[name.text] = f.readName(name).opened[h.p.Slot]
 		}
@@ -141,9 +181,24 @@ func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) e
 	return nil
 }
 
+// drainHost calls DrainHost with the ID that a node had while it ran the given replicas.
+func (f *fleet) drainHost(ctx context.Context, h *host, n *node, id multiraft.HostID, leaving []departure) error {
+	h.p.Damage.Note(damage.Drained)
+	f.locked(func() { f.machines[n.Slot].drained = true })
+	err := h.DrainHost(ctx, id, addresses(without(f.nodes, n))...)
+	if err == nil && !hasHad(h.p.Node, damage.RolledBack) && !mayBeOutdated(n) {
+		for _, d := range leaving {
+			f.checkDeparture(h, "DrainHost", d)
+		}
+	}
+	return err
+}
+
 // remove calls Remove, which may affect any incarnation that exists, and no later one.
 func (o *operation) remove(ctx context.Context, h *host, name *groupName) error {
+	defer o.beginCall(name)()
 	blind := o.running(h, name) == nil
+	outdated := mayBeOutdated(h.p.Node)
 	var before []*group
 	o.locked(func() {
 		name.vacant = true
@@ -163,16 +218,64 @@ func (o *operation) remove(ctx context.Context, h *host, name *groupName) error 
 		if blind {
 			name.blindRemovals--
 		}
-		if err == nil && h.p.Alive() && len(name.incarnations) == 1 && !name.forgotten {
+		if err == nil && h.p.Alive() && len(name.incarnations) == 1 && !outdated {
 			removed = before[0]
 			removed.removed = true
-			removed.ended = true
+			removed.ended = !name.forgotten
 		}
 	})
 	if _, err := h.Group(name.text); removed != nil && !errors.Is(err, multiraft.ErrRemoved) && o.alone() {
 		o.Fail(plan.Forks, fmt.Sprintf("%v has removed %v, and then answers %v", h.p, name, err))
 	}
 	return err
+}
+
+// removeGroup calls RemoveGroup, which must end one incarnation, and affect no other.
+func (f *fleet) removeGroup(ctx context.Context, h *host, g *group) error {
+	defer f.beginCall(g.name)()
+	cluster := f.read(g).cluster
+	f.locked(func() {
+		for _, other := range g.name.incarnations {
+			other.removing = other.removing || other.cluster == cluster // a rescue keeps the ID
+		}
+		g.name.vacant = g.name.vacant || g.name.holder.removing
+	})
+
+	err := h.RemoveGroup(ctx, g.name.text, cluster)
+	f.locked(func() {
+		if err == nil && h.p.Alive() && g.parent == nil {
+			g.removed = true
+			g.ended = !g.name.forgotten
+		}
+	})
+	return err
+}
+
+// replaceGroup calls ReplaceGroup. However often that is repeated, it must end no other incarnation than old.
+func (f *fleet) replaceGroup(ctx context.Context, h *host, old *group, r restoration) error {
+	defer f.beginCall(r.name)()
+	cluster := f.read(old).cluster
+	f.locked(func() {
+		r.name.challenge()
+		for _, other := range r.name.incarnations {
+			other.replacing = other.replacing || other.cluster == cluster
+		}
+	})
+
+	err := h.ReplaceGroup(ctx, r.name.text, cluster, r.reader(), addresses(r.hosts)...)
+	if err != nil || !h.p.Alive() {
+		return err
+	}
+
+	var succeeded bool
+	f.locked(func() {
+		old.ended = !r.name.forgotten
+		succeeded = slices.ContainsFunc(r.name.incarnations[old.number+1:], func(g *group) bool { return g.bornAt != nil })
+	})
+	if !succeeded {
+		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has replaced %v, and no new group has started", h.p, old))
+	}
+	return nil
 }
 
 // restoration is the arguments of Restore or Replace.
@@ -182,6 +285,8 @@ type restoration struct {
 	hosts    []*node
 	replaces bool
 }
+
+func (r restoration) reader() *bytes.Reader { return bytes.NewReader(r.backup) }
 
 func (r restoration) String() string {
 	if r.replaces {
@@ -197,14 +302,16 @@ func (o *operation) restore(ctx context.Context, h *host, r restoration) error {
 	if r.replaces {
 		call = h.Replace
 	}
+	defer o.beginCall(name)()
 	own := o.running(h, name)
 	var earlier []*group
 	o.locked(func() {
+		name.replacedByName = name.replacedByName || r.replaces
 		name.challenge()
 		earlier = slices.Clone(name.incarnations)
 	})
 
-	err := call(ctx, name.text, bytes.NewReader(r.backup), addresses(r.hosts)...)
+	err := call(ctx, name.text, r.reader(), addresses(r.hosts)...)
 	if err != nil || !h.p.Alive() {
 		return err
 	}

@@ -81,6 +81,7 @@ func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) erro
 	var id uint64
 	f.locked(func() { f.requests.Operations++; id = uint64(f.requests.Operations) })
 	before := f.read(g)
+	calls := f.readName(g.name).calls
 	command := append(binary.LittleEndian.AppendUint64(nil, id), make([]byte, padding)...)
 	result, err := s.Submit(ctx, command)
 	audit.Overwrite(command)
@@ -100,6 +101,7 @@ func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) erro
 		f.Fail(plan.Forks, fmt.Sprintf("%v has acknowledged a write to %v that began after its removal had succeeded", h.p, g))
 	case err == nil:
 		f.answered(h, g, position, before.floor+1)
+		f.locked(func() { g.late = g.late || (calls == 0 && g.name.calls == 0) })
 	}
 	return err
 }

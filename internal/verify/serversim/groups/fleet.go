@@ -48,6 +48,7 @@ type fleet struct {
 	operations   []*operation // those that have not finished
 	unrepaired   engine.Undo  // ends the disturbance that overlapped operations have left
 	exclusive    bool         // see performShared
+	pool         addressPool
 	firstBackup  []byte
 	requests     plan.Requests
 }
@@ -58,6 +59,10 @@ type machine struct {
 	upgraded   bool     // at some time
 	versionMax uint32   // its ClusterVersionMax
 	retained   []string // the file names of the backups on its disk
+
+	misconfigured bool          // its next process refuses all replicas
+	rescheduledAt time.Duration // when it first drew an address since the last repair, or zero
+	drained       bool          // a drain of it may have succeeded
 }
 
 // host is a process that has started its multiraft.Host.
@@ -65,6 +70,7 @@ type host struct {
 	*multiraft.Host
 	p        *serversim.Process
 	intruder bool                       // it runs on a copy of a node's disk, beside that node
+	refuses  bool                       // its Configure fails
 	version  uint32                     // the highest cluster version that its build supports
 	replicas map[*audit.Trail]*sequence // all that it has configured; the fleet's lock guards it
 	machines atomic.Int32               // those that are open
@@ -75,6 +81,7 @@ func (f *fleet) newHost(p *serversim.Process) *host {
 	h := &host{
 		p:        p,
 		intruder: p.Node != f.nodes[p.Slot],
+		refuses:  f.machine(p.Node).misconfigured,
 		version:  1,
 		replicas: map[*audit.Trail]*sequence{},
 		resuming: make(chan struct{}, 1),
@@ -206,6 +213,7 @@ var operations = map[plan.Kind]func(*step){
 	plan.LoseJournal:   (*step).loseJournal,
 	plan.MoveGroup:     (*step).moveGroup,
 	plan.RemoveGroup:   (*step).removeGroup,
+	plan.Reschedule:    (*step).reschedule,
 	plan.StallGroup:    (*step).stallGroup,
 	plan.StopGroup:     (*step).stopGroup,
 }
@@ -270,6 +278,7 @@ func (f *fleet) AwaitRecovery() {
 	repaired := f.Now()
 	f.Network.ExpireHalfOpen()
 	f.Await("settling", f.settled)
+	f.checkLateWrites()
 	f.AwaitIdle()
 	for _, n := range f.nodes {
 		f.checkRetained(n)
@@ -279,7 +288,12 @@ func (f *fleet) AwaitRecovery() {
 	if f.nodes[0].CurrentDisk().Damage().Has(drained) {
 		sleep(f.Context(), repaired+reservationTime-f.Now())
 	}
-	f.locked(func() { f.operations = nil }) // the repair has finished those that overlapped
+	f.locked(func() {
+		f.operations = nil // the repair has finished those that overlapped
+		for slot := range f.machines {
+			f.machines[slot].rescheduledAt = 0
+		}
+	})
 }
 
 // lastProcedures are those that work on any healthy groups, whatever their sizes are.
@@ -304,6 +318,7 @@ func (f *fleet) Check() (requests plan.Requests) {
 }
 
 func (f *fleet) RunProcess(p *serversim.Process) (err error) {
+	defer f.drawAddress(p)
 	defer p.BeginHost()()
 	h := f.newHost(p)
 	config := multiraft.Config{Cluster: p.Config.Cluster, Dir: p.Dir(), Address: p.Config.Address,

@@ -99,20 +99,26 @@ func (s *step) loseHosts() {
 	o.repair()
 }
 
+// cutOff separates some hosts from the others.
+func (f *fleet) cutOff(side []*node) (heal func()) {
+	var undo engine.Undo
+	for _, n := range side {
+		for _, other := range without(f.nodes, side...) {
+			undo.Add(f.Network.Cut(streams.Site(n.Slot), streams.Site(other.Slot)))
+			undo.Add(f.Network.Cut(streams.Site(other.Slot), streams.Site(n.Slot)))
+		}
+	}
+	return undo.Run
+}
+
 // takeAway makes the hosts lost, in the form of the step.
 func (s *step) takeAway(o *operation, lost []*node) (bringBack func()) {
-	survivors := without(o.nodes, lost...)
-	var undo engine.Undo
 	if s.Is("cut-off") {
-		for _, n := range lost {
-			for _, other := range survivors {
-				undo.Add(o.Network.Cut(streams.Site(n.Slot), streams.Site(other.Slot)))
-				undo.Add(o.Network.Cut(streams.Site(other.Slot), streams.Site(n.Slot)))
-			}
-		}
-		return undo.Run
+		return o.cutOff(lost)
 	}
 
+	survivors := without(o.nodes, lost...)
+	var undo engine.Undo
 	for _, n := range lost {
 		undo.Add(n.Down(serversim.PowerOff))
 	}

@@ -42,8 +42,10 @@ type nameState struct {
 	everPaused      bool
 	unstartable     *node // where its replica fails to start
 
-	blindRemovals int // calls of Remove in progress at hosts that may not know the name
-	stalls, halts int
+	blindRemovals  int  // calls of Remove in progress at hosts that may not know the name
+	replacedByName bool // a call of Replace may have ended any incarnation but the latest
+	calls          int  // those in progress that may end an incarnation
+	stalls, halts  int
 }
 
 func (name *groupName) String() string { return name.text }
@@ -79,9 +81,12 @@ type groupState struct {
 	version   uint32        // the highest that any replica has applied
 	corrupted []core.ReplicaID
 
+	started    bool // a replica of it has
 	confirmed  bool // the call that creates it has succeeded
 	challenged bool // a restore of its name has begun since
 	removing   bool // a call of Remove may affect it
+	replacing  bool // a call of ReplaceGroup has named it
+	late       bool // it has acknowledged a write that began after all calls that could end it had returned
 	removed    bool // it must not commit anything
 	ended      bool // it must not have the name in the end
 
@@ -138,13 +143,23 @@ func (name *groupName) add(hosts []*node) *group {
 	return g
 }
 
-// challenge notes that a restore may set the existing replicas aside, whether or not it then succeeds. The caller holds the
-// fleet's lock.
+// challenge notes that a restore may set the existing replicas aside. If it fails, it must bring them back. The caller holds
+// the fleet's lock.
 func (name *groupName) challenge() {
 	for _, g := range name.incarnations {
 		g.challenged = true
-		g.excused = true
 	}
+}
+
+// beginCall notes a call that may end incarnations of a name, and give up the writes that they have acknowledged so far.
+func (f *fleet) beginCall(name *groupName) (end func()) {
+	f.locked(func() {
+		name.calls++
+		for _, g := range name.incarnations {
+			g.late = false
+		}
+	})
+	return func() { f.locked(func() { name.calls-- }) }
 }
 
 // candidates returns the incarnations that may have the name in the end. The caller holds the fleet's lock.
@@ -265,6 +280,7 @@ func (m *sequence) noteMembership() {
 
 	f, g, c := m.f, m.g, seat.Replica.View().Committed
 	f.locked(func() {
+		g.started = true
 		if len(c.Voters) == 0 || (len(g.committed.Voters) > 0 && c.Index <= g.committed.Index) {
 			return
 		}
@@ -284,7 +300,10 @@ func (m *sequence) checkRemoval() {
 
 	// A restore ends a group only after it has begun its own.
 	mayEnd := g.parent != nil
-	f.locked(func() { mayEnd = mayEnd || g.removing || g.number < len(g.name.incarnations)-1 })
+	f.locked(func() {
+		succeeded := g.number < len(g.name.incarnations)-1
+		mayEnd = mayEnd || g.removing || (succeeded && (g.replacing || g.name.replacedByName))
+	})
 	if _, err := h.Group(g.name.text); errors.Is(err, multiraft.ErrRemoved) && !mayEnd {
 		f.Fail(plan.NoLoss, fmt.Sprintf("%v is removed, although nobody has removed or replaced that group", m.r))
 	}
@@ -371,7 +390,7 @@ func inject(p *serversim.Process, err error) error {
 func (f *fleet) configure(h *host, text string, c *server.Config) error {
 	p, name := h.p, f.named(text)
 	switch {
-	case h.intruder:
+	case h.intruder, h.refuses:
 		return inject(p, errRefused)
 	case name == nil && strings.HasSuffix(text, copySuffix) && !hasOriginal(p, c):
 		return inject(p, errRefused)

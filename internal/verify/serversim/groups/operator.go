@@ -312,7 +312,8 @@ func (s *step) overlapCalls() {
 	defer o.end()
 	o.locked(o.overlap)
 
-	mishaps := []plan.Kind{plan.LoseDisk, plan.DegradeHost, plan.CopyHost, plan.Move, plan.LoseHosts, plan.LoseJournal}
+	mishaps := []plan.Kind{plan.LoseDisk, plan.DegradeHost, plan.CopyHost, plan.Move, plan.LoseHosts, plan.LoseJournal,
+		plan.Reschedule}
 	var calls sync.WaitGroup
 	for range 3 + o.IntN(6) {
 		n := o.pick(o.nodes)

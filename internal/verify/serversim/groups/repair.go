@@ -16,7 +16,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -75,7 +74,11 @@ func (o *operation) repair() {
 func (f *fleet) needsBackup(name *groupName, unhealthy time.Duration) (needed bool) {
 	f.locked(func() {
 		all := name.candidates()
-		excused := slices.ContainsFunc(all, func(g *group) bool { return g.excused || !g.confirmed })
+		// A restore whose replica has never started has changed nothing.
+		all = slices.DeleteFunc(all, func(g *group) bool { return g.bornAt != nil && !g.started && len(all) > 1 })
+		excused := len(all) > 1 || slices.ContainsFunc(all, func(g *group) bool {
+			return g.excused || !g.confirmed || (g.challenged && g.removing)
+		})
 		void := len(all) == 1 && all[0].void
 		needed = excused && (void || unhealthy > patience)
 	})
@@ -103,7 +106,6 @@ func (o *operation) remedy(name *groupName) {
 		return
 	}
 	g := holders[0]
-	o.locateLearners(g)
 	for _, member := range o.membership(g).Members {
 		if o.mayNeedRebuild(g, member) && len(o.problems(o.Context(), name.text, o.nodes)) > 0 {
 			n := o.rebuildTarget(g, member)
@@ -112,24 +114,6 @@ func (o *operation) remedy(name *groupName) {
 				return o.move(ctx, h, name, member.Address, n.Address())
 			})
 		}
-	}
-}
-
-// locateLearners calls Locate for the learners whose hosts have moved and have met an I/O error. Such a host may have lost the
-// record of its move, and a learner that knows no members cannot announce its own address.
-func (o *operation) locateLearners(g *group) {
-	c := o.membership(g)
-	for _, id := range c.Learners {
-		from := c.Member(id).Address
-		n := o.nodeAt(from)
-		failed := n.CurrentDisk().Damage().Has(damage.Query{Kinds: damage.IOError, Where: damage.OnDisk, When: damage.Ever})
-		if from == n.Address() || !failed {
-			continue
-		}
-
-		_ = o.callAt(o.pick(o.nodes), fmt.Sprintf("Locate(%v)", n), serversim.AttemptTimeout, func(ctx context.Context, h *host) error {
-			return h.Locate(ctx, from, n.Address())
-		})
 	}
 }
 
@@ -143,10 +127,9 @@ func (f *fleet) mayNeedRebuild(g *group, member core.Member) bool {
 		return slices.Contains(state.damaged, n) || slices.ContainsFunc(state.committed.Members, isTwin)
 	}
 
-	// A copy that has started at the old address may have made the others forget the move.
 	h := f.host(n)
 	m := f.running(h, g.name)
-	return h != nil && (m == nil || m.r.Config.ID != member.ID || mayBeOutdated(n))
+	return h != nil && (m == nil || m.r.Config.ID != member.ID)
 }
 
 // rebuildTarget returns a member's own node, if possible. A node that was wiped and has changed its address is a new host, and
@@ -392,12 +375,32 @@ func (f *fleet) hasAbandonedFounding() (found bool) {
 	return found
 }
 
-// isExpectedAlarm reports whether a problem is the fenced replica of a name that a restore or a rescue has taken.
+// isExpectedAlarm reports whether a problem is the fenced replica of a name that a restore or a rescue has taken, or whose
+// removal is not confirmed. After overlapping calls, a replica may also have reached a host that was drained.
 func (f *fleet) isExpectedAlarm(p multiraft.Problem) bool {
+	if p.Kind == "drained" {
+		return slices.ContainsFunc(f.nodes, func(n *node) bool { return f.machine(n).drained })
+	}
+
 	name := f.named(p.Group)
 	return p.Kind == "fenced" && name != nil && slices.ContainsFunc(f.allGroups(), func(g *group) bool {
-		return g.name == name && f.read(g).challenged
+		state := f.read(g)
+		return g.name == name && (state.challenged || (state.removing && !state.removed))
 	})
+}
+
+// checkLateWrites reports a violation if an incarnation has ended with writes that no call has given up, and its files are
+// going to expire. They stay only as long as their host raises an alarm.
+func (f *fleet) checkLateWrites() {
+	for _, g := range f.allGroups() {
+		state := f.read(g)
+		if !state.late || state.void || len(state.damaged) > 0 || slices.Contains(f.holders(g.name), g) {
+			continue
+		}
+		f.Await(fmt.Sprint("an alarm about the last writes of ", g), func(ctx context.Context) error {
+			return f.reported(ctx, g.name.text, f.nodes, "fenced")
+		})
+	}
 }
 
 // groupSettled returns nil if a group's replicas hold no memory, and its leader is not on a host with far more than another.

@@ -98,7 +98,6 @@ func (f *fleet) judgeProblem(h *host, name *groupName, problem multiraft.Problem
 	c := serversim.CauseOf(err, started)
 	if !void {
 		f.noteRemoval(h, name)
-		f.noteSetAside(h, name)
 		p.Justify(plan.NoHalt, c, "%v reports that its replica of %v has failed: %v", p, name, err)
 	}
 
@@ -117,27 +116,5 @@ func (f *fleet) noteRemoval(h *host, name *groupName) {
 	m := f.readName(name).opened[h.p.Slot]
 	if m != nil && f.membership(m.g).Retired(m.r.Config.ID) {
 		h.p.Damage.Note(damage.Removed)
-	}
-}
-
-// noteSetAside records whether a restore has set a host's replica aside, and an I/O error or a crash may have interrupted it.
-// The host keeps those files, and rightly refuses the empty place.
-func (f *fleet) noteSetAside(h *host, name *groupName) {
-	i := slices.IndexFunc(f.nodes, func(n *node) bool { return n.Slot == h.p.Slot })
-	if i < 0 { // a copy of a host
-		return
-	}
-
-	n := f.nodes[i]
-	interrupted := h.p.Damage.Has(damage.Query{Kinds: damage.IOError | damage.Stopped, Where: damage.OnDisk, When: damage.Ever})
-	if !interrupted || slices.Contains(paths(n), "/groups/"+name.text+"/replica.json") {
-		return
-	}
-
-	for _, g := range f.allGroups() {
-		if g.name == name && f.read(g).challenged && f.isSetAside(n, g) {
-			h.p.Damage.Begin(damage.Replaced)
-			return
-		}
 	}
 }

@@ -167,8 +167,11 @@ func drawGroups(r *rand.Rand, p *Plan, d *dealer) {
 		longest = 30 * time.Second
 	}
 	rows := repeat(r, d.rows(3, Fault), r.IntN(4))
-	rows = append(rows, repeat(r, d.rows(3, Procedure, LongProcedure), r.IntN(2))...)
-	p.addSteps(r, rows, 3*time.Second, longest)
+	procedures := repeat(r, d.rows(3, Procedure, LongProcedure), r.IntN(2))
+	if r.IntN(4) == 0 { // beside other procedures, a group may lose its quorum, and so need not elect a leader
+		procedures = []*Row{RowOf(Reschedule)}
+	}
+	p.addSteps(r, append(rows, procedures...), 3*time.Second, longest)
 }
 
 // weight returns how often a plan like p has a kind of step.

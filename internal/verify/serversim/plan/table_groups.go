@@ -65,6 +65,15 @@ var (
 		Forms:  []Choice{{{"calls-only", 1}, {"amid-mishaps", 2}}},
 		Target: Everything,
 	})
+	Reschedule = add(Row{
+		Kind: "reschedule", Class: Procedure, GroupWeight: 6,
+		About: "Every start draws its address from a small pool, and some fail. A job crashes, and repeats its call.",
+		Forms: []Choice{
+			{{"rollout", 2}, {"move", 2}, {"drain", 2}, {"remove", 2}, {"replace", 3}, {"drill", 1}},
+			oneOf("connected", "partitioned"),
+		},
+		Target: Group,
+	})
 	CopyHost = add(Row{
 		Kind: "copy-host", Class: Procedure, GroupWeight: 3,
 		About: "A host and a copy of its disk run at once. The one that starts second must be refused.",
