@@ -239,6 +239,9 @@ func (d *drain) targets(source exchange.Reply, replies []exchange.Reply) (load m
 			d.excluded[r.Host] = true
 		}
 		drained := d.host.isDrained(catalog.Directory{ID: r.Directory, Address: r.Host})
+		if len(r.Groups) > 0 && d.host.catalog.Directory(r.Directory).Drain == catalog.Drained {
+			drained = false // it has taken a replica while it ran v0.5.0 or earlier
+		}
 		switch {
 		case r.Err != nil:
 			silent = append(silent, r.Host)

@@ -127,7 +127,7 @@ func TestRestoreThatADrainHasMissedIsReported(t *testing.T) {
 		w.must(a.Drain(w.ctx(), d.address))
 
 		heal()
-		w.allReport("copy", problemDrained)
+		w.reports(d, "copy", problemDrained)
 		w.must(a.Drain(w.ctx(), d.address))
 		w.allReport("copy", "")
 		w.counts(a, "copy", 1)

@@ -118,7 +118,13 @@ func (h *Host) otherProblems() (all []Problem) {
 			"have been serving, so %s may hold later writes. Save what you need and delete that directory, or repeat a "+
 			"removal that has failed", item.Cluster, h.eraser.trash.Path(item))
 	}
+	drained := h.catalog.Directory(h.identity.ID).Drain == catalog.Drained
 	for _, g := range h.table.all() {
+		// A replica without a Home may have come later, to a build that does not record the end of a drain.
+		if drained && g.HasReplica() && g.Home == h.identity.ID && !h.eraser.isObsolete(&g) {
+			add(g.name, problemDrained, "the drain of this host did not know of the replica; keep the disk, and drain "+
+				"the host again")
+		}
 		if item, pending := g.pendingItem(); pending && g.ID != 0 && time.Since(item.At) >= closeMax {
 			add(g.name, problemStalled, "%v", cmp.Or(g.err, errStuck))
 		}
@@ -140,14 +146,6 @@ func (h *Host) otherProblems() (all []Problem) {
 		case h.table.group(name).run == nil && len(hosts) > 0 &&
 			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[host].IsDown() }):
 			add(name, problemUnreachable, "none of its hosts %q answers; start them, or Replace the group", hosts)
-		}
-
-		for _, m := range i.Committed.Members {
-			host := h.catalog.HostOf(&i.Incarnation, m)
-			if host.Drain == catalog.Drained && i.Home(m.ID).Version >= catalog.Created {
-				add(name, problemDrained, "host %d at %s has a replica that its drain did not know of; keep its disk, "+
-					"and drain it again", host.ID, host.Address)
-			}
 		}
 	}
 	return append(all, h.reconciler.contested()...)

@@ -85,7 +85,7 @@ type Problem struct {
 	//   - "unreachable": none of the group's hosts answers.
 	//   - "fenced": this host keeps the files of a removed, replaced or rescued group, which may hold later writes.
 	//   - "contested": several groups have this name, or a copy of this host runs. Both keep running.
-	//   - "drained": a host has a replica that its drain did not know of.
+	//   - "drained": this host has a replica that its drain did not know of.
 	//   - "refused": Dir/groups has a directory that the host does not take in.
 	Kind string `json:"kind"`
 	// Detail gives the cause and the remedy.
