@@ -78,7 +78,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, source catalog.Place, to 
 	sources := mv.membersOn(source, r, c)
 	targets := mv.membersOn(mv.catalog.PlaceAt(to), r, c)
 	rebuilds := from == addrs.Peer(to) || (len(sources) > 0 && slices.Equal(sources, targets)) // from may be a former address
-	if rebuilds { // a host that was wiped has another ID
+	if rebuilds {                                                                              // a host that was wiped has another ID
 		sources = targets
 	}
 	var failure error // of the replica at to
