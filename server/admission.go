@@ -105,12 +105,18 @@ func (a *admission) releaseProposals() {
 
 // takeChange returns the next request of holdChanges whose wait is over, or nil.
 func (a *admission) takeChange() *request {
-	for i := range a.changes {
-		if c := &a.changes[i]; a.isDue(c) {
-			r := c.request
-			a.changes = slices.Delete(a.changes, i, i+1)
+	for i := 0; i < len(a.changes); {
+		if !a.isDue(&a.changes[i]) {
+			i++
+			continue
+		}
+
+		r := a.changes[i].request
+		a.changes = slices.Delete(a.changes, i, i+1)
+		if a.inbox.claim(r) {
 			return r
 		}
+		r.done(Result{}, &RefusedError{Reason: core.RefusedUnappliedFull})
 	}
 	return nil
 }

@@ -66,6 +66,20 @@ func TestLeadershipStaysIfAllAreOverloaded(t *testing.T) {
 	})
 }
 
+func TestOperatorCanTransferUnderOverload(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.setCost(20 * time.Millisecond)
+		var load sync.WaitGroup
+		defer load.Wait()
+		load.Go(func() { c.offer(c.follower, 100, 20*time.Second, 5*time.Second) })
+		for range 4 {
+			time.Sleep(3 * time.Second)
+			_, err := c.leader.SubmitTransfer(c.within(10*time.Second), c.status(c.leader).Leader%3+1)
+			c.must(err)
+		}
+	})
+}
+
 // The backlog that admission allows such a state machine is more than the lag at which a replica is usually unfit.
 func TestLeadershipStaysIfAllHaveSlowBatches(t *testing.T) {
 	inLab(t, func(l *lab) {
@@ -175,6 +189,21 @@ func TestChangesWaitForQueuedProposals(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCanceledTransferHasNoEffect(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		term := c.status(c.leader).Term
+		c.setCost(5 * time.Millisecond)
+		c.queue(500, new(outcomes))
+		ctx, cancel := context.WithCancel(c.t.Context())
+		time.AfterFunc(time.Second, cancel)
+		if err := c.leader.Transfer(ctx, 0); !errors.Is(err, ErrBusy) || !errors.Is(err, context.Canceled) {
+			t.Errorf("the transfer returns %v", err)
+		}
+		time.Sleep(5 * time.Second)
+		c.wantLeader(c.leader, term)
+	})
 }
 
 // queue gives the leader increments without a deadline.

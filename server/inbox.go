@@ -174,6 +174,9 @@ func (in *inbox) queue(r *request) error {
 	}
 	r.data = in.queries.copySmall(r.data)
 	r.serial = in.proposals.added
+	if r.changes() {
+		r.place = placeQueued
+	}
 	in.requestBytes += r.queuedBytes()
 	in.now.requests = append(in.now.requests, r)
 	if in.auditor != nil {
@@ -328,11 +331,20 @@ func (in *inbox) takeProposals(o *takeOrder, out *turnout) queueState {
 	return queueState{length: q.len(), passed: q.passed(), blocked: len(q.waiting) > 0 && !o.gate.Open(), hasLate: len(q.late) > 0}
 }
 
-// withdraw reports whether a request is a proposal that is still queued. If so, it will be refused.
+// withdraw reports whether a proposal is still queued, or a change has not been claimed. If so, it will be refused.
 func (in *inbox) withdraw(r *request) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.proposals.withdraw(r)
+}
+
+// claim reports whether a change may be executed. It cannot be withdrawn afterwards.
+func (in *inbox) claim(r *request) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	withdrawn := r.place == placeWithdrawn
+	r.place = placeOutside
+	return !withdrawn
 }
 
 // cancel is like withdraw for a forwarded request, but may come too late for one that is still queued.

@@ -29,7 +29,7 @@ type origin struct {
 	id   uint64
 }
 
-// place is where a proposal is, as far as the queue is concerned.
+// place says whether a proposal or a change can still be withdrawn.
 type place uint8
 
 const (
@@ -65,7 +65,7 @@ func (q *proposalQueue) passed() uint64 {
 	return q.waiting[0].serial - 1
 }
 
-// withdraw keeps a local proposal from entering the log, and reports whether it was still queued.
+// withdraw keeps a local request from entering the log, and reports whether it was still queued.
 func (q *proposalQueue) withdraw(r *request) bool {
 	if r.place != placeQueued {
 		return false

@@ -82,7 +82,8 @@ func (s *succession) extension() time.Duration {
 // transfer, it first gives both sides more time; the voter declines until then.
 func (s *succession) betterLeader() core.ReplicaID {
 	needed := s.extension()
-	return s.contest.Winner(s.now, func(id core.ReplicaID) (eligible bool) {
+	detour := func(id core.ReplicaID) time.Duration { return s.senders.distance(id) - s.timings.lastCommit }
+	return s.contest.Winner(s.now, detour, func(id core.ReplicaID) (eligible bool) {
 		members := s.replica.Core().Configuration()
 		s.replica.Core().Peers(func(p *progress.Progress) {
 			if p.ID != id || !members.Votes(id) || p.Match < s.seen.Applied {

@@ -93,15 +93,19 @@ func (c *Contest) NotePeer(from core.ReplicaID, load Load, now time.Duration) {
 	}
 }
 
-// Winner returns the fastest of the eligible peers, if this replica should yield to it, or else zero.
-func (c *Contest) Winner(now time.Duration, eligible func(core.ReplicaID) bool) (winner core.ReplicaID) {
+// Winner returns the fastest of the eligible peers, if this replica should yield to it, or else zero. detour returns by how much
+// the round trip to a peer exceeds the time of this leader's commits.
+func (c *Contest) Winner(now time.Duration, detour func(core.ReplicaID) time.Duration,
+	eligible func(core.ReplicaID) bool) (winner core.ReplicaID) {
 	if c.strained < strainedPeriods || now < c.pausedUntil {
 		return 0
 	}
 
 	best := c.own.Cost
 	for _, r := range c.reports {
-		if r.load.isClearlyBelow(c.own) && r.load.Cost < best && eligible(r.from) {
+		// Forwarding and replication may each add the detour to every call, also after the load has ended.
+		pays := c.own.Cost-r.load.Cost > 2*detour(r.from)
+		if pays && r.load.isClearlyBelow(c.own) && r.load.Cost < best && eligible(r.from) {
 			winner = r.from
 			best = r.load.Cost
 		}

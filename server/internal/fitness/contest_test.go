@@ -11,6 +11,8 @@ const ms = time.Millisecond
 
 func anyPeer(core.ReplicaID) bool { return true }
 
+func twoMillis(core.ReplicaID) time.Duration { return 2 * ms }
+
 // contestAfter returns a contest in which a leader has been busy for some periods of a second, with 100 commands in each.
 func contestAfter(periods int, busy time.Duration, delayed bool) (c *Contest, now time.Duration) {
 	c = new(Contest)
@@ -33,6 +35,7 @@ func TestWinner(t *testing.T) {
 		"a faster peer":           {2, time.Second, true, fast, 2},
 		"a short burst":           {1, time.Second, true, fast, 0},
 		"a pool of callers":       {2, time.Second, false, fast, 2},
+		"a gain below the detour": {2, time.Second, true, Load{600, 6 * ms}, 0},
 		"time to spare":           {2, 800 * ms, false, fast, 0},
 		"gaps between batches":    {2, 800 * ms, true, fast, 2},
 		"a mostly idle leader":    {2, 400 * ms, true, Load{10, ms / 10}, 0},
@@ -42,7 +45,7 @@ func TestWinner(t *testing.T) {
 	} {
 		contest, now := contestAfter(c.periods, c.busy, c.delayed)
 		contest.NotePeer(2, c.peer, now)
-		if got := contest.Winner(now, anyPeer); got != c.want {
+		if got := contest.Winner(now, twoMillis, anyPeer); got != c.want {
 			t.Errorf("with %s, the winner is %d", name, got)
 		}
 	}
@@ -53,12 +56,12 @@ func TestFastestEligiblePeerWinsWhileItsReportIsRecent(t *testing.T) {
 	for id := range core.ReplicaID(2 * peersMax) {
 		c.NotePeer(id+2, Load{300, time.Duration(id+1) * ms}, now-ms)
 	}
-	if got := c.Winner(now, func(id core.ReplicaID) bool { return id != 2 }); got != 3 || len(c.reports) != peersMax {
+	if got := c.Winner(now, twoMillis, func(id core.ReplicaID) bool { return id != 2 }); got != 3 || len(c.reports) != peersMax {
 		t.Errorf("the winner is %d, of %d", got, len(c.reports))
 	}
 
 	c.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: time.Second, Delayed: true})
-	if got := c.Winner(now+time.Second, anyPeer); got != 0 {
+	if got := c.Winner(now+time.Second, twoMillis, anyPeer); got != 0 {
 		t.Errorf("replica %d wins with an old report", got)
 	}
 }
@@ -70,7 +73,7 @@ func TestYieldingBacksOff(t *testing.T) {
 	for now := time.Duration(0); now < time.Hour; now += time.Second {
 		c.NoteOwn(Period{Began: now - time.Second, Ended: now, Commands: 100, Busy: time.Second, Delayed: true})
 		c.NotePeer(2, Load{100, ms}, now)
-		if c.Winner(now, anyPeer) != 0 {
+		if c.Winner(now, twoMillis, anyPeer) != 0 {
 			c.NoteYielded(now)
 			yields++
 		}

@@ -16,8 +16,9 @@ import (
 const (
 	// LagElections is how many election timeouts a leader's state machine may lag.
 	LagElections = 4
-	// backlogFactor keeps the lag that admission allows from making a replica unfit. It leaves time for a second batch.
-	backlogFactor = 2
+	// backlogFactor keeps the backlog that admission allows from counting as lag. A replica is unfit only at that multiple of it,
+	// and declines to take over at half as much, so that an operator can move leadership under overload.
+	backlogFactor = 3
 	// HoldMax is how long proposals wait for memory in the log before they are refused.
 	HoldMax = 3 * time.Second
 	// stallElections is how many election timeouts a write to the log may take. The core, which can compare the disks,
@@ -118,6 +119,7 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	timeout := in.ElectionTimeout
 	lagMax := LagElections*timeout + in.Patience
 	stallMax := stallElections*timeout + in.Patience
+	saturatedLag := min(backlogFactor*in.BacklogMax, stallElections*timeout)
 	switch {
 	case in.MachineErr != nil:
 		return unfit("its state machine has failed", in.MachineErr)
@@ -135,13 +137,13 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 		return unfit("it cannot store the leader's snapshot", in.ReceiveErr)
 	case lag >= lagMax && in.Restoring:
 		return unfit("its state machine is being restored from a snapshot", nil)
-	case lag >= max(lagMax, min(backlogFactor*in.BacklogMax, stallMax)):
+	case lag >= max(lagMax, saturatedLag):
 		return unfit("its state machine is stuck or far behind", nil)
 	case full >= max(HoldMax, 2*timeout):
 		return unfit("its log is full, and its snapshot does not finish", nil)
 	}
 
-	v := Verdict{Declines: lag >= timeout || full >= timeout || (in.DiskFull && stall >= timeout)}
+	v := Verdict{Declines: lag >= max(timeout, saturatedLag/2) || full >= timeout || (in.DiskFull && stall >= timeout)}
 	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
 		j.yieldTerm = in.Term
 		j.nextYield = in.Now + yieldInterval
