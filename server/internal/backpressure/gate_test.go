@@ -66,6 +66,16 @@ func TestBacklogFollowsTheRunningBatch(t *testing.T) {
 	}
 }
 
+func TestSmallBatchDoesNotCloseTheGateDuringALargeOne(t *testing.T) {
+	m := meterOf(10*ms, 40*ms)
+	m.Begin(1, epoch)
+	m.End(50*ms, false)
+	m.Begin(100, epoch)
+	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0), 0); got < 60 {
+		t.Errorf("near the end of the batch, %d commands are admitted", got)
+	}
+}
+
 func TestOneSlowCommandIsSoonForgotten(t *testing.T) {
 	m := meterOf(0, 0)
 	m.Begin(1, epoch)

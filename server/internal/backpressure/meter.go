@@ -141,6 +141,8 @@ func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
 	var elapsed time.Duration
 	if m.running > 0 {
 		elapsed = now.Sub(m.began)
+		// After a small batch, a large one would otherwise keep the gate closed until it ends, and the next would be small again.
+		cost = min(cost, own+m.overhead/time.Duration(m.running))
 	}
 	return Gate{
 		Now:      now,
