@@ -44,7 +44,7 @@ func (s *succession) measure() {
 	}
 	totals := s.meter.Totals(time.Now())
 	p := fitness.Period{Began: s.began, Ended: s.now, Commands: totals.Commands - s.before.Commands,
-		Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began}
+		Took: totals.Took - s.before.Took, Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began}
 	s.began = s.now
 	s.before = totals
 

@@ -4,9 +4,11 @@ import "time"
 
 const (
 	// backlogMax is the work that may wait for the state machine. It is long enough for batching, and far below the usual
-	// timeouts of clients. It grows by overheads times the overhead of a batch, which larger batches spread.
+	// timeouts of clients. It grows by the overhead of a batch, and by overheads times that again, up to spreadMax: larger
+	// batches spread the overhead, but must stay well below the lag at which a replica is unfit.
 	backlogMax = 400 * time.Millisecond
-	overheads  = 8
+	overheads  = 7
+	spreadMax  = 700 * time.Millisecond
 	// entriesMin lets even very slow commands share a batch, which shows the meter whether they are slow or their batch is.
 	entriesMin = 4
 	// margin is the factor by which a caller's remaining time must exceed the backlog. A command is answered with its whole
@@ -45,7 +47,9 @@ func (g *Gate) Open() bool {
 	return g.entries < entriesMin || g.whole.work-g.commit < backlogLimit(g.overhead)
 }
 
-func backlogLimit(overhead time.Duration) time.Duration { return backlogMax + overheads*overhead }
+func backlogLimit(overhead time.Duration) time.Duration {
+	return backlogMax + overhead + min(overheads*overhead, spreadMax)
+}
 
 // InTime reports whether the next command would be answered before a deadline, as far as its backlog is concerned. One that
 // would not costs as much as any other, and ends with an unknown outcome.

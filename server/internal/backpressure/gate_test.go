@@ -48,7 +48,7 @@ func TestGate(t *testing.T) {
 		"a slow commit":              {meter: meterOf(10*ms, 0), commit: time.Second, want: 140},
 		"a short timeout":            {meter: meterOf(10*ms, 0), timeout: 310 * ms, want: 11},
 		"a timeout below the commit": {meter: meterOf(10*ms, 0), commit: time.Second, timeout: 500 * ms, want: 101},
-		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 1000},
+		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 650},
 	} {
 		if got := fill(c.meter.Gate(epoch, c.unapplied, c.commit), c.timeout); got != c.want {
 			t.Errorf("with %s, %d commands are admitted, want %d", name, got, c.want)

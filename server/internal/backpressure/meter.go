@@ -43,11 +43,13 @@ type Meter struct {
 }
 
 // Totals add up the batches of a state machine.
+//
+// Its times leave out up to OverheadIgnored of each batch's overhead: a state machine that spends its time on many short
+// commits could do more work in fewer.
 type Totals struct {
-	Commands int64 // of the finished batches
-	// Busy includes the batch in progress. It leaves out up to OverheadIgnored of each batch's overhead: a state machine that spends its time
-	// on many short commits could do more work in fewer.
-	Busy time.Duration
+	// Commands and Took cover the finished batches. Busy also includes the one in progress.
+	Commands   int64
+	Took, Busy time.Duration
 }
 
 // OverheadIgnored is the overhead of a batch that does not count as load.
@@ -88,7 +90,7 @@ func (m *Meter) End(took time.Duration, skipped bool) {
 	m.noteOverhead(b)
 	m.ownShare = 1 - float64(m.overhead)/float64(max(took, 1))
 	m.totals.Commands += int64(b.commands)
-	m.totals.Busy += took - min(m.overhead, OverheadIgnored)
+	m.totals.Took += took - min(m.overhead, OverheadIgnored)
 }
 
 // noteOverhead updates the overhead. Without it, smaller batches would raise the cost of a command, which would make the
@@ -115,6 +117,7 @@ func (m *Meter) Totals(now time.Time) Totals {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	totals := m.totals
+	totals.Busy = totals.Took
 	if m.running > 0 {
 		totals.Busy += max(now.Sub(m.began)-OverheadIgnored, 0)
 	}

@@ -1,6 +1,7 @@
 package fitness
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -29,8 +30,10 @@ const (
 // Period is what a state machine has done in some time.
 type Period struct {
 	Began, Ended time.Duration
-	Commands     int64
 	Busy         time.Duration
+	// Commands and Took describe the batches that have ended in the period, which may have begun long before it.
+	Commands int64
+	Took     time.Duration
 	// Delayed is set if calls have had to wait for the state machine.
 	Delayed bool
 }
@@ -47,7 +50,7 @@ type Load struct {
 func (p *Period) Load() Load {
 	return Load{
 		BusyPermille: uint64(1000 * float64(p.Busy) / float64(max(p.Ended-p.Began, 1))),
-		Cost:         p.Busy / time.Duration(max(p.Commands, 1)),
+		Cost:         cmp.Or(p.Took, p.Busy) / time.Duration(max(p.Commands, 1)),
 	}
 }
 

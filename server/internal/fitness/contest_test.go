@@ -66,6 +66,14 @@ func TestFastestEligiblePeerWinsWhileItsReportIsRecent(t *testing.T) {
 	}
 }
 
+// A follower has caught up with one long batch, which has ended early in the period.
+func TestLongBatchIsNotCheap(t *testing.T) {
+	p := Period{Ended: time.Second, Busy: 100 * ms, Commands: 1000, Took: 10 * time.Second}
+	if got := p.Load(); got != (Load{100, 10 * ms}) {
+		t.Errorf("its load is %+v", got)
+	}
+}
+
 // Whichever replica leads is slow.
 func TestYieldingBacksOff(t *testing.T) {
 	var c Contest
