@@ -62,6 +62,7 @@ type decoder struct {
 	shapes   [][]storedField
 	bindings []binding // by node
 	cursors  cursors
+	comparer *hasher  // see preferDecoded
 	objects  []object // n is nil for an object that this type cannot share
 	later    []pending
 	zones    map[zone]*time.Location
@@ -275,8 +276,6 @@ func (d *decoder) empty(kind error, why func() string, depth int) {
 		fallthrough
 	case tagBytes, tagSlice:
 		ok = d.uvarint() == 0
-	case tagFields:
-		count = 1
 	case tagArray:
 		count = d.count()
 	case tagStruct:

@@ -24,8 +24,8 @@ type Options struct {
 	CheckKeys bool
 	// ByFields is set if no reader is from v0.4.0 or earlier; see encoder.displayed.
 	ByFields bool
-	// Faithful is set if no reader is from v0.5.0 or earlier; see encoder.faithful.
-	Faithful bool
+	// Draft may be set if no reader is from v0.5.0 or earlier. Save then sets *Draft if the encoding needs Refine.
+	Draft *bool
 }
 
 // Save returns the encoding of *v, or an error that names a field.
@@ -35,12 +35,15 @@ type Options struct {
 func Save(v values.Pointer, o Options) (b []byte, sure bool, err error) {
 	p := planFor(v)
 	e := &encoder{b: make([]byte, 0, o.SizeHint), sortable: sortedMax, saving: true, byFields: o.ByFields,
-		checksMethods: o.Faithful,
+		checksMethods: o.Draft != nil,
 		arrayEnds:     map[uintptr]bool{}}
 	if o.CheckKeys {
 		e.keyZones = declaredZones(p.root, addressOf(v))
 	}
 	b, err = encode(p, addressOf(v), e)
+	if o.Draft != nil {
+		*o.Draft = e.drafted
+	}
 	return b, !e.doubtful && e.memory <= bytesFree+bytesPerByte*uint64(len(b)), err
 }
 
@@ -68,7 +71,9 @@ type encoder struct {
 
 	saving        bool    // the encoding is to be decoded, and so has notes
 	byFields      bool    // see Options
-	checksMethods bool    // see Options.Faithful
+	checksMethods bool    // see faithful.go
+	refining      bool    // see Refine
+	drafted       bool    // it has written a tagFields
 	comparer      *hasher // see comesBack
 	extras        []byte
 	lastExtra     int              // the offset of the last value in extras

@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"math/big"
 	"os"
 	"reflect"
+	"strings"
 	"testing"
+	"time"
 )
 
 var updateFaithful = flag.Bool("update-faithful", false, "write testdata/revision4.bin")
@@ -61,7 +64,11 @@ type secrets struct {
 
 func saveFaithfully[T any](t *testing.T, v *T) []byte {
 	t.Helper()
-	b, _, err := Save(v, Options{ByFields: true, Faithful: true})
+	var draft bool
+	b, _, err := Save(v, Options{ByFields: true, Draft: &draft})
+	if err == nil && draft {
+		b, err = Refine(b, new(T), Verify)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,5 +112,85 @@ func TestIndexIsStillRebuilt(t *testing.T) {
 	var got shelf
 	if err := Decode(saveFaithfully(t, &shelf{books, &books[0], 7}), &got); err != nil || got.last != &got.books[0] {
 		t.Errorf("got %+v; error: %v", got, err)
+	}
+}
+
+type (
+	unit struct{ Name string }
+	// tariff masks its code, and interns its unit. Its second form also derives a field.
+	tariff struct {
+		code string
+		unit *unit
+	}
+	laterTariff struct {
+		code   string
+		unit   *unit
+		length int
+	}
+	// scaled is a decimal, whose text drops the needless zero.
+	scaled struct {
+		tenths *big.Int
+		zeros  int
+	}
+	seconds time.Time
+)
+
+var (
+	euro       = &unit{"EUR"}
+	unmarshals int
+)
+
+func (t tariff) MarshalText() ([]byte, error) { return []byte("*** " + t.unit.Name), nil }
+func (t *tariff) UnmarshalText(text []byte) error {
+	unmarshals++
+	*t = tariff{strings.Fields(string(text))[0], euro}
+	return nil
+}
+
+func (t laterTariff) MarshalText() ([]byte, error) { return tariff{t.code, t.unit}.MarshalText() }
+func (t *laterTariff) UnmarshalText(text []byte) error {
+	*t = laterTariff{"***", euro, len(text)}
+	return nil
+}
+
+func (s scaled) Equal(o scaled) bool          { return s.tenths.Cmp(o.tenths) == 0 }
+func (s scaled) MarshalText() ([]byte, error) { return s.tenths.MarshalText() }
+func (s *scaled) UnmarshalText(text []byte) error {
+	s.tenths = new(big.Int)
+	return s.tenths.UnmarshalText(text)
+}
+
+func (s seconds) MarshalJSON() ([]byte, error) { return json.Marshal(time.Time(s).Unix()) }
+func (s *seconds) UnmarshalJSON(text []byte) error {
+	var unix int64
+	err := json.Unmarshal(text, &unix)
+	*s = seconds(time.Unix(unix, 0).UTC())
+	return err
+}
+
+func TestUnmarshalStillCompletesAValue(t *testing.T) {
+	v := &tariff{"secret", euro}
+	unmarshals = 0
+	if _, _, err := Save(v, Options{Draft: new(bool)}); err != nil || unmarshals != 0 {
+		t.Errorf("Save has called Unmarshal %d times; error: %v", unmarshals, err)
+	}
+
+	var got laterTariff
+	if err := Decode(saveFaithfully(t, v), &got); err != nil || got != (laterTariff{"secret", euro, len("*** EUR")}) {
+		t.Errorf("got %+v; error: %v", got, err)
+	}
+}
+
+func TestDecimalStaysItsText(t *testing.T) {
+	if b := saveFaithfully(t, &scaled{big.NewInt(125), 1}); bytes.Contains(b, []byte("zeros")) {
+		t.Errorf("the encoding is %q", b)
+	}
+}
+
+func TestDefinedTimeIsKept(t *testing.T) {
+	want := seconds(time.Unix(7, 9).UTC())
+	var got seconds
+	if err := Decode(saveFaithfully(t, &want), &got); err != nil || got != want {
+		t.Errorf("got %v; error: %v", time.Time(got), err)
 	}
 }

@@ -39,7 +39,7 @@ const (
 	tagText           // string
 	tagJSON           // string
 	tagEmpty          // precedes a tagText or a tagJSON that stands for the zero value
-	tagFields         // precedes the plain value of a type whose methods do not give it back
+	tagFields         // a tagText or a tagJSON, and then the plain value, which those do not give back
 )
 
 // Magic begins every encoding. No JSON text begins with it.

@@ -178,7 +178,11 @@ func (p *plan) nodeOf(t reflect.Type) *node {
 	switch n.kind {
 	case kindOwn:
 		n.plain = p.add(t)
-		p.fill(n.plain)
+		if t.ConvertibleTo(reflect.TypeFor[time.Time]()) {
+			n.plain.kind = kindTime
+		} else {
+			p.fill(n.plain)
+		}
 		n.zero, _ = n.marshal(reflect.New(t).UnsafePointer())
 		if n.methods == onlyUnmarshal {
 			n.problem = "has UnmarshalJSON and fields that are left out, but no MarshalJSON; add that method"

@@ -57,6 +57,7 @@ type saved struct {
 	zero     State // receives the encoding if that is read back
 	encoding []byte
 	sure     bool // it can be read back
+	draft    bool // it needs exact.Refine
 	err      error
 	// verify makes a value with its own methods an error if they change it, because the default digest would change too.
 	verify bool
@@ -67,8 +68,11 @@ type saved struct {
 func (m *Machine) save() *saved {
 	s := &saved{zero: reflect.New(m.Definition.State).Interface(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
-	s.encoding, s.sure, s.err = exact.Save(m.State, exact.Options{SizeHint: m.stateBytes + m.stateBytes/8,
-		CheckKeys: !m.forked, ByFields: m.revision >= revisionByFields, Faithful: m.revision >= revisionFaithful})
+	options := exact.Options{SizeHint: m.stateBytes + m.stateBytes/8, CheckKeys: !m.forked, ByFields: m.revision >= revisionByFields}
+	if m.revision >= revisionFaithful {
+		options.Draft = &s.draft
+	}
+	s.encoding, s.sure, s.err = exact.Save(m.State, options)
 	if s.err == nil {
 		m.stateBytes = len(s.encoding)
 	}
@@ -92,6 +96,14 @@ func (s *saved) finish() (content []byte, hash uint64, err error) {
 	read := exact.Decode
 	if s.verify {
 		read = exact.Verify
+	}
+	if s.draft {
+		refined, err := exact.Refine(s.encoding, newLike(state), read)
+		if err != nil {
+			return nil, 0, fmt.Errorf("%T could not be read back: %w", state, err)
+		}
+		s.encoding = refined
+		s.draft = false
 	}
 	if err := read(s.encoding, state); err != nil {
 		return nil, 0, fmt.Errorf("%T could not be read back: %w", state, err)
