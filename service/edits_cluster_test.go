@@ -320,6 +320,9 @@ func TestEditedClusters(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := rand.New(rand.NewPCG(seed, 2))
 				e := drawEdit(r)
+				if !e.allowed { // without a new version, the log does not show which build has accepted a call
+					e.versions[nextBuild] = 2
+				}
 				o := &rollout{bubbleCluster: newBubbleCluster(t, seed, pickOne(r, 3, 3, 3, 5)), edit: e, r: r, counts: counts}
 				o.builds = [2]*Service[[]string]{recording(e.old.build(), e.versions[oldBuild]), recording(e.next.build(), e.versions[nextBuild])}
 				o.held = r.IntN(3) == 0

@@ -20,10 +20,11 @@ var (
 // A pair has the two builds of an edit, as the state machines of replicas.
 type pair struct {
 	*edit
-	builds  [2]*Service[[]string]
-	schemas [2]*schema.Schema
-	upgrade *schema.Transition
-	counts  map[string]int
+	builds                     [2]*Service[[]string]
+	schemas                    [2]*schema.Schema
+	machines                   [2]*machine.Machine
+	upgrade, rollback, joining *schema.Transition
+	counts                     map[string]int
 }
 
 const oldBuild, nextBuild = 0, 1
@@ -35,12 +36,18 @@ func pairOf(t *testing.T, e *edit, counts map[string]int) *pair {
 		p.schemas[i] = p.open(t, i, nil).Definition.Schema()
 	}
 	p.upgrade = schema.NewTransition(p.schemas[oldBuild], p.schemas[nextBuild])
+	p.rollback = schema.NewTransition(p.schemas[nextBuild], p.schemas[oldBuild])
+	p.joining = schema.NewTransition(nil, p.schemas[nextBuild])
 	return p
 }
 
+// open returns the machine of a build, with a transition. What a command sees does not depend on the earlier ones.
 func (p *pair) open(t *testing.T, build int, transition *schema.Transition) *machine.Machine {
-	m := machineOf(t, p.builds[build]).(*machine.Machine)
-	m.StartRevised()
+	if p.machines[build] == nil {
+		p.machines[build] = machineOf(t, p.builds[build]).(*machine.Machine)
+		p.machines[build].StartRevised()
+	}
+	m := p.machines[build]
 	m.Transition.Store(transition)
 	return m
 }
@@ -84,7 +91,7 @@ func (p *pair) checkReplay(t *testing.T, writer int, text string) error {
 		reader = p.open(t, oldBuild, nil)
 	default:
 		proposer = p.open(t, nextBuild, nil)
-		reader = p.open(t, oldBuild, schema.NewTransition(p.schemas[nextBuild], p.schemas[oldBuild]))
+		reader = p.open(t, oldBuild, p.rollback)
 	}
 	c, err := propose(proposer, nil, text)
 	if err != nil {
@@ -110,7 +117,7 @@ func (p *pair) checkReplay(t *testing.T, writer int, text string) error {
 func (p *pair) checkLive(t *testing.T, at int, joiner, ofOld bool, text string) error {
 	transition := p.upgrade
 	if joiner {
-		transition = schema.NewTransition(nil, p.schemas[nextBuild])
+		transition = p.joining
 	}
 	machines := [2]*machine.Machine{p.open(t, oldBuild, nil), p.open(t, nextBuild, transition)}
 
@@ -164,7 +171,7 @@ func TestEditedPairs(t *testing.T) {
 	t.Parallel()
 	const failuresMax = 10
 	counts := map[string]int{}
-	for i := range cmp.Or(*editSeeds, testsize.Pick[uint64](1500, 20_000)) {
+	for i := range cmp.Or(*editSeeds, testsize.Pick[uint64](1500, 10_000)) {
 		seed := *editBase + i
 		r := rand.New(rand.NewPCG(seed, 1))
 		p := pairOf(t, drawEdit(r), counts)

@@ -28,10 +28,15 @@ type (
 	loweredText  string
 	checkedCount int64
 	doubledCount int64
+	money        struct{ cents int64 }
 
-	// lenient and boxed leave their contents to encoding/json, which then skips unknown members.
+	// lenient, boxed and flagged leave their contents to encoding/json, which then skips unknown members.
 	lenient[T any] struct{ In T }
 	boxed[T any]   struct{ value T }
+	flagged[T any] struct {
+		Value T
+		Set   bool
+	}
 
 	justA  struct{ A int64 }
 	bothAB struct{ A, B int64 }
@@ -97,6 +102,16 @@ func (b boxed[T]) MarshalJSON() ([]byte, error) { return json.Marshal(b.value) }
 
 func (b *boxed[T]) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &b.value) }
 
+func (f *flagged[T]) UnmarshalJSON(text []byte) error {
+	err := json.Unmarshal(text, &f.Value)
+	f.Set = len(seenIn(reflect.ValueOf(f.Value), "")) > 0
+	return err
+}
+
+func (m money) MarshalJSON() ([]byte, error) { return json.Marshal(m.cents) }
+
+func (m *money) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &m.cents) }
+
 // A leaf is a type that the generator does not take apart.
 type leaf struct {
 	t     reflect.Type
@@ -147,19 +162,24 @@ var leaves = map[string]*leaf{
 	"checkedText":  leafOf[checkedText](stringTexts, ``, `string loweredText`),
 	"loweredText":  leafOf[loweredText](stringTexts, ``, `string checkedText`).withOwnMeaning(),
 	"checkedCount": leafOf[checkedCount](int64Texts, ``, `int64 doubledCount`),
+	"money":        leafOf[money](`0 7 -1`, ``, `int64`).withOwnMeaning(),
 	"doubledCount": leafOf[doubledCount](`0 7 -1`, ``, `int64 checkedCount`).withOwnMeaning(),
 
-	"boxed32":   leafOf[boxed[int32]](`0 7 2147483647`, `boxed64`, `int32 boxedF32`),
-	"boxed64":   leafOf[boxed[int64]](int64Texts, ``, `boxed32 boxedF64`),
-	"boxedF32":  leafOf[boxed[float32]](floatTexts, ``, `boxedF64`),
-	"boxedF64":  leafOf[boxed[float64]](floatTexts, ``, `boxedF32`),
-	"boxedA":    leafOf[boxed[justA]](`{} {"A":7}`, `boxedAB`, `justA`),
-	"boxedAB":   leafOf[boxed[bothAB]](`{"A":7} {"A":7,"B":0} {"B":8}`, ``, `boxedA`),
-	"boxedText": leafOf[boxed[string]](stringTexts, ``, `boxedData string`),
-	"boxedData": leafOf[boxed[[]byte]](`"" "YQ=="`, ``, `boxedText`),
-	"justA":     leafOf[justA](`{} {"A":7}`, ``, `boxedA boxedAB any`),
-	"lenientA":  leafOf[lenient[justA]](`{} {"In":{"A":7}}`, `lenientAB`, `any`),
-	"lenientAB": leafOf[lenient[bothAB]](`{"In":{"A":7,"B":0}} {"In":{"B":8}}`, ``, `lenientA`),
+	"boxed32":     leafOf[boxed[int32]](`0 7 2147483647`, `boxed64`, `int32 boxedF32`),
+	"boxed64":     leafOf[boxed[int64]](int64Texts, ``, `boxed32 boxedF64`),
+	"boxedF32":    leafOf[boxed[float32]](floatTexts, ``, `boxedF64`),
+	"boxedF64":    leafOf[boxed[float64]](floatTexts, ``, `boxedF32`),
+	"boxedA":      leafOf[boxed[justA]](`{} {"A":7}`, `boxedAB`, `justA`),
+	"boxedAB":     leafOf[boxed[bothAB]](`{"A":7} {"A":7,"B":0} {"B":8}`, ``, `boxedA`),
+	"boxedText":   leafOf[boxed[string]](stringTexts, ``, `boxedData string`),
+	"boxedData":   leafOf[boxed[[]byte]](`"" "YQ=="`, ``, `boxedText`),
+	"flaggedA":    leafOf[flagged[justA]](`{} {"A":7}`, `flaggedAB`, `justA`).withOwnMeaning(),
+	"flaggedAB":   leafOf[flagged[bothAB]](`{"A":7,"B":0} {"B":8}`, ``, `flaggedA`).withOwnMeaning(),
+	"flaggedText": leafOf[flagged[string]](stringTexts, ``, `flaggedData`).withOwnMeaning(),
+	"flaggedData": leafOf[flagged[[]byte]](`"" "YQ=="`, ``, `flaggedText`).withOwnMeaning(),
+	"justA":       leafOf[justA](`{} {"A":7}`, ``, `boxedA boxedAB any`),
+	"lenientA":    leafOf[lenient[justA]](`{} {"In":{"A":7}}`, `lenientAB`, `any`),
+	"lenientAB":   leafOf[lenient[bothAB]](`{"In":{"A":7,"B":0}} {"In":{"B":8}}`, ``, `lenientA`),
 }
 
 var leafNames = func() (names []string) {
@@ -354,7 +374,7 @@ func (e *edit) apply(r *rand.Rand, s *sketch) {
 		if name == "retype" {
 			s.leaf = leaves[pickOne(r, leafNames...)]
 		}
-		e.redefines = hasMethod(was.t) && hasMethod(s.leaf.t) && (was.ownMeaning || s.leaf.ownMeaning || was.t.Kind() != s.leaf.t.Kind())
+		e.redefines = !sameGeneric(was.t, s.leaf.t) && hasMethod(was.t) && hasMethod(s.leaf.t) && (was.ownMeaning || s.leaf.ownMeaning || was.t.Kind() != s.leaf.t.Kind() || was.t.Kind() == reflect.Struct)
 	case name == "nest":
 		outer := drawContainer(r)
 		outer.add(r, new(*s))
@@ -370,6 +390,13 @@ func (e *edit) apply(r *rand.Rand, s *sketch) {
 		return
 	}
 	e.name = name
+}
+
+// sameGeneric reports whether two types differ at most in their type arguments, and so have the same methods.
+func sameGeneric(a, b reflect.Type) bool {
+	first, _, _ := strings.Cut(a.Name(), "[")
+	second, _, _ := strings.Cut(b.Name(), "[")
+	return first == second
 }
 
 func hasMethod(t reflect.Type) bool {
@@ -403,6 +430,9 @@ func seenIn(v reflect.Value, path string) (data []string) {
 	case v.CanFloat() && v.Float() != 0:
 		return scalar(new(big.Rat).SetFloat64(v.Float()).RatString())
 	case k == reflect.String && !slices.Contains(zeroTexts, v.String()):
+		if n, ok := new(big.Int).SetString(v.String(), 10); ok && n.String() == v.String() { // as in a json.Number
+			return scalar(v.String())
+		}
 		return scalar(strconv.Quote(v.String()))
 	case k == reflect.Pointer || k == reflect.Interface:
 		return seenIn(v.Elem(), path)

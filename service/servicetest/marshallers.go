@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
@@ -34,6 +35,9 @@ func (c *calls[S]) checkMarshallers(t *testing.T) {
 func reportMarshallers(d *machine.Definition, accepted []reflect.Type) (reports []string) {
 	inspect := func(place string, root reflect.Type, checks ...func(reflect.Type) []finding) {
 		for _, t := range sentTypes(root) {
+			if slices.Contains(accepted, t) { // its methods may not bear a specimen
+				continue
+			}
 			for _, check := range checks {
 				for _, f := range check(t) {
 					if slices.Contains(accepted, f.t) {
@@ -164,7 +168,8 @@ func findRevealed(t reflect.Type) (found []finding) {
 	return found
 }
 
-// A specimen is a value in which everything is set, also private fields, and each string is a marker of its own.
+// A specimen is a value in which each string is a marker of its own, also in private fields. Its numbers are small, and
+// the private ones zero, because a method may take one for an exponent or a length.
 type specimen struct {
 	value   reflect.Value
 	variant int // 0 or 1; the values of the two differ everywhere
@@ -172,6 +177,7 @@ type specimen struct {
 	// marshalled has the parts that have a marshaller.
 	marshalled []markedPart
 	filling    []reflect.Type
+	private    int // the number of private fields around the current value
 }
 
 type markedPart struct {
@@ -205,10 +211,15 @@ func (s *specimen) fill(v reflect.Value) {
 		}
 	case k == reflect.Bool:
 		v.SetBool(s.variant == 1)
+	case k <= reflect.Float64 && s.private > 0:
+	case t == reflect.TypeFor[time.Duration]():
+		v.SetInt(int64(1+s.variant) * int64(time.Hour))
+	case k == reflect.Int64: // it still differs after a marshaller has changed its unit
+		v.SetInt(int64(1+s.variant) * 1000)
 	case v.CanInt():
-		v.SetInt(min(specimenNumbers[s.variant], 1<<(t.Bits()-2)+int64(s.variant)))
+		v.SetInt(int64(1 + s.variant))
 	case v.CanUint():
-		v.SetUint(uint64(min(specimenNumbers[s.variant], 1<<(t.Bits()-2)+int64(s.variant))))
+		v.SetUint(uint64(1 + s.variant))
 	case v.CanFloat():
 		v.SetFloat(float64(1 + s.variant))
 	case k == reflect.String:
@@ -231,8 +242,14 @@ func (s *specimen) fill(v reflect.Value) {
 		v.SetMapIndex(key, element)
 	case k == reflect.Struct:
 		for f, part := range v.Fields() {
-			if !values.IsStandard(f.PkgPath) { // such as the state of a mutex
+			switch {
+			case values.IsStandard(f.PkgPath): // such as the state of a mutex
+			case f.IsExported() || f.Anonymous:
 				s.fill(part)
+			default:
+				s.private++
+				s.fill(part)
+				s.private--
 			}
 		}
 	}
@@ -241,9 +258,6 @@ func (s *specimen) fill(v reflect.Value) {
 		s.marshalled = append(s.marshalled, markedPart{v, s.markers[first:len(s.markers):len(s.markers)]})
 	}
 }
-
-// specimenNumbers still differ after a marshaller has changed their unit, as from nanoseconds to hours.
-var specimenNumbers = [2]int64{3600e9, 7200e9}
 
 func baseOf(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {

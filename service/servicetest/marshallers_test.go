@@ -50,6 +50,17 @@ func (s secondsAndTitle) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any{"Wait": int(s.Wait.Seconds()), "Title": s.Title, "Label": "for display"})
 }
 
+// decimal would take hours to write with a large exponent.
+type decimal struct {
+	units    int
+	exponent int32
+}
+
+func (d decimal) MarshalText() ([]byte, error) {
+	scale := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(d.exponent)), nil)
+	return scale.Mul(scale, big.NewInt(int64(d.units))).MarshalText()
+}
+
 func reportsOf[A, R any](t *testing.T, accepted ...reflect.Type) string {
 	s := &service.Service[int]{Name: "types"}
 	service.Command(s, "call", func(*int, service.Entry, A) (r R, _ error) { return r, nil })
@@ -73,6 +84,7 @@ func TestMarshallersAreReported(t *testing.T) {
 		Address netip.Addr
 		Amount  *big.Int
 		Serial  serial
+		Price   decimal
 		Wrapped struct{ serial }
 		Text    maybe[string]
 		Timed   secondsAndTitle

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"encoding/hex"
 	"testing"
 	"testing/synctest"
 )
@@ -43,4 +44,13 @@ func TestQuestions(t *testing.T) {
 			t.Errorf("after the others, the answer is %q, %t", answer, ok)
 		}
 	})
+}
+
+func TestGoldenQuestion(t *testing.T) {
+	c := &Conn{}
+	c.calls.waiting = map[uint64]*Call{}
+	c.postQuestion([]byte("why"))
+	if got, want := hex.EncodeToString(c.out.batches[0]), "0900000099826663fa017768796368dad6"; got != want {
+		t.Errorf("the frame is %s, want %s", got, want)
+	}
 }

@@ -51,6 +51,26 @@ func viewOf(s *Shape, name string, wrapped bool) view {
 
 func (v view) hasFields() bool { return v.Kind == "struct" || v.Fields != nil }
 
+// content returns the view of the one field that an Unmarshal method fills from a node which does not name it, as in an
+// Optional[T] with an exported value and a flag. It returns the zero view for any other type or node.
+func (v view) content(n node) view {
+	if v.Kind != Opaque {
+		return view{}
+	}
+	object, _ := n.(map[string]node)
+	for name := range object {
+		if v.field(name) != nil {
+			return view{}
+		}
+	}
+
+	data := slices.DeleteFunc(slices.Clone(v.Fields), func(f Field) bool { return f.Type == "bool" })
+	if len(data) != 1 {
+		return view{}
+	}
+	return viewOf(v.shape, data[0].Type, true)
+}
+
 // element returns the view of a list's or a map's values.
 func (v view) element() view {
 	switch {
@@ -119,13 +139,18 @@ func visitAll(text []byte, old, next *Shape, visit visitor) error {
 }
 
 func (visit visitor) descend(n node, was, is view, path string) error {
+	if before, after := was.content(n), is.content(n); before.Kind != "" && after.Kind != "" {
+		was = before
+		is = after
+	}
 	if err := visit(n, was, is, path); err != nil || is.Kind == "" {
 		return err
 	}
 
 	switch n := n.(type) {
 	case []node:
-		for _, element := range n {
+		read := max(was.capacity(len(n)), is.capacity(len(n))) // an array skips the rest
+		for _, element := range n[:read] {
 			if err := visit.descend(element, was.item(), is.item(), path); err != nil {
 				return err
 			}

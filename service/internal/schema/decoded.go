@@ -62,7 +62,8 @@ func (d decoded) check(n node, was view, v reflect.Value) error {
 	} else {
 		err = d.checkParts(n, was, v)
 	}
-	if err == nil || was.wrapped || !traits.decodes || traits.content >= 0 || !values.EncodesItself(v.Type()) {
+	isWrapper := traits.content >= 0 && strings.Contains(v.Type().Name(), "[")
+	if err == nil || was.wrapped || isWrapper || !traits.decodes || !values.EncodesItself(v.Type()) {
 		return err
 	}
 
@@ -122,7 +123,8 @@ func (d decoded) checkMembers(object map[string]node, was view, v reflect.Value)
 
 		switch {
 		case !had && d.accepted && !was.wrapped: // the text is from the next build itself
-		case !had && part.IsValid() && !d.written && (v.Kind() == reflect.Map || hasData(part)):
+		case !had && !d.written && (v.Kind() == reflect.Map || (part.IsValid() && !isUnset(part, reflect.Value{}))),
+			!had && !part.IsValid() && d.wrapped && !was.wrapped && !isEmpty(object[name], view{}): // a new method may take it
 			return fmt.Errorf("the earlier build has no place for the data at %.200s", inner.path)
 		case !had || was.key().wrapped:
 		case newKeys && !was.wrapped && !part.IsValid():

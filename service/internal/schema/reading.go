@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -32,6 +31,8 @@ type Place struct {
 	Names uint64 `json:"names,omitempty"`
 	// Data is set if the client has sent something that a build without this place would miss.
 	Data bool `json:"data,omitempty"`
+	// Struct is set if the values are at the paths of its fields.
+	Struct bool `json:"struct,omitempty"`
 }
 
 // Differs returns an error that names a place at which another build sees other data. It quotes no value.
@@ -61,7 +62,8 @@ func (ours Reading) Differs(theirs Reading) error {
 		switch own := ours[path]; {
 		case !shared && own.Data:
 			return fmt.Errorf("it has no place for the data at %.200s", path)
-		case shared && own.Values != other.Values && own.Names != other.Names:
+		case shared && own.Values != other.Values && own.Names != other.Names,
+			shared && own.Struct != other.Struct && (own.Data || other.Data):
 			return fmt.Errorf("it reads another value at %.200s", path)
 		}
 	}
@@ -74,9 +76,9 @@ func (ours Reading) Differs(theirs Reading) error {
 	return nil
 }
 
-// Read returns the reading of an argument that has been decoded from text. With ownCodec, fields go by their Go names.
-func Read(argument values.Pointer, text []byte, ownCodec bool) Reading {
-	r := reader{reading: Reading{}, text: text, ownCodec: ownCodec}
+// Read returns the reading of an argument that has been decoded. With ownCodec, fields go by their Go names.
+func Read(argument values.Pointer, ownCodec bool) Reading {
+	r := reader{reading: Reading{}, ownCodec: ownCodec}
 	r.read(reflect.ValueOf(argument).Elem(), spot{path: "$"})
 	if r.exhausted {
 		return nil
@@ -84,11 +86,48 @@ func Read(argument values.Pointer, text []byte, ownCodec bool) Reading {
 	return r.reading
 }
 
-// hasData reports whether a value differs from one that a client has left out.
-func hasData(v reflect.Value) bool {
-	r := reader{reading: Reading{}, ownCodec: true}
-	r.read(v, spot{})
-	return r.exhausted || slices.ContainsFunc(slices.Collect(maps.Values(r.reading)), func(p Place) bool { return p.Data })
+// isUnset reports whether a field has a value that says nothing: its zero value, what a Go client's zero value arrives
+// as, or the default of an Unmarshal method around it. fallback may be invalid. Anything else counts as data.
+func isUnset(v, fallback reflect.Value) bool {
+	equals := func(other reflect.Value) bool {
+		return other.IsValid() && reflect.DeepEqual(values.Open(v).Interface(), values.Open(other).Interface())
+	}
+	return v.IsZero() || equals(sentZeroOf(v.Type())) || equals(fallback)
+}
+
+// sentZeroOf returns what the JSON of a type's zero value decodes to, or the invalid value. It must not be modified.
+var sentZeroOf = values.Cached(func(t reflect.Type) reflect.Value {
+	v := reflect.New(t).Elem()
+	text, err := values.MarshalFields(v)
+	if err != nil || decodeInto(v, text) != nil {
+		return reflect.Value{}
+	}
+	return v
+})
+
+// defaultsOf returns what a struct makes of an object without members. The result must not be modified.
+var defaultsOf = values.Cached(func(t reflect.Type) reflect.Value {
+	v := reflect.New(t).Elem()
+	_ = decodeInto(v, []byte("{}")) // a method usually sets its defaults before it misses a required member
+	return v
+})
+
+func decodeInto(v reflect.Value, text []byte) (err error) {
+	defer values.Survive(&err)
+	return json.Unmarshal(text, v.Addr().Interface())
+}
+
+// fallbackOf returns the default of a member of the struct v, or the invalid value. outer is that of v.
+func fallbackOf(v, outer reflect.Value, m *values.Member) reflect.Value {
+	if traitsOf(v.Type()).decodes {
+		outer = defaultsOf(v.Type())
+	}
+	outer = reflect.Indirect(outer)
+	if !outer.IsValid() || outer.Type() != v.Type() {
+		return reflect.Value{}
+	}
+	part, _ := outer.FieldByIndexErr(m.Index) // it is invalid behind an embedded nil pointer
+	return part
 }
 
 const (
@@ -101,11 +140,9 @@ const (
 
 type reader struct {
 	reading  Reading
-	text     []byte
 	ownCodec bool
 
 	structs   map[reflect.Type]string // the paths of the structs that are being read
-	mentioned map[string]bool         // see mentions
 	steps     int
 	exhausted bool
 }
@@ -115,9 +152,9 @@ type spot struct {
 	path     string
 	position uint64 // a hash of the indexes, keys and names that lead to it
 	depth    int
-	wrapped  bool // an Unmarshal method has filled it
-	private  bool // it is in a private field
-	derived  bool // it is that method's own business, because it is private or the text does not name it
+	fallback reflect.Value // its default, if an Unmarshal method around it has one
+	// dispensable is set if another build need not have it, because it is unset, or a private part of a larger value.
+	dispensable bool
 }
 
 func (s spot) field(name string) spot {
@@ -139,7 +176,7 @@ func (s spot) at(key uint64) spot {
 }
 
 // add records a value and its name, which are empty for a zero value.
-func (r *reader) add(at spot, value, name string, data bool) {
+func (r *reader) add(at spot, value, name string) {
 	hash := func(text string) uint64 {
 		if text == "" {
 			return 0
@@ -149,63 +186,59 @@ func (r *reader) add(at spot, value, name string, data bool) {
 	p := r.reading[at.path]
 	p.Values += hash(value)
 	p.Names += hash(name)
-	p.Data = p.Data || (data && !at.derived)
 	r.reading[at.path] = p
 }
 
-func (r *reader) read(v reflect.Value, at spot) {
+// step counts a value, and reports whether the reader may go on.
+func (r *reader) step(at *spot) bool {
 	r.steps++
 	at.depth++
 	r.exhausted = r.exhausted || r.steps > readStepsMax || at.depth > readDepthMax
-	if r.exhausted {
+	return !r.exhausted
+}
+
+func (r *reader) read(v reflect.Value, at spot) {
+	if !r.step(&at) {
 		return
 	}
 	v = values.Open(v)
 	t := v.Type()
 	traits := traitsOf(t)
-	at.wrapped = at.wrapped || (traits.decodes && !r.ownCodec)
+	value, isScalar := scalarOf(v)
 
-	if value, ok := scalarOf(v); ok {
-		name := value
-		if traits.named {
-			name = marshalled(v)
-		}
-		r.add(at, value, name, value != "")
-		return
-	}
+	p := r.reading[at.path]
+	p.Data = p.Data || (!at.dispensable && !v.IsZero())
+	p.Struct = p.Struct || (t.Kind() == reflect.Struct && !isScalar && traits.content < 0)
+	r.reading[at.path] = p
 
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Interface:
-		r.add(at, "", "", !v.IsNil())
-		if !v.IsNil() {
-			r.read(v.Elem(), at)
-		}
-	case reflect.Slice, reflect.Array:
-		length := ""
-		if v.Len() > 0 {
-			length = "length " + strconv.Itoa(v.Len())
-		}
-		r.add(at, length, length, t.Kind() == reflect.Slice && v.Len() > 0)
+	switch k := t.Kind(); {
+	case traits.named:
+		r.add(at, value, marshalled(v))
+	case isScalar:
+		r.add(at, value, value)
+	case (k == reflect.Pointer || k == reflect.Interface) && !v.IsNil():
+		r.read(v.Elem(), at)
+	case (k == reflect.Slice || k == reflect.Array) && v.Len() > 0:
+		length := "length " + strconv.Itoa(v.Len())
+		r.add(at, length, length)
 		inner := at.elements()
 		for i := range v.Len() {
 			r.read(v.Index(i), inner.at(uint64(i)))
 		}
-	case reflect.Map:
-		r.add(at, "", "", false)
+	case k == reflect.Map:
 		inner := at.elements()
 		for key, element := range v.Seq2() {
 			name := keyOf(key)
-			r.add(at, "key "+name, "key "+name, true)
+			r.add(at, "key "+name, "key "+name)
 			r.read(element, inner.at(digest.String(1, name)))
 		}
-	case reflect.Struct:
+	case k == reflect.Struct:
 		r.fields(v, at)
 	}
 }
 
 func (r *reader) fields(v reflect.Value, at spot) {
 	t := v.Type()
-	r.add(at, "", "", false)
 	if outer, recursive := r.structs[t]; recursive {
 		at.path = outer
 	} else {
@@ -225,7 +258,8 @@ func (r *reader) fields(v reflect.Value, at spot) {
 		if r.ownCodec {
 			inner = at.field(m.Path[strings.LastIndex(m.Path, ".")+1:])
 		}
-		inner.derived = at.private || (at.wrapped && !r.mentions(m.Name))
+		inner.fallback = fallbackOf(v, at.fallback, &m)
+		inner.dispensable = at.dispensable || isUnset(part, inner.fallback)
 		r.read(part, inner)
 	}
 
@@ -238,25 +272,16 @@ func (r *reader) fields(v reflect.Value, at spot) {
 		inner := at
 		if i != traits.content {
 			inner = at.field(f.Name)
-			inner.private = true
-			inner.derived = true
+			inner.dispensable = at.dispensable || !holdsMembers(f.Type)
 		}
 		r.read(part, inner)
 	}
 }
 
-// mentions reports whether the text may have a member of this name.
-func (r *reader) mentions(name string) bool {
-	if r.mentioned == nil {
-		r.mentioned = map[string]bool{}
-		r.text = bytes.ToLower(r.text)
-	}
-	found, known := r.mentioned[name]
-	if !known {
-		found = bytes.Contains(r.text, []byte(`"`+strings.ToLower(name)+`"`))
-		r.mentioned[name] = found
-	}
-	return found
+// holdsMembers reports whether a type leads to a struct that encoding/json can fill.
+func holdsMembers(t reflect.Type) bool {
+	base := baseOf(t)
+	return !values.IsStandard(base.PkgPath()) && len(values.Members(base)) > 0
 }
 
 // traits are what reading needs to know about a type.
@@ -282,9 +307,10 @@ var traitsOf = values.Cached(func(t reflect.Type) traits {
 	for _, f := range reflect.VisibleFields(t) {
 		base := baseOf(f.Type)
 		isMember := f.IsExported() && !(f.Anonymous && isStandardValue(base))
-		content := strings.Contains(t.Name(), "[") && isContent(t, base)
+		content := holdsMembers(base) || (strings.Contains(t.Name(), "[") && isContent(t, base))
 		plain := base.Kind() <= reflect.Float64 || base.Kind() == reflect.String || isStandardValue(base)
-		if isMember || f.Tag.Get("json") == "-" || values.IsStandard(f.PkgPath) || !(content || plain) {
+		flattened := f.Anonymous && base.Kind() == reflect.Struct && !isStandardValue(base)
+		if isMember || flattened || f.Tag.Get("json") == "-" || values.IsStandard(f.PkgPath) || !(content || plain) {
 			continue
 		}
 		if content {

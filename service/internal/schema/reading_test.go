@@ -2,6 +2,7 @@ package schema
 
 import (
 	"encoding/json"
+	"math/big"
 	"reflect"
 	"slices"
 	"strings"
@@ -41,12 +42,49 @@ func (r *ring) UnmarshalJSON([]byte) error {
 
 type tree struct{ Left, Right *tree }
 
+// amount keeps its data to itself, as a decimal does. It is set if the text has any number.
+type amount[Units any] struct {
+	units *Units
+	given bool
+}
+
+func (a *amount[Units]) UnmarshalJSON(text []byte) error {
+	a.given = string(text) != "null"
+	return json.Unmarshal(text, &a.units)
+}
+
+type price struct{ cents *big.Int }
+
+func (p *price) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &p.cents) }
+
+// renamed fills a field from a member of another name.
+type renamed struct{ A, TTL int64 }
+
+func (r *renamed) UnmarshalJSON(text []byte) error {
+	return json.Unmarshal(text, &struct{ A, Seconds *int64 }{&r.A, &r.TTL})
+}
+
+type (
+	justA struct{ A int }
+	alsoB struct{ A, B int }
+	// hidden has a struct beside its type argument.
+	hidden[T any] struct {
+		value *T
+		other *justA
+	}
+)
+
+func (h *hidden[T]) UnmarshalJSON(text []byte) error {
+	h.other = &justA{1}
+	return json.Unmarshal(text, &h.value)
+}
+
 func readingOf[T any](text string) Reading {
 	v := new(T)
 	if err := json.Unmarshal([]byte(text), v); err != nil {
 		panic(err)
 	}
-	return Read(v, []byte(text), false)
+	return Read(v, false)
 }
 
 func TestReadings(t *testing.T) {
@@ -64,6 +102,12 @@ func TestReadings(t *testing.T) {
 		{readingOf[defaulted[a]], readingOf[defaulted[with[int]]], `{"A":1}`, `{"B":7}`},
 		{readingOf[colour[[1]bool]], readingOf[colour[[2]bool]], `"red" "green"`, ``},
 		{readingOf[optional[a]], readingOf[optional[with[int]]], `null {"A":1}`, `{"B":1}`},
+		{readingOf[a], readingOf[with[price]], `{"B":null}`, `{"B":7}`},
+		{readingOf[a], readingOf[with[amount[int]]], `{"B":null}`, `{"B":0}`},
+		{readingOf[price], readingOf[price], `7`, ``},
+		{readingOf[a], readingOf[with[[]string]], `{"B":null}`, `{"B":[]}`},
+		{readingOf[a], readingOf[renamed], `{"A":1}`, `{"seconds":7}`},
+		{readingOf[hidden[justA]], readingOf[hidden[alsoB]], `{"A":1}`, `{"B":1}`},
 		{readingOf[ring], readingOf[ring], `{}`, ``},
 	} {
 		for same, texts := range map[bool]string{true: c.same, false: c.different} {
@@ -93,7 +137,7 @@ func TestReadingIsSmall(t *testing.T) {
 func TestGoldenReading(t *testing.T) {
 	got := readingOf[with[map[string][]float32]](`{"A":7,"B":{"k":[0.5,0]}}`)
 	data := func(sum uint64) Place { return Place{Values: sum, Names: sum, Data: true} }
-	want := Reading{"$": {}, "$.A": data(0xe85b6f4118584768), "$.B": data(0x88b8ab45a244a8da), "$.B[]": data(0x7e4ef740ec85f874),
+	want := Reading{"$": {Data: true, Struct: true}, "$.A": data(0xe85b6f4118584768), "$.B": data(0x88b8ab45a244a8da), "$.B[]": data(0x7e4ef740ec85f874),
 		"$.B[][]": data(0x76ae8a8f8eb771ae)}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v", got)

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"slices"
@@ -70,15 +71,22 @@ func (t *Transition) CheckCall(command string, argument []byte, decode Decoder) 
 	if !ok {
 		return errors.New("it lacks the command")
 	}
-	if t.Old.OwnCodec || t.Next.OwnCodec || !t.changed[command] {
+	if t.Old.OwnCodec != t.Next.OwnCodec || !t.changed[command] {
 		return nil
 	}
 
-	is := t.Next.Commands[command].Argument
-	if err := checkAccepted(argument, &old.Argument, &is); err != nil {
-		return err
+	if !t.Next.OwnCodec {
+		is := t.Next.Commands[command].Argument
+		err := cmp.Or(checkAccepted(argument, &old.Argument, &is), checkAlike(argument, &old.Argument, &is, decode, false))
+		if err != nil {
+			return err
+		}
 	}
-	return checkAlike(argument, &old.Argument, &is, decode, false)
+	value, err := decode(argument)
+	if err != nil { // the caller finds that out
+		return nil
+	}
+	return checkFits(value, &old.Argument)
 }
 
 // checkAlike returns an error if two builds would see other data in an argument. accepted is as for checkDecoded.

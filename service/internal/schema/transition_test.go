@@ -130,3 +130,18 @@ func TestCallsDuringAnUpgrade(t *testing.T) {
 		t.Error("a new command is allowed")
 	}
 }
+
+// With a codec of its own, only the decoded value shows what an absent build would miss.
+func TestCallsWithAnotherCodec(t *testing.T) {
+	of := func(version uint32, t reflect.Type) *Schema {
+		return &Schema{Version: version, OwnCodec: true, Commands: map[string]Command{"put": {Argument: *DescribeCommand(t, true)}}}
+	}
+	upgrade := NewTransition(of(1, reflect.TypeFor[[]struct{ A int8 }]()), of(2, reflect.TypeFor[[]with[string]]()))
+
+	for value, allowed := range map[with[string]]bool{{A: 127}: true, {A: 128}: false, {B: "new"}: false} {
+		err := upgrade.CheckCall("put", nil, func([]byte) (values.Pointer, error) { return &[]with[string]{value}, nil })
+		if (err == nil) != allowed {
+			t.Errorf("%v: %v", value, err)
+		}
+	}
+}

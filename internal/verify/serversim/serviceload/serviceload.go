@@ -34,12 +34,13 @@ type workload struct {
 	simclient.Operator
 	world          *serversim.World
 	hidesRevisions bool // a test has wrapped the state machines, which then count as old builds
+	// twoPrograms, which a test sets, makes the machines run different executables, so that they ask about every command.
+	twoPrograms bool
 	// The seed decides how the service is written.
-	ownSnapshots     bool
-	codec            service.Codec // nil: JSON
-	lazy             bool          // Fire makes only one of the changes that are due
-	hasWorker        bool
-	twoArchitectures bool
+	ownSnapshots bool
+	codec        service.Codec // nil: JSON
+	lazy         bool          // Fire makes only one of the changes that are due
+	hasWorker    bool
 	// ops are the clients' handles. The service lacks missing, and garbled has the wrong type of result.
 	ops     operations
 	missing service.Op[Order, Receipt]
@@ -64,7 +65,6 @@ func New(w *serversim.World) serversim.Workload {
 		l.codec = taggedCodec{}
 	}
 	l.hasWorker = r.IntN(2) == 0 // its steady barriers could hide a replica that waits for traffic
-	l.twoArchitectures = r.IntN(3) == 0
 	l.ops = define(&service.Service[Ledger]{Version: latestVersion, Codec: l.codec})
 	other := &service.Service[Ledger]{Codec: l.codec}
 	l.missing = service.Command(other, "missing", func(*Ledger, service.Entry, Order) (Receipt, error) { return Receipt{}, nil })
@@ -130,14 +130,16 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	setup.Logger = new(logqueue.Queue).Wrap(slog.New(withoutStacks{p.Logger.Handler()})) // as the program's own log
 	config := server.Config{Dir: p.Dir(), Logger: setup.Logger}
 	env := serverenv.EnvOf(&config)
-	env.Program = l.programOf(p)
+	env.Program = fmt.Sprint("program", p.Slot%2)
 	instance, err := app.Open(&config, 1)
 	if err != nil {
 		p.FailLaunch(err)
 		return nil, nil
 	}
-	serverenv.EnvOf(&p.Config).Announcement = env.Announcement
-	serverenv.EnvOf(&p.Config).Answer = env.Answer
+	if l.twoPrograms {
+		serverenv.EnvOf(&p.Config).Announcement = env.Announcement
+		serverenv.EnvOf(&p.Config).Answer = env.Answer
+	}
 	p.OnExit = func() {
 		if err := instance.Close(); err != nil || !t.closed.Load() {
 			l.world.Fail(plan.NoLeak, fmt.Sprintf("%v has not closed its state: %v", p, err))
@@ -155,15 +157,6 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 		}
 		return func(ctx context.Context) { _, _ = process.Drain(ctx), process.Disconnect() } // a timeout is no error
 	}
-}
-
-// programOf identifies the executable of a process. In some runs the machines have two architectures, so that replicas
-// ask each other about every command, under all faults.
-func (l *workload) programOf(p *serversim.Process) string {
-	if l.twoArchitectures {
-		return fmt.Sprint("architecture", p.Slot%2)
-	}
-	return "simulated"
 }
 
 // withoutStacks keeps the stacks of panics out of the timeline, because their addresses differ between runs.

@@ -172,3 +172,15 @@ func TestWorkerMovesWithTheLeader(t *testing.T) {
 		t.Errorf("%+v\n%s", r, &timeline)
 	}
 }
+
+func TestDifferentProgramsAskEachOther(t *testing.T) {
+	var timeline bytes.Buffer
+	r := serversim.Run(t, planWith(plan.Transfer, plan.Isolate), func(w *serversim.World) serversim.Workload {
+		l := New(w).(*workload)
+		l.twoPrograms = true
+		return l
+	}, &timeline)
+	if r.Property != "" || r.Acknowledged < 10 {
+		t.Errorf("%+v\n%s", r, &timeline)
+	}
+}
