@@ -24,7 +24,7 @@ const drainingMax = 16
 // heard of there, such as the same machine before its disk was wiped. A repeated call may find another host there.
 //
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the last one
-// has taken replicas to a new one.
+// has taken replicas to a new one. With from as its only target, Drain rebuilds the replicas that were lost there.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
 		return err
@@ -35,8 +35,8 @@ func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 
 // DrainHost moves all replicas away from a host, which may be dead, as [Host.Move] does. [Status] shows the IDs of
 // hosts; an unknown one is [ErrInvalid]. Each replica goes to the one of the hosts to that has the fewest replicas and
-// none of its group. So one target replaces a host, and its own address as the only target rebuilds the replicas that
-// it has lost. Without targets, DrainHost uses all hosts that have a replica and were not drained.
+// none of its group. So one target replaces a host, even if it has taken that host's address. Without targets,
+// DrainHost uses all hosts that have a replica and were not drained.
 //
 // It returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. If the host
 // is silent, the call also waits for any group with a majority on silent hosts, which may have moved there. A group
@@ -63,7 +63,7 @@ func (h *Host) drain(ctx context.Context, d *drain) error {
 	d.host = h
 	d.finished = map[string]error{}
 	d.excluded = map[string]bool{}
-	d.rebuilds = len(d.to) == 1 && addrs.Peer(d.to[0]) == d.source.Address
+	d.rebuilds = d.byAddress && len(d.to) == 1 && addrs.Peer(d.to[0]) == d.source.Address
 	if len(d.source.Directories) > 0 {
 		d.id = d.source.Directories[0]
 	}
@@ -223,7 +223,7 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, source
 
 	var mu sync.Mutex
 	tasks.Each(names, drainingMax, func(name string) {
-		err := d.host.askToMove(ctx, name, found[name], d.source, targets[name])
+		err := d.host.askToMove(ctx, name, found[name], d.source, targets[name], d.rebuilds)
 		mu.Lock()
 		defer mu.Unlock()
 		errs[name] = err
@@ -274,7 +274,16 @@ func (d *drain) chooseTarget(name string, p *placement, load map[string]int, sil
 	sources := d.members(p, d.source)
 	own := isPlanned(c, sources...)
 	replaced := own && slices.ContainsFunc(sources, c.Votes)
-	taken := append(d.host.catalog.AddressesOf(&p.Incarnation), p.hosts...)
+	var taken []string // the source is no target anyway, but another host may have its address
+	for _, m := range c.Members {
+		host := d.host.catalog.HostOf(&p.Incarnation, m)
+		if host.ID == 0 || !slices.Contains(d.source.Directories, host.ID) {
+			taken = append(taken, m.Address, host.Address)
+		}
+	}
+	if len(c.Members) == 0 {
+		taken = p.hosts
+	}
 	best := ""
 	for _, host := range slices.Sorted(maps.Keys(load)) {
 		if d.rebuilds || (replaced && slices.ContainsFunc(d.members(p, d.host.catalog.PlaceAt(host)), c.Promotes)) {
@@ -292,7 +301,7 @@ func (d *drain) chooseTarget(name string, p *placement, load map[string]int, sil
 
 	missed := slices.DeleteFunc(slices.Clone(silent), func(host string) bool {
 		return (len(d.to) > 0 && !addrs.Has(d.to, host)) ||
-			(!d.rebuilds && (host == d.from || (addrs.Has(taken, host) && !own)))
+			(!d.rebuilds && ((host == d.from && len(d.to) == 0) || (addrs.Has(taken, host) && !own)))
 	})
 	switch {
 	case len(missed) > 0:
@@ -383,7 +392,7 @@ func (d *drain) checkOthers(replies []exchange.Reply) error {
 // checkAddress returns an error if a silent address has no members only because it is not the host's.
 func (d *drain) checkAddress(replies []exchange.Reply) error {
 	h := d.host
-	if d.id != 0 {
+	if !d.byAddress {
 		return nil
 	}
 	if !h.catalog.Knows(d.from) {

@@ -286,3 +286,66 @@ func TestCrashDuringReplaceGroupLeavesOneGroup(t *testing.T) {
 		t.Error("no crash has interrupted the call")
 	}
 }
+
+func TestDrainHostNeverTurnsIntoARebuild(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, old, next := w.nodes[0], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.introduce()
+		id := old.Status(w.ctx()).ID
+		w.refused(a.DrainHost(w.ctx(), id, old.address), ErrInvalid)
+
+		old.stop()
+		next.relocate(old.address)
+		w.must(a.DrainHost(w.ctx(), id, next.address))
+		w.counts(next, name, 1)
+	})
+}
+
+func TestMoveNeverTurnsIntoARebuild(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, source, target := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 1)[0]
+		w.introduce()
+		target.stop()
+
+		from, to := source.address, target.address
+		result := make(chan error)
+		go func() { result <- a.Move(w.within(15*time.Second), name, from, to) }()
+		time.Sleep(2 * time.Second)
+		source.relocate(to)
+		w.mentions(<-result, "has taken the target's address")
+	})
+}
+
+func TestWipedHostDoesNotHideTheMoveOfItsSuccessor(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(c, name, 1)
+		id, former := c.Status(w.ctx()).ID, c.address
+		c.stop()
+		c.wipe()
+		c.start()
+		w.must(a.DrainHost(w.ctx(), id, c.address))
+		c.relocate("new:1")
+		w.mentions(a.Drain(w.ctx(), former), "has moved to new:1")
+	})
+}
+
+func TestProofAfterARestoreLetsNoFilesExpire(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		old, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		backup, id := w.backup(old, name), w.replica(old, name).Cluster()
+		w.introduce()
+		heal := w.isolate(old)
+		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+		w.refused(b.RemoveGroup(w.within(10*time.Second), name, id), ErrUnconfirmed)
+		w.add(old, name)
+
+		heal()
+		w.must(b.RemoveGroup(w.ctx(), name, id))
+		w.keepsFenced(name, 2, old)
+	})
+}

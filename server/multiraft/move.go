@@ -43,11 +43,8 @@ func (h *Host) Move(ctx context.Context, name, from, to string) error {
 			p = found
 		}
 
-		source = h.catalog.Follow(source)
-		if addrs.Peer(from) == addrs.Peer(to) {
-			return h.askToMove(ctx, name, p, source, source.Address)
-		}
-		return h.askToMove(ctx, name, p, source, h.catalog.Follow(target).Address)
+		rebuilds := addrs.Peer(from) == addrs.Peer(to)
+		return h.askToMove(ctx, name, p, h.catalog.Follow(source), h.catalog.Follow(target).Address, rebuilds)
 	})
 }
 
@@ -66,7 +63,8 @@ func (h *Host) whyNotFound(name string, replies []exchange.Reply) (err error) {
 }
 
 // askToMove has the first of p.runners advance a move, and drops it from them.
-func (h *Host) askToMove(ctx context.Context, name string, p *placement, source catalog.Place, to string) error {
+func (h *Host) askToMove(ctx context.Context, name string, p *placement, source catalog.Place, to string,
+	rebuilds bool) error {
 	if len(p.runners) == 0 {
 		return fmt.Errorf("group %q has no leader", name)
 	}
@@ -74,10 +72,12 @@ func (h *Host) askToMove(ctx context.Context, name string, p *placement, source 
 	p.runners = p.runners[1:]
 
 	from := source.Address
-	if ids := h.catalog.MembersOn(source, &p.Incarnation, p.Committed.Members); len(ids) > 0 && from != to {
+	if rebuilds {
+		to = from
+	} else if ids := h.catalog.MembersOn(source, &p.Incarnation, p.Committed.Members); len(ids) > 0 {
 		from = p.Committed.Member(ids[0]).Address // v0.5.0 knows members by their addresses
 	}
 	_, err := h.peers.Call(ctx, runner, &exchange.Request{Kind: exchange.Move, Group: name, Cluster: p.Cluster,
-		From: from, To: to, Source: source, Facts: h.catalog.FactsOf(name)})
+		From: from, To: to, Source: source, Rebuild: rebuilds, Facts: h.catalog.FactsOf(name)})
 	return err
 }

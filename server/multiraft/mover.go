@@ -35,6 +35,7 @@ var errMoving = errors.New("the new replica is still catching up")
 func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
 	if r.Source.Address == "" { // the caller runs v0.5.0 or earlier
 		r.Source = mv.catalog.PlaceAt(r.From)
+		r.Rebuild = r.Source.Address == addrs.Peer(r.To)
 	}
 	if err := mv.checkAddresses(r.Source.Address, r.To); err != nil {
 		return err
@@ -55,7 +56,7 @@ func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
 				r.Group, mv.grow(ctx, r.Group, r.Cluster))
 		}
 
-		err := mv.stepMove(ctx, g.run, r.Source, r.To, first)
+		err := mv.stepMove(ctx, g.run, r, first)
 		if err != errMoving || time.Now().After(end) || !tasks.Sleep(ctx, tasks.RetryInterval) {
 			return err
 		}
@@ -65,7 +66,7 @@ func (mv *mover) advanceMove(ctx context.Context, r *exchange.Request) error {
 // stepMove derives the next step of a move from the membership alone, which is why any replica can continue it. Only
 // the first step of a request changes the membership: by a later one, the caller may have given up and canceled the
 // move.
-func (mv *mover) stepMove(ctx context.Context, r *run, source catalog.Place, to string, first bool) error {
+func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request, first bool) error {
 	if err := r.Barrier(ctx); err != nil {
 		return fmt.Errorf("group %q: %w", r.name, err)
 	}
@@ -74,12 +75,16 @@ func (mv *mover) stepMove(ctx context.Context, r *run, source catalog.Place, to 
 	if c.EntryID != v.Committed.EntryID || c.IsJoint() {
 		return errMoving
 	}
+	source, to := request.Source, request.To
 	from := source.Address
 	sources := mv.membersOn(source, r, c)
 	targets := mv.membersOn(mv.catalog.PlaceAt(to), r, c)
-	rebuilds := from == addrs.Peer(to) || (len(sources) > 0 && slices.Equal(sources, targets)) // from may be a former address
-	if rebuilds {                                                                              // a host that was wiped has another ID
+	isFormerAddress := len(source.Directories) == 0 && len(sources) > 0 && slices.Equal(sources, targets)
+	rebuilds := request.Rebuild || isFormerAddress
+	if rebuilds { // a host that was wiped has another ID
 		sources = targets
+	} else { // the target may have taken the source's address
+		targets = slices.DeleteFunc(targets, func(id core.ReplicaID) bool { return slices.Contains(sources, id) })
 	}
 	var failure error // of the replica at to
 	change := func(operations ...core.Operation) error {
@@ -92,7 +97,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, source catalog.Place, to 
 	case len(sources) == 0 && len(targets) == 0:
 		return fmt.Errorf("%w: group %q has no replica on %s", ErrInvalid, r.name, from)
 	case len(slices.DeleteFunc(slices.Clone(sources), c.Promotes)) > 1: // one new replica would replace them all
-		return fmt.Errorf("replicas %v of group %q are all at %s, because a host has taken the address of another; "+
+		return fmt.Errorf("replicas %v of group %q all have the address %s, because a host has taken that of another; "+
 			"call DrainHost with the ID of the dead one", sources, r.name, from)
 	case len(sources) == 0 && !c.Promotes(targets[len(targets)-1]):
 		// It would also find out by itself, but later.
@@ -120,6 +125,8 @@ func (mv *mover) stepMove(ctx context.Context, r *run, source catalog.Place, to 
 		return err
 	} else if addrs.Peer(a.Address) != addrs.Peer(to) {
 		return errAlias(to, a.Address)
+	} else if !rebuilds && slices.Contains(source.Directories, a.Directory) {
+		return fmt.Errorf("the host that group %q is to leave has taken the target's address %s", r.name, to)
 	}
 	for _, d := range a.Groups {
 		if d.HasReplica() && d.Cluster == r.Cluster() && c.Has(d.ID) && !slices.Contains(targets, d.ID) {

@@ -168,10 +168,16 @@ var errUnprovable = errors.New("other hosts, or wiped ones, have their addresses
 
 // remove ends an incarnation, given a survey, and waits for the proof.
 func (h *Host) remove(ctx context.Context, name string, cluster core.ClusterID, survey []exchange.Reply) error {
+	before, _ := h.catalog.Group(name).Find(cluster)
+	succeeds := func(i catalog.Incarnation) bool { return i.Restored && i.Began > before.Began }
 	var result error
 	err := h.tasks.Retry(ctx, func(ctx context.Context) error {
 		if result != nil {
 			survey = h.peers.Survey(ctx, []string{name}, nil)
+		}
+		late := result != nil || before.Fate == catalog.Ending
+		if late && slices.ContainsFunc(h.catalog.Group(name).Claimants(), succeeds) {
+			h.catalog.Note(name, catalog.Incarnation{Cluster: cluster, Succeeded: true})
 		}
 		var ended catalog.Incarnation
 		ended, result = h.removeReplicas(ctx, name, cluster, survey)

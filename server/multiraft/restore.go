@@ -161,11 +161,15 @@ func (r *restoration) earlierCall(replies []exchange.Reply) (catalog.Incarnation
 
 // awaitEarlierCall returns nil once the group of an earlier call has its voters. Its first host adds them.
 func (r *restoration) awaitEarlierCall(ctx context.Context) error {
-	i, _ := r.earlierCall(r.host.peers.Survey(ctx, []string{r.name}, r.hosts))
+	replies := r.host.peers.Survey(ctx, []string{r.name}, r.hosts)
+	i, _ := r.earlierCall(replies)
 	c := &i.Committed
 	switch {
 	case i.Fate != catalog.Live:
 		return fmt.Errorf("%w: %q, after an earlier call had restored it", ErrRemoved, r.name)
+	case !exchange.AnyGroup(replies, func(d exchange.Description) bool { return d.Cluster == i.Cluster && d.Runs }):
+		return fmt.Errorf("an earlier call has restored group %q with the ID %d, which runs on no host that answers",
+			r.name, i.Cluster)
 	case int(c.HighestID()) < len(r.hosts) || c.IsJoint() || len(c.Planned) > 0:
 		return fmt.Errorf("an earlier call has restored group %q, which does not have all its voters yet", r.name)
 	}

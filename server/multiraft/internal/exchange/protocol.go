@@ -69,8 +69,9 @@ type Request struct {
 	Probe bool `json:"probe,omitempty"`
 	// Invited is set in a Create from a group that has a quorum.
 	Invited bool `json:"invited,omitempty"`
-	// Source is what From stands for in a Move. v0.5.0 ignores it.
-	Source catalog.Place `json:"source,omitzero"`
+	// Source is what From stands for in a Move, and Rebuild is set if the replica is to stay there. v0.5.0 ignores both.
+	Rebuild bool          `json:"rebuild,omitempty"`
+	Source  catalog.Place `json:"source,omitzero"`
 }
 
 // Answer is the result of a Request.
