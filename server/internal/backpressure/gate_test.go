@@ -71,8 +71,20 @@ func TestSmallBatchDoesNotCloseTheGateDuringALargeOne(t *testing.T) {
 	m.Begin(1, epoch)
 	m.End(50*ms, false)
 	m.Begin(100, epoch)
-	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0), 0); got < 60 {
+	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0), 0); got < 30 {
 		t.Errorf("near the end of the batch, %d commands are admitted", got)
+	}
+}
+
+func TestWrongOverheadAdmitsNoHugeBatch(t *testing.T) {
+	m := meterOf(20*ms, 0)
+	for _, commands := range []int{1, 2} {
+		m.Begin(commands, epoch)
+		m.End(60*ms, false)
+	}
+	m.Begin(30, epoch)
+	if got := fill(m.Gate(epoch, 30, 0), 0); got > 100 {
+		t.Errorf("%d commands of 20 ms are admitted", got)
 	}
 }
 

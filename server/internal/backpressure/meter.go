@@ -19,6 +19,9 @@ const (
 	// it applies adds trustedCommands.
 	firstCommands   = 16
 	trustedCommands = 8
+	// discountMax bounds the factor by which a large running batch lowers the cost of a command. Two similar small batches
+	// can make all of their time look like overhead.
+	discountMax = 4
 	// commandUnit is the precision of Meter.commands.
 	commandUnit = 16
 )
@@ -145,7 +148,7 @@ func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
 	if m.running > 0 {
 		elapsed = now.Sub(m.began)
 		// After a small batch, a large one would otherwise keep the gate closed until it ends, and the next would be small again.
-		cost = min(cost, own+m.overhead/time.Duration(m.running))
+		cost = min(cost, max(own+m.overhead/time.Duration(m.running), cost/discountMax))
 	}
 	return Gate{
 		Now:      now,
