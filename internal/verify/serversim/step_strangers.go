@@ -136,7 +136,7 @@ func (s *stranger) visits() []visit {
 		framed("a control frame without a checksum", append([]byte{byte(0xf3 + s.IntN(6))}, s.noise(20)...)...),
 		sealed("a control frame without fields", byte(0xf3+s.IntN(6))),
 		sealed("a command without a term", 0xf3, 1, 0, 0, 'x'),
-		sealed("a request of an unknown kind", 0xf3, 1, 1, byte(3+s.IntN(6))),
+		sealed("a request of an unknown kind", 0xf3, 1, 1, byte(7+s.IntN(6))),
 		sealed("a change with a truncated address", 0xf3, 1, 1, 1, 0, 0, 0, 1, 1, 0, 9, 100, 'x'),
 		sealed("a transfer with more bytes", 0xf3, 1, 1, 2, 0, 0),
 		sealed("an answer without an outcome", 0xf4, 1, 0, 0, 0, 0, 0),
