@@ -14,8 +14,12 @@ import (
 
 // tenure is what a monitor knows of a leader's term.
 type tenure struct {
-	heard [64]uint64     // by position: 1 + the tick of the last response in this term, or zero
-	asked core.ReplicaID // the target of the current transfer, once it has been sent TimeoutNow
+	heard [64]uint64 // by position: 1 + the tick of the last response in this term, or zero
+	// stored is the last index that each peer has acknowledged. commit is the commit index, since the tick committedAt.
+	stored      [64]core.Index
+	commit      core.Index
+	committedAt uint64
+	asked       core.ReplicaID // the target of the current transfer, once it has been sent TimeoutNow
 }
 
 // checkTransferMessage is called after the replica, which was in the state before, has received m. diskWasIdle is true
@@ -25,6 +29,9 @@ func (mon *replicaMonitor) checkTransferMessage(m *core.Message, before *core.So
 	case m.Kind == core.KindTimeoutNow && m.Term >= before.Term && diskWasIdle:
 		mon.checkTakesOver(m)
 	case m.Kind == core.KindAppendEntriesResponse && before.Role == core.RoleLeader && m.Term == before.Term:
+		if a := &m.AppendEntriesResponse; !a.Reject {
+			mon.tenure.stored[m.From-1] = max(mon.tenure.stored[m.From-1], a.Match)
+		}
 		// Responses from a replica whose disk has lost data may be ignored.
 		if from := &mon.w.hosts[m.From-1]; !from.torn && !from.lost {
 			mon.tenure.heard[from.index] = 1 + mon.clock.Delivered
@@ -76,6 +83,9 @@ func (mon *replicaMonitor) checkTransferCause(to core.ReplicaID) {
 	}
 }
 
+// stuckTimeouts is for how many election timeouts a leader must have committed nothing before it may step down for that.
+const stuckTimeouts = 10
+
 // checkTenure is called at the end of each turn, with the replica's new state.
 func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 	t := &mon.tenure
@@ -85,6 +95,10 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 	case s.Successor != mon.successor:
 		mon.checkTargetAsked()
 	}
+	if mon.role.role != core.RoleLeader || (s.Role == core.RoleLeader && s.Commit != t.commit) {
+		t.commit = s.Commit
+		t.committedAt = mon.clock.Delivered
+	}
 	if mon.role.role != core.RoleLeader || s.Role == core.RoleLeader {
 		return
 	}
@@ -93,12 +107,16 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 		peer, at := &mon.w.hosts[id-1], t.heard[id-1]
 		return id == mon.id || (at != 0 && now+1-at < mon.electionTicksMin() && !peer.lost)
 	}
-	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, heard) {
+	// A leader that has long committed nothing makes way for a quorum of the others.
+	others := func(id core.ReplicaID) bool { return id != mon.id && (!heard(id) || t.stored[id-1] > t.commit) }
+	makesWay := now-t.committedAt >= stuckTimeouts*mon.electionTicksMin() && spec.Quorum(&c, others)
+	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, heard) && !makesWay {
 		mon.fail(PropertyLeaderKept,
 			"it stops leading term %d, although a quorum of %s has responded within its election timeout", s.Term,
 			votersText(&c))
 	}
 	clear(t.heard[:])
+	clear(t.stored[:])
 }
 
 func setText(set uint64) string {
