@@ -189,7 +189,7 @@ func (r *reader) add(at spot, value, name string) {
 	r.reading[at.path] = p
 }
 
-// step counts a value, and reports whether the reader may go on.
+// step counts a value, and reports whether the reader may continue.
 func (r *reader) step(at *spot) bool {
 	r.steps++
 	at.depth++
