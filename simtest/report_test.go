@@ -169,7 +169,8 @@ type user struct {
 
 // run returns the output of the test, and whether it passed.
 func (u user) run(env ...string) (string, bool) {
-	cmd := exec.CommandContext(u.Context(), os.Args[0], "-test.v", "-test.run", "^"+u.test+"$")
+	// With -v, the lines of parallel seeds would come between those of a report.
+	cmd := exec.CommandContext(u.Context(), os.Args[0], "-test.v", "-test.parallel=1", "-test.run", "^"+u.test+"$")
 	cmd.Env = append(os.Environ(), "MISTAKE="+u.mistake, "SEAWORTHY_SEEDS=5", "SEAWORTHY_BASE=", "SEAWORTHY_ARTIFACTS=",
 		"TMPDIR="+u.TempDir())
 	cmd.Env = append(cmd.Env, env...)
