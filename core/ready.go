@@ -213,7 +213,7 @@ const (
 	// RefusedReadsFull: the number of pending reads has reached Limits.Reads.
 	RefusedReadsFull
 	// RefusedTimeout: the leader did not confirm the read within twice ElectionTicks or, in package replica, the local
-	// state machine did not catch up in that time.
+	// state machine did not catch up in that time; see Replica.SetMachineFit there.
 	RefusedTimeout
 	// RefusedHalted: the replica has halted; see Raft.Halted.
 	RefusedHalted

@@ -115,6 +115,37 @@ func TestReadsAfterAnOverdueOneAreAnswered(t *testing.T) {
 	}
 }
 
+// A read waits for a fit state machine however long that takes, but not for entries.
+func TestReadsWaitForAFitMachine(t *testing.T) {
+	h := newHost(t, 1, 1, Options{})
+	for h.replica.Core().Status().Role != core.RoleLeader || h.replica.Core().Status().Applied == 0 {
+		h.tick()
+		h.settle()
+	}
+	h.replica.SetMachineFit(true)
+	h.replica.Barrier(1) // its task stays outstanding
+	h.replica.Barrier(2)
+	h.replica.Tick(100, 1, true)
+	if o, ok := h.read(2); ok {
+		t.Fatalf("%+v", o)
+	}
+
+	h.replica.SetMachineFit(false)
+	h.replica.Tick(1, 1, true)
+	if o, _ := h.read(2); o.Reason != core.RefusedTimeout {
+		t.Errorf("with an unfit machine: %+v", o)
+	}
+
+	h.settle()
+	h.replica.SetMachineFit(true)
+	rs := &h.replica.reads
+	rs.confirm(rs.add(3, nil, true), 1<<40)
+	h.replica.Tick(20, 1, true)
+	if o, _ := h.read(3); o.Reason != core.RefusedTimeout {
+		t.Errorf("without the entries: %+v", o)
+	}
+}
+
 // The core answers every request at once, but for one.
 func TestFewRequestsWait(t *testing.T) {
 	c := newCluster(t, 3, Options{})

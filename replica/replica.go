@@ -55,6 +55,7 @@ type Replica struct {
 	// electionTicks is the minimum election timeout.
 	electionTicks uint32
 	patience      uint32
+	machineFit    bool // see SetMachineFit
 	diskFull      bool
 
 	// Buffers for one step of the core. Fields of in that do not belong to its Kind hold stale values, except for
@@ -188,6 +189,11 @@ func (r *Replica) SetDiskFull(full bool) {
 	_ = r.step()
 }
 
+// SetMachineFit reports whether the host has seen that the state machine keeps up with its work. If so, a read whose
+// entries have been committed waits for it, instead of being refused after two election timeouts. The entries of one slow
+// commit can take longer than that to apply, and no other replica would answer sooner. The default is false.
+func (r *Replica) SetMachineFit(fit bool) { r.machineFit = fit }
+
 // OverlapReads lets the reads that wait behind a ReadIndex round begin their own now. A host need not call it; see
 // core.InputOverlapReads.
 func (r *Replica) OverlapReads() {
@@ -199,7 +205,7 @@ func (r *Replica) OverlapReads() {
 // This replica may be partitioned, and the client can try another.
 func (r *Replica) refuseOverdue(n uint32) {
 	r.reads.ticks += uint64(n)
-	for {
+	for !r.machineFit || !r.reads.answerable(r.core.Status().Commit) {
 		tag, ok := r.reads.overdue(2 * uint64(r.electionTicks))
 		if !ok {
 			break

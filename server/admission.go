@@ -91,7 +91,7 @@ func (a *admission) gate() backpressure.Gate {
 	if st.Role != core.RoleLeader { // the core refuses them all
 		return backpressure.Gate{Now: time.Now()}
 	}
-	return a.meter.Gate(time.Now(), int(st.Last.Index-st.Applied), a.timings.commitTime())
+	return a.meter.Gate(time.Now(), int(st.Last.Index-st.Applied), a.timings.commitTime(), a.timings.commitPause())
 }
 
 // releaseProposals lets go of the result of takeProposals.

@@ -26,6 +26,7 @@ type health struct {
 	pending    *pending
 	outputs    *outputs
 	ticker     *ticker
+	timings    *timings
 	quarantine *quarantine
 	space      *space
 	succession *succession
@@ -41,6 +42,7 @@ func (h *health) check() {
 
 	st, in := &h.seen, h.condition()
 	h.verdict = h.judge.Step(&in)
+	h.replica.SetMachineFit(!h.verdict.Unfit)
 	h.publishFitness()
 	h.publisher.setStuck(h.verdict.Stuck)
 
@@ -51,6 +53,7 @@ func (h *health) check() {
 	if better := h.succession.betterLeader(); better != 0 {
 		h.transfer(better, "its state machine is saturated, and that of the new leader is faster", h.succession.noteYielded)
 	} else if h.verdict.Resigns {
+		h.succession.prepareAll()
 		h.transfer(0, h.verdict.Reason(), func() {})
 	}
 }
@@ -72,7 +75,7 @@ func (h *health) condition() fitness.Input {
 		ElectionTimeout: h.electionTimeout(),
 		Patience:        time.Duration(h.ticker.patience.Ticks()) * h.tick,
 		Term:            h.seen.Term,
-		BacklogMax:      h.machine.meter.BacklogMax(),
+		BacklogMax:      h.machine.meter.BacklogMax() + h.timings.commitPause(),
 		Applied:         h.seen.Applied,
 		Commit:          h.seen.Commit,
 		Restoring:       h.outputs.restores > 0,

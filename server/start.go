@@ -181,7 +181,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 		ticker: l.ticker, timings: l.timings, admission: l.admission}
 	l.health = &health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: s.disk,
 		machine: s.machine, publisher: publisher, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
-		quarantine: l.quarantine, space: l.space, succession: l.succession,
+		timings: l.timings, quarantine: l.quarantine, space: l.space, succession: l.succession,
 		machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
 	l.reporter = &reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
 		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: s.disk, backups: s.backups,

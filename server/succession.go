@@ -78,10 +78,25 @@ func (s *succession) extension() time.Duration {
 	return max(transferCommits*s.timings.lastCommit-s.electionTimeout(), 0)
 }
 
-// betterLeader returns the voter to which this leader should transfer leadership now, or zero. If commits are too slow for a
-// transfer, it first gives both sides more time; the voter declines until then.
+// prepare gives this leader and a voter more time, if commits are too slow for a transfer. The voter declines until then.
+func (s *succession) prepare(id core.ReplicaID) {
+	if needed := s.extension(); needed > 0 {
+		s.ticker.extendTimeouts(needed)
+		s.senders.sendControl(id, transport.FramePatience, uint64(needed))
+	}
+}
+
+// prepareAll prepares every voter, for a leader that would give way to any of them.
+func (s *succession) prepareAll() {
+	for _, id := range s.replica.Core().Configuration().Voters {
+		if id != s.id {
+			s.prepare(id)
+		}
+	}
+}
+
+// betterLeader returns the voter to which this leader should transfer leadership now, or zero. It prepares that voter.
 func (s *succession) betterLeader() core.ReplicaID {
-	needed := s.extension()
 	detour := func(id core.ReplicaID) time.Duration { return s.senders.distance(id) - s.timings.lastCommit }
 	return s.contest.Winner(s.now, detour, func(id core.ReplicaID) (eligible bool) {
 		members := s.replica.Core().Configuration()
@@ -90,10 +105,7 @@ func (s *succession) betterLeader() core.ReplicaID {
 				return
 			}
 			eligible = !p.Unfit
-			if needed > 0 {
-				s.ticker.extendTimeouts(needed)
-				s.senders.sendControl(id, transport.FramePatience, uint64(needed))
-			}
+			s.prepare(id)
 		})
 		return eligible
 	})

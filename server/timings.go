@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
 // timings measures elections, commits and the loop's busy time, for [Measures] and for admission.
@@ -17,7 +18,12 @@ type timings struct {
 	leaderTerm  core.Term     // of that leader
 	inFlight    proposalBatches
 	lastCommit  time.Duration // how long the latest batch of this term has taken
+	pauses      backpressure.Pauses
 }
+
+// pauseElections bounds timings.commitPause, in election timeouts. A longer pause is an outage, which no backlog should
+// bridge.
+const pauseElections = 4
 
 // proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
 type proposalBatches []proposalBatch
@@ -47,6 +53,11 @@ func (t *timings) commitTime() time.Duration {
 	return max(t.lastCommit, t.now-t.inFlight[0].since)
 }
 
+// commitPause returns the longest recent pause between commits. A follower sees about the same pauses as its leader.
+func (t *timings) commitPause() time.Duration {
+	return min(t.pauses.Longest(t.now), pauseElections*t.electionTimeout())
+}
+
 // sinceContact returns the time since the last contact with a leader before this iteration.
 func (t *timings) sinceContact() time.Duration { return t.now - t.lastContact }
 
@@ -65,6 +76,8 @@ func (t *timings) measure(before, now *core.Status) {
 		t.inFlight = t.inFlight[:0]
 		t.lastCommit = 0
 	}
+	// The wait for a new leader says nothing about its disks.
+	t.pauses.Note(t.now, now.Commit > before.Commit, now.Last.Index > now.Commit && now.Leader != 0 && now.Term == before.Term)
 	done := 0
 	for ; done < len(t.inFlight) && t.inFlight[done].last <= now.Commit; done++ {
 		t.lastCommit = t.now - t.inFlight[done].since

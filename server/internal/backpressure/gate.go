@@ -25,6 +25,7 @@ type Gate struct {
 
 	entries          int // unapplied
 	commit, overhead time.Duration
+	pause            time.Duration
 	// whole spreads the overhead of a batch over its commands, and so never lets the log grow far beyond the batches that
 	// were measured. own leaves it out, because a caller waits for it however short the log is.
 	whole, own backlog
@@ -44,7 +45,7 @@ func newBacklog(cost time.Duration, entries, running int, elapsed time.Duration)
 
 // Open reports whether the log may take another command.
 func (g *Gate) Open() bool {
-	return g.entries < entriesMin || g.whole.work-g.commit < backlogLimit(g.overhead)
+	return g.entries < entriesMin || g.whole.work-g.commit < backlogLimit(g.overhead)+g.pause
 }
 
 func backlogLimit(overhead time.Duration) time.Duration {

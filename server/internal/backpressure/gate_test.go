@@ -38,6 +38,7 @@ func TestGate(t *testing.T) {
 		meter           *Meter
 		unapplied       int
 		commit, timeout time.Duration
+		pause           time.Duration
 		want            int
 	}{
 		"nothing is known":           {meter: new(Meter), want: firstCommands},
@@ -46,11 +47,12 @@ func TestGate(t *testing.T) {
 		"very slow commands":         {meter: meterOf(time.Second, 0), want: entriesMin},
 		"free commands":              {meter: meterOf(0, 0), want: 10000},
 		"a slow commit":              {meter: meterOf(10*ms, 0), commit: time.Second, want: 140},
+		"a pause between commits":    {meter: meterOf(10*ms, 0), pause: 500 * ms, want: 90},
 		"a short timeout":            {meter: meterOf(10*ms, 0), timeout: 310 * ms, want: 11},
 		"a timeout below the commit": {meter: meterOf(10*ms, 0), commit: time.Second, timeout: 500 * ms, want: 101},
 		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 650},
 	} {
-		if got := fill(c.meter.Gate(epoch, c.unapplied, c.commit), c.timeout); got != c.want {
+		if got := fill(c.meter.Gate(epoch, c.unapplied, c.commit, c.pause), c.timeout); got != c.want {
 			t.Errorf("with %s, %d commands are admitted, want %d", name, got, c.want)
 		}
 	}
@@ -60,7 +62,7 @@ func TestBacklogFollowsTheRunningBatch(t *testing.T) {
 	m := meterOf(10*ms, 0)
 	m.Begin(40, epoch)
 	for elapsed, want := range map[time.Duration]int{0: 0, 100 * ms: 10, 400 * ms: 40, 1600 * ms: 10, time.Minute: 1} {
-		if got := fill(m.Gate(epoch.Add(elapsed), 40, 0), 0); got != want {
+		if got := fill(m.Gate(epoch.Add(elapsed), 40, 0, 0), 0); got != want {
 			t.Errorf("after %v, %d commands are admitted, want %d", elapsed, got, want)
 		}
 	}
@@ -71,7 +73,7 @@ func TestSmallBatchDoesNotCloseTheGateDuringALargeOne(t *testing.T) {
 	m.Begin(1, epoch)
 	m.End(50*ms, false)
 	m.Begin(100, epoch)
-	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0), 0); got < 30 {
+	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0, 0), 0); got < 30 {
 		t.Errorf("near the end of the batch, %d commands are admitted", got)
 	}
 }
@@ -83,7 +85,7 @@ func TestWrongOverheadAdmitsNoHugeBatch(t *testing.T) {
 		m.End(60*ms, false)
 	}
 	m.Begin(30, epoch)
-	if got := fill(m.Gate(epoch, 30, 0), 0); got > 100 {
+	if got := fill(m.Gate(epoch, 30, 0, 0), 0); got > 100 {
 		t.Errorf("%d commands of 20 ms are admitted", got)
 	}
 }
@@ -92,10 +94,10 @@ func TestOneSlowCommandIsSoonForgotten(t *testing.T) {
 	m := meterOf(0, 0)
 	m.Begin(1, epoch)
 	m.End(time.Second, false)
-	admitted := fill(m.Gate(epoch, 0, 0), 0)
+	admitted := fill(m.Gate(epoch, 0, 0, 0), 0)
 	m.Begin(admitted, epoch)
 	m.End(0, false)
-	if after := fill(m.Gate(epoch, 0, 0), 0); admitted != entriesMin || after != 10000 {
+	if after := fill(m.Gate(epoch, 0, 0, 0), 0); admitted != entriesMin || after != 10000 {
 		t.Errorf("%d commands are admitted after it, and %d after those", admitted, after)
 	}
 }

@@ -1,7 +1,8 @@
 // Package backpressure bounds the work in a leader's log by the time that the state machine will need for it.
 //
-// A [Meter] estimates what a command and a batch cost. From those two estimates, a [Gate] decides which proposals may
-// enter the log now. The others wait in the leader's queue, where they can still be refused without effect.
+// A [Meter] estimates what a command and a batch cost. From those two estimates, and from the [Pauses] between commits, a
+// [Gate] decides which proposals may enter the log now. The others wait in the leader's queue, where they can still
+// be refused without effect.
 package backpressure
 
 import (
@@ -127,15 +128,16 @@ func (m *Meter) Totals(now time.Time) Totals {
 	return totals
 }
 
-// BacklogMax returns the backlog from which a [Gate] is closed.
+// BacklogMax returns the backlog from which a [Gate] is closed, if commits do not pause.
 func (m *Meter) BacklogMax() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return backlogLimit(m.overhead)
 }
 
-// Gate returns the gate of a log that has unapplied entries, and whose commits take the given time.
-func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
+// Gate returns the gate of a log that has unapplied entries, and whose commits take the given time. The backlog may grow
+// by pause, a result of [Pauses.Longest], so that the state machine does not idle during the next such pause.
+func (m *Meter) Gate(now time.Time, unapplied int, commit, pause time.Duration) Gate {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -155,6 +157,7 @@ func (m *Meter) Gate(now time.Time, unapplied int, commit time.Duration) Gate {
 		entries:  unapplied,
 		commit:   commit,
 		overhead: m.overhead,
+		pause:    pause,
 		whole:    newBacklog(max(cost, unproven), unapplied, m.running, elapsed),
 		own:      newBacklog(own, unapplied, m.running, max(elapsed-m.overhead, 0)),
 	}
