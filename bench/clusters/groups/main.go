@@ -57,7 +57,7 @@ func compare() error {
 		"which libraries and releases; a plain server runs only one group")
 	rounds := flag.Int("rounds", 3, "how often the libraries take turns")
 	seconds := flag.Float64("seconds", 10, "how long the clients write")
-	profile := flag.String("profile", "", "write CPU profiles of the first host to files with this prefix")
+	profile := flag.String("profile", "", "write CPU profiles of the first host to files with this prefix, one for each trial and phase")
 	out := flag.String("out", "", "also write the table to this file")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt) // the children end, and their files are removed
@@ -89,9 +89,13 @@ func compare() error {
 		able := slices.DeleteFunc(slices.Clone(subjects), func(s subject) bool { return s.library == "server" && groups > 1 })
 
 		results := map[string][]figures{}
-		for range *rounds {
+		for round := range *rounds {
 			for _, s := range able {
-				f, err := trial(ctx, s.program, place{Library: s.library, Groups: groups, Profile: *profile}, length)
+				p := place{Library: s.library, Groups: groups}
+				if *profile != "" {
+					p.Profile = fmt.Sprintf("%s.%s.%d.%d", *profile, s.name, groups, round+1)
+				}
+				f, err := trial(ctx, s.program, p, length)
 				switch {
 				case ctx.Err() != nil:
 					return errors.New("interrupted")
