@@ -38,8 +38,17 @@ type (
 		Set   bool
 	}
 
-	justA  struct{ A int64 }
-	bothAB struct{ A, B int64 }
+	// keyed has a map around its contents, and in a union no schema shows their type.
+	keyed[T any] struct{ entries map[string]T }
+	union[T any] struct{ variant any }
+
+	justA   struct{ A int64 }
+	bothAB  struct{ A, B int64 }
+	Ceiling struct{ Max int64 } // encoding/json fills only an exported embedded pointer
+	capped  struct {
+		A int64
+		*Ceiling
+	}
 )
 
 func (h *hours) UnmarshalText(text []byte) error {
@@ -106,6 +115,17 @@ func (f *flagged[T]) UnmarshalJSON(text []byte) error {
 	err := json.Unmarshal(text, &f.Value)
 	f.Set = len(seenIn(reflect.ValueOf(f.Value), "")) > 0
 	return err
+}
+
+func (k keyed[T]) MarshalJSON() ([]byte, error) { return json.Marshal(k.entries) }
+
+func (k *keyed[T]) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &k.entries) }
+
+func (u union[T]) MarshalJSON() ([]byte, error) { return json.Marshal(u.variant) }
+
+func (u *union[T]) UnmarshalJSON(text []byte) error {
+	u.variant = new(T)
+	return json.Unmarshal(text, u.variant)
 }
 
 func (m money) MarshalJSON() ([]byte, error) { return json.Marshal(m.cents) }
@@ -177,10 +197,18 @@ var leaves = map[string]*leaf{
 	"flaggedAB":   leafOf[flagged[bothAB]](`{"A":7,"B":0} {"B":8}`, ``, `flaggedA`).withOwnMeaning(),
 	"flaggedText": leafOf[flagged[string]](stringTexts, ``, `flaggedData`).withOwnMeaning(),
 	"flaggedData": leafOf[flagged[[]byte]](`"" "YQ=="`, ``, `flaggedText`).withOwnMeaning(),
+	"keyedA":      leafOf[keyed[justA]](`{} {"k":{"A":7}} {"A":{},"B":{"A":7}}`, `keyedAB`, `any boxedA`),
+	"keyedAB":     leafOf[keyed[bothAB]](`{"k":{"A":7,"B":0}} {"k":{"B":8}} {"A":{"B":8}}`, ``, `keyedA`),
+	"unionA":      leafOf[union[justA]](`{} {"A":7}`, `unionAB`, `justA`).withOwnMeaning(),
+	"unionAB":     leafOf[union[bothAB]](`{"A":7,"B":0} {"B":8}`, ``, `unionA`).withOwnMeaning(),
 	"justA":       leafOf[justA](`{} {"A":7}`, ``, `boxedA boxedAB any`),
 	"lenientA":    leafOf[lenient[justA]](`{} {"In":{"A":7}}`, `lenientAB`, `any`),
 	"lenientAB":   leafOf[lenient[bothAB]](`{"In":{"A":7,"B":0}} {"In":{"B":8}}`, ``, `lenientA`),
 }
+
+// cappedLeaf is only ever the result of an edit. A schema lists the fields of an embedded pointer as those of the struct,
+// so a build that drops the pointer takes a logged zero in them for no data.
+var cappedLeaf = leafOf[capped](`{"A":7} {"A":7,"Max":0} {"Max":8}`, ``, ``)
 
 var leafNames = func() (names []string) {
 	for name := range leaves {
@@ -249,6 +277,10 @@ func (s *sketch) copy(all *[]*sketch) *sketch {
 	return &c
 }
 
+func (s *sketch) has(l *leaf) bool {
+	return s.leaf == l || slices.ContainsFunc(s.parts, func(part *sketch) bool { return part.has(l) })
+}
+
 func (s *sketch) build() reflect.Type {
 	switch s.kind {
 	case reflect.Invalid:
@@ -313,7 +345,8 @@ type edit struct {
 	// allowed is set if the manual allows the edit.
 	allowed bool
 	// redefines is set if one Unmarshal method replaces another that means something else. The log does not show what the
-	// earlier method has made of a text, so only builds that run together can notice that.
+	// earlier method has made of a text, so only builds that run together can notice that. The same holds if the method
+	// puts another type into an interface.
 	redefines bool
 	// versions are those of the two builds.
 	versions [2]uint32
@@ -366,8 +399,15 @@ func (e *edit) apply(r *rand.Rand, s *sketch) {
 		s.parts[field].goName = s.freeName(r)
 		e.allowed = true
 	case name == "widen" && s.leaf != nil && len(s.leaf.wider) > 0:
-		s.leaf = leaves[pickOne(r, s.leaf.wider...)]
+		was := s.leaf
+		s.leaf = leaves[pickOne(r, was.wider...)]
+		// Two types stand for one whose method has changed, unless the old build has both.
+		e.allowed = !hasMethod(was.t) || sameGeneric(was.t, s.leaf.t) || !e.old.has(s.leaf)
+		e.redefines = isUnion(was.t)
+	case name == "add" && s.leaf == leaves["justA"]:
+		s.leaf = cappedLeaf
 		e.allowed = true
+		e.versions[nextBuild] = 2
 	case (name == "relate" || name == "retype") && s.leaf != nil:
 		was := s.leaf
 		s.leaf = leaves[pickOne(r, was.related...)]
@@ -375,6 +415,7 @@ func (e *edit) apply(r *rand.Rand, s *sketch) {
 			s.leaf = leaves[pickOne(r, leafNames...)]
 		}
 		e.redefines = !sameGeneric(was.t, s.leaf.t) && hasMethod(was.t) && hasMethod(s.leaf.t) && (was.ownMeaning || s.leaf.ownMeaning || was.t.Kind() != s.leaf.t.Kind() || was.t.Kind() == reflect.Struct)
+		e.redefines = e.redefines || (isUnion(was.t) && isUnion(s.leaf.t))
 	case name == "nest":
 		outer := drawContainer(r)
 		outer.add(r, new(*s))
@@ -398,6 +439,8 @@ func sameGeneric(a, b reflect.Type) bool {
 	second, _, _ := strings.Cut(b.Name(), "[")
 	return first == second
 }
+
+func isUnion(t reflect.Type) bool { return sameGeneric(t, reflect.TypeFor[union[justA]]()) }
 
 func hasMethod(t reflect.Type) bool {
 	_, json := reflect.PointerTo(t).MethodByName("UnmarshalJSON")
@@ -453,6 +496,9 @@ func seenIn(v reflect.Value, path string) (data []string) {
 				name = ""
 			}
 			data = append(data, seenIn(part, path+name)...)
+			if f.Anonymous && !part.IsZero() {
+				data = append(data, path+name+" is set")
+			}
 		}
 	}
 	slices.Sort(data)

@@ -47,7 +47,7 @@ type Options[S any] struct {
 	// the other simulation always do.
 	Exact bool
 	// AcceptTypes lists types that the test would otherwise report, because their JSON drops fields of an argument or a
-	// result, or may reveal a masked value. The report names the type.
+	// result, may reveal a masked value, or restores an empty map in the state as nil. The report names the type.
 	AcceptTypes []reflect.Type
 }
 
@@ -87,8 +87,9 @@ func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {
-			if m.mistake != nil || o.Invariant == nil {
-				return m.mistake
+			mistake := cmp.Or(m.mistake, calls.checkNilMaps(m.state()))
+			if mistake != nil || o.Invariant == nil {
+				return mistake
 			}
 			return o.Invariant(m.state())
 		},

@@ -62,7 +62,6 @@ type decoder struct {
 	shapes   [][]storedField
 	bindings []binding // by node
 	cursors  cursors
-	comparer *hasher  // see preferDecoded
 	objects  []object // n is nil for an object that this type cannot share
 	later    []pending
 	zones    map[zone]*time.Location

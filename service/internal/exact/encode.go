@@ -72,9 +72,8 @@ type encoder struct {
 	saving        bool    // the encoding is to be decoded, and so has notes
 	byFields      bool    // see Options
 	checksMethods bool    // see faithful.go
-	refining      bool    // see Refine
 	drafted       bool    // it has written a tagFields
-	comparer      *hasher // see comesBack
+	comparer      *hasher // set by Refine
 	extras        []byte
 	lastExtra     int              // the offset of the last value in extras
 	arrayEnds     map[uintptr]bool // see noteCapacity

@@ -8,7 +8,6 @@ import (
 	"math/big"
 	"os"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 )
@@ -20,9 +19,9 @@ type (
 	// keyring has ordinary methods, which write the mask of its key.
 	keyring struct {
 		Owner string
-		Key   *maskedKey
+		Key   maskedKey
 	}
-	keyList  []struct{ Key maskedKey }
+	keyList  [1]struct{ Key maskedKey }
 	verbatim struct{ text string }
 	// shelf rebuilds an index of pointers into its slice, and has a count that its JSON lacks.
 	shelf struct {
@@ -76,7 +75,7 @@ func saveFaithfully[T any](t *testing.T, v *T) []byte {
 }
 
 func TestMethodsAreUsedOnlyIfTheyGiveTheValueBack(t *testing.T) {
-	want := secrets{maskedKey{"a"}, keyring{"ada", &maskedKey{"b"}}, keyList{{maskedKey{"c"}}},
+	want := secrets{maskedKey{"a"}, keyring{"ada", maskedKey{"b"}}, keyList{{maskedKey{"c"}}},
 		map[maskedKey]int{{"d"}: 1, {"e"}: 2}, verbatim{"plain"}}
 	b := saveFaithfully(t, &want)
 	if *updateFaithful {
@@ -117,16 +116,6 @@ func TestIndexIsStillRebuilt(t *testing.T) {
 
 type (
 	unit struct{ Name string }
-	// tariff masks its code, and interns its unit. Its second form also derives a field.
-	tariff struct {
-		code string
-		unit *unit
-	}
-	laterTariff struct {
-		code   string
-		unit   *unit
-		length int
-	}
 	// scaled is a decimal, whose text drops the needless zero.
 	scaled struct {
 		tenths *big.Int
@@ -140,20 +129,15 @@ var (
 	unmarshals int
 )
 
-func (t tariff) MarshalText() ([]byte, error) { return []byte("*** " + t.unit.Name), nil }
-func (t *tariff) UnmarshalText(text []byte) error {
+type counted struct{ text string }
+
+func (c counted) MarshalText() ([]byte, error) { return []byte(c.text), nil }
+func (c *counted) UnmarshalText(text []byte) error {
 	unmarshals++
-	*t = tariff{strings.Fields(string(text))[0], euro}
+	c.text = string(text)
 	return nil
 }
 
-func (t laterTariff) MarshalText() ([]byte, error) { return tariff{t.code, t.unit}.MarshalText() }
-func (t *laterTariff) UnmarshalText(text []byte) error {
-	*t = laterTariff{"***", euro, len(text)}
-	return nil
-}
-
-func (s scaled) Equal(o scaled) bool          { return s.tenths.Cmp(o.tenths) == 0 }
 func (s scaled) MarshalText() ([]byte, error) { return s.tenths.MarshalText() }
 func (s *scaled) UnmarshalText(text []byte) error {
 	s.tenths = new(big.Int)
@@ -168,16 +152,10 @@ func (s *seconds) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-func TestUnmarshalStillCompletesAValue(t *testing.T) {
-	v := &tariff{"secret", euro}
+func TestUnmarshalDoesNotRunWhileCommandsWait(t *testing.T) {
 	unmarshals = 0
-	if _, _, err := Save(v, Options{Draft: new(bool)}); err != nil || unmarshals != 0 {
+	if _, _, err := Save(&counted{"a"}, Options{Draft: new(bool)}); err != nil || unmarshals != 0 {
 		t.Errorf("Save has called Unmarshal %d times; error: %v", unmarshals, err)
-	}
-
-	var got laterTariff
-	if err := Decode(saveFaithfully(t, v), &got); err != nil || got != (laterTariff{"secret", euro, len("*** EUR")}) {
-		t.Errorf("got %+v; error: %v", got, err)
 	}
 }
 

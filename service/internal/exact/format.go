@@ -39,7 +39,7 @@ const (
 	tagText           // string
 	tagJSON           // string
 	tagEmpty          // precedes a tagText or a tagJSON that stands for the zero value
-	tagFields         // a tagText or a tagJSON, and then the plain value, which those do not give back
+	tagFields         // precedes the fields of a value that its methods do not give back
 )
 
 // Magic begins every encoding. No JSON text begins with it.

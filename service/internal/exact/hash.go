@@ -46,10 +46,12 @@ const (
 type hasher struct {
 	emptyIsNil bool
 	byFields   bool // it hashes the fields of a type with methods, if those can be kept
-	cursors    cursors
-	known      map[object]summary
-	steps      int64 // values visited, as if nothing were known
-	deepest    int
+	// visitOwn, if not nil, is called for each value with methods that is not zero.
+	visitOwn func(n *node, p unsafe.Pointer)
+	cursors  cursors
+	known    map[object]summary
+	steps    int64 // values visited, as if nothing were known
+	deepest  int
 }
 
 // summary is the result of hashing an object. It is zero while that is in progress.
@@ -130,6 +132,9 @@ func (h *hasher) value(n *node, p unsafe.Pointer, depth int) (sum uint64) {
 			return h.value(n.plain, p, depth)
 		}
 		if !n.value(p).IsZero() {
+			if h.visitOwn != nil {
+				h.visitOwn(n, p)
+			}
 			if b, _ := n.marshal(p); n.zero == nil || !bytes.Equal(b, n.zero) { // Save reports an error
 				h.steps += int64(len(b))
 				return digest.Bytes(1, b)

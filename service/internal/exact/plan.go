@@ -4,7 +4,7 @@
 // empty, capacities, time zones, and which pointers and maps are the same object, so also cycles.
 //
 // It leaves out mutexes and fields tagged `json:"-"`. A struct with JSON or text methods in both directions is stored
-// through those, unless they do not give the value back; see faithful.go. Slices that share an array, and pointers into
+// through those, unless it is simple and they do not give it back; see faithful.go. Slices that share an array, and pointers into
 // other values, come back as copies.
 //
 // No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
@@ -115,8 +115,8 @@ func newPlan(t reflect.Type) *plan {
 	}
 	for _, n := range p.nodes {
 		if n.kind == kindOwn {
-			n.byFields = (n.methods == onlyMarshal && checkNode(n.plain) == nil) || n.mayStoreFields()
-			n.fieldsInKey = n.byFields && !n.hasObjects()
+			n.byFields = (n.methods == onlyMarshal && checkNode(n.plain) == nil) || n.isSimple()
+			n.fieldsInKey = n.byFields && !n.hasPointers()
 		}
 	}
 	return p

@@ -72,7 +72,8 @@ func (d *Definition) Read(c *Call) (_ schema.Reading, err error) {
 	if err != nil {
 		return nil, errors.New("it cannot decode the call: " + whyUndecodable(err))
 	}
-	return schema.Read(argument, !d.JSON), nil
+	twin, _ := d.Ops[c.Name].Decode(c.Argument) // it has just succeeded
+	return schema.Read(argument, twin, !d.JSON), nil
 }
 
 // survive is like values.Survive, but leaves out the cause of the panic, which may quote a secret.

@@ -25,6 +25,9 @@ type view struct {
 	shape   *Shape
 	pointer bool // an empty value differs from an absent one
 	wrapped bool // an Unmarshal method comes first, and may accept more than Type
+	held    bool // a wrapper has Type in a private field, perhaps within lists and maps that the shape omits
+	// method is the name of the outermost type with an Unmarshal method for this node, if it has one of its own.
+	method string
 }
 
 // viewOf looks through pointers, and through wrappers and collections that have an Unmarshal method.
@@ -32,10 +35,14 @@ func viewOf(s *Shape, name string, wrapped bool) view {
 	v := view{Type: s.lookUp(name), shape: s, wrapped: wrapped}
 	for range len(s.Types) { // a wrapper may contain itself
 		v.wrapped = v.wrapped || v.Kind == Opaque
+		if v.Kind == Opaque && v.method == "" {
+			v.method = name
+		}
 		switch {
 		case v.Kind == "ptr":
 			v.pointer = true
-			v.Type = s.lookUp(v.Elem)
+			name = v.Elem
+			v.Type = s.lookUp(name)
 		case v.Kind != Opaque || v.Fields != nil || len(v.Held) == 0:
 			return v
 		case v.Held[0].Name == heldElement:
@@ -43,6 +50,7 @@ func viewOf(s *Shape, name string, wrapped bool) view {
 		case v.Held[0].Name == heldKey && len(v.Held) == 2:
 			v.Type = Type{Kind: "map", Key: v.Held[0].Type, Elem: v.Held[1].Type}
 		case len(v.Held) == 1:
+			v.held = v.Held[0].Name != ""
 			v.Type = s.lookUp(v.Held[0].Type)
 		}
 	}
@@ -68,7 +76,9 @@ func (v view) content(n node) view {
 	if len(data) != 1 {
 		return view{}
 	}
-	return viewOf(v.shape, data[0].Type, true)
+	content := viewOf(v.shape, data[0].Type, true)
+	content.method = v.method
+	return content
 }
 
 // element returns the view of a list's or a map's values.
@@ -159,11 +169,14 @@ func (visit visitor) descend(n node, was, is view, path string) error {
 		for _, name := range slices.Sorted(maps.Keys(n)) {
 			wasPart, had := was.member(name)
 			isPart, has := is.member(name)
-			if !had || !has {
-				continue
-			}
 			inner := path
-			if is.hasFields() {
+			switch {
+			case was.held && is.held && !wasPart.mayRead(n[name]) && !isPart.mayRead(n[name]): // the key of an omitted map
+				wasPart = was
+				isPart = is
+			case !had || !has:
+				continue
+			case is.hasFields():
 				inner += "." + name
 			}
 			if err := visit.descend(n[name], wasPart, isPart, inner); err != nil {
@@ -213,7 +226,7 @@ func checkKept(text []byte, old, next *Shape, argument bool) error {
 	}
 	return visitAll(text, old, next, func(n node, was, is view, path string) error {
 		if argument && !keepsMeaning(n, was, is) {
-			return fmt.Errorf("the type at %.200s has changed from %s to %s, which may read its value differently", path,
+			return fmt.Errorf("the type at %.200s has changed from %.200s to %.200s, which may read its value differently", path,
 				was.label(), is.label())
 		}
 
@@ -284,6 +297,8 @@ func keepsMeaning(n node, was, is view) bool {
 		return true
 	case was.wrapped && !is.wrapped: // the method that is gone may have computed anything, even from a zero
 		return false
+	case was.method != "" && is.method != "" && !mayBeOneType(was, is):
+		return false
 	case was.wrapped != is.wrapped || was.class(n) == asUnknown || is.class(n) == asUnknown:
 		return true
 	}
@@ -309,6 +324,35 @@ func keepsMeaning(n node, was, is view) bool {
 	return true
 }
 
+// mayBeOneType reports whether the next build's type with an Unmarshal method may be that of the earlier build, perhaps
+// renamed, moved, or with other type arguments.
+func mayBeOneType(was, is view) bool {
+	before := genericName(was.method)
+	after := genericName(is.method)
+	if before == after {
+		return true
+	}
+	for name := range was.shape.Types {
+		if genericName(name) == after { // the earlier build has told the two apart
+			return false
+		}
+	}
+
+	// A new name leaves the outline of a type as it is.
+	old := was.shape.lookUp(was.method)
+	next := is.shape.lookUp(is.method)
+	sameOutline := (old.Fields == nil) == (next.Fields == nil) && len(old.Held) == len(next.Held)
+	return sameOutline || unqualified(before) == unqualified(after)
+}
+
+// genericName returns the name of a type without its type arguments, and without the number that tells namesakes apart.
+func genericName(name string) string {
+	if i := strings.IndexAny(name, "[#"); i >= 0 {
+		return name[:i]
+	}
+	return name
+}
+
 // key returns the view of a map's keys.
 func (v view) key() view {
 	if v.Kind != "map" {
@@ -326,6 +370,9 @@ func (v view) keyName(name string) string {
 }
 
 func (v view) label() string {
+	if v.method != "" {
+		return v.method + " with its Unmarshal method"
+	}
 	if v.wrapped {
 		return "one with an Unmarshal method"
 	}
@@ -429,6 +476,11 @@ func checkAccepted(text []byte, old, next *Shape) error {
 		}
 		return fmt.Errorf("the value at %.200s does not fit its type %s", path, was.Kind)
 	})
+}
+
+// mayRead reports whether a type is known, and may be that of a node.
+func (v view) mayRead(n node) bool {
+	return v.Kind == "interface" || v.method != "" || (v.Kind != "" && v.accepts(n, v))
 }
 
 // accepts reports whether a plain type decodes a node, apart from the node's parts. other is known to decode it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -31,6 +32,7 @@ type decoded struct {
 	accepted    bool
 	wrapped     bool // an Unmarshal method has filled it
 	withinPlain bool // the earlier build has no Unmarshal method around it
+	hidden      bool // it is in a wrapper's private field, where the next build's shape may omit maps and lists
 	written     bool // it is a node of what a marshaller has written for the real value
 }
 
@@ -39,9 +41,7 @@ func (d decoded) check(n node, was view, v reflect.Value) error {
 	if was.Kind == "" || n == nil {
 		return nil
 	}
-	for steps := 0; steps < readDepthMax && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface); steps++ {
-		v = values.Open(v).Elem()
-	}
+	v = target(v)
 	if !v.IsValid() && d.wrapped && d.withinPlain && was.wrapped {
 		return fmt.Errorf("a new Unmarshal method does not keep the value at %.200s", d.path)
 	}
@@ -56,9 +56,9 @@ func (d decoded) check(n node, was view, v reflect.Value) error {
 	traits := traitsOf(v.Type())
 	d.wrapped = d.wrapped || traits.decodes
 	var err error
-	if traits.content >= 0 {
-		content, _ := v.FieldByIndexErr(traits.private[traits.content].Index) // it is invalid behind a nil pointer
-		err = d.check(n, was, content)
+	if traits.leadsTo(was) {
+		d.hidden = true
+		err = d.check(n, was, fieldOf(v, traits.private[traits.content].Index))
 	} else {
 		err = d.checkParts(n, was, v)
 	}
@@ -74,6 +74,39 @@ func (d decoded) check(n node, was view, v reflect.Value) error {
 	return d.check(n, was, reflect.ValueOf(again))
 }
 
+// target returns the value behind the pointers and interfaces of v. It is invalid if one of them is nil.
+func target(v reflect.Value) reflect.Value {
+	for steps := 0; steps < readDepthMax && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface); steps++ {
+		v = values.Open(v).Elem()
+	}
+	return v
+}
+
+// checkInner is like check, for an element or a member. Where a new wrapper hides what it reads, the shapes cannot show
+// that an earlier Unmarshal method within it is still there, so the value must.
+func (d decoded) checkInner(n node, was view, v reflect.Value) error {
+	v = target(v)
+	if !d.withinPlain || was.method == "" || n == nil || !v.IsValid() {
+		return d.check(n, was, v)
+	}
+
+	kept := true
+	if d.written {
+		kept = reflect.DeepEqual(v.Interface(), n)
+	} else if d.hidden {
+		kept = withoutPackages(v.Type().String()) == withoutPackages(was.method)
+	}
+	if !kept {
+		return fmt.Errorf("a new Unmarshal method does not keep the value at %.200s", d.path)
+	}
+	return d.check(n, was, v)
+}
+
+// qualifiers matches the packages in the name of a type, and the number that tells namesakes apart.
+var qualifiers = regexp.MustCompile(`[^\[\],* ]*\.|#\d+$`)
+
+func withoutPackages(name string) string { return qualifiers.ReplaceAllString(name, "") }
+
 func (d decoded) checkParts(n node, was view, v reflect.Value) error {
 	d.withinPlain = !was.wrapped
 	switch n := n.(type) {
@@ -86,7 +119,7 @@ func (d decoded) checkParts(n node, was view, v reflect.Value) error {
 			if (v.Kind() == reflect.Slice || v.Kind() == reflect.Array) && i < v.Len() {
 				part = v.Index(i)
 			}
-			if err := d.check(element, was.item(), part); err != nil {
+			if err := d.checkInner(element, was.item(), part); err != nil {
 				return err
 			}
 		}
@@ -115,22 +148,25 @@ func (d decoded) checkMembers(object map[string]node, was view, v reflect.Value)
 
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		inner := d
-		if was.hasFields() {
+		wasPart, had := was.member(name)
+		if was.held && v.Kind() == reflect.Map { // the shape omits this map
+			wasPart = was
+			had = true
+		} else if was.hasFields() {
 			inner.path += "." + name
 		}
-		wasPart, had := was.member(name)
 		part := find(was.keyName(name))
 
 		switch {
 		case !had && d.accepted && !was.wrapped: // the text is from the next build itself
-		case !had && !d.written && (v.Kind() == reflect.Map || (part.IsValid() && !isUnset(part, reflect.Value{}))),
+		case !had && !d.written && ((v.Kind() == reflect.Map && !was.wrapped) || (part.IsValid() && !isUnset(part, reflect.Value{}))),
 			!had && !part.IsValid() && d.wrapped && !was.wrapped && !isEmpty(object[name], view{}): // a new method may take it
 			return fmt.Errorf("the earlier build has no place for the data at %.200s", inner.path)
 		case !had || was.key().wrapped:
 		case newKeys && !was.wrapped && !part.IsValid():
 			return fmt.Errorf("a new Unmarshal method does not keep the keys at %.200s", d.path)
 		default:
-			if err := inner.check(object[name], wasPart, part); err != nil {
+			if err := inner.checkInner(object[name], wasPart, part); err != nil {
 				return err
 			}
 		}

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 
@@ -11,8 +12,8 @@ import (
 // checkFits returns an error if an argument has data in a field that an earlier shape lacks, or an integer that the
 // earlier type does not hold. It follows the value and not the text, so it also works behind Unmarshal methods and with a
 // service's own codec.
-func checkFits(argument values.Pointer, old *Shape) error {
-	var r reader
+func checkFits(argument values.Pointer, old *Shape, ownCodec bool) error {
+	r := reader{ownCodec: ownCodec}
 	return r.fit(reflect.ValueOf(argument), viewOf(old, old.Root, false), spot{path: "$"})
 }
 
@@ -26,9 +27,10 @@ func (r *reader) fit(v reflect.Value, was view, at spot) error {
 	switch k := v.Kind(); {
 	case k == reflect.Pointer || k == reflect.Interface:
 		return r.fit(v.Elem(), was, at)
-	case traits.content >= 0:
-		content, _ := v.FieldByIndexErr(traits.private[traits.content].Index) // it is invalid behind a nil pointer
-		return r.fit(content, was, at)
+	case traits.leadsTo(was):
+		// The content may come from a table. In JSON, checkDecoded has seen which fields the client has sent.
+		at.dispensable = !r.ownCodec
+		return r.fit(fieldOf(v, traits.private[traits.content].Index), was, at)
 	case k == reflect.Struct && was.hasFields():
 		return r.fitFields(v, was, at)
 
@@ -49,9 +51,12 @@ func (r *reader) fit(v reflect.Value, was view, at spot) error {
 }
 
 func (r *reader) fitFields(v reflect.Value, was view, at spot) error {
+	// The embedded pointers that are set, and whether the earlier build has a field behind them.
+	pointers := map[string]bool{"": true}
+
 	for _, m := range values.Members(v.Type()) {
-		part, err := v.FieldByIndexErr(m.Index) // it fails behind an embedded nil pointer
-		if err != nil {
+		part := fieldOf(v, m.Index)
+		if !part.IsValid() || m.Ambiguous { // a shape lacks the ambiguous ones
 			continue
 		}
 		inner := at.field(m.Name)
@@ -60,13 +65,21 @@ func (r *reader) fitFields(v reflect.Value, was view, at spot) error {
 			before = viewOf(was.shape, was.Fields[i].Type, was.wrapped)
 			had = true
 		}
+		pointer := embeddedPointer(v.Type(), &m)
+		pointers[pointer] = pointers[pointer] || had
 
-		inner.fallback = fallbackOf(v, at.fallback, &m)
-		if !had && !isUnset(part, inner.fallback) {
+		inner.fallback = fallbackOf(v, at.fallback, m.Index)
+		if !had && !at.dispensable && !isUnset(part, inner.fallback) {
 			return fmt.Errorf("the earlier build has no place for the data at %.200s", inner.path)
 		}
 		if err := r.fit(part, before, inner); err != nil {
 			return err
+		}
+	}
+
+	for _, pointer := range slices.Sorted(maps.Keys(pointers)) {
+		if !pointers[pointer] {
+			return fmt.Errorf("the earlier build has no place for the data at %.200s", at.field(pointer).path)
 		}
 	}
 	return nil

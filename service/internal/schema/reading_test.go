@@ -1,7 +1,9 @@
 package schema
 
 import (
+	"crypto/rand"
 	"encoding/json"
+	"maps"
 	"math/big"
 	"reflect"
 	"slices"
@@ -79,12 +81,105 @@ func (h *hidden[T]) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, &h.value)
 }
 
-func readingOf[T any](text string) Reading {
-	v := new(T)
-	if err := json.Unmarshal([]byte(text), v); err != nil {
-		panic(err)
+// union has its variant in an interface, beside a member.
+type union[T any] struct {
+	Kind    string
+	variant any
+}
+
+func (u union[T]) MarshalJSON() ([]byte, error) { return json.Marshal(u.variant) }
+
+func (u *union[T]) UnmarshalJSON(text []byte) error {
+	*u = union[T]{"some", new(T)}
+	return json.Unmarshal(text, u.variant)
+}
+
+// set fills a list from a map, so the order differs between decodings. It also points to a table that has a cycle.
+type set struct {
+	items []string
+	table *table
+}
+
+type table struct {
+	Self *table
+	Uses int
+}
+
+var sharedTable = func() *table {
+	t := new(table)
+	t.Self = t
+	return t
+}()
+
+func (s set) MarshalJSON() ([]byte, error) {
+	return json.Marshal(slices.Sorted(slices.Values(s.items)))
+}
+
+func (s *set) UnmarshalJSON(text []byte) error {
+	var all map[string]bool
+	err := json.Unmarshal(text, &all)
+	*s = set{slices.Collect(maps.Keys(all)), sharedTable}
+	sharedTable.Uses++
+	return err
+}
+
+// sealed writes another text each time, as encryption does, and masked always writes the same.
+type (
+	sealed        struct{ key, text string }
+	masked[T any] struct{ secret T }
+)
+
+func (s sealed) MarshalText() ([]byte, error) { return []byte(rand.Text()), nil }
+
+func (s *sealed) UnmarshalText(text []byte) error {
+	*s = sealed{"key", string(text)}
+	return nil
+}
+
+func (masked[T]) MarshalJSON() ([]byte, error)       { return []byte(`"***"`), nil }
+func (m *masked[T]) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &m.secret) }
+
+// laterPrice has the text of a price, and other private fields. It rounds amounts above 100.
+type laterPrice struct {
+	units  int64
+	digits []byte
+}
+
+func (p price) MarshalJSON() ([]byte, error)      { return json.Marshal(p.cents) }
+func (p laterPrice) MarshalJSON() ([]byte, error) { return json.Marshal(min(p.units, 100)) }
+
+func (p *laterPrice) UnmarshalJSON(text []byte) error {
+	p.digits = slices.Clone(text)
+	return json.Unmarshal(text, &p.units)
+}
+
+type (
+	Limit  struct{ Max int }
+	Limits struct{ Max, Min int }
+	capped struct {
+		A int64
+		*Limit
 	}
-	return Read(v, false)
+	bounded struct {
+		A int64
+		*Limits
+	}
+)
+
+// namesakes has fields whose names differ only in case.
+type namesakes[T any] struct {
+	Id price
+	ID T
+}
+
+func readingOf[T any](text string) Reading {
+	var v [2]T
+	for i := range v {
+		if err := json.Unmarshal([]byte(text), &v[i]); err != nil {
+			panic(err)
+		}
+	}
+	return Read(&v[0], &v[1], false)
 }
 
 func TestReadings(t *testing.T) {
@@ -109,6 +204,15 @@ func TestReadings(t *testing.T) {
 		{readingOf[a], readingOf[renamed], `{"A":1}`, `{"seconds":7}`},
 		{readingOf[hidden[justA]], readingOf[hidden[alsoB]], `{"A":1}`, `{"B":1}`},
 		{readingOf[ring], readingOf[ring], `{}`, ``},
+		{readingOf[int], readingOf[amount[int]], `0 7`, ``},
+		{readingOf[union[justA]], readingOf[union[alsoB]], `{"A":1} {"A":1,"B":0}`, `{"B":1}`},
+		{readingOf[set], readingOf[set], `{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true,"g":true,"h":true,"i":true}`, ``},
+		{readingOf[sealed], readingOf[sealed], `"secret"`, ``},
+		{readingOf[masked[string]], readingOf[masked[upper]], `"A"`, `"secret"`},
+		{readingOf[price], readingOf[laterPrice], `7`, `700`},
+		{readingOf[namesakes[price]], readingOf[namesakes[laterPrice]], `{"Id":7,"ID":7}`, `{"Id":7,"ID":700}`},
+		{readingOf[a], readingOf[capped], `{"A":1}`, `{"Max":0}`},
+		{readingOf[[]capped], readingOf[[]bounded], `[{}] [{"Max":0,"Min":0}]`, `[{"Min":0}] [{"Max":1},{"Min":0}] [{"Max":1,"Min":1}]`},
 	} {
 		for same, texts := range map[bool]string{true: c.same, false: c.different} {
 			for text := range strings.FieldsSeq(texts) {
@@ -119,6 +223,17 @@ func TestReadings(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestMissingReadingIsNotAgreement(t *testing.T) {
+	var long *tree
+	for range readDepthMax {
+		long = &tree{Left: long}
+	}
+	missing := Read(long, long, false)
+	if missing != nil || missing.Differs(missing) == nil || readingOf[a]("{}").Differs(missing) == nil {
+		t.Error("a value that is too deep to be read counts as equal")
 	}
 }
 

@@ -86,7 +86,7 @@ func (t *Transition) CheckCall(command string, argument []byte, decode Decoder) 
 	if err != nil { // the caller finds that out
 		return nil
 	}
-	return checkFits(value, &old.Argument)
+	return checkFits(value, &old.Argument, t.Next.OwnCodec)
 }
 
 // checkAlike returns an error if two builds would see other data in an argument. accepted is as for checkDecoded.

@@ -20,6 +20,26 @@ func (c *checked[T]) UnmarshalJSON(text []byte) error {
 }
 func (o *optional[T]) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &o.value) }
 
+// cart and envelope hold a type within a map or a struct that their shapes omit.
+type (
+	cart[T any]     struct{ lines map[string]T }
+	envelope[T any] struct{ body struct{ Lines []T } }
+)
+
+func (c *cart[T]) UnmarshalJSON(text []byte) error     { return json.Unmarshal(text, &c.lines) }
+func (e *envelope[T]) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &e.body) }
+
+// basket is like cart, but has no type arguments, and a marshaller.
+type basket struct{ lines map[string]a }
+
+func (b basket) MarshalJSON() ([]byte, error)     { return json.Marshal(b.lines) }
+func (b *basket) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &b.lines) }
+
+// shouted is upper under another name.
+type shouted string
+
+func (s *shouted) UnmarshalText(text []byte) error { return (*upper)(s).UnmarshalText(text) }
+
 type upper string
 
 func (u *upper) UnmarshalText(text []byte) error {
@@ -83,6 +103,20 @@ func TestLoggedArguments(t *testing.T) {
 		{edit[string, time.Time](), `"2030-01-31T12:00:00Z"`, `"2030-01-31T12:00:00.50Z"`},
 		{edit[map[int]bool, map[string]bool](), `{"1":true}`, `{"01":true}`},
 		{edit[struct{ ID int }, struct{ ID, Id int }](), `{"ID":1} {"id":1}`, `{"Id":1}`},
+		{edit[cart[a], cart[with[int]]](), `{"k":{"A":1}} {"B":{"A":1}}`, `{"secret":{"B":1}}`},
+		{edit[cart[with[int]], cart[a]](), `{"k":{"A":1}}`, `{"secret":{"B":1}}`},
+		{edit[envelope[a], envelope[with[int]]](), `{"Lines":[{"A":1}]}`, ``},
+		{edit[map[string]cart[a], cart[a]](), `{} {"k":null}`, `{"secret":{"k":{"A":1}}}`},
+		{edit[map[string]cart[a], cart[optional[a]]](), `{}`, `{"secret":{"k":{"A":1}}}`},
+		{edit[map[string]basket, basket](), `{}`, `{"secret":{"k":{"A":1}}}`},
+		{edit[map[string]cart[a], cart[cart[a]]](), `{"k":{"k":{"A":1}}}`, ``},
+		{edit[with[time.Time], optional[with[time.Time]]](), `{"B":"2030-01-31T12:00:00Z"}`, ``},
+		{edit[upper, shouted](), `"a"`, ``},
+		{edit[optional[float32], json.RawMessage](), `null`, `16777217`},
+		{edit[struct {
+			A upper
+			B shouted
+		}, map[string]shouted](), `{"B":"b"}`, `{"A":"secret"}`},
 		{change{Transition: NewTransition(nil, edit[a, with[checked[a]]]().Next)}, `{"C":0} {"B":{"C":1}}`, `{"C":1}`},
 	} {
 		for text := range strings.FieldsSeq(c.kept) {
@@ -117,6 +151,10 @@ func TestCallsDuringAnUpgrade(t *testing.T) {
 		{edit[a, with[*int]](), `{"B":null}`, `{"B":0}`},
 		{edit[a, with[[2]time.Time]](), `{"B":["0001-01-01T00:00:00Z",null]}`, `{"B":["2030-01-31T12:00:00Z"]}`},
 		{edit[optional[int8], optional[int64]](), `7`, ``},
+		{edit[cart[a], cart[with[int]]](), `{"k":{"A":1,"B":0}} {"B":{"A":1}}`, `{"k":{"B":1}}`},
+		{edit[envelope[a], envelope[with[int]]](), `{"Lines":[{"A":1}]}`, ``},
+		{edit[a, capped](), `{"A":1}`, `{"Max":0}`},
+		{edit[capped, bounded](), `{"A":1} {"Max":0,"Min":0}`, `{"Min":1}`},
 	} {
 		for allowed, texts := range map[bool]string{true: c.allowed, false: c.refused} {
 			for text := range strings.FieldsSeq(texts) {
