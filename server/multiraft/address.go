@@ -31,16 +31,17 @@ func (h *Host) Locate(ctx context.Context, from, to string) error {
 		if err := h.peers.ExchangeWith(ctx, addrs.Peer(to)); err != nil {
 			return err
 		}
-		h.noteMove(from, to)
+		h.noteMove(from, to, false)
 		return h.peers.ExchangeWith(ctx, addrs.Peer(to))
 	})
 }
 
-// noteMove tells the hosts of v0.5.0 and earlier that a host has left its address.
-func (h *Host) noteMove(from, to string) {
+// noteMove tells the hosts of v0.5.0 and earlier that a host has left its address. See catalog.Host for announced.
+func (h *Host) noteMove(from, to string, announced bool) {
 	h.catalog.UpdateHost(from, func(host *catalog.Host) {
 		host.MovedTo = addrs.Peer(to)
 		host.Reused = false
+		host.Announced = announced
 	})
 }
 
@@ -120,7 +121,7 @@ func (h *Host) greet() error {
 			return err
 		}
 		h.moved.Store(moved.Moved)
-		h.noteMove(before, h.address)
+		h.noteMove(before, h.address, true)
 	}
 	h.announce()
 	h.catalog.UpdateHost(h.address, func(*catalog.Host) {}) // the latest hosts are the last to be forgotten

@@ -169,7 +169,8 @@ func (in *intake) create(g group, r *exchange.Request) error {
 
 	g.noteAttempt()
 	fresh := records.Record{State: records.New, Cluster: r.Cluster, ID: r.ID, Founding: r.Founding, Hosts: r.Hosts,
-		Voters: r.Voters, Origin: r.Origin, Removed: g.RemovedClusters(), Home: in.identity.ID}
+		Voters: r.Voters, Origin: r.Origin, Removed: g.RemovedClusters(), Home: in.identity.ID,
+		Predecessor: g.PredecessorOf(r.Cluster)}
 	g = group{name: g.name, Record: fresh, createdAt: g.createdAt, backoff: g.backoff}
 	founds = founds && !known.Elected
 	if founds {

@@ -54,7 +54,7 @@ func (in *intake) adopt(g *group) error {
 	}
 	adopted := *g
 	adopted.Record = records.Record{State: records.Running, Cluster: i.Cluster, ID: i.ID, Origin: known.Origin,
-		Removed: g.RemovedClusters()}
+		Removed: g.RemovedClusters(), Predecessor: g.PredecessorOf(i.Cluster), Stale: true}
 	if !in.table.save(&adopted) {
 		g.refused = adopted.err
 		in.table.publish(g)

@@ -126,7 +126,7 @@ func (f *founding) attempt(ctx context.Context) error {
 	if errors.Is(refusal, ErrInvalid) { // the group may exist, and other hosts may have its founders' addresses by now
 		return cmp.Or(uncertain, refusal)
 	}
-	directories, err := vouchedDirectories(r.Group, checks)
+	directories, err := h.vouchedDirectories(r.Group, checks)
 	if err = cmp.Or(refusal, err, uncertain); err != nil {
 		return err
 	}
@@ -221,13 +221,14 @@ func (h *Host) callFounders(ctx context.Context, r exchange.Request, survey []ex
 }
 
 // vouchedDirectories returns the ID of each founder's directory. It fails unless a majority of the founders have
-// received the catalog of each silent one.
-func vouchedDirectories(name string, checks []exchange.Reply) (directories []uint64, _ error) {
+// received the catalog of each silent one. A host that has left the address is no such founder.
+func (h *Host) vouchedDirectories(name string, checks []exchange.Reply) (directories []uint64, _ error) {
 	for _, founder := range checks {
 		directory := founder.Directory
 		vouching := 0
 		for _, other := range checks {
-			if heard := other.Heard[founder.Host]; other.Err == nil && heard != 0 {
+			heard := other.Heard[founder.Host]
+			if other.Err == nil && h.catalog.Directory(heard).Address == founder.Host {
 				directory = cmp.Or(directory, heard)
 				vouching++
 			}

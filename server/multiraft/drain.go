@@ -24,13 +24,18 @@ const drainingMax = 16
 // heard of there, such as the same machine before its disk was wiped. A repeated call may find another host there.
 //
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the last one
-// has taken replicas to a new one. With from as its only target, Drain rebuilds the replicas that were lost there.
+// has taken replicas to a new one.
+//
+// With from as its only target, Drain rebuilds the replicas that have failed or were lost there. A host may also have
+// been wiped at an earlier address. So unless the call finds a wiped disk at from, it then waits for each silent host
+// that has a voter and shares no group with this one. The error has the ID to give to DrainHost.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
 		return err
 	}
-	source, _ := h.resolve(ctx, from, []string{exchange.ControlStream}, to)
-	return h.drain(ctx, &drain{source: source, to: to, byAddress: true})
+	source, replies := h.resolve(ctx, from, []string{exchange.ControlStream}, to)
+	rebuilds := len(to) == 1 && addrs.Peer(to[0]) == source.Address
+	return h.drain(ctx, &drain{source: source, given: placesOf(replies, to), byAddress: true, rebuilds: rebuilds})
 }
 
 // DrainHost moves all replicas away from a host, which may be dead, as [Host.Move] does. [Status] shows the IDs of
@@ -49,21 +54,30 @@ func (h *Host) DrainHost(ctx context.Context, id HostID, to ...string) error {
 	if err := errors.Join(checkID(id), h.checkAddresses(to...)); err != nil {
 		return err
 	}
-	if _, err := h.survey(ctx, []string{exchange.ControlStream}, to); err != nil {
+	replies, err := h.survey(ctx, []string{exchange.ControlStream}, to)
+	if err != nil {
 		return err
 	}
 	known := h.catalog.Directory(uint64(id))
 	if known.ID == 0 {
 		return fmt.Errorf("%w: no host that answers has heard of a host with the ID %d", ErrInvalid, id)
 	}
-	return h.drain(ctx, &drain{source: catalog.Place{Address: known.Address, Directories: []uint64{known.ID}}, to: to})
+	source := catalog.Place{Address: known.Address, Directories: []uint64{known.ID}}
+	return h.drain(ctx, &drain{source: source, given: placesOf(replies, to)})
+}
+
+// placesOf returns the hosts that have answered a survey at some addresses. A silent one remains a mere address.
+func placesOf(replies []exchange.Reply, addresses []string) (places []catalog.Place) {
+	for _, address := range addresses {
+		places = append(places, placeOf(exchange.ReplyOf(replies, address)))
+	}
+	return places
 }
 
 func (h *Host) drain(ctx context.Context, d *drain) error {
 	d.host = h
 	d.finished = map[string]error{}
 	d.excluded = map[string]bool{}
-	d.rebuilds = d.byAddress && len(d.to) == 1 && addrs.Peer(d.to[0]) == d.source.Address
 	if len(d.source.Directories) > 0 {
 		d.id = d.source.Directories[0]
 	}
@@ -81,20 +95,29 @@ func (h *Host) drain(ctx context.Context, d *drain) error {
 type drain struct {
 	host      *Host
 	source    catalog.Place
-	id        uint64 // of its first host, or zero
-	from      string // the present address of that host
-	release   func() // ends the reservation there
-	to        []string
+	id        uint64          // of its first host, or zero
+	from      string          // the present address of that host
+	release   func()          // ends the reservation there
+	given     []catalog.Place // the targets that the call has named
+	to        []string        // their present addresses
 	byAddress bool
 	rebuilds  bool
+	wiped     bool             // the call has found a member of an earlier disk at the host's address
 	marked    bool             // the catalog has the host as draining
 	finished  map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
 	excluded  map[string]bool  // the targets that were being drained at some time during the call
 }
 
-// follow finds the host's present address, and makes it refuse new replicas.
+// follow finds the present addresses of the host and the targets, and makes the host refuse new replicas.
 func (d *drain) follow(ctx context.Context) {
 	d.source = d.host.catalog.Follow(d.source)
+	if d.rebuilds {
+		d.given = []catalog.Place{d.source}
+	}
+	d.to = nil
+	for _, target := range d.given {
+		d.to = append(d.to, d.host.catalog.Follow(target).Address)
+	}
 	if d.from == d.source.Address {
 		return
 	}
@@ -102,7 +125,6 @@ func (d *drain) follow(ctx context.Context) {
 	d.byAddress = d.byAddress && d.from == "" // the hosts before it at a later address are not meant
 	d.from = d.source.Address
 	if d.rebuilds {
-		d.to = []string{d.from}
 		return
 	}
 	d.release()
@@ -209,6 +231,8 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, source
 		switch {
 		case over:
 		case d.isOn(p):
+			isLost := func(id core.ReplicaID) bool { return p.Home(id).Directory != source.Directory }
+			d.wiped = d.wiped || (source.Err == nil && slices.ContainsFunc(d.members(p, d.source), isLost))
 			targets[name], errs[name] = d.chooseTarget(name, p, load, silent)
 			if errs[name] == nil {
 				names = append(names, name)
@@ -328,7 +352,7 @@ func (d *drain) checkEmpty(source exchange.Reply, replies []exchange.Reply) erro
 		return fmt.Errorf("%w: %s and its targets know no group, so they cannot tell which groups have a member on "+
 			"it; call Placement with another host first", ErrInvalid, d.from)
 	case d.rebuilds:
-		return d.checkOthers(replies)
+		return cmp.Or(d.checkEarlierDisks(replies), d.checkOthers(replies))
 	case len(source.Groups) > 0:
 		return fmt.Errorf("%s still holds a replica of group %q; its Status tells why", d.from, source.Groups[0].Name)
 	case source.Expects:
@@ -389,6 +413,44 @@ func (d *drain) checkOthers(replies []exchange.Reply) error {
 	return exchange.CheckAnswered(addrs.Union(others, exchange.Answered(replies)), replies)
 }
 
+// checkEarlierDisks returns an error if a rebuild may have missed replicas, because the host has lost its disk at
+// another address. Nothing links the two directories, so any missing host may be the earlier one, unless they share a
+// group.
+func (d *drain) checkEarlierDisks(replies []exchange.Reply) error {
+	if d.wiped {
+		return nil
+	}
+
+	var missing, peers []catalog.Directory
+	for _, i := range d.host.catalog.Claims() {
+		hosts := d.missing(&i.Incarnation, replies)
+		if d.isOn(newPlacement(&i.Incarnation)) {
+			peers = append(peers, hosts...)
+		} else {
+			missing = append(missing, hosts...)
+		}
+	}
+	for _, host := range missing {
+		if !slices.Contains(peers, host) {
+			return fmt.Errorf("the host with the ID %d, last at %s, has voters and does not answer. If that was %s "+
+				"before it was wiped, drain it with %[3]s as the target; otherwise start it", host.ID, host.Address, d.from)
+		}
+	}
+	return nil
+}
+
+// missing returns the hosts of a group's voters that have not answered a survey. Another one may have, at that address.
+func (d *drain) missing(i *catalog.Incarnation, replies []exchange.Reply) (hosts []catalog.Directory) {
+	for _, id := range i.Committed.Voters {
+		host := d.host.catalog.HostOf(i, i.Committed.Member(id))
+		p := exchange.ReplyOf(replies, host.Address)
+		if p.Err != nil || (host.ID != 0 && p.Directory != 0 && p.Directory != host.ID && i.Elected) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
 // checkAddress returns an error if a silent address has no members only because it is not the host's.
 func (d *drain) checkAddress(replies []exchange.Reply) error {
 	h := d.host
@@ -411,16 +473,11 @@ func (d *drain) checkAddress(replies []exchange.Reply) error {
 // checkQuorums returns an error if silent hosts may have changed a group's membership unnoticed.
 func (d *drain) checkQuorums(replies []exchange.Reply) error {
 	for _, i := range d.host.catalog.Claims() {
-		c := i.Committed
 		var silent []string
-		for _, id := range c.Voters {
-			host := d.host.catalog.HostOf(&i.Incarnation, c.Member(id))
-			p := exchange.ReplyOf(replies, host.Address)
-			if p.Err != nil || (host.ID != 0 && p.Directory != 0 && p.Directory != host.ID && i.Elected) {
-				silent = append(silent, p.Host)
-			}
+		for _, host := range d.missing(&i.Incarnation, replies) {
+			silent = append(silent, host.Address)
 		}
-		if 2*len(silent) > len(c.Voters) {
+		if 2*len(silent) > len(i.Committed.Voters) {
 			return fmt.Errorf("cannot tell whether group %q has moved to %s, because its voters on %q do not answer; "+
 				"start them, or restore or remove the group", i.Name, d.from, silent)
 		}

@@ -37,7 +37,11 @@ func (e *eraser) judge(g *group) rules.Verdict {
 	all := e.catalog.Group(g.name)
 	isOwn := func(m core.Member) bool {
 		known, _ := all.Find(g.Cluster)
-		return m.Address != "" && (addrs.Peer(m.Address) == e.address || e.catalog.HostOf(&known, m).Address == e.address)
+		host := e.catalog.HostOf(&known, m)
+		if host.ID == 0 { // a Rescue has voided the home, which returns only once the replica follows the new history
+			host.Address = e.catalog.Whereabouts(host.Address)
+		}
+		return m.Address != "" && (addrs.Peer(m.Address) == e.address || host.Address == e.address)
 	}
 	return rules.Judge(all, g.facts(e.identity.ID), isOwn)
 }
@@ -280,6 +284,10 @@ func (e *eraser) remove(ctx context.Context, r *exchange.Request) error {
 			}
 			e.catalog.Observe(g.describe(), e.identity.ID)
 			return nil
+		}
+
+		if g.starting && g.HasReplica() { // only the replica can tell its last voters
+			return fmt.Errorf("%s is still starting group %q", e.address, g.name)
 		}
 
 		g.Cluster = r.Cluster

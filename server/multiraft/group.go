@@ -120,6 +120,7 @@ func (g *group) describe() exchange.Description {
 func (g *group) describeWithVoters() exchange.Description {
 	d := g.describe()
 	d.Voters = g.voters()
+	d.Stale = g.Stale
 	return d
 }
 

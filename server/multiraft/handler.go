@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 )
 
 // servingMax is the number of other hosts' requests that a host executes at once.
@@ -64,6 +65,10 @@ func (h *handler) execute(ctx context.Context, r *exchange.Request) (a exchange.
 
 	if g := h.table.group(r.Group); g.State != "" {
 		a.Groups = []exchange.Description{g.describeWithVoters()}
+		if p := g.Predecessor; r.Kind == exchange.Remove && p.Cluster == r.Cluster {
+			a.Groups = append(a.Groups, exchange.Description{Name: g.name, State: records.Removed, Cluster: p.Cluster,
+				ID: p.ID, Voters: p.Voters, Stale: p.Stale})
+		}
 	}
 	a.Facts = h.catalog.FactsOf(r.Group)
 	return a, err

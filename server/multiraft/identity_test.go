@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
@@ -85,6 +88,27 @@ func TestDrainFollowsItsHost(t *testing.T) {
 		w.empty(drained)
 		w.counts(target, name, 1)
 		w.counts(next, other, 1)
+	})
+}
+
+func TestDrainFollowsItsTarget(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, drained, target, next := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 1)[0]
+		w.create(1, 2)
+		w.introduce()
+		w.must(drained.Stop(w.ctx(), name))
+
+		address := target.address
+		result := make(chan error)
+		go func() { result <- a.Drain(w.ctx(), drained.address, address) }()
+		time.Sleep(3 * time.Second)
+		target.relocate("new:1")
+		next.relocate(address)
+		w.must(drained.Resume(w.ctx(), name))
+
+		w.must(<-result)
+		w.counts(target, name, 1)
 	})
 }
 
@@ -228,6 +252,7 @@ func TestReplaceGroupEndsOnlyTheGroupThatItNames(t *testing.T) {
 		replace := func(n *node, backup []byte) error {
 			return n.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(backup), w.addresses(0, 1, 2)...)
 		}
+		w.refused(a.ReplaceGroup(w.ctx(), "mistyped", id, bytes.NewReader(backup), a.address), ErrInvalid)
 		w.refused(a.ReplaceGroup(w.ctx(), name, id+2, bytes.NewReader(backup), a.address), ErrExists)
 
 		w.must(replace(a, backup))
@@ -347,5 +372,330 @@ func TestProofAfterARestoreLetsNoFilesExpire(t *testing.T) {
 		heal()
 		w.must(b.RemoveGroup(w.ctx(), name, id))
 		w.keepsFenced(name, 2, old)
+	})
+}
+
+func TestRebuildDoesNotMissTheLossesAtAnEarlierAddress(t *testing.T) {
+	for _, test := range []struct{ begun, reused bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		simulate(t, 4, func(w *world) {
+			a, c := w.nodes[0], w.nodes[2]
+			names := w.create(2, 0, 1, 2)
+			w.introduce()
+			id, former := c.Status(w.ctx()).ID, c.address
+			c.stop()
+			c.wipe()
+			c.start()
+			if test.begun {
+				w.must(a.Move(w.ctx(), names[0], c.address, c.address))
+			}
+			c.relocate("new:1")
+			if test.reused {
+				w.nodes[3].relocate(former)
+			}
+
+			w.mentions(a.Drain(w.within(20*time.Second), c.address, c.address), fmt.Sprint("the ID ", id))
+			w.must(a.DrainHost(w.ctx(), id, c.address))
+			w.must(a.Drain(w.ctx(), c.address, c.address))
+			for _, name := range names {
+				w.counts(c, name, 1)
+			}
+		})
+	}
+}
+
+func TestRebuildDoesNotWaitForOtherDeadHosts(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		a, b, c, stranger := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[4]
+		name := w.create(1, 0, 1, 2)[0]
+		w.create(1, 1, 3, 4)
+		w.introduce()
+
+		// A host that shares a group with it is not its earlier disk.
+		b.stop()
+		w.must(a.Drain(w.ctx(), c.address, c.address))
+		b.start()
+
+		// Nor is any other, if the losses are at its address.
+		stranger.stop()
+		c.stop()
+		c.wipe()
+		c.start()
+		w.must(a.Drain(w.ctx(), c.address, c.address))
+		w.counts(c, name, 1)
+	})
+}
+
+func TestReplaceGroupSeeksItsProofAfterTheCallerHasGivenUp(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a := w.nodes[0]
+		name := w.create(1, 0, 1, 2)[0]
+		backup, id := w.backup(a, name), w.replica(a, name).Cluster()
+		ctx, cancel := context.WithCancel(w.ctx())
+		defer cancel()
+		w.configure = func(*node, string, *server.Config) error {
+			cancel()
+			return nil
+		}
+
+		w.refused(a.ReplaceGroup(ctx, name, id, bytes.NewReader(backup), a.address), context.Canceled)
+		time.Sleep(5 * time.Second)
+		w.must(a.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(backup), a.address))
+		w.empty(w.nodes[1:]...)
+		w.allReport(name, "")
+	})
+}
+
+func TestRemoveSparesTheWinnerOfAContest(t *testing.T) {
+	for _, unaware := range []bool{false, true} {
+		simulate(t, 3, func(w *world) {
+			loser, winner, caller := w.nodes[0], w.nodes[1], w.nodes[2]
+			name := w.create(1, 0)[0]
+			backup, id := w.backup(loser, name), w.replica(loser, name).Cluster()
+			w.must(winner.Restore(w.ctx(), name, bytes.NewReader(backup), winner.address))
+			_, err := caller.Placement(w.ctx(), loser.address)
+			w.must(err)
+			if !unaware {
+				w.introduce()
+				w.must(caller.RemoveGroup(w.ctx(), name, id))
+			} else { // the caller knows of no rival, and the loser hears of the removal during its own call
+				heal := w.isolate(caller)
+				_, err := loser.Placement(w.ctx(), winner.address)
+				w.must(err)
+				w.refused(caller.RemoveGroup(w.within(10*time.Second), name, id), ErrUnconfirmed)
+				time.AfterFunc(10*time.Millisecond, heal)
+			}
+
+			err = loser.Remove(w.ctx(), name)
+			if err != nil {
+				w.refused(err, ErrExists)
+			}
+			time.Sleep(5 * time.Second)
+			w.empty(loser)
+			w.counts(winner, name, 1)
+		})
+	}
+}
+
+func TestRescuedGroupReusesTheIDOfAnAbandonedMember(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		a, b, survivor, abandoned, added := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3], w.nodes[4]
+		name := w.create(1, 0, 1, 2)[0]
+		w.introduce()
+		w.counts(survivor, name, 1)
+		survivor.stop()
+		w.must(a.Move(w.ctx(), name, b.address, abandoned.address))
+		time.Sleep(3 * time.Second)
+		a.stop()
+		abandoned.stop()
+		survivor.start()
+		w.rescue(survivor, name)
+		w.counts(survivor, name, 1)
+
+		add := core.Operation{Kind: confchange.AddVoter, ID: 4, Address: added.address}
+		_, err := w.replica(survivor, name).SubmitChange(w.ctx(), core.Change{Operations: []core.Operation{add}})
+		w.must(err)
+		w.counts(added, name, 1)
+
+		abandoned.start()
+		w.reports(abandoned, name, problemFenced)
+		w.must(survivor.DrainHost(w.ctx(), added.Status(w.ctx()).ID, b.address))
+		w.placed(name, 1, 2)
+	})
+}
+
+func TestHostDoesNotFoundAGroupUnderItsFormerAddress(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, moved, next := w.nodes[0], w.nodes[2], w.nodes[3]
+		other := w.create(1, 2)[0]
+		w.introduce()
+		founders := w.addresses(0, 1, 2)
+		moved.relocate("new:1")
+		w.mentions(a.Create(w.within(10*time.Second), "g", founders...), "cannot tell whether")
+
+		next.relocate(founders[2])
+		w.must(a.Create(w.ctx(), "g", founders...))
+		w.counts(next, "g", 0)
+		if groups := moved.Groups(); !slices.Equal(groups, []string{other}) {
+			t.Errorf("the host that has left holds %v", groups)
+		}
+	})
+}
+
+// The restore overwrites the record of the only host on its side that has stored the joint membership.
+func TestProofCoversAMoveThatAReplacedVoterHasAccepted(t *testing.T) {
+	for delay := time.Duration(0); delay < 6*time.Millisecond; delay += time.Millisecond {
+		simulate(t, 4, func(w *world) {
+			a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+			name := w.create(1, 0, 1, 2)[0]
+			w.introduce()
+			w.lead(a, name)
+			backup, id := w.backup(a, name), w.replica(a, name).Cluster()
+			for _, n := range []*node{a, d} {
+				defer w.network.Cut(n.site, c.site)()
+				defer w.network.Cut(c.site, n.site)()
+			}
+			time.Sleep(5 * time.Second)
+
+			ctx := w.within(20 * time.Second)
+			var move sync.WaitGroup
+			move.Go(func() { _ = a.Move(ctx, name, c.address, d.address) }) // the partition may come first
+			for !b.table.group(name).run.seat.Replica.View().Latest.IsJoint() {
+				w.must(ctx.Err())
+				time.Sleep(200 * time.Microsecond)
+			}
+			time.Sleep(delay)
+			defer w.split(b, c)()
+			move.Wait()
+
+			w.must(b.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(backup), b.address, c.address))
+			removal := b.RemoveGroup(w.within(15*time.Second), name, id)
+			_, write := w.replica(a, name).Submit(w.within(5*time.Second), []byte{1})
+			if removal == nil && write == nil {
+				t.Errorf("after a partition at %v, RemoveGroup has succeeded, and the group commits", delay)
+			}
+		})
+	}
+}
+
+func TestHostsOfARestoredGroupProveTheEndOfTheOldOne(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a := w.nodes[0]
+		name := w.create(1, 0, 1, 2)[0]
+		backup, id := w.backup(a, name), w.replica(a, name).Cluster()
+		heal := w.isolate(a)
+		w.refused(a.RemoveGroup(w.within(10*time.Second), name, id), ErrUnconfirmed)
+		heal()
+		w.allReport(name, problemFenced)
+
+		w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), w.addresses(0, 1, 2)...))
+		w.must(a.RemoveGroup(w.ctx(), name, id))
+	})
+}
+
+func TestReplicaThatHasNotRunProvesNothingAboutLaterVoters(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.introduce()
+		w.lead(a, name)
+		time.Sleep(3 * time.Second)
+		c.stop()
+		w.must(a.Move(w.ctx(), name, c.address, d.address))
+		b.crash() // before its record has the new voters
+
+		heal := w.split(b, c)
+		w.configure = func(n *node, _ string, _ *server.Config) error {
+			if n == b {
+				return errors.New("wrong setting")
+			}
+			return nil
+		}
+		b.start()
+		c.start()
+		w.refused(b.Remove(w.within(15*time.Second), name), ErrUnconfirmed)
+		w.add(a, name)
+
+		heal()
+		w.reports(a, name, problemFenced)
+		w.must(b.Remove(w.ctx(), name))
+	})
+}
+
+func TestAllVotersProveARemovalWithoutHavingRun(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		name := w.create(1, 0, 1, 2)[0]
+		w.configure = func(*node, string, *server.Config) error { return errors.New("wrong setting") }
+		for _, n := range w.nodes {
+			n.crash()
+			n.start()
+		}
+		w.must(w.nodes[0].Remove(w.ctx(), name))
+		w.allReport(name, "")
+	})
+}
+
+func TestMemberIsAddedAtAnAddressThatAHostHasLeft(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, moved, next := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0)[0]
+		w.create(1, 1)
+		w.introduce()
+		address := moved.address
+		moved.relocate("new:1")
+
+		add := core.Operation{Kind: confchange.AddVoter, ID: 2, Address: address}
+		_, err := w.replica(a, name).SubmitChange(w.ctx(), core.Change{Operations: []core.Operation{add}})
+		w.must(err)
+		time.Sleep(20 * time.Second)
+		next.relocate(address)
+		w.counts(next, name, 1)
+	})
+}
+
+func TestRemovalWaitsForAReplicaThatIsStarting(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, dead := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(b, name, 1)
+		dead.crash() // so Start waits for its catalog
+		b.crash()
+
+		result := make(chan error)
+		go func() { result <- a.Remove(w.ctx(), name) }()
+		time.Sleep(5 * time.Second)
+		b.start()
+		w.must(<-result)
+	})
+}
+
+// The hosts' IDs are random, and must not decide between the homes.
+func TestReplicasThatNewHostsTakeInFindEachOther(t *testing.T) {
+	for range 16 {
+		simulate(t, 2, func(w *world) {
+			name := w.create(1, 0, 1)[0]
+			time.Sleep(3 * time.Second)
+			for _, n := range w.nodes {
+				n.stop()
+				files := n.disk.Files()
+				delete(files, "/"+identityName)
+				delete(files, "/"+groupsName+"/"+name+recordSuffix)
+				n.disk.SetFiles(files)
+			}
+			for i, n := range w.nodes {
+				n.address = fmt.Sprintf("new%d:1", i)
+				n.start()
+			}
+
+			w.introduce()
+			w.counts(w.nodes[0], name, 1)
+		})
+	}
+}
+
+func TestRestoreKeepsTheTextOfAHostThatHasMoved(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		backup := w.backup(b, w.create(1, 1)[0])
+		ctx, cancel := context.WithCancel(w.ctx())
+		defer cancel()
+		w.configure = func(n *node, group string, _ *server.Config) error {
+			if group == "g" && n == b {
+				return errors.New("wrong setting")
+			}
+			cancel()
+			return nil
+		}
+		w.refused(a.Restore(ctx, "g", bytes.NewReader(backup), a.address, b.address), context.Canceled)
+		w.await("it has started", func() bool { return slices.Contains(a.Groups(), "g") })
+
+		a.stop()
+		b.relocate("new:1 text1")
+		a.start()
+		_, err := a.Placement(w.ctx(), b.address)
+		w.must(err)
+		w.await("the voter is added", func() bool { return len(w.status(a, "g").Configuration.Members) == 2 })
+		if got := w.status(a, "g").Configuration.Members[1].Address; got != b.address {
+			t.Errorf("the member has the address %q", got)
+		}
 	})
 }

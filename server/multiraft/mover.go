@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -179,7 +180,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	})
 	err = change(append(operations, added)...)
 	if err == errMoving && a.Directory != 0 { // another host may get the target's address before the replica exists
-		home := catalog.Home{Replica: added.ID, Directory: a.Directory}
+		home := catalog.Home{Replica: added.ID, Directory: a.Directory, Rescued: mv.incarnationOf(r).Rescued}
 		mv.catalog.Note(r.name, catalog.Incarnation{Cluster: r.Cluster(), Homes: []catalog.Home{home}})
 	}
 	return err
@@ -257,9 +258,8 @@ func (mv *mover) grow(ctx context.Context, name string, cluster core.ClusterID) 
 		var operations []core.Operation
 		for _, m := range numbered(g.Grow) {
 			m.ID++
-			if at := mv.catalog.HostOf(known, m).Address; at != addrs.Peer(m.Address) {
-				m.Address = at // its replica adds the text
-			}
+			text := strings.TrimPrefix(m.Address, addrs.Peer(m.Address)) // routers need it, and its replica updates it
+			m.Address = mv.catalog.HostOf(known, m).Address + text
 			operations = append(operations, core.Operation{Kind: confchange.AddVoter, ID: m.ID, Address: m.Address})
 		}
 		return g.run.change(ctx, c, operations...)

@@ -383,6 +383,8 @@ func TestRemovalCountsOnlyVoters(t *testing.T) {
 			w.configure = func(*node, string, *server.Config) error { return errors.New("only the records are left") }
 			c.start()
 			w.nodes[3].start()
+			w.refused(c.Remove(w.within(exchange.RequestTimeout), name), ErrUnconfirmed) // their logs may have later voters
+			w.nodes[4].start()
 			w.must(c.Remove(w.ctx(), name))
 		})
 	})

@@ -106,7 +106,9 @@ func (rc *reconciler) tend(g group, retries bool) (v serverenv.View) {
 		home := known.Home(g.ID)
 		isNews := !known.Elected || home.Version < catalog.Joined || home.Directory != rc.identity.ID
 		if v.Committed.Index > known.Committed.Index || (v.Term > 0 && isNews) {
-			rc.catalog.Observe(g.describe(), rc.identity.ID)
+			// A replica that was taken in may find no leader until its peers know where it is.
+			takenIn := v.Term > 0 && g.Home != rc.identity.ID
+			rc.catalog.ObserveHome(g.describe(), rc.identity.ID, v.Leader != 0 || takenIn)
 		}
 	}
 

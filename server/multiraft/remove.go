@@ -23,6 +23,8 @@ import (
 //
 // It returns nil once a majority of the voters have given up their replicas, after which the group commits nothing. The
 // others follow when they hear of it. Each host sets its replica aside for up to a day, and keeps the retained backups.
+// A replica that has not run since its host started counts only if all voters do, because the host may not know its last
+// membership.
 //
 // If that majority is silent, RemoveGroup waits until ctx is done. If other hosts have its addresses, as after a wipe,
 // it does not wait. Both errors match [ErrUnconfirmed]: the group stays removed, and each host that has a replica keeps
@@ -58,7 +60,7 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		return err
 	}
 	before := h.catalog.Group(name)
-	held := h.table.group(name).Cluster
+	held := h.table.group(name).Record
 	replies, err := h.survey(ctx, []string{name}, nil)
 	if err != nil {
 		return err
@@ -72,16 +74,13 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	}
 
 	for _, i := range named {
-		if err := h.spareRivals(ctx, name, i); err != nil {
-			return err
-		}
 		err = errors.Join(err, h.remove(ctx, name, i.Cluster, replies))
 	}
 	return err
 }
 
-// spareRivals records the other claimants of a name. That must be durable before the removal is, or a call that is
-// repeated after a crash would name one of them.
+// spareRivals records the other claimants of a name. That must be durable before the removal is, or a call of Remove
+// that repeats it would name one of them.
 func (h *Host) spareRivals(ctx context.Context, name string, named catalog.Incarnation) error {
 	order := catalog.Incarnation{Cluster: named.Cluster}
 	for _, rival := range h.catalog.Group(name).Claimants() {
@@ -98,7 +97,7 @@ func (h *Host) spareRivals(ctx context.Context, name string, named catalog.Incar
 
 // chooseRemoval returns the incarnations that a call of Remove names. before and held are what the host's catalog and its
 // record said at the call, and replies is a survey since then.
-func (h *Host) chooseRemoval(before catalog.Group, held core.ClusterID, replies []exchange.Reply) ([]catalog.Incarnation, error) {
+func (h *Host) chooseRemoval(before catalog.Group, held records.Record, replies []exchange.Reply) ([]catalog.Incarnation, error) {
 	name := before.Name
 	all := h.catalog.Group(name)
 	if len(all.Claimants()) == 0 {
@@ -132,13 +131,18 @@ func (h *Host) chooseRemoval(before catalog.Group, held core.ClusterID, replies 
 	reached := shows(current) || slices.ContainsFunc(members, answers)
 	fenced := slices.ContainsFunc(h.eraser.alarms(), func(item trash.Item) bool { return item.Group == name })
 	_, knew := before.Find(current.Cluster)
+	meant, _ := before.Find(held.Cluster)
 	switch {
 	case !reached && (len(members) == 0 || slices.ContainsFunc(members, mayReturn)):
 		return nil, errNotReached(name)
 	case fenced && own.Cluster != current.Cluster:
 		return nil, fmt.Errorf("%w: this host's replica of %q is fenced, and Status tells how to discard it. To remove "+
 			"the group that has replaced it, call RemoveGroup with the ID %d", ErrExists, name, current.Cluster)
-	case !knew && held != current.Cluster && len(before.Incarnations) > 0:
+	case held.Cluster == current.Cluster:
+	case knew && held.HasReplica() && held.Cluster != 0 && meant.Fate == catalog.Live:
+		return nil, fmt.Errorf("%w: another call has ended this host's group %q; to remove the one that remains, call "+
+			"RemoveGroup with the ID %d", ErrExists, name, current.Cluster)
+	case !knew && len(before.Incarnations) > 0:
 		// A restore may even have given this host a replica during the survey.
 		return nil, fmt.Errorf("%w: %q has been restored, which this host did not know; call Remove again to "+
 			"remove the restored group", ErrExists, name)
@@ -169,6 +173,10 @@ var errUnprovable = errors.New("other hosts, or wiped ones, have their addresses
 // remove ends an incarnation, given a survey, and waits for the proof.
 func (h *Host) remove(ctx context.Context, name string, cluster core.ClusterID, survey []exchange.Reply) error {
 	before, _ := h.catalog.Group(name).Find(cluster)
+	if err := h.spareRivals(ctx, name, before); err != nil {
+		return err
+	}
+
 	succeeds := func(i catalog.Incarnation) bool { return i.Restored && i.Began > before.Began }
 	var result error
 	err := h.tasks.Retry(ctx, func(ctx context.Context) error {
@@ -225,7 +233,7 @@ func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.Clu
 	r.Facts = h.catalog.FactsOf(name)
 	addresses := append(h.catalog.AddressesOf(&known), r.Hosts...)
 	concerned := slices.DeleteFunc(slices.Clone(survey), func(p exchange.Reply) bool {
-		return p.Err != nil || (replicaOf(cluster, p) == 0 && !addrs.Has(addresses, p.Host))
+		return p.Err != nil || (replicaOf(cluster, p).ID == 0 && !addrs.Has(addresses, p.Host))
 	})
 	replies := h.peers.CallAll(ctx, exchange.HostsOf(concerned), func(int) *exchange.Request { return r })
 	if now, _ := h.catalog.Group(name).Find(cluster); now.HasEnded() {
@@ -234,19 +242,15 @@ func (h *Host) removeReplicas(ctx context.Context, name string, cluster core.Clu
 
 	var witnesses []rules.Witness
 	var failures error
-	for n, p := range replies {
-		w := rules.Witness{Address: p.Host, Directory: p.Directory, Replica: replicaOf(cluster, p)}
-		if p.Directory == concerned[n].Directory { // a restore may have overwritten the record since the survey
-			w.Replica = cmp.Or(w.Replica, replicaOf(cluster, concerned[n]))
-		}
+	for _, p := range replies {
 		if p.Err == nil {
-			witnesses = append(witnesses, w)
+			d := replicaOf(cluster, p)
+			witnesses = append(witnesses, rules.Witness{Address: p.Host, Directory: p.Directory, Replica: d.ID, Stale: d.Stale})
 		}
 		failures = errors.Join(failures, p.Err)
 	}
 
-	// Each host answers with the voters that its replica knew at its end, so a majority of one configuration reveals
-	// any that has succeeded it.
+	// Each host answers with the voters that its replica knew at its end.
 	if err := h.checkProof(&known, mergeVoters(r.Voters, cluster, replies), witnesses); err != nil {
 		return ended, errors.Join(fmt.Errorf("group %q (ID %d) %w", name, cluster, err), failures)
 	}
@@ -266,13 +270,13 @@ func mergeVoters(v records.Voters, cluster core.ClusterID, replies []exchange.Re
 }
 
 // replicaOf returns the latest replica of an incarnation that a host has had, or zero.
-func replicaOf(cluster core.ClusterID, p exchange.Reply) core.ReplicaID {
+func replicaOf(cluster core.ClusterID, p exchange.Reply) exchange.Description {
 	for _, d := range p.Groups {
 		if d.Cluster == cluster {
-			return d.ID
+			return d
 		}
 	}
-	return 0
+	return exchange.Description{}
 }
 
 // checkProof returns nil if the witnesses include a majority of each set of voters.
@@ -282,13 +286,8 @@ func (h *Host) checkProof(i *catalog.Incarnation, voters records.Voters, witness
 	}
 
 	for _, set := range voters.Sets {
-		left := set.Members()
-		for _, w := range witnesses {
-			if at := slices.IndexFunc(left, func(m core.Member) bool { return w.HasGivenUp(i, m) }); at >= 0 {
-				left = slices.Delete(left, at, at+1)
-			}
-		}
-		if 2*len(left) < len(set.Hosts) {
+		left, proved := rules.ProveEnd(i, set.Members(), witnesses)
+		if proved {
 			continue
 		}
 

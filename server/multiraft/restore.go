@@ -41,7 +41,7 @@ func (h *Host) Restore(ctx context.Context, name string, backup io.Reader, hosts
 
 // ReplaceGroup is like [Host.Restore], but takes the name from the group with the given ID, whether or not that has a
 // quorum. [Status] shows the IDs. If the backup cannot be restored, or the host crashes before it is, the group
-// continues. If another group has the name, the error is [ErrExists].
+// continues. If another group has the name, the error is [ErrExists]; if the ID has another name, [ErrInvalid].
 //
 // A call with the same ID and the same backup repeats the first one: it waits for the voters of the restored group, or
 // returns [ErrRemoved] if that was removed since.
@@ -112,16 +112,19 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 	if err := h.tasks.Retry(ctx, r.prepare); err != nil {
 		return err
 	}
-	if err := h.tasks.Await(ctx, func() error { return r.begin(ctx, backup) }); err != nil {
+	err := h.tasks.Await(ctx, func() error {
+		err := r.begin(ctx, backup)
+		if err == nil && r.replaces {
+			r.removePrevious()
+		}
+		return err
+	})
+	if err != nil {
 		h.noteFailedRestore(r.name)
 		if err == ctx.Err() {
 			return fmt.Errorf("multiraft: group %q may or may not have been restored: %w", r.name, err)
 		}
 		return err
-	}
-
-	if r.replaces {
-		r.removePrevious(ctx)
 	}
 
 	grow := func(ctx context.Context) error { return h.mover.grow(ctx, r.name, r.cluster) }
@@ -135,9 +138,10 @@ func (r *restoration) run(ctx context.Context, backup io.Reader) error {
 }
 
 // removePrevious tries once to prove that the replaced groups have no quorum left. Otherwise their replicas stay
-// fenced.
-func (r *restoration) removePrevious(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout+closeMax)
+// fenced. It does so even if the caller has given up: by the time of a repeated call, they may have acknowledged writes
+// that the restored group lacks.
+func (r *restoration) removePrevious() {
+	ctx, cancel := context.WithTimeout(r.host.tasks.Context, exchange.SurveyTimeout+closeMax)
 	defer cancel()
 	tasks.Each(r.previous, exchange.SurveyMax, func(cluster core.ClusterID) {
 		if ended, err := r.host.removeReplicas(ctx, r.name, cluster, r.survey); err == nil {
@@ -171,7 +175,8 @@ func (r *restoration) awaitEarlierCall(ctx context.Context) error {
 		return fmt.Errorf("an earlier call has restored group %q with the ID %d, which runs on no host that answers",
 			r.name, i.Cluster)
 	case int(c.HighestID()) < len(r.hosts) || c.IsJoint() || len(c.Planned) > 0:
-		return fmt.Errorf("an earlier call has restored group %q, which does not have all its voters yet", r.name)
+		return fmt.Errorf("an earlier call has restored group %q, which does not have all its voters yet; start the "+
+			"hosts %q, or Move their replicas", r.name, r.host.catalog.AddressesOf(&i))
 	}
 	return nil
 }
@@ -249,6 +254,13 @@ func (r *restoration) predecessors(survey []exchange.Reply) (all []core.ClusterI
 func (r *restoration) checkName(replies []exchange.Reply) error {
 	if _, found := r.earlierCall(replies); found {
 		return errRepeated
+	}
+	if _, known := r.host.catalog.Group(r.name).Find(r.named); !known {
+		for _, other := range r.host.catalog.Claims() {
+			if other.Cluster == r.named {
+				return fmt.Errorf("%w: the ID %d is that of group %q, not of %q", ErrInvalid, r.named, other.Name, r.name)
+			}
+		}
 	}
 	if p := r.host.placements(replies)[r.name]; p != nil && !r.replaces {
 		return fmt.Errorf("%w: %q is on %q; use ReplaceGroup, or choose another name", ErrExists, r.name, p.holders)
@@ -390,7 +402,7 @@ func (r *restoration) start(g group, old trash.Item, staged string) error {
 	}
 
 	running := records.Record{State: records.Running, Cluster: r.cluster, ID: 1, Home: h.identity.ID, Removed: g.Removed,
-		Grow: r.others, GrowHomes: r.homes}
+		Grow: r.others, GrowHomes: r.homes, Predecessor: g.Displaced.PredecessorOf(r.cluster)}
 	running.Origin = catalog.Origin{Adopted: true, Restored: true, Call: r.call,
 		Began: h.catalog.Group(r.name).Stamp(time.Now().UnixMicro())}
 	if r.replaces {

@@ -150,7 +150,7 @@ func TestRemoveSparesAReplicaThatArrivesDuringItsSurvey(t *testing.T) {
 		name := w.create(1, 0, 1)[0]
 		backup := w.backup(a, name)
 		before := b.catalog.Group(name)
-		held := b.table.group(name).Cluster
+		held := b.table.group(name).Record
 
 		w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), a.address, b.address))
 		_, err := b.chooseRemoval(before, held, b.peers.Survey(w.ctx(), []string{name}, nil))

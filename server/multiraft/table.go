@@ -21,6 +21,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -161,21 +162,15 @@ func (t *table) exclusively(ctx context.Context, name string, f func(group) erro
 	if err != nil {
 		return err
 	}
-	done := make(chan error, 1)
-	if !t.tasks.Spawn(func() {
-		err := f(t.group(name))
+	release = sync.OnceFunc(release)
+	err = t.tasks.Await(ctx, func() error {
+		defer release()
+		return f(t.group(name))
+	})
+	if err == server.ErrClosed { // f may never have begun
 		release()
-		done <- err
-	}) {
-		release()
-		return server.ErrClosed
 	}
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return err
 }
 
 // acquire locks a group. Waiting for a Mutex would ignore ctx, and stop the clock of testing/synctest.
@@ -259,6 +254,9 @@ func (t *table) fail(g *group, err error) error {
 func (t *table) readRecord(g *group) error {
 	r, err := t.dir.Read(g.name)
 	g.Record = r
+	if r.HasReplica() {
+		g.Stale = r.State != records.New && r.State != records.Held
+	}
 	if err != nil {
 		return t.fail(g, err)
 	}

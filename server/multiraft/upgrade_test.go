@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
@@ -82,6 +83,29 @@ func TestDrainWaitsForAGroupThatIsStoppedSinceV030(t *testing.T) {
 		}
 		w.must(a.Drain(w.ctx(), c.address, d.address))
 		w.placed(name, 0, 1, 3)
+	})
+}
+
+func TestHostThatIsDeadSinceV030DoesNotFollowAnother(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, dead, other := w.nodes[0], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.create(1, 3)
+		dead.stop()
+		for _, n := range w.nodes[:2] {
+			n.stopAsV030()
+		}
+		for _, n := range w.nodes[:2] {
+			n.start()
+		}
+		w.introduce()
+
+		other.relocate(dead.address)
+		other.relocate("new:1")
+		if hosts := a.Status(w.ctx()).Catalog[0].Hosts; hosts[2] != (HostInfo{0, addrs.Peer(dead.address)}) {
+			t.Errorf("the group is on %+v", hosts)
+		}
+		w.reports(other, name, "")
 	})
 }
 

@@ -181,6 +181,27 @@ func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) e
 	return nil
 }
 
+// rebuild calls Drain with a wiped node as its own target, which must replace the members that the node has lost.
+func (o *operation) rebuild(ctx context.Context, h *host, n *node, lost []departure) error {
+	p := n.Running()
+	if p == nil {
+		return fmt.Errorf("%v is down", n)
+	}
+	err := o.drain(ctx, h, p.Config.Address, p.Config.Address)
+	if err != nil || !p.Alive() || !o.alone() || hasHad(h.p.Node, damage.Wiped|damage.RolledBack) {
+		return err
+	}
+
+	// The address also stands for a host that has left it unheard, whose replicas the call then rebuilds instead.
+	hasMoved := func(other *node) bool { return o.machine(other).rescheduledAt != 0 }
+	if !slices.ContainsFunc(without(o.nodes, n, h.p.Node), hasMoved) {
+		for _, d := range lost {
+			o.checkDeparture(h, "A rebuild", d)
+		}
+	}
+	return nil
+}
+
 // drainHost calls DrainHost with the ID that a node had while it ran the given replicas.
 func (f *fleet) drainHost(ctx context.Context, h *host, n *node, id multiraft.HostID, leaving []departure) error {
 	h.p.Damage.Note(damage.Drained)

@@ -102,7 +102,7 @@ func (s *step) reschedule() {
 func (o *orchestration) partition() (heal func()) {
 	voters := o.read(o.g).hosts
 	o.far = o.pickSome(voters, len(voters)/2+1)
-	if o.step.Is("drain") || o.step.Is("move") || len(o.far) == len(o.nodes) {
+	if o.step.Is("drain") || o.step.Is("move") || o.step.Is("rebuild") || len(o.far) == len(o.nodes) {
 		o.far = o.pickSome(o.nodes, 1)
 	}
 	o.near = without(o.nodes, o.far...)
@@ -144,6 +144,8 @@ func (o *orchestration) prepareJob() (job func()) {
 		return o.moveJob
 	case s.Is("drain"):
 		return o.drainJob
+	case s.Is("rebuild"):
+		return o.rebuildJob
 	case s.Is("drill"):
 		return o.prepareDrill()
 	case s.Is("remove") && o.mayRemove(name):
@@ -283,6 +285,35 @@ func (o *orchestration) drainJob() {
 	o.repeat(fmt.Sprintf("DrainHost(%v)", n), o.pick(without(o.near, n)), call, meanwhile)
 }
 
+// rebuildJob wipes a host, which tends to return at another address, and rebuilds it. The job may have begun before the host
+// is rescheduled again.
+func (o *orchestration) rebuildJob() {
+	n := o.pick(o.read(o.g).hosts)
+	if len(without(o.near, n)) == 0 {
+		return
+	}
+	at := o.pick(without(o.near, n))
+	former := n.Address()
+
+	up := o.handle(n, serversim.PowerOff)
+	var lost []departure
+	for _, name := range o.allNames() {
+		lost = append(lost, o.departureFromDisk(name, n))
+	}
+	o.wipe(n)
+	up()
+	sleep(o.Context(), 2*time.Second)
+
+	if o.IntN(2) == 0 {
+		_ = o.callAt(at, fmt.Sprintf("Move(%v, %v, %[2]v)", o.g, n), o.moment(120), func(ctx context.Context, h *host) error {
+			return o.move(ctx, h, o.g.name, former, n.Address()) // it may be given up
+		})
+		o.restart(n)
+	}
+	call := func(ctx context.Context, h *host) error { return o.rebuild(ctx, h, n, lost) }
+	o.repeat(fmt.Sprintf("Drain(%v, %[1]v)", n), at, call, func() {})
+}
+
 // reuseVoterAddress reschedules a voter, preferably one that is cut off, and then a host on the job's side. It returns the
 // host for the job.
 func (o *orchestration) reuseVoterAddress() (at *node) {
@@ -318,7 +349,8 @@ func (o *orchestration) replaceJob() {
 	o.repeat(fmt.Sprintf("ReplaceGroup(%v, %v)", o.g, hosts), at, call, func() {})
 }
 
-// prepareDrill restores a backup under the group's name on a host that is cut off. The job removes that again.
+// prepareDrill restores a backup under the group's name on a host that is cut off. The job removes that again. The host may
+// be a new one, which hears of the live group only between two attempts of the job.
 func (o *orchestration) prepareDrill() (job func()) {
 	name := o.g.name
 	spare := without(o.nodes, o.read(o.g).hosts...)
@@ -330,20 +362,32 @@ func (o *orchestration) prepareDrill() (job func()) {
 	r := restoration{name: name, backup: o.backUp(name), hosts: []*node{at}}
 	restore := o.Impair(at.Slot)
 	heal := o.cutOff(r.hosts)
+	isNew := o.IntN(2) == 0
+	if isNew {
+		up := o.handle(at, serversim.PowerOff)
+		o.wipe(at)
+		up()
+		sleep(o.Context(), 2*time.Second)
+	}
 	_ = o.callAt(at, r.String(), restoreTimeout, func(ctx context.Context, h *host) error { // it may fail
 		defer o.beginCall(name)()
 		return h.Restore(ctx, name.text, r.reader(), at.Address())
 	})
 	drill := o.running(o.host(at), name)
-	heal()
-	restore()
+	defer restore()
+	defer heal()
 	if drill == nil || drill.g == o.g {
 		return func() {}
 	}
 
+	what := fmt.Sprintf("RemoveGroup(%v)", drill.g)
+	call := func(ctx context.Context, h *host) error { return o.removeGroup(ctx, h, drill.g) }
+	if isNew {
+		_ = o.callAt(at, what, jobTimeout, call) // the job loses the result
+	}
 	return func() {
-		call := func(ctx context.Context, h *host) error { return o.removeGroup(ctx, h, drill.g) }
-		o.repeat(fmt.Sprintf("RemoveGroup(%v)", drill.g), at, call, func() { o.shuffle(o.pick(o.nodes)) })
+		sleep(o.Context(), 2*time.Second) // the others reach the host
+		o.repeat(what, at, call, func() { o.shuffle(o.pick(o.nodes)) })
 	}
 }
 

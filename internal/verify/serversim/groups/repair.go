@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -111,10 +112,42 @@ func (o *operation) remedy(name *groupName) {
 			n := o.rebuildTarget(g, member)
 			what := fmt.Sprintf("rebuilding replica %d of %v at %v", member.ID, g, n)
 			_ = o.callAt(o.pick(o.read(g).hosts), what, patience, func(ctx context.Context, h *host) error {
+				if o.sharesAddress(g, member) {
+					return o.replaceWipedHost(ctx, h, g, n)
+				}
 				return o.move(ctx, h, name, member.Address, n.Address())
 			})
 		}
 	}
+}
+
+// sharesAddress reports whether a member on another node has taken a member's peer address. Move refuses such an address.
+func (f *fleet) sharesAddress(g *group, member core.Member) bool {
+	return slices.ContainsFunc(f.membership(g).Members, func(m core.Member) bool {
+		return samePeer(m.Address, member.Address) && m.Address != member.Address
+	})
+}
+
+// replaceWipedHost drains a host of a group whose ID no node has any more.
+func (f *fleet) replaceWipedHost(ctx context.Context, h *host, g *group, target *node) error {
+	var present []multiraft.HostID
+	for _, n := range f.nodes {
+		other := f.host(n)
+		if other == nil {
+			return fmt.Errorf("%v is down", n)
+		}
+		present = append(present, other.Status(ctx).ID)
+	}
+
+	for _, info := range h.Status(ctx).Catalog {
+		for _, at := range info.Hosts {
+			if info.ID == f.read(g).cluster && !slices.Contains(present, at.ID) {
+				h.p.Damage.Note(damage.Drained)
+				return h.DrainHost(ctx, at.ID, target.Address())
+			}
+		}
+	}
+	return errors.New("no host of the group was wiped")
 }
 
 // mayNeedRebuild reports whether a member's host has lost data, has moved without that member's replica, or has a second member

@@ -69,7 +69,7 @@ var (
 		Kind: "reschedule", Class: Procedure, GroupWeight: 6,
 		About: "Every start draws its address from a small pool, and some fail. A job crashes, and repeats its call.",
 		Forms: []Choice{
-			{{"rollout", 2}, {"move", 2}, {"drain", 2}, {"remove", 2}, {"replace", 3}, {"drill", 1}},
+			{{"rollout", 2}, {"move", 2}, {"drain", 2}, {"remove", 2}, {"replace", 3}, {"drill", 1}, {"rebuild", 2}},
 			oneOf("connected", "partitioned"),
 		},
 		Target: Group,

@@ -30,7 +30,8 @@ func TestCopiesConvergeInAnyOrder(t *testing.T) {
 				Fate: Fate(r.IntN(5) % 3), Started: r.Uint64N(8), Committed: members(index, fmt.Sprint("host", index))})
 			f.Groups[0].Incarnations[0].Births = []uint32{r.Uint32N(3), r.Uint32N(2)}
 			f.Groups[0].Incarnations[0].Spared = []core.ClusterID{core.ClusterID(r.IntN(3))}
-			f.Hosts = []Host{{Address: "h", Version: r.Int64N(3), Drained: r.IntN(2) == 0, Reused: r.IntN(2) == 0}}
+			f.Hosts = []Host{{Address: "h", Version: r.Int64N(3), Drained: r.IntN(2) == 0, Reused: r.IntN(2) == 0,
+				Announced: r.IntN(2) == 0}}
 			facts = append(facts, f)
 		}
 

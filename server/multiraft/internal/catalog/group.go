@@ -20,7 +20,7 @@ type Incarnation struct {
 	Fate Fate `json:"fate,omitempty"`
 	// Succeeded is set once a restore has begun in its place. No later proof of its end lets its files expire.
 	Succeeded bool `json:"succeeded,omitempty"`
-	// Spared lists, in ascending order, the rivals that the call of Remove for this incarnation knew of.
+	// Spared lists, in ascending order, the rivals that the call which has removed this incarnation knew of.
 	Spared []core.ClusterID `json:"spared,omitempty"`
 	// Started has bit ID-1 set for each founder whose replica has run. Elected is set once the group has had a term.
 	Started uint64 `json:"started,omitempty"`
@@ -41,6 +41,8 @@ type Home struct {
 	Replica   core.ReplicaID `json:"replica"`
 	Directory uint64         `json:"directory"`
 	Version   uint64         `json:"version,omitempty"`
+	// Rescued is that of the replica's history. A recovery voids the earlier homes, because it may reuse their IDs.
+	Rescued core.Index `json:"rescued,omitempty"`
 }
 
 // The first values of Home.Version. A replica that has a leader outbids any other home.
@@ -207,7 +209,7 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 		i.Committed = other.Committed
 	}
 
-	homes := slices.Concat(i.Homes, other.Homes)
+	homes := slices.DeleteFunc(slices.Concat(i.Homes, other.Homes), func(h Home) bool { return h.Rescued < i.Rescued })
 	slices.SortFunc(homes, func(a, b Home) int {
 		return cmp.Or(cmp.Compare(a.Replica, b.Replica), cmp.Compare(b.Version, a.Version), cmp.Compare(b.Directory, a.Directory))
 	})

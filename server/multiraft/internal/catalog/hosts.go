@@ -53,6 +53,8 @@ type Host struct {
 	// MovedTo is the peer address at which the host has continued. Reused is set if another one has run here since.
 	MovedTo string `json:"moved_to,omitempty"`
 	Reused  bool   `json:"reused,omitempty"`
+	// Announced is set if the host that has moved announces its homes, and so has taken no other member along.
+	Announced bool `json:"announced,omitempty"`
 }
 
 // IsVacated reports whether the last host at the address has moved away.
@@ -65,7 +67,10 @@ func (h Host) supersedes(old Host) bool {
 	if h.Drained != old.Drained {
 		return h.Drained
 	}
-	return h.Reused && !old.Reused
+	if h.Reused != old.Reused {
+		return h.Reused
+	}
+	return h.Announced && !old.Announced // v0.5.0 drops it
 }
 
 // Host returns what is known of a peer address.
@@ -85,9 +90,11 @@ func (c *Catalog) Directory(id uint64) Directory {
 }
 
 // Whereabouts returns the peer address of the host that was the last to have the given one.
-func (c *Catalog) Whereabouts(address string) string {
+func (c *Catalog) Whereabouts(address string) string { return c.followMoves(address, Host.IsVacated) }
+
+func (c *Catalog) followMoves(address string, follows func(Host) bool) string {
 	var seen []string
-	for !slices.Contains(seen, address) && c.Host(address).IsVacated() {
+	for !slices.Contains(seen, address) && follows(c.Host(address)) {
 		seen = append(seen, address)
 		address = c.Host(address).MovedTo
 	}
@@ -99,7 +106,8 @@ func (c *Catalog) HostOf(i *Incarnation, m core.Member) Directory {
 	if d := c.Directory(i.Home(m.ID).Directory); d.ID != 0 {
 		return d
 	}
-	return Directory{Address: c.Whereabouts(addrs.Peer(m.Address))}
+	mayHaveTaken := func(h Host) bool { return h.IsVacated() && !h.Announced }
+	return Directory{Address: c.followMoves(addrs.Peer(m.Address), mayHaveTaken)}
 }
 
 // AddressesOf returns the present peer addresses of an incarnation's committed members.

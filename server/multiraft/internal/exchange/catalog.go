@@ -130,6 +130,11 @@ func (c *Catalog) Note(name string, incarnations ...catalog.Incarnation) {
 // Observe adds what a replica shows, in the directory of this or another host. Only a running replica proves that its
 // incarnation exists, because its start has checked the record against the data.
 func (c *Catalog) Observe(d Description, directory uint64) {
+	c.ObserveHome(d, directory, d.Leader != 0)
+}
+
+// ObserveHome is like Observe. If outbids is set, the directory displaces any other home of the replica.
+func (c *Catalog) ObserveHome(d Description, directory uint64, outbids bool) {
 	var all []catalog.Incarnation
 	for _, cluster := range d.Removed {
 		all = append(all, catalog.Incarnation{Cluster: cluster, Fate: catalog.Ending})
@@ -143,13 +148,13 @@ func (c *Catalog) Observe(d Description, directory uint64) {
 	}
 
 	known, exists := c.Group(d.Name).Find(d.Cluster)
-	if d.HasReplica() && directory != 0 && (exists || d.Runs) {
-		home := catalog.Home{Replica: d.ID, Directory: directory, Version: catalog.Created}
+	if d.HasReplica() && directory != 0 && (exists || d.Runs) && d.Committed.Index >= known.Rescued {
+		home := catalog.Home{Replica: d.ID, Directory: directory, Version: catalog.Created, Rescued: known.Rescued}
 		if d.Term > 0 {
 			home.Version = catalog.Joined
 		}
 		rival := known.Home(d.ID)
-		if d.Leader != 0 && rival.Directory != directory && d.Committed.Index >= known.Rescued && !known.Refounded {
+		if outbids && rival.Directory != directory && !known.Refounded {
 			home.Version = max(catalog.Joined, rival.Version+1)
 		}
 		all = append(all, catalog.Incarnation{Cluster: d.Cluster, Homes: []catalog.Home{home}})

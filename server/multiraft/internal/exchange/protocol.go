@@ -114,8 +114,9 @@ type Description struct {
 	catalog.Origin
 	// Removed lists the groups of this name that were removed, including this one if it was.
 	Removed []core.ClusterID `json:"removed,omitempty"`
-	// Voters is left out of a list of all groups.
+	// Voters and Stale are those of the record, and are left out of a list of all groups.
 	Voters records.Voters `json:"voters,omitzero"`
+	Stale  bool           `json:"stale,omitempty"`
 	// Hosts is that of the record, unless Committed has members.
 	Hosts []string `json:"hosts,omitempty"`
 	// Grow is that of the record.

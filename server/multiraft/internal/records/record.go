@@ -35,16 +35,36 @@ type Record struct {
 	// Hosts are the addresses of the members, and Voters tells which of them vote. Both lag behind a running replica.
 	Hosts  []string `json:"hosts,omitempty"`
 	Voters Voters   `json:"voters,omitzero"`
+	// Stale is set if the replica's log may have later voters, because the replica has not run since the record was read.
+	Stale bool `json:"stale,omitempty"`
 	catalog.Origin
 	// Grow lists the hosts on which a restore has yet to add voters, and GrowHomes their directories.
 	Grow      []string       `json:"grow,omitempty"`
 	GrowHomes []catalog.Home `json:"grow_homes,omitempty"`
 	// Displaced is the record that returns unless a restore finishes. Its SetAside is where its files are meanwhile.
 	Displaced *Record `json:"displaced,omitempty"`
+	// Predecessor is the replica of another group that this one has followed under the name.
+	Predecessor Predecessor `json:"predecessor,omitzero"`
 	// SetAside is the trash.Item that the files of a tombstone become, until they have.
 	SetAside string `json:"set_aside,omitempty"`
 	// Removed lists the other groups of this name that were removed. Their replicas may still return from an outage.
 	Removed []core.ClusterID `json:"removed,omitempty"`
+}
+
+// Predecessor is what the proof of a removal needs of a replica whose record was overwritten.
+type Predecessor struct {
+	Cluster core.ClusterID `json:"cluster"`
+	ID      core.ReplicaID `json:"id"`
+	Voters  Voters         `json:"voters,omitzero"`
+	Stale   bool           `json:"stale,omitempty"`
+}
+
+// PredecessorOf returns the Predecessor for a record of the given group that overwrites r.
+func (r *Record) PredecessorOf(cluster core.ClusterID) Predecessor {
+	if r.Cluster == cluster || r.ID == 0 {
+		return r.Predecessor
+	}
+	return Predecessor{r.Cluster, r.ID, r.Voters, r.Stale}
 }
 
 // State is where a replica is in its life.
@@ -91,5 +111,6 @@ func WithCluster(removed []core.ClusterID, cluster core.ClusterID) []core.Cluste
 func (r Record) Started() Record {
 	r.State = Running
 	r.Founding = nil
+	r.Stale = false
 	return r
 }

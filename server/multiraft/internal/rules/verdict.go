@@ -7,6 +7,8 @@
 package rules
 
 import (
+	"slices"
+
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
@@ -103,18 +105,40 @@ type Witness struct {
 	Address   string // its peer address
 	Directory uint64
 	Replica   core.ReplicaID // the latest that it has had, or zero
+	Stale     bool           // that replica may have accepted later voters than the host knows
 }
 
-// HasGivenUp reports whether a witness proves that a voter has given up its replica. The voter's ID is zero if only
+// ProveEnd reports whether the witnesses prove that a set of voters has neither a quorum nor a successor that they have
+// not shown. It returns the voters that have not given up their replicas.
+//
+// A successor needs a majority of the set, so any majority reveals it, unless some witnesses are stale. Those count only
+// if no voter is left.
+func ProveEnd(i *catalog.Incarnation, voters []core.Member, witnesses []Witness) (left []core.Member, proved bool) {
+	left = slices.Clone(voters)
+	certain := 0
+	for _, w := range witnesses {
+		at := slices.IndexFunc(left, func(m core.Member) bool { return w.hasGivenUp(i, m) })
+		if at < 0 {
+			continue
+		}
+		left = slices.Delete(left, at, at+1)
+		if !w.Stale {
+			certain++
+		}
+	}
+	return left, 2*certain > len(voters) || len(left) == 0
+}
+
+// hasGivenUp reports whether a witness proves that a voter has given up its replica. The voter's ID is zero if only
 // v0.5.0 or earlier has recorded it.
-func (w Witness) HasGivenUp(i *catalog.Incarnation, voter core.Member) bool {
+func (w Witness) hasGivenUp(i *catalog.Incarnation, voter core.Member) bool {
 	home := i.Home(voter.ID)
 	switch {
 	case voter.ID == 0:
 		return w.Replica != 0 && !i.Committed.Retired(w.Replica) && w.Address == addrs.Peer(voter.Address)
 	case w.Directory != 0 && w.Directory == home.Directory:
-		// A restore may have overwritten the host's record, or the host may never have created the replica.
-		return true
+		// A host without a record of the replica cannot tell which later voters that has accepted, unless it has never run.
+		return w.Replica >= voter.ID || home.Version < catalog.Joined
 	}
 	// Of two directories with one replica ID, only the one that has joined counts.
 	return w.Replica == voter.ID && (w.Directory == 0 || !i.HasJoined(voter.ID))
