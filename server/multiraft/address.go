@@ -32,6 +32,8 @@ func (h *Host) Locate(ctx context.Context, from, to string) error {
 			return err
 		}
 		h.noteMove(from, to, false)
+		// The host may still be starting, and fail before it has announced itself. Its next start can reach nobody.
+		h.catalog.UpdateHost(to, func(*catalog.Host) {})
 		return h.peers.ExchangeWith(ctx, addrs.Peer(to))
 	})
 }

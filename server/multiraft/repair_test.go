@@ -236,6 +236,41 @@ func TestAllHostsChangeTheirAddresses(t *testing.T) {
 	})
 }
 
+func TestLocateOutlastsAFailedStart(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0, 1)[0]
+		former := b.address
+		for _, n := range w.nodes {
+			n.stop()
+			n.address = "new" + n.address
+		}
+		a.start()
+
+		// b answers while it waits for a's former address, and loses power before it has announced its own.
+		config := b.boot()
+		config.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		var starting sync.WaitGroup
+		starting.Go(func() {
+			_, err := Start(config)
+			if err == nil {
+				w.Error("the host has started without power")
+			}
+		})
+		w.must(a.Locate(w.within(greetTimeout/2), former, b.address))
+		b.cutPower()
+		starting.Wait()
+		b.unmount()
+
+		time.Sleep(5 * time.Second)
+		b.start()
+		w.counts(b, name, 1)
+	})
+}
+
 func TestAllHostsChangeTheirAddressesTwice(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		name := w.create(1, 0, 1, 2)[0]

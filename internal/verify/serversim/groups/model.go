@@ -244,6 +244,7 @@ func (f *fleet) running(h *host, name *groupName) (m *sequence) {
 		first = m.r.Server == nil
 		if first {
 			m.r.Server = s
+			m.g.started = true
 			name.recorded[h.p.Slot] = name.recorded[h.p.Slot] || (h.p.Alive() && m.g.number == 0)
 		}
 	})

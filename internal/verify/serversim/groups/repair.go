@@ -112,42 +112,64 @@ func (o *operation) remedy(name *groupName) {
 			n := o.rebuildTarget(g, member)
 			what := fmt.Sprintf("rebuilding replica %d of %v at %v", member.ID, g, n)
 			_ = o.callAt(o.pick(o.read(g).hosts), what, patience, func(ctx context.Context, h *host) error {
-				if o.sharesAddress(g, member) {
-					return o.replaceWipedHost(ctx, h, g, n)
-				}
-				return o.move(ctx, h, name, member.Address, n.Address())
+				return o.rebuildMember(ctx, h, g, member, n)
 			})
 		}
 	}
 }
 
-// sharesAddress reports whether a member on another node has taken a member's peer address. Move refuses such an address.
-func (f *fleet) sharesAddress(g *group, member core.Member) bool {
-	return slices.ContainsFunc(f.membership(g).Members, func(m core.Member) bool {
-		return samePeer(m.Address, member.Address) && m.Address != member.Address
+// rebuildMember replaces a lost member. Its address in the membership stands for whichever host has that now, so a wiped
+// host that has left the address is drained by its ID, as the manual says.
+func (f *fleet) rebuildMember(ctx context.Context, h *host, g *group, member core.Member, target *node) error {
+	hosts := f.listedHosts(ctx, h, g)
+	isThere := func(at multiraft.HostInfo) bool { return samePeer(at.Address, member.Address) }
+	if f.isReused(g, member) || !slices.ContainsFunc(hosts, isThere) {
+		wiped, err := f.wipedHosts(ctx, hosts)
+		if err != nil {
+			return err
+		}
+		if len(wiped) > 0 {
+			h.p.Damage.Note(damage.Drained)
+			return h.DrainHost(ctx, wiped[0].ID, target.Address())
+		}
+	}
+	return f.move(ctx, h, g.name, member.Address, target.Address())
+}
+
+// isReused reports whether another node, or a member on one, has taken a member's peer address.
+func (f *fleet) isReused(g *group, member core.Member) bool {
+	taken := addresses(f.nodes)
+	for _, m := range f.membership(g).Members {
+		taken = append(taken, m.Address)
+	}
+	return slices.ContainsFunc(taken, func(address string) bool {
+		return samePeer(address, member.Address) && address != member.Address
 	})
 }
 
-// replaceWipedHost drains a host of a group whose ID no node has any more.
-func (f *fleet) replaceWipedHost(ctx context.Context, h *host, g *group, target *node) error {
+// listedHosts returns the hosts of a group, as the status of h shows them.
+func (f *fleet) listedHosts(ctx context.Context, h *host, g *group) []multiraft.HostInfo {
+	for _, info := range h.Status(ctx).Catalog {
+		if info.ID == f.read(g).cluster {
+			return info.Hosts
+		}
+	}
+	return nil
+}
+
+// wipedHosts returns those of the hosts whose IDs no node has any more. It fails if a node is down.
+func (f *fleet) wipedHosts(ctx context.Context, hosts []multiraft.HostInfo) ([]multiraft.HostInfo, error) {
 	var present []multiraft.HostID
 	for _, n := range f.nodes {
-		other := f.host(n)
-		if other == nil {
-			return fmt.Errorf("%v is down", n)
+		h := f.host(n)
+		if h == nil {
+			return nil, fmt.Errorf("%v is down", n)
 		}
-		present = append(present, other.Status(ctx).ID)
+		present = append(present, h.Status(ctx).ID)
 	}
 
-	for _, info := range h.Status(ctx).Catalog {
-		for _, at := range info.Hosts {
-			if info.ID == f.read(g).cluster && !slices.Contains(present, at.ID) {
-				h.p.Damage.Note(damage.Drained)
-				return h.DrainHost(ctx, at.ID, target.Address())
-			}
-		}
-	}
-	return errors.New("no host of the group was wiped")
+	mayExist := func(at multiraft.HostInfo) bool { return at.ID == 0 || slices.Contains(present, at.ID) }
+	return slices.DeleteFunc(slices.Clone(hosts), mayExist), nil
 }
 
 // mayNeedRebuild reports whether a member's host has lost data, has moved without that member's replica, or has a second member

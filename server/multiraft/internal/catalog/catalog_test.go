@@ -124,8 +124,10 @@ func TestGoldenFile(t *testing.T) {
 
 	want.Directories = []Directory{{ID: 11, Address: "c:1", Version: 6, Drain: Drained, DrainVersion: 8}}
 	want.Groups[0].Incarnations[0].Call = 13
-	want.Groups[0].Incarnations[0].Homes = []Home{{Replica: 1, Directory: 11, Version: Joined}}
+	want.Groups[0].Incarnations[0].Rescued = 6
+	want.Groups[0].Incarnations[0].Homes = []Home{{Replica: 1, Directory: 11, Version: Joined, Rescued: 6}}
 	want.Groups[0].Incarnations[1].Succeeded = true
+	want.Hosts[0].Announced = true
 	c := New()
 	c.Merge(want)
 	text, _ := c.Encode()
