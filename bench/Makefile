@@ -26,8 +26,8 @@ peers:
 
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
-	cd clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md \
-		-picture ../../docs/throughput.svg
+	cd clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md \
+		-summary ../../docs/results/clusters-ratios.md -picture ../../docs/throughput.svg
 
 # Measure goodput against offered load with a slow leader, beside other Raft libraries.
 goodput:
@@ -35,7 +35,7 @@ goodput:
 
 # Benchmark kvd beside etcd and Redis. Example: make -C bench stores STOREFLAGS='-only scale -keys 10000000'
 stores:
-	cd stores && $(GO) run . $(STOREFLAGS) -out ../../docs/performance.md
+	cd stores && $(GO) run . $(STOREFLAGS) -out ../../docs/results/stores.md
 
 # Count round trips and snapshots in virtual time, which does not depend on the machine.
 counts:

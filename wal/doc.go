@@ -29,7 +29,7 @@
 // nothing readable records that those frames were durable. This is limited to about the last MiB of the log.
 //
 // [Verify], [ExplainLog] and [ExplainSnapshots] inspect a directory without modifying it; the waldump command uses
-// them. docs/operating.md explains what to do about a corrupt disk.
+// them. docs/repair.md explains what to do about a corrupt disk.
 //
 // # Source files
 //

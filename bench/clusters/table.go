@@ -149,7 +149,7 @@ func (r *run) page(now time.Time) string {
 	fmt.Fprintf(&b, `# Cluster throughput and latency, compared
 
 Each cluster has three replicas. All were measured in rotation, in one run of %[1]smake -C bench clusters%[1]s on %[2]s:
-%[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s. [Performance](../performance.md#clusters) has the ratios.
+%[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s. [Another page](clusters-ratios.md) has the ratios.
 The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 
 `, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version(),

@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
-// site stands in for the machines of docs/operating.md. Their addresses and directories are mapped to this machine.
+// site stands in for the machines in the manual's procedures. Their addresses and directories are mapped to this machine.
 type site struct {
 	programs
 	mapped  map[string]string // from the manual's addresses
@@ -73,7 +73,7 @@ func (s *site) do(host, line string) {
 func (s *site) follow(heading string) {
 	s.t.Helper()
 	var pages string
-	for _, name := range []string{"operating.md", "upgrading.md"} {
+	for _, name := range []string{"operating.md", "capacity.md", "repair.md", "upgrading.md"} {
 		page, err := os.ReadFile("../../docs/" + name)
 		if err != nil {
 			s.t.Fatal(err)

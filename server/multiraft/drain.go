@@ -47,9 +47,10 @@ func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 // is silent, the call also waits for any group with a majority on silent hosts, which may have moved there. A group
 // that a silent host restores by itself is reported as "drained" once that host returns.
 //
-// A group that cannot move does not hold up the others, and the error names it. During the call, the host refuses new
-// replicas with [ErrInvalid]. Afterwards it receives one only from a call that names it. A host that drains itself
-// waits until another host answers, and returns ErrInvalid if it knows none. Its targets count only if a group is known.
+// A group that cannot move does not hold up the others, and the error names it. During the call, and for up to 10 s more
+// if the caller dies, the host refuses new replicas with [ErrInvalid]. Afterwards it receives one only from a call that
+// names it. A host that drains itself waits until another host answers, and returns ErrInvalid if it knows none. Its
+// targets count only if a group is known.
 func (h *Host) DrainHost(ctx context.Context, id HostID, to ...string) error {
 	if err := errors.Join(checkID(id), h.checkAddresses(to...)); err != nil {
 		return err

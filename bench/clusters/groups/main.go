@@ -5,7 +5,7 @@
 //	cd bench/clusters && go run ./groups [-groups 1,16,256,1000] [-only seaworthy,dragonboat] [-seconds 10]
 //		[-rounds 3] [-out FILE]
 //
-// It is a program of its own because it compares resident memory with an earlier release's build of itself, which
+// It is a program of its own because it can compare resident memory with an earlier release's build of itself, which
 // contains neither the other libraries nor the buffers of the command clusters.
 package main
 
@@ -53,8 +53,8 @@ func main() {
 
 func compare() error {
 	counts := flag.String("groups", "1,16,256,1000", "the numbers of groups")
-	only := flag.String("only", "seaworthy,v0.3.0,server,dragonboat,dragonboat-one-log,dragonboat-tan",
-		"which libraries and releases; a plain server runs only one group")
+	only := flag.String("only", "seaworthy,server,dragonboat,dragonboat-one-log,dragonboat-tan",
+		"which libraries, or the release v0.3.0; a plain server runs only one group")
 	rounds := flag.Int("rounds", 3, "how often the libraries take turns")
 	seconds := flag.Float64("seconds", 10, "how long the clients write")
 	profile := flag.String("profile", "", "write CPU profiles of the first host to files with this prefix, one for each trial and phase")
