@@ -18,7 +18,7 @@ BASE     ?= 1
 FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
-.PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers \
+.PHONY: all staticcheck check fix test race newer-go newest-bbolt adapter sqlite modules progsim-examples progsim-peers \
 	campaign progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt long-hunts long-core long-server \
 	long-mixed long-nemesis vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage \
 	arch openapi wine scale states bugs ablation stopping bugs-long situations release-tests installed
@@ -62,6 +62,20 @@ newer-go:
 	$(NEWER_GO) test -run 'Golden|Format|Ambiguous|StoreAgrees' ./kv ./service ./internal/verify/compat; \
 	$(NEWER_GO) test -run 'TestPatched|TestRegisters' ./internal/verify/kernel ./progsim; \
 	$(NEWER_GO) run ./cmd/simrun server hunt --seeds 10 --twice --shrink 0
+
+# Test the file engine with the newest bbolt, which a user's go.mod may select. The engine reads bbolt's pages itself, so
+# it depends on more than bbolt's API. The upgrade goes to a copy of go.mod.
+BBOLT = go.etcd.io/bbolt
+BBOLT_MOD = -modfile=.cache/bbolt.mod
+newest-bbolt:
+	@mkdir -p .cache && cp go.mod .cache/bbolt.mod && cp go.sum .cache/bbolt.sum
+	@set -e; \
+	if ! $(GO) get $(BBOLT_MOD) $(BBOLT)@upgrade; then \
+		echo "the newest bbolt cannot be fetched; the tests with it are skipped"; exit 0; fi; \
+	required=$$($(GO) list -m $(BBOLT)); newest=$$($(GO) list $(BBOLT_MOD) -m $(BBOLT)); \
+	if [ "$$newest" = "$$required" ]; then echo "go.mod already requires the newest bbolt: $$newest"; exit 0; fi; \
+	echo "testing with $$newest"; \
+	$(GO) test $(BBOLT_MOD) ./kv/bolt
 
 # The adapters are a separate module, which ./... does not include. Test them with the oldest versions of the other Raft
 # libraries (go.mod) and with today's (today.mod). The last command also tests that users can install all modules.

@@ -1,27 +1,38 @@
 // Package seaworthy is the root of a Raft consensus library with a deterministic simulation tester, and of a replicated
 // key-value store that is built on it. It contains no code. The manual is in the directory docs.
 //
-// # Test your state machine
+// The library has membership changes, learners, pre-vote, leadership transfer, ReadIndex and lease reads, and
+// snapshots. A replica repairs a corrupt log from its peers.
+//
+// # Test your state machine with seeds
 //
 // A constructor and a command generator are enough. The test runs them in simulated clusters with partitions, crashes,
-// power loss and disk corruption, and every failure replays exactly.
+// power loss and disk corruption.
 //
 //   - [github.com/seaworthy-raft/seaworthy/adapter/hashicorp/fsmtest] tests an unchanged FSM of hashicorp/raft.
 //   - [github.com/seaworthy-raft/seaworthy/adapter/dragonboat/smtest] tests an unchanged state machine of dragonboat.
 //   - [github.com/seaworthy-raft/seaworthy/simtest] does the same for seaworthy's own interface; start with Machine.
 //   - [github.com/seaworthy-raft/seaworthy/progsim] simulates a whole program that uses any Raft library.
+//
+// # Replay a failure
+//
+// A failing test prints the command that repeats its run. The program cmd/simrun runs many seeds, shrinks a failing run,
+// tells its causes, and replays it exactly.
+//
 //   - [github.com/seaworthy-raft/seaworthy/sim] is the simulator, and defines workloads and scenarios.
 //
-// # Run it as a service
+// # Embed Raft
 //
-// Start with the first of these packages. The others give you more control, and leave more to you.
+// Start with package server. Packages replica and core give you more control, and leave the runtime to you.
 //
-//   - [github.com/seaworthy-raft/seaworthy/service] makes a Go type a replicated server with a typed client.
 //   - [github.com/seaworthy-raft/seaworthy/server] runs a replica of any state machine on real sockets and disks.
 //   - [github.com/seaworthy-raft/seaworthy/server/multiraft] runs many Raft groups in one process.
+//   - [github.com/seaworthy-raft/seaworthy/service] makes a Go type a whole replicated server with a typed client.
 //   - [github.com/seaworthy-raft/seaworthy/replica] defines the state machine, and a replica for your own runtime.
 //   - [github.com/seaworthy-raft/seaworthy/wal] is the write-ahead log, a storage for package replica.
 //   - [github.com/seaworthy-raft/seaworthy/core] is the Raft protocol alone, without I/O, clocks or goroutines.
+//   - [github.com/seaworthy-raft/seaworthy/hosttest] checks your own runtime around package replica or core.
+//   - [github.com/seaworthy-raft/seaworthy/replica/storagetest] checks your own storage.
 //
 // # Use the key-value store
 //

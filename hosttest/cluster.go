@@ -122,7 +122,7 @@ func (c *Cluster) Without(names ...string) {
 	for _, name := range names {
 		i := slices.IndexFunc(rules, func(r *rule) bool { return r.name == name })
 		if i < 0 {
-			panic(fmt.Sprintf("hosttest: there is no rule %q; docs/testing-your-host.md lists the names", name))
+			panic(fmt.Sprintf("hosttest: there is no rule %q; the package's documentation lists the names", name))
 		}
 		c.off[rules[i]] = true
 	}

@@ -17,5 +17,35 @@
 // verified, and [Cluster.Unseen] what it has left out. A nil Process does nothing, so the calls can stay in production code.
 //
 // All replicas must run in one operating system process, either in an ordinary test or under package progsim. All
-// methods are safe for concurrent use. docs/testing-your-host.md has the rules and their limits.
+// methods are safe for concurrent use. docs/testing-your-host.md is the guide, and lists the limits.
+//
+// Test your storage with package [github.com/seaworthy-raft/seaworthy/replica/storagetest] first. It crashes between
+// any two writes, and so reaches recovery code that a running cluster rarely does.
+//
+// # Rules
+//
+// A violation names one of these rules, and [Cluster.Without] takes the same names.
+//
+//   - Boot Increases: Each start has a higher boot number.
+//   - Can Start Again: core.New accepts the stored state.
+//   - Restart Keeps Promises: A start finds every write and snapshot that was reported or acknowledged, and nothing
+//     that was never written.
+//   - Stored As Written: The same holds after each sync. It needs Synced.
+//   - True Durability: A report of a write or snapshot follows its sync, and has its values. It needs Synced.
+//   - Durable Before Sent: A Held message follows the sync of its own and all earlier writes. It needs Synced and Sent.
+//   - True Messages: Each message that is sent or received is one that its sender's core produced.
+//   - Whole Snapshot: A received snapshot matches its checksum.
+//   - Applied In Order: Each restore and each command is done once, in order, before it is reported. It needs Applied.
+//   - Same State: Digests agree after each command and restore, across replicas and starts. It needs Applied.
+//   - True Outcomes: A success has its own committed entry, and a refused proposal is never proposed or committed
+//     afterwards. It needs Answered and Refused.
+//   - Reads Current: A read is confirmed by an InputRead that follows its arrival, and its state includes its read
+//     index and every success that preceded it. It needs Arrived, Read and Applied.
+//   - Fresh Timeouts: The host supplies a new random number when the core asks for one.
+//   - No Halt: The core accepts the host's reports.
+//   - Election Safety: A term has at most one leader.
+//   - State Machine Safety: All replicas commit the same entries.
+//
+// True Messages permits two safe changes, both of which server makes: a heartbeat may lose all of its body except Round
+// and Sent, and an AppendEntriesResponse may gain Unfit.
 package hosttest

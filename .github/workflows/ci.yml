@@ -30,6 +30,7 @@ jobs:
         - test
         - release-tests
         - adapter
+        - newest-bbolt
         - sqlite openapi progsim-examples
         - progsim-own
         - mixed-hunt

@@ -1,4 +1,5 @@
-# Tries the patched runtime on Go's current release candidate. docs/patched-runtime.md says what to do if that fails.
+# Tries the patched runtime on Go's current release candidate.
+# internal/verify/toolchain/README.md says what to do if that fails.
 name: next-go
 
 on:
