@@ -43,17 +43,17 @@ type Options struct {
 
 // Report summarizes a run.
 type Report struct {
-	Operations int               `json:"operations"` // of the clients
-	Increments int               `json:"increments"` // that were acknowledged
-	Locks      LockTally         `json:"locks"`
-	Patterns   map[uint64]int    `json:"patterns"` // how often each pattern of cut links occurred
-	Faults     map[string]*Tally `json:"faults"`
+	Operations int               `json:"operations"`        // of the clients
+	Increments int               `json:"increments"`        // that were acknowledged
+	Locks      LockTally         `json:"locks"`             // how often locks were held
+	Patterns   map[uint64]int    `json:"patterns"`          // how often each pattern of cut links occurred, with one bit per directed link
+	Faults     map[string]*Tally `json:"faults"`            // by name
 	Missing    []string          `json:"missing,omitempty"` // unavailable faults, each with the reason
 }
 
 // Tally holds the statistics of one kind of fault.
 type Tally struct {
-	Times int `json:"times"`
+	Times int `json:"times"` // how often the fault occurred
 	// Waits holds the recovery times, sorted. Each runs from the moment at which a majority was healthy and connected,
 	// during or after the fault, to the next acknowledged write. Only faults injected into a healthy cluster are
 	// measured.

@@ -20,8 +20,8 @@
 //
 // Simulated time advances while all goroutines are blocked. A poll takes 100 ns, as on a real machine, so that a loop
 // that waits by polling lets time pass. Polls are readings of the clock or of a timer, channel operations that move no
-// value, sleeps, TryLock and a context's Err. A goroutine pays for 10,000 of them at once, with a sleep of at most 1
-// ms.
+// value, sleeps, TryLock and a context's Err. A goroutine pays for 10,000 of them at once, with a sleep of at most
+// 1 ms.
 //
 // # The disk model
 //

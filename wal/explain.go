@@ -13,15 +13,15 @@ import (
 
 // Frame describes one frame of the log and the changes that it contains.
 type Frame struct {
-	File    string     `json:"file"`
-	Offset  int64      `json:"offset"`
-	Bytes   int64      `json:"bytes"`
-	Number  uint64     `json:"number"` // zero: a frame is expected here, but its header is unreadable
-	Boot    core.Boot  `json:"boot"`
+	File    string     `json:"file"`    // the segment that holds the frame
+	Offset  int64      `json:"offset"`  // in that file, in bytes
+	Bytes   int64      `json:"bytes"`   // the size of the frame
+	Number  uint64     `json:"number"`  // from 1; zero: a frame is expected here, but its header is unreadable
+	Boot    core.Boot  `json:"boot"`    // the start that wrote the frame
 	Durable uint64     `json:"durable"` // the last frame that was durable when this one was written
-	Commit  core.Index `json:"commit"`
-	Last    string     `json:"last"` // the last entry of the log after this frame
-	Changes []string   `json:"changes"`
+	Commit  core.Index `json:"commit"`  // the commit index that the frame records
+	Last    string     `json:"last"`    // the last entry of the log after this frame
+	Changes []string   `json:"changes"` // what the frame changes, as text
 	// Damage describes the frame's corruption. It is empty if the frame is intact.
 	Damage string `json:"damage,omitempty"`
 
@@ -248,13 +248,13 @@ func (s *stored) text() string {
 
 // SnapshotFile describes a snapshot file.
 type SnapshotFile struct {
-	File       string `json:"file"`
-	Bytes      int64  `json:"bytes"`
-	Entry      string `json:"entry,omitempty"` // the last included entry
-	StateBytes uint64 `json:"state_bytes"`     // uncompressed size of the state
-	Blocks     int    `json:"blocks"`
-	Compressed int    `json:"compressed"` // number of compressed blocks
-	Voters     int    `json:"voters"`
+	File       string `json:"file"`                 // its name in the directory
+	Bytes      int64  `json:"bytes"`                // the size of the file
+	Entry      string `json:"entry,omitempty"`      // the last included entry
+	StateBytes uint64 `json:"state_bytes"`          // uncompressed size of the state
+	Blocks     int    `json:"blocks"`               // number of blocks
+	Compressed int    `json:"compressed"`           // number of compressed blocks
+	Voters     int    `json:"voters"`               // number of voters in its configuration
 	Unreadable string `json:"unreadable,omitempty"` // why it cannot be read
 }
 

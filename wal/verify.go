@@ -12,17 +12,17 @@ import (
 
 // Verdict describes what recovery would find in a data directory and what it would do.
 type Verdict struct {
-	Start  Start          `json:"start"`
+	Start  Start          `json:"start"`          // the outcome of a start
 	Next   string         `json:"next,omitempty"` // advice for the operator if recovery would fail
-	Term   core.Term      `json:"term"`
-	Vote   core.ReplicaID `json:"vote"` // zero: none in this term
-	Commit core.Index     `json:"commit"`
-	Boot   core.Boot      `json:"boot"` // of the last start
+	Term   core.Term      `json:"term"`           // the stored term
+	Vote   core.ReplicaID `json:"vote"`           // zero: none in this term
+	Commit core.Index     `json:"commit"`         // a lower bound on the commit index
+	Boot   core.Boot      `json:"boot"`           // of the last start
 
-	Segments   uint64     `json:"segments"`
-	LogBytes   int64      `json:"log_bytes"`
+	Segments   uint64     `json:"segments"`    // the number of the log's files
+	LogBytes   int64      `json:"log_bytes"`   // their total size
 	FirstIndex core.Index `json:"first_index"` // of the entries in the log; zero: there are none
-	LastIndex  core.Index `json:"last_index"`
+	LastIndex  core.Index `json:"last_index"`  // zero if the log has no entries
 	// Dropped is the number of entries that recovery would drop because the latest snapshot supersedes them.
 	Dropped  int           `json:"dropped_entries,omitempty"`
 	Snapshot *SnapshotFile `json:"snapshot,omitempty"` // the latest
@@ -30,8 +30,8 @@ type Verdict struct {
 	// Missing is the last acknowledged entry, if any entry up to it is unreadable. It is UnknownEntry if its ID is lost
 	// too.
 	Missing string   `json:"missing,omitempty"`
-	Kept    []string `json:"kept,omitempty"` // corrupt files that an earlier recovery quarantined
-	Damage  []Damage `json:"damage,omitempty"`
+	Kept    []string `json:"kept,omitempty"`   // corrupt files that an earlier recovery quarantined
+	Damage  []Damage `json:"damage,omitempty"` // one finding for each corruption
 
 	// Unclaimed lists the intact snapshots that cannot have come from this log: they belong to another directory, or lie
 	// beyond the end of a log that was closed cleanly. Recovery renames them to unclaimed-snapshot-N.
@@ -54,10 +54,10 @@ const UnknownEntry = "unknown"
 
 // Damage describes one corruption and how recovery handles it.
 type Damage struct {
-	File   string `json:"file"`
-	Offset int64  `json:"offset"`
-	What   string `json:"what"`
-	Remedy string `json:"remedy"`
+	File   string `json:"file"`   // its name in the directory
+	Offset int64  `json:"offset"` // in bytes
+	What   string `json:"what"`   // what is wrong
+	Remedy string `json:"remedy"` // what recovery does about it
 }
 
 // The values of Damage.Remedy.

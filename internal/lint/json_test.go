@@ -3,6 +3,10 @@ package lint
 import (
 	"encoding"
 	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -26,7 +30,8 @@ var jsonRoots = []any{
 }
 
 var (
-	snakeCase = regexp.MustCompile(`^[a-z][a-z0-9]*(_[a-z0-9]+)*$`)
+	identifier = regexp.MustCompile(`\w+`)
+	snakeCase  = regexp.MustCompile(`^[a-z][a-z0-9]*(_[a-z0-9]+)*$`)
 	// perUnit matches a rate at the end of a name: its two units belong together.
 	perUnit = regexp.MustCompile(`_?[a-z]+_per_(second|byte|10000)$`)
 
@@ -36,20 +41,99 @@ var (
 	jsonNoUnit = []string{"ns", "ms", "millis", "sec", "secs", "pct", "kb", "mb"}
 )
 
-// TestJSONNames checks that every field that is written has a name in snake_case
-// with its unit last, and is described in docs/formats.md, so that new fields follow
-// the same convention.
+// TestJSONNames checks that every field that is written has a name in snake_case with its unit last, and is described
+// in its type's documentation or in docs/formats.md, so that new fields follow the same convention.
 func TestJSONNames(t *testing.T) {
 	page := readFile(t, "docs/formats.md")
+	packages := map[string]map[string]bool{}
+	described := func(typ reflect.Type, field, name string) bool {
+		dir := strings.TrimPrefix(typ.PkgPath(), module+"/")
+		if packages[dir] == nil {
+			packages[dir] = commentedFieldsOfPackage(t, dir)
+		}
+		return packages[dir][typ.Name()+"."+field] || strings.Contains(page, "`"+name+"`")
+	}
+
 	seen := map[reflect.Type]bool{}
 	for _, root := range jsonRoots {
-		for _, complaint := range jsonComplaints(reflect.TypeOf(root), page, seen) {
+		for _, complaint := range jsonComplaints(reflect.TypeOf(root), described, seen) {
 			t.Error(complaint)
 		}
 	}
 }
 
-func jsonComplaints(typ reflect.Type, page string, seen map[reflect.Type]bool) (out []string) {
+// commentedFieldsOfPackage returns the result of commentedFields for all files in dir, as a set.
+func commentedFieldsOfPackage(t *testing.T, dir string) map[string]bool {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(filepath.FromSlash(dir), "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	set := map[string]bool{}
+	for _, name := range files {
+		for _, field := range commentedFields(t, readFile(t, name)) {
+			set[field] = true
+		}
+	}
+	return set
+}
+
+// commentedFields returns, as Type.Field, the fields that have a comment on their line, or that the comment above a field
+// of the same struct names. A heading above a group of fields therefore describes none of them.
+func commentedFields(t *testing.T, source string) (fields []string) {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), "", source, parser.ParseComments|parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for node := range ast.Preorder(file) {
+		spec, ok := node.(*ast.TypeSpec)
+		if !ok {
+			continue
+		}
+		body, ok := spec.Type.(*ast.StructType)
+		if !ok {
+			continue
+		}
+
+		var named []string
+		for _, field := range body.Fields.List {
+			named = append(named, identifier.FindAllString(field.Doc.Text(), -1)...)
+		}
+		for _, field := range body.Fields.List {
+			for _, name := range field.Names {
+				if field.Comment != nil || slices.Contains(named, name.Name) {
+					fields = append(fields, spec.Name.Name+"."+name.Name)
+				}
+			}
+		}
+	}
+	return fields
+}
+
+func TestCommentedFields(t *testing.T) {
+	const source = `package p
+type T struct {
+	// The cluster.
+	Bare   int
+	Beside int // a count
+	// Above and Shared are counts.
+	Above  int
+	Shared int
+	Share  int
+}`
+	want := []string{"T.Beside", "T.Above", "T.Shared"}
+	if got := commentedFields(t, source); !slices.Equal(got, want) {
+		t.Errorf("the commented fields are %q, want %q", got, want)
+	}
+}
+
+// A describer reports whether a field of a struct is documented. name is the field's name in JSON.
+type describer func(typ reflect.Type, field, name string) bool
+
+func jsonComplaints(typ reflect.Type, described describer, seen map[reflect.Type]bool) (out []string) {
 	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice || typ.Kind() == reflect.Array || typ.Kind() == reflect.Map {
 		if marshals(typ) {
 			return nil
@@ -77,10 +161,10 @@ func jsonComplaints(typ reflect.Type, page string, seen map[reflect.Type]bool) (
 			complain("its name " + name + " is not in snake_case")
 		case !unitLast(name):
 			complain("its name " + name + " does not end with its unit (one of " + strings.Join(jsonUnits, ", ") + "), which only min or max may follow")
-		case !strings.Contains(page, "`"+name+"`"):
-			complain("its name " + name + " is not in docs/formats.md: describe it there")
+		case !described(typ, f.Name, name):
+			complain("it is not described: give it a comment")
 		}
-		out = append(out, jsonComplaints(f.Type, page, seen)...)
+		out = append(out, jsonComplaints(f.Type, described, seen)...)
 	}
 	return out
 }
@@ -138,7 +222,7 @@ func TestJSONNamesFire(t *testing.T) {
 		}{}, "inner.FaultSeconds"},
 		{struct {
 			Wait int `json:"wait_nanos"`
-		}{}, "not in docs/formats.md"},
+		}{}, "not described"},
 		{struct {
 			Wait int          `json:"wait_nanos_max"`
 			Rate int          `json:"bytes_per_second"`
@@ -146,8 +230,8 @@ func TestJSONNamesFire(t *testing.T) {
 			None int          `json:"-"`
 		}{}, ""},
 	} {
-		page := "`deep` `wait_nanos_max` `bytes_per_second` `nanos_wait` `EntryBytes`"
-		text := strings.Join(jsonComplaints(reflect.TypeOf(c.value), page, map[reflect.Type]bool{}), "\n")
+		described := func(_ reflect.Type, _, name string) bool { return name != "wait_nanos" }
+		text := strings.Join(jsonComplaints(reflect.TypeOf(c.value), described, map[reflect.Type]bool{}), "\n")
 		if (text == "") != (c.says == "") || !strings.Contains(text, c.says) {
 			t.Errorf("%+v: %q, want %q", c.value, text, c.says)
 		}
