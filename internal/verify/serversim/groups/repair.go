@@ -50,7 +50,7 @@ func (o *operation) repair() {
 			o.await(fmt.Sprint("the repair of ", name), func(ctx context.Context) error {
 				err := o.nameConverged(ctx, name)
 				if err == nil {
-					return nil
+					return o.resolveContest(ctx, name)
 				}
 
 				if o.needsBackup(name, o.Now()-since) {
@@ -68,6 +68,27 @@ func (o *operation) repair() {
 		})
 	}
 	names.Wait()
+}
+
+// resolveContest returns nil if no host reports a healthy name as contested. Otherwise it removes the incarnations that do not
+// run, as the manual says. A contest with one that has ended has no cause, and therefore stays.
+func (o *operation) resolveContest(ctx context.Context, name *groupName) error {
+	if o.reported(ctx, name.text, o.nodes, "contested") != nil {
+		return nil
+	}
+
+	kept := o.read(o.holder(name)).cluster
+	var rivals []*group
+	o.locked(func() {
+		rivals = slices.DeleteFunc(name.candidates(), func(g *group) bool { return g.cluster == 0 || g.cluster == kept })
+	})
+	for _, g := range rivals {
+		// The call is unconfirmed if the group's hosts were wiped.
+		_ = o.callAt(o.pick(o.nodes), fmt.Sprintf("RemoveGroup(%v)", g), patience, func(ctx context.Context, h *host) error {
+			return o.removeGroup(ctx, h, g)
+		})
+	}
+	return fmt.Errorf("%v is contested", name)
 }
 
 // needsBackup reports whether the operator gives up a name that has been unhealthy for some time. That loses writes, so it
