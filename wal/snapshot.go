@@ -61,7 +61,7 @@ func (l *Log) create(s *core.Snapshot, c *codec) (stored, writer, error) {
 	return k, writer{codec: c, file: f, life: l.state.life, number: k.file, block: block}, err
 }
 
-// drop removes an incomplete snapshot file. If that fails, Close or the next recovery removes it.
+// drop removes an incomplete snapshot file. If that fails, it is removed later.
 func (l *Log) drop(w *writer) {
 	if w.file != nil {
 		_ = w.file.Close()

@@ -87,13 +87,14 @@ func (l *Log) isForeignSnapshot(n uint64) bool {
 	return err == nil
 }
 
-// removeUnpublished removes snapshot file n, which this process has written and will not publish. If that fails, Close
-// tries again.
+// removeUnpublished removes snapshot file n, which this process has written and will not publish. If that fails,
+// RemoveObsolete tries again. So does Close, which must also make the removal durable.
 func (l *Log) removeUnpublished(n uint64) error {
 	err := l.dir.Remove(snapshotName(n))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		defer l.guard()()
 		l.leftovers = append(l.leftovers, n)
+		l.obsolete = append(l.obsolete, snapshotName(n))
 	}
 	return err
 }

@@ -134,3 +134,24 @@ func TestOwnSnapshotThatCouldNotBeRemovedIsNotSetAside(t *testing.T) {
 		}
 	}
 }
+
+func TestNextSaveRemovesASnapshotThatCouldNotBeRemoved(t *testing.T) {
+	files := &unremovable{Dir: vfs.NewMem()}
+	log := New(files, testOptions)
+	must(log.Open())
+	ahead := core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 5}, Configuration: testOptions.Founding}
+	must(nil, log.SaveSnapshot(&ahead, strings.NewReader("state")))
+
+	files.broken = true
+	if log.SaveSnapshot(&ahead, strings.NewReader("state")) == nil {
+		t.Fatal("the earlier snapshot was not to be removed")
+	}
+	files.broken = false
+	must(nil, log.SaveSnapshot(&ahead, strings.NewReader("state")))
+
+	names, err := files.Names()
+	must(nil, err)
+	if slices.Contains(names, snapshotName(1)) || !slices.Contains(names, snapshotName(2)) {
+		t.Errorf("the directory has %q, want only the second snapshot", names)
+	}
+}
