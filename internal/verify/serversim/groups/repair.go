@@ -425,10 +425,7 @@ func (f *fleet) settled(ctx context.Context) error {
 
 	want := map[string][]string{}
 	for _, g := range f.live() {
-		if err := f.probe(ctx, g); err != nil {
-			return err
-		}
-		if err := f.refusesFounding(ctx, g); err != nil {
+		if err := f.groupServes(g); err != nil {
 			return err
 		}
 		want[g.name.text] = slices.Sorted(slices.Values(addresses(f.read(g).hosts)))
@@ -440,6 +437,18 @@ func (f *fleet) settled(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// groupServes returns nil if a group answers its calls within one attempt. Each group has its own, because the calls to many
+// distant groups add up to more.
+func (f *fleet) groupServes(g *group) error {
+	ctx, cancel := context.WithTimeout(f.Context(), serversim.AttemptTimeout)
+	defer cancel()
+
+	if err := f.probe(ctx, g); err != nil {
+		return err
+	}
+	return f.refusesFounding(ctx, g)
 }
 
 // hasAbandonedFounding reports whether a name is vacant because its Create was given up. Any host that starts later founds
