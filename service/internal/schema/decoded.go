@@ -132,6 +132,10 @@ func (d decoded) checkParts(n node, was view, v reflect.Value) error {
 	var got string
 	switch {
 	case v.IsValid() && d.written:
+		number, isNumber := v.Interface().(json.Number)
+		if isNumber && numbers[was.Kind].fractions && isRounded(string(number), floatBits[was.Kind]) {
+			break // it keeps digits that the earlier build has lost
+		}
 		got = was.scalar(v.Interface())
 	case v.IsValid():
 		got, _ = scalarOf(v)
@@ -162,6 +166,8 @@ func (d decoded) checkMembers(object map[string]node, was view, v reflect.Value)
 		case !had && !d.written && ((v.Kind() == reflect.Map && !was.wrapped) || (part.IsValid() && !isUnset(part, reflect.Value{}))),
 			!had && !part.IsValid() && d.wrapped && !was.wrapped && !isEmpty(object[name], view{}): // a new method may take it
 			return fmt.Errorf("the earlier build has no place for the data at %.200s", inner.path)
+		case was.key().wrapped && !was.wrapped && d.wrapped && !newKeys && !(d.written && part.IsValid()): // the keys' method is gone
+			return fmt.Errorf("a new Unmarshal method does not keep the keys at %.200s", d.path)
 		case !had || was.key().wrapped:
 		case newKeys && !was.wrapped && !part.IsValid():
 			return fmt.Errorf("a new Unmarshal method does not keep the keys at %.200s", d.path)
