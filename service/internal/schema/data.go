@@ -171,7 +171,7 @@ func (visit visitor) descend(n node, was, is view, path string) error {
 			isPart, has := is.member(name)
 			inner := path
 			switch {
-			case was.held && is.held && !wasPart.mayRead(n[name]) && !isPart.mayRead(n[name]): // the key of an omitted map
+			case isOmittedKey(name, n[name], was, is):
 				wasPart = was
 				isPart = is
 			case !had || !has:
@@ -185,6 +185,14 @@ func (visit visitor) descend(n node, was, is view, path string) error {
 		}
 	}
 	return nil
+}
+
+// isOmittedKey reports whether a member's name is the key of a map that the shapes of two wrappers omit. It may be spelled
+// like a field of their contents, but no such field could read its value.
+func isOmittedKey(name string, value node, was, is view) bool {
+	wasPart, _ := was.member(name)
+	isPart, _ := is.member(name)
+	return was.held && is.held && !wasPart.mayRead(value) && !isPart.mayRead(value)
 }
 
 // CheckKnown returns an error if text has data in a member for which a plain struct of the shape has no field.
@@ -386,7 +394,8 @@ func checkMembers(object map[string]node, was, is view, path string, empty func(
 	}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		part, had := was.member(name)
-		if _, has := is.member(name); had && !has && !empty(object[name], part) {
+		_, has := is.member(name)
+		if had && !has && !empty(object[name], part) && !isOmittedKey(name, object[name], was, is) {
 			if was.Kind == "map" {
 				name = "*"
 			}

@@ -104,7 +104,7 @@ func TestLoggedArguments(t *testing.T) {
 		{edit[map[int]bool, map[string]bool](), `{"1":true}`, `{"01":true}`},
 		{edit[struct{ ID int }, struct{ ID, Id int }](), `{"ID":1} {"id":1}`, `{"Id":1}`},
 		{edit[cart[a], cart[with[int]]](), `{"k":{"A":1}} {"B":{"A":1}}`, `{"secret":{"B":1}}`},
-		{edit[cart[with[int]], cart[a]](), `{"k":{"A":1}}`, `{"secret":{"B":1}}`},
+		{edit[cart[with[int]], cart[a]](), `{"k":{"A":1}} {"B":{"A":1}}`, `{"secret":{"B":1}} {"B":{"B":1}}`},
 		{edit[envelope[a], envelope[with[int]]](), `{"Lines":[{"A":1}]}`, ``},
 		{edit[map[string]cart[a], cart[a]](), `{} {"k":null}`, `{"secret":{"k":{"A":1}}}`},
 		{edit[map[string]cart[a], cart[optional[a]]](), `{}`, `{"secret":{"k":{"A":1}}}`},
