@@ -401,3 +401,19 @@ func TestSpinningLetsTimePass(t *testing.T) {
 		}
 	})
 }
+
+func TestLivelockEndsTheProcess(t *testing.T) {
+	var crash string
+	o := Options{Exit: func(_ *Process, _ int, stack string) { crash = stack }}
+	simulate(t, o, func(t *testing.T, _ *streams.Network, a, _ *Process) {
+		a.spawn(func() {
+			for c := make(chan int, 1); ; <-c {
+				c <- 1
+			}
+		})
+		time.Sleep(time.Second)
+		if !strings.Contains(crash, "livelock") {
+			t.Errorf("the process has ended with %q", crash)
+		}
+	})
+}

@@ -162,7 +162,37 @@ func usingChannel() {
 	g.maybePause()
 	if options.Isolate {
 		outside(func() { g.channelAt = time.Now() })
+	} else {
+		countChannelUse()
 	}
+}
+
+// livelockUses is far more than the server needs at one instant, and takes about a second.
+const livelockUses = 500_000
+
+// channelUses counts the channel operations of all processes, and usesCountedAt is the time at which that count was last a
+// multiple of livelockUses.
+var (
+	channelUses   int
+	usesCountedAt time.Time
+)
+
+// countChannelUse panics if goroutines keep each other busy, so that simulated time cannot advance. Isolated processes
+// are exempt, because any program may run in them.
+//
+//go:norace
+func countChannelUse() {
+	channelUses++
+	if channelUses%livelockUses != 0 {
+		return
+	}
+
+	var now time.Time
+	outside(func() { now = time.Now() }) // the process's wall clock may jump
+	if now.Equal(usesCountedAt) {
+		panic("livelock: goroutines have used channels 500,000 times while no simulated time has passed")
+	}
+	usesCountedAt = now
 }
 
 //go:norace

@@ -185,20 +185,11 @@ const answerBound = 2 * time.Second
 // lookInterval is prime, so that looks do not keep step with any timer.
 const lookInterval = 13_000_027 * time.Nanosecond
 
-// lookWhileBlocked does, from time to time, what needs all other goroutines to be blocked. It looks for lost wakeups,
-// and runs the garbage collector, which then cannot affect the order of goroutines.
+// lookWhileBlocked looks for lost wakeups from time to time, when all other goroutines are blocked.
 func (w *World) lookWhileBlocked() {
-	collect := 2 * time.Second
-	if w.Plan.Large || w.Plan.Dense { // reusing memory is much cheaper than faulting in new pages
-		collect /= 4
-	}
-	for collected := w.Now(); Sleep(w.Context(), lookInterval); {
+	for Sleep(w.Context(), lookInterval) {
 		replicas := w.Replicas() // first, because it may start monitors
 		synctest.Wait()
-		if w.Now()-collected >= collect {
-			runtime.GC()
-			collected = w.Now()
-		}
 		began := w.Now()
 		for _, r := range replicas {
 			if r.Process.execution.frozen() {
