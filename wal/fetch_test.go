@@ -325,3 +325,29 @@ func TestOpenLoadsOnlyTheLatestEntries(t *testing.T) {
 		t.Errorf("it has loaded %d entries, want the two uncommitted ones", len(st.Entries))
 	}
 }
+
+func TestUsageHasTheSizesOfFreeSegmentsAfterARestart(t *testing.T) {
+	l := newBacklogLog(t)
+	l.fill(20)
+	l.compact()
+	all(t, l.log.sync, l.log.dropCompacted, l.log.Close)
+
+	options := l.log.options
+	options.SegmentBytes /= 2
+	log := New(l.files, options)
+	if _, err := log.Open(); err != nil {
+		t.Fatal(err)
+	}
+
+	var segments int64
+	names, _ := l.files.Names()
+	for _, name := range names {
+		if _, ok := segmentNumber(name); ok {
+			data, _ := l.files.Read(name)
+			segments += int64(len(data))
+		}
+	}
+	if u := log.Usage(); len(log.free) == 0 || u.SegmentsBytes != segments {
+		t.Errorf("with %d bytes of segments, of which %d files are free, it reports %+v", segments, len(log.free), u)
+	}
+}

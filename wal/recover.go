@@ -653,7 +653,7 @@ func (l *Log) removeOthers() error {
 		k, snapshot := snapshotNumber(name)
 		switch {
 		case segment && n < l.state.firstSegment:
-			l.setFree(n, l.segmentBytes(0)) // recycle checks its size
+			l.setFree(n, l.sizeOfFree(name))
 		case snapshot && k == l.corruptSnapshot:
 			l.damaged = true
 			err = l.dir.Rename(name, damagedPrefix+name)

@@ -238,6 +238,22 @@ func (l *Log) setFree(n uint64, bytes int64) {
 	l.free = append(l.free, freeSegment{n, bytes})
 }
 
+// sizeOfFree returns the size of a free segment that recovery has found. It is larger than usual if it has held a large
+// write, or Options.SegmentBytes was. Only Usage relies on the result, so the usual size will do after an error.
+func (l *Log) sizeOfFree(name string) int64 {
+	f, err := l.dir.Open(name)
+	if err != nil {
+		return l.segmentBytes(0)
+	}
+	defer f.Close()
+
+	size, err := f.Size()
+	if err != nil {
+		return l.segmentBytes(0)
+	}
+	return size
+}
+
 // begin writes the first frame of a prepared file and renames it to segment n.
 func (l *Log) begin(f vfs.File, name string, size int64, n uint64) error {
 	l.segment, l.size, l.offset, l.next.segment, l.image.ended = f, size, 0, n, false

@@ -13,7 +13,7 @@ type Usage struct {
 	// SegmentsBytes is the size of all segments. Trim would return SpareBytes of that, and BacklogBytes are kept for
 	// replica.Write.Keep.
 	SegmentsBytes, SpareBytes, BacklogBytes int64
-	// SnapshotBytes is the size of the latest snapshot's file, which may be compressed.
+	// SnapshotBytes is the size of the data in the latest snapshot's file, which may be compressed.
 	SnapshotBytes int64
 	// NextBytes is the size of the next segment, of which UnallocatedBytes still need space.
 	NextBytes, UnallocatedBytes int64
