@@ -13,12 +13,18 @@ const (
 	// actionsPerEvent is how many actions cost as much as one event. With devices that take no time, an event leads to
 	// a sync, its completion, a task and an eviction.
 	actionsPerEvent = 4
+	// actionsWithinEventBase is how many actions one event may lead to, besides those that earlier events can have left
+	// undone.
+	actionsWithinEventBase = 50_000
 )
 
 // countAction charges the run for work that a host does within an event, such as a sync that takes no time. A replica
 // that always answers such work with more of it would otherwise never reach the next event.
 func (w *world) countAction() {
 	w.actions++
+	if w.actions-w.actionsBefore > actionsWithinEventBase+actionsPerEvent*w.steps {
+		w.fail(Liveness, PropertyLivelock, "more than 50,000 writes and tasks within one event, plus 4 for each earlier event")
+	}
 	if w.actionRate.count(w.now) > actionsPerEvent*eventsPerSecondMax {
 		w.fail(Liveness, PropertyLivelock, "more than 4,000,000 writes and tasks within a simulated second")
 	}

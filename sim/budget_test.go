@@ -45,4 +45,7 @@ func TestEndlessWorkWithinOneEventIsALivelock(t *testing.T) {
 	if w.failure == nil || w.failure.Property != PropertyLivelock.Name {
 		t.Errorf("the failure is %+v", w.failure)
 	}
+	if w.actions > 2*actionsWithinEventBase {
+		t.Errorf("it was reported after %d actions", w.actions)
+	}
 }

@@ -130,6 +130,7 @@ func (d *disk) endSync(h *host) {
 	}
 	h.writes.synced = h.writes.syncing
 	h.w.emit(TraceDurable, h.index, h.writes.synced, 0, 0, 0)
+	d.workInBackground()
 }
 
 // errSync is the error of a sync that failed.

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -12,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
 )
 
 // A replica that never recovers from a fault is still correct, but stays slower or larger. And a drill is retried, or
@@ -50,6 +52,45 @@ func (d *driller) runCalm() {
 	d.recoverAgain() // the final checks compare the replicas
 	if !d.over() {
 		d.checkDiskUse()
+		d.checkLeftovers()
+	}
+}
+
+// leftoverTimeouts is how long a replica may take to come to rest, in election timeouts. The retry of a failed save waits
+// for up to 64.
+const leftoverTimeouts = 70
+
+// checkLeftovers requires each member to come to rest in the state that a restart would give it.
+func (d *driller) checkLeftovers() {
+	if d.leader() < 0 || d.options.ChecksOff {
+		return
+	}
+	for _, h := range d.members(&d.hosts[d.leader()]) {
+		d.awaitRest(h)
+	}
+}
+
+func (d *driller) awaitRest(h *host) {
+	var last core.EntryID
+	for waited := 0; !d.over() && h.replica != nil; waited++ {
+		// A replica.Timed state machine may add entries forever.
+		now := h.replica.Core().Status().Last
+		if waited > 0 && now != last && len(d.ownCommands) > 0 {
+			return
+		}
+		last = now
+
+		leftovers, err := trial.Leftovers(h.replica, h.config(), h.options(), h.disk.memory)
+		if err != nil {
+			leftovers = []string{err.Error()}
+		}
+		if len(leftovers) == 0 {
+			return
+		}
+		if waited == leftoverTimeouts {
+			d.failCalm(h.index, "it does not come to rest in the state that a restart would give it: %s", strings.Join(leftovers, "; "))
+		}
+		d.runUntil(d.now + electionNanos(d.scenario))
 	}
 }
 

@@ -184,14 +184,7 @@ func (d *driller) concludeResync(leader, follower *host) bool {
 			return false
 		}
 
-		d.call(leader, func() {
-			// The leader needs a snapshot beyond the follower's log, once it has an entry there.
-			st, match := leader.replica.Core().Status(), d.peersOf(leader)[follower.index].Match
-			if st.Snapshot.Index <= match && match < st.Applying {
-				d.checker.OnSnapshotRequested(leader.index, replica.SnapshotRequest{Index: match + 1, Data: true})
-			}
-			leader.replica.Resync(follower.id)
-		})
+		d.call(leader, func() { leader.monitor.passCall(callResync, follower.id) })
 		d.runUntil(d.now + d.scenario.TickNanos)
 	}
 	return d.staysNormal("a resynchronization", leader, term)

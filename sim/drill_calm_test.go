@@ -98,3 +98,12 @@ func TestCalmRespectsTheFocus(t *testing.T) {
 		}
 	}
 }
+
+func TestCalmFindsWhatARestartWouldForget(t *testing.T) {
+	w := afterFaults(t, plan.CalmSnapshot, nil)
+	w.hosts[w.leader()].replica.SetPatience(1) // nothing takes it back
+	w.endInCalm()
+	if w.failure == nil || !strings.Contains(w.failure.Detail, "replica.core.patience is 1 instead of 0") {
+		t.Errorf("the failure is %+v", w.failure)
+	}
+}

@@ -60,7 +60,13 @@ func (m *rareFaults) handle(event) {
 	}
 	set := w.machines()
 	v := nth(set, w.source.Choose(m.victims, bits.OnesCount64(set)))
-	switch kind := m.kinds[w.source.Choose(m.moves, len(m.kinds))]; kind {
+	m.start(m.kinds[w.source.Choose(m.moves, len(m.kinds))], v)
+	w.queue.push(m.pause(), eventRareFault, 0, 0)
+}
+
+// start starts a fault at the replica at position v.
+func (m *rareFaults) start(kind FaultKind, v int) {
+	switch kind {
 	case FaultSaveFail:
 		m.failSaves(v)
 	case FaultRestoreFail:
@@ -72,7 +78,6 @@ func (m *rareFaults) handle(event) {
 	case FaultDiskSector, FaultDiskSectors, FaultDiskTail:
 		m.damage(v, kind)
 	}
-	w.queue.push(m.pause(), eventRareFault, 0, 0)
 }
 
 // duration draws how long a rare fault lasts: up to four times the longest fault of the nemesis.

@@ -72,6 +72,9 @@ func (r *reflexes) begin() {
 		// The stream does not depend on the reflex's position, so that the shrinker can remove others.
 		r.list = append(r.list, reflex{trigger(on), plan.Reaction(do), uint32(x.Percent),
 			w.stream("reflex/"+x.On+"/"+x.Do, 0, 0)})
+		if trigger(on) == triggerPhase {
+			w.phaseVisits = map[replicaPhase]uint8{}
+		}
 		if plan.Reaction(do) == plan.ReactEcho {
 			r.inboxes = make([]inbox, len(w.hosts))
 		} else if plan.Reaction(do) == plan.ReactStray {
@@ -156,7 +159,9 @@ func (r *reflexes) fire() {
 }
 
 func (r *reflexes) handle(e event) {
-	if do := plan.Reaction(e.arg); do != reactUnfilter {
+	if e.kind == eventCall {
+		r.makeCall(&r.w.hosts[e.who], e.arg)
+	} else if do := plan.Reaction(e.arg); do != reactUnfilter {
 		r.strike(do, &r.w.hosts[e.who])
 	} else if !r.stopped && e.arg>>8 == r.filters {
 		r.w.setRules()
@@ -234,6 +239,11 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		r.request(-1)
 	case do == plan.ReactBurst:
 		r.burst(h.index)
+	case do == plan.ReactCall && h.replica != nil:
+		r.call(h)
+	case do == plan.ReactAgain && has(w.latestFault):
+		n.start(w.latestFault, h.index) // each driver ignores the other's kinds
+		r.rare.start(w.latestFault, h.index)
 	case do == plan.ReactEnd && w.now >= w.scenario.FaultNanos/3:
 		w.faultsCutShort, w.staysDown = true, h
 		if l >= 0 && w.source.Chance(r.details, 1, 2) {
@@ -263,6 +273,29 @@ func (r *reflexes) request(at int) {
 			o.ask(kind, at)
 		}
 	}
+}
+
+// call makes any call at h: one that a client, the operator or its own host may make.
+func (r *reflexes) call(h *host) {
+	switch r.w.source.Choose(r.details, 4) {
+	case 0:
+		r.burst(h.index)
+	case 1:
+		r.request(h.index)
+	default:
+		r.w.queue.push(r.w.now, eventCall, uint8(h.index), h.incarnation)
+	}
+}
+
+// makeCall handles an eventCall.
+func (r *reflexes) makeCall(h *host, incarnation uint32) {
+	w := r.w
+	if r.stopped || h.incarnation != incarnation || h.replica.Halted() != nil {
+		return
+	}
+	call, peer := hostCall(w.source.Choose(r.details, int(hostCalls))), w.hosts[w.source.Choose(r.details, len(w.hosts))].id
+	w.emitWith(TraceHostCall, h.index, uint64(call), uint64(peer), 0, 0, func() string { return hostCallNames[call] })
+	h.monitor.passCall(call, peer)
 }
 
 // burst has all idle clients send their next operation to one replica now.
@@ -321,6 +354,7 @@ func (r *reflexes) cutPower() {
 func (r *reflexes) heal() {
 	r.cutPower()
 	r.stopped = true
+	r.w.phaseVisits = nil
 	for i := range r.w.hosts {
 		r.w.hosts[i].disk.fuse = 0
 	}

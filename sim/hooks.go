@@ -129,6 +129,7 @@ const (
 	triggerAhead        // a replica is given entries to apply that are not durable on its own disk
 	triggerPending      // a replica's term or leader has changed while it has unanswered requests
 	triggerFound        // a replica has recovered the entries that its disk had lost
+	triggerPhase        // a replica has entered a phase that the run has hardly seen; see replicaPhase
 	triggerCount
 )
 
@@ -158,6 +159,7 @@ type hostMonitor interface {
 	passTakeSnapshot()
 	passSnapshotRequest()
 	passRetention(t replica.Retention)
+	passCall(call hostCall, peer core.ReplicaID)
 
 	// What else happens on the host.
 	ticksDue(n uint64)           // the clock has advanced by n ticks, which the replica has not seen yet

@@ -78,6 +78,7 @@ type process struct {
 	configuration core.EntryID
 	committed     bool
 	successor     core.ReplicaID
+	phase         replicaPhase
 	members       core.Configuration // the configuration that the replica last reported
 	callers       uint64             // the peers that have opened a connection to this process, as a bit set
 
@@ -155,6 +156,21 @@ func (h *host) config() core.Config {
 	}
 }
 
+// options returns the options of a replica that starts with the state machine as it is now.
+func (h *host) options() replica.Options {
+	s := h.w.scenario
+	return replica.Options{
+		SnapshotBytes:   s.SnapshotBytes,
+		Applied:         h.machine.applied,
+		Persistent:      h.machineDisk != nil,
+		Anchor:          h.machineDisk.anchorAt(h.machine.applied),
+		Fetches:         s.Retention != scenario.RetentionScenario{},
+		HostReadsChunks: s.Host.ReadsChunks,
+		SnapshotData:    s.Host.SnapshotData,
+		CheckpointTicks: s.Host.CheckpointTicks,
+	}
+}
+
 // start starts a process from the contents of the disk. It does nothing if a process is running or the host must stay
 // down.
 func (h *host) start() {
@@ -175,12 +191,7 @@ func (h *host) start() {
 	h.monitor.beforeStart()
 	config := h.config()
 	config.Jitter = h.drawJitter()
-	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied,
-		Persistent: h.machineDisk != nil, Anchor: h.machineDisk.anchorAt(h.machine.applied),
-		Fetches: w.scenario.Retention != scenario.RetentionScenario{}}
-	options.HostReadsChunks = w.scenario.Host.ReadsChunks
-	options.SnapshotData = w.scenario.Host.SnapshotData
-	options.CheckpointTicks = w.scenario.Host.CheckpointTicks
+	options := h.options()
 	recorder := &inputRecorder{w: w}
 	recorder.next, _ = h.monitor.(replica.Recorder)
 	options.Recorder = recorder
@@ -363,6 +374,7 @@ func (h *host) deliverTicks() {
 	}
 	w.emit(TraceTick, h.index, n, word, 0, 0)
 	h.disk.retry(h)
+	h.disk.workInBackground()
 	if n >= uint64(w.scenario.ElectionTicks) {
 		w.mark(check.MarkTicksAtOnce)
 	}
@@ -501,6 +513,9 @@ func (w *world) noteRole(h *host) {
 	}
 	s := h.replica.Core().SoftState()
 	h.monitor.idle(s)
+	if w.phaseVisits != nil {
+		h.notePhase()
+	}
 	if s.Configuration != h.configuration || !h.committed || s.Successor != h.successor {
 		h.noteMembers(&s)
 	}

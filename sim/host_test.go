@@ -216,7 +216,7 @@ func TestTraceIsReadable(t *testing.T) {
 			}
 		}})
 	}
-	for _, k := range []TraceKind{TraceFailure, TraceDirected, TraceSettings} { // which these seeds do not draw
+	for _, k := range []TraceKind{TraceFailure, TraceDirected, TraceSettings, TraceHostCall} { // which these seeds do not draw
 		seen[k] = true
 	}
 	for k := range traceKinds {

@@ -32,6 +32,8 @@ type readWaits struct {
 	since uint64
 	// refused is when reads were last refused with a timeout.
 	refused uint64
+	// fit is the latest argument of SetMachineFit. Reads may then wait for the state machine without a limit.
+	fit bool
 }
 
 // timedOut reports whether a read has waited for the maximum time. The reads queued behind it are refused with it.
@@ -127,7 +129,7 @@ func (r *readWaits) check(h *host) {
 	}
 	switch {
 	case h.replica.Halted() != nil:
-	case r.stuck && now-r.since >= 2*told && r.out-r.queried > s.ReadsWaiting:
+	case r.stuck && !r.fit && now-r.since >= 2*told && r.out-r.queried > s.ReadsWaiting:
 		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf(
 			"a read has waited for the state machine for %d ticks, and the election timeout is %d", now-r.since, told))
 	case s.Role == core.RoleFollower && s.ReadsWaiting > 0 && now-r.asked >= 2*max(told, agreed):

@@ -43,6 +43,7 @@ type shadowedStorage struct {
 	own            replica.Storage // of the current process
 	memory         *replica.Memory
 	losses         choice.Stream    // decides what a power loss discards
+	background     choice.Stream    // decides when the log's background work runs
 	cut            bool             // the process has ended, and which writes survived is not known yet
 	boot           core.Boot        // of the current process
 	closed         bool             // the storage was closed cleanly, and has not been opened since
@@ -63,6 +64,10 @@ func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	if w.options.Disk == nil {
 		t.log = simdisk.New(h.index, founding, w.scenario.SegmentBytes, w.scenario.BigBlocks)
 		t.disk = t.log
+		if o := &w.scenario.Host; o.LogBackground || o.LogLock || o.DefersRemoval {
+			t.log.Threads = simdisk.Threads{Background: o.LogBackground, Lock: o.LogLock, DefersRemoval: o.DefersRemoval}
+			t.background = w.stream("disk/background", h.index, 0)
+		}
 		if w.scenario.Journal {
 			t.log.UseJournal()
 		}
@@ -170,6 +175,7 @@ func (t *shadowedStorage) survived(found *replica.Opened) (lost bool, err error)
 func (t *shadowedStorage) ends(w *world, power bool) bool {
 	files := t.lastFiles
 	t.pendingPowerLoss = pendingPowerLoss{}
+	t.interruptBackground()
 	if logs, hards := t.memory.Unsynced(); !power && logs+hards == 0 {
 		return false
 	}
@@ -218,9 +224,13 @@ func (t *shadowedStorage) beginSync(w *world) {
 		return
 	}
 	left := w.source.ChooseRange(t.losses, 0, 4)
-	if left == 0 {
-		return
+	if left > 0 {
+		t.stopAfter(left, func() { _ = t.own.Sync(t.h.writes.appended) }) // the replica never learns the result
 	}
+}
+
+// stopAfter runs a call to the log, of which only that many changes reach the files.
+func (t *shadowedStorage) stopAfter(left uint64, call func()) {
 	files := t.log.Files
 	files.Fault = func(o vfs.Op) vfs.Fault {
 		if o.Kind == vfs.OpRead {
@@ -232,7 +242,7 @@ func (t *shadowedStorage) beginSync(w *world) {
 		left--
 		return vfs.FaultNone
 	}
-	_ = t.own.Sync(t.h.writes.appended) // the replica never learns the result
+	call()
 	files.Fault = nil
 }
 
@@ -325,8 +335,12 @@ func (t *shadowedStorage) appendOwn(wr *replica.Write) error {
 // trim has an idle log return the space that it keeps for reuse. It returns an error if the log keeps more than it needs.
 func (t *shadowedStorage) trim() error {
 	log := t.own.(*wal.Log)
-	if err := log.Trim(); err != nil {
+	if err := t.burn(log.Trim); err != nil {
 		return t.fail("the storage cannot be trimmed: %v", err)
+	}
+	t.ioBudget.NoteTrim()
+	if t.log.RemovalDue(log) {
+		t.removeObsolete()
 	}
 	return t.ioBudget.CheckTrimmed(t.log, log)
 }

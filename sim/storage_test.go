@@ -7,7 +7,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // A log that leaks files or exceeds its I/O budget is detected at one of the next syncs.
@@ -72,5 +74,27 @@ func TestLostJournalIsRepaired(t *testing.T) {
 	w.runUntil(w.now + 2e9)
 	if missing := h.replica.Core().Status().Missing; missing != (core.EntryID{}) || w.failure != nil {
 		t.Errorf("later, %v is missing; failure: %+v", missing, w.failure)
+	}
+}
+
+func TestLogWorksInTheBackground(t *testing.T) {
+	w, _ := quietWorld(t, 1, func(s *Scenario) {
+		s.Host = scenario.HostScenario{LogBackground: true, LogLock: true, DefersRemoval: true}
+		s.SegmentBytes = 1200 << 10
+		s.BigBlocks = true
+		s.SnapshotBytes = 4 << 10
+	})
+	d := w.hosts[w.leader()].disk.shadowedStorage
+	log := d.own.(*wal.Log)
+
+	var preallocates, marks, defers bool
+	for w.now < 10e9 && w.failure == nil && !(preallocates && marks && defers) && w.step() {
+		busy := log.Usage().Preallocating
+		preallocates = preallocates || busy
+		marks = marks || (!busy && d.log.Tasks() > 0)
+		defers = defers || d.log.RemovalDue(log)
+	}
+	if w.failure != nil || !preallocates || !marks || !defers {
+		t.Errorf("preallocates: %t, marks: %t, defers removals: %t; the failure is %+v", preallocates, marks, defers, w.failure)
 	}
 }

@@ -55,11 +55,12 @@ const (
 	TraceDirected                  // a step of the schedule began or ended
 
 	// The following kinds are not part of the trace hash.
-	TraceSend    // a message was sent, and will arrive
-	TraceHeld    // a message was sent, and a clogged link holds it
-	TraceRelease // a clogged link released a message
-	TraceLost    // a message, request or answer was lost
-	TraceBatch   // the commands that a host has gathered go to its replica
+	TraceSend     // a message was sent, and will arrive
+	TraceHeld     // a message was sent, and a clogged link holds it
+	TraceRelease  // a clogged link released a message
+	TraceLost     // a message, request or answer was lost
+	TraceBatch    // the commands that a host has gathered go to its replica
+	TraceHostCall // a host made a call of its replica or its log at an arbitrary moment
 	traceKinds
 )
 
@@ -101,6 +102,7 @@ var traceFields = [traceKinds]struct {
 	TraceRelease:  {"release", [4]string{"to"}},
 	TraceLost:     {"lost", [4]string{"to"}},
 	TraceBatch:    {"batch", [4]string{"commands"}},
+	TraceHostCall: {"host-call", [4]string{"call", "peer"}},
 }
 
 // forProgramsOnly reports whether a field appears only in JSON, and not in text.

@@ -4,9 +4,10 @@ package sim
 
 // The events of fault drivers.
 const (
-	eventConfigure = eventHostDriver // a replica gets new settings
+	eventConfigure = eventHostDriver     // a replica gets new settings
+	eventCall      = eventHostDriver + 1 // a host makes any of its calls
 
-	eventMove      = eventDriver + iota - 1 // the nemesis makes its next move
+	eventMove      = eventDriver + iota - 2 // the nemesis makes its next move
 	eventEnd                                // a fault of the nemesis ends
 	eventOperate                            // the operator makes its next move
 	eventShutDown                           // the operator stops a process, to restart it
@@ -57,6 +58,7 @@ func (w *world) wire() {
 	if f := &w.faults; len(w.scenario.Reflexes) > 0 {
 		r := &reflexes{w: w, nemesis: nemesis, operator: operator, rare: rare}
 		f.beforeStart, f.toHeal, f.owner[eventReflex] = append(f.beforeStart, r), append(f.toHeal, r), r
+		f.owner[eventCall] = r
 		f.ambushers, f.writes, f.messages = append(f.ambushers, r), append(f.writes, r), append(f.messages, r)
 	}
 	if f := &w.faults; w.upgrades != nil {

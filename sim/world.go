@@ -64,6 +64,10 @@ type world struct {
 	viewChanged bool           // something in the View has changed since the last check
 	workNanos   uint64         // the longest sync or task since a monitor last reset this
 
+	// phaseVisits counts how often replicas have entered each of their phases. It is nil unless a reflex waits for those.
+	phaseVisits map[replicaPhase]uint8
+	latestFault FaultKind // of those that have a victim
+
 	phase          phase
 	faultsCutShort bool        // the run has reached Options.MaxDecisions, or a reflex has ended the faults
 	filtered       bool        // a reflex drops or delays nearly all messages of some kinds
@@ -76,6 +80,7 @@ type world struct {
 	livelock       livelock
 	actions        uint64   // counts the work that has taken no virtual time; see countAction
 	actionRate     livelock // the same, for each second
+	actionsBefore  uint64   // those of the earlier events
 
 	fields exercised.Set
 	inputs [256]uint8 // by kind, how many inputs were noted in fields
@@ -115,6 +120,7 @@ func (w *world) step() bool {
 	}
 	w.now = e.at
 	w.steps++
+	w.actionsBefore = w.actions
 	if len(w.forks) > 0 && w.forks[0].Step <= w.steps {
 		w.source.Reseed(w.forks[0].Seed)
 		w.forks = w.forks[1:]
@@ -284,7 +290,15 @@ func (w *world) founding() core.Configuration {
 }
 
 // fault counts a fault that had an effect.
-func (w *world) fault(k FaultKind) { w.result.Faults[k]++ }
+func (w *world) fault(k FaultKind) {
+	w.result.Faults[k]++
+	if !trafficFaults.Has(k) {
+		w.latestFault = k
+	}
+}
+
+// trafficFaults strike single messages.
+var trafficFaults = FaultSet(0).With(FaultLoss, FaultDuplicate, FaultReorder, FaultStraggle, FaultCorrupt, FaultClientCut, FaultClientDelay)
 
 // stream returns the decision stream with that name.
 func (w *world) stream(name string, a, b int) choice.Stream {

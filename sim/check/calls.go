@@ -117,6 +117,9 @@ func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
 	}
 }
 
+// OnPatience must be called before replica i is given more patience. It may then report a stalled disk again.
+func (c *Checker) OnPatience(i int) { c.replicas[i].reports.stalled = false }
+
 // OnSnapshotUnreadable must be called when replica i fails to read a chunk of the snapshot s, which it may then replace.
 func (c *Checker) OnSnapshotUnreadable(i int, s *core.Snapshot) {
 	u := &c.replicas[i].upkeep

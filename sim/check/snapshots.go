@@ -207,6 +207,8 @@ func (c *Checker) checkRequested(i int) *violation {
 		u.requested = replica.SnapshotRequest{}
 	case u.underWay || u.handed <= latest.Index || u.handed < u.ahead || !c.knowsMembers(i, q.Index):
 		u.idleSince = now
+	case !q.Urgent && now <= u.retryAt:
+		u.idleSince = now
 	case now > u.idleSince+1:
 		return c.violation(i, PropertySnapshotPace, "it was asked for a snapshot up to entry %d (with data: %t), and has "+
 			"begun none since tick %d", q.Index, q.Data, u.idleSince)

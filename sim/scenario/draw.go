@@ -46,6 +46,7 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	}
 	d.retention(&s, rough)
 	d.host(&s)
+	d.log(&s, rough)
 	if d.Chance("calm", 1, 1) { // the tape of an earlier release lacks this decision, and so has no calm
 		s.Calm = oneOf(d, "calm/procedure", plan.CalmNames[:]...)
 	}
@@ -65,6 +66,23 @@ func (d draw) host(s *Scenario) {
 		CheckpointTicks: d.Mostly("host/checkpoint", 1, 2, 0, 1, 4*uint64(s.ElectionTicks)),
 		DefersFetches:   d.Chance("host/defers-fetches", 1, 2),
 		AnyOrder:        d.Chance("host/any-order", 1, 2),
+	}
+}
+
+// log makes the logs of a third of the scenarios work in the background, as those of servers do.
+func (d draw) log(s *Scenario, rough bool) {
+	if !d.Chance("log", 1, 3) {
+		return
+	}
+
+	s.Host.LogBackground = d.Chance("log/background", 7, 8)
+	s.Host.LogLock = d.Chance("log/lock", 3, 4)
+	s.Host.DefersRemoval = d.Chance("log/defers-removal", 1, 2)
+
+	// Only a segment of more than 1 MiB is preallocated in pieces, and has marks. Big blocks fill it sooner.
+	if !rough && d.Chance("log/large", 1, 6) {
+		s.SegmentBytes = d.Between("log/large/segment", 1100<<10, 1500<<10)
+		s.BigBlocks = true
 	}
 }
 

@@ -27,6 +27,8 @@ import (
 //	ahead                             it is to apply entries that are not durable on its own disk
 //	pending                           its role, term or leader changes while it has unanswered requests
 //	found                             it has recovered the entries that its disk had lost
+//	phase                             it enters a combination of its role and of what it is in the middle of, such as a
+//	                                  transfer, a joint configuration or a restore, that the run has seen at most once
 //
 // Do names the reaction. It has no effect unless the scenario enables the fault or the request in parentheses:
 //
@@ -59,6 +61,8 @@ import (
 //	churn        leadership moves several times in a row, each time just after it has got requests (transfer, isolate)
 //	request      the operator sends the leader any of its requests
 //	burst        all idle clients send it their next operation at once
+//	call         it gets such a burst or request, or its host makes any other call of the replica or of its log
+//	again        the latest fault, other than one of single messages, is repeated there
 //	end          the faults end, unless the first third of their time is not over; see also [Scenario.LeaveDown]
 type Reflex struct {
 	On      string `json:"on"`

@@ -178,10 +178,25 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 	}
 	// Any reaction may follow any moment, because the themes know only the windows that someone has thought of.
 	for range d.Between("rough/any/reflexes", 1, 2) {
-		d.reflex(s, "any", plan.MomentNames[1:], plan.ReactionNames[:])
+		d.reflex(s, "any", plan.MomentNames[1:plan.MomentPhase], plan.ReactionNames[:plan.ReactCall])
 	}
+	d.roughPhases(s)
 	if t.LeaseReads != 0 {
 		s.Faults &^= ClockFaults
+	}
+}
+
+// roughPhases meets the rare phases of replicas with any call, with the fault that they are recovering from, or with any
+// other reaction.
+func (d draw) roughPhases(s *Scenario) {
+	if d.Chance("rough/phases/call", 1, 4) {
+		s.addReflex("phase", "call", 100)
+	}
+	if d.Chance("rough/phases/again", 1, 8) {
+		s.addReflex("phase", "again", oneOf(d, "rough/phases/again/percent", 10, 20, 40))
+	}
+	if d.Chance("rough/phases/any", 1, 8) {
+		s.addReflex("phase", oneOf(d, "rough/phases/do", plan.ReactionNames[:]...), 20)
 	}
 }
 

@@ -147,6 +147,9 @@ type HostScenario struct {
 	CheckpointTicks uint64 `json:"checkpoint_ticks,omitempty"` // replica.Options.CheckpointTicks
 	DefersFetches   bool   `json:"defers_fetches,omitempty"`   // replica.Fetch.Deferred
 	AnyOrder        bool   `json:"any_order,omitempty"`        // core.Change.AnyOrder
+	LogBackground   bool   `json:"log_background,omitempty"`   // wal.Options.Background
+	LogLock         bool   `json:"log_lock,omitempty"`         // wal.Options.Lock
+	DefersRemoval   bool   `json:"defers_removal,omitempty"`   // wal.Options.DefersRemoval
 }
 
 // A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A

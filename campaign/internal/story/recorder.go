@@ -74,7 +74,7 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 	r.serial++
 	switch e.Kind {
 	case sim.TraceTick, sim.TraceDeliver, sim.TraceDurable, sim.TraceTask, sim.TraceRequest, sim.TraceAsk, sim.TraceStart,
-		sim.TraceDown, sim.TraceSettings, sim.TraceBatch:
+		sim.TraceDown, sim.TraceSettings, sim.TraceBatch, sim.TraceHostCall:
 		r.addInput(e)
 	case sim.TraceSubmit, sim.TraceAnswer, sim.TraceAnswered, sim.TraceTold:
 		r.addEffect(e)

@@ -82,6 +82,8 @@ func (t *turn) inputText() string {
 		return "syncs " + writesText(t.synced)
 	case sim.TraceBatch:
 		return "proposes the commands that it has gathered"
+	case sim.TraceHostCall:
+		return "gets a call of " + e.Detail + " from its host"
 	case sim.TraceFault:
 		return "learns that a sync has failed"
 	case sim.TraceTask:

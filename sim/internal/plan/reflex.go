@@ -4,8 +4,11 @@ package plan
 var MomentNames = [...]string{
 	"", "proposal", "entries", "vote", "candidate", "leader", "truncate", "chunk", "install", "publish", "unsynced",
 	"members", "joint", "committed", "transfer", "timeout-now", "pre-candidate", "step-down", "start", "restore",
-	"stream", "ahead", "pending", "found",
+	"stream", "ahead", "pending", "found", "phase",
 }
+
+// MomentPhase is the position of "phase" in MomentNames.
+const MomentPhase = 24
 
 // A Reaction is what a scenario.Reflex does.
 type Reaction uint8
@@ -41,6 +44,8 @@ const (
 	ReactStray
 	ReactPause
 	ReactRelapse
+	ReactCall
+	ReactAgain
 	ReactionCount
 )
 
@@ -48,5 +53,5 @@ const (
 var ReactionNames = [ReactionCount]string{
 	"fault", "cut-off", "cut-half", "rival", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync",
 	"stall-apply", "crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
-	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause", "relapse",
+	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause", "relapse", "call", "again",
 }

@@ -1,6 +1,7 @@
 package simdisk
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -69,6 +70,9 @@ func (f *IOBudget) Begin(d *Disk, l *wal.Log, found *core.State) {
 // will do so again when the append is retried.
 func (f *IOBudget) NoteFull() { f.allowed += segmentWork }
 
+// NoteTrim adds the cost of wal.Log.Trim.
+func (f *IOBudget) NoteTrim() { f.allowed += syncWork + stateWork }
+
 // Note adds the cost of a write to the budget.
 func (f *IOBudget) Note(w *replica.Write) {
 	if h := w.HardState; w.HardStateSet {
@@ -132,9 +136,9 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 		f.marks = f.marks[1:]
 	}
 	f.most = max(f.most, written-f.marks[0].written)
-	if logs, hards := reference.Unsynced(); f.filesChanged && logs+hards == 0 {
+	if logs, hards := reference.Unsynced(); f.filesChanged && logs+hards == 0 && !d.RemovalDue(log) {
 		f.filesChanged = false
-		return nil, f.checkNames(d, reference.Snapshots())
+		return nil, cmp.Or(f.checkNames(d, reference.Snapshots()), checkUsage(d, log))
 	}
 	return nil, nil
 }
@@ -155,11 +159,65 @@ func (f *IOBudget) CheckTrimmed(d *Disk, log *wal.Log) error {
 		return fmt.Errorf("after Trim, the log has %d segments for at most %d bytes; want at most %d: %s",
 			segments, needed, most, strings.Join(names, " "))
 	}
-	if u := log.Usage(); u.SpareBytes != 0 || u.Full || (u.BacklogBytes != 0 && f.keep == 0) {
-		return fmt.Errorf("after Trim on a disk with free space, the log reports %+v", u)
+	if u := log.Usage(); u.SpareBytes != 0 || (u.BacklogBytes != 0 && f.keep == 0) {
+		return fmt.Errorf("after Trim, the log reports %+v", u)
+	}
+	if log.Usage().Full && d.Files.Room == 0 {
+		err := log.Sync(0)
+		if u := log.Usage(); err != nil || (u.Full && !u.Preallocating) {
+			return fmt.Errorf("the disk has space again, but after a Sync without writes the log reports %+v; error: %v", u, err)
+		}
+	}
+	return checkUsage(d, log)
+}
+
+// checkUsage returns an error if what log reports about its files is untrue. It must have removed the obsolete ones.
+func checkUsage(d *Disk, log *wal.Log) error {
+	u := log.Usage()
+	var segments, spare int64
+	hasSnapshot := u.SnapshotBytes == 0
+	names, _ := d.Files.Names()
+	for _, name := range names {
+		f, err := d.Files.Open(name)
+		if err != nil {
+			return err
+		}
+		size, err := f.Size()
+		if err := cmp.Or(err, f.Close()); err != nil {
+			return err
+		}
+
+		switch {
+		case name == spareName:
+			spare = size
+		case strings.HasPrefix(name, "log-"):
+			segments += size
+		case strings.HasPrefix(name, "snapshot-"):
+			hasSnapshot = hasSnapshot || (u.SnapshotBytes < size && size <= u.SnapshotBytes+snapshotTrailerMax)
+		}
+	}
+
+	wrong := ""
+	switch {
+	case !hasSnapshot:
+		wrong = "no snapshot has that size"
+	case u.Preallocating: // the log does not know how far that has come
+	case u.SegmentsBytes != segments+spare:
+		wrong = fmt.Sprintf("its segments have %d bytes, and the next one %d", segments, spare)
+	case spare > 0 && u.UnallocatedBytes != u.NextBytes-spare && !d.journaled: // with a journal, segments grow
+		wrong = fmt.Sprintf("its next segment has %d bytes", spare)
+	}
+	if wrong != "" {
+		return fmt.Errorf("the log reports %+v, but %s: %s", u, wrong, strings.Join(names, " "))
 	}
 	return nil
 }
+
+// snapshotTrailerMax bounds what follows the blocks of a snapshot: their table, and its configuration.
+const snapshotTrailerMax = 2 << 10
+
+// spareName is the file in which a log prepares its next segment.
+const spareName = "log-new"
 
 // checkNames returns an error if the disk has an unneeded file. It may have kept snapshots, as many segments as the log
 // has ever needed, and as many again for reuse. Quarantined files may stay until no entries are missing.
@@ -170,7 +228,8 @@ func (f *IOBudget) checkNames(d *Disk, kept int) error {
 		switch {
 		case strings.HasPrefix(name, "damaged-"):
 			damaged++
-		case name == "log-new":
+		case name == spareName && d.Threads.Background:
+		case name == spareName:
 			other = name
 		case strings.HasPrefix(name, "log-"):
 			segments++

@@ -13,12 +13,17 @@ import (
 type Disk struct {
 	Files   *vfs.Mem
 	Options wal.Options
+	Threads Threads
 	// Ready, if not nil, is what a process that starts now would find. Anything that changes the files must set it to
 	// nil.
 	Ready *opened
 
 	journaled bool
 	starts    uint64 // gives each new journal its ID
+
+	// These belong to the current process.
+	tasks   []*task
+	removed uint64 // wal.Usage.Discarded at the last RemoveObsolete
 }
 
 // opened is the result of opening a storage, with its files.
@@ -54,17 +59,22 @@ func (d *Disk) Open() *opened {
 func (d *Disk) Take() (replica.Storage, replica.Opened) {
 	r := d.Ready
 	r.files.Room = d.Files.Room
-	d.Files, d.Ready = r.files, nil
+	d.Put(r.files)
 	return r.Storage, r.Found
 }
 
-// Put replaces the files.
-func (d *Disk) Put(files *vfs.Mem) { d.Files, d.Ready = files, nil }
+// Put replaces the files, and ends the process that has used them.
+func (d *Disk) Put(files *vfs.Mem) {
+	d.Files = files
+	d.Ready = nil
+	d.tasks = nil
+	d.removed = 0
+}
 
 // Start implements sim.Disk.
 func (d *Disk) Start() replica.Storage {
 	d.Files.Restart()
-	d.Ready = nil
+	d.Put(d.Files)
 	return d.newLog(d.Files)
 }
 

@@ -1,0 +1,55 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// passCall makes a call, whatever the replica's role and phase. The usual checks judge what follows. peer is its argument,
+// if it takes a replica.
+func (mon *replicaMonitor) passCall(call hostCall, peer core.ReplicaID) {
+	r, snapshots := mon.replica, mon.w.scenario.SnapshotBytes != 0 // otherwise the state machine may be unable to take any
+	switch {
+	case call == callPatience:
+		mon.w.checker.OnPatience(mon.index)
+		r.SetPatience(mon.configured.own.election)
+		r.SetPatience(0)
+	case call == callDiskFull:
+		mon.diskFull = true // the host's next turn corrects that
+		r.SetDiskFull(true)
+	case call == callMachineFit:
+		mon.reads.fit = !mon.reads.fit
+		r.SetMachineFit(mon.reads.fit)
+	case call == callOverlapReads && r.Core().CanOverlapReads():
+		mon.passOverlapReads()
+	case call == callOverlapReads:
+		r.OverlapReads()
+	case call == callConfigure:
+		mon.failIf(PropertySettings, r.Configure(r.Settings()))
+	case call == callTrim && mon.disk.log != nil && mon.diskIdle() && !mon.writes.failing:
+		mon.failIf(PropertyLeftovers, mon.disk.trim())
+	case !snapshots:
+	case call == callResync:
+		mon.passResync(peer)
+	case call == callChunkFailed:
+		latest := r.Core().Snapshot()
+		mon.snapshotUnreadable(&latest)
+		r.ChunkFailed(&latest, errUnreadable)
+	case call == callTakeSnapshot:
+		mon.passTakeSnapshot()
+	case call == callRequestSnapshot:
+		mon.passSnapshotRequest()
+	}
+	mon.failIf(check.PropertyInvariants, r.CheckInvariants())
+}
+
+// passResync asks the replica to work towards a snapshot for a follower.
+func (mon *replicaMonitor) passResync(follower core.ReplicaID) {
+	// A leader needs a snapshot beyond the follower's log, once it has an entry there.
+	st, p := mon.replica.Core().Status(), mon.peer(follower)
+	if p.ID == follower && st.Snapshot.Index <= p.Match && p.Match < st.Applying {
+		mon.w.checker.OnSnapshotRequested(mon.index, replica.SnapshotRequest{Index: p.Match + 1, Data: true})
+	}
+	mon.replica.Resync(follower)
+}
