@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -18,25 +18,32 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 // Judgement is the result of testing one mutant.
 type Judgement struct {
 	Place
 	By By `json:"by"`
-	// Check is the property that was violated, or the package whose tests failed.
+	// Check is the property that was violated, or the package whose tests failed. For changed lines, it also names the
+	// test or the seed.
 	Check string `json:"check,omitempty"`
 	// Reached reports whether the hunt without a mutant executed the place.
 	Reached    bool    `json:"reached"`
 	Seeds      uint64  `json:"seeds"`
 	CPUSeconds float64 `json:"cpu_seconds"`
+	// Differed counts the seeds that passed with another trace than without the mutant. Only [Source.NewChangeJudge] counts them.
+	Differed uint64 `json:"differed,omitempty"`
+	// Tests counts the tests that were chosen for the mutant, and TestSeconds is their CPU time.
+	Tests       int     `json:"tests,omitempty"`
+	TestSeconds float64 `json:"test_seconds,omitempty"`
+	// Code identifies the source on which a judge of changes has run.
+	Code string `json:"code,omitempty"`
 }
 
 // By names what detected a mutant.
 type By string
 
-// The unit tests run only for mutants that the hunt does not detect. ByNobody marks a survivor.
+// A mutant counts for whichever detects it first. ByNobody marks a survivor.
 const (
 	ByHunt   By = "hunt"
 	ByTests  By = "tests"
@@ -45,24 +52,26 @@ const (
 
 // Judge tests mutants against a hunt and the unit tests.
 type Judge struct {
-	s       *Source
+	s         *Source
+	baselines baselines
+
+	// Only the result of NewJudge has these.
 	simrun  string // with mutants
 	without string // without
 	seen    Seen
+
+	// Only the result of NewChangeJudge has these.
+	code  string
+	seeds uint64
+
 	// CPU is how long each mutant is hunted.
 	CPU time.Duration
 }
 
-// testsLimit is how long a test binary may run without a mutant. With a mutant it may take slowdown times as long as it
-// did without, plus a margin. A mutant that exceeds this counts as detected.
-const (
-	testsLimit = 10 * time.Minute
-	slowdown   = 5
-)
-
-// NewJudge builds all programs, and runs that many seeds without a mutant to find out which places a hunt reaches.
+// NewJudge builds the simulator, and runs that many seeds without a mutant to find out which places a hunt reaches. The
+// judge scores the hunt, so it runs the tests only for the mutants that the hunt misses.
 func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
-	j := &Judge{s: s}
+	j := &Judge{s: s, baselines: baselines{s: s, dir: s.dir, log: os.Stderr}}
 	var err error
 	j.simrun, err = s.Build(ctx, "./cmd/simrun")
 	if err != nil {
@@ -76,39 +85,20 @@ func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
 	if err != nil {
 		return nil, err
 	}
-	for i := range s.packages {
-		r := &s.packages[i]
-		if len(r.TestGoFiles)+len(r.XTestGoFiles) == 0 {
-			continue
-		}
-		if _, err := gocmd.Run(ctx, s.root, nil, "test", "-c", "-vet=off", "-overlay", s.overlay, "-o", s.tests(r), r.ImportPath); err != nil {
-			return nil, err
-		}
-		r.limit = testsLimit
-		began := time.Now()
-		if err := s.test(ctx, r, 0); err != nil {
-			return nil, fmt.Errorf("the tests fail without a mutant: %w", err)
-		}
-		r.limit = slowdown*time.Since(began) + 10*time.Second
-	}
 	j.seen, err = s.Hunt(ctx, j.simrun, 1, seeds)
 	return j, err
 }
 
-func (s *Source) tests(r *goPackage) string {
-	return filepath.Join(s.dir, strings.ReplaceAll(r.ImportPath, "/", "_")+".test")
-}
-
-// test runs the tests of a package with the mutant of that number; 0 means no mutant.
-func (s *Source) test(ctx context.Context, r *goPackage, number int) error {
-	cmd := exec.CommandContext(ctx, s.tests(r), "-test.short", "-test.failfast", "-test.timeout", r.limit.String())
-	cmd.Dir = r.Dir
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", mutant.Active, number))
-	out, err := cmd.CombinedOutput()
+// NewChangeJudge returns a judge that looks for survivors as cheaply as it can. It runs only the tests and the seeds that
+// reach a mutant's place, among that many seeds of the core and a fifth as many of the server. What each of them reaches
+// is saved below dir, and reused while the code is the same. The judge reports its preparations to log.
+func (s *Source) NewChangeJudge(seeds uint64, dir string, log io.Writer) (*Judge, error) {
+	code, err := s.digest()
 	if err != nil {
-		return fmt.Errorf("%s: %w\n%s", r.ImportPath, err, out[:min(len(out), 2000)])
+		return nil, err
 	}
-	return nil
+	dir = filepath.Join(dir, "reach-"+code)
+	return &Judge{s: s, baselines: baselines{s: s, dir: dir, log: log}, code: code, seeds: seeds}, os.MkdirAll(dir, 0o755)
 }
 
 // Sample returns the n mutants that follow the first skip in a pseudorandom order. The order is stable for as long as
@@ -132,10 +122,19 @@ func (s *Source) Sample(skip, n int) []*Place {
 	return some
 }
 
-// Judge hunts a mutant and, if the hunt does not detect it, runs the unit tests of its package. A non-nil earlier is a
-// previous result in which the hunt missed the mutant; the hunt is then not repeated. Judge is safe for concurrent use.
+// Judge tests a mutant until something detects it. A non-nil earlier is a previous result in which the mutant survived.
+// The result of NewJudge then does not repeat the hunt, and that of NewChangeJudge returns earlier itself if the code is
+// still the same. Judge is safe for concurrent use.
 func (j *Judge) Judge(ctx context.Context, p *Place, earlier *Judgement) (*Judgement, error) {
-	v := &Judgement{Place: *p, By: ByNobody, Reached: j.seen.reached(p)}
+	v := &Judgement{Place: *p, By: ByNobody, Code: j.code}
+	if j.code != "" {
+		if earlier != nil && earlier.Code == j.code {
+			return earlier, nil
+		}
+		return v, j.judgeChange(ctx, v)
+	}
+
+	v.Reached = j.seen.reached(p)
 	if earlier != nil {
 		v.Reached, v.Seeds, v.CPUSeconds = earlier.Reached, earlier.Seeds, earlier.CPUSeconds
 	} else if v.Reached {
@@ -143,32 +142,129 @@ func (j *Judge) Judge(ctx context.Context, p *Place, earlier *Judgement) (*Judge
 			return v, err
 		}
 	}
-	for i := range j.s.packages {
-		r := &j.s.packages[i]
-		if !tests(r, path.Dir(p.File)) {
-			continue
-		}
-		err := j.s.test(ctx, r, p.number)
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		if err != nil {
-			v.By, v.Check = ByTests, r.ImportPath
-			return v, nil
-		}
-	}
-	return v, nil
+	return v, j.runTests(ctx, v, 0, math.MaxInt64)
 }
 
-// tests reports whether r has unit tests for the package in dir: r is that package, its parent, or one of its suites.
-func tests(r *goPackage, dir string) bool {
-	if len(r.TestGoFiles)+len(r.XTestGoFiles) == 0 {
-		return false
+// quickTests is the real time for the tests of each package that precede the seeds.
+const quickTests = 2 * time.Second
+
+// serverSeedsRatio is how many seeds of the core are searched for each of the server, which costs ten times as much.
+const serverSeedsRatio = 5
+
+// judgeChange tries the quickest tests, the seeds, and then the other tests.
+func (j *Judge) judgeChange(ctx context.Context, v *Judgement) error {
+	b := &j.baselines
+	err := j.runTests(ctx, v, 0, quickTests)
+	if err == nil && v.By == ByNobody && !strings.HasPrefix(v.File, "server/") {
+		err = j.runSeeds(ctx, v, "seed", j.seeds, func() (simulator, error) {
+			return b.core.get(func() (simulator, error) { return j.s.buildCoreSimulator(ctx) })
+		})
 	}
-	if r.of != "" {
-		return r.of == dir
+	if err == nil && v.By == ByNobody && !v.Reached {
+		err = j.runSeeds(ctx, v, "server --rarest seed", j.seeds/serverSeedsRatio, func() (simulator, error) {
+			return b.server.get(func() (simulator, error) { return j.s.buildServerSimulator(ctx) })
+		})
 	}
-	return strings.HasSuffix(r.ImportPath, "/"+dir) || strings.HasSuffix(r.ImportPath, "/"+path.Dir(dir))
+	if err == nil && v.By == ByNobody {
+		err = j.runTests(ctx, v, quickTests, math.MaxInt64)
+	}
+	return err
+}
+
+// runTests runs tests that reach a mutant, until one fails. If each package ran those one after another, quickest first,
+// the chosen ones would end after from, and by until.
+func (j *Judge) runTests(ctx context.Context, v *Judgement, from, until time.Duration) error {
+	for _, p := range j.s.testers(path.Dir(v.File)) {
+		suite, err := j.baselines.suite(ctx, p)
+		if err != nil {
+			return err
+		}
+
+		var names []string
+		var end, usual time.Duration
+		for _, test := range suite.tests {
+			if !test.reaches(&v.Place) {
+				continue
+			}
+			end += test.Elapsed
+			if from < end && end <= until {
+				names = append(names, test.Name)
+				usual += test.Elapsed
+			}
+		}
+		if len(names) == 0 {
+			continue
+		}
+
+		o, err := suite.only(names...).runMutant(ctx, &v.Place, usual)
+		if err != nil {
+			return err
+		}
+		v.Tests += len(names)
+		v.TestSeconds += o.CPU.Seconds()
+		if o.Failure != "" {
+			v.By = ByTests
+			v.Check = p.ImportPath
+			if j.code != "" {
+				v.Check = p.dir + ": " + o.Failure
+			}
+			return nil
+		}
+	}
+	return nil
+}
+
+// testers returns the packages that have unit tests for the one in dir: itself, the nearest one above it, and its suites.
+func (s *Source) testers(dir string) (all []*goPackage) {
+	add := func(matches func(*goPackage) bool) {
+		for i := range s.packages {
+			if p := &s.packages[i]; matches(p) && len(p.TestGoFiles)+len(p.XTestGoFiles) > 0 {
+				all = append(all, p)
+			}
+		}
+	}
+
+	add(func(p *goPackage) bool { return p.of == "" && p.dir == dir })
+	own := len(all)
+	for above := path.Dir(dir); above != "." && len(all) == own; above = path.Dir(above) {
+		add(func(p *goPackage) bool { return p.of == "" && p.dir == above })
+	}
+	add(func(p *goPackage) bool { return p.of == dir })
+	return all
+}
+
+// runSeeds runs those of the first seeds of a simulator that reach a mutant, until one fails or j.CPU is used up.
+func (j *Judge) runSeeds(ctx context.Context, v *Judgement, name string, seeds uint64, build func() (simulator, error)) error {
+	for seed := uint64(1); seed <= seeds && v.CPUSeconds < j.CPU.Seconds(); seed++ {
+		simulate, err := build()
+		if err != nil {
+			return err
+		}
+		clean, err := j.baselines.of(ctx, name, fmt.Sprint(seed), simulate(seed))
+		if err != nil {
+			return err
+		}
+		if !clean.reaches(&v.Place) {
+			continue
+		}
+
+		o, err := simulate(seed).runMutant(ctx, &v.Place, clean.Elapsed)
+		if err != nil {
+			return err
+		}
+		v.Reached = true
+		v.Seeds++
+		v.CPUSeconds += o.CPU.Seconds()
+		if o.Failure != "" {
+			v.By = ByHunt
+			v.Check = fmt.Sprintf("%s %d: %s", name, seed, o.Failure)
+			return nil
+		}
+		if o.Hash != clean.Hash {
+			v.Differed++
+		}
+	}
+	return nil
 }
 
 func (j *Judge) hunt(ctx context.Context, v *Judgement) error {
@@ -185,7 +281,7 @@ func (j *Judge) hunt(ctx context.Context, v *Judgement) error {
 	case errors.As(err, &notStarted):
 		return err
 	case errors.Is(err, context.DeadlineExceeded):
-		v.By, v.Check = ByHunt, "no end"
+		v.By, v.Check = ByHunt, noEnd
 	case err != nil: // the program has crashed
 		v.By, v.Check = ByHunt, "crash"
 	default:
@@ -234,11 +330,7 @@ func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 			}
 		}
 		if v.By == ByNobody {
-			how := "hunted"
-			if !v.Reached {
-				how = "never reached by the hunt"
-			}
-			fmt.Fprintf(w, "%s (%s)\n", &v.Place, how)
+			fmt.Fprintf(w, "%s (%s)\n", &v.Place, v.attempts())
 		}
 	}
 	for _, c := range append(counts, total) {
@@ -246,4 +338,15 @@ func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 			c.pkg, c.all, 100*float64(c.hunted)/float64(c.all), 100*float64(c.hunted+c.tested)/float64(c.all))
 	}
 	fmt.Fprintf(w, "%d others are equivalent mutants, which change nothing observable\n", same)
+}
+
+// attempts says what a survivor has been through.
+func (v *Judgement) attempts() string {
+	switch {
+	case v.Code != "":
+		return fmt.Sprintf("in %s; %d tests, and %d seeds of which %d differed", v.Function, v.Tests, v.Seeds, v.Differed)
+	case v.Reached:
+		return "hunted"
+	}
+	return "never reached by the hunt"
 }

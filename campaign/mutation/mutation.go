@@ -4,7 +4,8 @@
 //
 // [Mutate] instruments the code so that one program, built once, contains all mutants: at each [Place] it asks package
 // mutant whether that place is the active one. A [Judge] tests the mutants. The same program also records which
-// branches a hunt takes; see [Source.Branches].
+// branches a hunt takes; see [Source.Branches]. [MutateChanges] and [Source.NewChangeJudge] test a change by the mutants
+// of its own lines, also in the server.
 package mutation
 
 // Packages lists the packages that are mutated, relative to the root of the module.

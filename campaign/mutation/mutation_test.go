@@ -145,8 +145,12 @@ func TestReasonsMatchTheCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	server, err := newSource(t.Context(), "../..", t.TempDir(), withSubpackages([]string{"server"}), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var mutants []Branch
-	for _, p := range s.Sample(0, len(s.Places)) {
+	for _, p := range append(s.Sample(0, len(s.Places)), server.Sample(0, len(server.Places))...) {
 		mutants = append(mutants, Branch{Place: p})
 	}
 	for name, all := range map[string][]Branch{

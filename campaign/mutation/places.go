@@ -11,8 +11,6 @@ import (
 	"go/types"
 	"slices"
 	"strings"
-
-	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
 )
 
 // Place is a mutation site, or a case of a switch.
@@ -56,6 +54,8 @@ type finder struct {
 	pkg   *types.Package
 	file  *ast.File
 	first int // number of the first place
+	// selected has the lines whose functions are instrumented.
+	selected lines
 
 	places   []Place
 	edits    []edit
@@ -68,7 +68,7 @@ type finder struct {
 func (f *finder) find() {
 	for _, d := range f.file.Decls {
 		d, ok := d.(*ast.FuncDecl)
-		if !ok || d.Body == nil {
+		if !ok || d.Body == nil || !f.selected.overlap(f.name, f.fset.Position(d.Pos()).Line, f.fset.Position(d.End()).Line) {
 			continue
 		}
 		sum := sha256.Sum256(f.source(d))
@@ -326,12 +326,4 @@ func (f *finder) rewrite() []byte {
 		at = e.end
 	}
 	return append(out, f.text[at:]...)
-}
-
-// checkNumbers returns an error if there are more places than numbers.
-func checkNumbers(places []Place) error {
-	if n := len(places); n > mutant.NumberMax {
-		return fmt.Errorf("%d places, but numbers only up to %d", n, mutant.NumberMax)
-	}
-	return nil
 }

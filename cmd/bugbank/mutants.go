@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,17 +11,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation"
+	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 )
 
-// mutate instruments the module in the current directory. done removes the temporary files.
-func mutate(cmd *cobra.Command) (s *mutation.Source, done func(), err error) {
+// mutate instruments the module in the current directory or, unless since is empty, what has changed in dirs since that
+// commit. done removes the temporary files.
+func mutate(cmd *cobra.Command, since string, dirs ...string) (s *mutation.Source, done func(), err error) {
 	if _, err := openBank(); err != nil {
 		return nil, nil, err
 	}
@@ -29,7 +33,12 @@ func mutate(cmd *cobra.Command) (s *mutation.Source, done func(), err error) {
 		return nil, nil, internal(err)
 	}
 	done = func() { _ = os.RemoveAll(tmp) }
-	if s, err = mutation.Mutate(cmd.Context(), ".", tmp); err != nil {
+	if since == "" {
+		s, err = mutation.Mutate(cmd.Context(), ".", tmp)
+	} else {
+		s, err = mutation.MutateChanges(cmd.Context(), ".", tmp, since, dirs...)
+	}
+	if err != nil {
 		done()
 		return nil, nil, internal(err)
 	}
@@ -48,7 +57,7 @@ of a switch.`,
 		Example: "  bugbank branches\n  bugbank branches --seeds 200",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, done, err := mutate(cmd)
+			s, done, err := mutate(cmd, "")
 			if err != nil {
 				return err
 			}
@@ -108,110 +117,236 @@ func readReasons(name string) ([]mutation.Reason, error) {
 	return mutation.ReadReasons(in)
 }
 
+type mutantsOptions struct {
+	sample, skip uint32
+	cpu          time.Duration
+	results      string
+	jobs         int
+
+	since, out, shard string
+	dirs              []string
+	seeds             uint64
+}
+
+// changeCPU is the default of --cpu for a change, whose seeds all reach the mutant.
+const changeCPU = 10 * time.Second
+
 func mutants() *cobra.Command {
-	sample, skip, cpu, name := uint32(200), uint32(0), time.Minute, ".cache/mutants.jsonl"
+	var o mutantsOptions
 	cmd := &cobra.Command{
 		Use:   "mutants",
-		Short: "Run mutation testing against the simulator and the unit tests",
-		Long: `mutants makes one small change at a time to the replicated code. It hunts each
-mutant and, if the hunt does not detect it, runs the unit tests of its package. It
-prints the share of mutants that were detected, and lists the survivors, except
-for the equivalent mutants in testdata/mutants.md.
+		Short: "Run mutation testing against the simulators and the unit tests",
+		Long: `mutants makes one small change at a time to the code, and checks whether a hunt or
+the unit tests of its package detect it. It prints the share of mutants that were
+detected, and lists the survivors, except for those that testdata/mutants.md
+explains. One build holds all mutants.
 
-Results are saved in a file and reused until the enclosing function changes, so an
-interrupted run can be resumed. Survivors are run against the unit tests again,
-because there may be new tests.
+With --since, it tests a change: it mutates the lines of core, replica, wal and
+server that differ from a commit. Each mutant meets the quick tests that reach its
+line, then the seeds that do, then the other tests, until one fails. The exit code
+is 1 if a mutant survives without a reason. Shards may share --out, and each prints
+all results that it finds there.
 
-Mutants for which checks were written inflate the score. Use --skip to draw a
-fresh sample.`,
-		Example: "  bugbank mutants\n  bugbank mutants --skip 500\n  bugbank mutants --sample 1000 --cpu 30s",
-		Args:    cobra.NoArgs,
+Without --since, it scores the core's hunt on a sample of the replicated code.
+Mutants for which checks were written inflate that score; --skip draws a fresh
+sample.
+
+Results are saved and reused until the enclosing function changes, so an
+interrupted run can be resumed. Survivors are tested again, because there may be
+new tests.`,
+		Example: `  bugbank mutants --since main
+  bugbank mutants --since HEAD~3 --in wal,server/internal/transport
+  bugbank mutants --since main~100 --sample 600 --shard 1/4 --out /shared/mutants
+  bugbank mutants --skip 500 --cpu 30s`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			earlier, err := readJudgements(name)
-			if err != nil {
+			if err := o.complete(cmd); err != nil {
 				return err
 			}
-			reasons, err := readReasons(equalsName)
-			if err != nil {
-				return fmt.Errorf("%w (run bugbank at the root of the module)", err)
-			}
-			s, done, err := mutate(cmd)
-			if err != nil {
-				return err
-			}
-			defer done()
-			var left []*mutation.Place
-			var all []*mutation.Judgement
-			drawn := s.Sample(int(skip), int(sample))
-			if len(drawn) == 0 {
-				return fmt.Errorf("--sample %d and --skip %d leave no mutant", sample, skip)
-			}
-			for _, p := range drawn {
-				if v := earlier[p.ID]; v != nil && v.By != mutation.ByNobody {
-					v.File, v.Line = p.File, p.Line
-					all = append(all, v)
-				} else {
-					left = append(left, p)
-				}
-			}
-			if len(left) > 0 {
-				judged, err := judge(cmd, s, left, earlier, cpu, name)
-				all = append(all, judged...)
-				if err != nil {
-					return internal(err)
-				}
-			}
-			mutation.Report(os.Stdout, all, reasons)
-			return nil
+			return o.run(cmd)
 		},
 	}
+
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.Uint32Var(&sample, "sample", sample, "`number` of mutants; a larger sample includes a smaller one")
-	f.Uint32Var(&skip, "skip", skip, "skip this `number` of mutants before taking the sample")
-	f.DurationVar(&cpu, "cpu", cpu, "CPU `time` for each hunt")
-	f.StringVar(&name, "results", name, "`file` in which results are saved and looked up")
+	f.StringVar(&o.since, "since", "", "mutate the lines that differ from this `commit`")
+	f.Uint32Var(&o.sample, "sample", 200, "`number` of mutants; a larger sample includes a smaller one; with --since, the default is all")
+	f.Uint32Var(&o.skip, "skip", 0, "skip this `number` of mutants before taking the sample")
+	f.DurationVar(&o.cpu, "cpu", time.Minute, "CPU `time` for each mutant's seeds; with --since, the default is "+changeCPU.String())
+	f.IntVar(&o.jobs, "jobs", 0, "`number` of mutants tested concurrently (default: one per core)")
+	f.StringVar(&o.results, "results", ".cache/mutants.jsonl", "without --since, the `file` in which results are saved and looked up")
+	f.StringVar(&o.out, "out", ".cache/mutants", "with --since, the `directory` in which results are saved and looked up")
+	f.StringSliceVar(&o.dirs, "in", nil, "with --since, mutate only in these `directories`")
+	f.Uint64Var(&o.seeds, "seeds", 300, "with --since, look among this `number` of the core's seeds, and a fifth as many of the server's")
+	f.StringVar(&o.shard, "shard", "1/1", "with --since, test only part `I/N` of the sample")
+	cmd.MarkFlagsMutuallyExclusive("since", "results")
 	return cmd
 }
 
-// judge tests the mutants and appends the results to the file name. Mutants with an earlier result are not hunted
-// again.
-func judge(cmd *cobra.Command, s *mutation.Source, places []*mutation.Place, earlier map[string]*mutation.Judgement, cpu time.Duration, name string) ([]*mutation.Judgement, error) {
-	ctx := cmd.Context()
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return nil, err
+// complete checks the flags, and sets the defaults that depend on --since.
+func (o *mutantsOptions) complete(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	switch {
+	case o.jobs < 0:
+		return errors.New("--jobs must not be negative")
+	case o.since == "" && slices.ContainsFunc([]string{"since", "out", "in", "seeds", "shard"}, given):
+		return errors.New("--since needs a commit, and --out, --in, --seeds and --shard need --since")
+	case o.since == "":
+		return nil
 	}
-	out, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+
+	if !given("sample") {
+		o.sample = mutant.NumberMax
+	}
+	if !given("cpu") {
+		o.cpu = changeCPU
+	}
+	return nil
+}
+
+func (o *mutantsOptions) run(cmd *cobra.Command) error {
+	shard, err := campaign.ParseShard(o.shard)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer out.Close()
-	j, err := s.NewJudge(ctx, 1000)
+	if o.since != "" {
+		o.results = filepath.Join(o.out, fmt.Sprintf("mutants-%d-of-%d.jsonl", shard.Number, shard.Of))
+	}
+	results, err := o.readResults()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	j.CPU = cpu
-	type judged struct {
-		*mutation.Judgement
-		err error
+	reasons, err := readReasons(equalsName)
+	if err != nil {
+		return fmt.Errorf("%w (run bugbank at the root of the module)", err)
+	}
+	unexplained := func(v *mutation.Judgement) bool {
+		covers := func(r mutation.Reason) bool { return r.Covers(&mutation.Branch{Place: &v.Place}) }
+		return v.By == mutation.ByNobody && !slices.ContainsFunc(reasons, covers)
+	}
+
+	s, done, err := mutate(cmd, o.since, o.dirs...)
+	if err != nil {
+		return err
+	}
+	defer done()
+	total := len(s.Sample(0, len(s.Places)))
+	drawn := s.Sample(int(o.skip), int(o.sample))
+	if total == 0 {
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "no line with a mutant has changed since %s\n", o.since)
+		return internal(err)
+	}
+	if len(drawn) == 0 {
+		return fmt.Errorf("--sample %d and --skip %d leave no mutant", o.sample, o.skip)
+	}
+
+	var left []*mutation.Place
+	for i, p := range drawn {
+		if v := results[p.ID]; uint64(i)%shard.Of == shard.Number-1 && (v == nil || unexplained(v)) {
+			left = append(left, p)
+		}
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%d mutants, of which %d are in the sample and %d are left to test\n", total, len(drawn), len(left))
+	if len(left) > 0 {
+		if err := o.judge(cmd, s, left, results); err != nil {
+			return internal(err)
+		}
+	}
+
+	results, err = o.readResults() // other shards may have added some
+	if err != nil {
+		return err
 	}
 	var all []*mutation.Judgement
+	for _, p := range drawn {
+		if v := results[p.ID]; v != nil {
+			v.Place = *p // the function may have moved
+			all = append(all, v)
+		}
+	}
+	if len(all) > 0 {
+		mutation.Report(cmd.OutOrStdout(), all, reasons)
+	}
+	if len(all) < len(drawn) {
+		fmt.Fprintf(cmd.OutOrStdout(), "%d mutants are left to other shards\n", len(drawn)-len(all))
+	}
+	if o.since != "" && slices.ContainsFunc(all, unexplained) {
+		return internal(fmt.Errorf("give each survivor a check, a test or a reason in %s, or delete its code", equalsName))
+	}
+	return nil
+}
+
+// judge tests the mutants, and appends the results to their file.
+func (o *mutantsOptions) judge(cmd *cobra.Command, s *mutation.Source, places []*mutation.Place, earlier map[string]*mutation.Judgement) error {
+	ctx := cmd.Context()
+	if err := os.MkdirAll(filepath.Dir(o.results), 0o755); err != nil {
+		return err
+	}
+	out, err := os.OpenFile(o.results, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+
+	var j *mutation.Judge
+	if o.since == "" {
+		j, err = s.NewJudge(ctx, 1000)
+	} else {
+		j, err = s.NewChangeJudge(o.seeds, o.out, cmd.ErrOrStderr())
+	}
+	if err != nil {
+		return err
+	}
+	j.CPU = o.cpu
+
+	// Each result is saved at once, since an earlier mutant may take long.
+	var mu sync.Mutex
+	finished := 0
+	save := func(v *mutation.Judgement) error {
+		mu.Lock()
+		defer mu.Unlock()
+		finished++
+		fmt.Fprintf(cmd.ErrOrStderr(), "%d of %d: %s: %s\n", finished, len(places), v.By, v)
+		if v == earlier[v.ID] {
+			return nil
+		}
+		return campaign.WriteLine(out, v)
+	}
+
 	var failed error
-	pool.Run(ctx, pool.Options{Jobs: uint64(len(places))}, func(n uint64) judged {
+	pool.Run(ctx, pool.Options{Workers: o.jobs, Jobs: uint64(len(places))}, func(n uint64) error {
 		v, err := j.Judge(ctx, places[n], earlier[places[n].ID])
-		return judged{v, err}
-	}, func(n uint64, v judged) (more bool) {
-		if failed = v.err; failed == nil {
-			failed = campaign.WriteLine(out, v.Judgement)
+		if err != nil {
+			return err
 		}
-		if failed != nil {
-			return false
-		}
-		all = append(all, v.Judgement)
-		fmt.Fprintf(os.Stderr, "%d of %d: %s: %s\n", n+1, len(places), v.By, v.Judgement)
-		return true
+		return save(v)
+	}, func(_ uint64, err error) (more bool) {
+		failed = err
+		return err == nil
 	})
-	return all, errors.Join(failed, ctx.Err())
+	return cmp.Or(failed, ctx.Err())
+}
+
+// readResults returns the saved results, those of all shards if there are any, by the ID of their place.
+func (o *mutantsOptions) readResults() (map[string]*mutation.Judgement, error) {
+	if o.since == "" {
+		return readJudgements(o.results)
+	}
+
+	names, _ := fs.Glob(os.DirFS(o.out), "mutants-*-of-*.jsonl") // the pattern is valid
+	all := map[string]*mutation.Judgement{}
+	for _, name := range names {
+		some, err := readJudgements(filepath.Join(o.out, name))
+		if err != nil {
+			return nil, err
+		}
+		for id, v := range some {
+			if all[id] == nil || all[id].By == mutation.ByNobody { // a later run may have had another number of shards
+				all[id] = v
+			}
+		}
+	}
+	return all, nil
 }
 
 // readJudgements reads the results that judge wrote. A missing file has none.

@@ -71,7 +71,7 @@ internal/verify/gocmd < internal/cmd/linkreleases
 internal/verify/goodput, internal/verify/gocmd, internal/verify/toolchain, internal/verify/serversim/plan, campaign/pool < internal/cmd/goodput
 internal/verify/goodput, internal/verify/kernel, internal/verify/respclient, kvserver < internal/verify/goodput/worker
 internal/verify/gocmd < internal/verify/patchset < campaign/bugbank
-campaign/mutation/mutant < campaign/mutation
+campaign/mutation/mutant, internal/verify/serversim/worker < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
 wal, internal/system < cmd/waldump
 server < cmd/kvctl
@@ -176,7 +176,7 @@ client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 var foreign = map[string][]string{
 	"github.com/zeebo/xxh3":                 {"kvserver/internal/redisapi"},
 	"github.com/yuin/gopher-lua":            {"kvserver/internal/lua"},
-	"github.com/bluekeyes/go-gitdiff":       {"campaign/bugbank"},
+	"github.com/bluekeyes/go-gitdiff":       {"campaign/bugbank", "campaign/mutation"},
 	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
 	"github.com/anishathalye/porcupine":     {"linearizability", "linearizability/internal/confirm"},
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/servicekit/daemon"},

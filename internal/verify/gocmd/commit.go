@@ -12,19 +12,20 @@ import (
 
 // CommitFiles returns all files of a commit in the repository that contains dir.
 func CommitFiles(ctx context.Context, dir, commit string) (fs.FS, error) {
-	root, err := git(ctx, dir, "rev-parse", "--show-toplevel")
+	root, err := Git(ctx, dir, "rev-parse", "--show-toplevel")
 	if err != nil {
 		return nil, err
 	}
 
-	content, err := git(ctx, strings.TrimSpace(string(root)), "archive", "--format=zip", "-0", "--end-of-options", commit)
+	content, err := Git(ctx, strings.TrimSpace(string(root)), "archive", "--format=zip", "-0", "--end-of-options", commit)
 	if err != nil {
 		return nil, fmt.Errorf("reading commit %s, which needs a full clone: %w", commit, err)
 	}
 	return zip.NewReader(bytes.NewReader(content), int64(len(content)))
 }
 
-func git(ctx context.Context, dir string, args ...string) ([]byte, error) {
+// Git runs git in dir, and returns its standard output. The error contains its diagnostics.
+func Git(ctx context.Context, dir string, args ...string) ([]byte, error) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir

@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"os"
 	"path/filepath"
 	"slices"
@@ -167,6 +168,8 @@ func (r *rewriter) visit(n ast.Node) bool {
 		ast.Inspect(n.Value, r.visit)
 		return false
 
+	case *ast.CallExpr:
+		return !r.lowerMutated(n)
 	case *ast.BinaryExpr:
 		return !r.observe(n)
 	case *ast.Ident:
@@ -193,6 +196,23 @@ func (r *rewriter) lower(constant *ast.Ident) {
 	}
 	r.insert(constant.Pos(), "simprobe.%s(%q, ", function, l.Name)
 	r.insert(constant.End(), ")")
+}
+
+// lowerMutated rewrites e if it is mutant.Number[T](n, limit), and reports whether it is. Package mutation has then put the
+// limit's type there, and may have turned the comparison from which observe would take it into a call.
+func (r *rewriter) lowerMutated(e *ast.CallExpr) bool {
+	generic, ok := e.Fun.(*ast.IndexExpr)
+	if !ok || types.ExprString(generic.X) != "mutant.Number" {
+		return false
+	}
+	constant, ok := e.Args[1].(*ast.Ident)
+	if !ok || r.limits[constant.Name].Name == "" {
+		return false
+	}
+
+	r.insert(constant.Pos(), "simprobe.Value[%s](%q, ", types.ExprString(generic.Index), r.limits[constant.Name].Name)
+	r.insert(constant.End(), ")")
+	return true
 }
 
 // observe rewrites e if it is a comparison with a limit on its right side, and reports whether it is.
