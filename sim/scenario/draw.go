@@ -79,8 +79,10 @@ func (d draw) log(s *Scenario, rough bool) {
 	s.Host.LogLock = d.Chance("log/lock", 3, 4)
 	s.Host.DefersRemoval = d.Chance("log/defers-removal", 1, 2)
 
-	// Only a segment of more than 1 MiB is preallocated in pieces, and has marks. Big blocks fill it sooner.
-	if !rough && d.Chance("log/large", 1, 6) {
+	// Only a segment of more than 1 MiB is preallocated in pieces, and has marks. Big blocks fill it sooner. Such a disk is
+	// expensive to copy at each crash, so only short runs have one.
+	const largeNanosMax = 20e9
+	if !rough && s.FaultNanos <= largeNanosMax && d.Chance("log/large", 1, 6) {
 		s.SegmentBytes = d.Between("log/large/segment", 1100<<10, 1500<<10)
 		s.BigBlocks = true
 	}
