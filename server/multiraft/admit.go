@@ -167,6 +167,12 @@ func (in *intake) create(g group, r *exchange.Request) error {
 		return err
 	}
 
+	if draining == nil {
+		if err := in.endDrain(); err != nil {
+			return err
+		}
+	}
+
 	g.noteAttempt()
 	fresh := records.Record{State: records.New, Cluster: r.Cluster, ID: r.ID, Founding: r.Founding, Hosts: r.Hosts,
 		Voters: r.Voters, Origin: r.Origin, Removed: g.RemovedClusters(), Home: in.identity.ID,
@@ -180,18 +186,21 @@ func (in *intake) create(g group, r *exchange.Request) error {
 	if err != nil {
 		return err
 	}
-	if draining == nil {
-		in.endDrain()
-	}
 	return in.launcher.launch(&g, c, g.Started())
 }
 
-// endDrain records that a call has given this host a replica, so that it no longer counts as drained.
-func (in *intake) endDrain() {
+// endDrain records that a call gives this host a replica, so that it no longer counts as drained. That must be durable
+// before the replica's record is, or after a crash the host would report a replica that its drain has missed.
+func (in *intake) endDrain() error {
 	in.catalog.UpdateDirectory(in.identity.ID, func(d *catalog.Directory) { d.Drain = catalog.Serving })
 	if in.catalog.Host(in.address).Drained {
 		in.catalog.UpdateHost(in.address, func(host *catalog.Host) { host.Drained = false })
 	}
+
+	if in.catalog.Directory(in.identity.ID).DrainVersion == 0 { // it was never drained
+		return nil
+	}
+	return in.catalog.Save()
 }
 
 // register saves the record of a new replica, if the host has room and the application accepts it.

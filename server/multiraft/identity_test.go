@@ -15,6 +15,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
+
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
 // The tests in this file reuse addresses, as an orchestrator does, and repeat calls, as its jobs do.
@@ -138,6 +140,34 @@ func TestDrainFindsAReplicaThatHasNotRunAtItsAddress(t *testing.T) {
 			w.placed(name, 0, 1, 3)
 		})
 	}
+}
+
+// The catalog is saved in the background, so a crash could keep a new replica and lose the end of the drain.
+func TestDrainedHostThatCrashesWithANewReplicaRaisesNoAlarm(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, d := w.nodes[0], w.nodes[1]
+		backup := w.backup(a, w.create(1, 0)[0])
+		w.introduce()
+		w.must(a.Drain(w.ctx(), d.address))
+		w.await("it knows of the drain", func() bool { return d.catalog.Directory(d.identity.ID).Drain == catalog.Drained })
+		heal := w.isolate(d)
+
+		// With a change at every moment, the background save is always pausing.
+		host := d.Host
+		restored := make(chan error, 1)
+		go func() { restored <- host.Restore(w.ctx(), "copy", bytes.NewReader(backup), d.address) }()
+		for !slices.Contains(host.Groups(), "copy") {
+			host.catalog.UpdateHost(a.address, func(*catalog.Host) {})
+			time.Sleep(time.Millisecond)
+		}
+		d.crash()
+		<-restored // the crash may have interrupted it
+
+		d.start()
+		heal()
+		w.counts(d, "copy", 1)
+		w.allReport("copy", "")
+	})
 }
 
 // A host that is cut off cannot tell that from the death of all others, so its Restore succeeds.

@@ -410,6 +410,9 @@ func (r *restoration) start(g group, old trash.Item, staged string) error {
 			running.Removed = records.WithCluster(running.Removed, cluster)
 		}
 	}
+	if err := h.intake.endDrain(); err != nil {
+		return err
+	}
 	c, err := h.launcher.configure(&group{name: r.name, Record: running}, false)
 	if err != nil {
 		return err
@@ -418,7 +421,6 @@ func (r *restoration) start(g group, old trash.Item, staged string) error {
 		return err
 	}
 
-	h.intake.endDrain()
 	for _, i := range h.catalog.Group(r.name).Incarnations {
 		if i.Fate == catalog.Ending {
 			h.catalog.Note(r.name, catalog.Incarnation{Cluster: i.Cluster, Succeeded: true})
