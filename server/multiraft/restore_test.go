@@ -378,3 +378,19 @@ func TestOldGroupReturnsAfterAReplaceHasFilledTheDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreChangesNothingIfAHostRefusesItsReplica(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		backup := w.backup(a, w.create(1, 0)[0])
+		w.introduce()
+		_, release, err := a.peers.Hold(w.ctx(), exchange.Reservation{}, []string{b.address}) // as a drain does
+		w.must(err)
+		defer release()
+
+		w.refused(a.Restore(w.ctx(), "copy", bytes.NewReader(backup), a.address, b.address), ErrInvalid)
+		if slices.Contains(a.Groups(), "copy") {
+			t.Error("the refused restore has started a replica")
+		}
+	})
+}
