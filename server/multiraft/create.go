@@ -112,8 +112,15 @@ func (f *founding) attempt(ctx context.Context) error {
 	checks := h.callFounders(ctx, r, replies)
 	refusal := exchange.CheckMajority(checks)
 	if errors.Is(refusal, ErrExists) { // a concurrent call may just have founded the group
-		if used, err := f.resume(ctx, h.peers.Survey(ctx, []string{r.Group}, r.Hosts)); used {
+		again := h.peers.Survey(ctx, []string{r.Group}, r.Hosts)
+		if used, err := f.resume(ctx, again); used {
 			return err
+		}
+		for _, check := range checks {
+			silence := exchange.ReplyOf(again, check.Host).Err
+			if errors.Is(check.Err, ErrExists) && silence != nil {
+				return fmt.Errorf("cannot tell which group %q is at %s: %w", r.Group, check.Host, silence)
+			}
 		}
 	}
 

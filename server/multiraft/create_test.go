@@ -128,3 +128,26 @@ func TestLateFounderNeedsNoLeader(t *testing.T) {
 		})
 	}
 }
+
+// A founder refuses the check of a call that another one has overtaken, and only a second survey shows whose group it has.
+func TestOvertakenCreateIsNotRefusedWhenItsTimeRunsOut(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, b, founder := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.create(1, 2)
+		w.introduce()
+
+		const step = time.Millisecond
+		for delay := time.Duration(0); delay < 24*step; delay += 2 * step {
+			for timeout := 4 * step; timeout < 12*step; timeout += step {
+				name := fmt.Sprintf("g-%d-%d", delay/step, timeout/step)
+				first := make(chan error, 1)
+				go func() { first <- a.Create(w.ctx(), name, founder.address) }()
+				time.Sleep(delay)
+				if err := b.Create(w.within(timeout), name, founder.address); errors.Is(err, ErrExists) {
+					t.Errorf("a call that begins %v later, with %v of time: %v", delay, timeout, err)
+				}
+				w.must(<-first)
+			}
+		}
+	})
+}
