@@ -200,7 +200,20 @@ func (c *hosts) remove(g *group) procedure {
 func (c *hosts) removeClosed(g *group) {
 	// A caller that has not heard of the group would remove nothing.
 	c.at(c.caller, func(ctx context.Context, h Host) error { return c.checkPlacement(ctx, h, g.name, g.members) })
-	c.call(func(ctx context.Context, h Host) error { return h.Remove(ctx, g.name) })
+
+	// A host that has only a fenced replica of an earlier group refuses the call, which is then made at a member.
+	var fenced bool
+	c.call(func(ctx context.Context, h Host) error {
+		err := h.Remove(ctx, g.name)
+		fenced = err != nil && !slices.Contains(g.members, c.caller) && strings.Contains(err.Error(), "is fenced")
+		if fenced {
+			return nil
+		}
+		return err
+	})
+	if fenced {
+		c.at(g.members[0], func(ctx context.Context, h Host) error { return h.Remove(ctx, g.name) })
+	}
 	g.members = nil
 }
 
