@@ -65,8 +65,13 @@ func (d *driller) checkLeftovers() {
 	if d.leader() < 0 || d.options.ChecksOff {
 		return
 	}
+
+	began := d.now
 	for _, h := range d.members(&d.hosts[d.leader()]) {
 		d.awaitRest(h)
+	}
+	if d.now > began && !d.over() { // the log may have grown meanwhile, and the final checks compare the replicas
+		d.recoverAgain()
 	}
 }
 
