@@ -8,8 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// The other triggers are moments that someone has thought of. A replicaPhase combines a role with everything that a
-// replica may be in the middle of, so that faults and calls also meet the combinations that nobody has.
+// A replicaPhase combines a replica's role with the operations that it has in progress. As a trigger, it aims faults and
+// calls at the combinations for which there is no named trigger.
 type replicaPhase uint32
 
 // phaseVisitsMax is how often in a run each phase is a trigger. Common phases would otherwise crowd out the rare ones.
