@@ -88,13 +88,11 @@ func TestBuildThatWouldDropAFieldIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := newLone(t)
-			last := len(c.builds) - 1
-			for _, run := range c.builds[:last] {
-				stop := l.start(run, held)
-				l.awaitTransition() // otherwise the next build must allow for the one before this
+			stop := func() {}
+			for _, run := range c.builds {
 				stop()
+				stop = l.start(run, held)
 			}
-			stop := l.start(c.builds[last], held)
 			l.want("200", "POST /v1/call/put", `{"Value":`+c.value+`}`)
 			if c.snapshot {
 				l.want("200", "POST /v1/snapshot", "")
@@ -106,7 +104,7 @@ func TestBuildThatWouldDropAFieldIsRefused(t *testing.T) {
 				t.Fatalf("the next build answers %q, and its refusal is %q", got, refusal)
 			}
 			if !c.accepted {
-				got, refusal = l.tryBuild(c.builds[last], held)
+				got, refusal = l.tryBuild(c.builds[len(c.builds)-1], held)
 			}
 			if !strings.Contains(got, "77") {
 				t.Errorf("the value is gone: %s%s", got, refusal)

@@ -230,14 +230,7 @@ type instance struct {
 func (i *instance) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
 	i.recordSchema.Do(func() {
 		i.check.Finish(i.machine.Logger)
-		if t := i.machine.Transition.Load(); t != nil {
-			i.transition.Go(func() {
-				if awaitTransition(t, running) {
-					i.machine.Transition.Store(nil)
-					i.check.EndTransition(i.machine.Logger)
-				}
-			})
-		}
+		i.transition.Go(func() { i.awaitTransition(running) })
 	})
 
 	r, err := i.service.newReplica(running, setup.Options(), setup.Profile, &i.machine.Transition)
@@ -247,7 +240,15 @@ func (i *instance) Serve(running *server.Server, setup *daemon.Setup) (daemon.Fr
 	r.waiting.feed.Store(i.machine.Feed())
 	clients := redis.New(r.node, r.dispatchRedis)
 	clients.Closed = r.redisClosed
-	return daemon.Frontend{HTTP: r.admin, Redis: clients, Drain: r.drain, Wait: r.awaitTasks, Stop: func() {
+
+	// A rollout may stop a build as soon as it is ready. The next one then need not allow for the build before this one.
+	wait := func(ctx context.Context) error {
+		if running.Leadership().Leader != 0 {
+			i.tryEndingTransition(ctx, running, node.RetryTime)
+		}
+		return r.awaitTasks(ctx)
+	}
+	return daemon.Frontend{HTTP: r.admin, Redis: clients, Drain: r.drain, Wait: wait, Stop: func() {
 		r.drain()
 		r.node.Close()
 	}}, nil

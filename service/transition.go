@@ -29,23 +29,35 @@ func isOver(t *schema.Transition, running *server.Server) bool {
 // transitionPause is the time between the attempts of awaitTransition.
 const transitionPause = 100 * time.Millisecond
 
-// awaitTransition waits until a transition is over, and the replica has applied all commands from before that. It
-// returns false if the replica stops first.
-func awaitTransition(t *schema.Transition, running *server.Server) bool {
-	for {
-		if isOver(t, running) {
-			ctx, cancel := context.WithTimeout(context.Background(), node.RequestTime)
-			err := running.Barrier(ctx)
-			cancel()
-			if err == nil {
-				return true
-			}
-		}
-
+// awaitTransition ends the machine's transition as soon as it can, unless the replica stops first.
+func (i *instance) awaitTransition(running *server.Server) {
+	for !i.tryEndingTransition(context.Background(), running, node.RequestTime) {
 		select {
 		case <-running.Done():
-			return false
+			return
 		case <-time.After(transitionPause):
 		}
 	}
+}
+
+// tryEndingTransition ends the machine's transition if it is over, and the replica applies all commands from before that
+// within the timeout. It reports whether no transition remains.
+func (i *instance) tryEndingTransition(ctx context.Context, running *server.Server, timeout time.Duration) bool {
+	t := i.machine.Transition.Load()
+	if t == nil {
+		return true
+	}
+	if !isOver(t, running) {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if running.Barrier(ctx) != nil {
+		return false
+	}
+	if i.machine.Transition.CompareAndSwap(t, nil) {
+		i.check.EndTransition(i.machine.Logger)
+	}
+	return true
 }
