@@ -19,6 +19,7 @@ type auditor struct {
 	term      core.Term
 	persisted core.Index
 	applied   audit.Ticket // of the latest proposal that has succeeded
+	tasks     int          // see noteTasks
 }
 
 // newAuditor returns nil if the trail is nil.
@@ -47,7 +48,7 @@ func (a *auditor) accept(r *request) {
 				"no proposal overtakes an earlier one that has no deadline")
 			a.applied = max(a.applied, ticket)
 		}
-		a.Answer(ticket)
+		a.Answer(ticket, err)
 		if !forwarded { // it may be reused; see deliver
 			r.done = done
 		}
@@ -63,6 +64,13 @@ func (a *auditor) deliver(r *request) {
 	if a != nil {
 		a.Require(audit.OneAnswer, r.unanswered, "a call is answered only once")
 		r.unanswered = false
+	}
+}
+
+// noteTasks is called with the number of tasks that the replica has ordered, or minus those that are done.
+func (a *auditor) noteTasks(n int) {
+	if a != nil {
+		a.tasks += n
 	}
 }
 

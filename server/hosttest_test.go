@@ -41,6 +41,7 @@ func (checkedObserver) Saved(core.Index, []byte)                  {}
 func (checkedObserver) Configured(*core.Configuration, bool)      {}
 func (checkedObserver) Restoring()                                {}
 func (checkedObserver) Stopping()                                 {}
+func (checkedObserver) Answered(error, time.Duration)             {}
 func (checkedObserver) Malformed(core.ReplicaID, error)           {}
 
 // checkedStorage is a replica.Memory whose syncs take time, and are read back.

@@ -145,6 +145,7 @@ func (l *loop) step(b *batch) {
 		l.fetches.finish(f)
 	}
 
+	l.auditor.noteTasks(-len(b.applied))
 	for _, t := range b.applied {
 		l.outputs.noteFinished(t)
 		if t.Kind == replica.TaskSave {

@@ -46,6 +46,7 @@ func (l *loop) gauges() audit.Gauges {
 		LogFull:       l.space.logIsFull(),
 		LogCapped:     l.space.decision.BacklogBytes == 0,
 		HeldProposals: len(l.logLimit.held),
+		Orders:        l.auditor.tasks + int(l.outputs.logWrites.Begun-l.outputs.logWrites.Ended),
 	}
 
 	c := l.replica.Core()

@@ -29,6 +29,7 @@ func (l *loop) Submit(w *replica.Write) {
 
 // Apply implements replica.Host.
 func (l *loop) Apply(t *replica.Task) {
+	l.auditor.noteTasks(1)
 	switch t.Kind {
 	case replica.TaskSave: // it bypasses the state machine's queue
 		l.space.holdSave(t)

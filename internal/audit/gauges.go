@@ -8,6 +8,8 @@ type Gauges struct {
 	LogFull, LogCapped bool
 	// HeldProposals counts the proposals that wait for memory.
 	HeldProposals int
+	// Orders counts the writes and tasks that the replica has ordered, and has not got back.
+	Orders int
 
 	// The following fields describe a leader's voters.
 

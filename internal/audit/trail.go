@@ -23,6 +23,9 @@ type Observer interface {
 	Persisted(term core.Term, last core.EntryID)
 	// Replying announces the reply to a command, which a majority of these voters must have made durable.
 	Replying(entry core.EntryID, voters []core.ReplicaID)
+	// Answered passes the error of a request that the replica had queued, or nil, and how long the answer has taken. Any
+	// goroutine may call it.
+	Answered(err error, took time.Duration)
 	// Reported passes the status at the end of each iteration, once its events have been sent. It must not keep st.
 	Reported(st *core.Status)
 	// Configured passes the latest configuration at the end of each iteration, and whether the state machine has a snapshot
@@ -99,12 +102,15 @@ func (t *Trail) Accept(what string) Ticket {
 }
 
 // Answer records the answer to a request, and reports a violation if it is not the first.
-func (t *Trail) Answer(ticket Ticket) {
+func (t *Trail) Answer(ticket Ticket, err error) {
 	t.mu.Lock()
-	_, first := t.open[ticket]
+	request, first := t.open[ticket]
 	delete(t.open, ticket)
 	t.mu.Unlock()
 	t.Require(OneAnswer, first, "a request is answered only once")
+	if first {
+		t.Answered(err, time.Since(request.at))
+	}
 }
 
 // Unanswered returns an error about the oldest request that has waited for at least age, or nil.

@@ -13,6 +13,8 @@ type recorder struct {
 
 func (r *recorder) Broken(rule Rule, _ string) { r.broken = append(r.broken, rule) }
 
+func (r *recorder) Answered(error, time.Duration) {}
+
 func TestEveryRequestNeedsOneAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := new(recorder)
@@ -23,15 +25,15 @@ func TestEveryRequestNeedsOneAnswer(t *testing.T) {
 		if trail.Unanswered(time.Second) == nil {
 			t.Error("the old request is not reported")
 		}
-		trail.Answer(old)
+		trail.Answer(old, nil)
 		if trail.Unanswered(time.Second) != nil || trail.Unanswered(0) == nil {
 			t.Errorf("with only the recent request open: %v, and %v", trail.Unanswered(time.Second), trail.Unanswered(0))
 		}
-		trail.Answer(recent)
+		trail.Answer(recent, nil)
 		if trail.Unanswered(0) != nil || len(r.broken) > 0 {
 			t.Errorf("after one answer each: %v, and the violations %v", trail.Unanswered(0), r.broken)
 		}
-		trail.Answer(old)
+		trail.Answer(old, nil)
 		if len(r.broken) != 1 || r.broken[0] != OneAnswer {
 			t.Errorf("a second answer is reported as %v", r.broken)
 		}

@@ -44,6 +44,7 @@ func init() { // steps start other steps, so an initializer would depend on itse
 		plan.InvalidRequests:   (*Step).invalidRequests,
 		plan.Isolate:           (*Step).isolate,
 		plan.Join:              (*Step).join,
+		plan.Lag:               (*Step).lag,
 		plan.LoseAnswers:       (*Step).loseAnswers,
 		plan.Move:              (*Step).move,
 		plan.OverlappingCalls:  (*Step).overlappingCalls,

@@ -3,7 +3,9 @@ package serversim
 import (
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -34,6 +36,15 @@ const (
 	MachineError cause.Cause = "error of a state machine"
 	// Divergence is a host's report that the states of a group differ.
 	Divergence cause.Cause = "divergence"
+	// NoLeader, Transferring, StalledLeader and Closed are refusals of a request, and UnknownOutcome is the failure
+	// of one that may have taken effect.
+	NoLeader       cause.Cause = "refusal for lack of a leader"
+	Transferring   cause.Cause = "refusal during a transfer"
+	StalledLeader  cause.Cause = "refusal by a leader whose disk has stalled"
+	Closed         cause.Cause = "refusal by a stopped replica"
+	UnknownOutcome cause.Cause = "unknown outcome"
+	// LateAnswer is one that has taken longer than an election timeout and several commits.
+	LateAnswer cause.Cause = "late answer"
 	// HostDeclines is a host's refusal to take a replica in a valid call.
 	HostDeclines cause.Cause = "refusal of a new replica"
 )
@@ -89,6 +100,13 @@ var permitted = map[cause.Cause][]damage.Query{
 	cause.ClockDrift: {inProcess(damage.TightLeases), anywhere(damage.Garbled, damage.Ever)},
 	MalformedFrame:   {anywhere(damage.Garbled, damage.Lately)},
 
+	NoLeader:       disturbed,
+	Transferring:   disturbed,
+	StalledLeader:  {onDisk(slowDisk, damage.Lately)},
+	Closed:         disturbed,
+	UnknownOutcome: disturbed,
+	LateAnswer:     disturbed,
+
 	cause.ConnectionLost: disturbed,
 	Election:             disturbed,
 	Warning:              disturbed,
@@ -122,6 +140,46 @@ func CauseOf(err error, started bool) cause.Cause {
 		return Halted
 	}
 	return StartFailed
+}
+
+// causeOfAnswer returns the cause of a request's error, or "" if the request itself or the load can explain it.
+func causeOfAnswer(err error) cause.Cause {
+	switch {
+	case errors.Is(err, server.ErrUnknown):
+		return UnknownOutcome
+	case errors.Is(err, server.ErrClosed):
+		return Closed
+	}
+
+	refusal, ok := errors.AsType[*server.RefusedError](err)
+	if !ok {
+		return ""
+	}
+	switch refusal.Reason {
+	case core.RefusedNoLeader, core.RefusedLeadershipLost, core.RefusedTermNotOpen, core.RefusedTimeout:
+		return NoLeader
+	case core.RefusedTransferring:
+		return Transferring
+	case core.RefusedDiskStalled:
+		return StalledLeader
+	}
+	return ""
+}
+
+// lateCommits is how many mean commits an answer may take. The network's slowest message takes fifteen times the mean.
+const lateCommits = 15
+
+// Answered implements audit.Observer.
+func (o *observer) Answered(err error, took time.Duration) {
+	if !o.Alive() {
+		return
+	}
+	if c := causeOfAnswer(err); c != "" {
+		o.Process.Justify(plan.CausedRepairs, c, "%v answers a request with: %v", o, err)
+	}
+	if took > o.electionTimeout()+lateCommits*o.world.CommitTime() {
+		o.Process.Justify(plan.CausedRepairs, LateAnswer, "%v answers a request after %v (error: %v)", o, took, err)
+	}
 }
 
 // Permits reports whether the record has a fact that permits a cause in the process.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -99,6 +100,21 @@ func TestCauseOf(t *testing.T) {
 	} {
 		if got := CauseOf(c.err, c.started); got != c.want {
 			t.Errorf("%v: got %q, want %q", c.err, got, c.want)
+		}
+	}
+}
+
+func TestCauseOfAnswer(t *testing.T) {
+	for err, want := range map[error]cause.Cause{
+		nil:               "",
+		server.ErrUnknown: UnknownOutcome,
+		&server.RefusedError{Reason: core.RefusedHalted}:      Closed,
+		&server.RefusedError{Reason: core.RefusedNoLeader}:    NoLeader,
+		&server.RefusedError{Reason: core.RefusedDiskStalled}: StalledLeader,
+		&server.RefusedError{Reason: core.RefusedNotLeader}:   "",
+	} {
+		if got := causeOfAnswer(err); got != want {
+			t.Errorf("%v: got %q, want %q", err, got, want)
 		}
 	}
 }

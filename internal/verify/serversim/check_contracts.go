@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // The methods in this file each make one call of a server, and judge it when it returns, by its documentation. None of
@@ -70,6 +71,10 @@ func (r *Replica) submitTransfer(ctx context.Context, target core.ReplicaID) err
 
 func (r *Replica) transferToAnyone(ctx context.Context) error { return r.submitTransfer(ctx, 0) }
 
+func (r *Replica) transferToItself(ctx context.Context) error {
+	return r.submitTransfer(ctx, r.Config.ID)
+}
+
 // Repair calls Repair, which must have restored a snapshot if it succeeds.
 func (r *Replica) Repair(ctx context.Context) error {
 	before, _ := r.Peek() // zero demands nothing
@@ -105,49 +110,86 @@ func (r *Replica) checkIndexes(st *core.Status) {
 	}
 }
 
-// overlappingCalls is an impatient operator, who repeats administrative calls while earlier ones and other procedures are
-// in progress, and gives some up after moments.
-func (s *Step) overlappingCalls() {
-	w := s.world
-	calls := []func(*Replica, context.Context) error{
-		(*Replica).barrier,
-		(*Replica).transferToAnyone,
-		(*Replica).Repair,
-		(*Replica).inspectState,
-		func(r *Replica, ctx context.Context) error { return r.submitTransfer(ctx, r.Config.ID) },
+// inspectStatus calls Status.
+func (r *Replica) inspectStatus(ctx context.Context) error {
+	st, err := r.Server.Status(ctx)
+	if err == nil {
+		r.checkIndexes(&st.Status)
 	}
-	calls = append(calls, snapshotCalls...)
-	moment := func() time.Duration { return time.Duration(w.IntN(int(8*(w.Plan.Latency+w.Plan.SyncTime)) + 1)) }
-
-	call := AnyOf(w, calls)
-	for range 10 {
-		if w.IntN(2) == 0 {
-			call = AnyOf(w, calls)
-		}
-		r := s.replica()
-		if w.IntN(2) == 0 {
-			r = s.set.ReplicaAt(AnyOf(w, s.set.Members()))
-		}
-		if r == nil || r.Process.Node.isSuspect() {
-			continue
-		}
-
-		call, timeout := call, AnyOf(w, []time.Duration{moment(), callTime})
-		w.Go(func() {
-			ctx, cancel := context.WithTimeout(w.Context(), timeout)
-			defer cancel()
-			_ = call(r, ctx) // any error will do
-		})
-		Sleep(w.Context(), time.Duration(w.IntN(3))*moment())
-	}
-	Sleep(w.Context(), callTime)
+	return err
 }
 
-// callTime is the longest timeout of an overlapping call.
-const callTime = 500 * time.Millisecond
+// read calls Read with an empty query. Unless it is stale, it must see every acknowledged write.
+func (r *Replica) read(ctx context.Context) error {
+	w := r.world
+	if w.hasUserWorkload() { // its state machine may not expect that query
+		return nil
+	}
 
-// isSuspect reports whether the node has wrong files or a wrong state. The procedure that has caused that judges it.
-func (n *Node) isSuspect() (suspect bool) {
-	n.cluster.world.locked(func() { suspect = n.mistaken || n.wrongUntil == forever })
-	return suspect || n.CurrentDisk().Damage().Has(foreignFiles)
+	var replied core.Index
+	w.locked(func() { replied = w.replied[r.history] })
+	level := w.anyLevel()
+	result, err := r.Server.Read(ctx, nil, level)
+	if err != nil {
+		return err
+	}
+	r.Require(result.Level <= level && (level == server.Stale || result.Index >= replied),
+		"a %v read returns %+v, and entry %d was acknowledged", level, result, replied)
+	return nil
+}
+
+// followLeadership calls Leadership twice. The first result must announce any difference.
+func (r *Replica) followLeadership(ctx context.Context) error {
+	first := r.Server.Leadership()
+	r.Require(first.Leads == (first.Leader == r.Config.ID), "Leadership returns %+v", first)
+	r.noteLeader(first.Term, first.Leader)
+
+	<-ctx.Done()
+	second := r.Server.Leadership()
+	if first.Leader == second.Leader && first.Term == second.Term {
+		return nil
+	}
+	Sleep(r.open, 1) // the loop may be between publishing the new value and closing the channel
+	r.Require(isClosed(first.Changed) || r.Process.Froze(), "Leadership returns %+v after %+v, whose channel is open", second, first)
+	return nil
+}
+
+// checkLive calls Live, which must not ask for the restart of a running replica. No fault lasts five minutes.
+func (r *Replica) checkLive(context.Context) error {
+	err := r.Server.Live()
+	r.Require(err == nil || isClosed(r.Server.Done()) || r.Process.Froze(), "Live returns %v", err)
+	return err
+}
+
+// unsubscribe calls Events, whose channel must be closed once the context is done.
+func (r *Replica) unsubscribe(ctx context.Context) error {
+	events := r.Server.Events(ctx)
+	deadline, _ := ctx.Deadline()
+	for range events {
+	}
+	r.Require(!time.Now().After(deadline) || r.Process.Froze(), "Events closes its channel %v late", time.Since(deadline))
+	return nil
+}
+
+// changeNothing calls SubmitChange without an operation, which must be refused.
+func (r *Replica) changeNothing(ctx context.Context) error {
+	_, err := r.Server.SubmitChange(ctx, core.Change{})
+	r.Require(err != nil, "an empty change succeeds")
+	return err
+}
+
+// transferToStranger calls Transfer for a replica that has never been a member, which must be refused.
+func (r *Replica) transferToStranger(ctx context.Context) error {
+	err := r.Server.Transfer(ctx, StrangerIDMin)
+	r.Require(err != nil, "a transfer to a stranger succeeds")
+	return err
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }

@@ -309,6 +309,8 @@ func (w *World) idleEverywhere(ctx context.Context) error {
 			return err
 		case r.trail.Unanswered(answerBound) != nil:
 			return fmt.Errorf("at %v, %w", r, r.trail.Unanswered(answerBound))
+		case r.trail.Gauges().Orders > 0:
+			return fmt.Errorf("%v still waits for %d orders to its disk or its state machine", r, r.trail.Gauges().Orders)
 		case len(held) > 0:
 			return fmt.Errorf("%v still holds memory for %s", r, strings.Join(held, ", "))
 		case st.RefusingWrites > 0 || st.UnappliedBytes > 0 || st.ReadsWaiting > 0:

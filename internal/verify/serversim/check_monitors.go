@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -144,6 +145,10 @@ func (o *observer) Reported(st *core.Status) {
 		o.Require(false, "after %+v, the status is %+v", before, *st)
 	}
 	o.noteChanges(&before, st)
+	if now := phaseOf(st); now != o.phase {
+		o.phase = now
+		o.enterPhase()
+	}
 	if st.Leader != before.Leader || st.Term != before.Term {
 		o.noteLeader(st.Term, st.Leader)
 	}
@@ -194,5 +199,17 @@ func (w *World) checkIntroduction(c *streams.Conn, b []byte) {
 				w.Fail(plan.Durability, fmt.Sprintf("%v introduces itself with %s, and its identity file is %s", n, b[at:], identity))
 			}
 		}
+	}
+}
+
+// checkCaller reports a violation unless server.Caller, which a proxy uses, finds a replica of a slot in its hello.
+func (w *World) checkCaller(slot int, hello []byte) {
+	id, read, err := server.Caller(bytes.NewReader(hello))
+	var known bool
+	w.locked(func() {
+		known = slices.ContainsFunc(w.processes, func(p *Process) bool { return p.Slot == slot && p.Config.ID == id })
+	})
+	if w.Plan.Groups == 0 && (err != nil || !known || !bytes.HasPrefix(hello, read)) {
+		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("in the hello %x of slot %d, Caller finds replica %d: %v", hello, slot, id, err))
 	}
 }

@@ -23,6 +23,7 @@ const restoreTimeMax = 1500 * time.Millisecond
 
 // Restoring delays the restores of replicas that are not voters. Simulated states are so small that they would take no time.
 func (o *observer) Restoring() {
+	o.enterPhase()
 	w, n := o.world, o.Process.Node
 	if o.hosted() || !o.joining.Load() {
 		return

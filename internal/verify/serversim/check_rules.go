@@ -26,6 +26,7 @@ type observer struct {
 	*Replica
 	led      core.Term      // the latest term in which the process has led
 	reported core.SoftState // of the latest iteration
+	phase    phase          // of the latest iteration
 	endStart func()         // ends damage.Starting; nil once that is scheduled
 
 	// For check_promotions.go.
@@ -45,6 +46,7 @@ type acknowledger struct {
 // audit has the replica that starts with c audited, until end is called. By then it must be closed.
 func (r *Replica) audit(c *server.Config) (end func()) {
 	endStart := r.Process.Damage.Begin(damage.Starting)
+	r.phases = make(chan struct{}, 1)
 	r.trail = audit.NewTrail(&observer{Replica: r, endStart: endStart})
 	serverenv.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
@@ -70,7 +72,7 @@ func (r *Replica) keeps(promise hardware.Promise) error {
 
 func (p *Process) announceLogEvents() {
 	p.System.Observe(func(e hardware.LogEvent) {
-		p.Reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced}[e])
+		p.Reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced, hardware.Rare: plan.RareWrite}[e])
 	})
 }
 
@@ -145,6 +147,7 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 
 func (o *observer) Stopping() {
 	o.Process.Damage.Note(damage.Stopped)
+	o.enterPhase()
 	if w := o.world; w.Plan.Dense && Exact {
 		Sleep(o.Process.Dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
 	}
@@ -192,7 +195,7 @@ func (w *World) lookWhileBlocked() {
 		synctest.Wait()
 		began := w.Now()
 		for _, r := range replicas {
-			if r.Process.execution.frozen() {
+			if r.Process.execution.delayed() {
 				continue
 			}
 			if work := r.trail.Overlooked(); work != "" && r.Alive() && w.Now() == began { // a mutex may have taken time

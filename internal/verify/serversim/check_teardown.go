@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-// tearDown waits for all processes to shut down, and reports the goroutines and budgets that remain in use.
+// tearDown waits for all processes to shut down, and reports the goroutines, files and budgets that remain in use.
 func (w *World) tearDown() {
 	done := make(chan struct{})
 	go func() {
@@ -30,6 +30,12 @@ func (w *World) tearDown() {
 		return
 	}
 
+	// The replica of a killed process is closed too, and most processes that have met a fault end that way.
+	for _, p := range w.processes {
+		if open := p.System.OpenPaths(); len(open) > 0 {
+			w.Fail(plan.NoLeak, fmt.Sprintf("%v has stopped, and has never closed %s", p, strings.Join(open, ", ")))
+		}
+	}
 	for _, r := range w.audited {
 		if leaked := r.trail.Leaked(); len(leaked) > 0 {
 			w.Fail(plan.NoLeak, fmt.Sprintf("%v has stopped, and has not released %s", r, strings.Join(leaked, ", ")))

@@ -19,6 +19,8 @@ type execution struct {
 	mu      sync.Mutex
 	freezes int // in effect
 	killed  bool
+	// pausedUntil is when the latest pause of a single goroutine ends.
+	pausedUntil time.Time
 }
 
 // change calls f under the lock, and then stops or resumes the goroutines. Those of a killed process must run, to exit.
@@ -47,7 +49,8 @@ func (e *execution) frozen() bool {
 	return e.freezes > 0
 }
 
-// Froze reports whether the process has ever been frozen, so that it may have missed any of its own deadlines.
+// Froze reports whether the process or one of its goroutines has ever been stopped, so that it
+// may have missed any of its own deadlines.
 func (p *Process) Froze() bool {
 	return p.Damage.Has(damage.Query{Kinds: damage.Frozen, Where: damage.InProcess, When: damage.Ever})
 }
@@ -55,6 +58,7 @@ func (p *Process) Froze() bool {
 // Enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
 func (p *Process) Enter() (leave func()) {
 	p.world.locked(func() { p.execution.goroutines.SetWallClock(p.world.wallClocks[p.Slot]) })
+	p.world.lags.processes.Store(&p.execution.goroutines, p)
 	p.execution.goroutines.Enter()
 	return (*kernel.Process)(nil).Enter
 }

@@ -17,11 +17,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/recording"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // The server writes recordings and retained snapshots with package os, so those are real files, which meet no faults.
+
+// segmentBytesMin is the least that a server.Config accepts.
+const segmentBytesMin = 64 << 10
 
 // setOptions adds the plan's options to the configuration of a process.
 func (p *Process) setOptions() {
@@ -32,6 +36,9 @@ func (p *Process) setOptions() {
 	}
 	if o.OwnStorage {
 		c.Storage = p.openStorage
+	}
+	if size := p.System.SegmentBytes(); size >= segmentBytesMin && !o.OwnStorage { // smaller ones need the disk's default
+		c.SegmentBytes = size
 	}
 	if o.NoLeases {
 		c.LeaseDriftPPM = 0
@@ -115,7 +122,7 @@ func (r *Replica) tuneSnapshots() {
 	usual := r.Server.Tuning()
 	eager := usual
 	eager.SnapshotInterval, eager.SnapshotBytes = 300*time.Millisecond, 16<<10
-	NoteFields(w, &eager)
+	probe.UseFields(&eager)
 	if err := r.Server.Tune(eager); err != nil {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", r, eager, err))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -197,7 +198,9 @@ func (n *Node) boot() *Process {
 	p.Config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: slog.New(judgedLog{p.Logger.Handler(), p}),
 		Address: n.peerAddress + " " + ClientAddress(n.Slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
-		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax}
+		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax,
+		Tick: w.Plan.Options.Tick, ElectionTicks: w.Plan.Options.ElectionTicks, HeartbeatTicks: w.Plan.Options.HeartbeatTicks}
+	w.processes = append(w.processes, p)
 	if n.configure != nil {
 		n.configure(&p.Config)
 	}
@@ -291,7 +294,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	p.setOptions()
 	defer p.checkRecording()
 	change(c)
-	NoteFields(w, c)
+	probe.UseFields(c)
 	w.Logf("%v starts", p)
 	p.startedMarked, p.resumed = p.Node.isMarked(), stateIndex(c.Machine) > 0
 	p.Server, err = server.Start(*c)
@@ -361,6 +364,7 @@ func (p *Process) UnlessKilled(err error) error {
 func (p *Process) shutDown(stop func(context.Context)) {
 	w := p.world
 	p.Reach(plan.Shutdown)
+	p.enterPhase()
 	p.closeDuringShortage()
 	ctx, cancel := context.WithTimeout(p.Dead, DrainTime)
 	defer cancel()

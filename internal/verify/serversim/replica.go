@@ -30,7 +30,8 @@ type Replica struct {
 	open     context.Context
 	Wrong    atomic.Bool // see NoteState
 	status   statusMonitor
-	loosened atomic.Bool // a reload has raised its limits
+	phases   chan struct{} // see enterPhase
+	loosened atomic.Bool   // a reload has raised its limits
 
 	reconfigured atomic.Int64 // the world's time of its latest membership change, or zero
 }
@@ -52,6 +53,8 @@ func (r *Replica) Monitor() {
 
 	reported := r.Server.Events(r.open)
 	r.world.Go(func() { r.checkReports(reported) })
+
+	r.world.Go(r.callInEachPhase)
 }
 
 // Attempt tries a request once, and records its outcome. It does nothing if r is nil.
@@ -64,9 +67,12 @@ func (r *Replica) Attempt(request func(*Replica, context.Context) error) {
 	})
 }
 
+// DefaultTick is that of a server.Config without one.
+const DefaultTick = 10 * time.Millisecond
+
 // electionTimeout returns the least election timeout that the replica was started with.
 func (r *Replica) electionTimeout() time.Duration {
-	return r.Server.Tick() * time.Duration(cmp.Or(r.Config.ElectionTicks, 30))
+	return cmp.Or(r.Config.Tick, DefaultTick) * time.Duration(cmp.Or(r.Config.ElectionTicks, 30))
 }
 
 // A ReplicaSet is one Raft cluster with its workload: a Cluster, or one group.

@@ -61,6 +61,7 @@ func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
 	}
 	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
 		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
+		w.checkCaller(int(from), b)
 	}
 	if c.Writes() < 3 && from != clientSite && to != clientSite {
 		w.checkIntroduction(c, b)

@@ -177,7 +177,7 @@ func (n *Node) overlapPatientCalls() {
 }
 
 // snapshotCalls are the calls that share a replica's snapshots.
-var snapshotCalls = []func(*Replica, context.Context) error{
+var snapshotCalls = []call{
 	(*Replica).TakeSnapshot,
 	(*Replica).backUpToFile,
 	(*Replica).backUpToFile,

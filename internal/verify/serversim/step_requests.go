@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -134,7 +135,7 @@ func (r *Replica) configure(ctx context.Context, change func(*core.Settings)) er
 	}
 	want := before
 	change(&want)
-	NoteFields(r.world, &want)
+	probe.UseFields(&want)
 	if want.Limits.MessageBytes > r.Config.Limits.MessageBytes {
 		r.loosened.Store(true)
 	}

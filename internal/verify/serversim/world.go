@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -29,19 +30,20 @@ type World struct {
 	Host *streams.Host
 
 	damage       damage.Record
-	fields       fieldSet
 	deployment   Deployment
 	workload     Workload // nil if the plan has Groups
 	admin        Administrator
 	credentials  *credentials // nil unless the run is secure
 	injector     *hardware.Injector
 	streamFaults streamFaults
+	lags         lags
 	root         string          // of the data directories
 	serving      context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	ending              atomic.Bool
 	readOnly            atomic.Int32
+	impatient           atomic.Int32 // see overlappingCalls
 	visitors            atomic.Int32 // strangers whose connections are open
 	tearing             atomic.Int32 // reasons for answers to break off
 
@@ -61,6 +63,7 @@ type World struct {
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	replied      map[string]core.Index         // the last entry of each history whose reply has left
 	digests      map[statePoint]witnessedDigest
+	processes    []*Process // all that have been booted
 	audited      []*Replica // every start of a replica
 	idle         idleness
 	rush         chan struct{} // see Rush
@@ -90,13 +93,14 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, timeline io.Writer) plan.Result {
 	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
 	options := streams.Options{Delay: p.Latency, BufferBytes: w.bufferBytes(), Tap: w.tap, Fails: w.failsCall}
-	return engine.Run(t, engine.Config{Seed: p.Seed, Network: options, Timeline: timeline}, func(e *engine.World) plan.Requests {
+	config := engine.Config{Seed: p.Seed, Kernel: kernel.Options{Pause: w.lags.pause}, Network: options, Timeline: timeline}
+	return engine.Run(t, config, func(e *engine.World) plan.Requests {
 		w.World = e
 		w.Network = network{e.Network, w.damage.Network()}
 		w.owners = map[string]*hardware.Disk{}
 		w.replied = map[string]core.Index{}
 		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
-		w.injector.Counting = p.Has(plan.FlakyDisks)
+		w.injector.Counting = p.Has(plan.FlakyDisks) || p.AimsAt(plan.RareWrite)
 		w.acknowledged = map[acknowledger]core.Index{}
 		w.wasAble = map[member]bool{}
 		w.digests = map[statePoint]witnessedDigest{}
@@ -116,9 +120,7 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		if p.Options.RetainSnapshots > 0 { // they are real files within the data directory
 			w.root = filepath.Join(w.scratchDir(), "data")
 		}
-		requests := w.run()
-		fmt.Fprintf(timeline, "fields set:%v\n", &w.fields)
-		return requests
+		return w.run()
 	})
 }
 

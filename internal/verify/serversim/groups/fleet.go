@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
@@ -325,7 +326,7 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 		Listener: p.Listen(), Dial: p.DialTLS, Logger: p.Config.Logger,
 		LogMemoryBytes: serversim.LogMemoryBytes,
 		Configure:      func(name string, c *server.Config) error { return f.configure(h, name, c) }}
-	serversim.NoteFields(f.World, &config)
+	probe.UseFields(&config)
 	h.Host, err = multiraft.Start(config)
 	if err != nil {
 		f.checkReleased(h, "a failed start")

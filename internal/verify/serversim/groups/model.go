@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -429,7 +430,7 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 
 	m := f.newSequence(h, g, c)
 	c.Machine = m
-	serversim.NoteFields(f.World, c)
+	probe.UseFields(c)
 	return m.load()
 }
 

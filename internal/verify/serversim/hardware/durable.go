@@ -188,6 +188,7 @@ type LogEvent int
 const (
 	Written LogEvent = iota // and not yet synced
 	Synced                  // and the caller does not know that yet
+	Rare                    // any file has been changed or synced, or has failed to be, from a call site that the run has seldom used
 )
 
 // Observe has f called at each event, on the goroutine that causes it. It must precede all other use of the process.

@@ -108,23 +108,33 @@ func (in *Injector) Begin(f Failure) (end func()) {
 
 // FailsCall reports whether the caller's call of the network fails. It is a streams.Options.Fails.
 func (in *Injector) FailsCall() bool {
-	return in.networks.Load() > 0 && in.choose(nil, "a socket", usesNetwork) != nil
+	if in.networks.Load() == 0 {
+		return false
+	}
+	i, _ := in.choose(nil, "a socket", usesNetwork)
+	return i != nil
 }
 
-// choose returns the injection that strikes an operation, or nil. in may be nil.
-func (in *Injector) choose(d *Disk, path string, e effect) *injection {
+// choose returns the injection that strikes an operation, or nil, and whether the run has seldom used its call site. It can
+// tell that only if it is Counting. in may be nil.
+func (in *Injector) choose(d *Disk, path string, e effect) (_ *injection, rare bool) {
 	if in == nil {
-		return nil
+		return nil, false
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.active) == 0 && !in.Counting {
-		return nil
+		return nil, false
 	}
 
 	var s site
-	runtime.Callers(4, s[:]) // from the caller of Process.do
+	runtime.Callers(3, s[:]) // from the caller of Process.do
 	in.calls[s]++
+	return in.strike(s, d, path, e), in.Counting && in.calls[s] <= familiarCalls
+}
+
+// strike returns the injection that strikes an operation at a site, or nil. The caller holds the lock.
+func (in *Injector) strike(s site, d *Disk, path string, e effect) *injection {
 	for _, i := range in.active {
 		if !i.covers(d, path, e) {
 			continue
@@ -195,11 +205,10 @@ func (s site) String() string {
 	return strings.Join(names, " < ")
 }
 
-// inject returns the error of an operation, or nil. If late is set, the operation takes effect nevertheless. The caller
-// holds the disk's lock, which inject releases while the operation blocks.
-func (p *Process) inject(path string, e effect) (late bool, err error) {
+// inject returns the error with which i makes an operation fail. i may be nil. If late is set, the operation takes effect
+// nevertheless. The caller holds the disk's lock, which inject releases while the operation blocks.
+func (p *Process) inject(i *injection, e effect) (late bool, err error) {
 	d := p.disk
-	i := d.options.Injector.choose(d, path, e)
 	if i == nil {
 		return false, nil
 	}

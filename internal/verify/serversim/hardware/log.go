@@ -1,6 +1,7 @@
 package hardware
 
 import (
+	"slices"
 	"strings"
 	"syscall"
 
@@ -9,9 +10,27 @@ import (
 
 // logDir subjects a vfs.Mem to the faults of a process.
 type logDir struct {
-	p     *Process
-	path  string // within the data directory
-	files *vfs.Mem
+	p      *Process
+	path   string // within the data directory
+	files  *vfs.Mem
+	handle *handle
+}
+
+// A handle is an open file or directory.
+type handle struct{ name string }
+
+// newHandle records that the process has opened a path. The caller holds the disk's lock.
+func (p *Process) newHandle(path string) *handle {
+	h := &handle{path}
+	p.open = append(p.open, h)
+	return h
+}
+
+// release records a call of Close. As in an operating system, even one that fails releases the descriptor.
+func (p *Process) release(h *handle) {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	p.open = slices.DeleteFunc(p.open, func(other *handle) bool { return other == h })
 }
 
 func (d *logDir) Create(name string) (vfs.File, error) {
@@ -24,8 +43,7 @@ func (d *logDir) openWith(open func(string) (vfs.File, error), name string, e ef
 	err = d.p.do(d.path+"/"+name, e, func() error {
 		f, err := open(name)
 		if err == nil {
-			d.p.open++
-			opened = &file{p: d.p, path: d.path + "/" + name, dir: d.files, file: f}
+			opened = &file{p: d.p, path: d.path + "/" + name, dir: d.files, file: f, handle: d.p.newHandle(d.path + "/" + name)}
 		}
 		return err
 	})
@@ -51,18 +69,19 @@ func (d *logDir) Names() (names []string, err error) {
 func (d *logDir) Sync() error { return d.p.do(d.path, syncs|renames, d.files.Sync) }
 
 func (d *logDir) Close() error {
+	defer d.p.release(d.handle)
 	return d.p.do(d.path, closes, func() error {
-		d.p.open--
 		delete(d.p.disk.locks, d.files)
 		return nil
 	})
 }
 
 type file struct {
-	p    *Process
-	path string
-	dir  *vfs.Mem
-	file vfs.File
+	p      *Process
+	path   string
+	dir    *vfs.Mem
+	file   vfs.File
+	handle *handle
 	// written is what the writes since the last sync record. The disk's lock guards it.
 	written []unsynced
 }
@@ -168,11 +187,6 @@ func (f *file) Sync() error {
 }
 
 func (f *file) Close() error {
-	return f.p.do(f.path, closes, func() error {
-		err := f.file.Close()
-		if err == nil {
-			f.p.open--
-		}
-		return err
-	})
+	defer f.p.release(f.handle)
+	return f.p.do(f.path, closes, f.file.Close)
 }

@@ -54,3 +54,43 @@ func TestShortagesEnd(t *testing.T) {
 		}
 	})
 }
+
+func TestAKilledProcessStillHasToCloseItsFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(Options{}).Start("/1")
+		dir := must(p.OpenLog("/1/log"))
+		closed := must(dir.Create("closed"))
+		must(dir.Create("forgotten"))
+		p.Kill(true)
+
+		if closed.Close() == nil || dir.Close() == nil {
+			t.Error("a killed process has reached its disk")
+		}
+		if open := p.OpenPaths(); len(open) != 1 || open[0] != "/log/forgotten" {
+			t.Errorf("these are open: %v", open)
+		}
+	})
+}
+
+func TestOnlyTheFirstChangesFromACallSiteAreRare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		injector := NewInjector(nil, nil)
+		injector.Counting = true
+		p := New(Options{Injector: injector}).Start("/1")
+		rare := 0
+		p.Observe(func(e LogEvent) {
+			if e == Rare {
+				rare++
+			}
+		})
+
+		for range 3 * familiarCalls {
+			must(0, p.ReplaceFile("/1/busy", []byte("data")))
+			_, _ = p.ReadFile("/1/busy") // only changes count
+		}
+		must(0, p.ReplaceFile("/1/seldom", []byte("data")))
+		if rare != familiarCalls+1 {
+			t.Errorf("%d changes were rare, want %d", rare, familiarCalls+1)
+		}
+	})
+}

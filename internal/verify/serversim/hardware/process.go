@@ -30,7 +30,7 @@ type Process struct {
 	// The disk's lock guards the following fields.
 	stateDir     string // see OpenState
 	synced       map[*vfs.Mem]*syncedLog
-	open         int       // files and directories
+	open         []*handle
 	refused      time.Time // when the log directory first lacked space in the current shortage
 	stateRefused time.Time // when a Commit last did
 	changed      bool      // see Changed
@@ -78,7 +78,17 @@ func (p *Process) isDead() bool {
 func (p *Process) Open() int {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
-	return p.open
+	return len(p.open)
+}
+
+// OpenPaths returns the paths of those files and directories. After Kill, an attempt to close one still counts.
+func (p *Process) OpenPaths() (paths []string) {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	for _, h := range p.open {
+		paths = append(paths, h.name)
+	}
+	return paths
 }
 
 // RefusedFor returns how long ago a write to the log directory first failed in the current shortage, or zero.
@@ -107,12 +117,20 @@ const (
 	usesNetwork
 
 	// waits has the effects that can block.
-	waits = opens | allocates | overwrites | renames | syncs | syncsLog
+	waits = opens | changes
+	// changes has the effects that alter what a power loss leaves behind.
+	changes = allocates | overwrites | renames | syncs | syncsLog
 )
 
 // do runs an operation under the disk's lock, unless a fault makes it fail.
 func (p *Process) do(path string, e effect, op func() error) error {
 	d, name := p.disk, filepath.Base(path)
+	var rare bool
+	defer func() { // after the lock is released
+		if rare && e&changes != 0 {
+			p.observe(Rare, nil)
+		}
+	}()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e&syncsLog != 0 || (d.options.WaitAnywhere && e&waits != 0) {
@@ -144,7 +162,9 @@ func (p *Process) do(path string, e effect, op func() error) error {
 	case e&allocates != 0 && d.short[NearlyFull] > 0 && strings.HasPrefix(name, "snapshot-"):
 		err = errors.Join(vfs.ErrFull, syscall.ENOSPC)
 	default:
-		late, err = p.inject(p.local(path), e)
+		var i *injection
+		i, rare = d.options.Injector.choose(d, p.local(path), e)
+		late, err = p.inject(i, e)
 	}
 	if late {
 		_ = op() // the injected error replaces its own
@@ -238,8 +258,7 @@ func (p *Process) OpenLog(path string) (dir system.LogDir, err error) {
 		if err := p.lock(logs[name]); err != nil {
 			return err
 		}
-		p.open++
-		dir = &logDir{p, name, logs[name]}
+		dir = &logDir{p, name, logs[name], p.newHandle(name)}
 		return nil
 	})
 	return dir, err

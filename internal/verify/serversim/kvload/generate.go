@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -22,7 +23,7 @@ var _ serversim.Decoder = (*workload)(nil)
 func (l *workload) Decode(data []byte) {
 	var c kv.Command
 	if kv.DecodeCommand(data, &c) == nil {
-		serversim.NoteFields(l.world, &c)
+		probe.UseFields(&c)
 	}
 }
 
@@ -79,7 +80,7 @@ func (s *shelf) fill(v reflect.Value, name string) {
 	case v.Kind() == reflect.Bool:
 		v.SetBool(r.IntN(2) == 0)
 	case v.CanInt():
-		v.SetInt(int64(r.IntN(9) - 3))
+		v.SetInt(s.anyDelta())
 	case v.Kind() == reflect.Uint8:
 		v.SetUint(uint64(r.IntN(enumerationMax)))
 	case v.CanUint():
@@ -87,22 +88,22 @@ func (s *shelf) fill(v reflect.Value, name string) {
 	}
 }
 
-// anyTTL returns no TTL, or one near shelfTicks. No time passes in the model, so it orders two deadlines as the cluster
+// anyTTL returns no TTL, or one near shelfTTL. No time passes in the model, so it orders two deadlines as the cluster
 // does only if their TTLs differ by more than a run lasts. Each TTL is therefore used once.
 func (s *shelf) anyTTL() uint64 {
-	const step = 30_000 // five minutes, in ticks
+	const step = 30_000 // at least five minutes, in ticks
 	offset := step * uint64(s.ttls+1)
 	switch n := s.Random.IntN(6); {
 	case n == 0:
 		return kv.KeepTTL
-	case n < 4 || offset+step > shelfSlack:
+	case n < 4 || offset+step > s.slack():
 		return 0
 	case n == 4:
 		s.ttls++
-		return shelfTicks - offset
+		return s.ticks() - offset
 	}
 	s.ttls++
-	return shelfTicks + offset
+	return s.ticks() + offset
 }
 
 // throughServer submits a task to any member, as a program that embeds the store does.

@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
@@ -23,7 +24,7 @@ type goClient struct{ *client.Client }
 // newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
 func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
 	config := simclient.Config(l.world)
-	serversim.NoteFields(l.world, &config)
+	probe.UseFields(&config)
 	c, err := client.New(config)
 	if err != nil {
 		panic(err) // the addresses are constants
@@ -165,7 +166,7 @@ func (u *user) checkValid(request string, err error) {
 func (c *goClient) read(u *user, key string) (done *read) {
 	options := client.ReadOptions{Consistency: [...]string{"", "lease"}[u.Random.IntN(2)],
 		Hedge: time.Duration(u.Random.IntN(2)) * 3 * time.Millisecond}
-	serversim.NoteFields(u.world, &options)
+	probe.UseFields(&options)
 	r := &read{request: u.begin(), key: key}
 	u.world.Bounded("a read of the Go client", u.Timeout(), func(ctx context.Context) {
 		reply, err := c.Read(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}, options)

@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
@@ -39,6 +40,7 @@ type workload struct {
 	watchers  []*watcher
 	elections []*election
 	shelves   int
+	tours     int
 }
 
 // New returns the workload for one run.
@@ -58,7 +60,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
 		options := secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
 			QuotaBytes: l.world.Plan.QuotaBytes})
-		serversim.NoteFields(l.world, &options)
+		probe.UseFields(&options)
 		redis := kvserver.NewRedis(p.Server, options)
 		frontend := daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: changes.Close}
 		setup := &daemon.Setup{Secrets: p.Secrets, ClientsMax: clientsMax, Logger: new(logqueue.Queue).Wrap(p.Logger)}
@@ -92,7 +94,8 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	}
 	l.readInherited(h)
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
-		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests(), (*user).redisResendable} {
+		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests(), (*user).redisResendable,
+		(*user).tour} {
 		l.startUser(ctx, h, run, l.world.Pause)
 	}
 	if l.world.Plan.Dense {

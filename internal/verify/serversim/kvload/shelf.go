@@ -1,16 +1,21 @@
 package kvload
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -22,19 +27,23 @@ type shelf struct {
 	*user
 	client   *goClient
 	prefix   string
+	keys     []string // sorted
 	model    *kv.Machine
 	version  uint32            // the cluster version of the model
 	ttls     int               // see anyTTL
 	versions map[string]uint64 // in the cluster, not in the model
 }
 
-// shelfTTL is so long that no key on a shelf expires. shelfTicks is the same in ticks.
-const (
-	shelfTTL   = 1000 * time.Hour
-	shelfTicks = uint64(shelfTTL / (10 * time.Millisecond))
-	// shelfSlack is by how much the time that a key has left may differ from that.
-	shelfSlack = shelfTicks / 1000
-)
+// shelfTTL is so long that no key on a shelf expires.
+const shelfTTL = 1000 * time.Hour
+
+// ticks returns shelfTTL in ticks.
+func (s *shelf) ticks() uint64 {
+	return uint64(shelfTTL / cmp.Or(s.world.Plan.Options.Tick, serversim.DefaultTick))
+}
+
+// slack returns by how many ticks the time that a key has left may differ from shelfTTL.
+func (s *shelf) slack() uint64 { return s.ticks() / 1000 }
 
 // shelfRequests returns the requests of a client that works on shelves.
 func (c *goClient) shelfRequests() func(*user) {
@@ -46,6 +55,7 @@ func (c *goClient) shelfRequests() func(*user) {
 			prefix := u.key(shelved, u.shelves) + ":"
 			u.mu.Unlock()
 			s = &shelf{user: u, client: c, prefix: prefix, model: kv.New(kv.DefaultLimits())}
+			s.keys = s.drawKeys()
 			_, s.version = s.model.Versions()
 			s.model.Apply(1, 0, s.model.UpgradeCommand(s.version, 1), nil)
 		}
@@ -62,13 +72,15 @@ func (s *shelf) request() bool {
 	var story string
 	var written kv.Item
 	known := false
-	switch s.Random.IntN(5) {
+	switch s.Random.IntN(6) {
 	case 0:
 		story, written, known = s.perform(ctx, s.newTask(), s.throughClient)
 	case 1:
 		story, written, known = s.perform(ctx, s.newTask(), s.throughHTTP)
 	case 2:
 		story, written, known = s.perform(ctx, s.generate(), s.throughServer)
+	case 3:
+		story, known = s.throughOtherRoutes(ctx)
 	default:
 		story, known = s.throughRedis()
 	}
@@ -77,7 +89,7 @@ func (s *shelf) request() bool {
 
 func (s *shelf) fail(story, what string) {
 	if !s.history.cluster.Ended() {
-		s.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("no other client uses the keys %s*\n%s\n%s", s.prefix, story, what))
+		s.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("no other client uses the keys %q\n%s\n%s", s.keys, story, what))
 	}
 }
 
@@ -143,7 +155,7 @@ func (s *shelf) compare(ctx context.Context, story string, written kv.Item) bool
 	for i, item := range got.Items {
 		s.versions[string(item.Key)] = item.Version
 		if left := item.Deadline - result.Time; (item.Deadline == 0) != (want.Items[i].Deadline == 0) ||
-			(item.Deadline != 0 && (left < shelfTicks-shelfSlack || left > shelfTicks+shelfSlack)) {
+			(item.Deadline != 0 && (left < s.ticks()-s.slack() || left > s.ticks()+s.slack())) {
 			s.fail(story, fmt.Sprintf("afterwards, %s has the deadline %d at log time %d, and should have a TTL of %d",
 				item.Key, item.Deadline, result.Time, want.Items[i].Deadline))
 		}
@@ -193,7 +205,7 @@ func (s *shelf) throughClient(ctx context.Context, t *task) (r kv.Reply, o calle
 
 // statuses are the error codes of HTTP that stand for a reply of the store.
 var statuses = map[string]kv.Status{"not_found": kv.StatusNotFound, "conflict": kv.StatusConflict,
-	"not_a_number": kv.StatusNotNumber, "bad_request": kv.StatusBadCommand, "too_large": kv.StatusTooLarge}
+	"not_a_number": kv.StatusNotNumber, "overflow": kv.StatusOverflow, "bad_request": kv.StatusBadCommand, "too_large": kv.StatusTooLarge}
 
 func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o caller.Outcome, request string) {
 	answer, err := s.Send(ctx, s.Slot(), t.method, t.path, t.body, t.header...)
@@ -219,6 +231,49 @@ func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o caller.
 	return r, o, request
 }
 
+// throughOtherRoutes makes a write with the routes of riot, or in an interactive transaction.
+func (s *shelf) throughOtherRoutes(ctx context.Context) (story string, known bool) {
+	key, slot := s.anyKey(), s.Slot()
+	riot := "/riot?key=" + url.QueryEscape(key)
+	write := kv.Command{Op: kv.OpDelete, Key: []byte(key)}
+	send := func(method, path, body string) (*caller.Response, bool) {
+		r, err := s.Send(ctx, slot, method, path, body)
+		o, answer := caller.OfHTTP(r, err)
+		story += fmt.Sprintf("%s %s %q: %s\n", method, path, body, answer)
+		return r, o == acknowledged
+	}
+
+	switch s.Random.IntN(4) {
+	case 0:
+		if r, ok := send(http.MethodGet, riot, ""); ok && r.Body != string(s.held(key).Value) {
+			s.fail(story, fmt.Sprintf("the value is %q", s.held(key).Value))
+		}
+		r, ok := send(http.MethodHead, "/v1/kv/"+url.PathEscape(key), "")
+		if ok && r.Header.Get("ETag") != fmt.Sprintf(`"%d"`, s.versions[key]) {
+			s.fail(story, fmt.Sprintf("the version is %d, and the ETag %s", s.versions[key], r.Header.Get("ETag")))
+		}
+		return story, true
+	case 1:
+		write.Op = kv.OpPut
+		write.Value = []byte("r" + s.anyValue()) // riot refuses an empty value
+		_, known = send(http.MethodPost, riot, string(write.Value))
+	case 2:
+		_, known = send(http.MethodDelete, riot, "")
+	default:
+		opened, ok := send(http.MethodPost, "/v1/txns", "")
+		if !ok {
+			return story, true
+		}
+		txn := fmt.Sprint("/v1/txns/", fieldsOf(opened).Txn)
+		if _, ok := send(http.MethodDelete, txn+"/kv/"+url.PathEscape(key), ""); !ok {
+			return story, true
+		}
+		_, known = send(http.MethodPost, txn, "")
+	}
+	predict(s.model, write)
+	return story, known
+}
+
 // throughRedis sends a pipeline, which may be wrapped in a transaction.
 func (s *shelf) throughRedis() (story string, known bool) {
 	if !s.Redis.Connected() && s.Redis.Connect() != nil {
@@ -229,7 +284,8 @@ func (s *shelf) throughRedis() (story string, known bool) {
 		length *= 4
 	}
 	before := s.model.Clone()
-	var commands, want []string
+	var commands [][]string
+	var want []string
 	for range length {
 		command, reply := s.newRedisCommand()
 		commands, want = append(commands, command), append(want, reply)
@@ -237,28 +293,36 @@ func (s *shelf) throughRedis() (story string, known bool) {
 	switch form := s.Random.IntN(8); form {
 	case 0, 1:
 		all := fmt.Sprint("*", length, " ", strings.Join(want, " "))
-		commands, want = append([]string{"MULTI"}, commands...), []string{"+OK"}
-		for range length {
-			want = append(want, "+QUEUED")
-		}
-		commands, want = append(commands, "EXEC"), append(want, all)
+		commands = slices.Concat([][]string{{"MULTI"}}, commands, [][]string{{"EXEC"}})
+		want = slices.Concat([]string{"+OK"}, slices.Repeat([]string{"+QUEUED"}, length), []string{all})
 		if form == 0 && length%2 == 0 {
-			commands[length+1], want[length+1], s.model = "DISCARD", "+OK", before
+			commands[length+1], want[length+1], s.model = words("DISCARD"), "+OK", before
 		}
 	case 2, 3:
-		commands, want = append(append([]string{"BEGIN"}, commands...), "COMMIT"), append(append([]string{"+OK"}, want...), "+OK")
+		commands = slices.Concat([][]string{{"BEGIN"}}, commands, [][]string{{"COMMIT"}})
+		want = slices.Concat([]string{"+OK"}, want, []string{"+OK"})
 		if form == 2 && length%2 == 0 {
-			commands[length+1], s.model = "ROLLBACK", before
+			commands[length+1], s.model = words("ROLLBACK"), before
+		}
+	case 4:
+		if s.world.Plan.OldVersion == 0 && !s.cramped() {
+			command, reply := s.wideCommand()
+			commands, want = append(commands, command), append(want, reply)
 		}
 	}
-	got := s.Redis.Pipeline(commands...)
+
+	var request []byte
+	for _, command := range commands {
+		request = respclient.Append(request, command...)
+	}
+	got := s.Redis.Exchange(request, len(commands))
 	story = fmt.Sprintf("%s sends %q, until %.3f s: %q", s.Name, commands, s.world.Now().Seconds(), got)
 	for i := range got {
 		if got[i] == want[i] {
 			continue
 		}
 		if !mayAnswerValidCommand(s.world.Plan, got[i]) {
-			s.fail(story, fmt.Sprintf("the reply to %s is %q instead of %q", commands[i], got[i], want[i]))
+			s.fail(story, fmt.Sprintf("the reply to %q is %q instead of %q", commands[i], got[i], want[i]))
 		}
 		s.Redis.Close()
 		o, _ := caller.OfRedis(got[i])

@@ -101,13 +101,19 @@ const registerCount = 4
 const ageUnknown = 1 << 40 * time.Millisecond
 
 // isOpaque reports whether a key's values do not name their writes.
-func isOpaque(key string) bool { return isLock(key) || isKind(key, shelved) || key == canary }
+func isOpaque(key string) bool {
+	return isLock(key) || isKind(key, shelved) || key == canary || strings.HasPrefix(key, tourPrefix)
+}
 
 func (u *user) key(kind string, n int) string { return fmt.Sprint(u.history.cluster.Name, kind, n) }
 func (u *user) register() string              { return u.key(registers, u.Random.IntN(registerCount)) }
 func (u *user) counter() string               { return u.key(counters, 0) }
 
-func isKind(key, kind string) bool { return strings.Contains(key, kind) }
+// isKind looks only at the first slash, because the rest of a key may be any bytes.
+func isKind(key, kind string) bool {
+	slash := strings.IndexByte(key, '/')
+	return slash >= 0 && strings.HasPrefix(key[slash:], kind)
+}
 
 // twoRegisters returns distinct keys, in order.
 func (u *user) twoRegisters() []string {
@@ -176,7 +182,9 @@ func (u *user) newPaddedWrite(padding int, keys ...string) *write {
 // newExpiring is newWrite for a new key with a TTL.
 func (u *user) newExpiring() (w *write, key string) {
 	w = u.newWrite()
-	key, w.ttl = u.key(expiring, w.number), time.Duration(1+u.Random.IntN(4000))*time.Millisecond
+	key = u.key(expiring, w.number)
+	longest := max(u.world.Plan.Duration/3, time.Second) // the end of a run waits until all keys have expired
+	w.ttl = time.Duration(1+u.Random.Int64N(longest.Milliseconds())) * time.Millisecond
 	w.keys, w.value = []string{key}, newValue(w.number, 0)
 	return w, key
 }

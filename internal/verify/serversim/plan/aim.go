@@ -25,16 +25,22 @@ const (
 	TimeoutNow Moment = "timeout-now"
 	Chunk      Moment = "chunk"    // of a snapshot, or its acknowledgement
 	Shutdown   Moment = "shutdown" // a graceful one begins
+	// RareWrite follows a change or a sync of a file, from a call site that the run has seldom used. Such are the branches
+	// that start, recover, truncate, install a snapshot or handle an error.
+	RareWrite Moment = "rare-write"
 )
 
 var (
 	frequentMoments = []Moment{LogWritten, LogSynced, Reply, PeerByte, ClientByte}
-	moments         = append([]Moment{Handshake, Campaign, Vote, Elected, TimeoutNow, Chunk, Shutdown}, frequentMoments...)
+	moments         = append([]Moment{Handshake, Campaign, Vote, Elected, TimeoutNow, Chunk, Shutdown, RareWrite}, frequentMoments...)
 
 	// Values of Row.Causes.
 	afterTransfer = []Moment{Campaign, Vote, Elected, TimeoutNow}
 	afterFailure  = []Moment{Campaign, Vote, Elected, Handshake, Chunk}
 	afterAbsence  = []Moment{Chunk, Handshake}
+
+	// duringRepair has the moments at which a member recovers from a fault.
+	duringRepair = []Moment{RareWrite, Handshake, Chunk, Elected}
 )
 
 // Frequent reports whether a moment comes all the time. A step with the target Leader waits for such a moment at the
@@ -47,7 +53,7 @@ func aimAt(s *Step, r *rand.Rand, p *Plan, m Moment) {
 	switch m {
 	case PeerByte, ClientByte:
 		s.Count = 1 + r.IntN(2000)
-	case LogWritten, LogSynced:
+	case LogWritten, LogSynced, RareWrite:
 		s.Count = 1 + r.IntN(8)
 	case Shutdown, Elected, TimeoutNow:
 		s.Count = 1
@@ -67,12 +73,50 @@ func drawAims(r *rand.Rand, p *Plan) {
 	})
 	for i, s := range p.Steps {
 		row := RowOf(s.Kind)
+		if s.On != "" { // a sequel
+			continue
+		}
 		if row.Causes != nil && r.IntN(3) == 0 {
 			p.Steps = append(p.Steps, p.drawAimed(r, s, pick(r, row.Causes...)))
 		} else if row.Aimable && r.IntN(3) == 0 {
 			aimAt(&p.Steps[i], r, p, pick(r, frequent...))
 		}
 	}
+}
+
+// One step in relapseOdds is repeated during its own repair, if it is a fault that can wait for a moment. One in
+// powerLossOdds meets a power loss in the rare branches that it, or its repair, takes.
+const (
+	relapseOdds   = 5
+	powerLossOdds = 8
+)
+
+// drawSequels adds the faults that strike while the cluster deals with a step.
+func drawSequels(r *rand.Rand, p *Plan) {
+	for _, s := range p.Steps {
+		row := RowOf(s.Kind)
+		sequel := Step{At: s.At + s.For, For: millis(r, 20, 400)}
+		switch {
+		case row.Harmless || row.Alone: // the plan may be meant to have no fault, and the latter runs after all faults
+		case row.Aimable && r.IntN(relapseOdds) == 0:
+			sequel.Kind = s.Kind
+			sequel.Form = s.Form
+			aimAt(&sequel, r, p, pick(r, duringRepair...))
+			p.Steps = append(p.Steps, sequel)
+		case r.IntN(powerLossOdds) == 0:
+			sequel.Kind = PowerLoss
+			if row.Class != Fault || r.IntN(2) == 0 {
+				sequel.At = s.At
+			}
+			aimAt(&sequel, r, p, RareWrite)
+			p.Steps = append(p.Steps, sequel)
+		}
+	}
+}
+
+// AimsAt reports whether a step of the plan waits for a moment.
+func (p *Plan) AimsAt(m Moment) bool {
+	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.On == m })
 }
 
 // drawAimed draws a brief fault that waits for a moment which another step causes.

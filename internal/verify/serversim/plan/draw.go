@@ -67,6 +67,7 @@ func drawFrom(allowed []family, seed uint64) *Plan {
 			row.Needs(r, p)
 		}
 	}
+	drawSequels(r, p)
 	drawAims(r, p)
 	if p.Large { // large values are expensive to simulate
 		p.Pause = max(p.Pause, 240*ms)
@@ -75,7 +76,27 @@ func drawFrom(allowed []family, seed uint64) *Plan {
 	p.drawLimits(r)
 	p.DropsErrors = r.IntN(2) == 0
 	p.drawStorage(r)
+	p.drawTiming(r)
 	return p
+}
+
+// drawTiming changes the unit of time or the timeouts in some plans.
+func (p *Plan) drawTiming(r *rand.Rand) {
+	if p.Groups > 0 || p.Options.ExcessDrift { // the latter relies on how the default ticks round a lease
+		return
+	}
+	switch r.IntN(6) {
+	case 0, 1: // the default election timeout, with half as many ticks
+		p.Options.setTiming(20*ms, 15, 3)
+	case 2:
+		p.Options.setTiming(0, 40, 8)
+	}
+}
+
+func (o *Options) setTiming(tick time.Duration, electionTicks, heartbeatTicks uint32) {
+	o.Tick = tick
+	o.ElectionTicks = electionTicks
+	o.HeartbeatTicks = heartbeatTicks
 }
 
 func (p *Plan) sortSteps() {

@@ -5,6 +5,7 @@ package plan
 var RequestTypes = []string{
 	"client.Config",
 	"client.ReadOptions",
+	"client.WatchOptions",
 	"core.Change",
 	"core.Limits",
 	"core.Settings",
@@ -16,10 +17,11 @@ var RequestTypes = []string{
 	"server.Config",
 	"server.Tuning",
 	"server/multiraft.Config",
+	"wal.Options",
 }
 
-// FieldText returns what the timeline of a run contains if the run has set a field, such as "kv.Command.TTL".
-func FieldText(field string) string { return " +" + field + ";" }
+// UsedText returns what the timeline of a run contains if the run has used a part of the API, such as "kv.Command.TTL".
+func UsedText(name string) string { return " +" + name + ";" }
 
-// LoweredText is like FieldText, for a limit that a run has lowered.
+// LoweredText is like UsedText, for a limit that a run has lowered.
 func (l Limit) LoweredText() string { return " -" + l.Name + ";" }

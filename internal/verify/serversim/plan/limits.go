@@ -21,6 +21,8 @@ type Limit struct {
 	Type string
 	// Refuses is set if clients are refused at the limit. Only a dense and tight plan lowers it, and always does.
 	Refuses bool
+	// Delays is set if the end of a run waits for the limit to pass. A plan that lowers any limit lowers this one fully.
+	Delays bool
 	// Unobserved is set if the constant is in no comparison, so that a run cannot tell whether it has been crossed.
 	Unobserved bool
 }
@@ -110,6 +112,23 @@ var Limits = []Limit{
 	{Name: "kvserver/internal/store.batchesBytesMax", Min: 32 << 10, Type: "int64", Refuses: true, Unobserved: true},
 	{Name: "kvserver/internal/store.scanMax", Min: 1, Unobserved: true},
 
+	// Waits and periods that would otherwise outlast a run.
+	{Name: "server.fetchLogInterval", Min: int64(100 * ms), Unobserved: true},
+	{Name: "server.historyPause", Min: int64(500 * ms), Unobserved: true},
+	{Name: "server.refusalsForgottenAfter", Min: int64(4 * time.Second)},
+	{Name: "server/internal/backpressure.pauseMemory", Min: int64(200 * ms)},
+	{Name: "server/internal/fitness.hangMin", Min: int64(time.Second)},
+	{Name: "server/internal/fitness.yieldInterval", Min: int64(2 * time.Second), Unobserved: true},
+	{Name: "server/internal/fitness.yieldPauseMin", Min: int64(time.Second), Unobserved: true},
+	{Name: "server/internal/logspace.dataKeptFor", Min: int64(200 * ms)},
+	{Name: "server/internal/patience.decayTicks", Min: 1, Type: "uint32", Delays: true, Unobserved: true},
+	{Name: "server/internal/shortage.fullPauseMin", Min: int64(time.Second), Delays: true, Unobserved: true},
+	{Name: "server/internal/shortage.pauseMin", Min: int64(300 * ms), Delays: true, Unobserved: true},
+	{Name: "server/internal/shortage.smallPauseMax", Min: int64(2 * time.Second), Delays: true, Unobserved: true},
+	{Name: "server/internal/transport.driftWindow", Min: int64(4 * time.Second)},
+	{Name: "internal/host/failover.streamSilenceMax", Min: int64(6 * time.Second), Unobserved: true},
+	{Name: "kvserver/internal/httpapi.txnIdle", Min: int64(100 * ms)},
+
 	{Name: "wal.compressMin", Min: 64},
 	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64", Unobserved: true},
 }
@@ -143,7 +162,7 @@ func (p *Plan) drawLimits(r *rand.Rand) {
 		p.Limits = map[string]int64{}
 	}
 	for _, l := range Limits {
-		if p.isAbout(l) {
+		if l.Delays || p.isAbout(l) {
 			p.Limits[l.Name] = l.Min
 		} else if !l.Refuses && r.IntN(2) == 0 {
 			p.Limits[l.Name] = l.Min + r.Int64N(2)*r.Int64N(3*l.Min+1)

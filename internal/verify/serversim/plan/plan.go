@@ -80,6 +80,10 @@ type Options struct {
 	NoLeases bool `json:"no_leases,omitempty"`
 	// ExcessDrift configures leases for less drift than the clocks have.
 	ExcessDrift bool `json:"excess_drift,omitempty"`
+	// Tick, ElectionTicks and HeartbeatTicks are server.Config's.
+	Tick           time.Duration `json:"tick,omitempty"`
+	ElectionTicks  uint32        `json:"election_ticks,omitempty"`
+	HeartbeatTicks uint32        `json:"heartbeat_ticks,omitempty"`
 }
 
 // Steps is the schedule of a plan.
@@ -171,6 +175,7 @@ func (p *Plan) Simpler() (plans []engine.Plan) {
 	}
 	add(p.Options.Volume != "", func(q *Plan) { q.Options.Volume = "" })
 	add(p.Options.OwnStorage, func(q *Plan) { q.Options.OwnStorage = false })
+	add(p.Options.ElectionTicks != 0, func(q *Plan) { q.Options.setTiming(0, 0, 0) })
 	add(p.DropsErrors, func(q *Plan) { q.DropsErrors = false })
 	add(p.Large, func(q *Plan) { q.Large = false })
 	add(p.Tight, func(q *Plan) { q.Tight = false })
@@ -190,7 +195,7 @@ func (p *Plan) Check() error {
 		return errors.New("duration must be from 0 to 1 h, and pause from 1 ms to 1 h, in nanoseconds")
 	case p.OldVersion > oldVersionMax || (p.QuotaBytes != 0 && (p.OldVersion != 0 || p.QuotaBytes < 64<<10)):
 		return errors.New("old_version must be at most 3; quota_bytes must be at least 65536, and excludes old_version")
-	case p.Options.SnapshotInterval < 0 || p.Options.RetainSnapshots < 0:
+	case p.Options.SnapshotInterval < 0 || p.Options.RetainSnapshots < 0 || p.Options.Tick < 0:
 		return errors.New("options must not be negative")
 	case !slices.Contains([]string{"", "/", "/log"}, p.Options.Volume):
 		return errors.New(`volume must be "/" or "/log"`)

@@ -120,3 +120,21 @@ func TestAShortHuntHasEveryProcedure(t *testing.T) {
 		}
 	}
 }
+
+func TestFaultsAreRepeatedDuringTheirRepair(t *testing.T) {
+	var relapses, powerLosses int
+	for seed := range uint64(100) {
+		steps := Draw(seed).Steps
+		for _, s := range steps {
+			follows := func(first Step) bool { return first.Kind == s.Kind && first.At+first.For == s.At }
+			if s.On != "" && slices.ContainsFunc(steps, follows) {
+				relapses++
+			} else if s.Kind == PowerLoss && s.On == RareWrite {
+				powerLosses++
+			}
+		}
+	}
+	if relapses < 30 || powerLosses < 30 {
+		t.Errorf("100 plans have %d relapses, and %d power losses at rare writes", relapses, powerLosses)
+	}
+}

@@ -24,6 +24,12 @@ var (
 		Forms:   []Choice{oneOf("process", "machine")},
 		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
 	})
+	Lag = add(Row{
+		Kind: "lag", Class: Fault, Weight: 9, DenseWeight: 10, GroupWeight: 6,
+		About:   "Single goroutines pause at locks and channels: now and then at any of them, or often at a few.",
+		Forms:   []Choice{oneOf("scattered", "bottlenecks"), oneOf("one-machine", "all-machines")},
+		Impairs: AllMachines, Aimable: true,
+	})
 	ClockJump = add(Row{
 		Kind: "clock-jump", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
 		About:    "The wall clock jumps, and later jumps back.",

@@ -32,7 +32,42 @@ func (o Operator) WithClient(p *serversim.Process, f func(*client.Client) error)
 
 // Change implements serversim.Administrator.
 func (o Operator) Change(ctx context.Context, p *serversim.Process, op core.Operation) error {
-	method, path, body := http.MethodDelete, fmt.Sprint("/v1/members/", op.ID), ""
+	c := New(o.World, p.Cluster, "the operator")
+	c.transport.Tokens = o.World.AdminTokens
+	defer c.Disconnect()
+
+	// A replica continues a Redis command after its client has given up, so only changes that are never undone use those.
+	// A Redis connection presents a client's token.
+	final := op.Kind != confchange.Promote && op.Kind != confchange.Demote
+	var outcome caller.Outcome
+	var answer string
+	if plan := o.World.Plan; final && !plan.Service && !plan.Secure && c.Random.IntN(3) == 0 {
+		outcome, answer = caller.OfRedis(c.CallAt(ctx, p.Slot, redisChange(op)...))
+	} else {
+		method, path, body := httpChange(op)
+		outcome, answer = caller.OfHTTP(c.Send(ctx, p.Slot, method, path, body))
+	}
+
+	switch outcome {
+	case caller.Refused:
+		return errors.New(answer)
+	case caller.Unknown:
+		return fmt.Errorf("%w: %s", server.ErrUnknown, answer)
+	}
+	return nil
+}
+
+// redisChange returns the command that adds or removes a member.
+func redisChange(op core.Operation) []string {
+	if op.Kind == confchange.Remove {
+		return []string{"RAFT", "REMOVE", fmt.Sprint(op.ID)}
+	}
+	peers, clients := server.SplitAddress(op.Address)
+	return []string{"RAFT", "ADD", fmt.Sprint(op.ID), peers, clients}
+}
+
+func httpChange(op core.Operation) (method, path, body string) {
+	method, path, body = http.MethodDelete, fmt.Sprint("/v1/members/", op.ID), ""
 	switch op.Kind {
 	case confchange.Remove:
 	case confchange.Promote:
@@ -43,16 +78,7 @@ func (o Operator) Change(ctx context.Context, p *serversim.Process, op core.Oper
 		peers, clients := server.SplitAddress(op.Address)
 		method, path, body = http.MethodPost, "/v1/members", fmt.Sprintf(`{"id":%d,"address":%q,"client":%q}`, op.ID, peers, clients)
 	}
-	c := New(o.World, p.Cluster, "the operator")
-	c.transport.Tokens = o.World.AdminTokens
-	defer c.Disconnect()
-	switch outcome, answer := caller.OfHTTP(c.Send(ctx, p.Slot, method, path, body)); outcome {
-	case caller.Refused:
-		return errors.New(answer)
-	case caller.Unknown:
-		return fmt.Errorf("%w: %s", server.ErrUnknown, answer)
-	}
-	return nil
+	return method, path, body
 }
 
 // Transfer implements serversim.Administrator.

@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,6 +26,16 @@ const probePackage = "github.com/seaworthy-raft/seaworthy/internal/verify/server
 var observers = map[string]string{
 	"wal/evict.go:evict": "defer func() { if len(m.entries) > 0 && m.entries[0].Index <= commit " +
 		"{ simprobe.NoteLoaded(m.evicted.loaded, bytesMax) } }();",
+
+	// These metrics describe the real process, so they would differ between two runs.
+	"internal/servicekit/node/metrics/metrics.go:Handler": "m.Registry.Unregister(collectors.NewGoCollector()); " +
+		"m.Registry.Unregister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}));",
+
+	// See api.go.
+	"internal/servicekit/node/web/web.go:Run": "simprobe.Use(r.Pattern);",
+	"wal/wal.go:New": "simprobe.UseFields(&o);",
+	"internal/servicekit/node/admin/handler.go:ServeHTTP": "defer func() { simprobe.Use(q.Pattern) }();",
+	commandPackage + "/metrics.go:note":                   `if call.command != nil { simprobe.Use("` + commandPrefix + `" + call.name) };`,
 }
 
 // limitsByPackage returns the packages to instrument by their directory, each with its limits by the name of the constant.
@@ -37,6 +48,9 @@ func limitsByPackage(root string) (map[string]map[string]plan.Limit, error) {
 	all := map[string]map[string]plan.Limit{}
 	for _, dir := range dirs {
 		all[dir] = nil
+	}
+	for function := range observers {
+		all[path.Dir(function)] = nil
 	}
 	for _, l := range plan.Limits {
 		dir, constant := l.Constant()
@@ -124,6 +138,7 @@ func rewrite(name string, source []byte, limits map[string]plan.Limit, taken str
 
 	r := &rewriter{limits: limits, taken: taken, start: file.FileStart}
 	r.insert(file.Name.End(), "; import simprobe %q", probePackage)
+	r.recordUses(name, file)
 	for _, d := range file.Decls {
 		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
 			r.insert(f.Body.Lbrace+1, "%s", observers[name+":"+f.Name.Name])

@@ -12,16 +12,18 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-// The fields and constants are read from the source, so that a new one is reported without being listed anywhere. Each has
+// The parts of the API and the constants are read from the source, so that a new one is reported without being listed anywhere. Each has
 // a mark that every run reaches, and one that only the runs reach that use it. A summary therefore needs no source.
 
 const (
 	fieldMark    = "field "
+	apiMark      = "api "
 	constantMark = "constant "
 	usedMark     = "used "
 )
@@ -31,7 +33,12 @@ func UnsetFields(reached map[string]uint64) (unset []string, total int) {
 	return unused(reached, fieldMark)
 }
 
-// UnloweredConstants is like UnsetFields, for the product's size constants.
+// UnusedAPI is like UnsetFields, for the exported functions and errors, the HTTP routes and the Redis commands.
+func UnusedAPI(reached map[string]uint64) (names []string, total int) {
+	return unused(reached, apiMark)
+}
+
+// UnloweredConstants is like UnsetFields, for the product's large sizes and long durations.
 func UnloweredConstants(reached map[string]uint64) (unlowered []string, total int) {
 	return unused(reached, constantMark)
 }
@@ -50,7 +57,7 @@ func unused(reached map[string]uint64, kind string) (names []string, total int) 
 	return names, total
 }
 
-// usageMarks returns the marks for the fields and constants of the module at root.
+// usageMarks returns the marks for the API and the constants of the module at root.
 func usageMarks(root string) (marks []runner.Mark, err error) {
 	for _, name := range plan.RequestTypes {
 		fields, err := exportedFields(root, name)
@@ -58,8 +65,16 @@ func usageMarks(root string) (marks []runner.Mark, err error) {
 			return nil, err
 		}
 		for _, f := range fields {
-			marks = append(marks, runner.Mark{Name: fieldMark + f}, runner.Mark{Name: usedMark + f, Text: plan.FieldText(f)})
+			marks = append(marks, runner.Mark{Name: fieldMark + f}, runner.Mark{Name: usedMark + f, Text: plan.UsedText(f)})
 		}
+	}
+
+	names, err := apiNames(root)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		marks = append(marks, runner.Mark{Name: apiMark + name}, runner.Mark{Name: usedMark + name, Text: plan.UsedText(name)})
 	}
 
 	for _, l := range plan.Limits {
@@ -75,7 +90,7 @@ func usageMarks(root string) (marks []runner.Mark, err error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range sizeConstants(specs) {
+		for _, name := range append(sizeConstants(specs), longDurations(specs)...) {
 			if _, listed := packages[dir][name]; !listed {
 				marks = append(marks, runner.Mark{Name: constantMark + dir + "." + name})
 			}
@@ -84,9 +99,9 @@ func usageMarks(root string) (marks []runner.Mark, err error) {
 	return marks, nil
 }
 
-// declarations returns the top-level declarations of one kind in a package, without those of its tests.
-func declarations(root, dir string, kind token.Token) (specs []ast.Spec, _ error) {
-	names, _ := filepath.Glob(filepath.Join(root, dir, "*.go")) // a root that is no valid pattern has no declarations
+// parsePackage returns the files of a package, without those of its tests.
+func parsePackage(root, dir string) (files []*ast.File, _ error) {
+	names, _ := filepath.Glob(filepath.Join(root, dir, "*.go")) // a root that is no valid pattern has no files
 	for _, name := range names {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
@@ -95,13 +110,27 @@ func declarations(root, dir string, kind token.Token) (specs []ast.Spec, _ error
 		if err != nil {
 			return nil, err
 		}
-		for _, d := range file.Decls {
-			if d, ok := d.(*ast.GenDecl); ok && d.Tok == kind {
-				specs = append(specs, d.Specs...)
-			}
+		files = append(files, file)
+	}
+	return files, nil
+}
+
+// declarations returns the top-level declarations of one kind in a package.
+func declarations(root, dir string, kind token.Token) (specs []ast.Spec, _ error) {
+	files, err := parsePackage(root, dir)
+	for _, file := range files {
+		specs = append(specs, specsOf(file, kind)...)
+	}
+	return specs, err
+}
+
+func specsOf(file *ast.File, kind token.Token) (specs []ast.Spec) {
+	for _, d := range file.Decls {
+		if d, ok := d.(*ast.GenDecl); ok && d.Tok == kind {
+			specs = append(specs, d.Specs...)
 		}
 	}
-	return specs, nil
+	return specs
 }
 
 // exportedFields returns the full names of the fields of one of plan.RequestTypes.
@@ -149,6 +178,30 @@ func sizeConstants(specs []ast.Spec) (names []string) {
 			}
 			if constant.Compare(result.Value, token.GEQ, constant.MakeInt64(largeSize)) {
 				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// longDuration is the least time that few faults or idle periods of a run last.
+const longDuration = 10 * time.Second
+
+// timeUnits replaces the units of package time by their values.
+var timeUnits = strings.NewReplacer("time.Second", "1e9", "time.Minute", "60e9", "time.Hour", "3600e9")
+
+// longDurations returns the names of the constants that are long durations. It omits those that are computed from others.
+func longDurations(specs []ast.Spec) (names []string) {
+	for _, spec := range specs {
+		declared := spec.(*ast.ValueSpec)
+		for i, value := range declared.Values {
+			text := types.ExprString(value)
+			result, err := types.Eval(token.NewFileSet(), nil, token.NoPos, timeUnits.Replace(text))
+			if err != nil || result.Value == nil || timeUnits.Replace(text) == text {
+				continue
+			}
+			if constant.Compare(result.Value, token.GEQ, constant.MakeInt64(int64(longDuration))) {
+				names = append(names, declared.Names[i].Name)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func TestUnusedFieldsAndConstantsAreReported(t *testing.T) {
 	marks, err := usageMarks("../../../..")
 	must(t, err)
-	timeline := plan.FieldText("kv.Command.TTL") + plan.Limits[0].LoweredText()
+	timeline := plan.UsedText("kv.Command.TTL") + plan.Limits[0].LoweredText()
 	reached := map[string]uint64{}
 	for _, m := range marks {
 		if strings.Contains(timeline, m.Text) {
