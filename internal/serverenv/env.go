@@ -1,6 +1,9 @@
 package serverenv
 
 import (
+	"context"
+	"net"
+
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
@@ -33,6 +36,8 @@ type Env struct {
 	Program string
 	// Answer, if not nil, answers the question of a peer's Builds.Ask. It is called concurrently, and must not panic.
 	Answer func(question []byte) []byte
+	// DialClients, if not nil, connects the front ends to the client addresses of other replicas. A simulation sets it.
+	DialClients func(ctx context.Context, network, address string) (net.Conn, error)
 	// Audit is nil outside a simulation.
 	Audit *audit.Trail
 }

@@ -75,8 +75,8 @@ type Node struct {
 func New(s *server.Server, o Options) *Node {
 	v := &Node{Server: s, Logger: serverenv.EnvOf(s).Log.Wrap(o.Logger), Replies: semaphore.NewWeighted(RepliesBytesMax),
 		Hosts: o.Hosts, tokens: o.Tokens, adminTokens: o.AdminTokens, secrets: o.Secrets, scheme: "http"}
-	v.transport = &bearer.Transport{Tokens: o.Tokens,
-		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS}}
+	v.transport = &bearer.Transport{Tokens: o.Tokens, Transport: &http.Transport{MaxIdleConnsPerHost: 1024,
+		IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS, DialContext: serverenv.EnvOf(s).DialClients}}
 	if o.DialTLS != nil {
 		v.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, RequestTime) // a dial outlives the request that started it

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
@@ -200,6 +201,9 @@ func (n *Node) boot() *Process {
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
 		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax,
 		Tick: w.Plan.Options.Tick, ElectionTicks: w.Plan.Options.ElectionTicks, HeartbeatTicks: w.Plan.Options.HeartbeatTicks}
+	serverenv.EnvOf(&p.Config).DialClients = func(ctx context.Context, _, address string) (net.Conn, error) {
+		return p.dial(ctx, address)
+	}
 	w.processes = append(w.processes, p)
 	if n.configure != nil {
 		n.configure(&p.Config)

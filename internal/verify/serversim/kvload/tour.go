@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
@@ -54,11 +52,6 @@ var httpTours = [][]exchange{
 		{"DELETE /riot/bucket/@", `200 `},
 		{"GET /riot/bucket/@", `404 `},
 	},
-}
-
-// clusterTours make a replica ask the others at their client addresses. Without TLS it dials them with package net, so
-// these need the patched runtime, which refuses real sockets. The others then count as silent.
-var clusterTours = [][]exchange{
 	{{"GET /v1/cluster?activity", `200 \{\s*"replicas"`}, {"GET /", `200 <!`}},
 	{{"GET /v1/events", `200 retry: `}},
 }
@@ -149,17 +142,12 @@ func (u *user) tour() {
 	}
 	defer u.Disconnect()
 
-	overHTTP := httpTours
-	if serversim.Exact {
-		overHTTP = slices.Concat(httpTours, clusterTours)
-	}
-
-	n := u.Random.IntN(len(overHTTP) + len(redisTours))
-	if n < len(overHTTP) {
+	n := u.Random.IntN(len(httpTours) + len(redisTours))
+	if n < len(httpTours) {
 		slot := u.Slot()
-		u.follow(overHTTP[n], func(request string) (string, bool) { return u.exchangeHTTP(slot, request) })
+		u.follow(httpTours[n], func(request string) (string, bool) { return u.exchangeHTTP(slot, request) })
 	} else if u.Redis.Connect() == nil {
-		u.follow(redisTours[n-len(overHTTP)], u.exchangeRedis)
+		u.follow(redisTours[n-len(httpTours)], u.exchangeRedis)
 	}
 }
 
