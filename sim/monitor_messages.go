@@ -17,7 +17,7 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	} else if mon.work.busy && len(m.AppendEntries.Entries) > 0 {
 		unapplied = mon.unappliedMax()
 	}
-	overlaps := mon.w.scenario.OverlapReads && m.Kind == core.KindReadIndexResponse
+	overlaps := mon.reads.overlapped && m.Kind == core.KindReadIndexResponse
 	before := 0
 	if overlaps {
 		before = r.Status().ReadsWaiting
@@ -47,7 +47,7 @@ func (mon *replicaMonitor) readsAnsweredBy(m *core.Message) int {
 	if mon.layer != nil || m.ReadIndexResponse.ID != mon.reads.request {
 		return 0
 	}
-	if mon.w.scenario.OverlapReads && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
+	if mon.reads.overlapped && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
 		return 0 // it may be a duplicate, and earlier requests remain
 	}
 	s := mon.replica.Core().Status()

@@ -26,6 +26,8 @@ type readWaits struct {
 	// or been dropped.
 	sure      core.Term
 	releasing bool
+	// overlapped is set once the process has overlapped reads, so that several requests may be outstanding.
+	overlapped bool
 	// stuck is true if some reads have their read index and wait for the state machine, and no read has left that group
 	// since the tick since.
 	stuck bool
@@ -77,6 +79,7 @@ func (mon *replicaMonitor) passOverlapReads() {
 	leads, asked, results := r.SoftState().Role == core.RoleLeader, mon.reads.asked, mon.results
 	mon.replica.OverlapReads()
 	mon.reads.asked = asked // the oldest read has waited no less than before
+	mon.reads.overlapped = true
 
 	if leads {
 		mon.w.result.RoundsOverlapped++
