@@ -282,6 +282,7 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 	mon.elections.noteSent(m)
 	if m.Kind == core.KindTimeoutNow {
 		mon.tenure.asked = m.To
+		mon.cluster.noteTimeoutNow(mon.host)
 	}
 	if m.Kind == core.KindInstallSnapshotResponse && mon.strict {
 		mon.checkChunkResponse(m)

@@ -56,6 +56,14 @@ func (cm *clusterMonitor) followedByAll(l int) bool {
 	return true
 }
 
+// noteTimeoutNow records that h has asked another replica to take over. One with a slow disk may do that after h has given
+// up the transfer, so h must settle again. checkTransferCause judges its reason.
+func (cm *clusterMonitor) noteTimeoutNow(h *host) {
+	if h.index == cm.steady.leader {
+		cm.steady = steadyLeader{}
+	}
+}
+
 // noteStoppedLeading records that h is no longer the leader. successor is the target of its transfer, or zero.
 func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) {
 	o := &cm.steady

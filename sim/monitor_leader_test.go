@@ -37,6 +37,10 @@ func TestOfficeIsKept(t *testing.T) {
 		{"it steps down", true, func(w *world, l *host) { w.cluster().noteStoppedLeading(l, 0) }},
 		{"it takes its disk for dead", true, func(w *world, l *host) { l.monitor.Event(core.Event{Kind: core.EventDiskStalled, Replica: l.id}) }},
 		{"it hands over", false, func(w *world, l *host) { w.cluster().noteStoppedLeading(l, l.id%3+1) }},
+		{"its successor is late", false, func(w *world, l *host) {
+			w.cluster().noteTimeoutNow(l)
+			w.cluster().noteStoppedLeading(l, 0)
+		}},
 		{"it has resigned", false, func(w *world, l *host) {
 			w.checker.OnResign(l.index)
 			w.cluster().noteStoppedLeading(l, 0)
