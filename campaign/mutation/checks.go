@@ -210,7 +210,7 @@ func (s *Source) buildCoreSimulator(ctx context.Context) (simulator, error) {
 	}, err
 }
 
-// buildServerSimulator builds the simulator of simrun server hunt --rarest.
+// buildServerSimulator builds the simulator of simrun server hunt.
 func (s *Source) buildServerSimulator(ctx context.Context) (simulator, error) {
 	s.building.Lock()
 	defer s.building.Unlock()

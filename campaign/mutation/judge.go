@@ -161,7 +161,7 @@ func (j *Judge) judgeChange(ctx context.Context, v *Judgement) error {
 		})
 	}
 	if err == nil && v.By == ByNobody && !v.Reached {
-		err = j.runSeeds(ctx, v, "server --rarest seed", j.seeds/serverSeedsRatio, func() (simulator, error) {
+		err = j.runSeeds(ctx, v, "server seed", j.seeds/serverSeedsRatio, func() (simulator, error) {
 			return b.server.get(func() (simulator, error) { return j.s.buildServerSimulator(ctx) })
 		})
 	}

@@ -29,7 +29,6 @@ type serverOptions struct {
 	cpu          time.Duration
 	sample, jobs int
 	groups       bool
-	rarest       bool
 	asJSON       bool
 }
 
@@ -72,8 +71,6 @@ The exit code is 1 if a bug is not found, or if a seed fails without any bug.`,
 	f.IntVar(&o.sample, "sample", 0, "hunt for a random subset of `N` bugs, the same each time (default: all)")
 	f.IntVar(&o.jobs, "jobs", 0, "number of `bugs` hunted concurrently (default: one per core)")
 	f.BoolVar(&o.groups, "groups", false, "run the seeds of simrun server hunt --groups")
-	f.BoolVar(&o.rarest, "rarest", false, "run the seeds of simrun server hunt --rarest")
-	cmd.MarkFlagsMutuallyExclusive("groups", "rarest")
 	f.BoolVar(&o.asJSON, "json", false, "write one line of JSON per bug")
 	return cmd
 }
@@ -85,11 +82,9 @@ func (o *serverOptions) build(ctx context.Context, dir string, replace map[strin
 		return nil, err
 	}
 
-	draw := plan.Draw
+	draw := worker.DrawRarest
 	if o.groups {
 		draw = plan.NewGroups
-	} else if o.rarest {
-		draw = worker.DrawRarest
 	}
 	return func(ctx context.Context, seed uint64, env ...string) (patchset.Run, error) {
 		run, err := r.RunContext(ctx, draw(seed), env...)

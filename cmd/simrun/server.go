@@ -59,9 +59,6 @@ test ./myservice -run TestSimulated`)
 	for _, sub := range []*cobra.Command{c.hunt, c.run} {
 		sub.Flags().BoolVar(&s.groups, "groups", false,
 			"give every seed a plan with several groups on each machine")
-		sub.Flags().BoolVar(&s.rarest, "rarest", false,
-			"give the first 100 of each 1,000 seeds the plans that differ most")
-		sub.MarkFlagsMutuallyExclusive("groups", "rarest")
 	}
 	cmd.AddCommand(p.serverTest())
 	return cmd
@@ -69,9 +66,9 @@ test ./myservice -run TestSimulated`)
 
 // serverSubject is our own server.
 type serverSubject struct {
-	groups, rarest, guided, reportErrors bool
-	guide                                worker.Guide
-	errors                               worker.ErrorBranches
+	groups, guided, reportErrors bool
+	guide                        worker.Guide
+	errors                       worker.ErrorBranches
 }
 
 func (s *serverSubject) note(run *runner.Run) {
@@ -91,9 +88,6 @@ func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, 
 	if err == nil && s.groups { // shards must agree on it
 		r.Identity += " and --groups"
 	}
-	if err == nil && s.rarest {
-		r.Identity += " and --rarest"
-	}
 	return r, internal(err)
 }
 
@@ -104,10 +98,7 @@ func (s *serverSubject) draw(seed uint64) engine.Plan {
 	if s.groups {
 		return plan.NewGroups(seed)
 	}
-	if s.rarest {
-		return worker.DrawRarest(seed)
-	}
-	return plan.Draw(seed)
+	return worker.DrawRarest(seed)
 }
 
 func (s *serverSubject) load(name string) (engine.Plan, runner.Record, error) {
@@ -123,9 +114,7 @@ func (s *serverSubject) folder(seed uint64) string { return fmt.Sprint("server-s
 func (s *serverSubject) runCommand(drawn engine.Plan) string {
 	p := drawn.(*plan.Plan)
 	command := fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", p.Seed)
-	if s.rarest {
-		command += " --rarest"
-	} else if p.Groups > 0 {
+	if s.groups {
 		command += " --groups"
 	}
 	return command

@@ -121,7 +121,7 @@ func TestAShortHuntUsesAllButTheListedGaps(t *testing.T) {
 	var missing []string
 	paused := false
 	for seed := range uint64(gapSeedsMax) {
-		run := r.Run(plan.Draw(seed + 1))
+		run := r.Run(DrawRarest(seed + 1))
 		for _, mark := range run.Reached {
 			reached[mark]++
 		}
