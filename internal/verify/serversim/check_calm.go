@@ -31,6 +31,7 @@ func (w *World) endInCalm() {
 
 	w.Logf("all is calm")
 	w.damage.Calm()
+	w.noteLeftovers()
 	for _, set := range w.deployment.Sets() {
 		w.serveInCalm(set)
 	}
