@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 )
 
@@ -21,8 +22,15 @@ import (
 // RedisAddress returns the address at which Redis clients reach a slot.
 func RedisAddress(slot int) string { return strings.TrimSuffix(ClientAddress(slot), "8000") + "6379" }
 
+// HasFixedSecrets reports whether the run has credentials, and never rotates them.
+func (w *World) HasFixedSecrets() bool { return w.credentials != nil && !w.Plan.Has(plan.Rotate) }
+
 // ClientConfig returns the settings of a Go client, which convert to a client.Config.
 func (w *World) ClientConfig(dial func(ctx context.Context, network, address string) (net.Conn, error), addresses ...string) failover.Config {
+	if w.HasFixedSecrets() {
+		return failover.Config{Addresses: addresses, Dial: dial, Token: w.clientTokens()[0], TLS: w.clientTLS()}
+	}
+
 	config := failover.Config{Addresses: addresses, Dial: dial, Tokens: w.clientTokens}
 	if c := w.credentials; c != nil && c.cas != nil { // a client gets a new CA together with the new token
 		config.CAs = func() *x509.CertPool { return testca.Pool(c.cas[:c.clientGeneration()+1]...) }

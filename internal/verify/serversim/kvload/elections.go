@@ -145,6 +145,9 @@ func (c *goClient) tryLock(u *user) {
 	if err != nil {
 		return
 	}
+	left := time.Until(l.Deadline())
+	expect(left < options.TTL && (left > 0 || l.Context().Err() != nil), fmt.Sprint("its deadline is in ", left), nil)
+
 	// fence reports whether the store has judged the lock's condition, and whether that holds.
 	fence := func() (known, holds bool) {
 		r, err := c.Do(ctx, &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{l.Condition()}})

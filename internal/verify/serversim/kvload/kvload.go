@@ -58,7 +58,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, machine: machine, history: l.historyOf(p.Cluster), next: changes})
 	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
-		options := secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
+		options := l.secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
 			QuotaBytes: l.world.Plan.QuotaBytes})
 		probe.UseFields(&options)
 		redis := kvserver.NewRedis(p.Server, options)

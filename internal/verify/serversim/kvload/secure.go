@@ -9,12 +9,19 @@ import (
 )
 
 // secure adds a process's tokens and TLS to the options of its protocols, as kvd does.
-func secure(p *serversim.Process, o kvserver.Options) kvserver.Options {
-	if p.Secrets.Tokens() != nil {
-		o.Tokens = p.Secrets.Tokens
-	}
+func (l *workload) secure(p *serversim.Process, o kvserver.Options) kvserver.Options {
+	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(p.Secrets.Status()) }
 	if p.Secrets.AdminTokens() != nil {
 		o.AdminTokens = p.Secrets.AdminTokens
+	}
+	if l.world.HasFixedSecrets() {
+		o.Token = func() string { return p.Secrets.Tokens()[0] }
+		o.TLS = p.Secrets.TLS()
+		return o
+	}
+
+	if p.Secrets.Tokens() != nil {
+		o.Tokens = p.Secrets.Tokens
 	}
 	if p.Secrets.HasTLS() {
 		o.DialTLS = p.DialTLS

@@ -30,7 +30,7 @@ var httpTours = [][]exchange{
 	{
 		{"GET /livez", `200 ok`},
 		{"GET /readyz", `200 ok`},
-		{"GET /v1/members", `200 .*"voter"`},
+		{"GET /v1/members", `200 (.*"voter"|\{\s*"members":\s*(\[\]|null))`}, // a replica that joins knows none
 		{"GET /admin/peer", `200 \{"results"`},
 	},
 	{{"GET /metrics", `200 .*\nseaworthy_`}},
@@ -87,7 +87,7 @@ var redisTours = [][]exchange{
 	},
 	{
 		{"RAFT STATUS", `\*\d+ .*\$term :\d+`},
-		{"RAFT MEMBERS", `\*\d+ .*\$voter`},
+		{"RAFT MEMBERS", `\*\d+ (.*\$voter|\$members \$$)`},
 		{"RAFT LEADER", `\*\d+ \$id :\d+`},
 		{"RAFT PROMOTE " + stranger, `-`},
 		{"RAFT DEMOTE " + stranger, `-`},

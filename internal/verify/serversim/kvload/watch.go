@@ -113,6 +113,9 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 func (w *watcher) checkEnd(err error, from uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.world.Plan.Lowers(plan.ChangesLimit) && w.history.from(from) < len(w.history.changes) {
+		return // later changes may have displaced it
+	}
 	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrOtherCluster) && from > w.history.restored &&
 		w.history.parent == nil && !w.history.cluster.Ended() {
 		w.world.Fail(plan.Watches, fmt.Sprintf("a watch at index %d has ended, but no replica lacks what follows index %d: %v",

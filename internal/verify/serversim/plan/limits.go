@@ -23,22 +23,32 @@ type Limit struct {
 	Refuses bool
 	// Delays is set if the end of a run waits for the limit to pass. A plan that lowers any limit lowers this one fully.
 	Delays bool
+	// Feeds is set if it bounds the changes that are kept for streams. The step stall-party needs them to hold large values.
+	Feeds bool
 	// Unobserved is set if the constant is in no comparison, so that a run cannot tell whether it has been crossed.
 	Unobserved bool
 }
+
+// ChangesLimit names the limit on the changes that the store keeps for watches.
+const ChangesLimit = "kvserver/internal/store.ChangesBytesMax"
 
 // Limits has all limits. It must not be modified.
 var Limits = []Limit{
 	{Name: "replica.arenaKeepBytes", Min: 64},
 	{Name: "replica.batchEntriesMax", Min: 2, Unobserved: true},
+	{Name: "replica.heldMax", Min: 8},
 	{Name: "replica.repliesBytes", Min: 8},
 
 	{Name: "wal.fetchLandmarksMax", Min: 1},
+	{Name: "wal.firstSegmentBytes", Min: 4 << 10, Type: "int64", Unobserved: true},
+	{Name: "wal.gatherMax", Min: 256},
 	{Name: "wal.landmarkBytes", Min: 1 << 10},
 	{Name: "wal.sparePieceBytes", Min: 4 << 10, Type: "int64", Unobserved: true},
 	{Name: "wal.verifyLoadBytes", Min: 256, Type: "uint64", Unobserved: true},
 
 	{Name: "server.chunkBytes", Min: 512, Unobserved: true},
+	{Name: "server.canceledMax", Min: 1},
+	{Name: "server.changesMax", Min: 1, Refuses: true},
 	{Name: "server.gatherBytesMax", Min: 64, Type: "uint64"},
 	{Name: "server.inboxBytes", Min: 4 << 10, Refuses: true},
 	{Name: "server.lagPeriod", Min: int64(100 * ms)},
@@ -47,6 +57,7 @@ var Limits = []Limit{
 	{Name: "server.queuedReadBytes", Min: 4 << 10, Refuses: true},
 	{Name: "server.resolveEntriesMax", Min: 1, Type: "core.Index"},
 	{Name: "server.savesMax", Min: 2},
+	{Name: "server.smallCommandBytes", Min: 64},
 	{Name: "server.smallDataBytes", Min: 16},
 	{Name: "server/internal/backpressure.backlogMax", Min: int64(ms), Unobserved: true},
 	{Name: "server/internal/backpressure.entriesMin", Min: 1},
@@ -56,6 +67,8 @@ var Limits = []Limit{
 	{Name: "server/internal/logspace.backlogSnapshots", Min: 1, Type: "uint64", Unobserved: true},
 	{Name: "server/internal/logspace.idleLogBytes", Min: 256},
 	{Name: "server/internal/logspace.residentBytesMax", Min: 256, Type: "uint64", Unobserved: true},
+	{Name: "server/internal/logspace.shrinkBytesMin", Min: 1 << 10, Type: "uint64"},
+	{Name: "server/internal/transport.bulkBytes", Min: 256},
 	{Name: "server/internal/transport.chunkRepeatMin", Min: int64(100 * ms)},
 	{Name: "server/internal/transport.congestedBytes", Min: 64},
 	{Name: "server/internal/transport.directBytesMax", Min: 64},
@@ -70,6 +83,7 @@ var Limits = []Limit{
 	{Name: "server/internal/trunk.quantum", Min: 1 << 10, Unobserved: true},
 	{Name: "server/internal/trunk.window", Min: 8 << 10},
 	{Name: "server/multiraft.drainingMax", Min: 1, Unobserved: true},
+	{Name: "server/multiraft.lagMax", Min: 2, Type: "core.Index", Unobserved: true},
 	{Name: "server/multiraft.servingMax", Min: 8, Unobserved: true},
 	{Name: "server/multiraft.syncingMax", Min: 1, Unobserved: true},
 	{Name: "server/multiraft.transfersMax", Min: 1},
@@ -83,31 +97,59 @@ var Limits = []Limit{
 	{Name: "internal/journal.compactSegments", Min: 1, Type: "int64", Unobserved: true},
 	{Name: "internal/journal.fullPause", Min: int64(100 * ms), Unobserved: true},
 	{Name: "internal/journal.gatherRounds", Min: 1},
+	{Name: "internal/journal.reserveBytes", Min: 16 << 10, Type: "int64", Unobserved: true},
 	{Name: "internal/journal.tableBytes", Min: 2 << 10, Unobserved: true},
 	{Name: "internal/journal.tailAge", Min: int64(2 * time.Second), Unobserved: true},
 
 	{Name: "internal/host/failover.avoidTime", Min: int64(time.Second)},
 	{Name: "internal/host/failover.batchShare", Min: 1},
 	{Name: "internal/host/failover.refusedTime", Min: int64(100 * ms)},
+	{Name: "internal/host/failover.readBytesMax", Min: 16, Unobserved: true},
+	{Name: "internal/host/failover.sharedBytesMax", Min: 64},
 	{Name: "internal/host/node.smallReplyBytes", Min: 16},
 	{Name: "internal/host/node/web.smallBodyBytes", Min: 16, Type: "int64"},
 	{Name: "service/internal/machine.pendingBytesMax", Min: 256},
 	{Name: "service/internal/machine.pendingCommandsMax", Min: 2},
 	{Name: "service/internal/machine.savedBytesMax", Min: 256, Unobserved: true},
+	{Name: "service/internal/exact.zonesMax", Min: 1},
+	{Name: "service/internal/machine.FeedBytesMax", Min: 4 << 10, Feeds: true, Unobserved: true},
+	{Name: "service/internal/redis.smallBytes", Min: 16, Unobserved: true},
 
 	{Name: "kv.leafBytes", Min: 128, Type: "uint64"},
+	{Name: "kv.chunkBytesMax", Min: 256},
+	{Name: "kv.claimsMax", Min: 1},
+	{Name: "kv.doomedBytes", Min: 16},
+	{Name: "kv.dropBytes", Min: 64},
+	{Name: "kv.pageBytes", Min: 64},
+	{Name: "kv.pageRecordsMax", Min: 2, Unobserved: true},
+	{Name: "kv.passBytes", Min: 64, Type: "uint64", Unobserved: true},
 	{Name: "kv.prefetchKeysMin", Min: 2},
+	{Name: "kv.prefetchLeavesMin", Min: 2},
+	{Name: "kv.removalsMax", Min: 16},
 	{Name: "kv.resumeVerifiedBytes", Min: 1, Type: "uint64"},
+	{Name: "kv.scrubBytes", Min: 256},
 	{Name: "kv.slabBytes", Min: 1 << 10, Unobserved: true},
+	{Name: "kv.smallRecordBytes", Min: 32},
+	{Name: "kv.unsavedBytesMax", Min: 64 << 10},
 	{Name: "kv/bolt.backgroundBytesMin", Min: 1, Type: "int64", Unobserved: true},
 	{Name: "kv/bolt.batchBytes", Min: 128},
+	{Name: "kv/bolt.bytesMax", Min: 256},
 	{Name: "kv/bolt.changesMax", Min: 8},
+	{Name: "kv/bolt.dirtyBytesMax", Min: 16 << 10},
+	{Name: "kv/bolt.spansMin", Min: 2, Type: "int64"},
 	{Name: "kvserver/internal/httpapi.largeBytes", Min: 4},
+	{Name: "kvserver/internal/httpapi.txnsMax", Min: 1, Refuses: true},
 	{Name: "kvserver/internal/httpapi.writeBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.batchCallsMax", Min: 2},
+	{Name: "kvserver/internal/redisapi.briefSourceBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.budgetBytes", Min: 4 << 10, Type: "int64", Refuses: true, Unobserved: true},
+	{Name: "kvserver/internal/redisapi.cacheBytesMax", Min: 1},
 	{Name: "kvserver/internal/redisapi.flushBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.groupBytesMax", Min: 128},
+	{Name: "kvserver/internal/redisapi.roundReplyBytes", Min: 16},
+	{Name: "kvserver/internal/redisapi.roundScriptsMax", Min: 1},
+	{Name: "kvserver/internal/redisapi.smallListingBytes", Min: 16, Unobserved: true},
+	{Name: ChangesLimit, Min: 4 << 10, Feeds: true, Unobserved: true},
 	{Name: "kvserver/internal/store.batchedReplyBytesMax", Min: 16},
 	{Name: "kvserver/internal/store.batchesBytesMax", Min: 32 << 10, Type: "int64", Refuses: true, Unobserved: true},
 	{Name: "kvserver/internal/store.scanMax", Min: 1, Unobserved: true},
@@ -119,15 +161,22 @@ var Limits = []Limit{
 	{Name: "server/internal/backpressure.pauseMemory", Min: int64(200 * ms)},
 	{Name: "server/internal/fitness.hangMin", Min: int64(time.Second)},
 	{Name: "server/internal/fitness.yieldInterval", Min: int64(2 * time.Second), Unobserved: true},
+	{Name: "server/internal/fitness.yieldPauseMax", Min: int64(4 * time.Second)},
 	{Name: "server/internal/fitness.yieldPauseMin", Min: int64(time.Second), Unobserved: true},
 	{Name: "server/internal/logspace.dataKeptFor", Min: int64(200 * ms)},
 	{Name: "server/internal/patience.decayTicks", Min: 1, Type: "uint32", Delays: true, Unobserved: true},
 	{Name: "server/internal/shortage.fullPauseMin", Min: int64(time.Second), Delays: true, Unobserved: true},
+	{Name: "server/internal/shortage.pauseMax", Min: int64(2 * time.Second), Unobserved: true},
 	{Name: "server/internal/shortage.pauseMin", Min: int64(300 * ms), Delays: true, Unobserved: true},
 	{Name: "server/internal/shortage.smallPauseMax", Min: int64(2 * time.Second), Delays: true, Unobserved: true},
 	{Name: "server/internal/transport.driftWindow", Min: int64(4 * time.Second)},
+	{Name: "server/internal/trunk.idleMax", Min: int64(2 * time.Second)},
 	{Name: "internal/host/failover.streamSilenceMax", Min: int64(6 * time.Second), Unobserved: true},
 	{Name: "kvserver/internal/httpapi.txnIdle", Min: int64(100 * ms)},
+	{Name: "client.fullPause", Min: int64(200 * ms), Unobserved: true},
+	{Name: "kv/bolt.retryTime", Min: int64(200 * ms), Unobserved: true},
+	{Name: "service.sessionWarningPause", Min: int64(100 * ms)},
+	{Name: "service/internal/worker.pauseMax", Min: int64(500 * ms)},
 
 	{Name: "wal.compressMin", Min: 64},
 	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64", Unobserved: true},
@@ -191,7 +240,7 @@ func (p *Plan) refusingLimits() map[string]int64 {
 
 // Lowered returns the value of a limit in this plan, or zero for the product's own.
 func (p *Plan) Lowered(l Limit) int64 {
-	if (l.Refuses && (!p.Dense || !p.Tight)) || p.Limits[l.Name] <= 0 {
+	if (l.Refuses && (!p.Dense || !p.Tight)) || (l.Feeds && p.Has(StallParty)) || p.Limits[l.Name] <= 0 {
 		return 0
 	}
 	return max(p.Limits[l.Name], l.Min)

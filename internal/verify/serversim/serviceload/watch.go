@@ -95,7 +95,8 @@ func (w *watcher) checkCompacted(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.history
-	_, lowered := w.world.Plan.Limits["service/internal/machine.savedBytesMax"]
+	lowered := w.world.Plan.Lowers("service/internal/machine.savedBytesMax") ||
+		w.world.Plan.Lowers("service/internal/machine.FeedBytesMax")
 	fits := !lowered && !w.world.Plan.Large && h.tip.Count < 2000
 	if fits && h.parent == nil && !h.cluster.Ended() && !w.at.Entry.Date.IsZero() {
 		w.world.Fail(plan.Watches, fmt.Sprintf("%s has ended after %v, but every replica should have what follows: %s", w.Name, w.at, what))
