@@ -54,6 +54,20 @@ func TestLeaderThatCommitsNothingStepsDown(t *testing.T) {
 	}
 }
 
+// The healthy voter stores each further entry, which brings no commit any closer.
+func TestProposalsDoNotKeepAStuckLeader(t *testing.T) {
+	d, old := hungVoter(t, 0, false)
+	r := d.replicas[old]
+	for tag := range uint64(2 * r.stuckTicksMax()) {
+		if r.role != RoleLeader {
+			return
+		}
+		d.propose(old, tag+2)
+		d.pass(1)
+	}
+	t.Errorf("replica %d keeps leading", old)
+}
+
 func TestLeaderThatCommitsNothingStays(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules      uint32

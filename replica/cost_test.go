@@ -144,6 +144,13 @@ func TestReadsWaitForAFitMachine(t *testing.T) {
 	if o, _ := h.read(3); o.Reason != core.RefusedTimeout {
 		t.Errorf("without the entries: %+v", o)
 	}
+
+	h.replica.Propose(1, []byte("a")) // its write stays outstanding
+	rs.confirm(rs.add(4, nil, true), h.replica.Core().Status().Last.Index)
+	h.replica.Tick(20, 1, true)
+	if o, _ := h.read(4); o.Reason != core.RefusedTimeout {
+		t.Errorf("with an entry that is not known to be committed: %+v", o)
+	}
 }
 
 // The core answers every request at once, but for one.

@@ -82,6 +82,34 @@ func TestOneTimeEntryIsUnderWay(t *testing.T) {
 	}
 }
 
+// The next leader removes the entry, so the replica must not wait for its index when it leads again.
+func TestTimeEntryOfAnEarlierTermIsForgotten(t *testing.T) {
+	c := newCluster(t, 3, Options{})
+	l := c.elect(1)
+	due := l.replica.Core().Status().Clock + 2
+	l.sm.alarm = due
+	l.replica.Propose(1, []byte("a"))
+	c.settle()
+
+	c.cut = func(m *core.Message) bool { return m.From == 1 || m.To == 1 }
+	for tag := range uint64(20) {
+		l.replica.Propose(tag+2, []byte("lost"))
+	}
+	c.ticks(2)
+	if len(times(l)) != 1 {
+		t.Fatalf("entries at %v", times(l))
+	}
+
+	c.elect(2)
+	c.cut = nil
+	c.ticks(4)
+	c.hosts[1].replica.Transfer(100, 1)
+	c.ticks(10)
+	if l.replica.Core().Status().Role != core.RoleLeader || l.sm.alarm != 0 {
+		t.Errorf("something is still due at %d, with the status %+v", l.sm.alarm, l.replica.Core().Status())
+	}
+}
+
 // What is refused is tried again.
 func TestTimeEntryThatIsRefused(t *testing.T) {
 	n := newHost(t, 1, 1, Options{})

@@ -189,11 +189,13 @@ func TestTrimRemovesAnAbandonedSnapshot(t *testing.T) {
 	s := core.Snapshot{EntryID: core.EntryID{Term: l.term, Index: 10}, Size: 2, Configuration: storagetest.Founding}
 	l.append(replica.Write{ChunkSet: true, Chunk: core.SnapshotChunk{Snapshot: s, Data: []byte{1}}})
 
-	for _, frames := range []int{1, 10} {
-		l.fill(frames)
+	// An entry at its index does not suffice, because the snapshot may be about to replace it.
+	for committed := core.Index(0); committed < s.Index; {
+		committed = l.tail.Index
+		l.fill(1)
 		all(t, l.log.Trim)
 		names, _ := l.files.Names()
-		if kept := slices.Contains(names, snapshotName(1)); kept != (frames == 1) {
+		if kept := slices.Contains(names, snapshotName(1)); kept != (committed < s.Index) {
 			t.Errorf("after entry %d, the files are %v", l.tail.Index, names)
 		}
 	}

@@ -113,6 +113,23 @@ func TestPreallocationKeepsStepWithTheWrites(t *testing.T) {
 	}
 }
 
+func TestSpareOfAnySizeCanBeReadAgain(t *testing.T) {
+	w := newWorkload()
+	w.options.SegmentBytes = 1_500_000
+	w.options.Background = atOnce
+	w.options.Lock = new(sync.Mutex)
+	must(nil, w.begin())
+	for w.log.next.segment < 3 {
+		w.writeAndSync(50_000)
+	}
+	must(nil, w.log.Close())
+
+	opened, err := New(w.files, w.options).Open()
+	if err != nil || len(opened.State.Entries) != int(w.tail.Index) {
+		t.Errorf("the log has %d of %d entries, error %v", len(opened.State.Entries), w.tail.Index, err)
+	}
+}
+
 func TestLargeWriteCompletesThePreallocation(t *testing.T) {
 	w := pacedLog()
 	w.writeAndSync(3 << 20)
