@@ -32,39 +32,44 @@ const (
 )
 
 // Checkpoint is the content of shard.json: the results of a shard so far. A restarted shard resumes from its
-// checkpoint, and Merge combines the checkpoints of all shards into one summary.
+// checkpoint, and Merge combines the checkpoints of all shards into one summary. Its Code has a commit only if one
+// is recorded in the binary.
 type Checkpoint struct {
-	Version int    `json:"version"`
-	Shard   uint64 `json:"shard"` // from 1 to Shards
-	Shards  uint64 `json:"shards"`
+	Version int `json:"version"` // the version of this format
+	// Shard is the shard's number, from 1 to Shards. Its seeds start at Base + Shard - 1, and step by Shards.
+	Shard  uint64 `json:"shard"`
+	Shards uint64 `json:"shards"` // the number of shards
 
 	// These fields identify the campaign. They are the same in all its shards.
-	Base     uint64        `json:"base"`
-	Wanted   uint64        `json:"wanted"` // number of seeds in all shards together
-	Focus    string        `json:"focus,omitempty"`
-	Scenario *sim.Scenario `json:"scenario,omitempty"`
-	Executor string        `json:"executor,omitempty"`
+	Base     uint64        `json:"base"`               // the first seed of the whole hunt
+	Wanted   uint64        `json:"wanted"`             // number of seeds in all shards together
+	Focus    string        `json:"focus,omitempty"`    // the hunt's features
+	Scenario *sim.Scenario `json:"scenario,omitempty"` // the hunt's scenario, if one was given
+	// Executor is the hash of the simulated program. Only simrun server hunt and simrun program hunt set it.
+	Executor string `json:"executor,omitempty"`
 	Code
 	// Program is the digest of the executable. Two programs are known to produce the same runs if their digests match,
 	// or if both were built from the same unmodified commit.
 	Program string `json:"program"`
 
-	Seeds       uint64            `json:"seeds"` // number of finished seeds, from the shard's first
-	FailuresMax int               `json:"failures_max"`
-	Runs        []SeedLine        `json:"runs"` // the failed runs
-	Verdicts    map[string]uint64 `json:"verdicts"`
+	Seeds       uint64            `json:"seeds"`        // number of finished seeds, which are always the shard's first ones
+	FailuresMax int               `json:"failures_max"` // the number of failures at which the shard stops
+	Runs        []SeedLine        `json:"runs"`         // the line of each failing seed
+	Verdicts    map[string]uint64 `json:"verdicts"`     // the number of seeds with each verdict
 	Totals
-	SimulatedNanos uint64            `json:"simulated_nanos"`
-	RealSeconds    float64           `json:"real_seconds"`
-	CPUSeconds     float64           `json:"cpu_seconds"`
-	Marks          map[string]uint64 `json:"marks"`
-	MarkSeeds      map[string]uint64 `json:"mark_seeds"`
-	Faults         map[string]uint64 `json:"faults"`
-	FaultSeeds     map[string]uint64 `json:"fault_seeds"`
-	Reached        map[string]uint64 `json:"reached,omitempty"`
+	SimulatedNanos uint64            `json:"simulated_nanos"` // the virtual time of all seeds and their branches
+	RealSeconds    float64           `json:"real_seconds"`    // wall-clock time
+	CPUSeconds     float64           `json:"cpu_seconds"`     // CPU time
+	Marks          map[string]uint64 `json:"marks"`           // how often each coverage mark was reached
+	MarkSeeds      map[string]uint64 `json:"mark_seeds"`      // in how many seeds each was reached
+	Faults         map[string]uint64 `json:"faults"`          // how often each fault had an effect
+	FaultSeeds     map[string]uint64 `json:"fault_seeds"`     // in how many seeds each had an effect
+	// Reached counts the seeds for each name in Outcome.Reached. For simrun server hunt and simrun program hunt, those
+	// are the seeds that reached each error path, were vacuous for each reason, or left each situation unexercised.
+	Reached map[string]uint64 `json:"reached,omitempty"`
 	// MarkPairs has one byte per pair of coverage marks: the number of runs that reached both, capped at two.
 	MarkPairs []byte         `json:"mark_pairs"`
-	Recovery  RecoveryCounts `json:"recovery_ticks"`
+	Recovery  RecoveryCounts `json:"recovery_ticks"` // the recovery times after healing
 	// TraceHashes has eight little-endian bytes per seed. The campaign's hash folds all of them in seed order, so it
 	// cannot be computed from one hash per shard.
 	TraceHashes []byte `json:"trace_hashes"`
@@ -80,13 +85,13 @@ func sealed(fields []byte) []byte {
 	return fmt.Appendf(slices.Clip(fields), "%s%s\"}\n", digestField, hashText(digest.Finish(digest.Bytes(0, fields))))
 }
 
-// RecoveryCounts is a histogram of recovery times in ticks. RecoveryLine explains the Nearest fields.
+// RecoveryCounts is a histogram of recovery times in ticks. RecoveryLine has their percentiles instead.
 type RecoveryCounts struct {
-	Counts       map[uint64]uint32 `json:"counts"` // by ticks; large values are rounded up slightly
-	Max          uint64            `json:"max"`
-	Nearest      uint64            `json:"nearest"`
-	NearestBound uint64            `json:"nearest_bound"`
-	NearestSeed  uint64            `json:"nearest_seed"`
+	Counts       map[uint64]uint32 `json:"counts"`        // by ticks; large values are rounded up slightly
+	Max          uint64            `json:"max"`           // the longest recovery time
+	Nearest      uint64            `json:"nearest"`       // the time of the run that came closest to its deadline
+	NearestBound uint64            `json:"nearest_bound"` // the time that this run was allowed
+	NearestSeed  uint64            `json:"nearest_seed"`  // the seed of this run
 }
 
 // keeper maintains the checkpoint of a running shard.

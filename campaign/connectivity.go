@@ -46,19 +46,19 @@ const connectivityRunsMax = 100_000_000
 
 // ConnectivitySummary is the result of RunConnectivity.
 type ConnectivitySummary struct {
-	Type        string                 `json:"type"` // "connectivity"
-	Rows        []*ConnectivityRow     `json:"rows"`
-	Runs        uint64                 `json:"runs"`
-	Failures    uint64                 `json:"failures"`
-	Failed      []*ConnectivityFailure `json:"failed"` // the first few
-	Interrupted bool                   `json:"interrupted"`
+	Type        string                 `json:"type"`        // "connectivity"
+	Rows        []*ConnectivityRow     `json:"rows"`        // one for each named case, and for each size and class of graphs
+	Runs        uint64                 `json:"runs"`        // the number of runs in all rows
+	Failures    uint64                 `json:"failures"`    // how many of them failed
+	Failed      []*ConnectivityFailure `json:"failed"`      // the first few
+	Interrupted bool                   `json:"interrupted"` // whether the runs were stopped early
 	// UpperTicks is the upper election timeout. AllowedTicks is how long a command may wait.
 	UpperTicks   uint64  `json:"upper_ticks"`
 	AllowedTicks uint64  `json:"allowed_ticks"`
-	RealSeconds  float64 `json:"real_seconds"`
-	CPUSeconds   float64 `json:"cpu_seconds"`
-	TraceHash    string  `json:"trace_hash"`
-	ExitCode     int     `json:"exit_code"`
+	RealSeconds  float64 `json:"real_seconds"` // wall-clock time
+	CPUSeconds   float64 `json:"cpu_seconds"`  // CPU time
+	TraceHash    string  `json:"trace_hash"`   // the hash of all runs' trace hashes
+	ExitCode     int     `json:"exit_code"`    // that of the process
 
 	hash uint64
 }
@@ -66,18 +66,18 @@ type ConnectivitySummary struct {
 // ConnectivityRow summarizes one named case, or the graphs of one size and class. Its median, 99th percentile and
 // maximum measure the time to commit the first command after the links were cut, over the runs that committed it.
 type ConnectivityRow struct {
-	Name     string `json:"name"`
-	Replicas int    `json:"replicas"`
-	Graphs   uint64 `json:"graphs"`
-	Runs     uint64 `json:"runs"`
+	Name     string `json:"name"`     // the name of the case or the class
+	Replicas int    `json:"replicas"` // the number of replicas
+	Graphs   uint64 `json:"graphs"`   // the number of graphs
+	Runs     uint64 `json:"runs"`     // the number of runs
 	// Live counts the runs that had to make progress, Committed those in which the first
 	// command was committed.
 	Live        uint64 `json:"live"`
 	Committed   uint64 `json:"committed"`
-	Failures    uint64 `json:"failures"`
-	MedianTicks uint64 `json:"median_ticks"`
-	P99Ticks    uint64 `json:"p99_ticks"`
-	MaxTicks    uint64 `json:"max_ticks"`
+	Failures    uint64 `json:"failures"`     // the number of runs that failed
+	MedianTicks uint64 `json:"median_ticks"` // the median wait until the first command was committed
+	P99Ticks    uint64 `json:"p99_ticks"`    // the 99th percentile of that wait
+	MaxTicks    uint64 `json:"max_ticks"`    // the longest such wait
 	// Slowest is the command that repeats the run of MaxTicks.
 	Slowest string `json:"slowest"`
 	// WaitTicks is the longest time that a later command waited.
@@ -92,9 +92,9 @@ type ConnectivityRow struct {
 
 // ConnectivityFailure is a run that failed.
 type ConnectivityFailure struct {
-	Verdict string `json:"verdict"`
-	Detail  string `json:"detail"`
-	Command string `json:"repeat"`
+	Verdict string `json:"verdict"` // as in SeedLine
+	Detail  string `json:"detail"`  // the evidence for the failure
+	Command string `json:"repeat"`  // the command that repeats the run
 	code    int
 }
 

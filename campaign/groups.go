@@ -10,9 +10,9 @@ import (
 
 // FailureGroup holds the failures that share a fingerprint, and so probably one bug.
 type FailureGroup struct {
-	Verdict  string   `json:"verdict"`
-	Property string   `json:"property"`
-	Seeds    []uint64 `json:"seeds"` // in the order of the campaign
+	Verdict  string   `json:"verdict"`  // as in SeedLine
+	Property string   `json:"property"` // the violated property
+	Seeds    []uint64 `json:"seeds"`    // in the order of the campaign
 	// Repeat is the command that repeats the first of them.
 	Repeat string `json:"repeat"`
 }

@@ -57,8 +57,8 @@ func (x *Leases) Check() error {
 
 // LeaseSummary is the result of the experiment, and the last line of --json.
 type LeaseSummary struct {
-	Type     string `json:"type"` // "summary"
-	BoundPPM uint32 `json:"bound_ppm"`
+	Type     string `json:"type"`      // "summary"
+	BoundPPM uint32 `json:"bound_ppm"` // the stated bound on clock drift
 	// Lines has one line for each drift that is finished.
 	Lines []LeaseLine `json:"-"`
 	// Drifts is the number of Lines, and Wanted the number of drifts requested.
@@ -66,18 +66,18 @@ type LeaseSummary struct {
 	Wanted int `json:"wanted"`
 	// Wrong counts the lines with an error (see LeaseLine.Wrong).
 	Wrong       int  `json:"wrong"`
-	Interrupted bool `json:"interrupted"`
+	Interrupted bool `json:"interrupted"` // whether the experiment was stopped early
 	// Verdict and Detail describe a run that failed for a reason other than leases, such as
 	// one that did not recover; no further drift was run after it.
 	Verdict  string `json:"verdict,omitempty"`
 	Detail   string `json:"detail,omitempty"`
-	ExitCode int    `json:"exit_code"`
+	ExitCode int    `json:"exit_code"` // that of the process
 }
 
 // LeaseLine is the result for one drift.
 type LeaseLine struct {
-	Type     string `json:"type"` // "drift"
-	DriftPPM uint64 `json:"drift_ppm"`
+	Type     string `json:"type"`      // "drift"
+	DriftPPM uint64 `json:"drift_ppm"` // the drift of the clocks in these runs
 	// Within reports whether the drift is within the stated bound.
 	Within bool `json:"within"`
 	Runs   int  `json:"runs"` // of each kind

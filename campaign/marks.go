@@ -11,9 +11,9 @@ import (
 
 // MarkLine is one line of output from simrun marks. It explains a coverage mark: a situation that testing should reach.
 type MarkLine struct {
-	Type  string `json:"type"` // "mark"
-	Name  string `json:"name"`
-	About string `json:"about"`
+	Type  string `json:"type"`  // "mark"
+	Name  string `json:"name"`  // the mark's name
+	About string `json:"about"` // the situation that the mark stands for
 }
 
 // Marks returns the coverage marks with the given names, or all marks if there are no names.

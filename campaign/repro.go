@@ -33,17 +33,16 @@ type Tape = choice.Tape
 
 // Repro is the content of repro.json: everything that is needed to replay a run.
 type Repro struct {
-	Version int    `json:"version"`
-	Seed    uint64 `json:"seed"`
-	Focus   string `json:"focus,omitempty"`
+	Version int    `json:"version"`         // the version of this format
+	Seed    uint64 `json:"seed"`            // the run's seed
+	Focus   string `json:"focus,omitempty"` // the run's features
 	// Forks is set if the run was a branch of the seed. A replay does not need it, because the tape has all decisions.
 	Forks []sim.Fork `json:"forks,omitempty"`
 
-	// The result of the run. TraceHash is 16 hexadecimal digits.
-	Verdict   string `json:"verdict"`
-	Property  string `json:"property,omitempty"`
-	TraceHash string `json:"trace_hash"`
-	Steps     uint64 `json:"steps"`
+	Verdict   string `json:"verdict"`            // the run's verdict, as in SeedLine
+	Property  string `json:"property,omitempty"` // the violated property
+	TraceHash string `json:"trace_hash"`         // the hash of the run's events, as 16 hexadecimal digits
+	Steps     uint64 `json:"steps"`              // the number of events
 
 	Code
 
@@ -51,11 +50,11 @@ type Repro struct {
 	MaxNanos     uint64 `json:"nanos_max,omitempty"`
 	MaxDecisions uint64 `json:"decisions_max,omitempty"`
 
-	Scenario sim.Scenario `json:"scenario"`
+	Scenario sim.Scenario `json:"scenario"` // the run's scenario
 	// ScenarioGiven reports whether the scenario was given, instead of drawn by the first
 	// decisions of the tape.
 	ScenarioGiven bool  `json:"scenario_given,omitempty"`
-	Tape          *Tape `json:"tape"`
+	Tape          *Tape `json:"tape"` // every decision of the run; in JSON, a string in base64
 
 	// Workload, Disk and Host name the types that replaced kv and the simulator's disks and hosts. Repeat is the
 	// command that replays the run with those types. If all are empty, simrun can replay the run.
@@ -134,8 +133,8 @@ type Code struct {
 	Commit string `json:"commit"`
 	// Overlay is the ID of the bug that bugbank planted in the program, or "".
 	Overlay string `json:"overlay,omitempty"`
-	Go      string `json:"go"`
-	Arch    string `json:"arch"`
+	Go      string `json:"go"`   // the version of the toolchain
+	Arch    string `json:"arch"` // the architecture, as in GOARCH
 }
 
 // exact reports whether two programs are certainly the same, so that they must make the

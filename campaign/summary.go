@@ -64,25 +64,28 @@ type Summary struct {
 
 // Totals are counts over all seeds, for --json and for the summary as text.
 type Totals struct {
-	Steps      uint64 `json:"steps"`
-	Deliveries uint64 `json:"deliveries"`
+	Steps      uint64 `json:"steps"`      // the number of events
+	Deliveries uint64 `json:"deliveries"` // the number of messages and client packets delivered
 
-	// Branches is the number of runs besides the seeds' own. Steps, deliveries, operations, faults and coverage marks
-	// include them.
+	// Branches is the number of runs that branched off from the seeds' own. Steps, deliveries, simulated time,
+	// operations, faults and coverage marks include them.
 	Branches uint64 `json:"branches,omitempty"`
 
-	// Client operations.
-	Operations   uint64 `json:"operations"`
-	Acknowledged uint64 `json:"acknowledged"`
-	UnknownOps   uint64 `json:"unknown_operations"`
+	Operations   uint64 `json:"operations"`         // all client operations
+	Acknowledged uint64 `json:"acknowledged"`       // those that were answered
+	UnknownOps   uint64 `json:"unknown_operations"` // those that were never answered
 
-	// The number of seeds in which, respectively: the seed was run twice, the exhaustive linearizability search gave up
-	// on a small history, the leader changed at least twice, a snapshot was installed, and unsynced writes were lost.
-	Twice              uint64 `json:"seeds_run_twice"`
-	SearchCut          uint64 `json:"seeds_search_cut"`
+	// Twice counts the seeds that were rerun to check determinism.
+	Twice uint64 `json:"seeds_run_twice"`
+	// SearchCut counts the seeds in which the exhaustive linearizability search, which small histories get as a second
+	// check, gave up.
+	SearchCut uint64 `json:"seeds_search_cut"`
+	// LeaderChangedAgain counts the seeds in which the leader changed at least twice.
 	LeaderChangedAgain uint64 `json:"seeds_leader_changed_again"`
-	SnapshotInstalled  uint64 `json:"seeds_snapshot_installed"`
-	UnsyncedLost       uint64 `json:"seeds_unsynced_lost"`
+	// SnapshotInstalled counts the seeds in which a snapshot was installed.
+	SnapshotInstalled uint64 `json:"seeds_snapshot_installed"`
+	// UnsyncedLost counts the seeds in which unsynced writes were lost.
+	UnsyncedLost uint64 `json:"seeds_unsynced_lost"`
 }
 
 // add adds the counts of other seeds.
@@ -227,64 +230,72 @@ func (s *Summary) MarksAtZero() []string {
 
 // SeedLine is the line for one run.
 type SeedLine struct {
-	Type      string `json:"type"` // "run"
-	Seed      uint64 `json:"seed"`
+	Type string `json:"type"` // "run", or "smaller" for a run that a hunt or a merge has shrunk
+	Seed uint64 `json:"seed"` // the run's seed
+	// Verdict is passed, safety, linearizability, liveness, panic, unknown, misuse or nondeterminism.
 	Verdict   string `json:"verdict"`
-	TraceHash string `json:"trace_hash"`
-	Steps     uint64 `json:"steps"`
+	TraceHash string `json:"trace_hash"` // the hash of the run's events
+	Steps     uint64 `json:"steps"`      // the number of events
 
-	Property  string `json:"property,omitempty"`
-	Detail    string `json:"detail,omitempty"`
-	AtStep    uint64 `json:"at_step,omitempty"`
-	AtTick    uint64 `json:"at_tick,omitempty"`
-	AtReplica int    `json:"at_replica,omitempty"` // 1 is the first
-	Folder    string `json:"folder,omitempty"`
+	Property  string `json:"property,omitempty"`   // the violated property
+	Detail    string `json:"detail,omitempty"`     // the evidence for the violation
+	AtStep    uint64 `json:"at_step,omitempty"`    // the event of the violation
+	AtTick    uint64 `json:"at_tick,omitempty"`    // its tick, on the replica's clock
+	AtReplica int    `json:"at_replica,omitempty"` // its replica; 1 is the first
+	Folder    string `json:"folder,omitempty"`     // the directory of a failing seed
 	// NotWritten lists the files that are missing from the directory, each with the reason.
 	NotWritten []string `json:"not_written,omitempty"`
-	Repeat     string   `json:"repeat,omitempty"`
+	Repeat     string   `json:"repeat,omitempty"` // the command that replays the run
 
-	Deliveries       uint64  `json:"deliveries"`
-	SimulatedSeconds float64 `json:"simulated_seconds"`
-	ExitCode         int     `json:"exit_code"`
+	Deliveries       uint64  `json:"deliveries"`        // the number of messages and client packets delivered
+	SimulatedSeconds float64 `json:"simulated_seconds"` // the length of the run in virtual time
+	ExitCode         int     `json:"exit_code"`         // that of a process that runs only this seed
 
-	// ExpectedTraceHash is the recorded trace hash, set only for a replay. Drift and Unasked are as in Outcome.
+	// ExpectedTraceHash is the recorded trace hash, set only for a replay.
 	ExpectedTraceHash string `json:"expected_trace_hash,omitempty"`
-	Drift             string `json:"drift,omitempty"`
-	Unasked           int    `json:"unasked,omitempty"`
-	// Interrupted is set only if shrinking was interrupted.
+	// Drift describes the first decision that departs from a replay's tape or from the scenario's decisions.
+	Drift string `json:"drift,omitempty"`
+	// Unasked is the number of the scenario's decisions that the run never reached.
+	Unasked int `json:"unasked,omitempty"`
+	// Interrupted is set only for a shrunk run, if shrinking stopped early.
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 
-// SummaryLine is the last line of a campaign.
+// SummaryLine is the last line of a campaign, or of a merge of its shards. For a shard, Seeds and all counts cover only
+// that shard.
 type SummaryLine struct {
-	Type     string `json:"type"` // "summary"
-	Base     uint64 `json:"base"`
-	Seeds    uint64 `json:"seeds"`
-	Failures int    `json:"failures"`
-	// Failed has the failures grouped by verdict and property.
+	Type     string `json:"type"`     // "summary"
+	Base     uint64 `json:"base"`     // the first seed
+	Seeds    uint64 `json:"seeds"`    // the number of finished seeds
+	Failures int    `json:"failures"` // the number of failed seeds
+	// Failed has the failures grouped by verdict and property, with the largest group first.
 	Failed           []FailureGroup `json:"failed"`
-	SimulatedSeconds float64        `json:"simulated_seconds"`
-	RealSeconds      float64        `json:"real_seconds"`
-	CPUSeconds       float64        `json:"cpu_seconds"`
-	TraceHash        string         `json:"trace_hash"`
+	SimulatedSeconds float64        `json:"simulated_seconds"` // the virtual time of all seeds and their branches
+	RealSeconds      float64        `json:"real_seconds"`      // wall-clock time; after a merge, the sum over all processes
+	CPUSeconds       float64        `json:"cpu_seconds"`       // CPU time; after a merge, the sum over all processes
+	TraceHash        string         `json:"trace_hash"`        // the hash of all seeds' trace hashes
 
-	Verdicts    map[string]uint64 `json:"verdicts"`
-	Interrupted bool              `json:"interrupted"`
-	ExitCode    int               `json:"exit_code"`
-	Jobs        int               `json:"jobs"`
-	Focus       string            `json:"focus,omitempty"`
+	Verdicts map[string]uint64 `json:"verdicts"` // the number of seeds with each verdict
+	// Interrupted reports whether a signal stopped the hunt. After a merge, it means that seeds remain to be run.
+	Interrupted bool   `json:"interrupted"`
+	ExitCode    int    `json:"exit_code"`       // that of the process
+	Jobs        int    `json:"jobs"`            // the number of workers
+	Focus       string `json:"focus,omitempty"` // the features that were given with --focus
 	Totals
 
-	// Set for a shard and for merged shards. After a merge, Shard is 0.
-	Shard      uint64   `json:"shard,omitempty"`
-	Shards     uint64   `json:"shards,omitempty"`
+	// Shard is the shard's number, and Shards the number of shards. A hunt without shards has neither, and a merge has
+	// only Shards.
+	Shard  uint64 `json:"shard,omitempty"`
+	Shards uint64 `json:"shards,omitempty"`
+	// After a merge, Missing, Unfinished and Repeated list the shards that were absent, that have seeds left to run,
+	// and that were present more than once.
 	Missing    []uint64 `json:"missing_shards,omitempty"`
 	Unfinished []uint64 `json:"unfinished_shards,omitempty"`
 	Repeated   []uint64 `json:"repeated_shards,omitempty"`
 
-	Marks       map[string]uint64 `json:"marks"`
-	MarkSeeds   map[string]uint64 `json:"mark_seeds"`
-	MarksAtZero []string          `json:"marks_at_zero"`
+	Marks       map[string]uint64 `json:"marks"`         // how often each coverage mark was reached
+	MarkSeeds   map[string]uint64 `json:"mark_seeds"`    // in how many seeds each was reached
+	MarksAtZero []string          `json:"marks_at_zero"` // the marks that were never reached
 	// MarkPairs is the number of distinct pairs of coverage marks that occurred together in a run. NewMarkPairs is the
 	// expected number of new pairs in the next run.
 	MarkPairs    uint64  `json:"mark_pairs"`
@@ -298,20 +309,19 @@ type SummaryLine struct {
 	FieldsNeverSet        []string `json:"fields_never_set,omitempty"`
 	ConstantsNeverLowered []string `json:"constants_never_lowered,omitempty"`
 
-	Faults map[string]uint64 `json:"faults"`
+	Faults map[string]uint64 `json:"faults"` // how often each fault had an effect
 
-	Recovery RecoveryLine `json:"recovery_ticks"`
+	Recovery RecoveryLine `json:"recovery_ticks"` // the recovery times after healing
 }
 
-// RecoveryLine summarizes how many ticks clusters took to recover after fault injection stopped. The run that came
-// closest to its deadline had the seed NearestSeed, and took Nearest of the NearestBound ticks allowed.
+// RecoveryLine summarizes how many ticks clusters took to recover after fault injection stopped.
 type RecoveryLine struct {
-	Median       uint64 `json:"median"`
-	P99          uint64 `json:"p99"`
-	Max          uint64 `json:"max"`
-	Nearest      uint64 `json:"nearest"`
-	NearestBound uint64 `json:"nearest_bound"`
-	NearestSeed  uint64 `json:"nearest_seed"`
+	Median       uint64 `json:"median"`        // the median recovery time
+	P99          uint64 `json:"p99"`           // the 99th percentile
+	Max          uint64 `json:"max"`           // the longest
+	Nearest      uint64 `json:"nearest"`       // the time of the run that came closest to its deadline
+	NearestBound uint64 `json:"nearest_bound"` // the time that this run was allowed
+	NearestSeed  uint64 `json:"nearest_seed"`  // the seed of this run
 }
 
 // Line returns the outcome as a line of --json.

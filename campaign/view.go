@@ -82,8 +82,8 @@ func NewViewer(w io.Writer, o ViewOptions) *Viewer {
 
 // ScenarioLine is the first line of one run with --json.
 type ScenarioLine struct {
-	Type     string        `json:"type"` // "scenario"
-	Scenario *sim.Scenario `json:"scenario"`
+	Type     string        `json:"type"`     // "scenario"
+	Scenario *sim.Scenario `json:"scenario"` // the run's scenario
 }
 
 // Begin shows the scenario.

@@ -13,8 +13,8 @@ type Situation uint32
 
 // A Fork makes a run leave the course that its seed determines: from Step on, Seed makes the decisions.
 type Fork struct {
-	Step uint64 `json:"step"`
-	Seed uint64 `json:"seed"`
+	Step uint64 `json:"step"` // the step at which the run branches off
+	Seed uint64 `json:"seed"` // the seed that makes the decisions from there on
 }
 
 // reached reports a situation to Options.Reached, which must not be nil, unless the run has been in it before.

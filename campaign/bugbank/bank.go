@@ -49,8 +49,8 @@ type Bank struct {
 
 // Bug is one entry of the bank: a bug or a control.
 type Bug struct {
-	ID    string `json:"row"` // "B015"
-	Layer string `json:"layer"`
+	ID    string `json:"row"`   // "B015"
+	Layer string `json:"layer"` // the layer of the code that the patch changes
 	// Mutation says in one sentence what is correct and what the bug does.
 	Mutation string `json:"mutation"`
 	// Difficulty is how hard the bug is expected to be for random testing: easy, medium or hard. For a control it is
@@ -75,8 +75,8 @@ type Bug struct {
 // Check is a verdict and the violated property; without a property it stands for the
 // verdict as a whole.
 type Check struct {
-	Verdict  string `json:"verdict"`
-	Property string `json:"property,omitempty"`
+	Verdict  string `json:"verdict"`            // as in campaign.SeedLine
+	Property string `json:"property,omitempty"` // the violated property
 }
 
 // String returns the property, or the verdict if there is no property.

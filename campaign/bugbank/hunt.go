@@ -43,8 +43,8 @@ type HuntOptions struct {
 
 // Detection is the result of a hunt.
 type Detection struct {
-	Bug  string `json:"row"`
-	Base uint64 `json:"base"`
+	Bug  string `json:"row"`  // the bug's ID
+	Base uint64 `json:"base"` // the first seed
 	// Focus is the value that was passed to simrun's --focus flag.
 	Focus string `json:"focus,omitempty"`
 	// Found reports whether a seed failed that passes without the bug. If so, Seeds is the number of seeds up to and
@@ -53,14 +53,14 @@ type Detection struct {
 	Found      bool    `json:"found"`
 	Seeds      uint64  `json:"seeds"`
 	Unknown    uint64  `json:"unknown,omitempty"`
-	Seed       uint64  `json:"seed,omitempty"`
-	Check      Check   `json:"check"`
-	Detail     string  `json:"detail,omitempty"`
-	TraceHash  string  `json:"trace_hash,omitempty"`
-	ExitCode   int     `json:"exit_code"`
-	Folder     string  `json:"folder,omitempty"`
-	CPUSeconds float64 `json:"cpu_seconds"`
-	Deliveries uint64  `json:"deliveries"`
+	Seed       uint64  `json:"seed,omitempty"`       // the failing seed
+	Check      Check   `json:"check"`                // the check that its run failed
+	Detail     string  `json:"detail,omitempty"`     // the evidence for the failure
+	TraceHash  string  `json:"trace_hash,omitempty"` // the trace hash of the failing run
+	ExitCode   int     `json:"exit_code"`            // the exit code of the failing run
+	Folder     string  `json:"folder,omitempty"`     // the directory of the failing run
+	CPUSeconds float64 `json:"cpu_seconds"`          // the cost of the hunt in CPU time
+	Deliveries uint64  `json:"deliveries"`           // its cost in messages and client packets delivered
 	// FailsWithoutBug lists the seeds that also fail without the bug, and so prove nothing about it. The hunt gives up
 	// after campaign.FailuresMax of them.
 	FailsWithoutBug []Failure `json:"fails_without_bug,omitempty"`
@@ -68,8 +68,8 @@ type Detection struct {
 
 // Failure is a seed that fails with no bug planted. It shows a real bug in the code or in the simulator.
 type Failure struct {
-	Seed  uint64 `json:"seed"`
-	Check Check  `json:"check"`
+	Seed  uint64 `json:"seed"`  // the failing seed
+	Check Check  `json:"check"` // the check that its run failed
 	// Repeat is the command that runs it again.
 	Repeat string `json:"repeat"`
 }

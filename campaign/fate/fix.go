@@ -12,7 +12,7 @@ type Tape = choice.Tape
 
 // Fix reports the effect of a code change on the runs that branch off a failing run.
 type Fix struct {
-	Runs   int `json:"runs"`
+	Runs   int `json:"runs"`          // the number of nearby runs that were repeated
 	Before int `json:"failed_before"` // failed in the same way as the original
 	Now    int `json:"failed"`        // fail in any way
 }

@@ -41,8 +41,8 @@ under --out.
 --scenario reads the scenario from a file instead of deriving it from the seed. A
 scenario sets the number of replicas, the faults to inject at random, and the
 faults to inject on your own schedule. The seed (default 1) determines the rest.
-docs/testing-your-state-machine.md has an example, and docs/formats.md describes
-every field.`,
+docs/testing-your-state-machine.md has an example, and go doc -all ./sim/scenario
+describes every field.`,
 		Example: `  simrun run --seed 42
   simrun run --scenario cut-the-leader.json --trace | less -S
   simrun run --seed 42 --trace --until 2000 | less -S`,

@@ -15,6 +15,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/campaign/fate"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 	"github.com/seaworthy-raft/seaworthy/nemesis"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -25,6 +27,7 @@ var jsonRoots = []any{
 	sim.Scenario{}, campaign.Repro{}, campaign.Checkpoint{},
 	campaign.ScenarioLine{}, campaign.SeedLine{}, campaign.SummaryLine{},
 	campaign.ConnectivitySummary{}, campaign.LeaseSummary{}, campaign.LeaseLine{}, campaign.MarkLine{},
+	fateline.Line{}, fate.Fix{},
 	bugbank.Detection{}, bugbank.Bug{}, nemesis.Report{},
 	wal.Verdict{}, wal.Frame{}, wal.SnapshotFile{},
 }
@@ -41,17 +44,16 @@ var (
 	jsonNoUnit = []string{"ns", "ms", "millis", "sec", "secs", "pct", "kb", "mb"}
 )
 
-// TestJSONNames checks that every field that is written has a name in snake_case with its unit last, and is described
-// in its type's documentation or in docs/formats.md, so that new fields follow the same convention.
+// TestJSONNames checks that every field that is written has a name in snake_case with its unit last, and has a
+// comment, because docs/formats.md sends its readers to go doc.
 func TestJSONNames(t *testing.T) {
-	page := readFile(t, "docs/formats.md")
 	packages := map[string]map[string]bool{}
-	described := func(typ reflect.Type, field, name string) bool {
+	described := func(typ reflect.Type, field string) bool {
 		dir := strings.TrimPrefix(typ.PkgPath(), module+"/")
 		if packages[dir] == nil {
 			packages[dir] = commentedFieldsOfPackage(t, dir)
 		}
-		return packages[dir][typ.Name()+"."+field] || strings.Contains(page, "`"+name+"`")
+		return packages[dir][typ.Name()+"."+field]
 	}
 
 	seen := map[reflect.Type]bool{}
@@ -130,8 +132,8 @@ type T struct {
 	}
 }
 
-// A describer reports whether a field of a struct is documented. name is the field's name in JSON.
-type describer func(typ reflect.Type, field, name string) bool
+// A describer reports whether a field of a struct is documented.
+type describer func(typ reflect.Type, field string) bool
 
 func jsonComplaints(typ reflect.Type, described describer, seen map[reflect.Type]bool) (out []string) {
 	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice || typ.Kind() == reflect.Array || typ.Kind() == reflect.Map {
@@ -161,7 +163,7 @@ func jsonComplaints(typ reflect.Type, described describer, seen map[reflect.Type
 			complain("its name " + name + " is not in snake_case")
 		case !unitLast(name):
 			complain("its name " + name + " does not end with its unit (one of " + strings.Join(jsonUnits, ", ") + "), which only min or max may follow")
-		case !described(typ, f.Name, name):
+		case !described(typ, f.Name):
 			complain("it is not described: give it a comment")
 		}
 		out = append(out, jsonComplaints(f.Type, described, seen)...)
@@ -221,7 +223,7 @@ func TestJSONNamesFire(t *testing.T) {
 			Deep []map[string]*inner `json:"deep"`
 		}{}, "inner.FaultSeconds"},
 		{struct {
-			Wait int `json:"wait_nanos"`
+			Bare int `json:"wait_nanos"`
 		}{}, "not described"},
 		{struct {
 			Wait int          `json:"wait_nanos_max"`
@@ -230,7 +232,7 @@ func TestJSONNamesFire(t *testing.T) {
 			None int          `json:"-"`
 		}{}, ""},
 	} {
-		described := func(_ reflect.Type, _, name string) bool { return name != "wait_nanos" }
+		described := func(_ reflect.Type, field string) bool { return field != "Bare" }
 		text := strings.Join(jsonComplaints(reflect.TypeOf(c.value), described, map[reflect.Type]bool{}), "\n")
 		if (text == "") != (c.says == "") || !strings.Contains(text, c.says) {
 			t.Errorf("%+v: %q, want %q", c.value, text, c.says)

@@ -65,8 +65,8 @@ import (
 //	again        the latest fault, other than one of single messages, is repeated there
 //	end          the faults end, unless the first third of their time is not over; see also [Scenario.LeaveDown]
 type Reflex struct {
-	On      string `json:"on"`
-	Do      string `json:"do"`
+	On      string `json:"on"`      // the moment, from the first list above
+	Do      string `json:"do"`      // the reaction, from the second list above
 	Percent int    `json:"percent"` // of the moments at which it strikes
 }
 

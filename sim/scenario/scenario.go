@@ -8,7 +8,7 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // [Draw] uses swarm testing: each scenario omits a random half of the faults and of the operations, so that in some
 // runs the others can show their effects undisturbed.
 type Scenario struct {
-	Name string `json:"name,omitempty"`
+	Name string `json:"name,omitempty"` // a label
 
 	// The cluster.
 	Replicas int `json:"replicas"` // the number of founding members, all of them voters
@@ -16,19 +16,19 @@ type Scenario struct {
 	Spares int `json:"spares,omitempty"`
 	// Priorities holds the leadership priorities of the founding voters. It may be empty.
 	Priorities     []uint8       `json:"priorities,omitempty"`
-	TickNanos      uint64        `json:"tick_nanos"`
-	ElectionTicks  uint32        `json:"election_ticks"` // the minimum timeout; the maximum is twice that
-	HeartbeatTicks uint32        `json:"heartbeat_ticks"`
-	Limits         LimitScenario `json:"limits"`
-	SnapshotBytes  uint64        `json:"snapshot_bytes"` // bytes applied between snapshots; zero disables them
+	TickNanos      uint64        `json:"tick_nanos"`      // the length of a tick
+	ElectionTicks  uint32        `json:"election_ticks"`  // the minimum timeout; the maximum is twice that
+	HeartbeatTicks uint32        `json:"heartbeat_ticks"` // the heartbeat interval
+	Limits         LimitScenario `json:"limits"`          // each replica's core.Limits
+	SnapshotBytes  uint64        `json:"snapshot_bytes"`  // bytes applied between snapshots; zero disables them
 	// Retention, if not zero, makes replicas evict entries from memory and read them back from their logs.
 	Retention RetentionScenario `json:"retention,omitzero"`
 	// BatchNanos is how long a host batches proposals before it passes them to its replica. Zero disables batching.
 	BatchNanos uint64 `json:"batch_nanos"`
 
 	// The network and the machines.
-	Links     LinkScenario `json:"links"`
-	Disk      DiskScenario `json:"disk"`
+	Links     LinkScenario `json:"links"`      // the latency, capacity and fault rates of the network
+	Disk      DiskScenario `json:"disk"`       // the time that a disk takes
 	Applier   DiskScenario `json:"applier"`    // the time that the state machine takes
 	SaveNanos uint64       `json:"save_nanos"` // the time to save a snapshot
 	// RestoreNanos is the time to restore a snapshot, in addition to Applier. If HugeBytes is not zero, each snapshot
@@ -71,21 +71,19 @@ type Scenario struct {
 	// Rates overrides DriftPPM for the first replicas. It gives their clock rates in millionths of true time.
 	Rates []uint64 `json:"rates_ppm,omitempty"`
 
-	// The clients.
-	Traffic TrafficScenario `json:"traffic"`
+	Traffic TrafficScenario `json:"traffic"` // the clients
 
 	// LeaseDriftPPM is the bound on clock drift that lease reads rely on. In drawn scenarios the bound holds, because
 	// they have lease reads only without clock faults.
 	LeaseDriftPPM uint32 `json:"lease_drift_ppm,omitempty"`
 
-	// Membership changes, leadership transfers and reconfiguration.
-	Operator OperatorScenario `json:"operator"`
-	Settings SettingsScenario `json:"settings"`
+	Operator OperatorScenario `json:"operator"` // membership and leadership requests
+	Settings SettingsScenario `json:"settings"` // changes of limits and timeouts
 
-	// The faults: how long the fault phase lasts, which kinds are enabled, and how often they occur.
+	// FaultNanos is the length of the fault phase, after which all faults are healed and the cluster must recover.
 	FaultNanos uint64          `json:"fault_nanos"`
-	Faults     FaultSet        `json:"faults"`
-	Nemesis    NemesisScenario `json:"nemesis"`
+	Faults     FaultSet        `json:"faults"`  // the kinds of fault that may occur at random
+	Nemesis    NemesisScenario `json:"nemesis"` // how often they start, and how long they last
 	// Schedule lists faults and changes that occur at fixed times.
 	Schedule []Step `json:"schedule,omitempty"`
 	// Reflexes lists faults and requests that strike whenever a replica reaches a certain moment.
@@ -112,30 +110,30 @@ type Scenario struct {
 	// preempted by one of these checks.
 	Strict bool `json:"strict,omitempty"`
 
-	// Decisions, if not nil, replaces the seed and sim.Options.Source. Every decision that is not listed is benign. A
-	// sim.Result has them on its tape, not in its scenario.
+	// Decisions, if not nil, replaces the seed and sim.Options.Source. Every decision that is not listed is benign.
+	// simrun shrink writes them. A sim.Result has them on its tape, not in its scenario.
 	Decisions []Decision `json:"decisions,omitzero"`
 }
 
 // A LimitScenario is a core.Limits with JSON field names.
 type LimitScenario struct {
-	EntryBytes       uint64 `json:"entry_bytes"`
-	MessageBytes     uint64 `json:"message_bytes"`
-	InflightMessages uint32 `json:"inflight_messages"`
-	InflightBytes    uint64 `json:"inflight_bytes"`
-	UnappliedBytes   uint64 `json:"unapplied_bytes"`
-	ApplyBytes       uint64 `json:"apply_bytes"`
-	TrailingBytes    uint64 `json:"trailing_bytes"`
-	ChunkBytes       uint32 `json:"chunk_bytes"`
-	Reads            uint32 `json:"reads"`
+	EntryBytes       uint64 `json:"entry_bytes"`       // the data of one proposal
+	MessageBytes     uint64 `json:"message_bytes"`     // the entries in one AppendEntries
+	InflightMessages uint32 `json:"inflight_messages"` // the number of AppendEntries in flight to one peer
+	InflightBytes    uint64 `json:"inflight_bytes"`    // the entries in flight to one peer
+	UnappliedBytes   uint64 `json:"unapplied_bytes"`   // the entries that the state machine has not applied yet
+	ApplyBytes       uint64 `json:"apply_bytes"`       // one batch of committed entries
+	TrailingBytes    uint64 `json:"trailing_bytes"`    // the log that is kept after a snapshot
+	ChunkBytes       uint32 `json:"chunk_bytes"`       // the data in one InstallSnapshot
+	Reads            uint32 `json:"reads"`             // the number of pending reads
 
-	SnapshotWindowBytes uint64 `json:"snapshot_window_bytes,omitempty"`
+	SnapshotWindowBytes uint64 `json:"snapshot_window_bytes,omitempty"` // the snapshot chunks in flight to one peer
 }
 
 // A RetentionScenario is a replica.Retention, and the faults of the reads that it causes.
 type RetentionScenario struct {
-	MemoryBytes  uint64 `json:"memory_bytes"`
-	BacklogBytes uint64 `json:"backlog_bytes"`
+	MemoryBytes  uint64 `json:"memory_bytes"`  // replicas evict the entries beyond this, and read them back
+	BacklogBytes uint64 `json:"backlog_bytes"` // they keep up to this much compacted log for followers
 	// Faults is the number of reads in 10,000 that meet an error, a corrupt segment or the entries of another history.
 	Faults uint32 `json:"faults_per_10000"`
 }
@@ -155,29 +153,29 @@ type HostScenario struct {
 // A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A
 // probability takes effect only if its fault is in [Scenario.Faults].
 type LinkScenario struct {
-	BaseNanosMin   uint64 `json:"base_nanos_min"` // each link draws its own base latency
-	BaseNanosMax   uint64 `json:"base_nanos_max"`
-	JitterNanos    uint64 `json:"jitter_nanos"`     // each packet takes up to this much longer
-	Ordered        bool   `json:"ordered"`          // jitter does not reorder packets
-	BytesPerSecond uint64 `json:"bytes_per_second"` // zero means unlimited
-	QueueBytes     uint64 `json:"queue_bytes"`
-	Loss           uint32 `json:"loss_per_10000"`
-	Duplicate      uint32 `json:"duplicate_per_10000"`
-	Reorder        uint32 `json:"reorder_per_10000"`
-	ReorderNanos   uint64 `json:"reorder_nanos"` // the maximum extra delay
-	Straggle       uint32 `json:"straggle_per_10000"`
-	StraggleNanos  uint64 `json:"straggle_nanos"`
-	Corrupt        uint32 `json:"corrupt_per_10000"`
-	// Faults of client connections, per 10,000 requests and replies.
+	BaseNanosMin   uint64 `json:"base_nanos_min"`      // each link draws its own base latency, of at least this
+	BaseNanosMax   uint64 `json:"base_nanos_max"`      // and of at most this
+	JitterNanos    uint64 `json:"jitter_nanos"`        // each packet takes up to this much longer
+	Ordered        bool   `json:"ordered"`             // jitter does not reorder packets
+	BytesPerSecond uint64 `json:"bytes_per_second"`    // the bandwidth of a link; zero means unlimited
+	QueueBytes     uint64 `json:"queue_bytes"`         // the capacity of a link's queue; zero means netsim.QueueBytesDefault
+	Loss           uint32 `json:"loss_per_10000"`      // packets that are dropped
+	Duplicate      uint32 `json:"duplicate_per_10000"` // packets that are duplicated
+	Reorder        uint32 `json:"reorder_per_10000"`   // packets that are delayed, so that others overtake them
+	ReorderNanos   uint64 `json:"reorder_nanos"`       // their maximum extra delay
+	Straggle       uint32 `json:"straggle_per_10000"`  // packets that arrive much later
+	StraggleNanos  uint64 `json:"straggle_nanos"`      // their maximum extra delay
+	Corrupt        uint32 `json:"corrupt_per_10000"`   // packets that are corrupted
+	// ClientCut and ClientDelay are the faults of client connections, per 10,000 requests and replies.
 	ClientCut        uint32 `json:"client_cut_per_10000"`
 	ClientDelay      uint32 `json:"client_delay_per_10000"`
-	ClientDelayNanos uint64 `json:"client_delay_nanos"`
+	ClientDelayNanos uint64 `json:"client_delay_nanos"` // the maximum extra delay of a request or reply
 }
 
 // A DiskScenario describes how long a disk or a state machine takes for one piece of work.
 type DiskScenario struct {
-	BaseNanos    uint64 `json:"base_nanos"`
-	NanosPerByte uint64 `json:"nanos_per_byte"`
+	BaseNanos    uint64 `json:"base_nanos"`     // the latency of any operation
+	NanosPerByte uint64 `json:"nanos_per_byte"` // the additional latency for each byte
 	// Slow is the number of operations in 10,000 that take up to SlowFactor times as long.
 	Slow       uint32 `json:"slow_per_10000"`
 	SlowFactor uint64 `json:"slow_factor"`
@@ -192,29 +190,29 @@ type SlowDiskScenario struct {
 
 // A TrafficScenario describes the clients.
 type TrafficScenario struct {
-	Clients       int    `json:"clients"`
+	Clients       int    `json:"clients"`         // the number of clients
 	RatePerSecond uint64 `json:"rate_per_second"` // operations of all clients together
 	OperationsMax int    `json:"operations_max"`  // of all clients together; zero means unlimited
 	// UnknownMax is the number of operations with an unknown outcome after which clients stop, because each doubles the
 	// work of an exhaustive linearizability search. Zero means unlimited.
 	UnknownMax   int    `json:"unknown_max"`
 	TimeoutNanos uint64 `json:"timeout_nanos"` // how long a client waits for one answer
-	RetriesMax   int    `json:"retries_max"`
+	RetriesMax   int    `json:"retries_max"`   // how often a client may retry an operation
 	// The following are percentages.
 	FollowerReads int `json:"follower_reads_percent"`        // reads sent to a random replica
 	LeaseReads    int `json:"lease_reads_percent,omitempty"` // reads that may use a lease
 	Barriers      int `json:"barriers_percent,omitempty"`    // of the other reads, those that use a barrier
 
 	// The remaining fields configure the kv workload. Other workloads may interpret them freely.
-	Keys       int `json:"keys"`
-	ValueBytes int `json:"value_bytes"`      // the maximum
-	Sessions   int `json:"sessions_percent"` // the percentage of clients with a session
-	ReadsInLog int `json:"reads_in_log_percent"`
+	Keys       int `json:"keys"`                 // the number of keys
+	ValueBytes int `json:"value_bytes"`          // the maximum
+	Sessions   int `json:"sessions_percent"`     // the percentage of clients with a session
+	ReadsInLog int `json:"reads_in_log_percent"` // the percentage of reads that go through the log
 	// Operations holds the relative weights of put, get, increment, append, delete, compare-and-set, put-if-absent,
 	// scan, scan-prefix, delete-range, txn, txn-read and close-session.
 	Operations   []uint32 `json:"operations"`
-	SessionsMax  uint64   `json:"sessions_max"`
-	SessionTicks uint64   `json:"session_ticks"`
+	SessionsMax  uint64   `json:"sessions_max"`                // the store's limit on the number of sessions
+	SessionTicks uint64   `json:"session_ticks"`               // the time after which the store expires an idle session
 	Deadlines    int      `json:"deadlines_percent,omitempty"` // writes that set or change a deadline
 	WatchBytes   int      `json:"watch_bytes,omitempty"`       // change history per replica; zero: no watch
 }

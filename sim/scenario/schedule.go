@@ -33,7 +33,7 @@ type Step struct {
 	// clock-jump advances the clock.
 	RatePPM   uint64 `json:"rate_ppm,omitempty"`
 	JumpNanos uint64 `json:"jump_nanos,omitempty"`
-	// Target is the replica that transfer hands leadership to. If it is empty, the leader chooses.
+	// Target is the replica that transfer hands leadership to. If it is empty, the leader chooses the best voter.
 	Target string `json:"target,omitempty"`
 }
 
@@ -43,15 +43,15 @@ type Step struct {
 //	cut-out, cut-in          cut them only from Replicas to Peers, or only from Peers to Replicas
 //	connect                  undo all three kinds of cut; without Replicas, everywhere
 //	crash                    kill the process; the disk keeps what it has
-//	power-loss               cut the power of all Replicas at the same instant
+//	power-loss               cut the power of all Replicas at the same instant, which discards unsynced data
 //	start                    start those of Replicas that are down
 //	pause, resume            suspend or resume the process; its disk and clock keep running
 //	disk-slow, apply-slow    slow the disk or the state machine down by Factor, for ForNanos
 //	disk-stall, apply-stall  stall the disk or the state machine for ForNanos
-//	disk-fail                fail the next sync
+//	disk-fail                fail the next sync, which ends the process and may lose unsynced data
 //	clock-rate, clock-jump   set the clock's rate to RatePPM, or advance the clock by JumpNanos
 //	add-voter, add-learner,
-//	promote, demote, remove  ask the leader to do this to Replicas, in one membership change
+//	promote, demote, remove  ask the leader once to do this to Replicas, in one membership change; it may refuse
 //	transfer, campaign,
 //	resign                   send this request to each of Replicas, not to the leader
 var Actions = plan.ActionNames

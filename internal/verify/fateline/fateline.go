@@ -63,21 +63,21 @@ func Kept(s *campaign.Single) *Line {
 	return &l
 }
 
-// Line is the JSON result of simrun fate.
+// Line is the JSON result of simrun fate. For a run in a directory, it is also saved there as fate.json.
 type Line struct {
-	Type     string       `json:"type"`
-	Property string       `json:"property"`
-	Tries    int          `json:"tries"`
-	Places   []fate.Place `json:"places"`
+	Type     string       `json:"type"`     // "fate"
+	Property string       `json:"property"` // the violated property
+	Tries    int          `json:"tries"`    // the number of runs that branched off at each place
+	Places   []fate.Place `json:"places"`   // the places at which runs branched off
 	// Decision is the number of the critical decision, or -1 if every run that was tried failed. It chose Value out of
 	// Alternatives.
 	Decision     int    `json:"decision"`
-	Stream       string `json:"stream"`
+	Stream       string `json:"stream"` // what the critical decision decided
 	Value        int    `json:"value"`
 	Alternatives int    `json:"alternatives"`
-	Step         uint64 `json:"step"`
-	AtNanos      uint64 `json:"at_nanos"`
-	TraceHash    string `json:"trace_hash,omitempty"` // set if the run has a directory
+	Step         uint64 `json:"step"`                 // the step in which it was made
+	AtNanos      uint64 `json:"at_nanos"`             // the virtual time at which it was made
+	TraceHash    string `json:"trace_hash,omitempty"` // the run's trace hash; set if the run has a directory
 }
 
 // Of returns the result of analyzing the run failed.
