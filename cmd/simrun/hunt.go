@@ -25,9 +25,22 @@ seeds, the counts and the trace hash do not depend on the number of workers; onl
 the timings do, and how many seeds fit into --for.
 
 Each failing seed gets a directory under --out. At the end, even if --for has
-expired, hunt shrinks the first run of each kind of failure (see simrun shrink),
-for at most 20 seconds per 1,000 attempts. Ctrl-C ends any phase within seconds.
-A shard leaves the shrinking to simrun merge.
+expired, hunt shrinks the first run of each kind of failure (see simrun shrink).
+Ctrl-C ends any phase within seconds. A shard leaves the shrinking to simrun merge.
+
+A bug can make a run huge, so each phase has a budget:
+
+  a run      1,000,000 events per simulated second, and 500,000 pending events.
+             If the seed has generated the scenario, a total of 5,000,000 events
+             plus 5,000 per simulated second. Four times as many writes and tasks
+             that take no time, and within one event 50,000 plus 4 for each
+             earlier event. A run that needs more violates the property Livelock.
+  directory  30 seconds plus three times the run's duration, and 64 MiB for each
+             file but repro.json. Beyond that, the report or the trace is left out.
+  shrinking  20 seconds for each 1,000 attempts, for at most three kinds of
+             failure. The smallest run so far is then saved.
+  memory     The garbage collector aims at 512 MiB for each worker, plus 512 MiB,
+             unless you set GOMEMLIMIT.
 
 --shard 3/8 runs the third of eight parts of --seeds and checkpoints its results
 under --out, so the same command resumes after an interruption or a crash. A

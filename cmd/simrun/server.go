@@ -34,7 +34,14 @@ still fix the plan, but runs do not repeat exactly.`
 run --seed 42 --timeline | less -S
 replay ` + outDir + `/server-seed-42
 test ./myservice -run TestSimulated`)
-	c.hunt.Long += "\n\nThe summary says which of the server's error paths the hunt has reached; --marks\nlists them all."
+	c.hunt.Long += `
+
+One instant of a run has a budget of between 500,000 and 1,000,000 channel
+operations. A run that needs more violates the property No Crash, and the failure
+shows the stack of a busy goroutine.
+
+The summary says which of the server's error paths the hunt has reached; --marks
+lists them all.`
 	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
 	c.hunt.Flags().BoolVar(&s.guided, "guided", false, "mutate the plans that have reached rare code, in half of the seeds")
 	c.hunt.Flags().BoolVar(&s.reportErrors, "error-branches", false, "print which branches on err != nil the hunt has not taken")

@@ -43,6 +43,12 @@ machines' logs. At the end, hunt shrinks the first run of each kind of failure.
 
 Without a terminal, hunt prints its progress every 30 seconds.
 
+A run may take 3 minutes and, on Linux, 4 GiB each of memory and disk;
+SEAWORTHY_WORKER_MIB changes that size. Time does not count while the hunt is
+suspended or, on Linux, while the run waits for a core or the disk. A run that
+needs more violates the property No Crash. Shrinking may take 3 minutes for each
+100 runs, and then saves the smallest plan so far.
+
 --shard works as for simrun hunt: it runs a part of --seeds and can resume, and
 simrun merge combines the parts. All shards need the same source, at the same path,
 and the same Go release.`,
