@@ -76,6 +76,8 @@ type Reason struct {
 	// matches all.
 	Place, Function, Text string
 	Why                   string
+	// Negated is set if the reason is about the negation of that condition, instead of its other mutants.
+	Negated bool
 }
 
 // Covers reports whether the reason applies to the branch.
@@ -83,8 +85,14 @@ func (r *Reason) Covers(b *Branch) bool {
 	return (b.File == r.Place || path.Dir(b.File) == r.Place) && (r.Function == "" || r.Function == b.Function) && (r.Text == "" || r.Text == b.Text)
 }
 
+// Excuses reports whether the reason applies to the mutant at p. That a comparison's bound does not matter says nothing about
+// its negation.
+func (r *Reason) Excuses(p *Place) bool {
+	return r.Covers(&Branch{Place: p}) && r.Negated == (p.Change == ConditionNegated)
+}
+
 // ReadReasons reads reasons from the tables of a Markdown file. It uses the rows that begin with backquoted locations,
-// each of the form "core/read.go handleRead: p != nil".
+// each of the form "core/read.go handleRead: p != nil". "not " before the condition sets Negated.
 func ReadReasons(in io.Reader) ([]Reason, error) {
 	var all []Reason
 	lines := bufio.NewScanner(in)
@@ -97,6 +105,7 @@ func ReadReasons(in io.Reader) ([]Reason, error) {
 		for _, where := range strings.Split(where, "`, `") {
 			r := Reason{Why: strings.TrimSuffix(why, " |")}
 			where, r.Text, _ = strings.Cut(strings.ReplaceAll(where, `\|`, "|"), ": ")
+			r.Text, r.Negated = strings.CutPrefix(r.Text, "not ")
 			r.Place, r.Function, _ = strings.Cut(where, " ")
 			all = append(all, r)
 		}

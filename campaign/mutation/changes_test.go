@@ -50,6 +50,21 @@ func TestOld(t *testing.T) { Old(true) }
 
 func TestBroken(t *testing.T) { t.Error(Untested(true)) }
 
+// These two fail only together, whatever the mutant.
+var used bool
+
+func TestFirst(t *testing.T) { use(t) }
+
+func TestSecond(t *testing.T) { use(t) }
+
+func use(t *testing.T) {
+	Untested(true)
+	if used {
+		t.Fail()
+	}
+	used = true
+}
+
 func TestClamp(t *testing.T) {
 	if Clamp(5, 3) != 3 {
 		t.Fail()
@@ -101,7 +116,7 @@ func TestChangeIsTestedByItsOwnMutants(t *testing.T) {
 	}
 	want := `core/clamp.go:9: condition negated: n > most; tests "core: TestClamp" of 1
 core/clamp.go:9: comparison shifted by one: n > most; nobody "" of 0
-core/new.go:3: condition negated: b; nobody "" of 0
+core/new.go:3: condition negated: b; nobody "" of 2
 `
 	if got.String() != want {
 		t.Errorf("got:\n%swant:\n%s", &got, want)
@@ -117,8 +132,17 @@ core/new.go:3: condition negated: b; nobody "" of 0
 	must(t, os.WriteFile(filepath.Join(root, "core/clamp_test.go"), []byte(added), 0o644))
 	j, err = s.NewChangeJudge(0, t.TempDir(), io.Discard)
 	must(t, err)
-	if again, err := j.Judge(t.Context(), &survivor.Place, survivor); err != nil || again.By != ByTests {
+	if again, err := j.Judge(t.Context(), &survivor.Place, survivor); err != nil || again.Check != "core: TestAdded" {
 		t.Errorf("with a new test, the result is %+v: %v", again, err)
+	} else {
+		survivor = again
+	}
+
+	must(t, os.WriteFile(filepath.Join(root, "core/clamp_test.go"), []byte(changeTests), 0o644))
+	j, err = s.NewChangeJudge(0, t.TempDir(), io.Discard)
+	must(t, err)
+	if j.Holds(survivor) {
+		t.Errorf("a detection outlives its test: %+v", survivor)
 	}
 }
 
@@ -140,7 +164,7 @@ func TestOnlySeedsThatReachAMutantRunWithIt(t *testing.T) {
 	}
 
 	// The second judge finds the measurements of the first.
-	for _, want := range []string{"1 1m 2 3 3m", "1m 3m"} {
+	for _, want := range []string{"1 1m 2 3 3m 3m", "1m 3m 3m"} {
 		runs = nil
 		j := &Judge{s: s, baselines: baselines{s: s, dir: s.dir}, CPU: time.Second}
 		v := &Judgement{Place: s.Places[0]}

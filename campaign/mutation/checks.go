@@ -49,7 +49,7 @@ func (b *baseline) reaches(p *Place) bool {
 }
 
 // A check may take baselineLimit without a mutant. With one, it may take slowdown times as long as it did without, plus
-// limitMargin. A mutant that exceeds this counts as detected.
+// limitMargin. A mutant that exceeds this twice counts as detected.
 const (
 	baselineLimit = 10 * time.Minute
 	slowdown      = 5
@@ -165,6 +165,35 @@ func (t *suite) only(names ...string) check {
 		}
 		return o, err
 	}
+}
+
+// detect runs tests with the mutant at p. Each has passed alone without it. A failure counts only if a test then fails alone
+// too, because tests can disturb each other, and a busy machine can disturb any.
+func (t *suite) detect(ctx context.Context, p *Place, tests []*baseline) (outcome, error) {
+	var names []string
+	var usual time.Duration
+	for _, test := range tests {
+		names = append(names, test.Name)
+		usual += test.Elapsed
+	}
+	together, err := t.only(names...).runMutant(ctx, p, usual)
+	if err != nil || together.Failure == "" {
+		return together, err
+	}
+
+	if i := slices.Index(names, together.Failure); i >= 0 {
+		tests = slices.Concat(tests[i:], tests[:i])
+	}
+	result := outcome{CPU: together.CPU}
+	for _, test := range tests {
+		alone, err := t.only(test.Name).runMutant(ctx, p, test.Elapsed)
+		result.CPU += alone.CPU
+		if err != nil || alone.Failure != "" {
+			result.Failure = test.Name
+			return result, err
+		}
+	}
+	return result, nil
 }
 
 // runProcess returns the output of a command. The outcome's Failure is "crash" unless the command succeeds.

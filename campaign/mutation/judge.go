@@ -122,13 +122,16 @@ func (s *Source) Sample(skip, n int) []*Place {
 	return some
 }
 
-// Judge tests a mutant until something detects it. A non-nil earlier is a previous result in which the mutant survived.
-// The result of NewJudge then does not repeat the hunt, and that of NewChangeJudge returns earlier itself if the code is
-// still the same. Judge is safe for concurrent use.
+// Holds reports whether a saved result needs no repetition. For a change, that requires the same source and the same tests,
+// because a test that has detected the mutant may have gone.
+func (j *Judge) Holds(v *Judgement) bool { return v != nil && v.Code == j.code }
+
+// Judge tests a mutant until something detects it. A non-nil earlier is a previous result. The result of NewJudge then does
+// not repeat the hunt, and that of NewChangeJudge returns earlier itself if it still holds. Judge is safe for concurrent use.
 func (j *Judge) Judge(ctx context.Context, p *Place, earlier *Judgement) (*Judgement, error) {
 	v := &Judgement{Place: *p, By: ByNobody, Code: j.code}
 	if j.code != "" {
-		if earlier != nil && earlier.Code == j.code {
+		if j.Holds(earlier) {
 			return earlier, nil
 		}
 		return v, j.judgeChange(ctx, v)
@@ -180,27 +183,26 @@ func (j *Judge) runTests(ctx context.Context, v *Judgement, from, until time.Dur
 			return err
 		}
 
-		var names []string
-		var end, usual time.Duration
+		var chosen []*baseline
+		var end time.Duration
 		for _, test := range suite.tests {
 			if !test.reaches(&v.Place) {
 				continue
 			}
 			end += test.Elapsed
 			if from < end && end <= until {
-				names = append(names, test.Name)
-				usual += test.Elapsed
+				chosen = append(chosen, test)
 			}
 		}
-		if len(names) == 0 {
+		if len(chosen) == 0 {
 			continue
 		}
 
-		o, err := suite.only(names...).runMutant(ctx, &v.Place, usual)
+		o, err := suite.detect(ctx, &v.Place, chosen)
 		if err != nil {
 			return err
 		}
-		v.Tests += len(names)
+		v.Tests += len(chosen)
 		v.TestSeconds += o.CPU.Seconds()
 		if o.Failure != "" {
 			v.By = ByTests
@@ -249,6 +251,9 @@ func (j *Judge) runSeeds(ctx context.Context, v *Judgement, name string, seeds u
 		}
 
 		o, err := simulate(seed).runMutant(ctx, &v.Place, clean.Elapsed)
+		if err == nil && o.Failure != "" { // a seed repeats exactly, unless the machine has failed it
+			o, err = simulate(seed).runMutant(ctx, &v.Place, clean.Elapsed)
+		}
 		if err != nil {
 			return err
 		}
@@ -303,7 +308,7 @@ func (p *Place) String() string {
 func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 	same := len(all)
 	all = slices.DeleteFunc(slices.Clone(all), func(v *Judgement) bool {
-		return v.By == ByNobody && slices.ContainsFunc(reasons, func(r Reason) bool { return r.Covers(&Branch{Place: &v.Place}) })
+		return v.By == ByNobody && slices.ContainsFunc(reasons, func(r Reason) bool { return r.Excuses(&v.Place) })
 	})
 	same -= len(all)
 	slices.SortFunc(all, func(a, b *Judgement) int {
@@ -333,7 +338,10 @@ func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 			fmt.Fprintf(w, "%s (%s)\n", &v.Place, v.attempts())
 		}
 	}
-	for _, c := range append(counts, total) {
+	if total.all > 0 {
+		counts = append(counts, total)
+	}
+	for _, c := range counts {
 		fmt.Fprintf(w, "%-18s %4d mutants; found by the hunt %5.1f %%, with the tests %5.1f %%\n",
 			c.pkg, c.all, 100*float64(c.hunted)/float64(c.all), 100*float64(c.hunted+c.tested)/float64(c.all))
 	}

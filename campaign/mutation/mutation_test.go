@@ -88,6 +88,41 @@ example.go:21: statement dropped: break
 	}
 }
 
+func TestConcurrentStatementsHavePlaces(t *testing.T) {
+	f := mutateText(t, `package example
+
+func Wait(c chan int, f func()) bool {
+	defer f()
+	go f()
+	c <- cap(c)
+	select {
+	case c <- len(c):
+		f()
+	}
+	return true
+}
+`)
+	var got []string
+	for _, p := range f.places {
+		got = append(got, p.Text)
+	}
+	if want := []string{"defer f()", "go f()", "c <- cap(c)", "f()", "true"}; !slices.Equal(got, want) {
+		t.Errorf("the places are %q, want %q", got, want)
+	}
+}
+
+func TestReasonForABoundDoesNotExcuseTheNegation(t *testing.T) {
+	reasons, err := ReadReasons(strings.NewReader("| `p/p.go f: a > b`, `p/p.go f: not a > b` | why |"))
+	must(t, err)
+	for i, excused := range []Change{ComparisonShifted, ConditionNegated} {
+		for _, c := range []Change{ComparisonShifted, ConditionNegated} {
+			if reasons[i].Excuses(&Place{File: "p/p.go", Function: "f", Text: "a > b", Change: c}) != (c == excused) {
+				t.Errorf("%+v is wrong about %s", reasons[i], c)
+			}
+		}
+	}
+}
+
 // The mutated code is valid and does the same as before, unless a mutant is chosen; lines keep their numbers.
 func TestMutatedCodeRuns(t *testing.T) {
 	f := mutateText(t, example)
@@ -166,7 +201,8 @@ func TestReasonsMatchTheCode(t *testing.T) {
 			t.Fatalf("%s: %d reasons: %v", name, len(reasons), err)
 		}
 		for _, r := range reasons {
-			if !slices.ContainsFunc(all, func(b Branch) bool { return r.Covers(&b) }) {
+			applies := func(b Branch) bool { return r.Covers(&b) && (name != "testdata/mutants.md" || r.Excuses(b.Place)) }
+			if !slices.ContainsFunc(all, applies) {
 				t.Errorf("%s: `%s %s: %s` matches nothing in the code", name, r.Place, r.Function, r.Text)
 			}
 		}

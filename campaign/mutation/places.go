@@ -37,6 +37,7 @@ const (
 	StatementDropped  Change = "statement dropped"
 	NumberChanged     Change = "number changed"
 	ErrorSwallowed    Change = "error swallowed"
+	TruthChanged      Change = "truth value changed"
 )
 
 // edit replaces the bytes of a file from at to end.
@@ -175,8 +176,12 @@ func (f *finder) decides(c *ast.CaseClause) bool {
 
 // droppable reports whether the code still compiles without the statement, and behaves differently.
 func (f *finder) droppable(n ast.Stmt, parent ast.Node) bool {
-	switch parent.(type) {
+	switch parent := parent.(type) {
 	case *ast.BlockStmt, *ast.CaseClause:
+	case *ast.CommClause:
+		if n == parent.Comm {
+			return false
+		}
 	default:
 		return false
 	}
@@ -193,7 +198,7 @@ func (f *finder) droppable(n ast.Stmt, parent ast.Node) bool {
 			return false
 		}
 		return n.Tok != token.DEFINE
-	case *ast.IncDecStmt:
+	case *ast.IncDecStmt, *ast.SendStmt, *ast.DeferStmt, *ast.GoStmt:
 		return true
 	case *ast.BranchStmt:
 		return n.Tok == token.CONTINUE || (n.Tok == token.BREAK && n.Label == nil)
@@ -209,6 +214,9 @@ func (f *finder) aroundExpr(n ast.Expr, parent ast.Node) (begin, end string, dee
 	case !ok || t.IsType():
 		return "", "", !ok
 	case t.Value != nil:
+		if _, returned := parent.(*ast.ReturnStmt); returned && isBool(t.Type) {
+			return fmt.Sprintf("mutant.Condition(%d, ", f.place(n, TruthChanged)), ")", false
+		}
 		if name := f.numberType(n, t, parent); name != "" {
 			return fmt.Sprintf("mutant.Number[%s](%d, ", name, f.place(n, NumberChanged)), ")", false
 		}

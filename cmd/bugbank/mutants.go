@@ -151,9 +151,9 @@ Without --since, it scores the core's hunt on a sample of the replicated code.
 Mutants for which checks were written inflate that score; --skip draws a fresh
 sample.
 
-Results are saved and reused until the enclosing function changes, so an
-interrupted run can be resumed. Survivors are tested again, because there may be
-new tests.`,
+Results are saved, so an interrupted run can be resumed. With --since, they hold
+until any Go file changes. Otherwise they hold until the enclosing function does,
+and survivors are tested again, because there may be new tests.`,
 		Example: `  bugbank mutants --since main
   bugbank mutants --since HEAD~3 --in wal,server/internal/transport
   bugbank mutants --since main~100 --sample 600 --shard 1/4 --out /shared/mutants
@@ -212,17 +212,13 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 	if o.since != "" {
 		o.results = filepath.Join(o.out, fmt.Sprintf("mutants-%d-of-%d.jsonl", shard.Number, shard.Of))
 	}
-	results, err := o.readResults()
-	if err != nil {
-		return err
-	}
 	reasons, err := readReasons(equalsName)
 	if err != nil {
 		return fmt.Errorf("%w (run bugbank at the root of the module)", err)
 	}
 	unexplained := func(v *mutation.Judgement) bool {
-		covers := func(r mutation.Reason) bool { return r.Covers(&mutation.Branch{Place: &v.Place}) }
-		return v.By == mutation.ByNobody && !slices.ContainsFunc(reasons, covers)
+		excuses := func(r mutation.Reason) bool { return r.Excuses(&v.Place) }
+		return v.By == mutation.ByNobody && !slices.ContainsFunc(reasons, excuses)
 	}
 
 	s, done, err := mutate(cmd, o.since, o.dirs...)
@@ -233,27 +229,46 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 	total := len(s.Sample(0, len(s.Places)))
 	drawn := s.Sample(int(o.skip), int(o.sample))
 	if total == 0 {
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "no line with a mutant has changed since %s\n", o.since)
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "no line with a mutant has changed since %s; declarations and deleted lines "+
+			"get none\n", o.since)
 		return internal(err)
 	}
 	if len(drawn) == 0 {
 		return fmt.Errorf("--sample %d and --skip %d leave no mutant", o.sample, o.skip)
 	}
 
+	var j *mutation.Judge
+	if o.since != "" {
+		j, err = s.NewChangeJudge(o.seeds, o.out, cmd.ErrOrStderr())
+		if err != nil {
+			return internal(err)
+		}
+	}
+	results, err := o.readResults(j)
+	if err != nil {
+		return err
+	}
+
 	var left []*mutation.Place
 	for i, p := range drawn {
-		if v := results[p.ID]; uint64(i)%shard.Of == shard.Number-1 && (v == nil || unexplained(v)) {
+		if v := results[p.ID]; uint64(i)%shard.Of == shard.Number-1 && (v == nil || (o.since == "" && unexplained(v))) {
 			left = append(left, p)
 		}
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%d mutants, of which %d are in the sample and %d are left to test\n", total, len(drawn), len(left))
 	if len(left) > 0 {
-		if err := o.judge(cmd, s, left, results); err != nil {
+		if j == nil { // it takes long to prepare
+			j, err = s.NewJudge(cmd.Context(), 1000)
+		}
+		if err == nil {
+			err = o.judge(cmd, j, left, results)
+		}
+		if err != nil {
 			return internal(err)
 		}
 	}
 
-	results, err = o.readResults() // other shards may have added some
+	results, err = o.readResults(j) // other shards may have added some
 	if err != nil {
 		return err
 	}
@@ -277,7 +292,7 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 }
 
 // judge tests the mutants, and appends the results to their file.
-func (o *mutantsOptions) judge(cmd *cobra.Command, s *mutation.Source, places []*mutation.Place, earlier map[string]*mutation.Judgement) error {
+func (o *mutantsOptions) judge(cmd *cobra.Command, j *mutation.Judge, places []*mutation.Place, earlier map[string]*mutation.Judgement) error {
 	ctx := cmd.Context()
 	if err := os.MkdirAll(filepath.Dir(o.results), 0o755); err != nil {
 		return err
@@ -288,15 +303,6 @@ func (o *mutantsOptions) judge(cmd *cobra.Command, s *mutation.Source, places []
 	}
 	defer out.Close()
 
-	var j *mutation.Judge
-	if o.since == "" {
-		j, err = s.NewJudge(ctx, 1000)
-	} else {
-		j, err = s.NewChangeJudge(o.seeds, o.out, cmd.ErrOrStderr())
-	}
-	if err != nil {
-		return err
-	}
 	j.CPU = o.cpu
 
 	// Each result is saved at once, since an earlier mutant may take long.
@@ -307,9 +313,6 @@ func (o *mutantsOptions) judge(cmd *cobra.Command, s *mutation.Source, places []
 		defer mu.Unlock()
 		finished++
 		fmt.Fprintf(cmd.ErrOrStderr(), "%d of %d: %s: %s\n", finished, len(places), v.By, v)
-		if v == earlier[v.ID] {
-			return nil
-		}
 		return campaign.WriteLine(out, v)
 	}
 
@@ -327,8 +330,9 @@ func (o *mutantsOptions) judge(cmd *cobra.Command, s *mutation.Source, places []
 	return cmp.Or(failed, ctx.Err())
 }
 
-// readResults returns the saved results, those of all shards if there are any, by the ID of their place.
-func (o *mutantsOptions) readResults() (map[string]*mutation.Judgement, error) {
+// readResults returns the saved results by the ID of their place. With --since, those are the ones of all shards that still
+// hold for j.
+func (o *mutantsOptions) readResults(j *mutation.Judge) (map[string]*mutation.Judgement, error) {
 	if o.since == "" {
 		return readJudgements(o.results)
 	}
@@ -341,7 +345,7 @@ func (o *mutantsOptions) readResults() (map[string]*mutation.Judgement, error) {
 			return nil, err
 		}
 		for id, v := range some {
-			if all[id] == nil || all[id].By == mutation.ByNobody { // a later run may have had another number of shards
+			if j.Holds(v) {
 				all[id] = v
 			}
 		}
