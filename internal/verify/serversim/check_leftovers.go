@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 )
@@ -15,6 +16,9 @@ import (
 // A calm replica must hold nothing that a restarted one lacks. Anything else is left over from the past: a flag that was
 // never cleared, a count that never came down, or an element that was never removed. The comparison covers the fields of
 // package server and its internal packages, so a new field is checked until check_leftovers_reasons.go gives a reason.
+//
+// It asks only whether a field is set. It therefore says nothing about one that is set in any restarted replica, such as a
+// map that always has some elements.
 
 // An inventory has the names of the fields that are not zero or empty, each as its struct's type, a dot and the field.
 type inventory map[string]bool
@@ -66,9 +70,14 @@ func (w *World) checkLeftovers() {
 	}
 
 	_, restarted := w.inventories()
+	if !restarted["server.loop.founded"] && w.Context().Err() == nil { // only the inbox of an idle server points to it
+		w.Fail(engine.ValidTest, "the comparison with restarted replicas no longer reaches their loops")
+	}
+
 	var found []string
 	for _, field := range slices.Sorted(maps.Keys(calm)) {
-		if !restarted[field] {
+		// The last procedure may have removed the replica's group, and the others may have no peers.
+		if !restarted[field] && slices.Contains(w.deployment.Sets(), calm[field].Set) {
 			found = append(found, fmt.Sprintf("%s at %v", field, calm[field]))
 		}
 	}
@@ -114,16 +123,25 @@ func (s *survey) walk(field string, v reflect.Value) {
 		}
 	case reflect.Slice, reflect.Array, reflect.Map:
 		s.note(field, v.Kind() != reflect.Array && v.Len() > 0)
-		if s.owns(t.Elem()) {
-			for _, element := range v.Seq2() {
-				s.walk(field, element)
-			}
-		}
+		s.walkElements(field, v)
 	case reflect.Chan:
 		s.note(field, v.Len() > 0)
 	case reflect.Float32, reflect.Float64: // an estimate
 	default:
 		s.note(field, !v.IsZero())
+	}
+}
+
+func (s *survey) walkElements(field string, v reflect.Value) {
+	if v.Kind() == reflect.Map && s.owns(v.Type().Key()) {
+		for key := range v.Seq() {
+			s.walk(field, key)
+		}
+	}
+	if s.owns(v.Type().Elem()) {
+		for _, element := range v.Seq2() {
+			s.walk(field, element)
+		}
 	}
 }
 

@@ -37,7 +37,8 @@ var leftoverReasons = []struct{ why, fields string }{
 		transport.sentChunks`},
 	{"it has a meaning only during a quarantine", "verdict.Judge.restored"},
 	{"a link to a learner that never starts keeps them", "transport.Link.refused transport.Link.wake"},
-	{"it is the latest connection, which may be closed; the transport lists the open ones", "transport.Link.accepted"},
+	{"they name the connection that was last used, which may be closed", `transport.Link.accepted transport.chunkQueue.over
+		transport.sentClock.over`},
 	{"a frame may be on its way", "transport.Conn.unframed"},
 }
 

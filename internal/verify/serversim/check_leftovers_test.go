@@ -1,7 +1,11 @@
 package serversim
 
 import (
+	"go/ast"
+	"go/parser"
+	gotoken "go/token"
 	"maps"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"sync"
@@ -35,5 +39,47 @@ func TestInventoryHasWhatIsSet(t *testing.T) {
 	want := []string{"serversim.part.count", "serversim.part.owner", "serversim.whole.parts", "serversim.whole.waiting"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLeftoverReasonsNameWhatTheSourceHas(t *testing.T) {
+	declared := map[string]bool{}
+	for _, pattern := range []string{"../../../server/*.go", "../../../server/internal/*/*.go"} {
+		names, _ := filepath.Glob(pattern) // the patterns are valid
+		for _, name := range names {
+			file, err := parser.ParseFile(gotoken.NewFileSet(), name, nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			noteStructs(declared, file)
+		}
+	}
+
+	for name := range mayBeLeft {
+		if !declared[name] {
+			t.Errorf("%s no longer exists; remove it from leftoverReasons", name)
+		}
+	}
+}
+
+// noteStructs adds the names of a file's struct types, and of their fields.
+func noteStructs(declared map[string]bool, file *ast.File) {
+	for n := range ast.Preorder(file) {
+		spec, ok := n.(*ast.TypeSpec)
+		if !ok {
+			continue
+		}
+		structure, ok := spec.Type.(*ast.StructType)
+		if !ok {
+			continue
+		}
+
+		name := file.Name.Name + "." + spec.Name.Name
+		declared[name] = true
+		for _, field := range structure.Fields.List {
+			for _, id := range field.Names {
+				declared[name+"."+id.Name] = true
+			}
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -58,7 +59,9 @@ func (e *election) campaign(ctx context.Context, name string) {
 	for serversim.Sleep(ctx, 4*e.world.Pause(random)) && !e.history.cluster.Ended() {
 		active, cancel := e.world.UntilIdle(ctx)
 		led, lost := false, false
-		err := e.client.Campaign(active, e.key, client.LockOptions{TTL: e.ttl, Value: []byte(name)},
+		options := client.LockOptions{TTL: e.ttl, Value: []byte(name)}
+		probe.UseFields(&options)
+		err := e.client.Campaign(active, e.key, options,
 			func(term context.Context, l *client.Lock) error {
 				e.lead(term, l, name, time.Duration(random.Int64N(int64(2*e.ttl))))
 				led, lost = true, errors.Is(context.Cause(l.Context()), client.ErrLockLost)

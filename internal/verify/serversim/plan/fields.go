@@ -4,6 +4,7 @@ package plan
 // name. A hunt's summary names the exported fields that no run has set.
 var RequestTypes = []string{
 	"client.Config",
+	"client.LockOptions",
 	"client.ReadOptions",
 	"client.WatchOptions",
 	"core.Change",

@@ -26,10 +26,13 @@ import (
 var components = []string{"server/multiraft", "server", "internal/journal", "service", "client"}
 
 // unmeasured names the directories within those that hold test tools and examples.
-var unmeasured = []string{"servertest", "servicetest", "jobqueue", "testdata"}
+var unmeasured = []string{"servertest", "servicetest", "jobqueue", "testdata", "storagetest", "kvtest", "testkit", "openapitest"}
 
 // measuredPackages returns the directories within the components, relative to the module's root, in sorted order.
-func measuredPackages(root string) (dirs []string, err error) {
+func measuredPackages(root string) ([]string, error) { return packagesWithin(root, components) }
+
+// packagesWithin is like measuredPackages, for any components.
+func packagesWithin(root string, components []string) (dirs []string, err error) {
 	for _, component := range components {
 		err := fs.WalkDir(os.DirFS(root), component, func(dir string, entry fs.DirEntry, err error) error {
 			switch {

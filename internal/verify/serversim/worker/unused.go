@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/constant"
@@ -85,12 +86,16 @@ func usageMarks(root string) (marks []runner.Mark, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, dir := range slices.Sorted(maps.Keys(packages)) {
-		specs, err := declarations(root, dir, token.CONST)
+	others, err := packagesWithin(root, unmeasuredComponents)
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(others, maps.Keys(packages))))) {
+		files, err := parsePackage(root, dir)
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range append(sizeConstants(specs), longDurations(specs)...) {
+		for _, name := range largeConstants(files) {
 			if _, listed := packages[dir][name]; !listed {
 				marks = append(marks, runner.Mark{Name: constantMark + dir + "." + name})
 			}
@@ -99,6 +104,9 @@ func usageMarks(root string) (marks []runner.Mark, err error) {
 	return marks, nil
 }
 
+// parsed has the positions of the files that parsePackage has returned.
+var parsed = token.NewFileSet()
+
 // parsePackage returns the files of a package, without those of its tests.
 func parsePackage(root, dir string) (files []*ast.File, _ error) {
 	names, _ := filepath.Glob(filepath.Join(root, dir, "*.go")) // a root that is no valid pattern has no files
@@ -106,7 +114,7 @@ func parsePackage(root, dir string) (files []*ast.File, _ error) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(parsed, name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return nil, err
 		}
@@ -165,45 +173,54 @@ var sizeName = regexp.MustCompile(`(Bytes|Max|Min)$`)
 // largeSize is the least value that the few hundred requests of a run are unlikely to reach.
 const largeSize = 256
 
-// sizeConstants returns the names of the constants that look like large capacities or thresholds. It omits those that are
-// computed from others, and so also durations.
-func sizeConstants(specs []ast.Spec) (names []string) {
-	for _, spec := range specs {
-		declared := spec.(*ast.ValueSpec)
-		for i, value := range declared.Values {
-			name := declared.Names[i].Name
-			result, err := types.Eval(token.NewFileSet(), nil, token.NoPos, types.ExprString(value))
-			if err != nil || result.Value == nil || result.Value.Kind() != constant.Int || !sizeName.MatchString(name) {
-				continue
-			}
-			if constant.Compare(result.Value, token.GEQ, constant.MakeInt64(largeSize)) {
-				names = append(names, name)
-			}
+// longDuration is the least time that few faults or idle periods of a run last.
+const longDuration = 10 * time.Second
+
+// unmeasuredComponents has the directories of the server's other parts, whose constants count too. The core's limits are
+// options.
+var unmeasuredComponents = []string{"replica", "wal", "kv", "kvserver", "internal/servicekit", "internal/resp", "internal/kvapi"}
+
+// largeConstants returns the names of a package's constants that look like large capacities or thresholds, or are long
+// durations. It omits those that are computed from the constants of another package of the module.
+func largeConstants(files []*ast.File) (names []string) {
+	// Other imports stay unresolved, which is an error in the declarations that use them.
+	config := types.Config{IgnoreFuncBodies: true, Importer: timeImporter{}, Error: func(error) {}}
+	pkg, _ := config.Check("", parsed, files, nil)
+
+	for _, name := range pkg.Scope().Names() {
+		c, ok := pkg.Scope().Lookup(name).(*types.Const)
+		if !ok || c.Val().Kind() != constant.Int {
+			continue
+		}
+		least := int64(largeSize)
+		if c.Type().String() == "time.Duration" {
+			least = int64(longDuration)
+		} else if !sizeName.MatchString(name) {
+			continue
+		}
+		if constant.Compare(c.Val(), token.GEQ, constant.MakeInt64(least)) {
+			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// longDuration is the least time that few faults or idle periods of a run last.
-const longDuration = 10 * time.Second
+// timeImporter provides the units of package time, and nothing else. Real imports would take seconds to load.
+type timeImporter struct{}
 
-// timeUnits replaces the units of package time by their values.
-var timeUnits = strings.NewReplacer("time.Second", "1e9", "time.Minute", "60e9", "time.Hour", "3600e9")
-
-// longDurations returns the names of the constants that are long durations. It omits those that are computed from others.
-func longDurations(specs []ast.Spec) (names []string) {
-	for _, spec := range specs {
-		declared := spec.(*ast.ValueSpec)
-		for i, value := range declared.Values {
-			text := types.ExprString(value)
-			result, err := types.Eval(token.NewFileSet(), nil, token.NoPos, timeUnits.Replace(text))
-			if err != nil || result.Value == nil || timeUnits.Replace(text) == text {
-				continue
-			}
-			if constant.Compare(result.Value, token.GEQ, constant.MakeInt64(int64(longDuration))) {
-				names = append(names, declared.Names[i].Name)
-			}
-		}
+// Import implements types.Importer.
+func (timeImporter) Import(path string) (*types.Package, error) {
+	if path != "time" {
+		return nil, errors.ErrUnsupported
 	}
-	return names
+
+	pkg := types.NewPackage(path, path)
+	duration := types.NewNamed(types.NewTypeName(token.NoPos, pkg, "Duration", nil), types.Typ[types.Int64], nil)
+	pkg.Scope().Insert(duration.Obj())
+	for name, unit := range map[string]time.Duration{"Millisecond": time.Millisecond, "Second": time.Second, "Minute": time.Minute,
+		"Hour": time.Hour} {
+		pkg.Scope().Insert(types.NewConst(token.NoPos, pkg, name, duration, constant.MakeInt64(int64(unit))))
+	}
+	pkg.MarkComplete()
+	return pkg, nil
 }

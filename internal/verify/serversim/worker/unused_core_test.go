@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"go/token"
 	"slices"
 	"testing"
 
@@ -12,11 +11,11 @@ import (
 func TestCoreHuntListsAllSizeConstants(t *testing.T) {
 	var want []string
 	for _, dir := range []string{"core", "core/progress", "replica", "wal"} {
-		specs, err := declarations("../../../..", dir, token.CONST)
+		files, err := parsePackage("../../../..", dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range sizeConstants(specs) {
+		for _, name := range largeConstants(files) {
 			want = append(want, dir+"."+name)
 		}
 	}
