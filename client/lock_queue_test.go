@@ -1,9 +1,12 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -199,6 +202,49 @@ func TestWaitersLeaveAndReturn(t *testing.T) {
 			t.Errorf("the order was %v", q.served)
 		}
 	})
+}
+
+// The transaction that exchanges a ticket for the lock may arrive after its waiter has given up, or again after Unlock.
+func TestLateExchangeTakesNoLock(t *testing.T) {
+	for _, inTime := range []bool{false, true} {
+		inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+			var exchange atomic.Pointer[[]byte]
+			address := c.gateway(c.leader(), func(w http.ResponseWriter, q *http.Request, next http.Handler) {
+				if q.URL.Path == "/v1/txn" {
+					body, _ := io.ReadAll(q.Body)
+					exchange.Store(&body)
+					if !inTime {
+						<-q.Context().Done()
+						return
+					}
+					q.Body = io.NopCloser(bytes.NewReader(body))
+				}
+				next.ServeHTTP(w, q)
+			})
+			waiter, _ := c.client(client.Config{Addresses: []string{address}})
+			first := c.lock(c.operator, client.LockOptions{})
+			time.AfterFunc(time.Second, func() { _ = first.Unlock(t.Context()) })
+
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			l, err := waiter.Lock(ctx, "helm", client.LockOptions{})
+			if err == nil {
+				err = l.Unlock(ctx)
+			}
+			if (err == nil) != inTime || exchange.Load() == nil {
+				t.Fatalf("in time: %t; the waiter ends with %v, and has sent an exchange: %t", inTime, err, exchange.Load() != nil)
+			}
+			time.Sleep(time.Second) // for the waiter to clean up
+
+			_, err = c.operator.Call(t.Context(), http.MethodPost, "/v1/txn", *exchange.Load())
+			if refused, _ := errors.AsType[*client.Error](err); refused == nil || refused.Code != "conflict" {
+				t.Errorf("in time: %t; the late exchange ends with %v, want a conflict", inTime, err)
+			}
+			if holder, err := c.operator.Holder(t.Context(), "helm"); err != nil || holder.ID != "" {
+				t.Errorf("in time: %t; the holder is %+v (%v)", inTime, holder, err)
+			}
+		})
+	}
 }
 
 // lockAsReleased writes the key of a lock as the client of commit 3456f39 does.

@@ -162,13 +162,14 @@ func TestStalledDisksRefuseWrites(t *testing.T) {
 	})
 }
 
+var addLearner9 = core.Change{Operations: []core.Operation{{Kind: confchange.AddLearner, ID: 9, Address: "9"}}}
+
 func TestChangesWaitForQueuedProposals(t *testing.T) {
 	const n = 1000
-	learner := core.Change{Operations: []core.Operation{{Kind: confchange.AddLearner, ID: 9, Address: "9"}}}
 	for name, call := range map[string]func(*slowCluster, context.Context) error{
 		"Transfer": func(c *slowCluster, ctx context.Context) error { return c.leader.Transfer(ctx, c.follower.config.ID) },
 		"Resign":   func(c *slowCluster, ctx context.Context) error { return c.leader.Resign(ctx) },
-		"Change":   func(c *slowCluster, ctx context.Context) error { return c.leader.Change(ctx, learner) },
+		"Change":   func(c *slowCluster, ctx context.Context) error { return c.leader.Change(ctx, addLearner9) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSlowCluster(t, func(c *slowCluster) {
@@ -203,6 +204,40 @@ func TestCanceledTransferHasNoEffect(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		c.wantLeader(c.leader, term)
+	})
+}
+
+// A refusal promises that there is no effect, so a change that the leader has begun must not end with one.
+func TestChangeThatOutlastsItsCallerIsUnknown(t *testing.T) {
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		syncTime.Store(int64(200 * time.Millisecond))
+		err := c.leader.Change(c.within(100*time.Millisecond), addLearner9)
+		time.Sleep(3 * time.Second)
+		if members := c.status(c.follower).Configuration; !members.Has(9) {
+			t.Fatalf("the change has had no effect: %v", err)
+		}
+		if _, refused := errors.AsType[*RefusedError](err); refused || !errors.Is(err, ErrUnknown) {
+			t.Errorf("a change that is committed later returns %v", err)
+		}
+	})
+}
+
+func TestCloseAnswersWaitingChanges(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.setCost(5 * time.Millisecond)
+		c.queue(500, new(outcomes))
+		ctx := c.within(time.Minute)
+		results := make(chan error, 2)
+		go func() { results <- c.leader.Transfer(ctx, 0) }()
+		go func() { results <- c.leader.Change(ctx, addLearner9) }()
+		time.Sleep(100 * time.Millisecond)
+
+		c.stop(c.leader.config.ID)
+		for range cap(results) {
+			if err := <-results; !errors.Is(err, ErrClosed) {
+				t.Errorf("a waiting change returns %v, want ErrClosed", err)
+			}
+		}
 	})
 }
 

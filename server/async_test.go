@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 func encoded(c kv.Command) []byte { return kv.AppendCommand(nil, &c) }
@@ -87,6 +88,20 @@ func TestTheInboxQueuesAllOfABatchOrNone(t *testing.T) {
 	}
 	if err := in.addProposals([]*request{one(), one()}); !errors.Is(err, ErrBusy) || in.proposals.len() != 2 {
 		t.Errorf("the second batch ends with %v, and %d proposals are queued", err, in.proposals.len())
+	}
+}
+
+// The disk goroutine may report several times before the loop looks. The loop waits for the report of its trim.
+func TestTheInboxReportsEachTrimOnce(t *testing.T) {
+	var in inbox
+	in.init(1)
+	for _, reports := range [][]bool{{true}, {true, false}, {false}, {false, true}, {false, true, false}, {false, false}} {
+		for _, trimmed := range reports {
+			in.noteUsage(wal.Usage{}, trimmed)
+		}
+		if b := in.take(batch{}); !b.usageSet || b.trimmed != slices.Contains(reports, true) {
+			t.Errorf("after the reports %v, usageSet is %t and trimmed is %t", reports, b.usageSet, b.trimmed)
+		}
 	}
 }
 

@@ -2,12 +2,14 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -115,6 +117,33 @@ func TestRecoveryIsANewEpoch(t *testing.T) {
 			t.Errorf("%+v after %+v, counter %q", now.of, lost.of, l.get(other, "n"))
 		}
 	})
+}
+
+// IDs are never reused, whether the survivor knows the lost member from its snapshot or only from its log.
+func TestRecoveryRetiresTheIDsOfLostMembers(t *testing.T) {
+	t.Parallel()
+	for _, inSnapshot := range []bool{false, true} {
+		inLabToday(t, func(l *lab) {
+			s := l.start(1, foundedBy(1))
+			l.submit(s, incrementN)
+			l.join(s, 2)
+			if inSnapshot {
+				_, err := s.Snapshot(l.t.Context())
+				l.must(err)
+			}
+			l.stop(1, 2)
+			_, err := Rescue(l.dirOf(1), []core.ReplicaID{1})
+			l.must(err)
+
+			s = l.start(1, foundedBy(1))
+			l.submit(s, incrementN)
+			reuse := core.Change{Operations: []core.Operation{{Kind: confchange.AddLearner, ID: 2, Address: "2"}}}
+			members, err := s.SubmitChange(l.within(time.Minute), reuse)
+			if _, refused := errors.AsType[*RefusedError](err); !refused || !members.Retired(2) {
+				t.Errorf("in the snapshot: %t; adding ID 2 again returns %+v, %v", inSnapshot, members, err)
+			}
+		})
+	}
 }
 
 // The second recovered replica must not follow the first one's history, also not through a third replica.

@@ -115,6 +115,26 @@ func TestSubmitNeverRepeatsACommittedCommand(t *testing.T) {
 	})
 }
 
+// The leader replicates a change, and stops before the disks have it. The next leader commits it.
+func TestSubmitChangeNeverRepeatsACommittedChange(t *testing.T) {
+	t.Parallel()
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		syncTime.Store(int64(200 * time.Millisecond))
+		time.AfterFunc(100*time.Millisecond, func() {
+			syncTime.Store(0)
+			_ = c.leader.Close()
+		})
+		ctx := c.within(time.Minute)
+		if _, err := c.follower.SubmitChange(ctx, addLearner9); !errors.Is(err, ErrUnknown) || ctx.Err() != nil {
+			t.Errorf("error %v, context %v", err, ctx.Err())
+		}
+		c.submit(c.follower, incrementN)
+		if members := c.status(c.follower).Configuration; !members.Has(9) {
+			t.Errorf("the members are %+v", members)
+		}
+	})
+}
+
 func TestSubmitWithoutALeaderHasNoEffect(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {

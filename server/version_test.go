@@ -3,8 +3,11 @@ package server
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -42,6 +45,52 @@ func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
 		wantContains(t, refusalFrom(l.t, l.servers[1], 4), "supports only 1; upgrade it")
 		if !late.published.isEmpty() {
 			t.Error("an old build has received entries")
+		}
+	})
+}
+
+// The upgrade becomes possible during a transfer, when the leader refuses all proposals.
+func TestRefusedUpgradeIsProposedAgain(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		var stalled atomic.Bool // the disk of replica 2, so that the transfer to it is aborted
+		defer stalled.Store(false)
+		disks := l.hookStorage(func(id core.ReplicaID) hookedStorage {
+			return hookedStorage{sync: func() error {
+				for id == 2 && stalled.Load() {
+					time.Sleep(10 * time.Millisecond)
+				}
+				return nil
+			}}
+		})
+		l.startThree(disks, func(c *Config) {
+			if c.ID == 1 {
+				c.ClusterVersionMax = 1
+			}
+		})
+		leader := l.servers[1]
+		_, err := leader.SubmitTransfer(l.within(time.Minute), 1)
+		l.must(err)
+		time.Sleep(time.Second)
+		term := l.status(leader).Term
+
+		stalled.Store(true)
+		l.submit(leader, incrementN)
+		ctx := l.within(time.Minute)
+		transfer := make(chan error, 1)
+		go func() { transfer <- leader.Transfer(ctx, 2) }()
+		synctest.Wait()
+		l.must(leader.Tune(Tuning{}))
+		err = <-transfer
+		if refused, _ := errors.AsType[*RefusedError](err); refused == nil || refused.Reason != core.RefusedTransferAborted {
+			t.Fatalf("the transfer returns %v", err)
+		}
+
+		stalled.Store(false)
+		time.Sleep(3 * time.Second)
+		l.wantLeader(leader, term)
+		if v := leader.Version(); v.Cluster != v.Supported {
+			t.Errorf("the leader reports %+v", v)
 		}
 	})
 }

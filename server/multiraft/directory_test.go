@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
@@ -128,6 +129,33 @@ func TestCopiedHostIsRefused(t *testing.T) {
 		w.refused(err, server.ErrDirectory)
 		original.unmount()
 		w.counts(clone, name, 1)
+	})
+}
+
+// A copy that has started unnoticed may dial its peers only while the original is silent, whatever it has found before.
+func TestCopiedHostLooksForItsOriginalBeforeEachDial(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		peer, original, clone := w.nodes[0], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(original, name, 1)
+		clone.stop()
+		original.image(clone)()
+
+		// The copy's replica would take over at the first silence. It stays down, and the test asks in its place.
+		w.configure = func(*node, string, *server.Config) error { return errors.New("wrong setting") }
+		heal := w.isolate(clone)
+		clone.start()
+		heal()
+		time.Sleep(5 * time.Second)
+		replica := original.table.group(name).run
+		mayDial := func() error { return clone.copies.checkMoved(w.ctx(), replica, addrs.Peer(peer.address)) }
+
+		for range 2 {
+			w.mentions(mayDial(), "is a copy")
+			heal = w.isolate(original)
+			w.must(mayDial())
+			heal()
+		}
 	})
 }
 

@@ -1,7 +1,10 @@
 package store
 
 import (
+	"runtime"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -41,4 +44,48 @@ func TestAllAreWoken(t *testing.T) {
 			t.Errorf("a reader resumes at %d", from)
 		}
 	}
+}
+
+// No reader sleeps on a change that exists. Each round applies a change while the readers are still busy with the one
+// before, and then leaves the store idle. The race cannot be forced, so there are many rounds.
+func TestNoReaderSleepsOnAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readers, rounds = 8, 10_000
+		c := NewChanges(kv.New(kv.DefaultLimits()))
+		defer c.Close()
+		var delivered atomic.Uint64
+		for range readers {
+			r, err := c.Read(kv.KeyRange{}, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			go func() {
+				for {
+					if _, ok, _ := r.Next(); ok {
+						delivered.Add(1)
+					} else if !r.Wait(t.Context(), nil) {
+						return
+					}
+				}
+			}()
+		}
+
+		var index uint64
+		apply := func() {
+			index++
+			c.Changed(kv.Change{Key: []byte("k"), Version: index})
+			c.Applied(index)
+		}
+		for round := range rounds {
+			apply()
+			for range round % readers {
+				runtime.Gosched()
+			}
+			apply()
+			synctest.Wait()
+			if got := delivered.Load(); got != readers*index {
+				t.Fatalf("in round %d, all readers sleep with %d changes undelivered", round, readers*index-got)
+			}
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
@@ -45,11 +46,29 @@ func TestForwardedAnswersAreBounded(t *testing.T) {
 	c.out.wait() // so that it writes nothing
 	reply := make([]byte, 1<<20)
 	for id := range uint64(100) {
-		c.Answer(Answer{ID: id, Reply: reply})
+		c.Answer(Answer{ID: id, Outcome: replica.AnswerApplied, Reply: reply})
 	}
 	if c.out.bytes > answerBytesMax+2<<20 || c.overflowed.Load() {
 		t.Errorf("%d bytes are queued", c.out.bytes)
 	}
+
+	// The commands have been applied, so one whose reply is dropped must not look refused.
+	var whole, unknown int
+	for _, batch := range c.out.batches {
+		frames := wire.NewFrameReader(bytes.NewReader(batch), wire.MessageBytesMax)
+		for frame, err := frames.Next(); err == nil; frame, err = frames.Next() {
+			switch a, _ := decodeForwardAnswer(frame); {
+			case a.Outcome == replica.AnswerApplied && len(a.Reply) == len(reply):
+				whole++
+			case a.Outcome == replica.AnswerUnknown:
+				unknown++
+			}
+		}
+	}
+	if whole == 0 || unknown == 0 || whole+unknown != 100 {
+		t.Errorf("of 100 answers, %d have their replies and %d are unknown", whole, unknown)
+	}
+
 	c.out.bytes += answerBytesMax
 	c.Answer(Answer{ID: 100})
 	if !c.overflowed.Load() {

@@ -46,6 +46,20 @@ func TestQuestions(t *testing.T) {
 	})
 }
 
+// The bound is on the questions that wait, however many a connection has carried.
+func TestAnsweredQuestionsDoNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second := startPair(t)
+		second.config.Answer = bytes.ToUpper
+		c := first.Link(2).Conn()
+		for i := range questionBytesMax/questionOverheadBytes + 10 {
+			if answer, ok := c.Ask(t.Context(), []byte("a")); !ok || string(answer) != "A" {
+				t.Fatalf("after %d questions, the answer is %q, %t", i, answer, ok)
+			}
+		}
+	})
+}
+
 func TestGoldenQuestion(t *testing.T) {
 	c := &Conn{}
 	c.calls.waiting = map[uint64]*Call{}
