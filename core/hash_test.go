@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // follows are parts of a state that follow from others, or matter for no input to come.
@@ -38,6 +40,31 @@ func TestHashCoversTheWholeState(t *testing.T) {
 
 func TestCanonicalHashCoversAllButTime(t *testing.T) {
 	checkCoverage(t, func(r *Raft) uint64 { return r.CanonicalHash(sameID) }, slices.Concat(follows, timeOnly))
+}
+
+// A window gets back the messages and the bytes that a loss has cost it at different rates.
+func TestHashCoversTheBytesThatAWindowWithholds(t *testing.T) {
+	c := newTestCluster(t, 3)
+	leader := c.replicas[c.elect()].Raft
+	afterAppendsOf := func(bytes uint64) uint64 {
+		w := progress.NewWindow(16, 1<<20)
+		for last := range Index(6) {
+			w.Add(last, 1000)
+		}
+		w.BackOff()
+		w.Reset()
+		for last := range Index(3) {
+			w.Add(last, bytes)
+			w.Free(last)
+		}
+
+		r := leader.Clone()
+		r.lead.peers[0].Window = w
+		return r.Hash()
+	}
+	if afterAppendsOf(10) == afterAppendsOf(20) {
+		t.Error("two windows with different capacities have one hash")
+	}
 }
 
 func sameID(id ReplicaID) ReplicaID { return id }

@@ -205,6 +205,28 @@ func TestLearnerThatLeadsPromotesItself(t *testing.T) {
 	})
 }
 
+// A promotion that replaces a voter takes effect only together with the removal.
+func TestLearnerThatLeadsStaysInThePlanOfAReplacement(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree()
+		plan := []core.Operation{op(confchange.AddVoter, 4, "4"), op(confchange.AddVoter, 5, "5")}
+		for id, s := range l.servers {
+			if s != leader {
+				l.must(s.Resign(l.t.Context()))
+				plan = append(plan, op(confchange.Remove, id, ""))
+			}
+		}
+		learner := l.start(5, joining)
+		l.must(leader.Change(l.t.Context(), core.Change{Operations: plan}))
+		time.Sleep(500 * time.Millisecond)
+
+		l.stop(leader.config.ID)
+		l.await("the election", time.Minute, func() bool { return learner.Leadership().Leads })
+		time.Sleep(10 * time.Second)
+		l.wantVoters(learner, 1, 2, 3)
+	})
+}
+
 func TestRemovedMembersLeaveTheStatus(t *testing.T) {
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree()

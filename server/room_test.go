@@ -263,6 +263,52 @@ func TestSlowReaderOfASnapshotStopsNoWrite(t *testing.T) {
 	})
 }
 
+// Until a save is complete, the latest snapshot stays on the disk anyway.
+func TestSaveOnATightDiskSparesTheTransferOfTheLatestSnapshot(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const state = 1 << 20
+		disk := l.boundDisk(64 << 20)
+		hang, release := blocker()
+		defer release()
+		var hangs atomic.Bool
+		m := &hooked{padding: state, save: func() {
+			if hangs.Load() {
+				hang()
+			}
+		}}
+		var log logBuffer
+		s := l.start(1, foundedBy(1), scaledDown, running(m), log.install, narrowTo("4", state/10, new(atomic.Int64)))
+		for range 3 * state / (16 << 10) {
+			l.write(s, 16<<10)
+			time.Sleep(10 * time.Millisecond)
+		}
+		_, err := s.Snapshot(l.within(time.Minute))
+		l.must(err)
+
+		hangs.Store(true)
+		member := l.add(s, confchange.AddLearner, scaledDown)
+		disk.capacity.Store(2*state + 2*128<<10) // the next snapshot fits, but the log cannot grow meanwhile
+		time.Sleep(2 * measurePeriod)
+		l.write(s, 1)
+		if member.restores.Load() > 0 {
+			t.Error("the transfer has ended before the save")
+		}
+		ctx := l.within(time.Hour)
+		saved := make(chan error, 1)
+		go func() {
+			_, err := s.Snapshot(ctx)
+			saved <- err
+		}()
+		l.await("the transfer", time.Minute, func() bool { return member.restores.Load() > 0 })
+		if log.has("that follower starts again") {
+			t.Error("the transfer was given up")
+		}
+
+		release()
+		l.must(<-saved)
+	})
+}
+
 // stuckVolume is a system on which statfs hangs.
 type stuckVolume struct {
 	steadySystem

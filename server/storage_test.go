@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -164,5 +165,29 @@ func TestIdentityOfFormat3(t *testing.T) {
 		Founding: core.Configuration{Voters: []core.ReplicaID{1, 2}, Members: []core.Member{{ID: 2, Address: "b:1", Priority: 1}}}}}
 	if i, err := datadir.ReadIdentity(filepath.Join("testdata", "identity-3")); err != nil || !reflect.DeepEqual(i, want) {
 		t.Errorf("got %+v (%v), want %+v", i, err, want)
+	}
+}
+
+// refusingStorage fails each Append.
+type refusingStorage struct {
+	datadir.Storage
+	err error
+}
+
+func (s refusingStorage) Append(*replica.Write) error      { return s.err }
+func (refusingStorage) PrepareFetch(*replica.Fetch) func() { return nil }
+
+// Otherwise the write would be reported as durable.
+func TestDiskReportsTheFailureOfEveryKindOfWrite(t *testing.T) {
+	d := disk{storage: refusingStorage{err: replica.ErrFull}}
+	for kind, w := range map[string]*replica.Write{
+		"a hard state": {HardStateSet: true},
+		"a chunk":      {ChunkSet: true},
+		"a fetch":      {HardStateSet: true, Fetch: new(replica.Fetch)},
+	} {
+		err := d.append(w)
+		if !errors.Is(err, replica.ErrFull) {
+			t.Errorf("a write with %s returns %v", kind, err)
+		}
 	}
 }

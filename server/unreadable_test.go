@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 var snapshotDamages = map[string]func(file string) error{
@@ -113,4 +118,60 @@ func TestLeaderThatCannotReplaceItsSnapshotTransfersLeadership(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		l.submit(l.servers[4], incrementN)
 	})
+}
+
+func TestLeaderTransfersLeadershipIfTheReplacementIsUnreadableToo(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var broken atomic.Bool
+		var tried sync.Map
+		l.t.Cleanup(system.Mount(l.dirOf(1), failingOpens{fail: func(name string) bool {
+			fails := broken.Load() && strings.HasPrefix(name, "snapshot-")
+			if fails {
+				tried.Store(name, true)
+			}
+			return fails
+		}}))
+		leader := l.startLedBy1()
+		l.damageSnapshot(leader, func(string) error {
+			broken.Store(true)
+			return nil
+		})
+
+		l.start(4, joining)
+		l.change(leader, confchange.AddLearner, 4)
+		l.await("the transfer", time.Minute, func() bool {
+			l.submit(leader, incrementN) // a replacement needs a later entry
+			return !leader.Leadership().Leads
+		})
+		snapshots := 0
+		for range tried.Range {
+			snapshots++
+		}
+		if snapshots != 2 {
+			l.t.Errorf("the leader has tried %d snapshots, want the first and its replacement", snapshots)
+		}
+	})
+}
+
+// failingOpens is a system that cannot open the files of a log for which fail returns true.
+type failingOpens struct {
+	steadySystem
+	fail func(name string) bool
+}
+
+func (s failingOpens) OpenLog(path string) (system.LogDir, error) {
+	dir, err := s.steadySystem.OpenLog(path)
+	return failingOpensDir{dir, s.fail}, err
+}
+
+type failingOpensDir struct {
+	system.LogDir
+	fail func(name string) bool
+}
+
+func (d failingOpensDir) Open(name string) (vfs.File, error) {
+	if d.fail(name) {
+		return nil, errors.New("input/output error")
+	}
+	return d.LogDir.Open(name)
 }

@@ -2,9 +2,12 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -146,6 +149,103 @@ func TestHelloOfProtocol1(t *testing.T) {
 			}
 		})
 	}
+}
+
+// protocol1 is a connection on which both sides take each other for builds of protocol 1.
+type protocol1 struct {
+	net.Conn
+	greeted bool
+	answer  io.Reader
+}
+
+// withoutProtocol reads a hello, and returns it as a build of protocol 1 sends it.
+func withoutProtocol(r io.Reader) ([]byte, error) {
+	hello, err := transport.ReadHello(r)
+	hello.Protocol = 0
+	return hello.Encode(), err
+}
+
+func (c *protocol1) Write(b []byte) (int, error) {
+	if c.greeted {
+		return c.Conn.Write(b)
+	}
+	c.greeted = true
+	hello, err := withoutProtocol(bytes.NewReader(b))
+	if err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(hello)
+}
+
+func (c *protocol1) Read(b []byte) (int, error) {
+	if c.answer == nil {
+		hello, err := withoutProtocol(c.Conn)
+		if err != nil {
+			return 0, err
+		}
+		c.answer = io.MultiReader(bytes.NewReader(hello), c.Conn)
+	}
+	return c.answer.Read(b)
+}
+
+func TestSubmitNamesALeaderThatAcceptsNoForwardedRequests(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(padded(0), func(c *Config) {
+			dial := c.Dial
+			c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := dial(ctx, address)
+				if err != nil {
+					return nil, err
+				}
+				return &protocol1{Conn: conn}, nil
+			}
+		})
+
+		ctx := l.within(time.Minute)
+		_, err := follower.Submit(ctx, []byte{1})
+		refused, _ := errors.AsType[*RefusedError](err)
+		if !errors.Is(err, ErrCannotForward) || refused == nil || refused.Address != fmt.Sprint(leader.config.ID) {
+			t.Errorf("Submit returns %v", err)
+		}
+		if ctx.Err() != nil {
+			t.Error("Submit has retried until its deadline")
+		}
+	})
+}
+
+// revised is a state machine that supports a revision, which never takes effect.
+type revised struct{ hooked }
+
+func (*revised) Revisions() (current, supported uint32) { return 0, 1 }
+func (*revised) RevisionCommand(uint32) []byte          { return []byte{1} }
+func (*revised) RevisionOf([]byte) uint32               { return 0 }
+
+// A new cluster waits only for an old build. In one that is in use, any member may be restarting for a rollback.
+func TestFirstRevisionWaitsForAMemberThatHasGoneDown(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		const current, old = 2, 3
+		withRevision := func(c *Config) { c.Machine = new(revised) }
+		s := l.start(1, withRevision)
+		l.start(current, withRevision)
+		l.start(old, padded(0))
+		time.Sleep(5 * time.Second)
+		l.stop(current, old)
+
+		for _, c := range []struct {
+			member  core.ReplicaID
+			history uint64
+			waits   bool
+		}{{current, 0, false}, {current, 7, true}, {old, 0, true}, {old, 7, true}} {
+			b := builds{versions: new(versions)}
+			b.versions.init(new(revised))
+			b.versions.applied.Store(&Version{Cluster: 1, History: c.history})
+			if b.holdsBackRevision(c.member, s.peers.Link(c.member)) != c.waits {
+				t.Errorf("want %+v", c)
+			}
+		}
+	})
 }
 
 // versioned is a state machine that has nothing but a version.

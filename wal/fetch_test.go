@@ -240,6 +240,17 @@ func TestRemovalCanBeLeftToTheHost(t *testing.T) {
 	}
 }
 
+func TestFullDiskDoesNotWaitForTheHostToRemoveFiles(t *testing.T) {
+	l := newBacklogLog(t)
+	l.log.options.DefersRemoval = true
+	l.fill(20)
+	l.compact()
+	all(t, l.log.Trim)
+
+	l.files.Room = l.files.Used()
+	l.fill(10)
+}
+
 func TestPreparedFetchOutlivesLaterWrites(t *testing.T) {
 	l := newBacklogLog(t)
 	l.fill(20)

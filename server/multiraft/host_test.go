@@ -271,6 +271,39 @@ func TestOneGroupHarmsNoOther(t *testing.T) {
 	})
 }
 
+func TestCloseStopsAReplicaThatWasStartingWhileAnotherIsStuck(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		names := w.create(2, 0)
+		gates := map[string]chan struct{}{}
+		for _, name := range names {
+			w.must(n.Stop(w.ctx(), name))
+			gates[name] = make(chan struct{})
+		}
+		w.configure = func(_ *node, group string, _ *server.Config) error {
+			<-gates[group]
+			return nil
+		}
+
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		defer close(gates[names[1]])
+		for _, name := range names {
+			calls.Go(func() { _ = n.Resume(w.ctx(), name) }) // Close may end the call
+		}
+		time.Sleep(time.Second)
+		calls.Go(func() { _ = n.Close() }) // simulate checks the result
+		time.Sleep(time.Second)
+
+		before := n.machine(names[0])
+		close(gates[names[0]])
+		w.await("the new replica is closed", func() bool {
+			m := n.machine(names[0])
+			return m != before && m.closed.Load()
+		})
+	})
+}
+
 func TestLeadersAreSpread(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		names := w.create(20, 0, 1, 2)
@@ -449,5 +482,30 @@ func TestFailoverTakesOneElection(t *testing.T) {
 				w.Errorf("%s has the leader %d in term %d, after term %d", name, st.Leader, st.Term, terms[name])
 			}
 		}
+	})
+}
+
+// A program that closed or served that listener would take it from all groups.
+func TestConfigureDoesNotGetTheListenerOfTheHost(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			if c.Listener != nil {
+				w.Errorf("Configure gets the listener at %v", c.Listener.Addr())
+			}
+			return nil
+		}
+		w.create(1, 0)
+	})
+}
+
+func TestMoveBetweenHostsWithoutAReplicaIsRefused(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, from, to := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0)[0]
+		w.introduce()
+		err := a.Move(w.ctx(), name, from.address, to.address)
+		w.refused(err, ErrInvalid)
+		w.mentions(err, "has no replica on "+addrs.Peer(from.address))
+		w.placed(name, 0)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"testing"
@@ -111,6 +112,30 @@ func TestDrainFollowsItsTarget(t *testing.T) {
 
 		w.must(<-result)
 		w.counts(target, name, 1)
+	})
+}
+
+func TestDrainSparesAHostThatHasLeftUnknownToTheCaller(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, left, next, target := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		kept := w.create(1, 1)[0]
+		moved := w.create(1, 2)[0]
+		w.introduce()
+
+		heal := w.isolate(a)
+		address := left.address
+		left.relocate("new:1")
+		next.relocate(address)
+		heal()
+		if known := a.catalog.Directory(left.identity.ID); known.Address != addrs.Peer(address) {
+			w.Fatalf("the caller already knows %+v", known)
+		}
+
+		w.must(a.Drain(w.ctx(), address, target.address))
+		w.placed(moved, 3)
+		if groups := left.Groups(); !slices.Equal(groups, []string{kept}) {
+			w.Errorf("the host that has left holds %v", groups)
+		}
 	})
 }
 
@@ -551,6 +576,24 @@ func TestHostDoesNotFoundAGroupUnderItsFormerAddress(t *testing.T) {
 	})
 }
 
+// The founders cannot reach each other, so no election ends the founding.
+func TestRepeatedCreateFollowsFoundersThatHaveMoved(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		caller, founders := w.nodes[3], w.addresses(0, 1, 2)
+		w.introduce()
+		for i, n := range w.nodes[:3] {
+			next := w.nodes[(i+1)%3]
+			defer w.network.Cut(n.site, next.site)()
+			defer w.network.Cut(next.site, n.site)()
+		}
+		w.must(caller.Create(w.ctx(), "g", founders...))
+
+		w.nodes[1].relocate("x:1")
+		w.nodes[2].relocate("y:1")
+		w.must(caller.Create(w.ctx(), "g", founders...))
+	})
+}
+
 // The restore overwrites the record of the only host on its side that has stored the joint membership.
 func TestProofCoversAMoveThatAReplacedVoterHasAccepted(t *testing.T) {
 	for delay := time.Duration(0); delay < 6*time.Millisecond; delay += time.Millisecond {
@@ -726,6 +769,61 @@ func TestRestoreKeepsTheTextOfAHostThatHasMoved(t *testing.T) {
 		w.await("the voter is added", func() bool { return len(w.status(a, "g").Configuration.Members) == 2 })
 		if got := w.status(a, "g").Configuration.Members[1].Address; got != b.address {
 			t.Errorf("the member has the address %q", got)
+		}
+	})
+}
+
+// The hosts' IDs are random, so the test tries both orders.
+func TestRestoreUsesTheHostThatHasAnAddressOnceTheBackupIsRead(t *testing.T) {
+	for _, lowerLeaves := range []bool{false, true} {
+		simulate(t, 3, func(w *world) {
+			a, left, next := w.nodes[0], w.nodes[1], w.nodes[2]
+			backup := w.backup(left, w.create(1, 1)[0])
+			w.create(1, 2)
+			w.introduce()
+			if (left.identity.ID < next.identity.ID) != lowerLeaves {
+				left, next = next, left
+			}
+
+			address := left.address
+			source, sink := io.Pipe()
+			result := make(chan error, 1)
+			go func() { result <- a.Restore(w.ctx(), "copy", source, a.address, address) }()
+			_, err := sink.Write(backup[:1])
+			w.must(err)
+			left.relocate("new:1")
+			next.relocate(address)
+			_, err = sink.Write(backup[1:])
+			w.must(errors.Join(err, sink.Close()))
+
+			w.must(<-result)
+			if slices.Contains(left.Groups(), "copy") {
+				w.Fatal("the host that has left has a replica")
+			}
+			w.counts(next, "copy", 1)
+		})
+	}
+}
+
+// The replicas of a host may have different former addresses, and an original may start or stop at any time.
+func TestMovedReplicasShareOnlyAFreshAnswerAboutTheSameAddress(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		name := w.create(1, 0)[0]
+		w.introduce()
+		moved, former := a.table.group(name).run, addrs.Peer(a.address) // to b, it looks like a replica that has moved
+
+		for _, c := range []struct {
+			address string
+			began   time.Duration // after the call
+			shared  bool
+		}{{former, time.Second, true}, {former, -time.Second, false}, {"other:1", time.Second, false}} {
+			<-b.copies.original
+			b.copies.original <- originalCheck{address: c.address, began: time.Now().Add(c.began), runs: true}
+			err := b.copies.checkMoved(w.ctx(), moved, former)
+			if (err != nil) != c.shared {
+				w.Errorf("%+v: %v", c, err)
+			}
 		}
 	})
 }

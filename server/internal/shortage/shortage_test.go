@@ -35,3 +35,14 @@ func TestGateFollowsTheFreeSpace(t *testing.T) {
 		})
 	}
 }
+
+func TestGateForgetsItsFailuresOnceTheReplicaHasCaughtUp(t *testing.T) {
+	var g Gate
+	for round := range 2 {
+		first, second := g.Close(1), g.Close(1)
+		if first != pauseMin || second != 2*pauseMin {
+			t.Errorf("in round %d, the pauses take %v and %v", round, first, second)
+		}
+		g.Reset()
+	}
+}

@@ -143,3 +143,20 @@ func TestGoldenFile(t *testing.T) {
 		t.Error("a wrong digit is accepted")
 	}
 }
+
+// A call follows the first host of a place when that moves.
+func TestPlaceHasTheLatestHostFirst(t *testing.T) {
+	c := New()
+	for i, id := range []uint64{3, 8, 1, 6, 4, 7, 2, 5} {
+		c.Merge(Facts{Directories: []Directory{{ID: id, Address: "a:1", Version: int64(1 + i)}}})
+	}
+	c.Merge(Facts{Directories: []Directory{{ID: 9, Address: "b:1", Version: 9}}})
+
+	if got := c.PlaceAt("a:1").Directories; !slices.Equal(got, []uint64{5, 2, 7, 4, 6, 1, 8, 3}) {
+		t.Errorf("the address stands for %v", got)
+	}
+	answered := Place{Address: "a:1", Directories: []uint64{6}}
+	if got := c.Widen(answered).Directories; !slices.Equal(got, []uint64{6, 5, 2, 7, 4, 1, 8, 3}) {
+		t.Errorf("once host 6 has answered there, it stands for %v", got)
+	}
+}

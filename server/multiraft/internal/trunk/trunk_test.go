@@ -186,6 +186,22 @@ func TestSilentHostIsDropped(t *testing.T) {
 	})
 }
 
+func TestTrunkIsCongestedWhileAnEchoIsOverdue(t *testing.T) {
+	connect(t, func(p *pair) {
+		near, _ := p.open()
+		time.Sleep(4 * pingInterval)
+		if near.Congested() {
+			p.Error("an idle trunk is congested")
+		}
+
+		defer p.network.Cut(1, 0)()
+		time.Sleep(3 * pingInterval)
+		if !near.Congested() {
+			p.Error("a trunk whose pings are not answered is not congested")
+		}
+	})
+}
+
 func TestStreamsAndAnswersAreBounded(t *testing.T) {
 	connect(t, func(p *pair) {
 		c := p.raw()
