@@ -18,27 +18,30 @@ var remembered = map[reflect.Type]bool{
 // leftoverReasons says why fields may be set in a calm replica, and not in a restarted one. A type stands for all its fields.
 var leftoverReasons = []struct{ why, fields string }{
 	{"they count from the start", `server.Measures server.auditor.applied server.batcher.proposedAt
-		server.comparison.restores server.observer.lost server.overlapPace.tripUntil server.proposalQueue.added
-		server.queueState.passed server.repairer.lastAttempt backpressure.Totals transport.Conn.generation transport.Link.lost
-		transport.Link.renewals transport.Transport.generation transport.forwardCalls.last`},
+		server.comparison.restores server.overlapPace.tripUntil server.proposalQueue.added server.queueState.passed
+		server.repairer.lastAttempt backpressure.Totals transport.Conn.generation transport.Link.lost transport.Link.renewals
+		transport.Transport.generation transport.forwardCalls.last`},
 	{"they describe the start", "server.founding datadir.Dir.isNew datadir.Dir.restoring datadir.placement.moved"},
 	{"the operator sets them", "server.Server.config server.addressBook.given"},
 	{"they are memory that awaits its reuse", "server.inbox.commands server.inbox.queries"},
 	{"they are measurements", `server.batcher.crowded server.leaderTime.reading backpressure.Meter backpressure.batch
-		fitness.Contest.reports fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
+		fitness.Contest fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
 		logspace.Decision.CompactsAll transport.Link.bulkUntil transport.Transport.drifting`},
 	{"they are what peers have said, which stays useful", `server.addressBook.announced server.addressBook.reported
-		server.versions.heard datadir.Identity.Founders`},
+		server.versions.heard datadir.Identity.Founders transport.Link.boot transport.Link.process`},
 	{"they hold for the rest of a term", "server.upgrade.proposed patience.Estimator.draw shortage.Resends.unfit"},
 	{"they wait for periodic work that is rarer than the looks", `server.freshness.wanted server.lags.peers
 		server.refusals.active server.scrub.cursor logspace.Decision.Snapshot transport.Conn.silent`},
 	{"they point to values that the calm checks in the status", "server.published.outpaced server.published.unfit"},
 	{"they describe the latest snapshot or its transfer", `logspace.Snapshot shortage.Gate.least shortage.Gate.size
 		transport.sentChunks`},
+	{"they are results of comparisons, which restarted replicas may not have made yet", `server.published.compared
+		verdict.standing`},
+	{"a subscriber may leave its events unread", "server.observer"},
 	{"it has a meaning only during a quarantine", "verdict.Judge.restored"},
 	{"a link to a learner that never starts keeps them", "transport.Link.refused transport.Link.wake"},
-	{"they name the connection that was last used, which may be closed", `transport.Link.accepted transport.chunkQueue.over
-		transport.sentClock.over`},
+	{"they name the connection that was last used, which may be closed", `transport.Link.accepted
+		transport.chunkQueue.over transport.sentClock.over`},
 	{"a frame may be on its way", "transport.Conn.unframed"},
 }
 

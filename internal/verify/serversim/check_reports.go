@@ -124,7 +124,7 @@ func (r *reports) contradiction(st *server.Status) string {
 	switch {
 	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.Process.Froze(): // a backlog arrives all at once
 		return "it knows no leader, but reports no silence"
-	case st.Persisted > r.first.Last.Index && (m.Syncs.Read().Count == 0 || m.LogBytes.Load() == 0):
+	case st.Persisted > max(r.first.Last.Index, st.Snapshot.Index) && (m.Syncs.Read().Count == 0 || m.LogBytes.Load() == 0):
 		return "it has measured no write to its log"
 	case st.Applied > max(r.first.Applied, st.Snapshot.Index) && m.Applies.Read().Count == 0:
 		return "it has measured no command"

@@ -439,7 +439,11 @@ func (p *Process) judgeExit(err error) {
 	w, c := p.world, CauseOf(err, p.Server != nil)
 	w.Logf("%v exits: %v", p, err)
 	w.Impair(p.Slot)()
-	if !p.haltPermitted {
+
+	// A paused goroutine may report a failure after the retirement of its node, which has ended what explains it.
+	var retired bool
+	w.locked(func() { retired = p.Node.retired })
+	if !p.haltPermitted && !retired {
 		p.Justify(plan.NoHalt, c, "%v has stopped: %v", p, err)
 	}
 

@@ -384,6 +384,7 @@ func (f *fleet) stop(ctx context.Context, h *host, name *groupName) error {
 			name.everPaused = true
 			before = name.opened[slot]
 		})
+		h.p.Damage.Note(damage.Stopped) // a leader resigns before its replica stops
 		if err := h.Stop(ctx, name.text); err != nil {
 			return err
 		}

@@ -48,7 +48,7 @@ var Limits = []Limit{
 
 	{Name: "server.chunkBytes", Min: 512, Unobserved: true},
 	{Name: "server.canceledMax", Min: 1},
-	{Name: "server.changesMax", Min: 1, Refuses: true},
+	{Name: "server.changesMax", Min: 3, Refuses: true},
 	{Name: "server.gatherBytesMax", Min: 64, Type: "uint64"},
 	{Name: "server.inboxBytes", Min: 4 << 10, Refuses: true},
 	{Name: "server.lagPeriod", Min: int64(100 * ms)},
