@@ -135,8 +135,8 @@ func (r *Redis) Web() http.Handler { return r.web }
 // Serve accepts clients on l until Shutdown or Close, or until l fails. It closes l.
 func (r *Redis) Serve(l net.Listener) error { return r.server.Serve(l) }
 
-// Shutdown stops accepting clients, closes each connection once its commands are answered, and closes the rest when ctx
-// is done.
+// Shutdown stops accepting clients, closes each connection once its commands are answered, and closes the rest a tenth
+// of a second after ctx is done.
 func (r *Redis) Shutdown(ctx context.Context) error { return r.server.Shutdown(ctx) }
 
 // Close closes all connections, and returns when their goroutines have exited.

@@ -21,7 +21,8 @@ var leftoverReasons = []struct{ why, fields string }{
 		server.comparison.restores server.overlapPace.tripUntil server.proposalQueue.added server.queueState.passed
 		server.repairer.lastAttempt backpressure.Totals transport.Conn.generation transport.Link.lost transport.Link.renewals
 		transport.Transport.generation transport.forwardCalls.last`},
-	{"they describe the start", "server.founding datadir.Dir.isNew datadir.Dir.restoring datadir.placement.moved"},
+	{"they describe the start", `server.founding server.handshaker.founders datadir.Dir.isNew datadir.Dir.restoring
+		datadir.placement.moved`},
 	{"the operator sets them", "server.Server.config server.addressBook.given"},
 	{"they are memory that awaits its reuse", "server.inbox.commands server.inbox.queries"},
 	{"they are measurements", `server.batcher.crowded server.leaderTime.reading backpressure.Meter backpressure.batch
@@ -31,7 +32,7 @@ var leftoverReasons = []struct{ why, fields string }{
 		server.versions.heard datadir.Identity.Founders transport.Link.boot transport.Link.process`},
 	{"they hold for the rest of a term", "server.upgrade.proposed patience.Estimator.draw shortage.Resends.unfit"},
 	{"they wait for periodic work that is rarer than the looks", `server.freshness.wanted server.lags.peers
-		server.refusals.active server.scrub.cursor logspace.Decision.Snapshot transport.Conn.silent`},
+		server.refusals.active server.scrub.cursor fitness.stopwatch logspace.Decision.Snapshot transport.Conn.silent`},
 	{"they point to values that the calm checks in the status", "server.published.outpaced server.published.unfit"},
 	{"they describe the latest snapshot or its transfer", `logspace.Snapshot shortage.Gate.least shortage.Gate.size
 		transport.sentChunks`},

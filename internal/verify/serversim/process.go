@@ -364,6 +364,10 @@ func (p *Process) UnlessKilled(err error) error {
 	return err
 }
 
+// frontEndGrace is how long the front ends may take after a drain's timeout. Redis connections get a tenth of a second to send
+// the replies that they have withheld. The replica's own second of grace begins only after that.
+const frontEndGrace = 100 * time.Millisecond
+
 // shutDown stops the process as kvd does on SIGTERM, and checks that it releases everything.
 func (p *Process) shutDown(stop func(context.Context)) {
 	w := p.world
@@ -373,7 +377,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	ctx, cancel := context.WithTimeout(p.Dead, DrainTime)
 	defer cancel()
 	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
-	abrupt, limit := (p.abrupt.Load() || w.IntN(4) == 0) && Exact, DrainTime+1100*time.Millisecond
+	abrupt, limit := (p.abrupt.Load() || w.IntN(4) == 0) && Exact, DrainTime+frontEndGrace+1100*time.Millisecond
 	if abrupt { // each call of Shutdown has its own grace period
 		limit += time.Second
 	}
