@@ -212,6 +212,9 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 	if o.since != "" {
 		o.results = filepath.Join(o.out, fmt.Sprintf("mutants-%d-of-%d.jsonl", shard.Number, shard.Of))
 	}
+	if _, err := readJudgements(o.results); err != nil { // a foreign file is refused before any work
+		return err
+	}
 	reasons, err := readReasons(equalsName)
 	if err != nil {
 		return fmt.Errorf("%w (run bugbank at the root of the module)", err)
