@@ -174,8 +174,13 @@ func (o *observer) Answered(err error, took time.Duration) {
 	if !o.Alive() {
 		return
 	}
-	if c := causeOfAnswer(err); c != "" {
-		o.Process.Justify(plan.CausedRepairs, c, "%v answers a request with: %v", o, err)
+	if c := causeOfAnswer(err); c != "" && !o.Process.Permits(c) {
+		// The iteration that refuses a request reports its reason, such as a transfer, only at its end.
+		o.world.Go(func() {
+			if Sleep(o.world.Context(), 1) {
+				o.Process.Justify(plan.CausedRepairs, c, "%v answers a request with: %v", o, err)
+			}
+		})
 	}
 	if took > o.electionTimeout()+lateCommits*o.world.CommitTime() {
 		o.Process.Justify(plan.CausedRepairs, LateAnswer, "%v answers a request after %v (error: %v)", o, took, err)
