@@ -30,7 +30,8 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 		t.Skip(r.Inexact)
 	}
 	failed := r.Run(plan.New(1))
-	for seed := uint64(2); failed.Property != plan.Linearizability; seed++ {
+	// The bug needs no fault, and a plan without steps cannot shrink.
+	for seed := uint64(2); failed.Property != plan.Linearizability || len(plan.New(seed-1).Steps) == 0; seed++ {
 		failed = r.Run(plan.New(seed))
 		if seed == 100 {
 			t.Fatal("100 seeds do not find stale reads")
