@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
@@ -30,8 +32,9 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 		t.Skip(r.Inexact)
 	}
 	failed := r.Run(plan.New(1))
-	// The bug needs no fault, and a plan without steps cannot shrink.
-	for seed := uint64(2); failed.Property != plan.Linearizability || len(plan.New(seed-1).Steps) == 0; seed++ {
+	// A stale read is found as it returns, or in the history. It needs no fault, but a plan without steps cannot shrink.
+	stale := []engine.Property{plan.TruthfulAnswers, plan.Linearizability}
+	for seed := uint64(2); !slices.Contains(stale, failed.Property) || len(plan.New(seed-1).Steps) == 0; seed++ {
 		failed = r.Run(plan.New(seed))
 		if seed == 100 {
 			t.Fatal("100 seeds do not find stale reads")
