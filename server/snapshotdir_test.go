@@ -127,6 +127,7 @@ func TestGoldenIdentity4(t *testing.T) {
 			got, err := os.ReadFile(filepath.Join(l.dirOf(1), name))
 			l.must(err)
 			got = regexp.MustCompile(`replica 1, [0-9a-f]{16}`).ReplaceAll(got, []byte("replica 1, 0123456789abcdef"))
+			got = regexp.MustCompile(`  "log_id": "[0-9a-f]{32}",\n`).ReplaceAll(got, nil) // optional in every format
 			want, err := os.ReadFile("testdata/" + golden)
 			if err != nil || string(got) != string(want) {
 				t.Errorf("%s is now (%v)\n%s", name, err, got)

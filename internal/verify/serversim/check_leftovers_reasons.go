@@ -29,7 +29,7 @@ var leftoverReasons = []struct{ why, fields string }{
 		fitness.Contest fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
 		logspace.Decision.CompactsAll transport.Link.bulkUntil transport.Transport.drifting`},
 	{"they are what peers have said, which stays useful", `server.addressBook.announced server.addressBook.reported
-		server.versions.heard datadir.Identity.Founders transport.Link.boot transport.Link.process`},
+		server.versions.heard datadir.Dir.heard datadir.Identity.Founders transport.Link.boot transport.Link.process`},
 	{"they hold for the rest of a term", "server.upgrade.proposed patience.Estimator.draw shortage.Resends.unfit"},
 	{"they wait for periodic work that is rarer than the looks", `server.freshness.wanted server.lags.peers
 		server.refusals.active server.scrub.cursor fitness.stopwatch logspace.Decision.Snapshot transport.Conn.silent`},

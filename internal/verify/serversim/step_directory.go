@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -42,10 +41,6 @@ func (s *Step) wrongDirectory() {
 			n.mustRefuseDirectory(fmt.Sprint("the identity of ", stranger), identityOf(stranger))
 		}
 	case s.Is("peer-log"):
-		// A member that has not recorded the right directory would record this one, and then refuse the right one.
-		if slices.ContainsFunc(c.others(n), func(m *Node) bool { return !m.hasRecorded(n) }) {
-			return
-		}
 		n.mustRefuseDirectory(fmt.Sprint("the log of ", other), func(d *hardware.Disk) { d.SetLogs(other.CurrentDisk().Logs()) })
 	case s.Is("only-state"):
 		n.savedState()

@@ -65,7 +65,8 @@ type Dir struct {
 	paired *pairedDir    // nil without a separate snapshot directory
 	boot   core.Boot     // zero until NoteStarted
 
-	hasOwnStorage bool // Storage has returned a Config.Storage
+	hasOwnStorage bool   // Storage has returned a Config.Storage
+	logID         string // of the storage, once it is open
 
 	pin, snapshotsPin system.Pin // of the data directory, and of the one with the snapshots and backups
 
@@ -78,7 +79,8 @@ type Dir struct {
 
 	mu       sync.Mutex
 	identity Identity
-	saved    bool // the identity file exists
+	saved    bool                      // the identity file exists
+	heard    map[core.ReplicaID]string // what Identity.Met would be, if LearnPeers could have saved it
 }
 
 // Claim describes the replica that is to run in a directory.

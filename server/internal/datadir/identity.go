@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"maps"
@@ -19,6 +20,8 @@ type Identity struct {
 	Format  int            `json:"format"`
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
+	// LogID is the directory ID (wal.Life) in this replica's own log, or empty if that is not known yet; see checkLog.
+	LogID string `json:"log_id,omitempty"`
 	// Met holds the directory IDs (wal.Life) of the peers that this replica has talked to. A peer that returns with
 	// another ID has lost its disk, and with it its votes.
 	Met map[core.ReplicaID]string `json:"met,omitempty"`
@@ -117,10 +120,12 @@ func (d *Dir) Update(change func(*Identity)) error {
 	if err := d.pin.Check(); err != nil {
 		return err
 	}
+	i.meet(d.heard)
 	if err := i.save(d.path); err != nil {
 		return err
 	}
 	d.identity, d.saved = i, true
+	d.heard = nil
 	return nil
 }
 
@@ -144,11 +149,20 @@ func (d *Dir) RecordPeer(id core.ReplicaID, life wal.Life) (same bool, err error
 }
 
 // LearnPeers adopts the directory IDs that a peer knows, unless limit or more are known already. That way, replicas that
-// joined while a member was down still detect that it was wiped.
+// joined while a member was down still detect that it was wiped. If the IDs cannot be saved, they count for Contradicts
+// nevertheless, and are saved with the next change.
 func (d *Dir) LearnPeers(lives map[core.ReplicaID]string, limit int) error {
 	return d.Update(func(i *Identity) {
+		if lives[i.ID] == d.logID {
+			i.LogID = d.logID
+		}
+
+		i.meet(d.heard)
 		if len(i.Met) < limit {
 			i.meet(lives)
+		}
+		if len(i.Met) > len(d.identity.Met) {
+			d.heard = i.Met // until Update has saved it
 		}
 	})
 }
@@ -166,8 +180,10 @@ func (i *Identity) meet(lives map[core.ReplicaID]string) {
 
 // Contradicts reports whether a different directory ID is known for a replica.
 func (d *Dir) Contradicts(id core.ReplicaID, life wal.Life) bool {
-	known, met := d.Identity().Met[id]
-	return met && known != LifeText(life)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	known := cmp.Or(d.identity.Met[id], d.heard[id])
+	return known != "" && known != LifeText(life)
 }
 
 // LifeText returns a directory ID as it appears in Identity.Met.

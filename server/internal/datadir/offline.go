@@ -133,6 +133,10 @@ func (d *Dir) withLog(files vfs.Dir, f func(*openLog) error) error {
 	log := wal.New(files, options)
 	opened, err := openStorage(log)
 	if err == nil {
+		life, _ := log.Identity()
+		err = d.checkLog(life)
+	}
+	if err == nil {
 		err = f(opened)
 	}
 	return RefuseDamaged(errors.Join(err, log.Close()))

@@ -41,13 +41,14 @@ func Restore(path string, cluster core.ClusterID, first core.Member, from *Sourc
 	if err != nil {
 		return err
 	}
+	life := newLife()
 	if err = checkEmpty(path); err == nil {
-		err = restoreLog(files, sys.SegmentBytes(), first, from)
+		err = restoreLog(files, life, sys.SegmentBytes(), first, from)
 	}
 	if err != nil {
 		return errors.Join(err, files.Close(), sys.RemoveAll(part)) // it holds at most a part of a backup
 	}
-	i := Identity{Cluster: cluster, ID: first.ID, Tick: from.Tick,
+	i := Identity{Cluster: cluster, ID: first.ID, LogID: LifeText(life), Tick: from.Tick,
 		Fork: &ForkPlan{After: from.Last.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}
 	if err := errors.Join(i.save(path), files.Close()); err != nil {
 		return err
@@ -77,7 +78,7 @@ func isUnfinishedRestore(part string) bool {
 }
 
 // restoreLog replaces the content of files by the log of a single-member cluster.
-func restoreLog(files system.LogDir, segmentBytes int64, first core.Member, from *Source) (err error) {
+func restoreLog(files system.LogDir, life wal.Life, segmentBytes int64, first core.Member, from *Source) (err error) {
 	left, err := files.Names() // by an interrupted Restore
 	for _, name := range left {
 		err = errors.Join(err, files.Remove(name))
@@ -86,7 +87,7 @@ func restoreLog(files system.LogDir, segmentBytes int64, first core.Member, from
 		return err
 	}
 	members := core.Configuration{Voters: []core.ReplicaID{first.ID}, Members: []core.Member{first}}
-	log := wal.New(files, wal.Options{New: true, Life: newLife(), Founding: members, SegmentBytes: segmentBytes})
+	log := wal.New(files, wal.Options{New: true, Life: life, Founding: members, SegmentBytes: segmentBytes})
 	if _, err := log.Open(); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o.reportRepairs(storage), nil
+	return checkedStorage{o.reportRepairs(storage), d}, nil
 }
 
 func (d *Dir) selectStorage(o *StorageOptions) (Storage, error) {
@@ -249,9 +249,9 @@ func closeIfCloser[T any](v T) error {
 // migrate moves the write-ahead log into Config.Storage. It takes effect when the identity file is saved.
 func (d *Dir) migrate(o *StorageOptions) (err error) {
 	log := d.newLog(o)
-	from, err := openStorage(o.reportRepairs(log))
+	from, err := openStorage(checkedStorage{o.reportRepairs(log), d})
 	if err != nil {
-		return err
+		return errors.Join(err, log.Close())
 	}
 	to, err := o.Own(log.Founding())
 	if err == nil {
