@@ -34,6 +34,8 @@ type health struct {
 	judge   fitness.Judge
 	verdict fitness.Verdict
 	tried   time.Duration // the last transfer
+
+	leaderCommit core.Index // in the latest AppendEntries; the loop writes it
 }
 
 // check updates the verdict, and starts a transfer if this replica should not lead.

@@ -181,6 +181,7 @@ func (l *loop) receive(m *core.Message) {
 	case m.Kind == core.KindInstallSnapshot && !l.space.takesSnapshots():
 		return
 	case m.Kind == core.KindAppendEntries:
+		l.health.leaderCommit = m.AppendEntries.Commit
 		if !l.logLimit.limitEntries(m) {
 			return
 		}
