@@ -90,10 +90,18 @@ func (h *health) condition() fitness.Input {
 		ReceiveErr:      h.disk.receiveFailure(),
 		SendErr:         h.sendErr(),
 	}
+	in.LeaderCommit = h.leaderCommit
+	in.Preferred = !h.judge.HasCaughtUp() && h.outranksLeader()
 	in.MachineCalls = h.machine.calls()
 	in.MachineAwaitsSpace = h.machineAwaitsSpace != nil && h.machineAwaitsSpace()
 	in.SnapshotIO.Begun, in.SnapshotIO.Ended = h.files.SnapshotCalls()
 	return in
+}
+
+// outranksLeader reports whether the leader would transfer leadership to this replica unasked.
+func (h *health) outranksLeader() bool {
+	c := h.replica.Core().Configuration()
+	return c.Member(h.id).Priority > c.Member(h.seen.Leader).Priority
 }
 
 // chunkRepeatsMax is how often an unreadable chunk is tried before its peer counts as waiting too long. That takes 14

@@ -22,14 +22,15 @@ var leftoverReasons = []struct{ why, fields string }{
 		server.repairer.lastAttempt backpressure.Totals transport.Conn.generation transport.Link.lost transport.Link.renewals
 		transport.Transport.generation transport.forwardCalls.last`},
 	{"they describe the start", `server.founding server.handshaker.founders datadir.Dir.isNew datadir.Dir.restoring
-		datadir.placement.moved`},
+		datadir.placement.moved fitness.catchUp`},
 	{"the operator sets them", "server.Server.config server.addressBook.given"},
 	{"they are memory that awaits its reuse", "server.inbox.commands server.inbox.queries"},
 	{"they are measurements", `server.batcher.crowded server.leaderTime.reading backpressure.Meter backpressure.batch
 		fitness.Contest fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
 		logspace.Decision.CompactsAll transport.Link.bulkUntil transport.Transport.drifting`},
 	{"they are what peers have said, which stays useful", `server.addressBook.announced server.addressBook.reported
-		server.versions.heard datadir.Dir.heard datadir.Identity.Founders transport.Link.boot transport.Link.process`},
+		server.versions.heard datadir.Dir.heard datadir.Identity.Founders transport.Link.boot transport.Link.process
+		server.health.leaderCommit`},
 	{"they hold for the rest of a term", "server.upgrade.proposed patience.Estimator.draw shortage.Resends.unfit"},
 	{"they wait for periodic work that is rarer than the looks", `server.freshness.wanted server.lags.peers
 		server.refusals.active server.scrub.cursor fitness.stopwatch logspace.Decision.Snapshot transport.Conn.silent`},

@@ -48,6 +48,10 @@ type Input struct {
 
 	Applied, Commit     core.Index
 	Restoring, Diverged bool
+	// LeaderCommit is the latest commit index that a leader has sent, or zero. Preferred is set if this replica has a higher
+	// priority than its leader, and matters only until [Judge.HasCaughtUp].
+	LeaderCommit core.Index
+	Preferred    bool
 	// MachineErr is the failure of the state machine, if a read has met one.
 	MachineErr error
 
@@ -90,6 +94,8 @@ type Judge struct {
 	lag, logWrites, snapshotIO, logFull stopwatch
 	machineCalls                        stopwatch
 
+	catchUp catchUp
+
 	yieldTerm core.Term
 	nextYield time.Duration
 }
@@ -103,6 +109,9 @@ func (j *Judge) Step(in *Input) Verdict {
 	v.Stuck = call >= stuckAfter || (stall >= stuckAfter && !in.DiskFull) // a restart frees no space
 	return v
 }
+
+// HasCaughtUp reports whether the state machine has been close behind the leader at some time since the start.
+func (j *Judge) HasCaughtUp() bool { return j.catchUp.done }
 
 // judgeFitness returns all of the verdict but Stuck. stall is for how long a write to the log has been in progress.
 func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
@@ -120,6 +129,8 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	lagMax := LagElections*timeout + in.Patience
 	stallMax := stallElections*timeout + in.Patience
 	saturatedLag := min(backlogFactor*in.BacklogMax, stallElections*timeout)
+	decliningLag := max(timeout, saturatedLag/2)
+	j.catchUp.step(in, decliningLag)
 	switch {
 	case in.MachineErr != nil:
 		return unfit("its state machine has failed", in.MachineErr)
@@ -143,7 +154,9 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 		return unfit("its log is full, and its snapshot does not finish", nil)
 	}
 
-	v := Verdict{Declines: lag >= max(timeout, saturatedLag/2) || full >= timeout || (in.DiskFull && stall >= timeout)}
+	// A preferred voter is asked to take over as soon as it has the log, before any lag can show.
+	behind := lag >= decliningLag || (in.Preferred && !j.catchUp.done)
+	v := Verdict{Declines: behind || full >= timeout || (in.DiskFull && stall >= timeout)}
 	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
 		j.yieldTerm = in.Term
 		j.nextYield = in.Now + yieldInterval
@@ -156,6 +169,26 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 
 func unfit(problem string, cause error) Verdict {
 	return Verdict{Declines: true, Resigns: true, Unfit: true, problem: problem, cause: cause}
+}
+
+// catchUp follows the state machine from its start, in rounds. Each round ends when it has applied what the leader had
+// committed at the round's beginning. It has caught up after the first short round.
+type catchUp struct {
+	done  bool
+	goal  core.Index // zero between rounds
+	began time.Duration
+}
+
+func (c *catchUp) step(in *Input, roundMax time.Duration) {
+	if c.done || in.LeaderCommit == 0 {
+		return
+	}
+	if c.goal == 0 {
+		*c = catchUp{goal: in.LeaderCommit, began: in.Now}
+	}
+	if in.Applied >= min(c.goal, in.LeaderCommit) {
+		*c = catchUp{done: in.Now-c.began < roundMax}
+	}
 }
 
 // stopwatch measures for how long something has been waiting without progress.
