@@ -63,6 +63,9 @@ func (r *Raft) NextDeadline() uint32 {
 		if r.cfg.follows(rulesOfV06) && l.commitIndex < l.lastIndex() {
 			d.at(r.lead.stuckTicks, r.stuckTicksMax())
 		}
+		if ticks, ok := r.unprovenTicks(); ok {
+			d.at(min(ticks, r.unprovenTicksMax()-1), r.unprovenTicksMax())
+		}
 		if r.blocksQuorum() {
 			d.next = 1 // another voter has stored the pending entries
 		}

@@ -122,6 +122,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 		r.sendHeartbeats(out)
 	}
 	r.tickPreferred(out)
+	r.probeDisks(out)
 }
 
 func (r *Raft) activeBallot(id ReplicaID) quorum.Ballot {

@@ -9,8 +9,8 @@ const (
 	rulesOfV04 = 4
 	// rulesOfV05 changes how a leader continues planned membership changes and drops removed peers.
 	rulesOfV05 = 5
-	// rulesOfV06 adds that a leader that commits nothing steps down, that a widened election timeout narrows again, and that
-	// patience lets a replica with a slow disk take over.
+	// rulesOfV06 adds that a leader that commits nothing steps down, that a widened election timeout narrows again, that
+	// patience lets a replica with a slow disk take over, and that a leader with a stalling disk tests the others with a no-op.
 	rulesOfV06  = 6
 	rulesLatest = rulesOfV06
 )

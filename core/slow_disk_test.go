@@ -274,6 +274,49 @@ func TestCandidateWaitsForASlowVoteThoughOthersRefuse(t *testing.T) {
 	}
 }
 
+// The followers store the last entry, and the leader does not. Only another entry can show whether their disks still work.
+func TestIdleLeaderYieldsOnlyToADiskThatWorks(t *testing.T) {
+	for _, othersStall := range []bool{false, true} {
+		stalled := map[ReplicaID]bool{}
+		d := newSlowDisks(t, 3, func(id ReplicaID) int {
+			if stalled[id] {
+				return 1 << 30
+			}
+			return 0
+		})
+		d.begin()
+		l := d.leader()
+		for tag := uint64(1); tag <= 20; tag++ {
+			d.propose(l, tag)
+			d.pass(1)
+		}
+
+		stalled[l] = true
+		d.propose(l, 21)
+		d.pass(1)
+		for _, id := range d.ids {
+			stalled[id] = id == l || othersStall
+		}
+		r := d.replicas[l]
+		term, last := r.term, r.log.lastIndex()
+
+		if !othersStall {
+			d.pass(stallTicksMin + 1)
+			if next := d.leader(); next == l || next == 0 {
+				t.Errorf("replica %d leads after only the disk of %d has stalled", next, l)
+			}
+			continue
+		}
+
+		d.pass(80)
+		clear(stalled)
+		d.pass(40)
+		if d.leader() != l || r.term != term || r.log.lastIndex() != last+1 {
+			t.Errorf("replica %d led term %d up to entry %d; now %+v", l, term, last, r.Status())
+		}
+	}
+}
+
 // All disks stall, as when all are full. Proposals are refused instead of left hanging, reads still work, and
 // everything resumes when the disks do.
 func TestDisksThatStandStillEverywhere(t *testing.T) {

@@ -322,6 +322,34 @@ func (r *Raft) outpacedTicks() (ticks uint32) {
 	return ticks
 }
 
+// A voter that has the whole log has nothing to write, so its disk may have stalled too without a sign. Halfway to a
+// stall, the leader therefore appends a no-op. A voter that does not store it no longer counts as doing better.
+
+// unprovenTicks returns for how long this leader's disk has made no progress while some voter had the whole log. ok is
+// false if there is no such voter, or if a no-op could not change the leader's verdict.
+func (r *Raft) unprovenTicks() (ticks uint32, ok bool) {
+	if r.log.persistedIndex == r.log.lastIndex() || !r.cfg.follows(rulesOfV06) || r.diskStalledAlone() || r.transfer.active() {
+		return 0, false
+	}
+	for _, id := range r.latestConfiguration().Voters {
+		if p := r.peer(id); p.Match == r.log.lastIndex() {
+			ticks = max(ticks, uint32(min(r.lead.ticks-p.MatchSince, uint64(r.stalledTicks))))
+			ok = true
+		}
+	}
+	return ticks, ok
+}
+
+// unprovenTicksMax is rounded up, so that a second no-op is not due before the verdict.
+func (r *Raft) unprovenTicksMax() uint32 { return (r.stallTicks() + 1) / 2 }
+
+// probeDisks appends the no-op when it is due.
+func (r *Raft) probeDisks(out *Ready) {
+	if ticks, ok := r.unprovenTicks(); ok && ticks >= r.unprovenTicksMax() {
+		r.appendAfter(r.log.lastIndex(), out)
+	}
+}
+
 // diskMoved records that a write became durable and how long it took. Earlier measurements decay by a quarter each
 // time. A stall counts as one election timeout, however long it was: enough to keep this replica from taking over for a
 // while, but not enough to delay the detection of the next stall.
