@@ -64,6 +64,39 @@ func TestOnlyALoneDiskStallCostsTheLeadership(t *testing.T) {
 	})
 }
 
+// The followers have stored the last entry just before their disks stall, and no further write shows that they have.
+func TestIdleLeaderIsKeptWhileAllDisksStall(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var ownStalled, othersStalled atomic.Bool
+		defer ownStalled.Store(false)
+		defer othersStalled.Store(false)
+		leader := l.startLedBy1(padded(0), l.hookStorage(func(id core.ReplicaID) hookedStorage {
+			return hookedStorage{sync: func() error {
+				for (id == 1 && ownStalled.Load()) || (id != 1 && othersStalled.Load()) {
+					time.Sleep(time.Millisecond)
+				}
+				return nil
+			}}
+		}))
+		for range 20 { // the leader learns its disk's usual pace
+			l.write(leader, 1)
+		}
+		term := l.status(leader).Term
+
+		ownStalled.Store(true)
+		l.write(leader, 1)
+		othersStalled.Store(true)
+		time.Sleep(2 * time.Second)
+		l.must(leader.Barrier(l.within(time.Second)))
+
+		othersStalled.Store(false)
+		time.Sleep(30 * time.Millisecond)
+		ownStalled.Store(false)
+		time.Sleep(time.Second)
+		l.wantLeader(leader, term)
+	})
+}
+
 // pausing is a machine whose clock can jump ahead, as it appears to a process that has not been scheduled.
 type pausing struct {
 	steadySystem

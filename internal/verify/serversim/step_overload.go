@@ -3,14 +3,12 @@ package serversim
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 const (
@@ -43,22 +41,20 @@ func (s *Step) overload() {
 	defer writers.Wait()
 	writing, stop := context.WithCancel(w.Context())
 	defer stop()
-	writers.Go(func() { // without new entries, no leader can tell whether the other disks still work
+	writers.Go(func() { // without new entries, no leader notices that its disk has stalled
 		for p := leader.serving(); p != nil && Sleep(writing, 80*time.Millisecond); {
 			writers.Go(p.writeOnce)
 		}
 	})
-	outpaced := s.stopAll()
-	if _, writes := w.workload.(Store); !writes {
-		// A user's workload may only read for a while. A leader then does not notice its disk, or rightly prefers a
-		// follower that has synced the last entry before the stall.
-		return
-	}
-	if _, now := c.agreedLeader(); now != term && !outpaced && w.Context().Err() == nil {
+	s.stopAll()
+	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
 	if !s.Is("then-leader-alone") || len(c.Members()) < 3 {
 		return
+	}
+	if _, writes := w.workload.(Store); !writes {
+		return // a user's workload may only read for a while, and a leader then does not notice its disk
 	}
 	defer w.Impair(leader.Slot)()
 	defer leader.CurrentDisk().Begin(hardware.Stalled)()
@@ -69,9 +65,8 @@ func (s *Step) overload() {
 	}
 }
 
-// stopAll stalls the disks of all members, or freezes their processes. They resume one by one. It reports whether a stall
-// has left the leader outpaced.
-func (s *Step) stopAll() (outpaced bool) {
+// stopAll stalls the disks of all members, or freezes their processes. They resume one by one.
+func (s *Step) stopAll() {
 	c := s.cluster
 	w := c.world
 	defer w.ImpairAll()()
@@ -85,7 +80,6 @@ func (s *Step) stopAll() (outpaced bool) {
 			}
 		}
 		Sleep(w.Context(), min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
-		outpaced = outpaced || (!s.Is("amid-faults") && !s.Is("processes") && c.leaderIsOutpaced())
 		w.NewRandom().Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for _, resume := range all {
 			resume()
@@ -93,25 +87,6 @@ func (s *Step) stopAll() (outpaced bool) {
 		}
 		Sleep(w.Context(), time.Duration(300+w.IntN(400))*time.Millisecond)
 	}
-	return outpaced
-}
-
-// leaderIsOutpaced reports whether a follower has stored the leader's whole log, and the leader has not. That lasts only if
-// a limit keeps the leader from appending. It then cannot tell that the follower's disk has stalled too.
-func (c *Cluster) leaderIsOutpaced() bool {
-	for _, n := range c.Members() {
-		p := n.serving()
-		if p == nil {
-			continue
-		}
-
-		st, err := p.Server.Status(c.world.Context())
-		whole := slices.ContainsFunc(st.Followers, func(f server.Follower) bool { return f.Match == st.Last.Index })
-		if err == nil && whole && st.Persisted < st.Last.Index {
-			return true
-		}
-	}
-	return false
 }
 
 // agreedLeader returns the leader that all members follow, and its term, or nil and zero.
