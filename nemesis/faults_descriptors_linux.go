@@ -25,6 +25,7 @@ func exhaustDescriptors(r *run, i int) (activeFault, error) {
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &usual); err != nil {
 		return activeFault{}, err
 	}
+	complains := r.watchLog(i, noDescriptors)
 	ctx, cancel := context.WithCancel(r.ctx)
 	_ = r.callReplica(ctx, i, http.MethodGet, "/livez", nil) // the snapshot request reuses this connection
 	err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: usual.Max}, nil)
@@ -36,7 +37,7 @@ func exhaustDescriptors(r *run, i int) (activeFault, error) {
 			idle = append(idle, c)
 		}
 	}
-	return activeFault{what: "no file descriptors at " + r.names([]int{i}), end: func() error {
+	return activeFault{what: "no file descriptors at " + r.names([]int{i}), effective: complains, end: func() error {
 		cancel()
 		var err error
 		for _, c := range idle {

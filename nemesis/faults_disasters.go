@@ -39,6 +39,7 @@ func wipe(r *run, i int) (activeFault, error) {
 	}
 	i = r.spareLastOld(i)
 	b := activeFault{what: fmt.Sprintf("%d loses its data, and is replaced", r.cluster.ID(i)), majority: true}
+	b.effective = r.replaced(i)
 	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	if err := r.cluster.wipe(ctx, []int{i}); err != nil {
@@ -61,7 +62,7 @@ func restore(r *run, i int) (activeFault, error) {
 	if r.mixed() {
 		return postponed, nil
 	}
-	b := activeFault{what: "all are replaced, from a backup"}
+	b := activeFault{what: "all are replaced, from a backup", effective: r.forked()}
 	return b, r.fork(i, func(ctx context.Context) error {
 		name := filepath.Join(r.Dir, "backup")
 		file, err := os.Create(name)
@@ -83,7 +84,7 @@ func recoverQuorum(r *run, i int) (activeFault, error) {
 	if r.mixed() {
 		return postponed, nil
 	}
-	b := activeFault{what: fmt.Sprintf("all but %d lose their data", r.cluster.ID(i))}
+	b := activeFault{what: fmt.Sprintf("all but %d lose their data", r.cluster.ID(i)), effective: r.forked()}
 	return b, r.fork(i, func(ctx context.Context) error {
 		c, others := r.cluster, r.others(i)
 		if err := errors.Join(c.Ready(ctx, i), r.callReplica(ctx, i, http.MethodPost, "/v1/snapshot", nil)); err != nil {
@@ -112,6 +113,12 @@ func (r *run) answers(ctx context.Context, i int) error {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
+}
+
+// forked returns a function that reports whether a new history has begun since.
+func (r *run) forked() func() bool {
+	before := r.eras
+	return func() bool { return r.eras > before }
 }
 
 // fork ends the era, has disaster leave only the stopped replica at place i, and builds the cluster up again from it.

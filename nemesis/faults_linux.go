@@ -1,13 +1,17 @@
 package nemesis
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -20,17 +24,17 @@ var linuxFaults = []fault{
 		impossible: (*run).ownDisks, begin: func(r *run, i int) (activeFault, error) {
 			b := activeFault{what: "the disk of " + r.names([]int{i}), majority: r.sparesOne()}
 			b.end = func() error { return freeze(disk(r.Dir, i), requestThaw) }
+			yielded := r.leaderChanged(i)
+			b.effective = func() bool {
+				s, _ := r.status(i)
+				return s.Unfit != "" || yielded()
+			}
 			return b, freeze(disk(r.Dir, i), requestFreeze)
 		}},
 	{name: "power", description: "replicas lose power, and with it all unsynced writes", longest: time.Second,
 		impossible: (*run).ownDisks, begin: losePower},
 	{name: "disk-full", exclusive: true, description: "a disk runs out of space", longest: 4 * time.Second,
-		impossible: (*run).ownDisks, begin: func(r *run, i int) (activeFault, error) {
-			ballast := filepath.Join(disk(r.Dir, i), "ballast")
-			return activeFault{what: "the disk of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
-				return errors.Join(os.Remove(ballast), osfs.SyncDir(filepath.Dir(ballast)))
-			}}, fill(ballast)
-		}},
+		impossible: (*run).ownDisks, begin: fillDisk},
 	{name: "descriptors", exclusive: true, description: "a replica runs out of file descriptors", longest: 3 * time.Second,
 		begin: exhaustDescriptors},
 	{name: "sync-slow", description: "each fsync of one replica, or of all, takes 100 ms longer",
@@ -39,18 +43,58 @@ var linuxFaults = []fault{
 			if r.draw.IntN(2) == 0 {
 				who = r.all()
 			}
-			end, err := r.slowSyncs(who)
-			return activeFault{what: "the fsyncs of " + r.names(who), majority: true, end: end}, err
+			hit := new(atomic.Bool)
+			end, err := r.slowSyncs(who, hit)
+			return activeFault{what: "the fsyncs of " + r.names(who), majority: true, effective: hit.Load, end: end}, err
 		}},
 	{name: "sync-fail", exclusive: true, description: "an fsync fails, and the replica must be restarted",
 		longest: time.Second, impossible: withoutStrace, begin: func(r *run, i int) (activeFault, error) {
-			stop, err := r.cluster.inject(i, "error=EIO")
-			return activeFault{what: "an fsync of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
+			hit := new(atomic.Bool)
+			stop, err := r.cluster.inject(i, "error=EIO", hit)
+			b := activeFault{what: "an fsync of " + r.names([]int{i}), majority: r.sparesOne(), effective: hit.Load}
+			b.end = func() error {
 				err := stop()
 				_ = r.cluster.Kill(i) // it may have exited already
 				return errors.Join(err, r.cluster.Start(i))
-			}}, err
+			}
+			return b, err
 		}},
+}
+
+// fillDisk leaves no space on a replica's disk, and asks it for a snapshot. Its log alone would seldom notice, because that
+// allocates its space in advance.
+func fillDisk(r *run, i int) (activeFault, error) {
+	ballast := filepath.Join(disk(r.Dir, i), "ballast")
+	b := activeFault{what: "the disk of " + r.names([]int{i}), majority: r.sparesOne()}
+	b.effective = r.watchLog(i, noSpace)
+	if err := fill(ballast); err != nil {
+		return b, err
+	}
+
+	ctx, cancel := context.WithCancel(r.ctx)
+	go func() { _ = r.callReplica(ctx, i, http.MethodPost, "/v1/snapshot", nil) }()
+	b.end = func() error {
+		cancel()
+		return errors.Join(os.Remove(ballast), osfs.SyncDir(filepath.Dir(ballast)))
+	}
+	return b, nil
+}
+
+// What a replica logs when it runs out of disk space, or of file descriptors.
+var (
+	noSpace       = regexp.MustCompile("the disk is (too )?full|no space left")
+	noDescriptors = regexp.MustCompile("too many open files")
+)
+
+// watchLog returns a function that reports whether the replica at place i has logged a complaint since.
+func (r *run) watchLog(i int, complaint *regexp.Regexp) func() bool {
+	name := filepath.Join(outputDir(r.Dir, r.cluster.ID(i)), "log")
+	count := func() int {
+		log, _ := os.ReadFile(name) // a log that cannot be read shows nothing
+		return len(complaint.FindAllIndex(log, -1))
+	}
+	before := count()
+	return func() bool { return count() > before }
 }
 
 // diskMiB is the size of a replica's own disk.
@@ -99,7 +143,7 @@ func losePower(r *run, i int) (activeFault, error) {
 	faster := func() error { return nil }
 	if withoutStrace(r) == "" {
 		var err error
-		if faster, err = r.slowSyncs(who); err != nil {
+		if faster, err = r.slowSyncs(who, new(atomic.Bool)); err != nil {
 			return activeFault{}, errors.Join(err, faster())
 		}
 		time.Sleep(time.Duration(r.draw.Int64N(int64(2 * syncDelay))))
@@ -113,11 +157,11 @@ func losePower(r *run, i int) (activeFault, error) {
 // syncDelay is the delay added to a slow fsync.
 const syncDelay = 100 * time.Millisecond
 
-// slowSyncs delays each fsync of some replicas, until end is called.
-func (r *run) slowSyncs(who []int) (end func() error, err error) {
+// slowSyncs delays each fsync of some replicas, until end is called. hit is as in inject.
+func (r *run) slowSyncs(who []int, hit *atomic.Bool) (end func() error, err error) {
 	var ends []func() error
 	err = each(who, func(i int) error {
-		end, err := r.cluster.inject(i, fmt.Sprintf("delay_enter=%d", syncDelay.Microseconds()))
+		end, err := r.cluster.inject(i, fmt.Sprintf("delay_enter=%d", syncDelay.Microseconds()), hit)
 		if err == nil {
 			ends = append(ends, end)
 		}
@@ -214,13 +258,14 @@ func withoutStrace(*run) string {
 }
 
 // inject attaches strace to the replica at place i, and applies the injection what to each fsync until stop is called.
-func (c *Cluster) inject(i int, what string) (stop func() error, err error) {
+// It sets hit once strace has intercepted an fsync.
+func (c *Cluster) inject(i int, what string, hit *atomic.Bool) (stop func() error, err error) {
 	pid := c.pid(i)
 	if pid == 0 {
 		return func() error { return nil }, nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", fmt.Sprint(pid),
+	cmd := exec.CommandContext(ctx, "strace", "-f", "-p", fmt.Sprint(pid),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+what)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // strace detaches
 	cmd.WaitDelay = time.Second                                           // it sometimes hangs if the replica has exited
@@ -233,6 +278,13 @@ func (c *Cluster) inject(i int, what string) (stop func() error, err error) {
 		return nil, err
 	}
 	_, err = stderr.Read(make([]byte, 1)) // strace reports that it has attached
+	go func() {                           // until Wait closes the pipe
+		for trace := bufio.NewScanner(stderr); trace.Scan(); {
+			if strings.Contains(trace.Text(), "sync(") {
+				hit.Store(true)
+			}
+		}
+	}()
 	return func() error {
 		cancel()
 		_ = cmd.Wait()

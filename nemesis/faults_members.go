@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 )
 
@@ -20,7 +21,20 @@ func demote(r *run, i int) (activeFault, error) {
 	id := r.cluster.ID(i)
 	b, err := r.ask(fmt.Sprintf("%d has no vote", id), http.MethodPost, fmt.Sprintf("/v1/members/%d?demote", id), "")
 	b.end = func() error { return r.promote(id) }
+	b.require(func() bool { return r.isLearner(id) })
 	return b, err
+}
+
+// isLearner reports whether the membership is known to list a replica as a learner.
+func (r *run) isLearner(id core.ReplicaID) bool {
+	ctx, cancel := context.WithTimeout(r.ctx, evidenceTimeout)
+	defer cancel()
+	body, err := r.operator.Call(ctx, http.MethodGet, "/v1/members", nil)
+	var all kvapi.Members
+	if err != nil || json.Unmarshal(body, &all) != nil {
+		return false
+	}
+	return slices.ContainsFunc(all.Members, func(m kvapi.Member) bool { return m.ID == id && m.Kind == "learner" })
 }
 
 // promote makes a learner a voter again. It retries after refusals and waits for the promotion, so that the fault
@@ -42,7 +56,7 @@ func (r *run) promote(id core.ReplicaID) error {
 // replace removes a replica permanently, and adds a new one in its place.
 func replace(r *run, i int) (activeFault, error) {
 	i = r.spareLastOld(i)
-	b := activeFault{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true}
+	b := activeFault{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true, effective: r.replaced(i)}
 	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	err := r.cluster.Replace(ctx, i)
@@ -50,6 +64,12 @@ func replace(r *run, i int) (activeFault, error) {
 		b.what, err = b.what+", which is refused: "+refused.Error(), nil
 	}
 	return b, err
+}
+
+// replaced returns a function that reports whether another replica has taken place i since.
+func (r *run) replaced(i int) func() bool {
+	old := r.cluster.ID(i)
+	return func() bool { return r.cluster.ID(i) != old }
 }
 
 // rivalsDelay delays all messages to one voter during the election. It can still vote, but is cut off before it
@@ -91,7 +111,7 @@ func rivals(r *run, first int) (activeFault, error) {
 		r.cluster.Links.Set(late, first, Link{})
 		r.untilOneLeads(ctx, first)
 	}
-	return activeFault{what: what, end: func() error {
+	return activeFault{what: what, effective: proven(second >= 0), end: func() error {
 		cancel()
 		all.Wait()
 		r.cluster.Links.Mend()

@@ -29,6 +29,7 @@ func rotate(r *run, victim int) (activeFault, error) {
 	defer cancel()
 	o := &rotation{Cluster: r.cluster, ctx: ctx, order: r.draw.Perm(r.n), hangup: r.draw.IntN(2) == 0}
 	b := activeFault{what: "new CA, certificates and token, found by polling", majority: true}
+	b.effective = proven(true) // the last step fails unless every replica refuses the old secrets
 	if o.hangup {
 		b.what = "new CA, certificates and token, with SIGHUP"
 	}

@@ -44,6 +44,7 @@ type Links struct {
 type route struct {
 	mu      sync.Mutex
 	link    Link
+	hit     *atomic.Bool  // set once link has held back, delayed, torn or corrupted something
 	changed chan struct{} // closed when the link changes
 }
 
@@ -51,7 +52,7 @@ type route struct {
 func NewLinks(n int) *Links {
 	l := &Links{n: n, closed: make(chan struct{}), places: map[core.ReplicaID]int{}, open: map[net.Conn][2]int{}}
 	for range n * n {
-		l.routes = append(l.routes, &route{changed: make(chan struct{})})
+		l.routes = append(l.routes, &route{hit: new(atomic.Bool), changed: make(chan struct{})})
 	}
 	return l
 }
@@ -59,11 +60,15 @@ func NewLinks(n int) *Links {
 func (l *Links) route(from, to int) *route { return l.routes[from*l.n+to] }
 
 // Set sets the faults of the direction from one place to another.
-func (l *Links) Set(from, to int, link Link) {
+func (l *Links) Set(from, to int, link Link) { l.set(from, to, link, new(atomic.Bool)) }
+
+// set is like Set, and sets hit once traffic has suffered from these faults.
+func (l *Links) set(from, to int, link Link, hit *atomic.Bool) {
 	d := l.route(from, to)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.link = link
+	d.hit = hit
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
@@ -192,16 +197,17 @@ const tornBytes = 7
 func (l *Links) pass(d *route, to net.Conn, b []byte, read time.Time) error {
 	for {
 		d.mu.Lock()
-		link, changed := d.link, d.changed
+		link, hit, changed := d.link, d.hit, d.changed
 		d.mu.Unlock()
 		var wait <-chan time.Time
 		if !link.Cut {
 			left := link.Delay - time.Since(read)
 			if left <= 0 {
-				return send(link, to, b)
+				return send(link, hit, to, b)
 			}
 			wait = time.After(left)
 		}
+		hit.Store(true)
 		select {
 		case <-changed:
 		case <-wait:
@@ -214,16 +220,18 @@ func (l *Links) pass(d *route, to net.Conn, b []byte, read time.Time) error {
 // garbledEvery is the average distance between corrupted bytes on a garbled link.
 const garbledEvery = 4096
 
-func send(link Link, to net.Conn, b []byte) error {
+func send(link Link, hit *atomic.Bool, to net.Conn, b []byte) error {
 	if link.Garbled {
 		for i := rand.IntN(2 * garbledEvery); i < len(b); i += 1 + rand.IntN(2*garbledEvery) {
 			b[i] ^= byte(1 + rand.IntN(255))
+			hit.Store(true)
 		}
 	}
 	for len(b) > 0 {
 		n := len(b)
-		if link.Torn {
-			n = min(n, tornBytes)
+		if link.Torn && n > tornBytes {
+			n = tornBytes
+			hit.Store(true)
 		}
 		if _, err := to.Write(b[:n]); err != nil {
 			return err

@@ -116,30 +116,6 @@ func TestEveryFault(t *testing.T) {
 	runFaults(t, o)
 }
 
-func TestTransferChangesTheLeader(t *testing.T) {
-	testsize.Slow(t)
-	t.Parallel()
-	c, cl := start(t, build(t), t.TempDir(), 3)
-	r := &run{ctx: t.Context(), n: 3, cluster: c, operator: cl, draw: rand.New(rand.NewPCG(1, 0))}
-
-	// A transfer is aborted if its target is slow.
-	for range 10 {
-		if err := r.ready(); err != nil {
-			t.Fatal(err)
-		}
-		before := r.leader()
-		b, err := transfer(r, before)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Log(b.what)
-		if after := c.Leader(t.Context(), cl); after >= 0 && after != before {
-			return
-		}
-	}
-	t.Error("the leader has not changed")
-}
-
 // runFaults runs the nemesis with a random seed, and logs the recovery times.
 func runFaults(t *testing.T, o Options) {
 	o.Program, o.Dir, o.Seed = build(t), t.TempDir(), rand.Uint64()

@@ -34,7 +34,7 @@ type Options struct {
 	// Faults names the faults to inject. The default is all that this machine supports.
 	Faults []string
 	// The run stops after the duration For, or after Most rounds of one or two faults, whichever comes first. Zero
-	// means no limit.
+	// means no limit. A kind of fault that has had no effect by then is repeated up to ten times.
 	For  time.Duration
 	Most int
 	// Told, if set, is called when a fault begins or ends.
@@ -53,7 +53,9 @@ type Report struct {
 
 // Tally holds the statistics of one kind of fault.
 type Tally struct {
-	Times int `json:"times"` // how often the fault occurred
+	Times int `json:"times"` // how often the fault was injected
+	// Effective counts the injections that have shown an effect, such as a new leader or a failed fsync.
+	Effective int `json:"effective"`
 	// Waits holds the recovery times, sorted. Each runs from the moment at which a majority was healthy and connected,
 	// during or after the fault, to the next acknowledged write. Only faults injected into a healthy cluster are
 	// measured.
@@ -87,6 +89,7 @@ type run struct {
 	mounted      bool           // ownDisks has been called
 	noDisks      string         // why it failed
 	cleanups     []func() error // run at the end
+	repeating    bool           // the faults that have had no effect are being repeated
 	report       Report
 }
 
@@ -100,7 +103,7 @@ const stuckTimeout = time.Minute
 // run early, and the history so far is still checked.
 //
 // If the report is nil, the error says why the run could not start. Otherwise an error describes a failure of the
-// cluster.
+// cluster, or names the kinds of fault that were injected and never had an effect. A canceled run may have such kinds.
 func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if o.Replicas == 0 {
 		o.Replicas = 3
@@ -208,7 +211,13 @@ func (r *run) injectFaults(ctx context.Context, choice []fault) error {
 		err = r.ready()
 	}
 	if err == nil && r.mixed() {
-		err = r.upgradeAllBut(nil)
+		err = r.finishUpgrade()
+	}
+	if err == nil { // after the upgrade, because some faults are postponed until then
+		err = r.repeatIneffective(ctx, choice)
+	}
+	if err == nil {
+		err = r.ready()
 	}
 	retire()
 	if err = r.endEra(errors.Join(err, <-retired)); err != nil {
@@ -218,7 +227,10 @@ func (r *run) injectFaults(ctx context.Context, choice []fault) error {
 	if err != nil {
 		return err
 	}
-	return r.veterans.check(values)
+	if err := r.veterans.check(values); err != nil || ctx.Err() != nil {
+		return err
+	}
+	return r.report.checkEffects()
 }
 
 // all returns the places of all replicas.
@@ -337,12 +349,14 @@ func (r *run) begin(f *fault, victim int) (activeFault, error) {
 	return b, nil
 }
 
-// end waits for the end of a fault's duration, heals it, and returns when that was done.
+// end waits for the end of a fault's duration, notes its effect, heals it, and returns when that was done.
 func (r *run) end(b *activeFault) (time.Duration, error) {
 	if b.end == nil {
+		r.tallyEffect(b)
 		return b.at, nil
 	}
 	time.Sleep(b.until - r.work.Now())
+	r.tallyEffect(b)
 	if err := b.end(); err != nil {
 		return 0, fmt.Errorf("healing %s: %w", b.name, err)
 	}
@@ -372,7 +386,7 @@ func (r *run) log(at time.Duration, what string) {
 // electionTimeout is kvd's longest election timeout: 2 × 30 ticks of 10 ms.
 const electionTimeout = 600 * time.Millisecond
 
-// String formats the report, with a table of recovery times by fault.
+// String formats the report, with a table of effects and recovery times by fault.
 func (r *Report) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d operations, %d of them increments\n", r.Operations, r.Increments)
@@ -382,8 +396,8 @@ func (r *Report) String() string {
 		fmt.Fprintf(&text, "%d different patterns of directed links\n", n)
 	}
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(&text, "time to the next write, in election timeouts of %v:\n", electionTimeout)
-	fmt.Fprintln(w, "fault\ttimes\tmedian\t99 %\tlongest")
+	fmt.Fprintf(&text, "faults, and the time to the next write in election timeouts of %v:\n", electionTimeout)
+	fmt.Fprintln(w, "fault\tinjected\teffective\tmedian\t99 %\tlongest")
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		t := r.Faults[name]
 		waits := "\t-\t-\t-"
@@ -391,7 +405,7 @@ func (r *Report) String() string {
 			of := func(i int) float64 { return float64(t.Waits[i]) / float64(electionTimeout) }
 			waits = fmt.Sprintf("\t%.2f\t%.2f\t%.2f", of(n/2), of(n*99/100), of(n-1))
 		}
-		fmt.Fprintf(w, "%s\t%d%s\n", name, t.Times, waits)
+		fmt.Fprintf(w, "%s\t%d\t%d%s\n", name, t.Times, t.Effective, waits)
 	}
 	_ = w.Flush() // cannot fail
 	for _, why := range r.Missing {

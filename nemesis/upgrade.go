@@ -55,7 +55,20 @@ func upgrade(r *run, _ int) (activeFault, error) {
 	if len(old) == 0 {
 		b.what = "all run the new build"
 	}
+	before := r.old()
+	b.effective = func() bool { return !slices.Equal(r.old(), before) }
 	return b, r.upgradeAllBut(old)
+}
+
+// finishUpgrade upgrades the remaining replicas at the end of a run. That counts as an injection of the fault "upgrade",
+// which cannot be repeated afterwards.
+func (r *run) finishUpgrade() error {
+	err := r.upgradeAllBut(nil)
+	if tally := r.report.Faults["upgrade"]; tally != nil && err == nil {
+		tally.Times++
+		tally.Effective++
+	}
+	return err
 }
 
 func (r *run) upgradeAllBut(old []int) error {

@@ -77,6 +77,9 @@ replaces replicas, and makes their disks fail. Some replies are dropped througho
 and if nemesis builds kvd itself, the wall clocks jump. At the end it checks that the
 history is linearizable.
 
+Each kind of fault must show an effect, such as a new leader or a failed fsync. A kind
+that has shown none by the end is repeated up to ten times, and then fails the run.
+
 The seed decides which faults happen, but not their exact timing, so two runs of one
 seed are similar and not identical.
 
@@ -201,7 +204,12 @@ func (p *program) repeatCommand() string {
 // hints returns the commands that examine the failed run in dir, and the one that repeats it.
 func hints(dir, repeat string) string {
 	simrun := cmdline.Program("simrun")
-	return fmt.Sprintf("the files of this run are in %s\n  %s check %s\n  %s replay %s\n  %s", dir,
-		simrun, cmdline.Quote(filepath.Join(dir, nemesis.HistoryFile)),
-		simrun, filepath.Join(cmdline.Quote(dir), "replica-*", "recordings"), repeat)
+	text := "the files of this run are in " + dir + "\n"
+
+	// A run that fails after its history has passed does not keep that.
+	history := filepath.Join(dir, nemesis.HistoryFile)
+	if _, err := os.Stat(history); err == nil {
+		text += fmt.Sprintf("  %s check %s\n", simrun, cmdline.Quote(history))
+	}
+	return text + fmt.Sprintf("  %s replay %s\n  %s", simrun, filepath.Join(cmdline.Quote(dir), "replica-*", "recordings"), repeat)
 }
