@@ -23,6 +23,8 @@ type Cluster struct {
 	checked [checkedActCount]int
 	// replicaHost means that the host has made a call that is meant for hosts of package replica.
 	replicaHost bool
+	// reportedApplied means that some core has got Input.Applied, and reportOverdue that one has long waited for that.
+	reportedApplied, reportOverdue bool
 
 	replicas  map[core.ReplicaID]*member
 	leaders   map[core.Term]core.ReplicaID
@@ -83,8 +85,9 @@ type TB interface {
 	Cleanup(func())
 }
 
-// Test returns a Cluster that fails t at the first violation, or at its end if nothing was checked. If t passes, it logs
-// Checked and Unseen. Call Test before you start the replicas, so that the cleanup functions that stop them run first.
+// Test returns a Cluster that fails t at the first violation, or at its end if Checked returns an error. If t passes, it
+// logs Checked and Unseen. Call Test before you start the replicas, so that the cleanup functions that stop them run
+// first.
 func Test(t TB) *Cluster {
 	c := New(func(rule, format string, args ...any) {
 		t.Errorf("hosttest: %s: %s", rule, fmt.Sprintf(format, args...))

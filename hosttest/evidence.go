@@ -31,7 +31,8 @@ var checkedNames = [checkedActCount]string{
 }
 
 // Checked says how many acts of each kind the checker has judged so far. If there are none, the absence of a violation
-// proves nothing, and it returns an error that says why.
+// proves nothing, and it returns an error that says why. It also returns one if a host of package replica has called Ran
+// more than an election timeout ago, and no host has ever called Replica.Applied, without which no client gets a result.
 func (c *Cluster) Checked() (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,6 +44,9 @@ func (c *Cluster) Checked() (string, error) {
 	case c.checked == [checkedActCount]int{}:
 		return "", errors.New("hosttest has checked nothing, because no replica has sent, stored or applied anything; " +
 			"call Process.Input before every Step, and let the cluster elect a leader and commit commands")
+	case c.reportOverdue && !c.reportedApplied && !c.off[appliedInOrder]:
+		return "", errors.New("hosttest has checked no report of the state machine, because the host has run tasks and " +
+			"never reported one; call Replica.Applied after each Task.Run and Process.Ran")
 	}
 
 	var counts []string

@@ -17,6 +17,10 @@ type machine struct {
 	// ahead is the last entry of a persistent state that was ahead of the log at the start, or zero. The host may keep
 	// such a state instead of rolling it back, and then skips all work up to there.
 	ahead core.Index
+
+	// ran is set once the host has run a task whose report the core gets. ticks counts the inputs of ticks since then.
+	ran   bool
+	ticks uint32
 }
 
 // work is a command to apply, or a snapshot to restore.
@@ -81,6 +85,12 @@ func (p *Process) Ran(t *replica.Task, sm replica.StateMachine) {
 	p.cluster.noteReplicaHost()
 	if t.Err() != nil || t.Skipped() {
 		return
+	}
+
+	if t.Kind == replica.TaskApply || t.Kind == replica.TaskRestore {
+		p.cluster.mu.Lock()
+		p.machine.ran = true
+		p.cluster.mu.Unlock()
 	}
 
 	switch t.Kind {
@@ -235,6 +245,19 @@ func (p *Process) checkAppliedReport(index core.Index) {
 	p.note(topicMachine, "the host reports InputApplied up to %d", index)
 	if p.member.applies.made {
 		p.machine.dropUpTo(index)
+	}
+}
+
+// awaitReport notes whether the host of a Replica has ever reported a task. A report may be late without being wrong, so
+// only Cluster.Checked judges that. It counts inputs and not ticks, because a paused process gets many ticks at once.
+func (p *Process) awaitReport(in *core.Input) {
+	m, c := &p.machine, p.cluster
+	if in.Applied != 0 {
+		c.reportedApplied = true
+	}
+	if m.ran && in.Kind == core.InputTick {
+		m.ticks++
+		c.reportOverdue = c.reportOverdue || m.ticks > p.electionTicks
 	}
 }
 

@@ -20,6 +20,8 @@ type Process struct {
 	boot    core.Boot
 	group   core.ClusterID
 
+	electionTicks uint32
+
 	// raft gets the same inputs as the host's core, so out is the Ready that the host has to handle.
 	raft *core.Raft
 	out  core.Ready
@@ -80,6 +82,7 @@ func (p *Process) join(config *core.Config) (previous *Process) {
 	p.id = config.ID
 	p.boot = config.Boot
 	p.group = config.Cluster
+	p.electionTicks = config.ElectionTicks
 
 	if c.replicas[p.id] == nil {
 		c.replicas[p.id] = &member{starts: map[core.Boot]*Process{}}
@@ -111,6 +114,7 @@ func (p *Process) Input(in *core.Input) {
 	p.step++
 	p.checkDurabilityReports(in)
 	p.checkAppliedReport(in.Applied)
+	p.awaitReport(in)
 	p.checkJitter(in)
 	if in.Kind == core.InputMessage && in.Message != nil {
 		p.checkArrival(in.Message)
