@@ -23,6 +23,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/journal/tailstore"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -157,7 +158,8 @@ func (j *Journal) Status() Status {
 	return j.status
 }
 
-// Close closes the journal. Logs that are still open sync themselves from then on. Close is idempotent.
+// Close closes the journal. Logs that are still open sync themselves from then on. A full disk is no error. Close is
+// idempotent.
 func (j *Journal) Close() error { return j.close() }
 
 func (j *Journal) shutDown() error {
@@ -166,7 +168,14 @@ func (j *Journal) shutDown() error {
 	j.mu.Lock()
 	image := j.table.Image()
 	j.mu.Unlock()
-	return errors.Join(j.file.Close(image), j.dir.Close())
+
+	// A copy-on-write file system can refuse even an overwrite, and the file repeats that error ever after. It has cost
+	// nothing: what the journal has acknowledged is durable, and the logs have synced the rest themselves.
+	err := j.file.Close(image)
+	if errors.Is(err, vfs.ErrFull) {
+		err = nil
+	}
+	return errors.Join(err, j.dir.Close())
 }
 
 // enqueue returns the batch of the change that was just made. The caller holds mu.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -155,4 +156,31 @@ func TestIdleGroupsGiveTheirRoomBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+// On a copy-on-write file system, even the journal's preallocated space can run out.
+func TestCloseForgetsADiskThatWasFull(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		groups := w.create(2, 0)
+		for _, group := range groups {
+			w.counts(n, group, 1)
+		}
+
+		free := n.disk.Begin(hardware.FullCopyOnWrite)
+		time.AfterFunc(time.Second/10, free)
+		for _, group := range groups {
+			w.add(n, group)
+		}
+		if !n.journal.Status().Bypassed {
+			w.Fatal("the journal has not noticed the full disk")
+		}
+
+		w.must(n.Close())
+		n.stop()
+		n.start()
+		for _, group := range groups {
+			w.counts(n, group, 2)
+		}
+	})
 }
