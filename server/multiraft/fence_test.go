@@ -137,3 +137,38 @@ func TestAbandonedVotersDoNotEndARescuedGroup(t *testing.T) {
 		})
 	}
 }
+
+// Neither host can know of the other's call. The side that has more writes, or the lower ID, has no advantage.
+func TestLaterOfTwoRescuesFencesTheEarlier(t *testing.T) {
+	for first := range 2 {
+		simulate(t, 3, func(w *world) {
+			earlier, later := w.nodes[first], w.nodes[1-first]
+			name := w.create(1, 0, 1, 2)[0]
+			for _, n := range w.nodes {
+				w.counts(n, name, 1)
+			}
+
+			// The index of a recovery follows the clock only if that is plausible, and a simulated one begins in 2000.
+			for _, n := range w.nodes {
+				n.stop()
+			}
+			time.Sleep(30 * 365 * 24 * time.Hour)
+			for _, n := range w.nodes {
+				n.start()
+			}
+
+			heals := []func(){w.isolate(earlier), w.isolate(later)}
+			w.rescue(earlier, name)
+			w.add(earlier, name)
+			time.Sleep(time.Second)
+			w.rescue(later, name)
+			for _, heal := range heals {
+				heal()
+			}
+
+			w.await("the earlier side is fenced", func() bool { return earlier.problem(name) == problemFenced })
+			w.counts(later, name, 1)
+			w.keepsFenced(name, 2, earlier)
+		})
+	}
+}

@@ -69,11 +69,11 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 		return problemStalled, st.Unfit + "; if that cannot be repaired, stop this host and Drain it"
 	case leaderless && missing:
 		return problemNoLeader, "the replica has lost entries, and may not vote until a leader resends them. If a " +
-			"majority reports this, call server.Rescue on an intact replica with that as the only voter, or Replace " +
-			"the group"
+			"majority reports this, call server.Rescue on an intact replica with that as the only voter, or call " +
+			"ReplaceGroup"
 	case leaderless:
 		return problemNoLeader, "the replica is not in contact with a leader; start a majority of the group's hosts, " +
-			"or, if they are lost, Replace the group"
+			"or, if they are lost, call ReplaceGroup"
 	case missing:
 		return problemDegraded, "the replica has lost entries, and counts towards no commit until the leader has " +
 			"resent them"
@@ -141,11 +141,11 @@ func (h *Host) otherProblems() (all []Problem) {
 		name, hosts := i.Name, h.catalog.AddressesOf(&i.Incarnation)
 		switch {
 		case h.table.lacksReplica(name, &i.Incarnation) && i.Elected:
-			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, Replace the group",
+			add(name, problemLost, "this host is a voter, and has no replica; %s. Without a quorum, call ReplaceGroup",
 				rebuildAdvice)
 		case h.table.group(name).run == nil && len(hosts) > 0 &&
 			!slices.ContainsFunc(hosts, func(host string) bool { return !contacts[host].IsDown() }):
-			add(name, problemUnreachable, "none of its hosts %q answers; start them, or Replace the group", hosts)
+			add(name, problemUnreachable, "none of its hosts %q answers; start them, or call ReplaceGroup", hosts)
 		}
 	}
 	return append(all, h.reconciler.contested()...)
