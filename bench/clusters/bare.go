@@ -51,7 +51,7 @@ func (f *bareFile) append(b []byte) error {
 type bareReplica struct {
 	place
 	file    bareFile
-	table   table
+	table   *table
 	stop    context.CancelFunc
 	closers []io.Closer
 	disk    *mailbox[byte]

@@ -15,8 +15,8 @@ import (
 const (
 	// warmTime is the warm-up before answers are counted.
 	warmTime = 300 * time.Millisecond
-	// loneTime is the length of a lone client's sustained load, which yields thousands of samples for its p99.
-	loneTime = 3 * time.Second
+	// sustainedTimeMin yields thousands of samples for the p99 of a lone client.
+	sustainedTimeMin = 3 * time.Second
 	// sustainedTimeMax ends a sustained load whose snapshots do not come.
 	sustainedTimeMax = 30 * time.Second
 	// patience is how much longer than the measurement a client waits for an answer.
@@ -32,8 +32,7 @@ type load struct {
 	// Operation, if set, is timed instead, while the clients write.
 	Operation operation
 
-	// Sustained makes the measurement last until each replica has taken snapshotsMin snapshots. A lone client would
-	// take minutes for that, and gets loneTime instead.
+	// Sustained makes the measurement last until each replica has taken snapshotsMin snapshots.
 	Sustained bool
 
 	Read       bool
@@ -48,7 +47,8 @@ type figures struct {
 	PerSecond float64
 	P50, P99  time.Duration
 	Took      time.Duration // by an operation
-	Snapshots float64       // per replica in this process
+	// The fewest and the most snapshots that one replica in this process has taken.
+	SnapshotsMin, SnapshotsMax float64
 	// CPUMicros is the CPU time per request, summed over the three replicas and the clients.
 	CPUMicros float64
 	// Others is the share of all processors that other processes used meanwhile; negative if unknown.
@@ -102,10 +102,7 @@ func (t *tally) add(w *window, begin, end time.Duration, err error) {
 
 // measure runs a load for at least that long.
 func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f figures) {
-	awaitsSnapshots := l.Sustained && l.Clients > 1 && c.compacts
-	if l.Sustained && !awaitsSnapshots {
-		length = max(length, loneTime)
-	}
+	awaitsSnapshots := l.Sustained && c.compacts
 	w := newWindow(warmTime, warmTime+length)
 	if awaitsSnapshots {
 		w = newWindow(warmTime, warmTime+max(length, sustainedTimeMax))
@@ -126,13 +123,16 @@ func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f 
 	}
 	pause(ctx, w.from-w.now())
 	cpu, machine, begin := c.cpuTime(), machineTime(), time.Now()
-	taken := snapshots.Load()
+	taken := snapshotCounts()
 	pause(ctx, w.from+length-w.now())
-	for awaitsSnapshots && snapshots.Load()-taken < founders*snapshotsMin && w.now() < w.until() {
+	fewest, most := snapshotsSince(taken)
+	for awaitsSnapshots && fewest < snapshotsMin && w.now() < w.until() {
 		pause(ctx, tick)
+		fewest, most = snapshotsSince(taken)
 	}
 	w.close()
-	f.Snapshots = float64(snapshots.Load()-taken) / founders
+	f.SnapshotsMin = float64(fewest)
+	f.SnapshotsMax = float64(most)
 	cpu, machine = c.cpuTime()-cpu, machineTime()-machine
 	f.Others = -1
 	if machine > 0 {

@@ -69,7 +69,7 @@ func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 	if err := h.StartConcurrentReplica(members, joins, machine, config.Config{
 		ShardID: shard, ReplicaID: r.id, CheckQuorum: true, PreVote: true, IsNonVoting: joins,
 		ElectionRTT: uint64(electionTimeout / tick), HeartbeatRTT: uint64(heartbeatInterval / tick),
-		SnapshotEntries: p.Shape.snapshotEntries(), CompactionOverhead: p.Shape.snapshotEntries() / 8,
+		SnapshotEntries: p.Shape.snapshotEntries(), CompactionOverhead: p.Shape.trailingEntries(),
 	}); err != nil {
 		h.Close()
 		return nil, err
@@ -147,7 +147,7 @@ func (r *dragonboatReplica) close() error {
 // the background.
 type dragonboatMachine struct {
 	mu sync.RWMutex
-	table
+	*table
 }
 
 func (m *dragonboatMachine) Update(entries []statemachine.Entry) ([]statemachine.Entry, error) {
@@ -165,10 +165,10 @@ func (m *dragonboatMachine) Lookup(key any) (any, error) {
 	return m.get(key.([]byte), nil), nil
 }
 
-func (m *dragonboatMachine) PrepareSnapshot() (any, error) { return m.clone(), nil }
+func (m *dragonboatMachine) PrepareSnapshot() (any, error) { return m.snapshot(), nil }
 
-func (m *dragonboatMachine) SaveSnapshot(clone any, w io.Writer, _ statemachine.ISnapshotFileCollection, _ <-chan struct{}) error {
-	_, err := clone.(table).WriteTo(w)
+func (m *dragonboatMachine) SaveSnapshot(prepared any, w io.Writer, _ statemachine.ISnapshotFileCollection, _ <-chan struct{}) error {
+	_, err := prepared.(view).WriteTo(w)
 	return err
 }
 

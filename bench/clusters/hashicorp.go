@@ -76,7 +76,7 @@ func startHashicorp(p place) (_ replica, err error) {
 	config.BatchApplyCh = true
 	config.SnapshotThreshold = p.Shape.snapshotEntries()
 	config.SnapshotInterval = 250 * time.Millisecond
-	config.TrailingLogs = p.Shape.snapshotEntries() / 8
+	config.TrailingLogs = p.Shape.trailingEntries()
 	files, err := raft.NewFileSnapshotStoreWithLogger(p.Dir, 1, quiet)
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (r *hashicorpReplica) close() (err error) {
 // hashicorpMachine implements raft.BatchingFSM. The library leaves reads to its user, and with them the lock.
 type hashicorpMachine struct {
 	mu sync.RWMutex
-	table
+	*table
 }
 
 func (m *hashicorpMachine) Apply(entry *raft.Log) any { return m.ApplyBatch([]*raft.Log{entry})[0] }
@@ -189,7 +189,7 @@ func (m *hashicorpMachine) read(key []byte) []byte {
 }
 
 func (m *hashicorpMachine) Snapshot() (raft.FSMSnapshot, error) {
-	return hashicorpSnapshot{m.clone()}, nil
+	return hashicorpSnapshot{m.snapshot()}, nil
 }
 
 func (m *hashicorpMachine) Restore(r io.ReadCloser) error {
@@ -198,7 +198,7 @@ func (m *hashicorpMachine) Restore(r io.ReadCloser) error {
 	return errors.Join(m.restore(r), r.Close())
 }
 
-type hashicorpSnapshot struct{ table }
+type hashicorpSnapshot struct{ view }
 
 func (s hashicorpSnapshot) Persist(sink raft.SnapshotSink) error {
 	if _, err := s.WriteTo(sink); err != nil {

@@ -28,8 +28,8 @@ type job struct {
 	Trace      string // a file for an execution trace, or empty
 }
 
-// runInChild returns the figures of each load.
-func (j job) runInChild(procs int) (all []figures, err error) {
+// runInChild returns the figures of each load. program is a build of this benchmark.
+func (j job) runInChild(program string, procs int) (all []figures, err error) {
 	j.Dir, err = os.MkdirTemp("", "clusters")
 	if err != nil {
 		return nil, err
@@ -42,11 +42,7 @@ func (j job) runInChild(procs int) (all []figures, err error) {
 	if err != nil {
 		return nil, err
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	command, err := child.Command(ctx, self, jobRole, j)
+	command, err := child.Command(ctx, program, jobRole, j)
 	if err != nil {
 		return nil, err
 	}
@@ -108,14 +104,22 @@ func (j job) run() error {
 		if l.Operation != "" {
 			all[i] = cluster.operate(ctx, l)
 		} else {
-			all[i] = cluster.measure(ctx, l, j.Length)
+			all[i] = cluster.measure(ctx, l, j.lengthOf(l))
 		}
 	}
 	return errors.Join(json.NewEncoder(os.Stdout).Encode(all), cluster.close())
 }
 
+// lengthOf returns the shortest length of a load's measurement.
+func (j job) lengthOf(l load) time.Duration {
+	if l.Sustained {
+		return max(j.Length, sustainedTimeMin)
+	}
+	return j.Length
+}
+
 // warmUp writes to a new cluster until its heap has stopped growing and it reuses its log files. That takes a number of
-// bytes, not of seconds, so a cluster with a sustained load first goes through several snapshots.
+// bytes, not of seconds, so a nearby cluster with a sustained load first goes through several snapshots.
 func (j job) warmUp(ctx context.Context, c *cluster) {
 	l := load{Clients: 1024, Async: true}
 	switch {
@@ -123,9 +127,9 @@ func (j job) warmUp(ctx context.Context, c *cluster) {
 		return
 	case j.distant():
 		l = j.Loads[0]
-	case j.Shape == smallCommands:
+	case j.Shape.isSmall():
 		l.Clients = inFlightMax
 	}
-	l.Sustained = slices.ContainsFunc(j.Loads, func(l load) bool { return l.Sustained })
+	l.Sustained = !j.distant() && slices.ContainsFunc(j.Loads, func(l load) bool { return l.Sustained })
 	c.measure(ctx, l, settleTime-warmTime)
 }

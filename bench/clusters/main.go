@@ -33,16 +33,25 @@ type contestant struct {
 	settings string   // the settings that differ from the library's defaults
 	noReads  bool     // it has no linearizable reads
 	nearOnly bool     // it is measured neither across distance nor with TLS
+	commit   string   // of an earlier release of seaworthy, which is measured only for writes in one process
 	// start starts one replica, and does not wait for the others.
 	start func(place) (replica, error)
 }
 
 // runs reports whether the contestant is measured under that load.
 func (c contestant) runs(s setup, l load) bool {
+	if c.commit != "" {
+		return !l.Read && l.Operation == "" && !s.Apart && !s.TLS && s.Shape.takesSnapshots()
+	}
 	return !(l.Read && c.noReads) && !(c.nearOnly && (s.distant() || s.TLS))
 }
 
-var contestants = []contestant{seaworthy, bare, dragonboatTan, dragonboatPebble, hashicorp}
+// isPeer reports whether the contestant is another Raft library.
+func (c contestant) isPeer() bool {
+	return c.name != seaworthy.name && c.name != bare.name && c.commit == ""
+}
+
+var contestants = []contestant{seaworthy, lastRelease, bare, dragonboatTan, dragonboatPebble, hashicorp}
 
 func find(name string) (contestant, error) {
 	i := slices.IndexFunc(contestants, func(c contestant) bool { return c.name == name })
@@ -165,6 +174,19 @@ func (r *run) choose(names, loads string) error {
 
 // all measures the contestants in rotation, so that background activity on the machine affects them alike.
 func (r *run) all(ctx context.Context) error {
+	dir, err := os.MkdirTemp("", "clusters")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	programs := map[string]string{}
+	for _, c := range r.contestants {
+		programs[c.name], err = c.program(ctx, dir)
+		if err != nil {
+			return fmt.Errorf("building %s: %w", c.name, err)
+		}
+	}
+
 	r.results = map[cell][]figures{}
 	for round := range r.rounds {
 		for _, s := range r.setups {
@@ -172,7 +194,8 @@ func (r *run) all(ctx context.Context) error {
 				if !slices.ContainsFunc(s.Loads, func(l load) bool { return c.runs(s, l) }) || (s.Once && round > 0) {
 					continue
 				}
-				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}.runInChild(r.procs)
+				j := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}
+				all, err := j.runInChild(programs[c.name], r.procs)
 				if ctx.Err() != nil {
 					return errors.New("interrupted")
 				} else if err != nil {
@@ -190,6 +213,10 @@ func (r *run) all(ctx context.Context) error {
 					r.results[k][round] = f
 					if f.Errors > 0 {
 						r.complain("%s, %s, round %d: %d errors, such as: %s", c.name, k.title, round+1, f.Errors, f.Err)
+					}
+					if span := s.span(s.Loads[i]); c.name != bare.name && !span.holdsFor(f) {
+						r.complain("%s, %s, round %d: each replica should take %s snapshots, but they took %s",
+							c.name, k.title, round+1, span, f.snapshots())
 					}
 				}
 			}
@@ -220,9 +247,11 @@ func (r *run) medians(k cell) (figures, bool) {
 		P50:       median(rounds, func(f figures) time.Duration { return f.P50 }),
 		P99:       median(rounds, func(f figures) time.Duration { return f.P99 }),
 		Took:      median(rounds, func(f figures) time.Duration { return f.Took }),
-		Snapshots: median(rounds, func(f figures) float64 { return f.Snapshots }),
 		CPUMicros: median(rounds, func(f figures) float64 { return f.CPUMicros }),
 		Others:    median(rounds, func(f figures) float64 { return f.Others }),
+
+		SnapshotsMin: median(rounds, func(f figures) float64 { return f.SnapshotsMin }),
+		SnapshotsMax: median(rounds, func(f figures) float64 { return f.SnapshotsMax }),
 	}, true
 }
 

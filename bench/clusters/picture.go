@@ -17,10 +17,10 @@ type curve struct {
 	points []figures
 }
 
-// curves returns the results of the closed loops with small writes in one process. With more than one client, only the
-// asynchronous loads count, so that neighbouring points differ only in the number of clients.
+// curves returns the results of the closed loops with small writes in one process, without snapshots. With more than one
+// client, only the asynchronous loads count, so that neighbouring points differ only in the number of clients.
 func (r *run) curves() (all []curve, clients []string) {
-	i := slices.IndexFunc(r.setups, func(s setup) bool { return s.Shape == smallCommands && !s.Apart && !s.TLS && !s.distant() })
+	i := slices.IndexFunc(r.setups, func(s setup) bool { return !s.Shape.takesSnapshots() })
 	if i < 0 {
 		return nil, nil
 	}

@@ -86,7 +86,7 @@ func (r seaworthyReplica) peek(ctx context.Context, key []byte) []byte {
 func (r seaworthyReplica) close() error { return r.Close() }
 
 // seaworthyMachine implements replica.StateMachine. One goroutine uses it.
-type seaworthyMachine struct{ table }
+type seaworthyMachine struct{ *table }
 
 func (m seaworthyMachine) Apply(_, _ uint64, command, reply []byte) []byte {
 	m.put(command)
@@ -94,6 +94,6 @@ func (m seaworthyMachine) Apply(_, _ uint64, command, reply []byte) []byte {
 }
 
 func (m seaworthyMachine) Query(query, reply []byte) []byte { return m.get(query, reply) }
-func (m seaworthyMachine) Snapshot() io.WriterTo            { return m.clone() }
+func (m seaworthyMachine) Snapshot() io.WriterTo            { return m.snapshot() }
 func (m seaworthyMachine) Restore(r io.Reader) error        { return m.restore(r) }
 func (m seaworthyMachine) Digest() uint64                   { return 0 }

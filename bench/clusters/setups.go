@@ -23,23 +23,28 @@ const snapshotsMin = 3
 func setups() []setup {
 	sustained := load{Clients: 256, Sustained: true}
 	// Every library sustains the rates of the open loops on two cores, so their latencies can be compared.
-	openLoop := func(rate int) load { return load{Clients: inFlightMax, Async: true, Rate: rate} }
+	openLoop := func(rate int) load { return load{Clients: inFlightMax, Async: true, Rate: rate, Sustained: true} }
 
-	small := setup{Shape: smallCommands, Loads: []load{{Clients: 1, Sustained: true}, sustained, openLoop(20_000)}}
-	for _, clients := range []int{16, 256, 1024, inFlightMax} {
-		small.Loads = append(small.Loads, load{Clients: clients, Async: true})
-	}
-	small.Loads = append(small.Loads, load{Clients: 1, Read: true}, load{Clients: 256, Read: true},
-		load{Clients: 256, Read: true, AtFollower: true})
-
+	// The numbers of commands between snapshots are roughly those that seaworthy has under the same load.
 	all := []setup{
-		small,
-		{Shape: largeCommands, Loads: []load{sustained, openLoop(10_000)}},
+		{Shape: smallCommands.withSnapshotsEvery(2000), Loads: []load{{Clients: 1, Sustained: true}}},
+		{Shape: smallCommands, Loads: []load{sustained}},
+		{Shape: smallCommands.withSnapshotsEvery(30_000), Loads: []load{openLoop(20_000)}},
+		{Shape: largeCommands, Loads: []load{sustained}},
+		{Shape: largeCommands.withSnapshotsEvery(25_000), Loads: []load{openLoop(10_000)}},
 		{Shape: hugeCommands, Loads: []load{sustained, openLoop(1500)}},
-		{Shape: smallCommands, TLS: true, Loads: []load{{Clients: 1}, {Clients: 256}}},
-		{Shape: smallCommands, Apart: true, Loads: []load{
-			{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 256, Async: true, Read: true}}},
 	}
+
+	unsaved := setup{Shape: smallCommands.withoutSnapshots(), Loads: []load{{Clients: 1}}}
+	for _, clients := range []int{16, 256, 1024, inFlightMax} {
+		unsaved.Loads = append(unsaved.Loads, load{Clients: clients, Async: true})
+	}
+	unsaved.Loads = append(unsaved.Loads, load{Clients: 1, Read: true}, load{Clients: 256, Read: true},
+		load{Clients: 256, Read: true, AtFollower: true})
+	all = append(all, unsaved,
+		setup{Shape: smallCommands, TLS: true, Loads: []load{{Clients: 1}, {Clients: 256}}},
+		setup{Shape: smallCommands, Apart: true, Loads: []load{
+			{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 256, Async: true, Read: true}}})
 
 	far := network{RoundTrip: 50 * time.Millisecond}
 	for _, n := range []network{{RoundTrip: 10 * time.Millisecond, Megabits: 200}, far} {
@@ -48,20 +53,50 @@ func setups() []setup {
 			hugeRate = 500
 		}
 		all = append(all,
-			setup{Network: n, Shape: smallCommands, Loads: []load{openLoop(5000), {Clients: 256, Read: true},
+			setup{Network: n, Shape: smallCommands.withSnapshotsEvery(7500), Loads: []load{openLoop(5000), {Clients: 256, Read: true},
 				{Clients: 256, Read: true, AtFollower: true}, {Operation: failover}}},
-			setup{Network: n, Shape: hugeCommands, Loads: []load{openLoop(hugeRate)}},
+			setup{Network: n, Shape: hugeCommands.withSnapshotsEvery(3000), Loads: []load{openLoop(hugeRate)}},
 			setup{Network: n, Shape: hugeCommands, Loads: []load{{Operation: joinFromLog}}, Once: true})
 	}
 
 	joinUnderWrites := openLoop(10 << 20 / hugeState.CommandBytes)
 	joinUnderWrites.Operation = joinFromSnapshot
+	joinUnderWrites.Sustained = false
 	return append(all,
 		setup{Network: far, Shape: hugeState, Loads: []load{{Operation: joinFromSnapshot}}},
 		setup{Network: far, Shape: hugeState, Loads: []load{joinUnderWrites}, Once: true})
 }
 
 func (s *setup) distant() bool { return s.Network != network{} }
+
+// span is how many snapshots a measurement holds. A tail can be compared only if all libraries have several, or none.
+type span string
+
+const (
+	spansSeveral span = "several"
+	spansNone    span = "no"
+	spansAny     span = "any" // its tail is not reported
+)
+
+func (s *setup) span(l load) span {
+	switch {
+	case l.Sustained:
+		return spansSeveral
+	case !s.Shape.takesSnapshots():
+		return spansNone
+	}
+	return spansAny
+}
+
+func (s span) holdsFor(f figures) bool {
+	switch s {
+	case spansSeveral:
+		return f.SnapshotsMin >= snapshotsMin
+	case spansNone:
+		return f.SnapshotsMax == 0
+	}
+	return true
+}
 
 // title names a load of a setup.
 func (s *setup) title(l load) string {
@@ -77,7 +112,7 @@ func (s *setup) title(l load) string {
 		what = "reads at a follower"
 	case l.Read:
 		what = "reads"
-	case s.Shape != smallCommands:
+	case !s.Shape.isSmall():
 		what = fmt.Sprintf("%d KiB writes", s.Shape.CommandBytes>>10)
 	}
 
@@ -103,6 +138,9 @@ func (s *setup) title(l load) string {
 		who = ", 1 client"
 	case l.Async && !s.Apart:
 		who += ", asynchronous"
+	}
+	if !s.Shape.takesSnapshots() && !l.Read {
+		who += ", no snapshots"
 	}
 	return what + ", " + where + who
 }

@@ -25,8 +25,12 @@ func (r *run) details() report.Table {
 					continue
 				}
 				rates := report.Each(r.measured(k), perSecond)
+				tail := micros(f.P99)
+				if s.span(l) == spansAny {
+					tail = report.None
+				}
 				all.Add(title, c.name, report.Thousands(f.PerSecond), report.Thousands(slices.Min(rates)),
-					report.Thousands(slices.Max(rates)), micros(f.P50), micros(f.P99), fmt.Sprintf("%.0f", f.Snapshots),
+					report.Thousands(slices.Max(rates)), micros(f.P50), tail, f.snapshots(),
 					fmt.Sprintf("%.1f", f.CPUMicros), percent(f.Others))
 				title = ""
 			}
@@ -38,23 +42,44 @@ func (r *run) details() report.Table {
 // summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
 // column. It compares latencies only where the libraries do the same work: at equal rates, and for a lone client.
 func (r *run) summary() report.Table {
-	all := report.Table{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p99 ÷ best peer"}}
+	all := report.Table{{"load", "requests/s ÷ best peer", "÷ bare log", "÷ " + lastRelease.name, "p50 ÷ best peer",
+		"p99 ÷ best peer", "p99 ÷ " + lastRelease.name, "p99 ÷ own p50"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
 			if len(r.measured(cell{title, seaworthy.name})) == 0 || l.Operation != "" {
 				continue
 			}
-			row := []string{title, r.ratioToBest(title, perSecond, higher), r.ratio(title, bare.name, perSecond)}
-			if l.Rate == 0 && l.Clients > 1 {
-				row = append(row, report.None, report.None)
-			} else {
-				row = append(row, r.ratioToBest(title, p50, lower), r.ratioToBest(title, p99, lower))
-			}
-			all.Add(row...)
+			row := []string{title, r.ratioToBest(title, perSecond, higher), r.ratio(title, bare.name, perSecond),
+				r.ratio(title, lastRelease.name, perSecond)}
+			all.Add(append(row, r.latencyRatios(&s, l)...)...)
 		}
 	}
 	return all
+}
+
+// latencyRatios returns the last four cells of a row of the summary.
+func (r *run) latencyRatios(s *setup, l load) []string {
+	title := s.title(l)
+	if l.Rate == 0 && l.Clients > 1 {
+		return []string{report.None, report.None, report.None, report.None}
+	}
+	middle := r.ratioToBest(title, p50, lower)
+	if s.span(l) == spansAny {
+		return []string{middle, report.None, report.None, report.None}
+	}
+
+	ours := r.results[cell{title, seaworthy.name}]
+	return []string{middle, r.ratioToBest(title, p99, lower), r.ratio(title, lastRelease.name, p99),
+		report.Ratio(report.Each(ours, p99), report.Each(ours, p50))}
+}
+
+// snapshots formats the range of the replicas' numbers of snapshots.
+func (f figures) snapshots() string {
+	if f.SnapshotsMin == f.SnapshotsMax {
+		return fmt.Sprintf("%.0f", f.SnapshotsMin)
+	}
+	return fmt.Sprintf("%.0f–%.0f", f.SnapshotsMin, f.SnapshotsMax)
 }
 
 // ratio divides a figure of seaworthy by that of another contestant in the same round.
@@ -70,7 +95,7 @@ func (r *run) ratioToBest(title string, figure func(figures) float64, better fun
 	var best float64
 	for _, c := range r.contestants {
 		f, ok := r.medians(cell{title, c.name})
-		if !ok || c.name == seaworthy.name || c.name == bare.name {
+		if !ok || !c.isPeer() {
 			continue
 		}
 		if peer == "" || better(figure(f), best) {
@@ -91,7 +116,7 @@ func took(f figures) float64      { return f.Took.Seconds() }
 
 // durations returns the seconds that each operation takes.
 func (r *run) durations() report.Table {
-	distant := slices.DeleteFunc(slices.Clone(r.contestants), func(c contestant) bool { return c.nearOnly })
+	distant := slices.DeleteFunc(slices.Clone(r.contestants), func(c contestant) bool { return c.nearOnly || c.commit != "" })
 	all := report.Table{{"operation, seconds"}}
 	for _, c := range distant {
 		all[0] = append(all[0], c.name)
@@ -170,12 +195,15 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 - In an open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
   In a closed loop with many clients, latency merely follows from throughput, so the ratios leave it out.
 - A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys, or 16 KiB and one of 2,048 keys. The state
-  machine is the same array for all.
-- Every library takes a snapshot after %s commands of 16 bytes, after about %d MiB of larger ones, and after %d MiB with the
-  state of that size. Seaworthy counts the bytes of its log instead, so it takes snapshots sooner when each fsync covers few commands.
-- Each round starts new clusters in new processes. A cluster in one process, without TLS or distance, first gets writes until each
-  replica has taken %d snapshots, and its 256 blocking writers are measured over as many again. The other clusters get %v of writes
-  first. The loads follow in the order of the table, each for at least %v after a warm-up of %v. Each figure is the median of %d rounds.
+  machine is the same array for all, and a snapshot of it copies pages on write.
+- With many clients in a closed loop, every library takes a snapshot after %s commands of 16 bytes, after about %d MiB of larger
+  ones, and after %d MiB with the state of that size. Seaworthy counts the bytes of its log, so it takes snapshots sooner when each
+  fsync covers few commands. For a lone client and in most open loops, the others therefore get a shorter interval.
+- A row has a p99 only if every replica of every library takes at least %d snapshots during the measurement, or none takes any. A
+  run reports an error otherwise. The bare log has no snapshots.
+- Each round starts new clusters in new processes. A cluster that is measured over several snapshots first takes as many under a
+  heavy load, except across distance. The other clusters get %v of writes first. The loads follow in the order of the table, each for
+  at least %v after a warm-up of %v. Each figure is the median of %d rounds.
 - Reads are linearizable: ´Read´, and dragonboat's ´SyncRead´. hashicorp/raft has no such call. Its ´VerifyLeader´ accepts the response
   to a heartbeat that was sent before the read began, so it returns in less than a round trip, and is not comparable.
 - Where a load names a round trip, the replicas share one process, and a proxy before each delays its connections, without loss. A
@@ -184,8 +212,9 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
 - A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
   than 100 ms and a round trip behind. A join fails after %v. A failover lasts from the leader's stop, without a leadership transfer, to the
   next acknowledged write.
-- "Snapshots" counts those of one replica during the measurement, except with three processes. "CPU µs" is the CPU time per request of
-  the three replicas and the clients. "CPU of others" is the share of the machine that other processes and kernel threads used meanwhile.
+- "Snapshots" has the fewest and the most of one replica during the measurement, except with three processes. "CPU µs" is the CPU time per
+  request of the three replicas and the clients. "CPU of others" is the share of the machine that other processes, kernel threads and
+  the hypervisor used meanwhile.
 - dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs for it. For the others it does.
 
 ## Results

@@ -17,6 +17,9 @@ const (
 	callTimeout = 10 * time.Second
 	// settleTime lets a store finish the work that it has deferred, which counts towards its CPU time.
 	settleTime = 300 * time.Millisecond
+	// pacedWritesFactor lengthens the measurement of writes at a fixed rate, so that it spans snapshots and saves of
+	// every replica.
+	pacedWritesFactor = 8
 )
 
 // A request is one call of a client.
@@ -27,14 +30,15 @@ type etcdLoad struct {
 	name    string
 	request request
 	clients int
+	writes  bool
 }
 
 // The callers share one client, as both projects recommend, or each has its own, as separate programs would.
 var etcdLoads = []etcdLoad{
-	{"put", storeClient.put, 1},
-	{"linearizable get", storeClient.get, 1},
-	{"put", storeClient.put, callers},
-	{"linearizable get", storeClient.get, callers},
+	{"put", storeClient.put, 1, true},
+	{"linearizable get", storeClient.get, 1, false},
+	{"put", storeClient.put, callers, true},
+	{"linearizable get", storeClient.get, callers, false},
 }
 
 func (e etcdLoad) title() string {
@@ -46,9 +50,9 @@ func (e etcdLoad) title() string {
 
 // etcdResult holds the measurements of a load, by store and round.
 type etcdResult struct {
-	full  [2][]sample // as fast as the store answers
-	paced [2][]sample // at half of the slower store's throughput in that round
-	rates []float64   // of paced
+	full  [len(stores)][]sample // as fast as the store answers
+	paced [len(stores)][]sample // at half of the slowest store's throughput in that round
+	rates []float64             // of paced
 }
 
 // sample is one measurement of one store.
@@ -69,6 +73,9 @@ func (s sample) millis(percent int) float64 {
 }
 
 func (l *lab) compareEtcd(ctx context.Context) (string, error) {
+	if err := l.buildRelease(ctx); err != nil {
+		return "", err
+	}
 	results := make([]etcdResult, len(etcdLoads))
 	for range l.rounds {
 		if err := l.etcdRound(ctx, results); err != nil {
@@ -76,18 +83,18 @@ func (l *lab) compareEtcd(ctx context.Context) (string, error) {
 		}
 	}
 
-	table := report.Table{{fmt.Sprintf("Go clients, %d callers", callers), stores[0].name, stores[1].name, "ratio"}}
-	row := func(name string, samples [2][]sample, figure func(sample) float64) {
+	table := report.Table{{fmt.Sprintf("Go clients, %d callers", callers), stores[0].name, stores[1].name, "ratio", "÷ " + stores[2].name}}
+	row := func(name string, samples [len(stores)][]sample, figure func(sample) float64) {
 		theirs := report.Each(samples[0], figure)
 		ours := report.Each(samples[1], figure)
-		table.Add(name, format(report.Median(theirs)), format(report.Median(ours)), report.Ratio(ours, theirs))
+		table.Add(name, format(report.Median(theirs)), format(report.Median(ours)), report.Ratio(ours, theirs),
+			report.Ratio(ours, report.Each(samples[2], figure)))
 	}
 	for i, load := range etcdLoads {
 		r := results[i]
 		rate := format(report.Median(r.rates))
 		row("**"+load.title()+"**", r.full, sample.perSecond)
 		row("p50, ms", r.full, sample.p50)
-		row("p99, ms", r.full, sample.p99)
 		row("CPU µs per "+load.name, r.full, sample.cpuMicros)
 		row("p50 at "+rate+"/s, ms", r.paced, sample.p50)
 		row("p99 at "+rate+"/s, ms", r.paced, sample.p99)
@@ -102,9 +109,9 @@ func format(n float64) string {
 	return report.Thousands(n)
 }
 
-// etcdRound starts and fills both stores, and adds one measurement of each load to results.
+// etcdRound starts and fills all stores, and adds one measurement of each load to results.
 func (l *lab) etcdRound(ctx context.Context, results []etcdResult) error {
-	var clusters [2]*cluster
+	var clusters [len(stores)]*cluster
 	for i, s := range stores {
 		c, err := s.start(l, ctx)
 		if err != nil {
@@ -131,9 +138,9 @@ func (l *lab) etcdRound(ctx context.Context, results []etcdResult) error {
 	return nil
 }
 
-// alternate measures a load on the stores in turn, so that a change in the machine's speed affects both.
-func (l *lab) alternate(ctx context.Context, clusters [2]*cluster, load etcdLoad, result *etcdResult) error {
-	var clients [2]storeClients
+// alternate measures a load on the stores in turn, so that a change in the machine's speed affects all.
+func (l *lab) alternate(ctx context.Context, clusters [len(stores)]*cluster, load etcdLoad, result *etcdResult) error {
+	var clients [len(stores)]storeClients
 	for i, s := range stores {
 		var err error
 		clients[i], err = s.connect(ctx, clusters[i], load.clients)
@@ -149,7 +156,7 @@ func (l *lab) alternate(ctx context.Context, clusters [2]*cluster, load etcdLoad
 		}
 	}
 
-	both := func(rate float64, into *[2][]sample) (perSecond [2]float64, _ error) {
+	each := func(l *lab, rate float64, into *[len(stores)][]sample) (perSecond [len(stores)]float64, _ error) {
 		for i, s := range stores {
 			one, err := l.measure(ctx, clusters[i], clients[i], load.request, rate)
 			if err != nil {
@@ -161,13 +168,17 @@ func (l *lab) alternate(ctx context.Context, clusters [2]*cluster, load etcdLoad
 		}
 		return perSecond, nil
 	}
-	full, err := both(0, &result.full)
+	full, err := each(l, 0, &result.full)
 	if err != nil {
 		return err
 	}
-	rate := min(full[0], full[1]) / 2
+	rate := slices.Min(full[:]) / 2
 	result.rates = append(result.rates, rate)
-	_, err = both(rate, &result.paced)
+	paced := *l
+	if load.writes {
+		paced.duration *= pacedWritesFactor
+	}
+	_, err = each(&paced, rate, &result.paced)
 	return err
 }
 

@@ -26,10 +26,11 @@ type store struct {
 	dial  func(address string) (storeClient, error)
 }
 
-// stores has etcd first.
-var stores = [2]store{
+// stores has etcd, today's kvd, and that of the last release.
+var stores = [3]store{
 	{"etcd " + version.Version, (*lab).startEtcd, dialEtcd},
 	{"`kvd`", (*lab).startKvdLikeEtcd, dialKvd},
+	{releaseName, (*lab).startReleaseLikeEtcd, dialKvd},
 }
 
 // storeClient is an instance of a store's Go client, with connections of its own.

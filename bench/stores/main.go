@@ -38,8 +38,9 @@ import (
 
 // lab holds the settings of a run.
 type lab struct {
-	kvd string // the program
-	dir string
+	kvd     string // the program
+	release string // kvd of the last release; see buildRelease
+	dir     string
 	size
 }
 

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+)
+
+var lastRelease = contestant{
+	name:     "v0.5.0",
+	settings: "package `server` of the last release, under today's benchmark",
+	commit:   "a7202de6",
+	start:    startSeaworthy,
+}
+
+// program returns the build of this benchmark that measures the contestant. For a release, it compiles the source in the
+// working directory against that commit, below dir.
+func (c contestant) program(ctx context.Context, dir string) (string, error) {
+	if c.commit == "" {
+		return os.Executable()
+	}
+
+	files, err := gocmd.CommitFiles(ctx, ".", c.commit)
+	if err != nil {
+		return "", err
+	}
+	root := filepath.Join(dir, c.commit)
+	if err := os.CopyFS(root, files); err != nil {
+		return "", err
+	}
+	source := filepath.Join(root, "bench", "clusters")
+	if err := os.RemoveAll(source); err != nil {
+		return "", err
+	}
+	if err := os.CopyFS(source, os.DirFS(".")); err != nil {
+		return "", err
+	}
+
+	program := filepath.Join(root, "clusters.exe")
+	_, err = gocmd.Run(ctx, source, nil, "build", "-trimpath", "-o", program, ".")
+	return program, err
+}
