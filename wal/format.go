@@ -72,8 +72,10 @@ func appendFrame(dst []byte, f *frame, content []byte) []byte {
 	}
 	f.check = digest.Finish(digest.Bytes(frameMagic, dst[start:]))
 	dst = le.AppendUint64(dst, f.check)
-	dst = append(dst, content...)
-	end := len(dst)
+	end := len(dst) + len(content)
+	if room := dst[len(dst):end]; len(room) > 0 && &room[0] != &content[0] { // the log gathers content in place
+		copy(room, content)
+	}
 	dst = dst[:start+whole-int(f.block)]
 	clear(dst[end:])
 	return appendParity(dst, dst[start:], int(f.block))
