@@ -232,7 +232,11 @@ func (f *file) store(tx *bbolt.Tx) error {
 	if step := f.system.SegmentBytes(); step != 0 {
 		f.db.AllocSize = int(step)
 	}
-	err := f.system.Commit(f.name, tx.Commit)
+	commit := tx.Commit
+	if stats := tx.Stats(); f.durable && stats.GetNodeCount()*pageBytes+int64(f.bytes) >= writeBackBytesMin {
+		commit = func() error { return writeBackDuring(f.handle, tx.Commit) }
+	}
+	err := f.system.Commit(f.name, commit)
 	if err != nil {
 		_ = tx.Rollback() // it fails if bbolt has done that
 	}

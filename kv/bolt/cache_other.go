@@ -6,3 +6,6 @@ import "os"
 
 // prefetch does nothing on this system.
 func prefetch(*os.File, int64, int64) {}
+
+// beginWriteBack does nothing on this system.
+func beginWriteBack(*os.File) {}
