@@ -17,8 +17,10 @@ import (
 const (
 	garbageBytesMin = 24 << 20
 	garbageShareMin = 8 // of the live heap
-	// gcPercentMax keeps a small heap from overshooting when it grows quickly.
-	gcPercentMax = 400
+	// smallHeapBytes is the least that the live heap is taken to be, which keeps it from overshooting when it grows quickly.
+	smallHeapBytes = 6 << 20
+	// saveBytesMax is the most memory that the bbolt engine uses for its saves.
+	saveBytesMax = 192 << 20
 
 	// A process is idle if it has used less than idleCPU during idleInterval.
 	idleInterval = time.Second
@@ -27,26 +29,38 @@ const (
 
 var collectorTuned sync.Once
 
-// tuneCollector adapts the garbage collector to the heap for the life of the process, unless GOGC is set.
-func tuneCollector() {
+// garbageBytes returns the garbage that even a small heap may hold, given the memory of the process or zero.
+//
+// A save of bbolt allocates its pages all at once. If that starts several collections, every request has to help with them.
+// So the memory that is reserved for saves may hold garbage between them.
+func garbageBytes(engine string, memoryBytes uint64) uint64 {
+	if engine == memory {
+		return garbageBytesMin
+	}
+	return max(smallest(memoryBytes/savesShare, saveBytesMax), garbageBytesMin)
+}
+
+// tuneCollector adapts the garbage collector to the heap for the life of the process, unless GOGC is set. least is the result
+// of garbageBytes.
+func tuneCollector(least uint64) {
 	collectorTuned.Do(func() {
 		if os.Getenv("GOGC") == "" {
-			adaptGCPercent(struct{}{})
+			adaptGCPercent(least)
 			go releaseWhenIdle()
 		}
 	})
 }
 
 // adaptGCPercent sets the collector's target now, and again after each collection.
-func adaptGCPercent(struct{}) {
-	debug.SetGCPercent(gcPercent(readMetric("/gc/heap/live:bytes"), readMetric("/gc/scan/total:bytes")))
-	runtime.AddCleanup(new(*byte), adaptGCPercent, struct{}{}) // an object without pointers might share a block
+func adaptGCPercent(least uint64) {
+	debug.SetGCPercent(gcPercent(readMetric("/gc/heap/live:bytes"), readMetric("/gc/scan/total:bytes"), least))
+	runtime.AddCleanup(new(*byte), adaptGCPercent, least) // an object without pointers might share a block
 }
 
 // gcPercent returns GOGC for a heap of which scanned bytes hold pointers.
-func gcPercent(live, scanned uint64) int {
-	garbage := max(garbageBytesMin, live/garbageShareMin, min(scanned, live))
-	return int(min(100*garbage/max(live, 1), gcPercentMax))
+func gcPercent(live, scanned, least uint64) int {
+	garbage := max(least, live/garbageShareMin, min(scanned, live))
+	return int(100 * garbage / max(live, smallHeapBytes))
 }
 
 // releaseWhenIdle returns free memory to the operating system after each burst of work. The runtime would wait for the

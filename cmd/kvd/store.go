@@ -42,7 +42,7 @@ func (s *storeFlags) Check() error {
 
 // Open implements daemon.App.
 func (s *storeFlags) Open(c *server.Config, replicas int) (daemon.Instance, error) {
-	tuneCollector()
+	tuneCollector(garbageBytes(s.engine, memoryLimit()))
 	return storeOptions{engine: s.engine, quota: uint64(s.quota), memory: memoryLimit() / uint64(replicas)}.open(c)
 }
 
