@@ -12,7 +12,10 @@ import (
 const (
 	largeBytes = 2 << 20
 	stepBytes  = 1 << 20
-	stepPause  = time.Millisecond
+	// A file system that discards freed blocks keeps the disk busy for the whole step, so the pause grows with it.
+	pauseFactor = 3
+	pauseMin    = time.Millisecond
+	pauseMax    = 10 * time.Millisecond
 )
 
 // removeGradually removes a file, and frees the blocks of a large one in the background. Close waits for that.
@@ -28,7 +31,9 @@ func (d *Dir) removeGradually(name string) error {
 		_ = f.Close() // nothing was written
 		return err
 	}
+	d.unfreed.Add(1)
 	d.freeing.Go(func() {
+		defer d.unfreed.Add(-1)
 		d.freeingOne <- struct{}{}
 		defer func() { <-d.freeingOne }()
 		defer f.Close() // which frees whatever is left
@@ -36,11 +41,24 @@ func (d *Dir) removeGradually(name string) error {
 		if d.syncApart() != nil {
 			return
 		}
-		for size := unsharedSize(f) - stepBytes; size > 0 && !d.closing.Load() && f.Truncate(size) == nil; size -= stepBytes {
-			time.Sleep(stepPause)
+		for size := unsharedSize(f) - stepBytes; size > 0 && !d.closing.Load(); size -= stepBytes {
+			began := time.Now()
+			if f.Truncate(size) != nil {
+				return
+			}
+			time.Sleep(pauseAfter(time.Since(began), d.unfreed.Load()))
 		}
 	})
 	return nil
+}
+
+// pauseAfter returns the pause after a step, given how many files remain to be freed. It is short while another one waits,
+// so that they do not pile up.
+func pauseAfter(step time.Duration, unfreed int32) time.Duration {
+	if unfreed > 1 {
+		return pauseMin
+	}
+	return min(max(pauseFactor*step, pauseMin), pauseMax)
 }
 
 // syncApart syncs the directory through a descriptor of its own, so that Dir.Sync still sees any error.

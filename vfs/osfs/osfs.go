@@ -43,6 +43,7 @@ type Dir struct {
 
 	freeing    sync.WaitGroup // see removeGradually
 	freeingOne chan struct{}  // a lock; waiting for a Mutex would stop the clock of testing/synctest
+	unfreed    atomic.Int32   // files that freeing has not finished
 	closing    atomic.Bool
 }
 
@@ -245,7 +246,7 @@ type file struct {
 }
 
 // dirtyBytesMax bounds what a stream sends to the disk at once. The syncs of other files queue behind that much.
-const dirtyBytesMax = 512 << 10
+const dirtyBytesMax = 256 << 10
 
 // WriteAt implements vfs.File.
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
@@ -283,7 +284,7 @@ func (f *file) Truncate(size int64) error {
 var zeros [64 << 10]byte
 
 // fillPieceBytes is how much Fill sends to the disk at once. The syncs of other files may queue behind it.
-const fillPieceBytes = dirtyBytesMax
+const fillPieceBytes = 512 << 10
 
 // Fill implements vfs.File.
 func (f *file) Fill(size int64) error {
