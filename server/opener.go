@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/logspace"
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
+	"github.com/seaworthy-raft/seaworthy/server/internal/pacing"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 )
@@ -22,6 +24,7 @@ type opener struct {
 	config    *Config
 	logger    *slog.Logger
 	shortages *shortage.Tracker
+	pacer     *pacing.Pacer
 	measures  *Measures
 
 	lifetime  *lifetime
@@ -90,6 +93,7 @@ func (o *opener) open(host replica.Host) (err error) {
 	if err != nil {
 		return datadir.RefuseDamaged(err)
 	}
+	o.storage = pacedStorage{o.storage, o.pacer}
 	if a := o.auditor; a != nil {
 		o.storage = auditedStorage{o.storage, a}
 		options.Recorder, _ = a.Observer.(replica.Recorder) // an observer may follow the core's inputs
@@ -133,6 +137,17 @@ func (o *opener) open(host replica.Host) (err error) {
 	o.moving = moved
 	membercheck.ReportOverridden(o.logger, core.Member{ID: c.ID, Address: c.Address}, c.Founding, &members, moved)
 	return nil
+}
+
+// pacedStorage saves snapshots at the pace that [space] sets.
+type pacedStorage struct {
+	datadir.Storage
+	pacer *pacing.Pacer
+}
+
+// SaveSnapshot implements replica.Storage.
+func (s pacedStorage) SaveSnapshot(at *core.Snapshot, source io.WriterTo) error {
+	return s.Storage.SaveSnapshot(at, s.pacer.Source(source))
 }
 
 // noteRepaired logs and counts a repair that the storage has made.

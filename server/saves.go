@@ -50,6 +50,7 @@ func (s *saves) request(r *request) {
 func (s *saves) report() {
 	s.shortages.Set(shortage.Save, errors.Is(s.replica.SnapshotErr(false), vfs.ErrFull) ||
 		errors.Is(s.replica.SnapshotErr(true), vfs.ErrFull))
+	s.space.noteAwaited(len(s.waiting) > 0)
 	if len(s.waiting) == 0 {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/pacing"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
@@ -32,6 +33,7 @@ type Server struct {
 	peers     *transport.Transport
 	recorder  *recorder.Recorder // or nil
 	shortages shortage.Tracker
+	pacer     pacing.Pacer
 	measures  Measures
 
 	lifetime    *lifetime

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/logspace"
+	"github.com/seaworthy-raft/seaworthy/server/internal/pacing"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -29,6 +30,7 @@ type space struct {
 	seat      *serverenv.Seat
 	logger    *slog.Logger
 	shortages *shortage.Tracker
+	pacer     *pacing.Pacer
 
 	lifetime  *lifetime
 	published *published
@@ -50,6 +52,7 @@ type space struct {
 	// heldSave is a task that waits until the space that it may need has been returned, or nil.
 	heldSave *replica.Task
 	heldAt   time.Duration
+	awaited  bool // a caller waits for a snapshot
 
 	trimming      bool // the disk goroutine has an order
 	removalFailed bool
@@ -98,6 +101,7 @@ func (s *space) input() logspace.Input {
 		Short:        s.shortages.Any() || s.seat.DiskIsShort(),
 		SendsBoth:    s.markerWouldEndTransfer(),
 		DataIsUnused: s.dataIsUnused(),
+		Awaited:      s.awaited,
 	}
 	in.Fetches = s.replica.Fetches()
 	return in
@@ -122,6 +126,11 @@ func (s *space) manage() {
 	}
 	if d.DropsOlder {
 		s.dropOlderSnapshots()
+	}
+	if d.PacesSave {
+		s.pacer.Allow(s.seen.Applied)
+	} else {
+		s.pacer.Hurry()
 	}
 	if !d.HoldsSave || s.now-s.heldAt >= saveDelayMax {
 		s.startSave()
@@ -188,6 +197,9 @@ func (s *space) startSave() {
 		s.heldSave = nil
 	}
 }
+
+// noteAwaited says whether a caller waits for a snapshot.
+func (s *space) noteAwaited(awaited bool) { s.awaited = awaited }
 
 func (s *space) noteSaveEnded() { s.policy.NoteSaveEnded() }
 

@@ -31,7 +31,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.auditor.Overlooked = l.overlooked
 	}
 	o := &opener{config: &s.config, logger: s.logger, shortages: &s.shortages, lifetime: s.lifetime, tuning: &s.tuning,
-		versions: &s.versions, addresses: &s.addresses, auditor: s.auditor, measures: &s.measures}
+		versions: &s.versions, addresses: &s.addresses, auditor: s.auditor, measures: &s.measures, pacer: &s.pacer}
 	if err := o.open(l); err != nil {
 		s.config.closeListener()
 		o.abandon()
@@ -158,7 +158,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 	// The space of the log.
 	l.space = &space{raftState: raft, markers: data.markers, seat: seat, logger: s.logger, shortages: &s.shortages,
 		lifetime: s.lifetime, published: s.published, tuning: &s.tuning, readers: &s.readers, disk: s.disk,
-		machine: s.machine, outputs: l.outputs}
+		machine: s.machine, outputs: l.outputs, pacer: &s.pacer}
 	l.fetches = &fetches{raftState: raft, logger: s.logger, space: l.space}
 	l.saves = &saves{raftState: raft, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
 		quarantine: l.quarantine, space: l.space}

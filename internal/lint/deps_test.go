@@ -93,6 +93,7 @@ server/internal/revision, server/internal/datadir, server/internal/transport < s
 recording, internal/system < server/internal/recorder < server
 core, vfs, internal/resources < server/internal/shortage < server
 core < server/internal/fitness < server
+core < server/internal/pacing < server
 wal < server/internal/logspace < server
 server/internal/backpressure < server
 replica, vfs/osfs < server/internal/backupfile < server

@@ -44,6 +44,7 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"a link to a learner that never starts keeps them", "transport.Link.refused transport.Link.wake"},
 	{"they name the connection that was last used, which may be closed", `transport.Link.accepted
 		transport.chunkQueue.over transport.sentClock.over`},
+	{"they hold while a snapshot is due", "logspace.Decision.PacesSave pacing.Pacer"},
 	{"a frame may be on its way", "transport.Conn.unframed"},
 }
 

@@ -83,6 +83,8 @@ type Input struct {
 	SendsBoth bool
 	// DataIsUnused is set if a marker could replace the latest snapshot, and neither a follower nor a backup needs it.
 	DataIsUnused bool
+	// Awaited is set while a caller waits for a snapshot.
+	Awaited bool
 }
 
 // Decision says what the replica must do now.
@@ -95,6 +97,8 @@ type Decision struct {
 	HoldsSave bool
 	// Pressed means that writes will soon wait, so that the snapshot should not wait for those of other groups.
 	Pressed bool
+	// PacesSave means that a save may take its time, because only the size of the log asks for it, and that is far from its limit.
+	PacesSave bool
 
 	// ResidentBytes bounds the applied entries in memory, and BacklogBytes the compacted ones on disk.
 	ResidentBytes, BacklogBytes uint64

@@ -12,6 +12,8 @@ const (
 	// pressedQuarters is the part of disk.limit at which a snapshot stops waiting for those of other groups. Half of the
 	// space for the writes during the save is gone by then.
 	pressedQuarters = 3
+	// pacedQuarters is the part of its due size up to which the log may grow while a save is paced. Writes wait at ten quarters.
+	pacedQuarters = 5
 	// paddingFactor is how many times the size of a large snapshot the log's files may reach. Each sync writes whole blocks.
 	paddingFactor = 2
 	// shrinkDivisor gives the part of its peak size that the state must lose to cause a snapshot. That snapshot then
@@ -61,7 +63,7 @@ func (h *history) noteSnapshot(latest *Snapshot, now time.Duration) {
 	}
 }
 
-// decideSnapshot sets Snapshot, SnapshotAll, FitsAgain and Pressed.
+// decideSnapshot sets Snapshot, SnapshotAll, FitsAgain, Pressed and PacesSave.
 func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 	entriesDue, filesDue := p.dueAt(in, r)
 	grown := p.disk.grown(in.Files.Written)
@@ -70,7 +72,13 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 		entriesDue -= headStart(in.ID, entriesDue)
 		filesDue -= headStart(in.ID, filesDue)
 	}
-	large := in.EntryBytes >= entriesDue || uint64(in.Files.Written-p.disk.publishedAt) > filesDue
+	written := uint64(in.Files.Written - p.disk.publishedAt)
+	large := in.EntryBytes >= entriesDue || written > filesDue
+
+	// With markers, a snapshot has data only if a follower or a backup waits for it.
+	overdue := in.EntryBytes >= quarters(entriesDue, pacedQuarters) || written >= quarters(filesDue, pacedQuarters) ||
+		grown >= p.disk.limit/dueDivisor
+	d.PacesSave = large && !overdue && !d.Pressed && !r.tight && !in.Awaited && !in.Markers
 
 	// While the state machine works off a backlog, snapshots that free nothing would only slow it down.
 	frees := p.disk.appliedAt > p.disk.coveredAt || in.Applied >= in.Commit

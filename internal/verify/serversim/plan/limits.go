@@ -180,6 +180,8 @@ var Limits = []Limit{
 
 	{Name: "wal.compressMin", Min: 64},
 	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64", Unobserved: true},
+	{Name: "server/internal/pacing.pieceBytes", Min: 64},
+	{Name: "kv/bolt.writeBackBytesMin", Min: 1, Type: "int64"},
 }
 
 // movedPackages has the directories of the packages that have moved since their limits were named.
