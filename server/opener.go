@@ -93,7 +93,10 @@ func (o *opener) open(host replica.Host) (err error) {
 	if err != nil {
 		return datadir.RefuseDamaged(err)
 	}
-	o.storage = pacedStorage{o.storage, o.pacer}
+	// A pause would hold whatever lock an application's storage has taken, or a turn that other groups of a host wait for.
+	if !o.dir.HasOwnStorage() && c.env.Seat == nil {
+		o.storage = pacedStorage{o.storage, o.pacer}
+	}
 	if a := o.auditor; a != nil {
 		o.storage = auditedStorage{o.storage, a}
 		options.Recorder, _ = a.Observer.(replica.Recorder) // an observer may follow the core's inputs

@@ -16,7 +16,7 @@ import (
 )
 
 const dragonboatSettings = "RTTMillisecond 10, CheckQuorum, PreVote, a concurrent state machine, " +
-	"CompactionOverhead an eighth of SnapshotEntries"
+	"CompactionOverhead an eighth of the closed loops' SnapshotEntries"
 
 var dragonboatTan = contestant{
 	name:     "dragonboat-tan",

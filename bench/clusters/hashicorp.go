@@ -18,7 +18,7 @@ import (
 var hashicorp = contestant{
 	name:    "hashicorp",
 	modules: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/go-metrics"},
-	settings: "MaxAppendEntries 1024, BatchApplyCh, a BatchingFSM, SnapshotInterval 250 ms, TrailingLogs an eighth of " +
+	settings: "MaxAppendEntries 1024, BatchApplyCh, a BatchingFSM, SnapshotInterval 250 ms, TrailingLogs an eighth of the closed loops' " +
 		"SnapshotThreshold, the log raft-wal with a LogCache of 16,384 entries, and across distance MaxRPCsInFlight 130",
 	start: startHashicorp,
 	// VerifyLeader accepts the response to a heartbeat that was sent before the read began.

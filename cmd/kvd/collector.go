@@ -32,7 +32,7 @@ var collectorTuned sync.Once
 // garbageBytes returns the garbage that even a small heap may hold, given the memory of the process or zero.
 //
 // A save of bbolt allocates its pages all at once. If that starts several collections, every request has to help with them.
-// So the memory that is reserved for saves may hold garbage between them.
+// So the heap may hold as much garbage as the saves may use memory.
 func garbageBytes(engine string, memoryBytes uint64) uint64 {
 	if engine == memory {
 		return garbageBytesMin
