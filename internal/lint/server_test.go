@@ -160,7 +160,7 @@ func TestServerPartsUseWhatTheirTableSays(t *testing.T) {
 	}
 
 	// These only combine parts, or belong to the one part that they refer to.
-	for _, name := range []string{"Server", "peerHandler", "opened", "auditedStorage", "revocable"} {
+	for _, name := range []string{"Server", "peerHandler", "opened", "auditedStorage", "pacedStorage", "revocable"} {
 		delete(fields, name)
 	}
 	for name, held := range fields {
