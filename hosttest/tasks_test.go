@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// taskHost is a host of package replica for a sole voter. It runs and reports tasks only when it is told to.
+// taskHost is a host of package replica for a sole voter. It runs and reports tasks only on request.
 type taskHost struct {
 	t       *testing.T
 	cluster *hosttest.Cluster

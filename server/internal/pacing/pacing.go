@@ -1,8 +1,8 @@
-// Package pacing slows down a snapshot that nobody waits for, so that writes do not queue behind it.
+// Package pacing throttles background snapshots, so that writes do not queue behind it.
 //
 // A save at full speed takes a core and all of the disk's bandwidth, and each sync of the log waits for its data. A paced
 // save pauses after each piece, for a multiple of the time that the piece took. It does so only if commands have been applied
-// since its last pause. Otherwise nobody would gain, or the state machine is even waiting for a lock that the snapshot holds.
+// since its last pause. Otherwise the replica is idle, or the state machine is blocked on a lock that the snapshot holds.
 package pacing
 
 import (
