@@ -163,8 +163,15 @@ func (l *loop) step(b *batch) {
 
 	l.upgrader.maybeUpgrade()
 	b.requests = l.admission.holdChanges(b.requests)
-	l.propose(l.logLimit.admit(l.batcher.takeProposals(b.requests)))
+
+	// Proposals may have arrived after this iteration's ticks, and a TTL counts from their log time.
+	proposals := l.batcher.takeProposals(b.requests)
+	if len(proposals) > 0 && l.founded {
+		l.ticker.catchUp()
+	}
+	l.propose(l.logLimit.admit(proposals))
 	l.admission.releaseProposals()
+
 	for r := l.admission.takeChange(); r != nil; r = l.admission.takeChange() {
 		l.request(r)
 	}

@@ -121,3 +121,40 @@ func TestStaleReadAtStartupSeesTheSnapshot(t *testing.T) {
 		}
 	})
 }
+
+// stamped is a state machine that remembers the log time of each command.
+type stamped struct {
+	hooked
+	times chan uint64
+}
+
+func (m *stamped) Apply(_, logTime uint64, _, reply []byte) []byte {
+	m.times <- logTime
+	return reply
+}
+
+// A TTL counts from the log time of its command, so a key would expire early if that preceded the call.
+func TestCommandIsNotOlderThanItsCall(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const pause = time.Second
+		m := &stamped{times: make(chan uint64, 3)}
+		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = m })
+		l.write(s, 1)
+		<-m.times
+
+		// The loop is descheduled within an iteration, and the second command arrives meanwhile.
+		l.must(s.ProposeAsync([]byte("first"), func(Result, error) {
+			time.Sleep(pause)
+			err := s.ProposeAsync([]byte("second"), func(Result, error) {})
+			if err != nil {
+				t.Error(err)
+			}
+		}))
+
+		first := <-m.times
+		between := time.Duration(<-m.times-first) * s.Tick()
+		if between < pause {
+			t.Errorf("commands that were proposed %v apart have log times %v apart", pause, between)
+		}
+	})
+}
