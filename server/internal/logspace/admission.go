@@ -1,5 +1,9 @@
 package logspace
 
+// unwrittenFactor bounds the disk space that a byte of an entry takes. An entry that does not fit into the rest of its segment
+// leaves that rest unused, which is at most its own size.
+const unwrittenFactor = 2
+
 // Log has the sizes of a replica's entries, which change with every proposal.
 type Log struct {
 	// EntryBytes is as in Input. CompactedBytes are the entries up to the latest snapshot that are still in memory.
@@ -47,7 +51,7 @@ func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
 	}
 
 	// An entry that is admitted before a compaction is also written before it, so a snapshot alone frees nothing.
-	free := minus(onDisk, uint64(max(log.Written-p.disk.freedAt, 0))+log.UnwrittenBytes)
+	free := minus(onDisk, uint64(max(log.Written-p.disk.freedAt, 0))+unwrittenFactor*log.UnwrittenBytes)
 	if !log.CanCompact {
 		if !log.Uncommitted { // only further entries can lead to a snapshot
 			free = max(free, 1)

@@ -302,6 +302,27 @@ func TestDeletionsGetTheSpaceOfASnapshotOnlyIfThatDoesNotFit(t *testing.T) {
 	}
 }
 
+// The write that publishes a snapshot waits behind the entries, so no space could be freed if they did not fit.
+func TestEntriesThatWaitForAStalledDiskFit(t *testing.T) {
+	const free = 100 * segment
+	for _, entry := range []uint64{segment / 100, segment / 3, segment/2 + 1, segment - 1} {
+		p, in := measured(free, 4<<30)
+		p.Step(in)
+
+		log := &Log{CanCompact: true}
+		entries := uint64(0)
+		for ; p.Free(log, Follower) > 0; entries++ {
+			log.UnwrittenBytes += entry
+		}
+
+		perSegment := segment / entry
+		taken := (entries + perSegment - 1) / perSegment * segment
+		if taken > free || taken < free/5 {
+			t.Errorf("%d entries of %d bytes take %d of %d free bytes", entries, entry, taken, free)
+		}
+	}
+}
+
 func TestOnlyTheVolumeOfTheSnapshotsEndsTheirReaders(t *testing.T) {
 	for _, c := range []struct {
 		log, snapshots uint64
