@@ -34,6 +34,7 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"they hold for the rest of a term", "server.upgrade.proposed patience.Estimator.draw shortage.Resends.unfit"},
 	{"they wait for periodic work that is rarer than the looks", `server.freshness.wanted server.lags.peers
 		server.refusals.active server.scrub.cursor fitness.stopwatch logspace.Decision.Snapshot transport.Conn.silent`},
+	{"a leader keeps a follower's request for an election timeout", "server.repairer.repairing server.repairRequest"},
 	{"they point to values that the calm checks in the status", "server.published.outpaced server.published.unfit"},
 	{"they describe the latest snapshot or its transfer", `logspace.Snapshot shortage.Gate.least shortage.Gate.size
 		transport.sentChunks`},

@@ -47,14 +47,22 @@ func (r *Replica) hosted() bool { return r != &r.Process.Replica }
 // Monitor starts the checks that follow a replica from its start.
 func (r *Replica) Monitor() {
 	alarms := r.Server.Events(r.open)
-	r.world.Go(func() { r.watchAlarms(alarms) })
+	r.goInProcess(func() { r.watchAlarms(alarms) })
 
 	r.status.subscribe(r.Server.Events(r.open))
 
 	reported := r.Server.Events(r.open)
-	r.world.Go(func() { r.checkReports(reported) })
+	r.goInProcess(func() { r.checkReports(reported) })
 
-	r.world.Go(r.callInEachPhase)
+	r.goInProcess(r.callInEachPhase)
+}
+
+// goInProcess starts a goroutine that is frozen with the replica, and not with the caller, which may be another host.
+func (r *Replica) goInProcess(f func()) {
+	r.world.Go(func() {
+		defer r.Process.Enter()()
+		f()
+	})
 }
 
 // Attempt tries a request once, and records its outcome. It does nothing if r is nil.
