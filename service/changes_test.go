@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -37,10 +38,16 @@ type (
 	vault struct {
 		Opened  time.Time
 		Keys    map[string]maskedString
+		Master  *parsedSecret
 		balance int
 	}
 	ownVault vault
+
+	parsedSecret struct{ text string }
 )
+
+func (parsedSecret) MarshalText() ([]byte, error)       { return []byte("***"), nil }
+func (s *parsedSecret) UnmarshalText(text []byte) error { s.text = string(text); return nil }
 
 func (v *ownVault) Snapshot() io.WriterTo     { return bytes.NewReader(must(json.Marshal(v))) }
 func (v *ownVault) Restore(r io.Reader) error { return json.NewDecoder(r).Decode(v) }
@@ -54,7 +61,8 @@ func vaultBuild[S vault | ownVault](filled vault) runFunc {
 	})
 	service.Query(s, "all", func(state *S, _ struct{}) (bool, error) {
 		v := vault(*state)
-		return v.balance == filled.balance && v.Keys["ada"] == filled.Keys["ada"] && v.Opened.Equal(filled.Opened), nil
+		return v.balance == filled.balance && v.Keys["ada"] == filled.Keys["ada"] &&
+			reflect.DeepEqual(v.Master, filled.Master) && v.Opened.Equal(filled.Opened), nil
 	})
 	return s.Run
 }
@@ -64,9 +72,13 @@ func TestNewSnapshotterGetsAllDataOrRefuses(t *testing.T) {
 	for lost, filled := range map[string]vault{
 		".balance": {balance: 77},
 		".Keys":    {Keys: map[string]maskedString{"ada": "hunter2"}},
+		".Master":  {Master: &parsedSecret{"hunter2"}},
 		"":         {Opened: time.Unix(77, 0).In(time.FixedZone("CET", 3600))},
 	} {
 		for _, flags := range [][]string{nil, {"--max-cluster-version=1"}} { // these write different formats
+			if lost == ".Master" && flags != nil { // only revision 4 stores more than its mask
+				continue
+			}
 			t.Run(lost, func(t *testing.T) {
 				t.Parallel()
 				l := newLone(t)

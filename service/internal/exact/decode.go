@@ -73,7 +73,9 @@ type decoder struct {
 	end         uint64 // the offset at which the values end
 	extras      []byte // see noteExtras
 	lastExtra   uint64
-	spareBudget uint64 // in bytes, for the capacity of slices beyond their lengths
+	spareBudget uint64            // in bytes, for the capacity of slices beyond their lengths
+	corrections map[uint64][]byte // by the offset of their value
+	correcting  bool              // rest is a correction
 	// repointed has the sites that were written as a pointer and are read as a value, or the other way round.
 	repointed map[site]bool
 }
@@ -187,8 +189,14 @@ func (d *decoder) spend(count int, size uintptr) {
 
 func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	d.require(depth <= depthMax+2 && len(d.rest) > 0)
+	if d.correcting && n.kind == kindOwn {
+		n = n.plain
+	}
+
 	tag := d.rest[0]
 	switch {
+	case d.isSame():
+		return
 	case tag == tagZero && len(d.repointed) > 0 && d.repointed[site{d.at, n}] && !d.inKey:
 		d.fail("%w to or from a pointer, so nil and zero would be confused", ErrRetyped)
 	case tag == tagZero || n.kind == kindIgnored:
@@ -200,9 +208,6 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	case n.kind == kindPointer && tag != tagPointer && tag != tagLater && tag != tagAgain:
 		d.repointed[site{d.at, n}] = true
 		d.value(n.elem, d.allocate(n, p), depth+1)
-		return
-	case tag == tagFields:
-		d.storedFields(n, p, depth)
 		return
 	case n.kind == kindOwn && n.methods == onlyMarshal && tag == tagStruct:
 		d.value(n.plain, p, depth)
@@ -222,9 +227,10 @@ func (d *decoder) value(n *node, p unsafe.Pointer, depth int) {
 	case tagPointer, tagLater, tagAgain:
 		d.pointer(tag, n, p, depth+1)
 	case tagEmpty:
-		d.own(d.take(1)[0], n, p, true)
+		correction := d.correction()
+		d.own(d.take(1)[0], n, p, true, correction)
 	case tagText, tagJSON, tagBinary:
-		d.own(tag, n, p, false)
+		d.own(tag, n, p, false, d.correction())
 	default:
 		d.leaf(tag, n, p)
 	}
@@ -239,6 +245,7 @@ func (d *decoder) fields(n *node, p unsafe.Pointer, depth int) {
 	for i, f := range b.fields {
 		d.at = outer
 		switch {
+		case d.isSame():
 		case b.changed != "" && strings.HasPrefix(d.shapes[shape][i].path, b.dependency):
 			d.empty(ErrDependency, func() string { return n.t.String() + " differs in " + strconv.Quote(b.changed) }, depth)
 			if f != nil {
@@ -266,8 +273,9 @@ func (d *decoder) empty(kind error, why func() string, depth int) {
 	d.require(depth <= depthMax+2)
 	count, ok := 0, true
 	switch tag := d.take(1)[0]; tag {
-	case tagZero:
+	case tagZero, tagSame:
 	case tagEmpty:
+		ok = d.correction() == nil
 		d.take(1)
 		d.bytes()
 	case tagMap:
@@ -572,15 +580,15 @@ func (d *decoder) location(z zone) *time.Location {
 	return l
 }
 
-// own reads a value that its own methods have written. empty says that it was their zero value.
-func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
+// own reads a value that its own methods have written. empty says that the text is that of the zero value.
+func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool, correction []byte) {
 	d.require(tag >= tagBinary && tag <= tagJSON)
 	if tag == tagBinary {
 		shape := d.shapes[d.index(len(d.shapes))]
 		d.require(len(shape) == 1)
 		d.want(n, n.kind == kindBinary && shape[0].name == n.as.String(), shape[0].name)
 	}
-	if n.t.Kind() == reflect.Interface && n.t.NumMethod() == 0 {
+	if n.t.Kind() == reflect.Interface && n.t.NumMethod() == 0 && correction == nil {
 		if t := numberTypes[reflect.Kind(d.extra())]; t != nil {
 			number := reflect.New(t)
 			d.require(json.Unmarshal(d.bytes(), number.Interface()) == nil)
@@ -591,9 +599,19 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool) {
 	b := d.bytes()
 	d.want(n, tag == tagBinary || n.kind != kindBinary || len(b) <= digitsMax, "a long text")
 	n.prepare(b, p)
-	if err := n.unmarshal(tag, bytes.Clone(b), p); err != nil {
+	err := n.unmarshal(tag, bytes.Clone(b), p)
+	if err != nil && correction != nil && correction[0] == correctionComplete {
+		n.value(p).SetZero()
+		d.correct(correction, n, p)
+		return
+	}
+	if err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
 	}
+	if correction != nil {
+		d.correct(correction, n, p)
+	}
+
 	if d.check.sameBytes && n.kind == kindOwn {
 		if again, err := n.marshal(p); err != nil || !bytes.Equal(again, b) {
 			d.fail("the methods of %s write %.100q, but read that as %.100q", n.t, b, again)
@@ -681,7 +699,7 @@ func (d *decoder) partHashes(n *node, p unsafe.Pointer) (sums []uint64) {
 	}
 
 	for _, f := range parts {
-		h := &hasher{emptyIsNil: true, cursors: d.cursors, known: map[object]summary{}}
+		h := &hasher{emptyIsNil: true, byFields: true, cursors: d.cursors, known: map[object]summary{}}
 		sum, _ := h.root(f.node, unsafe.Add(p, f.offset)) // a cycle that the methods have built counts as empty
 		sums = append(sums, sum)
 	}

@@ -24,8 +24,8 @@ type Options struct {
 	CheckKeys bool
 	// ByFields is set if no reader is from v0.4.0 or earlier; see encoder.displayed.
 	ByFields bool
-	// Draft may be set if no reader is from v0.5.0 or earlier. Save then sets *Draft if the encoding needs Refine.
-	Draft *bool
+	// Corrects is set if no reader is from v0.5.0 or earlier; see corrections.go.
+	Corrects bool
 }
 
 // Save returns the encoding of *v, or an error that names a field.
@@ -33,17 +33,42 @@ type Options struct {
 // sure reports that Decode will succeed, because that depends on this package alone: not on a type's own methods, the
 // machine's time zones, or the limit on memory. Otherwise, Verify can tell.
 func Save(v values.Pointer, o Options) (b []byte, sure bool, err error) {
+	draft, err := Begin(v, o)
+	if err != nil {
+		return nil, false, err
+	}
+	return draft.Finish()
+}
+
+// A Draft is an unfinished encoding, which no longer depends on the value.
+type Draft struct {
+	plan    *plan
+	encoder *encoder
+}
+
+// Begin is the part of Save during which *v must not change. It reads back no value with methods.
+func Begin(v values.Pointer, o Options) (*Draft, error) {
 	p := planFor(v)
 	e := &encoder{b: make([]byte, 0, o.SizeHint), sortable: sortedMax, saving: true, byFields: o.ByFields,
-		checksMethods: o.Draft != nil,
-		arrayEnds:     map[uintptr]bool{}}
+		corrects: o.Corrects, arrayEnds: map[uintptr]bool{}}
 	if o.CheckKeys {
 		e.keyZones = declaredZones(p.root, addressOf(v))
 	}
-	b, err = encode(p, addressOf(v), e)
-	if o.Draft != nil {
-		*o.Draft = e.drafted
+
+	err := e.values(p, addressOf(v))
+	if err != nil {
+		return nil, err
 	}
+	return &Draft{p, e}, nil
+}
+
+// Len returns the length of the encoding without its shapes and notes.
+func (d *Draft) Len() int { return len(d.encoder.b) }
+
+// Finish is the rest of Save. It may be called only once.
+func (d *Draft) Finish() (b []byte, sure bool, err error) {
+	e := d.encoder
+	b, err = e.finish(d.plan)
 	return b, !e.doubtful && e.memory <= bytesFree+bytesPerByte*uint64(len(b)), err
 }
 
@@ -69,16 +94,15 @@ type encoder struct {
 	shapeOf  []int // by node: 1 + its position in shapes
 	names    map[name][]byte
 
-	saving        bool    // the encoding is to be decoded, and so has notes
-	byFields      bool    // see Options
-	checksMethods bool    // see faithful.go
-	drafted       bool    // it has written a tagFields
-	comparer      *hasher // set by Refine
-	extras        []byte
-	lastExtra     int              // the offset of the last value in extras
-	arrayEnds     map[uintptr]bool // see noteCapacity
-	inKey         bool
-	keyZones      map[string]*time.Location // the named zones that keys may have; nil allows all
+	saving    bool       // the encoding is to be decoded, and so has notes
+	byFields  bool       // see Options
+	corrects  bool       // see Options
+	originals []original // in the order of their offsets
+	extras    []byte
+	lastExtra int              // the offset of the last value in extras
+	arrayEnds map[uintptr]bool // see noteCapacity
+	inKey     bool
+	keyZones  map[string]*time.Location // the named zones that keys may have; nil allows all
 }
 
 // pending is the value of a tagLater.
@@ -93,7 +117,16 @@ type name struct {
 	x uint64
 }
 
-func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
+func encode(p *plan, root unsafe.Pointer, e *encoder) ([]byte, error) {
+	err := e.values(p, root)
+	if err != nil {
+		return nil, err
+	}
+	return e.finish(p)
+}
+
+// values writes the encoding up to its shapes.
+func (e *encoder) values(p *plan, root unsafe.Pointer) (err error) {
 	defer catch(&err)
 	e.b = append(e.b, Magic+"offset.."...)
 	e.cursors, e.shapeOf, e.names = make(cursors, len(p.nodes)), make([]int, len(p.nodes)), map[name][]byte{}
@@ -102,6 +135,17 @@ func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
 		e.place = e.later[0].place
 		e.value(e.later[0].n, e.later[0].p, 0)
 	}
+	return nil
+}
+
+// finish appends the shapes, and returns the encoding.
+func (e *encoder) finish(p *plan) (_ []byte, err error) {
+	defer catch(&err)
+	var corrections []byte
+	if len(e.originals) > 0 {
+		corrections = e.corrections(p)
+	}
+
 	binary.LittleEndian.PutUint64(e.b[len(Magic):], uint64(len(e.b)))
 	if e.saving {
 		e.uvarint(len(e.shapes) + 1)
@@ -119,7 +163,7 @@ func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
 		}
 	}
 	if e.saving {
-		e.notes(p)
+		e.notes(p, corrections)
 	}
 	return e.b, nil
 }
@@ -203,10 +247,11 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 	case kindBinary, kindOwn, kindUnkept:
 		if e.saving && n.kind == kindOwn && n.methods == onlyMarshal {
 			e.displayed(n, p, depth)
-		} else if e.checksMethods && n.byFields && (!e.inKey || n.fieldsInKey) {
-			e.faithful(n, p, depth)
-		} else {
-			e.opaque(n, p)
+			break
+		}
+		e.opaque(n, p)
+		if e.corrects && n.byFields && len(e.b) > before {
+			e.keepOriginal(n, p, before)
 		}
 	}
 	if len(e.b) == before {
@@ -359,17 +404,31 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	}
 	e.sortable -= count
 	type entry struct {
-		key  []byte
-		elem unsafe.Pointer
+		key       []byte
+		originals []original // those in the key
+		elem      unsafe.Pointer
 	}
+	earlier := len(e.originals)
 	all, elems, start := make([]entry, 0, count), reflect.MakeSlice(reflect.SliceOf(n.elem.t), count, count), len(e.b)
 	for i := 0; c.next(); i++ {
 		e.key(n.key, c.k, depth)
 		elems.Index(i).Set(n.elem.value(c.e))
-		all, e.b = append(all, entry{bytes.Clone(e.b[start:]), n.at(elems.UnsafePointer(), i)}), e.b[:start]
+		all = append(all, entry{bytes.Clone(e.b[start:]), slices.Clone(e.originals[earlier:]), n.at(elems.UnsafePointer(), i)})
+		e.b = e.b[:start]
+		e.originals = e.originals[:earlier]
 	}
-	slices.SortFunc(all, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
+
+	slices.SortFunc(all, func(a, b entry) int {
+		if order := bytes.Compare(a.key, b.key); order != 0 {
+			return order
+		}
+		return slices.CompareFunc(a.originals, b.originals, compareOriginals)
+	})
 	for _, one := range all {
+		for _, o := range one.originals {
+			o.offset += len(e.b) - start
+			e.originals = append(e.originals, o)
+		}
 		e.b = append(e.b, one.key...)
 		e.value(n.elem, one.elem, depth)
 	}

@@ -39,7 +39,7 @@ const (
 	tagText           // string
 	tagJSON           // string
 	tagEmpty          // precedes a tagText or a tagJSON that stands for the zero value
-	tagFields         // precedes the fields of a value that its methods do not give back
+	tagSame           // in a correction: the part is as the methods have restored it
 )
 
 // Magic begins every encoding. No JSON text begins with it.

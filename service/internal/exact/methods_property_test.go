@@ -158,14 +158,10 @@ func TestValuesWithMethodsComeBack(t *testing.T) {
 		v := zero()
 		v.Elem().Set(s.value)
 
-		var draft bool
-		b, _, err := Save(v.Interface(), Options{ByFields: true, Draft: &draft})
+		b, _, err := Save(v.Interface(), Options{ByFields: true, Corrects: true})
 		earlier, _, _ := Save(v.Interface(), Options{ByFields: true})
-		if draft != s.masks || (!draft && !slices.Equal(b, earlier)) {
+		if slices.Equal(b, earlier) == s.masks {
 			t.Errorf("seed %d: %v is saved in %d bytes instead of %d", seed, s.value.Type(), len(b), len(earlier))
-		}
-		if err == nil && draft {
-			b, err = Refine(b, zero().Interface(), Verify)
 		}
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

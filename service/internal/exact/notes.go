@@ -8,14 +8,17 @@ import (
 )
 
 // Notes say what the values of an encoding do not. They are the fields of a last shape to which no value refers, so that
-// v0.3.0, which writes none, skips them. The name of such a field is one of these, and its path is the content. A
-// third note, which v0.4.0 may have written, is ignored.
+// v0.3.0, which writes none, skips them. The name of such a field is one of these, and its path is the content.
+// Any other note, such as a third one that v0.4.0 may have written, is ignored.
 const (
 	// noteOutlines has the outline of the root, and then of each field of each shape, each followed by a space.
 	noteOutlines = "\x00outlines"
 	// noteExtras has a pair for some values: uvarint(offset - previous offset) uvarint(extra). The extra of a slice is
 	// its capacity beyond its length, and that of a number in an interface is its reflect.Kind.
 	noteExtras = "\x00extras"
+	// noteCorrections has a pair for some values: uvarint(offset - previous offset) string(correction). It is left out if
+	// it is empty; see corrections.go.
+	noteCorrections = "\x00corrections"
 )
 
 // outline describes a type down to its first struct or leaf: '*' for each pointer, '[' for each list or map, and then
@@ -34,7 +37,7 @@ func (n *node) outline() string {
 }
 
 // notes appends the last shape.
-func (e *encoder) notes(p *plan) {
+func (e *encoder) notes(p *plan, corrections []byte) {
 	var outlines strings.Builder
 	outlines.WriteString(p.root.outline() + " ")
 	for _, n := range e.shapes {
@@ -47,6 +50,9 @@ func (e *encoder) notes(p *plan) {
 	}
 
 	notes := []storedField{{name: noteOutlines, path: outlines.String()}, {name: noteExtras, path: string(e.extras)}}
+	if len(corrections) > 0 {
+		notes = append(notes, storedField{name: noteCorrections, path: string(corrections)})
+	}
 	e.uvarint(len(notes))
 	for _, note := range notes {
 		e.b = appendString(appendString(e.b, note.name), note.path)
@@ -95,6 +101,9 @@ func (d *decoder) readNotes(root *node) {
 	notes := d.shapes[last]
 	d.shapes = d.shapes[:last]
 	d.extras = []byte(notes[1].path)
+	if len(notes) > 2 && notes[2].name == noteCorrections {
+		d.readCorrections([]byte(notes[2].path))
+	}
 
 	outline, rest, _ := strings.Cut(notes[0].path, " ")
 	d.compareOutline(nil, root, outline)

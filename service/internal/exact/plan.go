@@ -4,8 +4,8 @@
 // empty, capacities, time zones, and which pointers and maps are the same object, so also cycles.
 //
 // It leaves out mutexes and fields tagged `json:"-"`. A struct with JSON or text methods in both directions is stored
-// through those, unless it is simple and they do not give it back; see faithful.go. Slices that share an array, and pointers into
-// other values, come back as copies.
+// through those, and if it is simple, with what they do not give back; see corrections.go. Slices that share an array, and
+// pointers into other values, come back as copies.
 //
 // No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
 // objects, gob also confuses nil with empty, and none can tell whether a field that the reader lacks holds data.
@@ -53,23 +53,22 @@ const (
 
 // node is what the package has worked out about a type.
 type node struct {
-	t           reflect.Type
-	id          int
-	kind        kind
-	size        uintptr
-	length      int // of an array
-	key, elem   *node
-	fields      []field
-	methods     methods      // of kindOwn, and of an integer that has names
-	as          reflect.Type // of kindBinary: the type that has the methods
-	zero        []byte       // of kindOwn and kindBinary: the encoding of the zero value, if it has one
-	plain       *node        // of kindOwn: the same type without its methods
-	self        *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
-	problem     string       // why the type is not fit for a state
-	byFields    bool         // of kindOwn: all of its fields can be kept
-	fieldsInKey bool         // of kindOwn: even in the key of a map
-	whole       bool         // the encoding has everything that == compares
-	finite      bool         // the type bounds the depth of its values
+	t         reflect.Type
+	id        int
+	kind      kind
+	size      uintptr
+	length    int // of an array
+	key, elem *node
+	fields    []field
+	methods   methods      // of kindOwn, and of an integer that has names
+	as        reflect.Type // of kindBinary: the type that has the methods
+	zero      []byte       // of kindOwn and kindBinary: the encoding of the zero value, if it has one
+	plain     *node        // of kindOwn: the same type without its methods
+	self      *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
+	problem   string       // why the type is not fit for a state
+	byFields  bool         // of kindOwn: all of its fields can be kept
+	whole     bool         // the encoding has everything that == compares
+	finite    bool         // the type bounds the depth of its values
 }
 
 type field struct {
@@ -116,7 +115,6 @@ func newPlan(t reflect.Type) *plan {
 	for _, n := range p.nodes {
 		if n.kind == kindOwn {
 			n.byFields = (n.methods == onlyMarshal && checkNode(n.plain) == nil) || n.isSimple()
-			n.fieldsInKey = n.byFields && !n.hasPointers()
 		}
 	}
 	return p

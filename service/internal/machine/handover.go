@@ -26,8 +26,8 @@ func asJSON(content []byte, state State) (_ io.Reader, err error) {
 	if err := exact.Decode(content, state); err != nil {
 		return nil, err
 	}
-	text, same, err := toJSON(state, len(content))
-	if err == nil && !same {
+	text, _, err := toJSON(state, len(content))
+	if err == nil {
 		err = checkKept(state, text)
 	}
 	return bytes.NewReader(text), err
@@ -56,10 +56,11 @@ func findLoss(was, is reflect.Value) (path string, lost bool) {
 	switch t := was.Type(); {
 	case was.IsZero() || t.Kind() == reflect.Interface:
 	case t.Kind() == reflect.Struct && values.WritesItself(t) && values.DecodesItself(t):
-		// Its methods decide what is kept of it, unless JSON has not called them.
+		// Its methods decide what is kept of it, unless a default snapshot keeps more, or JSON has not called them.
 		wasText, _ := values.Marshal(was.Addr().Interface(), false)
 		isText, _ := values.Marshal(is.Addr().Interface(), false)
-		return "", is.IsZero() && !bytes.Equal(wasText, isText)
+		uncalled := is.IsZero() && !bytes.Equal(wasText, isText)
+		return "", uncalled || exact.DifferInFields(was.Addr().Interface(), is.Addr().Interface())
 	case t.Kind() == reflect.Struct:
 		for _, f := range values.FieldsOf(t) {
 			path, lost = findLoss(was.Field(f.Index), is.Field(f.Index))

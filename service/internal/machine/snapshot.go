@@ -273,13 +273,13 @@ func (m *Machine) restore(r io.Reader) error {
 	}
 	if m.hooks.Restore != nil {
 		if r, err = asJSON(content, reflect.New(m.Definition.State).Interface()); err != nil {
-			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
+			return fmt.Errorf("%w: its default snapshot does not fit *%v: %w", server.ErrDirectory, m.Definition.State, err)
 		}
 		return m.hooks.Restore(r)
 	}
 	state, err := m.load(content, hash)
 	if err != nil {
-		return fmt.Errorf("%w: its snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
+		return fmt.Errorf("%w: its snapshot does not fit *%v: %w", server.ErrDirectory, m.Definition.State, err)
 	}
 	m.State, m.hooks = state, m.Definition.Hooks(state)
 	return nil

@@ -52,12 +52,12 @@ func (m *Machine) stateDigest() uint64 {
 // were upgraded earlier, have made it empty.
 func (m *Machine) exactDigest() uint64 { return exact.Hash(m.State, m.Supported > 1) }
 
-// saved is a default snapshot. Only its exact encoding is made while commands wait.
+// saved is a default snapshot. Only the draft of its exact encoding is made while commands wait.
 type saved struct {
-	zero     State // receives the encoding if that is read back
+	zero     State        // receives the encoding if that is read back
+	draft    *exact.Draft // until finish has made the encoding from it
 	encoding []byte
 	sure     bool // it can be read back
-	draft    bool // it needs exact.Refine
 	err      error
 	// verify makes a value with its own methods an error if they change it, because the default digest would change too.
 	verify bool
@@ -68,13 +68,11 @@ type saved struct {
 func (m *Machine) save() *saved {
 	s := &saved{zero: reflect.New(m.Definition.State).Interface(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
-	options := exact.Options{SizeHint: m.stateBytes + m.stateBytes/8, CheckKeys: !m.forked, ByFields: m.revision >= revisionByFields}
-	if m.revision >= revisionFaithful {
-		options.Draft = &s.draft
-	}
-	s.encoding, s.sure, s.err = exact.Save(m.State, options)
+	options := exact.Options{SizeHint: m.stateBytes + m.stateBytes/8, CheckKeys: !m.forked,
+		ByFields: m.revision >= revisionByFields, Corrects: m.revision >= revisionCorrectsState}
+	s.draft, s.err = exact.Begin(m.State, options)
 	if s.err == nil {
-		m.stateBytes = len(s.encoding)
+		m.stateBytes = s.draft.Len()
 	}
 	return s
 }
@@ -86,6 +84,11 @@ func (m *Machine) StateBytes() uint64 { return uint64(m.stateBytes) }
 // finish returns the state's part of the snapshot, and the hash for its prefix. If there is any doubt, it reads the
 // encoding back, because the log is about to be dropped.
 func (s *saved) finish() (content []byte, hash uint64, err error) {
+	if s.draft != nil {
+		s.encoding, s.sure, s.err = s.draft.Finish()
+		s.draft = nil
+	}
+
 	state := s.zero
 	if s.err != nil {
 		return nil, 0, fmt.Errorf("%T cannot be saved: %w", state, s.err)
@@ -96,14 +99,6 @@ func (s *saved) finish() (content []byte, hash uint64, err error) {
 	read := exact.Decode
 	if s.verify {
 		read = exact.Verify
-	}
-	if s.draft {
-		refined, err := exact.Refine(s.encoding, newLike(state), read)
-		if err != nil {
-			return nil, 0, fmt.Errorf("%T could not be read back: %w", state, err)
-		}
-		s.encoding = refined
-		s.draft = false
 	}
 	if err := read(s.encoding, state); err != nil {
 		return nil, 0, fmt.Errorf("%T could not be read back: %w", state, err)

@@ -1,0 +1,323 @@
+package exact
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"math/big"
+	"os"
+	"reflect"
+	"testing"
+	"time"
+)
+
+var updateCorrections = flag.Bool("update-corrections", false, "write testdata/revision4.bin")
+
+type (
+	maskedKey struct{ text string }
+	// keyring has ordinary methods, which write the mask of its key.
+	keyring struct {
+		Owner string
+		Key   maskedKey
+	}
+	keyList  [1]struct{ Key maskedKey }
+	verbatim struct{ text string }
+	// shelf rebuilds an index of pointers into its slice, and has a count that its JSON lacks.
+	shelf struct {
+		books []book
+		last  *book
+		reads int
+	}
+	book struct{ Title string }
+)
+
+func (maskedKey) MarshalText() ([]byte, error)       { return []byte("***"), nil }
+func (k *maskedKey) UnmarshalText(text []byte) error { k.text = string(text); return nil }
+
+func (k keyring) MarshalJSON() ([]byte, error) { return json.Marshal([]any{k.Owner, k.Key}) }
+func (k *keyring) UnmarshalJSON(text []byte) error {
+	return json.Unmarshal(text, &[]any{&k.Owner, &k.Key})
+}
+
+func (keyList) MarshalText() ([]byte, error) { return []byte("some keys"), nil }
+func (*keyList) UnmarshalText([]byte) error  { return errors.New("keys cannot be read") }
+
+func (v verbatim) MarshalText() ([]byte, error)     { return []byte("<" + v.text), nil }
+func (v *verbatim) UnmarshalText(text []byte) error { v.text = string(text[1:]); return nil }
+
+func (s shelf) MarshalJSON() ([]byte, error) { return json.Marshal(s.books) }
+func (s *shelf) UnmarshalJSON(text []byte) error {
+	err := json.Unmarshal(text, &s.books)
+	s.last = &s.books[len(s.books)-1]
+	return err
+}
+
+type secrets struct {
+	Key      maskedKey
+	Ring     keyring
+	List     keyList
+	ByKey    map[maskedKey]int
+	Verbatim verbatim
+}
+
+func saveCorrected[T any](t *testing.T, v *T) []byte {
+	t.Helper()
+	b, _, err := Save(v, Options{ByFields: true, Corrects: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestWhatMethodsDoNotGiveBackIsKept(t *testing.T) {
+	want := secrets{maskedKey{"a"}, keyring{"ada", maskedKey{"b"}}, keyList{{maskedKey{"c"}}},
+		map[maskedKey]int{{"d"}: 1, {"e"}: 2}, verbatim{"plain"}}
+	b := saveCorrected(t, &want)
+	if *updateCorrections {
+		_ = os.WriteFile("testdata/revision4.bin", b, 0o666) // the comparison shows a failure
+	}
+	golden, err := os.ReadFile("testdata/revision4.bin")
+	if err != nil || !bytes.Equal(b, golden) || !bytes.Contains(b, []byte("<plain")) {
+		t.Errorf("the encoding is %q; error: %v", b, err)
+	}
+
+	var got secrets
+	if err := Verify(b, &got); err != nil || !reflect.DeepEqual(got, want) || Hash(&got, false) != Hash(&want, false) {
+		t.Errorf("got %+v; error: %v", got, err)
+	}
+}
+
+func TestCorrectionsMeetOtherTypes(t *testing.T) {
+	b := saveCorrected(t, &struct{ Key maskedKey }{maskedKey{"a"}})
+
+	var plain struct{ Key struct{ text string } }
+	if err := Decode(b, &plain); err != nil || plain.Key.text != "a" {
+		t.Errorf("without the methods: %+v; error: %v", plain, err)
+	}
+	for _, err := range []error{Decode(b, new(struct{ Key keyring })), Decode(b, new(struct{}))} {
+		if !errors.Is(err, ErrLoss) {
+			t.Errorf("without the field: %v", err)
+		}
+	}
+}
+
+func TestIndexIsStillRebuilt(t *testing.T) {
+	books := []book{{"a"}}
+	var got shelf
+	if err := Decode(saveCorrected(t, &shelf{books, &books[0], 7}), &got); err != nil || got.last != &got.books[0] {
+		t.Errorf("got %+v; error: %v", got, err)
+	}
+}
+
+type (
+	unit struct{ Name string }
+	// scaled is a decimal, whose text drops the needless zero.
+	scaled struct {
+		tenths *big.Int
+		zeros  int
+	}
+	seconds time.Time
+)
+
+var (
+	euro       = &unit{"EUR"}
+	unmarshals int
+)
+
+type counted struct{ text string }
+
+func (c counted) MarshalText() ([]byte, error) { return []byte(c.text), nil }
+func (c *counted) UnmarshalText(text []byte) error {
+	unmarshals++
+	c.text = string(text)
+	return nil
+}
+
+func (s scaled) MarshalText() ([]byte, error) { return s.tenths.MarshalText() }
+func (s *scaled) UnmarshalText(text []byte) error {
+	s.tenths = new(big.Int)
+	return s.tenths.UnmarshalText(text)
+}
+
+func (s seconds) MarshalJSON() ([]byte, error) { return json.Marshal(time.Time(s).Unix()) }
+func (s *seconds) UnmarshalJSON(text []byte) error {
+	var unix int64
+	err := json.Unmarshal(text, &unix)
+	*s = seconds(time.Unix(unix, 0).UTC())
+	return err
+}
+
+func TestUnmarshalDoesNotRunWhileCommandsWait(t *testing.T) {
+	unmarshals = 0
+	if _, err := Begin(&counted{"a"}, Options{Corrects: true}); err != nil || unmarshals != 0 {
+		t.Errorf("Begin has called Unmarshal %d times; error: %v", unmarshals, err)
+	}
+}
+
+func TestDecimalStaysItsText(t *testing.T) {
+	if b := saveCorrected(t, &scaled{big.NewInt(125), 1}); bytes.Contains(b, []byte("zeros")) {
+		t.Errorf("the encoding is %q", b)
+	}
+}
+
+func TestDefinedTimeIsKept(t *testing.T) {
+	want := seconds(time.Unix(7, 9).UTC())
+	var got seconds
+	if err := Decode(saveCorrected(t, &want), &got); err != nil || got != want {
+		t.Errorf("got %v; error: %v", time.Time(got), err)
+	}
+}
+
+type (
+	// card encrypts its number, and rounds its date.
+	card struct {
+		Number string
+		Added  time.Time
+	}
+	// nullSeconds reads the text of stamp.
+	nullSeconds struct {
+		Time  time.Time
+		Valid bool
+	}
+	stamp struct{ Time time.Time }
+	// order writes the name of its customer, to which only the program can link it again.
+	order struct {
+		customer *book
+		name     string
+	}
+	day struct{ t time.Time }
+)
+
+var berlin = time.FixedZone("CET", 3600)
+
+func (c card) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, "%x %d", c.Number, c.Added.Unix()), nil
+}
+
+func (c *card) UnmarshalText(text []byte) error {
+	var unix int64
+	_, err := fmt.Sscanf(string(text), "%x %d", &c.Number, &unix)
+	c.Added = time.Unix(unix, 0).UTC()
+	return err
+}
+
+func (s stamp) MarshalJSON() ([]byte, error) { return seconds(s.Time).MarshalJSON() }
+func (s *stamp) UnmarshalJSON(text []byte) error {
+	return (*seconds)(&s.Time).UnmarshalJSON(text)
+}
+
+func (s nullSeconds) MarshalJSON() ([]byte, error) { return seconds(s.Time).MarshalJSON() }
+func (s *nullSeconds) UnmarshalJSON(text []byte) error {
+	s.Valid = true
+	return (*seconds)(&s.Time).UnmarshalJSON(text)
+}
+
+func (o order) MarshalText() ([]byte, error) {
+	if o.customer == nil {
+		return nil, nil
+	}
+	return []byte(o.customer.Title), nil
+}
+func (o *order) UnmarshalText(text []byte) error { o.name = string(text); return nil }
+
+func (d day) MarshalText() ([]byte, error) { return []byte(d.t.Format(time.DateOnly)), nil }
+func (d *day) UnmarshalText(text []byte) (err error) {
+	d.t, err = time.ParseInLocation(time.DateOnly, string(text), berlin)
+	return err
+}
+
+func TestEncryptedFieldStaysEncrypted(t *testing.T) {
+	want := card{"4111-1111", time.Unix(7, 9).UTC()}
+	b := saveCorrected(t, &want)
+	if bytes.Contains(b, []byte(want.Number)) {
+		t.Errorf("the encoding is %q", b)
+	}
+
+	var got card
+	if err := Verify(b, &got); err != nil || got != want {
+		t.Errorf("got %v; error: %v", got, err)
+	}
+}
+
+func TestUnmarshalFillsANewField(t *testing.T) {
+	at := time.Unix(7, 9).UTC()
+	var got nullSeconds
+	if err := Decode(saveCorrected(t, &stamp{at}), &got); err != nil || got != (nullSeconds{at, true}) {
+		t.Errorf("got %v; error: %v", got, err)
+	}
+}
+
+func TestOnlyTheLiveStateIsMarshalled(t *testing.T) {
+	type shop struct {
+		Order order
+		Key   maskedKey
+	}
+	var got shop
+	err := Decode(saveCorrected(t, &shop{order{customer: &book{"ada"}}, maskedKey{"a"}}), &got)
+	if err != nil || got != (shop{order{name: "ada"}, maskedKey{"a"}}) {
+		t.Errorf("got %+v; error: %v", got, err)
+	}
+}
+
+func TestKeyWithAZoneIsLeftToItsMethods(t *testing.T) {
+	key := day{time.Date(2026, 1, 2, 0, 0, 0, 0, berlin)}
+	b, _, err := Save(&map[day]int{key: 1}, Options{CheckKeys: true, ByFields: true, Corrects: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var got map[day]int
+	if err := Verify(b, &got); err != nil || got[key] != 1 {
+		t.Errorf("got %v; error: %v", got, err)
+	}
+}
+
+func TestCommandsMayRunBeforeFinish(t *testing.T) {
+	type parts struct {
+		Bytes  []byte
+		Text   *string
+		Number big.Int
+	}
+	live := hiding[parts]{parts{[]byte("a"), new("b"), *big.NewInt(3)}}
+	draft, err := Begin(&live, Options{Corrects: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	live.value.Bytes[0] = 'x'
+	*live.value.Text = "y"
+	live.value.Number.SetInt64(4)
+
+	var got hiding[parts]
+	b, _, err := draft.Finish()
+	if err := errors.Join(err, Verify(b, &got)); err != nil {
+		t.Fatal(err)
+	}
+	if string(got.value.Bytes) != "a" || *got.value.Text != "b" || got.value.Number.Int64() != 3 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestNewMethodsMustNotMaskAStoredSecret(t *testing.T) {
+	b := saveCorrected(t, &struct {
+		Owner string
+		Key   maskedKey
+	}{"ada", maskedKey{"a"}})
+	if err := Decode(b, new(keyring)); !errors.Is(err, ErrRetyped) {
+		t.Errorf("error: %v", err)
+	}
+}
+
+func FuzzCorrections(f *testing.F) {
+	golden, err := os.ReadFile("testdata/revision4.bin")
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(golden)
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		if v := new(secrets); Decode(b, v) == nil {
+			Hash(v, false)
+		}
+	})
+}
