@@ -86,7 +86,7 @@ func (s *Server) Err() error {
 
 // Resign transfers leadership away if this replica is the leader, and keeps it from campaigning again until it
 // restarts. If ctx is done before the transfer completes, the other replicas hold a normal election. The replica keeps
-// serving requests until it is closed.
+// serving requests as a follower until it is closed. A sole voter has no successor, so its cluster then has no leader.
 func (s *Server) Resign(ctx context.Context) error {
 	for ; ; sleep(ctx, s.config.Tick) {
 		_, err := s.caller.execute(ctx, request{kind: requestResign})

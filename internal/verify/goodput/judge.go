@@ -110,7 +110,7 @@ func (p *Point) Judge(o *Outcome) (flaws []Flaw) {
 		changesMax++
 	}
 	note(o.LeaderChanges > changesMax, Leadership, "the leader changes %.0f times", float64(o.LeaderChanges))
-	// The guarantees let a voter with a slow disk decline a transfer that an operator asks for.
+	// A voter with a slow disk may decline a transfer, and the time bounds of the guarantees assume fast disks.
 	if o.OperationFailed && (p.Operation != Transfer || !p.disksAreSlow()) {
 		flaws = append(flaws, Flaw{Refusal, fmt.Sprintf("the %s does not succeed", p.Operation)})
 	}

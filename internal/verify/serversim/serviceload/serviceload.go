@@ -34,7 +34,7 @@ type workload struct {
 	simclient.Operator
 	world          *serversim.World
 	hidesRevisions bool // a test has wrapped the state machines, which then count as old builds
-	// twoPrograms, which a test sets, makes the machines run different executables, so that they ask about every command.
+	// twoPrograms makes the machines run different executables, so that they ask about every command.
 	twoPrograms bool
 	// The seed decides how the service is written.
 	ownSnapshots bool
@@ -65,6 +65,7 @@ func New(w *serversim.World) serversim.Workload {
 		l.codec = taggedCodec{}
 	}
 	l.hasWorker = r.IntN(2) == 0 // its steady barriers could hide a replica that waits for traffic
+	l.twoPrograms = r.IntN(3) == 0
 	l.ops = define(&service.Service[Ledger]{Version: latestVersion, Codec: l.codec})
 	other := &service.Service[Ledger]{Codec: l.codec}
 	l.missing = service.Command(other, "missing", func(*Ledger, service.Entry, Order) (Receipt, error) { return Receipt{}, nil })
