@@ -76,6 +76,11 @@ func (w *World) checkLeftovers() {
 
 	var found []string
 	for _, field := range slices.Sorted(maps.Keys(calm)) {
+		// A sole voter starts without links, but keeps that of a stranger which has introduced itself properly.
+		if strings.HasPrefix(field, "transport.") && !restarted["transport.Transport.links"] {
+			continue
+		}
+
 		// The last procedure may have removed the replica's group, and the others may have no peers.
 		if !restarted[field] && slices.Contains(w.deployment.Sets(), calm[field].Set) {
 			found = append(found, fmt.Sprintf("%s at %v", field, calm[field]))

@@ -124,6 +124,7 @@ func (w *World) monitorAvailability(ctx context.Context) {
 
 		n := AnyOf(w, healthy)
 		var backoff time.Duration
+		var applied core.Index
 		for w.Context().Err() == nil {
 			err := w.probeIn(set, n)
 			if err == nil || !slices.Contains(w.healthySince(set, began), n) {
@@ -131,7 +132,7 @@ func (w *World) monitorAvailability(ctx context.Context) {
 			}
 
 			backoff = max(backoff, w.backoffOf(set.ReplicaAt(n)))
-			if w.Now()-began > w.availabilityBound()+backoff {
+			if w.Now()-began > w.availabilityBound()+backoff+w.catchUpOf(set.ReplicaAt(n), &applied) {
 				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
 					"and its majority %v: %v", n, began.Seconds(), w.healthySince(set, began), err))
 			}
@@ -147,6 +148,23 @@ func (w *World) backoffOf(r *Replica) (longest time.Duration) {
 		w.locked(func() { longest = w.health.longest })
 	}
 	return longest
+}
+
+// catchUpOf returns how much longer a replica may take because it works off a backlog. Tight limits let it apply hardly faster
+// than clients write, so the entries that it has missed while it reconnected take many seconds. applied holds its progress
+// between two calls, and r may be nil.
+func (w *World) catchUpOf(r *Replica, applied *core.Index) time.Duration {
+	if r == nil || !w.Plan.Tight {
+		return 0
+	}
+
+	st, err := r.Peek()
+	advances := err == nil && st.Applied > *applied
+	*applied = st.Applied
+	if !advances {
+		return 0
+	}
+	return recoveryBound
 }
 
 // availabilityBound returns how long a healthy majority may fail to serve: the time to replace a dead connection, and to
