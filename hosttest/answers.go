@@ -15,6 +15,8 @@ type requests struct {
 	arrived map[uint64]bool
 	// turnedAway has the tags whose latest request was refused while it was in arrived.
 	turnedAway map[uint64]bool
+	// unannounced is set once the core has got a proposal that Arrived has not announced.
+	unannounced bool
 }
 
 func newRequests() requests {
@@ -29,9 +31,10 @@ func newRequests() requests {
 
 // proposal is a command, a membership change or a leadership request.
 type proposal struct {
-	entry   core.EntryID // from Ready.Accepted
-	done    bool
-	refusal core.RefusalReason
+	entry    core.EntryID // from Ready.Accepted
+	done     bool
+	refusal  core.RefusalReason
+	answered bool // its client has learned that the entry is committed
 }
 
 // pending reports whether the core has said nothing about the proposal.
@@ -112,6 +115,8 @@ func (p *Process) Answered(tag uint64) {
 		p.fail(trueOutcomes, success+"its entry %v was replaced by %v", tag, q.entry, e.EntryID)
 	default:
 		c.answered = max(c.answered, q.entry.Index)
+		q.answered = true
+		p.requests.proposals[tag] = q
 	}
 }
 
@@ -119,7 +124,8 @@ func (p *Process) Answered(tag uint64) {
 // to retry. tag is as in Answered. An unknown outcome needs no call, and neither does a read that has failed.
 //
 // If the host itself refuses a request that Arrived has announced, the core must not get that tag until it arrives again.
-// In all other cases, a later proposal with the same tag counts as a new request.
+// In all other cases, a later proposal with the same tag counts as a new request. So does a refusal after Answered,
+// unless the host announces all its proposals.
 func (p *Process) Refused(tag uint64) {
 	if p == nil {
 		return
@@ -133,7 +139,7 @@ func (p *Process) Refused(tag uint64) {
 	c.checked[checkedAnswers]++
 
 	q, proposed := p.requests.proposals[tag]
-	if asked, isRead := p.requests.reads[tag]; isRead && !asked.confirmed && !proposed {
+	if asked, isRead := p.requests.reads[tag]; isRead && !asked.confirmed && (!proposed || q.answered) {
 		return // it is a read that has failed, and a later proposal may have the same tag
 	}
 	p.note(topicRequests, "the host reports that tag %d had no effect", tag)
@@ -141,6 +147,9 @@ func (p *Process) Refused(tag uint64) {
 		delete(p.requests.arrived, tag)
 		p.requests.turnedAway[tag] = true
 		return // q belongs to an earlier request
+	}
+	if q.answered && p.requests.unannounced {
+		return // a new request may have the tag, and this host would not have announced it
 	}
 	p.requests.refused[tag] = true
 
@@ -225,6 +234,7 @@ func (p *Process) noteProposal(tag uint64) {
 			"If this is a new request, announce it with Arrived", tag)
 	}
 
+	r.unannounced = r.unannounced || !r.arrived[tag]
 	delete(r.turnedAway, tag)
 	delete(r.refused, tag)
 	delete(r.arrived, tag)

@@ -190,6 +190,55 @@ func TestTagsAfterARefusal(t *testing.T) {
 	})
 }
 
+func TestRefusalAfterASuccess(t *testing.T) {
+	succeed := func(s *sole) {
+		s.elect()
+		s.propose(1, "a")
+		s.step(core.Input{Kind: core.InputApplied, Applied: s.committed})
+		s.Answered(1)
+	}
+	runSoleCases(t, []soleCase{
+		{"the host does not announce its proposals", "", func(s *sole) {
+			succeed(s)
+			s.Refused(1)
+			s.Refused(1)
+			s.propose(1, "b")
+			s.Answered(1)
+		}},
+		{"the core has got the new request", "True Outcomes", func(s *sole) {
+			succeed(s)
+			s.propose(1, "b")
+			s.Refused(1)
+		}},
+		{"the host announces a new request", "", func(s *sole) {
+			s.Arrived(1)
+			succeed(s)
+			s.Arrived(1)
+			s.Refused(1)
+		}},
+		{"the host would have announced a new request", "True Outcomes", func(s *sole) {
+			s.Arrived(1)
+			succeed(s)
+			s.Refused(1)
+		}},
+		{"only a read that has failed was announced", "", func(s *sole) {
+			succeed(s)
+			s.Arrived(1)
+			s.propose(1, "b")
+			s.Answered(1)
+			s.Refused(1)
+		}},
+		{"a read with the tag fails", "", func(s *sole) {
+			s.Arrived(1)
+			succeed(s)
+			s.step(core.Input{Kind: core.InputResign, Tag: 2})
+			s.Arrived(1)
+			s.read(1)
+			s.Refused(1)
+		}},
+	})
+}
+
 func TestReadsThatShareAnInput(t *testing.T) {
 	runSoleCases(t, []soleCase{
 		{"both arrive before it", "", func(s *sole) {
