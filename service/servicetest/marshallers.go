@@ -108,32 +108,22 @@ func findEmbedded(t reflect.Type) []finding {
 
 // findDropped finds a struct whose marshaller omits or masks exported fields, so that they arrive the same whatever a
 // client has set.
+//
+// Not every combination of fields is a value of an optional type or a union. So it tries only values that the type has
+// decoded, and does not report a field that arrives when no other is set.
 func findDropped(t reflect.Type) []finding {
 	if t.Kind() != reflect.Struct || values.IsStandard(t.PkgPath()) || !values.WritesItself(t) {
 		return nil
 	}
 
-	var sent, received [2]reflect.Value
-	for i := range sent {
-		sent[i] = newSpecimen(t, i).value
-		received[i] = reflect.New(t).Elem()
-		text, err := values.MarshalFields(sent[i])
-		if err != nil || !decodeInto(received[i], string(text)) { // the sample is not valid
-			return nil
-		}
-	}
-
 	var dropped []string
-	for _, m := range values.Members(t) {
-		same := func(pair [2]reflect.Value) bool {
-			a, errA := pair[0].FieldByIndexErr(m.Index)
-			b, errB := pair[1].FieldByIndexErr(m.Index)
-			if errA != nil || errB != nil { // an embedded pointer is nil
-				return errA != nil && errB != nil
-			}
-			return reflect.DeepEqual(values.Open(a).Interface(), values.Open(b).Interface())
+	members := values.Members(t)
+	together := newRoundTrip(t, members)
+	for _, m := range members {
+		if !differIn(together.sent, m) || differIn(together.received, m) {
+			continue
 		}
-		if !same(sent) && same(received) {
+		if alone := newRoundTrip(t, []values.Member{m}); !differIn(alone.received, m) {
 			dropped = append(dropped, m.Path)
 		}
 	}
@@ -142,6 +132,59 @@ func findDropped(t reflect.Type) []finding {
 	}
 	return []finding{{t, fmt.Sprintf("the marshaller of %v drops or masks %s, so a Go client cannot send that; give the "+
 		"argument a type without that marshaller", t, strings.Join(dropped, ", "))}}
+}
+
+// A roundTrip has two values of a struct, before and after they have passed through its JSON.
+type roundTrip struct{ sent, received [2]reflect.Value }
+
+// newRoundTrip sends what the struct t decodes from objects with some of its members. The result is zero if t does not
+// accept those, or cannot read what it then writes.
+func newRoundTrip(t reflect.Type, members []values.Member) (trip roundTrip) {
+	plain := plainStruct(t, members)
+	pass := func(from reflect.Value) (to reflect.Value, ok bool) {
+		to = reflect.New(t).Elem()
+		text, err := values.MarshalFields(from)
+		return to, err == nil && decodeInto(to, string(text))
+	}
+
+	for i := range trip.sent {
+		var ok bool
+		trip.sent[i], ok = pass(newSpecimen(plain, i).value)
+		if ok {
+			trip.received[i], ok = pass(trip.sent[i])
+		}
+		if !ok {
+			return roundTrip{}
+		}
+	}
+	return trip
+}
+
+// plainStruct returns a struct without methods, whose JSON has some members of t.
+func plainStruct(t reflect.Type, members []values.Member) reflect.Type {
+	var fields []reflect.StructField
+	for i, m := range members {
+		tag := m.Name
+		if _, options, ok := strings.Cut(t.FieldByIndex(m.Index).Tag.Get("json"), ","); ok {
+			tag += "," + options
+		}
+		fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", i), Type: m.Type,
+			Tag: reflect.StructTag(fmt.Sprintf("json:%q", tag))})
+	}
+	return reflect.StructOf(fields)
+}
+
+// differIn reports whether there are two structs, and they differ in a member.
+func differIn(pair [2]reflect.Value, m values.Member) bool {
+	if !pair[0].IsValid() {
+		return false
+	}
+	a, errA := pair[0].FieldByIndexErr(m.Index)
+	b, errB := pair[1].FieldByIndexErr(m.Index)
+	if errA != nil || errB != nil { // an embedded pointer is nil
+		return errA == nil || errB == nil
+	}
+	return !reflect.DeepEqual(values.Open(a).Interface(), values.Open(b).Interface())
 }
 
 // findRevealed finds the types within t whose marshaller hides a string that the JSON of t shows.

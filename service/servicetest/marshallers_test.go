@@ -2,6 +2,7 @@ package servicetest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"net/netip"
@@ -99,6 +100,130 @@ func TestMarshallersAreReported(t *testing.T) {
 		if got != "" {
 			t.Error(got)
 		}
+	}
+}
+
+type (
+	// triState is absent, null or a value.
+	triState[T any] struct {
+		Value      T
+		Set, Valid bool
+	}
+	// nameOrID is a string or a number, and oneMember an object with one of its fields.
+	nameOrID struct {
+		Name *string
+		ID   *int
+	}
+	oneMember nameOrID
+	// tagged has the field that Kind names.
+	tagged struct {
+		Kind, Name string
+		ID         int
+	}
+	// guarded writes its Value only if that is valid.
+	guarded struct {
+		Value int
+		Valid bool
+	}
+	// login masks a field that it reads, and needs another.
+	login struct {
+		User     string
+		Port     int    `json:",string"`
+		Password string `json:"secret"`
+	}
+)
+
+func (o triState[T]) MarshalJSON() ([]byte, error) {
+	if !o.Valid {
+		return []byte("null"), nil
+	}
+	return json.Marshal(o.Value)
+}
+
+func (o *triState[T]) UnmarshalJSON(text []byte) error {
+	o.Set = true
+	o.Valid = string(text) != "null"
+	return json.Unmarshal(text, &o.Value)
+}
+
+func (u nameOrID) MarshalJSON() ([]byte, error) {
+	if u.Name != nil {
+		return json.Marshal(u.Name)
+	}
+	return json.Marshal(u.ID)
+}
+
+func (u *nameOrID) UnmarshalJSON(text []byte) error {
+	if text[0] == '"' {
+		return json.Unmarshal(text, &u.Name)
+	}
+	return json.Unmarshal(text, &u.ID)
+}
+
+func (u oneMember) MarshalJSON() ([]byte, error) {
+	if u.Name != nil {
+		return json.Marshal(map[string]*string{"Name": u.Name})
+	}
+	return json.Marshal(map[string]*int{"ID": u.ID})
+}
+
+func (u tagged) MarshalJSON() ([]byte, error) {
+	if u.Kind == "name" {
+		return json.Marshal(u.Name)
+	}
+	return json.Marshal(u.ID)
+}
+
+func (u *tagged) UnmarshalJSON(text []byte) error {
+	if text[0] == '"' {
+		u.Kind = "name"
+		return json.Unmarshal(text, &u.Name)
+	}
+	u.Kind = "id"
+	return json.Unmarshal(text, &u.ID)
+}
+
+func (g guarded) MarshalJSON() ([]byte, error) {
+	type plain guarded
+	if !g.Valid {
+		return []byte("{}"), nil
+	}
+	return json.Marshal(plain(g))
+}
+
+func (l login) MarshalJSON() ([]byte, error) {
+	type plain login
+	l.Password = "***"
+	return json.Marshal(plain(l))
+}
+
+func (l *login) UnmarshalJSON(text []byte) error {
+	type plain login
+	if err := json.Unmarshal(text, (*plain)(l)); err != nil || l.User != "" {
+		return err
+	}
+	return errors.New("no user")
+}
+
+func TestOptionalsAndUnionsAreNotReported(t *testing.T) {
+	type argument struct {
+		Number    triState[int]
+		Object    triState[struct{ Value, Other string }]
+		Any       triState[any]
+		Union     nameOrID
+		Nested    triState[nameOrID]
+		OneMember oneMember
+		Tagged    tagged
+		Guarded   guarded
+	}
+	if got := reportsOf[argument, argument](t); got != "" {
+		t.Error(got)
+	}
+
+	// Neither an Unmarshal method nor an optional around it hides a type that does lose a field.
+	const want = "servicetest.login drops or masks Password, so"
+	if got := reportsOf[triState[login], int](t); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -22,12 +22,18 @@ import (
 // mistake is the mistake that the services of this process make.
 var mistake = os.Getenv("MISTAKE")
 
+// runTests runs tests in another process, with some flags and more environment variables.
+func runTests(t *testing.T, flags []string, env ...string) ([]byte, error) {
+	cmd := exec.CommandContext(t.Context(), os.Args[0], append([]string{"-test.short"}, flags...)...)
+	cmd.Env = append(os.Environ(), "SEAWORTHY_ARTIFACTS=", "SEAWORTHY_SEEDS=", "SEAWORTHY_BASE=", "TMPDIR="+t.TempDir())
+	cmd.Env = append(cmd.Env, env...)
+	return cmd.CombinedOutput()
+}
+
 // fails runs a test with a mistake in another process, and returns its output, which must match want.
 func fails(t *testing.T, test, mistake, want string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.short", "-test.run", "^"+test+"$/seed")
-	cmd.Env = append(os.Environ(), "MISTAKE="+mistake, "SEAWORTHY_ARTIFACTS=", "SEAWORTHY_SEEDS=", "TMPDIR="+t.TempDir())
-	out, err := cmd.CombinedOutput()
+	out, err := runTests(t, []string{"-test.run", "^" + test + "$/seed"}, "MISTAKE="+mistake)
 	if err == nil || !regexp.MustCompile(want).Match(out) {
 		t.Errorf("%s: want a failure with %q:\n%s", mistake, want, out)
 	}

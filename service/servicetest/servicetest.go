@@ -61,13 +61,18 @@ type Options[S any] struct {
 // Commands get dates and random numbers from the seed, and their events are compared like replies. The test logs how
 // much state it has compared, and how often each operation has succeeded.
 //
-// Simulate also fails for a type whose JSON drops fields or may reveal a masked value; see [Options].AcceptTypes.
+// Simulate also fails for a type whose JSON drops fields or may reveal a masked value; see [Options].AcceptTypes. It fails
+// if the service has commands and none succeeds in any seed, unless you have selected one seed.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
 	calls.warn(t)
 	calls.checkMarshallers(t)
+	calls.requireSuccess(t)
 	t.Run("server", func(t *testing.T) {
+		if len(calls.definition.Ops) == 0 {
+			t.Skip("the service has nothing that a client could call")
+		}
 		whole := serverOf(t, calls)
 		whole.Exact = o.Exact
 		servertest.Simulate(t, cmp.Or(o.Seeds, 5), whole)
@@ -82,8 +87,11 @@ const snapshotAdvice = `The default snapshot keeps all plain data. It leaves out
 func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
 	s, o, tally := calls.service, calls.options, newTally(t, calls)
 	spec := simtest.Spec[*observed[S]]{
-		NextCommand: func(r *rand.Rand, m *observed[S], _ []simtest.Exchange) []byte { return calls.commandOrUpgrade(r, m) },
-		Describe:    machine.Describe, Ignore: o.Ignore,
+		NextCommand: func(r *rand.Rand, m *observed[S], _ []simtest.Exchange) []byte {
+			calls.evidence.drawn.Store(true)
+			return calls.commandOrUpgrade(r, m)
+		},
+		Describe: machine.Describe, Ignore: o.Ignore,
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {
@@ -94,15 +102,20 @@ func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
 			return o.Invariant(m.state())
 		},
 	}
+	judged := func(m *machine.Machine) *observed[S] {
+		alone := observeAlone[S](m)
+		alone.record(&calls.evidence)
+		return alone.judged(tally)
+	}
 	if s.Open == nil {
-		spec.New = func() *observed[S] { return observeAlone[S](mustOpen(t, s)).judged(tally) }
+		spec.New = func() *observed[S] { return judged(mustOpen(t, s)) }
 	} else {
 		spec.Open = func(dir string) (*observed[S], error) {
 			m, err := open(s, dir)
 			if err != nil {
 				return nil, err
 			}
-			return observeAlone[S](m).judged(tally), nil
+			return judged(m), nil
 		}
 	}
 	if o.State != nil {
@@ -159,7 +172,8 @@ func (s *stock[S]) refill(m *observed[S], all bool) {
 		s.taken = len(s.requests)
 	}
 	for i := range min(s.taken, len(s.requests)) {
-		names, read := s.calls.commands, len(s.calls.queries) > 0 && s.random.IntN(3) == 0
+		names := s.calls.commands
+		read := len(names) == 0 || (len(s.calls.queries) > 0 && s.random.IntN(3) == 0)
 		if read {
 			names = s.calls.queries
 		}
@@ -182,6 +196,7 @@ func serverOf[S any](t *testing.T, calls *calls[S]) servertest.Service {
 	return servertest.Service{
 		New: func() replica.StateMachine {
 			m := observe[S](mustOpen(t, calls.service))
+			m.record(&calls.evidence)
 			m.after = func() {
 				check(m.state())
 				requests.refill(m, false)

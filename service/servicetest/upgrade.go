@@ -21,7 +21,8 @@ import (
 // Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
 // [simtest.Upgrade]. next must have the same Version or a higher one. Clients call all its operations that a replica
 // would accept, with arguments of the new build's types and of the old one's. Upgrade also fails if the new
-// build refuses an argument that the old one may have logged, or decodes it to another value.
+// build refuses an argument that the old one may have logged, or decodes it to another value. Like [Simulate], it fails if
+// no command succeeds.
 //
 // Until the version rises, the builds must look alike to a client of the old one. So next may add queries, streams,
 // codes of errors, and fields in results, in events and in the arguments of queries. It may also reword errors.
@@ -33,6 +34,8 @@ func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.
 	}
 	b.next.warn(t)
 	b.next.checkMarshallers(t)
+	b.next.requireSuccess(t)
+	b.warnOfUncompared(t)
 	simtest.Upgrade(t, b.spec(t))
 }
 
@@ -49,11 +52,13 @@ func (b builds[Old, S]) spec(t *testing.T) simtest.UpgradeSpec {
 		Old: func() replica.StateMachine {
 			m := observeAlone[Old](mustOpen(t, b.old.service))
 			m.refuses = refuses
+			m.record(&b.old.evidence)
 			return nullForEmpty(m, b.old)
 		},
 		New: func() replica.StateMachine {
 			m := observeAlone[S](mustOpen(t, b.next.service))
 			m.refuses = refuses
+			m.record(&b.next.evidence)
 			m.after = func() { check(m.state()) }
 			return nullForEmpty(m, b.next)
 		},
@@ -97,11 +102,17 @@ func (b builds[Old, S]) checkReadings(c *machine.Call) error {
 }
 
 // command returns a generator that draws from the new build's types, and now and then from the old one's. An operation
-// with a generator of its own gets only the arguments from that, because it may not be meant for others.
+// with a generator of its own gets only the arguments from that, or their part that the old build knows, because it may
+// not be meant for others.
 func (b builds[Old, S]) command(refuses func(*machine.Call, uint32) bool) func(*rand.Rand, replica.StateMachine, []simtest.Exchange) []byte {
 	return func(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
+		b.next.evidence.drawn.Store(true)
 		m := reference.(*observed[S])
 		command := b.next.command(r, m)
+		if len(b.old.commands) == 0 {
+			return command
+		}
+
 		name := oneOf(r, b.old.commands...)
 		if _, own := b.next.own[name]; !own && r.IntN(6) == 0 {
 			if call := b.oldCall(r, name, b.next.known(m.state(), Past{m.past, b.next.unmarshal})); call != nil {
@@ -112,7 +123,7 @@ func (b builds[Old, S]) command(refuses func(*machine.Call, uint32) bool) func(*
 		// Instead of a call that would be refused, send what an old client would make of it.
 		version, _ := m.Versions()
 		call, ok := machine.DecodeCall(command)
-		if _, own := b.next.own[call.Name]; !ok || own || !refuses(&call, version) || b.old.definition.Ops[call.Name] == nil {
+		if !ok || !refuses(&call, version) || b.old.definition.Ops[call.Name] == nil {
 			return command
 		}
 		op := b.old.definition.Ops[call.Name]

@@ -3,6 +3,7 @@ package servicetest
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,37 @@ func TestSecondUpgrade(t *testing.T) {
 		return to, nil
 	}).Since(3)
 	Upgrade(t, counter(2, "add", self), next, Options[int]{Seeds: 5})
+}
+
+// Replicas refuse each call of the generator until the version rises, because it sets a new field.
+func TestGeneratorSetsANewField(t *testing.T) {
+	type payment struct{ Amount int8 }
+	type withMemo struct {
+		Amount int8
+		Memo   string
+	}
+	self := func(n *int) *int { return n }
+	old := counter(1, "add", self)
+	service.Command(old, "pay", func(n *int, _ service.Entry, p payment) (int, error) {
+		*n += int(p.Amount)
+		return *n, nil
+	})
+	next := counter(2, "add", self)
+	pay := service.Command(next, "pay", func(n *int, e service.Entry, p withMemo) (int, error) {
+		*n += int(p.Amount)
+		if e.Version >= 2 || mistake == "fee" {
+			*n--
+		}
+		return *n, nil
+	})
+
+	draw := func(r *rand.Rand) withMemo { return withMemo{int8(r.IntN(9)), "invoice"} }
+	Upgrade(t, old, next, Options[int]{Seeds: 2, Arguments: []Generator{Arguments(pay, draw)}})
+}
+
+func TestGeneratedCallsAreComparedBetweenBuilds(t *testing.T) {
+	t.Parallel()
+	fails(t, "TestGeneratorSetsANewField", "fee", `(?s)Builds Agree.*pay`)
 }
 
 // The first build of a service of notes.

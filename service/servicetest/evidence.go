@@ -1,0 +1,81 @@
+package servicetest
+
+import (
+	"cmp"
+	"flag"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+)
+
+// evidence is what the seeds of a test have done with one build. Package simtest cannot judge that, because the digest of
+// a service also changes with the date of a rejected command.
+type evidence struct {
+	drawn     atomic.Bool // the deterministic simulator has asked for a command
+	succeeded sync.Map    // has the names of operations
+}
+
+func (e *evidence) hasSucceeded(name string) bool {
+	_, ok := e.succeeded.Load(name)
+	return ok
+}
+
+// record makes o add the operations that succeed to e.
+func (o *observed[S]) record(e *evidence) {
+	o.intercept(func(name string, _ *machine.Op, run func() (machine.Status, []byte), _ []byte) {
+		if status, _ := run(); status == machine.OK && !e.hasSucceeded(name) {
+			e.succeeded.Store(name, true)
+		}
+	})
+}
+
+// requireSuccess fails the test at its end if the service has commands, and none has succeeded in any seed.
+func (c *calls[S]) requireSuccess(t *testing.T) {
+	const vacuous = "no command has succeeded in any seed, so the test has checked nothing that commands do; set " +
+		"Options.Arguments to draw arguments that they accept"
+	t.Cleanup(func() {
+		switch {
+		case t.Failed() || len(c.commands) == 0 || slices.ContainsFunc(c.commands, c.evidence.hasSucceeded):
+		case !c.evidence.drawn.Load(): // The user has asked with -run for other subtests.
+		case isOneRunChosen(c.options.Seeds):
+			t.Log(vacuous)
+		default:
+			t.Error(vacuous)
+		}
+	})
+}
+
+// oneRun matches a value of -run that names one seed, or the test of clocks.
+var oneRun = regexp.MustCompile(`/\^?\(?(seed=\d|clock\b)`)
+
+// isOneRunChosen reports whether the user has asked package simtest for one particular run, which need not have
+// evidence. seeds is Options.Seeds.
+func isOneRunChosen(seeds int) bool {
+	if pattern := flag.Lookup("test.run"); pattern != nil && oneRun.MatchString(pattern.Value.String()) {
+		return true
+	}
+	oneSeed := cmp.Or(os.Getenv("SEAWORTHY_SEEDS"), strconv.Itoa(seeds)) == "1"
+	return os.Getenv("SEAWORTHY_REPLAY") != "" || (oneSeed && os.Getenv("SEAWORTHY_BASE") != "")
+}
+
+// warnOfUncompared logs at the end of the test each command that has never succeeded in the old build, which runs only
+// until the version rises.
+func (b builds[Old, S]) warnOfUncompared(t *testing.T) {
+	t.Cleanup(func() {
+		if t.Failed() || !b.next.evidence.drawn.Load() {
+			return
+		}
+		for _, name := range b.old.commands {
+			if !b.old.evidence.hasSucceeded(name) {
+				t.Logf("warning: %s has never succeeded in the old build, so the builds are hardly compared; set "+
+					"Options.Arguments to draw arguments that both accept", name)
+			}
+		}
+	})
+}

@@ -1,0 +1,111 @@
+package servicetest
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// vault has a query that always succeeds, and a command that needs a word that nobody could guess.
+func vault(version uint32) (*service.Service[int], Options[int]) {
+	s := &service.Service[int]{Name: "vault", Version: version}
+	service.Query(s, "visits", func(visits *int, _ struct{}) (int, error) { return *visits, nil })
+	enter := service.Command(s, "enter", func(visits *int, _ service.Entry, word string) (int, error) {
+		if word != "sesame" {
+			return 0, errors.New("denied")
+		}
+		*visits++
+		return *visits, nil
+	})
+
+	o := Options[int]{Seeds: 1}
+	if mistake != "no generator" {
+		o.Arguments = []Generator{Arguments(enter, func(*rand.Rand) string { return "sesame" })}
+	}
+	return s, o
+}
+
+func TestVault(t *testing.T) {
+	s, o := vault(2)
+	Simulate(t, s, o)
+}
+
+func TestVaultUpgrade(t *testing.T) {
+	old, _ := vault(1)
+	next, o := vault(2)
+	Upgrade(t, old, next, o)
+}
+
+func TestNoSuccessFails(t *testing.T) {
+	t.Parallel()
+	for _, test := range []string{"TestVault", "TestVaultUpgrade"} {
+		fails(t, test, "no generator", "no command has succeeded in any seed")
+
+		// A user who selects a seed or another subtest asks only about that.
+		for subtest, base := range map[string]string{"seed": "3", "^seed=3$": "", "script=x": ""} {
+			env := "SEAWORTHY_BASE=" + base
+			out, err := runTests(t, []string{"-test.run", "^" + test + "$/" + subtest}, "MISTAKE=no generator", env)
+			if err != nil {
+				t.Errorf("%s/%s fails with %s:\n%s", test, subtest, env, out)
+			}
+		}
+	}
+}
+
+// The old build cannot decode any argument of the generator.
+func TestGeneratorNeedsAWiderType(t *testing.T) {
+	old := &service.Service[int64]{Name: "wider"}
+	service.Command(old, "set", func(n *int64, _ service.Entry, to int32) (bool, error) {
+		*n = int64(to)
+		return true, nil
+	})
+	next := &service.Service[int64]{Name: "wider", Version: 2}
+	set := service.Command(next, "set", func(n *int64, _ service.Entry, to int64) (bool, error) {
+		*n = to
+		return true, nil
+	})
+
+	draw := func(r *rand.Rand) int64 { return math.MaxInt64 - r.Int64N(9) }
+	Upgrade(t, old, next, Options[int64]{Seeds: 2, Arguments: []Generator{Arguments(set, draw)}})
+}
+
+func TestUncomparedCommandIsLogged(t *testing.T) {
+	t.Parallel()
+	for test, want := range map[string]bool{"TestGeneratorNeedsAWiderType": true, "TestGeneratorSetsANewField": false} {
+		out, err := runTests(t, []string{"-test.v", "-test.run", "^" + test + "$"})
+		if err != nil || strings.Contains(string(out), "has never succeeded in the old build") != want {
+			t.Errorf("%s: %v; want a warning: %v\n%s", test, err, want, out)
+		}
+	}
+}
+
+// countdown changes only by its timer, during its first ten seconds.
+type countdown struct{ Next time.Duration }
+
+func (c *countdown) Due() (time.Duration, bool) { return c.Next, c.Next < 10*time.Second }
+func (c *countdown) Fire(e service.Entry)       { c.Next = e.Time + time.Second }
+
+func TestServicesWithoutCommands(t *testing.T) {
+	t.Run("timer", func(t *testing.T) {
+		s := &service.Service[countdown]{Name: "countdown"}
+		Simulate(t, s, Options[countdown]{Seeds: 1})
+	})
+	t.Run("timer and query", func(t *testing.T) {
+		s := &service.Service[countdown]{Name: "countdown"}
+		service.Query(s, "next", func(c *countdown, _ struct{}) (time.Duration, error) { return c.Next, nil })
+		Simulate(t, s, Options[countdown]{Seeds: 1})
+	})
+
+	constant := func(version uint32) *service.Service[int] {
+		s := &service.Service[int]{Name: "constant", Version: version}
+		service.Query(s, "get", func(n *int, _ struct{}) (int, error) { return *n, nil })
+		return s
+	}
+	t.Run("query", func(t *testing.T) { Simulate(t, constant(1), Options[int]{Seeds: 1}) })
+	t.Run("upgrade", func(t *testing.T) { Upgrade(t, constant(1), constant(2), Options[int]{Seeds: 1}) })
+}
