@@ -33,7 +33,7 @@ func (r *Raft) blocksQuorum() bool {
 		return ballotOf(r.hasPending(id) || (r.activeBallot(id) == quorum.BallotYes && !r.peer(id).Unfit))
 	})
 	others := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
-		return ballotOf(id != r.cfg.ID && !r.peer(id).Lost && (r.hasPending(id) || r.activeBallot(id) == quorum.BallotNo))
+		return ballotOf(id != r.cfg.ID && !r.peer(id).Lost && (r.keepsStoring(id) || r.activeBallot(id) == quorum.BallotNo))
 	})
 	return commits != quorum.Won && others == quorum.Won
 }
@@ -42,6 +42,12 @@ func (r *Raft) blocksQuorum() bool {
 // have been stored before its disk hung.
 func (r *Raft) hasPending(id ReplicaID) bool {
 	return r.matchOf(id) > uint64(r.log.commitIndex) && r.matchOf(id) >= uint64(r.lead.termStart)
+}
+
+// keepsStoring is like hasPending, but leaves out a peer whose disk may have stalled since.
+func (r *Raft) keepsStoring(id ReplicaID) bool {
+	p := r.peer(id)
+	return r.hasPending(id) && (!p.Unfit || p.Match == r.log.lastIndex())
 }
 
 // noteCatchUp is called when a peer has stored more entries, or more of a snapshot.

@@ -84,6 +84,35 @@ func TestLeaderThatCommitsNothingStays(t *testing.T) {
 	}
 }
 
+// One voter is dead. The other stores one entry more than the leader, and then its disk stalls too.
+func TestLeaderStaysIfTheLastFollowerStallsLater(t *testing.T) {
+	stalled := map[ReplicaID]bool{}
+	d := newSlowDisks(t, 3, func(id ReplicaID) int {
+		if stalled[id] {
+			return 1 << 30
+		}
+		return 0
+	})
+	d.begin()
+	leader := d.leader()
+	for tag := range uint64(20) { // the replicas learn how fast their disks usually are
+		d.propose(leader, tag+3)
+		d.pass(1)
+	}
+	follower := leader%3 + 1
+	d.isolate(follower%3 + 1)
+
+	stalled[leader] = true
+	d.propose(leader, 1)
+	d.pass(1)
+	stalled[follower] = true
+	d.propose(leader, 2)
+	d.pass(3 * int(d.replicas[leader].stuckTicksMax()))
+	if d.leader() != leader || len(d.terms) != 1 {
+		t.Errorf("replica %d leads after %d, in terms %v", d.leader(), leader, d.terms)
+	}
+}
+
 // Two voters are dead, and the leader needs a third that takes longer to catch up than it would wait for a hung one.
 func TestLeaderWaitsForAVoterThatCatchesUp(t *testing.T) {
 	for name, slowDisk := range map[string]bool{"a slow link": false, "a slow disk": true} {
