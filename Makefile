@@ -212,11 +212,12 @@ soak:
 	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
 
 # The four runs that a release must pass, in about five CPU hours. They keep their progress in LONG, so the same command
-# resumes them. make -k continues after one has failed. Example: make long-server SERVER_BASE=8000001
+# resumes them. make -k continues after one has failed. BASE is the first seed of each hunt; a release needs seeds that no
+# earlier hunt has run. Example: make long-hunts BASE=8000001
 LONG ?= .cache/long-hunts/$(shell git describe --always --dirty --exclude '*')
 CORE_SEEDS ?= 100000
 SERVER_SEEDS ?= 6000
-SERVER_BASE ?= 1
+SERVER_BASE ?= $(BASE)
 # Each of the three TESTS gets this many.
 MIXED_SEEDS ?= 334
 NEMESIS_TIME ?= 20m
@@ -231,7 +232,7 @@ sharded = $(GO) build -o $(LONG)/ ./cmd/simrun && for shard in $$(seq $(2)); do 
 long-hunts: long-core long-server long-mixed long-nemesis
 
 long-core:
-	$(call sharded,hunt --seeds $(CORE_SEEDS),10,core)
+	$(call sharded,hunt --seeds $(CORE_SEEDS) --base $(BASE),10,core)
 
 long-server:
 	$(call sharded,server hunt --seeds $(SERVER_SEEDS) --base $(SERVER_BASE),6,server)
@@ -239,7 +240,7 @@ long-server:
 long-mixed:
 	$(GO) run ./internal/cmd/linkreleases
 	for test in $(TESTS); do \
-		$(call sharded,program hunt ./.cache/mixed --test Test$$test --seeds $(MIXED_SEEDS),1,mixed-$$test) || exit; \
+		$(call sharded,program hunt ./.cache/mixed --test Test$$test --seeds $(MIXED_SEEDS) --base $(BASE),1,mixed-$$test) || exit; \
 	done
 
 long-nemesis:
