@@ -115,6 +115,30 @@ func (b *logBuffer) has(text string) bool {
 
 func (b *logBuffer) install(c *Config) { c.Logger = slog.New(slog.NewTextHandler(b, nil)) }
 
+// After a crash, recovery copies the last segment.
+func TestStartOnAFullDiskSaysWhatToDo(t *testing.T) {
+	inJournalLab(t, func(l *lab) {
+		l.submit(l.start(1, foundedBy(1), smallSegments), put("k", "v"))
+		l.crash(1)
+
+		disk := &scarceDir{prefix: "log-new"}
+		disk.failure.Store(&vfs.ErrFull)
+		_, startErr := Start(l.config(1, foundedBy(1), l.on(disk)))
+		_, rescueErr := Rescue(l.dirOf(1), nil)
+		for _, err := range []error{startErr, rescueErr} {
+			if !errors.Is(err, vfs.ErrFull) || errors.Is(err, ErrDirectory) {
+				l.t.Fatalf("got %v, want ErrFull and no refusal", err)
+			}
+			wantContains(t, err.Error(), "Free some space")
+		}
+
+		disk.failure.Store(nil)
+		if got := l.get(l.start(1, foundedBy(1)), "k"); got != "v" {
+			t.Errorf("k is %q, want v", got)
+		}
+	})
+}
+
 func TestCallsOnAHungVolumeEndWithTheirContext(t *testing.T) {
 	snapshot := func(ctx context.Context, s *Server) error {
 		_, err := s.Snapshot(ctx)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -113,6 +114,115 @@ func TestWrongLogIsNotRecoveredOrMoved(t *testing.T) {
 		_, err := Rescue(l.dirOf(1), nil)
 		l.must(err)
 		l.submit(l.start(1), put("k", "v"))
+	})
+}
+
+// Recovery would cut the other replica's log, because it does not find the snapshot that the log names.
+func TestRefusalOfWrongLogChangesNoFile(t *testing.T) {
+	t.Parallel()
+	start := func(l *lab, changes ...func(*Config)) error {
+		s, err := Start(l.config(1, append(changes, foundedBy(1))...))
+		if err == nil {
+			l.must(s.Close())
+		}
+		return err
+	}
+	for name, use := range map[string]func(*lab) error{
+		"a start":                  func(l *lab) error { return start(l) },
+		"a new snapshot directory": func(l *lab) error { return start(l, snapshotsIn(l.path("1/new"))) },
+		"a start with a journal": func(l *lab) error {
+			l.withJournal()
+			return start(l)
+		},
+		"a move to a storage": func(l *lab) error {
+			return start(l, l.hookStorage(func(core.ReplicaID) hookedStorage { return hookedStorage{} }))
+		},
+		"a refetch": func(l *lab) error { return Refetch(l.dirOf(1)) },
+		"a recovery": func(l *lab) error {
+			_, err := Rescue(l.dirOf(1), nil)
+			return err
+		},
+		"a scan": func(l *lab) error { return Offline{Dir: l.dirOf(1)}.Scan(func(Contents) error { return nil }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				l.snapshotOnce("", "1")
+				other := l.start(2, foundedBy(2), snapshotsIn(l.path("snapshots")))
+				l.submit(other, incrementN)
+				_, err := other.Snapshot(l.t.Context())
+				l.must(err)
+				l.submit(other, incrementN)
+				l.stop(2)
+
+				l.swap("1/log", "2/log")
+				before := l.files(l.dirOf(1))
+				err = use(l)
+				if !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), "belongs to another data directory") {
+					l.t.Errorf("it returns %v, want a refusal of the log", err)
+				}
+				if !maps.Equal(l.files(l.dirOf(1)), before) {
+					l.t.Fatal("it has changed files")
+				}
+
+				l.swap("1/log", "2/log")
+				other = l.start(2, foundedBy(2), snapshotsIn(l.path("snapshots")))
+				if n := l.get(other, "n"); n != "2" {
+					l.t.Errorf("the log's owner has n = %q, want 2", n)
+				}
+			})
+		})
+	}
+}
+
+// A log whose ID cannot be read for a moment is neither refused permanently, nor taken for the replica's own.
+func TestLogWithUnreadableIDIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.startThree()
+		l.stop(1, 2, 3)
+		var failOnce atomic.Bool
+		t.Cleanup(system.Mount(l.dirOf(1), failingOpens{fail: func(name string) bool {
+			return name == "vote-0" && failOnce.Swap(false)
+		}}))
+
+		l.swap("1/log", "2/log")
+		before := l.files(l.dirOf(1))
+		failOnce.Store(true)
+		if _, err := Start(l.config(1)); err == nil || errors.Is(err, ErrDirectory) {
+			t.Errorf("Start returns %v, want an error that is not permanent", err)
+		}
+		if !maps.Equal(l.files(l.dirOf(1)), before) {
+			t.Error("Start has changed files")
+		}
+
+		l.swap("1/log", "2/log")
+		l.start(2)
+		l.submit(l.start(1), put("k", "v"))
+	})
+}
+
+// A sole voter commits with the log of any other sole voter that has its ID, so a commit does not confirm the log.
+func TestSoleVoterDoesNotRecordUnconfirmedLog(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.submit(l.start(1, foundedBy(1), func(c *Config) {
+			c.Cluster = 2
+			c.Dir = l.path("other")
+		}), put("k", "other"))
+		l.stop(1)
+		l.submit(l.start(1, foundedBy(1)), put("k", "own"))
+		l.stop(1)
+		l.dropFromIdentity(1, "log_id")
+
+		for _, want := range []string{"other", "own"} {
+			l.swap("1/log", "other/log")
+			s := l.start(1, foundedBy(1))
+			l.submit(s, incrementN)
+			if got := l.get(s, "k"); got != want {
+				t.Errorf("k is %q, want %q", got, want)
+			}
+			l.stop(1)
+		}
 	})
 }
 

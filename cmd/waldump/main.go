@@ -159,31 +159,37 @@ entries in that range, and the frames that cannot be read.`,
 
 // read opens the directory at path read-only and passes it to look.
 func (p *program) read(path string, look func(vfs.Dir) error) error {
-	if log := filepath.Join(path, "log"); isDir(log) {
-		path = log // kvd keeps the log in a subdirectory of its data directory.
-	}
-	dir, err := osfs.OpenReadOnly(path)
-	switch {
-	case errors.Is(err, osfs.ErrLocked):
-		return fmt.Errorf("%s is in use: a replica is running there. Stop it first, or look at a snapshot of its disk", path)
-	case errors.Is(err, fs.ErrNotExist):
-		return cli.Usagef("%s is neither a directory nor a command", path)
-	case err != nil:
+	dir, data, err := openLog(path)
+	if err != nil {
 		return err
 	}
-	all, err := p.addSnapshots(filepath.Join(path, ".."), dir)
+	all, err := p.addSnapshots(data, dir)
 	if err != nil {
 		return errors.Join(err, dir.Close())
 	}
 	return errors.Join(look(all), all.Close())
 }
 
+// openLog opens the log at path read-only, and returns it with the path of the data directory that it may be a part of.
+func openLog(path string) (dir *osfs.Dir, data string, err error) {
+	if log := filepath.Join(path, "log"); isDir(log) {
+		path = log // kvd keeps the log in a subdirectory of its data directory.
+	}
+	dir, err = osfs.OpenReadOnly(path)
+	switch {
+	case errors.Is(err, osfs.ErrLocked):
+		return nil, "", fmt.Errorf("%s is in use: a replica is running there. Stop it first, or look at a snapshot of its disk", path)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, "", cli.Usagef("%s is neither a directory nor a command", path)
+	}
+	return dir, filepath.Join(path, ".."), err
+}
+
 // addSnapshots adds a separate snapshot directory to the log, if the data directory has one.
 func (p *program) addSnapshots(data string, log system.LogDir) (system.LogDir, error) {
-	var identity struct{ Snapshots *system.SnapshotDir }
-	text, _ := os.ReadFile(filepath.Join(data, "replica.json")) // a log need not be in a data directory
+	identity := readIdentity(data)
 	path := p.snapshotDir
-	if json.Unmarshal(text, &identity) == nil && identity.Snapshots != nil {
+	if identity.Snapshots != nil {
 		path = cmp.Or(path, identity.Snapshots.In(data))
 		owner, last, err := system.ReadOwner(path)
 		if err != nil || owner != identity.Snapshots.Owner {

@@ -272,3 +272,35 @@ func TestSnapshotsApartFromTheLog(t *testing.T) {
 	want(exitUsage, "give --snapshot-dir", data)
 	want(0, "", data, "--snapshot-dir", apart+"-moved")
 }
+
+func TestLogOfAnotherDataDirectory(t *testing.T) {
+	const own, other = "01000000000000000000000000000000", "02000000000000000000000000000000"
+	data := t.TempDir()
+	log := filepath.Join(data, "log")
+	if err := os.Rename(newDisk(t, true), log); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, c := range []struct {
+		identity string
+		args     []string
+		code     int
+		says     string
+	}{
+		{`{}`, []string{data}, 0, "The replica can start"},
+		{`{"log_id": "` + own + `"}`, []string{data}, 0, "The replica can start"},
+		{`{"log_id": "` + other + `"}`, []string{data}, exitRefused, "would refuse to start"},
+		{`{"log_id": "` + other + `"}`, []string{log}, exitRefused, "its ID is " + own + ", and replica.json names " + other},
+		{`{"log_id": "` + other + `"}`, []string{data, "--json"}, exitRefused, `"start":"refuses"`},
+		{`{"log_id": "` + other + `", "snapshots": {"path": "s", "owner": "one"}}`, []string{data}, exitRefused, "own log back"},
+		{`{"log_id": "` + other + `"}`, []string{"log", data}, 0, "entry 9@2"},
+	} {
+		if err := os.WriteFile(filepath.Join(data, "replica.json"), []byte(c.identity), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if code := run(c.args, &out, &out); code != c.code || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%v with %s: exit code %d, want %d and %q:\n%s", c.args, c.identity, code, c.code, c.says, &out)
+		}
+	}
+}

@@ -9,6 +9,19 @@ import (
 )
 
 func (p *program) verify(path string) error {
+	refusal, err := checkLogID(path)
+	if err != nil {
+		return err
+	}
+	if refusal != nil {
+		p.code = exitRefused
+		if p.json {
+			return p.line(verdictLine{"verdict", refusal, p.code})
+		}
+		fmt.Fprintf(p.out, "%s: the replica would refuse to start.\n  next       %s\n", path, refusal.Next)
+		return nil
+	}
+
 	return p.read(path, func(dir vfs.Dir) error {
 		v, err := wal.Verify(dir)
 		if err != nil {

@@ -141,6 +141,9 @@ func open(at Paths, u use, c *Claim) (*Dir, error) {
 	d.files = files
 	d.pin = system.NewPin(path)
 	d.snapshotsPin = d.pin
+	if err := d.checkLogFiles(); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
 	if err := d.joinSnapshots(c); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -344,6 +347,14 @@ func RefuseDamaged(err error) error {
 		return refusef("%w", err)
 	}
 	return err
+}
+
+// adviseOnFullDisk adds the remedy to an error of a log's recovery, which does not wait for space as a running replica does.
+func adviseOnFullDisk(err error) error {
+	if !errors.Is(err, replica.ErrFull) {
+		return err
+	}
+	return fmt.Errorf("%w. Free some space, without deleting any file of the log, and try again", err)
 }
 
 // isForeignLog reports whether dir holds anything other than a write-ahead log. A partly created log consists of the

@@ -132,6 +132,7 @@ func (d *Dir) withLog(files vfs.Dir, f func(*openLog) error) error {
 	}
 	log := wal.New(files, options)
 	opened, err := openStorage(log)
+	err = adviseOnFullDisk(err)
 	if err == nil {
 		life, _ := log.Identity()
 		err = d.checkLog(life)

@@ -1,6 +1,9 @@
 package datadir
 
 import (
+	"errors"
+
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -9,7 +12,8 @@ import (
 // has not met the replica would record that log's ID, and then refuse the right one.
 //
 // A new directory records the ID at once. One from an earlier release waits until a peer confirms it, because the first log
-// that it sees may be the wrong one; see LearnPeers.
+// that it sees may be the wrong one; see LearnPeers. A sole voter's commits confirm nothing, because it would commit with
+// the log of any other sole voter that has its ID.
 
 // checkLog returns an error if the identity names another log.
 func (d *Dir) checkLog(life wal.Life) error {
@@ -22,6 +26,39 @@ func (d *Dir) checkLog(life wal.Life) error {
 		d.name(logName), LifeText(life), i.ID, i.LogID, d.name(identityName))
 }
 
+// checkLogFiles calls checkLog before anything writes to the directory. Recovery would cut another replica's log, for example
+// because it does not find that replica's snapshots. Only the files with term and vote are read. Every recovery begins with
+// that step, so it would fail in the same way.
+func (d *Dir) checkLogFiles() error {
+	if d.identity.LogID == "" || d.identity.Storage != nil {
+		return nil
+	}
+
+	var probe idProbe
+	_, err := wal.New(logtail.Dir{Dir: d.files, Journal: &probe}, wal.Options{}).Open()
+	if !errors.Is(err, errProbed) {
+		return RefuseDamaged(err)
+	}
+	if probe.life == (wal.Life{}) { // the log is empty, which recovery refuses with a better message
+		return nil
+	}
+	return d.checkLog(probe.life)
+}
+
+// An idProbe ends the recovery of a log as soon as that has read its ID, and before it has changed anything.
+type idProbe struct {
+	logtail.Journal
+	life wal.Life
+}
+
+var errProbed = errors.New("probed")
+
+// Recover implements logtail.Journal.
+func (p *idProbe) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
+	p.life = wal.Life(life)
+	return 0, nil, errProbed
+}
+
 // checkedStorage is a storage that opens only if it is the directory's own.
 type checkedStorage struct {
 	Storage
@@ -32,7 +69,7 @@ type checkedStorage struct {
 func (s checkedStorage) Open() (replica.Opened, error) {
 	opened, err := s.Storage.Open()
 	if err != nil {
-		return opened, err
+		return opened, adviseOnFullDisk(err)
 	}
 
 	life, _ := s.Identity()

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// identityFile is what replica.json says about the log.
+type identityFile struct {
+	LogID     string              `json:"log_id"`
+	Snapshots *system.SnapshotDir `json:"snapshots"`
+}
+
+// readIdentity returns the zero value if data has no readable replica.json: a log need not be in a data directory.
+func readIdentity(data string) (identity identityFile) {
+	text, _ := os.ReadFile(filepath.Join(data, "replica.json"))
+	if json.Unmarshal(text, &identity) != nil {
+		return identityFile{}
+	}
+	return identity
+}
+
+// checkLogID returns a refusal if the data directory names another log than the one at path, and nil otherwise. Like a
+// start, it decides that without the snapshots, which would not match either.
+func checkLogID(path string) (*wal.Verdict, error) {
+	dir, data, err := openLog(path)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+
+	var probe idProbe
+	_, err = wal.New(logtail.Dir{Dir: dir, Journal: &probe}, wal.Options{}).Open()
+	if !errors.Is(err, errProbed) {
+		return nil, nil // wal.Verify reports why
+	}
+
+	found := hex.EncodeToString(probe.life[:])
+	named := readIdentity(data).LogID
+	if named == "" || named == found || probe.life == (wal.Life{}) { // an empty log has no ID
+		return nil, nil
+	}
+	next := fmt.Sprintf("put the replica's own log back. This one belongs to another data directory: its ID is %s, and "+
+		"replica.json names %s", found, named)
+	return &wal.Verdict{Start: wal.StartRefuses, Next: next}, nil
+}
+
+// An idProbe ends the recovery of a log as soon as that has read its ID.
+type idProbe struct {
+	logtail.Journal
+	life wal.Life
+}
+
+var errProbed = errors.New("probed")
+
+// Recover implements logtail.Journal.
+func (p *idProbe) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
+	p.life = wal.Life(life)
+	return 0, nil, errProbed
+}
