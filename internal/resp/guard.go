@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -22,9 +23,12 @@ const (
 
 	// refuseTimeMax bounds a refusal. A connection that many callers share may never pause.
 	refuseTimeMax = time.Second
-	// finishTime is how long a connection keeps executing commands in a graceful stop, if its input does not pause.
+	// finishTime is the longest that a connection keeps executing commands in a graceful stop, if its input does not pause.
 	// Together with refuseTimeMax it is below the time that a process allows for its requests to drain.
 	finishTime = 3 * time.Second
+	// lastCallTime is the end of that time, in which a connection begins to refuse once it has answered all that has arrived.
+	// That is probably between two pipelines, so that none is executed in part.
+	lastCallTime = refuseTimeMax / 2
 
 	// heldBytesMax bounds the replies that a Guard withholds.
 	heldBytesMax = 64 << 10
@@ -49,9 +53,10 @@ const (
 // CLUSTERDOWN, and several libraries do so if the connection closes before the last reply. A connection must therefore
 // resume after a CLUSTERDOWN, or close in a graceful stop, only at the end of a pipeline.
 //
-// The protocol does not mark that end, so a Guard takes a pause in the input for it. Meanwhile it withholds at least the last
-// byte of the replies. A client that waits for them cannot begin its next pipeline, so all that it sends belongs to the
-// current one, and the pause is sure to come.
+// The protocol does not mark that end, so a Guard takes a pause in the input for it. During a refusal it withholds at least
+// the last byte of the replies. A client that waits for them cannot begin its next pipeline, so all that it sends belongs to
+// the current one, and the pause is sure to come. The reply to a command that has taken effect is never withheld, because a
+// client that times out would send the command again. A stop therefore ends a busy connection with a refusal.
 //
 // Stop and Release may be called at any time. The other methods belong to the goroutine that serves the connection.
 type Guard struct {
@@ -73,10 +78,11 @@ type Guard struct {
 	// ended is set if no more input is read.
 	ended bool
 
-	mu        sync.Mutex // orders the changes of the read deadline
-	deadline  time.Time  // as last set by Await
-	stoppedAt atomic.Pointer[time.Time]
-	released  atomic.Bool
+	mu       sync.Mutex // orders the changes of the read deadline
+	deadline time.Time  // as last set by Await
+	// finishAt is when a graceful stop ceases to execute commands. It is nil before Stop.
+	finishAt atomic.Pointer[time.Time]
+	released atomic.Bool
 }
 
 // NewGuard returns the guard of a connection whose commands come from in, and whose replies are collected in out. The guard
@@ -138,7 +144,7 @@ func (g *Guard) Withhold() {
 	}
 
 	clientWaits := len(g.held) > 0 || g.in.Buffered() > 0
-	if g.seeksEnd() && !clientWaits && len(out.Bytes) > 0 {
+	if g.refusal != "" && !g.ended && !clientWaits && len(out.Bytes) > 0 {
 		end := len(out.Bytes) - 1
 		g.last = []byte{out.Bytes[end]}
 		out.Bytes = out.Bytes[:end]
@@ -147,7 +153,7 @@ func (g *Guard) Withhold() {
 
 // seeksEnd reports whether the guard is waiting for the end of a pipeline.
 func (g *Guard) seeksEnd() bool {
-	return !g.ended && (g.refusal != "" || g.stoppedAt.Load() != nil)
+	return !g.ended && (g.refusal != "" || g.finishAt.Load() != nil)
 }
 
 // hold moves the withheld replies from out to held.
@@ -239,7 +245,7 @@ func (g *Guard) Await(deadline time.Time, read func() error) bool {
 	// The pipeline has ended.
 	g.send()
 	g.refusal = ""
-	if g.stoppedAt.Load() != nil {
+	if g.finishAt.Load() != nil {
 		g.End()
 	}
 	return true
@@ -248,6 +254,10 @@ func (g *Guard) Await(deadline time.Time, read func() error) bool {
 // giveUp applies the time limits to input that does not pause. It reports whether the search for a pause is over.
 func (g *Guard) giveUp() bool {
 	g.refuseIfOverdue()
+	if g.refusal == "" && g.finishesWithin(lastCallTime) && !g.in.Midway() {
+		g.refuse(whileStopped, len(g.out.Bytes))
+	}
+
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {
 	case g.released.Load():
@@ -267,10 +277,13 @@ func (g *Guard) giveUp() bool {
 	return false
 }
 
-// overdue reports whether a graceful stop began more than finishTime ago.
-func (g *Guard) overdue() bool {
-	at := g.stoppedAt.Load()
-	return at != nil && time.Since(*at) >= finishTime
+// overdue reports whether a graceful stop has used up its time for executing commands.
+func (g *Guard) overdue() bool { return g.finishesWithin(0) }
+
+// finishesWithin reports whether a graceful stop has at most d left for executing commands.
+func (g *Guard) finishesWithin(d time.Duration) bool {
+	at := g.finishAt.Load()
+	return at != nil && time.Until(*at) <= d
 }
 
 // setDeadline prepares the next read.
@@ -296,12 +309,19 @@ func (g *Guard) End() {
 	g.ended = true
 }
 
-// Stop begins a graceful stop: Await returns false once the current pipeline has been answered.
-func (g *Guard) Stop() {
+// Stop begins a graceful stop: Await returns false once the current pipeline has been answered. Commands are executed for at
+// most half of the time until the deadline of ctx, so that a busy connection has the rest for its refusal.
+func (g *Guard) Stop(ctx context.Context) {
+	finish := finishTime
+	deadline, bounded := ctx.Deadline()
+	if bounded {
+		finish = min(finish, time.Until(deadline)/2)
+	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	if g.stoppedAt.CompareAndSwap(nil, new(time.Now())) {
+	if g.finishAt.CompareAndSwap(nil, new(time.Now().Add(finish))) {
 		_ = g.conn.SetReadDeadline(time.Now().Add(pollTime)) // for a read in progress, which reports a broken connection
 	}
 }

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net"
 	"slices"
@@ -148,7 +149,7 @@ func TestGuardSeesNoPauseWithinACommand(t *testing.T) {
 		c.send("CR\r\n", 1, pauseTime)
 		c.want(t, "CLUSTERDOWN", false)
 
-		c.guard.Stop()
+		c.guard.Stop(t.Context())
 		c.send(command+"IN", 1, 3*pauseTime)
 		c.send("CR\r\n", 1, pauseTime)
 		if n := c.want(t, "OK", true); n != 2 {
@@ -190,30 +191,67 @@ func TestGuardBoundsWithheldReplies(t *testing.T) {
 	})
 }
 
-// A stop executes a whole pipeline, and closes the connection before its client can begin another.
+// A stop executes a whole pipeline, answers each command at once, and closes the connection at the next pause.
 func TestGuardStopsAfterAPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startGuarded(t)
 		c.send(command, 1, time.Second)
 		c.want(t, "OK", false)
 
-		c.guard.Stop()
+		c.guard.Stop(t.Context())
 		time.Sleep(gap)
-		c.send(command, 1, gap)
-		c.want(t, "", false)
-		c.send(command, 9, gap)
-		time.Sleep(pauseTime - gap)
-		if n := c.want(t, "OK", true); n != 10 {
-			t.Errorf("%d replies", n)
+		for range 8 {
+			c.send(command, 1, 0)
+			c.want(t, "OK", false)
+			time.Sleep(gap)
 		}
+		time.Sleep(pauseTime - gap)
+		c.want(t, "", true)
 	})
+}
+
+// A client that never pauses gets its replies at once, until a whole pipeline is refused before the stop runs out of time.
+func TestGuardStopsABusyClient(t *testing.T) {
+	const (
+		partGap     = 10 * time.Millisecond
+		pipelineGap = time.Millisecond
+	)
+	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			c := startGuarded(t)
+			c.guard.Stop(ctx)
+			began := time.Now()
+
+			for !t.Failed() && ctx.Err() == nil {
+				c.send(command+"IN", 1, partGap)
+				c.send("CR\r\n", 1, pipelineGap)
+				c.mu.Lock()
+				executed := c.executed
+				c.mu.Unlock()
+				if executed == 0 {
+					break
+				}
+				if n := c.want(t, "OK", false); n != 2 {
+					t.Errorf("with a timeout of %v, a pipeline gets %d replies after %v", timeout, n, time.Since(began))
+				}
+			}
+
+			time.Sleep(pauseTime)
+			n := c.want(t, "CLUSTERDOWN", true)
+			if n != 2 || time.Since(began) > min(timeout/2, finishTime) {
+				t.Errorf("with a timeout of %v, the stop ends with %d replies after %v", timeout, n, time.Since(began))
+			}
+		})
+	}
 }
 
 func TestGuardStopsWithoutAPause(t *testing.T) {
 	const limit = finishTime + refuseTimeMax + 2*pauseTime
 	synctest.Test(t, func(t *testing.T) {
 		c := startGuarded(t)
-		c.guard.Stop()
+		c.guard.Stop(t.Context())
 		began := time.Now()
 		sent := c.send(command, 1000, gap)
 		if n := c.want(t, "OK CLUSTERDOWN", true); n != sent || time.Since(began) > limit {
@@ -221,7 +259,7 @@ func TestGuardStopsWithoutAPause(t *testing.T) {
 		}
 
 		c = startGuarded(t)
-		c.guard.Stop()
+		c.guard.Stop(t.Context())
 		c.send(command+"IN", 1, finishTime+pauseTime)
 		c.want(t, "OK", true)
 	})
@@ -232,7 +270,7 @@ func TestGuardReleases(t *testing.T) {
 	for pipeline, codes := range map[string]string{command: "OK", command + down + command: "OK CLUSTERDOWN"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := startGuarded(t)
-			c.guard.Stop()
+			c.guard.Stop(t.Context())
 			c.send(pipeline, 1, time.Millisecond)
 			c.guard.Release()
 			c.want(t, codes, true)
@@ -245,7 +283,7 @@ func TestGuardStopsWithinALongPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const parts = int(2 * (finishTime + refuseTimeMax) / gap)
 		c := startGuarded(t)
-		c.guard.Stop()
+		c.guard.Stop(t.Context())
 		c.send("IN", 1, 0)
 		c.send("CR\r\nIN", parts, gap)
 		c.send("CR\r\n", 1, pauseTime)

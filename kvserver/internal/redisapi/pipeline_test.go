@@ -68,7 +68,8 @@ func TestClusterDownRefusesACommit(t *testing.T) {
 	h.want(h.dial().Do("GET a"), "$2 10")
 }
 
-// A stop answers a whole pipeline that arrives command by command. If it runs out of time, the replies are still complete.
+// A stop answers a whole pipeline that arrives command by command. If it is short of time, it refuses the last commands, and
+// the replies are still complete.
 func TestShutdownAnswersASlowPipeline(t *testing.T) {
 	const commands, gap = 20, 25 * time.Millisecond
 	for _, timeout := range []time.Duration{time.Minute, commands * gap} {
@@ -85,7 +86,8 @@ func TestShutdownAnswersASlowPipeline(t *testing.T) {
 			}()
 
 			replies, _ := io.ReadAll(c.In) // it ends with the connection
-			if string(replies) != strings.Repeat("+PONG\r\n", commands) {
+			done, refused := strings.Count(string(replies), "+PONG\r\n"), strings.Count(string(replies), "nothing was done\r\n")
+			if done+refused != commands || (refused > 0) != (timeout < time.Minute) {
 				t.Errorf("with a timeout of %v, the replies are %q", timeout, replies)
 			}
 			time.Sleep(time.Second) // for the goroutines to end

@@ -124,7 +124,7 @@ func (r *Server) drop(c *clientConn) {
 // Shutdown stops accepting clients, closes each connection once its pipeline is answered, and closes the rest when ctx
 // is done.
 func (r *Server) Shutdown(ctx context.Context) error {
-	r.stopAccepting(func(c *clientConn) { c.guard.Stop() })
+	r.stopAccepting(func(c *clientConn) { c.guard.Stop(ctx) })
 	done := make(chan struct{})
 	go func() {
 		r.running.Wait()

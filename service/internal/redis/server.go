@@ -123,7 +123,7 @@ func (s *Server) isClosing() bool {
 
 // Shutdown closes each connection once its pipeline is answered, and closes the rest when ctx is done.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.interrupt(func(c *client) { c.guard.Stop() })
+	s.interrupt(func(c *client) { c.guard.Stop(ctx) })
 	done := make(chan struct{})
 	go func() {
 		s.running.Wait()

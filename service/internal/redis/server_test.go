@@ -116,7 +116,7 @@ func TestShutdownAnswersASlowPipeline(t *testing.T) {
 		refuses  bool
 	}{
 		"short":       {20, time.Minute, false},
-		"out of time": {20, 20 * gap, false},
+		"out of time": {20, 20 * gap, true},
 		"long":        {140, time.Minute, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
