@@ -90,7 +90,9 @@ func (h *health) condition() fitness.Input {
 		ReceiveErr:      h.disk.receiveFailure(),
 		SendErr:         h.sendErr(),
 	}
-	in.LeaderCommit = h.leaderCommit
+	if h.seen.Leader != 0 {
+		in.LeaderCommit = h.leaderCommit
+	}
 	in.Preferred = !h.judge.HasCaughtUp() && h.outranksLeader()
 	in.MachineCalls = h.machine.calls()
 	in.MachineAwaitsSpace = h.machineAwaitsSpace != nil && h.machineAwaitsSpace()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -40,4 +41,21 @@ func TestPreferredVoterTakesOverOnlyAfterItsReplay(t *testing.T) {
 			t.Errorf("replica %d leads, although the preferred one has caught up", leader)
 		}
 	})
+}
+
+func TestPreferredLeaderYieldsOnlyIfWritesWait(t *testing.T) {
+	t.Parallel()
+	for cost, wantElections := range map[time.Duration]core.Term{9300 * time.Microsecond: 0, 20 * time.Millisecond: 1} {
+		inSlowCluster(t, func(c *slowCluster) {
+			id := c.leader.config.ID
+			c.must(c.reconfigure(c.leader, core.Operation{Kind: confchange.Update, ID: id, Address: fmt.Sprint(id), Priority: 9}))
+			c.costs[id].Store(int64(cost))
+
+			before := c.status(c.follower).Term
+			c.offer(c.follower, 100, 15*time.Second, 3*time.Second)
+			if elections := c.status(c.follower).Term - before; elections != wantElections {
+				t.Errorf("with commands of %v, there are %d elections, want %d", cost, elections, wantElections)
+			}
+		})
+	}
 }

@@ -25,6 +25,7 @@ type succession struct {
 
 	began   time.Duration // the current period
 	before  backpressure.Totals
+	delayed bool // calls have had to wait for the state machine in the previous period
 	contest fitness.Contest
 }
 
@@ -47,6 +48,7 @@ func (s *succession) measure() {
 		Took: totals.Took - s.before.Took, Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began}
 	s.began = s.now
 	s.before = totals
+	s.delayed = p.Delayed
 
 	s.contest.NoteOwn(p)
 	if s.seen.Role == core.RoleFollower && p.Commands > 0 {
@@ -100,6 +102,11 @@ func (s *succession) betterLeader() core.ReplicaID {
 	detour := func(id core.ReplicaID) time.Duration { return s.senders.distance(id) - s.timings.lastCommit }
 	return s.contest.Winner(s.now, detour, func(id core.ReplicaID) (eligible bool) {
 		members := s.replica.Core().Configuration()
+		// A voter of lower priority would soon hand leadership back to a replica that keeps up.
+		if !s.delayed && members.Member(id).Priority < members.Member(s.id).Priority {
+			return false
+		}
+
 		s.replica.Core().Peers(func(p *progress.Progress) {
 			if p.ID != id || !members.Votes(id) || p.Match < s.seen.Applied {
 				return

@@ -48,8 +48,8 @@ type Input struct {
 
 	Applied, Commit     core.Index
 	Restoring, Diverged bool
-	// LeaderCommit is the latest commit index that a leader has sent, or zero. Preferred is set if this replica has a higher
-	// priority than its leader, and matters only until [Judge.HasCaughtUp].
+	// LeaderCommit is the latest commit index that a leader has sent, or zero if there is no leader. Preferred is set if this
+	// replica has a higher priority than its leader, and matters only while [Judge.HasCaughtUp] is false.
 	LeaderCommit core.Index
 	Preferred    bool
 	// MachineErr is the failure of the state machine, if a read has met one.
@@ -110,7 +110,7 @@ func (j *Judge) Step(in *Input) Verdict {
 	return v
 }
 
-// HasCaughtUp reports whether the state machine has been close behind the leader at some time since the start.
+// HasCaughtUp reports whether the state machine is close behind the leader.
 func (j *Judge) HasCaughtUp() bool { return j.catchUp.done }
 
 // judgeFitness returns all of the verdict but Stuck. stall is for how long a write to the log has been in progress.
@@ -171,8 +171,8 @@ func unfit(problem string, cause error) Verdict {
 	return Verdict{Declines: true, Resigns: true, Unfit: true, problem: problem, cause: cause}
 }
 
-// catchUp follows the state machine from its start, in rounds. Each round ends when it has applied what the leader had
-// committed at the round's beginning. It has caught up after the first short round.
+// catchUp follows the state machine in rounds. Each round ends when it has applied what the leader had committed at the
+// round's beginning. It has caught up from the end of a short round until a round gets long, or none can begin for as long.
 type catchUp struct {
 	done  bool
 	goal  core.Index // zero between rounds
@@ -180,14 +180,17 @@ type catchUp struct {
 }
 
 func (c *catchUp) step(in *Input, roundMax time.Duration) {
-	if c.done || in.LeaderCommit == 0 {
-		return
+	knowsCommit := in.LeaderCommit != 0
+	if knowsCommit && c.goal == 0 {
+		c.goal = in.LeaderCommit
+		c.began = in.Now
 	}
-	if c.goal == 0 {
-		*c = catchUp{goal: in.LeaderCommit, began: in.Now}
-	}
-	if in.Applied >= min(c.goal, in.LeaderCommit) {
-		*c = catchUp{done: in.Now-c.began < roundMax}
+
+	short := in.Now-c.began < roundMax
+	c.done = c.done && short
+	if knowsCommit && in.Applied >= min(c.goal, in.LeaderCommit) {
+		c.done = short
+		c.goal = 0
 	}
 }
 

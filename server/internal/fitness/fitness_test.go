@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
 )
 
 var errDisk = errors.New("bad sector")
@@ -63,5 +65,33 @@ func TestLeadershipDoesNotCircleForAPeer(t *testing.T) {
 	}
 	if resigned != 3 {
 		t.Errorf("the replica has resigned %d times in three minutes", resigned)
+	}
+}
+
+// A replica that has caught up once can fall behind without a restart, and without any lag in its own log.
+func TestPreferredVoterCatchesUpAgain(t *testing.T) {
+	for name, leaderCommit := range map[string]core.Index{"a hung disk": 500, "a partition": 0} {
+		var j Judge
+		in := Input{ElectionTimeout: time.Second, Preferred: true}
+		declines := func(d time.Duration, applied, leaderCommit core.Index) (declines bool) {
+			in.Applied = applied
+			in.Commit = applied
+			in.LeaderCommit = leaderCommit
+			for end := in.Now + d; in.Now < end; in.Now += 100 * ms {
+				declines = j.Step(&in).Declines
+			}
+			return declines
+		}
+
+		if declines(time.Second, 10, 10) || declines(500*ms, 10, leaderCommit) {
+			t.Errorf("the voter declines before %s has lasted", name)
+		}
+		declines(3*time.Second, 10, leaderCommit)
+		if !declines(100*ms, 20, 500) {
+			t.Errorf("after %s, the voter takes over although it is far behind", name)
+		}
+		if declines(200*ms, 500, 500) {
+			t.Errorf("after %s, the voter declines although it has caught up", name)
+		}
 	}
 }
