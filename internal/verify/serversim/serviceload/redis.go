@@ -14,9 +14,12 @@ const lost = respclient.Lost
 // exchange sends bytes, and returns one reply. It closes the connection if that is lost.
 func (u *user) exchange(request []byte) string {
 	reply := u.Redis.Exchange(request, 1)[0]
-	// The token of a connection may be withdrawn. The command has no effect then, which a lost reply allows for.
+
+	// The token of a connection may be withdrawn, or its replica may stop. The command has no effect then, which a lost reply
+	// allows for.
+	stopping := strings.HasSuffix(reply, "this replica is stopping, and nothing was done")
 	overGuestLimit := reply == "-ERR "+resp.ErrGuestArgs.Error() || reply == "-ERR "+resp.ErrGuestBulk.Error()
-	if strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit {
+	if strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit || stopping {
 		u.Redis.Close()
 		return lost
 	}
