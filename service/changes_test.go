@@ -38,7 +38,7 @@ type (
 	vault struct {
 		Opened  time.Time
 		Keys    map[string]maskedString
-		Master  *parsedSecret
+		Signer  *parsedSecret
 		balance int
 	}
 	ownVault vault
@@ -62,7 +62,7 @@ func vaultBuild[S vault | ownVault](filled vault) runFunc {
 	service.Query(s, "all", func(state *S, _ struct{}) (bool, error) {
 		v := vault(*state)
 		return v.balance == filled.balance && v.Keys["ada"] == filled.Keys["ada"] &&
-			reflect.DeepEqual(v.Master, filled.Master) && v.Opened.Equal(filled.Opened), nil
+			reflect.DeepEqual(v.Signer, filled.Signer) && v.Opened.Equal(filled.Opened), nil
 	})
 	return s.Run
 }
@@ -72,11 +72,11 @@ func TestNewSnapshotterGetsAllDataOrRefuses(t *testing.T) {
 	for lost, filled := range map[string]vault{
 		".balance": {balance: 77},
 		".Keys":    {Keys: map[string]maskedString{"ada": "hunter2"}},
-		".Master":  {Master: &parsedSecret{"hunter2"}},
+		".Signer":  {Signer: &parsedSecret{"hunter2"}},
 		"":         {Opened: time.Unix(77, 0).In(time.FixedZone("CET", 3600))},
 	} {
 		for _, flags := range [][]string{nil, {"--max-cluster-version=1"}} { // these write different formats
-			if lost == ".Master" && flags != nil { // only revision 4 stores more than its mask
+			if lost == ".Signer" && flags != nil { // only revision 4 stores more than its mask
 				continue
 			}
 			t.Run(lost, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -48,7 +49,10 @@ func TestLedger(t *testing.T) {
 }
 
 func TestSimulate(t *testing.T) {
-	servicetest.Simulate(t, ledger, servicetest.Options[Ledger]{Seeds: 1})
+	deposits := servicetest.Arguments(Deposit, func(r *rand.Rand) Payment {
+		return Payment{To: string(rune('a' + r.IntN(4))), Amount: 1 + r.Int64N(100)}
+	})
+	servicetest.Simulate(t, ledger, servicetest.Options[Ledger]{Seeds: 1, Arguments: []servicetest.Generator{deposits}})
 }
 
 // A snapshot is the main file, so commits must not reach that file until the snapshot is closed.

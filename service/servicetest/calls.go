@@ -103,6 +103,9 @@ func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S
 			c.commands = append(c.commands, name)
 		}
 	}
+	if len(c.commands) == 0 {
+		t.Fatalf("servicetest: %s has no commands", s.Name)
+	}
 	return c
 }
 
@@ -140,14 +143,10 @@ func nextDate[S any](r *rand.Rand, m *observed[S]) time.Time {
 }
 
 // command returns a command with the date and the seed that a replica would give it. It only advances the time in place
-// of a command that a replica would not propose, and for a service without commands.
+// of a command that a replica would not propose.
 func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
 	date := nextDate(r, m)
 	seed := r.Uint64()
-	if len(c.commands) == 0 {
-		return machine.StampWith(date, seed, machine.TimerCommand)
-	}
-
 	call := c.call(r, m, c.commands)
 	version, _ := m.Versions()
 	if op := c.definition.Ops[call.Name]; op.Since > version || op.Check(call.Argument) != nil {

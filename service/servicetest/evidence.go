@@ -35,13 +35,13 @@ func (o *observed[S]) record(e *evidence) {
 	})
 }
 
-// requireSuccess fails the test at its end if the service has commands, and none has succeeded in any seed.
+// requireSuccess fails the test at its end if no command has succeeded in any seed.
 func (c *calls[S]) requireSuccess(t *testing.T) {
 	const vacuous = "no command has succeeded in any seed, so the test has checked nothing that commands do; set " +
 		"Options.Arguments to draw arguments that they accept"
 	t.Cleanup(func() {
 		switch {
-		case t.Failed() || len(c.commands) == 0 || slices.ContainsFunc(c.commands, c.evidence.hasSucceeded):
+		case t.Failed() || slices.ContainsFunc(c.commands, c.evidence.hasSucceeded):
 		case !c.evidence.drawn.Load(): // The user has asked with -run for other subtests.
 		case isOneRunChosen(c.options.Seeds):
 			t.Log(vacuous)

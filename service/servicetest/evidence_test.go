@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service"
 )
@@ -82,30 +81,4 @@ func TestUncomparedCommandIsLogged(t *testing.T) {
 			t.Errorf("%s: %v; want a warning: %v\n%s", test, err, want, out)
 		}
 	}
-}
-
-// countdown changes only by its timer, during its first ten seconds.
-type countdown struct{ Next time.Duration }
-
-func (c *countdown) Due() (time.Duration, bool) { return c.Next, c.Next < 10*time.Second }
-func (c *countdown) Fire(e service.Entry)       { c.Next = e.Time + time.Second }
-
-func TestServicesWithoutCommands(t *testing.T) {
-	t.Run("timer", func(t *testing.T) {
-		s := &service.Service[countdown]{Name: "countdown"}
-		Simulate(t, s, Options[countdown]{Seeds: 1})
-	})
-	t.Run("timer and query", func(t *testing.T) {
-		s := &service.Service[countdown]{Name: "countdown"}
-		service.Query(s, "next", func(c *countdown, _ struct{}) (time.Duration, error) { return c.Next, nil })
-		Simulate(t, s, Options[countdown]{Seeds: 1})
-	})
-
-	constant := func(version uint32) *service.Service[int] {
-		s := &service.Service[int]{Name: "constant", Version: version}
-		service.Query(s, "get", func(n *int, _ struct{}) (int, error) { return *n, nil })
-		return s
-	}
-	t.Run("query", func(t *testing.T) { Simulate(t, constant(1), Options[int]{Seeds: 1}) })
-	t.Run("upgrade", func(t *testing.T) { Upgrade(t, constant(1), constant(2), Options[int]{Seeds: 1}) })
 }

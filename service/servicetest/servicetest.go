@@ -62,7 +62,7 @@ type Options[S any] struct {
 // much state it has compared, and how often each operation has succeeded.
 //
 // Simulate also fails for a type whose JSON drops fields or may reveal a masked value; see [Options].AcceptTypes. It fails
-// if the service has commands and none succeeds in any seed, unless you have selected one seed.
+// if no command succeeds in any seed, unless you have selected one seed.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
@@ -70,9 +70,6 @@ func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	calls.checkMarshallers(t)
 	calls.requireSuccess(t)
 	t.Run("server", func(t *testing.T) {
-		if len(calls.definition.Ops) == 0 {
-			t.Skip("the service has nothing that a client could call")
-		}
 		whole := serverOf(t, calls)
 		whole.Exact = o.Exact
 		servertest.Simulate(t, cmp.Or(o.Seeds, 5), whole)
@@ -172,8 +169,7 @@ func (s *stock[S]) refill(m *observed[S], all bool) {
 		s.taken = len(s.requests)
 	}
 	for i := range min(s.taken, len(s.requests)) {
-		names := s.calls.commands
-		read := len(names) == 0 || (len(s.calls.queries) > 0 && s.random.IntN(3) == 0)
+		names, read := s.calls.commands, len(s.calls.queries) > 0 && s.random.IntN(3) == 0
 		if read {
 			names = s.calls.queries
 		}

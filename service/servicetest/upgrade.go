@@ -109,10 +109,6 @@ func (b builds[Old, S]) command(refuses func(*machine.Call, uint32) bool) func(*
 		b.next.evidence.drawn.Store(true)
 		m := reference.(*observed[S])
 		command := b.next.command(r, m)
-		if len(b.old.commands) == 0 {
-			return command
-		}
-
 		name := oneOf(r, b.old.commands...)
 		if _, own := b.next.own[name]; !own && r.IntN(6) == 0 {
 			if call := b.oldCall(r, name, b.next.known(m.state(), Past{m.past, b.next.unmarshal})); call != nil {
