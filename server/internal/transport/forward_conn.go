@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -20,6 +21,11 @@ const (
 	// answerBytesMax bounds the answers queued for one follower. Beyond it replies are dropped, and their outcome is
 	// reported as unknown; beyond twice as much the connection is closed.
 	answerBytesMax = 64 << 20
+
+	// A leader before protocolAdmission executes every command, however late. So while it has olderCallsMin unanswered ones, it
+	// gets no command whose timeout is less than olderMargin times the wait of the oldest.
+	olderCallsMin = 128
+	olderMargin   = 4
 )
 
 // outbox batches the frames of forwarded requests and answers for one connection.
@@ -97,6 +103,7 @@ func (o *outbox) run(c *Conn) {
 type forwardCalls struct {
 	mu       sync.Mutex
 	last     uint64
+	passed   uint64 // no call up to this ID waits; see overloadsOlder
 	waiting  map[uint64]*Call
 	inFlight atomic.Uint64 // bytes of waiting; written under mu
 }
@@ -107,18 +114,28 @@ type Call struct {
 	bytes  uint64
 	term   core.Term
 	Answer chan Answer // buffered
+
+	// These are set only for a leader before protocolAdmission. An abandoned call counts until that leader has answered it.
+	sent      time.Time
+	abandoned bool
 }
 
-// Forward queues a request. It returns nil if that would exceed bytesMax in flight; one request always fits. The caller
-// must pass the call to Forget. Forward clears r.Timeout if the leader's protocol has none.
+// Forward queues a request. It returns nil if that would exceed bytesMax in flight, or overload a leader of an earlier
+// release; one request always fits. The caller must pass the call to Forget. Forward clears r.Timeout if the leader's protocol
+// has none.
 func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
 	f := &c.calls
 	call := &Call{bytes: (&core.Entry{Data: r.Data}).Bytes(), term: r.Term, Answer: make(chan Answer, 1)}
-	if c.Protocol < protocolAdmission {
-		r.Timeout = 0
-	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if c.Protocol < protocolAdmission {
+		call.sent = time.Now()
+		if f.overloadsOlder(r, call.sent) {
+			return nil
+		}
+		r.Timeout = 0
+	}
+
 	fits := false
 	bytesMax = uint64(c.seat.Queue(int(min(bytesMax, math.MaxInt))))
 	c.out.post(func(dst []byte, queued int) []byte {
@@ -136,6 +153,18 @@ func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
 	f.waiting[call.id] = call
 	f.inFlight.Add(call.bytes)
 	return call
+}
+
+// overloadsOlder reports whether a leader before protocolAdmission would probably answer a command too late. The caller holds
+// the lock.
+func (f *forwardCalls) overloadsOlder(r *Request, now time.Time) bool {
+	for f.passed < f.last && f.waiting[f.passed+1] == nil {
+		f.passed++
+	}
+	if r.Kind != Propose || r.Timeout == 0 || len(f.waiting) < olderCallsMin {
+		return false
+	}
+	return olderMargin*now.Sub(f.waiting[f.passed+1].sent) > r.Timeout
 }
 
 // take removes a call, and returns it unless it was removed before.
@@ -159,15 +188,21 @@ func (f *forwardCalls) idle() bool {
 // Cancel asks the leader to drop a call's command if that is still queued, unless the leader's protocol cannot. Call it at
 // most once, so that the bound of Forward also limits these frames.
 func (c *Conn) Cancel(call *Call) {
-	if c.Protocol >= protocolAdmission {
-		c.out.post(func(dst []byte, _ int) []byte {
-			return appendForwardRequest(dst, call.id, &Request{Term: call.term, Kind: Cancel})
-		})
+	if c.Protocol < protocolAdmission {
+		call.abandoned = true
+		return
 	}
+	c.out.post(func(dst []byte, _ int) []byte {
+		return appendForwardRequest(dst, call.id, &Request{Term: call.term, Kind: Cancel})
+	})
 }
 
 // Forget ends a call, whether or not it was answered.
-func (c *Conn) Forget(call *Call) { c.calls.take(call.id) }
+func (c *Conn) Forget(call *Call) {
+	if !call.abandoned {
+		c.calls.take(call.id)
+	}
+}
 
 // handleAnswer passes the leader's answer to its caller, if that still waits.
 func (c *Conn) handleAnswer(frame []byte) error {

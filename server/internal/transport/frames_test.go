@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -94,6 +95,39 @@ func TestTimeoutsAndCancellationsGoOnlyToPeersThatCanDecodeThem(t *testing.T) {
 		if !reflect.DeepEqual(got, want) || (c.kindOf([]byte{byte(FrameLoad)}) == FrameLoad) != (protocol == 7) {
 			t.Errorf("with protocol %d the leader gets %+v", protocol, got)
 		}
+	}
+}
+
+// Such a leader executes even the commands whose callers have given up, so they keep counting until it answers.
+func TestOlderLeaderGetsNoCommandsThatItWouldAnswerTooLate(t *testing.T) {
+	for protocol, wantRefusal := range map[uint8]bool{6: true, 7: false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newConn(nil, nil, &Hello{Protocol: protocol}, Build{})
+			c.out.wait() // so that it writes nothing
+			forward := func(kind RequestKind, timeout time.Duration) *Call {
+				return c.Forward(&Request{Term: 2, Kind: kind, Timeout: timeout}, 1<<20)
+			}
+			for range olderCallsMin {
+				call := forward(Propose, time.Second)
+				c.Cancel(call)
+				c.Forget(call)
+			}
+
+			time.Sleep(time.Second)
+			if refused := forward(Propose, time.Second) == nil; refused != wantRefusal {
+				t.Errorf("with protocol %d, a short call is refused: %v", protocol, refused)
+			}
+			if forward(Propose, time.Minute) == nil || forward(Propose, 0) == nil || forward(Transfer, time.Second) == nil {
+				t.Errorf("with protocol %d, a patient caller or an operator is refused", protocol)
+			}
+
+			for id := range uint64(olderCallsMin) {
+				c.calls.take(id + 1)
+			}
+			if forward(Propose, time.Second) == nil {
+				t.Errorf("with protocol %d, a call is refused after the answers", protocol)
+			}
+		})
 	}
 }
 
