@@ -24,7 +24,7 @@ type admission struct {
 	turnout turnout
 	queue   queueState    // after the latest take
 	sweepAt time.Duration // the earliest time of the next sweep
-	heldAt  time.Duration // when a proposal last had to wait for the state machine
+	heldAt  time.Duration // when holdsProposals was last true
 	changes []heldChange  // oldest first
 }
 
@@ -42,6 +42,8 @@ const (
 	sweepPause = time.Microsecond
 	// changesMax bounds admission.changes. Each has at most transport.OperationsMax operations that the core could accept.
 	changesMax = 256
+	// changeElections is how many election timeouts a change without a deadline waits. The state machine may be stuck.
+	changeElections = 30
 )
 
 // holdChanges takes the requests that must not overtake proposals, and returns the others.
@@ -55,6 +57,7 @@ func (a *admission) holdChanges(requests []*request) []*request {
 			return true
 		}
 
+		r.expiry = time.Now().Add(changeElections * a.electionTimeout())
 		if !r.deadline.IsZero() {
 			r.expiry = r.deadline.Add(-time.Until(r.deadline) / 2)
 		}
@@ -91,7 +94,9 @@ func (a *admission) gate() backpressure.Gate {
 	if st.Role != core.RoleLeader { // the core refuses them all
 		return backpressure.Gate{Now: time.Now()}
 	}
-	return a.meter.Gate(time.Now(), int(st.Last.Index-st.Applied), a.timings.commitTime(), a.timings.commitPause())
+	gate := a.meter.Gate(time.Now(), int(st.Last.Index-st.Applied), a.timings.commitTime(), a.timings.commitPause())
+	a.timings.limit(&gate, st.Commit)
+	return gate
 }
 
 // releaseProposals lets go of the result of takeProposals.
@@ -142,7 +147,7 @@ func (a *admission) abandon() {
 	}
 }
 
-// holdsProposals reports whether proposals wait for the state machine.
+// holdsProposals reports whether proposals wait for the state machine, the disks or the links.
 func (a *admission) holdsProposals() bool { return a.queue.blocked || a.queue.hasLate }
 
 // deadline returns when admission next has work, if that is before latest. The backlog shrinks while a batch runs, and

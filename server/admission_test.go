@@ -274,3 +274,67 @@ func TestCancellationsAreBounded(t *testing.T) {
 		t.Errorf("the queue remembers %d", len(q.canceled))
 	}
 }
+
+// keepCalling runs clients that each have one call in flight, and returns when their last calls have ended.
+func (c *slowCluster) keepCalling(clients int, d time.Duration, call func() error) *outcomes {
+	got := new(outcomes)
+	var running sync.WaitGroup
+	end := time.Now().Add(d)
+	for range clients {
+		running.Go(func() {
+			for time.Now().Before(end) {
+				err := call()
+				got.note(err)
+				if err != nil {
+					time.Sleep(10 * time.Millisecond)
+				}
+			}
+		})
+	}
+	running.Wait()
+	return got
+}
+
+// Each call waits for two of its five seconds.
+func TestLongQueueRefusesNoCallerThatHasTheTime(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.setCost(5 * time.Millisecond)
+		got := c.keepCalling(400, 8*time.Second, func() error { return c.increment(c.leader, 5*time.Second) })
+		if got.refused.Load()+got.unknown.Load() > 0 {
+			t.Error(got)
+		}
+	})
+}
+
+func TestBulkLoadAtTheLeaderLeavesFollowersAShare(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.setCost(5 * time.Millisecond)
+		var bulk sync.WaitGroup
+		defer bulk.Wait()
+		bulk.Go(func() { c.keepCalling(400, 8*time.Second, func() error { return c.increment(c.leader, time.Minute) }) })
+
+		time.Sleep(2 * time.Second)
+		if got := c.offer(c.follower, 5, 4*time.Second, 1500*time.Millisecond); got.applied.Load() != 20 {
+			t.Error(got)
+		}
+	})
+}
+
+func TestResignDoesNotWaitForAStuckStateMachine(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		const stuck = time.Minute
+		c.setCost(stuck)
+		for range 100 {
+			c.must(c.leader.ProposeAsync(kv.AppendCommand(nil, &incrementN), func(Result, error) {}))
+		}
+		time.Sleep(time.Second)
+		c.setCost(0)
+
+		began := time.Now()
+		c.must(c.leader.Resign(context.Background()))
+		if took := time.Since(began); took > stuck/4 {
+			t.Errorf("Resign takes %v", took)
+		}
+		time.Sleep(stuck)
+	})
+}

@@ -28,7 +28,7 @@ type inbox struct {
 	idle      iterator      // set while nobody holds the turn
 	wake      chan struct{} // passes the turn to the loop's goroutine; capacity 1
 	gathering bool          // proposals wait for another input; see batcher.gathers
-	logFull   bool          // proposals wait for the state machine; see admission
+	logFull   bool          // proposals wait for the gate; see admission
 	drained   sync.Cond     // signaled when the loop takes a full inbox
 	closed    bool
 
@@ -96,7 +96,7 @@ func (in *inbox) init(proposalBytesMax uint64) {
 // hasWork reports whether an iteration is due. The caller holds the lock.
 func (in *inbox) hasWork() bool {
 	return !in.now.empty() ||
-		(len(in.proposals.waiting) > 0 && !in.logFull && (!in.gathering || in.proposals.bytes >= gatherBytesMax))
+		(in.proposals.hasWaiting() && !in.logFull && (!in.gathering || in.proposals.bytes >= gatherBytesMax))
 }
 
 // claimAndUnlock takes the turn if it is free and there is work, and then returns the loop. It releases the lock that
@@ -328,7 +328,7 @@ func (in *inbox) takeProposals(o *takeOrder, out *turnout) queueState {
 	if q.bytes >= o.bytesMin {
 		q.take(o.gate, out)
 	}
-	return queueState{length: q.len(), passed: q.passed(), blocked: len(q.waiting) > 0 && !o.gate.Open(), hasLate: len(q.late) > 0}
+	return queueState{length: q.len(), passed: q.passed(), blocked: q.hasWaiting() && !o.gate.Open(), hasLate: len(q.late) > 0}
 }
 
 // withdraw reports whether a proposal is still queued, or a change has not been claimed. If so, it will be refused.
@@ -372,7 +372,7 @@ func (in *inbox) audit(require func(ok bool, want string)) {
 	defer in.mu.Unlock()
 	require(in.idle == nil, "the loop runs only while it has the turn")
 	q := &in.proposals
-	require(q.bytes == sumOf(q.waiting, (*request).bytes)+sumOf(q.late, (*request).bytes), "the size of the queued proposals is right")
+	require(q.bytes == sumOf(q.all(), (*request).bytes), "the size of the queued proposals is right")
 	require(q.bytes <= in.proposalBytesMax || q.len() == 1, "the queued proposals are within their bound")
 	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
 	require(in.requestBytes <= inboxBytes || len(in.now.requests) == 1, "the queued requests are within their bound")

@@ -220,9 +220,9 @@ func (l *loop) propose(admitted []*request) {
 
 	before := l.replica.Core().Status().Last.Index
 	l.replica.ProposeBatch(l.proposals)
-	if last := l.replica.Core().Status().Last.Index; last > before {
-		l.timings.noteProposed(last, int(last-before))
-		l.batcher.noteProposed(last)
+	if st := l.replica.Core().Status(); st.Last.Index > before {
+		l.timings.noteProposed(st.Last.Index, st.Commit, int(st.Last.Index-before))
+		l.batcher.noteProposed(st.Last.Index)
 		l.refusals.noteAccepted()
 	}
 	clear(l.proposals)

@@ -11,17 +11,25 @@ import (
 // proposalQueue holds the proposals of all callers, local and forwarded, until the log takes them. It is a piece of the
 // inbox, whose lock guards it.
 //
-// Proposals leave in order, except that one with a deadline can be set aside as late: if it has too little time for the
-// backlog, or has already waited for a quarter of its time. Under lasting overload, every proposal would otherwise enter the
-// log at its last moment. The late ones get their turn when no other waits, the newest first. A proposal that has not left
-// near its deadline is refused.
+// Local and forwarded proposals take turns, so that a bulk load at the leader does not shut out the callers of its followers.
+// Those of each kind leave in order, except that one is set aside as late if it has too little time for the backlog. The late
+// ones get their turn when no other waits, the newest first. A proposal that has not left near its deadline is refused.
 type proposalQueue struct {
-	waiting, late []*request
-	bytes         uint64 // of both
-	added         uint64 // the serial of the latest
+	waiting [lanes][]*request
+	turn    int // the lane from which the latest has left
+	late    []*request
+	bytes   uint64 // of all
+	added   uint64 // the serial of the latest
 	// canceled has the forwarded proposals that their callers have given up since the last sweep.
 	canceled map[origin]struct{}
 }
+
+// The lanes of proposalQueue.waiting.
+const (
+	laneLocal = iota
+	laneForwarded
+	lanes
+)
 
 // origin identifies a forwarded request.
 type origin struct {
@@ -46,23 +54,41 @@ const (
 	canceledMax = 1 << 16
 )
 
-func (q *proposalQueue) len() int { return len(q.waiting) + len(q.late) }
+func (q *proposalQueue) len() int {
+	return len(q.waiting[laneLocal]) + len(q.waiting[laneForwarded]) + len(q.late)
+}
+
+// hasWaiting reports whether any proposal is not late.
+func (q *proposalQueue) hasWaiting() bool { return q.len() > len(q.late) }
+
+// all returns the proposals in a new slice.
+func (q *proposalQueue) all() []*request {
+	return slices.Concat(q.waiting[laneLocal], q.waiting[laneForwarded], q.late)
+}
 
 func (q *proposalQueue) add(r *request) {
 	q.added++
 	r.serial = q.added
 	r.place = placeQueued
 	r.expiry = time.Time{}
-	q.waiting = append(q.waiting, r)
 	q.bytes += r.bytes()
+
+	lane := laneLocal
+	if r.origin.conn != nil {
+		lane = laneForwarded
+	}
+	q.waiting[lane] = append(q.waiting[lane], r)
 }
 
 // passed returns the serial up to which all proposals have left the queue, or are late.
 func (q *proposalQueue) passed() uint64 {
-	if len(q.waiting) == 0 {
-		return q.added
+	serial := q.added
+	for _, lane := range q.waiting {
+		if len(lane) > 0 {
+			serial = min(serial, lane[0].serial-1)
+		}
 	}
-	return q.waiting[0].serial - 1
+	return serial
 }
 
 // withdraw keeps a local request from entering the log, and reports whether it was still queued.
@@ -92,19 +118,19 @@ type turnout struct {
 
 // take moves the proposals that the gate admits to out.
 func (q *proposalQueue) take(gate *backpressure.Gate, out *turnout) {
-	n := 0
-	for ; n < len(q.waiting) && gate.Open(); n++ {
-		r := q.waiting[n]
-		overdue := !r.expiry.IsZero() && gate.Now.After(r.lateAt)
-		if overdue || !q.release(r, gate, out) {
+	var taken [lanes]int
+	for left := q.len() - len(q.late); left > 0 && gate.Open(); left-- {
+		if other := (q.turn + 1) % lanes; taken[other] < len(q.waiting[other]) {
+			q.turn = other
+		}
+		r := q.waiting[q.turn][taken[q.turn]]
+		taken[q.turn]++
+		if !q.release(r, gate, out) {
 			q.late = append(q.late, r)
 		}
 	}
-	clear(q.waiting[:n])
-	if n == len(q.waiting) {
-		q.waiting = q.waiting[:0]
-	} else {
-		q.waiting = q.waiting[n:]
+	for lane, n := range taken {
+		q.waiting[lane] = withoutFirst(q.waiting[lane], n)
 	}
 
 	// If the newest has too little time, the earlier ones usually have even less.
@@ -117,13 +143,22 @@ func (q *proposalQueue) take(gate *backpressure.Gate, out *turnout) {
 	}
 }
 
+// withoutFirst drops the first n requests of a lane. An empty lane keeps its memory.
+func withoutFirst(lane []*request, n int) []*request {
+	clear(lane[:n])
+	if n == len(lane) {
+		return lane[:0]
+	}
+	return lane[n:]
+}
+
 // release moves a proposal to out, unless it is late.
 func (q *proposalQueue) release(r *request, gate *backpressure.Gate, out *turnout) (released bool) {
 	switch {
 	case r.isObsolete(gate.Now):
 		out.refused = append(out.refused, r)
 	case gate.InTime(r.deadline):
-		gate.Admit()
+		gate.Admit(r.bytes())
 		out.admitted = append(out.admitted, r)
 	default:
 		return false
@@ -148,9 +183,7 @@ func (q *proposalQueue) sweep(now time.Time, out *turnout) {
 	gone := func(r *request) bool {
 		// Most proposals never wait, so only now is it worth reading the clock for them.
 		if r.expiry.IsZero() && !r.deadline.IsZero() {
-			quarter := r.deadline.Sub(now) / 4
-			r.lateAt = now.Add(quarter)
-			r.expiry = r.deadline.Add(-min(quarter, reserveMax))
+			r.expiry = r.deadline.Add(-min(r.deadline.Sub(now)/4, reserveMax))
 		}
 
 		_, canceled := q.canceled[r.origin]
@@ -161,14 +194,16 @@ func (q *proposalQueue) sweep(now time.Time, out *turnout) {
 		out.refused = append(out.refused, r)
 		return true
 	}
-	q.waiting = slices.DeleteFunc(q.waiting, gone)
+	for lane := range q.waiting {
+		q.waiting[lane] = slices.DeleteFunc(q.waiting[lane], gone)
+	}
 	q.late = slices.DeleteFunc(q.late, gone)
 	q.canceled = nil
 }
 
 // drain empties the queue, and returns its proposals.
 func (q *proposalQueue) drain() []*request {
-	all := slices.Concat(q.waiting, q.late)
+	all := q.all()
 	for _, r := range all {
 		r.place = placeOutside
 	}

@@ -41,7 +41,6 @@ type request struct {
 	place            place
 	serial           uint64
 	deadline, expiry time.Time // the caller's, and the end of the wait; zero: none
-	lateAt           time.Time // valid with expiry
 	origin           origin
 
 	age      time.Duration // Result.Age as of queued

@@ -19,20 +19,26 @@ type timings struct {
 	inFlight    proposalBatches
 	lastCommit  time.Duration // how long the latest batch of this term has taken
 	pauses      backpressure.Pauses
+	window      backpressure.Window
 }
 
 // pauseElections bounds timings.commitPause, in election timeouts. A longer pause is an outage, which no backlog should
 // bridge.
 const pauseElections = 4
 
+// stallElections is the pause, in election timeouts, after which the window is lifted. The core refuses proposals once all
+// disks have stalled for ten, and callers without a deadline would otherwise wait for as long as the stall lasts.
+const stallElections = 11
+
 // proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
 type proposalBatches []proposalBatch
 
 // proposalBatch describes the commands accepted in one iteration.
 type proposalBatch struct {
-	last  core.Index // the index of the last one
-	count int
-	since time.Duration
+	last   core.Index // the index of the last one
+	count  int
+	since  time.Duration
+	flight backpressure.Flight // of the last one
 }
 
 // noteRest is called when the loop may become idle, and noteWork when the next iteration begins.
@@ -40,9 +46,19 @@ func (t *timings) noteRest(at time.Duration) { t.restedAt = at }
 
 func (t *timings) noteWork() { t.idle += t.now - t.restedAt }
 
-// noteProposed is called when the log has accepted count commands, up to the index last.
-func (t *timings) noteProposed(last core.Index, count int) {
-	t.inFlight = append(t.inFlight, proposalBatch{last, count, t.now})
+// noteProposed is called when the log has accepted count commands, up to the index last. commit is the commit index.
+func (t *timings) noteProposed(last, commit core.Index, count int) {
+	c := t.replica.Core()
+	bytes := c.BytesAfter(last - 1)
+	pending := c.BytesAfter(min(commit, last-1))
+	t.inFlight = append(t.inFlight, proposalBatch{last, count, t.now, backpressure.Flight{Ahead: pending - bytes, Bytes: bytes}})
+}
+
+// limit makes a gate admit no more than the disks and links can carry.
+func (t *timings) limit(g *backpressure.Gate, commit core.Index) {
+	if pause := t.pauses.Current(t.now); pause == 0 || pause < stallElections*t.electionTimeout() {
+		t.window.Limit(g, t.replica.Core().BytesAfter(commit))
+	}
 }
 
 // commitTime returns how long the latest commit has taken, or the oldest one in progress if that has taken longer.
@@ -75,6 +91,7 @@ func (t *timings) measure(before, now *core.Status) {
 	if now.Role != core.RoleLeader || now.Term != before.Term {
 		t.inFlight = t.inFlight[:0]
 		t.lastCommit = 0
+		t.window = backpressure.Window{}
 	}
 	// The wait for a new leader says nothing about its disks.
 	t.pauses.Note(t.now, now.Commit > before.Commit, now.Last.Index > now.Commit && now.Leader != 0 && now.Term == before.Term)
@@ -84,6 +101,7 @@ func (t *timings) measure(before, now *core.Status) {
 		m.Commits.Add(t.lastCommit, t.inFlight[done].count)
 	}
 	if done > 0 {
+		t.window.NoteCommit(t.inFlight[done-1].flight, t.lastCommit)
 		t.inFlight = t.inFlight[:copy(t.inFlight, t.inFlight[done:])]
 	}
 	m.busy.Store(int64(t.now - t.idle))

@@ -26,6 +26,12 @@ const (
 	usualTimeout = 5 * time.Second
 	// freeCapacity is the rate that counts as capacity where commands cost nothing.
 	freeCapacity = 300.0
+
+	// NarrowCommandBytes is the size of a command, and NarrowRate the bytes per second of a disk, at a point that is Narrow.
+	NarrowCommandBytes = 8000
+	NarrowRate         = 2e6
+	// narrowTimeoutMin leaves time for a queue at such a disk.
+	narrowTimeoutMin = 1500 * ms
 )
 
 // Point is an operating point. Replica 1 leads at first.
@@ -39,7 +45,9 @@ type Point struct {
 	Uneven bool
 	// Command and Batch are the times that a healthy state machine takes for each command, and for each batch.
 	Command, Batch time.Duration
-	Parties        []Party
+	// Narrow means that the bandwidth of the disks is the limit, and the state machines cost nothing.
+	Narrow  bool
+	Parties []Party
 
 	Call Call
 	// At lists the replicas at which calls arrive.
@@ -126,7 +134,21 @@ func Draw(seed uint64) Point {
 	if r.IntN(3) == 0 {
 		p.At = []int{1, 2, 3, 4, 5}[:p.Replicas]
 	}
+	if len(p.Parties) == 0 && r.IntN(2) == 0 {
+		p.drawNarrow(r)
+	}
 	return p
+}
+
+func (p *Point) drawNarrow(r *rand.Rand) {
+	p.Narrow = true
+	p.Command = 0
+	p.Batch = 0
+	p.Sync = ms // a longer one would lower the capacity too
+	p.Load = pick(r, 0.5, 0.7, 1.2, 2, 4)
+	if p.Timeout != 0 {
+		p.Timeout = max(p.Timeout, narrowTimeoutMin)
+	}
 }
 
 func (p *Point) drawParties(r *rand.Rand) {
@@ -194,8 +216,11 @@ func (p *Point) Commit() time.Duration {
 }
 
 // Capacity returns the commands per second that a healthy state machine applies, in batches that take a quarter of the
-// callers' time. At least one replica of every point is healthy.
+// callers' time. At least one replica of every point is healthy. Narrow disks set the capacity themselves.
 func (p *Point) Capacity() float64 {
+	if p.Narrow {
+		return NarrowRate / NarrowCommandBytes
+	}
 	if p.Command == 0 {
 		return freeCapacity
 	}
@@ -217,6 +242,9 @@ func (p Point) String() string {
 		b.WriteString(" (uneven)")
 	}
 	fmt.Fprintf(&b, ", command %v, batch %v; %s at %v, timeout %v, load %v", p.Command, p.Batch, p.Call, p.At, p.Timeout, p.Load)
+	if p.Narrow {
+		b.WriteString(", narrow disks")
+	}
 	if p.Burst != 0 {
 		fmt.Fprintf(&b, ", bursts every %v", p.Burst)
 	}

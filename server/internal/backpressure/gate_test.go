@@ -28,7 +28,7 @@ func fill(g Gate, timeout time.Duration) (n int) {
 		deadline = g.Now.Add(timeout)
 	}
 	for ; n < 10000 && g.Open() && g.InTime(deadline); n++ {
-		g.Admit()
+		g.Admit(0)
 	}
 	return n
 }

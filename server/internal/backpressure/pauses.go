@@ -27,6 +27,14 @@ func (p *Pauses) Note(now time.Duration, committed, waiting bool) {
 	p.waiting = waiting
 }
 
+// Current returns the length of the pause that is in progress, or zero.
+func (p *Pauses) Current(now time.Duration) time.Duration {
+	if !p.waiting {
+		return 0
+	}
+	return now - p.since
+}
+
 // Longest returns the longest recent pause that has ended.
 func (p *Pauses) Longest(now time.Duration) time.Duration {
 	if now-p.endedAt >= pauseMemory {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -34,12 +35,22 @@ func (c *caller) context() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), c.point.Timeout)
 }
 
+var narrowValue = bytes.Repeat([]byte("v"), goodput.NarrowCommandBytes)
+
+// value returns what a write stores.
+func (c *caller) value() []byte {
+	if c.point.Narrow {
+		return narrowValue
+	}
+	return narrowValue[:1]
+}
+
 func (c *caller) write(at int) error {
 	ctx, cancel := c.context()
 	defer cancel()
 	switch c.point.Call {
 	case goodput.Submit:
-		_, err := c.server(at).Submit(ctx, nil)
+		_, err := c.server(at).Submit(ctx, c.value())
 		return err
 	case goodput.HTTP:
 		return c.put(at)
@@ -62,19 +73,19 @@ func (c *caller) write(at int) error {
 
 func (c *caller) propose(ctx context.Context, s *server.Server) error {
 	if c.point.Call == goodput.Propose {
-		_, err := s.Propose(ctx, nil)
+		_, err := s.Propose(ctx, c.value())
 		return err
 	}
 
 	outcome := make(chan error, 1)
-	if err := s.ProposeAsync(nil, func(_ server.Result, err error) { outcome <- err }); err != nil {
+	if err := s.ProposeAsync(c.value(), func(_ server.Result, err error) { outcome <- err }); err != nil {
 		return err
 	}
 	return <-outcome
 }
 
 func (c *caller) put(at int) error {
-	request := httptest.NewRequest(http.MethodPut, "http://localhost/v1/kv/k", strings.NewReader("v"))
+	request := httptest.NewRequest(http.MethodPut, "http://localhost/v1/kv/k", bytes.NewReader(c.value()))
 	request.Header.Set("Timeout-Ms", fmt.Sprint(c.point.Timeout.Milliseconds()))
 	response := httptest.NewRecorder()
 	c.handlers[at-1].ServeHTTP(response, request)
@@ -89,7 +100,7 @@ func (c *caller) put(at int) error {
 
 func (c *caller) set(at int) error {
 	conn := c.takeConn(at)
-	reply := conn.Call("SET", "k", "v")
+	reply := conn.Call("SET", "k", string(c.value()))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

@@ -24,6 +24,7 @@ type hardware struct {
 
 	mu     sync.Mutex
 	random *rand.Rand
+	dirty  int // bytes of values that wait for a sync
 }
 
 // factor returns the factor of a trouble that the replica has now, or zero.
@@ -88,6 +89,13 @@ func (f file) WriteAt(b []byte, offset int64) (int, error) {
 	if f.hardware.factor(goodput.FullDisk) != 0 {
 		return 0, vfs.ErrFull
 	}
+
+	// Only the values count, so that the capacity does not depend on the log's format.
+	if h := f.hardware; h.point.Narrow {
+		h.mu.Lock()
+		h.dirty += bytes.Count(b, narrowValue[:1])
+		h.mu.Unlock()
+	}
 	return f.File.WriteAt(b, offset)
 }
 
@@ -103,6 +111,8 @@ func (f file) Sync() error {
 	if h.point.Uneven && h.random.IntN(20) == 0 {
 		took = 5 * usual
 	}
+	took += time.Duration(h.dirty) * time.Second / goodput.NarrowRate
+	h.dirty = 0
 	h.mu.Unlock()
 	h.spend(took, goodput.SlowDisk)
 	return f.File.Sync()

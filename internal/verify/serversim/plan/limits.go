@@ -63,6 +63,7 @@ var Limits = []Limit{
 	{Name: "server/internal/backpressure.entriesMin", Min: 1},
 	{Name: "server/internal/backpressure.firstCommands", Min: 1, Type: "int64", Unobserved: true},
 	{Name: "server/internal/backpressure.sampleTime", Min: int64(ms)},
+	{Name: "server/internal/backpressure.windowBytesMin", Min: 4 << 10},
 	{Name: "server/internal/datadir.pageBytes", Min: 256, Type: "uint64"},
 	{Name: "server/internal/logspace.backlogSnapshots", Min: 1, Type: "uint64", Unobserved: true},
 	{Name: "server/internal/logspace.idleLogBytes", Min: 256},

@@ -1,0 +1,75 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// The links carry 250 commands a second, and callers offer twice as many.
+func TestOverloadOfTheLinksEndsWithTheLoad(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const rate, commandBytes, duration = 1_000_000, 4000, 8 * time.Second
+		leader, _ := l.startThree(padded(0), narrowTo("", rate, new(atomic.Int64)))
+		command := noise(commandBytes)
+		submit := func(timeout time.Duration) error {
+			ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
+			defer cancel()
+			_, err := leader.Submit(ctx, command)
+			return err
+		}
+
+		var got outcomes
+		var calls sync.WaitGroup
+		for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+			calls.Go(func() { got.note(submit(1500 * time.Millisecond)) })
+		}
+		calls.Wait()
+
+		possible := int64(rate / commandBytes * duration.Seconds())
+		if got.applied.Load() < possible*9/10 || got.unknown.Load() > possible/50 {
+			t.Errorf("of %d possible, %v", possible, &got)
+		}
+		l.must(submit(300 * time.Millisecond))
+	})
+}
+
+// Each sync takes as long whatever its size, so a larger window costs nothing.
+func TestWindowGrowsOverSlowSyncs(t *testing.T) {
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		const clients, syncs = 64, 30
+		const each = 250 * time.Millisecond
+		syncTime.Store(int64(each))
+		got := c.keepCalling(clients, syncs*each, func() error { return c.putLarge(c.leader) })
+
+		// A call waits for the sync in progress, and for its own.
+		if possible := int64(clients * syncs / 2); got.applied.Load() < possible*2/3 || got.refused.Load() > 0 {
+			t.Errorf("of %d possible, %v", possible, got)
+		}
+	})
+}
+
+func (c *slowCluster) putLarge(s *Server) error {
+	command := put("key", string(make([]byte, 32<<10)))
+	_, err := s.Submit(c.within(time.Minute), kv.AppendCommand(nil, &command))
+	return err
+}
+
+// The window must not hide the proposals from the core, which refuses them.
+func TestStalledDisksRefuseWritesBeyondTheWindow(t *testing.T) {
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		syncTime.Store(int64(time.Hour))
+		var got outcomes
+		for range 20 {
+			go func() { got.note(c.putLarge(c.leader)) }()
+		}
+		time.Sleep(5 * time.Second)
+		if got.refused.Load() < 15 {
+			t.Error(&got)
+		}
+	})
+}
