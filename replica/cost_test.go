@@ -129,8 +129,14 @@ func TestReadsWaitForAFitMachine(t *testing.T) {
 	if o, ok := h.read(2); ok {
 		t.Fatalf("%+v", o)
 	}
+	if got, want := h.replica.NextDeadline(), h.replica.Core().NextDeadline(); got != want || want == 1 {
+		t.Errorf("the waiting read wakes the host after %d ticks, and the core after %d", got, want)
+	}
 
 	h.replica.SetMachineFit(false)
+	if got := h.replica.NextDeadline(); got != 1 {
+		t.Errorf("the overdue read wakes the host after %d ticks", got)
+	}
 	h.replica.Tick(1, 1, true)
 	if o, _ := h.read(2); o.Reason != core.RefusedTimeout {
 		t.Errorf("with an unfit machine: %+v", o)

@@ -191,7 +191,8 @@ func (r *Replica) SetDiskFull(full bool) {
 
 // SetMachineFit reports whether the host has seen that the state machine keeps up with its work. If so, a read whose
 // entries have been committed waits for it, instead of being refused after two election timeouts. The entries of one slow
-// commit can take longer than that to apply, and no other replica would answer sooner. The default is false.
+// commit can take longer than that to apply, and no other replica would answer sooner. The default is false. A call
+// may change the result of NextDeadline.
 func (r *Replica) SetMachineFit(fit bool) { r.machineFit = fit }
 
 // OverlapReads lets the reads that wait behind a ReadIndex round begin their own now. A host need not call it; see
@@ -201,11 +202,16 @@ func (r *Replica) OverlapReads() {
 	_ = r.step()
 }
 
+// readsTimeOut reports whether the first confirmed read is refused once it is overdue; see SetMachineFit.
+func (r *Replica) readsTimeOut() bool {
+	return !r.machineFit || !r.reads.answerable(r.core.Status().Commit)
+}
+
 // refuseOverdue refuses reads that were confirmed a maximum election timeout ago and are still waiting for entries.
 // This replica may be partitioned, and the client can try another.
 func (r *Replica) refuseOverdue(n uint32) {
 	r.reads.ticks += uint64(n)
-	for !r.machineFit || !r.reads.answerable(r.core.Status().Commit) {
+	for r.readsTimeOut() {
 		tag, ok := r.reads.overdue(2 * uint64(r.electionTicks))
 		if !ok {
 			break
@@ -233,7 +239,7 @@ func (r *Replica) Receive(m *core.Message) error {
 // first.
 func (r *Replica) NextDeadline() uint32 {
 	next := uint64(r.core.NextDeadline())
-	if deadline, waits := r.reads.deadline(2 * uint64(r.electionTicks)); waits {
+	if deadline, waits := r.reads.deadline(2 * uint64(r.electionTicks)); waits && r.readsTimeOut() {
 		next = min(next, deadline)
 	}
 	if ticks, waits := r.ticksUntilDue(); waits {
