@@ -13,6 +13,12 @@ func (c *Checker) forget(i int, memberless bool) {
 	r.lost, r.memberless = true, memberless
 	r.sentTerm = 0
 	clear(r.votes)
+
+	// The latest commit may have used a configuration that was later overwritten. MayForget has found that every voter has
+	// the committed one, so only its quorum still matters.
+	if !c.off && c.top() > 0 {
+		c.decided = c.committedConfiguration(c.top())
+	}
 }
 
 // MayForget reports whether replica i, which is down, may start on a disk that has lost data; before is what the disk
