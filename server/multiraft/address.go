@@ -126,6 +126,25 @@ func (h *Host) greet() error {
 		h.noteMove(before, h.address, true)
 	}
 	h.announce()
+	h.inheritDrain(before)
 	h.catalog.UpdateHost(h.address, func(*catalog.Host) {}) // the latest hosts are the last to be forgotten
 	return nil
+}
+
+// neverDrained is the Directory.DrainVersion of a host that has declared that it serves. Any drain outbids it.
+const neverDrained = 1
+
+// inheritDrain records whether this host is drained, unless the catalog says so. v0.5.0 and earlier mark only addresses,
+// so a host takes over the mark of the one that it had before this start. A new host has had none.
+func (h *Host) inheritDrain(before string) {
+	drained := !h.isNew && h.catalog.Host(before).Drained
+	h.catalog.UpdateDirectory(h.identity.ID, func(d *catalog.Directory) {
+		if d.DrainVersion != 0 {
+			return
+		}
+		d.DrainVersion = neverDrained
+		if drained {
+			d.Drain = catalog.Draining // the mark does not tell whether the drain has finished
+		}
+	})
 }

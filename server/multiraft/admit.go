@@ -197,7 +197,7 @@ func (in *intake) endDrain() error {
 		in.catalog.UpdateHost(in.address, func(host *catalog.Host) { host.Drained = false })
 	}
 
-	if in.catalog.Directory(in.identity.ID).DrainVersion == 0 { // it was never drained
+	if in.catalog.Directory(in.identity.ID).DrainVersion <= neverDrained {
 		return nil
 	}
 	return in.catalog.Save()

@@ -240,7 +240,7 @@ func TestSilentGroupContestsItsName(t *testing.T) {
 
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
 		w.reports(b, name, problemContested)
-		w.mentions(b.Drain(w.within(10*time.Second), dead[0].address), "contested")
+		w.mentions(b.DrainHost(w.within(10*time.Second), b.Status(w.ctx()).Catalog[1].Hosts[0].ID), "contested")
 		w.must(b.Create(w.ctx(), "new", b.address))
 
 		groups := b.Status(w.ctx()).Catalog

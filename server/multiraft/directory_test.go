@@ -324,3 +324,36 @@ func TestCopyFromAnotherHostIsRefused(t *testing.T) {
 		w.counts(other, name, 1)
 	})
 }
+
+func TestTombstoneStaysUntilItsRemovalIsConfirmed(t *testing.T) {
+	for _, restored := range []bool{false, true} {
+		t.Run(fmt.Sprint("restored=", restored), func(t *testing.T) {
+			simulate(t, 2, func(w *world) {
+				a, b := w.nodes[0], w.nodes[1]
+				name := w.create(1, 0, 1)[0]
+				backup, id := w.backup(a, name), w.replica(a, name).Cluster()
+				for i := range tombstonesMax { // their names come first
+					w.must(a.Host.dir.Write(fmt.Sprint("a", i), records.Record{State: records.Removed, Cluster: 1, ID: 1}))
+				}
+				a.stop()
+				a.start()
+				w.counts(a, name, 1)
+
+				b.stop()
+				w.refused(a.RemoveGroup(w.within(5*time.Second), name, id), ErrUnconfirmed)
+				if restored { // the witness is now the predecessor in another tombstone
+					w.must(a.Restore(w.ctx(), name, bytes.NewReader(backup), a.address))
+					w.must(a.Remove(w.ctx(), name))
+				}
+				time.Sleep(2 * sweepRounds * roundInterval)
+				b.start()
+				w.must(a.RemoveGroup(w.ctx(), name, id))
+
+				time.Sleep(2 * sweepRounds * roundInterval)
+				if got := len(a.table.all()); got != tombstonesMax && !restored {
+					w.Errorf("%d records remain", got)
+				}
+			})
+		})
+	}
+}

@@ -26,6 +26,10 @@ const drainingMax = 16
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the last one
 // has taken replicas to a new one.
 //
+// Unlike DrainHost, Drain passes over one group of a contested name if another answers, and the hosts that have its
+// replicas have all been silent for ten seconds, as after a [Host.Restore] in their place. That group keeps its members,
+// its files and its claim, so keep the host's disk until the contest is resolved.
+//
 // With from as its only target, Drain rebuilds the replicas that have failed or were lost there. A host may also have
 // been wiped at an earlier address. So unless the call finds a wiped disk at from, it then waits for each silent host
 // that has a voter and shares no group with this one. The error has the ID to give to DrainHost.
@@ -35,13 +39,17 @@ func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	}
 	source, replies := h.resolve(ctx, from, []string{exchange.ControlStream}, to)
 	rebuilds := len(to) == 1 && addrs.Peer(to[0]) == source.Address
-	return h.drain(ctx, &drain{source: source, given: placesOf(replies, to), byAddress: true, rebuilds: rebuilds})
+	return h.drain(ctx, &drain{source: source, given: placesOf(replies, to), byAddress: true, rebuilds: rebuilds,
+		skipsDead: true})
 }
 
 // DrainHost moves all replicas away from a host, which may be dead, as [Host.Move] does. [Status] shows the IDs of
 // hosts; an unknown one is [ErrInvalid]. Each replica goes to the one of the hosts to that has the fewest replicas and
 // none of its group. So one target replaces a host, even if it has taken that host's address. Without targets,
 // DrainHost uses all hosts that have a replica and were not drained.
+//
+// Read the ID while the host has a replica. An empty host that changes its address gets a new [HostID], and the earlier
+// one then stands for a dead host without replicas, whose drain succeeds.
 //
 // It returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. If the host
 // is silent, the call also waits for any group with a majority on silent hosts, which may have moved there. A group
@@ -103,6 +111,7 @@ type drain struct {
 	to        []string        // their present addresses
 	byAddress bool
 	rebuilds  bool
+	skipsDead bool             // see claims
 	wiped     bool             // the call has found a member of an earlier disk at the host's address
 	marked    bool             // the catalog has the host as draining
 	finished  map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
@@ -159,7 +168,7 @@ func (d *drain) pass(ctx context.Context) error {
 			d.from)
 	}
 
-	errs := d.unreachable(ctx, found)
+	errs := d.unreachable(ctx, found, replies)
 	maps.Copy(errs, d.advance(ctx, found, source, replies))
 	for name, err := range errs {
 		switch {
@@ -197,10 +206,31 @@ func (d *drain) isOn(p *placement) bool {
 	return len(d.members(p, d.source)) > 0 || (len(p.Committed.Members) == 0 && addrs.Has(p.hosts, d.from))
 }
 
+// claims returns the groups that the drain must account for, given a survey. Programs rely on Drain to leave out the
+// dead rival of a group that answers.
+func (d *drain) claims(replies []exchange.Reply) []catalog.Claim {
+	h := d.host
+	contacts := h.peers.Contacts()
+	mayReturn := func(host string) bool { return exchange.ReplyOf(replies, host).Err != nil && !contacts[host].IsDown() }
+
+	return slices.DeleteFunc(h.catalog.Claims(), func(i catalog.Claim) bool {
+		if !d.skipsDead || !i.Contested {
+			return false
+		}
+		shows := func(other catalog.Incarnation) bool {
+			return exchange.AnyGroup(replies, func(g exchange.Description) bool {
+				return g.HasReplica() && g.Name == i.Name && g.Cluster == other.Cluster
+			})
+		}
+		dead := !shows(i.Incarnation) && !slices.ContainsFunc(h.catalog.AddressesOf(&i.Incarnation), mayReturn)
+		return dead && slices.ContainsFunc(h.catalog.Group(i.Name).Claimants(), shows)
+	})
+}
+
 // unreachable returns an error for each group that the catalog places on the host, and that a survey has not found.
-func (d *drain) unreachable(ctx context.Context, found map[string]*placement) map[string]error {
+func (d *drain) unreachable(ctx context.Context, found map[string]*placement, replies []exchange.Reply) map[string]error {
 	errs := map[string]error{}
-	for _, i := range d.host.catalog.Claims() {
+	for _, i := range d.claims(replies) {
 		p := newPlacement(&i.Incarnation)
 		switch {
 		case !d.isOn(p):
@@ -281,9 +311,10 @@ func (d *drain) targets(source exchange.Reply, replies []exchange.Reply) (load m
 	return load, silent
 }
 
-// isDrained reports whether a drain of a host has begun since it last took a replica.
+// isDrained reports whether a drain of a host has begun since it last took a replica. The mark of the address stands in
+// for a host that has run only v0.5.0 or earlier; see inheritDrain.
 func (h *Host) isDrained(host catalog.Directory) bool {
-	if known := h.catalog.Directory(host.ID); known.ID != 0 {
+	if known := h.catalog.Directory(host.ID); known.DrainVersion != 0 {
 		return known.Drain != catalog.Serving
 	}
 	return h.catalog.Host(host.Address).Drained
@@ -423,7 +454,7 @@ func (d *drain) checkEarlierDisks(replies []exchange.Reply) error {
 	}
 
 	var missing, peers []catalog.Directory
-	for _, i := range d.host.catalog.Claims() {
+	for _, i := range d.claims(replies) {
 		hosts := d.missing(&i.Incarnation, replies)
 		if d.isOn(newPlacement(&i.Incarnation)) {
 			peers = append(peers, hosts...)
@@ -473,7 +504,7 @@ func (d *drain) checkAddress(replies []exchange.Reply) error {
 
 // checkQuorums returns an error if silent hosts may have changed a group's membership unnoticed.
 func (d *drain) checkQuorums(replies []exchange.Reply) error {
-	for _, i := range d.host.catalog.Claims() {
+	for _, i := range d.claims(replies) {
 		var silent []string
 		for _, host := range d.missing(&i.Incarnation, replies) {
 			silent = append(silent, host.Address)

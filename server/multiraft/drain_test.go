@@ -178,3 +178,51 @@ func TestRepeatedDrainFindsTheGroupsBehindAPartition(t *testing.T) {
 		w.placed(name, 1, 2, 3)
 	})
 }
+
+func TestDrainPassesOverTheDeadRivalOfARestoredGroup(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		dead, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0)[0]
+		other := w.create(1, 1, 0, 2)[0]
+		backup, id := w.backup(dead, name), dead.Status(w.ctx()).ID
+		w.add(dead, name)
+		w.introduce()
+		dead.stop()
+		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+
+		w.refused(b.Drain(w.within(3*time.Second), dead.address, d.address), context.DeadlineExceeded) // it may return
+		w.must(b.Drain(w.ctx(), dead.address, d.address))
+		w.placed(other, 1, 2, 3)
+		w.reports(b, name, problemContested)
+		w.mentions(b.DrainHost(w.within(10*time.Second), id), "RemoveGroup")
+		b.stop()
+		w.mentions(c.Drain(w.within(30*time.Second), dead.address), "none of its hosts")
+
+		b.start()
+		dead.start()
+		w.counts(dead, name, 2)
+		w.allReport(name, problemContested)
+	})
+}
+
+func TestNextHostAtADrainedAddressIsNotDrained(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, drained, next, empty := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0)[0]
+		w.create(1, 2)
+		w.introduce()
+		w.must(a.Drain(w.ctx(), drained.address))
+
+		drained.stop()
+		empty.relocate(drained.address) // it gets a new ID
+		if a.isDrained(a.catalog.Directory(empty.identity.ID)) {
+			w.Error("the new host counts as drained")
+		}
+
+		empty.stop()
+		next.relocate(drained.address)
+		next.relocate(drained.address)
+		w.must(a.Drain(w.ctx(), a.address))
+		w.counts(next, name, 1)
+	})
+}

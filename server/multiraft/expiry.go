@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/rules"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
@@ -70,7 +71,7 @@ func (e *eraser) sweep() {
 	}
 }
 
-// tombstonesMax is the number of records without a replica that a host keeps, for v0.3.0, which has no catalog.
+// tombstonesMax is the number of spent tombstones that a host keeps, for v0.3.0, which has no catalog.
 const tombstonesMax = 128
 
 // dropTombstones deletes the records beyond tombstonesMax for which the stored catalog can stand in.
@@ -94,6 +95,17 @@ func (e *eraser) isSpent(g *group) bool {
 	if !g.IsTombstone() || g.run != nil || g.SetAside != "" || g.Displaced != nil || g.refused != nil {
 		return false
 	}
-	known, _ := e.catalog.Group(g.name).Find(g.Cluster)
+	all := e.catalog.Group(g.name)
+	known, _ := all.Find(g.Cluster)
+	earlier, _ := all.Find(g.Predecessor.Cluster)
+	if needsWitness(known, g.ID) || needsWitness(earlier, g.Predecessor.ID) {
+		return false
+	}
 	return known.Fate != catalog.Live || known.Committed.Retired(g.ID)
+}
+
+// needsWitness reports whether the proof of a removal that is not confirmed may need the record of a replica. Without
+// any voters in the catalog, v0.3.0 has removed the group, and has recorded no proof.
+func needsWitness(i catalog.Incarnation, id core.ReplicaID) bool {
+	return i.Fate == catalog.Ending && len(i.Committed.Voters) > 0 && id != 0 && !i.Committed.Retired(id)
 }

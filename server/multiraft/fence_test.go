@@ -172,3 +172,63 @@ func TestLaterOfTwoRescuesFencesTheEarlier(t *testing.T) {
 		})
 	}
 }
+
+func TestCallsAfterTheSuccessorIsRemovedKeepFencedWrites(t *testing.T) {
+	for _, history := range []string{"ReplaceGroup twice", "Restore and RemoveGroup"} {
+		t.Run(history, func(t *testing.T) {
+			simulate(t, 3, func(w *world) {
+				old, b, empty := w.nodes[0], w.nodes[1], w.nodes[2]
+				name := w.create(1, 0)[0]
+				first, id := w.backup(old, name), w.replica(old, name).Cluster()
+				w.add(old, name)
+				second := w.backup(old, name)
+				w.introduce()
+
+				heal := w.isolate(old)
+				last := func() error { return b.RemoveGroup(w.ctx(), name, id) }
+				if history == "ReplaceGroup twice" {
+					w.must(b.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(first), b.address))
+					last = func() error { return b.ReplaceGroup(w.ctx(), name, id, bytes.NewReader(second), b.address) }
+				} else {
+					w.must(b.Restore(w.ctx(), name, bytes.NewReader(first), b.address))
+
+					// With an empty host at the voter's address, the call makes only one attempt.
+					address := old.address
+					old.relocate("old:1")
+					empty.relocate(address)
+					w.refused(b.RemoveGroup(w.ctx(), name, id), ErrUnconfirmed)
+				}
+				w.counts(old, name, 2)
+				w.add(old, name)
+				w.must(b.Remove(w.ctx(), name))
+
+				heal()
+				w.reports(old, name, problemFenced)
+				w.must(last())
+				w.keepsFenced(name, 3, old)
+			})
+		})
+	}
+}
+
+func TestEarlierDrillIsNoSuccessor(t *testing.T) {
+	for _, call := range []string{"Replace", "Remove"} {
+		t.Run(call, func(t *testing.T) {
+			simulate(t, 2, func(w *world) {
+				a, spare := w.nodes[0], w.nodes[1]
+				name := w.create(1, 0)[0]
+				backup := w.backup(a, name)
+				w.must(spare.Restore(w.ctx(), name, bytes.NewReader(backup), spare.address))
+				w.introduce()
+				w.must(spare.Remove(w.ctx(), name))
+
+				if call == "Replace" {
+					w.must(a.Replace(w.ctx(), name, bytes.NewReader(backup), a.address))
+				} else {
+					w.must(a.Remove(w.ctx(), name))
+				}
+				w.allReport(name, "")
+			})
+		})
+	}
+}

@@ -132,6 +132,7 @@ type environment struct {
 	config   Config
 	address  string           // the peer address
 	identity records.Identity // as it was at the start
+	isNew    bool             // this start has drawn the ID
 	moved    atomic.Int64     // the current Identity.Moved
 	process  uint64           // random, and not zero
 	dialsTCP bool

@@ -98,8 +98,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	case len(sources) == 0 && len(targets) == 0:
 		return fmt.Errorf("%w: group %q has no replica on %s", ErrInvalid, r.name, from)
 	case len(slices.DeleteFunc(slices.Clone(sources), c.Promotes)) > 1: // one new replica would replace them all
-		return fmt.Errorf("replicas %v of group %q all have the address %s, because a host has taken that of another; "+
-			"call DrainHost with the ID of the dead one", sources, r.name, from)
+		return mv.errSharedAddress(r, c, sources, from)
 	case len(sources) == 0 && !c.Promotes(targets[len(targets)-1]):
 		// It would also find out by itself, but later.
 		tell, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout)
@@ -202,6 +201,18 @@ func (mv *mover) abandonedTarget(r *run, c *core.Configuration) core.ReplicaID {
 		}
 	}
 	return 0
+}
+
+// errSharedAddress tells how to replace the dead one of several members at an address.
+func (mv *mover) errSharedAddress(r *run, c *core.Configuration, ids []core.ReplicaID, address string) error {
+	hasHostID := func(id core.ReplicaID) bool { return mv.catalog.HostOf(mv.incarnationOf(r), c.Member(id)).ID != 0 }
+	remedy := "call DrainHost with the ID of the dead one"
+	if unknown := slices.DeleteFunc(slices.Clone(ids), hasHostID); len(unknown) > 0 {
+		remedy = fmt.Sprintf("no host ID is known for %v, so call SubmitChange on the group to replace the dead replica",
+			unknown)
+	}
+	return fmt.Errorf("replicas %v of group %q all have the address %s, because a host has taken that of another; %s",
+		ids, r.name, address, remedy)
 }
 
 func errOtherMove(name string, c *core.Configuration) error {

@@ -41,6 +41,7 @@ func (h *Host) openIdentity() (err error) {
 		return nil
 	}
 	existed := h.identity.Format != 0
+	h.isNew = true
 	h.identity = records.Identity{ID: rand.Uint64() | 1, Address: h.address}
 	err = h.dir.WriteIdentity(h.identity)
 	if err != nil && existed { // a full disk must not prevent an upgrade

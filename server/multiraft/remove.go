@@ -80,11 +80,13 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 }
 
 // spareRivals records the other claimants of a name. That must be durable before the removal is, or a call of Remove
-// that repeats it would name one of them.
+// that repeats it would name one of them. It also records the restores that are already over, which isSucceeded would
+// otherwise take for successors.
 func (h *Host) spareRivals(ctx context.Context, name string, named catalog.Incarnation) error {
 	order := catalog.Incarnation{Cluster: named.Cluster}
-	for _, rival := range h.catalog.Group(name).Claimants() {
-		if rival.Cluster != named.Cluster && named.Fate == catalog.Live {
+	for _, rival := range h.catalog.Group(name).Incarnations {
+		counts := rival.Fate == catalog.Live || mayFollow(rival, named)
+		if counts && rival.Cluster != named.Cluster && named.Fate == catalog.Live {
 			order.Spared = append(order.Spared, rival.Cluster)
 		}
 	}
@@ -116,9 +118,10 @@ func (h *Host) chooseRemoval(before catalog.Group, held records.Record, replies 
 		return exchange.AnyGroup(replies, func(d exchange.Description) bool { return d.Cluster == i.Cluster })
 	}
 	if len(named) != 1 || named[0].Fate != catalog.Live {
-		// Of a group that v0.3.0 has removed, only the ID may be left.
 		return slices.DeleteFunc(named, func(i catalog.Incarnation) bool {
-			return len(i.Committed.Voters) == 0 && !shows(i)
+			replaced := all.IsRemoved() && isSucceeded(all, i.Cluster) // the earlier call has meant its successor
+			onlyID := len(i.Committed.Voters) == 0 && !shows(i)        // as after a removal by v0.3.0
+			return replaced || onlyID
 		}), nil
 	}
 
@@ -177,24 +180,27 @@ func (h *Host) remove(ctx context.Context, name string, cluster core.ClusterID, 
 		return err
 	}
 
-	succeeds := func(i catalog.Incarnation) bool { return i.Restored && i.Began > before.Began }
+	follows := func(i catalog.Incarnation) bool { return mayFollow(i, before) }
+	late := before.Fate == catalog.Ending
 	var result error
 	err := h.tasks.Retry(ctx, func(ctx context.Context) error {
 		if result != nil {
 			survey = h.peers.Survey(ctx, []string{name}, nil)
 		}
-		late := result != nil || before.Fate == catalog.Ending
-		if late && slices.ContainsFunc(h.catalog.Group(name).Claimants(), succeeds) {
-			h.catalog.Note(name, catalog.Incarnation{Cluster: cluster, Succeeded: true})
-		}
 		var ended catalog.Incarnation
 		ended, result = h.removeReplicas(ctx, name, cluster, survey)
+
+		// Unless the first attempt has the proof, even a restored group that the removal has spared is a successor.
+		late = late || result != nil
+		if late && slices.ContainsFunc(h.catalog.Group(name).Claimants(), follows) {
+			h.catalog.Note(name, catalog.Incarnation{Cluster: cluster, Succeeded: true})
+		}
 		if result != nil && !errors.Is(result, errUnprovable) {
 			return result
 		}
 
 		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
-		if known, _ := h.catalog.Group(name).Find(cluster); result == nil && !known.Succeeded {
+		if result == nil && !isSucceeded(h.catalog.Group(name), cluster) {
 			h.catalog.Note(name, ended)
 			_ = h.catalog.Save() // otherwise a restart may raise an alarm
 		}

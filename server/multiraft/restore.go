@@ -80,6 +80,7 @@ type restoration struct {
 	cluster  core.ClusterID // of the new incarnation
 	began    time.Time
 	known    catalog.Group    // what this host knew of the name at the call
+	latest   catalog.Group    // and just before the new incarnation began
 	previous []core.ClusterID // the incarnations that claimed the name at the call
 	source   core.ClusterID   // named, or else the incarnation that made the backup
 	survey   []exchange.Reply // the latest of a settled host
@@ -144,7 +145,8 @@ func (r *restoration) removePrevious() {
 	ctx, cancel := context.WithTimeout(r.host.tasks.Context, exchange.SurveyTimeout+closeMax)
 	defer cancel()
 	tasks.Each(r.previous, exchange.SurveyMax, func(cluster core.ClusterID) {
-		if ended, err := r.host.removeReplicas(ctx, r.name, cluster, r.survey); err == nil {
+		ended, err := r.host.removeReplicas(ctx, r.name, cluster, r.survey)
+		if err == nil && !isSucceeded(r.latest, cluster) { // an earlier restore may have taken its name
 			r.host.catalog.Note(r.name, ended)
 		}
 	})
@@ -300,6 +302,7 @@ func (r *restoration) begin(ctx context.Context, backup io.Reader) error {
 			return err
 		}
 		defer unlock()
+		r.latest = h.catalog.Group(r.name)
 		installed = r.install(h.table.group(r.name), staged)
 		return nil
 	})

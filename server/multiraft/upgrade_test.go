@@ -1,11 +1,17 @@
 package multiraft
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
+	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
@@ -124,5 +130,126 @@ func TestCopyFromV030IsRefused(t *testing.T) {
 			clone.unmount()
 		}
 		w.counts(original, name, 1)
+	})
+}
+
+// stopAsV050 stops the hosts that run, and removes from their catalogs what v0.5.0 does not record.
+func (w *world) stopAsV050() {
+	running := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.Host == nil })
+	for _, n := range running {
+		n.stop()
+	}
+	for _, n := range running {
+		facts, err := catalog.Decode(n.disk.Files()["/"+catalogName])
+		w.must(err)
+		facts.Directories = nil
+		for _, g := range facts.Groups {
+			for i := range g.Incarnations {
+				g.Incarnations[i].Succeeded = false
+				g.Incarnations[i].Homes = nil
+			}
+		}
+
+		old := catalog.New()
+		old.Merge(facts)
+		text, _ := old.Encode()
+		n.putFile("/"+catalogName, text)
+	}
+}
+
+func TestRemoveAfterAReplaceByV050(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		t.Run(fmt.Sprint("returns=", returns), func(t *testing.T) {
+			simulate(t, 2, func(w *world) {
+				old, b := w.nodes[0], w.nodes[1]
+				name := w.create(1, 0)[0]
+				backup := w.backup(old, name)
+				w.introduce()
+				heal := w.isolate(old)
+				w.must(b.Replace(w.ctx(), name, bytes.NewReader(backup), b.address))
+				w.add(old, name)
+
+				w.stopAsV050()
+				heal()
+				b.start()
+				if returns {
+					old.start()
+				}
+				for range 2 {
+					w.must(b.Remove(w.ctx(), name))
+				}
+				if returns {
+					w.keepsFenced(name, 2, old)
+				}
+			})
+		})
+	}
+}
+
+func TestDrainByV050SurvivesTheUpgrade(t *testing.T) {
+	for _, moves := range []bool{false, true} {
+		t.Run(fmt.Sprint("moves=", moves), func(t *testing.T) {
+			simulate(t, 3, func(w *world) {
+				a, drained, c := w.nodes[0], w.nodes[1], w.nodes[2]
+				name := w.create(1, 0)[0]
+				w.create(1, 1)
+				w.create(2, 2)
+				w.introduce()
+				w.refused(a.Drain(w.within(5*time.Second), drained.address, "down:1"), context.DeadlineExceeded)
+
+				w.stopAsV050()
+				if moves {
+					drained.address = "new:1"
+				}
+				for _, n := range w.nodes {
+					n.start()
+				}
+				w.must(a.Drain(w.ctx(), a.address))
+				w.placed(name, 2)
+
+				// A replica ends the drain.
+				w.must(c.Move(w.ctx(), name, c.address, drained.address))
+				w.must(c.Drain(w.ctx(), c.address))
+			})
+		})
+	}
+}
+
+func TestHostOnV050KeepsTheMarkOfItsAddress(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		n := w.nodes[0]
+		old := catalog.Directory{ID: 11, Address: "old:1"} // as its answers show it
+		n.catalog.Learn(catalog.Facts{Directories: []catalog.Directory{old},
+			Hosts: []catalog.Host{{Address: old.Address, Drained: true}}})
+		if !n.isDrained(old) {
+			w.Error("the host counts as serving")
+		}
+	})
+}
+
+func TestHostThatIsDeadSinceV050SharesItsAddress(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, b, dead, spare := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.introduce()
+		w.must(a.Move(w.ctx(), name, dead.address, spare.address))
+		w.must(a.Move(w.ctx(), name, spare.address, dead.address))
+		dead.stop()
+		w.stopAsV050()
+		b.address = dead.address
+		for _, n := range []*node{a, b, spare} {
+			n.start()
+		}
+		w.counts(a, name, 1)
+		w.mentions(a.Drain(w.within(20*time.Second), dead.address, spare.address), "known for [5], so call SubmitChange")
+
+		_, err := w.replica(a, name).SubmitChange(w.ctx(), core.Change{Operations: []core.Operation{
+			{Kind: confchange.Remove, ID: 5}, {Kind: confchange.AddVoter, ID: 6, Address: spare.address}}})
+		w.must(err)
+		w.counts(spare, name, 1)
+		w.await("the dead replica has left", func() bool {
+			c := w.status(a, name).Configuration
+			return !c.Has(5)
+		})
 	})
 }

@@ -18,7 +18,8 @@ type Incarnation struct {
 	Cluster core.ClusterID `json:"cluster"`
 	Origin
 	Fate Fate `json:"fate,omitempty"`
-	// Succeeded is set once a restore has begun in its place. No later proof of its end lets its files expire.
+	// Succeeded is set once a restore has begun in its place. No later proof of its end lets its files expire. v0.5.0 and
+	// earlier drop it, so its absence proves nothing.
 	Succeeded bool `json:"succeeded,omitempty"`
 	// Spared lists, in ascending order, the rivals that the call which has removed this incarnation knew of.
 	Spared []core.ClusterID `json:"spared,omitempty"`

@@ -13,6 +13,7 @@ import (
 // membership only says where a host has been.
 
 // Directory is what is known of one host. The higher Version decides its Address, and the higher DrainVersion its Drain.
+// DrainVersion is zero while only Host.Drained tells whether the host is drained.
 type Directory struct {
 	ID           uint64 `json:"id"`
 	Address      string `json:"address"`

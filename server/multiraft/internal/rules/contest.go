@@ -48,7 +48,6 @@ func Removal(g catalog.Group, own core.ClusterID, holds bool) ([]catalog.Incarna
 		return claimants, nil
 	}
 
-	// The call repeats an earlier one, which may have meant any removal that has neither a proof nor a successor.
-	settled := func(i catalog.Incarnation) bool { return i.HasEnded() || i.Succeeded }
-	return slices.DeleteFunc(slices.Clone(g.Incarnations), settled), nil
+	// The call repeats an earlier one, which may have meant any removal that has no proof.
+	return slices.DeleteFunc(slices.Clone(g.Incarnations), catalog.Incarnation.HasEnded), nil
 }
