@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"reflect"
 	"strings"
@@ -39,6 +40,7 @@ type (
 		Opened  time.Time
 		Keys    map[string]maskedString
 		Signer  *parsedSecret
+		Uses    map[parsedSecret]int
 		balance int
 	}
 	ownVault vault
@@ -62,7 +64,7 @@ func vaultBuild[S vault | ownVault](filled vault) runFunc {
 	service.Query(s, "all", func(state *S, _ struct{}) (bool, error) {
 		v := vault(*state)
 		return v.balance == filled.balance && v.Keys["ada"] == filled.Keys["ada"] &&
-			reflect.DeepEqual(v.Signer, filled.Signer) && v.Opened.Equal(filled.Opened), nil
+			reflect.DeepEqual(v.Signer, filled.Signer) && maps.Equal(v.Uses, filled.Uses) && v.Opened.Equal(filled.Opened), nil
 	})
 	return s.Run
 }
@@ -73,10 +75,11 @@ func TestNewSnapshotterGetsAllDataOrRefuses(t *testing.T) {
 		".balance": {balance: 77},
 		".Keys":    {Keys: map[string]maskedString{"ada": "hunter2"}},
 		".Signer":  {Signer: &parsedSecret{"hunter2"}},
+		".Uses":    {Uses: map[parsedSecret]int{{"hunter2"}: 1}},
 		"":         {Opened: time.Unix(77, 0).In(time.FixedZone("CET", 3600))},
 	} {
 		for _, flags := range [][]string{nil, {"--max-cluster-version=1"}} { // these write different formats
-			if lost == ".Signer" && flags != nil { // only revision 4 stores more than its mask
+			if (lost == ".Signer" || lost == ".Uses") && flags != nil { // only revision 4 stores more than their masks
 				continue
 			}
 			t.Run(lost, func(t *testing.T) {

@@ -11,18 +11,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
-// A struct with methods in both directions is stored as what they write, and restored by them. They may still write a mask,
-// or round what it has. A simple struct therefore also gets a correction: the fields that its methods have not given back.
-// What they do give back, such as a field that they encrypt, is stored only as their text. Any other type is left to its
-// methods, because only they know which objects it shares. The digest is always that of the text.
+// A struct with methods in both directions is stored as what they write, and restored by them. They may still write a mask.
+// A simple struct therefore also gets a correction: its texts, which are strings and bytes, if the methods have read back
+// other ones. A text that they give back, such as one that they encrypt, is stored only as they write it. Numbers and times are
+// left to the methods, which alone know their units and locations. So is any other type, because only they know which objects
+// it shares. The digest is always that of what they write.
 //
-// A correction is one of the bytes below, and then the value as if no type in it had methods. It has a tagSame for each
-// part that needs no correction.
-const (
-	correctionPartial = iota
-	// correctionComplete has a tagSame only for zero values, so the text is not needed if it cannot be read.
-	correctionComplete
-)
+// A correction is the value as if no type in it had methods, with a tagSame for each part that needs no correction.
 
 // isSimple reports whether a type consists of numbers, strings, bytes, times and pointers to the first three. Such a
 // type cannot contain itself, or have an index of its own parts.
@@ -46,22 +41,61 @@ func (n *node) isSimple() bool {
 	return false
 }
 
-// DifferInFields reports whether *a and *b are of a simple type with methods, and differ in its fields.
-func DifferInFields(a, b values.Pointer) bool {
-	p := planFor(a)
-	h := newHasher(p, true)
-	h.byFields = true
-	return p.root.kind == kindOwn && p.root.isSimple() && h.value(p.root, addressOf(a), 0) != h.value(p.root, addressOf(b), 0)
+func (n *node) isText() bool {
+	return n.kind == kindString || n.kind == kindBytes || n.kind == kindByteArray
 }
 
-// original is a copy of a simple value whose text has been written. Unmarshal may be slow, so the text is only read back
+// hasTexts reports whether a simple type has anything that a correction could hold.
+func (n *node) hasTexts() bool {
+	if n.kind == kindOwn {
+		return n.plain.hasTexts()
+	}
+	return n.isText() || slices.ContainsFunc(n.parts(), func(f field) bool { return f.hasTexts() })
+}
+
+// sameTexts reports whether two values of a simple type have the same strings and bytes.
+func (n *node) sameTexts(a, b unsafe.Pointer) bool {
+	switch n.kind {
+	case kindOwn:
+		return n.plain.sameTexts(a, b)
+	case kindStruct:
+		return !slices.ContainsFunc(n.fields, func(f field) bool {
+			return !f.sameTexts(unsafe.Add(a, f.offset), unsafe.Add(b, f.offset))
+		})
+	case kindArray:
+		for i := range n.length {
+			if !n.elem.sameTexts(n.at(a, i), n.at(b, i)) {
+				return false
+			}
+		}
+	case kindPointer:
+		a, b = *(*unsafe.Pointer)(a), *(*unsafe.Pointer)(b)
+		if a == nil || b == nil {
+			return a == b || !n.elem.isText()
+		}
+		return n.elem.sameTexts(a, b)
+	case kindString:
+		return *(*string)(a) == *(*string)(b)
+	case kindBytes, kindByteArray:
+		return bytes.Equal(n.value(a).Bytes(), n.value(b).Bytes())
+	}
+	return true
+}
+
+// DifferInTexts reports whether *a and *b are of a type that gets corrections, and differ in what those hold.
+func DifferInTexts(a, b values.Pointer) bool {
+	n := planFor(a).root
+	return n.corrected && !n.sameTexts(addressOf(a), addressOf(b))
+}
+
+// original is a copy of a simple value whose methods have written it. Unmarshal may be slow, so the value is only read back
 // once the state is no longer locked.
 type original struct {
 	object
 	offset int // of the value in the encoding
 }
 
-// compareOriginals orders values that have the same text.
+// compareOriginals orders values for which the methods write the same.
 func compareOriginals(a, b original) int {
 	h := &hasher{byFields: true, known: map[object]summary{}}
 	return cmp.Compare(h.value(a.n, a.p, 0), h.value(b.n, b.p, 0))
@@ -71,22 +105,22 @@ func compareOriginals(a, b original) int {
 func (e *encoder) keepOriginal(n *node, p unsafe.Pointer, offset int) {
 	copied := reflect.New(n.t).UnsafePointer()
 	n.value(copied).Set(n.value(p))
-	e.detach(n, copied)
+	detach(n, copied)
 	e.originals = append(e.originals, original{object{n, copied}, offset})
 }
 
-// detach gives a shallow copy of a simple value its own copies of whatever a command could still change.
-func (e *encoder) detach(n *node, p unsafe.Pointer) {
+// detach gives a shallow copy of a simple value its own copies of the texts that a command could still change.
+func detach(n *node, p unsafe.Pointer) {
 	switch n.kind {
 	case kindOwn:
-		e.detach(n.plain, p)
+		detach(n.plain, p)
 	case kindStruct:
 		for _, f := range n.fields {
-			e.detach(f.node, unsafe.Add(p, f.offset))
+			detach(f.node, unsafe.Add(p, f.offset))
 		}
 	case kindArray:
 		for i := range n.length {
-			e.detach(n.elem, n.at(p, i))
+			detach(n.elem, n.at(p, i))
 		}
 	case kindBytes:
 		*(*[]byte)(p) = bytes.Clone(*(*[]byte)(p))
@@ -94,49 +128,40 @@ func (e *encoder) detach(n *node, p unsafe.Pointer) {
 		if target := *(*unsafe.Pointer)(p); target != nil {
 			copied := reflect.New(n.elem.t).UnsafePointer()
 			n.elem.value(copied).Set(n.elem.value(target))
-			e.detach(n.elem, copied)
+			detach(n.elem, copied)
 			*(*unsafe.Pointer)(p) = copied
-		}
-	case kindBinary:
-		b, err := n.marshal(p)
-		if err == nil {
-			n.value(p).SetZero()
-			err = n.unmarshal(tagBinary, b, p)
-		}
-		if err != nil {
-			e.fail("%w", err)
 		}
 	}
 }
 
 // corrections returns the content of noteCorrections. All values must have been written.
-func (e *encoder) corrections(p *plan) (note []byte) {
+func (e *encoder) corrections() (note []byte) {
 	encoded, saving := e.b, e.saving
 	e.b = nil
 	e.saving = false // notes refer only to the offsets of values
 	defer func() { e.b, e.saving = encoded, saving }()
 
-	c := corrector{encoder: e, comparer: newHasher(p, false)}
-	c.comparer.byFields = true
 	previous := 0
 	for _, o := range e.originals {
 		back := reflect.New(o.n.t).UnsafePointer()
-		if o.n.unmarshal(o.n.methods.tag(), bytes.Clone(textAt(encoded, o.offset)), back) != nil {
-			o.n.value(back).SetZero()
-		} else if c.same(o.n, o.p, back) {
+		err := o.n.unmarshal(o.n.methods.tag(), bytes.Clone(writtenAt(encoded, o.offset)), back)
+
+		// After an error, nothing is known about the texts, which may be meant to be encrypted. The snapshot fails when it
+		// is read back.
+		if err != nil || o.n.sameTexts(o.p, back) {
 			continue
 		}
 
-		e.b = append(e.b[:0], correctionComplete)
-		c.write(o.n, o.p, back)
+		e.b = e.b[:0]
+		e.correction(o.n, o.p, back)
 		note = appendString(binary.AppendUvarint(note, uint64(o.offset-previous)), e.b)
 		previous = o.offset
 	}
 	return note
 }
 
-// textAt returns the text that appendOwn has written at an offset.
-func textAt(b []byte, offset int) []byte {
+// writtenAt returns what the methods of the value at an offset have written; see appendOwn.
+func writtenAt(b []byte, offset int) []byte {
 	if b[offset] == tagEmpty {
 		offset++
 	}
@@ -144,41 +169,25 @@ func textAt(b []byte, offset int) []byte {
 	return b[offset+1+size:][:length]
 }
 
-// corrector writes one correction at a time, as the whole of the encoder's bytes.
-type corrector struct {
-	*encoder
-	comparer *hasher
-}
-
-func (c corrector) same(n *node, a, b unsafe.Pointer) bool {
-	defer clear(c.comparer.known)
-	return c.comparer.value(n, a, 0) == c.comparer.value(n, b, 0)
-}
-
-// write appends the parts of the value at p that differ at back.
-func (c corrector) write(n *node, p, back unsafe.Pointer) {
-	if n.kind == kindOwn {
-		n = n.plain
-	}
-
+// correction appends the texts of the value at p that differ at back.
+func (e *encoder) correction(n *node, p, back unsafe.Pointer) {
 	switch {
-	case c.same(n, p, back):
-		c.b = append(c.b, tagSame)
-		if c.comparer.value(n, p, 0) != 0 {
-			c.b[0] = correctionPartial
-		}
+	case n.sameTexts(p, back):
+		e.b = append(e.b, tagSame)
+	case n.kind == kindOwn:
+		e.correction(n.plain, p, back)
 	case n.kind == kindStruct:
-		c.shape(tagStruct, n)
+		e.shape(tagStruct, n)
 		for _, f := range n.fields {
-			c.write(f.node, unsafe.Add(p, f.offset), unsafe.Add(back, f.offset))
+			e.correction(f.node, unsafe.Add(p, f.offset), unsafe.Add(back, f.offset))
 		}
 	case n.kind == kindArray:
-		c.tagged(tagArray, n.length)
+		e.tagged(tagArray, n.length)
 		for i := range n.length {
-			c.write(n.elem, n.at(p, i), n.at(back, i))
+			e.correction(n.elem, n.at(p, i), n.at(back, i))
 		}
 	default:
-		c.value(n, p, 0)
+		e.value(n, p, 0)
 	}
 }
 
@@ -188,9 +197,7 @@ func (d *decoder) readCorrections(note []byte) {
 	offset := uint64(0)
 	for d.rest = note; len(d.rest) > 0; {
 		offset += d.uvarint()
-		correction := d.bytes()
-		d.require(len(correction) > 1 && correction[0] <= correctionComplete)
-		d.corrections[offset] = correction
+		d.corrections[offset] = d.bytes()
 	}
 }
 
@@ -202,10 +209,10 @@ func (d *decoder) correction() []byte {
 	return d.corrections[d.end-uint64(len(d.rest))-1]
 }
 
-// correct applies a correction to the value at p. Its type may have changed since, or have lost its methods.
+// correct applies a correction to the value at p. Its type may have changed since.
 func (d *decoder) correct(correction []byte, n *node, p unsafe.Pointer) {
 	rest, extras, objects, later := d.rest, d.extras, len(d.objects), len(d.later)
-	d.rest = correction[1:]
+	d.rest = correction
 	d.extras = nil
 	d.correcting = true
 

@@ -42,7 +42,7 @@ func (k *keyring) UnmarshalJSON(text []byte) error {
 }
 
 func (keyList) MarshalText() ([]byte, error) { return []byte("some keys"), nil }
-func (*keyList) UnmarshalText([]byte) error  { return errors.New("keys cannot be read") }
+func (*keyList) UnmarshalText([]byte) error  { return nil }
 
 func (v verbatim) MarshalText() ([]byte, error)     { return []byte("<" + v.text), nil }
 func (v *verbatim) UnmarshalText(text []byte) error { v.text = string(text[1:]); return nil }
@@ -92,16 +92,33 @@ func TestWhatMethodsDoNotGiveBackIsKept(t *testing.T) {
 func TestCorrectionsMeetOtherTypes(t *testing.T) {
 	b := saveCorrected(t, &struct{ Key maskedKey }{maskedKey{"a"}})
 
-	var plain struct{ Key struct{ text string } }
-	if err := Decode(b, &plain); err != nil || plain.Key.text != "a" {
-		t.Errorf("without the methods: %+v; error: %v", plain, err)
+	var wider struct{ Key versionedKey }
+	if err := Decode(b, &wider); err != nil || wider.Key != (versionedKey{"a", 1}) {
+		t.Errorf("with a field that Unmarshal fills: %+v; error: %v", wider, err)
 	}
-	for _, err := range []error{Decode(b, new(struct{ Key keyring })), Decode(b, new(struct{}))} {
-		if !errors.Is(err, ErrLoss) {
+	for _, err := range []error{Decode(b, new(struct{ Key keyList })), Decode(b, new(struct{ Key renamedKey })), Decode(b, new(struct{}))} {
+		if !errors.Is(err, ErrLoss) && !errors.Is(err, ErrRetyped) {
 			t.Errorf("without the field: %v", err)
 		}
 	}
 }
+
+type (
+	versionedKey struct {
+		text    string
+		version int
+	}
+	renamedKey struct{ secret string }
+)
+
+func (versionedKey) MarshalText() ([]byte, error) { return []byte("***"), nil }
+func (k *versionedKey) UnmarshalText(text []byte) error {
+	*k = versionedKey{string(text), 1}
+	return nil
+}
+
+func (renamedKey) MarshalText() ([]byte, error)       { return []byte("***"), nil }
+func (k *renamedKey) UnmarshalText(text []byte) error { k.secret = string(text); return nil }
 
 func TestIndexIsStillRebuilt(t *testing.T) {
 	books := []book{{"a"}}
@@ -162,11 +179,15 @@ func TestDecimalStaysItsText(t *testing.T) {
 	}
 }
 
-func TestDefinedTimeIsKept(t *testing.T) {
-	want := seconds(time.Unix(7, 9).UTC())
-	var got seconds
-	if err := Decode(saveCorrected(t, &want), &got); err != nil || got != want {
-		t.Errorf("got %v; error: %v", time.Time(got), err)
+// Only the methods know the unit of a number, and which location a time should share.
+func TestNumbersAndTimesAreLeftToTheMethods(t *testing.T) {
+	v := struct {
+		At   seconds
+		Card card
+	}{seconds(time.Unix(7, 9).UTC()), card{"4111", time.Unix(7, 9).UTC()}}
+	earlier, _, err := Save(&v, Options{ByFields: true})
+	if b := saveCorrected(t, &v); err != nil || !bytes.Equal(b, earlier) {
+		t.Errorf("the encoding is %q instead of %q; error: %v", b, earlier, err)
 	}
 }
 
@@ -176,12 +197,8 @@ type (
 		Number string
 		Added  time.Time
 	}
-	// nullSeconds reads the text of stamp.
-	nullSeconds struct {
-		Time  time.Time
-		Valid bool
-	}
-	stamp struct{ Time time.Time }
+	// sealed encrypts its number, but its key service is down.
+	sealed struct{ Number string }
 	// order writes the name of its customer, to which only the program can link it again.
 	order struct {
 		customer *book
@@ -203,16 +220,8 @@ func (c *card) UnmarshalText(text []byte) error {
 	return err
 }
 
-func (s stamp) MarshalJSON() ([]byte, error) { return seconds(s.Time).MarshalJSON() }
-func (s *stamp) UnmarshalJSON(text []byte) error {
-	return (*seconds)(&s.Time).UnmarshalJSON(text)
-}
-
-func (s nullSeconds) MarshalJSON() ([]byte, error) { return seconds(s.Time).MarshalJSON() }
-func (s *nullSeconds) UnmarshalJSON(text []byte) error {
-	s.Valid = true
-	return (*seconds)(&s.Time).UnmarshalJSON(text)
-}
+func (s sealed) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%x", s.Number), nil }
+func (*sealed) UnmarshalText([]byte) error    { return errors.New("timeout") }
 
 func (o order) MarshalText() ([]byte, error) {
 	if o.customer == nil {
@@ -229,23 +238,21 @@ func (d *day) UnmarshalText(text []byte) (err error) {
 }
 
 func TestEncryptedFieldStaysEncrypted(t *testing.T) {
-	want := card{"4111-1111", time.Unix(7, 9).UTC()}
+	const number = "4111-1111"
+	type payment struct {
+		Card card
+		Key  maskedKey
+	}
+	want := payment{card{number, time.Unix(7, 0).UTC()}, maskedKey{"a"}}
 	b := saveCorrected(t, &want)
-	if bytes.Contains(b, []byte(want.Number)) {
-		t.Errorf("the encoding is %q", b)
+	var got payment
+	if err := Verify(b, &got); err != nil || got != want || bytes.Contains(b, []byte(number)) {
+		t.Errorf("%q gives %v; error: %v", b, got, err)
 	}
 
-	var got card
-	if err := Verify(b, &got); err != nil || got != want {
-		t.Errorf("got %v; error: %v", got, err)
-	}
-}
-
-func TestUnmarshalFillsANewField(t *testing.T) {
-	at := time.Unix(7, 9).UTC()
-	var got nullSeconds
-	if err := Decode(saveCorrected(t, &stamp{at}), &got); err != nil || got != (nullSeconds{at, true}) {
-		t.Errorf("got %v; error: %v", got, err)
+	b, sure, err := Save(&sealed{number}, Options{Corrects: true})
+	if err != nil || sure || bytes.Contains(b, []byte(number)) || Verify(b, new(sealed)) == nil {
+		t.Errorf("if Unmarshal fails, the encoding is %q, and sure is %v; error: %v", b, sure, err)
 	}
 }
 
@@ -276,25 +283,23 @@ func TestKeyWithAZoneIsLeftToItsMethods(t *testing.T) {
 
 func TestCommandsMayRunBeforeFinish(t *testing.T) {
 	type parts struct {
-		Bytes  []byte
-		Text   *string
-		Number big.Int
+		Bytes []byte
+		Text  *string
 	}
-	live := hiding[parts]{parts{[]byte("a"), new("b"), *big.NewInt(3)}}
+	live := hiding[parts]{parts{[]byte("a"), new("b")}}
 	draft, err := Begin(&live, Options{Corrects: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	live.value.Bytes[0] = 'x'
 	*live.value.Text = "y"
-	live.value.Number.SetInt64(4)
 
 	var got hiding[parts]
 	b, _, err := draft.Finish()
 	if err := errors.Join(err, Verify(b, &got)); err != nil {
 		t.Fatal(err)
 	}
-	if string(got.value.Bytes) != "a" || *got.value.Text != "b" || got.value.Number.Int64() != 3 {
+	if string(got.value.Bytes) != "a" || *got.value.Text != "b" {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -246,7 +246,7 @@ func (d *decoder) fields(n *node, p unsafe.Pointer, depth int) {
 		d.at = outer
 		switch {
 		case d.isSame():
-		case b.changed != "" && strings.HasPrefix(d.shapes[shape][i].path, b.dependency):
+		case b.changed != "" && !d.correcting && strings.HasPrefix(d.shapes[shape][i].path, b.dependency):
 			d.empty(ErrDependency, func() string { return n.t.String() + " differs in " + strconv.Quote(b.changed) }, depth)
 			if f != nil {
 				f.value(unsafe.Add(p, f.offset)).SetZero()
@@ -600,11 +600,6 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool, correctio
 	d.want(n, tag == tagBinary || n.kind != kindBinary || len(b) <= digitsMax, "a long text")
 	n.prepare(b, p)
 	err := n.unmarshal(tag, bytes.Clone(b), p)
-	if err != nil && correction != nil && correction[0] == correctionComplete {
-		n.value(p).SetZero()
-		d.correct(correction, n, p)
-		return
-	}
 	if err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
 	}

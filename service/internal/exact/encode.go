@@ -143,7 +143,7 @@ func (e *encoder) finish(p *plan) (_ []byte, err error) {
 	defer catch(&err)
 	var corrections []byte
 	if len(e.originals) > 0 {
-		corrections = e.corrections(p)
+		corrections = e.corrections()
 	}
 
 	binary.LittleEndian.PutUint64(e.b[len(Magic):], uint64(len(e.b)))
@@ -250,7 +250,7 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 			break
 		}
 		e.opaque(n, p)
-		if e.corrects && n.byFields && len(e.b) > before {
+		if e.corrects && n.corrected && len(e.b) > before {
 			e.keepOriginal(n, p, before)
 		}
 	}

@@ -4,8 +4,8 @@
 // empty, capacities, time zones, and which pointers and maps are the same object, so also cycles.
 //
 // It leaves out mutexes and fields tagged `json:"-"`. A struct with JSON or text methods in both directions is stored
-// through those, and if it is simple, with what they do not give back; see corrections.go. Slices that share an array, and
-// pointers into other values, come back as copies.
+// through those, and if it is simple, with the strings and bytes that they do not give back; see corrections.go. Slices that
+// share an array, and pointers into other values, come back as copies.
 //
 // No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
 // objects, gob also confuses nil with empty, and none can tell whether a field that the reader lacks holds data.
@@ -67,6 +67,7 @@ type node struct {
 	self      *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
 	problem   string       // why the type is not fit for a state
 	byFields  bool         // of kindOwn: all of its fields can be kept
+	corrected bool         // of kindOwn: see corrections.go
 	whole     bool         // the encoding has everything that == compares
 	finite    bool         // the type bounds the depth of its values
 }
@@ -115,6 +116,7 @@ func newPlan(t reflect.Type) *plan {
 	for _, n := range p.nodes {
 		if n.kind == kindOwn {
 			n.byFields = (n.methods == onlyMarshal && checkNode(n.plain) == nil) || n.isSimple()
+			n.corrected = n.methods != onlyMarshal && n.isSimple() && n.hasTexts()
 		}
 	}
 	return p

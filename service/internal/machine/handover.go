@@ -60,7 +60,7 @@ func findLoss(was, is reflect.Value) (path string, lost bool) {
 		wasText, _ := values.Marshal(was.Addr().Interface(), false)
 		isText, _ := values.Marshal(is.Addr().Interface(), false)
 		uncalled := is.IsZero() && !bytes.Equal(wasText, isText)
-		return "", uncalled || exact.DifferInFields(was.Addr().Interface(), is.Addr().Interface())
+		return "", uncalled || exact.DifferInTexts(was.Addr().Interface(), is.Addr().Interface())
 	case t.Kind() == reflect.Struct:
 		for _, f := range values.FieldsOf(t) {
 			path, lost = findLoss(was.Field(f.Index), is.Field(f.Index))
@@ -100,11 +100,21 @@ func findLossInElements(was, is reflect.Value) (path string, lost bool) {
 		if other.IsValid() {
 			path, lost = findLoss(element, other)
 		} else {
-			lost = key.Kind() != reflect.Struct // a time may have another address for its zone
+			lost = key.Kind() != reflect.Struct || isMasked(key) // a time may have another address for its zone
 		}
 		if lost {
 			return "[]" + path, true
 		}
 	}
 	return "", false
+}
+
+// isMasked reports whether a key differs from what JSON gives back for it.
+func isMasked(key reflect.Value) bool {
+	key = values.Open(key)
+	back := reflect.New(key.Type())
+	text, _ := values.Marshal(key.Addr().Interface(), false)
+	_ = json.Unmarshal(text, back.Interface()) // whatever it cannot read is found missing
+	_, lost := findLoss(key, back.Elem())
+	return lost
 }

@@ -7,7 +7,7 @@ import "math/rand/v2"
 // understands. Revision 1 adds stamps, typed errors and snapshot format 3. From revision 2 on, the reply to a command
 // may have corrections, which v0.3.0 would pass on to its clients as part of the result, and a call may have
 // AcceptedBy. Revision 3 adds the users of sessions and Rejection.Wraps, and snapshots keep the fields of a struct that
-// has only MarshalJSON. From revision 4 on, they also keep those fields of a value that its methods do not give back.
+// has only MarshalJSON. From revision 4 on, they also keep the strings and bytes of a value that its methods do not give back.
 const (
 	revisionCorrections   = 2
 	RevisionAcceptedBy    = 2
