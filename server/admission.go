@@ -9,8 +9,8 @@ import (
 )
 
 // admission decides which queued proposals may enter a leader's log, and refuses those that have waited too long. Package
-// backpressure has the rule. A follower admits nothing: it forwards each call with its remaining time. The bounds in bytes
-// are elsewhere: the inbox has its own, and logLimit that of the log.
+// backpressure has the rule. A follower forwards each call with its remaining time, unless its link is congested. The bounds on
+// memory are elsewhere: the inbox has its own, and logLimit that of the log.
 //
 // A transfer, a resignation or a change waits here for the proposals that were queued before it. It does so for at most
 // half of its time, because an operator must be able to get through to an overloaded leader.
@@ -95,7 +95,7 @@ func (a *admission) gate() backpressure.Gate {
 		return backpressure.Gate{Now: time.Now()}
 	}
 	gate := a.meter.Gate(time.Now(), int(st.Last.Index-st.Applied), a.timings.commitTime(), a.timings.commitPause())
-	a.timings.limit(&gate, st.Commit)
+	gate.Room = a.timings.room(&st)
 	return gate
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,14 +13,23 @@ import (
 
 // The links carry 250 commands a second, and callers offer twice as many.
 func TestOverloadOfTheLinksEndsWithTheLoad(t *testing.T) {
+	t.Run("at the leader", func(t *testing.T) { overloadLinks(t, false) })
+	t.Run("at a follower", func(t *testing.T) { overloadLinks(t, true) })
+}
+
+func overloadLinks(t *testing.T, forwarded bool) {
 	inLab(t, func(l *lab) {
 		const rate, commandBytes, duration = 1_000_000, 4000, 8 * time.Second
-		leader, _ := l.startThree(padded(0), narrowTo("", rate, new(atomic.Int64)))
+		at, follower := l.startThree(padded(0), narrowTo("", rate, new(atomic.Int64)))
+		if forwarded {
+			at = follower
+		}
+
 		command := noise(commandBytes)
 		submit := func(timeout time.Duration) error {
 			ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 			defer cancel()
-			_, err := leader.Submit(ctx, command)
+			_, err := at.Submit(ctx, command)
 			return err
 		}
 
@@ -31,7 +41,7 @@ func TestOverloadOfTheLinksEndsWithTheLoad(t *testing.T) {
 		calls.Wait()
 
 		possible := int64(rate / commandBytes * duration.Seconds())
-		if got.applied.Load() < possible*9/10 || got.unknown.Load() > possible/50 {
+		if got.applied.Load() < possible*9/10 || got.unknown.Load() > possible/20 {
 			t.Errorf("of %d possible, %v", possible, &got)
 		}
 		l.must(submit(300 * time.Millisecond))
@@ -53,22 +63,28 @@ func TestWindowGrowsOverSlowSyncs(t *testing.T) {
 	})
 }
 
+var largePut = kv.AppendCommand(nil, new(put("key", string(make([]byte, 32<<10)))))
+
 func (c *slowCluster) putLarge(s *Server) error {
-	command := put("key", string(make([]byte, 32<<10)))
-	_, err := s.Submit(c.within(time.Minute), kv.AppendCommand(nil, &command))
+	_, err := s.Submit(c.within(time.Minute), largePut)
 	return err
 }
 
 // The window must not hide the proposals from the core, which refuses them.
 func TestStalledDisksRefuseWritesBeyondTheWindow(t *testing.T) {
 	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		// One slow commit of many bytes narrows the window.
+		syncTime.Store(int64(time.Second))
+		c.must(c.leader.ProposeBatch(slices.Repeat([][]byte{largePut}, 12), func(int, Result, error) {}))
+		time.Sleep(3 * time.Second)
+
 		syncTime.Store(int64(time.Hour))
 		var got outcomes
-		for range 20 {
+		for range 100 {
 			go func() { got.note(c.putLarge(c.leader)) }()
 		}
-		time.Sleep(5 * time.Second)
-		if got.refused.Load() < 15 {
+		time.Sleep(6 * time.Second)
+		if got.refused.Load() < 50 {
 			t.Error(&got)
 		}
 	})

@@ -53,14 +53,14 @@ func (f *forwarder) submit(ctx context.Context, r request) (Result, error) {
 		lead := f.published.leadership()
 		result, err := f.attempt(ctx, lead, r)
 		refused, _ := errors.AsType[*RefusedError](err)
-		opening := refused != nil && refused.Reason == core.RefusedTermNotOpen
-		if (!errors.Is(err, ErrNotLeader) && !opening) || errors.Is(err, ErrCannotForward) {
+		passes := err == errCongested || (refused != nil && refused.Reason == core.RefusedTermNotOpen)
+		if (!errors.Is(err, ErrNotLeader) && !passes) || errors.Is(err, ErrCannotForward) {
 			return result, err
 		}
 		if m := &f.published.membership().latest; lead.leader == 0 && m.Retired(f.id) {
 			return Result{}, ErrRemoved
 		}
-		pause := time.NewTimer(2 * f.tick) // a connection may come up, or a transfer may be aborted
+		pause := time.NewTimer(2 * f.tick) // a connection may come up or drain, or a transfer may be aborted
 		select {
 		case <-lead.ended:
 		case <-pause.C:
@@ -103,9 +103,12 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request) (R
 // forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
 func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request) (Result, error) {
 	committed := f.published.commit() // the request's entry, if any, comes later
-	call := c.Forward(&transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change,
+	call, err := c.Forward(&transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change,
 		Target: r.target, Timeout: timeoutOf(ctx)}, f.inFlightBytesMax)
-	if call == nil {
+	if err == transport.ErrCongested {
+		return Result{}, errCongested
+	}
+	if err != nil {
 		return Result{}, &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
 	defer c.Forget(call)
@@ -187,6 +190,9 @@ func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, er
 	return Result{Reply: a.Reply, Index: a.Index, Time: a.Time, Leader: a.Leader,
 		Forwarded: f.published.membership().address(lead.leader)}, nil
 }
+
+// errCongested is the refusal of a command that has not left this replica, because it would only queue on its way.
+var errCongested error = &RefusedError{Reason: core.RefusedUnappliedFull}
 
 // refusedAddress stands for ErrAddress in the answer to a forwarded change. The core does not use this value.
 const refusedAddress core.RefusalReason = 0x80

@@ -26,8 +26,8 @@ type timings struct {
 // bridge.
 const pauseElections = 4
 
-// stallElections is the pause, in election timeouts, after which the window is lifted. The core refuses proposals once all
-// disks have stalled for ten, and callers without a deadline would otherwise wait for as long as the stall lasts.
+// stallElections is the pause, in election timeouts, after which a leader whose own disk has stalled lifts its window. The
+// core refuses proposals after ten, and callers would otherwise wait for as long as the stall lasts.
 const stallElections = 11
 
 // proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
@@ -54,11 +54,12 @@ func (t *timings) noteProposed(last, commit core.Index, count int) {
 	t.inFlight = append(t.inFlight, proposalBatch{last, count, t.now, backpressure.Flight{Ahead: pending - bytes, Bytes: bytes}})
 }
 
-// limit makes a gate admit no more than the disks and links can carry.
-func (t *timings) limit(g *backpressure.Gate, commit core.Index) {
-	if pause := t.pauses.Current(t.now); pause == 0 || pause < stallElections*t.electionTimeout() {
-		t.window.Limit(g, t.replica.Core().BytesAfter(commit))
+// room returns what the disks and links of a leader can carry.
+func (t *timings) room(st *core.Status) backpressure.Room {
+	if st.Persisted < st.Last.Index && t.pauses.Current(t.now) >= stallElections*t.electionTimeout() {
+		return backpressure.Room{}
 	}
+	return t.window.Room(t.now, t.replica.Core().BytesAfter(st.Commit), t.commitTime())
 }
 
 // commitTime returns how long the latest commit has taken, or the oldest one in progress if that has taken longer.
@@ -101,7 +102,7 @@ func (t *timings) measure(before, now *core.Status) {
 		m.Commits.Add(t.lastCommit, t.inFlight[done].count)
 	}
 	if done > 0 {
-		t.window.NoteCommit(t.inFlight[done-1].flight, t.lastCommit)
+		t.window.NoteCommit(t.now, t.inFlight[done-1].flight, t.lastCommit)
 		t.inFlight = t.inFlight[:copy(t.inFlight, t.inFlight[done:])]
 	}
 	m.busy.Store(int64(t.now - t.idle))

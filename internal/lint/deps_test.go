@@ -95,7 +95,7 @@ core, vfs, internal/resources < server/internal/shortage < server
 core < server/internal/fitness < server
 core < server/internal/pacing < server
 wal < server/internal/logspace < server
-server/internal/backpressure < server
+server/internal/backpressure < server/internal/transport
 replica, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest

@@ -27,10 +27,10 @@ const (
 	// freeCapacity is the rate that counts as capacity where commands cost nothing.
 	freeCapacity = 300.0
 
-	// NarrowCommandBytes is the size of a command, and NarrowRate the bytes per second of a disk, at a point that is Narrow.
+	// NarrowCommandBytes is the size of a command, and NarrowRate the bytes per second of a disk or a link, at a point that is Narrow.
 	NarrowCommandBytes = 8000
 	NarrowRate         = 2e6
-	// narrowTimeoutMin leaves time for a queue at such a disk.
+	// narrowTimeoutMin leaves time for a queue at such a disk or link.
 	narrowTimeoutMin = 1500 * ms
 )
 
@@ -45,9 +45,10 @@ type Point struct {
 	Uneven bool
 	// Command and Batch are the times that a healthy state machine takes for each command, and for each batch.
 	Command, Batch time.Duration
-	// Narrow means that the bandwidth of the disks is the limit, and the state machines cost nothing.
-	Narrow  bool
-	Parties []Party
+	// Narrow means that the bandwidth of the disks is the limit, and the state machines cost nothing. With NarrowLinks, that of
+	// the links is the limit instead.
+	Narrow, NarrowLinks bool
+	Parties             []Party
 
 	Call Call
 	// At lists the replicas at which calls arrive.
@@ -142,6 +143,7 @@ func Draw(seed uint64) Point {
 
 func (p *Point) drawNarrow(r *rand.Rand) {
 	p.Narrow = true
+	p.NarrowLinks = r.IntN(2) == 0
 	p.Command = 0
 	p.Batch = 0
 	p.Sync = ms // a longer one would lower the capacity too
@@ -216,7 +218,7 @@ func (p *Point) Commit() time.Duration {
 }
 
 // Capacity returns the commands per second that a healthy state machine applies, in batches that take a quarter of the
-// callers' time. At least one replica of every point is healthy. Narrow disks set the capacity themselves.
+// callers' time. At least one replica of every point is healthy. Narrow disks or links set the capacity themselves.
 func (p *Point) Capacity() float64 {
 	if p.Narrow {
 		return NarrowRate / NarrowCommandBytes
@@ -242,7 +244,9 @@ func (p Point) String() string {
 		b.WriteString(" (uneven)")
 	}
 	fmt.Fprintf(&b, ", command %v, batch %v; %s at %v, timeout %v, load %v", p.Command, p.Batch, p.Call, p.At, p.Timeout, p.Load)
-	if p.Narrow {
+	if p.NarrowLinks {
+		b.WriteString(", narrow links")
+	} else if p.Narrow {
 		b.WriteString(", narrow disks")
 	}
 	if p.Burst != 0 {

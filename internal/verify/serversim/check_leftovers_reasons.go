@@ -20,13 +20,13 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"they count from the start", `server.Measures server.auditor.applied server.batcher.proposedAt
 		server.comparison.restores server.overlapPace.tripUntil server.proposalQueue.added server.queueState.passed
 		server.repairer.lastAttempt backpressure.Totals transport.Conn.generation transport.Link.lost transport.Link.renewals
-		transport.Transport.generation transport.forwardCalls.last transport.forwardCalls.passed`},
+		transport.Transport.generation transport.forwardCalls.last`},
 	{"they describe the start", `server.founding server.handshaker.founders datadir.Dir.isNew datadir.Dir.restoring
 		datadir.placement.moved fitness.catchUp`},
 	{"the operator sets them", "server.Server.config server.addressBook.given"},
 	{"they are memory that awaits its reuse", "server.inbox.commands server.inbox.queries"},
 	{"they are measurements", `server.batcher.crowded server.leaderTime.reading backpressure.Meter backpressure.batch
-		backpressure.Window server.proposalQueue.turn
+		backpressure.Window server.proposalQueue.turn transport.forwardCalls.began
 		fitness.Contest fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
 		logspace.Decision.CompactsAll transport.Link.bulkUntil transport.Transport.drifting`},
 	{"they are what peers have said, which stays useful", `server.addressBook.announced server.addressBook.reported

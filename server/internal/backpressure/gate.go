@@ -14,16 +14,16 @@ const (
 	// margin is the factor by which a caller's remaining time must exceed the backlog. A command is answered with its whole
 	// batch, which may be as large again as the work before it. The rest is for errors of the estimate.
 	margin = 3
-	// commitMargin is the factor by which it must exceed the time of a commit, while entries queue for the disks or the links.
-	commitMargin = 2
 )
 
 // Gate decides which proposals may enter the log at one moment. The zero value admits all.
 //
 // The backlog of a command is the work that will still be ahead of it when it has been committed. Work that is done during
-// the commit does not count, so neither slow fsyncs nor distance are taken for overload. A [Window] may also limit its bytes.
+// the commit does not count, so neither slow fsyncs nor distance are taken for overload.
 type Gate struct {
 	Now time.Time
+	// Room also limits the bytes.
+	Room Room
 
 	entries          int // unapplied
 	commit, overhead time.Duration
@@ -31,10 +31,6 @@ type Gate struct {
 	// whole spreads the overhead of a batch over its commands, and so never lets the log grow far beyond the batches that
 	// were measured. own leaves it out, because a caller waits for it however short the log is.
 	whole, own backlog
-
-	// Window.Limit sets these. Without a window, there is no limit in bytes.
-	pendingBytes, windowBytes uint64
-	queued                    bool // the latest commit has queued for the disks or the links
 }
 
 // backlog is the work in the log.
@@ -51,7 +47,7 @@ func newBacklog(cost time.Duration, entries, running int, elapsed time.Duration)
 
 // Open reports whether the log may take another command.
 func (g *Gate) Open() bool {
-	if g.windowBytes != 0 && g.pendingBytes >= g.windowBytes {
+	if !g.Room.Open() {
 		return false
 	}
 	return g.entries < entriesMin || g.whole.work-g.commit < backlogLimit(g.overhead)+g.pause
@@ -69,7 +65,7 @@ func (g *Gate) InTime(deadline time.Time) bool {
 	}
 
 	left := deadline.Sub(g.Now)
-	if g.queues() && left < commitMargin*g.commit {
+	if !g.Room.InTime(left) {
 		return false
 	}
 
@@ -80,15 +76,9 @@ func (g *Gate) InTime(deadline time.Time) bool {
 	return left >= g.commit+2*g.overhead+margin*ahead+g.own.cost
 }
 
-// queues reports whether the next command would queue for the disks or the links. The first one never does, so its commit
-// shows when a queue is gone.
-func (g *Gate) queues() bool {
-	return g.windowBytes != 0 && (g.pendingBytes >= windowBytesMin || (g.queued && g.pendingBytes > 0))
-}
-
 // Admit accounts for a command that enters the log, in an entry of the given size.
 func (g *Gate) Admit(bytes uint64) {
-	g.pendingBytes += bytes
+	g.Room.pending += bytes
 	g.entries++
 	g.whole.work += g.whole.cost
 	g.own.work += g.own.cost

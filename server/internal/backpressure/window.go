@@ -5,47 +5,77 @@ import "time"
 const (
 	// windowBytesMin is always allowed. It holds thousands of small commands, and even a slow link carries it in moments.
 	windowBytesMin = 128 << 10
-	// queueTime is how long entries may queue for the disks and the links. It grows by lightCommits times the time of a commit
+	// queueTime is how long commands may queue for the disks and the links. It grows by lightCommits times the time of a commit
 	// without a queue, so that the window can grow for as long as a larger one takes no longer.
 	queueTime    = 200 * time.Millisecond
 	lightCommits = 2
 	// growthMax is the factor by which the window may exceed the bytes that it has been seen to carry.
 	growthMax = 2
+	// windowMemory is how long a window applies after a commit that has taken too long.
+	windowMemory = 10 * time.Second
 )
 
-// Window bounds the uncommitted bytes of a leader by what its disks and links can carry in a short time, as TCP's congestion
-// window does. A slow fsync or a long round trip lengthens that time, so only a lack of bandwidth counts as overload. The zero
-// value is the window of a new leader.
+// Window bounds the bytes in flight by what the disks and links can carry in a short time, as TCP's congestion window does. A
+// slow fsync or a long round trip lengthens that time, so only a lack of bandwidth counts as overload. There is no bound
+// until a commit has taken too long, so a burst needs no slow start.
+//
+// A leader has a window for its uncommitted entries, and a follower for the commands that it has forwarded. The zero value
+// has seen no commit. The times that its methods receive never decrease.
 type Window struct {
-	size   uint64        // beyond windowBytesMin
+	size   uint64
+	until  time.Duration // the size applies
 	light  time.Duration // the latest commit without a queue
-	queues bool          // the latest commit had one
+	queued bool          // the latest commit had one
 }
 
-// A Flight describes a command at the moment when it has entered the log.
+// A Flight describes a command at the moment when it was sent.
 type Flight struct {
-	// Ahead is the size of the uncommitted entries before it, and Bytes its own.
+	// Ahead is the size of the commands in flight before it, and Bytes its own.
 	Ahead, Bytes uint64
 }
 
-// NoteCommit records how long the last command of a commit has taken.
-func (w *Window) NoteCommit(f Flight, took time.Duration) {
-	w.queues = f.Ahead >= windowBytesMin
-	if !w.queues {
+// NoteCommit records how long a command has taken. Of those that are committed together, only the last one matters.
+func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
+	w.queued = f.Ahead >= windowBytesMin
+	if !w.queued {
 		w.light = took
 	}
 
-	carried := f.Ahead + f.Bytes
 	allowed := queueTime + lightCommits*w.light
-	fits := uint64(float64(carried) * min(float64(allowed)/float64(max(took, 1)), growthMax))
-	if took > allowed || fits > w.size { // a quick commit of few bytes is no reason to shrink
-		w.size = fits
+	fits := uint64(float64(f.Ahead+f.Bytes) * min(float64(allowed)/float64(max(took, 1)), growthMax))
+	if took <= allowed {
+		w.size = max(w.size, fits) // a quick commit of few bytes is no reason to shrink
+		return
 	}
+
+	// If the latency has grown instead, the window keeps shrinking until a commit has no queue, and shows that.
+	w.size = fits
+	w.until = now + windowMemory
 }
 
-// Limit makes a gate admit no more than the window holds, given the size of the uncommitted entries.
-func (w *Window) Limit(g *Gate, pendingBytes uint64) {
-	g.pendingBytes = pendingBytes
-	g.windowBytes = windowBytesMin + w.size
-	g.queued = w.queues
+// Room returns what the window allows, given the bytes in flight and the current time of a commit.
+func (w *Window) Room(now time.Duration, pendingBytes uint64, commit time.Duration) Room {
+	// The part of a commit's time that the queue takes may double before the window reacts.
+	r := Room{pending: pendingBytes, queued: w.queued, wait: commit + max(commit-w.light, 0)}
+	if now < w.until {
+		r.size = max(w.size, windowBytesMin)
+	}
+	return r
+}
+
+// Room is what a [Window] allows at one moment. The zero value allows everything.
+type Room struct {
+	pending, size uint64 // a size of zero is no bound
+	queued        bool
+	wait          time.Duration // for a command that has to queue
+}
+
+// Open reports whether another command may be sent.
+func (r *Room) Open() bool { return r.size == 0 || r.pending < r.size }
+
+// InTime reports whether the next command would be committed in the time that its caller has left. The first one in flight
+// always counts as in time, so that its commit shows when a queue is gone.
+func (r *Room) InTime(left time.Duration) bool {
+	queues := r.pending >= windowBytesMin || (r.queued && r.pending > 0)
+	return !queues || r.wait == 0 || left >= r.wait
 }

@@ -5,22 +5,39 @@ import (
 	"time"
 )
 
-// A disk commits whatever is pending as one group, and callers always fill the window.
-func TestWindowSettlesAtTheBandwidth(t *testing.T) {
-	const command = 4 << 10
-	for _, sync := range []time.Duration{time.Millisecond, 100 * time.Millisecond, 2 * time.Second} {
-		for _, rate := range []uint64{1 << 20, 100 << 20} {
-			var w Window
-			var transfer time.Duration
-			for range 100 {
-				var g Gate
-				for w.Limit(&g, 0); g.Open(); {
-					g.Admit(command)
-				}
-				transfer = time.Duration(g.pendingBytes) * time.Second / time.Duration(rate)
-				w.NoteCommit(Flight{Ahead: g.pendingBytes - command, Bytes: command}, sync+transfer)
-			}
+// groupDisk commits whatever is in flight as one group.
+type groupDisk struct {
+	window Window
+	now    time.Duration
+	sync   time.Duration
+	rate   uint64 // bytes per second
+}
 
+// commit sends as much of offered as the window allows, and returns that size and the time that it takes to write.
+func (d *groupDisk) commit(offered uint64) (bytes uint64, transfer time.Duration) {
+	const command = 4 << 10
+	room := d.window.Room(d.now, 0, 0)
+	for room.Open() && room.pending < offered {
+		room.pending += command
+	}
+
+	transfer = time.Duration(room.pending) * time.Second / time.Duration(d.rate)
+	d.now += d.sync + transfer
+	d.window.NoteCommit(d.now, Flight{Ahead: room.pending - command, Bytes: command}, d.sync+transfer)
+	return room.pending, transfer
+}
+
+func TestWindowSettlesAtTheBandwidth(t *testing.T) {
+	for _, sync := range []time.Duration{time.Millisecond, 100 * time.Millisecond, time.Second} {
+		for _, rate := range []uint64{1 << 20, 100 << 20} {
+			d := groupDisk{sync: sync, rate: rate}
+			var transfer time.Duration
+			for i := range 200 {
+				_, took := d.commit(10 * rate)
+				if i >= 100 {
+					transfer += took / 100
+				}
+			}
 			if transfer < sync || transfer > 2*sync+time.Second {
 				t.Errorf("with syncs of %v at %d bytes/s, the window takes %v to write", sync, rate, transfer)
 			}
@@ -28,20 +45,33 @@ func TestWindowSettlesAtTheBandwidth(t *testing.T) {
 	}
 }
 
-func TestOnlyAQueueMakesShortDeadlinesLate(t *testing.T) {
-	now := time.Now()
-	for ahead, want := range map[uint64]bool{0: true, windowBytesMin: false} {
-		var w Window
-		w.NoteCommit(Flight{Ahead: ahead, Bytes: 100}, time.Second)
-		g := Gate{Now: now, commit: time.Second}
-		w.Limit(&g, 0)
+func TestWindowIsOpenForABurstAndAfterSyncsSlowDown(t *testing.T) {
+	const offered = 4 << 20
+	d := groupDisk{sync: time.Millisecond, rate: 1 << 40}
+	d.commit(1)
+	if bytes, _ := d.commit(offered); bytes < offered {
+		t.Errorf("of a burst, %d bytes are sent", bytes)
+	}
 
-		// The first command shows whether the queue is gone.
-		deadline := now.Add(1500 * time.Millisecond)
-		first := g.InTime(deadline)
-		g.Admit(100)
-		if second := g.InTime(deadline); !first || second != want {
-			t.Errorf("after a commit behind %d bytes, commands are in time: %v, %v", ahead, first, second)
+	d.sync = 400 * time.Millisecond
+	for range 20 {
+		d.commit(offered)
+	}
+	if bytes, _ := d.commit(offered); bytes < offered {
+		t.Errorf("with slow syncs, %d bytes are sent", bytes)
+	}
+}
+
+func TestOnlyAQueueMakesShortDeadlinesLate(t *testing.T) {
+	const left = 1500 * time.Millisecond
+	for light, want := range map[time.Duration]bool{time.Second: true, time.Millisecond: false} {
+		var w Window
+		w.NoteCommit(0, Flight{Bytes: 100}, light)
+		w.NoteCommit(0, Flight{Ahead: windowBytesMin, Bytes: 100}, time.Second)
+
+		first, second := w.Room(0, 0, time.Second), w.Room(0, 100, time.Second)
+		if !first.InTime(left) || second.InTime(left) != want {
+			t.Errorf("if a lone commit takes %v, commands are in time: %v, %v", light, first.InTime(left), second.InTime(left))
 		}
 	}
 }

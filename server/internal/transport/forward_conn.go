@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"math"
 	"runtime"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
 // A forwarded request and its answer travel over the same connection, apart from the link's queue, which may drop
@@ -22,10 +24,9 @@ const (
 	// reported as unknown; beyond twice as much the connection is closed.
 	answerBytesMax = 64 << 20
 
-	// A leader before protocolAdmission executes every command, however late. So while it has olderCallsMin unanswered ones, it
-	// gets no command whose timeout is less than olderMargin times the wait of the oldest.
-	olderCallsMin = 128
-	olderMargin   = 4
+	// A leader before protocolAdmission relies on its followers to limit even small commands. Each counts as at least
+	// olderCallBytes, so that the window does.
+	olderCallBytes = 4 << 10
 )
 
 // outbox batches the frames of forwarded requests and answers for one connection.
@@ -103,9 +104,12 @@ func (o *outbox) run(c *Conn) {
 type forwardCalls struct {
 	mu       sync.Mutex
 	last     uint64
-	passed   uint64 // no call up to this ID waits; see overloadsOlder
 	waiting  map[uint64]*Call
 	inFlight atomic.Uint64 // bytes of waiting; written under mu
+
+	window backpressure.Window
+	began  time.Time     // the first call, from which the window's time counts
+	took   time.Duration // the latest command
 }
 
 // Call is a request that waits for its answer.
@@ -115,25 +119,33 @@ type Call struct {
 	term   core.Term
 	Answer chan Answer // buffered
 
-	// These are set only for a leader before protocolAdmission. An abandoned call counts until that leader has answered it.
+	// These are set for a command. An abandoned one counts until the leader has answered it, because it still takes bandwidth.
 	sent      time.Time
+	ahead     uint64
 	abandoned bool
 }
 
-// Forward queues a request. It returns nil if that would exceed bytesMax in flight, or overload a leader of an earlier
-// release; one request always fits. The caller must pass the call to Forget. Forward clears r.Timeout if the leader's protocol
-// has none.
-func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
+// Errors of [Conn.Forward].
+var (
+	// ErrFull means that the request would exceed the bytes that may be in flight.
+	ErrFull = errors.New("transport: too many forwarded bytes are in flight")
+	// ErrCongested means that a command would only queue on its way, and may be tried again shortly.
+	ErrCongested = errors.New("transport: the way to the leader is congested")
+)
+
+// Forward queues a request, unless that would exceed bytesMax in flight or the window of commands; one request always fits.
+// The caller must pass the call to Forget. Forward clears r.Timeout if the leader's protocol has none.
+func (c *Conn) Forward(r *Request, bytesMax uint64) (*Call, error) {
 	f := &c.calls
 	call := &Call{bytes: (&core.Entry{Data: r.Data}).Bytes(), term: r.Term, Answer: make(chan Answer, 1)}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if r.Kind == Propose && !f.admit(call, r.Timeout) {
+		return nil, ErrCongested
+	}
 	if c.Protocol < protocolAdmission {
-		call.sent = time.Now()
-		if f.overloadsOlder(r, call.sent) {
-			return nil
-		}
 		r.Timeout = 0
+		call.bytes = max(call.bytes, olderCallBytes)
 	}
 
 	fits := false
@@ -147,24 +159,33 @@ func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
 		return appendForwardRequest(dst, f.last, r)
 	})
 	if !fits {
-		return nil
+		return nil, ErrFull
 	}
 	call.id = f.last
 	f.waiting[call.id] = call
 	f.inFlight.Add(call.bytes)
-	return call
+	return call, nil
 }
 
-// overloadsOlder reports whether a leader before protocolAdmission would probably answer a command too late. The caller holds
-// the lock.
-func (f *forwardCalls) overloadsOlder(r *Request, now time.Time) bool {
-	for f.passed < f.last && f.waiting[f.passed+1] == nil {
-		f.passed++
+// admit reports whether the window has room for a command, and notes when it is sent. The caller holds the lock.
+func (f *forwardCalls) admit(call *Call, timeout time.Duration) bool {
+	call.sent = time.Now()
+	call.ahead = f.inFlight.Load()
+	if f.began.IsZero() {
+		f.began = call.sent
 	}
-	if r.Kind != Propose || r.Timeout == 0 || len(f.waiting) < olderCallsMin {
-		return false
-	}
-	return olderMargin*now.Sub(f.waiting[f.passed+1].sent) > r.Timeout
+
+	room := f.window.Room(call.sent.Sub(f.began), call.ahead, f.took)
+	return room.Open() && (timeout == 0 || room.InTime(timeout))
+}
+
+// noteApplied tells the window how long a command has taken.
+func (f *forwardCalls) noteApplied(call *Call) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	f.took = now.Sub(call.sent)
+	f.window.NoteCommit(now.Sub(f.began), backpressure.Flight{Ahead: call.ahead, Bytes: call.bytes}, f.took)
 }
 
 // take removes a call, and returns it unless it was removed before.
@@ -188,8 +209,8 @@ func (f *forwardCalls) idle() bool {
 // Cancel asks the leader to drop a call's command if that is still queued, unless the leader's protocol cannot. Call it at
 // most once, so that the bound of Forward also limits these frames.
 func (c *Conn) Cancel(call *Call) {
+	call.abandoned = !call.sent.IsZero()
 	if c.Protocol < protocolAdmission {
-		call.abandoned = true
 		return
 	}
 	c.out.post(func(dst []byte, _ int) []byte {
@@ -210,9 +231,15 @@ func (c *Conn) handleAnswer(frame []byte) error {
 	if err != nil {
 		return err
 	}
-	if call := c.calls.take(a.ID); call != nil {
-		call.Answer <- a
+
+	call := c.calls.take(a.ID)
+	if call == nil {
+		return nil
 	}
+	if a.Outcome == replica.AnswerApplied && !call.sent.IsZero() {
+		c.calls.noteApplied(call)
+	}
+	call.Answer <- a
 	return nil
 }
 

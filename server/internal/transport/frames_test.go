@@ -84,7 +84,11 @@ func TestTimeoutsAndCancellationsGoOnlyToPeersThatCanDecodeThem(t *testing.T) {
 	} {
 		c := newConn(nil, nil, &Hello{Protocol: protocol}, Build{})
 		c.out.wait() // so that it writes nothing
-		c.Cancel(c.Forward(&Request{Term: 2, Kind: Transfer, Timeout: time.Second}, 1<<20))
+		call, err := c.Forward(&Request{Term: 2, Kind: Transfer, Timeout: time.Second}, 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Cancel(call)
 
 		var got []Request
 		frames := wire.NewFrameReader(bytes.NewReader(c.out.batches[0]), wire.MessageBytesMax)
@@ -98,34 +102,46 @@ func TestTimeoutsAndCancellationsGoOnlyToPeersThatCanDecodeThem(t *testing.T) {
 	}
 }
 
-// Such a leader executes even the commands whose callers have given up, so they keep counting until it answers.
-func TestOlderLeaderGetsNoCommandsThatItWouldAnswerTooLate(t *testing.T) {
-	for protocol, wantRefusal := range map[uint8]bool{6: true, 7: false} {
+// The leader answers one command in 10 ms, and their callers give up. Only an older leader needs protection from small ones.
+func TestSlowAnswersCloseTheWindow(t *testing.T) {
+	for _, test := range []struct {
+		protocol uint8
+		bytes    int
+		want     error
+	}{{6, 0, ErrCongested}, {7, 0, nil}, {7, 4 << 10, ErrCongested}} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newConn(nil, nil, &Hello{Protocol: protocol}, Build{})
+			c := newConn(nil, nil, &Hello{Protocol: test.protocol}, Build{})
 			c.out.wait() // so that it writes nothing
-			forward := func(kind RequestKind, timeout time.Duration) *Call {
-				return c.Forward(&Request{Term: 2, Kind: kind, Timeout: timeout}, 1<<20)
+			forward := func(kind RequestKind) error {
+				call, err := c.Forward(&Request{Term: 2, Kind: kind, Data: make([]byte, test.bytes)}, 1<<30)
+				if err == nil {
+					c.Cancel(call)
+					c.Forget(call)
+				}
+				return err
 			}
-			for range olderCallsMin {
-				call := forward(Propose, time.Second)
-				c.Cancel(call)
-				c.Forget(call)
+			answer := func(from, to uint64) {
+				for id := from; id <= to; id++ {
+					time.Sleep(10 * time.Millisecond)
+					frame := appendForwardAnswer(nil, &Answer{ID: id, Outcome: replica.AnswerApplied})
+					if err := c.handleAnswer(payloadOf(t, frame)); err != nil {
+						t.Fatal(err)
+					}
+				}
 			}
 
-			time.Sleep(time.Second)
-			if refused := forward(Propose, time.Second) == nil; refused != wantRefusal {
-				t.Errorf("with protocol %d, a short call is refused: %v", protocol, refused)
+			for range 500 {
+				if err := forward(Propose); err != nil {
+					t.Fatalf("%+v: a burst gets %v", test, err)
+				}
 			}
-			if forward(Propose, time.Minute) == nil || forward(Propose, 0) == nil || forward(Transfer, time.Second) == nil {
-				t.Errorf("with protocol %d, a patient caller or an operator is refused", protocol)
+			answer(1, 200)
+			if command, transfer := forward(Propose), forward(Transfer); command != test.want || transfer != nil {
+				t.Errorf("%+v: a command gets %v, and a transfer %v", test, command, transfer)
 			}
-
-			for id := range uint64(olderCallsMin) {
-				c.calls.take(id + 1)
-			}
-			if forward(Propose, time.Second) == nil {
-				t.Errorf("with protocol %d, a call is refused after the answers", protocol)
+			answer(201, 500)
+			if err := forward(Propose); err != nil {
+				t.Errorf("%+v: after the answers, a command gets %v", test, err)
 			}
 		})
 	}

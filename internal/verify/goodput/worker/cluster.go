@@ -83,6 +83,9 @@ func (c *cluster) start(id int, founders []core.Member) *server.Server {
 
 	host := c.peers.NewHost(streams.Site(id), "replica")
 	c.peers.Delay(streams.Site(id), p.RoundTrip/2)
+	if p.NarrowLinks {
+		c.peers.Throttle(streams.Site(id), goodput.NarrowRate)
+	}
 	config := server.Config{ID: core.ReplicaID(id), Cluster: 1, Dir: dir, Founding: founders, Logger: c.logger,
 		Machine: machine{h}, Listener: host.Listen(fmt.Sprintf("10.0.0.%d:7000", id))}
 	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {

@@ -91,7 +91,7 @@ func (f file) WriteAt(b []byte, offset int64) (int, error) {
 	}
 
 	// Only the values count, so that the capacity does not depend on the log's format.
-	if h := f.hardware; h.point.Narrow {
+	if h := f.hardware; h.point.Narrow && !h.point.NarrowLinks {
 		h.mu.Lock()
 		h.dirty += bytes.Count(b, narrowValue[:1])
 		h.mu.Unlock()
