@@ -12,10 +12,12 @@ import (
 )
 
 // A struct with methods in both directions is stored as what they write, and restored by them. They may still write a mask.
-// A simple struct therefore also gets a correction: its texts, which are strings and bytes, if the methods have read back
-// other ones. A text that they give back, such as one that they encrypt, is stored only as they write it. Numbers and times are
-// left to the methods, which alone know their units and locations. So is any other type, because only they know which objects
-// it shares. The digest is always that of what they write.
+// If a simple struct comes back except for some texts, which are its strings and bytes, it therefore also gets a correction
+// with those texts. A text that does come back, such as one that the methods encrypt, is stored only as they write it.
+//
+// Everything else is left to the methods. If a number or an array differs too, they may have chosen another layout of the
+// same value, as for a ring or a cache. Only they know the location of a time, and which objects any other type shares. The
+// digest is always that of what they write.
 //
 // A correction is the value as if no type in it had methods, with a tagSame for each part that needs no correction.
 
@@ -50,42 +52,63 @@ func (n *node) hasTexts() bool {
 	if n.kind == kindOwn {
 		return n.plain.hasTexts()
 	}
-	return n.isText() || slices.ContainsFunc(n.parts(), func(f field) bool { return f.hasTexts() })
+	return n.isText() || (n.kind != kindArray && slices.ContainsFunc(n.parts(), func(f field) bool { return f.hasTexts() }))
 }
 
-// sameTexts reports whether two values of a simple type have the same strings and bytes.
-func (n *node) sameTexts(a, b unsafe.Pointer) bool {
+// A difference says in which kinds of parts two values differ.
+type difference uint8
+
+const (
+	inTexts difference = 1 << iota
+	inOthers
+)
+
+// compare returns the difference between two values of a simple type. It ignores times and the types of the standard library.
+func (n *node) compare(a, b unsafe.Pointer) (d difference) {
 	switch n.kind {
 	case kindOwn:
-		return n.plain.sameTexts(a, b)
+		return n.plain.compare(a, b)
 	case kindStruct:
-		return !slices.ContainsFunc(n.fields, func(f field) bool {
-			return !f.sameTexts(unsafe.Add(a, f.offset), unsafe.Add(b, f.offset))
-		})
+		for _, f := range n.fields {
+			d |= f.compare(unsafe.Add(a, f.offset), unsafe.Add(b, f.offset))
+		}
+		return d
 	case kindArray:
 		for i := range n.length {
-			if !n.elem.sameTexts(n.at(a, i), n.at(b, i)) {
-				return false
+			if n.elem.compare(n.at(a, i), n.at(b, i)) != 0 {
+				return inOthers
 			}
 		}
 	case kindPointer:
 		a, b = *(*unsafe.Pointer)(a), *(*unsafe.Pointer)(b)
-		if a == nil || b == nil {
-			return a == b || !n.elem.isText()
+		if a != nil && b != nil {
+			return n.elem.compare(a, b)
 		}
-		return n.elem.sameTexts(a, b)
+		return n.elem.differsIf(a != b)
 	case kindString:
-		return *(*string)(a) == *(*string)(b)
+		return n.differsIf(*(*string)(a) != *(*string)(b))
 	case kindBytes, kindByteArray:
-		return bytes.Equal(n.value(a).Bytes(), n.value(b).Bytes())
+		return n.differsIf(!bytes.Equal(n.value(a).Bytes(), n.value(b).Bytes()))
+	case kindBool, kindInt, kindUint, kindFloat:
+		return n.differsIf(n.bits(a) != n.bits(b))
 	}
-	return true
+	return 0
 }
 
-// DifferInTexts reports whether *a and *b are of a type that gets corrections, and differ in what those hold.
+func (n *node) differsIf(differs bool) difference {
+	switch {
+	case !differs:
+		return 0
+	case n.isText():
+		return inTexts
+	}
+	return inOthers
+}
+
+// DifferInTexts reports whether *a and *b are of a type that gets corrections, and differ only in what those hold.
 func DifferInTexts(a, b values.Pointer) bool {
 	n := planFor(a).root
-	return n.corrected && !n.sameTexts(addressOf(a), addressOf(b))
+	return n.corrected && n.compare(addressOf(a), addressOf(b)) == inTexts
 }
 
 // original is a copy of a simple value whose methods have written it. Unmarshal may be slow, so the value is only read back
@@ -109,7 +132,7 @@ func (e *encoder) keepOriginal(n *node, p unsafe.Pointer, offset int) {
 	e.originals = append(e.originals, original{object{n, copied}, offset})
 }
 
-// detach gives a shallow copy of a simple value its own copies of the texts that a command could still change.
+// detach gives a shallow copy of a simple value its own copies of what compare reads, and a command could still change.
 func detach(n *node, p unsafe.Pointer) {
 	switch n.kind {
 	case kindOwn:
@@ -143,12 +166,8 @@ func (e *encoder) corrections() (note []byte) {
 
 	previous := 0
 	for _, o := range e.originals {
-		back := reflect.New(o.n.t).UnsafePointer()
-		err := o.n.unmarshal(o.n.methods.tag(), bytes.Clone(writtenAt(encoded, o.offset)), back)
-
-		// After an error, nothing is known about the texts, which may be meant to be encrypted. The snapshot fails when it
-		// is read back.
-		if err != nil || o.n.sameTexts(o.p, back) {
+		back := o.maskedCopy(writtenAt(encoded, o.offset))
+		if back == nil {
 			continue
 		}
 
@@ -158,6 +177,28 @@ func (e *encoder) corrections() (note []byte) {
 		previous = o.offset
 	}
 	return note
+}
+
+// maskedCopy returns what the methods make of what they have written, if that needs a correction, and otherwise nil.
+func (o original) maskedCopy(written []byte) unsafe.Pointer {
+	read := func() (p unsafe.Pointer, ok bool) {
+		p = reflect.New(o.n.t).UnsafePointer()
+		return p, o.n.unmarshal(o.n.methods.tag(), bytes.Clone(written), p) == nil
+	}
+
+	// After an error, nothing is known about the texts, which may be meant to be encrypted. The snapshot fails when it is
+	// read back.
+	back, ok := read()
+	if !ok || o.n.compare(o.p, back) != inTexts {
+		return nil
+	}
+
+	// Texts that differ each time, such as those that are encrypted in memory, say nothing about a loss.
+	again, ok := read()
+	if !ok || o.n.compare(back, again) != 0 {
+		return nil
+	}
+	return back
 }
 
 // writtenAt returns what the methods of the value at an offset have written; see appendOwn.
@@ -172,7 +213,7 @@ func writtenAt(b []byte, offset int) []byte {
 // correction appends the texts of the value at p that differ at back.
 func (e *encoder) correction(n *node, p, back unsafe.Pointer) {
 	switch {
-	case n.sameTexts(p, back):
+	case n.compare(p, back) == 0:
 		e.b = append(e.b, tagSame)
 	case n.kind == kindOwn:
 		e.correction(n.plain, p, back)
@@ -180,11 +221,6 @@ func (e *encoder) correction(n *node, p, back unsafe.Pointer) {
 		e.shape(tagStruct, n)
 		for _, f := range n.fields {
 			e.correction(f.node, unsafe.Add(p, f.offset), unsafe.Add(back, f.offset))
-		}
-	case n.kind == kindArray:
-		e.tagged(tagArray, n.length)
-		for i := range n.length {
-			e.correction(n.elem, n.at(p, i), n.at(back, i))
 		}
 	default:
 		e.value(n, p, 0)

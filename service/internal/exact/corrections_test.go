@@ -22,7 +22,6 @@ type (
 		Owner string
 		Key   maskedKey
 	}
-	keyList  [1]struct{ Key maskedKey }
 	verbatim struct{ text string }
 	// shelf rebuilds an index of pointers into its slice, and has a count that its JSON lacks.
 	shelf struct {
@@ -41,9 +40,6 @@ func (k *keyring) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, &[]any{&k.Owner, &k.Key})
 }
 
-func (keyList) MarshalText() ([]byte, error) { return []byte("some keys"), nil }
-func (*keyList) UnmarshalText([]byte) error  { return nil }
-
 func (v verbatim) MarshalText() ([]byte, error)     { return []byte("<" + v.text), nil }
 func (v *verbatim) UnmarshalText(text []byte) error { v.text = string(text[1:]); return nil }
 
@@ -57,7 +53,6 @@ func (s *shelf) UnmarshalJSON(text []byte) error {
 type secrets struct {
 	Key      maskedKey
 	Ring     keyring
-	List     keyList
 	ByKey    map[maskedKey]int
 	Verbatim verbatim
 }
@@ -72,7 +67,7 @@ func saveCorrected[T any](t *testing.T, v *T) []byte {
 }
 
 func TestWhatMethodsDoNotGiveBackIsKept(t *testing.T) {
-	want := secrets{maskedKey{"a"}, keyring{"ada", maskedKey{"b"}}, keyList{{maskedKey{"c"}}},
+	want := secrets{maskedKey{"a"}, keyring{"ada", maskedKey{"b"}},
 		map[maskedKey]int{{"d"}: 1, {"e"}: 2}, verbatim{"plain"}}
 	b := saveCorrected(t, &want)
 	if *updateCorrections {
@@ -96,7 +91,7 @@ func TestCorrectionsMeetOtherTypes(t *testing.T) {
 	if err := Decode(b, &wider); err != nil || wider.Key != (versionedKey{"a", 1}) {
 		t.Errorf("with a field that Unmarshal fills: %+v; error: %v", wider, err)
 	}
-	for _, err := range []error{Decode(b, new(struct{ Key keyList })), Decode(b, new(struct{ Key renamedKey })), Decode(b, new(struct{}))} {
+	for _, err := range []error{Decode(b, new(struct{ Key renamedKey })), Decode(b, new(struct{}))} {
 		if !errors.Is(err, ErrLoss) && !errors.Is(err, ErrRetyped) {
 			t.Errorf("without the field: %v", err)
 		}
@@ -325,4 +320,46 @@ func FuzzCorrections(f *testing.F) {
 			Hash(v, false)
 		}
 	})
+}
+
+type (
+	// queue writes only the bytes that have not been consumed.
+	queue struct {
+		bytes    []byte
+		consumed int
+	}
+	// slots writes its names in order.
+	slots struct{ names [2]string }
+	// salted keeps its text behind a new salt each time.
+	salted struct{ text string }
+)
+
+var salt byte
+
+func (q queue) MarshalText() ([]byte, error)     { return q.bytes[q.consumed:], nil }
+func (q *queue) UnmarshalText(text []byte) error { *q = queue{bytes: text}; return nil }
+
+func (s slots) MarshalJSON() ([]byte, error) {
+	return json.Marshal([2]string{min(s.names[0], s.names[1]), max(s.names[0], s.names[1])})
+}
+func (s *slots) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &s.names) }
+
+func (s salted) MarshalText() ([]byte, error) { return []byte(s.text[min(1, len(s.text)):]), nil }
+func (s *salted) UnmarshalText(text []byte) error {
+	salt++
+	s.text = string(append([]byte{salt}, text...))
+	return nil
+}
+
+// These values come back in another form, which is no loss. A mixture of both forms would be corrupt.
+func TestAnotherLayoutGetsNoCorrection(t *testing.T) {
+	v := struct {
+		Queue  queue
+		Slots  slots
+		Salted salted
+	}{queue{[]byte("abc"), 1}, slots{[2]string{"b", "a"}}, salted{"\x00key"}}
+	earlier, _, err := Save(&v, Options{ByFields: true})
+	if b := saveCorrected(t, &v); err != nil || !bytes.Equal(b, earlier) {
+		t.Errorf("the encoding is %q instead of %q; error: %v", b, earlier, err)
+	}
 }
