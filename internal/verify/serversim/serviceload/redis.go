@@ -17,13 +17,17 @@ func (u *user) exchange(request []byte) string {
 
 	// The token of a connection may be withdrawn, or its replica may stop. The command has no effect then, which a lost reply
 	// allows for.
-	stopping := strings.HasSuffix(reply, "this replica is stopping, and nothing was done")
 	overGuestLimit := reply == "-ERR "+resp.ErrGuestArgs.Error() || reply == "-ERR "+resp.ErrGuestBulk.Error()
-	if strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit || stopping {
+	if strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit || isStopping(reply) {
 		u.Redis.Close()
 		return lost
 	}
 	return reply
+}
+
+// isStopping reports whether a reply refuses a command at the end of a graceful stop.
+func isStopping(reply string) bool {
+	return strings.HasSuffix(reply, "this replica is stopping, and nothing was done")
 }
 
 func (u *user) redisCall(words ...string) string { return u.exchange(respclient.Append(nil, words...)) }
@@ -37,7 +41,7 @@ func (u *user) redisResult(reply string) answer {
 	switch {
 	case isRefusal && strings.HasPrefix(message, "at "):
 		return rejection(message)
-	case isRefusal:
+	case isRefusal || isStopping(reply):
 		return answer{outcome: refused, text: reply}
 	case reply[0] == '$':
 		a := answer{outcome: acknowledged, text: reply, receipt: new(Receipt)}
