@@ -48,6 +48,25 @@ func overloadLinks(t *testing.T, forwarded bool) {
 	})
 }
 
+// The same callers keep the link to the leader full. Each waits for about a second of its five.
+func TestCongestedFollowerServesItsCallersInOrder(t *testing.T) {
+	inLab(t, func(l *lab) {
+		c := &slowCluster{lab: l}
+		_, follower := l.startThree(padded(0), narrowTo("", 2_000_000, new(atomic.Int64)))
+		l.write(follower, 1)
+		command := noise(32_000)
+		got := c.keepCalling(64, 12*time.Second, func() error {
+			ctx, cancel := context.WithTimeout(l.t.Context(), 5*time.Second)
+			defer cancel()
+			_, err := follower.Submit(ctx, command)
+			return err
+		})
+		if got.refused.Load()+got.unknown.Load() > 0 {
+			t.Error(got)
+		}
+	})
+}
+
 // Each sync takes as long whatever its size, so a larger window costs nothing.
 func TestWindowGrowsOverSlowSyncs(t *testing.T) {
 	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {

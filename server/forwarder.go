@@ -103,8 +103,8 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request) (R
 // forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
 func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request) (Result, error) {
 	committed := f.published.commit() // the request's entry, if any, comes later
-	call, err := c.Forward(&transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change,
-		Target: r.target, Timeout: timeoutOf(ctx)}, f.inFlightBytesMax)
+	frame := &transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change, Target: r.target}
+	call, err := c.Forward(ctx, lead.ended, frame, f.inFlightBytesMax)
 	if err == transport.ErrCongested {
 		return Result{}, errCongested
 	}
@@ -166,15 +166,6 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 		}
 	}
 	return Result{}, ErrUnknown
-}
-
-// timeoutOf returns the remaining time of a call, or zero if it has no deadline.
-func timeoutOf(ctx context.Context) time.Duration {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return 0
-	}
-	return max(time.Until(deadline), 1)
 }
 
 func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, error) {

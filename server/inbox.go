@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -373,6 +374,8 @@ func (in *inbox) audit(require func(ok bool, want string)) {
 	require(in.idle == nil, "the loop runs only while it has the turn")
 	q := &in.proposals
 	require(q.bytes == sumOf(q.all(), (*request).bytes), "the size of the queued proposals is right")
+	require(q.patient == len(slices.DeleteFunc(q.all(), func(r *request) bool { return !r.deadline.IsZero() })),
+		"the number of proposals without a deadline is right")
 	require(q.bytes <= in.proposalBytesMax || q.len() == 1, "the queued proposals are within their bound")
 	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
 	require(in.requestBytes <= inboxBytes || len(in.now.requests) == 1, "the queued requests are within their bound")

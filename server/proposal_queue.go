@@ -11,12 +11,14 @@ import (
 // proposalQueue holds the proposals of all callers, local and forwarded, until the log takes them. It is a piece of the
 // inbox, whose lock guards it.
 //
-// Local and forwarded proposals take turns, so that a bulk load at the leader does not shut out the callers of its followers.
-// Those of each kind leave in order, except that one is set aside as late if it has too little time for the backlog. The late
-// ones get their turn when no other waits, the newest first. A proposal that has not left near its deadline is refused.
+// Local and forwarded proposals share the log by their bytes, so that a bulk load at the leader does not shut out the callers of
+// its followers. Those of each kind leave in order, and none overtakes one without a deadline. A proposal is set aside as late if
+// it has too little time for the backlog. The late ones get their turn when no other waits, the newest first. A proposal that
+// has not left near its deadline is refused.
 type proposalQueue struct {
 	waiting [lanes][]*request
-	turn    int // the lane from which the latest has left
+	lead    int64 // by how many bytes the local lane has been preferred while both were in use
+	patient int   // the proposals without a deadline
 	late    []*request
 	bytes   uint64 // of all
 	added   uint64 // the serial of the latest
@@ -52,6 +54,8 @@ const (
 	reserveMax = time.Second
 	// canceledMax bounds proposalQueue.canceled. Further proposals stay queued, which their unknown outcome allows.
 	canceledMax = 1 << 16
+	// commandCostBytes stands for the state machine's work on a command, so that small ones share the log by their number.
+	commandCostBytes = 1 << 10
 )
 
 func (q *proposalQueue) len() int {
@@ -72,6 +76,9 @@ func (q *proposalQueue) add(r *request) {
 	r.place = placeQueued
 	r.expiry = time.Time{}
 	q.bytes += r.bytes()
+	if r.deadline.IsZero() {
+		q.patient++
+	}
 
 	lane := laneLocal
 	if r.origin.conn != nil {
@@ -120,13 +127,16 @@ type turnout struct {
 func (q *proposalQueue) take(gate *backpressure.Gate, out *turnout) {
 	var taken [lanes]int
 	for left := q.len() - len(q.late); left > 0 && gate.Open(); left-- {
-		if other := (q.turn + 1) % lanes; taken[other] < len(q.waiting[other]) {
-			q.turn = other
-		}
-		r := q.waiting[q.turn][taken[q.turn]]
-		taken[q.turn]++
+		lane := q.nextLane(&taken)
+		r := q.waiting[lane][taken[lane]]
+		taken[lane]++
+
+		admitted := len(out.admitted)
 		if !q.release(r, gate, out) {
 			q.late = append(q.late, r)
+		}
+		if len(out.admitted) > admitted {
+			q.charge(lane, r)
 		}
 	}
 	for lane, n := range taken {
@@ -141,6 +151,36 @@ func (q *proposalQueue) take(gate *backpressure.Gate, out *turnout) {
 	if q.len() == 0 {
 		q.canceled = nil
 	}
+}
+
+// nextLane returns the lane whose turn it is, given how many have been taken from each. One of them must have more.
+func (q *proposalQueue) nextLane(taken *[lanes]int) int {
+	local, forwarded := q.waiting[laneLocal][taken[laneLocal]:], q.waiting[laneForwarded][taken[laneForwarded]:]
+	var isLocal bool
+	switch {
+	case len(local) == 0 || len(forwarded) == 0:
+		isLocal = len(local) > 0
+		q.lead = 0 // a lane saves nothing up while it is idle
+	case q.patient > 0:
+		isLocal = local[0].serial < forwarded[0].serial
+		q.lead = 0
+	default:
+		isLocal = q.lead < 0
+	}
+
+	if isLocal {
+		return laneLocal
+	}
+	return laneForwarded
+}
+
+// charge counts an admitted proposal against the share of its lane.
+func (q *proposalQueue) charge(lane int, r *request) {
+	cost := int64(r.bytes()) + commandCostBytes
+	if lane == laneForwarded {
+		cost = -cost
+	}
+	q.lead += cost
 }
 
 // withoutFirst drops the first n requests of a lane. An empty lane keeps its memory.
@@ -170,6 +210,9 @@ func (q *proposalQueue) release(r *request, gate *backpressure.Gate, out *turnou
 func (q *proposalQueue) remove(r *request) {
 	r.place = placeOutside
 	q.bytes -= r.bytes()
+	if r.deadline.IsZero() {
+		q.patient--
+	}
 }
 
 func (r *request) isObsolete(now time.Time) bool {

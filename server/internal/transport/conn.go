@@ -78,6 +78,7 @@ func newConn(nc net.Conn, k *Link, theirs *Hello, build Build) *Conn {
 	}
 	c.out.wake, c.out.start = make(chan struct{}, 1), func() { c.out.run(c) }
 	c.calls.waiting = map[uint64]*Call{}
+	c.calls.window.init()
 	return c
 }
 

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"math"
 	"runtime"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
 // A forwarded request and its answer travel over the same connection, apart from the link's queue, which may drop
@@ -23,10 +23,6 @@ const (
 	// answerBytesMax bounds the answers queued for one follower. Beyond it replies are dropped, and their outcome is
 	// reported as unknown; beyond twice as much the connection is closed.
 	answerBytesMax = 64 << 20
-
-	// A leader before protocolAdmission relies on its followers to limit even small commands. Each counts as at least
-	// olderCallBytes, so that the window does.
-	olderCallBytes = 4 << 10
 )
 
 // outbox batches the frames of forwarded requests and answers for one connection.
@@ -106,10 +102,7 @@ type forwardCalls struct {
 	last     uint64
 	waiting  map[uint64]*Call
 	inFlight atomic.Uint64 // bytes of waiting; written under mu
-
-	window backpressure.Window
-	began  time.Time     // the first call, from which the window's time counts
-	took   time.Duration // the latest command
+	window   forwardWindow
 }
 
 // Call is a request that waits for its answer.
@@ -119,36 +112,49 @@ type Call struct {
 	term   core.Term
 	Answer chan Answer // buffered
 
-	// These are set for a command. An abandoned one counts until the leader has answered it, because it still takes bandwidth.
-	sent      time.Time
-	ahead     uint64
+	// An abandoned command keeps its passage until the leader has answered it, because it still takes bandwidth.
+	passage   passage
 	abandoned bool
 }
 
-// Errors of [Conn.Forward].
-var (
-	// ErrFull means that the request would exceed the bytes that may be in flight.
-	ErrFull = errors.New("transport: too many forwarded bytes are in flight")
-	// ErrCongested means that a command would only queue on its way, and may be tried again shortly.
-	ErrCongested = errors.New("transport: the way to the leader is congested")
-)
+// ErrFull means that a request has not been forwarded, because it would exceed the bytes that may be in flight.
+var ErrFull = errors.New("transport: too many forwarded bytes are in flight")
 
-// Forward queues a request, unless that would exceed bytesMax in flight or the window of commands; one request always fits.
-// The caller must pass the call to Forget. Forward clears r.Timeout if the leader's protocol has none.
-func (c *Conn) Forward(r *Request, bytesMax uint64) (*Call, error) {
-	f := &c.calls
+// Forward queues a request with the time that ctx has left, unless that would exceed bytesMax in flight; one request always
+// fits. A command may first wait for the window, until ctx is done or ended is closed. The caller must pass the call to Forget.
+// The errors are [ErrFull] and [ErrCongested].
+func (c *Conn) Forward(ctx context.Context, ended <-chan struct{}, r *Request, bytesMax uint64) (*Call, error) {
 	call := &Call{bytes: (&core.Entry{Data: r.Data}).Bytes(), term: r.Term, Answer: make(chan Answer, 1)}
+	deadline, _ := ctx.Deadline()
+	window := &c.calls.window
+	if r.Kind == Propose {
+		bytes := call.bytes
+		if c.Protocol < protocolAdmission {
+			bytes = max(bytes, olderCallBytes)
+		}
+
+		var err error
+		call.passage, err = window.enter(bytes, deadline, &endings{ctx.Done(), ended, c.closed})
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	if !deadline.IsZero() && c.Protocol >= protocolAdmission {
+		r.Timeout = max(time.Until(deadline), 1)
+	}
+	if !c.post(call, r, bytesMax) {
+		window.leave(call.passage, false)
+		return nil, ErrFull
+	}
+	return call, nil
+}
+
+// post queues the request of a call, and reports whether it has fit.
+func (c *Conn) post(call *Call, r *Request, bytesMax uint64) (fits bool) {
+	f := &c.calls
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if r.Kind == Propose && !f.admit(call, r.Timeout) {
-		return nil, ErrCongested
-	}
-	if c.Protocol < protocolAdmission {
-		r.Timeout = 0
-		call.bytes = max(call.bytes, olderCallBytes)
-	}
-
-	fits := false
 	bytesMax = uint64(c.seat.Queue(int(min(bytesMax, math.MaxInt))))
 	c.out.post(func(dst []byte, queued int) []byte {
 		used := max(f.inFlight.Load(), uint64(queued)) // abandoned requests stay queued
@@ -159,33 +165,12 @@ func (c *Conn) Forward(r *Request, bytesMax uint64) (*Call, error) {
 		return appendForwardRequest(dst, f.last, r)
 	})
 	if !fits {
-		return nil, ErrFull
+		return false
 	}
 	call.id = f.last
 	f.waiting[call.id] = call
 	f.inFlight.Add(call.bytes)
-	return call, nil
-}
-
-// admit reports whether the window has room for a command, and notes when it is sent. The caller holds the lock.
-func (f *forwardCalls) admit(call *Call, timeout time.Duration) bool {
-	call.sent = time.Now()
-	call.ahead = f.inFlight.Load()
-	if f.began.IsZero() {
-		f.began = call.sent
-	}
-
-	room := f.window.Room(call.sent.Sub(f.began), call.ahead, f.took)
-	return room.Open() && (timeout == 0 || room.InTime(timeout))
-}
-
-// noteApplied tells the window how long a command has taken.
-func (f *forwardCalls) noteApplied(call *Call) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	now := time.Now()
-	f.took = now.Sub(call.sent)
-	f.window.NoteCommit(now.Sub(f.began), backpressure.Flight{Ahead: call.ahead, Bytes: call.bytes}, f.took)
+	return true
 }
 
 // take removes a call, and returns it unless it was removed before.
@@ -209,7 +194,7 @@ func (f *forwardCalls) idle() bool {
 // Cancel asks the leader to drop a call's command if that is still queued, unless the leader's protocol cannot. Call it at
 // most once, so that the bound of Forward also limits these frames.
 func (c *Conn) Cancel(call *Call) {
-	call.abandoned = !call.sent.IsZero()
+	call.abandoned = !call.passage.sent.IsZero()
 	if c.Protocol < protocolAdmission {
 		return
 	}
@@ -220,8 +205,8 @@ func (c *Conn) Cancel(call *Call) {
 
 // Forget ends a call, whether or not it was answered.
 func (c *Conn) Forget(call *Call) {
-	if !call.abandoned {
-		c.calls.take(call.id)
+	if !call.abandoned && c.calls.take(call.id) != nil {
+		c.calls.window.leave(call.passage, false)
 	}
 }
 
@@ -236,9 +221,7 @@ func (c *Conn) handleAnswer(frame []byte) error {
 	if call == nil {
 		return nil
 	}
-	if a.Outcome == replica.AnswerApplied && !call.sent.IsZero() {
-		c.calls.noteApplied(call)
-	}
+	c.calls.window.leave(call.passage, a.Outcome == replica.AnswerApplied)
 	call.Answer <- a
 	return nil
 }

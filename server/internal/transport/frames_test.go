@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"reflect"
@@ -84,11 +85,15 @@ func TestTimeoutsAndCancellationsGoOnlyToPeersThatCanDecodeThem(t *testing.T) {
 	} {
 		c := newConn(nil, nil, &Hello{Protocol: protocol}, Build{})
 		c.out.wait() // so that it writes nothing
-		call, err := c.Forward(&Request{Term: 2, Kind: Transfer, Timeout: time.Second}, 1<<20)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Cancel(call)
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			call, err := c.Forward(ctx, nil, &Request{Term: 2, Kind: Transfer}, 1<<20)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.Cancel(call)
+		})
 
 		var got []Request
 		frames := wire.NewFrameReader(bytes.NewReader(c.out.batches[0]), wire.MessageBytesMax)
@@ -111,9 +116,11 @@ func TestSlowAnswersCloseTheWindow(t *testing.T) {
 	}{{6, 0, ErrCongested}, {7, 0, nil}, {7, 4 << 10, ErrCongested}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newConn(nil, nil, &Hello{Protocol: test.protocol}, Build{})
-			c.out.wait() // so that it writes nothing
+			c.out.wait()                 // so that it writes nothing
+			ended := make(chan struct{}) // so that no command waits
+			close(ended)
 			forward := func(kind RequestKind) error {
-				call, err := c.Forward(&Request{Term: 2, Kind: kind, Data: make([]byte, test.bytes)}, 1<<30)
+				call, err := c.Forward(t.Context(), ended, &Request{Term: 2, Kind: kind, Data: make([]byte, test.bytes)}, 1<<30)
 				if err == nil {
 					c.Cancel(call)
 					c.Forget(call)
