@@ -25,6 +25,7 @@ func (s *space) freeBytes(allowance logspace.Allowance) uint64 {
 		CompactedBytes: c.BytesAfter(0) - c.BytesAfter(st.Snapshot.Index),
 		PinnedBytes:    c.BytesAfter(evictable),
 		UnwrittenBytes: c.BytesAfter(st.Persisted),
+		Writes:         s.outputs.logWrites.Begun - s.outputs.logWrites.Ended,
 		Written:        s.files.Written,
 		Joining:        len(members.Voters) == 0,
 		CanCompact:     canCompact,

@@ -1,8 +1,12 @@
 package logspace
 
-// unwrittenFactor bounds the disk space that a byte of an entry takes. An entry that does not fit into the rest of its segment
-// leaves that rest unused, which is at most its own size.
-const unwrittenFactor = 2
+// These bound the disk space of what waits for the disk. The write that would free space waits behind it, so it must fit.
+const (
+	// writePaddingBytes is what a write adds if it shares its frame with no other: the rest of a block, and a block of parity.
+	writePaddingBytes = 8 << 10
+	// unwrittenFactor allows for a frame that does not fit into the rest of its segment, and leaves that rest unused.
+	unwrittenFactor = 2
+)
 
 // Log has the sizes of a replica's entries, which change with every proposal.
 type Log struct {
@@ -10,6 +14,8 @@ type Log struct {
 	EntryBytes, CompactedBytes uint64
 	// PinnedBytes cannot leave memory yet, and UnwrittenBytes are not on the disk yet.
 	PinnedBytes, UnwrittenBytes uint64
+	// Writes is the number of writes that wait for the disk.
+	Writes uint64
 	// Written is wal.Usage.Written.
 	Written int64
 	// Joining means that no committed entry names the members yet, without which there can be no snapshot.
@@ -51,7 +57,8 @@ func (p *Policy) Free(log *Log, allowance Allowance) uint64 {
 	}
 
 	// An entry that is admitted before a compaction is also written before it, so a snapshot alone frees nothing.
-	free := minus(onDisk, uint64(max(log.Written-p.disk.freedAt, 0))+unwrittenFactor*log.UnwrittenBytes)
+	unwritten := unwrittenFactor * (log.UnwrittenBytes + log.Writes*writePaddingBytes)
+	free := minus(onDisk, uint64(max(log.Written-p.disk.freedAt, 0))+unwritten)
 	if !log.CanCompact {
 		if !log.Uncommitted { // only further entries can lead to a snapshot
 			free = max(free, 1)

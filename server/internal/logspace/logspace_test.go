@@ -305,7 +305,7 @@ func TestDeletionsGetTheSpaceOfASnapshotOnlyIfThatDoesNotFit(t *testing.T) {
 // The write that publishes a snapshot waits behind the entries, so no space could be freed if they did not fit.
 func TestEntriesThatWaitForAStalledDiskFit(t *testing.T) {
 	const free = 100 * segment
-	for _, entry := range []uint64{segment / 100, segment / 3, segment/2 + 1, segment - 1} {
+	for _, entry := range []uint64{100, segment / 100, segment / 3, segment/2 + 1, segment - 8<<10} {
 		p, in := measured(free, 4<<30)
 		p.Step(in)
 
@@ -313,9 +313,11 @@ func TestEntriesThatWaitForAStalledDiskFit(t *testing.T) {
 		entries := uint64(0)
 		for ; p.Free(log, Follower) > 0; entries++ {
 			log.UnwrittenBytes += entry
+			log.Writes++
 		}
 
-		perSegment := segment / entry
+		const block = 4 << 10
+		perSegment := segment / ((entry+block-1)/block*block + block)
 		taken := (entries + perSegment - 1) / perSegment * segment
 		if taken > free || taken < free/5 {
 			t.Errorf("%d entries of %d bytes take %d of %d free bytes", entries, entry, taken, free)
