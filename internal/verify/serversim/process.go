@@ -397,7 +397,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	if err == nil {
 		p.checkClosed()
 	}
-	if err == nil && Sleep(p.Dead, time.Millisecond) && !p.Froze() && p.System.Open()+p.Host.Open() > 0 {
+	if err == nil && Sleep(p.Dead, time.Millisecond) && !p.Froze() && (p.System.Open() > int(p.backups.Load()) || p.Host.Open() > 0) {
 		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
 			p, p.System.Open(), p.Host.Open()))
 	}

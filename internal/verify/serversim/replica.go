@@ -33,6 +33,8 @@ type Replica struct {
 	phases   chan struct{} // see enterPhase
 	loosened atomic.Bool   // a reload has raised its limits
 
+	backups atomic.Int32 // calls of Backup in progress, each of which may hold a snapshot open until its writer returns
+
 	reconfigured atomic.Int64 // the world's time of its latest membership change, or zero
 }
 

@@ -86,7 +86,9 @@ func (r *Replica) BackUp(ctx context.Context) ([]byte, error) {
 func (r *Replica) backUpTo(ctx context.Context, f *backupFile) ([]byte, error) {
 	w := r.world
 	committed := knownCommit(r.Set)
+	r.backups.Add(1)
 	index, err := r.Server.Backup(ctx, f)
+	r.backups.Add(-1)
 	w.Logf("operator: a backup of %v: index %d, error %v", r, index, err)
 	if err == nil && !r.Alive() {
 		err = fmt.Errorf("%v was killed", r)
