@@ -39,6 +39,7 @@ type backlog struct {
 	keep      core.Index // of the latest write
 	compacted core.Index // the highest in any write
 	limited   bool       // its storage may have given up some
+	resynced  core.Index // a call of Resync has had to give up the entries before it
 	failed    bool       // a fetch has failed, or was given a fault
 }
 
@@ -61,7 +62,8 @@ func (mon *replicaMonitor) checkBacklog(st *core.Status) {
 	c, needed := mon.replica.Core(), false
 	c.Peers(func(p *progress.Progress) {
 		needed = needed || (p.ID != mon.id && p.Match < st.Snapshot.Index)
-		if p.State == progress.Snapshot && p.Stream.ID.Index+1 < c.FirstStored() && !mon.backlog.failed {
+		next := p.Stream.ID.Index + 1
+		if p.State == progress.Snapshot && next < c.FirstStored() && next >= mon.backlog.resynced && !mon.backlog.failed {
 			mon.fail(PropertyCatchUp, "it is sending the snapshot up to %v to replica %d, but keeps only the entries from %d on",
 				p.Stream.ID, p.ID, c.FirstStored())
 		}

@@ -51,5 +51,10 @@ func (mon *replicaMonitor) passResync(follower core.ReplicaID) {
 	if p.ID == follower && st.Snapshot.Index <= p.Match && p.Match < st.Applying {
 		mon.w.checker.OnSnapshotRequested(mon.index, replica.SnapshotRequest{Index: p.Match + 1, Data: true})
 	}
+
+	before := mon.replica.Core().FirstStored()
 	mon.replica.Resync(follower)
+	if first := mon.replica.Core().FirstStored(); first > before {
+		mon.backlog.resynced = first
+	}
 }
