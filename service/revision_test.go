@@ -36,17 +36,13 @@ func submit(t *testing.T, s *server.Server, name, argument string) {
 	})
 }
 
-// brittle cannot read back all that it writes. It leaves out a field, so its other ones cannot be stored instead.
-type brittle struct {
-	text   string
-	Length int `json:"-"`
-}
+// brittle cannot read back all that it writes.
+type brittle struct{ text string }
 
 func (b brittle) MarshalText() ([]byte, error) { return []byte(b.text), nil }
 
 func (b *brittle) UnmarshalText(text []byte) error {
 	b.text = string(text)
-	b.Length = len(text)
 	if b.text == "odd" {
 		return errors.New("too odd")
 	}

@@ -57,11 +57,8 @@ type line struct {
 	Parts  []line
 }
 
-// rounded loses its last digit in JSON. It leaves out a field, so a snapshot has to use its methods.
-type rounded struct {
-	n     int64
-	Cache string `json:"-"`
-}
+// rounded loses its last digit in JSON.
+type rounded struct{ n int64 }
 
 func (r rounded) MarshalJSON() ([]byte, error) { return json.Marshal(r.n / 10) }
 
