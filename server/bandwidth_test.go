@@ -82,6 +82,30 @@ func TestWindowGrowsOverSlowSyncs(t *testing.T) {
 	})
 }
 
+// Each batch fills the smallest window several times, so no commit shows the latency alone unless the window probes for it.
+func TestLargeBatchesKeepTheirRateOverALongRoundTrip(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const roundTrip, batches = 230 * time.Millisecond, 20
+		network := newWAN(time.Millisecond)
+		leader, _ := l.startThree(padded(0), network.connect)
+		l.write(leader, 1)
+		network.setRoundTrip(roundTrip)
+
+		batch := slices.Repeat([][]byte{noise(32 << 10)}, 32)
+		began := time.Now()
+		for range batches {
+			answers := make(chan error, len(batch))
+			l.must(leader.ProposeBatch(batch, func(_ int, _ Result, err error) { answers <- err }))
+			for range batch {
+				l.must(<-answers)
+			}
+		}
+		if trips := time.Since(began) / roundTrip; trips > batches+3 {
+			t.Errorf("%d batches take %d round trips", batches, trips)
+		}
+	})
+}
+
 var largePut = kv.AppendCommand(nil, new(put("key", string(make([]byte, 32<<10)))))
 
 func (c *slowCluster) putLarge(s *Server) error {

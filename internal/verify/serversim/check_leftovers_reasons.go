@@ -26,7 +26,7 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"the operator sets them", "server.Server.config server.addressBook.given"},
 	{"they are memory that awaits its reuse", "server.inbox.commands server.inbox.queries"},
 	{"they are measurements", `server.batcher.crowded server.leaderTime.reading backpressure.Meter backpressure.batch
-		backpressure.Window server.proposalQueue.lead server.succession.delayed logspace.memory.excess
+		backpressure.Window backpressure.sample server.proposalQueue.lead server.succession.delayed logspace.memory.excess
 		transport.forwardWindow.began transport.forwardWindow.answered
 		fitness.Contest fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
 		logspace.Decision.CompactsAll transport.Link.bulkUntil transport.Transport.drifting`},

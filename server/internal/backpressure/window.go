@@ -13,11 +13,17 @@ const (
 	growthMax = 2
 	// windowMemory is how long a window applies after a commit that has taken too long.
 	windowMemory = 10 * time.Second
+	// probeSpacing is the least time between two probes, in multiples of the time that a commit may take. A probe leaves the
+	// disks and links idle for less than half of that time.
+	probeSpacing = 10
 )
 
 // Window bounds the bytes in flight by what the disks and links can carry in a short time, as TCP's congestion window does. A
 // slow fsync or a long round trip lengthens that time, so only a lack of bandwidth counts as overload. There is no bound
 // until a commit has taken too long, so a burst needs no slow start.
+//
+// A slow commit does not show whether the queue or the latency has grown. It therefore begins a probe, like BBR's ProbeRTT: the
+// window drains the queue, and measures the latency alone.
 //
 // A leader has a window for its uncommitted entries, and a follower for the commands that it has forwarded. The zero value
 // has seen no commit. The times that its methods receive never decrease.
@@ -25,7 +31,11 @@ type Window struct {
 	size   uint64
 	until  time.Duration // the size applies
 	light  time.Duration // the latest commit without a queue
+	heavy  sample        // the latest commit with one
 	queued bool          // the latest commit had one
+
+	probing   bool
+	nextProbe time.Duration // the earliest
 }
 
 // A Flight describes a command at the moment when it was sent.
@@ -37,27 +47,49 @@ type Flight struct {
 // NoteCommit records how long a command has taken. Of those that are committed together, only the last one matters.
 func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	w.queued = f.Ahead >= windowBytesMin
-	if !w.queued {
+	if w.queued {
+		w.heavy = sample{f.Ahead + f.Bytes, took}
+	} else {
 		w.light = took
 	}
 
 	allowed := queueTime + lightCommits*w.light
-	fits := uint64(float64(f.Ahead+f.Bytes) * min(float64(allowed)/float64(max(took, 1)), growthMax))
-	if took <= allowed {
+	fits := sample{f.Ahead + f.Bytes, took}.fits(allowed)
+	switch {
+	case w.probing && !w.queued:
+		// The latency is known again, and shows how much of the slow commit was a queue.
+		w.size = max(w.heavy.fits(allowed), fits)
+		w.probing = false
+		w.nextProbe = now + probeSpacing*allowed
+	case took <= allowed:
 		w.size = max(w.size, fits) // a quick commit of few bytes is no reason to shrink
-		return
+	default:
+		w.size = fits
+		w.until = now + windowMemory
+		w.probing = now >= w.nextProbe
 	}
+}
 
-	// If the latency has grown instead, the window keeps shrinking until a commit has no queue, and shows that.
-	w.size = fits
-	w.until = now + windowMemory
+// A sample is a commit, with the bytes that were in flight up to its last command.
+type sample struct {
+	bytes uint64
+	took  time.Duration
+}
+
+// fits returns the bytes that would be committed in the allowed time.
+func (s sample) fits(allowed time.Duration) uint64 {
+	return uint64(float64(s.bytes) * min(float64(allowed)/float64(max(s.took, 1)), growthMax))
 }
 
 // Room returns what the window allows, given the bytes in flight and the current time of a commit.
 func (w *Window) Room(now time.Duration, pendingBytes uint64, commit time.Duration) Room {
 	// The part of a commit's time that the queue takes may double before the window reacts.
 	r := Room{pending: pendingBytes, queued: w.queued, wait: commit + max(commit-w.light, 0)}
-	if now < w.until {
+	switch {
+	case now >= w.until:
+	case w.probing:
+		r.size = windowBytesMin
+	default:
 		r.size = max(w.size, windowBytesMin)
 	}
 	return r

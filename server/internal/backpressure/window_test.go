@@ -1,6 +1,7 @@
 package backpressure
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -72,6 +73,75 @@ func TestOnlyAQueueMakesShortDeadlinesLate(t *testing.T) {
 		first, second := w.Room(0, 0, time.Second), w.Room(0, 100, time.Second)
 		if !first.InTime(left) || second.InTime(left) != want {
 			t.Errorf("if a lone commit takes %v, commands are in time: %v, %v", light, first.InTime(left), second.InTime(left))
+		}
+	}
+}
+
+// A pipe has no limit of bandwidth, and commits its commands in order.
+type pipe struct {
+	window   Window
+	inFlight []sentCommand
+	pending  uint64
+}
+
+type sentCommand struct {
+	Flight
+	sent, due time.Duration
+}
+
+// step commits what is due, and then sends as many of the waiting commands as the window allows. It returns how many still wait.
+func (p *pipe) step(now, latency time.Duration, waiting int, commandBytes uint64) int {
+	var last sentCommand
+	for len(p.inFlight) > 0 && p.inFlight[0].due <= now {
+		last = p.inFlight[0]
+		p.inFlight = p.inFlight[1:]
+		p.pending -= last.Bytes
+	}
+	if last.Bytes != 0 {
+		p.window.NoteCommit(now, last.Flight, now-last.sent)
+	}
+
+	for ; waiting > 0; waiting-- {
+		room := p.window.Room(now, p.pending, 0)
+		if !room.Open() {
+			break
+		}
+		p.inFlight = append(p.inFlight, sentCommand{Flight{p.pending, commandBytes}, now, now + latency})
+		p.pending += commandBytes
+	}
+	return waiting
+}
+
+// Whatever the load, the window must soon stop holding commands back after the latency has changed.
+func TestLatencyIsNotOverload(t *testing.T) {
+	const step, phase = 10 * time.Millisecond, 40 * time.Second
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		commandBytes := uint64(1<<10) << r.IntN(11)
+		interval := step << r.IntN(6)
+		burst := 1 << r.IntN(6)
+
+		var p pipe
+		var now time.Duration
+		waiting := 0
+		for range 3 {
+			latency := time.Duration(1+r.IntN(1<<r.IntN(8))) * step
+			var held time.Duration
+			for end := now + phase; now < end; now += step {
+				if now%interval == 0 {
+					waiting += burst
+				}
+				waiting = p.step(now, latency, waiting, commandBytes)
+				if waiting > 0 {
+					held += step
+				}
+			}
+
+			if held > 6*latency {
+				t.Errorf("seed %d: with %d commands of %d bytes every %v and a latency of %v, the window is closed for %v",
+					seed, burst, commandBytes, interval, latency, held)
+				break
+			}
 		}
 	}
 }
