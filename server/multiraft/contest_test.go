@@ -240,7 +240,7 @@ func TestSilentGroupContestsItsName(t *testing.T) {
 
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
 		w.reports(b, name, problemContested)
-		w.mentions(b.DrainHost(w.within(10*time.Second), b.Status(w.ctx()).Catalog[1].Hosts[0].ID), "contested")
+		w.mentions(b.Drain(w.within(10*time.Second), dead[0].address), "contested")
 		w.must(b.Create(w.ctx(), "new", b.address))
 
 		groups := b.Status(w.ctx()).Catalog
@@ -393,7 +393,8 @@ func TestCallsDoNotTrustTheMembershipOfCopies(t *testing.T) {
 		}
 		dead.stop()
 		w.counts(a, name, 1)
-		w.mentions(a.Drain(w.within(20*time.Second), dead.address, spare.address), "still lists")
+		// The catalog mixes the facts of both histories, so the reason for the wait varies.
+		w.refused(a.Drain(w.within(20*time.Second), dead.address, spare.address), context.DeadlineExceeded)
 
 		w.must(a.Replace(w.ctx(), name, bytes.NewReader(w.backup(a, name)), w.addresses(0, 1, 6)...))
 		w.must(a.Drain(w.ctx(), dead.address))
@@ -524,4 +525,40 @@ func TestRepeatedRemoveWaitsWhateverTheNameHasHadBefore(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRepeatedRemoveWaitsAfterItHasHeardOfADrill(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, spare := w.nodes[0], w.nodes[3]
+		name := w.create(1, 0, 1, 2)[0]
+		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
+		w.must(spare.Remove(w.ctx(), name))
+
+		heal := w.split(w.nodes[1], w.nodes[2])
+		w.refused(a.Remove(w.within(10*time.Second), name), ErrUnconfirmed)
+		_, _ = a.Placement(w.within(10*time.Second), spare.address) // the other hosts are silent
+		w.refused(a.Remove(w.within(10*time.Second), name), ErrUnconfirmed)
+
+		heal()
+		w.must(a.Remove(w.ctx(), name))
+	})
+}
+
+func TestRemoveDoesNotSucceedWhileTheRestoredGroupServes(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		old, b, other := w.nodes[0], w.nodes[1], w.nodes[2]
+		name := w.create(1, 0)[0]
+		backup, id := w.backup(old, name), w.replica(old, name).Cluster()
+		w.introduce()
+		old.stop()
+		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
+		w.refused(other.RemoveGroup(w.within(5*time.Second), name, id), ErrUnconfirmed)
+		old.start()
+		w.must(other.RemoveGroup(w.ctx(), name, id))
+
+		for _, n := range []*node{other, old} {
+			w.refused(n.Remove(w.ctx(), name), ErrExists)
+		}
+		w.counts(b, name, 1)
+	})
 }

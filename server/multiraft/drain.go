@@ -26,10 +26,6 @@ const drainingMax = 16
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the last one
 // has taken replicas to a new one.
 //
-// Unlike DrainHost, Drain passes over one group of a contested name if another answers, and the hosts that have its
-// replicas have all been silent for ten seconds, as after a [Host.Restore] in their place. That group keeps its members,
-// its files and its claim, so keep the host's disk until the contest is resolved.
-//
 // With from as its only target, Drain rebuilds the replicas that have failed or were lost there. A host may also have
 // been wiped at an earlier address. So unless the call finds a wiped disk at from, it then waits for each silent host
 // that has a voter and shares no group with this one. The error has the ID to give to DrainHost.
@@ -39,8 +35,7 @@ func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	}
 	source, replies := h.resolve(ctx, from, []string{exchange.ControlStream}, to)
 	rebuilds := len(to) == 1 && addrs.Peer(to[0]) == source.Address
-	return h.drain(ctx, &drain{source: source, given: placesOf(replies, to), byAddress: true, rebuilds: rebuilds,
-		skipsDead: true})
+	return h.drain(ctx, &drain{source: source, given: placesOf(replies, to), byAddress: true, rebuilds: rebuilds})
 }
 
 // DrainHost moves all replicas away from a host, which may be dead, as [Host.Move] does. [Status] shows the IDs of
@@ -111,7 +106,6 @@ type drain struct {
 	to        []string        // their present addresses
 	byAddress bool
 	rebuilds  bool
-	skipsDead bool             // see claims
 	wiped     bool             // the call has found a member of an earlier disk at the host's address
 	marked    bool             // the catalog has the host as draining
 	finished  map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
@@ -168,7 +162,7 @@ func (d *drain) pass(ctx context.Context) error {
 			d.from)
 	}
 
-	errs := d.unreachable(ctx, found, replies)
+	errs := d.unreachable(ctx, found)
 	maps.Copy(errs, d.advance(ctx, found, source, replies))
 	for name, err := range errs {
 		switch {
@@ -206,31 +200,10 @@ func (d *drain) isOn(p *placement) bool {
 	return len(d.members(p, d.source)) > 0 || (len(p.Committed.Members) == 0 && addrs.Has(p.hosts, d.from))
 }
 
-// claims returns the groups that the drain must account for, given a survey. Programs rely on Drain to leave out the
-// dead rival of a group that answers.
-func (d *drain) claims(replies []exchange.Reply) []catalog.Claim {
-	h := d.host
-	contacts := h.peers.Contacts()
-	mayReturn := func(host string) bool { return exchange.ReplyOf(replies, host).Err != nil && !contacts[host].IsDown() }
-
-	return slices.DeleteFunc(h.catalog.Claims(), func(i catalog.Claim) bool {
-		if !d.skipsDead || !i.Contested {
-			return false
-		}
-		shows := func(other catalog.Incarnation) bool {
-			return exchange.AnyGroup(replies, func(g exchange.Description) bool {
-				return g.HasReplica() && g.Name == i.Name && g.Cluster == other.Cluster
-			})
-		}
-		dead := !shows(i.Incarnation) && !slices.ContainsFunc(h.catalog.AddressesOf(&i.Incarnation), mayReturn)
-		return dead && slices.ContainsFunc(h.catalog.Group(i.Name).Claimants(), shows)
-	})
-}
-
 // unreachable returns an error for each group that the catalog places on the host, and that a survey has not found.
-func (d *drain) unreachable(ctx context.Context, found map[string]*placement, replies []exchange.Reply) map[string]error {
+func (d *drain) unreachable(ctx context.Context, found map[string]*placement) map[string]error {
 	errs := map[string]error{}
-	for _, i := range d.claims(replies) {
+	for _, i := range d.host.catalog.Claims() {
 		p := newPlacement(&i.Incarnation)
 		switch {
 		case !d.isOn(p):
@@ -454,7 +427,7 @@ func (d *drain) checkEarlierDisks(replies []exchange.Reply) error {
 	}
 
 	var missing, peers []catalog.Directory
-	for _, i := range d.claims(replies) {
+	for _, i := range d.host.catalog.Claims() {
 		hosts := d.missing(&i.Incarnation, replies)
 		if d.isOn(newPlacement(&i.Incarnation)) {
 			peers = append(peers, hosts...)
@@ -504,7 +477,7 @@ func (d *drain) checkAddress(replies []exchange.Reply) error {
 
 // checkQuorums returns an error if silent hosts may have changed a group's membership unnoticed.
 func (d *drain) checkQuorums(replies []exchange.Reply) error {
-	for _, i := range d.claims(replies) {
+	for _, i := range d.host.catalog.Claims() {
 		var silent []string
 		for _, host := range d.missing(&i.Incarnation, replies) {
 			silent = append(silent, host.Address)

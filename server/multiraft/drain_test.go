@@ -179,29 +179,25 @@ func TestRepeatedDrainFindsTheGroupsBehindAPartition(t *testing.T) {
 	})
 }
 
-func TestDrainPassesOverTheDeadRivalOfARestoredGroup(t *testing.T) {
+// The dead host has writes that the backup lacks, and would serve again if it returned.
+func TestDrainWaitsForTheDeadRivalOfARestoredGroup(t *testing.T) {
 	simulate(t, 4, func(w *world) {
-		dead, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+		dead, b, d := w.nodes[0], w.nodes[1], w.nodes[3]
 		name := w.create(1, 0)[0]
 		other := w.create(1, 1, 0, 2)[0]
-		backup, id := w.backup(dead, name), dead.Status(w.ctx()).ID
+		backup, id := w.backup(dead, name), w.replica(dead, name).Cluster()
 		w.add(dead, name)
 		w.introduce()
 		dead.stop()
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
 
-		w.refused(b.Drain(w.within(3*time.Second), dead.address, d.address), context.DeadlineExceeded) // it may return
-		w.must(b.Drain(w.ctx(), dead.address, d.address))
+		w.mentions(b.Drain(w.within(time.Minute), dead.address, d.address), "RemoveGroup")
 		w.placed(other, 1, 2, 3)
-		w.reports(b, name, problemContested)
-		w.mentions(b.DrainHost(w.within(10*time.Second), id), "RemoveGroup")
-		b.stop()
-		w.mentions(c.Drain(w.within(30*time.Second), dead.address), "none of its hosts")
 
-		b.start()
+		w.refused(b.RemoveGroup(w.within(5*time.Second), name, id), ErrUnconfirmed)
+		w.must(b.Drain(w.ctx(), dead.address, d.address))
 		dead.start()
-		w.counts(dead, name, 2)
-		w.allReport(name, problemContested)
+		w.keepsFenced(name, 2, dead)
 	})
 }
 

@@ -119,8 +119,9 @@ func (h *Host) chooseRemoval(before catalog.Group, held records.Record, replies 
 	}
 	if len(named) != 1 || named[0].Fate != catalog.Live {
 		return slices.DeleteFunc(named, func(i catalog.Incarnation) bool {
-			replaced := all.IsRemoved() && isSucceeded(all, i.Cluster) // the earlier call has meant its successor
-			onlyID := len(i.Committed.Voters) == 0 && !shows(i)        // as after a removal by v0.3.0
+			// The earlier call has meant the successor, unless that is only inferred and this host has last dealt with i.
+			replaced := all.IsRemoved() && isSucceeded(all, i.Cluster) && (i.Succeeded || i.Cluster != own.Cluster)
+			onlyID := len(i.Committed.Voters) == 0 && !shows(i) // as after a removal by v0.3.0
 			return replaced || onlyID
 		}), nil
 	}

@@ -34,8 +34,9 @@ func Removal(g catalog.Group, own core.ClusterID, holds bool) ([]catalog.Incarna
 	case holds && last.Fate == catalog.Live:
 		// The caller's replica tells which group is meant, even in a contest.
 		return []catalog.Incarnation{last}, nil
-	case yielded(last) && !last.HasEnded():
-		// The call repeats one on this host that has given up a contest, and has no proof yet.
+	case yielded(last) && !last.HasEnded() && !last.Succeeded:
+		// The call repeats one on this host that has given up a contest, and has no proof yet. The proof of a group with a
+		// successor is never recorded, so every later call would count as a repetition.
 		return []catalog.Incarnation{last}, nil
 	case slices.ContainsFunc(g.Incarnations, yielded):
 		// The call may repeat one that was meant to keep the group that has the name now.
