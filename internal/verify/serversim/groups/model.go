@@ -475,11 +475,19 @@ func (f *fleet) checkStart(p *serversim.Process, g *group, c *server.Config) {
 		if !p.Alive() {
 			return
 		}
-		before = g.replicas[p.Slot]
+
+		// A learner may have met only its leader. If both disks are lost, it looks new, and no quorum has depended on it.
+		placed := &g.replicas[p.Slot]
+		isLearner := g.committed.Has(c.ID) && !g.committed.Votes(c.ID)
+		if isLearner && placed.gone == c.ID && placed.lost && len(g.damaged) > 1 {
+			placed.gone--
+		}
+
+		before = *placed
 		stopped := g.name.stopped[p.Slot]
 		revived = !g.void && (c.ID <= before.gone || c.ID < before.ran ||
 			(stopped != nil && stopped.g == g && stopped.r.Config.ID == c.ID))
-		g.replicas[p.Slot].opened = c.ID
+		placed.opened = c.ID
 	})
 	if revived {
 		f.Fail(plan.Forks, fmt.Sprintf("%v starts replica %d of %v, which was deleted or stopped there: %+v", p, c.ID, g, before))
