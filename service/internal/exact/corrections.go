@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"reflect"
 	"slices"
+	"time"
 	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
@@ -15,9 +16,9 @@ import (
 // If a simple struct comes back except for some texts, which are its strings and bytes, it therefore also gets a correction
 // with those texts. A text that does come back, such as one that the methods encrypt, is stored only as they write it.
 //
-// Everything else is left to the methods. If a number or an array differs too, they may have chosen another layout of the
-// same value, as for a ring or a cache. Only they know the location of a time, and which objects any other type shares. The
-// digest is always that of what they write.
+// A restored value thus equals either the original or what the methods make of it, and is never a mixture. If anything else
+// differs too, they may have chosen another layout of the same value, as for a ring or a cache. Only they know which objects
+// any other type shares. The digest is always that of what they write.
 //
 // A correction is the value as if no type in it had methods, with a tagSame for each part that needs no correction.
 
@@ -25,7 +26,7 @@ import (
 // type cannot contain itself, or have an index of its own parts.
 func (n *node) isSimple() bool {
 	switch n.kind {
-	case kindBool, kindInt, kindUint, kindFloat, kindString, kindBytes, kindByteArray, kindTime, kindBinary:
+	case kindBool, kindInt, kindUint, kindFloat, kindString, kindBytes, kindByteArray, kindTime:
 		return true
 	case kindIgnored:
 		return IsMutex(n.t)
@@ -63,7 +64,7 @@ const (
 	inOthers
 )
 
-// compare returns the difference between two values of a simple type. It ignores times and the types of the standard library.
+// compare returns the difference between two values of a simple type.
 func (n *node) compare(a, b unsafe.Pointer) (d difference) {
 	switch n.kind {
 	case kindOwn:
@@ -79,6 +80,7 @@ func (n *node) compare(a, b unsafe.Pointer) (d difference) {
 				return inOthers
 			}
 		}
+		return 0
 	case kindPointer:
 		a, b = *(*unsafe.Pointer)(a), *(*unsafe.Pointer)(b)
 		if a != nil && b != nil {
@@ -91,8 +93,19 @@ func (n *node) compare(a, b unsafe.Pointer) (d difference) {
 		return n.differsIf(!bytes.Equal(n.value(a).Bytes(), n.value(b).Bytes()))
 	case kindBool, kindInt, kindUint, kindFloat:
 		return n.differsIf(n.bits(a) != n.bits(b))
+	case kindTime:
+		return n.differsIf(!sameWallTime(*(*time.Time)(a), *(*time.Time)(b)))
+	case kindIgnored: // a mutex
+		return 0
 	}
-	return 0
+	return inOthers
+}
+
+// sameWallTime reports whether two times have the same instant and the same offset from UTC.
+func sameWallTime(a, b time.Time) bool {
+	_, offsetA := a.Zone()
+	_, offsetB := b.Zone()
+	return a.Equal(b) && offsetA == offsetB
 }
 
 func (n *node) differsIf(differs bool) difference {

@@ -4,15 +4,24 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 )
 
 type (
 	// hiding writes a mask, and reads any JSON.
 	hiding[T any] struct{ value T }
+
+	// memo caches a value beside the text from which it was derived. Its methods drop both.
+	memo[T any] struct {
+		text, source string
+		derived      T
+	}
 
 	// roster has two indexes of the same objects, and its methods do not keep the order of the second.
 	roster struct {
@@ -36,6 +45,12 @@ type (
 func (hiding[T]) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
 func (h *hiding[T]) UnmarshalJSON(text []byte) error {
 	_ = json.Unmarshal(text, &h.value) // only a string takes the mask
+	return nil
+}
+
+func (m memo[T]) MarshalText() ([]byte, error) { return []byte(m.text), nil }
+func (m *memo[T]) UnmarshalText(text []byte) error {
+	*m = memo[T]{text: string(text)}
 	return nil
 }
 
@@ -94,6 +109,11 @@ func secretOf[T any](v T) sample {
 	return s
 }
 
+// memoOf returns a sample that would be corrupt if its source came back without the derived value.
+func memoOf[T any](text string, derived T) sample {
+	return sampleOf(memo[T]{text, text, derived}, func(back memo[T]) bool { return back.text == text && back.source == "" })
+}
+
 func drawLeafSample(r *rand.Rand) sample {
 	text := fmt.Sprint("s", r.Uint32())
 	size := 1 + r.IntN(8)
@@ -108,6 +128,9 @@ func drawLeafSample(r *rand.Rand) sample {
 	all := []sample{
 		secretOf(text), secretOf([]byte(text)), secretOf(&text), secretOf([2]byte{1, 2}),
 		secretOf(struct{ User, Password string }{"ada", text}), secretOf(hiding[string]{text}),
+		memoOf(text, true), memoOf(text, size), memoOf(text, 0.5), memoOf(text, &size), memoOf(text, [1]string{text}),
+		memoOf(text, time.Unix(7, 0).UTC()), memoOf(text, time.Time{}.In(berlin)), memoOf(text, [1]time.Time{time.Unix(7, 0)}),
+		memoOf(text, *big.NewInt(7)), memoOf(text, netip.IPv6Loopback()), memoOf(text, []int{size}),
 		sampleOf(names, func(back roster) bool {
 			return len(back.all) == size && !slices.ContainsFunc(back.all, func(b *book) bool { return back.byName[b.Title] != b })
 		}),
