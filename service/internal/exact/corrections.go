@@ -93,19 +93,12 @@ func (n *node) compare(a, b unsafe.Pointer) (d difference) {
 		return n.differsIf(!bytes.Equal(n.value(a).Bytes(), n.value(b).Bytes()))
 	case kindBool, kindInt, kindUint, kindFloat:
 		return n.differsIf(n.bits(a) != n.bits(b))
-	case kindTime:
-		return n.differsIf(!sameWallTime(*(*time.Time)(a), *(*time.Time)(b)))
+	case kindTime: // the methods choose its location, which may be that of the machine
+		return n.differsIf(!(*time.Time)(a).Equal(*(*time.Time)(b)))
 	case kindIgnored: // a mutex
 		return 0
 	}
 	return inOthers
-}
-
-// sameWallTime reports whether two times have the same instant and the same offset from UTC.
-func sameWallTime(a, b time.Time) bool {
-	_, offsetA := a.Zone()
-	_, offsetB := b.Zone()
-	return a.Equal(b) && offsetA == offsetB
 }
 
 func (n *node) differsIf(differs bool) difference {

@@ -23,6 +23,12 @@ type (
 		derived      T
 	}
 
+	// grant masks its secret, and reads its expiry in another location.
+	grant struct {
+		secret  string
+		expires time.Time
+	}
+
 	// roster has two indexes of the same objects, and its methods do not keep the order of the second.
 	roster struct {
 		byName map[string]*book
@@ -53,6 +59,9 @@ func (m *memo[T]) UnmarshalText(text []byte) error {
 	*m = memo[T]{text: string(text)}
 	return nil
 }
+
+func (k grant) MarshalText() ([]byte, error)     { return k.expires.In(berlin).MarshalText() }
+func (k *grant) UnmarshalText(text []byte) error { return k.expires.UnmarshalText(text) }
 
 func (r *roster) add(name string) {
 	r.byName[name] = &book{name}
@@ -109,6 +118,12 @@ func secretOf[T any](v T) sample {
 	return s
 }
 
+func grantOf(secret string) sample {
+	s := sampleOf(grant{secret, time.Unix(7, 0).UTC()}, func(back grant) bool { return back.secret == secret })
+	s.masks = true
+	return s
+}
+
 // memoOf returns a sample that would be corrupt if its source came back without the derived value.
 func memoOf[T any](text string, derived T) sample {
 	return sampleOf(memo[T]{text, text, derived}, func(back memo[T]) bool { return back.text == text && back.source == "" })
@@ -129,8 +144,9 @@ func drawLeafSample(r *rand.Rand) sample {
 		secretOf(text), secretOf([]byte(text)), secretOf(&text), secretOf([2]byte{1, 2}),
 		secretOf(struct{ User, Password string }{"ada", text}), secretOf(hiding[string]{text}),
 		memoOf(text, true), memoOf(text, size), memoOf(text, 0.5), memoOf(text, &size), memoOf(text, [1]string{text}),
-		memoOf(text, time.Unix(7, 0).UTC()), memoOf(text, time.Time{}.In(berlin)), memoOf(text, [1]time.Time{time.Unix(7, 0)}),
+		memoOf(text, time.Unix(7, 0).UTC()), memoOf(text, [1]time.Time{time.Unix(7, 0)}),
 		memoOf(text, *big.NewInt(7)), memoOf(text, netip.IPv6Loopback()), memoOf(text, []int{size}),
+		grantOf(text),
 		sampleOf(names, func(back roster) bool {
 			return len(back.all) == size && !slices.ContainsFunc(back.all, func(b *book) bool { return back.byName[b.Title] != b })
 		}),
