@@ -527,21 +527,45 @@ func TestRepeatedRemoveWaitsWhateverTheNameHasHadBefore(t *testing.T) {
 	}
 }
 
-func TestRepeatedRemoveWaitsAfterItHasHeardOfADrill(t *testing.T) {
-	simulate(t, 4, func(w *world) {
-		a, spare := w.nodes[0], w.nodes[3]
-		name := w.create(1, 0, 1, 2)[0]
-		w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
-		w.must(spare.Remove(w.ctx(), name))
+// A drill of the same name proves nothing about a group, whenever it ends and whichever host repeats the call.
+func TestRepeatedRemoveNeedsProofDespiteADrill(t *testing.T) {
+	for _, test := range []struct {
+		drillEnds string // relative to the first call
+		known     bool   // that call knows of the drill
+		repeatAt  int
+	}{
+		{"before", false, 0}, {"before", false, 3}, {"before", true, 0}, {"before", true, 3},
+		{"after", false, 0}, {"after", false, 3}, {"after", true, 0}, {"after", true, 3},
+		{"never", true, 0},
+	} {
+		t.Run(fmt.Sprint(test), func(t *testing.T) {
+			simulate(t, 4, func(w *world) {
+				a, spare := w.nodes[0], w.nodes[3]
+				name := w.create(1, 0, 1, 2)[0]
+				w.must(spare.Restore(w.ctx(), name, bytes.NewReader(w.backup(a, name)), spare.address))
+				if test.known {
+					w.introduce()
+				}
+				if test.drillEnds == "before" {
+					w.must(spare.Remove(w.ctx(), name))
+				}
 
-		heal := w.split(w.nodes[1], w.nodes[2])
-		w.refused(a.Remove(w.within(10*time.Second), name), ErrUnconfirmed)
-		_, _ = a.Placement(w.within(10*time.Second), spare.address) // the other hosts are silent
-		w.refused(a.Remove(w.within(10*time.Second), name), ErrUnconfirmed)
+				heal := w.split(w.nodes[1], w.nodes[2])
+				w.refused(a.Remove(w.within(10*time.Second), name), ErrUnconfirmed)
+				_, _ = a.Placement(w.within(10*time.Second), spare.address) // the other hosts are silent
+				if test.drillEnds == "after" {
+					w.must(spare.Remove(w.ctx(), name))
+				}
+				w.refused(w.nodes[test.repeatAt].Remove(w.within(10*time.Second), name), ErrUnconfirmed)
 
-		heal()
-		w.must(a.Remove(w.ctx(), name))
-	})
+				heal()
+				w.must(w.nodes[test.repeatAt].Remove(w.ctx(), name))
+				if test.drillEnds == "never" {
+					w.counts(spare, name, 1)
+				}
+			})
+		})
+	}
 }
 
 func TestRemoveDoesNotSucceedWhileTheRestoredGroupServes(t *testing.T) {

@@ -208,8 +208,7 @@ func (d *drain) unreachable(ctx context.Context, found map[string]*placement) ma
 		switch {
 		case !d.isOn(p):
 		case found[i.Name] == nil:
-			errs[i.Name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or restore or remove "+
-				"the group", p.hosts)
+			errs[i.Name] = fmt.Errorf("none of its hosts %q answers with a replica; start them, or %s", p.hosts, remedyFor(i))
 		case found[i.Name].Cluster != i.Cluster:
 			errs[i.Name] = fmt.Errorf("its name is contested; to give up the group on this host, call RemoveGroup with "+
 				"the ID %d", i.Cluster)
@@ -484,10 +483,19 @@ func (d *drain) checkQuorums(replies []exchange.Reply) error {
 		}
 		if 2*len(silent) > len(i.Committed.Voters) {
 			return fmt.Errorf("cannot tell whether group %q has moved to %s, because its voters on %q do not answer; "+
-				"start them, or restore or remove the group", i.Name, d.from, silent)
+				"start them, or %s", i.Name, d.from, silent, remedyFor(i))
 		}
 	}
 	return nil
+}
+
+// remedyFor tells how to give up a group whose hosts are dead. Its name may mean another group by now, and Restore would only
+// contest that name.
+func remedyFor(i catalog.Claim) string {
+	if i.Contested {
+		return fmt.Sprintf("call RemoveGroup with the ID %d, which keeps the other group of that name", i.Cluster)
+	}
+	return fmt.Sprintf("restore or remove the group: call ReplaceGroup or RemoveGroup with the ID %d", i.Cluster)
 }
 
 // summarize names the groups that have an error, and wraps the first one's.

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -181,7 +182,7 @@ func TestRepeatedDrainFindsTheGroupsBehindAPartition(t *testing.T) {
 
 // The dead host has writes that the backup lacks, and would serve again if it returned.
 func TestDrainWaitsForTheDeadRivalOfARestoredGroup(t *testing.T) {
-	simulate(t, 4, func(w *world) {
+	simulate(t, 5, func(w *world) {
 		dead, b, d := w.nodes[0], w.nodes[1], w.nodes[3]
 		name := w.create(1, 0)[0]
 		other := w.create(1, 1, 0, 2)[0]
@@ -193,6 +194,10 @@ func TestDrainWaitsForTheDeadRivalOfARestoredGroup(t *testing.T) {
 
 		w.mentions(b.Drain(w.within(time.Minute), dead.address, d.address), "RemoveGroup")
 		w.placed(other, 1, 2, 3)
+
+		// That group may also have moved to another silent host.
+		w.nodes[4].stop()
+		w.mentions(b.Drain(w.within(time.Minute), w.nodes[4].address), fmt.Sprint("RemoveGroup with the ID ", uint64(id)))
 
 		w.refused(b.RemoveGroup(w.within(5*time.Second), name, id), ErrUnconfirmed)
 		w.must(b.Drain(w.ctx(), dead.address, d.address))

@@ -49,8 +49,9 @@ func (h *Host) RemoveGroup(ctx context.Context, name string, id core.ClusterID) 
 }
 
 // Remove is [Host.RemoveGroup] for the group that has the name now, so a repeated call can end a group that the first
-// one did not know of. If no group has the name, Remove waits for every removal that is not confirmed. It returns
-// [ErrNoReplica], and changes nothing, if it reaches none of the group's hosts, unless all of them were drained.
+// one did not know of. If no group has the name, Remove waits for every removal that is not confirmed, unless a
+// restore has followed that removal. It returns [ErrNoReplica], and changes nothing, if it reaches none of the group's
+// hosts, unless all of them were drained.
 //
 // If this host has not heard of a restore by the time of the call, or has only a fenced replica under the name, the
 // error is [ErrExists], and nothing is removed. If the name is contested, Remove ends the group that has a replica on
@@ -118,11 +119,9 @@ func (h *Host) chooseRemoval(before catalog.Group, held records.Record, replies 
 		return exchange.AnyGroup(replies, func(d exchange.Description) bool { return d.Cluster == i.Cluster })
 	}
 	if len(named) != 1 || named[0].Fate != catalog.Live {
+		// Of a group that v0.3.0 has removed, only the ID may be left.
 		return slices.DeleteFunc(named, func(i catalog.Incarnation) bool {
-			// The earlier call has meant the successor, unless that is only inferred and this host has last dealt with i.
-			replaced := all.IsRemoved() && isSucceeded(all, i.Cluster) && (i.Succeeded || i.Cluster != own.Cluster)
-			onlyID := len(i.Committed.Voters) == 0 && !shows(i) // as after a removal by v0.3.0
-			return replaced || onlyID
+			return len(i.Committed.Voters) == 0 && !shows(i)
 		}), nil
 	}
 
@@ -201,7 +200,10 @@ func (h *Host) remove(ctx context.Context, name string, cluster core.ClusterID, 
 		}
 
 		// If a restore has come first, the old hosts may have acknowledged writes since, and must keep them.
-		if result == nil && !isSucceeded(h.catalog.Group(name), cluster) {
+		if isSucceeded(h.catalog.Group(name), cluster) {
+			ended = catalog.Incarnation{Cluster: cluster, Settled: true}
+		}
+		if result == nil {
 			h.catalog.Note(name, ended)
 			_ = h.catalog.Save() // otherwise a restart may raise an alarm
 		}

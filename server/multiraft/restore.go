@@ -426,7 +426,7 @@ func (r *restoration) start(g group, old trash.Item, staged string) error {
 
 	for _, i := range h.catalog.Group(r.name).Incarnations {
 		if i.Fate == catalog.Ending {
-			h.catalog.Note(r.name, catalog.Incarnation{Cluster: i.Cluster, Succeeded: true})
+			h.catalog.Note(r.name, catalog.Incarnation{Cluster: i.Cluster, Succeeded: true, Settled: true})
 		}
 	}
 	return nil

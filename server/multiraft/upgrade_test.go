@@ -146,6 +146,7 @@ func (w *world) stopAsV050() {
 		for _, g := range facts.Groups {
 			for i := range g.Incarnations {
 				g.Incarnations[i].Succeeded = false
+				g.Incarnations[i].Settled = false
 				g.Incarnations[i].Homes = nil
 			}
 		}
@@ -175,12 +176,16 @@ func TestRemoveAfterAReplaceByV050(t *testing.T) {
 				if returns {
 					old.start()
 				}
-				for range 2 {
-					w.must(b.Remove(w.ctx(), name))
+				w.must(b.Remove(w.ctx(), name))
+
+				// Nothing on record tells that replacement from a removal which still needs its proof.
+				err := b.Remove(w.within(20*time.Second), name)
+				if !returns {
+					w.refused(err, ErrUnconfirmed)
+					return
 				}
-				if returns {
-					w.keepsFenced(name, 2, old)
-				}
+				w.must(err)
+				w.keepsFenced(name, 2, old)
 			})
 		})
 	}

@@ -127,6 +127,7 @@ func TestGoldenFile(t *testing.T) {
 	want.Groups[0].Incarnations[0].Rescued = 6
 	want.Groups[0].Incarnations[0].Homes = []Home{{Replica: 1, Directory: 11, Version: Joined, Rescued: 6}}
 	want.Groups[0].Incarnations[1].Succeeded = true
+	want.Groups[0].Incarnations[1].Settled = true
 	want.Hosts[0].Announced = true
 	c := New()
 	c.Merge(want)

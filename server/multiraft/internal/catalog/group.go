@@ -21,6 +21,9 @@ type Incarnation struct {
 	// Succeeded is set once a restore has begun in its place. No later proof of its end lets its files expire. v0.5.0 and
 	// earlier drop it, so its absence proves nothing.
 	Succeeded bool `json:"succeeded,omitempty"`
+	// Settled is set once no call of Remove needs to wait for it, although its files must not expire: a restore has
+	// followed its removal, or the proof has come after a restore.
+	Settled bool `json:"settled,omitempty"`
 	// Spared lists, in ascending order, the rivals that the call which has removed this incarnation knew of.
 	Spared []core.ClusterID `json:"spared,omitempty"`
 	// Started has bit ID-1 set for each founder whose replica has run. Elected is set once the group has had a term.
@@ -202,6 +205,7 @@ func (i Incarnation) merge(other Incarnation) Incarnation {
 	if len(other.Spared) > 0 {
 		i.Spared = slices.Compact(slices.Sorted(slices.Values(slices.Concat(i.Spared, other.Spared))))
 	}
+	i.Settled = i.Settled || other.Settled
 	i.Started |= other.Started
 	i.Elected = i.Elected || other.Elected
 	i.Rescued = max(i.Rescued, other.Rescued)

@@ -34,9 +34,8 @@ func Removal(g catalog.Group, own core.ClusterID, holds bool) ([]catalog.Incarna
 	case holds && last.Fate == catalog.Live:
 		// The caller's replica tells which group is meant, even in a contest.
 		return []catalog.Incarnation{last}, nil
-	case yielded(last) && !last.HasEnded() && !last.Succeeded:
-		// The call repeats one on this host that has given up a contest, and has no proof yet. The proof of a group with a
-		// successor is never recorded, so every later call would count as a repetition.
+	case yielded(last) && !isSettled(last):
+		// The call repeats one on this host that has given up a contest, and has no proof yet.
 		return []catalog.Incarnation{last}, nil
 	case slices.ContainsFunc(g.Incarnations, yielded):
 		// The call may repeat one that was meant to keep the group that has the name now.
@@ -49,6 +48,8 @@ func Removal(g catalog.Group, own core.ClusterID, holds bool) ([]catalog.Incarna
 		return claimants, nil
 	}
 
-	// The call repeats an earlier one, which may have meant any removal that has no proof.
-	return slices.DeleteFunc(slices.Clone(g.Incarnations), catalog.Incarnation.HasEnded), nil
+	// The call repeats an earlier one, which may have meant any removal that is not settled.
+	return slices.DeleteFunc(slices.Clone(g.Incarnations), isSettled), nil
 }
+
+func isSettled(i catalog.Incarnation) bool { return i.HasEnded() || i.Settled }
