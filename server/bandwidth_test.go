@@ -48,6 +48,31 @@ func overloadLinks(t *testing.T, forwarded bool) {
 	})
 }
 
+// The calls that wait at the follower would take its links several times as long as they have left.
+func TestCongestedFollowerTakesOverWithoutItsQueue(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(padded(0), narrowTo("", 1_000_000, new(atomic.Int64)))
+		l.write(follower, 1)
+		command := noise(8000)
+
+		var got outcomes
+		var calls sync.WaitGroup
+		for range 1000 {
+			calls.Go(func() {
+				_, err := follower.Submit(l.within(3*time.Second), command)
+				got.note(err)
+			})
+			time.Sleep(2 * time.Millisecond)
+		}
+		l.must(leader.Transfer(l.within(5*time.Second), l.status(follower).ID))
+		calls.Wait()
+
+		if got.unknown.Load() > 100 {
+			t.Error(&got)
+		}
+	})
+}
+
 // The same callers keep the link to the leader full. Each waits for about a second of its five.
 func TestCongestedFollowerServesItsCallersInOrder(t *testing.T) {
 	inLab(t, func(l *lab) {

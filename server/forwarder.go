@@ -70,6 +70,12 @@ func (f *forwarder) submit(ctx context.Context, r request) (Result, error) {
 		if ctx.Err() != nil {
 			return Result{}, err
 		}
+
+		// A new leader's window is open. It would take the whole queue at once, and answer it after the deadlines.
+		_, expires := ctx.Deadline()
+		if err == errCongested && expires && isClosed(lead.ended) {
+			return Result{}, err
+		}
 	}
 }
 

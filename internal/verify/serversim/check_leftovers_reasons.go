@@ -26,8 +26,8 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"the operator sets them", "server.Server.config server.addressBook.given"},
 	{"they are memory that awaits its reuse", "server.inbox.commands server.inbox.queries"},
 	{"they are measurements", `server.batcher.crowded server.leaderTime.reading backpressure.Meter backpressure.batch
-		backpressure.Window backpressure.sample server.proposalQueue.lead server.succession.delayed logspace.memory.excess
-		transport.forwardWindow.began transport.forwardWindow.answered
+		backpressure.Window backpressure.sample backpressure.slowRun server.proposalQueue.lead server.succession.delayed
+		logspace.memory.excess transport.forwardWindow.began transport.forwardWindow.answered
 		fitness.Contest fitness.Load fitness.Period logspace.disk logspace.history logspace.measurement
 		logspace.Decision.CompactsAll transport.Link.bulkUntil transport.Transport.drifting`},
 	{"they are what peers have said, which stays useful", `server.addressBook.announced server.addressBook.reported
@@ -39,7 +39,7 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"a leader keeps a follower's request for an election timeout", "server.repairer.repairing server.repairRequest"},
 	{"they point to values that the calm checks in the status", "server.published.outpaced server.published.unfit"},
 	{"they describe the latest snapshot or its transfer", `logspace.Snapshot shortage.Gate.least shortage.Gate.size
-		transport.sentChunks`},
+		shortage.Gate.starved transport.sentChunks`},
 	{"they are results of comparisons, which restarted replicas may not have made yet", `server.published.compared
 		verdict.standing`},
 	{"a subscriber may leave its events unread", "server.observer"},

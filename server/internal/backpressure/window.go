@@ -13,17 +13,16 @@ const (
 	growthMax = 2
 	// windowMemory is how long a window applies after a commit that has taken too long.
 	windowMemory = 10 * time.Second
-	// probeSpacing is the least time between two probes, in multiples of the time that a commit may take. A probe leaves the
-	// disks and links idle for less than half of that time.
-	probeSpacing = 10
+	// headroom is the share of the measured size to which a slow commit shrinks the window, so that the next ones are in time.
+	headroom = 0.875
 )
 
 // Window bounds the bytes in flight by what the disks and links can carry in a short time, as TCP's congestion window does. A
 // slow fsync or a long round trip lengthens that time, so only a lack of bandwidth counts as overload. There is no bound
 // until a commit has taken too long, so a burst needs no slow start.
 //
-// A slow commit does not show whether the queue or the latency has grown. It therefore begins a probe, like BBR's ProbeRTT: the
-// window drains the queue, and measures the latency alone.
+// A slow commit does not show whether the queue or the latency has grown. If commits stay slow although the window has shrunk,
+// it therefore begins a probe, like BBR's ProbeRTT: it drains the queue, and measures the latency alone.
 //
 // A leader has a window for its uncommitted entries, and a follower for the commands that it has forwarded. The zero value
 // has seen no commit. The times that its methods receive never decrease.
@@ -31,11 +30,8 @@ type Window struct {
 	size   uint64
 	until  time.Duration // the size applies
 	light  time.Duration // the latest commit without a queue
-	heavy  sample        // the latest commit with one
 	queued bool          // the latest commit had one
-
-	probing   bool
-	nextProbe time.Duration // the earliest
+	slow   slowRun       // up to the latest commit
 }
 
 // A Flight describes a command at the moment when it was sent.
@@ -47,27 +43,39 @@ type Flight struct {
 // NoteCommit records how long a command has taken. Of those that are committed together, only the last one matters.
 func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	w.queued = f.Ahead >= windowBytesMin
-	if w.queued {
-		w.heavy = sample{f.Ahead + f.Bytes, took}
-	} else {
+	if !w.queued {
 		w.light = took
 	}
 
 	allowed := queueTime + lightCommits*w.light
-	fits := sample{f.Ahead + f.Bytes, took}.fits(allowed)
-	switch {
-	case w.probing && !w.queued:
-		// The latency is known again, and shows how much of the slow commit was a queue.
-		w.size = max(w.heavy.fits(allowed), fits)
-		w.probing = false
-		w.nextProbe = now + probeSpacing*allowed
-	case took <= allowed:
-		w.size = max(w.size, fits) // a quick commit of few bytes is no reason to shrink
-	default:
-		w.size = fits
-		w.until = now + windowMemory
-		w.probing = now >= w.nextProbe
+	latest := sample{f.Ahead + f.Bytes, took}
+	if took <= allowed {
+		w.size = max(w.size, latest.fits(allowed)) // a quick commit of few bytes is no reason to shrink
+		if !w.queued {                             // the latency shows how much of the slow commits was a queue
+			w.size = max(w.size, w.slow.largest.fits(allowed))
+		}
+		w.slow = slowRun{}
+		return
 	}
+
+	w.size = min(uint64(headroom*float64(latest.fits(allowed))), f.Ahead)
+	if w.slow.largest.bytes == 0 || now >= w.until {
+		w.slow = slowRun{began: now}
+	}
+	w.until = now + windowMemory
+	if latest.bytes > w.slow.largest.bytes {
+		w.slow.largest = latest
+	}
+	if sent := now - took; sent > w.slow.began+allowed {
+		w.slow.probing = true
+	}
+}
+
+// slowRun describes consecutive commits that have taken too long.
+type slowRun struct {
+	began   time.Duration
+	largest sample
+	probing bool
 }
 
 // A sample is a commit, with the bytes that were in flight up to its last command.
@@ -87,7 +95,7 @@ func (w *Window) Room(now time.Duration, pendingBytes uint64, commit time.Durati
 	r := Room{pending: pendingBytes, queued: w.queued, wait: commit + max(commit-w.light, 0)}
 	switch {
 	case now >= w.until:
-	case w.probing:
+	case w.slow.probing:
 		r.size = windowBytesMin
 	default:
 		r.size = max(w.size, windowBytesMin)
