@@ -44,7 +44,7 @@ func (c *Conn) checkForwarding(a *audit.Trail) {
 		inFlight += call.bytes
 	}
 	a.Require(audit.Accounting, inFlight == c.calls.inFlight.Load(), "the size of the forwarded requests is right")
-	a.Require(audit.Accounting, c.out.bytes == 0 || (c.out.bytes > 0 && len(c.sending)+len(c.out.batches) > 0),
+	a.Require(audit.Accounting, c.out.bytes == 0 || (c.out.bytes > 0 && c.out.writing+len(c.out.batches) > 0),
 		"the size of a connection's outbox is right")
 }
 

@@ -30,6 +30,7 @@ type outbox struct {
 	mu      sync.Mutex
 	batches [][]byte
 	bytes   int    // of batches, including those being written
+	writing int    // how many those are
 	spare   []byte // a written batch, for reuse
 	wake    chan struct{}
 	// The first post calls start, because most connections never need the goroutine.
@@ -80,6 +81,7 @@ func (o *outbox) run(c *Conn) {
 		runtime.Gosched() // runnable callers join this write instead of costing one each
 		o.mu.Lock()
 		batches, o.batches = o.batches, batches[:0]
+		o.writing = len(batches)
 		o.mu.Unlock()
 		for i, b := range batches {
 			if c.send(b) != nil {
@@ -88,6 +90,7 @@ func (o *outbox) run(c *Conn) {
 			}
 			o.mu.Lock()
 			o.bytes, batches[i] = o.bytes-len(b), nil
+			o.writing--
 			if cap(b) <= 4*outboxBatchBytes {
 				o.spare = b[:0]
 			}
