@@ -48,23 +48,32 @@ func overloadLinks(t *testing.T, forwarded bool) {
 	})
 }
 
-// The calls that wait at the follower would take its links several times as long as they have left.
-func TestCongestedFollowerTakesOverWithoutItsQueue(t *testing.T) {
+// The calls that wait would take the links several times as long as they have left.
+func TestQueuedCallsDoNotFloodANewLeader(t *testing.T) {
+	t.Run("at the old leader", func(t *testing.T) { transferUnderOverload(t, false) })
+	t.Run("at the new leader", func(t *testing.T) { transferUnderOverload(t, true) })
+}
+
+func transferUnderOverload(t *testing.T, forwarded bool) {
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(padded(0), narrowTo("", 1_000_000, new(atomic.Int64)))
-		l.write(follower, 1)
+		at := leader
+		if forwarded {
+			at = follower
+		}
+		l.write(at, 1)
 		command := noise(8000)
 
 		var got outcomes
 		var calls sync.WaitGroup
 		for range 1000 {
 			calls.Go(func() {
-				_, err := follower.Submit(l.within(3*time.Second), command)
+				_, err := at.Submit(l.within(4*time.Second), command)
 				got.note(err)
 			})
 			time.Sleep(2 * time.Millisecond)
 		}
-		l.must(leader.Transfer(l.within(5*time.Second), l.status(follower).ID))
+		l.must(leader.Transfer(l.within(2*time.Second), l.status(follower).ID))
 		calls.Wait()
 
 		if got.unknown.Load() > 100 {

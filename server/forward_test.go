@@ -160,7 +160,7 @@ func TestLeaderRefusesARequestOfAnotherTerm(t *testing.T) {
 		leader, follower := l.startThree(withGate)
 		lead := *follower.published.leadership()
 		lead.term++
-		if _, err := follower.forwarder.attempt(l.t.Context(), &lead, request{data: []byte("late")}); !errors.Is(err, ErrNotLeader) {
+		if _, err := follower.forwarder.attempt(l.t.Context(), &lead, request{data: []byte("late")}, false); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("error %v", err)
 		}
 		if got := l.commandsAt(leader); got != "[]" {

@@ -49,9 +49,10 @@ func (f *forwarder) submit(ctx context.Context, r request) (Result, error) {
 	if err := ctx.Err(); err != nil {
 		return Result{}, err
 	}
+	first := f.published.leadership()
 	for {
 		lead := f.published.leadership()
-		result, err := f.attempt(ctx, lead, r)
+		result, err := f.attempt(ctx, lead, r, lead != first)
 		refused, _ := errors.AsType[*RefusedError](err)
 		passes := err == errCongested || (refused != nil && refused.Reason == core.RefusedTermNotOpen)
 		if (!errors.Is(err, ErrNotLeader) && !passes) || errors.Is(err, ErrCannotForward) {
@@ -70,17 +71,11 @@ func (f *forwarder) submit(ctx context.Context, r request) (Result, error) {
 		if ctx.Err() != nil {
 			return Result{}, err
 		}
-
-		// A new leader's window is open. It would take the whole queue at once, and answer it after the deadlines.
-		_, expires := ctx.Deadline()
-		if err == errCongested && expires && isClosed(lead.ended) {
-			return Result{}, err
-		}
 	}
 }
 
-// attempt sends a request to the leader once.
-func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request) (Result, error) {
+// attempt sends a request to the leader once. carried says that it has waited across a change of leader.
+func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request, carried bool) (Result, error) {
 	if isClosed(f.lifetime.done) {
 		return Result{}, ErrClosed
 	}
@@ -101,6 +96,10 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request) (R
 	case len(r.change.Operations) > transport.OperationsMax:
 		return Result{}, &RefusedError{Reason: core.RefusedTooManyMembers}
 	}
+	if carried {
+		c.SlowStart(lead.term)
+	}
+
 	forwarded := r // only this copy escapes to the heap
 	forwarded.term = lead.term
 	return f.forward(ctx, c, lead, &forwarded)

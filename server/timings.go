@@ -81,6 +81,7 @@ func (t *timings) sinceContact() time.Duration { return t.now - t.lastContact }
 // measure updates the measures after an iteration.
 func (t *timings) measure(before, now *core.Status) {
 	m := t.measures
+	hadLeader := t.leaderTerm != 0
 	if now.Leader != 0 && now.Term != t.leaderTerm {
 		t.leaderTerm = now.Term
 		m.Elections.Add(t.now-t.lastContact, 1)
@@ -92,7 +93,9 @@ func (t *timings) measure(before, now *core.Status) {
 	if now.Role != core.RoleLeader || now.Term != before.Term {
 		t.inFlight = t.inFlight[:0]
 		t.lastCommit = 0
-		t.window = backpressure.Window{}
+		if hadLeader {
+			t.window = backpressure.SlowStart(t.now)
+		}
 	}
 	// The wait for a new leader says nothing about its disks.
 	t.pauses.Note(t.now, now.Commit > before.Commit, now.Last.Index > now.Commit && now.Leader != 0 && now.Term == before.Term)

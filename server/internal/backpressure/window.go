@@ -34,6 +34,10 @@ type Window struct {
 	slow   slowRun       // up to the latest commit
 }
 
+// SlowStart returns a window that begins at the smallest size, and may double with each commit. It suits a change of leader,
+// after which all the calls that were queued at the old one arrive at once.
+func SlowStart(now time.Duration) Window { return Window{until: now + windowMemory} }
+
 // A Flight describes a command at the moment when it was sent.
 type Flight struct {
 	// Ahead is the size of the commands in flight before it, and Bytes its own.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 )
 
@@ -23,6 +24,7 @@ type forwardWindow struct {
 
 	mu      sync.Mutex
 	window  backpressure.Window
+	term    core.Term     // of the latest slow start
 	began   time.Time     // the first command, from which the window's time counts
 	took    time.Duration // the latest command
 	bytes   uint64        // in flight
@@ -39,6 +41,26 @@ func (w *forwardWindow) init() {
 	w.turn = make(chan struct{}, 1)
 	w.turn <- struct{}{}
 	w.answered = make(chan struct{}, 1)
+}
+
+// SlowStart narrows the window of commands, unless it has done so for that term. Call it before forwarding a command that has
+// waited for an earlier leader.
+func (c *Conn) SlowStart(term core.Term) {
+	w := &c.calls.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if term > w.term {
+		w.term = term
+		w.window = backpressure.SlowStart(w.timeAt(time.Now()))
+	}
+}
+
+// timeAt returns the window's time. The caller holds the lock.
+func (w *forwardWindow) timeAt(now time.Time) time.Duration {
+	if w.began.IsZero() {
+		w.began = now
+	}
+	return now.Sub(w.began)
 }
 
 // enter waits until the window has room for a command, which must then leave it. It fails if the command could not be
@@ -59,11 +81,7 @@ func (w *forwardWindow) try(bytes uint64, deadline time.Time, hasTurn bool) (p p
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	if w.began.IsZero() {
-		w.began = now
-	}
-
-	room := w.window.Room(now.Sub(w.began), w.bytes, w.took)
+	room := w.window.Room(w.timeAt(now), w.bytes, w.took)
 	switch {
 	case !deadline.IsZero() && !room.InTime(deadline.Sub(now)):
 		return p, false
@@ -125,7 +143,7 @@ func (w *forwardWindow) leave(p passage, applied bool) {
 	if applied {
 		now := time.Now()
 		w.took = now.Sub(p.sent)
-		w.window.NoteCommit(now.Sub(w.began), p.Flight, w.took)
+		w.window.NoteCommit(w.timeAt(now), p.Flight, w.took)
 	}
 	if w.waiters > 0 {
 		select {
