@@ -11,6 +11,7 @@ const (
 	rulesOfV05 = 5
 	// rulesOfV06 adds that a leader that commits nothing steps down, that a widened election timeout narrows again, that
 	// patience lets a replica with a slow disk take over, and that a leader with a stalling disk tests the others with a no-op.
+	// A snapshot that overtakes the log also ends a stall.
 	rulesOfV06  = 6
 	rulesLatest = rulesOfV06
 )

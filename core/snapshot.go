@@ -287,6 +287,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.commitTo(s.Index, out)
 		r.adoptSnapshot(s, out)
 	} else {
+		r.noteCovered(s.Index)
 		if len(r.latestConfiguration().Voters) == 0 {
 			// finish compares EntryIDs, and the initial configuration has the same zero ID as no configuration.
 			out.ConfigurationSet, out.Configuration = true, s.Configuration

@@ -132,6 +132,7 @@ func (r *Raft) dropFromMemory(to Index) {
 		return
 	}
 
+	r.noteCovered(to)
 	if r.cfg.Fetches {
 		if len(s.runs) == 0 {
 			s.base = storedRun{l.base, l.baseBytes}

@@ -363,6 +363,15 @@ func (r *Raft) diskMoved() {
 	r.stalledTicks, r.sharedTicks = 0, 0
 }
 
+// noteCovered is called before a durable snapshot replaces the log up to an index. If that overtakes the log's own writes,
+// the disk has made progress, although it does not tell how long a write takes.
+func (r *Raft) noteCovered(to Index) {
+	if to > r.log.persistedIndex && r.cfg.follows(rulesOfV06) {
+		r.stalledTicks = 0
+		r.sharedTicks = 0
+	}
+}
+
 // diskPaceTimeouts is the number of election timeouts without a write after which diskPace
 // is halved: one slow write must not count forever.
 const diskPaceTimeouts = 20
