@@ -188,7 +188,7 @@ func TestForwardedRequestsAreBounded(t *testing.T) {
 			})
 		}
 		all.Wait()
-		time.Sleep(2 * time.Second) // abandoned commands stay in flight until their leader answers or is replaced
+		time.Sleep(5 * time.Second) // abandoned commands stay in flight until the pings have closed the silent connection
 		if held := follower.peers.Forwarding(); busy.Load() != 10 || held {
 			t.Errorf("%d of 20 requests are refused, and some stay in flight: %t", busy.Load(), held)
 		}
