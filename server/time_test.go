@@ -26,6 +26,9 @@ func TestTickIsPermanent(t *testing.T) {
 		l.stop(3)
 		l.submit(l.start(3, tick(usual)), incrementN) // it had no data, so the mistake can be corrected
 
+		// The other two can commit the forwarded command before replica 3 has stored an entry, and with it the tick.
+		time.Sleep(5 * time.Second)
+
 		var backup bytes.Buffer
 		_, err := l.servers[1].Backup(l.t.Context(), &backup)
 		l.must(err)
