@@ -354,3 +354,38 @@ func TestDisksThatStandStillEverywhere(t *testing.T) {
 		t.Errorf("leader %d, last applied %+v", d.leader(), r.applied[n-1])
 	}
 }
+
+// A snapshot from the leader ends a stall as soon as it is durable, although the log's writes are still pending. It does not
+// tell how long a write takes. The seed snapshot-overtakes-a-slow-log covers a snapshot that the replica takes itself.
+func TestInstalledSnapshotEndsAStall(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	c.run(3)
+	x := l%3 + 1
+	f := c.replicas[x]
+	f.auto = false
+	c.propose(l, 1)
+	c.runWhile(func() bool { return !f.diskStalled() })
+
+	c.isolate(x)
+	c.propose(l, 2, 3)
+	c.run(30) // the leader keeps no entries for a peer that has long been silent
+	c.snapshot(l)
+	c.cut = nil
+	c.runWhile(func() bool { return !f.follower.incoming.installing })
+	if !f.diskStalled() {
+		t.Fatal("the stall has ended before the snapshot is durable")
+	}
+
+	s, pace := c.replicas[l].snapshot, f.diskPace()
+	c.step(x, Input{Kind: InputSnapshotInstalled, Snapshot: s})
+	if len(f.restored) != 1 || f.log.persistedIndex != s.Index {
+		t.Fatalf("snapshot %v has not replaced the log: %+v", s.EntryID, f.Status())
+	}
+	if f.diskStalled() || f.stalledTicks != 0 {
+		t.Errorf("a stall of %d ticks outlasts the snapshot", f.stalledTicks)
+	}
+	if got := f.diskPace(); got != pace {
+		t.Errorf("the snapshot has changed the time of a write from %d ticks to %d", pace, got)
+	}
+}
