@@ -20,8 +20,9 @@ import (
 // If to is a member and from is not, the move counts as complete.
 //
 // A move continues when its caller gives up. Repeat the call to wait for it, give another target to redirect it, or
-// swap from and to to cancel it. Another move of the group cancels it if its target has been down for ten seconds. A
-// new replica that fails is replaced after a pause that doubles up to 30 s, and the error names its failure.
+// swap from and to to cancel it. Another move of the group cancels it if its target has been down for ten seconds, or
+// if its new replica cannot run at an address of that other move. A new replica that fails is replaced after a pause that
+// doubles up to 30 s, and the error names its failure.
 func (h *Host) Move(ctx context.Context, name, from, to string) error {
 	if err := errors.Join(checkName(name), h.checkAddresses(from, to)); err != nil {
 		return err

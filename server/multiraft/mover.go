@@ -87,6 +87,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	} else { // the target may have taken the source's address
 		targets = slices.DeleteFunc(targets, func(id core.ReplicaID) bool { return slices.Contains(sources, id) })
 	}
+	leaves := func(id core.ReplicaID) bool { return isPlanned(c, id) && !c.Promotes(id) }
 	var failure error // of the replica at to
 	change := func(operations ...core.Operation) error {
 		if !first {
@@ -109,7 +110,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 			return errMoving
 		}
 		return nil
-	case !rebuilds && len(targets) > 0 && len(sources) == 1 && c.Promotes(sources[0]) && isPlanned(c, targets[0]):
+	case !rebuilds && len(targets) > 0 && len(sources) == 1 && c.Promotes(sources[0]) && leaves(targets[0]):
 		return change(core.Operation{Kind: confchange.Remove, ID: sources[0]}) // it undoes a move
 	}
 
@@ -149,7 +150,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 		switch {
 		case !rebuilds && !c.Promotes(target):
 			return fmt.Errorf("%w: %s already has a replica of group %q", ErrInvalid, to, r.name)
-		case target != targets[0] && c.Promotes(target) && isSound(targets[0]):
+		case target != targets[0] && c.Promotes(target) && isSound(targets[0]) && isPlanned(c, c.Voters...):
 			// The replica that was to be rebuilt has recovered, and its host keeps it.
 			return change(core.Operation{Kind: confchange.Remove, ID: target})
 		case present && c.Promotes(target):
@@ -164,6 +165,19 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	}
 	if len(c.Planned) > 0 && !isPlanned(c, sources...) {
 		return errOtherMove(r.name, c)
+	}
+
+	// One new replica can replace only one member. A learner of another change is therefore dealt with first.
+	if len(slices.DeleteFunc(slices.Clone(sources), leaves)) > 1 {
+		members := slices.Concat(targets, sources)
+		i := slices.IndexFunc(members, c.Promotes)
+		switch {
+		case i < 0:
+			return mv.errSharedAddress(r, c, sources, from)
+		case isMove(c):
+			return change(core.Operation{Kind: confchange.Remove, ID: members[i]})
+		}
+		sources = members[i : i+1]
 	}
 
 	added := core.Operation{Kind: confchange.AddLearner, ID: c.HighestID() + 1, Address: a.Address,
@@ -190,12 +204,15 @@ func isPlanned(c *core.Configuration, ids ...core.ReplicaID) bool {
 	return slices.ContainsFunc(c.Planned, func(p confchange.Planned) bool { return slices.Contains(ids, p.ID) })
 }
 
-// abandonedTarget returns the new member of a move whose host is down, or zero. Removing it cancels the move. A
-// promotion that replaces no voter is left alone, because canceling it would leave the group too small.
+// isMove reports whether the change in progress replaces one voter. Removing its learner cancels it. Canceling a promotion
+// that replaces no voter would leave the group too small.
+func isMove(c *core.Configuration) bool { return len(c.Planned) == 2 && isPlanned(c, c.Voters...) }
+
+// abandonedTarget returns the new member of a move whose host is down, or zero.
 func (mv *mover) abandonedTarget(r *run, c *core.Configuration) core.ReplicaID {
 	contacts := mv.peers.Contacts()
 	for _, id := range c.Learners {
-		if len(c.Planned) == 2 && isPlanned(c, c.Voters...) && c.Promotes(id) &&
+		if isMove(c) && c.Promotes(id) &&
 			contacts[mv.catalog.HostOf(mv.incarnationOf(r), c.Member(id)).Address].IsDown() {
 			return id
 		}
