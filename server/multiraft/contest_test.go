@@ -578,6 +578,7 @@ func TestRemoveDoesNotSucceedWhileTheRestoredGroupServes(t *testing.T) {
 		w.must(b.Restore(w.ctx(), name, bytes.NewReader(backup), b.address))
 		w.refused(other.RemoveGroup(w.within(5*time.Second), name, id), ErrUnconfirmed)
 		old.start()
+		w.refused(other.Remove(w.ctx(), name), ErrExists)
 		w.must(other.RemoveGroup(w.ctx(), name, id))
 
 		for _, n := range []*node{other, old} {

@@ -55,7 +55,8 @@ func (h *Host) RemoveGroup(ctx context.Context, name string, id core.ClusterID) 
 //
 // If this host has not heard of a restore by the time of the call, or has only a fenced replica under the name, the
 // error is [ErrExists], and nothing is removed. If the name is contested, Remove ends the group that has a replica on
-// this host. On a host without a replica it returns ErrExists, also for the group that then remains.
+// this host, and on this host the name means that group until its removal is confirmed, even if the replica is fenced. On
+// a host without a replica it returns ErrExists, also for the group that then remains.
 func (h *Host) Remove(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -111,7 +112,11 @@ func (h *Host) chooseRemoval(before catalog.Group, held records.Record, replies 
 	}
 
 	own := h.table.group(name)
-	named, err := rules.Removal(all, own.Cluster, own.HasReplica() && own.Cluster != 0)
+	latest := own.Cluster
+	if !own.HasReplica() && own.ID == 0 { // the record shows only that this host has taken part in a removal
+		latest = 0
+	}
+	named, err := rules.Removal(all, latest, own.HasReplica() && latest != 0)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q: %w", ErrExists, name, err)
 	}
