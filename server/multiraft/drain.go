@@ -492,6 +492,9 @@ func (d *drain) checkQuorums(replies []exchange.Reply) error {
 // remedyFor tells how to give up a group whose hosts are dead. Its name may mean another group by now, and Restore would only
 // contest that name.
 func remedyFor(i catalog.Claim) string {
+	if i.Refounded {
+		return "call Replace with a backup, because the group was founded twice with one ID"
+	}
 	if i.Contested {
 		return fmt.Sprintf("call RemoveGroup with the ID %d, which keeps the other group of that name", i.Cluster)
 	}
