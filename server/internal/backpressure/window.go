@@ -55,7 +55,8 @@ func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	latest := sample{f.Ahead + f.Bytes, took}
 	if took <= allowed {
 		w.size = max(w.size, latest.fits(allowed)) // a quick commit of few bytes is no reason to shrink
-		if !w.queued {                             // the latency shows how much of the slow commits was a queue
+		if !w.queued {
+			// The latency shows how much of the slow commits was a queue.
 			w.size = max(w.size, w.slow.largest.fits(allowed))
 		}
 		w.slow = slowRun{}
