@@ -24,7 +24,7 @@ type operation struct {
 
 	// The fleet's lock guards the following fields.
 	overlapped bool
-	rescued    *group // becomes void if the operation is overlapped
+	rescued    []*group // become void if the operation is overlapped
 }
 
 // begin begins an operation on a name, or on all if that is nil. The caller must end it.
@@ -55,8 +55,8 @@ func (s *step) begin(name *groupName) *operation {
 // overlap needs the fleet's lock.
 func (o *operation) overlap() {
 	o.overlapped = true
-	if o.rescued != nil {
-		o.rescued.makeVoid()
+	for _, g := range o.rescued {
+		g.makeVoid()
 	}
 }
 
@@ -64,7 +64,7 @@ func (o *operation) overlap() {
 func (o *operation) end() {
 	// The replicas that a rescue has left out may still run, and only the final repair deals with them.
 	var finished bool
-	o.locked(func() { finished = !o.overlapped && o.rescued == nil })
+	o.locked(func() { finished = !o.overlapped && len(o.rescued) == 0 })
 	if finished {
 		o.awaitConvergence(o.name)
 	}

@@ -123,7 +123,7 @@ func (o *operation) rescue(old *group, n *node) {
 
 			old.makeVoid()
 			old.ended = true
-			o.rescued = g
+			o.rescued = append(o.rescued, g)
 			if o.overlapped {
 				o.overlap()
 			}

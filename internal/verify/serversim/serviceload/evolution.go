@@ -71,6 +71,9 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	hasOrders := false
 	_ = server.Offline{Dir: p.Dir()}.Scan(func(c server.Contents) error {
 		orders, err := l.checkInspection(c, args)
+		if !p.Alive() { // a killed process can read no files, and reports nothing
+			return nil
+		}
 		if why := cause.Of(err); why != "" {
 			p.Justify(plan.TruthfulAnswers, why, "inspecting the directory of %v: %v", p, err)
 			return nil
