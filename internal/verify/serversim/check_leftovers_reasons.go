@@ -38,6 +38,7 @@ var leftoverReasons = []struct{ why, fields string }{
 		server.refusals.active server.scrub.cursor fitness.stopwatch logspace.Decision.Snapshot transport.Conn.silent`},
 	{"a leader keeps a follower's request for an election timeout", "server.repairer.repairing server.repairRequest"},
 	{"they point to values that the calm checks in the status", "server.published.outpaced server.published.unfit"},
+	{"the calm checks the patience itself, and an idle replica keeps a fraction of a tick", "patience.Estimator.overloadLeft"},
 	{"they describe the latest snapshot or its transfer", `logspace.Snapshot shortage.Gate.least shortage.Gate.size
 		shortage.Gate.starved transport.sentChunks`},
 	{"they are results of comparisons, which restarted replicas may not have made yet", `server.published.compared
