@@ -20,7 +20,7 @@ var leftoverReasons = []struct{ why, fields string }{
 	{"they count from the start", `server.Measures server.auditor.applied server.batcher.proposedAt
 		server.comparison.restores server.overlapPace.tripUntil server.proposalQueue.added server.queueState.passed
 		server.repairer.lastAttempt backpressure.Totals transport.Conn.generation transport.Link.lost transport.Link.renewals
-		transport.Transport.generation transport.forwardCalls.last`},
+		transport.Transport.generation transport.forwardCalls.last transport.forwardWindow.left`},
 	{"they describe the start", `server.founding server.handshaker.founders datadir.Dir.isNew datadir.Dir.restoring
 		datadir.placement.moved fitness.catchUp`},
 	{"the operator sets them", "server.Server.config server.addressBook.given"},

@@ -44,6 +44,14 @@ type Flight struct {
 	Ahead, Bytes uint64
 }
 
+// Reordered corrects a flight for commands that can overtake each other, given the bytes that have arrived while it was on its
+// way. Only those have been ahead of it. Commands that arrive together are counted in any order, so one that was sent into a
+// queue remains a queued one.
+func (f Flight) Reordered(arrived uint64) Flight {
+	f.Ahead = max(arrived, min(f.Ahead, windowBytesMin))
+	return f
+}
+
 // NoteCommit records how long a command has taken. Of those that are committed together, only the last one matters.
 func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	w.queued = f.Ahead >= windowBytesMin

@@ -28,6 +28,7 @@ type forwardWindow struct {
 	began   time.Time     // the first command, from which the window's time counts
 	took    time.Duration // the latest command
 	bytes   uint64        // in flight
+	left    uint64        // the bytes that have left the window, in total
 	waiters int
 }
 
@@ -35,6 +36,7 @@ type forwardWindow struct {
 type passage struct {
 	backpressure.Flight
 	sent time.Time
+	left uint64 // forwardWindow.left at that time
 }
 
 func (w *forwardWindow) init() {
@@ -86,7 +88,7 @@ func (w *forwardWindow) try(bytes uint64, deadline time.Time, hasTurn bool) (p p
 	case !deadline.IsZero() && !room.InTime(deadline.Sub(now)):
 		return p, false
 	case room.Open() && (hasTurn || w.waiters == 0):
-		p = passage{backpressure.Flight{Ahead: w.bytes, Bytes: bytes}, now}
+		p = passage{backpressure.Flight{Ahead: w.bytes, Bytes: bytes}, now, w.left}
 		w.bytes += bytes
 		return p, false
 	case !hasTurn:
@@ -143,8 +145,9 @@ func (w *forwardWindow) leave(p passage, applied bool) {
 	if applied {
 		now := time.Now()
 		w.took = now.Sub(p.sent)
-		w.window.NoteCommit(w.timeAt(now), p.Flight, w.took)
+		w.window.NoteCommit(w.timeAt(now), p.Reordered(w.left-p.left), w.took)
 	}
+	w.left += p.Bytes
 	if w.waiters > 0 {
 		select {
 		case w.answered <- struct{}{}:
