@@ -173,6 +173,22 @@ func TestBacklogGivesWayOnAFullDisk(t *testing.T) {
 	}
 }
 
+// A recovery copies the last segment. It must not lack the space that obsolete segments take.
+func TestBacklogGivesWayToRecovery(t *testing.T) {
+	l := newBacklogLog(t)
+	l.keep, l.keepBytes = 1, 1<<30
+	l.fill(20)
+	l.compact()
+	want := l.tail.EntryID
+
+	l.files.Room = l.files.Used() + 100
+	for range 2 {
+		if o := l.open(t); l.tail.EntryID != want || len(o.Repairs) > 0 {
+			t.Fatalf("the log ends at %v after the repairs %v, want %v", l.tail.EntryID, o.Repairs, want)
+		}
+	}
+}
+
 func TestCompactedSegmentsGiveWayOnAFullDisk(t *testing.T) {
 	l := newBacklogLog(t)
 	l.fill(20)

@@ -143,6 +143,7 @@ func (l *Log) read(names []string, journal uint64, tail *logtail.Tail) error {
 	if !l.image.begun {
 		l.image = l.here
 	}
+	l.noteExpendable(names)
 	if err := l.resume(lost); err != nil || !redo {
 		return err
 	}
@@ -174,6 +175,7 @@ func (l *Log) recover(journal uint64) (replica.Opened, error) {
 	if l.journal != nil {
 		l.journal.Release(l.state.life)
 	}
+	l.expendable = nil // some are recycled from here on
 	if err := l.removeOthers(); err != nil {
 		return replica.Opened{}, err
 	}
@@ -568,7 +570,8 @@ func (l *Log) resume(lost *lostPart) error {
 // missing, so that a crash cannot lose that knowledge.
 func (l *Log) quarantine(lost *lostPart) error {
 	if lost.at > 0 {
-		if err := l.write(damagedPrefix+segmentName(lost.segment), l.lastData); err != nil {
+		keep := func() error { return l.write(damagedPrefix+segmentName(lost.segment), l.lastData) }
+		if err := l.withRoom(keep); err != nil {
 			return err
 		}
 	}
@@ -606,7 +609,7 @@ func (l *Log) write(name string, data []byte) error {
 
 // replace atomically replaces segment n with data, which holds all of its frames that recovery has accepted.
 func (l *Log) replace(n uint64, data []byte) error {
-	if err := l.write(newName, data); err != nil {
+	if err := l.withRoom(func() error { return l.write(newName, data) }); err != nil {
 		return err
 	}
 	if err := l.dir.Rename(newName, segmentName(n)); err != nil {

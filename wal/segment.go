@@ -60,7 +60,12 @@ func (l *Log) reserve(content int) error {
 	}
 	need := frameBytes(content, l.block) + frameBytes(1, l.block) + frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block)
 	size := l.segmentBytes(need)
-	f, name, err := l.prepare(size)
+	var f vfs.File
+	var name string
+	err := l.withRoom(func() (err error) {
+		f, name, err = l.prepare(size)
+		return err
+	})
 	if errors.Is(err, vfs.ErrFull) && l.opened && l.holdsSpace() {
 		err = l.giveUpSpace()
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // Recovery removes a file that the log does not name only if a crash explains it:
@@ -47,6 +48,32 @@ func (l *Log) checkUnclaimed(names []string) error {
 		}
 	}
 	return nil
+}
+
+// noteExpendable finds the segments before the first one, which were kept only for followers or for reuse.
+func (l *Log) noteExpendable(names []string) {
+	for _, name := range names {
+		if n, ok := segmentNumber(name); ok && n < l.state.firstSegment {
+			l.expendable = append(l.expendable, name)
+		}
+	}
+}
+
+// withRoom runs a step that creates a file. If the disk is full during a recovery, it removes the expendable segments ahead of
+// time, and repeats the step. The state that has dropped those segments must be durable.
+func (l *Log) withRoom(create func() error) error {
+	err := create()
+	if !errors.Is(err, vfs.ErrFull) || len(l.expendable) == 0 {
+		return err
+	}
+
+	for _, name := range l.expendable {
+		if err := l.dir.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	l.expendable = nil
+	return create()
 }
 
 // disposeSnapshot removes or sets aside snapshot file n, which the recovered log does not name.
