@@ -83,3 +83,22 @@ func TestMoveCancelsAnotherMoveToItsSource(t *testing.T) {
 		w.placed(name, 0, 2, 3)
 	})
 }
+
+// A user's own change replaces two voters at once, and waits for a host that is down.
+func TestMoveLeavesALargerChangeWhole(t *testing.T) {
+	simulate(t, 6, func(w *world) {
+		a, b, dead, free := w.nodes[0], w.nodes[1], w.nodes[4], w.nodes[5]
+		name := w.create(1, 0, 1, 2)[0]
+		dead.stop()
+		_, err := w.replica(a, name).SubmitChange(w.ctx(), core.Change{Operations: []core.Operation{
+			{Kind: confchange.Remove, ID: 2}, {Kind: confchange.AddVoter, ID: 4, Address: dead.address},
+			{Kind: confchange.Remove, ID: 3}, {Kind: confchange.AddVoter, ID: 5, Address: w.nodes[3].address},
+		}})
+		w.must(err)
+
+		w.mentions(a.Move(w.within(20*time.Second), name, b.address, free.address), "waits for its new voters")
+		w.mentions(a.Move(w.within(20*time.Second), name, dead.address, b.address), "waits for its new voters")
+		w.must(a.Move(w.ctx(), name, dead.address, free.address))
+		w.placed(name, 0, 3, 5)
+	})
+}

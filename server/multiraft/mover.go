@@ -93,6 +93,9 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 		if !first {
 			return cmp.Or(failure, fmt.Errorf("the membership of group %q has changed meanwhile", r.name))
 		}
+		if losesVoters(c, operations) {
+			return errOtherMove(r.name, c)
+		}
 		return r.change(ctx, c, operations...)
 	}
 	switch {
@@ -150,7 +153,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 		switch {
 		case !rebuilds && !c.Promotes(target):
 			return fmt.Errorf("%w: %s already has a replica of group %q", ErrInvalid, to, r.name)
-		case target != targets[0] && c.Promotes(target) && isSound(targets[0]) && isPlanned(c, c.Voters...):
+		case target != targets[0] && c.Promotes(target) && isSound(targets[0]):
 			// The replica that was to be rebuilt has recovered, and its host keeps it.
 			return change(core.Operation{Kind: confchange.Remove, ID: target})
 		case present && c.Promotes(target):
@@ -204,6 +207,12 @@ func isPlanned(c *core.Configuration, ids ...core.ReplicaID) bool {
 	return slices.ContainsFunc(c.Planned, func(p confchange.Planned) bool { return slices.Contains(ids, p.ID) })
 }
 
+// losesVoters reports whether some operations would leave fewer voters than the change in progress will. No step of a move may.
+func losesVoters(c *core.Configuration, operations []core.Operation) bool {
+	next, err := c.Begin(operations) // the leader reports an error
+	return err == nil && len(next.Enter().Voters) < len(c.Enter().Voters)
+}
+
 // isMove reports whether the change in progress replaces one voter. Removing its learner cancels it. Canceling a promotion
 // that replaces no voter would leave the group too small.
 func isMove(c *core.Configuration) bool { return len(c.Planned) == 2 && isPlanned(c, c.Voters...) }
@@ -241,7 +250,7 @@ func errOtherMove(name string, c *core.Configuration) error {
 			from = append(from, host)
 		}
 	}
-	if len(from) == 0 {
+	if len(from) == 0 || len(to) > 1 {
 		return fmt.Errorf("group %q waits for its new voters on %q; start those hosts, or Move their replicas",
 			name, to)
 	}
