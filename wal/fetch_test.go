@@ -189,6 +189,20 @@ func TestBacklogGivesWayToRecovery(t *testing.T) {
 	}
 }
 
+func TestBacklogGivesWayToTheRepairOfASegment(t *testing.T) {
+	l := newBacklogLog(t)
+	l.keep, l.keepBytes = 1, 1<<30
+	l.fill(20)
+	l.compact()
+	all(t, l.log.Close)
+	l.files.Put(segmentName(l.log.state.segments), make([]byte, l.log.size))
+
+	l.files.Room = l.files.Used() + 100
+	if o := l.open(t); len(o.Repairs) == 0 {
+		t.Error("the lost segment is not reported")
+	}
+}
+
 func TestCompactedSegmentsGiveWayOnAFullDisk(t *testing.T) {
 	l := newBacklogLog(t)
 	l.fill(20)

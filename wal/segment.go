@@ -60,12 +60,7 @@ func (l *Log) reserve(content int) error {
 	}
 	need := frameBytes(content, l.block) + frameBytes(1, l.block) + frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block)
 	size := l.segmentBytes(need)
-	var f vfs.File
-	var name string
-	err := l.withRoom(func() (err error) {
-		f, name, err = l.prepare(size)
-		return err
-	})
+	f, name, err := l.prepare(size)
 	if errors.Is(err, vfs.ErrFull) && l.opened && l.holdsSpace() {
 		err = l.giveUpSpace()
 		if err != nil {
@@ -140,7 +135,10 @@ func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
 	}
 
 	l.removeDiscarded()
-	f, err = preallocate(l.dir, nil, 0, size)
+	err = l.withRoom(func() (err error) {
+		f, err = preallocate(l.dir, nil, 0, size)
+		return err
+	})
 	return f, newName, err
 }
 
