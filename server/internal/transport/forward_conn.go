@@ -147,7 +147,7 @@ func (c *Conn) Forward(ctx context.Context, ended <-chan struct{}, r *Request, b
 		r.Timeout = max(time.Until(deadline), 1)
 	}
 	if !c.post(call, r, bytesMax) {
-		window.leave(call.passage, false)
+		window.leave(call.passage, commandUnsent)
 		return nil, ErrFull
 	}
 	return call, nil
@@ -209,7 +209,7 @@ func (c *Conn) Cancel(call *Call) {
 // Forget ends a call, whether or not it was answered.
 func (c *Conn) Forget(call *Call) {
 	if !call.abandoned && c.calls.take(call.id) != nil {
-		c.calls.window.leave(call.passage, false)
+		c.calls.window.leave(call.passage, commandSent)
 	}
 }
 
@@ -224,7 +224,11 @@ func (c *Conn) handleAnswer(frame []byte) error {
 	if call == nil {
 		return nil
 	}
-	c.calls.window.leave(call.passage, a.Outcome == replica.AnswerApplied)
+	progress := commandSent
+	if a.Outcome == replica.AnswerApplied {
+		progress = commandApplied
+	}
+	c.calls.window.leave(call.passage, progress)
 	call.Answer <- a
 	return nil
 }

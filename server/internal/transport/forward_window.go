@@ -28,7 +28,7 @@ type forwardWindow struct {
 	began   time.Time     // the first command, from which the window's time counts
 	took    time.Duration // the latest command
 	bytes   uint64        // in flight
-	left    uint64        // the bytes that have left the window, in total
+	left    uint64        // all bytes that were sent, and have left the window
 	waiters int
 }
 
@@ -133,8 +133,17 @@ func (e *endings) await(c <-chan struct{}) bool {
 	return false
 }
 
-// leave frees a place, if p has one. applied says that the leader has answered the command with its result.
-func (w *forwardWindow) leave(p passage, applied bool) {
+// commandProgress tells how far a command has come when it leaves the window.
+type commandProgress uint8
+
+const (
+	commandUnsent commandProgress = iota
+	commandSent
+	commandApplied // the leader has answered with its result
+)
+
+// leave frees a place, if p has one.
+func (w *forwardWindow) leave(p passage, progress commandProgress) {
 	if p.sent.IsZero() {
 		return
 	}
@@ -142,12 +151,14 @@ func (w *forwardWindow) leave(p passage, applied bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.bytes -= p.Bytes
-	if applied {
+	if progress == commandApplied {
 		now := time.Now()
 		w.took = now.Sub(p.sent)
 		w.window.NoteCommit(w.timeAt(now), p.Reordered(w.left-p.left), w.took)
 	}
-	w.left += p.Bytes
+	if progress != commandUnsent {
+		w.left += p.Bytes
+	}
 	if w.waiters > 0 {
 		select {
 		case w.answered <- struct{}{}:

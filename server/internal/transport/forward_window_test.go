@@ -33,7 +33,11 @@ func TestWindowFollowsTheLinkInAnyOrder(t *testing.T) {
 			}
 			for _, p := range sent {
 				time.Sleep(commandTime)
-				w.leave(p, true)
+				w.leave(p, commandApplied)
+
+				// A command that the connection refuses says nothing about the link.
+				unsent, _ := w.try(10*commandBytes, time.Time{}, true)
+				w.leave(unsent, commandUnsent)
 			}
 
 			queue := time.Duration(len(fill())) * commandTime
