@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,6 +44,43 @@ func TestLogInMemoryIsBounded(t *testing.T) {
 			t.Errorf("the slow replica has applied %d commands", n)
 		}
 	})
+}
+
+// A follower that has been sent all entries needs no snapshot, even if it has yet to acknowledge them.
+func TestLagWarningNeedsUnsentEntries(t *testing.T) {
+	for inFlight, want := range map[uint32]bool{1: true, 64: false} {
+		inLab(t, func(l *lab) {
+			var slow, warned atomic.Bool
+			storage := l.hookStorage(func(id core.ReplicaID) hookedStorage {
+				return hookedStorage{sync: func() error {
+					if id == 3 && slow.Load() {
+						time.Sleep(100 * time.Millisecond)
+					}
+					return nil
+				}}
+			})
+			log := handleFunc(func(message string) {
+				if strings.Contains(message, "will need a snapshot") {
+					warned.Store(true)
+				}
+			})
+			leader := l.startLedBy1(padded(0), storage, log.configure, func(c *Config) {
+				c.LogMemoryBytes, c.Limits = 1<<20, core.DefaultLimits()
+				c.Limits.InflightMessages = inFlight
+			})
+			time.Sleep(time.Second)
+
+			slow.Store(true)
+			l.write(leader, 1)
+			l.write(leader, 800_000)
+			_, err := leader.Snapshot(l.t.Context())
+			l.must(err)
+			time.Sleep(time.Second)
+			if warned.Load() != want {
+				l.t.Errorf("with %d appends in flight, the leader has warned: %t", inFlight, !want)
+			}
+		})
+	}
 }
 
 func TestWritesAreRefusedWhileASnapshotIsStuck(t *testing.T) {

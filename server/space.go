@@ -268,9 +268,10 @@ func (s *space) neededByFollowers() (bytes uint64) {
 		}
 
 		needs := c.BytesAfter(min(has, published)) - c.BytesAfter(published)
+		allSent := p.State == progress.Replicate && p.Next > published
 		if needs <= s.policy.ShareBytes() {
 			bytes = max(bytes, needs)
-		} else if !s.replica.Fetches() {
+		} else if !s.replica.Fetches() && !allSent {
 			s.logger.Warn("a follower lags by more than the log in memory, and will need a snapshot; if this repeats, "+
 				"allow the log more memory or reduce the write rate", "peer", p.ID, "bytes", needs)
 		}
