@@ -195,6 +195,8 @@ type delayedError struct {
 	delay time.Duration
 }
 
+func (e delayedError) Unwrap() error { return e.error }
+
 // Delayed returns an error for which await waits longer.
 func Delayed(err error, delay time.Duration) error { return delayedError{err, delay} }
 
