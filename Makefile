@@ -211,7 +211,7 @@ soak:
 	$(GO) run ./cmd/simrun hunt --base $(BASE) --for $(SOAK)
 	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
 
-# The four runs that a release must pass, in about five CPU hours. They keep their progress in LONG, so the same command
+# The four runs that a release must pass, in five to nine CPU hours. They keep their progress in LONG, so the same command
 # resumes them. make -k continues after one has failed. BASE is the first seed of each hunt; a release needs seeds that no
 # earlier hunt has run. Example: make long-hunts BASE=8000001
 LONG ?= .cache/long-hunts/$(shell git describe --always --dirty --exclude '*')
