@@ -119,7 +119,7 @@ func (r *Replica) isNormal(ctx context.Context) error {
 	case g.LogFull || g.HeldProposals > 0 || g.Throttled > 0:
 		return fmt.Errorf("it still holds writes back: %+v", g)
 	case g.Narrowed > 0:
-		// Each acknowledged append gives back room for one.
+		// The window grows by one message for each acknowledged append.
 		err := fmt.Errorf("the windows of %d followers are still narrowed: %w", g.Narrowed, errNeedsWrites)
 		return Delayed(err, time.Duration(r.loosest().InflightMessages)*r.world.CommitTime())
 	case g.Declining > 0:
