@@ -47,8 +47,8 @@ func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 // one then stands for a dead host without replicas, whose drain succeeds.
 //
 // It returns nil only if no group has a member on the host, and the host, if it answers, holds no replica. If the host
-// is silent, the call also waits for any group with a majority on silent hosts, which may have moved there. A group
-// that a silent host restores by itself is reported as "drained" once that host returns.
+// is silent, the call also waits for any group with a majority on silent hosts, which may have moved there. It cannot see a
+// group that a silent host has restored by itself. Such a group is reported as "drained" once that host returns.
 //
 // A group that cannot move does not hold up the others, and the error names it. During the call, and for up to 10 s more
 // if the caller dies, the host refuses new replicas with [ErrInvalid]. Afterwards it receives one only from a call that
