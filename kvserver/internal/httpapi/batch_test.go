@@ -146,6 +146,7 @@ func TestWritesOfABatchGetLargeReplies(t *testing.T) {
 	value := make([]byte, 500<<10)
 	serve(h, http.MethodPut, "/v1/kv/key", value)
 	conflict := callOf(kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}, "")
+	conflict.TimeoutMillis = 60_000 // the race detector is slow to copy that much
 	n := int(kv.DefaultLimits().SessionBytesMax)/len(value) + 10
 	wantStatuses(t, h, slices.Repeat([]int{200}, n), slices.Repeat([]kvapi.Call{conflict}, n)...)
 }
