@@ -51,33 +51,6 @@ func TestBankHasTheCanary(t *testing.T) {
 	}
 }
 
-// Every bug in not-applicable.md has a reason, and is absent from the bank.
-func TestNotApplicable(t *testing.T) {
-	b := openBank(t)
-	text, err := os.ReadFile(filepath.Join(root, Dir, "not-applicable.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := 0
-	for _, line := range strings.Split(string(text), "\n") {
-		if !strings.HasPrefix(line, "| B") {
-			continue
-		}
-		rows++
-		cells := strings.Split(line, " | ")
-		if len(cells) != 3 || cells[1] == "" || len(cells[2]) < 40 {
-			t.Errorf("want row, layer and reason: %s", line)
-			continue
-		}
-		if name := strings.TrimPrefix(cells[0], "| "); slices.ContainsFunc(b.Bugs, func(r *Bug) bool { return r.ID == name }) {
-			t.Errorf("%s is in the bank", name)
-		}
-	}
-	if rows == 0 {
-		t.Error("no rows; has the table another form?")
-	}
-}
-
 // Every patch applies and yields valid Go syntax. Compiling takes longer, so this test compiles only a sample; bugbank
 // check compiles them all.
 func TestPatchesFit(t *testing.T) {

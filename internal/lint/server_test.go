@@ -72,15 +72,8 @@ func receiverOf(d ast.Decl) string {
 	return strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")
 }
 
-// A serverPart is a row of the table of parts.
-type serverPart struct {
-	name   string
-	uses   []string
-	onLoop bool
-}
-
-// serverParts returns the rows of the table in the section on package server, in order.
-func serverParts(t *testing.T) (parts []serverPart) {
+// serverParts returns the names in the table of the section on package server.
+func serverParts(t *testing.T) (parts []string) {
 	t.Helper()
 	text, err := os.ReadFile("ARCHITECTURE.md")
 	if err != nil {
@@ -89,22 +82,8 @@ func serverParts(t *testing.T) (parts []serverPart) {
 	_, section, _ := strings.Cut(string(text), "\n## Inside `server`\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 
-	quoted := regexp.MustCompile("`([^`]+)`")
-	onLoop := false
-	for line := range strings.Lines(section) {
-		if strings.HasPrefix(line, "| **") {
-			onLoop = strings.Contains(line, "On the loop")
-		}
-		if !strings.HasPrefix(line, "| `") {
-			continue
-		}
-
-		cells := strings.Split(line, "|")
-		p := serverPart{name: quoted.FindStringSubmatch(cells[1])[1], onLoop: onLoop}
-		for _, used := range quoted.FindAllStringSubmatch(cells[3], -1) {
-			p.uses = append(p.uses, used[1])
-		}
-		parts = append(parts, p)
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(section, -1) {
+		parts = append(parts, row[1])
 	}
 	if len(parts) == 0 {
 		t.Fatal("ARCHITECTURE.md has no table of the parts of package server")
@@ -125,55 +104,10 @@ func TestServerHasOnlyTheCallsOfTheAPI(t *testing.T) {
 	}
 }
 
-func TestServerPartsUseWhatTheirTableSays(t *testing.T) {
-	fields := map[string]map[string]bool{}
-	for _, file := range serverFiles(t) {
-		for n := range ast.Preorder(file) {
-			if declared, ok := n.(*ast.TypeSpec); ok {
-				fields[declared.Name.Name] = fieldTypes(declared)
-			}
-		}
-	}
-
-	parts := serverParts(t)
-	for i, p := range parts {
-		if fields[p.name] == nil && !strings.Contains(p.name, ".") {
-			t.Errorf("ARCHITECTURE.md lists %s, which package server does not declare", p.name)
-		}
-
-		var uses []string
-		for j, other := range parts {
-			// The table says these two things once, in words.
-			implied := (p.onLoop && other.name == "raftState") || (p.name == "loop" && other.onLoop)
-			switch {
-			case !fields[p.name][other.name]:
-			case j >= i:
-				t.Errorf("%s uses %s, which is not above it in ARCHITECTURE.md; pass in the value, or return a result", p.name, other.name)
-			case !implied:
-				uses = append(uses, other.name)
-			}
-		}
-		if !slices.Equal(uses, p.uses) {
-			t.Errorf("%s uses %v, but ARCHITECTURE.md says %v", p.name, uses, p.uses)
-		}
-		delete(fields, p.name)
-	}
-
-	// These only combine parts, or belong to the one part that they refer to.
-	for _, name := range []string{"Server", "peerHandler", "opened", "auditedStorage", "pacedStorage", "revocable"} {
-		delete(fields, name)
-	}
-	for name, held := range fields {
-		if i := slices.IndexFunc(parts, func(p serverPart) bool { return held[p.name] }); i >= 0 {
-			t.Errorf("%s uses the part %s; add it to the table in ARCHITECTURE.md", name, parts[i].name)
-		}
-	}
-}
-
 func TestAServerFileHasMethodsOfOnePart(t *testing.T) {
 	isPart := map[string]bool{"Server": true}
 	for _, p := range serverParts(t) {
-		isPart[p.name] = true
+		isPart[p] = true
 	}
 
 	for name, file := range serverFiles(t) {

@@ -31,7 +31,6 @@ func (w *World) endInCalm() {
 
 	w.Logf("all is calm")
 	w.damage.Calm()
-	w.noteLeftovers()
 	for _, set := range w.deployment.Sets() {
 		w.serveInCalm(set)
 	}

@@ -6,5 +6,5 @@
 //
 // The files step_*.go have the faults and procedures of a plan, each with what it expects of the cluster. The files
 // check_*.go have the properties that hold whatever the steps are. The others are the world in which both run.
-// README.md describes the plans and the properties, and gaps.md lists the parts of the product that runs do not use.
+// README.md describes the plans and the properties.
 package serversim

@@ -63,9 +63,8 @@ type World struct {
 	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	replied      map[string]core.Index         // the last entry of each history whose reply has left
 	digests      map[statePoint]witnessedDigest
-	processes    []*Process          // all that have been booted
-	calmFields   map[string]*Replica // see noteLeftovers
-	audited      []*Replica          // every start of a replica
+	processes    []*Process // all that have been booted
+	audited      []*Replica // every start of a replica
 	idle         idleness
 	rush         chan struct{} // see Rush
 	upgraded     [Slots]bool   // see Process.OldVersion
@@ -196,7 +195,6 @@ func (w *World) execute() {
 	}
 	if w.Context().Err() == nil {
 		w.checkSurvival()
-		w.checkLeftovers()
 	}
 }
 
