@@ -39,7 +39,7 @@ func serverBugs() *cobra.Command {
 		Short: "Hunt for the bugs of the runtime in the simulation of the whole server",
 		Long: `server plants each bug of the runtime in the simulation of the whole server, and runs
 the seeds of a plain simrun server hunt until one fails. For each miss, it says
-whether the simulation lacks the situation or the check.
+whether the changed code ran, and in how many seeds it changed the run's hash.
 
 A bug is a file BUG.patch that changes one file. One build holds all the bugs behind
 a switch, and a seed is rerun only with the bugs that could change it. The CPU time
@@ -203,7 +203,8 @@ type serverLine struct {
 	Property   string  `json:"property,omitempty"`
 	Detail     string  `json:"detail,omitempty"`
 	CPUSeconds float64 `json:"cpu_seconds"`
-	// Lacking is "situation", "check" or "unknown" for a miss, and Reason gives the evidence.
+	// Lacking is "situation", "check" or "unknown" for a miss, and Reason gives the evidence. "check" means only that
+	// a hash has changed.
 	Lacking         string   `json:"lacking,omitempty"`
 	Reason          string   `json:"reason,omitempty"`
 	Seeds           int      `json:"seeds"`
@@ -243,7 +244,8 @@ func explainMiss(r patchset.Result) (lacking, reason string) {
 	case r.Inexact:
 		return "unknown", "runs do not repeat exactly with this toolchain"
 	case r.Differed > 0:
-		return "check", fmt.Sprintf("%d of %d seeds behaved differently and passed", r.Differed, seeds)
+		return "check", fmt.Sprintf("this means only that the hash changed in %d of %d seeds; the situation may be lacking instead",
+			r.Differed, seeds)
 	case r.OwnBuild != "":
 		return "situation", fmt.Sprintf("none of %d seeds behaved differently", seeds)
 	case r.Reached == 0:

@@ -28,7 +28,7 @@ func TestExplainMiss(t *testing.T) {
 	for want, result := range map[string]patchset.Result{
 		"situation (the changed code never ran in 9 seeds)": {Seeds: 9},
 		"situation (the changed code ran in 3 of 9 seeds":   {Seeds: 9, Reached: 3},
-		"check (2 of 9 seeds behaved differently":           {Seeds: 9, Reached: 3, Differed: 2},
+		"only that the hash changed in 2 of 9 seeds":        {Seeds: 9, Reached: 3, Differed: 2},
 		"unknown (every seed fails":                         {Seeds: 1, FailsClean: []uint64{1}},
 		"unknown (runs do not repeat":                       {Seeds: 9, Inexact: true},
 	} {
