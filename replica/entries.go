@@ -17,8 +17,8 @@ type EntryApplier interface {
 	// configuration is not an entry.
 	//
 	// Replicas divide the log into batches differently, so states and replies must not depend on where a batch ends.
-	// ApplyEntries must not modify or retain entries, but may retain their Data. It may reuse the replies' memory in
-	// its next call.
+	// ApplyEntries must not modify or retain entries, but may retain their Data. That shares its memory with other
+	// entries, as a command does in Apply. ApplyEntries may reuse the replies' memory in its next call.
 	//
 	// The simulator expects Digest to change only with commands. simtest.Machine has no such limit.
 	ApplyEntries(entries []core.Entry) (replies [][]byte)

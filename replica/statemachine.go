@@ -23,7 +23,8 @@ type StateMachine interface {
 	// the state machine may use.
 	//
 	// Apply appends its result to reply and returns the extended slice. It must not retain reply or modify command. It
-	// may retain command, which is immutable.
+	// may retain command, which is immutable. However, a command shares its memory with the others that arrived with it,
+	// and retaining any part of it keeps them all alive. Clone the bytes that you keep for long.
 	Apply(index, time uint64, command, reply []byte) []byte
 
 	// Query answers a read-only query and appends the result to reply, as Apply does. It must not change the state or

@@ -260,6 +260,10 @@ func TestQuarantineOutlastsARestart(t *testing.T) {
 			if _, err := s.Read(l.t.Context(), nil, Stale); !errors.Is(err, ErrDiverged) {
 				t.Errorf("a read after the restart ends with %v", err)
 			}
+			patient := l.within(time.Minute)
+			if _, err := s.SubmitRead(patient, nil, Linearizable); !errors.Is(err, ErrDiverged) || patient.Err() != nil {
+				t.Errorf("SubmitRead ends with %v, want ErrDiverged at once", err)
+			}
 			time.Sleep(2 * twoCheckpoints)
 			if saved {
 				l.wantDiverged(2)

@@ -19,6 +19,9 @@ import (
 type Config struct {
 	// ID identifies this replica in its cluster, and must not be zero. An ID is permanent: never give it to another
 	// replica, or use it with another data directory.
+	//
+	// Number replicas 1, 2, 3 and so on. Random IDs and hashes do not work: the ID of a replica that joins must be above
+	// those of all removed members, at most 2^32 (confchange.IDLeapMax) above the highest so far, and at most 2^62.
 	ID core.ReplicaID
 	// Cluster is a random nonzero number that all replicas of the cluster share. Replicas of different clusters refuse
 	// each other's connections.

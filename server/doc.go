@@ -3,13 +3,13 @@
 // and transport built in.
 //
 // Implement [replica.StateMachine], and call [Start] in each process with the same [Config].Founding members. The
-// package example runs three replicas in one process; package servertest does the same for your tests.
+// package example has the code of such a process. Package servertest starts a cluster for your tests.
 //
 // # Writes and reads
 //
 // [Server.Submit] replicates a command from any replica, and returns the reply once the leader has applied it; a
-// follower may apply it later. [Server.Propose] does the same, but only on the leader. [Server.Read] runs a query on
-// any replica, at the consistency [Level] that you choose.
+// follower may apply it later. [Server.Propose] does the same, but only on the leader. [Server.SubmitRead] runs a query
+// on any replica, at the consistency [Level] that you choose. Like Submit, it waits for a leader; [Server.Read] does not.
 //
 // A write has one of three outcomes:
 //

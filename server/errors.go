@@ -11,8 +11,9 @@ import (
 var (
 	// ErrNotLeader means that this replica is not the leader, or that there is no leader. The request had no effect.
 	ErrNotLeader = errors.New("server: this replica is not the leader")
-	// ErrBusy means that the cluster is overloaded, the disk has stalled, or an earlier membership change or the new
-	// leader's first entry is not committed yet. The request had no effect; retry it later.
+	// ErrBusy means that the cluster is overloaded, the disk has stalled, a read has waited too long for the leader or
+	// the state machine, or an earlier membership change or the new leader's first entry is not committed yet. The
+	// request had no effect; retry it later.
 	ErrBusy = errors.New("server: busy")
 	// ErrUnknown means that the outcome of the request is unknown. It may have taken effect, may take effect later, or
 	// may never do so, but it takes effect at most once.
@@ -43,7 +44,8 @@ func (e *RefusedError) Is(target error) bool {
 	switch e.Reason {
 	case core.RefusedNotLeader, core.RefusedNoLeader, core.RefusedLeadershipLost, core.RefusedTransferring:
 		return target == ErrNotLeader
-	case core.RefusedUnappliedFull, core.RefusedReadsFull, core.RefusedDiskStalled, core.RefusedTermNotOpen, core.RefusedChangePending:
+	case core.RefusedUnappliedFull, core.RefusedReadsFull, core.RefusedDiskStalled, core.RefusedTermNotOpen, core.RefusedChangePending,
+		core.RefusedTimeout:
 		return target == ErrBusy
 	case core.RefusedHalted:
 		return target == ErrClosed

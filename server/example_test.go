@@ -3,12 +3,12 @@ package server_test
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -38,14 +38,48 @@ func (c *counter) WriteTo(w io.Writer) (int64, error) {
 
 func (c *counter) Restore(r io.Reader) error { return binary.Read(r, binary.LittleEndian, &c.sum) }
 
-// This example runs three replicas in one process, each with its own listener and data directory. In production, each
-// machine would start one of them.
+// run is the whole program of one process: it starts a replica, writes and reads, and serves its peers until ctx is done.
+// All processes have the same members. Each has its own id and directory, and listens on its address in members.
+func run(ctx context.Context, id core.ReplicaID, members []core.Member, dir string, listener net.Listener, report func(string)) error {
+	s, err := server.Start(server.Config{
+		ID: id, Cluster: 0x5ea, Dir: dir, Founding: members, Machine: &counter{}, Listener: listener,
+	})
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+
+	// Both calls work at any replica, and wait until the cluster has a leader.
+	call, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	written, err := s.Submit(call, []byte("add"))
+	if err != nil {
+		return err // after server.ErrUnknown, the command may still be applied
+	}
+	read, err := s.SubmitRead(call, []byte("get"), server.Linearizable)
+	if err != nil {
+		return err
+	}
+	seen := binary.LittleEndian.Uint64(read.Reply) >= binary.LittleEndian.Uint64(written.Reply)
+	report(fmt.Sprintf("replica %d sees its write: %t", id, seen))
+
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-s.Done():
+		return s.Err()
+	}
+}
+
+// This example has three goroutines in place of three processes. In your program, main calls run once, with arguments
+// from its flags.
 func Example() {
 	dir, err := os.MkdirTemp("", "counter")
 	if err != nil {
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
+
 	var members []core.Member
 	var listeners []net.Listener
 	for id := core.ReplicaID(1); id <= 3; id++ {
@@ -56,45 +90,25 @@ func Example() {
 		listeners = append(listeners, l)
 		members = append(members, core.Member{ID: id, Address: l.Addr().String()})
 	}
-	var replicas []*server.Server
-	for i, l := range listeners {
-		s, err := server.Start(server.Config{
-			ID: members[i].ID, Cluster: 0x5ea, Dir: filepath.Join(dir, fmt.Sprint(i)), Founding: members, Machine: &counter{}, Listener: l,
-		})
-		if err != nil {
-			panic(err)
-		}
-		defer s.Close()
-		replicas = append(replicas, s)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
 
-	// Only the leader accepts proposals. The others return ErrNotLeader, and the proposal has no effect.
-	for done := 0; done < 3 && ctx.Err() == nil; {
-		for _, s := range replicas {
-			if _, err := s.Propose(ctx, []byte("add")); err == nil {
-				done++
-				break
-			} else if !errors.Is(err, server.ErrNotLeader) {
+	var processes sync.WaitGroup
+	defer processes.Wait()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	lines := make(chan string)
+	for i, m := range members {
+		processes.Go(func() {
+			err := run(ctx, m.ID, members, filepath.Join(dir, fmt.Sprint(m.ID)), listeners[i], func(line string) { lines <- line })
+			if err != nil {
 				panic(err)
 			}
-		}
+		})
 	}
-	// Every replica serves linearizable reads.
-	for _, s := range replicas {
-		r, err := s.Read(ctx, nil, server.Linearizable)
-		for errors.Is(err, server.ErrNotLeader) { // this replica does not know the leader yet
-			time.Sleep(time.Millisecond)
-			r, err = s.Read(ctx, nil, server.Linearizable)
-		}
-		if err != nil {
-			panic(err)
-		}
-		fmt.Println(binary.LittleEndian.Uint64(r.Reply))
+	for range members {
+		fmt.Println(<-lines)
 	}
-	// Output:
-	// 3
-	// 3
-	// 3
+	// Unordered output:
+	// replica 1 sees its write: true
+	// replica 2 sees its write: true
+	// replica 3 sees its write: true
 }

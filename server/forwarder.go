@@ -58,20 +58,48 @@ func (f *forwarder) submit(ctx context.Context, r request) (Result, error) {
 		if (!errors.Is(err, ErrNotLeader) && !passes) || errors.Is(err, ErrCannotForward) {
 			return result, err
 		}
-		if m := &f.published.membership().latest; lead.leader == 0 && m.Retired(f.id) {
+		if f.removed(lead) {
 			return Result{}, ErrRemoved
 		}
-		pause := time.NewTimer(2 * f.tick) // a connection may come up or drain, or a transfer may be aborted
-		select {
-		case <-lead.ended:
-		case <-pause.C:
-		case <-ctx.Done():
-		}
-		pause.Stop()
-		if ctx.Err() != nil {
+		if !f.awaitRetry(ctx, lead) {
 			return Result{}, err
 		}
 	}
+}
+
+// submitRead executes a read at this replica, and retries it after each refusal that is temporary.
+func (f *forwarder) submitRead(ctx context.Context, query []byte, level Level) (Result, error) {
+	for {
+		lead := f.published.leadership()
+		result, err := f.caller.executeData(ctx, requestRead, query, level)
+		temporary := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrBusy)
+		if !temporary || errors.Is(err, ErrDiverged) { // a quarantine can last until an operator acts
+			return result, err
+		}
+		if f.removed(lead) {
+			return Result{}, ErrRemoved
+		}
+		if !f.awaitRetry(ctx, lead) {
+			return Result{}, fmt.Errorf("%w: %w", err, ctx.Err())
+		}
+	}
+}
+
+// removed reports whether this replica has left the cluster, so that it would wait for a leader forever.
+func (f *forwarder) removed(lead *leadership) bool {
+	return lead.leader == 0 && f.published.membership().latest.Retired(f.id)
+}
+
+// awaitRetry waits until a request that was refused during lead is worth another attempt. It returns false if ctx is done.
+func (f *forwarder) awaitRetry(ctx context.Context, lead *leadership) bool {
+	pause := time.NewTimer(2 * f.tick) // a connection may come up or drain, or a transfer may be aborted
+	defer pause.Stop()
+	select {
+	case <-lead.ended:
+	case <-pause.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 // attempt sends a request to the leader once. carried says that it has waited across a change of leader.

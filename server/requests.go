@@ -81,14 +81,15 @@ func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
 // Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
 // query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known. At a founder's first
 // start, it does so at every level until the other founders have answered or about two seconds have passed, and likewise
-// while a [replica.Persistent] state machine is ahead of the log.
+// while a [replica.Persistent] state machine is ahead of the log. [Server.SubmitRead] waits instead.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
 	return s.caller.executeData(ctx, requestRead, query, level)
 }
 
 // Barrier waits until this replica's state machine has applied every write that was acknowledged, by any replica,
 // before the call. It works on followers too, and appends nothing to the log. It does not wait for a leader: it returns
-// [ErrNotLeader] while none is known.
+// [ErrNotLeader] while none is known. It returns [ErrBusy], even if ctx has time left, if the leader does not answer or
+// the state machine is far behind, as while it replays the log after a restart. Retry after either error.
 func (s *Server) Barrier(ctx context.Context) error { return s.caller.barrier(ctx) }
 
 // State calls f with exclusive access to the state machine. f must be fast, and must not modify the state.
@@ -111,7 +112,8 @@ func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error 
 
 // Change changes the membership; see [core.Change]. Only the leader accepts it. The errors are those of
 // [Server.Propose], [ErrAddress], and a *[RefusedError] if the change is invalid or unsafe. Replicas may be added in any
-// order, but a new ID must be above those of all removed members.
+// order, but a new ID must be above those of all removed members, and at most 2^32 (confchange.IDLeapMax) above the
+// highest ID so far.
 //
 // A change can take several configuration entries: a new voter, for example, first catches up as a learner. Change
 // returns once the first of them is committed. Use [Server.Status] to follow the rest. A learner that does not catch up

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Additional errors of Submit, SubmitChange and SubmitTransfer. In both cases the request had no effect.
+// Additional errors of Submit and its variants. In both cases the request had no effect.
 var (
 	// ErrCannotForward means that the leader runs a build that accepts no forwarded requests. The error also wraps a
 	// *RefusedError with the leader's address.
@@ -28,6 +28,15 @@ var (
 // [Server.Propose] does.
 func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
 	return s.forwarder.submit(ctx, request{kind: requestPropose, data: command})
+}
+
+// SubmitRead is like [Server.Read], but waits while ctx allows where Read returns [ErrNotLeader] or [ErrBusy]: at
+// startup, during a failover, and while this replica catches up. The query runs on this replica, and is copied.
+//
+// If ctx is done first, the error matches that of ctx. SubmitRead does not wait at a replica that cannot recover by itself:
+// it returns [ErrClosed], [ErrRemoved] or [ErrDiverged].
+func (s *Server) SubmitRead(ctx context.Context, query []byte, level Level) (Result, error) {
+	return s.forwarder.submitRead(ctx, query, level)
 }
 
 // SubmitChange is like [Server.Change], but works on any replica and has the errors of [Server.Submit]. If the leader

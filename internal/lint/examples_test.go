@@ -89,7 +89,7 @@ func addAndRead(ctx context.Context, id core.ReplicaID, dir string, members []co
 	if err != nil || string(result.Reply) != "1" {
 		return fmt.Errorf("Submit returned %q, %v; want 1", result.Reply, err)
 	}
-	result, err = s.Read(ctx, []byte("get"), server.Linearizable)
+	result, err = s.SubmitRead(ctx, []byte("get"), server.Linearizable)
 	if err != nil || string(result.Reply) != "1" {
 		return fmt.Errorf("Read returned %q, %v; want 1", result.Reply, err)
 	}

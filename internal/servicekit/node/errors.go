@@ -121,6 +121,8 @@ func ErrorOf(err error) *Error {
 		}
 	case errors.Is(err, server.ErrAddress):
 		e = NewError("bad_request", err.Error())
+	case errors.As(err, &refused) && refused.Reason == core.RefusedTimeout: // which also matches ErrBusy
+		e = NewError("timeout", "no answer in time from the leader")
 	case errors.Is(err, server.ErrBusy):
 		e = Busy(err.Error())
 	case errors.As(err, &refused) && errors.Is(err, server.ErrNotLeader):
@@ -134,8 +136,6 @@ func ErrorOf(err error) *Error {
 		e = NewError("stopped", "this replica has been stopped")
 	case errors.As(err, &refused) && refused.Reason == core.RefusedTooLarge:
 		e = NewError("too_large", "too large")
-	case errors.As(err, &refused) && refused.Reason == core.RefusedTimeout:
-		e = NewError("timeout", "no answer in time from the leader")
 	case errors.As(err, &refused):
 		e = NewError("refused", refused.Reason.String())
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
