@@ -20,6 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -247,7 +248,7 @@ func ReadRepro(name string) (*Repro, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		name = filepath.Join(name, reproName)
 	}
-	text, err := os.ReadFile(name)
+	text, err := textfile.ReadObject(name)
 	if err != nil {
 		return nil, err
 	}

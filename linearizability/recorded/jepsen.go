@@ -32,6 +32,7 @@ type jepsen struct {
 	paired *reading // nil once an invocation has had no pair
 	// stamps has the clients' events. Their positions serve as the time, unless they record another order.
 	stamps []stamp
+	times  timeReader
 	// named numbers the clients whose process is not an integer, from -1 downwards.
 	named map[string]int
 	// numbered reports whether the process of any client is an integer.
@@ -138,8 +139,9 @@ func (j *jepsen) add(n note) bool {
 	process := j.clientOf(n.process)
 	j.numbered = j.numbered || process >= 0
 	now := uint64(len(j.stamps))
+	index, _ := numberOf(n.index)
 	j.stamps = append(j.stamps, stamp{
-		line: n.line, process: process, index: numberOf(n.index), time: numberOf(n.time), invokes: n.kind == ":invoke",
+		line: n.line, process: process, index: index, time: j.times.read(&n), invokes: n.kind == ":invoke",
 	})
 
 	j.plain.add(&n, process, now)
@@ -161,6 +163,9 @@ func (j *jepsen) result() (*operations, error) {
 	err := cmp.Or(j.err, r.err)
 	if err != nil {
 		return nil, err
+	}
+	if j.times.err != nil && sortedByIndex(j.stamps) == nil { // the times might contradict the order of the lines
+		return nil, j.times.err
 	}
 
 	r.ops.clientNames = map[int]string{}

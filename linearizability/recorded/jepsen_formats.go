@@ -21,7 +21,7 @@ var (
 
 // readEDN reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value
 // is a pair of key and value. The maps may be enclosed in a vector, and a map may span several lines.
-func readEDN(in io.Reader) (*operations, error) {
+func readEDN(in *source) (*operations, error) {
 	s := ednStream{in: in}
 	j := newJepsen()
 	brackets := 0 // that are open
@@ -57,6 +57,7 @@ func readEDN(in io.Reader) (*operations, error) {
 			return nil, atLine(line, err)
 		}
 		n.line = line
+		in.recognized = in.recognized || n.process != "nil"
 		if !j.add(n) {
 			return j.result()
 		}
@@ -242,12 +243,15 @@ func jsonFields(object []byte) (map[string]value, error) {
 var logEvent = regexp.MustCompile(`^(?:.*?\bjepsen\.(?:print|util)[\s:-]*)??\s*(\d+|:\S+)\s+(:\S+)\s+(\S+)`)
 
 // readLog reads the lines that hold an event, and ignores the others.
-func readLog(in io.Reader) (*operations, error) {
+func readLog(in *source) (*operations, error) {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(make([]byte, bufferBytes), math.MaxInt)
 	lines.Split(scanLines)
 	j := newJepsen()
 	for number := 1; lines.Scan(); number++ {
+		if lines.Err() != nil { // the line is incomplete
+			break
+		}
 		line := lines.Text()
 		m := logEvent.FindStringSubmatch(line)
 		if m == nil {
@@ -258,6 +262,7 @@ func readLog(in io.Reader) (*operations, error) {
 		if !j.admit(&n) {
 			continue
 		}
+		in.recognized = true
 		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text
 			var err error
 			n.value, err = (&edn{line[len(m[0]):]}).value(0)

@@ -22,10 +22,14 @@ type jsonStream struct {
 const jsonSpace = ", \t\r\n"
 
 // readJSON reads operations, or Jepsen's events if the first object is one.
-func readJSON(in io.Reader) (*operations, error) {
+func readJSON(in *source) (*operations, error) {
 	var start bytes.Buffer
 	var first map[string]json.RawMessage
-	_, _ = newJSONStream(io.TeeReader(in, &start)).next(&first) // Either reader reports an error itself.
+	_, err := newJSONStream(io.TeeReader(in, &start)).next(&first)
+	if errors.Is(err, errNoHistory) { // Either reader reports the other errors itself.
+		return nil, err
+	}
+	in.recognized = err == nil // Either reader stops at an object that is no operation.
 
 	s := newJSONStream(io.MultiReader(&start, in))
 	if first["process"] != nil || first["f"] != nil {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
@@ -32,26 +30,6 @@ var (
 	indexField = field{":index", func(s *stamp) float64 { return s.index }}
 	timeField  = field{":time", func(s *stamp) float64 { return s.time }}
 )
-
-// numberOf returns the value of a field as a number, or NaN. A date counts in nanoseconds.
-func numberOf(v value) float64 {
-	if v.kind == kindTagged { // such as #inst
-		v = v.items[0]
-	}
-	if v.text == "" || v.text == "-1" { // Jepsen writes -1 for a field that it has not set.
-		return math.NaN()
-	}
-
-	number, err := strconv.ParseFloat(v.text, 64)
-	if err == nil && !math.IsInf(number, 0) {
-		return number
-	}
-	date, err := time.Parse(time.RFC3339Nano, v.text)
-	if err == nil {
-		return float64(date.UnixNano())
-	}
-	return math.NaN()
-}
 
 // An inversion is a pair of events of which the later one has the lower value of a field.
 type inversion struct {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
 	"unicode"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -17,6 +18,9 @@ import (
 // per operation.
 const ownHistory = `{"version":`
 
+// ownOperations tells such a file from other JSON that begins with a version.
+const ownOperations = `"operations"`
+
 // ownModel matches the name of the model in the first line.
 var ownModel = regexp.MustCompile(`^\{"version":\d+,"model":"([^"]*)"`)
 
@@ -24,7 +28,9 @@ const ownModelRemedy = "only a program that has its model can check it, with lin
 
 var errAfterHistory = errors.New("there is more text after the end of the history; give each history its own file")
 
-func readOwn(text *bufio.Reader, start string) ([]Part, error) {
+func readOwn(in *source, start string) ([]Part, error) {
+	in.recognized = strings.Contains(start, ownOperations)
+	text := bufio.NewReaderSize(in, bufferBytes)
 	h, err := linearizability.ReadHistory(braceReader{text})
 	if err != nil {
 		return nil, err

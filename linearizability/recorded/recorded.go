@@ -5,8 +5,6 @@
 package recorded
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -14,7 +12,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -57,7 +54,8 @@ type File struct {
 // bufferBytes is how much of a file is read at a time. The first bufferBytes decide its format.
 const bufferBytes = 64 << 10
 
-// Read parses a file as a stream, and keeps only its operations. Syntax errors include the line number.
+// Read parses a file as a stream, and keeps only its operations. Syntax errors include the line number. It
+// refuses a file that has no operation in its first 16 MiB.
 func Read(in io.Reader) ([]Part, error) {
 	f, err := ReadWith(in, Options{})
 	return f.Parts, err
@@ -65,7 +63,7 @@ func Read(in io.Reader) ([]Part, error) {
 
 // ReadWith is Read with options, and also returns how it has understood the file.
 func ReadWith(in io.Reader, o Options) (File, error) {
-	text, start, err := decode(in)
+	text, start, err := newSource(in)
 	if err != nil {
 		return File{}, err
 	}
@@ -78,6 +76,9 @@ func ReadWith(in io.Reader, o Options) (File, error) {
 	}
 
 	ops, err := formatOf(start)(text)
+	if errors.Is(err, errNoHistory) {
+		return File{}, errNoHistory // without a line number
+	}
 	if err == nil && len(ops.keys) == 0 {
 		err = errors.New("it has no operations in any supported format")
 	}
@@ -108,27 +109,8 @@ func explainPreamble(start string) error {
 		lines.line())
 }
 
-// decode returns the text of a file in UTF-8 and without a byte order mark, and a copy of its start.
-func decode(in io.Reader) (text *bufio.Reader, start string, err error) {
-	text = bufio.NewReaderSize(in, bufferBytes)
-	head, err := text.Peek(bufferBytes)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, "", err
-	}
-
-	if bytes.HasPrefix(head, []byte{0xff, 0xfe}) || bytes.HasPrefix(head, []byte{0xfe, 0xff}) {
-		// UTF-16, which Windows PowerShell writes, is rare enough to be converted in memory.
-		all, err := io.ReadAll(text)
-		all = textfile.Decode(all)
-		return bufio.NewReader(bytes.NewReader(all)), string(all[:min(len(all), bufferBytes)]), err
-	}
-	start = strings.TrimPrefix(string(head), "\ufeff")
-	_, err = text.Discard(len(head) - len(start))
-	return text, start, err
-}
-
 // formatOf decides by the first character inside any enclosing brackets, since a log may begin with one too.
-func formatOf(start string) func(io.Reader) (*operations, error) {
+func formatOf(start string) func(*source) (*operations, error) {
 	first := strings.TrimLeft(start, "[("+ednSpace)
 	switch {
 	case strings.HasPrefix(strings.TrimLeft(first, "{"+ednSpace), `"`):

@@ -89,3 +89,26 @@ func TestReadsAsStream(t *testing.T) {
 		}
 	}
 }
+
+func TestWrongFilesAreNotReadToTheirEnd(t *testing.T) {
+	for _, tt := range [][2]string{{"", "\x00"}, {"\xff\xfe", "\x4e"}, {`{"a":"`, "x"}, {`{"version":1,"a":"`, "x"}, {`{:a "`, "x"}, {";", "x"}} {
+		in := strings.NewReader(tt[0] + strings.Repeat(tt[1], unrecognizedBytesMax+4*bufferBytes))
+		if _, err := Read(in); err == nil || in.Len() == 0 {
+			t.Errorf("%q: %v, with %d bytes left", tt, err, in.Len())
+		}
+	}
+}
+
+func TestHistoriesHaveNoLimit(t *testing.T) {
+	long := strings.Repeat("x", unrecognizedBytesMax)
+	for _, format := range []string{
+		`{"call":1,"op":"read"} {"call":2,"op":"write","value":"%s"}`,
+		`{:process 1 :type :invoke :f :read} {:process 2 :type :invoke :f :write :value "%s"}`,
+		"1 :invoke :read nil\n2 :invoke :write \"%s\"",
+		`{"version":1,"model":"register","operations":[{"call":[1,1],"outcome":"unknown","text":"%s"}]}`,
+	} {
+		if _, err := Read(strings.NewReader(fmt.Sprintf(format, long))); err != nil {
+			t.Errorf("%s: %v", format, err)
+		}
+	}
+}

@@ -267,3 +267,15 @@ func TestAdminTokens(t *testing.T) {
 	write(t, files.AdminToken, nil)
 	reload("emptying the file", files)
 }
+
+func TestHugeFileIsRefused(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "token")
+	write(t, name, []byte("secret\n"))
+	if err := os.Truncate(name, fileKiBMax<<10+1); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Open(Files{Token: name}, nil, slog.New(slog.DiscardHandler))
+	if err == nil || !strings.Contains(err.Error(), "is it the right file?") {
+		t.Errorf("Open returns %v", err)
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
 // Files names the files of a replica's secrets. An empty name means that the replica has no such secret.
@@ -56,8 +57,20 @@ func (f *file) read(name string) bool {
 	before := *f
 	info, err := os.Stat(name)
 	f.name, f.once = name, err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeDevice) != 0
-	f.text, f.err = system.At(name).ReadFile(name)
+	f.text, f.err = readFile(name)
 	return name != before.name || !bytes.Equal(f.text, before.text) || (f.err == nil) != (before.err == nil)
+}
+
+// fileKiBMax bounds a file of tokens or certificates. A bundle of all public CAs has about 250 KiB.
+const fileKiBMax = 16 << 10
+
+// readFile returns the content of a file, which may be on a simulated machine.
+func readFile(name string) ([]byte, error) {
+	machine := system.At(name)
+	if _, isReal := machine.(system.OS); isReal {
+		return textfile.Read(name, fileKiBMax)
+	}
+	return machine.ReadFile(name)
 }
 
 // Open reads the files, and fails if one cannot be parsed. The certificate should name all hosts. One that peers would
