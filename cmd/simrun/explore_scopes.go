@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -11,9 +10,13 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/corescript"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/explore"
 )
+
+// scriptKiBMax bounds the script of --from.
+const scriptKiBMax = 16 << 10
 
 // scopeFlags holds the flags of simrun explore that select and shape scopes.
 type scopeFlags struct {
@@ -87,11 +90,11 @@ func (s *scopeFlags) scopes(cmd *cobra.Command, names []string) ([]explore.Scope
 func (s *scopeFlags) shape(cmd *cobra.Command, scope *explore.Scope) error {
 	given := cmd.Flags().Changed
 	if given("from") {
-		text, err := os.ReadFile(s.from)
+		text, err := textfile.Read(s.from, scriptKiBMax)
 		if err != nil {
 			return fmt.Errorf("--from: %w", err)
 		}
-		scope.Start = strings.TrimPrefix(string(text), "\ufeff")
+		scope.Start = string(text)
 	}
 	if given("replicas") {
 		if s.replicas < 1 || s.replicas > explore.ReplicasMax {

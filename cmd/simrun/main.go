@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -35,7 +37,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	p := &program{stdout: stdout, stderr: stderr, attempts: huntShrinkRuns}
 	root := p.root()
-	root.SetArgs(args)
+	root.SetArgs(withImpliedCommand(root, args))
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteC()
@@ -49,6 +51,23 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	fmt.Fprintf(stderr, "simrun: %v\nrun '%s --help' for usage\n", err, cmd.CommandPath())
 	return campaign.ExitUsage
+}
+
+// impliedCommands maps a flag to the command that it stands for in a command line without one.
+var impliedCommands = map[string]string{"--seed": "run", "--seeds": "hunt", "--for": "hunt"}
+
+// withImpliedCommand returns args, preceded by the command that their flags imply if they name none.
+func withImpliedCommand(root *cobra.Command, args []string) []string {
+	if named, _, _ := root.Find(args); named != root {
+		return args
+	}
+	for _, arg := range args {
+		flag, _, _ := strings.Cut(arg, "=")
+		if command := impliedCommands[flag]; command != "" {
+			return slices.Concat([]string{command}, args)
+		}
+	}
+	return args
 }
 
 // program holds the state that the subcommands share.
@@ -102,7 +121,7 @@ simrun server simulates the whole server with its goroutines, and simrun program
 your own Go program. simrun explore checks every state of a small cluster.
 
 Without a command, simrun runs seeds on all cores for half a minute and prints a
-summary.`,
+summary. With --seed it is simrun run, and with --seeds or --for it is simrun hunt.`,
 		Example: `  simrun                                      run seeds for half a minute
   simrun hunt --seeds 20000                   run seeds 1 to 20,000
   simrun hunt --base 1000000 --for 10m        run other seeds for ten minutes

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
 // checkScript returns an error with the command that replays target, if that is a script of package simtest or its
@@ -18,7 +19,7 @@ func checkScript(target string) error {
 	if err == nil && info.IsDir() {
 		target = filepath.Join(target, "script.json")
 	}
-	text, err := os.ReadFile(target)
+	text, err := textfile.ReadObject(target)
 	if err != nil {
 		return nil // the caller has its own error for that
 	}

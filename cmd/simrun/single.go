@@ -3,12 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -33,7 +34,7 @@ func (p *program) one() *cobra.Command {
 	var scenario string
 	dir := outDir
 	cmd := &cobra.Command{
-		Use:   "run --seed S",
+		Use:   "run [SEED]",
 		Short: "Run one seed, or a scenario of your own",
 		Long: `run simulates one seed and prints the result. If the run fails, it gets a directory
 under --out.
@@ -43,10 +44,10 @@ scenario sets the number of replicas, the faults to inject at random, and the
 faults to inject on your own schedule. The seed (default 1) determines the rest.
 docs/testing-your-state-machine.md has an example, and go doc -all ./sim/scenario
 describes every field.`,
-		Example: `  simrun run --seed 42
+		Example: `  simrun run 42
   simrun run --scenario cut-the-leader.json --trace | less -S
   simrun run --seed 42 --trace --until 2000 | less -S`,
-		Args: noArguments("--seed"),
+		Args: seedArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			given, err := readScenario(scenario)
 			switch {
@@ -71,12 +72,26 @@ describes every field.`,
 	return cmd
 }
 
+// seedArgument lets a command take the value of --seed as its argument.
+func seedArgument(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if _, err := strconv.ParseUint(args[0], 0, 64); err != nil {
+		return fmt.Errorf("%q is not a seed; a saved run needs replay, and a scenario needs simrun run --scenario", args[0])
+	}
+	if len(args) > 1 || cmd.Flags().Changed("seed") {
+		return fmt.Errorf("%s takes one seed; hunt runs several", cmd.CommandPath())
+	}
+	return cmd.Flags().Set("seed", args[0])
+}
+
 // readScenario reads the scenario in a file; it returns nil if name is "".
 func readScenario(name string) (*sim.Scenario, error) {
 	if name == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(name)
+	text, err := textfile.ReadObject(name)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +114,7 @@ func runCommand(scenario string, seed uint64) string {
 
 func (p *program) replay() *cobra.Command {
 	var w watch
+	var seed uint64
 	cmd := &cobra.Command{
 		Use:   "replay FILE|SEED",
 		Short: "Replay a failing seed, or a recording of a real replica",
@@ -127,13 +143,20 @@ committed the same log and elected at most one leader per term.`,
   simrun replay ` + outDir + `/seed-42 --trace --until 18231 | tail -n 50
   simrun replay 42 --json
   simrun replay /var/lib/kvd/recordings`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
+		Args: func(cmd *cobra.Command, args []string) error {
+			seeded := cmd.Flags().Changed("seed")
+			if seeded && len(args) > 0 {
+				return fmt.Errorf("give either --seed or %s, not both", args[0])
+			}
+			if !seeded && len(args) == 0 {
 				return errors.New("simrun replay needs a directory, a repro.json, a seed, or recordings")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return p.single(w, &campaign.Single{Seed: seed})
+			}
 			if c := p.plansOf(args[0]); c != nil && len(args) == 1 {
 				if err := c.refuseFlags(cmd, "until", "focus"); err != nil {
 					return err
@@ -161,6 +184,7 @@ committed the same log and elected at most one leader per term.`,
 			return p.single(w, s)
 		},
 	}
+	cmd.Flags().Uint64Var(&seed, "seed", 0, "the `seed` to replay, in place of the argument")
 	w.flags(cmd)
 	return cmd
 }

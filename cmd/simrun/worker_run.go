@@ -34,7 +34,7 @@ func (c *workerCommands) runCommand() *cobra.Command {
 		Use:     "run",
 		Short:   "Run one seed",
 		Example: c.examples("run --seed 42 --timeline"),
-		Args:    noArguments("--seed"),
+		Args:    seedArgument,
 		RunE: func(*cobra.Command, []string) error {
 			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
 				run, err := r.RunContext(ctx, c.subject.draw(seed))
