@@ -55,7 +55,7 @@ func (k *keyOperations) readOfElements() *operation {
 
 	for _, o := range k.ops {
 		// An array of numbers or strings in JSON is valid EDN too.
-		v, err := (&edn{string(o.found())}).value(0)
+		v, err := (&edn{rest: string(o.found())}).value(0)
 		isCollection := err == nil && (v.kind == kindSequence || v.kind == kindSet)
 		if isCollection && slices.ContainsFunc(v.items, wasWritten) {
 			return o

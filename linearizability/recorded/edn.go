@@ -12,7 +12,11 @@ import (
 
 // edn parses EDN (https://github.com/edn-format/edn), and what Clojure's printer writes beyond it: regular expressions,
 // vars, metadata, namespaced maps and ratios.
-type edn struct{ rest string }
+type edn struct {
+	rest string
+	// values counts the values that have been parsed. valuesMax bounds that count, unless it is zero.
+	values, valuesMax int
+}
 
 // ednDepthMax is the maximum nesting depth of values.
 const ednDepthMax = 100
@@ -78,6 +82,10 @@ func (e *edn) consume(prefix string) (found bool) {
 func (e *edn) value(depth int) (value, error) {
 	if depth > ednDepthMax {
 		return value{}, errEDNDepth
+	}
+	e.values++
+	if e.valuesMax > 0 && e.values > e.valuesMax {
+		return value{}, fmt.Errorf("not an operation: it has more than %d elements; is it the right file?", e.valuesMax)
 	}
 	if err := e.skip(depth); err != nil {
 		return value{}, err

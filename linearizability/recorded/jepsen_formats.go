@@ -66,7 +66,7 @@ func readEDN(in *source) (*operations, error) {
 
 // ednStream feeds a file to the parser in pieces.
 type ednStream struct {
-	in    io.Reader
+	in    *source
 	rest  string // read, but not yet parsed
 	ended bool   // rest reaches to the end of the file
 	lines lineCounter
@@ -79,7 +79,10 @@ const ednLookahead = 2
 // read, its result may be due to a token that was cut in two, so parse reads more and calls it again.
 func (s *ednStream) parse(step func(*edn) error) error {
 	for {
-		e := edn{s.rest}
+		e := edn{rest: s.rest}
+		if !s.in.recognized {
+			e.valuesMax = unrecognizedValuesMax
+		}
 		err := step(&e)
 		if s.ended || (len(e.rest) >= ednLookahead && !errors.Is(err, errEDNEnd)) {
 			s.lines.add(s.rest[:len(s.rest)-len(e.rest)])
@@ -265,7 +268,7 @@ func readLog(in *source) (*operations, error) {
 		in.recognized = true
 		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text
 			var err error
-			n.value, err = (&edn{line[len(m[0]):]}).value(0)
+			n.value, err = (&edn{rest: line[len(m[0]):]}).value(0)
 			if err != nil {
 				return nil, atLine(number, err)
 			}

@@ -31,7 +31,7 @@ func TestEDNEquality(t *testing.T) {
 	}
 	seen := map[string]string{}
 	for i, row := range rows {
-		v, err := (&edn{row[0]}).value(0)
+		v, err := (&edn{rest: row[0]}).value(0)
 		if other, same := seen[v.plain()]; same || err != nil {
 			t.Errorf("%s is taken for %s: %v", row[0], other, err)
 		}

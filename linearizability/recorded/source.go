@@ -13,6 +13,9 @@ import (
 // memory, which in a wrong file can be everything.
 const unrecognizedBytesMax = 16 << 20
 
+// unrecognizedValuesMax bounds the elements of the first operation in EDN, which take far more memory than their text.
+const unrecognizedValuesMax = 500_000
+
 var errNoHistory = fmt.Errorf("its first %d MiB have no complete operation in any supported format; "+
 	"if it is the right file, remove what precedes the operations", unrecognizedBytesMax>>20)
 

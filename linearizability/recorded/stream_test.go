@@ -112,3 +112,10 @@ func TestHistoriesHaveNoLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestHugeCollectionIsNotAHistory(t *testing.T) {
+	_, err := Read(strings.NewReader("{:a [" + strings.Repeat("1 ", 2*unrecognizedValuesMax)))
+	if err == nil || !strings.Contains(err.Error(), "elements") {
+		t.Errorf("Read returns %v", err)
+	}
+}
