@@ -9,9 +9,9 @@ import (
 )
 
 var lastRelease = contestant{
-	name:     "v0.5.0",
+	name:     "v0.6.0",
 	settings: "package `server` of the last release, under today's benchmark",
-	commit:   "a7202de6",
+	commit:   "99a832cd",
 	start:    startSeaworthy,
 }
 

@@ -11,8 +11,8 @@ import (
 
 // The last release, which the comparison with etcd measures too.
 const (
-	releaseName   = "v0.5.0"
-	releaseCommit = "a7202de6"
+	releaseName   = "v0.6.0"
+	releaseCommit = "99a832cd"
 )
 
 // buildRelease builds the kvd of that release, and sets l.release.

@@ -30,7 +30,7 @@ prints those that fall short. Run it in the root of the repository.
 
 All builds must be v0.4.0 or later. For example:
 
-  go run ./internal/cmd/goodput -seeds 1000 -base 5000 -old ea2f65b,a7202de6
+  go run ./internal/cmd/goodput -seeds 1000 -base 5000 -old a7202de6,99a832cd
   go run ./internal/cmd/goodput -replay 42
 
 The exit code is 1 if more than 2 % of the points serve less than 90 % of what is
