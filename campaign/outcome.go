@@ -52,7 +52,7 @@ type Outcome struct {
 
 	// Options.Execute may set these: the names of its own coverage marks that the run has reached, and the CPU time
 	// that the run has spent in other processes. A hunt without a scenario or code of the user's sets Reached to
-	// sim.Result.FieldsSet.
+	// sim.Result.FieldsSet. With a schedule, it names the steps that a passing run has not executed.
 	Reached []string
 	CPU     time.Duration
 
@@ -87,6 +87,8 @@ func OutcomeOf(r *sim.Result, focus string) *Outcome {
 	}
 	if o.Failed() {
 		o.Story = r.Story
+	} else {
+		o.Reached = skippedSteps(r)
 	}
 	return o
 }

@@ -126,6 +126,9 @@ func (s *Single) Run() (*SingleOutcome, error) {
 	out.Forks = so.Forks
 	out.Command, out.Folder = s.Command, s.Folder
 	out.Stopped = r.Abandoned || (s.Until != 0 && r.Steps+1 >= s.Until)
+	if out.Repeated() {
+		out.Drift = "" // The tape of an earlier release lacks the decisions that were added since, and they are benign.
+	}
 	switch {
 	case s.Repro != nil:
 		if !out.Stopped && !out.Repeated() && ThisCode().exact(s.Repro.Code) {

@@ -49,7 +49,8 @@ type Summary struct {
 	// MarkHits counts how often each coverage mark was reached, and MarkSeeds in how many seeds.
 	MarkHits, MarkSeeds [check.MarkCount]uint64
 	pairs               pairs
-	plain               bool // the hunt is comparable to those in known.txt
+	plain               bool          // the hunt is comparable to those in known.txt
+	scenario            *sim.Scenario // Options.Scenario
 	// FaultHits counts how often each kind of fault took effect, and FaultSeeds in how many seeds.
 	FaultHits, FaultSeeds [sim.FaultCount]uint64
 
@@ -106,7 +107,7 @@ func (t *Totals) add(u *Totals) {
 func newSummary(o *Options) *Summary {
 	return &Summary{
 		Base: o.Base, Wanted: o.Shard.seeds(o.Seeds), For: o.For, Jobs: o.Jobs, Focus: o.Focus, Shard: o.Shard,
-		Verdicts: map[string]uint64{}, Executor: o.Executor, Reached: map[string]uint64{},
+		Verdicts: map[string]uint64{}, Executor: o.Executor, Reached: map[string]uint64{}, scenario: o.Scenario,
 		plain: o.Focus == "" && o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil,
 		began: time.Now(), cpuBegan: cputime.Process(),
 	}
@@ -201,13 +202,15 @@ func (s *Summary) measure() {
 func (s *Summary) finish() { s.measure() }
 
 // ExitCode returns the exit code of the first seed that failed; an interrupted
-// campaign has its own.
+// campaign has its own. It is ExitUsage if a step of the scenario's schedule has run in none of the seeds.
 func (s *Summary) ExitCode() int {
 	switch {
 	case s.Interrupted:
 		return ExitInterrupted
 	case len(s.Failed) > 0:
 		return s.Failed[0].ExitCode
+	case s.vacuous():
+		return ExitUsage
 	}
 	return ExitPassed
 }

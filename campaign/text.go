@@ -253,6 +253,11 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 			}
 		}
 	}
+	for _, name := range o.Reached {
+		if exercised.IsSkipped(name) && !o.Stopped {
+			fmt.Fprintf(&b, "  %s\n", st.warn(name))
+		}
+	}
 	if n := o.Unasked; n > 0 {
 		fmt.Fprintf(&b, "  the run did not use %s from its scenario\n", counted(uint64(n), "decision"))
 	}
@@ -325,6 +330,8 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		how = st.bad(fmt.Sprintf("%d failed", s.Failures))
 	case s.Seeds == 0:
 		how = st.warn("none finished")
+	case s.vacuous():
+		how = st.bad("none ran the whole schedule")
 	}
 	switch merged := s.Shard.Of > 0 && s.Shard.Number == 0; {
 	case s.Interrupted && merged:
@@ -379,6 +386,9 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		s.coverageRows(row)
 	} else {
 		row("faults", "%s injected, %s kinds", humanize.Comma(int64(s.faults())), reached)
+	}
+	if text := exercised.SkippedByAll(s.Reached, s.Seeds); text != "" {
+		fmt.Fprintf(&b, "\n%s\n", text)
 	}
 	if len(s.Failed) > 0 {
 		b.WriteByte('\n')

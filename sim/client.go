@@ -20,6 +20,8 @@ import (
 //   - Any other command is retried as a new operation with the same content. The first one stays unknown, because it
 //     may still take effect.
 //   - A client knows that an operation had no effect only if every replica that it asked refused it.
+//
+// After a timeout, some real clients keep their connection and others close it. See timeOut.
 
 // client is one client of the cluster.
 type client struct {
@@ -54,6 +56,7 @@ type client struct {
 	epoch    uint32
 	serial   uint32 // identifies the request
 	deadline uint64
+	arrival  uint64 // when the request is due at the replica; zero if it was not sent
 
 	scratch []byte
 }
@@ -246,6 +249,7 @@ func (c *client) ask() {
 	c.deadline = w.now + w.timeoutNanos
 	c.state = clientWaiting
 	c.serial = 0
+	c.arrival = 0
 	w.emit(TraceAttempt, c.target, uint64(c.index), uint64(c.op), uint64(c.tries), 0)
 	if c.reach>>c.target&1 == 0 {
 		if w.sink != nil {
@@ -272,6 +276,7 @@ func (c *client) ask() {
 			w.mark(check.MarkRetried)
 		}
 		c.serial = q.serial
+		c.arrival = at
 		p := w.packets.take()
 		s := &w.packets.slots[p]
 		s.bytes = s.bytes[:0]
@@ -473,15 +478,28 @@ func (w *world) sweepNanos() uint64 { return max(w.timeoutNanos/8, w.scenario.Ti
 func (w *world) sweep() {
 	for i := range w.clients {
 		if c := &w.clients[i]; c.state == clientWaiting && w.now >= c.deadline {
-			c.uncertain = true
-			c.askElsewhere(0)
-			c.retry(false)
+			c.timeOut()
 		}
 	}
 	w.queue.push(w.now+w.sweepNanos(), eventSweep, 0, 0)
 	if most := w.options.MaxDecisions; most != 0 && w.phase == phaseFaults && w.source.Decisions() >= most {
 		w.faultsCutShort = true
 	}
+}
+
+// timeOut gives up waiting for an answer. If the client keeps its connection, all that it sends to that replica waits
+// behind a delayed request. If it closes the connection, as an HTTP client does, later commands may overtake that
+// request. So the run draws which it does if a command is still on its way, and the scenario cuts connections at all.
+func (c *client) timeOut() {
+	w := c.w
+	delayed := !c.read && c.arrival > w.now
+	if delayed && w.scenario.Faults.Has(FaultClientCut) && w.source.Chance(w.stream("conn/close", c.index, 0), 3, 4) {
+		c.conns[c.asked].Cut(w.now)
+	}
+
+	c.uncertain = true
+	c.askElsewhere(0)
+	c.retry(false)
 }
 
 // An origin says where the answer to an operation came from.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/shortread"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
@@ -204,7 +205,7 @@ func (d *modelDisk) Start() (replica.Persistent, error) {
 	if d.synced.Index == 0 {
 		return p, nil
 	}
-	if err := p.Restore(bytes.NewReader(d.snapshot.Bytes())); err != nil {
+	if err := p.Restore(shortread.New(bytes.NewReader(d.snapshot.Bytes()))); err != nil {
 		return nil, err
 	}
 	if err := p.Commit(uint64(d.synced.Index), uint64(d.synced.Term)); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/compressed"
+	"github.com/seaworthy-raft/seaworthy/internal/shortread"
 )
 
 // Snapshot implements replica.StateMachine. Two replicas in the same state produce different bytes, which is allowed,
@@ -50,7 +51,7 @@ func (m *tracedMachine) Restore(r io.Reader) error {
 	}
 	m.calling("Restore")
 	m.h.machineDisk.noteRestoring()
-	return m.machine.Restore(r)
+	return m.machine.Restore(shortread.New(r))
 }
 
 // closing wraps a snapshot to count whether it is closed. It also closes the state machine's own snapshot, if that is

@@ -133,7 +133,8 @@ type Result struct {
 	// it, one per line.
 	Story []string
 	// FieldsSet names the fields of the core's and the replica's options and requests that the run has set, such as
-	// "core.Change.IfSet". Of frequent requests, it covers only the first few.
+	// "core.Change.IfSet". Of frequent requests, it covers only the first few. It also names each step of
+	// Scenario.Schedule that has run, as in "schedule[0]".
 	FieldsSet []string
 
 	fetchMarks fetchMarks
@@ -365,7 +366,7 @@ func (w *world) conclude() *Result {
 		r.Verdict = Passed
 	}
 	r.Steps = w.steps
-	r.FieldsSet = w.fields.Names()
+	r.FieldsSet = append(r.FieldsSet, w.fields.Names()...)
 	r.SimulatedNanos = w.now
 	r.TraceHash = digest.Finish(w.hash)
 	if w.failure != nil {

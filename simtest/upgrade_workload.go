@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/shortread"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -411,7 +412,7 @@ func (p *upgradeProxy) restore(s *upgradeSnapshot) {
 	if w.failure != nil {
 		return
 	}
-	err := p.machine.Restore(bytes.NewReader(s.bytes.Bytes()))
+	err := p.machine.Restore(shortread.New(bytes.NewReader(s.bytes.Bytes())))
 	if err != nil {
 		w.fail(readableSnapshots, "%v cannot restore %v: %v; a build must read all earlier formats, and write a new one "+
 			"only once the cluster version has risen", p.build, s, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -193,6 +194,9 @@ func (p *program) campaign(o campaign.Options) error {
 func (p *program) result(s *campaign.Summary) error {
 	p.code = s.ExitCode()
 	if p.json {
+		if text := exercised.SkippedByAll(s.Reached, s.Seeds); text != "" {
+			fmt.Fprintf(p.stderr, "simrun: %s\n", text)
+		}
 		return internal(campaign.WriteLine(p.stdout, s.Line()))
 	}
 	style := styleFor(p.stdout)

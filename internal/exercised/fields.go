@@ -1,5 +1,6 @@
 // Package exercised tracks which fields of the core's and the replica's API a simulated run has set. A mistake in the
-// handling of an option stays hidden while no run uses that option, so a hunt reports the others.
+// handling of an option stays hidden while no run uses that option, so a hunt reports the others. It does the same
+// for the steps of a schedule.
 package exercised
 
 import (

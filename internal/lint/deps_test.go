@@ -52,6 +52,7 @@ sim/internal/plan, replica, vfs, linearizability < sim/workload
 sim/scenario, sim/workload, sim/check < sim/internal/kvload < sim
 sim/internal/plan < sim/internal/simclock < sim
 replica < internal/exercised < sim
+internal/shortread < sim
 replica, netsim < sim/internal/show < sim
 wal, sim/internal/spec < sim/internal/simdisk
 sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim
@@ -204,7 +205,7 @@ var kvForModels = []string{"command.go", "reply.go"}
 // deterministic lists the packages in which a seed determines the whole run. It includes
 // all packages below them, except for those in notDeterministic.
 var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice",
-	"internal/session", "internal/sticky", "internal/exercised", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
+	"internal/session", "internal/sticky", "internal/exercised", "internal/shortread", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
 
 var notDeterministic = []string{"vfs/osfs", "kv/bolt", "kv/kvtest"}
 

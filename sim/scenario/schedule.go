@@ -16,6 +16,7 @@ import (
 //
 // A step names replicas as "r1", "r2" and so on, as "all", or by their role when the step runs: "leader" is the leader
 // with the highest term, and "followers" are all the others. A step that names a role waits until there is a leader.
+// If the faults end first, the step does not run. A hunt or a test fails if a step has run in none of its seeds.
 type Step struct {
 	// AtNanos is when the step runs, unless it has to wait for a leader. It must be before Scenario.FaultNanos.
 	AtNanos uint64 `json:"at_nanos"`

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/shortread"
 	seaworthy "github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -110,7 +111,7 @@ func (r *Run) restore(c *replica, id int) {
 	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
 	c.at = s.at
 	var err error
-	if r.call(c, method, nil, func() { err = c.Machine.Restore(&chunks{s.bytes}) }) && err != nil {
+	if r.call(c, method, nil, func() { err = c.Machine.Restore(shortread.New(bytes.NewReader(s.bytes))) }) && err != nil {
 		r.fail(c, &Failure{symptom: failed, method: method, text: err.Error()})
 	}
 	c.restoring = true
@@ -126,21 +127,6 @@ func (r *Run) restore(c *replica, id int) {
 	}
 	r.compare(c, method, nil)
 	r.checkInvariant(c, method)
-}
-
-// chunks is a reader and nothing else, like the stream that a host gives to Restore. It has short reads.
-type chunks struct{ rest []byte }
-
-const chunkBytes = 4 << 10
-
-// Read implements io.Reader.
-func (c *chunks) Read(p []byte) (int, error) {
-	if len(c.rest) == 0 {
-		return 0, io.EOF
-	}
-	n := copy(p[:min(len(p), chunkBytes)], c.rest)
-	c.rest = c.rest[n:]
-	return n, nil
 }
 
 // A snapshot may hold a lock until it has been written. That is correct, because a host writes it in another goroutine,
