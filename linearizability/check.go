@@ -29,7 +29,7 @@ const (
 	// reads from the future are of this kind.
 	ViolationOrder
 	// ViolationAnswer: First got an answer that the state machine does not give after the
-	// preceding entries of the log.
+	// preceding entries of the log. If First got no answer, the model has rejected its nil output.
 	ViolationAnswer
 	// ViolationHistory: no order of all operations explains all answers (Whole).
 	ViolationHistory
@@ -184,6 +184,11 @@ func (c *Checker) Points(h *History) (Result, error) {
 		}
 		if !ok {
 			v := Violation{Kind: ViolationAnswer, First: c.points[accepted].id, Second: -1}
+			if h.ops[v.First].Outcome != OutcomeKnown {
+				v.Text = "the model rejects a call that took effect, but got no answer\n" + c.describe(h, v.First) +
+					"\nstate: " + c.describeState(now) + "\n" + nilAdvice
+				return Result{Verdict: Illegal, Violation: v, Steps: run.steps}, nil
+			}
 			if m, ok := c.model.(interface{ expected(any, []byte) string }); ok {
 				v.Expected = m.expected(now, h.ops[v.First].Input)
 				v.Text = "expected: " + v.Expected + "\n"
@@ -196,6 +201,17 @@ func (c *Checker) Points(h *History) (Result, error) {
 		}
 	}
 	return Result{Verdict: Ok, Steps: run.steps}, nil
+}
+
+// nilAdvice is added to the report of a model that rejects an unanswered call, or fails at one.
+const nilAdvice = "the output of an unanswered call is nil, which the model's Step must accept in place of any answer"
+
+// nilAdviceFor returns nilAdvice on a new line if it applies to op, and otherwise "".
+func nilAdviceFor(op *Operation) string {
+	if op.Outcome == OutcomeKnown {
+		return ""
+	}
+	return "\n" + nilAdvice
 }
 
 // describeState describes a state in a line of text.
@@ -406,7 +422,8 @@ func (r *stepper) step(state any, op *Operation) (next any, ok bool) {
 		next, ok, err = r.model.Step(state, op.Input, op.Output)
 	}
 	if err != nil {
-		r.err = fmt.Errorf("linearizability: operation of c%d called at %s: %w", op.Client, seconds(op.Call.Nanos), err)
+		r.err = fmt.Errorf("linearizability: operation of c%d called at %s: %w%s", op.Client, seconds(op.Call.Nanos), err,
+			nilAdviceFor(op))
 		return state, false
 	}
 	return next, ok
@@ -442,7 +459,7 @@ func (r *stepper) catch(op *Operation) {
 	case op == nil:
 		r.err = fmt.Errorf("linearizability: the model panics: %v\n%s", p, debug.Stack())
 	default:
-		r.err = fmt.Errorf("linearizability: the model panics at the operation of c%d called at %s: %v\n%s",
-			op.Client, seconds(op.Call.Nanos), p, debug.Stack())
+		r.err = fmt.Errorf("linearizability: the model panics at the operation of c%d called at %s: %v%s\n%s",
+			op.Client, seconds(op.Call.Nanos), p, nilAdviceFor(op), debug.Stack())
 	}
 }

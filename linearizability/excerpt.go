@@ -84,6 +84,9 @@ func (c *Checker) Excerpt(h *History, v Violation, nanos uint64) (*Excerpt, erro
 			e.Wrong, e.Note = true, "called after the other was answered, but earlier in the log"
 		case slices.Contains(about, e.ID):
 			e.Wrong, e.Note = true, v.Kind.String()
+			if v.Kind == ViolationAnswer && h.ops[v.First].Outcome != OutcomeKnown {
+				e.Note = "unanswered, and rejected by the model"
+			}
 		case e.ID == missed:
 			e.Note = "the wrong answer was right until this"
 		}

@@ -1,7 +1,9 @@
 package linearizability
 
 import (
+	"fmt"
 	"maps"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -60,5 +62,35 @@ func TestStatesThatHoldMapsAreCompared(t *testing.T) {
 	}
 	if r.Steps > 30 { // three seats are taken in six orders, but there are eight states
 		t.Errorf("%d steps: equal states are not recognised", r.Steps)
+	}
+}
+
+// demanding is a model that forgets that an output may be nil.
+type demanding func(output []byte) (bool, error)
+
+func (demanding) Init() any { return 0 }
+
+func (d demanding) Step(state any, _, output []byte) (any, bool, error) {
+	ok, err := d(output)
+	return state, ok, err
+}
+
+func TestModelIsBlamedForAnUnansweredCall(t *testing.T) {
+	for name, model := range map[string]demanding{
+		"rejects": func(output []byte) (bool, error) { return string(output) == "1", nil },
+		"panics":  func(output []byte) (bool, error) { return output[0] == '1', nil },
+		"fails": func(output []byte) (bool, error) {
+			n, err := strconv.Atoi(string(output))
+			return n == 1, err
+		},
+	} {
+		var h History
+		op := h.Call(0, 1, []byte("add"))
+		h.Wrote(op, 1)
+		h.GiveUp(op, 2)
+		r, err := NewChecker(model).Points(&h)
+		if text := fmt.Sprint(r.Violation.Text, err); !strings.Contains(text, "must accept") || strings.Contains(text, "wrong answer") {
+			t.Errorf("a model that %s: %s", name, text)
+		}
 	}
 }

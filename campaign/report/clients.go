@@ -123,6 +123,9 @@ func wrongText(h *linearizability.History, v *linearizability.Violation, a *answ
 	case linearizability.ViolationOrder:
 		return fmt.Sprintf("Client %d got an answer that misses an operation already acknowledged to client %d", h.Op(v.Second).Client, first)
 	}
+	if v.Kind == linearizability.ViolationAnswer && h.Op(v.First).Outcome != linearizability.OutcomeKnown {
+		return fmt.Sprintf("The model rejects a call of client %d that got no answer", first)
+	}
 	if a != nil {
 		return fmt.Sprintf("Client %d got the answer “%s”, but the correct answer is “%s”", first, a.brief(a.Wrong), a.brief(a.Right))
 	}

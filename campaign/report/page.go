@@ -75,7 +75,7 @@ type page struct {
 	Commands []Command
 	Causes   []line   // of the step that failed
 	State    []string // of its replica
-	Story    []line   // the timeline
+	Story    []line   // the timeline, if there are no Causes
 	StoryOut int
 	Fate     *Fate
 	Strip    strip
@@ -130,14 +130,16 @@ func Write(w io.Writer, run *Run) error {
 		}
 	}
 	p.Replicas, p.Who = rec.standings(p.Step, f, run.Verdict == sim.Liveness.String())
-	p.Story, p.StoryOut = rec.story()
 	if told := rec.causes.Tell(); told != nil {
 		for _, e := range told.Events {
 			p.Causes = append(p.Causes, rec.line(e.Step, e.At, e.Text))
 		}
 		p.State = told.State
-	} else if f != nil && f.Replica >= 0 {
-		p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until), rec.acknowledged(f.Replica, p.Step))
+	} else {
+		p.Story, p.StoryOut = rec.story()
+		if f != nil && f.Replica >= 0 {
+			p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until), rec.acknowledged(f.Replica, p.Step))
+		}
 	}
 	p.Strip = rec.strip(r.SimulatedNanos, failed)
 	p.Clients = rec.clients(r, until)
@@ -145,6 +147,9 @@ func Write(w io.Writer, run *Run) error {
 		p.Clients.Rows[i].Step = rec.stepAt(p.Clients.Rows[i].called)
 	}
 	p.Sentence, p.Why = sentence(run, p.Clients.What), p.Clients.Why
+	if f != nil && strings.Contains(p.Sentence, withoutReplica(p.Detail, f)) {
+		p.Detail = "" // The headline has quoted it.
+	}
 	if f != nil && f.Replica >= 0 {
 		p.Why = cmp.Or(p.Why, rec.committedAlone(f.Replica, p.Step))
 	}
@@ -191,7 +196,7 @@ func sentence(run *Run, what string) string {
 		words, _, _ = strings.Cut(words, "\n")
 	}
 	if len(words) <= headlineBytes && !strings.Contains(words, "\n") {
-		violated = strings.TrimPrefix(words, strings.ToLower(hit)+": ")
+		violated = withoutReplica(words, f)
 	}
 	switch run.Verdict {
 	case sim.Safety.String():
@@ -215,6 +220,11 @@ func sentence(run *Run, what string) string {
 		return "The linearizability check gave up before it reached a verdict."
 	}
 	return "The same decisions made two different runs. The code is nondeterministic, so no result can be relied on."
+}
+
+// withoutReplica removes the name of the replica at fault from the beginning of a failure's detail.
+func withoutReplica(detail string, f *sim.Failure) string {
+	return strings.TrimPrefix(detail, fmt.Sprintf("replica %d: ", f.Replica+1))
 }
 
 // headlineBytes is the maximum length of a failure's detail that is quoted in the headline.

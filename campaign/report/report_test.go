@@ -184,11 +184,11 @@ var pages = []struct {
 	{"safety", func() *sim.Options {
 		return &sim.Options{Workload: func() sim.Workload { return tight{workload{"c"}} }}
 	}, sim.Safety,
-		[]string{"“Few Commands” is violated", "has applied", "Causes of the violation", "Before the last step, r", "Timeline: what led to the violation", "becomes leader of term"}},
+		[]string{"“Few Commands” is violated", "has applied", "Causes of the violation", "Before the last step, r"}},
 	{"linearizability", workload{"c"}.options, sim.Linearizability,
 		[]string{"got a wrong answer, one that no single copy of the data could have given", "Each operation appears to take effect atomically", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
-		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The recovery phase begins",
+		[]string{"The cluster got stuck", "Timeline: what led to the violation", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The recovery phase begins",
 			"leads, and has sent replica 3 neither entries nor heartbeats.", "r3 has acknowledged 0 of them, and ", "has not responded for at least an election timeout"}},
 	{"a follower gets only heartbeats", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
@@ -268,4 +268,14 @@ func TestLongRun(t *testing.T) {
 		t.Error("it does not say that events are left out")
 	}
 	t.Logf("%d bytes", len(page))
+}
+
+func TestViolationIsToldOnce(t *testing.T) {
+	o := &sim.Options{Workload: func() sim.Workload { return tight{workload{"c"}} }}
+	text := scripts.ReplaceAllString(explain(t, o, sim.Safety), "")
+	for part, want := range map[string]int{"has applied 2": 1, "Causes of the violation": 1, "<h2>Timeline": 0} {
+		if n := strings.Count(text, part); n != want {
+			t.Errorf("the page has %q %d times, want %d", part, n, want)
+		}
+	}
 }

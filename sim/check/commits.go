@@ -76,7 +76,7 @@ func (c *Checker) commit(i int, st *core.Status, term core.Term) *violation {
 	// A leader commits by an entry of its own term (dissertation §3.6.2).
 	if t := c.committed[st.Commit].term; t != term {
 		return c.violation(i, PropertyLeadersCommit,
-			"it leads term %d, but has committed up to %d, an entry of term %d; a leader commits only up to an entry of its own term",
+			"it leads term %d, but has committed up to %d, an entry of term %d",
 			term, st.Commit, t)
 	}
 	if v := c.decide(i, st.Commit); v != nil {

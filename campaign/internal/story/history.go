@@ -31,6 +31,7 @@ type turn struct {
 	message  *message
 	repeated bool
 	request  request // that arrived
+	call     *call   // of that request, if it is a client's
 	synced   []write // the writes that became durable
 
 	before, after state
@@ -58,6 +59,7 @@ type answer struct {
 	request request
 	applied bool
 	text    string
+	call    *call // nil for the operator
 }
 
 // A message is what the rules need of a core.Message.

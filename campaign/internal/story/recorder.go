@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -29,9 +30,9 @@ type Recorder struct {
 
 	replicas []observed
 	sent     map[messageKey][]*message
-	calls    map[uint64]call // by client
-	returned request         // the last operation that has returned
-	progress string          // the view of a leader at fault
+	calls    map[uint64]*call // by client
+	returned request          // the last operation that has returned
+	progress string           // the view of a leader at fault
 }
 
 // observed is what is known of a replica.
@@ -49,15 +50,16 @@ type messageKey struct {
 	sent     uint64
 }
 
-// A call is a client's current operation.
+// A call is an operation of a client.
 type call struct {
 	operation uint64
 	text      string
+	reply     string // empty until the client has received one
 }
 
 // NewRecorder returns a recorder for a run that is known to end with the failure f, which may be nil.
 func NewRecorder(f *sim.Failure) *Recorder {
-	return &Recorder{failure: f, sent: map[messageKey][]*message{}, calls: map[uint64]call{}}
+	return &Recorder{failure: f, sent: map[messageKey][]*message{}, calls: map[uint64]*call{}}
 }
 
 // Add records the next event of the run.
@@ -83,14 +85,26 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 	case sim.TraceFault, sim.TraceFaultEnd, sim.TracePhase:
 		r.addFault(e)
 	case sim.TraceCall:
-		r.calls[e.Field("client")] = call{e.Field("operation"), e.Detail}
+		r.calls[e.Field("client")] = &call{operation: e.Field("operation"), text: e.Detail}
 	case sim.TraceReturn:
 		r.returned = request{id: e.Field("operation")}
+		if linearizability.Outcome(e.Field("outcome")) == linearizability.OutcomeKnown {
+			c := r.callOf(e)
+			c.reply = strings.TrimPrefix(strings.TrimPrefix(e.Detail, c.text), " -> ")
+		}
 	}
 
 	if len(r.turns) > 2*turnsKept+landmarksKept || len(r.losses) > 2*turnsKept || len(r.faults) > 2*landmarksKept {
 		r.forget()
 	}
+}
+
+// callOf returns the operation that an event is about. It is blank if its client has moved on.
+func (r *Recorder) callOf(e *sim.TraceEvent) *call {
+	if c := r.calls[e.Field("client")]; c != nil && c.operation == e.Field("operation") {
+		return c
+	}
+	return &call{}
 }
 
 func (r *Recorder) now(e *sim.TraceEvent) moment { return moment{r.serial, e.Step, e.At} }
@@ -162,9 +176,7 @@ func (r *Recorder) addInput(e *sim.TraceEvent) {
 		o.unsynced = slices.Delete(o.unsynced, 0, n)
 	case sim.TraceRequest:
 		t.request = request{id: e.Field("operation")}
-		if c := r.calls[e.Field("client")]; c.operation == t.request.id {
-			t.input.Detail = c.text
-		}
+		t.call = r.callOf(e)
 	case sim.TraceAsk:
 		t.request = request{admin: true, id: e.Field("tag")}
 	}
@@ -194,9 +206,9 @@ func (r *Recorder) addEffect(e *sim.TraceEvent) {
 		o.unsynced = append(o.unsynced, w)
 	case sim.TraceAnswer:
 		applied := replica.AnswerKind(e.Field("answer")) == replica.AnswerApplied
-		t.answers = append(t.answers, answer{request{id: e.Field("operation")}, applied, answerText(e)})
+		t.answers = append(t.answers, answer{request{id: e.Field("operation")}, applied, answerText(e), r.callOf(e)})
 	case sim.TraceAnswered:
-		t.answers = append(t.answers, answer{request{admin: true, id: e.Field("tag")}, false, adminAnswerText(e)})
+		t.answers = append(t.answers, answer{request{admin: true, id: e.Field("tag")}, false, adminAnswerText(e), nil})
 	case sim.TraceTold:
 		t.reports = append(t.reports, reportText(e))
 	}

@@ -51,6 +51,9 @@ func (f *fact) sentence() string {
 	parts = append(parts, sendsText(f.shows)...)
 	if f.rank == deciding {
 		for _, a := range t.answers[:min(len(t.answers), listedMax)] {
+			if a.applied && a.call.reply != "" {
+				a.text += " with " + quoted(a.call.reply)
+			}
 			parts = append(parts, a.text)
 		}
 		parts = append(parts, t.reports...)
@@ -89,7 +92,7 @@ func (t *turn) inputText() string {
 	case sim.TraceTask:
 		return taskText(e)
 	case sim.TraceRequest:
-		return requestText(e)
+		return requestText(e, t.call)
 	case sim.TraceAsk:
 		return askText(e)
 	case sim.TraceSettings:
@@ -145,19 +148,28 @@ func taskText(e *sim.TraceEvent) string {
 	return "saves a snapshot"
 }
 
-func requestText(e *sim.TraceEvent) string {
+func requestText(e *sim.TraceEvent, c *call) string {
 	kind := "command"
 	if e.Field("read") != 0 {
 		kind = "read"
 	}
 	text := fmt.Sprintf("receives a %s from %s", kind, word(e, "client"))
 
-	what, _, _ := strings.Cut(strings.TrimSuffix(e.Detail, " -> ?"), "\n")
-	if len(what) > quotedBytesMax {
-		what = strings.ToValidUTF8(what[:quotedBytesMax], "") + "…"
+	what := quoted(strings.TrimSuffix(c.text, " -> ?"))
+	if c.reply != "" {
+		what += "; the client will get " + quoted(c.reply)
 	}
 	if what != "" {
 		text += " (" + what + ")"
+	}
+	return text
+}
+
+// quoted returns as much of a request or a reply as fits into a sentence.
+func quoted(text string) string {
+	text, _, _ = strings.Cut(text, "\n")
+	if len(text) > quotedBytesMax {
+		return strings.ToValidUTF8(text[:quotedBytesMax], "") + "…"
 	}
 	return text
 }
