@@ -25,11 +25,12 @@ func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Ou
 		return failureText(out)
 	}
 	var small *smallRun
-	var smallText, cause string
+	var cause string
+	report := failureText(out)
 	if shrinks {
 		o := run()
 		o.OnCall = announceTo(dog)
-		if small, smallText = s.smaller(ctx, out, o); small != nil {
+		if small, report = s.smaller(ctx, out, o); small != nil {
 			cause = diagnose(dog, out, small.again)
 		}
 	}
@@ -37,7 +38,7 @@ func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Ou
 		cause = diagnose(dog, out, run())
 	}
 	if cause == "" {
-		return failureText(out) + smallText
+		return report
 	}
 	text := cause + "\n"
 	if small != nil && small.command != "" {
@@ -58,24 +59,12 @@ func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Ou
 // state machine on those alone. It returns the explanation, or "" if it finds none.
 func diagnose(dog *watchdog.Dog, out *campaign.Outcome, run *sim.Options) string {
 	properties := []string{check.PropertySameState.Name, sim.PropertyLinearizability.Name, sim.PropertyNoPanic.Name,
-		sim.PropertyDeterminism.Name}
+		sim.PropertyDeterminism.Name, check.PropertyNoHalt.Name}
 	if run.Workload == nil || !slices.Contains(properties, out.Property()) {
 		return ""
 	}
 	const queriesMax, callsMax, triesMax = 256, 100_000, 200
-	var log []core.Entry
-	var queries [][]byte
-	announce := announceTo(dog)
-	run.OnCall = func(c sim.Call) {
-		announce(c)
-		if c.Method == "Apply" && (len(log) == 0 || c.Entry.Index > log[len(log)-1].Index) {
-			log = append(log, c.Entry)
-		} else if c.Method == "Query" {
-			queries = append(queries, c.Query)
-		}
-	}
-	r := sim.Run(run)
-	dog.Leave()
+	r, log, queries := recordCalls(dog, run)
 	if len(log) == 0 || r.Model == nil {
 		return ""
 	}
@@ -95,6 +84,22 @@ func diagnose(dog *watchdog.Dog, out *campaign.Outcome, run *sim.Options) string
 		return ""
 	}
 	return calls.Explain(calls.Shrink(failed), failed)
+}
+
+// recordCalls executes a run, and returns the entries and the queries that its state machines have got.
+func recordCalls(dog *watchdog.Dog, run *sim.Options) (r *sim.Result, log []core.Entry, queries [][]byte) {
+	announce := announceTo(dog)
+	run.OnCall = func(c sim.Call) {
+		announce(c)
+		if c.Method == "Apply" && (len(log) == 0 || c.Entry.Index > log[len(log)-1].Index) {
+			log = append(log, c.Entry)
+		} else if c.Method == "Query" {
+			queries = append(queries, c.Query)
+		}
+	}
+	r = sim.Run(run)
+	dog.Leave()
+	return r, log, queries
 }
 
 // subjectOf returns the state machine of a workload.

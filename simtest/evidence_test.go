@@ -66,6 +66,8 @@ func TestMistakenUpgrade(t *testing.T) {
 	case "forgetful":
 		spec = ledgerUpgrade(func(l *ledgerV2) replica.StateMachine { return forgetfulLedger{l} })
 		spec.Config.Scenario = new(sim.Plain())
+	case "one-read":
+		spec = ledgerUpgrade(func(l *ledgerV2) replica.StateMachine { return hastyLedger{l} })
 	case "no-effect":
 		spec.Command = func(*rand.Rand, uint32) []byte { return []byte("?a") }
 	}
@@ -77,7 +79,8 @@ func TestNothingComparedFails(t *testing.T) {
 	for _, c := range []struct{ test, mistake, says string }{
 		{"TestMistakenMachine", "no-effect", "no command changed any state"},
 		{"TestMistakenUpgrade", "no-effect", "no states were compared"},
-		{"TestMistakenUpgrade", "blind-digest", "no states were compared"},
+		{"TestMistakenSessions", "early-step", `schedule\[0\] .* never ran`},
+		{"TestMistakenSessionWorkload", "early-step", `schedule\[0\] .* never ran`},
 	} {
 		t.Run(c.test+"/"+c.mistake, func(t *testing.T) {
 			user{t, c.test, c.mistake}.fails([]string{"SEAWORTHY_SEEDS=1"}, c.says)
@@ -103,4 +106,30 @@ func TestPassOfSeedsSaysWhatWasChecked(t *testing.T) {
 	if !passed || !strings.Contains(out, "steps in 1 seeds") || strings.Contains(out, "of which 0 ") {
 		t.Errorf("%s", out)
 	}
+}
+
+func TestUpgradeWithAConstantDigestComparesReplies(t *testing.T) {
+	t.Parallel()
+	out, passed := user{t, "TestMistakenUpgrade", "blind-digest"}.run("SEAWORTHY_SEEDS=1")
+	if !passed || !strings.Contains(out, "not compared: the states of the new build") {
+		t.Errorf("%s", out)
+	}
+}
+
+// hastyLedger expects its whole snapshot from one Read.
+type hastyLedger struct{ *ledgerV2 }
+
+func (l hastyLedger) Restore(r io.Reader) error { return l.ledgerV2.Restore(readOnce(r)) }
+
+func readOnce(r io.Reader) io.Reader {
+	b := make([]byte, 4<<10)
+	n, _ := r.Read(b)
+	return strings.NewReader(string(b[:n]))
+}
+
+func TestRestoreGetsShortReads(t *testing.T) {
+	t.Parallel()
+	user{t, "TestMistakenSessions", "one-read"}.fails(nil, "Restore assumes full reads", "io.ReadFull")
+	user{t, "TestMistakenSessionWorkload", "one-read"}.fails(nil, "Restore assumes full reads")
+	user{t, "TestMistakenUpgrade", "one-read"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "cannot restore")
 }

@@ -55,7 +55,8 @@ type Spec[M any] struct {
 	// Caller replaces all these generators if each client has a state of its own, such as a session. It is as in
 	// sim.Workload. Failures then shrink only by removing commands.
 	Caller func(n int, c *sim.Choices) sim.Caller
-	// Repeated is as in sim.Sessions. It is required if Caller sets Operation.Once.
+	// Repeated is as in sim.Sessions. It is required if Caller sets Operation.Once. A flag that it returns need not be in
+	// snapshots. Model also judges the reply to a retry, if its client receives it.
 	Repeated func(M) bool
 
 	// State returns the value that must be equal on all replicas. The default is the state machine itself. Values are

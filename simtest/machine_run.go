@@ -59,13 +59,13 @@ func (m *machineTest) run(t *testing.T) {
 	for _, name := range m.keptScripts() {
 		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) { m.replay(t, name, false) })
 	}
-	var ran, late atomic.Uint64
+	var late atomic.Uint64
 	t.Cleanup(func() {
 		if late.Load() > 0 {
 			t.Logf("ran %d of %d seeds in the default time; set Spec.Config.Seeds or SEAWORTHY_SEEDS to run them all",
-				ran.Load(), m.seeds.n)
+				m.totals.seeds, m.seeds.n)
 		}
-		m.conclude(t, ran.Load(), evidence{verified: m.subject.Coverage(), vacuous: m.subject.Vacuous()})
+		m.conclude(t, evidence{verified: m.subject.Coverage(), vacuous: m.subject.Vacuous()})
 	})
 	limited := m.config.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
 	end := sync.OnceValue(func() time.Time { return time.Now().Add(defaultTime) })
@@ -75,7 +75,6 @@ func (m *machineTest) run(t *testing.T) {
 			t.Skip("the default time is over")
 		}
 		m.seed(t, seed)
-		ran.Add(1)
 	})
 	if !testing.Short() {
 		t.Run("clock", m.clock)
@@ -93,7 +92,33 @@ func (m *machineTest) keptScripts() []string {
 }
 
 func (m *machineTest) scenario(seed uint64) *sim.Scenario {
-	return shortScenario(m.config, cmp.Or(m.operations, operationsDefault), seed)
+	s := shortScenario(m.config, cmp.Or(m.operations, operationsDefault), seed)
+
+	// Drawn scenarios have late retries too seldom for a test that has time for only a few seeds.
+	drawn := m.config.Scenario == nil && m.config.Focus == ""
+	long := seed%4 < 2 // see shortScenario
+	if m.caller != nil && drawn && long {
+		delayClients(s)
+	}
+	return s
+}
+
+// delayClients delays requests and replies beyond the clients' timeout. Commands are then retried, and some copies arrive
+// after later commands of their session.
+func delayClients(s *sim.Scenario) {
+	s.Faults = s.Faults.With(sim.FaultClientDelay, sim.FaultClientCut)
+	s.Traffic.TimeoutNanos = min(s.Traffic.TimeoutNanos, 2*uint64(s.ElectionTicks)*s.TickNanos)
+	s.Traffic.RetriesMax = 12  // enough to get back to the leader
+	s.Traffic.Clients = 4      // so that each session has many commands
+	s.Links.ClientDelay = 3000 // for each 10,000 that are on time
+	s.Links.ClientDelayNanos = 32 * s.Traffic.TimeoutNanos
+
+	// The end of the faults would cut the delays short, and clients that wait need longer for their operations.
+	s.FaultNanos = max(s.FaultNanos, 4*s.Links.ClientDelayNanos)
+	s.Traffic.UnknownMax = 0
+
+	// A late copy reaches the log only if its replica still leads.
+	s.Nemesis.EveryNanos = max(s.Nemesis.EveryNanos, s.Links.ClientDelayNanos/2)
 }
 
 // shortScenario returns the scenario of a seed. Comparing whole states after each call is expensive, and bugs of a
@@ -131,11 +156,12 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 	dir, text := artifacts(t), ""
 	ctx, cancel := halfOfTimeLeft(t)
 	defer cancel()
+	var out *campaign.Outcome
 	m.watch(t, fmt.Sprintf("seed %d", seed), func(dog *watchdog.Dog) {
 		all := &workloads{test: m, dog: dog}
 		defer all.close()
 		run := func() *sim.Options { return m.options(seed, all) }
-		out := campaign.OutcomeOf(sim.Run(run()), "")
+		out = campaign.OutcomeOf(sim.Run(run()), "")
 		failed := all.failedRun()
 		if (failed == nil && !out.Failed()) || m.failed.Swap(true) {
 			return
@@ -150,11 +176,11 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 		} else {
 			text = failureText(out)
 			if out.Verdict != sim.Misuse.String() && !testing.Short() {
-				_, small := m.smaller(ctx, out, run())
-				text += small
+				_, text = m.smaller(ctx, out, run())
 			}
 		}
 	})
+	m.totals.add(out)
 	if text != "" {
 		fail(t, text)
 	}

@@ -144,3 +144,5 @@ func TestFuzzySnapshots(t *testing.T) {
 	simtest.Machine(t, simtest.Spec[liveTable]{New: func() liveTable { return liveTable{newTable()} }, Command: command,
 		FuzzySnapshots: mistake != "live"})
 }
+
+func TestExampleOfMachine(t *testing.T) { testStock(t) }

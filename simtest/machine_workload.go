@@ -76,6 +76,22 @@ type sessionWorkload struct{ *machineWorkload }
 // Repeated implements sim.Sessions.
 func (w sessionWorkload) Repeated(m replica.StateMachine) bool { return w.run.Repeated(m.(*proxy).id) }
 
+// Model implements sim.Workload.
+func (w sessionWorkload) Model() linearizability.Model {
+	return retryModel{orderModel{w.test.subject}, w.run}
+}
+
+// retryModel is an orderModel that rejects the wrong reply to a retry. Only the simulator knows which of a command's
+// replies its client has received.
+type retryModel struct {
+	orderModel
+	run *calls.Run
+}
+
+func (m retryModel) Step(state any, input, output []byte) (any, bool, error) {
+	return state, output == nil || !m.run.WrongRetry(input, output), nil
+}
+
 // Machine implements sim.Workload.
 func (w *machineWorkload) Machine() replica.StateMachine {
 	p := &proxy{w: w, id: w.run.Next()}

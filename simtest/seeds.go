@@ -102,18 +102,17 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario, 
 		return
 	}
 	tally := newTally(c.FailuresMax)
-	var totals seedTotals
 	t.Cleanup(func() {
 		if text := tally.text(); text != "" {
 			t.Log(text)
 		}
-		e := totals.evidence()
+		e := s.totals.evidence()
 		if compared != nil {
 			own := compared()
 			e.verified += "\n" + own.verified
 			e.vacuous = own.vacuous
 		}
-		s.conclude(t, totals.seeds.Load(), e)
+		s.conclude(t, e)
 	})
 	s.each(t, func(t *testing.T, seed uint64) {
 		if failed, ok := tally.full(); ok {
@@ -142,15 +141,23 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario, 
 				run.Focus, run.Forks = out.Focus, out.Forks
 				return run
 			}
+			if passed := passesWithVaryingSnapshots(dog, out, again); passed != nil {
+				out = passed
+				text = "this seed does not repeat exactly, and snapshots of one state have different bytes. That is " +
+					"allowed, but write maps in sorted order if a failure does not replay"
+				return
+			}
 			var first bool
 			if text, first = tally.add(out); first {
 				text = s.explain(ctx, dog, out, again, !testing.Short())
 			}
 		})
-		totals.add(out)
+		s.totals.add(out)
 		switch {
 		case out.Failed():
 			fail(t, text)
+		case text != "":
+			t.Log(text)
 		case out.Drift != "":
 			// This is not an error: the fix that the scenario was kept for may have changed the sequence of decisions.
 			t.Skipf("the run passes, but is not the one that the scenario's decisions were made for: %s", out.Drift)

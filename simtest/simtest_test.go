@@ -111,7 +111,7 @@ func TestTally(t *testing.T) {
 		if _, enough := y.full(); enough {
 			t.Error("it has enough too early")
 		}
-		if text, first := y.add(c.out); first != c.full || strings.Contains(text, "the whole story") != c.full || !strings.Contains(text, "--seed") {
+		if text, first := y.add(c.out); first != c.full || strings.Contains(text, "the whole story") != c.full || strings.Contains(text, "--seed") != c.full {
 			t.Errorf("seed %d says\n%s", c.out.Seed, text)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -26,13 +27,13 @@ type smallRun struct {
 	command string       // replays it in the user's shell; "" if it could not be written
 }
 
-// smaller shrinks the failing run out, writes the result to a directory, and returns it with its timeline. run must
-// reproduce out with a fresh recording source; smaller returns nil if it does not.
+// smaller shrinks the failing run out, writes the result to a directory, and returns it with the test's report. run
+// must reproduce out with a fresh recording source. If it does not, smaller returns nil and the report of out.
 func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Options) (*smallRun, string) {
 	defer s.shrinks()()
 	failed := sim.Run(run)
 	if shrink.Fingerprint(failed.Verdict.String(), failed.Failure) != out.Fingerprint() {
-		return nil, ""
+		return nil, failureText(out)
 	}
 	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
 	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
@@ -45,25 +46,61 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	}
 	told := campaign.OutcomeOf(small, "")
 	campaign.Tell(told, o.Again(small))
-	text := fmt.Sprintf("the same with %s, of %d, and %d of %d operations:\n  %s\n", shrink.SizeText(small),
-		failed.Tape.Faults(), small.Operations, failed.Operations, strings.Join(told.Story, "\n  "))
+	text := violationText(told) + fmt.Sprintf("shrunk to %d of %d operations and %s\n", small.Operations,
+		failed.Operations, shrink.SizeText(small))
+	if len(told.Story) > 0 && !rejectsUnanswered(small) {
+		text += "  " + strings.Join(told.Story, "\n  ") + "\n"
+	}
 	if ctx.Err() != nil {
-		text += "  that took half of the time that the test had left; with a longer -timeout it may get smaller\n"
+		text += "  shrinking took half of the time that the test had left; with a longer -timeout it may get smaller\n"
 	}
 	result := &smallRun{outcome: told, again: o.Again(small)}
 	dir, err := smallDir(out.Folder)
 	if err != nil {
-		return result, text + "  not written: " + err.Error() + "\n"
+		return result, text + "  not written: " + err.Error() + "\n" + wholeSeedText(out)
 	}
 	if run.Workload != nil || run.Disk != nil || run.Host != nil { // otherwise simrun can replay it
 		told.Command = s.replayCommand(dir)
 	}
 	campaign.WriteArtifacts(told, o.Again(small), dir)
 	if told.Folder == "" {
-		return result, text + "  not written: " + strings.Join(told.NotWritten, "; ") + "\n"
+		return result, text + "  not written: " + strings.Join(told.NotWritten, "; ") + "\n" + wholeSeedText(out)
 	}
 	result.command = told.Repeat()
-	return result, text + "repeat that run, which is written to " + dir + ":\n  " + result.command + "\n"
+	return result, text + "repeat this run:\n  " + result.command + "\n" + wholeSeedText(out)
+}
+
+// violationText returns the violated property and the evidence. It leaves out the seed and the command, which for a
+// shrunk run would repeat a different run.
+func violationText(out *campaign.Outcome) string {
+	var b strings.Builder
+	_ = out.WriteText(&b, campaign.Style{}) // a Builder never fails
+	text := strings.TrimPrefix(b.String(), fmt.Sprintf("seed %d  ", out.Seed))
+	return strings.TrimSuffix(text, "  "+out.Repeat()+"\n")
+}
+
+// wholeSeedText says how to get at the run that was shrunk.
+func wholeSeedText(out *campaign.Outcome) string {
+	text := "repeat the whole seed:\n  " + out.Repeat() + "\n"
+	if out.Folder != "" {
+		text += "its trace and report are in " + out.Folder + "\n"
+	}
+	for _, missing := range out.NotWritten {
+		text += "  not written: " + missing + "\n"
+	}
+	return text
+}
+
+// rejectsUnanswered reports whether r has failed because the model rejects a call that got no answer. Raft's events do
+// not explain that.
+func rejectsUnanswered(r *sim.Result) bool {
+	if r.Verdict != sim.Linearizability {
+		return false
+	}
+	checked, err := linearizability.NewChecker(r.Model).Points(r.History)
+	v := checked.Violation
+	return err == nil && v.Kind == linearizability.ViolationAnswer &&
+		r.History.Op(v.First).Outcome != linearizability.OutcomeKnown
 }
 
 // smallDir returns the absolute name of the directory for a shrunk run: within that of the original run or, if there is

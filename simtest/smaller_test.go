@@ -26,7 +26,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 			continue
 		}
 		_, text := (&suite{config: &c}).smaller(t.Context(), out, c.recording(seed))
-		if !strings.HasPrefix(text, "the same with ") {
+		if !strings.HasPrefix(text, out.Verdict+": "+out.Property()) {
 			t.Error(text)
 		}
 		small, err := campaign.ReadRepro(filepath.Join(out.Folder, "small"))

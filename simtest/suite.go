@@ -33,6 +33,7 @@ type suite struct {
 	progress         io.Writer // t.Log would show nothing until the test ends
 	progressInterval time.Duration
 
+	totals    seedTotals
 	shrinking atomic.Int32
 	stalled   atomic.Bool // a run has been abandoned, and may still use a core
 }

@@ -41,7 +41,7 @@ func (y *tally) add(out *campaign.Outcome) (text string, first bool) {
 	}
 	kind := out.Fingerprint()
 	if y.shown[kind] {
-		return out.BriefText(campaign.Style{}) + "  " + out.Repeat(), false
+		return out.BriefText(campaign.Style{}), false
 	}
 	y.shown[kind] = true
 	return failureText(out), true

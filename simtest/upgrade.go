@@ -42,17 +42,20 @@ type upgradeCounts struct {
 	replies, digests atomic.Int64
 	transferred      atomic.Int64   // snapshots of the old build that the new one has restored
 	changed          [2]atomic.Bool // by build: a command of a client has changed its digest
+	varied           atomic.Bool    // two commands, or two queries, have had different replies
 }
 
 func (c *upgradeCounts) evidence() evidence {
 	e := evidence{verified: fmt.Sprintf("compared %d replies between the builds, and %d digests with a reference; "+
 		"the new build restored %d snapshots of the old one", c.replies.Load(), c.digests.Load(), c.transferred.Load())}
-	if !c.changed[oldBuild].Load() {
-		e.verified += "\nnot compared: the states of the old build, because no command has changed its Digest"
+	for b := range c.changed {
+		if !c.changed[b].Load() {
+			e.verified += fmt.Sprintf("\nnot compared: the states of %v, because no command has changed its Digest", build(b))
+		}
 	}
-	if !c.changed[newBuild].Load() {
-		e.vacuous = "no command changed the new build's Digest, so no states were compared. Check that the commands are " +
-			"valid, and that Digest covers the whole state"
+	if !c.changed[newBuild].Load() && !c.varied.Load() {
+		e.vacuous = "no command changed the new build's Digest, and the replies never varied, so no states were compared. " +
+			"Check that the commands are valid, and that Digest or a query shows the state"
 	}
 	return e
 }
@@ -67,7 +70,7 @@ func (c *upgradeCounts) evidence() evidence {
 //   - Same As Reference: a replica's replies and digest equal those of a copy of its build that has only applied the
 //     log, whichever builds its state has passed through.
 //
-// The test fails if no command changes the new build's Digest, because it has then compared no states.
+// With a constant Digest only replies are compared, and the test logs that. It fails if the replies never vary either.
 func Upgrade(t *testing.T, spec UpgradeSpec) {
 	t.Helper()
 	if spec.Old == nil || spec.New == nil || (spec.Command == nil && spec.NextCommand == nil) || spec.Config.Workload != nil {

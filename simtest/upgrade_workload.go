@@ -55,6 +55,8 @@ type upgradeWorkload struct {
 	queries    [][]byte
 	snapshots  []*upgradeSnapshot
 	closers    []func()
+	// The first replies to a client's command and to a query; see noteReply.
+	firstReply, firstAnswer []byte
 
 	property string
 	failure  error
@@ -198,6 +200,9 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	// A digest may cover the version, and the command that raises it says nothing about the rest of the state.
 	before := &w.log[len(w.log)-1]
 	if len(w.log) > 1 && e.Kind == core.EntryCommand && r.version == before.version {
+		if v, ok := newer.(replica.Versioned); !ok || v.UpgradeVersion(e.Data) == 0 { // That command may be retried.
+			w.noteReply(&w.firstReply, reply)
+		}
 		for b := range r.digests {
 			if r.digests[b] != before.digests[b] {
 				w.counts.changed[b].Store(true)
@@ -212,6 +217,15 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	w.log = append(w.log, r)
 	if r.version <= w.oldVersion && e.Kind == core.EntryCommand && bits.OnesCount(uint(len(w.past))) == 1 {
 		w.transferState()
+	}
+}
+
+// noteReply records whether a reply differs from the first of its kind.
+func (w *upgradeWorkload) noteReply(first *[]byte, reply []byte) {
+	if *first == nil {
+		*first = append([]byte{}, reply...)
+	} else if !bytes.Equal(*first, reply) {
+		w.counts.varied.Store(true)
 	}
 }
 
@@ -303,6 +317,7 @@ func (p *upgradeProxy) Query(query, reply []byte) []byte {
 		return reply
 	}
 	got := p.machine.Query(query, nil)
+	w.noteReply(&w.firstAnswer, got)
 	if int(p.index) == len(w.log)-1 {
 		if want := w.references[p.build].Query(query, nil); !bytes.Equal(got, want) {
 			p.differs(fmt.Sprintf("it answers %s to the query %s instead of %s", calls.Quote(got), w.subject.Text(query),

@@ -21,6 +21,7 @@ const (
 	kindShared           = "snapshot shares memory with live state"
 	kindAliased          = "aliased pointers"
 	kindKeepsOld         = "Restore keeps old state"
+	kindShortRead        = "Restore assumes full reads"
 	kindQueryMutates     = "query mutates"
 	kindSnapshotMutates  = "snapshot mutates"
 	kindBatch            = "batches change the result"
@@ -92,6 +93,9 @@ func (x *explainer) classify() string {
 			names.Snapshot: kindSnapshotMutates, names.Write: kindSnapshotMutates,
 			methodDiscard: kindSnapshotMutates}[f.method]
 	}
+	if count(OpRestore) > 0 && x.needsShortReads() {
+		return kindShortRead
+	}
 	if x.blameAlias() {
 		return kindAliased
 	}
@@ -135,6 +139,18 @@ func (x *explainer) classify() string {
 		return kindQueryMutates
 	}
 	return kindNondeterministic
+}
+
+// needsShortReads reports whether the script always fails with short reads, and never with full ones.
+func (x *explainer) needsShortReads() bool {
+	for try := range 2 * Tries {
+		r := NewRun(x.subject, x.dog)
+		r.fullReads = try%2 == 0
+		if passed := r.play(x.script).failure == nil; passed != r.fullReads {
+			return false
+		}
+	}
+	return true
 }
 
 // blameAlias reports whether a restore has made two objects of one, and a later call has then gone wrong in it.
@@ -316,6 +332,9 @@ func (x *explainer) advice() string {
 		return fmt.Sprintf("%s merges the snapshot into what the replica had before, or does not reset all of it. A "+
 			"follower that lags receives a snapshot while it has an older state, so %[1]s must discard that state first.",
 			n.Restore)
+	case kindShortRead:
+		return fmt.Sprintf("%s works only if each Read fills its buffer, but an io.Reader may return fewer bytes. "+
+			"Use io.ReadFull or io.ReadAll.", n.Restore)
 	case kindQueryMutates:
 		return "A query runs on one replica only and is not in the log, so it must not change the state."
 	case kindSnapshotMutates:

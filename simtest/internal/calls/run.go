@@ -20,25 +20,28 @@ const reference = 0
 
 // A Run executes steps, and stops at the first failure. It must be used by one goroutine, and closed.
 type Run struct {
-	subject *Subject
-	dog     *watchdog.Dog
-	model   linearizability.Model
-	detail  bool // keep states and events, to explain a failure
-	blind   bool // compare replies only
-	fuzzy   bool // see Subject.Fuzzy
+	subject   *Subject
+	dog       *watchdog.Dog
+	model     linearizability.Model
+	detail    bool // keep states and events, to explain a failure
+	blind     bool // compare replies only
+	fuzzy     bool // see Subject.Fuzzy
+	fullReads bool // fill the buffers of Restore, to find out whether it depends on that
 
-	log       []core.Entry
-	results   []result   // results[n] is the reference after n entries
-	past      []Exchange // the commands among those entries
-	finished  time.Time
-	replicas  map[int]*replica
-	snapshots map[int]*snapshot
-	answers   []answer
-	answered  map[question]int // positions in answers
-	due       map[string]bool  // the commands that a Timed machine has asked for
-	highest   int              // the highest number of a replica or snapshot
-	reached   int              // the highest position of any replica but the reference
-	goroutine string
+	log          []core.Entry
+	results      []result   // results[n] is the reference after n entries
+	past         []Exchange // the commands among those entries
+	finished     time.Time
+	replicas     map[int]*replica
+	snapshots    map[int]*snapshot
+	answers      []answer
+	answered     map[question]int // positions in answers
+	due          map[string]bool  // the commands that a Timed machine has asked for
+	executed     map[string]int   // by command: the position at which it last took effect, if there are sessions and a model
+	wrongRetries map[retry]bool   // see WrongRetry
+	highest      int              // the highest number of a replica or snapshot
+	reached      int              // the highest position of any replica but the reference
+	goroutine    string
 
 	steps     []Step // without those that only catch up
 	events    []event
@@ -70,6 +73,7 @@ type state struct {
 	sum, digest uint64                // by reflection, and by the machine's own Digest
 	node        *deep.Node            // nil unless the run keeps details
 	local       map[string]*deep.Node // the fields that Subject.IgnoreLocal has left out of sum
+	repeated    bool                  // the result of Instance.Repeated
 }
 
 type question struct {
@@ -86,7 +90,7 @@ type answer struct {
 // NewRun returns a run with an empty log. dog may be nil.
 func NewRun(s *Subject, dog *watchdog.Dog) *Run {
 	return &Run{subject: s, dog: dog, fuzzy: s.Fuzzy, replicas: map[int]*replica{}, snapshots: map[int]*snapshot{},
-		answered: map[question]int{}, due: map[string]bool{}}
+		answered: map[question]int{}, due: map[string]bool{}, executed: map[string]int{}, wrongRetries: map[retry]bool{}}
 }
 
 // play executes steps on log, and closes the run.
@@ -471,6 +475,9 @@ func (r *Run) observe(c *replica) (s state) {
 		if !r.subject.ByDigest {
 			s.sum, seen = deep.Digest(c.State(), r.options(c))
 		}
+		if c.Repeated != nil {
+			_ = protect(func() { s.repeated = c.Repeated() }) // It need not work before the first command.
+		}
 	})
 	s.local = seen.Watched
 	r.subject.coverage.add(seen)
@@ -514,7 +521,14 @@ func (r *Run) compare(c *replica, method string, input []byte) {
 		return
 	}
 	r.subject.coverage.count(method == r.subject.Names.Restore)
-	if got, want := r.observe(c), r.results[c.at].state; got.sum != want.sum || got.digest != want.digest {
+	got, want := r.observe(c), r.results[c.at].state
+
+	// A state machine must remember the result of Repeated somewhere, but only until the next call, and no snapshot needs
+	// to have it. While that differs, the comparison of fields waits for the next command.
+	if applied := method == r.subject.Names.Apply && input != nil; !applied && got.repeated != want.repeated {
+		got.sum = want.sum
+	}
+	if got.sum != want.sum || got.digest != want.digest {
 		r.fail(c, &Failure{symptom: stateDiffers, method: method, input: input, gotState: got, wantState: want})
 	}
 }
@@ -539,8 +553,15 @@ func (r *Run) checkCommand(c *replica, e *core.Entry) {
 			}
 		})
 	}
-	if !r.due[string(e.Data)] && !r.Repeated(c.id) { // A model sees only what clients ask for, and only once.
+	switch { // A model sees only what clients ask for, and only once.
+	case r.due[string(e.Data)]:
+	case r.Repeated(c.id):
+		r.noteRetry(c, e.Data, next.reply)
+	default:
 		next.model = r.checkReply(c, r.subject.Names.Apply, &r.results[c.at-1], next.time, e.Data, next.reply)
+		if c.Repeated != nil {
+			r.executed[string(e.Data)] = c.at
+		}
 	}
 	if _, command := r.Due(c.id); command != nil {
 		r.due[string(command)] = true

@@ -110,8 +110,12 @@ func (r *Run) restore(c *replica, id int) {
 	method := r.subject.Names.Restore
 	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
 	c.at = s.at
+	var stream io.Reader = struct{ io.Reader }{bytes.NewReader(s.bytes)} // A host's stream has no other method.
+	if !r.fullReads {
+		stream = shortread.New(stream)
+	}
 	var err error
-	if r.call(c, method, nil, func() { err = c.Machine.Restore(shortread.New(bytes.NewReader(s.bytes))) }) && err != nil {
+	if r.call(c, method, nil, func() { err = c.Machine.Restore(stream) }) && err != nil {
 		r.fail(c, &Failure{symptom: failed, method: method, text: err.Error()})
 	}
 	c.restoring = true

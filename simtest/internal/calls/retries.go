@@ -1,0 +1,27 @@
+package calls
+
+import "bytes"
+
+// A retry is a repeated command, with the reply to that repeat.
+type retry struct{ command, reply string }
+
+// noteRetry asks the model whether the reply to a repeat would have been right when the command took effect.
+func (r *Run) noteRetry(c *replica, command, reply []byte) {
+	at, found := r.executed[string(command)]
+	if !found || bytes.Equal(reply, r.results[at].reply) {
+		return
+	}
+
+	ok := false
+	r.call(c, methodModel, command, func() {
+		// The model need not understand a reply that no client receives.
+		_ = protect(func() { _, ok, _ = stepModel(r.model, r.results[at-1].model, r.results[at].time, command, reply) })
+	})
+	r.wrongRetries[retry{string(command), string(reply)}] = !ok
+}
+
+// WrongRetry reports whether a repeat of command has had this reply, and the model rejects it. That is a failure only if
+// a client receives the reply: a copy that arrives after its client has moved on may be answered in any way.
+func (r *Run) WrongRetry(command, reply []byte) bool {
+	return r.wrongRetries[retry{string(command), string(reply)}]
+}
