@@ -71,8 +71,9 @@ const seedVariable = "SEAWORTHY_SERVER_SEED"
 // The environment variable SEAWORTHY_BASE sets the first seed. With SEAWORTHY_SEEDS=1, only that seed runs, and a
 // failure shows its whole timeline. SEAWORTHY_SERVER_SEED does both at once.
 //
-// The service must not use real sockets. In inexact runs, it must also not wait for the network or a timer while it holds
-// a mutex that another goroutine needs, because that stops the simulated clock.
+// The service must not use real sockets. An exact run fails if it asks for one. An inexact run cannot notice that, so the
+// simulated addresses are from the ranges reserved for documentation. In inexact runs, the service must also not wait for
+// the network or a timer while it holds a mutex that another goroutine needs, because that stops the simulated clock.
 func Simulate(t *testing.T, seeds int, service Service) {
 	t.Helper()
 	if service.New == nil || service.Request == nil || (service.Serve == nil) != (service.Call == nil) || seeds < 1 {

@@ -73,6 +73,7 @@ const (
 	Linearizability Property = "Linearizability"
 	NoCrash         Property = symptom.Property
 	NoLeak          Property = "No Leak"
+	NoRealSocket    Property = "No Real Socket"
 	NoDeadlock      Property = "No Deadlock"
 	Deadlines       Property = "Deadlines"
 	Availability    Property = "Availability"

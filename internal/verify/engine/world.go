@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -48,6 +49,9 @@ func Run(t *testing.T, c Config, body func(*World) Requests) (result Result) {
 	c.Kernel.Seed, c.Network.Seed = c.Seed, c.Seed
 	w := &World{timeline: c.Timeline, random: rand.New(rand.NewPCG(c.Seed, 3))}
 	c.Network.Tap = w.traced(c.Network.Tap)
+	if !c.Kernel.Isolate { // an isolated program is meant to use package net, and handles its errors
+		c.Kernel.RealSocket = w.failRealSocket
+	}
 	kernel.Start(c.Kernel)
 	finished := false
 	defer func() {
@@ -71,6 +75,12 @@ func Run(t *testing.T, c Config, body func(*World) Requests) (result Result) {
 		result.Hash = digest.Finish(digest.Word(result.Hash, traffic))
 	})
 	return result
+}
+
+// failRealSocket keeps a refused socket from passing for a fault of the simulated network.
+func (w *World) failRealSocket(address string) {
+	w.Fail(NoRealSocket, fmt.Sprintf("the real network was asked for %s; use the simulation's dialer and listeners\n%s",
+		address, debug.Stack()))
 }
 
 // Context returns a context that is done after a violation, and after End.

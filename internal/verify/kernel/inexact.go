@@ -16,7 +16,7 @@ type state struct{}
 
 var _ = Process{state: state{}}
 
-// Start begins the simulation. Call it just before the bubble starts. From then on, all real sockets are refused.
+// Start has no effect. In particular, real sockets are neither refused nor reported.
 func Start(Options) {}
 
 // Current returns the process of the calling goroutine, or nil.

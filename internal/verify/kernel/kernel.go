@@ -40,6 +40,9 @@ type Options struct {
 	ReadOnly string
 	// Lookup resolves host names other than localhost.
 	Lookup func(name string) (netip.Addr, bool)
+	// RealSocket reports that a goroutine without a simulated network has tried to dial, to listen, or to resolve a name
+	// that Lookup does not know. The call fails.
+	RealSocket func(address string)
 	// Pause precedes every lock and channel operation. The goroutine sleeps for the time returned.
 	Pause func(*Process) time.Duration
 	// Moment reports an event. The goroutine sleeps for the time returned.

@@ -3,6 +3,7 @@
 package kernel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -37,7 +38,20 @@ func lookup(name string) (ip netip.Addr, ok bool) {
 	} else if options.Lookup != nil && runtime.SimSelf() != nil {
 		outside(func() { ip, ok = options.Lookup(name) })
 	}
+	if !ok {
+		reportRealSocket(name)
+	}
 	return ip, ok
+}
+
+// reportRealSocket calls Options.RealSocket, if the caller is part of the simulation and has no simulated network.
+func reportRealSocket(address string) {
+	if options.RealSocket == nil || runtime.SimSelf() == nil {
+		return
+	}
+	if p := Current(); p == nil || p.Host == nil {
+		outside(func() { options.RealSocket(address) })
+	}
 }
 
 // openSocket listens if remote is nil, and otherwise dials.
@@ -46,6 +60,7 @@ func openSocket(ctx context.Context, network string, local, remote *net.TCPAddr)
 	if !udp && !strings.HasPrefix(network, "tcp") {
 		return nil, errProtocol
 	} else if p == nil || p.Host == nil {
+		reportRealSocket(cmp.Or(remote, local).String())
 		return nil, errNoMachine
 	}
 

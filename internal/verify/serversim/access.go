@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/bearer"
@@ -18,9 +17,6 @@ import (
 )
 
 // The functions in this file connect clients, with TLS and the current token if the run has them.
-
-// RedisAddress returns the address at which Redis clients reach a slot.
-func RedisAddress(slot int) string { return strings.TrimSuffix(ClientAddress(slot), "8000") + "6379" }
 
 // HasFixedSecrets reports whether the run has credentials, and never rotates them.
 func (w *World) HasFixedSecrets() bool { return w.credentials != nil && !w.Plan.Has(plan.Rotate) }

@@ -125,14 +125,6 @@ func (c *Cluster) newNode(slot int) *Node {
 	return n
 }
 
-func (w *World) NewPeerAddress() (address string) {
-	w.locked(func() {
-		w.addresses++
-		address = fmt.Sprintf("10.1.%d.%d:7000", w.addresses/250, 1+w.addresses%250)
-	})
-	return address
-}
-
 // newMountPoint returns a path that no process has used.
 func (w *World) newMountPoint() (dir string) {
 	w.locked(func() {

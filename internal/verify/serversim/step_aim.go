@@ -13,9 +13,6 @@ import (
 // aimTime is how long a step waits for its moment.
 const aimTime = 2 * time.Second
 
-// peerPort is the port of every peer address.
-const peerPort = ":7000"
-
 // strike injects a fault: at once, or at its moment if that comes in time.
 func (w *World) strike(planned plan.Step) {
 	if !plan.Frequent(planned.On) {

@@ -76,9 +76,6 @@ const Slots = 6
 // clientSite is the machine of the clients and the operator.
 const clientSite streams.Site = Slots
 
-// ClientAddress returns the address at which clients reach a slot.
-func ClientAddress(slot int) string { return fmt.Sprintf("10.0.0.%d:8000", slot+1) }
-
 var runs atomic.Uint64
 
 // Run executes a valid plan without Groups, and writes each step, violation and log line of a replica to timeline.

@@ -39,10 +39,10 @@ type cluster struct {
 const jitter = 100 * time.Microsecond
 
 func member(id int) core.Member {
-	return core.Member{ID: core.ReplicaID(id), Address: fmt.Sprintf("10.0.0.%d:7000 10.0.0.%d:8000", id, id)}
+	return core.Member{ID: core.ReplicaID(id), Address: fmt.Sprintf("192.0.2.%d:7000 192.0.2.%d:8000", id, id)}
 }
 
-func redisAddress(id int) string { return fmt.Sprintf("10.0.0.%d:6379", id) }
+func redisAddress(id int) string { return fmt.Sprintf("192.0.2.%d:6379", id) }
 
 // found starts the voters, and makes the first one the leader.
 func found(p *goodput.Point, logger *slog.Logger) *cluster {
@@ -87,7 +87,7 @@ func (c *cluster) start(id int, founders []core.Member) *server.Server {
 		c.peers.Throttle(streams.Site(id), goodput.NarrowRate)
 	}
 	config := server.Config{ID: core.ReplicaID(id), Cluster: 1, Dir: dir, Founding: founders, Logger: c.logger,
-		Machine: machine{h}, Listener: host.Listen(fmt.Sprintf("10.0.0.%d:7000", id))}
+		Machine: machine{h}, Listener: host.Listen(fmt.Sprintf("192.0.2.%d:7000", id))}
 	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		var peerAddress string
 		_, _ = fmt.Sscan(address, &peerAddress)

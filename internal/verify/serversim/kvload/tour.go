@@ -37,9 +37,9 @@ var httpTours = [][]exchange{
 	{
 		{"POST /v1/sessions", `200 .*"session":\s*(\d+)`},
 		{"DELETE /v1/sessions/^", `20`},
-		{"PUT /v1/members/" + stranger + ` {"address":"10.9.9.9:7000","client":"10.9.9.9:8000"}`, `4`},
-		{`POST /admin/join {"ip":"10.9.9.9","port":"7000"}`, `200 .*"error":\s*[1-9]`},
-		{`DELETE /admin/remove {"ip":"10.9.9.9","port":"7000"}`, `200 \{"results"`},
+		{"PUT /v1/members/" + stranger + ` {"address":"192.0.2.99:7000","client":"192.0.2.99:8000"}`, `4`},
+		{`POST /admin/join {"ip":"192.0.2.99","port":"7000"}`, `200 .*"error":\s*[1-9]`},
+		{`DELETE /admin/remove {"ip":"192.0.2.99","port":"7000"}`, `200 \{"results"`},
 	},
 	{
 		{"POST /riot/bucket/@/key/k early", `404 `},

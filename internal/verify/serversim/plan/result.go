@@ -34,6 +34,7 @@ const (
 	NoHalt           Property = "No Halt"
 	NoLeak           Property = engine.NoLeak
 	NoCrash          Property = engine.NoCrash
+	NoRealSocket     Property = engine.NoRealSocket
 	Determinism      Property = engine.Determinism
 	Availability     Property = engine.Availability
 	StableLeadership Property = "Stable Leadership"
@@ -64,6 +65,7 @@ var meanings = map[Property]string{
 	NoHalt:           "a replica stops by itself only after an I/O error, or if its data directory is unusable",
 	NoLeak:           "idle replicas hold no budget, and closed ones leave no goroutine, connection or file",
 	NoCrash:          "no goroutine panics or loops forever",
+	NoRealSocket:     "simulated code uses only the simulated network",
 	Determinism:      "the same plan yields the same run",
 	Availability:     "a healthy majority serves requests",
 	StableLeadership: "slowness that all members share costs no leadership, but a leader whose disk alone stalls is replaced",

@@ -117,7 +117,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	var app daemon.App
 	var output strings.Builder
 	clients, redis := serversim.ClientAddress(p.Slot), serversim.RedisAddress(p.Slot)
-	args := []string{"start", "--id=1", "--dir=" + p.Dir() + "-unused", "--listen-peers=10.1.0.0:7000", "--listen-clients=" + clients,
+	args := []string{"start", "--id=1", "--dir=" + p.Dir() + "-unused", "--listen-peers=198.51.100.0:7000", "--listen-clients=" + clients,
 		"--listen-redis=" + redis, "--insecure-open-to-everybody", "--max-clients=500", fmt.Sprint("--slot=", p.Slot)}
 	if l.world.Plan.Has(plan.WrongFlags) {
 		l.startMistakenly(p, l.program(t), args)
