@@ -121,7 +121,7 @@ func (l *workload) send(ctx context.Context, c *serversim.Cluster, r *rand.Rand,
 	} else {
 		result, err = p.Server.Submit(ctx, input)
 	}
-	if !p.Alive() { // the answer of a killed process would never have left it
+	if err == nil && !p.Alive() { // the reply of a killed process would never have left it
 		err = server.ErrUnknown
 	}
 	return result.Reply, err

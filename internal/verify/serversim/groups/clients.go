@@ -85,7 +85,7 @@ func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) erro
 	command := append(binary.LittleEndian.AppendUint64(nil, id), make([]byte, padding)...)
 	result, err := s.Submit(ctx, command)
 	audit.Overwrite(command)
-	unknown := errors.Is(err, server.ErrUnknown) || !h.p.Alive()
+	unknown := errors.Is(err, server.ErrUnknown) || (err == nil && !h.p.Alive())
 	var position int
 	f.locked(func() {
 		position, g.refused[id] = g.applied[id], err != nil && !unknown

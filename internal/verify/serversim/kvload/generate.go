@@ -125,7 +125,7 @@ func (s *shelf) throughServer(ctx context.Context, t *task) (r kv.Reply, o calle
 	result, err := p.Server.Submit(ctx, command)
 	audit.Overwrite(command)
 	switch {
-	case errors.Is(err, server.ErrUnknown) || !p.Alive():
+	case errors.Is(err, server.ErrUnknown) || (err == nil && !p.Alive()):
 		return r, unknown, request
 	case err != nil:
 		return r, refused, request

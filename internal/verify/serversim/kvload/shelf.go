@@ -236,10 +236,12 @@ func (s *shelf) throughOtherRoutes(ctx context.Context) (story string, known boo
 	key, slot := s.anyKey(), s.Slot()
 	riot := "/riot?key=" + url.QueryEscape(key)
 	write := kv.Command{Op: kv.OpDelete, Key: []byte(key)}
+	var last caller.Outcome
 	send := func(method, path, body string) (*caller.Response, bool) {
 		r, err := s.Send(ctx, slot, method, path, body)
 		o, answer := caller.OfHTTP(r, err)
 		story += fmt.Sprintf("%s %s %q: %s\n", method, path, body, answer)
+		last = o
 		return r, o == acknowledged
 	}
 
@@ -256,9 +258,9 @@ func (s *shelf) throughOtherRoutes(ctx context.Context) (story string, known boo
 	case 1:
 		write.Op = kv.OpPut
 		write.Value = []byte("r" + s.anyValue()) // riot refuses an empty value
-		_, known = send(http.MethodPost, riot, string(write.Value))
+		send(http.MethodPost, riot, string(write.Value))
 	case 2:
-		_, known = send(http.MethodDelete, riot, "")
+		send(http.MethodDelete, riot, "")
 	default:
 		opened, ok := send(http.MethodPost, "/v1/txns", "")
 		if !ok {
@@ -268,10 +270,12 @@ func (s *shelf) throughOtherRoutes(ctx context.Context) (story string, known boo
 		if _, ok := send(http.MethodDelete, txn+"/kv/"+url.PathEscape(key), ""); !ok {
 			return story, true
 		}
-		_, known = send(http.MethodPost, txn, "")
+		send(http.MethodPost, txn, "")
 	}
-	predict(s.model, write)
-	return story, known
+	if last == acknowledged {
+		predict(s.model, write)
+	}
+	return story, last != unknown
 }
 
 // throughRedis sends a pipeline, which may be wrapped in a transaction.
@@ -325,9 +329,19 @@ func (s *shelf) throughRedis() (story string, known bool) {
 			s.fail(story, fmt.Sprintf("the reply to %q is %q instead of %q", commands[i], got[i], want[i]))
 		}
 		s.Redis.Close()
-		o, _ := caller.OfRedis(got[i])
 		s.model = before
-		return story, len(commands) == 1 && o == refused
+
+		// If all was queued, the last reply speaks for the whole transaction.
+		if name := commands[i][0]; name == "EXEC" || name == "COMMIT" {
+			got = got[i:]
+		}
+		return story, !slices.ContainsFunc(got, mayHaveEffect)
 	}
 	return story, true
+}
+
+// mayHaveEffect reports whether a Redis reply is anything but an error that refuses its command.
+func mayHaveEffect(reply string) bool {
+	o, _ := caller.OfRedis(reply)
+	return o != refused || !strings.HasPrefix(reply, "-")
 }

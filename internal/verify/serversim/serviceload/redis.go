@@ -11,23 +11,21 @@ import (
 
 const lost = respclient.Lost
 
-// exchange sends bytes, and returns one reply. It closes the connection if that is lost.
+// exchange sends bytes, and returns one reply. It closes the connection if that is lost or refused.
 func (u *user) exchange(request []byte) string {
 	reply := u.Redis.Exchange(request, 1)[0]
-
-	// The token of a connection may be withdrawn, or its replica may stop. The command has no effect then, which a lost reply
-	// allows for.
-	overGuestLimit := reply == "-ERR "+resp.ErrGuestArgs.Error() || reply == "-ERR "+resp.ErrGuestBulk.Error()
-	if strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit || isStopping(reply) {
+	if refusesConnection(reply) {
 		u.Redis.Close()
-		return lost
 	}
 	return reply
 }
 
-// isStopping reports whether a reply refuses a command at the end of a graceful stop.
-func isStopping(reply string) bool {
-	return strings.HasSuffix(reply, "this replica is stopping, and nothing was done")
+// refusesConnection reports whether a reply would refuse any command: the token of its connection has been withdrawn, or
+// its replica is at the end of a graceful stop.
+func refusesConnection(reply string) bool {
+	overGuestLimit := reply == "-ERR "+resp.ErrGuestArgs.Error() || reply == "-ERR "+resp.ErrGuestBulk.Error()
+	return strings.HasPrefix(reply, "-NOAUTH") || overGuestLimit ||
+		strings.HasSuffix(reply, "this replica is stopping, and nothing was done")
 }
 
 func (u *user) redisCall(words ...string) string { return u.exchange(respclient.Append(nil, words...)) }
@@ -41,7 +39,7 @@ func (u *user) redisResult(reply string) answer {
 	switch {
 	case isRefusal && strings.HasPrefix(message, "at "):
 		return rejection(message)
-	case isRefusal || isStopping(reply):
+	case isRefusal || refusesConnection(reply):
 		return answer{outcome: refused, text: reply}
 	case reply[0] == '$':
 		a := answer{outcome: acknowledged, text: reply, receipt: new(Receipt)}
@@ -105,10 +103,13 @@ func (u *user) redisFixedReply() {
 			fixed{"POST / HTTP/1.1", lost, true}, fixed{"*1\r\n$-5", "-ERR Protocol error", true})
 	}
 	reply := u.exchange([]byte(f.command + "\r\n"))
-	if reply != lost && reply != f.want && (f.want[0] != '-' || !strings.HasPrefix(reply, f.want)) {
+	if reply == lost || refusesConnection(reply) {
+		return
+	}
+	if reply != f.want && (f.want[0] != '-' || !strings.HasPrefix(reply, f.want)) {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has sent %q, and received %q instead of %q", u.Name, f.command, reply, f.want))
 	}
-	if f.closes && reply != lost && u.redisCall("PING") != lost {
+	if f.closes && u.redisCall("PING") != lost {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has sent %q, and its connection is still open", u.Name, f.command))
 	}
 }
