@@ -101,7 +101,7 @@ func (r *Replica) startCall(c call) {
 	w.Go(func() {
 		ctx, cancel := context.WithTimeout(w.Context(), timeout)
 		defer cancel()
-		_ = c(r, ctx) // a refusal needs a cause, which the replica's observer checks
+		_ = c(r, ctx) // the replica's observer checks a refusal
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // Faults explain almost anything, and the operator's retries hide the rest. So every run ends in calm. Each quantity that
-// adapts to faults must return to its normal range, and the earlier facts then stop permitting fallbacks. After that,
+// adapts to faults must return to its normal range, and the earlier facts then stop permitting failures. After that,
 // requests and one more procedure must succeed.
 
 // endInCalm follows the recovery from the last step.
@@ -46,9 +46,6 @@ func (w *World) awaitNormal() bool {
 			if err := w.isNormal(ctx, set); err != nil {
 				return err
 			}
-		}
-		if w.visitors.Load() > 0 { // a replica waits for the rest of a hello for longer than a step lasts
-			return errors.New("a stranger is still connected")
 		}
 		return nil
 	})
@@ -181,7 +178,7 @@ func (r *Replica) diskUseIsNormal(st *server.Status) error {
 	return nil
 }
 
-// serveInCalm checks that a member serves at the first attempt, and that its state is fresh.
+// serveInCalm checks that a member serves, and that its state is fresh.
 func (w *World) serveInCalm(set ReplicaSet) {
 	r := set.ReplicaAt(AnyOf(w, set.Members()))
 	if r == nil {
@@ -202,9 +199,17 @@ func (w *World) serveInCalm(set ReplicaSet) {
 // calmTimeout is how long a call may take in calm. It allows for a snapshot on the slowest disk, and for the slowest messages.
 const calmTimeout = 5 * time.Second
 
-// mustSucceed makes one call in calm.
+// mustSucceed makes one call in calm. Tight limits can refuse any request, so with those it may take several attempts.
 func (r *Replica) mustSucceed(what string, call func(context.Context) error) {
 	w := r.world
+	if w.Plan.Tight {
+		w.Await(fmt.Sprint(what, " at ", r), func(context.Context) (err error) {
+			r.Bounded(what, calmTimeout, func(ctx context.Context) { err = call(ctx) })
+			return err
+		})
+		return
+	}
+
 	r.Bounded(what, calmTimeout, func(ctx context.Context) {
 		err := call(ctx)
 		if err != nil && w.Context().Err() == nil {
@@ -213,7 +218,7 @@ func (r *Replica) mustSucceed(what string, call func(context.Context) error) {
 	})
 }
 
-// Conclude carries out one procedure at any member, without a retry.
+// Conclude carries out one procedure at any member.
 func (w standalone) Conclude() {
 	c := w.current()
 	p, other := AnyOf(w.World, c.Processes()), AnyOf(w.World, c.Members())

@@ -3,9 +3,7 @@ package serversim
 import (
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -13,17 +11,11 @@ import (
 )
 
 // The product heals itself, which hides its own mistakes from clients: a replica that ruins its log gets it back from the
-// leader. So every failure, refusal and fallback has a typed cause, and each cause needs a fact in the record of damage.
-//
-// To correct a false alarm, let a disk, the network or a process record the fact that is missing, or change a row below.
+// leader. So every halt, and every report of a failed disk or of damaged data, has a typed cause, and each cause needs a fact
+// in the record of damage. Almost any fault explains a warning or an election; check_quiet.go is about those.
 
 // These causes need no mark in the product, because its API shows them.
 const (
-	// Warning is any warning or error that a server logs without a more specific cause.
-	Warning cause.Cause = "warning"
-	// Election is one that no transfer has asked for.
-	Election           cause.Cause = "election"
-	DiskStalled        cause.Cause = "report of a stalled disk"
 	EntriesMissing     cause.Cause = "loss of entries"
 	SnapshotUnreadable cause.Cause = "failure to read a snapshot"
 	MalformedFrame     cause.Cause = "malformed frame"
@@ -36,27 +28,13 @@ const (
 	MachineError cause.Cause = "error of a state machine"
 	// Divergence is a host's report that the states of a group differ.
 	Divergence cause.Cause = "divergence"
-	// NoLeader, Transferring, StalledLeader and Closed are refusals of a request, and UnknownOutcome is the failure
-	// of one that may have taken effect.
-	NoLeader       cause.Cause = "refusal for lack of a leader"
-	Transferring   cause.Cause = "refusal during a transfer"
-	StalledLeader  cause.Cause = "refusal by a leader whose disk has stalled"
-	Closed         cause.Cause = "refusal by a stopped replica"
-	UnknownOutcome cause.Cause = "unknown outcome"
-	// LateAnswer is one that has taken longer than an election timeout and several commits.
-	LateAnswer cause.Cause = "late answer"
 	// HostDeclines is a host's refusal to take a replica in a valid call.
 	HostDeclines cause.Cause = "refusal of a new replica"
 )
 
 const (
 	failedOperation = damage.IOError | damage.NoSpace | damage.NoDescriptors | damage.Unreadable
-	slowDisk        = failedOperation | damage.Stalled | damage.Saturated | damage.Frozen
 	alteredFiles    = damage.Replaced | damage.Corrupted | damage.Wiped | damage.RolledBack | damage.Copied
-	// settings last as long as their process, and disturb nothing by themselves.
-	settings = damage.TightLeases | damage.SmallJournal | damage.SmallVolume | damage.Downgraded
-	// disturbance has the facts that can delay or confuse a replica, wherever they occur.
-	disturbance = ^(damage.Starting | settings | damage.Drained)
 )
 
 func inProcess(kinds damage.Kinds) damage.Query {
@@ -77,8 +55,7 @@ var (
 	// damagedState is apart from that, because only a read of the state finds it.
 	damagedState = onDisk(damage.StateDamaged, damage.Lately)
 	// oldDisk outlasts every calm, because a host may not need the affected replica until later.
-	oldDisk   = onDisk(damage.RolledBack|damage.Copied, damage.Ever)
-	disturbed = []damage.Query{anywhere(disturbance, damage.Lately), anywhere(damage.Starting, damage.Now)}
+	oldDisk = onDisk(damage.RolledBack|damage.Copied, damage.Ever)
 )
 
 // permitted has, for each cause, the facts of which it needs one.
@@ -86,33 +63,16 @@ var permitted = map[cause.Cause][]damage.Query{
 	// The log also reports a full disk if it lacks a descriptor for the identity file.
 	cause.DiskFull:          {inProcess(damage.NoSpace | damage.NoDescriptors)},
 	cause.SnapshotUnneeded:  {inProcess(damage.NoSpace)},
-	cause.SnapshotGivenUp:   {inProcess(damage.NoSpace | damage.SmallVolume)},
 	cause.NoDescriptors:     {inProcess(damage.NoDescriptors)},
 	cause.FileNotWritten:    {inProcess(failedOperation)},
 	cause.EntriesUnreadable: {inProcess(failedOperation)},
 	SnapshotUnreadable:      {inProcess(failedOperation), onDisk(alteredFiles, damage.Ever)},
+	cause.LogUnchecked:      {inProcess(failedOperation), onDisk(alteredFiles, damage.Ever)},
 	cause.JournalBypassed:   {inProcess(failedOperation)},
-	cause.JournalOutrun:     {onDisk(slowDisk|damage.SmallJournal, damage.Lately)},
 	cause.JournalDamaged:    {onDisk(alteredFiles, damage.Ever)},
 	EntriesMissing:          {onDisk(alteredFiles|damage.Unreadable, damage.Ever)},
-	DiskStalled:             {onDisk(slowDisk, damage.Lately)},
 
-	cause.ClockDrift: {inProcess(damage.TightLeases), anywhere(damage.Garbled, damage.Ever)},
-	MalformedFrame:   {anywhere(damage.Garbled, damage.Lately)},
-
-	NoLeader:       disturbed,
-	Transferring:   disturbed,
-	StalledLeader:  {onDisk(slowDisk, damage.Lately)},
-	Closed:         disturbed,
-	UnknownOutcome: disturbed,
-	LateAnswer:     disturbed,
-
-	cause.ConnectionLost: disturbed,
-	Election:             disturbed,
-	Warning:              disturbed,
-	cause.LogUnchecked:   disturbed,
-	// A leader with little space keeps no entries for a follower that is only a moment behind.
-	cause.EntriesDropped: append([]damage.Query{inProcess(damage.SmallVolume)}, disturbed...),
+	MalformedFrame: {anywhere(damage.Garbled, damage.Lately)},
 
 	MachineError: {inProcess(damage.MachineFailed)},
 	Divergence:   {anywhere(damage.WrongState, damage.Lately)},
@@ -140,51 +100,6 @@ func CauseOf(err error, started bool) cause.Cause {
 		return Halted
 	}
 	return StartFailed
-}
-
-// causeOfAnswer returns the cause of a request's error, or "" if the request itself or the load can explain it.
-func causeOfAnswer(err error) cause.Cause {
-	switch {
-	case errors.Is(err, server.ErrUnknown):
-		return UnknownOutcome
-	case errors.Is(err, server.ErrClosed):
-		return Closed
-	}
-
-	refusal, ok := errors.AsType[*server.RefusedError](err)
-	if !ok {
-		return ""
-	}
-	switch refusal.Reason {
-	case core.RefusedNoLeader, core.RefusedLeadershipLost, core.RefusedTermNotOpen, core.RefusedTimeout:
-		return NoLeader
-	case core.RefusedTransferring:
-		return Transferring
-	case core.RefusedDiskStalled:
-		return StalledLeader
-	}
-	return ""
-}
-
-// lateCommits is how many mean commits an answer may take. The network's slowest message takes fifteen times the mean.
-const lateCommits = 15
-
-// Answered implements audit.Observer.
-func (o *observer) Answered(err error, took time.Duration) {
-	if !o.Alive() {
-		return
-	}
-	if c := causeOfAnswer(err); c != "" && !o.Process.Permits(c) {
-		// The iteration that refuses a request reports its reason, such as a transfer, only at its end.
-		o.world.Go(func() {
-			if Sleep(o.world.Context(), 1) {
-				o.Process.Justify(plan.CausedRepairs, c, "%v answers a request with: %v", o, err)
-			}
-		})
-	}
-	if took > o.electionTimeout()+lateCommits*o.world.CommitTime() {
-		o.Process.Justify(plan.CausedRepairs, LateAnswer, "%v answers a request after %v (error: %v)", o, took, err)
-	}
 }
 
 // Permits reports whether the record has a fact that permits a cause in the process.

@@ -94,7 +94,7 @@ func (r *Replica) inspectState(ctx context.Context) error {
 	err := r.Server.State(ctx, func(replica.StateMachine) {
 		calls.Add(1)
 		at := time.Duration(returned.Load())
-		r.Require(at == 0 || at == r.world.Now() || r.Process.Froze(), "State calls its function after it has returned")
+		r.Require(at == 0 || at == r.world.Now(), "State calls its function after it has returned")
 	})
 	returned.Store(int64(r.world.Now()))
 	r.Require(err != nil || calls.Load() == 1, "State succeeds after %d calls of its function", calls.Load())
@@ -150,14 +150,14 @@ func (r *Replica) followLeadership(ctx context.Context) error {
 		return nil
 	}
 	Sleep(r.open, 1) // the loop may be between publishing the new value and closing the channel
-	r.Require(isClosed(first.Changed) || r.Process.Froze(), "Leadership returns %+v after %+v, whose channel is open", second, first)
+	r.Require(isClosed(first.Changed) || r.world.Plan.Pauses(), "Leadership returns %+v after %+v, whose channel is open", second, first)
 	return nil
 }
 
 // checkLive calls Live, which must not ask for the restart of a running replica. No fault lasts five minutes.
 func (r *Replica) checkLive(context.Context) error {
 	err := r.Server.Live()
-	r.Require(err == nil || isClosed(r.Server.Done()) || r.Process.Froze(), "Live returns %v", err)
+	r.Require(err == nil || isClosed(r.Server.Done()) || r.world.Plan.Pauses(), "Live returns %v", err)
 	return err
 }
 
@@ -167,7 +167,7 @@ func (r *Replica) unsubscribe(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	for range events {
 	}
-	r.Require(!time.Now().After(deadline) || r.Process.Froze(), "Events closes its channel %v late", time.Since(deadline))
+	r.Require(!time.Now().After(deadline) || r.world.Plan.Pauses(), "Events closes its channel %v late", time.Since(deadline))
 	return nil
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -112,7 +111,7 @@ func (w *World) healthySince(set ReplicaSet, t time.Duration) (healthy []*Node) 
 	return healthy
 }
 
-// monitorAvailability probes members of a healthy majority.
+// monitorAvailability probes members of a healthy majority. The workload checks the answers in every plan.
 func (w *World) monitorAvailability(ctx context.Context) {
 	for Sleep(ctx, 500*time.Millisecond) {
 		began := w.Now()
@@ -123,48 +122,19 @@ func (w *World) monitorAvailability(ctx context.Context) {
 		}
 
 		n := AnyOf(w, healthy)
-		var backoff time.Duration
-		var applied core.Index
 		for w.Context().Err() == nil {
 			err := w.probeIn(set, n)
-			if err == nil || !slices.Contains(w.healthySince(set, began), n) {
+			if err == nil || !w.Plan.BoundsAvailability() || !slices.Contains(w.healthySince(set, began), n) {
 				break
 			}
 
-			backoff = max(backoff, w.backoffOf(set.ReplicaAt(n)))
-			if w.Now()-began > w.availabilityBound()+backoff+w.catchUpOf(set.ReplicaAt(n), &applied) {
+			if w.Now()-began > w.availabilityBound() {
 				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
 					"and its majority %v: %v", n, began.Seconds(), w.healthySince(set, began), err))
 			}
 			Sleep(w.Context(), RestartDelay)
 		}
 	}
-}
-
-// backoffOf returns how long a replica may wait before it accepts another snapshot, if disk errors have left it unfit. That
-// pause doubles after each failure, so it can grow as long as the fault has lasted. r may be nil.
-func (w *World) backoffOf(r *Replica) (longest time.Duration) {
-	if r != nil && r.Server.Unfit() != "" && r.Process.Permits(cause.FileNotWritten) {
-		w.locked(func() { longest = w.health.longest })
-	}
-	return longest
-}
-
-// catchUpOf returns how much longer a replica may take because it works off a backlog. Tight limits let it apply hardly faster
-// than clients write, so the entries that it has missed while it reconnected take many seconds. applied holds its progress
-// between two calls, and r may be nil.
-func (w *World) catchUpOf(r *Replica, applied *core.Index) time.Duration {
-	if r == nil || !w.Plan.Tight {
-		return 0
-	}
-
-	st, err := r.Peek()
-	advances := err == nil && st.Applied > *applied
-	*applied = st.Applied
-	if !advances {
-		return 0
-	}
-	return recoveryBound
 }
 
 // availabilityBound returns how long a healthy majority may fail to serve: the time to replace a dead connection, and to

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -38,10 +36,8 @@ func (o *observer) Applied(index core.Index) {
 	if o.hosted() { // the state machine of a group compares each of its states with a model
 		return
 	}
-	var excused bool
-	w.locked(func() { excused = index <= p.Node.wrongUntil })
 	ahead := stateIndex(m) > uint64(index) // of its log, after a power loss
-	if excused || ahead || p.isSuspect() || o.Wrong.Load() || !o.Alive() {
+	if ahead || p.hasPlantedState(index) || o.Wrong.Load() || !o.Alive() {
 		return
 	}
 
@@ -64,10 +60,16 @@ func (o *observer) Applied(index core.Index) {
 	}
 }
 
+// hasPlantedState reports whether a step has made the process's state at an index wrong on purpose. That step judges it.
+func (p *Process) hasPlantedState(index core.Index) (corrupted bool) {
+	p.world.locked(func() { corrupted = index <= p.Node.wrongUntil })
+	return corrupted || p.isSuspect()
+}
+
 // Saved checks that a snapshot can be restored, and holds the state at its index.
 func (o *observer) Saved(index core.Index, data []byte) {
 	w := o.world
-	if p := o.Process; p.isSuspect() || p.Damage.Has(anywhere(damage.WrongState, damage.Lately)) || !o.Alive() {
+	if o.Process.hasPlantedState(index) || !o.Alive() {
 		return
 	}
 
@@ -144,7 +146,9 @@ func (o *observer) Reported(st *core.Status) {
 	if st.Term < before.Term || (st.Role == core.RoleLeader) != (st.Leader == st.ID) {
 		o.Require(false, "after %+v, the status is %+v", before, *st)
 	}
-	o.noteChanges(&before, st)
+	if st.Configuration.Index != before.Configuration.Index || before.Commit < st.Configuration.Index {
+		o.reconfigured.Store(int64(o.world.Now())) // links follow both the latest membership and the committed one
+	}
 	if now := phaseOf(st); now != o.phase {
 		o.phase = now
 		o.enterPhase()
@@ -156,26 +160,6 @@ func (o *observer) Reported(st *core.Status) {
 	announced, actual := o.status.advance(st), eventStateOf(st)
 	if announced != actual && st.Halted == core.HaltNone {
 		o.Require(false, "the events announce %+v, and the status has %+v", announced, actual)
-	}
-}
-
-// startingTime is how long after a replica has found its leader its redundant connections may still be closed.
-const startingTime = time.Second
-
-// noteChanges records the facts that a new status shows.
-func (o *observer) noteChanges(before *core.SoftState, st *core.Status) {
-	if st.Leader != 0 && o.endStart != nil {
-		time.AfterFunc(startingTime, o.endStart)
-		o.endStart = nil
-	}
-	if st.Configuration.Index != before.Configuration.Index && before.Term != 0 {
-		o.Process.Damage.Note(damage.Reconfigured)
-	}
-	if st.Configuration.Index != before.Configuration.Index || before.Commit < st.Configuration.Index {
-		o.reconfigured.Store(int64(o.world.Now())) // links follow both the latest membership and the committed one
-	}
-	if st.Successor != 0 {
-		o.Process.Damage.Note(damage.Transferred)
 	}
 }
 

@@ -122,7 +122,7 @@ func tracksAllFollowers(st *server.Status) bool {
 func (r *reports) contradiction(st *server.Status) string {
 	m := r.Server.Measures()
 	switch {
-	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.Process.Froze(): // a backlog arrives all at once
+	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.world.Plan.Pauses(): // after one, a backlog arrives all at once
 		return "it knows no leader, but reports no silence"
 	case st.Persisted > max(r.first.Last.Index, st.Snapshot.Index) && (m.Syncs.Read().Count == 0 || m.LogBytes.Load() == 0):
 		return "it has measured no write to its log"

@@ -11,7 +11,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -27,7 +26,6 @@ type observer struct {
 	led      core.Term      // the latest term in which the process has led
 	reported core.SoftState // of the latest iteration
 	phase    phase          // of the latest iteration
-	endStart func()         // ends damage.Starting; nil once that is scheduled
 
 	// For check_promotions.go.
 	members core.Configuration // of the latest iteration
@@ -45,14 +43,12 @@ type acknowledger struct {
 
 // audit has the replica that starts with c audited, until end is called. By then it must be closed.
 func (r *Replica) audit(c *server.Config) (end func()) {
-	endStart := r.Process.Damage.Begin(damage.Starting)
 	r.phases = make(chan struct{}, 1)
-	r.trail = audit.NewTrail(&observer{Replica: r, endStart: endStart})
+	r.trail = audit.NewTrail(&observer{Replica: r})
 	serverenv.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 
 	return func() {
-		endStart()
 		if err := r.trail.Unanswered(0); err != nil {
 			r.trail.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
 		}
@@ -95,7 +91,7 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 	case m.Kind == core.KindRequestVote && !m.RequestVote.Pre:
 		promise.Vote, moment = m.From, plan.Campaign
 		if !m.RequestVote.Transfer && o.Alive() {
-			o.Process.Justify(plan.CausedRepairs, Election, "%v starts an election", o)
+			o.world.noteDisturbance("%v starts an election", o)
 		}
 	case m.Kind == core.KindRequestVoteResponse && vote.Granted && !vote.Pre:
 		promise.Vote, moment = m.To, plan.Vote
@@ -146,7 +142,6 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 }
 
 func (o *observer) Stopping() {
-	o.Process.Damage.Note(damage.Stopped)
 	o.enterPhase()
 	if w := o.world; w.Plan.Dense && Exact {
 		Sleep(o.Process.Dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
@@ -195,7 +190,7 @@ func (w *World) lookWhileBlocked() {
 		synctest.Wait()
 		began := w.Now()
 		for _, r := range replicas {
-			if r.Process.execution.delayed() {
+			if r.Process.PausedWithin(0) {
 				continue
 			}
 			if work := r.trail.Overlooked(); work != "" && r.Alive() && w.Now() == began { // a mutex may have taken time
@@ -208,7 +203,7 @@ func (w *World) lookWhileBlocked() {
 // monitorClocks reports a violation if a replica finds more drift than there is. Delays, freezes and jumps of the wall
 // clock are not drift. Pings have no checksum, so a damaged one may look like it.
 func (w *World) monitorClocks(ctx context.Context) {
-	for Sleep(ctx, time.Second) && !w.Network.damage.Has(anywhere(damage.Garbled, damage.Ever)) {
+	for !w.Plan.MayInject(plan.Garble) && Sleep(ctx, time.Second) {
 		for _, r := range w.Replicas() {
 			st, _ := r.Server.Status(ctx)
 			for _, k := range st.Links {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 )
 
 // Exact reports whether the Go runtime is patched, so that runs repeat exactly.
@@ -14,12 +13,11 @@ const Exact = kernel.Exact
 // execution is the state of a process that the operating system controls.
 type execution struct {
 	goroutines kernel.Process
-	damage     damage.Subject
 
 	mu      sync.Mutex
 	freezes int // in effect
 	killed  bool
-	// pausedUntil is when the latest pause of a single goroutine ends.
+	// pausedUntil is when the latest pause of a goroutine ends, or the latest freeze has ended.
 	pausedUntil time.Time
 }
 
@@ -33,11 +31,10 @@ func (e *execution) change(f func()) {
 
 // freeze stops the goroutines and timers of the process, until thaw is called.
 func (e *execution) freeze() (thaw func()) {
-	end := e.damage.Begin(damage.Frozen)
 	e.change(func() { e.freezes++ })
 	return func() {
+		e.notePause(0)
 		e.change(func() { e.freezes-- })
-		end()
 	}
 }
 
@@ -49,10 +46,12 @@ func (e *execution) frozen() bool {
 	return e.freezes > 0
 }
 
-// Froze reports whether the process or one of its goroutines has ever been stopped, so that it
-// may have missed any of its own deadlines.
-func (p *Process) Froze() bool {
-	return p.Damage.Has(damage.Query{Kinds: damage.Frozen, Where: damage.InProcess, When: damage.Ever})
+// PausedWithin reports whether any goroutine of the process is kept from running, or has been within the last d.
+func (p *Process) PausedWithin(d time.Duration) bool {
+	e := &p.execution
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.freezes > 0 || !time.Now().After(e.pausedUntil.Add(d))
 }
 
 // Enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
@@ -66,7 +65,6 @@ func (p *Process) Enter() (leave func()) {
 // MoveWallClock moves the wall clock of a node's machine, for its current and later processes.
 func (n *Node) MoveWallClock(d time.Duration) {
 	w := n.cluster.world
-	n.CurrentDisk().Damage().Note(damage.ClockJumped)
 	w.locked(func() {
 		w.wallClocks[n.Slot] += d
 		for _, m := range append([]*Node{n}, w.cluster.nodes...) { // another replica may have taken the machine over

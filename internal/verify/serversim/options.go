@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
@@ -44,10 +43,6 @@ func (p *Process) setOptions() {
 		c.LeaseDriftPPM = 0
 	} else if o.ExcessDrift { // replicas find too much drift; in whole ticks, a lease is as short as before
 		c.LeaseDriftPPM = ClockDriftPPM / 2
-		p.Damage.Begin(damage.TightLeases)
-	}
-	if o.Volume != "" {
-		p.Damage.Begin(damage.SmallVolume)
 	}
 	if o.Record {
 		c.Record = filepath.Join(p.world.scratchDir(), "recordings-"+p.String())

@@ -3,14 +3,12 @@ package serversim
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -140,7 +138,6 @@ func (n *Node) Down(how Ending) (release func()) {
 func (n *Node) retire(how Ending) {
 	n.Down(how)
 	n.cluster.world.locked(func() { n.retired = true })
-	n.CurrentDisk().Damage().End(damage.Replaced | damage.Corrupted | damage.Usurped) // no replica will run on it
 }
 
 // Process is one start of a machine's program.
@@ -191,7 +188,6 @@ func (n *Node) boot() *Process {
 		Host: w.Network.NewHost(streams.Site(n.Slot), n.cluster.Name), System: n.disk.Start(dir)}
 	p.Dead, p.die = context.WithCancel(context.Background())
 	p.Damage = p.System.Damage
-	p.execution.damage = p.Damage
 	p.terminated, p.cancel = context.WithCancel(w.Context())
 	p.Replica = Replica{world: w, Process: p, Set: n.cluster, name: n.String(), history: n.cluster.Name, open: p.Dead}
 	p.Logger = p.logger()
@@ -235,9 +231,6 @@ func (p *Process) Listen() net.Listener { return p.Secrets.Listen(p.Host.Listen(
 
 func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := p.Host.Dial(ctx, address)
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.ETIMEDOUT) { // no machine has answered
-		p.world.Network.damage.Note(damage.NetworkFault)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -245,14 +238,10 @@ func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // terminate asks the process to shut down.
-func (p *Process) terminate() {
-	p.Damage.Note(damage.Stopped)
-	p.cancel()
-}
+func (p *Process) terminate() { p.cancel() }
 
 // Kill ends the process at once.
 func (p *Process) Kill(powerLoss bool) {
-	p.Damage.Note(damage.Stopped)
 	p.execution.kill()
 	p.Host.Kill(powerLoss) // first, because what a dead process does is not recorded
 	p.die()
@@ -261,11 +250,7 @@ func (p *Process) Kill(powerLoss bool) {
 
 // AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.
 func (p *Process) AwaitApply() {
-	for p.Node.isStuck() {
-		p.Damage.Note(damage.MachineStuck)
-		if !Sleep(p.Dead, 20*time.Millisecond) {
-			return
-		}
+	for p.Node.isStuck() && Sleep(p.Dead, 20*time.Millisecond) {
 	}
 }
 
@@ -347,7 +332,7 @@ func (p *Process) claimAddress() {
 func (r *Replica) watchAlarms(events <-chan server.Event) {
 	for e := range events {
 		if e.Kind == server.EventKind(core.EventDiskStalled.String()) && r.Alive() {
-			r.Process.Justify(plan.CausedRepairs, DiskStalled, "%v reports that its disk has stalled", r)
+			r.world.noteDisturbance("%v reports that its disk has stalled", r)
 		}
 		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
 		if alarm && !r.Set.ExpectsAlarm(r, &e) {
@@ -382,7 +367,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 		limit += time.Second
 	}
 	late := time.AfterFunc(limit, func() {
-		if !p.Froze() {
+		if !w.Plan.Pauses() {
 			w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
 		}
 		p.Kill(false)
@@ -397,7 +382,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	if err == nil {
 		p.checkClosed()
 	}
-	if err == nil && Sleep(p.Dead, time.Millisecond) && !p.Froze() && (p.System.Open() > int(p.backups.Load()) || p.Host.Open() > 0) {
+	if err == nil && Sleep(p.Dead, time.Millisecond) && !w.Plan.Pauses() && (p.System.Open() > int(p.backups.Load()) || p.Host.Open() > 0) {
 		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
 			p, p.System.Open(), p.Host.Open()))
 	}
@@ -427,12 +412,14 @@ func (p *Process) closeDuringShortage() {
 		_ = p.Server.Close() // Shutdown returns the error too
 	})
 	for range 20 {
-		if !Sleep(closing, 50*time.Millisecond) || p.Froze() || p.Node.isStuck() ||
+		if !Sleep(closing, 50*time.Millisecond) || p.Node.isStuck() ||
 			p.disk.Has(hardware.Stalled) || p.disk.Has(hardware.SlowSnapshots) {
 			return
 		}
 	}
-	w.Fail(plan.Deadlines, fmt.Sprintf("%v waits for disk space or a descriptor a second after it was closed", p))
+	if !w.Plan.Pauses() {
+		w.Fail(plan.Deadlines, fmt.Sprintf("%v waits for disk space or a descriptor a second after it was closed", p))
+	}
 }
 
 // judgeExit reports a violation if the replica has stopped by itself without a cause.
@@ -444,10 +431,7 @@ func (p *Process) judgeExit(err error) {
 	w.Logf("%v exits: %v", p, err)
 	w.Impair(p.Slot)()
 
-	// A paused goroutine may report a failure after the retirement of its node, which has ended what explains it.
-	var retired bool
-	w.locked(func() { retired = p.Node.retired })
-	if !p.haltPermitted && !retired {
+	if !p.haltPermitted {
 		p.Justify(plan.NoHalt, c, "%v has stopped: %v", p, err)
 	}
 

@@ -45,14 +45,17 @@ func (p *Process) SyncError() error {
 	}
 
 	p.world.Go(func() {
-		select {
-		case <-p.Server.Done():
-		case <-p.terminated.Done():
-		case <-time.After(time.Second):
-			if p.Alive() && !p.Froze() {
-				p.world.Fail(plan.Durability, fmt.Sprintf("%v runs on after the Sync of its state has failed", p))
+		// The replica gets a second in which all its goroutines can run.
+		const poll = 10 * time.Millisecond
+		for left := time.Second; left > 0; {
+			if !Sleep(p.terminated, poll) || isClosed(p.Server.Done()) || !p.Alive() {
+				return
+			}
+			if !p.PausedWithin(poll) {
+				left -= poll
 			}
 		}
+		p.world.Fail(plan.Durability, fmt.Sprintf("%v runs on after the Sync of its state has failed", p))
 	})
 	return err
 }

@@ -53,9 +53,6 @@ func (p *Process) Reach(m plan.Moment) {
 // tap announces the moments of the network. It is a streams.Tap.
 func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
 	from, to := c.Sites()
-	if c.OnPort(peerPort) {
-		w.noteTraffic(c, len(b))
-	}
 	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
 		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
 		w.checkCaller(int(from), b)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
@@ -45,7 +46,7 @@ func (s *Step) cutLink() {
 
 func (s *Step) reset() {
 	if s.hit.Conn != nil {
-		s.world.Network.Break(s.hit.Conn)
+		s.hit.Conn.Break()
 		return
 	}
 
@@ -92,7 +93,10 @@ func (s *Step) hold() {
 	}))
 }
 
-func (s *Step) garble() { s.last(s.world.Network.Garble(s.site(), peerPort)) }
+func (s *Step) garble() {
+	w := s.world
+	s.last(w.damage.Network().Begin(damage.Garbled), w.Network.Garble(s.site(), peerPort))
+}
 
 func (s *Step) flakyNetwork() {
 	f := hardware.Failure{Network: true, Extent: hardware.OtherSites, Odds: 2 << s.world.IntN(3)}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 )
 
@@ -156,17 +155,9 @@ func inProduct() bool {
 
 // notePause records that a goroutine of the process is about to sleep.
 func (e *execution) notePause(d time.Duration) {
-	e.damage.Note(damage.Frozen)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if end := time.Now().Add(d); end.After(e.pausedUntil) {
 		e.pausedUntil = end
 	}
-}
-
-// delayed reports whether any goroutine of the process is kept from running.
-func (e *execution) delayed() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.freezes > 0 || !time.Now().After(e.pausedUntil)
 }

@@ -206,8 +206,9 @@ func (c *Cluster) foundWrongly(beside *Node) {
 // checkClosed checks that a closed replica refuses every call at once, as having had no effect.
 func (p *Process) checkClosed() {
 	s, w := p.Server, p.world
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // longer than any pause
 	defer cancel()
+	began := w.Now()
 	unexpected := func(server.Result, error) {
 		w.Fail(plan.ExactlyOnce, fmt.Sprintf("%v has called back after it was closed", p))
 	}
@@ -223,11 +224,14 @@ func (p *Process) checkClosed() {
 	errs[8] = s.ReadAsync(nil, server.Lease, unexpected)
 	errs[9] = s.ProposeBatch([][]byte{nil}, func(_ int, r server.Result, err error) { unexpected(r, err) })
 	for i, err := range errs {
-		if !errors.Is(err, server.ErrClosed) && !p.Froze() {
+		if !errors.Is(err, server.ErrClosed) {
 			w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v is closed, and has answered call %d with the error %v", p, i, err))
 		}
 	}
-	if _, open := <-s.Events(ctx); open || (ctx.Err() != nil && !p.Froze()) || errors.Join(s.Resign(ctx), s.Close()) != nil {
+	if _, open := <-s.Events(ctx); open || ctx.Err() != nil || errors.Join(s.Resign(ctx), s.Close()) != nil {
 		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v is closed, but Events, Resign or a second Close does not say so", p))
+	}
+	if took := w.Now() - began; took >= time.Second && !w.Plan.Pauses() {
+		w.Fail(plan.Deadlines, fmt.Sprintf("%v is closed, and has taken %v to refuse calls", p, took))
 	}
 }

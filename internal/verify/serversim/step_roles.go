@@ -9,13 +9,11 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
 // resign makes the replica resign, offers it leadership, and waits. It must not lead again before it restarts.
 func (r *Replica) resign(wait time.Duration) {
-	r.Process.Damage.Note(damage.Stopped) // a sole voter has no successor, so requests are refused from here on
 	var err error
 	r.Bounded("Resign", AttemptTimeout, func(ctx context.Context) { err = r.Server.Resign(ctx) })
 	before, failed := r.Peek()

@@ -99,7 +99,7 @@ func (r *Replica) serveBesideStall() {
 			for range largeWrites {
 				r.mustSucceed("a large write, and its change on a stream,", func(ctx context.Context) error {
 					// The sizes vary, so that a stalled connection can fill up at any point of an event.
-					index, err := w.writeLarge(ctx, write, largeWriteBytes+w.IntN(largeWriteBytes))
+					index, err := write(ctx, largeWriteBytes+w.IntN(largeWriteBytes))
 					if err != nil {
 						return err
 					}

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/seaworthy-raft/seaworthy/core"
 )
 
 // Stallable is implemented by a Workload whose clients can stall. Those of Guarded.Forbidden send an incomplete write.
@@ -44,18 +42,6 @@ const (
 	largeWrites, largeWriteBytes = 4, 32 << 10
 )
 
-// writeLarge makes a write that exceeds a tight Limits.UnappliedBytes by itself. That limit refuses it beside any other
-// request, such as the random call that a snapshot gets, so it may need a second attempt.
-func (w *World) writeLarge(ctx context.Context, write Writer, bytes int) (index uint64, err error) {
-	index, err = write(ctx, bytes)
-	if err == nil || !w.Plan.Tight || !strings.Contains(err.Error(), core.RefusedUnappliedFull.String()) {
-		return index, err
-	}
-
-	Sleep(ctx, 2*w.CommitTime())
-	return write(ctx, bytes)
-}
-
 // stallClient opens the connections of a client that stops in the middle of its requests, or never reads its replies or its
 // streams. They stay open until stalled is done.
 func (s *Step) stallClient(stalled context.Context, load Stallable, p *Process) {
@@ -69,7 +55,7 @@ func (s *Step) stallClient(stalled context.Context, load Stallable, p *Process) 
 		command = write.Redis
 	case s.Is("reader"):
 		p.mustSucceed("a large write", func(ctx context.Context) error {
-			_, err := w.writeLarge(ctx, load.Writers(p)[0], largeWriteBytes)
+			_, err := load.Writers(p)[0](ctx, largeWriteBytes)
 			return err
 		})
 		request = strings.Repeat(w.requestHead(http.MethodGet, reads.Path), largeWrites)

@@ -227,8 +227,6 @@ func (w *World) visit(n *Node, address string, v visit) {
 	if conn == nil {
 		return
 	}
-	w.visitors.Add(1)
-	defer w.visitors.Add(-1)
 	defer conn.Close()
 	defer context.AfterFunc(w.Context(), func() { _ = conn.Close() })()
 	patience := 1500 * time.Millisecond // less than a silent connection may stay

@@ -31,7 +31,7 @@ func (l logWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// judgedLog is the log of a server or a host, in which each warning and each fallback needs a cause.
+// judgedLog is the log of a server or a host, whose warnings and fallbacks are checked.
 type judgedLog struct {
 	slog.Handler
 	p *Process
@@ -51,18 +51,20 @@ func (l judgedLog) Handle(ctx context.Context, r slog.Record) error {
 	if c == cause.SnapshotUnneeded {
 		l.p.spared.Store(true)
 	}
-	if c != "" && l.p.Alive() {
+
+	switch {
+	case !l.p.Alive():
+	case permitted[c] != nil:
 		l.p.Justify(plan.CausedRepairs, c, "%v logs %q", l.p, r.Message)
+	case c != "" || r.Level >= slog.LevelWarn:
+		l.p.world.noteDisturbance("%v logs %q", l.p, r.Message)
 	}
 	return err
 }
 
-// causeOfRecord returns the cause of a log record, which is empty if it reports nothing amiss.
+// causeOfRecord returns the cause of a log record, or "".
 func causeOfRecord(ctx context.Context, r *slog.Record) cause.Cause {
 	c := cause.OfRecord(ctx)
-	if c == "" && r.Level >= slog.LevelWarn {
-		return Warning
-	}
 
 	// The record's error may be more specific.
 	r.Attrs(func(a slog.Attr) bool {

@@ -24,8 +24,6 @@ import (
 type World struct {
 	*engine.World
 	Plan *plan.Plan
-	// Network replaces that of the engine.
-	Network network
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
@@ -42,9 +40,9 @@ type World struct {
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	ending              atomic.Bool
+	quiet               atomic.Bool // see keepQuiet
 	readOnly            atomic.Int32
 	impatient           atomic.Int32 // see overlappingCalls
-	visitors            atomic.Int32 // strangers whose connections are open
 	tearing             atomic.Int32 // reasons for answers to break off
 
 	mu        sync.Mutex // never held while waiting
@@ -89,11 +87,11 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 // RunDeployment is like Run, for machines that run another program than a single replica.
 func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, timeline io.Writer) plan.Result {
 	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
-	options := streams.Options{Delay: p.Latency, BufferBytes: w.bufferBytes(), Tap: w.tap, Fails: w.failsCall}
+	fails := func() bool { return w.injector.FailsCall() }
+	options := streams.Options{Delay: p.Latency, BufferBytes: w.bufferBytes(), Tap: w.tap, Fails: fails}
 	config := engine.Config{Seed: p.Seed, Kernel: kernel.Options{Pause: w.lags.pause}, Network: options, Timeline: timeline}
 	return engine.Run(t, config, func(e *engine.World) plan.Requests {
 		w.World = e
-		w.Network = network{e.Network, w.damage.Network()}
 		w.owners = map[string]*hardware.Disk{}
 		w.replied = map[string]core.Index{}
 		w.injector = hardware.NewInjector(w.NewRandom(), func(text string) { w.Log("disk", text) })
@@ -106,7 +104,7 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		w.Host = w.Network.NewHost(clientSite, "client")
 		w.deployment = deploy(w)
 		if w.hasUserWorkload() {
-			w.Network.damage.Begin(damage.UserMachine)
+			w.damage.Network().Begin(damage.UserMachine)
 		}
 		w.credentials = w.newCredentials()
 		w.admin, _ = w.workload.(Administrator)
@@ -119,6 +117,17 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		}
 		return w.run()
 	})
+}
+
+// bufferBytes returns how much unread data a connection holds, or zero if there is no limit.
+func (w *World) bufferBytes() int {
+	switch {
+	case !Exact: // a writer may hold a mutex, which stops the clock of an ordinary bubble
+		return 0
+	case w.Plan.Dense && w.Plan.Tight:
+		return 1 << 10
+	}
+	return 64 << 10
 }
 
 // hasUserWorkload reports whether the workload comes from package servertest, and not from the simulation itself.
@@ -149,6 +158,7 @@ func (w *World) execute() {
 	var monitors sync.WaitGroup
 	monitors.Go(func() { w.monitorAvailability(serving) })
 	monitors.Go(func() { w.monitorClocks(serving) })
+	monitors.Go(func() { w.keepQuiet(serving) })
 
 	var faults sync.WaitGroup
 	var procedures, alone []plan.Step
@@ -224,23 +234,24 @@ func (w *World) Pause(r *rand.Rand) time.Duration {
 
 // Bounded calls f with a timeout, and reports a violation if f returns after it.
 func (w *World) Bounded(what string, timeout time.Duration, f func(context.Context)) {
-	w.bounded(what, timeout, f, func() bool { return false })
-}
-
-// Bounded is like [World.Bounded], for a call of the replica's own methods. Those can be late if it freezes.
-func (r *Replica) Bounded(what string, timeout time.Duration, f func(context.Context)) {
-	r.world.bounded(what, timeout, f, r.Process.Froze)
-}
-
-func (w *World) bounded(what string, timeout time.Duration, f func(context.Context), excused func() bool) {
 	ctx, cancel := context.WithTimeout(w.Context(), timeout)
 	defer cancel()
 	late := time.AfterFunc(timeout+100*time.Millisecond, func() {
-		if !excused() {
-			w.Fail(plan.Deadlines, fmt.Sprintf("%s had a timeout of %v, and has not returned 100 ms after it", what, timeout))
-		}
+		w.Fail(plan.Deadlines, fmt.Sprintf("%s had a timeout of %v, and has not returned 100 ms after it", what, timeout))
 	})
 	defer late.Stop()
+	f(ctx)
+}
+
+// Bounded is like [World.Bounded], for a call of the replica's own methods. Those are on time only in plans without pauses.
+func (r *Replica) Bounded(what string, timeout time.Duration, f func(context.Context)) {
+	if !r.world.Plan.Pauses() {
+		r.world.Bounded(what, timeout, f)
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(r.world.Context(), timeout)
+	defer cancel()
 	f(ctx)
 }
 

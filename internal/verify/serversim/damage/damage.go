@@ -1,5 +1,5 @@
 // Package damage is the record of what has happened to the disks, the network and the processes of one run. Those write
-// it when a fault takes effect. Steps never do, so no step can forget, withdraw or consume a fact. Checks read it to
+// it when a fault takes effect. No step can withdraw or consume a fact. Checks read it to
 // decide whether a failure has a cause.
 //
 // Everything in this package is safe for concurrent use.

@@ -38,24 +38,24 @@ func TestFactsCountUntilTheCalmAfterTheirEnd(t *testing.T) {
 		t.Helper()
 		var got [3]bool
 		for i, when := range []When{Now, Lately, Ever} {
-			got[i] = s.Has(Query{Stalled, OnDisk, when})
+			got[i] = s.Has(Query{Replaced, OnDisk, when})
 		}
 		if got != want {
 			t.Errorf("after %s, the fact counts now, lately and ever: %v, want %v", after, got, want)
 		}
 	}
 
-	endFirst := s.Begin(Stalled)
-	s.Begin(Stalled)
+	endFirst := s.Begin(Replaced)
+	s.Begin(Replaced)
 	endFirst()
 	r.Calm()
 	expect("the end of one of two", [3]bool{true, true, true})
-	s.NewProcess().End(Stalled)
+	s.NewProcess().End(Replaced)
 	expect("the end of both", [3]bool{false, true, true})
 	r.Calm()
 	endFirst()
 	expect("a calm", [3]bool{false, false, true})
-	s.Note(Stalled)
+	s.Note(Replaced)
 	expect("a repetition", [3]bool{false, true, true})
 }
 

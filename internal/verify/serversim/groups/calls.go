@@ -384,7 +384,6 @@ func (f *fleet) stop(ctx context.Context, h *host, name *groupName) error {
 			name.everPaused = true
 			before = name.opened[slot]
 		})
-		h.p.Damage.Note(damage.Stopped) // a leader resigns before its replica stops
 		if err := h.Stop(ctx, name.text); err != nil {
 			return err
 		}

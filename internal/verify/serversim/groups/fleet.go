@@ -92,9 +92,6 @@ func (f *fleet) newHost(p *serversim.Process) *host {
 	} else if f.machine(p.Node).upgraded {
 		p.Damage.Begin(damage.Downgraded)
 	}
-	if f.Plan.Lowers("internal/journal.compactSegments") {
-		p.Damage.Begin(damage.SmallJournal)
-	}
 	return h
 }
 
@@ -345,7 +342,7 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 		ctx, cancel := context.WithTimeout(p.Dead, time.Duration(min(f.IntN(4), 1))*serversim.DrainTime)
 		defer cancel()
 		late := time.AfterFunc(serversim.DrainTime+1100*time.Millisecond, func() {
-			if p.Alive() && !p.Froze() {
+			if p.Alive() && !f.Plan.Pauses() {
 				f.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
 			}
 		})
@@ -364,7 +361,7 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 }
 
 func (f *fleet) checkReleased(h *host, after string) {
-	if p := h.p; sleep(p.Dead, time.Millisecond) && !p.Froze() && p.System.Open()+p.Host.Open() > 0 {
+	if p := h.p; sleep(p.Dead, time.Millisecond) && !f.Plan.Pauses() && p.System.Open()+p.Host.Open() > 0 {
 		f.Fail(plan.NoLeak, fmt.Sprintf("after %s, %v has %d open files and %d open connections", after, p, p.System.Open(), p.Host.Open()))
 	}
 }

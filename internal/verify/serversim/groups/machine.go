@@ -15,7 +15,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/compressed"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -100,7 +99,6 @@ func (m *sequence) Apply(index, _ uint64, command, reply []byte) []byte {
 	f, g, p := m.f, m.g, m.r.Process
 	p.AwaitApply()
 	for f.readName(g.name).stalls > 0 && sleep(p.Dead, 100*time.Millisecond) {
-		p.Damage.Note(damage.MachineStuck)
 	}
 	if m.UpgradeVersion(command) != 0 {
 		m.upgrade(command)

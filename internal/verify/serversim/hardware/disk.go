@@ -65,9 +65,8 @@ type Disk struct {
 	state    Files                 // the state machine's own
 	locks    map[*vfs.Mem]*Process // the latest holder of each log's lock
 	short    [shortages]int
-	resumed  chan struct{}                // closed when a stall ends
-	relieved time.Time                    // the end of the latest shortage
-	busy     struct{ from, to time.Time } // the latest period without a gap between syncs
+	resumed  chan struct{} // closed when a stall ends
+	relieved time.Time     // the end of the latest shortage
 	trap     func()
 	trapIn   int // operations until trap is called
 
@@ -108,24 +107,6 @@ func (d *Disk) Trap(n int, f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.trap, d.trapIn = f, n
-}
-
-// saturationTime is how long syncs must follow each other without a gap for the disk to count as saturated. It is a
-// third of the shortest delay that a replica reports as a stall, because the replica's work also has other waits.
-const saturationTime = 100 * time.Millisecond
-
-// noteSync accounts for a sync that begins now. The caller holds the disk's lock.
-func (d *Disk) noteSync(duration time.Duration) {
-	now := time.Now()
-	if now.After(d.busy.to) {
-		d.busy.from = now
-	}
-	if end := now.Add(duration); end.After(d.busy.to) {
-		d.busy.to = end
-	}
-	if d.busy.to.Sub(d.busy.from) >= saturationTime {
-		d.options.Damage.Note(damage.Saturated)
-	}
 }
 
 // losePower drops some or all of the unsynced data.

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -215,7 +214,6 @@ func (p *Process) inject(i *injection, e effect) (late bool, err error) {
 
 	switch i.Err {
 	case 0:
-		p.Damage.Note(damage.Stalled)
 		d.mu.Unlock()
 		select {
 		case <-i.ended:

@@ -198,7 +198,6 @@ func (p *Process) wait(e effect, snapshot bool) {
 	d := p.disk
 	if e&(syncs|syncsLog) != 0 {
 		duration := d.options.SyncTime/2 + time.Duration(d.random.Int64N(int64(d.options.SyncTime)+1))
-		d.noteSync(duration)
 		timer := time.NewTimer(duration)
 		defer timer.Stop()
 		d.mu.Unlock()
@@ -209,7 +208,6 @@ func (p *Process) wait(e effect, snapshot bool) {
 		d.mu.Lock()
 	}
 	for (d.short[Stalled] > 0 || (snapshot && d.short[SlowSnapshots] > 0)) && !p.isDead() {
-		p.Damage.Note(damage.Stalled)
 		resumed := d.resumed
 		d.mu.Unlock()
 		select {

@@ -89,6 +89,11 @@ func TestViolationsAreReported(t *testing.T) {
 			}
 			return m
 		},
+		plan.CausedRepairs: func(p *serversim.Process, m replica.StateMachine) replica.StateMachine {
+			logger := p.Config.Logger
+			time.AfterFunc(2*time.Second, func() { logger.Warn("nothing has happened") })
+			return m
+		},
 		plan.NoLeak: func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
 			go func() { select {} }()
 			return m

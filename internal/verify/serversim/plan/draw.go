@@ -59,7 +59,7 @@ func drawFrom(allowed []family, seed uint64) *Plan {
 	f.draw(r, p, d)
 	d.assignForms()
 	if r.IntN(20) == 0 { // faults would excuse the repairs with which the product hides its own mistakes
-		p.Steps = slices.DeleteFunc(p.Steps, func(s Step) bool { return !RowOf(s.Kind).Harmless })
+		p.quieten()
 	}
 
 	for _, row := range Table {

@@ -71,11 +71,10 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	hasOrders := false
 	_ = server.Offline{Dir: p.Dir()}.Scan(func(c server.Contents) error {
 		orders, err := l.checkInspection(c, args)
-		if !p.Alive() { // a killed process can read no files, and reports nothing
-			return nil
-		}
 		if why := cause.Of(err); why != "" {
-			p.Justify(plan.TruthfulAnswers, why, "inspecting the directory of %v: %v", p, err)
+			if p.Alive() { // every read of a killed process fails
+				p.Justify(plan.TruthfulAnswers, why, "inspecting the directory of %v: %v", p, err)
+			}
 			return nil
 		}
 		if err != nil {
@@ -100,7 +99,9 @@ func (l *workload) tryOtherBuilds(p *serversim.Process, args []string) {
 	if !slices.Contains(logged.causes, cause.LogUnchecked) {
 		l.world.Fail(plan.Refusals, fmt.Sprintf(format, p))
 	}
-	p.Justify(plan.Refusals, cause.LogUnchecked, format, p)
+	if p.Alive() {
+		p.Justify(plan.Refusals, cause.LogUnchecked, format, p)
+	}
 }
 
 // causeLog is a log handler that keeps only the causes of its records. It is not safe for concurrent use.

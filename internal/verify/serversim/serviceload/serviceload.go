@@ -19,7 +19,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
@@ -210,14 +209,7 @@ func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
 	if w := u.httpWrite(ctx, p.Slot, u.newWrite(), "/v1/call/append"); w.outcome != acknowledged {
 		return errors.New("append: " + w.text)
 	}
-
-	// That write wakes the watchers, whose reads can take all of a tight Limits.Reads for a moment.
-	r := u.httpRead(ctx, p.Slot, "")
-	if l.world.Plan.Tight && strings.Contains(r.text, core.RefusedReadsFull.String()) {
-		serversim.Sleep(ctx, 2*l.world.CommitTime())
-		r = u.httpRead(ctx, p.Slot, "")
-	}
-	if r.outcome != acknowledged {
+	if r := u.httpRead(ctx, p.Slot, ""); r.outcome != acknowledged {
 		return errors.New("read: " + r.text)
 	}
 	return nil

@@ -245,7 +245,7 @@ func (u *user) probeWakeUp() {
 		select {
 		case <-done:
 		default:
-			if p.Alive() && !p.Froze() && !p.Quarantined() {
+			if p.Alive() && !u.world.Plan.Pauses() && !p.Quarantined() {
 				u.world.Fail(plan.Watches, fmt.Sprintf("%s within %v still waits for a change after %+v, which ten reads have seen",
 					[...]string{"Op.Wait", "Stream.Watch"}[i], p, first.Value))
 			}

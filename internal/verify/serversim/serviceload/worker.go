@@ -14,6 +14,10 @@ import (
 // returnTime is how long a worker may take to return after its context is done.
 const returnTime = time.Second
 
+// handoverTime is how long a new leader waits before it starts the worker. Replica.Worker promises exclusion unless a process
+// is paused, and only a pause within that time can cause an overlap.
+const handoverTime = 3 * time.Second
+
 // work is the service's worker. It checks that it is the only one, and sometimes fails or is slow to return.
 func (t *tap) work(ctx context.Context) error {
 	l := t.load
@@ -34,7 +38,7 @@ func (l *workload) beginWork(p *serversim.Process) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, other := range l.workingIn(p.Cluster) {
-		if p.Alive() && !p.Froze() && !other.Froze() {
+		if p.Alive() && !p.PausedWithin(handoverTime) && !other.PausedWithin(handoverTime) {
 			l.world.Fail(plan.MutualExclusion, fmt.Sprintf("%v has started the worker while %v runs it", p, other))
 		}
 	}
