@@ -145,7 +145,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.
 func (d *disk) recordIdentity(writes []*replica.Write) error {
-	if needs := [2]uint32{d.versions.required.Load(), d.versions.revision.Required()}; needs != d.recorded {
+	if needs := d.versions.needs(); needs != d.recorded {
 		if err := d.dir.Require(needs[0], needs[1]); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"time"
@@ -106,7 +107,7 @@ func (l *loop) iterate() bool {
 
 	// The order matters: a handshake that ends the founding requests its halt first.
 	founded := l.founded || l.founding.over(l.now)
-	if why := l.supersession.reason(); why != nil {
+	if why := cmp.Or(l.supersession.reason(), l.outputs.machine.unsupported()); why != nil {
 		l.halt = why
 		l.stopped = true
 		return false

@@ -43,6 +43,8 @@ type machine struct {
 	stateBytes atomic.Uint64
 	// failure is the error of a state machine that has failed outside a task.
 	failure atomic.Pointer[error]
+	// tooNew is set once a snapshot has brought a cluster version that this build lacks.
+	tooNew atomic.Pointer[error]
 	// callsBegun and callsEnded count commands and queries, some of them in batches. They differ while one is in progress.
 	callsBegun, callsEnded atomic.Uint64
 }
@@ -92,7 +94,10 @@ func (m *machine) save(t *replica.Task) {
 }
 
 // stopping reports whether the remaining work can be dropped, because the next start repeats it.
-func (m *machine) stopping() bool { return isClosed(m.lifetime.closed) }
+func (m *machine) stopping() bool { return isClosed(m.lifetime.closed) || m.unsupported() != nil }
+
+// unsupported returns why this build must not use the state, or nil.
+func (m *machine) unsupported() error { return valueOf(&m.tooNew) }
 
 // beginCall is called before each command or batch of queries. It reports whether to stop instead.
 func (m *machine) beginCall() (stop bool) {
@@ -126,7 +131,11 @@ func (m *machine) runTask(t *replica.Task) {
 	}
 	if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
 		m.failure.Store(nil) // a restore may have cured it
-		m.versions.noteState()
+		if kind == replica.TaskRestore {
+			m.noteRestoredVersions()
+		} else {
+			m.versions.noteState()
+		}
 		if sized, ok := m.state.(Sized); ok {
 			m.stateBytes.Store(sized.StateBytes())
 		}
@@ -135,6 +144,21 @@ func (m *machine) runTask(t *replica.Task) {
 		}
 	}
 	m.inbox.apply(t)
+}
+
+// noteRestoredVersions publishes the versions that a snapshot has brought, and locks older builds out of the data directory.
+// The disk would do that only with the next write, which may never come.
+func (m *machine) noteRestoredVersions() {
+	if err := m.versions.checkState("snapshot"); err != nil {
+		m.tooNew.Store(&err)
+		return
+	}
+
+	before := m.versions.needs()
+	m.versions.noteState()
+	if needs := m.versions.needs(); needs != before {
+		_ = m.dir.Require(needs[0], needs[1]) // the next write repeats it, and handles the error
+	}
 }
 
 // commandsOf returns the number of commands that a TaskApply has.

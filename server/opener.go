@@ -74,7 +74,7 @@ func (o *opener) open(host replica.Host) (err error) {
 		return datadir.RefuseDamaged(err)
 	}
 	if identity.Fork != nil {
-		machine := &datadir.Machine{State: c.Machine, Options: options, Tick: c.Tick, Check: o.versions.checkState,
+		machine := &datadir.Machine{State: c.Machine, Options: options, Tick: c.Tick, Check: o.versions.checkBackup,
 			History: newHistory()}
 		options.Applied, err = o.dir.Fork(storage, machine)
 		if err != nil {

@@ -52,6 +52,52 @@ func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
 	})
 }
 
+// lenientOldBuild supports only the first version, and restores any, as a state with a replica.ClusterVersion does.
+type lenientOldBuild struct{ replica.Versioned }
+
+func (m lenientOldBuild) Versions() (current, supported uint32) {
+	current, _ = m.Versioned.Versions()
+	return current, 1
+}
+
+func TestOldBuildRefusesAVersionThatASnapshotHasBrought(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(func(c *Config) { c.ClusterVersionMax = 1 })
+		l.stop(3)
+		_, err := leader.Propose(l.t.Context(), leader.versions.machine.UpgradeCommand(2, 1))
+		l.must(err)
+		time.Sleep(time.Minute) // the leader stops keeping entries for replica 3
+		l.compact(leader)
+
+		// No entry follows the snapshot.
+		s := l.start(3)
+		l.await("the upgrade", time.Minute, func() bool { return s.Version().Cluster == 2 })
+		if st := l.status(s); st.Snapshot != st.Last {
+			l.t.Fatalf("the log ends at %v, and the snapshot at %v", st.Last, st.Snapshot)
+		}
+		if got := s.dir.Identity().Version; got != 2 {
+			l.t.Errorf("the identity file requires version %d", got)
+		}
+		l.stop(1, 2, 3)
+
+		// A crash between storing the snapshot and restoring it leaves the identity file without the version.
+		l.dropFromIdentity(3, "version")
+		old := l.start(3, func(c *Config) { c.Machine = lenientOldBuild{c.Machine.(replica.Versioned)} })
+		time.Sleep(time.Second)
+		if err := old.Err(); !errors.Is(err, ErrDirectory) || old.Version().Cluster != 1 {
+			l.t.Errorf("the old build has the version %+v and the error %v", old.Version(), err)
+		}
+		if _, err := old.Read(l.t.Context(), nil, Stale); !errors.Is(err, ErrClosed) {
+			l.t.Errorf("a stale read returns %v", err)
+		}
+		_ = old.Close() // it has halted
+
+		s = l.start(3)
+		l.await("the return of the current build", time.Minute, func() bool { return s.Version().Cluster == 2 })
+	})
+}
+
 // The upgrade becomes possible during a transfer, when the leader refuses all proposals.
 func TestRefusedUpgradeIsProposedAgain(t *testing.T) {
 	t.Parallel()

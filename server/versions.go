@@ -17,6 +17,9 @@ import (
 //   - A replica that appends the entry raises versions.required before it sends anything, and from then on sends
 //     nothing to a peer that supports less. That covers a member that is rolled back, or added, in the meantime.
 //   - It records the version in its identity file before it writes the entry, so an older build refuses the directory.
+//
+// A snapshot shows its version only once it is restored. The replica records it then, and an older build that gets the
+// directory before that stops as soon as it has restored the snapshot.
 
 // versions holds the cluster versions and revisions that this replica supports, has applied, and requires of its peers.
 // Any goroutine may read it.
@@ -80,15 +83,20 @@ func (v *versions) noteState() {
 	}
 }
 
-// checkState returns an error if the state has a version that this build does not support. Only a backup can cause
-// that, because it comes without an identity file.
-func (v *versions) checkState() error {
+// needs returns the cluster version and the revision that the identity file must require.
+func (v *versions) needs() [2]uint32 { return [2]uint32{v.required.Load(), v.revision.Required()} }
+
+// checkBackup is checkState for a backup, which comes without an identity file.
+func (v *versions) checkBackup() error { return v.checkState("backup") }
+
+// checkState returns an error if the state, which was restored from source, has a version that this build does not support.
+func (v *versions) checkState(source string) error {
 	if v.machine == nil {
 		return nil
 	}
 	if current, _ := v.machine.Versions(); current > v.supported {
-		return fmt.Errorf("%w: the backup needs cluster version %d, and this build supports only %d; start this "+
-			"directory with a newer build", ErrDirectory, current, v.supported)
+		return fmt.Errorf("%w: the %s needs cluster version %d, and this build supports only %d; start this "+
+			"directory with a newer build", ErrDirectory, source, current, v.supported)
 	}
 	return nil
 }
