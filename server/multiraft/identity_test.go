@@ -430,7 +430,7 @@ func TestProofAfterARestoreLetsNoFilesExpire(t *testing.T) {
 	})
 }
 
-func TestRebuildDoesNotMissTheLossesAtAnEarlierAddress(t *testing.T) {
+func TestHostWipedAtAnEarlierAddressIsRebuiltByItsID(t *testing.T) {
 	for _, test := range []struct{ begun, reused bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		simulate(t, 4, func(w *world) {
 			a, c := w.nodes[0], w.nodes[2]
@@ -448,7 +448,6 @@ func TestRebuildDoesNotMissTheLossesAtAnEarlierAddress(t *testing.T) {
 				w.nodes[3].relocate(former)
 			}
 
-			w.mentions(a.Drain(w.within(20*time.Second), c.address, c.address), fmt.Sprint("the ID ", id))
 			w.must(a.DrainHost(w.ctx(), id, c.address))
 			w.must(a.Drain(w.ctx(), c.address, c.address))
 			for _, name := range names {
@@ -465,13 +464,14 @@ func TestRebuildDoesNotWaitForOtherDeadHosts(t *testing.T) {
 		w.create(1, 1, 3, 4)
 		w.introduce()
 
-		// A host that shares a group with it is not its earlier disk.
+		// This host shares a group with it.
 		b.stop()
 		w.must(a.Drain(w.ctx(), c.address, c.address))
 		b.start()
 
-		// Nor is any other, if the losses are at its address.
+		// This one shares none.
 		stranger.stop()
+		w.must(a.Drain(w.ctx(), c.address, c.address))
 		c.stop()
 		c.wipe()
 		c.start()

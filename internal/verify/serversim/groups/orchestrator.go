@@ -289,10 +289,12 @@ func (o *orchestration) drainJob() {
 // is rescheduled again.
 func (o *orchestration) rebuildJob() {
 	n := o.pick(o.read(o.g).hosts)
-	if len(without(o.near, n)) == 0 {
+	before := o.host(n)
+	if before == nil || len(without(o.near, n)) == 0 {
 		return
 	}
 	at := o.pick(without(o.near, n))
+	id := before.Status(o.Context()).ID
 	former := n.Address()
 
 	up := o.handle(n, serversim.PowerOff)
@@ -310,7 +312,7 @@ func (o *orchestration) rebuildJob() {
 		})
 		o.restart(n)
 	}
-	call := func(ctx context.Context, h *host) error { return o.rebuild(ctx, h, n, lost) }
+	call := func(ctx context.Context, h *host) error { return o.rebuild(ctx, h, n, id, lost) }
 	o.repeat(fmt.Sprintf("Drain(%v, %[1]v)", n), at, call, func() {})
 }
 
