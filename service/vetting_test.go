@@ -145,6 +145,69 @@ func TestWhoIsAsked(t *testing.T) {
 	})
 }
 
+// A slow follower does not set the pace, whether it alone has the other build or shares it, even with a distant member.
+func TestLateMemberIsNotAwaited(t *testing.T) {
+	t.Parallel()
+	const slow, calls = 400 * time.Millisecond, 20
+	for name, c := range map[string]struct {
+		upgraded int
+		delay    time.Duration // of the other follower
+	}{"canary": {1, 0}, "old majority": {0, 0}, "distant old majority": {0, 60 * time.Millisecond}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newBubbleCluster(t, 1, 3)
+				cluster.run(buildOf[int](1), 0, 1, 2)
+				cluster.run(buildOf[int](2), c.upgraded)
+				cluster.post(0, "/v1/leader?to=1", "")
+				cluster.network.Delay(1, slow)
+				cluster.network.Delay(2, c.delay)
+
+				began := time.Now()
+				for range calls {
+					cluster.expect(0, "7", "200")
+				}
+				if each := time.Since(began) / calls; each > 5*c.delay+answerTime/2 {
+					cluster.fail("a call takes %v", each)
+				}
+			})
+		})
+	}
+}
+
+// A late member is asked again when it has recovered, and awaited if it leads or a quorum needs it. Otherwise it is like an
+// absent one, and halts at a call that it cannot read.
+func TestLateMemberLosesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const argument = `{"B":168}`
+		next := buildOf[bothAB](2)
+		c := newBubbleCluster(t, 1, 3)
+		c.run(buildOf[justA](1), 0, 1)
+		c.run(next, 1, 2) // member 2 knows no earlier schema
+		c.post(0, "/v1/leader?to=1", "")
+		c.network.Delay(0, answerTime*2/3)
+		time.Sleep(settleTime)
+		c.expect(2, argument, "409")
+
+		c.post(2, "/v1/leader?to=3", "")
+		c.stop(1)
+		time.Sleep(settleTime)
+		c.expect(2, argument, "409")
+
+		c.network.Delay(0, 0)
+		c.run(next, 1)
+		time.Sleep(lateTime)
+		c.expect(2, argument, "409")
+
+		c.network.Delay(0, answerTime)
+		c.expect(2, argument, "168")
+		time.Sleep(settleTime)
+		if c.members[0].halt() == nil {
+			c.fail("the old build runs")
+		}
+	})
+}
+
 // Members with v0.5.0 cannot be asked. They still skip what only a later build decodes, also when they replay it.
 func TestMembersOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()

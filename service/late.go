@@ -1,0 +1,114 @@
+package service
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+)
+
+// This file keeps a slow minority from setting the pace of a poll. A question shares its connection with the log, so a member
+// that catches up may take seconds to answer.
+
+const (
+	// answerTime is how long a member has for its answer before it is late. An unasked member may halt at the call, so this
+	// is well above an ordinary pause.
+	answerTime = 100 * time.Millisecond
+	// lateTime is how long a member then counts as late. Callers thus wait for it a twentieth of the time.
+	lateTime = 20 * answerTime
+)
+
+// lateMembers remembers which members have not answered in time. It is safe for concurrent use.
+type lateMembers struct {
+	mu    sync.Mutex
+	since map[serverenv.Peer]time.Time
+}
+
+func (l *lateMembers) add(peer serverenv.Peer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.since == nil {
+		l.since = map[serverenv.Peer]time.Time{}
+	}
+	maps.DeleteFunc(l.since, func(_ serverenv.Peer, at time.Time) bool { return time.Since(at) >= lateTime })
+	l.since[peer] = time.Now()
+}
+
+func (l *lateMembers) has(peer serverenv.Peer) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at, ok := l.since[peer]
+	return ok && time.Since(at) < lateTime
+}
+
+// ask returns the answer of any member that runs a build. It waits for late members only if the call needs that build.
+func (p *poll) ask(ctx context.Context, build announcement, question []byte) (answer []byte, ok bool) {
+	members := slices.DeleteFunc(slices.Clone(p.peers), func(peer serverenv.Peer) bool {
+		return !peer.Connected || announcement(peer.Announcement) != build
+	})
+
+	for _, peer := range members {
+		if p.late.has(peer) {
+			continue
+		}
+		brief, cancel := context.WithTimeout(ctx, answerTime)
+		answer, ok = p.builds.Ask(brief, peer, question)
+		cancel()
+		if ok || ctx.Err() != nil { // an impatient caller makes no member late
+			return answer, ok
+		}
+		p.late.add(peer)
+	}
+
+	if !p.needs(build) {
+		return nil, false
+	}
+	return p.askAll(ctx, members, question)
+}
+
+// askAll returns the first answer of some members.
+func (p *poll) askAll(ctx context.Context, members []serverenv.Peer, question []byte) (first []byte, answered bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	var asking sync.WaitGroup
+	var once sync.Once
+	for _, peer := range members {
+		asking.Go(func() {
+			if answer, ok := p.builds.Ask(ctx, peer, question); ok {
+				once.Do(func() { first, answered = answer, true })
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
+	return first, answered
+}
+
+// needs reports whether a call cannot be committed without a build, because the leader runs it or the others are no quorum.
+func (p *poll) needs(build announcement) bool {
+	var others []core.ReplicaID
+	for _, peer := range p.peers {
+		runs := announcement(peer.Announcement) == build
+		if runs && peer.ID == p.leader {
+			return true
+		}
+		if !runs && peer.Connected {
+			others = append(others, peer.ID)
+		}
+	}
+	return !p.builds.IsQuorum(func(id core.ReplicaID) bool { return slices.Contains(others, id) })
+}
+
+// markAbsent makes the members of a build count as not connected for the rest of the poll.
+func (p *poll) markAbsent(build announcement) {
+	for i, peer := range p.peers {
+		if announcement(peer.Announcement) == build {
+			p.peers[i].Connected = false
+		}
+	}
+}
