@@ -225,10 +225,15 @@ func (e *encoder) correction(n *node, p, back unsafe.Pointer) {
 		e.correction(n.plain, p, back)
 	case n.kind == kindStruct:
 		e.shape(tagStruct, n)
-		for _, f := range n.fields {
+		for i := range n.fields {
+			f := &n.fields[i]
+			e.at = f
 			e.correction(f.node, unsafe.Add(p, f.offset), unsafe.Add(back, f.offset))
 		}
 	default:
+		if !n.value(p).IsZero() && !slices.Contains(e.corrected, e.at.label) {
+			e.corrected = append(e.corrected, e.at.label)
+		}
 		e.value(n, p, 0)
 	}
 }
@@ -236,6 +241,7 @@ func (e *encoder) correction(n *node, p, back unsafe.Pointer) {
 // readCorrections indexes the content of noteCorrections.
 func (d *decoder) readCorrections(note []byte) {
 	d.corrections = map[uint64][]byte{}
+	d.tagging = tagging{dropped: map[*node]string{}, kept: map[*node]string{}}
 	offset := uint64(0)
 	for d.rest = note; len(d.rest) > 0; {
 		offset += d.uvarint()
@@ -257,6 +263,7 @@ func (d *decoder) correct(correction []byte, n *node, p unsafe.Pointer) {
 	d.rest = correction
 	d.extras = nil
 	d.correcting = true
+	d.tagging.owner = n
 
 	d.value(n, p, 0)
 	d.require(len(d.rest) == 0 && len(d.later) == later)

@@ -24,12 +24,13 @@ import (
 // The encoding may come from another type. Fields are matched by their JSON names, and one that *v lacks must be empty.
 // A number may change its type if it stays the same, a slice may become an array, and a value other than zero a
 // pointer, or the other way round. No input makes Decode panic, or allocate more than a multiple of its length.
-func Decode(b []byte, v values.Pointer) error { return DecodeChecked(b, v, nil) }
+func Decode(b []byte, v values.Pointer) error { return DecodeChecked(b, v, nil, false) }
 
 // DecodeChecked is like Decode, but passes the JSON that a type's own methods have read to check, unless that is nil.
-// It ignores the error of check if the value has the same JSON again, because nothing is lost then.
-func DecodeChecked(b []byte, v values.Pointer, check func(t reflect.Type, text []byte) error) error {
-	return decode(b, planFor(v), addressOf(v), ownCheck{text: check})
+// It ignores the error of check if the value has the same JSON again, because nothing is lost then. With sameHash, it
+// refuses a new tag that changes the Hash of a value; see tagged.go.
+func DecodeChecked(b []byte, v values.Pointer, check func(t reflect.Type, text []byte) error, sameHash bool) error {
+	return decode(b, planFor(v), addressOf(v), ownCheck{text: check, sameHash: sameHash})
 }
 
 // Verify is Decode for an encoding of the same type. It also checks that each value with its own methods is read as it
@@ -41,6 +42,7 @@ func Verify(b []byte, v values.Pointer) error {
 // ownCheck says what a decoder checks of a value that its own methods read.
 type ownCheck struct {
 	text      func(t reflect.Type, text []byte) error // see DecodeChecked
+	sameHash  bool                                    // likewise
 	sameBytes bool                                    // see Verify
 }
 
@@ -76,6 +78,7 @@ type decoder struct {
 	spareBudget uint64            // in bytes, for the capacity of slices beyond their lengths
 	corrections map[uint64][]byte // by the offset of their value
 	correcting  bool              // rest is a correction
+	tagging     tagging
 	// repointed has the sites that were written as a pointer and are read as a value, or the other way round.
 	repointed map[site]bool
 }
@@ -251,10 +254,15 @@ func (d *decoder) fields(n *node, p unsafe.Pointer, depth int) {
 			if f != nil {
 				f.value(unsafe.Add(p, f.offset)).SetZero()
 			}
+		case f == nil && d.correcting && isTagged(n.t, d.shapes[shape][i].path):
+			d.dropText(n, d.shapes[shape][i])
 		case f == nil:
 			name := d.shapes[shape][i].name
 			d.empty(ErrLoss, func() string { return n.t.String() + " lacks the field " + strconv.Quote(name) }, depth)
 		default:
+			if d.correcting && len(d.rest) > 0 && d.rest[0] != tagStruct && d.rest[0] != tagZero {
+				d.tagging.kept[d.tagging.owner] = f.label
+			}
 			d.at = f
 			d.value(f.node, unsafe.Add(p, f.offset), depth)
 		}
@@ -603,8 +611,10 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool, correctio
 	if err != nil {
 		d.fail("%s cannot be read: %w", n.t, err)
 	}
+	d.tagging.names = nil
 	if correction != nil {
 		d.correct(correction, n, p)
+		d.checkTags(n, p, b)
 	}
 
 	if d.check.sameBytes && n.kind == kindOwn {
@@ -613,16 +623,17 @@ func (d *decoder) own(tag byte, n *node, p unsafe.Pointer, empty bool, correctio
 		}
 	}
 	if tag == tagJSON && !empty {
-		d.checkText(n, b, p)
+		d.checkText(n, b, p, d.tagging.names...)
 	}
 }
 
-// checkText applies the check of DecodeChecked to the text from which the value at p has been read.
-func (d *decoder) checkText(n *node, text []byte, p unsafe.Pointer) {
+// checkText applies the check of DecodeChecked to the text from which the value at p has been read. It ignores the members
+// for some tagged fields, which hold only masks.
+func (d *decoder) checkText(n *node, text []byte, p unsafe.Pointer, tagged ...string) {
 	if d.check.text == nil {
 		return
 	}
-	loss := d.check.text(n.t, text)
+	loss := d.check.text(n.t, withoutMembers(text, tagged))
 	if loss == nil {
 		return
 	}
@@ -654,7 +665,12 @@ func (n *node) prepare(text []byte, p unsafe.Pointer) {
 // They must keep what it has.
 func (d *decoder) adopt(n *node, p unsafe.Pointer, depth int) {
 	objects, rest := len(d.objects), len(d.rest)
+	dropped := d.tagging.count
 	d.value(n.plain, p, depth)
+	if d.tagging.count > dropped && d.check.sameHash { // a tag inside a type with only UnmarshalJSON makes that count
+		d.failForHash(n)
+	}
+
 	// The methods would follow a cycle forever, and objects inside the value are about to be replaced.
 	h := &hasher{cursors: d.cursors, known: map[object]summary{}}
 	_, err := h.root(n.plain, p)

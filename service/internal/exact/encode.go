@@ -72,6 +72,9 @@ func (d *Draft) Finish() (b []byte, sure bool, err error) {
 	return b, !e.doubtful && e.memory <= bytesFree+bytesPerByte*uint64(len(b)), err
 }
 
+// Corrected names the fields whose texts Finish has stored beside what the methods of their types write.
+func (d *Draft) Corrected() []string { return d.encoder.corrected }
+
 // Equal reports whether *a and *b have the same encoding, apart from the order of maps and the notes.
 func Equal(a, b values.Pointer) bool {
 	p := planFor(a)
@@ -98,6 +101,7 @@ type encoder struct {
 	byFields  bool       // see Options
 	corrects  bool       // see Options
 	originals []original // in the order of their offsets
+	corrected []string   // see Draft.Corrected
 	extras    []byte
 	lastExtra int              // the offset of the last value in extras
 	arrayEnds map[uintptr]bool // see noteCapacity

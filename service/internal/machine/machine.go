@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -99,6 +100,8 @@ type Machine struct {
 
 	// Logger receives the mistakes of the service.
 	Logger *slog.Logger
+	// Warnings has, as its keys, the warnings that snapshots have caused, so that each is logged once. Machines may share it.
+	Warnings *sync.Map
 	// Stalled is set while the last Fire has left something due. It only delays proposals, so it is not replicated.
 	Stalled bool
 
@@ -149,6 +152,7 @@ func New(d *Definition, state State, fresh func() State, tick time.Duration) (*M
 		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
 			SessionTicks: uint64(sessionTime / tick)}}
 	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
+	m.Warnings = new(sync.Map)
 	m.feed = newFeed(slices.Sorted(maps.Keys(d.Streams)))
 	m.fitsJSON = values.CheckJSON(d.State, true) == nil
 	m.rebuild()

@@ -59,6 +59,7 @@ type saved struct {
 	encoding []byte
 	sure     bool // it can be read back
 	err      error
+	warn     func(field string)
 	// verify makes a value with its own methods an error if they change it, because the default digest would change too.
 	verify bool
 	// These apply at revision 0.
@@ -68,6 +69,7 @@ type saved struct {
 func (m *Machine) save() *saved {
 	s := &saved{zero: reflect.New(m.Definition.State).Interface(), verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID%2 == 0}
+	s.warn = m.warnOfStoredText
 	options := exact.Options{SizeHint: m.stateBytes + m.stateBytes/8, CheckKeys: !m.forked,
 		ByFields: m.revision >= revisionByFields, Corrects: m.revision >= revisionCorrectsState}
 	s.draft, s.err = exact.Begin(m.State, options)
@@ -75,6 +77,16 @@ func (m *Machine) save() *saved {
 		m.stateBytes = s.draft.Len()
 	}
 	return s
+}
+
+// warnOfStoredText warns once that snapshots have a field which its type's methods do not give back. Snapshots are written in
+// the background, so it must not use the state.
+func (m *Machine) warnOfStoredText(field string) {
+	warning := field + " is in snapshots and backups, although the methods of its type omit or change it; if it must not " +
+		"reach the disk, and commands can do without it after a restore, tag it `json:\"-\"`"
+	if _, known := m.Warnings.LoadOrStore(warning, true); !known {
+		m.Logger.Warn("a snapshot has text that a marshaller omits", "field", warning)
+	}
 }
 
 // StateBytes implements server.Sized, so that a larger state is saved less often. It is the size in the last default
@@ -86,6 +98,9 @@ func (m *Machine) StateBytes() uint64 { return uint64(m.stateBytes) }
 func (s *saved) finish() (content []byte, hash uint64, err error) {
 	if s.draft != nil {
 		s.encoding, s.sure, s.err = s.draft.Finish()
+		for _, field := range s.draft.Corrected() {
+			s.warn(field)
+		}
 		s.draft = nil
 	}
 
@@ -161,7 +176,10 @@ func (m *Machine) load(content []byte, hash uint64) (state State, err error) {
 	if t := m.Transition.Load(); t != nil {
 		check = t.CheckStored
 	}
-	err = exact.DecodeChecked(encoding, state, check)
+	// Builds of one version compare their digests.
+	version, _ := m.Versions()
+	sameHash := version >= m.Supported && m.Definition.Hooks(state).Digest == nil
+	err = exact.DecodeChecked(encoding, state, check, sameHash)
 	switch {
 	case errors.Is(err, exact.ErrLoss):
 		err = fmt.Errorf("%w; %s", err, lossAdvice)
