@@ -86,6 +86,9 @@ func (o operation) addTo(ops map[string]*machine.Op, op *machine.Op, zero func()
 		if err != nil {
 			return encoding.errors.encode(err)
 		}
+		if e.Returned != nil {
+			e.Returned(result)
+		}
 		if data, err = encoding.encode(result, values.MarshalResult); err != nil {
 			return machine.BadResult, []byte("the result cannot be encoded: " + err.Error())
 		}

@@ -70,6 +70,7 @@ type calls[S any] struct {
 	own               map[string]Generator
 	commands, queries []string
 	evidence          evidence
+	suspects          []*suspect
 }
 
 // definitionOf ends the test if the service has a mistake in its definition.
@@ -109,9 +110,10 @@ func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S
 	return c
 }
 
-// warn logs what the test or the service's types may overlook.
+// warn logs what the test or the service's types may overlook. What the runs find is logged at the end of the test.
 func (c *calls[S]) warn(t *testing.T) {
 	t.Helper()
+	t.Cleanup(func() { c.evidence.logWarnings(t) })
 	for _, warning := range c.definition.Warnings() {
 		t.Log("warning:", warning)
 	}
@@ -150,7 +152,8 @@ func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
 	call := c.call(r, m, c.commands)
 	version, _ := m.Versions()
 	if op := c.definition.Ops[call.Name]; op.Since > version || op.Check(call.Argument) != nil {
-		return machine.TimerCommand
+		// The date changes the digest, so that simtest leaves a test without any command to requireSuccess.
+		return machine.StampWith(date, seed, machine.TimerCommand)
 	}
 	call.AcceptedBy = c.definition.AcceptedBy(version)
 	call.Vetting = machine.Vetted
@@ -255,6 +258,9 @@ func (c *calls[S]) draw(r *rand.Rand, m *observed[S], name string, known func() 
 			argument = bytes.ReplaceAll(text.Bytes(), []byte("\n"), []byte(" "))
 		}
 		if err == nil && (tries == triesMax || (len(argument) <= machine.BytesMax && op.Check(argument) == nil)) {
+			if _, own := c.own[name]; own {
+				c.followArgument(value)
+			}
 			return &machine.Call{Name: name, Argument: argument}
 		} else if tries == triesMax {
 			panic(fmt.Sprintf("servicetest: an argument of %s cannot be encoded; set Options.Arguments: %v", name, err))

@@ -19,6 +19,7 @@ import (
 type evidence struct {
 	drawn     atomic.Bool // the deterministic simulator has asked for a command
 	succeeded sync.Map    // has the names of operations
+	warnings  sync.Map    // has their texts
 }
 
 func (e *evidence) hasSucceeded(name string) bool {
@@ -26,8 +27,22 @@ func (e *evidence) hasSucceeded(name string) bool {
 	return ok
 }
 
-// record makes o add the operations that succeed to e.
-func (o *observed[S]) record(e *evidence) {
+func (e *evidence) logWarnings(t *testing.T) {
+	var warnings []string
+	for warning := range e.warnings.Range {
+		warnings = append(warnings, warning.(string))
+	}
+	slices.Sort(warnings)
+	for _, warning := range warnings {
+		t.Log("warning:", warning)
+	}
+}
+
+// record makes o tell c of the operations that succeed, of their results, and of its warnings.
+func (o *observed[S]) record(c *calls[S]) {
+	e := &c.evidence
+	o.Warnings = &e.warnings
+	o.returned = c.followResult
 	o.intercept(func(name string, _ *machine.Op, run func() (machine.Status, []byte), _ []byte) {
 		if status, _ := run(); status == machine.OK && !e.hasSucceeded(name) {
 			e.succeeded.Store(name, true)

@@ -82,3 +82,20 @@ func TestUncomparedCommandIsLogged(t *testing.T) {
 		}
 	}
 }
+
+// password decodes no value that reflection draws.
+type password string
+
+func (v *password) UnmarshalText([]byte) error { return errors.New("no such password") }
+
+func TestUndrawnArgumentAdvisesOptions(t *testing.T) {
+	if mistake == "undrawn" {
+		s := &service.Service[int]{Name: "passwords"}
+		service.Command(s, "redeem", func(*int, service.Entry, password) (int, error) { return 0, nil })
+		Simulate(t, s, Options[int]{Seeds: 1})
+		return
+	}
+	if out := fails(t, t.Name(), "undrawn", "no command has succeeded.*Options.Arguments"); strings.Contains(out, "Spec.") {
+		t.Errorf("the report names a setting of simtest:\n%s", out)
+	}
+}

@@ -18,21 +18,38 @@ import (
 // At run time, arguments and results mean what encoding/json makes of them. This file finds the types for which that is
 // probably not what their author means. It tries their methods on samples, which a replica must not do.
 
-// A finding is a problem of one type.
+// A finding is a possible problem of one type.
 type finding struct {
-	t       reflect.Type
-	problem string
+	t        reflect.Type
+	problem  string
+	suspects []*suspect
 }
 
-// checkMarshallers fails the test for each finding that Options.AcceptTypes does not list.
+// checkMarshallers logs each finding that Options.AcceptTypes does not list. It fails the test at its end for those that
+// calls have confirmed; see losses.go.
 func (c *calls[S]) checkMarshallers(t *testing.T) {
 	t.Helper()
-	for _, report := range reportMarshallers(c.definition, c.options.AcceptTypes) {
-		t.Error(report)
+	for _, f := range inspectMarshallers(c.definition, c.options.AcceptTypes) {
+		t.Log("warning:", f.problem)
+		c.suspects = append(c.suspects, f.suspects...)
+		t.Cleanup(func() {
+			lost := slices.DeleteFunc(f.suspects, func(s *suspect) bool { return !s.isLost() })
+			if len(lost) > 0 {
+				t.Errorf("calls have lost the data in %s\n%s", pathsOf(lost), f.problem)
+			}
+		})
 	}
 }
 
-func reportMarshallers(d *machine.Definition, accepted []reflect.Type) (reports []string) {
+func pathsOf(suspects []*suspect) string {
+	var paths []string
+	for _, s := range suspects {
+		paths = append(paths, s.path)
+	}
+	return strings.Join(paths, ", ")
+}
+
+func inspectMarshallers(d *machine.Definition, accepted []reflect.Type) (found []finding) {
 	inspect := func(place string, root reflect.Type, checks ...func(reflect.Type) []finding) {
 		for _, t := range sentTypes(root) {
 			if slices.Contains(accepted, t) { // its methods may not bear a specimen
@@ -40,12 +57,13 @@ func reportMarshallers(d *machine.Definition, accepted []reflect.Type) (reports 
 			}
 			for _, check := range checks {
 				for _, f := range check(t) {
-					if slices.Contains(accepted, f.t) {
+					repeats := func(other finding) bool { return other.t == f.t && len(other.suspects) == len(f.suspects) }
+					if slices.Contains(accepted, f.t) || slices.ContainsFunc(found, repeats) {
 						continue
 					}
-					accepted = append(slices.Clip(accepted), f.t) // one report is enough
-					reports = append(reports, fmt.Sprintf("%s: %s. If that is intended, add reflect.TypeFor[%v]() to "+
-						"Options.AcceptTypes", place, f.problem, f.t))
+					f.problem = fmt.Sprintf("%s: %s. If the type is as intended, add reflect.TypeFor[%v]() to "+
+						"Options.AcceptTypes", place, f.problem, f.t)
+					found = append(found, f)
 				}
 			}
 		}
@@ -60,7 +78,7 @@ func reportMarshallers(d *machine.Definition, accepted []reflect.Type) (reports 
 	for _, name := range slices.Sorted(maps.Keys(d.Streams)) {
 		inspect("the stream "+name, d.Streams[name], findRevealed)
 	}
-	return reports
+	return found
 }
 
 // sentTypes returns root and the types in its elements and exported fields.
@@ -91,19 +109,19 @@ func findEmbedded(t reflect.Type) []finding {
 	if t.Kind() != reflect.Struct || !values.HasOwnMarshaller(t) || values.WritesItself(t) {
 		return nil
 	}
-	var omitted []string
+	var omitted []*suspect
 	for _, f := range values.FieldsOf(t) {
 		info := t.Field(f.Index)
 		promotes := info.Anonymous && (values.EncodesItself(info.Type) || values.EncodesItself(baseOf(info.Type)))
 		if !promotes && (info.IsExported() || info.Anonymous) && info.Type.Size() > 0 {
-			omitted = append(omitted, info.Name)
+			omitted = append(omitted, &suspect{owner: t, path: info.Name, index: info.Index, embedded: true})
 		}
 	}
 	if len(omitted) == 0 {
 		return nil
 	}
 	return []finding{{t, fmt.Sprintf("%v has the marshaller of a type that it embeds, which drops %s; give the embedded "+
-		"field a name", t, strings.Join(omitted, ", "))}}
+		"field a name", t, pathsOf(omitted)), omitted}}
 }
 
 // findDropped finds a struct whose marshaller omits or masks exported fields, so that they arrive the same whatever a
@@ -116,7 +134,7 @@ func findDropped(t reflect.Type) []finding {
 		return nil
 	}
 
-	var dropped []string
+	var dropped []*suspect
 	members := values.Members(t)
 	together := newRoundTrip(t, members)
 	for _, m := range members {
@@ -124,14 +142,14 @@ func findDropped(t reflect.Type) []finding {
 			continue
 		}
 		if alone := newRoundTrip(t, []values.Member{m}); !differIn(alone.received, m) {
-			dropped = append(dropped, m.Path)
+			dropped = append(dropped, &suspect{owner: t, path: m.Path, index: m.Index, mask: fieldOf(together.received[0], m.Index)})
 		}
 	}
 	if len(dropped) == 0 {
 		return nil
 	}
-	return []finding{{t, fmt.Sprintf("the marshaller of %v drops or masks %s, so a Go client cannot send that; give the "+
-		"argument a type without that marshaller", t, strings.Join(dropped, ", "))}}
+	return []finding{{t, fmt.Sprintf("in sample values, the marshaller of %v drops or masks %s, so a Go client may be "+
+		"unable to send that; give the argument a type without that marshaller", t, pathsOf(dropped)), dropped}}
 }
 
 // A roundTrip has two values of a struct, before and after they have passed through its JSON.
@@ -204,8 +222,8 @@ func findRevealed(t reflect.Type) (found []finding) {
 			return bytes.Contains(whole, []byte(marker)) && !bytes.Contains(bytes.ToLower(own), []byte(marker))
 		})
 		if err == nil && hidden {
-			found = append(found, finding{part.value.Type(), fmt.Sprintf("%v may reveal what the marshaller of %v masks; give "+
-				"that marshaller a value receiver, and do not use its type as a key", t, part.value.Type())})
+			found = append(found, finding{t: part.value.Type(), problem: fmt.Sprintf("%v may reveal what the marshaller of %v "+
+				"masks; give that marshaller a value receiver, and do not use its type as a key", t, part.value.Type())})
 		}
 	}
 	return found

@@ -65,7 +65,11 @@ func (d decimal) MarshalText() ([]byte, error) {
 func reportsOf[A, R any](t *testing.T, accepted ...reflect.Type) string {
 	s := &service.Service[int]{Name: "types"}
 	service.Command(s, "call", func(*int, service.Entry, A) (r R, _ error) { return r, nil })
-	return strings.Join(reportMarshallers(definitionOf(t, s), accepted), "\n")
+	var reports []string
+	for _, f := range inspectMarshallers(definitionOf(t, s), accepted) {
+		reports = append(reports, f.problem)
+	}
+	return strings.Join(reports, "\n")
 }
 
 func TestMarshallersAreReported(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 )
 
-// checkNilMaps returns an error if a default snapshot would restore an empty map in the state as nil. The simulation
-// finds all else that a type's methods do not give back, but it takes nil for empty.
-func (c *calls[S]) checkNilMaps(state *S) (err error) {
+// warnOfNilMaps notes a warning if a default snapshot would restore an empty map in the state as nil. The simulation takes nil
+// for empty, and fails only if a command then panics, because commands may make the map when they need it.
+func (c *calls[S]) warnOfNilMaps(state *S) {
 	if _, own := any(state).(service.Snapshotter); own || c.service.Open != nil {
-		return nil
+		return
 	}
 
 	exact.FindNilMaps(state, func(owner reflect.Type, fields []string) {
@@ -23,8 +23,8 @@ func (c *calls[S]) checkNilMaps(state *S) (err error) {
 			return
 		}
 		place := strings.Join(append([]string{owner.String()}, fields...), ".")
-		err = fmt.Errorf("the methods of %v restore the empty map %s as nil, so a write to it would panic; let Unmarshal "+
+		warning := fmt.Sprintf("the methods of %v restore the empty map %s as nil, so a write to it may panic; let Unmarshal "+
 			"make the map. If commands expect nil, add reflect.TypeFor[%[1]v]() to Options.AcceptTypes", owner, place)
+		c.evidence.warnings.Store(warning, true)
 	})
-	return err
 }

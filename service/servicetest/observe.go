@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // tally counts the outcomes of each operation, so that a user notices arguments that are always rejected.
@@ -91,6 +92,8 @@ type observed[S any] struct {
 	refuses func(c *machine.Call, version uint32) bool
 	// after, if not nil, is called after each command.
 	after func()
+	// returned is the Entry.Returned of each operation.
+	returned func(result values.Pointer)
 }
 
 // state returns the current state, which a restore replaces.
@@ -122,6 +125,7 @@ func (o *observed[S]) intercept(around func(name string, op *machine.Op, run fun
 	for name, plain := range definition.Ops {
 		op := *plain
 		op.Run = func(state machine.State, e machine.Entry, argument []byte) (status machine.Status, result []byte) {
+			e.Returned = o.returned
 			around(name, plain, func() (machine.Status, []byte) {
 				status, result = plain.Run(state, e, argument)
 				return status, result

@@ -40,6 +40,15 @@ func fails(t *testing.T, test, mistake, want string) string {
 	return string(out)
 }
 
+// warns runs a test in another process. It must pass, and log a text once.
+func warns(t *testing.T, test, want string) {
+	t.Helper()
+	out, err := runTests(t, []string{"-test.v", "-test.run", "^" + test + "$/seed"})
+	if err != nil || strings.Count(string(out), want) != 1 {
+		t.Errorf("%s: %v; want one warning with %q:\n%s", test, err, want, out)
+	}
+}
+
 type journal struct {
 	Total   int64
 	Lines   []line

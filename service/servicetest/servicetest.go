@@ -61,8 +61,9 @@ type Options[S any] struct {
 // Commands get dates and random numbers from the seed, and their events are compared like replies. The test logs how
 // much state it has compared, and how often each operation has succeeded.
 //
-// Simulate also fails for a type whose JSON drops fields or may reveal a masked value; see [Options].AcceptTypes. It fails
-// if no command succeeds in any seed, unless you have selected one seed.
+// Simulate logs a warning for a type whose JSON seems to drop fields or to reveal a masked value; see [Options].AcceptTypes.
+// It fails if such a field has lost data of a result, or of the arguments from a [Generator]. It also fails if no command
+// succeeds in any seed, unless you have selected one seed.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
@@ -92,16 +93,16 @@ func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {
-			mistake := cmp.Or(m.mistake, calls.checkNilMaps(m.state()))
-			if mistake != nil || o.Invariant == nil {
-				return mistake
+			calls.warnOfNilMaps(m.state())
+			if m.mistake != nil || o.Invariant == nil {
+				return m.mistake
 			}
 			return o.Invariant(m.state())
 		},
 	}
 	judged := func(m *machine.Machine) *observed[S] {
 		alone := observeAlone[S](m)
-		alone.record(&calls.evidence)
+		alone.record(calls)
 		return alone.judged(tally)
 	}
 	if s.Open == nil {
@@ -192,7 +193,7 @@ func serverOf[S any](t *testing.T, calls *calls[S]) servertest.Service {
 	return servertest.Service{
 		New: func() replica.StateMachine {
 			m := observe[S](mustOpen(t, calls.service))
-			m.record(&calls.evidence)
+			m.record(calls)
 			m.after = func() {
 				check(m.state())
 				requests.refill(m, false)

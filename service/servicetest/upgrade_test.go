@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -83,6 +84,42 @@ func TestGeneratorSetsANewField(t *testing.T) {
 func TestGeneratedCallsAreComparedBetweenBuilds(t *testing.T) {
 	t.Parallel()
 	fails(t, "TestGeneratorSetsANewField", "fee", `(?s)Builds Agree.*pay`)
+}
+
+// variant holds a V in an interface, as a protobuf oneof does, so a schema does not show the fields of V.
+type variant[V any] struct{ Value any }
+
+func (v *variant[V]) UnmarshalJSON(text []byte) error {
+	var plain struct{ Value V }
+	err := json.Unmarshal(text, &plain)
+	v.Value = plain.Value
+	return err
+}
+
+func TestNewFieldInAVariant(t *testing.T) {
+	type deposit struct{ Amount int }
+	type withBonus struct{ Amount, Bonus int }
+	old := &service.Service[int]{Name: "bank"}
+	service.Command(old, "pay", func(n *int, _ service.Entry, v variant[deposit]) (int, error) {
+		*n += v.Value.(deposit).Amount
+		return *n, nil
+	})
+	next := &service.Service[int]{Name: "bank", Version: 2}
+	pay := service.Command(next, "pay", func(n *int, e service.Entry, v variant[withBonus]) (int, error) {
+		*n += v.Value.(withBonus).Amount
+		if e.Version >= 2 || mistake == "bonus" {
+			*n += v.Value.(withBonus).Bonus
+		}
+		return *n, nil
+	})
+
+	draw := func(r *rand.Rand) variant[withBonus] { return variant[withBonus]{withBonus{r.IntN(9), r.IntN(3)}} }
+	Upgrade(t, old, next, Options[int]{Seeds: 2, Arguments: []Generator{Arguments(pay, draw)}})
+}
+
+func TestHiddenFieldMustWaitForItsVersion(t *testing.T) {
+	t.Parallel()
+	fails(t, "TestNewFieldInAVariant", "bonus", `(?s)Builds Agree.*pay`)
 }
 
 // The first build of a service of notes.

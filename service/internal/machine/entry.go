@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
 // Entry is what an operation gets to know about its log entry; see service.Entry.
@@ -14,6 +16,8 @@ type Entry struct {
 	Version uint32
 	Date    time.Time
 	Scope   *Scope
+	// Returned, if not nil, gets the result of the operation before that is encoded. It is for package servicetest.
+	Returned func(result values.Pointer)
 }
 
 // stamp is what the proposer of a command chooses for all replicas. The zero value stands for an entry without one.

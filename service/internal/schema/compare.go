@@ -14,6 +14,8 @@ import (
 type Changes struct {
 	// Losses would lose or change some values of the old types, perhaps without any error.
 	Losses []string
+	// Unproven has those of the losses that concern a field in the state which a marshaller may never have written.
+	Unproven []string
 	// Risks are safe only for some data, or only if the builds never run together.
 	Risks []string
 	// Commands has those of the risks that concern which commands exist.
@@ -98,6 +100,7 @@ type walk struct {
 	*Changes
 	old, next   *Shape
 	argument    bool               // or a part of the state that is stored as JSON
+	marshalled  bool               // it is such a part
 	sameVersion bool               // no version keeps the builds from reading each other's commands
 	seen        map[[2]string]bool // pairs of composite types
 }
@@ -118,7 +121,7 @@ func (w *walk) compare(path, oldName, nextName string) {
 		w.changedTexts[nextName] = append(w.changedTexts[nextName], stored)
 	}
 	if was.JSON != nil && is.JSON != nil {
-		inner := walk{Changes: w.Changes, old: was.JSON, next: is.JSON, argument: true, seen: map[[2]string]bool{}}
+		inner := walk{Changes: w.Changes, old: was.JSON, next: is.JSON, argument: true, marshalled: true, seen: map[[2]string]bool{}}
 		inner.compare(path, was.JSON.Root, is.JSON.Root)
 		return
 	}
@@ -198,6 +201,9 @@ func (w *walk) compareFields(path string, old, next []Field) {
 		case w.argument:
 			w.loss("%s.%s is gone, so its stored values would be lost; keep the field, and give a renamed one its old "+
 				"name in a json tag", path, f.Name)
+			if w.marshalled {
+				w.Unproven = append(w.Unproven, w.Losses[len(w.Losses)-1])
+			}
 		default:
 			w.risk("%s.%s is gone, so a snapshot that has data in it is refused; give a renamed field its old name in "+
 				"a json tag", path, f.Name)
@@ -206,8 +212,8 @@ func (w *walk) compareFields(path string, old, next []Field) {
 
 	if w.sameVersion {
 		for _, f := range unmatched {
-			w.risk("%s.%s is new, so the earlier build ignores it; raise Version, and use it only from that version on",
-				path, f.Name)
+			w.risk("%s.%s is new, so replicas may refuse a call that sets it during the upgrade; raise Version, and set "+
+				"and use it only from that version on", path, f.Name)
 		}
 	}
 }
