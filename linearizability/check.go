@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"runtime/debug"
 	"slices"
+	"strings"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -193,9 +194,11 @@ func (c *Checker) Points(h *History) (Result, error) {
 				v.Expected = m.expected(now, h.ops[v.First].Input)
 				v.Text = "expected: " + v.Expected + "\n"
 			}
-			v.Text += "state: " + c.describeState(now)
+			if state := c.describeState(now); state != "" || v.Expected != "" {
+				v.Text += "state: " + state
+			}
 			text, until := c.lastRight(h, accepted)
-			v.Text += text
+			v.Text = strings.TrimPrefix(v.Text+text, "\n")
 			v.Until = until
 			return c.illegal(h, v, run.steps), nil
 		}

@@ -47,7 +47,7 @@ func (cm *clusterMonitor) originText(v *linearizability.Violation) string {
 	}
 	if cm.repeats > 0 && cm.revisions == nil {
 		text += fmt.Sprintf("\n%d of the applied commands were repeats. To find out whether a repeat had an effect, "+
-			"implement sim.Revisions in %T", cm.repeats, cm.workload)
+			"a workload can implement sim.Revisions", cm.repeats)
 	}
 	return text
 }

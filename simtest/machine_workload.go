@@ -89,7 +89,15 @@ type retryModel struct {
 }
 
 func (m retryModel) Step(state any, input, output []byte) (any, bool, error) {
-	return state, output == nil || !m.run.WrongRetry(input, output), nil
+	_, wrong := m.run.WrongRetry(input, output)
+	return state, !wrong, nil
+}
+
+func (m retryModel) Describe(input, output []byte) string {
+	if first, wrong := m.run.WrongRetry(input, output); wrong {
+		return m.subject.Text(input) + " -> " + calls.Quote(output) + " instead of its first reply " + calls.Quote(first)
+	}
+	return m.orderModel.Describe(input, output)
 }
 
 // Machine implements sim.Workload.

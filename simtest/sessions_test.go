@@ -100,9 +100,7 @@ func sessionConfig(t *testing.T) (c simtest.Config) {
 	case "":
 		t.Skip("other tests run it")
 	case "varying-snapshots", "random-caller":
-		c.Scenario = simtest.ScenarioFile(t, "testdata/restart.json")
-		c.Scenario.FaultNanos = 2e9
-		c.Scenario.SnapshotBytes = 256
+		c.Focus = "snapshots,partition" // The bytes of a snapshot are in the trace if it is sent.
 	case "early-step":
 		c.Scenario = new(sim.Plain())
 		c.Scenario.FaultNanos = 15_000
@@ -138,7 +136,7 @@ func TestMistakesInSessions(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ test, mistake, says string }{
 		{"TestMistakenSessions", "only-latest", `(?s)safety: Applied Once.*did not recognise.*shrunk to`},
-		{"TestMistakenSessions", "fresh-reply", "(?s)wrong answer.*shrunk to.*answers c\\d+ as of entry \\d+ with `"},
+		{"TestMistakenSessions", "fresh-reply", "(?s)wrong answer.*instead of its first reply.*shrunk to.*answers c\\d+ as of entry \\d+ with `"},
 		{"TestMistakenSessions", "lost-sessions", "incomplete snapshot: field Sessions"},
 		{"TestMistakenSessionWorkload", "rejects-nil", `(?s)the model rejects a call.*matters?\s+repeat this run`},
 	} {

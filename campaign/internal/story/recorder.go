@@ -30,7 +30,7 @@ type Recorder struct {
 
 	replicas []observed
 	sent     map[messageKey][]*message
-	calls    map[uint64]*call // by client
+	calls    map[uint64]*call // the latest, by operation
 	returned request          // the last operation that has returned
 	progress string           // the view of a leader at fault
 }
@@ -50,11 +50,13 @@ type messageKey struct {
 	sent     uint64
 }
 
+// callsKept is how many operations are remembered, because a request may arrive after its client has moved on.
+const callsKept = 1 << 12
+
 // A call is an operation of a client.
 type call struct {
-	operation uint64
-	text      string
-	reply     string // empty until the client has received one
+	text  string
+	reply string // empty until the client has received one
 }
 
 // NewRecorder returns a recorder for a run that is known to end with the failure f, which may be nil.
@@ -85,7 +87,8 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 	case sim.TraceFault, sim.TraceFaultEnd, sim.TracePhase:
 		r.addFault(e)
 	case sim.TraceCall:
-		r.calls[e.Field("client")] = &call{operation: e.Field("operation"), text: e.Detail}
+		r.calls[e.Field("operation")] = &call{text: e.Detail}
+		delete(r.calls, e.Field("operation")-callsKept)
 	case sim.TraceReturn:
 		r.returned = request{id: e.Field("operation")}
 		if linearizability.Outcome(e.Field("outcome")) == linearizability.OutcomeKnown {
@@ -99,9 +102,9 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 	}
 }
 
-// callOf returns the operation that an event is about. It is blank if its client has moved on.
+// callOf returns the operation that an event is about. It is blank if that is forgotten.
 func (r *Recorder) callOf(e *sim.TraceEvent) *call {
-	if c := r.calls[e.Field("client")]; c != nil && c.operation == e.Field("operation") {
+	if c := r.calls[e.Field("operation")]; c != nil {
 		return c
 	}
 	return &call{}
@@ -206,7 +209,11 @@ func (r *Recorder) addEffect(e *sim.TraceEvent) {
 		o.unsynced = append(o.unsynced, w)
 	case sim.TraceAnswer:
 		applied := replica.AnswerKind(e.Field("answer")) == replica.AnswerApplied
-		t.answers = append(t.answers, answer{request{id: e.Field("operation")}, applied, answerText(e), r.callOf(e)})
+		a := answer{request{id: e.Field("operation")}, applied, answerText(e), r.callOf(e)}
+		if a.call.reply != "" { // The client has had its reply, and this one may differ.
+			a.call = &call{}
+		}
+		t.answers = append(t.answers, a)
 	case sim.TraceAnswered:
 		t.answers = append(t.answers, answer{request{admin: true, id: e.Field("tag")}, false, adminAnswerText(e), nil})
 	case sim.TraceTold:

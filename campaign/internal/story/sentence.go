@@ -157,7 +157,7 @@ func requestText(e *sim.TraceEvent, c *call) string {
 
 	what := quoted(strings.TrimSuffix(c.text, " -> ?"))
 	if c.reply != "" {
-		what += "; the client will get " + quoted(c.reply)
+		what += "; the client gets " + quoted(c.reply)
 	}
 	if what != "" {
 		text += " (" + what + ")"

@@ -17,11 +17,15 @@ func (r *Run) noteRetry(c *replica, command, reply []byte) {
 		// The model need not understand a reply that no client receives.
 		_ = protect(func() { _, ok, _ = stepModel(r.model, r.results[at-1].model, r.results[at].time, command, reply) })
 	})
-	r.wrongRetries[retry{string(command), string(reply)}] = !ok
+	if !ok {
+		r.wrongRetries[retry{string(command), string(reply)}] = r.results[at].reply
+	}
 }
 
 // WrongRetry reports whether a repeat of command has had this reply, and the model rejects it. That is a failure only if
 // a client receives the reply: a copy that arrives after its client has moved on may be answered in any way.
-func (r *Run) WrongRetry(command, reply []byte) bool {
-	return r.wrongRetries[retry{string(command), string(reply)}]
+// first is the reply of the copy that took effect.
+func (r *Run) WrongRetry(command, reply []byte) (first []byte, wrong bool) {
+	first, wrong = r.wrongRetries[retry{string(command), string(reply)}]
+	return first, wrong && reply != nil
 }

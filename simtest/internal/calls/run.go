@@ -38,7 +38,7 @@ type Run struct {
 	answered     map[question]int // positions in answers
 	due          map[string]bool  // the commands that a Timed machine has asked for
 	executed     map[string]int   // by command: the position at which it last took effect, if there are sessions and a model
-	wrongRetries map[retry]bool   // see WrongRetry
+	wrongRetries map[retry][]byte // see WrongRetry
 	highest      int              // the highest number of a replica or snapshot
 	reached      int              // the highest position of any replica but the reference
 	goroutine    string
@@ -90,7 +90,7 @@ type answer struct {
 // NewRun returns a run with an empty log. dog may be nil.
 func NewRun(s *Subject, dog *watchdog.Dog) *Run {
 	return &Run{subject: s, dog: dog, fuzzy: s.Fuzzy, replicas: map[int]*replica{}, snapshots: map[int]*snapshot{},
-		answered: map[question]int{}, due: map[string]bool{}, executed: map[string]int{}, wrongRetries: map[retry]bool{}}
+		answered: map[question]int{}, due: map[string]bool{}, executed: map[string]int{}, wrongRetries: map[retry][]byte{}}
 }
 
 // play executes steps on log, and closes the run.
