@@ -61,6 +61,7 @@ const (
 	flagInScript                           // a script may call it, although it is implemented by do
 	flagCounts                             // replies with the number of its keys that exist, and deletes them if it writes
 	flagState                              // changes the state of the connection, so it also runs while the guard refuses commands
+	flagExpire                             // EXPIRE or a variant, whose plan suits neither a transaction buffer nor a retry in a session
 )
 
 // commandTable returns all commands by name, each with fresh counters.

@@ -139,7 +139,7 @@ func (r commandsOf) command() []string {
 		{"SETEX", k(), r.time(1), v()}, {"PSETEX", k(), r.time(1000), v()}, {"SET", k(), v(), "EX", r.time(1)}, {"SET", k(), v(), "px", r.time(1000), r.one("NX", "XX", "KEEPTTL", "GET")},
 		{"GETEX", k(), r.one("EX", "PERSIST", "FOO"), r.time(1)}, {"GETEX", k(), r.one("PERSIST", "PX")}, {"GETEX", k(), "EXAT", r.moment()},
 		{"EXPIRE", k(), r.time(1)}, {"EXPIRE", k(), r.time(1), r.one("NX", "XX", "GT", "LT", "FOO")}, {"PEXPIRE", k(), r.time(1000), r.one("XX", "NX"), r.one("GT", "LT")},
-		{"EXPIREAT", k(), r.moment()}, {"EXPIREAT", k(), r.moment(), r.one("NX", "XX")},
+		{"EXPIREAT", k(), r.moment()}, {"EXPIREAT", k(), r.moment(), r.one("NX", "XX", "GT", "LT")},
 		{"DBSIZE"}, {"KEYS", r.one("*", "a", "e:*", "[a-c]", "[^a]", "?", "\\a", "*:?", "", "[", "k*")}, {"PING"}, {"PING", v()}, {"ECHO", v()},
 		{"SELECT", r.one("0", "99", "x")}, {"CLIENT", "GETNAME"}, {"CLIENT", "SETNAME", r.one("me", "a b", "")}, {"CONFIG", "GET", "save"},
 		{"MULTI"}, {"EXEC"}, {"DISCARD"}, append([]string{"WATCH"}, r.several(k)...), {"UNWATCH"}, {"CLUSTER", "SLOTS"},

@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -29,21 +30,25 @@ var expiryCommands = []command{
 		summary: "Like EXPIRETIME, in milliseconds", plan: planGet, answer: answerTTL},
 	{name: "persist", arity: 2, flags: flagWrite, keys: oneKey,
 		summary: "Remove a key's time to live", plan: planPersist, answer: answerPersist},
-	{name: "expire", arity: -3, flags: flagWrite, keys: oneKey,
+	{name: "expire", arity: -3, flags: flagWrite | flagExpire, keys: oneKey,
 		summary: "Set the time to live in seconds; NX, XX, GT, LT: only if the expiry is unset, set, earlier, later",
-		change:  expire},
-	{name: "pexpire", arity: -3, flags: flagWrite, keys: oneKey,
-		summary: "Like EXPIRE, in milliseconds", change: expire},
-	{name: "expireat", arity: -3, flags: flagWrite, keys: oneKey,
-		summary: "Set the expiry as Unix time in seconds; options as for EXPIRE", change: expire},
-	{name: "pexpireat", arity: -3, flags: flagWrite, keys: oneKey,
-		summary: "Like EXPIREAT, in milliseconds", change: expire},
+		plan:    planExpire, answer: answerExpire, change: expire, needsChange: expireNeedsChange},
+	{name: "pexpire", arity: -3, flags: flagWrite | flagExpire, keys: oneKey,
+		summary: "Like EXPIRE, in milliseconds",
+		plan:    planExpire, answer: answerExpire, change: expire, needsChange: expireNeedsChange},
+	{name: "expireat", arity: -3, flags: flagWrite | flagExpire, keys: oneKey,
+		summary: "Set the expiry as Unix time in seconds; options as for EXPIRE",
+		plan:    planExpire, answer: answerExpire, change: expire, needsChange: expireNeedsChange},
+	{name: "pexpireat", arity: -3, flags: flagWrite | flagExpire, keys: oneKey,
+		summary: "Like EXPIREAT, in milliseconds",
+		plan:    planExpire, answer: answerExpire, change: expire, needsChange: expireNeedsChange},
 	{name: "setex", arity: 4, flags: flagWrite, keys: oneKey,
 		summary: "Set a key with a time to live in seconds", plan: planSetEx, answer: answerOK},
 	{name: "psetex", arity: 4, flags: flagWrite, keys: oneKey,
 		summary: "Like SETEX, in milliseconds", plan: planSetEx, answer: answerOK},
 	{name: "getex", arity: -2, flags: flagWrite, keys: oneKey,
-		summary: "Return the value of a key; EX, PX, EXAT, PXAT, PERSIST: also change its expiry", change: getEx},
+		summary: "Return the value of a key; EX, PX, EXAT, PXAT, PERSIST: also change its expiry",
+		plan:    planGetEx, answer: answerGetEx},
 }
 
 // execute runs a command of the store. Reads use a lease if there is one. It sets Wide only if p needs it, so that
@@ -201,7 +206,7 @@ func planSetEx(p *kv.Command, args [][]byte) string {
 // expireOptions are the conditions that EXPIRE places on the key's current expiry.
 type expireOptions struct{ none, any, sooner, later bool }
 
-func parseExpire(args [][]byte) (o expireOptions, refused string) {
+func parseExpireOptions(args [][]byte) (o expireOptions, refused string) {
 	for _, a := range args {
 		switch string(lower(a, new([24]byte))) {
 		case "nx":
@@ -238,15 +243,86 @@ func (o *expireOptions) hold(ttl uint64, to expiry) bool {
 	return !o.none && !(o.sooner && after <= before) && !(o.later && after >= before)
 }
 
-func expire(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
+// parseExpire parses EXPIRE or one of its variants.
+func parseExpire(args [][]byte) (o expireOptions, e expiry, refused string) {
+	o, refused = parseExpireOptions(args[3:])
+	if refused != "" {
+		return o, e, refused
+	}
 	name := string(lower(args[0], new([24]byte)))
-	o, refused := parseExpire(args[3:])
 	l := timeUnits[name]
 	l.number = args[2]
-	var e expiry
-	if refused == "" {
-		e, refused = l.parse(name, false)
+	e, refused = l.parse(name, false)
+	return o, e, refused
+}
+
+// expireNeedsChange reports whether the store has no operation for an EXPIRE: it has both XX and LT, or deletes its key
+// under a condition.
+func expireNeedsChange(args [][]byte) bool {
+	if len(args) == 3 {
+		return false
 	}
+	o, e, refused := parseExpire(args)
+	return refused == "" && (e.ttl == 0 || (o.any && o.later))
+}
+
+func planExpire(p *kv.Command, args [][]byte) string {
+	o, e, refused := parseExpire(args)
+	if refused != "" {
+		return refused
+	}
+	if o == (expireOptions{}) {
+		p.Writes = append(p.Writes, e.write(args[1]))
+		return planGet(p, args)
+	}
+
+	// An absolute time may have passed since expireNeedsChange.
+	w := kv.TxnWrite{Op: kv.OpExpire, Key: args[1], TTL: cmp.Or(e.ttl, kv.ExpiresAt(e.end))}
+	switch {
+	case o.sooner:
+		w.When = kv.ExpireIfLater
+	case o.later:
+		w.When = kv.ExpireIfSooner
+	case o.none:
+		w.When = kv.ExpireIfNone
+	default:
+		w.When = kv.ExpireIfAny
+	}
+	p.Writes = append(p.Writes, w)
+
+	// The store does not compare an absolute time with a relative one, so decide checks the key first. A second write,
+	// with the other kind of time, covers a key whose kind another client changes after that check.
+	if comparesDeadlines(w) {
+		if isAbsolute(w.TTL) {
+			w.TTL = uint64(min(max(e.end-time.Now().UnixMilli(), 1), ttlMillisMax))
+		} else {
+			w.TTL = kv.ExpiresAt(e.end)
+		}
+		p.Writes = append(p.Writes, w)
+	}
+	return planGet(p, args)
+}
+
+func comparesDeadlines(w kv.TxnWrite) bool {
+	return w.When == kv.ExpireIfLater || w.When == kv.ExpireIfSooner
+}
+
+// write returns the write that sets the TTL of a key, or deletes the key if the time has passed.
+func (e expiry) write(key []byte) kv.TxnWrite {
+	if e.ttl == 0 {
+		return kv.TxnWrite{Op: kv.OpDelete, Key: key}
+	}
+	return kv.TxnWrite{Op: kv.OpExpire, Key: key, TTL: e.ttl}
+}
+
+func answerExpire(out *resp.Reply, args [][]byte, r *kv.Reply) {
+	o, e, _ := parseExpire(args) // planExpire has accepted them
+	it := &r.Items[0]
+	out.Int(oneIf(it.Version != 0 && o.hold(it.Deadline, e)))
+}
+
+func expire(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
+	o, e, refused := parseExpire(args)
 	if refused != "" {
 		out.Error(refused)
 		return nil
@@ -260,20 +336,14 @@ func expire(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	if !yes {
 		return nil
 	}
-	return expireAfter(tx, args[1], e)
-}
-
-// expireAfter sets the TTL of an existing key, or deletes the key if the time has passed.
-func expireAfter(tx *store.TxnBuffer, key []byte, e expiry) error {
 	if e.ttl == 0 {
-		return tx.Put(key, nil, false)
+		return tx.Put(args[1], nil, false)
 	}
-	tx.Expire(key, e.ttl)
+	tx.Expire(args[1], e.ttl)
 	return nil
 }
 
-func getEx(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
-	l, persists := lifetime{}, false
+func parseGetEx(args [][]byte) (l lifetime, persists bool, refused string) {
 	for i := 2; i < len(args); i++ {
 		option := string(lower(args[i], new([24]byte)))
 		unit, is := timeUnits[option]
@@ -285,27 +355,35 @@ func getEx(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 			l = unit
 			l.number = args[i]
 		default:
-			out.Error(errSyntax)
-			return nil
+			return l, false, errSyntax
 		}
 	}
-	value, exists, err := tx.Get(args[1])
-	if err != nil || !exists {
-		out.Null()
-		return err
-	}
-	if l.number != nil {
-		e, refused := l.parse("getex", true)
-		if refused != "" {
-			out.Error(refused)
-			return nil
+	return l, persists, ""
+}
+
+func planGetEx(p *kv.Command, args [][]byte) string {
+	l, persists, refused := parseGetEx(args)
+	switch {
+	case refused != "":
+		return refused
+	case persists:
+		return planPersist(p, args)
+	case l.number != nil:
+		if e, invalid := l.parse("getex", true); invalid == "" {
+			p.Writes = append(p.Writes, e.write(args[1]))
 		}
-		out.Bulk(value)
-		return expireAfter(tx, args[1], e)
 	}
-	out.Bulk(value)
-	if persists && tx.TTL(args[1]) != 0 {
-		tx.Expire(args[1], 0)
+	return planGet(p, args)
+}
+
+// answerGetEx reports an invalid time only if the key exists, as Redis does.
+func answerGetEx(out *resp.Reply, args [][]byte, r *kv.Reply) {
+	l, _, _ := parseGetEx(args) // planGetEx has accepted them
+	if l.number != nil && r.Items[0].Version != 0 {
+		if _, invalid := l.parse("getex", true); invalid != "" {
+			out.Error(invalid)
+			return
+		}
 	}
-	return nil
+	answerGet(out, args, r)
 }

@@ -2,7 +2,6 @@ package redisapi
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -19,12 +18,10 @@ func (call *invocation) countsManyKeys() bool {
 // retryLarge runs the first waiting command, whose values exceed one reply of the store, and removes it. It returns
 // false if there is no other way to run the command.
 func (c *clientConn) retryLarge() bool {
-	call := c.calls[0]
-	if call.flags&(flagCounts|flagRead) == 0 {
+	if c.calls[0].flags&(flagCounts|flagRead) == 0 {
 		return false
 	}
-	c.calls = slices.Delete(c.calls, 0, 1)
-	c.run(&call)
+	c.runFirst()
 	return true
 }
 

@@ -61,7 +61,7 @@ func (c *clientConn) once(args [][]byte) {
 		return
 	}
 	call := c.server.find(args[3:])
-	if call.refused == "" && call.plan == nil {
+	if call.refused == "" && (call.plan == nil || call.flags&flagExpire != 0) {
 		call.refused = fmt.Sprintf("ERR %s cannot be used with ONCE", call.name)
 	}
 	var m merged

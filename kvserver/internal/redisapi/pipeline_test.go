@@ -50,7 +50,7 @@ func TestClusterDownRefusesTheRestOfAPipeline(t *testing.T) {
 	}
 
 	h.want(c.Do("MULTI"), "+OK")
-	h.want(c.Do("EXEC"), "*-1") // the refused WATCH aborts it
+	h.want(c.Do("EXEC"), "-EXECABORT") // the refused WATCH aborts it
 	h.want(c.Do("GET a"), "$2 10")
 	h.want(c.Do("CLIENT GETNAME"), "$4 fram")
 }
@@ -150,7 +150,7 @@ func TestExhaustedBudgetKeepsAPipeline(t *testing.T) {
 	steps := [][2]string{
 		{"PING", "+PONG"}, {"PING", "+PONG"}, {long("ECHO"), "-BUSY"}, {"PING", "+PONG"},
 		{"MULTI", "+OK"}, {long("ECHO"), "-BUSY"}, {"EXEC", "-EXECABORT"},
-		{long("WATCH"), "-BUSY"}, {"MULTI", "+OK"}, {"EXEC", "*-1"},
+		{long("WATCH"), "-BUSY"}, {"MULTI", "+OK"}, {"EXEC", "-EXECABORT"},
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c, r := pipeToRedis(t, nil)

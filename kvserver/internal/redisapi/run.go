@@ -2,6 +2,7 @@ package redisapi
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
@@ -29,6 +30,8 @@ type merged struct {
 	kv.Command
 	ends  []partEnds // where the parts of each command end
 	bytes int
+	// expiring holds the keys that get an absolute expiry time which may pass before the transaction is applied.
+	expiring map[string]bool
 	// Scratch space for the replies to all commands and to one, and for the hashes of the keys.
 	whole, part kv.Reply
 	hashes      []uint32
@@ -42,8 +45,14 @@ func (m *merged) cut(to partEnds) {
 	m.Reads, m.Conditions, m.Writes = m.Reads[:to.reads], m.Conditions[:to.conditions], m.Writes[:to.writes]
 }
 
-// add adds a command, and returns false if the transaction would get too large. A command that is too large by itself
-// is marked as refused.
+// between returns the parts of the commands between two positions.
+func (m *merged) between(begin, end partEnds) kv.Command {
+	return kv.Command{Op: kv.OpTxn, Reads: m.Reads[begin.reads:end.reads],
+		Conditions: m.Conditions[begin.conditions:end.conditions], Writes: m.Writes[begin.writes:end.writes], Wide: true}
+}
+
+// add adds a command, and returns false if it needs another transaction. A command that is too large by itself is marked
+// as refused. If m.Wide is set, the caller must check the number of parts.
 func (m *merged) add(call *invocation) bool {
 	before := m.at()
 	if call.refused == "" && call.plan != nil {
@@ -52,22 +61,42 @@ func (m *merged) add(call *invocation) bool {
 	if call.refused != "" {
 		m.cut(before)
 	}
-	part := kv.Command{Op: kv.OpTxn, Reads: m.Reads[before.reads:], Conditions: m.Conditions[before.conditions:],
-		Writes: m.Writes[before.writes:], Wide: true}
+	part := m.between(before, m.at())
 	size := sizeOf(&part)
 	if store.Check(&part) != nil {
 		call.refused, size = errPartLarge, 0
 		m.cut(before)
 	}
-	full := len(m.Reads) > kv.TxnReadsMax || len(m.Conditions) > kv.TxnConditionsMax || len(m.Writes) > kv.TxnWritesMax ||
-		m.bytes+size > kv.CommandBytesMax-encodingOverhead
-	if full && len(m.ends) > 0 {
+	full := (!m.Wide && store.IsWide(&m.Command)) || m.bytes+size > kv.CommandBytesMax-encodingOverhead
+	if len(m.ends) > 0 && (full || slices.ContainsFunc(m.Writes[before.writes:], m.modifiesExpiring)) {
 		m.cut(before)
 		return false
 	}
 	m.bytes += size
 	m.ends = append(m.ends, m.at())
+	m.noteExpiring(m.Writes[before.writes:])
 	return true
+}
+
+// noteExpiring adds to m.expiring from the writes of one command.
+func (m *merged) noteExpiring(writes []kv.TxnWrite) {
+	for _, w := range writes {
+		end, absolute := kv.UnixDeadline(w.TTL)
+		if !absolute || end > time.Now().Add(commandTimeout).UnixMilli() {
+			continue
+		}
+		if m.expiring == nil {
+			m.expiring = map[string]bool{}
+		}
+		m.expiring[string(w.Key)] = true
+	}
+}
+
+// modifiesExpiring reports whether the result of w depends on a key in m.expiring. No reply could be derived for it, because
+// the store does not tell whether the key has expired at once.
+func (m *merged) modifiesExpiring(w kv.TxnWrite) bool {
+	replaces := w.Op == kv.OpDelete || (w.Op == kv.OpPut && w.TTL != kv.KeepTTL)
+	return !replaces && m.expiring[string(w.Key)]
 }
 
 // encodingOverhead is an upper bound on the bytes that the encoding adds to a key or a value.
@@ -89,23 +118,29 @@ func sizeOf(p *kv.Command) (size int) {
 
 // runBatch executes as many of the waiting commands as fit into one transaction.
 func (c *clientConn) runBatch() {
+	if c.calls[0].refused == "" && c.calls[0].plan == nil { // see executeDecided
+		c.runFirst()
+		return
+	}
+
 	m := &c.merged
 	m.cut(partEnds{})
 	m.Command = kv.Command{Op: kv.OpTxn, Reads: m.Reads, Conditions: m.Conditions, Writes: m.Writes}
 	m.ends, m.bytes = m.ends[:0], 0
+	m.expiring = nil
 	for i := range c.calls {
 		call := &c.calls[i]
 		before := m.at()
 		if (i > 0 && call.startsBatch) || !m.add(call) {
 			break
 		}
-		// A condition must affect only its own command. Reads that precede all writes need not go through the log.
-		if i > 0 && (len(m.Conditions) > 0 || (before.writes == 0 && before.reads > 0 && len(m.Writes) > 0)) {
+		// Reads that precede all writes need not go through the log.
+		if i > 0 && before.writes == 0 && before.reads > 0 && len(m.Writes) > 0 {
 			m.cut(before)
 			m.ends = m.ends[:i]
 			break
 		}
-		if call.startsBatch || len(m.Conditions) > 0 {
+		if call.startsBatch {
 			break
 		}
 	}
@@ -114,6 +149,11 @@ func (c *clientConn) runBatch() {
 	m.whole = kv.Reply{Status: kv.StatusOK}
 	if refusal := c.guard.Refusal(); refusal != "" {
 		err = refusalError(refusal)
+	} else if m.needsDecision() {
+		r, err = c.executeDecided(m)
+		if r == nil && err == nil {
+			return
+		}
 	} else if len(m.Reads)+len(m.Writes) > 0 {
 		r, err = c.executeBatch(m)
 	}
@@ -121,7 +161,7 @@ func (c *clientConn) runBatch() {
 		return
 	}
 	if err == nil && r.Status != kv.StatusOK && n > 1 {
-		c.splitBatch(r)
+		c.splitBatch(m, r)
 		return
 	}
 	if err != nil {
@@ -145,6 +185,13 @@ func (c *clientConn) runBatch() {
 	c.calls = c.calls[:rest]
 }
 
+// runFirst runs the first waiting command outside a batch, and removes it.
+func (c *clientConn) runFirst() {
+	call := c.calls[0]
+	c.calls = slices.Delete(c.calls, 0, 1)
+	c.run(&call)
+}
+
 func orElse(text, other string) string {
 	if text != "" {
 		return text
@@ -153,14 +200,17 @@ func orElse(text, other string) string {
 }
 
 // splitBatch marks where to split a batch that has failed without effect, so that it is retried in smaller parts.
-func (c *clientConn) splitBatch(r *kv.Reply) {
-	m := &c.merged
+func (c *clientConn) splitBatch(m *merged, r *kv.Reply) {
 	if r.Status == kv.StatusReplyTooLarge {
 		c.calls[len(m.ends)/2].startsBatch = true
 		return
 	}
 	for i := range m.ends {
-		if int(r.Failed) < m.ends[i].writes {
+		end := m.ends[i].writes
+		if r.Status == kv.StatusConflict {
+			end = m.ends[i].conditions
+		}
+		if int(r.Failed) < end {
 			c.calls[i].startsBatch = true
 			return
 		}
@@ -168,7 +218,8 @@ func (c *clientConn) splitBatch(r *kv.Reply) {
 	c.calls[0].startsBatch = true
 }
 
-// answer replies to the commands of a batch that has been executed.
+// answer replies to the commands of a batch that has been executed. If it has needed a decision, the items of r must end
+// with decision.seen.
 func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 	if len(calls) == 1 {
 		begin := len(c.out.Bytes)
@@ -178,7 +229,7 @@ func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 	}
 	var begin partEnds
 	var tx *store.TxnBuffer
-	if len(m.Writes) > 0 && len(m.Reads) > 0 { // a command may read what an earlier one has written
+	if len(m.Writes) > 0 && len(r.Items) > 0 { // a command may read what an earlier one has written
 		tx = &store.TxnBuffer{}
 		_ = tx.Load(r.Items, 0) // within bounds
 	}
@@ -188,7 +239,7 @@ func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 		*one = kv.Reply{Status: kv.StatusOK}
 		switch {
 		case tx != nil:
-			part := kv.Command{Reads: m.Reads[begin.reads:end.reads], Writes: m.Writes[begin.writes:end.writes]}
+			part := m.between(begin, end)
 			r, err := tx.Apply(&part)
 			if err != nil {
 				panic(fmt.Sprintf("kvserver: %q has taken effect, and cannot be repeated: %v", call.args[0], err))

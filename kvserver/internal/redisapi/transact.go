@@ -21,6 +21,8 @@ func (call *invocation) applyTo(tx *store.TxnBuffer, out *resp.Reply) error {
 		return nil
 	case call.change != nil:
 		return call.change(tx, call.args, out)
+	case call.flags&flagExpire != 0:
+		return expire(tx, call.args, out)
 	case call.flags&flagCounts != 0 && call.flags&flagWrite != 0:
 		existed, err := tx.Delete(call.args[1:])
 		out.Int(int64(existed))
@@ -210,38 +212,111 @@ func (c *clientConn) applyInTxn(ctx context.Context, tx *store.TxnBuffer, call *
 	return nil
 }
 
-// execBlind executes queued commands without reading the store first, so that they cannot conflict with other clients.
-// It returns false, without any effect, if the commands do not allow that.
+// execBlind executes queued commands as one batch, which does not depend on the values that they read, and so does not
+// conflict with other clients' writes. It returns false, without any effect, if the commands do not allow that.
 func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
-	m := &merged{Command: kv.Command{Op: kv.OpTxn}}
-	for i := range calls {
-		if call := &calls[i]; call.plan == nil || call.refused != "" || !m.add(call) || call.refused != "" || len(m.Conditions) > 0 {
-			call.refused = ""
-			return false
-		}
-	}
-	m.Conditions = watched.conditions
-	m.Wide = store.IsWide(&m.Command)
-	if store.Check(&m.Command) != nil {
+	m := mergeQueued(calls)
+	if m == nil {
 		return false
 	}
 	ctx, cancel := c.context()
 	defer cancel()
-	r, err := c.execute(ctx, &m.Command)
+	r, err := c.executeQueued(ctx, m, watched)
 	switch {
+	case errors.Is(err, errNotBlind) || errors.Is(err, store.ErrNotWide):
+		return false
+	case errors.Is(err, errWatched):
+		c.out.NullArray()
 	case err != nil:
 		c.out.Error(errorReply(err))
-	case r.Status == kv.StatusConflict:
-		c.out.NullArray()
 	case r.Status == kv.StatusReplyTooLarge && c.share.Wait(ctx, unreadBytesMax) != nil:
 		c.out.Error(errorReply(node.ErrReplyBudget))
-	case r.Status != kv.StatusOK:
+	case r.Status != kv.StatusOK && r.Status != kv.StatusConflict:
 		return false // one command fails but the others must not, or the replies are large and memory is now reserved
 	default:
 		c.out.Array(len(calls))
 		c.answer(calls, m, r)
 	}
 	return true
+}
+
+// mergeQueued returns the batch of queued commands, or nil if they do not form one.
+func mergeQueued(calls []invocation) *merged {
+	m := &merged{Command: kv.Command{Op: kv.OpTxn, Wide: true}}
+	for _, call := range calls {
+		outdated := call.needsChange != nil && call.needsChange(call.args) // its expiry time has passed in the queue
+		if call.plan == nil || outdated || !m.add(&call) || call.refused != "" {
+			return nil
+		}
+	}
+	m.Wide = store.IsWide(&m.Command)
+	if store.Check(&m.Command) != nil || (m.Wide && rereadsMuch(&m.Command)) {
+		return nil
+	}
+	return m
+}
+
+// rereadsMuch reports whether the commands of p may read more of their own writes than fits into a reply. Each such command
+// copies the value, into its reply or in the store, which bounds only the values from before the transaction.
+func rereadsMuch(p *kv.Command) bool {
+	written := map[string]int{}
+	for _, w := range p.Writes {
+		written[string(w.Key)] += len(w.Value)
+	}
+	size := 0
+	for _, key := range p.Reads {
+		size += written[string(key)]
+		if size > kv.ReplyBytesMax {
+			return true
+		}
+	}
+	return false
+}
+
+// errNotBlind means that queued commands have had no effect, and must run on a transaction buffer.
+var errNotBlind = errors.New("kvserver: the transaction must read its keys first")
+
+// executeQueued executes the batch of a transaction. A reply with kv.StatusConflict is that of its only command.
+func (c *clientConn) executeQueued(ctx context.Context, m *merged, watched watchSet) (*kv.Reply, error) {
+	if !m.needsDecision() {
+		return c.executeWatched(ctx, m.Command, watched)
+	}
+
+	for began := time.Now(); time.Since(began) < c.server.timeout/2; { // leave enough time for an attempt that succeeds
+		d, err := c.decide(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		if d == nil || d.undecided {
+			break
+		}
+		r, err := c.executeWatched(ctx, d.Command, watched)
+		if err != nil {
+			return nil, err
+		}
+		if r.Status != kv.StatusConflict {
+			r.Items = append(r.Items, d.seen...)
+			return r, nil
+		}
+		if d.Conditions[int(r.Failed)-len(watched.conditions)].Kind == kv.ConditionVersion {
+			break // any write defeats this premise, and transact lets such transactions take turns
+		}
+	}
+	return nil, errNotBlind
+}
+
+// executeWatched executes p after the conditions of WATCH, and returns errWatched if one of those fails.
+func (c *clientConn) executeWatched(ctx context.Context, p kv.Command, watched watchSet) (*kv.Reply, error) {
+	p.Conditions = slices.Concat(watched.conditions, p.Conditions)
+	p.Wide = store.IsWide(&p)
+	if store.Check(&p) != nil {
+		return nil, errNotBlind
+	}
+	r, err := c.execute(ctx, &p)
+	if err == nil && r.Status == kv.StatusConflict && int(r.Failed) < len(watched.conditions) {
+		return nil, errWatched
+	}
+	return r, err
 }
 
 // clone copies arguments out of the read buffer, and returns their size.

@@ -41,6 +41,7 @@ type multiQueue struct {
 
 const (
 	errInTransaction = "ERR Command not allowed inside a transaction"
+	errWatchFailed   = "EXECABORT Transaction discarded because an earlier WATCH on this connection has failed" + nothingDone
 	errConflict      = "CONFLICT a key that the transaction has read was changed meanwhile, and nothing was done; " +
 		"retry the transaction"
 )
@@ -112,6 +113,8 @@ func (c *clientConn) exec(_ [][]byte) {
 	case q.aborted:
 		c.out.Error("EXECABORT Transaction discarded because of previous errors.")
 	case watched.failed:
+		c.out.Error(errWatchFailed)
+	case watched.retried:
 		c.out.NullArray()
 	case c.guard.Refusal() != "":
 		c.out.Error(c.guard.Refusal())
@@ -138,6 +141,9 @@ type watchSet struct {
 	// failed is set if a WATCH was refused. A client that pipelines does not see that in time, so its transaction must
 	// abort rather than run unguarded.
 	failed bool
+	// retried replaces failed once a later WATCH succeeds, as when go-redis resends it. The transaction still aborts, but with
+	// the null reply, after which a caller that watches keys tries again.
+	retried bool
 }
 
 func (w *watchSet) has(key []byte) bool {
@@ -158,7 +164,7 @@ func (w *watchSet) addTo(p *kv.Command) bool {
 		}
 		read.Version = min(read.Version, watched.Version)
 	}
-	return !w.failed
+	return !w.failed && !w.retried
 }
 
 func (c *clientConn) watch(args [][]byte) {
@@ -189,6 +195,10 @@ func (c *clientConn) watch(args [][]byte) {
 		if it := &items[i]; !w.has(it.Key) {
 			w.conditions = append(w.conditions, store.Unchanged(bytes.Clone(it.Key), it.Version, revision))
 		}
+	}
+	if w.failed {
+		w.failed = false
+		w.retried = true
 	}
 	c.out.Status("OK")
 }

@@ -198,12 +198,15 @@ func TestRedisTransactionsMissNothing(t *testing.T) {
 		return []step{{0, "MULTI", "+OK"}, {0, command, "+QUEUED"}, {0, "EXEC", outcome}}
 	}
 	watch := []step{{0, "WATCH k", "+OK"}}
+	refusedWatch := []step{{0, "WATCH " + strings.Repeat("k", 1025), "-ERR a key may have 1 KiB"}}
 	for _, s := range slices.Concat(
 		watch, comeAndGo, exec("SET a 1", "*-1"),
 		watch, comeAndGo, exec("RENAME a b", "*-1"),
 		watch, comeAndGo, exec("PING", "*-1"),
 		watch, exec("PING", "*1 +PONG"),
-		[]step{{0, "WATCH " + strings.Repeat("k", 1025), "-ERR a key may have 1 KiB"}}, exec("SET a 1", "*-1"),
+		refusedWatch, exec("SET a 1", "-"+errWatchFailed),
+		watch, refusedWatch, exec("SET a 1", "-"+errWatchFailed),
+		refusedWatch, watch, exec("SET a 1", "*-1"),
 		[]step{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "SET a 1", "+OK"}}, comeAndGo, []step{{0, "COMMIT", "-" + errConflict}},
 		[]step{{0, "BEGIN", "+OK"}}, watch, comeAndGo, []step{{0, "COMMIT", "-" + errConflict}},
 		watch, comeAndGo, []step{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "COMMIT", "-" + errConflict}},

@@ -428,7 +428,7 @@ func (tx *TxnBuffer) applyWrite(w *kv.TxnWrite) (kv.Status, error) {
 	var value []byte
 	switch w.Op {
 	case kv.OpExpire:
-		if exists && (w.When == kv.ExpireAlways || tx.keys[string(w.Key)].ttl != 0) { // or ExpireIfAny
+		if exists && changesTTL(w, tx.TTL(w.Key)) {
 			tx.Expire(w.Key, w.TTL)
 		}
 		return kv.StatusOK, nil
@@ -452,4 +452,20 @@ func (tx *TxnBuffer) applyWrite(w *kv.TxnWrite) (kv.Status, error) {
 		value = strconv.AppendInt(nil, n+w.Delta, 10)
 	}
 	return kv.StatusOK, tx.Write(w.Key, value, true)
+}
+
+// changesTTL reports whether the store applies a kv.OpExpire to an existing key with that TTL.
+func changesTTL(w *kv.TxnWrite, ttl uint64) bool {
+	earlier := func(a, b uint64) bool { return a != 0 && (b == 0 || (isAbsolute(a) == isAbsolute(b) && a < b)) }
+	switch w.When {
+	case kv.ExpireIfNone:
+		return ttl == 0
+	case kv.ExpireIfAny:
+		return ttl != 0
+	case kv.ExpireIfLater:
+		return earlier(ttl, w.TTL)
+	case kv.ExpireIfSooner:
+		return earlier(w.TTL, ttl)
+	}
+	return true
 }
