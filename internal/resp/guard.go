@@ -26,8 +26,8 @@ const (
 	// finishTime is the longest that a connection keeps executing commands in a graceful stop, if its input does not pause.
 	// Together with refuseTimeMax it is below the time that a process allows for its requests to drain.
 	finishTime = 3 * time.Second
-	// lastCallTime is the end of that time, in which a connection begins to refuse once it has answered all that has arrived.
-	// That is probably between two pipelines, so that none is executed in part.
+	// lastCallTime is the end of that time, in which a connection gets its last call once it has answered all that has
+	// arrived. That is probably between two pipelines, so that none is executed in part.
 	lastCallTime = refuseTimeMax / 2
 
 	// heldBytesMax bounds the replies that a Guard withholds.
@@ -56,7 +56,7 @@ const (
 // The protocol does not mark that end, so a Guard takes a pause in the input for it. During a refusal it withholds at least
 // the last byte of the replies. A client that waits for them cannot begin its next pipeline, so all that it sends belongs to
 // the current one, and the pause is sure to come. The reply to a command that has taken effect is never withheld, because a
-// client that times out would send the command again. A stop therefore ends a busy connection with a refusal.
+// client that times out would send the command again. A stop therefore ends a busy connection with a last call.
 //
 // Stop and Release may be called at any time. The other methods belong to the goroutine that serves the connection.
 type Guard struct {
@@ -78,10 +78,17 @@ type Guard struct {
 	// ended is set if no more input is read.
 	ended bool
 
+	// calledLast is set once the last call has begun. postponed is the input that it has received, and in has not yet read.
+	// lastPipeline is set if a pause has followed that input.
+	calledLast   bool
+	postponed    bytes.Buffer
+	lastPipeline bool
+
 	mu       sync.Mutex // orders the changes of the read deadline
 	deadline time.Time  // as last set by Await
 	// finishAt is when a graceful stop ceases to execute commands. It is nil before Stop.
 	finishAt atomic.Pointer[time.Time]
+	patient  atomic.Bool // the stop has the time to postpone commands
 	released atomic.Bool
 }
 
@@ -254,13 +261,16 @@ func (g *Guard) Await(deadline time.Time, read func() error) bool {
 // giveUp applies the time limits to input that does not pause. It reports whether the search for a pause is over.
 func (g *Guard) giveUp() bool {
 	g.refuseIfOverdue()
-	if g.refusal == "" && g.finishesWithin(lastCallTime) && !g.in.Midway() {
-		g.refuse(whileStopped, len(g.out.Bytes))
+	if g.refusal == "" && !g.calledLast && g.finishesWithin(lastCallTime) && !g.in.Midway() {
+		g.lastCall()
 	}
 
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {
-	case g.released.Load():
+	case g.ended:
+		return true
+	case g.postponed.Len() > 0: // it has arrived, so it must be answered
+	case g.released.Load(), g.lastPipeline && g.in.Buffered() == 0:
 		g.End()
 		return true
 	case !g.overdue():
@@ -271,6 +281,9 @@ func (g *Guard) giveUp() bool {
 		return expired
 	case g.in.Midway(): // a long pipeline is still arriving, and only the server's deadline may close the connection
 	case expired:
+		if g.calledLast && !g.lastPipeline { // the client does not wait for replies, and resends the unanswered commands
+			g.held = nil
+		}
 		g.End()
 		return true
 	}
@@ -321,6 +334,7 @@ func (g *Guard) Stop(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
+	g.patient.Store(!bounded || time.Until(deadline) >= patientTimeMin)
 	if g.finishAt.CompareAndSwap(nil, new(time.Now().Add(finish))) {
 		_ = g.conn.SetReadDeadline(time.Now().Add(pollTime)) // for a read in progress, which reports a broken connection
 	}
