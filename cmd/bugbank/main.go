@@ -23,6 +23,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 )
 
@@ -89,9 +90,24 @@ returns its exit code.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
+	root.PersistentPreRunE = refuseDashes
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(check(), build(), hunt(), table(), shrink(), ablate(), replay(), branches(), mutants(), serverBugs())
 	return root
+}
+
+// refuseDashes refuses "-" for a file or a directory, because no command reads or writes a stream in its place.
+func refuseDashes(cmd *cobra.Command, args []string) error {
+	if passedOn := cmd.ArgsLenAtDash(); passedOn >= 0 {
+		args = args[:passedOn]
+	}
+	err := cli.RefuseDash("an argument", args...)
+	for _, name := range []string{"bank", "out", "results", "shrunk"} {
+		if f := cmd.Flags().Lookup(name); f != nil {
+			err = errors.Join(err, cli.RefuseDash("--"+name, f.Value.String()))
+		}
+	}
+	return err
 }
 
 // openBank opens the bank. A missing bank is a usage error, and an unreadable one is an internal error.

@@ -54,6 +54,8 @@ func TestExitCodes(t *testing.T) {
 		{atRoot, "server --bank docs", campaign.ExitUsage, "no files named *.patch"},
 		{atRoot, "build", campaign.ExitUsage, "accepts 1 arg"},
 		{atRoot, "build B040 B041", campaign.ExitUsage, "accepts 1 arg"},
+		{atRoot, "table -", campaign.ExitUsage, "cannot be standard input"},
+		{atRoot, "build B999999 --out -", campaign.ExitUsage, "--out cannot be standard input"},
 		{atRoot, "table", campaign.ExitUsage, "requires at least 1 arg"},
 		{atRoot, "table " + filepath.Join(nowhere, "finds"), campaign.ExitUsage, "finds"},
 		{atRoot, "replay " + filepath.Join(nowhere, "seed-1"), campaign.ExitUsage, "seed-1"},

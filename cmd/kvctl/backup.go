@@ -37,14 +37,23 @@ test snapshots.`,
 func (p *program) backup() *cobra.Command {
 	return &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write a backup of the store to a new file",
+		Short: "Write a backup of the store to a new file; a FILE of - is standard output",
 		Long: `backup writes a backup with every acknowledged write to a new file. The cluster stays
 available meanwhile. It warns if the replicas' states differ and none has a majority.
+
+A FILE of - streams the backup to standard output, and the summary to standard error. If
+the exit code is not 0, discard the output. In a pipeline, use the shell's pipefail.
+
 To create a new cluster from the backup:
 
   kvd restore FILE --dir DIR --cluster NEW-NAME --member 1=HOST:PORT,HOST:PORT`,
+		Example: `  kvctl backup monday
+  set -o pipefail; kvctl backup - | gzip > monday.gz`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] == "-" {
+				return p.streamBackup(cmd)
+			}
 			if _, err := os.Lstat(args[0]); err == nil {
 				return cli.Usage(fmt.Errorf("%s already exists", args[0]))
 			}
@@ -64,14 +73,34 @@ To create a new cluster from the backup:
 			if err := osfs.SyncDir(filepath.Dir(args[0])); err != nil && !errors.Is(err, os.ErrPermission) {
 				return fmt.Errorf("%s is complete, but may not survive a power loss: %w", args[0], err)
 			}
-			made := madeBackup{Bytes: n, File: args[0]}
-			if p.isDisputed(cmd) {
-				made.Warning = kvapi.DisputedBackup
-				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", made.Warning)
-			}
-			return p.print(made, fmt.Sprintf("%d bytes in %s", n, args[0]))
+			return p.print(p.describeBackup(cmd, args[0], n), fmt.Sprintf("%d bytes in %s", n, args[0]))
 		},
 	}
+}
+
+// streamBackup writes a backup, and nothing else, to standard output.
+func (p *program) streamBackup(cmd *cobra.Command) error {
+	switch {
+	case p.inShell:
+		return cli.Usagef("the shell cannot write a backup to standard output; give a file")
+	case isTerminal(p.out):
+		return cli.Usagef("standard output is a terminal; redirect it, or give a file")
+	}
+	n, err := p.client.Backup(cmd.Context(), p.out)
+	if err != nil {
+		return fmt.Errorf("the backup is incomplete, so discard the output: %w", err)
+	}
+	return p.printTo(cmd.ErrOrStderr(), p.describeBackup(cmd, "-", n), fmt.Sprintf("%d bytes written to standard output", n))
+}
+
+// describeBackup returns the summary of a complete backup, and prints its warning if it has one.
+func (p *program) describeBackup(cmd *cobra.Command, file string, size int64) madeBackup {
+	made := madeBackup{Bytes: size, File: file}
+	if p.isDisputed(cmd) {
+		made.Warning = kvapi.DisputedBackup
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", made.Warning)
+	}
+	return made
 }
 
 type madeBackup struct {

@@ -165,6 +165,9 @@ Exit codes:
 			if len(c.Addresses) == 0 {
 				return errors.New("--at is empty: want HOST:PORT, or several separated by commas")
 			}
+			if err := errors.Join(cli.RefuseDash("--token-file", p.token), cli.RefuseDash("--tls-ca", p.ca)); err != nil {
+				return err
+			}
 			if p.token != "" {
 				c.Tokens, err = secrets.FollowTokens(p.token)
 				if err != nil {
@@ -214,10 +217,12 @@ func (p *program) withTimeout(cmd *cobra.Command) (context.Context, context.Canc
 }
 
 // print writes v with --json, and otherwise text, as one line.
-func (p *program) print(v any, text string) error {
+func (p *program) print(v any, text string) error { return p.printTo(p.out, v, text) }
+
+func (p *program) printTo(out io.Writer, v any, text string) error {
 	if !p.json {
-		_, err := fmt.Fprintln(p.out, text)
+		_, err := fmt.Fprintln(out, text)
 		return err
 	}
-	return json.NewEncoder(p.out).Encode(v)
+	return json.NewEncoder(out).Encode(v)
 }

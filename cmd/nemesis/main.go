@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/nemesis"
@@ -137,6 +138,9 @@ func (p *program) runCluster(ctx context.Context) error {
 	}
 	if o.Replicas < 1 || o.Rate < 1 || o.For <= 0 {
 		return errors.New("--replicas, --rate and --for must be more than zero")
+	}
+	if err := errors.Join(cli.RefuseDash("--out", p.out), cli.RefuseDash("--kvd", o.Program), cli.RefuseDash("--other", o.Other)); err != nil {
+		return err
 	}
 	dir, err := filepath.Abs(filepath.Join(p.out, fmt.Sprintf("seed-%d", o.Seed)))
 	if err != nil {

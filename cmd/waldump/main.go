@@ -87,6 +87,9 @@ startup would handle that damage.`,
 	}
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
 	root.PersistentFlags().StringVar(&p.snapshotDir, "snapshot-dir", "", "`directory` of the snapshots (default: the one that DIR records)")
+	root.PersistentPreRunE = func(_ *cobra.Command, args []string) error {
+		return errors.Join(cli.RefuseDash("DIR", args...), cli.RefuseDash("--snapshot-dir", p.snapshotDir))
+	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usage(err) })
 	root.AddCommand(&cobra.Command{

@@ -195,6 +195,7 @@ func TestVerdicts(t *testing.T) {
 
 		{"no range", "log DIR --from 5 --to 3", false, nothing, exitUsage, []string{"no entry is in this range", "waldump log --help"}},
 		{"a wrong flag", "log DIR --form 5", false, nothing, exitUsage, []string{"unknown flag: --form", "waldump log --help"}},
+		{"a dash", "log -", false, nothing, exitUsage, []string{"DIR cannot be standard input"}},
 		{"too much", "DIR DIR", false, nothing, exitUsage, []string{"needs one directory, and got 2"}},
 		{"too little", "", false, nothing, exitUsage, []string{"needs one directory, and got 0"}},
 		{"help", "--help", false, nothing, 0, []string{"waldump log /var/lib/replica --from 100 --to 120", "0  nothing is wrong"}},

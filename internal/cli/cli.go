@@ -4,6 +4,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // usageError marks an error in the command line.
@@ -27,4 +28,13 @@ func Usagef(format string, args ...any) error { return Usage(fmt.Errorf(format, 
 func IsUsage(err error) bool {
 	_, ok := errors.AsType[usageError](err)
 	return ok
+}
+
+// RefuseDash returns a usage error if one of the paths is "-", which users expect to mean a standard stream. It is for
+// arguments that cannot be streams. what names the flag or the argument.
+func RefuseDash(what string, paths ...string) error {
+	if slices.Contains(paths, "-") {
+		return Usagef("%s cannot be standard input or output: give a path, or ./- if its name is -", what)
+	}
+	return nil
 }

@@ -58,6 +58,9 @@ The replicas keep their data in --dir, so it survives a restart.`,
 			if d.port < 1 || d.port > 65535-3*devReplicas {
 				return cli.Usage(fmt.Errorf("--port %d: want a port from 1 to %d", d.port, 65535-3*devReplicas))
 			}
+			if err := cli.RefuseDash("--dir", d.dir); err != nil {
+				return err
+			}
 			if err := d.app.Check(); err != nil {
 				return cli.Usage(err)
 			}

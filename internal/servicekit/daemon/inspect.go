@@ -54,6 +54,9 @@ Of a state in its own database, inspect prints only the commands.`,
 		}
 
 		path := args[0]
+		if err := errors.Join(cli.RefuseDash("DIR or BACKUP", path), cli.RefuseDash("--snapshot-dir", snapshotDir)); err != nil {
+			return err
+		}
 		info, err := os.Stat(path)
 		if err != nil {
 			return err

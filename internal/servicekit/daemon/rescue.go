@@ -21,12 +21,13 @@ func (p *Program) restore() *cobra.Command {
 	var members []string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Create a new cluster from a backup",
+		Short: "Create a new cluster from a backup; a FILE of - reads standard input",
 		Long: `restore creates a data directory from a backup (kvctl backup). Its replica is the only
 member of a new cluster. That cluster needs a new name, because replicas of the old
 one may still be running. Restore on one machine only: start that replica, then let the
 others join it with empty directories. A backup that this build could not start from,
 such as that of another program or a later version, is refused with exit code 3.
+A FILE of - reads standard input.
 
 At the first start, log indexes and versions jump past all that the old cluster can
 have issued. Sessions expire, and watches fail with "compacted".`,
@@ -37,7 +38,7 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 			if len(args) != 1 || dir == "" || cluster == "" || len(members) == 0 {
 				return cli.Usage(errors.New("restore needs a backup, --dir, --cluster and --member"))
 			}
-			return nil
+			return cli.RefuseDash("--dir", dir)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(members) > 1 {
@@ -50,12 +51,16 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 			if err != nil {
 				return cli.Usage(err)
 			}
-			f, err := os.Open(args[0])
-			if err != nil {
-				return err
+			in := cmd.InOrStdin()
+			if args[0] != "-" {
+				f, err := os.Open(args[0])
+				if err != nil {
+					return err
+				}
+				defer f.Close()
+				in = f
 			}
-			defer f.Close()
-			backup := p.checkWhileRead(f)
+			backup := p.checkWhileRead(in)
 			defer backup.wait()
 			index, err := server.Restore(dir, clusterID(cluster), first, backup)
 			if err != nil {
@@ -98,6 +103,9 @@ expire, and watches fail with "compacted".`,
 		Example: p.expand(`  $name recover --dir /var/lib/$name --voters 1,4 --accept-lost-writes`),
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := errors.Join(cli.RefuseDash("--dir", dir), cli.RefuseDash("--snapshot-dir", snapshotDir)); err != nil {
+				return err
+			}
 			switch {
 			case dir == "":
 				return cli.Usage(errors.New("--dir is missing"))
@@ -160,6 +168,9 @@ majority refetches, the cluster needs restore or recover.`,
 		Example: p.expand(`  $name refetch --dir /var/lib/$name`),
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := errors.Join(cli.RefuseDash("--dir", dir), cli.RefuseDash("--snapshot-dir", snapshotDir)); err != nil {
+				return err
+			}
 			if dir == "" {
 				return cli.Usage(errors.New("--dir is missing"))
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
@@ -31,7 +32,10 @@ const (
 func (o *startOptions) loadSettings(flags *pflag.FlagSet) error {
 	given := map[string]bool{}
 	flags.Visit(func(f *pflag.Flag) { given[f.Name] = true })
-	if err := o.program.loadEnvironment(flags, given); err != nil || o.configFile == "" {
+	if err := o.program.loadEnvironment(flags, given); err != nil {
+		return err
+	}
+	if err := refuseDashes(flags); err != nil || o.configFile == "" {
 		return err
 	}
 	text, err := textfile.Read(o.configFile, fileKiBMax)
@@ -41,7 +45,19 @@ func (o *startOptions) loadSettings(flags *pflag.FlagSet) error {
 	if err := o.loadFile(string(text), flags, given); err != nil {
 		return fmt.Errorf("%s: %w", o.configFile, err)
 	}
-	return nil
+	return o.locate(refuseDashes(flags))
+}
+
+// refuseDashes refuses "-" for the settings that the help calls a file or a directory. A program's own flags, which have no
+// traits, may give it a meaning.
+func refuseDashes(flags *pflag.FlagSet) (err error) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		kind, _ := pflag.UnquoteUsage(f)
+		if err == nil && f.Annotations != nil && (kind == "file" || kind == "directory") {
+			err = cli.RefuseDash("--"+f.Name, f.Value.String())
+		}
+	})
+	return err
 }
 
 // locate adds the line of the configuration file to an error that begins with the flag of a setting from there.
