@@ -37,6 +37,16 @@ groups:
         annotations:
           summary: "A voter of {{ $labels.job }} reports no metrics, and may be down"
 
+      # The rule above misses a voter that is scraped but cut off, and counts a learner in place of a dead voter. This one
+      # drops the label instance, so that a change of leader does not restart its wait.
+      - alert: SeaworthyPeerUnreachable
+        expr: max by (job, peer) (seaworthy_peer_connected and on (job, instance) seaworthy_role{role="leader"} == 1) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader of {{ $labels.job }} cannot reach replica {{ $labels.peer }}"
+          description: "If it is a voter, the cluster tolerates one failure less. Check its process, network and certificate."
+
       - alert: SeaworthyReplicaLags
         expr: seaworthy_peer_lag_entries > 10000 or seaworthy_peer_needs_snapshot == 1
         for: 5m

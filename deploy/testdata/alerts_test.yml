@@ -80,3 +80,36 @@ tests:
       - eval_time: 10m
         expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="SeaworthyCorruptionRepaired",instance="a"}', value: 1}]
+
+  - name: voter 3 is dead beside learner 4, and the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'seaworthy_term{job="kvd",instance="1"}', values: 1x20}
+      - {series: 'seaworthy_term{job="kvd",instance="2"}', values: 1x20}
+      - {series: 'seaworthy_term{job="kvd",instance="4"}', values: 1x20}
+      - {series: 'seaworthy_voters{job="kvd",instance="1"}', values: 3x20}
+      - {series: 'seaworthy_role{job="kvd",instance="1",role="leader"}', values: 1x3 0x16}
+      - {series: 'seaworthy_role{job="kvd",instance="2",role="leader"}', values: 0x3 1x16}
+      - {series: 'seaworthy_peer_connected{job="kvd",instance="1",peer="3"}', values: 0x20}
+      - {series: 'seaworthy_peer_connected{job="kvd",instance="2",peer="3"}', values: 0x20}
+      - {series: 'seaworthy_peer_connected{job="kvd",instance="2",peer="4"}', values: 1x20}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: &peers count by (alertname, peer) (ALERTS{alertstate="firing"})
+        exp_samples: &lost [{labels: '{alertname="SeaworthyPeerUnreachable",peer="3"}', value: 1}]
+
+  - name: voter 2 restarts, and then voter 3 is cut off but still scraped
+    interval: 1m
+    input_series:
+      - {series: 'seaworthy_term{job="kvd",instance="1"}', values: 1x20}
+      - {series: 'seaworthy_term{job="kvd",instance="2"}', values: 1x20}
+      - {series: 'seaworthy_term{job="kvd",instance="3"}', values: 1x20}
+      - {series: 'seaworthy_voters{job="kvd",instance="1"}', values: 3x20}
+      - {series: 'seaworthy_role{job="kvd",instance="1",role="leader"}', values: 1x20}
+      - {series: 'seaworthy_role{job="kvd",instance="3",role="leader"}', values: 0x20}
+      - {series: 'seaworthy_peer_connected{job="kvd",instance="1",peer="2"}', values: 0x2 1x17}
+      - {series: 'seaworthy_peer_connected{job="kvd",instance="1",peer="3"}', values: 1x5 0x14}
+      - {series: 'seaworthy_peer_connected{job="kvd",instance="3",peer="1"}', values: 1x5 0x14}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *peers, exp_samples: []}
+      - {eval_time: 15m, expr: *peers, exp_samples: *lost}
