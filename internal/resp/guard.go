@@ -291,7 +291,12 @@ func (g *Guard) giveUp() bool {
 }
 
 // overdue reports whether a graceful stop has used up its time for executing commands.
-func (g *Guard) overdue() bool { return g.finishesWithin(0) }
+func (g *Guard) overdue() bool {
+	if g.lastPipeline { // it gets back the time for which it may have been postponed
+		return g.finishesWithin(-refuseTimeMax)
+	}
+	return g.finishesWithin(0)
+}
 
 // finishesWithin reports whether a graceful stop has at most d left for executing commands.
 func (g *Guard) finishesWithin(d time.Duration) bool {
@@ -338,6 +343,18 @@ func (g *Guard) Stop(ctx context.Context) {
 	if g.finishAt.CompareAndSwap(nil, new(time.Now().Add(finish))) {
 		_ = g.conn.SetReadDeadline(time.Now().Add(pollTime)) // for a read in progress, which reports a broken connection
 	}
+}
+
+// JoinStop includes a new connection in the graceful stop of another. Call it before the connection is served. It returns false
+// if other is not stopping, or if it is too late to serve a new client.
+func (g *Guard) JoinStop(other *Guard) bool {
+	at := other.finishAt.Load()
+	if at == nil || other.released.Load() || other.finishesWithin(lastCallTime) {
+		return false
+	}
+	g.patient.Store(other.patient.Load())
+	g.finishAt.Store(at)
+	return true
 }
 
 // Release ends a graceful stop that has run out of time, so that the withheld replies are sent. Call it after Stop.

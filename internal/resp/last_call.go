@@ -58,5 +58,4 @@ func (g *Guard) lastCall() {
 	}
 
 	g.lastPipeline = true
-	g.finishAt.Store(new(g.finishAt.Load().Add(refuseTimeMax))) // makes up for the wait
 }

@@ -22,6 +22,7 @@ type Process struct {
 	setup    *Setup
 	instance Instance
 	frontend Frontend
+	redis    redisPort
 	done     sync.WaitGroup // the goroutines that accept clients
 }
 
@@ -96,7 +97,7 @@ func Serve(running *server.Server, instance Instance, setup *Setup, l, redisList
 	}
 	l = secrets.Listen(limit.Listen(l, 100, httpRefusal), false)
 	if redisListener != nil {
-		redisListener = secrets.Listen(limit.Listen(redisListener, 90, redisRefusal), false) // health checks still get through
+		p.redis.Listener = secrets.Listen(limit.Listen(redisListener, 90, redisRefusal), false) // health checks still get through
 	}
 	p.HTTP = NewHTTPServer(p.frontend.HTTP, logger)
 	p.HTTP.ConnState = limit.ConnState
@@ -107,7 +108,7 @@ func Serve(running *server.Server, instance Instance, setup *Setup, l, redisList
 	})
 	if redisListener != nil {
 		p.done.Go(func() {
-			if err := p.frontend.Redis.Serve(redisListener); err != nil {
+			if err := p.frontend.Redis.Serve(&p.redis); err != nil {
 				logger.Error("the Redis server has stopped", "error", err)
 			}
 		})
@@ -170,6 +171,7 @@ func (p *Process) shutdown() error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime+answerTime)
 	defer cancel()
+	p.redis.kept.Store(true)
 	drained := make(chan error, 1)
 	go func() { drained <- p.Drain(ctx) }()
 
@@ -210,7 +212,11 @@ func (p *Process) Drain(ctx context.Context) error {
 		p.frontend.Drain()
 	}
 
-	steps := []func(context.Context) error{p.HTTP.Shutdown, p.frontend.Redis.Shutdown}
+	drainRedis := func(ctx context.Context) error {
+		defer p.redis.release()
+		return p.frontend.Redis.Shutdown(ctx)
+	}
+	steps := []func(context.Context) error{p.HTTP.Shutdown, drainRedis}
 	if p.frontend.Wait != nil {
 		steps = append(steps, p.frontend.Wait)
 	}

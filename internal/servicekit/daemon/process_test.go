@@ -146,6 +146,41 @@ func TestShutdownAnswersEveryAppliedCommand(t *testing.T) {
 	}
 }
 
+// While a busy connection prolongs a stop, the Redis port refuses no client. Early ones are served, and the commands of late ones
+// have no effect.
+func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const gap = 100 * time.Millisecond
+		l := startLone(t, discard)
+		busy, _ := l.send(redisAt, "PING\r\n")
+		time.Sleep(gap)
+		stopped := make(chan error)
+		go func() { stopped <- l.shutdown() }()
+
+		var acknowledged atomic.Int64
+		var clients sync.WaitGroup
+		for range 33 {
+			time.Sleep(gap)
+			_, _ = io.WriteString(busy, "PING\r\n") // the next connection reports a stop that has ended
+			conn, replies := l.send(redisAt, "INCR n\r\n")
+			clients.Go(func() {
+				defer conn.Close()
+				if reply, _ := replies.ReadString('\n'); strings.HasPrefix(reply, ":") {
+					acknowledged.Add(1)
+				}
+			})
+		}
+		err := <-stopped
+		clients.Wait()
+		if n := int(acknowledged.Load()); err != nil || n < 20 || n != l.stored("n") {
+			t.Errorf("%d increments were applied, and %d acknowledged; error %v", l.stored("n"), n, err)
+		}
+		if _, err := l.clients.Dial(t.Context(), redisAt); err == nil {
+			t.Error("the port is still open")
+		}
+	})
+}
+
 // go-redis resends a whole pipeline if one reply is missing.
 func TestShutdownAnswersAWholePipeline(t *testing.T) {
 	const commands = 2000

@@ -76,12 +76,13 @@ func (r *Server) Serve(l net.Listener) error {
 	r.mu.Lock()
 	r.listeners = append(r.listeners, l)
 	r.mu.Unlock()
-	for !r.closing.Load() {
+	for open := !r.closing.Load(); open; {
 		conn, err := l.Accept()
 		switch {
 		case err == nil:
-			r.connect(conn)
+			open = r.connect(conn)
 		case r.closing.Load():
+			return nil
 		case errors.Is(err, net.ErrClosed):
 			return err
 		default: // too many open files, for example
@@ -92,20 +93,20 @@ func (r *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// connect starts to serve a client, unless there are too many.
-func (r *Server) connect(conn net.Conn) {
+// connect starts to serve a client, unless there are too many. It returns false if no further client will be served.
+func (r *Server) connect(conn net.Conn) bool {
 	c := newClientConn(r, conn)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closing.Load() {
+	if r.closing.Load() && !r.joinsStop(c) {
 		_ = conn.Close()
-		return
+		return false
 	}
 	r.running.Add(1)
 	if len(r.conns) < connsMax {
 		r.conns[c] = true
 		go c.serve()
-		return
+		return true
 	}
 	go func() {
 		defer r.running.Done()
@@ -113,6 +114,16 @@ func (r *Server) connect(conn net.Conn) {
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
 	}()
+	return true
+}
+
+// joinsStop reports whether a client that arrives during Shutdown can be served while the others finish. That happens if the
+// listener stays open. The caller holds r.mu.
+func (r *Server) joinsStop(c *clientConn) bool {
+	for other := range r.conns { // all have the same stop
+		return r.context.Err() == nil && c.guard.JoinStop(other.guard)
+	}
+	return false
 }
 
 func (r *Server) drop(c *clientConn) {
