@@ -21,7 +21,7 @@ func TestUsage(t *testing.T) {
 		{"--kvd none --faults storm", `no fault "storm"`, exitUsage},
 		{"--kvd none --engine lsm", `no engine "lsm"`, exitUsage},
 		{"--kvd none --other no-such-commit", "neither a program nor a commit", exitUsage},
-		{"--kvd none --out -", "--out cannot be standard input", exitUsage},
+		{"--kvd -", "--kvd cannot be standard input", exitUsage},
 		{"now", `unknown command "now"`, exitUsage},
 	} {
 		var out bytes.Buffer
