@@ -3,7 +3,7 @@
 GO ?= go
 
 .PHONY: bench speed peers clusters goodput stores counts performance clients clients-libraries clients-hot-key \
-	clients-pipelines damage damage-page syncs
+	clients-pipelines clients-restarts clients-counters damage damage-page syncs
 
 # Run the Go benchmarks of the library's own packages.
 bench:
@@ -61,6 +61,14 @@ clients-hot-key:
 # Check that no pipeline is applied twice, through losses of quorum and graceful stops.
 clients-pipelines:
 	cd clients && $(GO) run . -pipelines -out ../../docs/results/redis-clients.md
+
+# Count the errors of steady single commands through graceful restarts.
+clients-restarts:
+	cd clients && $(GO) run . -restarts 20 -out ../../docs/results/redis-clients.md
+
+# Compare a pipeline of INCR and EXPIRE with one of INCR.
+clients-counters:
+	cd clients && $(GO) run . -counters -out ../../docs/results/redis-clients.md
 
 # Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
 damage:

@@ -1,5 +1,6 @@
 // Increments a key repeatedly with the given client until stdin closes. Usage: clients.mjs CLIENT HOST:PORT KEY
-// PAUSE_MS. The client ioredis-pipelines sends a GET and 20 increments at a time.
+// PAUSE_MS. The client ioredis-pipelines sends a GET and 20 increments at a time. ioredis-concurrent sends increments at
+// random intervals, and ioredis-waiting also waits for each reply.
 import Redis from 'ioredis'
 import { createClient } from 'redis'
 
@@ -26,7 +27,8 @@ while (!ended && name === 'ioredis-pipelines') {
   }
   await new Promise(resolve => setTimeout(resolve, Number(pause)))
 }
-while (!ended) {
+
+async function increment() {
   const begin = performance.now()
   const outcome = {}
   try {
@@ -36,6 +38,20 @@ while (!ended) {
   }
   outcome.millis = performance.now() - begin
   console.log(JSON.stringify(outcome))
+  return outcome
+}
+
+const requestGapMillis = 20
+const calls = []
+while (!ended && (name === 'ioredis-concurrent' || name === 'ioredis-waiting')) {
+  calls.push(increment())
+  if (name === 'ioredis-waiting') await calls.pop()
+  await new Promise(resolve => setTimeout(resolve, Math.random() * 2 * requestGapMillis))
+}
+await Promise.all(calls)
+
+while (!ended) {
+  const outcome = await increment()
   await new Promise(resolve => outcome.error ? setTimeout(resolve, Number(pause)) : setImmediate(resolve))
 }
 process.exit(0)

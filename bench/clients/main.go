@@ -7,11 +7,14 @@
 //	cd bench/clients && go run . -libraries [-only redlock] [-out FILE]
 //	cd bench/clients && go run . -hot-key [-out FILE]
 //	cd bench/clients && go run . -pipelines [-faults 50] [-kvd PROGRAM] [-out FILE]
+//	cd bench/clients && go run . -restarts 20 [-kvd PROGRAM] [-out FILE]
+//	cd bench/clients && go run . -counters [-out FILE]
 //
 // With -out, the table replaces the one between the markers in that page. Clients that cannot be installed are skipped,
 // and the table lists them. With -libraries, no replica is killed: the command checks libraries for locks, rate limits
 // and caches against the cluster and against redis-server. With -hot-key, it compares a script on one key with INCR. With
-// -pipelines, clients send pipelines through losses of quorum and graceful stops, and a wrong counter is an error.
+// -pipelines, clients send pipelines through losses of quorum and graceful stops, and a wrong counter is an error. With
+// -restarts, they send single commands through graceful restarts. With -counters, it times pipelines of INCR and EXPIRE.
 package main
 
 import (
@@ -37,6 +40,8 @@ func main() {
 	hotKey := flag.Bool("hot-key", false, "compare the throughput of a script on one key with that of INCR instead")
 	pipelines := flag.Bool("pipelines", false, "check pipelines during losses of quorum and graceful stops instead")
 	faults := flag.Int("faults", 50, "number of faults of each kind, with -pipelines")
+	restarts := flag.Int("restarts", 0, "check single commands during this many graceful restarts instead")
+	counters := flag.Bool("counters", false, "compare a pipeline of INCR and EXPIRE with one of INCR instead")
 	kvd := flag.String("kvd", "", "the kvd program to test (default: build it)")
 	out := flag.String("out", "", "Markdown page in which to replace the table between the markers")
 	flag.Parse()
@@ -48,6 +53,10 @@ func main() {
 		what, measure = "clients-libraries", func(c *cluster) (string, error) { return compareLibraries(ctx, c, *only) }
 	case *hotKey:
 		what, measure = "clients-hot-key", func(c *cluster) (string, error) { return compareHotKey(ctx, c) }
+	case *restarts > 0:
+		what, measure = "clients-restarts", func(c *cluster) (string, error) { return compareRestarts(ctx, c, *restarts) }
+	case *counters:
+		what, measure = "clients-counters", func(c *cluster) (string, error) { return compareCounters(ctx, c) }
 	case *pipelines:
 		what, measure = "clients-pipelines", func(c *cluster) (string, error) { return comparePipelines(ctx, c, *faults) }
 	}

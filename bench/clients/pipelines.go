@@ -18,7 +18,10 @@ type disruption struct {
 	strike func(*cluster) error
 }
 
-var disruptions = []disruption{{"losses of quorum", loseQuorum}, {"graceful stops", stopGracefully}}
+var (
+	gracefulStops = disruption{"graceful stops", stopGracefully}
+	disruptions   = []disruption{{"losses of quorum", loseQuorum}, gracefulStops}
+)
 
 // loseQuorum suspends two replicas. The outage mostly ends while the second part of a pipeline would wait for a leader.
 func loseQuorum(c *cluster) error {
@@ -45,12 +48,14 @@ func comparePipelines(ctx context.Context, c *cluster, strikes int) (string, err
 	fmt.Fprintln(&table, "|---|---|--:|--:|--:|--:|--:|--:|--:|")
 	var wrong error
 	for _, d := range disruptions {
-		tallies, err := disrupt(ctx, c, clients, d, strikes)
+		tallies := make([]tally, len(clients))
+		counters, err := disrupt(ctx, c, clients, d, strikes, func(i int, o outcome) { tallies[i].add(o) })
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", d.name, err)
 		}
 
 		for i, t := range tallies {
+			t.observe(counters[i])
 			line := fmt.Sprintf("| %s %s | %d %s | %d | %d | %d | %d | %d | %s | %s |", clients[i].name, clients[i].version(),
 				strikes, d.name, t.acknowledged+t.refused+t.unknown, t.acknowledged, t.refused, t.unknown, t.counter,
 				bold(t.lost), bold(t.twice))
@@ -64,18 +69,19 @@ func comparePipelines(ctx context.Context, c *cluster, strikes int) (string, err
 	return table.String(), wrong
 }
 
-// disrupt runs the clients at the same time, each with a key of its own, and returns their tallies.
-func disrupt(ctx context.Context, c *cluster, clients []client, d disruption, strikes int) ([]tally, error) {
+// disrupt runs the clients at the same time, each with a key of its own, and returns the final values. It passes each
+// outcome to tell, with the position of its client.
+func disrupt(ctx context.Context, c *cluster, clients []client, d disruption, strikes int, tell func(int, outcome)) ([]int64, error) {
 	if err := c.lead(ctx, 1); err != nil {
 		return nil, err
 	}
 
 	keyOf := func(i int) string { return fmt.Sprint(strings.Fields(d.name)[0], i) }
-	tallies, errs := make([]tally, len(clients)), make([]error, len(clients))
+	counters, errs := make([]int64, len(clients)), make([]error, len(clients))
 	stop := make(chan struct{})
 	var counting sync.WaitGroup
 	for i, one := range clients {
-		counting.Go(func() { errs[i] = one.count(ctx, c.replicas[0], keyOf(i), stop, tallies[i].add) })
+		counting.Go(func() { errs[i] = one.count(ctx, c.replicas[0], keyOf(i), stop, func(o outcome) { tell(i, o) }) })
 	}
 
 	var err error
@@ -89,14 +95,13 @@ func disrupt(ctx context.Context, c *cluster, clients []client, d disruption, st
 		return nil, err
 	}
 
-	for i := range tallies {
-		last, err := c.number(ctx, keyOf(i))
+	for i := range counters {
+		counters[i], err = c.number(ctx, keyOf(i))
 		if err != nil {
 			return nil, err
 		}
-		tallies[i].observe(last)
 	}
-	return tallies, nil
+	return counters, nil
 }
 
 // tally accounts for the increments of one counter, in the order in which they were sent.
