@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -50,17 +51,22 @@ func (l *Log) checkUnclaimed(names []string) error {
 	return nil
 }
 
-// noteExpendable finds the segments before the first one, which were kept only for followers or for reuse.
+// noteExpendable finds the segments before the first one, which were kept only for followers or for reuse, and the
+// snapshots that recovery does not use.
 func (l *Log) noteExpendable(names []string) {
+	used := []uint64{l.here.latest.file, l.image.latest.file, l.corruptSnapshot}
 	for _, name := range names {
 		if n, ok := segmentNumber(name); ok && n < l.state.firstSegment {
+			l.expendable = append(l.expendable, name)
+		}
+		if n, ok := snapshotNumber(name); ok && !slices.Contains(used, n) {
 			l.expendable = append(l.expendable, name)
 		}
 	}
 }
 
-// withRoom runs a step that creates a file. If the disk is full during a recovery, it removes the expendable segments ahead of
-// time, and repeats the step. The state that has dropped those segments must be durable.
+// withRoom runs a step that creates a file. If the disk is full during a recovery, it removes the expendable files ahead of
+// time, and repeats the step. The state that has dropped the segments must be durable.
 func (l *Log) withRoom(create func() error) error {
 	err := create()
 	if !errors.Is(err, vfs.ErrFull) || len(l.expendable) == 0 {
@@ -68,12 +74,26 @@ func (l *Log) withRoom(create func() error) error {
 	}
 
 	for _, name := range l.expendable {
-		if err := l.dir.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := l.expend(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	l.expendable = nil
 	return create()
+}
+
+// expend removes an expendable file before recovery has made the log durable.
+func (l *Log) expend(name string) error {
+	n, isSnapshot := snapshotNumber(name)
+	if !isSnapshot {
+		return l.dir.Remove(name)
+	}
+
+	// The record of the latest snapshot may be only in the page cache. After a power loss, the log needs the earlier one.
+	if s, err := l.verify(n); err == nil && s.Index <= l.here.latest.Index {
+		return nil
+	}
+	return l.disposeSnapshot(n)
 }
 
 // disposeSnapshot removes or sets aside snapshot file n, which the recovered log does not name.

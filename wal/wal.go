@@ -109,7 +109,7 @@ type Log struct {
 	here image
 	// lastData holds the last segment that was read. It is used only during recovery.
 	lastData []byte
-	// expendable names the segments that recovery removes first if the disk is full.
+	// expendable names the files that recovery tries to remove first if the disk is full.
 	expendable []string
 	// leftOver is set if frames that were never durable follow the end of the log. They must be erased, or they could
 	// be mistaken for later frames.
