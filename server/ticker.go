@@ -19,8 +19,9 @@ type ticker struct {
 
 	senders *senders
 
-	clock    clock
-	patience patience.Estimator
+	clock     clock
+	patience  patience.Estimator
+	candidacy patience.Candidacy
 }
 
 // start starts the clock. The groups of a host tick together.
@@ -49,6 +50,7 @@ func (t *ticker) deliverTicks() {
 	ticks := uint32(min(due, 1<<30))
 	t.peers.SetElectionTicks(t.replica.Settings().ElectionTicks)
 	t.replica.SetPatience(t.patience.Update(t.replica, ticks, t.senders.roundTrip))
+	ticks = t.candidacy.Ticks(t.replica.Core().SoftState(), t.replica.Settings().ElectionTicks, ticks)
 	t.replica.Tick(ticks, rand.Uint32(), t.replica.WantJitter())
 }
 
