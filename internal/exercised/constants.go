@@ -1,8 +1,7 @@
 package exercised
 
-// Constants lists the large capacities and thresholds that are compiled into core, replica and wal. The simulator links
-// those packages as they are, so none of its runs lowers one. It must not be modified. A test in package
-// serversim/worker compares it with the source.
+// Constants lists the main capacities and thresholds that are compiled into core, replica and wal. The simulator links
+// those packages as they are, so none of its runs lowers one. It must not be modified.
 var Constants = []string{
 	"core.LimitBytesMax",
 	"core.indexMax",

@@ -5,8 +5,8 @@ import "fmt"
 // Without the patched runtime, code that forgets the simulated dialer opens a real socket. So all addresses come from the
 // ranges that RFC 5737 and RFC 3849 reserve for documentation, and lead to nobody's machine.
 
-// UnusedHost is the host of no simulated machine.
-const UnusedHost = "192.0.2.99"
+// unusedHost is the host of no simulated machine.
+const unusedHost = "192.0.2.99"
 
 // peerPort is the port of every peer address.
 const peerPort = ":7000"

@@ -12,7 +12,7 @@ import (
 
 func TestAForeignDialerIsAskedOnlyForDocumentationAddresses(t *testing.T) {
 	var w World
-	addresses := []string{UnusedHost + peerPort}
+	addresses := []string{unusedHost + peerPort}
 	for slot := range Slots {
 		addresses = append(addresses, ClientAddress(slot), RedisAddress(slot))
 	}

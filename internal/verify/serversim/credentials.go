@@ -142,7 +142,7 @@ func (c *credentials) pair(p *Process, generation int) *testca.Pair {
 	case expired:
 		id.expired = true
 	case otherHost:
-		id.peers = UnusedHost
+		id.peers = unusedHost
 	}
 	if c.issued[id] == nil {
 		template := x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}

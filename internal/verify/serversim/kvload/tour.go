@@ -152,7 +152,7 @@ func (u *user) tour() {
 }
 
 // follow makes the requests of a tour. send returns the answer, and whether a valid request may get it during a fault.
-func (u *user) follow(tour []exchange, send func(request string) (answer string, excused bool)) {
+func (u *user) follow(tour []exchange, send func(request string) (answer string, transient bool)) {
 	u.mu.Lock()
 	u.tours++
 	name := fmt.Sprint(tourPrefix, u.tours, "-")
@@ -164,11 +164,11 @@ func (u *user) follow(tour []exchange, send func(request string) (answer string,
 			return
 		}
 		request := strings.NewReplacer("@", name, "^", group).Replace(e.request)
-		answer, excused := send(request)
+		answer, transient := send(request)
 		story += fmt.Sprintf("%s: %.300q\n", request, answer)
 
 		groups := compiled(e.answer).FindStringSubmatch(answer)
-		if groups == nil && !excused && !u.history.cluster.Ended() {
+		if groups == nil && !transient && !u.history.cluster.Ended() {
 			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%sthe last answer does not match %s", story, e.answer))
 		}
 		if groups == nil {
@@ -191,12 +191,12 @@ func compiled(answer string) *regexp.Regexp {
 	return found.(*regexp.Regexp)
 }
 
-func (u *user) exchangeRedis(request string) (answer string, excused bool) {
+func (u *user) exchangeRedis(request string) (answer string, transient bool) {
 	answer = u.Redis.Pipeline(request)[0]
 	return answer, mayAnswerValidCommand(u.world.Plan, answer)
 }
 
-func (u *user) exchangeHTTP(slot int, request string) (answer string, excused bool) {
+func (u *user) exchangeHTTP(slot int, request string) (answer string, transient bool) {
 	ctx, cancel := u.WithTimeout()
 	defer cancel()
 	method, rest, _ := strings.Cut(request, " ")

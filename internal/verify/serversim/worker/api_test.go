@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -21,30 +20,6 @@ func TestExportedFunctionsRecordTheirUse(t *testing.T) {
 		must(t, err)
 		if got := strings.Split(string(out), "\n")[1]; got != want {
 			t.Errorf("%s becomes\n%s, want\n%s", source, got, want)
-		}
-	}
-}
-
-func TestAHuntReportsWhatItHasNotUsed(t *testing.T) {
-	marks, err := usageMarks("../../../..")
-	must(t, err)
-
-	// A mark without a text says only that the source has the part.
-	reached := map[string]uint64{}
-	for _, m := range marks {
-		if m.Text == "" {
-			reached[m.Name]++
-		}
-	}
-
-	fields, _ := UnsetFields(reached)
-	api, _ := UnusedAPI(reached)
-	constants, _ := UnloweredConstants(reached)
-	unused := slices.Concat(fields, api, constants)
-	for _, name := range []string{"server.Server.Propose", "server/multiraft.Start", "server.ErrBusy", "GET /v1/kv/{key}",
-		"redis client|id", "wal.Options.LoadBytes", "kv.ValueBytesMax"} {
-		if !slices.Contains(unused, name) {
-			t.Errorf("%s is not reported", name)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-func TestUnusedFieldsAndConstantsAreReported(t *testing.T) {
+func TestUnusedPartsAreReported(t *testing.T) {
 	marks, err := usageMarks("../../../..")
 	must(t, err)
 	timeline := plan.UsedText("kv.Command.TTL") + plan.Limits[0].LoweredText()
@@ -22,6 +22,14 @@ func TestUnusedFieldsAndConstantsAreReported(t *testing.T) {
 	unset, fields := UnsetFields(reached)
 	if len(unset) != fields-1 || slices.Contains(unset, "kv.Command.TTL") || !slices.Contains(unset, "kv.TxnWrite.TTL") {
 		t.Errorf("of %d fields, these are unset: %v", fields, unset)
+	}
+
+	api, _ := UnusedAPI(reached)
+	for _, name := range []string{"server.Server.Propose", "server/multiraft.Start", "server.ErrBusy", "GET /v1/kv/{key}",
+		"redis client|id"} {
+		if !slices.Contains(api, name) {
+			t.Errorf("%s is not reported", name)
+		}
 	}
 
 	// No plan can lower the last one, which is a part of the API.
