@@ -61,7 +61,7 @@ newer-go:
 		./linearizability/recorded; \
 	$(NEWER_GO) test -run 'Golden|Format|Ambiguous|StoreAgrees' ./kv ./service ./internal/verify/compat; \
 	$(NEWER_GO) test -run 'TestPatched|TestRegisters' ./internal/verify/kernel ./progsim; \
-	$(NEWER_GO) run ./cmd/simrun server hunt --seeds 10 --twice --shrink 0
+	$(NEWER_GO) run ./cmd/simrun server hunt --seeds 100 --twice --shrink 0
 
 # Test the file engine with the newest bbolt, which a user's go.mod may select. The engine reads bbolt's pages itself, so
 # it depends on more than bbolt's API. The upgrade goes to a copy of go.mod.
@@ -151,8 +151,8 @@ progsim-cost:
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.
 campaign:
 	$(GO) run ./cmd/simrun hunt --seeds 500
-	$(GO) run ./cmd/simrun server hunt --seeds 50
-	$(GO) run ./cmd/simrun server hunt --seeds 10 --base 51 --twice
+	$(GO) run ./cmd/simrun server hunt --seeds 500
+	$(GO) run ./cmd/simrun server hunt --seeds 100 --base 501 --twice
 	$(GO) run ./internal/cmd/goodput -seeds 100
 	$(GO) run ./cmd/simrun explore
 	$(GO) run ./cmd/nemesis --for 30s --quiet
@@ -216,7 +216,7 @@ soak:
 # earlier hunt has run. Example: make long-hunts BASE=8000001
 LONG ?= .cache/long-hunts/$(shell git describe --always --dirty --exclude '*')
 CORE_SEEDS ?= 100000
-SERVER_SEEDS ?= 6000
+SERVER_SEEDS ?= 60000
 SERVER_BASE ?= $(BASE)
 # Each of the three TESTS gets this many.
 MIXED_SEEDS ?= 334
@@ -250,13 +250,13 @@ long-nemesis:
 		&& mv $(LONG)/nemesis.part $(LONG)/nemesis.txt || { cat $(LONG)/nemesis.part; exit 1; }; }
 	@cat $(LONG)/nemesis.txt
 
-server-hunt: SEEDS = 2000
+server-hunt: SEEDS = 20000
 server-hunt:
 	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE)
 
 # Hunt in the whole server, and print the share of error branches that were taken, and the others.
-# Example: make server-coverage SEEDS=50 HUNTFLAGS='--jobs 1 --shrink 0'
-server-coverage: SEEDS = 500
+# Example: make server-coverage SEEDS=500 HUNTFLAGS='--jobs 1 --shrink 0'
+server-coverage: SEEDS = 5000
 server-coverage:
 	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE) --error-branches $(HUNTFLAGS)
 

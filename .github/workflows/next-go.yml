@@ -44,4 +44,4 @@ jobs:
         sed -i "s/\"$supported\"/\"$RELEASE\"/" "$edits"
         go test ./internal/verify/toolchain
         go test -timeout 30m ./internal/verify/kernel ./progsim
-        go run ./cmd/simrun server hunt --seeds 20 --twice --shrink 0
+        go run ./cmd/simrun server hunt --seeds 200 --twice --shrink 0

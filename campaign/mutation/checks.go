@@ -239,7 +239,7 @@ func (s *Source) buildCoreSimulator(ctx context.Context) (simulator, error) {
 	}, err
 }
 
-// buildServerSimulator builds the simulator of simrun server hunt.
+// buildServerSimulator builds the simulator of simrun server hunt --long.
 func (s *Source) buildServerSimulator(ctx context.Context) (simulator, error) {
 	s.building.Lock()
 	defer s.building.Unlock()

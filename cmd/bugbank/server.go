@@ -19,7 +19,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/patchset"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
 
@@ -28,7 +27,7 @@ type serverOptions struct {
 	base         uint64
 	cpu          time.Duration
 	sample, jobs int
-	groups       bool
+	only         worker.Selection
 	asJSON       bool
 }
 
@@ -70,7 +69,10 @@ The exit code is 1 if a bug is not found, or if a seed fails without any bug.`,
 	f.DurationVar(&o.cpu, "cpu", 2*time.Minute, "CPU `time` for each bug")
 	f.IntVar(&o.sample, "sample", 0, "hunt for a random subset of `N` bugs, the same each time (default: all)")
 	f.IntVar(&o.jobs, "jobs", 0, "number of `bugs` hunted concurrently (default: one per core)")
-	f.BoolVar(&o.groups, "groups", false, "run the seeds of simrun server hunt --groups")
+	f.BoolVar(&o.only.Groups, "groups", false, "run the seeds of simrun server hunt --groups")
+	f.BoolVar(&o.only.Short, "short", false, "run the seeds of simrun server hunt --short")
+	f.BoolVar(&o.only.Long, "long", false, "run the seeds of simrun server hunt --long")
+	cmd.MarkFlagsMutuallyExclusive("groups", "short", "long")
 	f.BoolVar(&o.asJSON, "json", false, "write one line of JSON per bug")
 	return cmd
 }
@@ -82,12 +84,8 @@ func (o *serverOptions) build(ctx context.Context, dir string, replace map[strin
 		return nil, err
 	}
 
-	draw := worker.DrawRarest
-	if o.groups {
-		draw = plan.NewGroups
-	}
 	return func(ctx context.Context, seed uint64, env ...string) (patchset.Run, error) {
-		run, err := r.RunContext(ctx, draw(seed), env...)
+		run, err := r.RunContext(ctx, o.only.Draw(seed), env...)
 		if err != nil {
 			return patchset.Run{}, err
 		}

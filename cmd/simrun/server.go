@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,13 +25,14 @@ func (p *program) server() *cobra.Command {
 	cmd.Short = "Simulate the whole server: its goroutines, HTTP, Redis and the Go client"
 	cmd.Long = `server runs the production code of kvd on a simulated network, disks and clocks.
 A seed determines a plan of faults and of operator procedures, mistakes included.
+Nine seeds in ten are short runs, in which every fault strikes calls in flight.
 
 These commands build the simulation from source, against a Go runtime that is
 patched to schedule goroutines by the seed. The installed Go is not changed.
 Outside a checkout, the go command downloads the source of this version. The
 first build takes about a minute. With a Go release that cannot be patched, seeds
 still fix the plan, but runs do not repeat exactly.`
-	cmd.Example = c.examples(`hunt --seeds 200
+	cmd.Example = c.examples(`hunt --seeds 2000
 run --seed 42 --timeline | less -S
 replay ` + outDir + `/server-seed-42
 test ./myservice -run TestSimulated`)
@@ -43,7 +45,7 @@ shows the stack of a busy goroutine.
 The summary says which of the server's error paths the hunt has reached; --marks
 lists them all.`
 	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
-	c.hunt.Flags().BoolVar(&s.guided, "guided", false, "mutate the plans that have reached rare code, in half of the seeds")
+	c.hunt.Flags().BoolVar(&s.guided, "guided", false, "mutate the plans that have reached rare code, in half of the long runs")
 	c.hunt.Flags().BoolVar(&s.reportErrors, "error-branches", false, "print which branches on err != nil the hunt has not taken")
 	c.hunt.MarkFlagsMutuallyExclusive("error-branches", "shard")
 	c.hunt.PostRunE = func(cmd *cobra.Command, _ []string) error {
@@ -64,18 +66,23 @@ lists them all.`
 	c.replay.Example = c.examples("replay " + outDir + "/server-seed-42 --timeline")
 	c.shrink.Example = c.examples("shrink " + outDir + "/server-seed-42 --runs 1000")
 	for _, sub := range []*cobra.Command{c.hunt, c.run} {
-		sub.Flags().BoolVar(&s.groups, "groups", false,
+		sub.Flags().BoolVar(&s.only.Groups, "groups", false,
 			"give every seed a plan with several groups on each machine")
+		sub.Flags().BoolVar(&s.only.Short, "short", false, "give every seed a short run")
+		sub.Flags().BoolVar(&s.only.Long, "long", false, "give every seed a long run")
+		sub.MarkFlagsMutuallyExclusive("groups", "short", "long")
 	}
+	c.hunt.MarkFlagsMutuallyExclusive("guided", "short")
 	cmd.AddCommand(p.serverTest())
 	return cmd
 }
 
 // serverSubject is our own server.
 type serverSubject struct {
-	groups, guided, reportErrors bool
-	guide                        worker.Guide
-	errors                       worker.ErrorBranches
+	only                 worker.Selection
+	guided, reportErrors bool
+	guide                worker.Guide
+	errors               worker.ErrorBranches
 }
 
 func (s *serverSubject) note(run *runner.Run) {
@@ -92,20 +99,18 @@ func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, 
 	if errors.Is(err, worker.ErrNoSource) {
 		return nil, err // the user can remedy that
 	}
-	if err == nil && s.groups { // shards must agree on it
-		r.Identity += " and --groups"
+	if err == nil && s.only.Flag() != "" { // shards must agree on it
+		r.Identity += " and" + s.only.Flag()
 	}
 	return r, internal(err)
 }
 
 func (s *serverSubject) draw(seed uint64) engine.Plan {
-	if mutated := s.guide.Draw(seed); mutated != nil {
-		return mutated
+	p := s.only.Draw(seed)
+	if p.Short != "" {
+		return p
 	}
-	if s.groups {
-		return plan.NewGroups(seed)
-	}
-	return worker.DrawRarest(seed)
+	return cmp.Or(s.guide.Draw(seed), p)
 }
 
 func (s *serverSubject) load(name string) (engine.Plan, runner.Record, error) {
@@ -120,11 +125,7 @@ func (s *serverSubject) folder(seed uint64) string { return fmt.Sprint("server-s
 
 func (s *serverSubject) runCommand(drawn engine.Plan) string {
 	p := drawn.(*plan.Plan)
-	command := fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", p.Seed)
-	if s.groups {
-		command += " --groups"
-	}
-	return command
+	return fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", p.Seed, s.only.Flag())
 }
 
 func (p *program) serverTest() *cobra.Command {

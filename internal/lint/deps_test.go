@@ -170,6 +170,7 @@ internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
 internal/verify/respclient < internal/verify/serversim, internal/verify/lockload, kvserver/internal/testkit, internal/cmd/apicheck
 client, internal/verify/respclient < internal/verify/caller < internal/verify/serversim/simclient, nemesis
 internal/verify/serversim < internal/verify/serversim/simclient < internal/verify/serversim/kvload, internal/verify/serversim/serviceload
+internal/verify/serversim, internal/verify/caller, kvserver, service < internal/verify/serversim/short < internal/cmd/simworker
 client < internal/verify/lockload < nemesis, internal/verify/serversim/kvload
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `

@@ -181,7 +181,7 @@ func checkNoFixtures(m *machine) {
 
 func hunt(m *machine) {
 	m.expect(0, "all passed", "simrun hunt --seeds 5")
-	m.expect(0, "all passed", "simrun server hunt --seeds 2 --twice")
+	m.expect(0, "all passed", "simrun server hunt --seeds 11 --twice")
 }
 
 // brokenLease is a scenario that fails, because the leader's clock stops while it is partitioned.

@@ -89,7 +89,7 @@ func (all *lags) pause(goroutines *kernel.Process) time.Duration {
 
 	p := found.(*Process)
 	d := all.draw(p.Node)
-	if d == 0 || !inProduct() || !p.Alive() {
+	if d == 0 || !InProduct() || !p.Alive() {
 		return 0
 	}
 	all.pauses.Add(1)
@@ -128,9 +128,9 @@ func (all *lags) draw(n *Node) time.Duration {
 	return 0
 }
 
-// inProduct reports whether the mutex or channel that the calling goroutine is about to use belongs to the product, and
+// InProduct reports whether the mutex or channel that the calling goroutine is about to use belongs to the product, and
 // no simulated disk or network waits for the goroutine. Otherwise a pause could stop the simulation itself.
-func inProduct() bool {
+func InProduct() bool {
 	var stack [64]uintptr
 	frames := runtime.CallersFrames(stack[:runtime.Callers(kernelFrames, stack[:])])
 	product := false

@@ -9,47 +9,56 @@ import (
 
 const ms = time.Millisecond
 
-// A family is a shape of plan.
+// A family is a shape of long plan.
 type family struct {
 	name string
-	// share is the family's percentage of a hunt's CPU time, and cost the measured mean of one run. Only the ratios of the
-	// costs matter.
+	// share is the family's percentage of the CPU time of long runs, and cost the measured mean of one. Only the ratios
+	// of the costs matter.
 	share   int
 	cost    time.Duration
 	service bool
 	draw    func(*rand.Rand, *Plan, *dealer)
 }
 
-// families divides the CPU time, not the seeds, so that expensive plans cannot crowd out cheap ones. That of the groups is
-// the last.
+// families divides the CPU time, not the seeds, so that expensive plans cannot crowd out cheap ones.
 var families = []family{
-	{name: "store-procedures", share: 32, cost: 1000 * ms, draw: drawProcedures},
-	{name: "store-dense", share: 18, cost: 550 * ms, draw: drawDense},
-	{name: "store-outages", share: 5, cost: 600 * ms, draw: drawOutages},
-	{name: "service-procedures", share: 13, cost: 850 * ms, service: true, draw: drawProcedures},
-	{name: "service-dense", share: 5, cost: 450 * ms, service: true, draw: drawDense},
+	{name: "store-procedures", share: 40, cost: 1000 * ms, draw: drawProcedures},
+	{name: "store-outages", share: 6, cost: 600 * ms, draw: drawOutages},
+	{name: "service-procedures", share: 14, cost: 850 * ms, service: true, draw: drawProcedures},
+	{name: "service-dense", share: 6, cost: 450 * ms, service: true, draw: drawDense},
 	{name: "service-outages", share: 2, cost: 700 * ms, service: true, draw: drawOutages},
-	{name: "groups", share: 25, cost: 700 * ms, draw: drawGroups},
+	{name: "groups", share: 32, cost: 1250 * ms, draw: drawGroups},
 }
 
-// Draw returns the plan that a hunt runs for a seed.
-func Draw(seed uint64) *Plan { return drawFrom(families, seed) }
+// Draw returns the plan of a long run.
+func Draw(seed uint64) *Plan {
+	f, turn := deal("families", seed, families, func(f family) int { return int(time.Duration(f.share) * time.Second / f.cost) })
+	return f.plan(seed, turn)
+}
 
-// New is like Draw, but never returns a plan with Groups.
-func New(seed uint64) *Plan { return drawFrom(families[:len(families)-1], seed) }
+// New is like Draw, but returns a dense plan instead of one with Groups. Its callers have workloads of their own, which
+// short runs cannot serve.
+func New(seed uint64) *Plan {
+	if p := Draw(seed); p.Groups == 0 {
+		return p
+	}
+	return drawAs("service-dense", seed)
+}
 
 // NewGroups is like Draw, but always returns a plan with Groups.
-func NewGroups(seed uint64) *Plan { return drawFrom(families[len(families)-1:], seed) }
+func NewGroups(seed uint64) *Plan { return drawAs("groups", seed) }
 
-// drawFrom returns the plan of Draw if its family is allowed, and otherwise another.
-func drawFrom(allowed []family, seed uint64) *Plan {
-	weight := func(f family) int { return int(time.Duration(f.share) * time.Second / f.cost) }
-	f, turn := deal("families", seed, families, weight)
-	if !slices.ContainsFunc(allowed, func(other family) bool { return other.name == f.name }) {
-		f, turn = deal("substitutes", seed, allowed, weight)
-		turn += 1 << 32 // Draw has not dealt these cards to nearby seeds
+// drawAs returns the plan of Draw if that belongs to a family, and otherwise one that does.
+func drawAs(name string, seed uint64) *Plan {
+	if p := Draw(seed); p.Family == name {
+		return p
 	}
+	f := families[slices.IndexFunc(families, func(f family) bool { return f.name == name })]
+	return f.plan(seed, seed+1<<32) // Draw has not dealt these cards to nearby seeds
+}
 
+// plan draws a plan of the family. turn counts its earlier ones.
+func (f family) plan(seed, turn uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := drawSettings(r)
 	p.Seed = seed

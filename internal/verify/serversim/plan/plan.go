@@ -49,7 +49,10 @@ type Plan struct {
 	NoSockets bool `json:"no_sockets,omitempty"`
 	// DropsErrors makes the state machines ignore the errors of the streams through which they write and read snapshots.
 	DropsErrors bool `json:"drops_errors,omitempty"`
-	// Dense makes the run short, with many requests in flight and faults in quick succession.
+	// Short, if not empty, makes this a run of package short. Its calls begin within about Pause of each step, and it ends
+	// after the last step, whatever Duration is.
+	Short Protocol `json:"short,omitempty"`
+	// Dense gives the run many requests in flight, and faults in quick succession.
 	Dense bool `json:"dense,omitempty"`
 	// QuotaBytes, if not zero, bounds the size of the store.
 	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
@@ -214,7 +217,7 @@ func (p *Plan) Check() error {
 			return fmt.Errorf("step %d: %w", i+1, err)
 		}
 	}
-	return nil
+	return p.checkShort()
 }
 
 func (p *Plan) checkStep(s Step) error {

@@ -34,6 +34,9 @@ func TestEditedPlansAreChecked(t *testing.T) {
 		func(p *Plan) { p.Steps[0].Form = "sideways" },
 		func(p *Plan) { p.Steps[0] = Step{Kind: Isolate, Form: "inbound outbound"} },
 		func(p *Plan) { p.Steps[0].Target = -2 },
+		func(p *Plan) { *p = *NewShort(1); p.Short = "smtp" },
+		func(p *Plan) { *p = *NewShort(1); p.Secure = true },
+		func(p *Plan) { *p = *NewShort(1); p.Steps[0] = Step{Kind: Restore} },
 	} {
 		p := New(1)
 		edit(p)

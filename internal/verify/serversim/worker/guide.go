@@ -28,9 +28,9 @@ type branch struct {
 // warmUpRuns is the number of runs before which most branches look rare.
 const warmUpRuns = 100
 
-// Note records the coverage of a run. A failed one is ignored, because its mutations would find the same bug.
+// Note records the coverage of a long run. A failed one is ignored, because its mutations would find the same bug.
 func (g *Guide) Note(run *runner.Run) {
-	if run.Property != "" {
+	if run.Property != "" || run.Plan.(*plan.Plan).Short != "" {
 		return
 	}
 
