@@ -45,7 +45,9 @@ var dateLayouts = func() (layouts []string) {
 			layouts = append(layouts, clock+zone)
 		}
 	}
-	return append(layouts, time.RubyDate, time.UnixDate, time.ANSIC, time.RFC1123Z, time.RFC1123)
+	const gson, oracle = "Jan 2, 2006, 3:04:05 PM", "02-Jan-06 03.04.05 PM"
+	return append(layouts, time.RubyDate, time.UnixDate, time.ANSIC, time.RFC1123Z, time.RFC1123, time.Stamp, time.TimeOnly,
+		gson, oracle)
 }()
 
 // goZone matches what follows the time of day in a time.Time: the offset, the zone's name and the monotonic clock.
@@ -71,6 +73,8 @@ func parseDate(text string) (date time.Time, zone string, ok bool) {
 		}
 		name, _ := date.Zone()
 		switch {
+		case date.Year() == 0: // the layout has no year, and UnixNano is undefined for that one
+			return date.AddDate(1972, 0, 0), layout, true
 		case strings.Contains(layout, "07"):
 			return date, "", true
 		case !strings.Contains(layout, "MST"):
@@ -106,7 +110,7 @@ func (r *timeReader) read(n *note) float64 {
 	case math.IsNaN(number):
 		r.err = atLine(n.line, fmt.Errorf("cannot read the :time %.80q; %s", n.time.plain(), remedy))
 	case zone != r.zone:
-		r.err = atLine(n.line, fmt.Errorf("its :time and that of line %d may be in different time zones; %s", r.firstLine, remedy))
+		r.err = atLine(n.line, fmt.Errorf("its :time and that of line %d may differ in their time zone or day; %s", r.firstLine, remedy))
 	default:
 		return number
 	}
