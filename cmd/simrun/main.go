@@ -16,6 +16,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // gcPercent trades memory for speed: a run allocates much and retains little, so a campaign still stays within a few
@@ -90,6 +91,19 @@ func noArguments(meant string) cobra.PositionalArgs {
 	}
 }
 
+// refuseDashes refuses "-" for a file or a directory. Only the histories of check can be a stream.
+func refuseDashes(cmd *cobra.Command, args []string) (err error) {
+	if cmd.Name() != "check" {
+		err = cli.RefuseDash("an argument", args...)
+	}
+	for _, name := range []string{"from", "out", "picture", "scenario"} {
+		if f := cmd.Flags().Lookup(name); f != nil {
+			err = errors.Join(err, cli.RefuseDash("--"+name, f.Value.String()))
+		}
+	}
+	return err
+}
+
 // internalError marks an error that the user did not cause. All other errors are usage errors.
 type internalError struct{ error }
 
@@ -137,6 +151,7 @@ summary. With --seed it is simrun run, and with --seeds or --for it is simrun hu
 		RunE:          func(*cobra.Command, []string) error { return p.campaign(campaign.Default(outDir)) },
 	}
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
+	root.PersistentPreRunE = refuseDashes
 	p.marksFlag(root)
 	root.CompletionOptions.HiddenDefaultCmd = true
 	addGroup(root, "Search Commands:", p.hunt(), p.one(), p.merge(), p.server(), p.programCommands(), p.explore())

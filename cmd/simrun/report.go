@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,9 +32,6 @@ machines' logs.`,
   simrun report 42 --out 42.html`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if name == "-" {
-				return errors.New("--out -: the page must be written to a file")
-			}
 			if c := p.plansOf(args[0]); c != nil {
 				if err := c.refuseFlags(cmd, "focus"); err != nil {
 					return err

@@ -83,7 +83,7 @@ internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 internal/system < internal/verify/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output, internal/cputime < campaign
-internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl, cmd/bugbank, cmd/nemesis
+internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl, cmd/bugbank, cmd/nemesis, cmd/simrun
 internal/resources < internal/servicekit/connlimit < cmd/kvd
 internal/resources, vfs/osfs < internal/system
 replica, wal, internal/system < server/internal/datadir < server
