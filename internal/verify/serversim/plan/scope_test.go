@@ -8,8 +8,8 @@ func TestSeedsDrawThePlansOfEveryCheck(t *testing.T) {
 		applies func(*Plan) bool
 		least   int
 	}{
-		"quiet": {(*Plan).Quiet, 10},
-		"without pauses": {func(p *Plan) bool { return !p.Pauses() }, 250},
+		"quiet":                     {(*Plan).Quiet, 10},
+		"without pauses":            {func(p *Plan) bool { return !p.Pauses() }, 250},
 		"with bounded availability": {(*Plan).BoundsAvailability, 400},
 	} {
 		count := 0

@@ -15,9 +15,9 @@ import (
 func TestRedisRefusalsAreNotUnknownOutcomes(t *testing.T) {
 	for reply, want := range map[string]caller.Outcome{
 		"-ERR this replica is stopping, and nothing was done": refused,
-		"-NOAUTH Authentication required.": refused,
-		"-ERR " + resp.ErrGuestBulk.Error(): refused,
-		"-UNKNOWN the leader has changed": unknown,
+		"-NOAUTH Authentication required.":                    refused,
+		"-ERR " + resp.ErrGuestBulk.Error():                   refused,
+		"-UNKNOWN the leader has changed":                     unknown,
 	} {
 		near, far := net.Pipe()
 		go func() { _, _ = io.Copy(io.Discard, far) }()
