@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -264,7 +265,7 @@ func scriptAt(name string) string {
 
 // isScript reports whether a file holds a script.
 func isScript(name string) bool {
-	content, err := os.ReadFile(name)
+	content, err := textfile.ReadObject(name)
 	return err == nil && decodes(content)
 }
 
@@ -276,7 +277,7 @@ func decodes(script []byte) bool {
 // replay plays the script in a file. If ownOnly is set, it skips the script of another test.
 func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
 	t.Helper()
-	content, err := os.ReadFile(name)
+	content, err := textfile.ReadObject(name)
 	if err != nil {
 		t.Fatal(err)
 	}

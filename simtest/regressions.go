@@ -3,7 +3,6 @@ package simtest
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -29,7 +29,7 @@ type regression struct {
 }
 
 func readRegression(name string) (*regression, error) {
-	text, err := os.ReadFile(name)
+	text, err := textfile.ReadObject(name)
 	if err != nil {
 		return nil, err
 	}

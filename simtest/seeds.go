@@ -15,6 +15,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -73,7 +74,7 @@ func (c *Config) check() error {
 // is missing or invalid.
 func ScenarioFile(t testing.TB, name string) *sim.Scenario {
 	t.Helper()
-	text, err := os.ReadFile(name)
+	text, err := textfile.ReadObject(name)
 	if err != nil {
 		t.Fatal(err)
 	}

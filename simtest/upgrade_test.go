@@ -37,6 +37,22 @@ func (l doublingLedger) Apply(index, time uint64, command, reply []byte) []byte 
 	return l.ledgerV2.Apply(index, time, command, reply)
 }
 
+// cachingLedger keeps its answers in the buffers that Query has only borrowed.
+type cachingLedger struct {
+	*ledgerV2
+	answers map[string][]byte
+}
+
+func (l cachingLedger) Query(query, reply []byte) []byte {
+	answer := string(l.ledgerV2.Query(query, nil))
+	if cached, ok := l.answers[answer]; ok {
+		return append(reply, cached...)
+	}
+	result := append(reply, answer...)
+	l.answers[answer] = result[len(reply):]
+	return result
+}
+
 // rewritingLedger changes the text of its snapshots.
 type rewritingLedger struct {
 	*ledgerV2
@@ -69,6 +85,8 @@ func TestUpgradeFindsPlantedBugs(t *testing.T) {
 			func(l *ledgerV2) replica.StateMachine { return doublingLedger{l} }},
 		{"snapshot that the old build cannot read", "Readable Snapshots", "the old build cannot restore",
 			func(l *ledgerV2) replica.StateMachine { return rewritingLedger{l, "{", `{"Refusals":0,`} }},
+		{"retained reply buffer", "Same As Reference", "is retained",
+			func(l *ledgerV2) replica.StateMachine { return cachingLedger{l, map[string][]byte{}} }},
 		{"snapshot without the version", "Same As Reference", "cluster version is 1 instead of 2",
 			func(l *ledgerV2) replica.StateMachine { return rewritingLedger{l, `"cluster_version":2,`, ""} }},
 	} {

@@ -155,22 +155,22 @@ func (w *upgradeWorkload) fail(property, format string, args ...any) {
 	}
 }
 
-// applyEntry applies one entry, and returns a copy of the reply.
-func applyEntry(m replica.StateMachine, e core.Entry) (reply []byte) {
+// applyEntry applies one entry. reuse and the results are as in calls.Lend.
+func applyEntry(m replica.StateMachine, e core.Entry, reuse bool) (reply []byte, appended bool) {
 	if applier, ok := m.(replica.EntryApplier); ok {
 		if replies := applier.ApplyEntries([]core.Entry{e}); len(replies) > 0 && e.Kind == core.EntryCommand {
 			reply = bytes.Clone(replies[0])
 		}
 	} else if e.Kind == core.EntryCommand {
-		reply = m.Apply(uint64(e.Index), e.Time, e.Data, nil)
+		return calls.Lend(reuse, func(reply []byte) []byte { return m.Apply(uint64(e.Index), e.Time, e.Data, reply) })
 	}
-	return reply
+	return reply, true
 }
 
 // record has the references apply the next entry, and compares the two builds.
 func (w *upgradeWorkload) record(e core.Entry) {
 	older, newer := w.references[oldBuild], w.references[newBuild]
-	reply := applyEntry(newer, e)
+	reply, _ := applyEntry(newer, e, false) // The replicas check that it appends.
 	r := upgradeEntry{replies: [2][]byte{reply, reply}}
 	r.version, _ = versionsOf(newer)
 	if e.Kind == core.EntryCommand {
@@ -183,7 +183,7 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	r.digests[newBuild] = newer.Digest()
 	if r.version <= w.oldVersion {
 		const advice = "the new build must behave like the old one until the cluster version rises"
-		r.replies[oldBuild] = applyEntry(older, e)
+		r.replies[oldBuild], _ = applyEntry(older, e, false)
 		if !agree(e.Data, r.replies[oldBuild], reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
 				r.version, calls.Quote(r.replies[oldBuild]), e.Index, w.subject.Text(e.Data), calls.Quote(reply), advice)
@@ -256,7 +256,7 @@ type upgradeProxy struct {
 
 // differs reports that the state machine has left its reference.
 func (p *upgradeProxy) differs(how string) {
-	origin := "it has never been restored, so Apply is not deterministic"
+	origin := "it has never been restored, so Apply is not deterministic, or a reply buffer or a query is retained"
 	if s := p.origin; s != nil {
 		origin = fmt.Sprintf("it was restored from %v", s)
 	}
@@ -296,7 +296,9 @@ func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 		if w.failure != nil {
 			continue
 		}
-		if got := applyEntry(p.machine, e); !bytes.Equal(got, want) {
+		if got, appended := applyEntry(p.machine, e, true); !appended {
+			w.fail(sameAsReference, "in %v, Apply of %s fails: %s", p.build, w.subject.Text(e.Data), calls.MustAppend)
+		} else if !bytes.Equal(got, want) {
 			p.differs(fmt.Sprintf("it replies %s to %s instead of %s", calls.Quote(got), w.subject.Text(e.Data),
 				calls.Quote(want)))
 		}
@@ -316,7 +318,10 @@ func (p *upgradeProxy) Query(query, reply []byte) []byte {
 	if w.failure != nil {
 		return reply
 	}
-	got := p.machine.Query(query, nil)
+	got, appended := calls.LendQuery(true, p.machine, query)
+	if !appended {
+		w.fail(sameAsReference, "in %v, Query of %s fails: %s", p.build, w.subject.Text(query), calls.MustAppend)
+	}
 	w.noteReply(&w.firstAnswer, got)
 	if int(p.index) == len(w.log)-1 {
 		if want := w.references[p.build].Query(query, nil); !bytes.Equal(got, want) {

@@ -86,6 +86,10 @@ func (s *Subject) Coverage() string {
 		lines = append(lines, fmt.Sprintf("\nnot compared: %s (%s): %s", cmp.Or(g.Field, "a part of the state"), g.Type, why))
 	}
 	slices.Sort(lines)
+	if s.longDue.Load() {
+		lines = append(lines, fmt.Sprintf("\nDue did not advance within %d of its commands; unless there was that much to do, "+
+			"check that %s handles everything that is due at or before its time", dueBatches, s.Names.Apply))
+	}
 	return fmt.Sprintf("compared %d states with the reference, %d of them just restored; the largest had %d values, "+
 		"and up to %d bytes were in strings%s", c.states, c.restored, c.Values, c.Bytes, strings.Join(lines, "")+c.neverChanged())
 }

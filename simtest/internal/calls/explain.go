@@ -29,6 +29,9 @@ const (
 	kindWrongReply       = "wrong reply"
 	kindInvariant        = "invariant violated"
 	kindModified         = "Apply modifies its command"
+	kindModifiedLater    = "Apply modifies an earlier command"
+	kindRetained         = "retained buffer"
+	kindStillDue         = "Due does not advance"
 )
 
 // differencesMax is how many fields an explanation shows.
@@ -85,6 +88,14 @@ func (x *explainer) classify() string {
 		}
 		return n
 	}
+	switch {
+	case f.symptom == modifiedLater:
+		return kindModifiedLater
+	case f.symptom == stillDue:
+		return kindStillDue
+	case !x.script.has(OpPause) && x.curedBy(func(r *Run) { r.intactBuffers = true }):
+		return kindRetained
+	}
 	if count(OpCrash) > 0 && f.symptom != panicked {
 		return kindRecovery
 	}
@@ -93,7 +104,7 @@ func (x *explainer) classify() string {
 			names.Snapshot: kindSnapshotMutates, names.Write: kindSnapshotMutates,
 			methodDiscard: kindSnapshotMutates}[f.method]
 	}
-	if count(OpRestore) > 0 && x.needsShortReads() {
+	if count(OpRestore) > 0 && x.curedBy(func(r *Run) { r.fullReads = true }) {
 		return kindShortRead
 	}
 	if x.blameAlias() {
@@ -141,12 +152,15 @@ func (x *explainer) classify() string {
 	return kindNondeterministic
 }
 
-// needsShortReads reports whether the script always fails with short reads, and never with full ones.
-func (x *explainer) needsShortReads() bool {
+// curedBy reports whether the script always fails in an ordinary run, and never in one that relax has changed.
+func (x *explainer) curedBy(relax func(*Run)) bool {
 	for try := range 2 * Tries {
 		r := NewRun(x.subject, x.dog)
-		r.fullReads = try%2 == 0
-		if passed := r.play(x.script).failure == nil; passed != r.fullReads {
+		relaxed := try%2 == 0
+		if relaxed {
+			relax(r)
+		}
+		if passed := r.play(x.script).failure == nil; passed != relaxed {
 			return false
 		}
 	}
@@ -189,9 +203,9 @@ func (x *explainer) headline() string {
 		return fmt.Sprintf("%s: %s and %s share memory", x.kind, fieldText(x.alias[0]), fieldText(x.alias[1]))
 	case f.crashed() && (x.kind == kindKeepsOld || x.kind == kindShared):
 		return fmt.Sprintf("%s: %s fails: %s", x.kind, f.method, plain(f.text))
-	case f.crashed() || f.symptom == violated:
+	case f.crashed() || f.symptom == violated || f.symptom == stillDue:
 		return x.kind + ": " + plain(f.text)
-	case f.symptom == modified:
+	case f.symptom == modified || f.symptom == modifiedLater:
 		return x.kind
 	case len(x.differences) > 0:
 		return x.kind + ": " + fieldText(x.differences[0].Field)
@@ -249,7 +263,7 @@ func (x *explainer) evidence() (lines []string) {
 		lines = append(lines, x.rejection()...)
 	case violated:
 		lines = append(lines, "the state after "+f.method+": "+f.gotState.node.Text(stateBytes))
-	case modified:
+	case modified, modifiedLater:
 		lines = append(lines, fmt.Sprintf("the command was %s, and afterwards it is %s", Quote(f.input), Quote(f.got)))
 	case panicked:
 		lines = append(lines, f.stack...)
@@ -352,6 +366,17 @@ func (x *explainer) advice() string {
 		}
 		return "No fault and no snapshot is needed. Either the state machine or the model gets the last call wrong, or " +
 			"an earlier command has left their states different."
+	case kindRetained:
+		return fmt.Sprintf("%s or %s keeps a part of its reply buffer, of the slice that it returns, or of the query. A host "+
+			"reuses that memory, so the test overwrites it with # after each call. Keep a copy instead (bytes.Clone).",
+			n.Apply, n.Query)
+	case kindModifiedLater:
+		return "The state keeps a part of a command, and a later command writes into it. The log shares those bytes, and " +
+			"may still send them to a follower. Store a copy (bytes.Clone)."
+	case kindStillDue:
+		return fmt.Sprintf("After these commands, the command that Due returns was applied over %d times at the due time. "+
+			"The repeats changed nothing, so a leader would keep proposing it. %s must handle everything that is due at "+
+			"or before its time: look for < in place of <=.", dueBatches, n.Apply)
 	case kindModified:
 		return "The log and the other replicas share the bytes of a command, so copy them before you change them."
 	}
@@ -381,8 +406,12 @@ func (x *explainer) source() string {
 	if failures == Tries && len(values) > Tries*3/4 {
 		return "The value is new in every run, which is typical of time.Now, a random number or a global counter."
 	}
-	return fmt.Sprintf("The replicas disagreed in %d of %d runs, with %d different values. A few recurring values are "+
-		"typical of the iteration order of a map, or of a random choice.", failures, Tries, len(values))
+	variety := fmt.Sprintf("%d different values", len(values))
+	if len(values) == 1 {
+		variety = "the same value each time"
+	}
+	return fmt.Sprintf("The replicas disagreed in %d of %d runs, with %s. A few recurring values are "+
+		"typical of the iteration order of a map, or of a random choice.", failures, Tries, variety)
 }
 
 // effect looks for an input that lets a client see a difference in state. If there is none, the field may be harmless.
@@ -403,7 +432,7 @@ func (x *explainer) effect() string {
 		}
 	}
 	if field := x.differences[0].Field; field != "" && !x.subject.ByDigest && x.kind != kindShared &&
-		x.kind != kindAliased {
+		x.kind != kindAliased && x.kind != kindRetained {
 		return fmt.Sprintf("If %s is not replicated state but a cache or a statistic, list it in Spec.Ignore.", field)
 	}
 	return ""

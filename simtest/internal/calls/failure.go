@@ -20,6 +20,8 @@ const (
 	rejected                         // a reply, by the model
 	violated                         // the invariant
 	modified                         // a command, by Apply
+	modifiedLater                    // a command, by the Apply of a later one
+	stillDue                         // the time that Due returns, however often its command is applied
 	panicked
 	failed // a method reported an error
 	misuse // the test cannot work as it is set up
@@ -65,6 +67,10 @@ func (f *Failure) Error() string {
 		return "the invariant is violated: " + plain(f.text)
 	case modified:
 		return call + " modifies the command"
+	case modifiedLater:
+		return call + " retains the command, and a later call modifies it"
+	case stillDue:
+		return kindStillDue + ": " + plain(f.text)
 	case panicked:
 		return strings.Join(slices.Concat([]string{call + " panics: " + plain(f.text)}, f.stack), "\n  ")
 	case failed:

@@ -20,13 +20,14 @@ const reference = 0
 
 // A Run executes steps, and stops at the first failure. It must be used by one goroutine, and closed.
 type Run struct {
-	subject   *Subject
-	dog       *watchdog.Dog
-	model     linearizability.Model
-	detail    bool // keep states and events, to explain a failure
-	blind     bool // compare replies only
-	fuzzy     bool // see Subject.Fuzzy
-	fullReads bool // fill the buffers of Restore, to find out whether it depends on that
+	subject       *Subject
+	dog           *watchdog.Dog
+	model         linearizability.Model
+	detail        bool // keep states and events, to explain a failure
+	blind         bool // compare replies only
+	fuzzy         bool // see Subject.Fuzzy
+	fullReads     bool // fill the buffers of Restore, to find out whether it depends on that
+	intactBuffers bool // never overwrite the buffers of Apply and Query, for the same purpose
 
 	log          []core.Entry
 	results      []result   // results[n] is the reference after n entries
@@ -57,7 +58,8 @@ type replica struct {
 	dir     string
 	at      int // the number of entries that its state covers
 	pending []*snapshot
-	broken  bool // it has panicked, and may hold its locks
+	broken  bool           // it has panicked, and may hold its locks
+	given   []givenCommand // kept only for the reference
 	durability
 }
 
@@ -100,7 +102,25 @@ func (r *Run) play(s Script) *Run {
 	for _, step := range s.Steps {
 		r.Do(step)
 	}
+	r.finalChecks()
 	return r
+}
+
+// finalChecks makes the checks that would cost too much after every command, or that use up the reference. No step may
+// follow.
+func (r *Run) finalChecks() {
+	c := r.replicas[reference]
+	if r.failure != nil || c == nil || c.at == 0 {
+		return
+	}
+	last := r.log[c.at-1].Index
+	r.checkRetained(c)
+	if !r.subject.ByDigest { // Such a run explains a failure of the simulator, which does not judge Due.
+		r.checkDue(c)
+	}
+	if r.failure != nil {
+		r.steps = append(r.steps, Step{Op: OpApply, Replica: r.Next(), Index: last})
+	}
 }
 
 // Append adds e to the log, unless the log already reaches its index.
@@ -355,14 +375,20 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 	own := slices.Clone(entries) // One replica's mistake must not reach the others.
 	for i := range own {
 		own[i].Data = slices.Clip(bytes.Clone(own[i].Data))
+		if c.id == reference {
+			c.given = append(c.given, givenCommand{entries[i].Data, own[i].Data})
+		}
 	}
-	const given = "given"
+	appended := true
 	method, input := r.subject.Names.Apply, commandOf(last)
 	ok := r.call(c, method, input, func() {
 		if batches {
 			replies = m.ApplyEntries(own)
 		} else {
-			replies = [][]byte{c.Machine.Apply(uint64(last.Index), last.Time, own[0].Data, []byte(given))}
+			replies = make([][]byte, 1)
+			replies[0], appended = Lend(r.reuses(c), func(reply []byte) []byte {
+				return c.Machine.Apply(uint64(last.Index), last.Time, own[0].Data, reply)
+			})
 		}
 	})
 	if !ok || !r.commit(c) {
@@ -373,14 +399,11 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 			text: fmt.Sprintf("it returned %d replies for %d entries", len(replies), len(entries))})
 		return nil
 	}
+	if !appended {
+		r.fail(c, &Failure{symptom: failed, method: method, input: input, text: MustAppend})
+	}
 	kept := make([][]byte, len(entries))
 	for i, reply := range replies {
-		if !batches {
-			if reply, ok = bytes.CutPrefix(reply, []byte(given)); !ok {
-				r.fail(c, &Failure{symptom: failed, method: method, input: input,
-					text: "it must append its reply to its last argument, and return the result"})
-			}
-		}
 		if entries[i].Kind == core.EntryCommand {
 			kept[i] = append([]byte{}, reply...)
 		}
@@ -427,13 +450,17 @@ func (r *Run) catchUp(c *replica, end int, batch bool) bool {
 // query has c answer a query. The answer must be the same on every replica that has applied the same entries.
 func (r *Run) query(c *replica, query []byte) (reply []byte) {
 	method := r.subject.Names.Query
+	appended := true
 	ok := r.call(c, method, query, func() {
-		if own := bytes.Clone(query); c.Read != nil {
-			reply = append([]byte{}, c.Read(own)...)
+		if c.Read != nil {
+			reply = append([]byte{}, c.Read(bytes.Clone(query))...)
 		} else {
-			reply = append([]byte{}, c.Machine.Query(own, nil)...)
+			reply, appended = LendQuery(r.reuses(c), c.Machine, query)
 		}
 	})
+	if !appended {
+		r.fail(c, &Failure{symptom: failed, method: method, input: query, text: MustAppend})
+	}
 	r.note(event{op: OpQuery, replica: c.id, input: query, output: reply, failed: !ok})
 	r.compare(c, method, query)
 	if r.failure != nil {

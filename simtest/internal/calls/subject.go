@@ -67,6 +67,7 @@ type Subject struct {
 
 	coverage                   coverage
 	changed, declined, written atomic.Bool
+	longDue                    atomic.Bool  // checkDue has given up on a state that kept changing
 	blocked                    atomic.Int32 // counts the calls that waited for a snapshot to be written
 }
 

@@ -20,7 +20,7 @@ const (
 
 // Trials takes new replicas through the run's log, in the ways that a short simulation reaches only by luck: snapshots
 // of early states, snapshots that are written late or never, restores onto an old state, and batches. It asks them
-// some of queries, and those that the run has seen. A last replica then answers every query again.
+// some of queries, and those that the run has seen. A last replica then answers every query again. No step may follow.
 func (r *Run) Trials(random *rand.Rand, queries [][]byte) {
 	for _, a := range r.answers {
 		queries = append(queries, []byte(a.query))
@@ -58,6 +58,7 @@ func (r *Run) Trials(random *rand.Rand, queries [][]byte) {
 		r.Do(Step{Op: OpQuery, Replica: last, Index: t.index(a.at), Query: []byte(a.query)})
 	}
 	r.Retire(last)
+	r.finalChecks()
 }
 
 type trial struct {
