@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -60,6 +61,26 @@ func TestWatchGoesOn(t *testing.T) {
 	}
 	if want := []string{"", "5", "7", "9"}; !slices.Equal(asked, want) {
 		t.Errorf("it asks for %q, want %q", asked, want)
+	}
+}
+
+// A replica that was removed or is cut off accepts a watch, and closes it without ever having the next change.
+func TestWatchReportsCompactionBesideAReplicaThatIsCutOff(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var attempts atomic.Int32
+	cutOff := func(w http.ResponseWriter, _ string) {
+		if attempts.Add(1) > 10 {
+			cancel()
+		}
+		_, _ = io.WriteString(w, "id: 4\n\n")
+	}
+
+	var err error
+	for _, err = range dial(t, watched(t, cutOff), watched(t, compacted)).Watch(ctx, WatchOptions{From: 5}) {
+	}
+	if !errors.Is(err, ErrCompacted) {
+		t.Errorf("after %d attempts, the watch ends with %v", attempts.Load(), err)
 	}
 }
 

@@ -52,6 +52,7 @@ func (c *Client) follow(ctx context.Context, at int, path string, params url.Val
 		if f.from == 0 {
 			at = f.locate(ctx, at)
 		}
+		before := f.from
 		progressed, err := false, f.locateErr
 		if f.from != 0 {
 			progressed, err = f.stream(ctx, c.addresses[at%len(c.addresses)])
@@ -63,7 +64,7 @@ func (c *Client) follow(ctx context.Context, at int, path string, params url.Val
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case progressed:
+		case progressed && (compacted == nil || f.from > before): // even a replica that is cut off begins with an event
 			compacted, foreign, ownAnswered, failed, missing, backoff = nil, nil, false, 0, 0, BackoffMin
 			continue
 		case errors.Is(err, ErrCompacted):
