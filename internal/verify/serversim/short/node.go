@@ -74,7 +74,13 @@ func (r *run) newNode(site streams.Site) *node {
 // started returns the nodes that run a replica, whether or not that is a member.
 func (r *run) started() []*node { return r.nodes[:min(int(r.used.Load()), len(r.nodes))] }
 
-func (r *run) anyNode() *node { return pick(r.started()...) }
+// anyNode returns a node for a call. Until the last step ends, it prefers the latest target.
+func (r *run) anyNode() *node {
+	if n := r.struck.Load(); n != nil && !r.healed.Load() && oneIn(3) {
+		return n
+	}
+	return pick(r.started()...)
+}
 
 func (n *node) String() string { return fmt.Sprint("r", n.id) }
 

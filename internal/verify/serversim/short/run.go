@@ -67,6 +67,7 @@ type run struct {
 	lagging, tearing atomic.Int32 // the steps in progress
 	healed           atomic.Bool
 	leader           atomic.Pointer[node] // the last to be elected
+	struck           atomic.Pointer[node] // the target of the latest step, or nil
 
 	mu       sync.Mutex // never held while waiting
 	clock    time.Duration
@@ -161,6 +162,13 @@ func (r *run) finish() {
 		return
 	}
 	members := r.awaitMembers()
+	for _, n := range r.started() {
+		if !members.Has(n.id) { // it is cut off for good, and would hold up each visit of a watch for seconds
+			n.down(false)
+		}
+	}
+	r.Network.ExpireHalfOpen()
+
 	for _, expired := range r.expiring { // before the next write, which would hide an expiry that waits for one
 		r.await("the expiry of a key", func(context.Context) error { return expired() })
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
@@ -27,6 +26,7 @@ func (r *run) strike(s plan.Step) {
 	if nodes := r.started(); s.Target != plan.Leader {
 		n = nodes[s.Target%len(nodes)]
 	}
+	r.struck.Store(n)
 	r.Logf("%s at %v for %v", plan.Name(s), n, s.For)
 	ctx, cancel := context.WithTimeout(r.Context(), s.For)
 	defer cancel()
@@ -89,19 +89,8 @@ func (r *run) strike(s plan.Step) {
 	case plan.DiskError:
 		defer r.injector.Begin(hardware.Failure{Disk: n.disk, Err: syscall.EIO, Extent: hardware.Once, Odds: 3})()
 
-	case plan.Elections: // what one member and the leader tell each other arrives two terms late
-		leader := r.leader.Load()
-		late := r.otherThan(leader)
-		defer r.Network.Cut(late.site, leader.site)()
-		if oneIn(2) {
-			defer r.Network.Cut(leader.site, late.site)()
-		}
-		r.volley()
-		engine.Sleep(ctx, r.plan.Pause)
-		other := r.otherThan(leader, late)
-		leader.transfer(ctx, other)
-		engine.Sleep(ctx, rand.N(3*r.plan.Pause))
-		other.transfer(ctx, leader)
+	case plan.Elections:
+		r.reelect()
 	case plan.Transfer:
 		n.transfer(ctx, r.otherThan(r.leader.Load()))
 	case plan.Snapshot:
@@ -119,6 +108,27 @@ func (r *run) strike(s plan.Step) {
 		defer r.change(core.Operation{Kind: confchange.Promote, ID: n.id})
 	}
 	<-ctx.Done()
+}
+
+// reelect moves leadership away and back. What a third member and the leader tell each other arrives two terms late.
+func (r *run) reelect() {
+	leader := r.leader.Load()
+	late := r.otherThan(leader)
+	other := r.otherThan(leader, late)
+	r.struck.Store(late)
+	defer r.Network.Cut(late.site, leader.site)()
+	if oneIn(2) {
+		defer r.Network.Cut(leader.site, late.site)()
+	}
+
+	ctx, cancel := context.WithTimeout(r.Context(), 5*election)
+	defer cancel()
+	r.volley()
+	r.sleep(2 * r.plan.Pause)
+	leader.transfer(ctx, other)
+	r.sleep(rand.N(3 * (r.plan.Pause + tick)))
+	other.transfer(ctx, leader)
+	r.sleep(rand.N(3 * r.plan.Pause))
 }
 
 // otherThan returns a node that is not among the given ones, if there is one.
