@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -18,31 +17,36 @@ const (
 	// answerTime is how long a member has for its answer before it is late. An unasked member may halt at the call, so this
 	// is well above an ordinary pause.
 	answerTime = 100 * time.Millisecond
-	// lateTime is how long a member then counts as late. Callers thus wait for it a twentieth of the time.
+	// lateTime is how long a member then counts as late, unless it recovers. Callers thus wait for a slow one a twentieth
+	// of the time.
 	lateTime = 20 * answerTime
 )
 
-// lateMembers remembers which members have not answered in time. It is safe for concurrent use.
-type lateMembers struct {
-	mu    sync.Mutex
-	since map[serverenv.Peer]time.Time
-}
+// lateMembers holds the members that have not answered in time. It is safe for concurrent use.
+type lateMembers struct{ peers sync.Map }
 
-func (l *lateMembers) add(peer serverenv.Peer) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.since == nil {
-		l.since = map[serverenv.Peer]time.Time{}
+// add marks a member as late, until it answers the same question in time or lateTime has passed.
+func (l *lateMembers) add(builds serverenv.Builds, peer serverenv.Peer, question []byte) {
+	if _, known := l.peers.LoadOrStore(peer, true); known {
+		return
 	}
-	maps.DeleteFunc(l.since, func(_ serverenv.Peer, at time.Time) bool { return time.Since(at) >= lateTime })
-	l.since[peer] = time.Now()
+
+	go func() { // it ends with the connection at the latest
+		defer l.peers.Delete(peer)
+		ctx, cancel := context.WithTimeout(context.Background(), lateTime)
+		defer cancel()
+		for {
+			asked := time.Now()
+			if _, ok := builds.Ask(ctx, peer, question); !ok || time.Since(asked) < answerTime {
+				return
+			}
+		}
+	}()
 }
 
 func (l *lateMembers) has(peer serverenv.Peer) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	at, ok := l.since[peer]
-	return ok && time.Since(at) < lateTime
+	_, late := l.peers.Load(peer)
+	return late
 }
 
 // ask returns the answer of any member that runs a build. It waits for late members only if the call needs that build.
@@ -61,7 +65,7 @@ func (p *poll) ask(ctx context.Context, build announcement, question []byte) (an
 		if ok || ctx.Err() != nil { // an impatient caller makes no member late
 			return answer, ok
 		}
-		p.late.add(peer)
+		p.late.add(p.builds, peer, question)
 	}
 
 	if !p.needs(build) {

@@ -199,6 +199,13 @@ func TestLateMemberLosesNothing(t *testing.T) {
 		time.Sleep(lateTime)
 		c.expect(2, argument, "409")
 
+		// A short delay does not expose the member to later calls.
+		c.network.Delay(0, answerTime)
+		c.expect(2, `{}`, "200")
+		c.network.Delay(0, 0)
+		time.Sleep(3 * answerTime)
+		c.expect(2, argument, "409")
+
 		c.network.Delay(0, answerTime)
 		c.expect(2, argument, "168")
 		time.Sleep(settleTime)
