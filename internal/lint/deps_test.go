@@ -166,6 +166,7 @@ internal/servicekit/daemon, internal/servicekit/node/admin, client < service < s
 internal/servicekit/openapi < service
 server, internal/servicekit/failover < service/internal/worker < service < examples/outbox
 service, simtest, server/servertest < service/servicetest
+internal/resp < internal/servicekit/daemon
 internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
 internal/verify/respclient < internal/verify/serversim, internal/verify/lockload, kvserver/internal/testkit, internal/cmd/apicheck
 client, internal/verify/respclient < internal/verify/caller < internal/verify/serversim/simclient, nemesis

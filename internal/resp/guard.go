@@ -26,9 +26,11 @@ const (
 	// finishTime is the longest that a connection keeps executing commands in a graceful stop, if its input does not pause.
 	// Together with refuseTimeMax it is below the time that a process allows for its requests to drain.
 	finishTime = 3 * time.Second
-	// lastCallTime is the end of that time, in which a connection gets its last call once it has answered all that has
-	// arrived. That is probably between two pipelines, so that none is executed in part.
+	// lastCallTime is the end of that time, in which a connection begins to refuse once it has answered all that has arrived.
+	// That is probably between two pipelines, so that none is executed in part.
 	lastCallTime = refuseTimeMax / 2
+	// JoinTime is how long a stop with enough time can serve new connections; see [Guard.JoinStop].
+	JoinTime = finishTime - lastCallTime - pollTime
 
 	// heldBytesMax bounds the replies that a Guard withholds.
 	heldBytesMax = 64 << 10
@@ -56,10 +58,19 @@ const (
 // The protocol does not mark that end, so a Guard takes a pause in the input for it. During a refusal it withholds at least
 // the last byte of the replies. A client that waits for them cannot begin its next pipeline, so all that it sends belongs to
 // the current one, and the pause is sure to come. The reply to a command that has taken effect is never withheld, because a
-// client that times out would send the command again. A stop therefore ends a busy connection with a last call.
+// client that times out would send the command again. A stop therefore ends a busy connection with a refusal.
+//
+// A client that keeps sending during that refusal shares the connection among its callers. Such libraries report refusals, but
+// resend unanswered commands, so the connection then closes without the refusals.
 //
 // Stop and Release may be called at any time. The other methods belong to the goroutine that serves the connection.
 type Guard struct {
+	// InTransaction is set by the server before Await if the next commands depend on the connection's state, such as a WATCH.
+	// They would mean something else on a new connection, so a stop executes or refuses them rather than have them resent.
+	InTransaction bool
+	// ResendsUnanswered is set by the server if the client never resends a command that was answered, even within a pipeline.
+	ResendsUnanswered bool
+
 	conn net.Conn
 	in   *Reader
 	out  *Reply
@@ -77,18 +88,13 @@ type Guard struct {
 	last []byte
 	// ended is set if no more input is read.
 	ended bool
-
-	// calledLast is set once the last call has begun. postponed is the input that it has received, and in has not yet read.
-	// lastPipeline is set if a pause has followed that input.
-	calledLast   bool
-	postponed    bytes.Buffer
-	lastPipeline bool
+	// mayDrop is set if the refusal of a stop began outside a transaction, when all that had arrived was answered.
+	mayDrop bool
 
 	mu       sync.Mutex // orders the changes of the read deadline
 	deadline time.Time  // as last set by Await
 	// finishAt is when a graceful stop ceases to execute commands. It is nil before Stop.
 	finishAt atomic.Pointer[time.Time]
-	patient  atomic.Bool // the stop has the time to postpone commands
 	released atomic.Bool
 }
 
@@ -238,8 +244,9 @@ func (g *Guard) Await(deadline time.Time, read func() error) bool {
 			return true
 		}
 
-		// A pipeline does not end within a command, but a stop cannot wait for that command forever.
-		if polled && (g.in.Buffered() == 0 || g.overdue()) {
+		// A pipeline does not end within a command, and a stop lets a transaction finish. But it cannot wait for either forever.
+		unfinished := g.in.Buffered() > 0 || (g.InTransaction && g.refusal == "")
+		if polled && (!unfinished || g.overdue()) {
 			silent++
 		} else if g.refusal != "" {
 			g.unfinishedAt = time.Now()
@@ -261,16 +268,14 @@ func (g *Guard) Await(deadline time.Time, read func() error) bool {
 // giveUp applies the time limits to input that does not pause. It reports whether the search for a pause is over.
 func (g *Guard) giveUp() bool {
 	g.refuseIfOverdue()
-	if g.refusal == "" && !g.calledLast && g.finishesWithin(lastCallTime) && !g.in.Midway() {
-		g.lastCall()
+	if g.refusal == "" && g.finishesWithin(lastCallTime) && !g.in.Midway() {
+		g.refuse(whileStopped, len(g.out.Bytes))
+		g.mayDrop = !g.InTransaction
 	}
 
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {
-	case g.ended:
-		return true
-	case g.postponed.Len() > 0: // it has arrived, so it must be answered
-	case g.released.Load(), g.lastPipeline && g.in.Buffered() == 0:
+	case g.released.Load(), g.mayDrop && g.ResendsUnanswered && len(g.held) == 0:
 		g.End()
 		return true
 	case !g.overdue():
@@ -281,7 +286,7 @@ func (g *Guard) giveUp() bool {
 		return expired
 	case g.in.Midway(): // a long pipeline is still arriving, and only the server's deadline may close the connection
 	case expired:
-		if g.calledLast && !g.lastPipeline { // the client does not wait for replies, and resends the unanswered commands
+		if g.mayDrop {
 			g.held = nil
 		}
 		g.End()
@@ -291,12 +296,7 @@ func (g *Guard) giveUp() bool {
 }
 
 // overdue reports whether a graceful stop has used up its time for executing commands.
-func (g *Guard) overdue() bool {
-	if g.lastPipeline { // it gets back the time for which it may have been postponed
-		return g.finishesWithin(-refuseTimeMax)
-	}
-	return g.finishesWithin(0)
-}
+func (g *Guard) overdue() bool { return g.finishesWithin(0) }
 
 // finishesWithin reports whether a graceful stop has at most d left for executing commands.
 func (g *Guard) finishesWithin(d time.Duration) bool {
@@ -339,7 +339,6 @@ func (g *Guard) Stop(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	g.patient.Store(!bounded || time.Until(deadline) >= patientTimeMin)
 	if g.finishAt.CompareAndSwap(nil, new(time.Now().Add(finish))) {
 		_ = g.conn.SetReadDeadline(time.Now().Add(pollTime)) // for a read in progress, which reports a broken connection
 	}
@@ -352,7 +351,6 @@ func (g *Guard) JoinStop(other *Guard) bool {
 	if at == nil || other.released.Load() || other.finishesWithin(lastCallTime) {
 		return false
 	}
-	g.patient.Store(other.patient.Load())
 	g.finishAt.Store(at)
 	return true
 }

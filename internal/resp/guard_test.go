@@ -210,13 +210,13 @@ func TestGuardStopsAfterAPipeline(t *testing.T) {
 	})
 }
 
-// A client that never pauses gets its replies at once, until a stop that is short of time refuses a whole pipeline.
+// A client that never pauses gets its replies at once, until a whole pipeline is refused before the stop runs out of time.
 func TestGuardStopsABusyClient(t *testing.T) {
 	const (
 		partGap     = 10 * time.Millisecond
 		pipelineGap = time.Millisecond
 	)
-	for _, timeout := range []time.Duration{time.Second, 2 * time.Second} {
+	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
@@ -247,50 +247,6 @@ func TestGuardStopsABusyClient(t *testing.T) {
 	}
 }
 
-// A client that waits for its replies gets no error from a stop. Its last pipeline is executed once it has ended.
-func TestGuardExecutesTheLastPipeline(t *testing.T) {
-	for _, commands := range []int{1, 4} {
-		synctest.Test(t, func(t *testing.T) {
-			c := startInLastCall(t)
-			c.send(command, commands, gap)
-			c.want(t, "", false)
-			time.Sleep(pauseTime)
-			if n := c.want(t, "OK", true); n != commands {
-				t.Errorf("%d replies to %d commands", n, commands)
-			}
-		})
-	}
-}
-
-// startInLastCall returns a connection whose next command is postponed.
-func startInLastCall(t *testing.T) *guarded {
-	c := startGuarded(t)
-	c.guard.Stop(t.Context())
-	c.send(command, int((finishTime-lastCallTime)/pollTime), pollTime)
-	c.want(t, "OK", false)
-	return c
-}
-
-// Postponed commands have no effect if their client gives up, if the stop runs out of time, or if they are too many.
-func TestGuardAbandonsTheLastPipeline(t *testing.T) {
-	for codes, event := range map[string]func(c *guarded){
-		"":            func(c *guarded) { _ = c.conn.Close() },
-		"CLUSTERDOWN": func(c *guarded) { c.guard.Release() },
-		"BUSY":        func(c *guarded) { c.send("INCR "+strings.Repeat("k", 100)+"\r\n", postponedBytesMax/100, 0) },
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			c := startInLastCall(t)
-			c.send(command, 1, 300*time.Millisecond)
-			event(c)
-			time.Sleep(time.Second)
-			c.want(t, codes, true)
-			if c.executed != 0 {
-				t.Errorf("%d commands were executed", c.executed)
-			}
-		})
-	}
-}
-
 // A connection that many callers share closes without an error reply, and its unanswered commands have had no effect.
 func TestGuardStopsWithoutAPause(t *testing.T) {
 	const limit = finishTime + refuseTimeMax + 2*pauseTime
@@ -302,10 +258,6 @@ func TestGuardStopsWithoutAPause(t *testing.T) {
 		if n := c.want(t, "OK", true); n >= sent || time.Since(began) > limit {
 			t.Errorf("%d replies to %d commands, in %v", n, sent, time.Since(began))
 		}
-
-		c = startInLastCall(t)
-		c.send("SET "+strings.Repeat("v", 900)+"\r\n", 10_000, 2*time.Millisecond) // more than can be postponed
-		c.want(t, "", true)
 
 		c = startGuarded(t)
 		c.guard.Stop(t.Context())

@@ -146,8 +146,8 @@ func TestShutdownAnswersEveryAppliedCommand(t *testing.T) {
 	}
 }
 
-// While a busy connection prolongs a stop, the Redis port refuses no client. Early ones are served, and the commands of late ones
-// have no effect.
+// While a busy connection prolongs a stop, the Redis port serves every client that it accepts. It refuses late ones, so that
+// they can try another replica.
 func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const gap = 100 * time.Millisecond
@@ -159,7 +159,7 @@ func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 
 		var acknowledged atomic.Int64
 		var clients sync.WaitGroup
-		for range 33 {
+		for range 23 {
 			time.Sleep(gap)
 			_, _ = io.WriteString(busy, "PING\r\n") // the next connection reports a stop that has ended
 			conn, replies := l.send(redisAt, "INCR n\r\n")
@@ -170,13 +170,14 @@ func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 				}
 			})
 		}
-		err := <-stopped
-		clients.Wait()
-		if n := int(acknowledged.Load()); err != nil || n < 20 || n != l.stored("n") {
-			t.Errorf("%d increments were applied, and %d acknowledged; error %v", l.stored("n"), n, err)
-		}
+		time.Sleep(gap)
 		if _, err := l.clients.Dial(t.Context(), redisAt); err == nil {
 			t.Error("the port is still open")
+		}
+		err := <-stopped
+		clients.Wait()
+		if n := int(acknowledged.Load()); err != nil || n != 23 || n != l.stored("n") {
+			t.Errorf("%d increments were applied, and %d acknowledged; error %v", l.stored("n"), n, err)
 		}
 	})
 }

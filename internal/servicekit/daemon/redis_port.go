@@ -7,7 +7,7 @@ import (
 
 // redisPort is a listener that can stay open while its server drains. A drain takes seconds, during which the replica cannot
 // be restarted. Most Redis clients have only one address, and go-redis fails its callers once that has refused connections for
-// half a second. The server therefore admits new clients for as long as it can serve them, and later ones wait in the backlog.
+// half a second. The port therefore stays open for as long as the server can serve new clients.
 type redisPort struct {
 	net.Listener // nil if the process does not serve Redis
 	kept         atomic.Bool

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
@@ -202,6 +203,8 @@ func (c *clientConn) fill() bool {
 	if cap(c.calls) > batchCallsMax/2 { // most clients send fewer at a time
 		c.calls, c.merged = nil, merged{}
 	}
+	c.guard.InTransaction = c.txnState() != txnState{}
+	c.guard.ResendsUnanswered = strings.HasPrefix(c.library[0], "ioredis")
 	return c.guard.Await(c.deadline, c.read)
 }
 

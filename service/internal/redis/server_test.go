@@ -115,10 +115,9 @@ func TestShutdownAnswersASlowPipeline(t *testing.T) {
 		timeout  time.Duration
 		refuses  bool
 	}{
-		"short":                  {20, time.Minute, false},
-		"out of time":            {20, 20 * gap, true},
-		"long":                   {140, time.Minute, false},
-		"long, with little time": {70, 3 * time.Second, true},
+		"short":       {20, time.Minute, false},
+		"out of time": {20, 20 * gap, true},
+		"long":        {140, time.Minute, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var executed atomic.Int64

@@ -1,0 +1,54 @@
+package redisapi
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A stop leaves commands unanswered only if their client can safely send them again on a new connection.
+func TestStopRefusesUnlessAResendIsSafe(t *testing.T) {
+	const ioredis = "CLIENT SETINFO LIB-NAME ioredis\r\n"
+	const busy, idle = 50 * time.Millisecond, 650 * time.Millisecond
+	for name, tt := range map[string]struct {
+		first          string
+		gap            time.Duration
+		waits, refused bool
+	}{
+		"shared":                   {"PING\r\n", busy, false, false},
+		"shared, in a transaction": {"AUTOCOMMIT OFF\r\n", busy, false, true},
+		"one caller":               {"PING\r\n", busy, true, true},
+		"ioredis":                  {ioredis, busy, true, false},
+		"ioredis in a transaction": {ioredis + "AUTOCOMMIT OFF\r\n", busy, true, true},
+		"a slow transaction":       {"AUTOCOMMIT OFF\r\n", idle, true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, r := pipeToRedis(t, nil)
+			for command := range strings.Lines(tt.first) {
+				c.Do(strings.TrimSpace(command))
+			}
+			go func() { _ = r.Shutdown(t.Context()) }() // it has no error
+
+			answered := make(chan bool, 1000)
+			go func() {
+				for open := true; open; time.Sleep(tt.gap) {
+					_, err := io.WriteString(c.Conn, "PING\r\n")
+					open = err == nil && (!tt.waits || <-answered)
+				}
+			}()
+			refused := false
+			for line, err := c.In.ReadString('\n'); err == nil; line, err = c.In.ReadString('\n') {
+				refused = refused || line[0] == '-'
+				answered <- true
+			}
+			close(answered)
+
+			if refused != tt.refused {
+				t.Errorf("%s: refused is %t", name, refused)
+			}
+			time.Sleep(2 * time.Second) // for the goroutines to end
+		})
+	}
+}
