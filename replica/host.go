@@ -62,6 +62,9 @@ const (
 	AnswerRefused
 	// AnswerUnknown means that the proposal was appended to the log, but this replica lost leadership or halted before
 	// it learned the outcome. The proposal may still be applied, at most once. Reads never have this outcome.
+	//
+	// A former leader still answers the proposals that it knows to be committed, once it has applied them. After a leadership
+	// transfer, it waits up to ten election timeouts for its successor to commit the others.
 	AnswerUnknown
 )
 

@@ -61,6 +61,9 @@ func (r *Replica) perform(rd *core.Ready) {
 	if rd.RestoreSet {
 		r.handRestore(&rd.Restore)
 	}
+	if rd.LostLeadership || rd.Truncate != 0 || rd.RestoreSet {
+		r.abandonUncertain()
+	}
 	if len(rd.Committed) > 0 {
 		n := r.beforeCheckpoint(rd.Committed)
 		if n > 0 {
@@ -69,7 +72,6 @@ func (r *Replica) perform(rd *core.Ready) {
 		r.handPage(rd.Committed[n:])
 	}
 	if rd.LostLeadership {
-		r.abandonProposals()
 		r.dueTimer.entry = 0
 	}
 
@@ -307,7 +309,7 @@ func (r *Replica) handPage(entries []core.Entry) {
 		tag, waits, overtaken := r.pending.take(e.EntryID)
 		if waits {
 			t.waiters = append(t.waiters, waiter{tag: tag, entry: i})
-		} else if overtaken && !r.out.LostLeadership {
+		} else if overtaken {
 			panic(fmt.Sprintf("replica: entry %v is committed while a proposal still waits for an earlier one", e.EntryID))
 		}
 		bytes += e.Bytes()
@@ -382,6 +384,9 @@ func (r *Replica) refuse(tag uint64, read bool, reason core.RefusalReason, leade
 
 // send sends a message, and first reads the bytes of a snapshot chunk from the disk.
 func (r *Replica) send(m *core.Message) {
+	if m.Kind == core.KindTimeoutNow {
+		r.pending.handoverTicks = handoverElections * r.core.Settings().ElectionTicks
+	}
 	if m.Kind == core.KindInstallSnapshot {
 		s := m.InstallSnapshot
 		if s.Snapshot.IsMarker() { // the core starts over with the snapshot that replaces it

@@ -160,6 +160,7 @@ func (r *Replica) Tick(n, jitter uint32, hasJitter bool) {
 	if hasJitter {
 		r.wantJitter = false
 	}
+	r.tickHandover(n)
 	_ = r.step()
 	r.refuseOverdue(n)
 	r.snapshots.tick(n, r.handed)
@@ -247,6 +248,9 @@ func (r *Replica) NextDeadline() uint32 {
 	}
 	if ticks, waits := r.ticksUntilSnapshot(); waits {
 		next = min(next, ticks)
+	}
+	if r.awaitsSuccessor() {
+		next = min(next, uint64(r.pending.handoverTicks))
 	}
 	return uint32(next)
 }
