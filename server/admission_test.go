@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -177,6 +178,9 @@ func TestChangesWaitForQueuedProposals(t *testing.T) {
 				var got outcomes
 				c.queue(n, &got)
 				c.must(call(c, c.within(time.Minute)))
+				if name == "Transfer" { // the former leader applies the last ones afterwards
+					time.Sleep(time.Second)
+				}
 				if got.applied.Load() != n {
 					t.Error(&got)
 				}
@@ -306,16 +310,84 @@ func TestLongQueueRefusesNoCallerThatHasTheTime(t *testing.T) {
 	})
 }
 
-func TestBulkLoadAtTheLeaderLeavesFollowersAShare(t *testing.T) {
+// third returns the replica that is neither c.leader nor c.follower.
+func (c *slowCluster) third() *Server { return c.servers[6-c.leader.config.ID-c.follower.config.ID] }
+
+func TestBulkLoadLeavesOtherReplicasAShare(t *testing.T) {
+	callAt := func(c *slowCluster, s *Server) {
+		c.keepCalling(400, 6*time.Second, func() error { return c.increment(s, time.Minute) })
+	}
+	for name, load := range map[string]func(*slowCluster){
+		"at the leader":     func(c *slowCluster) { callAt(c, c.leader) },
+		"at a follower":     func(c *slowCluster) { callAt(c, c.third()) },
+		"without deadlines": func(c *slowCluster) { c.queue(1500, new(outcomes)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSlowCluster(t, func(c *slowCluster) {
+				c.setCost(5 * time.Millisecond)
+				var bulk sync.WaitGroup
+				defer bulk.Wait()
+				bulk.Go(func() { load(c) })
+				if got := c.offer(c.follower, 5, 5*time.Second, time.Second); got.applied.Load() != 25 {
+					t.Error(got)
+				}
+			})
+		})
+	}
+}
+
+// Slow commits lengthen the backlog that a bulk load may build.
+func TestBulkLoadLeavesTimeForShortDeadlines(t *testing.T) {
+	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
+		syncTime.Store(int64(120 * time.Millisecond))
+		c.setCost(10 * time.Millisecond)
+		c.queue(800, new(outcomes))
+		if got := c.offer(c.follower, 5, 6*time.Second, time.Second); got.applied.Load() < 28 {
+			t.Error(got)
+		}
+	})
+}
+
+func TestFullLogRespectsDeadlinesAndCancellation(t *testing.T) {
+	inLab(t, func(l *lab) {
+		saves := make(chan struct{})
+		finishSaves := sync.OnceFunc(func() { close(saves) })
+		defer finishSaves()
+		m := &hooked{save: func() { <-saves }}
+		s := l.start(1, foundedBy(1), running(m), smallLog, smallSegments)
+		time.Sleep(3 * time.Second)
+
+		var err error
+		applied := int64(-1)
+		for ; err == nil && applied < 100; applied++ {
+			_, err = s.Submit(l.within(time.Second), noise(100_000))
+		}
+		if !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), "log is full") {
+			t.Errorf("a write with a deadline returns %v", err)
+		}
+
+		ctx, cancel := context.WithCancel(l.t.Context())
+		time.AfterFunc(100*time.Millisecond, cancel)
+		if _, err := s.Submit(ctx, nil); !errors.Is(err, ErrBusy) {
+			t.Errorf("a canceled write returns %v", err)
+		}
+
+		time.AfterFunc(time.Second, finishSaves)
+		_, err = s.Submit(l.t.Context(), nil)
+		if err != nil || m.count.Load() != applied+1 {
+			t.Errorf("a write that waits returns %v, and %d commands are applied, want %d", err, m.count.Load(), applied+1)
+		}
+	})
+}
+
+func TestRefusalNamesItsCause(t *testing.T) {
 	inSlowCluster(t, func(c *slowCluster) {
 		c.setCost(5 * time.Millisecond)
-		var bulk sync.WaitGroup
-		defer bulk.Wait()
-		bulk.Go(func() { c.keepCalling(400, 8*time.Second, func() error { return c.increment(c.leader, time.Minute) }) })
-
-		time.Sleep(2 * time.Second)
-		if got := c.offer(c.follower, 5, 4*time.Second, 1500*time.Millisecond); got.applied.Load() != 20 {
-			t.Error(got)
+		c.queue(500, new(outcomes))
+		err := c.increment(c.leader, time.Second)
+		refused, ok := err.(*RefusedError)
+		if !ok || refused.Reason != core.RefusedUnappliedFull || !strings.Contains(err.Error(), "state machine") {
+			t.Errorf("the refusal is %v", err)
 		}
 	})
 }

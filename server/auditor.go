@@ -18,8 +18,8 @@ type auditor struct {
 	// What the loop has last reported as durable.
 	term      core.Term
 	persisted core.Index
-	applied   audit.Ticket // of the latest proposal that has succeeded
-	tasks     int          // see noteTasks
+	applied   map[core.ReplicaID]audit.Ticket // of the latest proposal that has succeeded, by origin.peer
+	tasks     int                             // see noteTasks
 }
 
 // newAuditor returns nil if the trail is nil.
@@ -27,7 +27,7 @@ func newAuditor(t *audit.Trail) *auditor {
 	if t == nil {
 		return nil
 	}
-	return &auditor{Trail: t}
+	return &auditor{Trail: t, applied: map[core.ReplicaID]audit.Ticket{}}
 }
 
 // accept follows a request that the inbox has queued to its answer.
@@ -44,9 +44,10 @@ func (a *auditor) accept(r *request) {
 	}
 	r.done = func(result Result, err error) {
 		if r.kind == requestPropose && err == nil {
-			a.Require(audit.Accounting, ticket > a.applied || !r.deadline.IsZero(),
-				"no proposal overtakes an earlier one that has no deadline")
-			a.applied = max(a.applied, ticket)
+			from := r.origin.peer()
+			a.Require(audit.Accounting, ticket > a.applied[from] || !r.deadline.IsZero(),
+				"no proposal overtakes an earlier one from the same replica that has no deadline")
+			a.applied[from] = max(a.applied[from], ticket)
 		}
 		a.Answer(ticket, err)
 		if !forwarded { // it may be reused; see deliver

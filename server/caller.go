@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/seaworthy-raft/seaworthy/core"
 )
 
 // caller queues requests for this replica's loop, and delivers their outcomes. Any goroutine may use it.
@@ -85,7 +83,7 @@ func (k *caller) await(ctx context.Context, c *call) (result Result, err error) 
 		return result, err
 	case <-ctx.Done():
 		if changes && k.inbox.withdraw(&c.request) {
-			return Result{}, fmt.Errorf("%w: %w", &RefusedError{Reason: core.RefusedUnappliedFull}, ctx.Err())
+			return Result{}, fmt.Errorf("%w: %w", refuse(overloadWait), ctx.Err())
 		}
 		if changes {
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())

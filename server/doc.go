@@ -38,10 +38,10 @@
 //
 // # Backpressure
 //
-// The leader bounds the work in its log by the time that its state machine will take for it, which it measures: about 0.4 s,
-// beyond what is done during a commit. Further commands, its own callers' and forwarded ones, wait in its queue. One that
-// could probably not be answered before its deadline lets the others pass, and gets ErrBusy. That is an estimate, so a few
-// calls can still end in ErrUnknown. A leader whose state machine is saturated yields to a voter with a faster one.
+// The leader bounds the work in its log to what its state machine, which it measures, can do in a fraction of a second. Further
+// commands wait in its queue, as they do while the log is full, and the callers at each replica get an equal share. A command
+// that could probably not be answered before its deadline lets the others pass, and gets ErrBusy. That is an estimate, so a few
+// calls can still end in ErrUnknown. A leader whose state machine is saturated yields if a majority of the voters is faster.
 //
 // Every queue is also bounded in size:
 //

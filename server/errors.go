@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -30,13 +31,16 @@ type RefusedError struct {
 	// Leader and Address identify the leader, at which the request can be retried. They are zero if it is unknown.
 	Leader  core.ReplicaID
 	Address string
+
+	cause overload // or ""; it is more precise than Reason
 }
 
 func (e *RefusedError) Error() string {
+	why := cmp.Or(string(e.cause), e.Reason.String())
 	if e.Leader == 0 {
-		return fmt.Sprintf("server: refused: %v", e.Reason)
+		return fmt.Sprintf("server: refused: %s", why)
 	}
-	return fmt.Sprintf("server: refused: %v; replica %d leads, at %s", e.Reason, e.Leader, e.Address)
+	return fmt.Sprintf("server: refused: %s; replica %d leads, at %s", why, e.Leader, e.Address)
 }
 
 // Is reports whether Reason belongs to target, for errors.Is.

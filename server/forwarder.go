@@ -142,7 +142,7 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 		return Result{}, errCongested
 	}
 	if err != nil {
-		return Result{}, &RefusedError{Reason: core.RefusedUnappliedFull}
+		return Result{}, refuse(overloadForwarded)
 	}
 	defer c.Forget(call)
 	answers := call.Answer
@@ -161,7 +161,7 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 
 	// The leader or its connection is gone. Its answer may still arrive, or the next leader's log may resolve it.
 	grace := 2 * time.Duration(f.heartbeatTicks) * f.tick
-	limit := resolveElections * time.Duration(f.electionTicks) * f.tick
+	limit := f.resolveTime()
 	sent := *r // the loop may look at it after this call has returned
 	sent.data, sent.change.Operations = bytes.Clone(r.data), slices.Clone(r.change.Operations)
 	poll := time.NewTicker(f.tick)
@@ -177,7 +177,11 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 		case <-ctx.Done():
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 		}
-		if known != unresolved {
+		if known == resolvedUnknown {
+			// Only the former leader has the reply. It sends that once it has applied the command, if it still can.
+			if answers == nil || isClosed(c.Done()) {
+				limit = min(limit, time.Since(begin)+grace)
+			}
 			continue
 		}
 		found := make(chan resolution, 1)
@@ -194,11 +198,29 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 			return Result{}, ErrUnknown
 		case known == resolvedLost:
 			return Result{}, &RefusedError{Reason: core.RefusedLeadershipLost}
-		case known == resolvedUnknown:
-			limit = min(limit, waited+grace)
 		}
 	}
 	return Result{}, ErrUnknown
+}
+
+// awaitAnswers lets a former leader answer its last writes, which Close would leave unknown. It waits no longer than its
+// followers do in forward, because the state machine may be stuck.
+func (f *forwarder) awaitAnswers(ctx context.Context, p *pending) {
+	ctx, cancel := context.WithTimeout(ctx, f.resolveTime())
+	defer cancel()
+	unanswered := func() bool {
+		holds := make(chan bool, 1)
+		_, err := f.caller.execute(ctx, request{kind: requestInspect, inspect: func(*replica.Replica) { holds <- p.holdsProposals() }})
+		return err == nil && <-holds
+	}
+	// The last pause lets the answers to forwarded writes leave.
+	for waits := unanswered(); waits; sleep(ctx, f.tick) {
+		waits = unanswered()
+	}
+}
+
+func (f *forwarder) resolveTime() time.Duration {
+	return resolveElections * time.Duration(f.electionTicks) * f.tick
 }
 
 func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, error) {
@@ -209,20 +231,25 @@ func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, er
 		if a.Reason == refusedAddress {
 			return Result{Reply: a.Reply}, ErrAddress
 		}
-		return Result{Reply: a.Reply}, f.published.refusal(a.Reason, a.Leader)
+		refused := f.published.refusal(a.Reason, a.Leader)
+		if a.Reason == core.RefusedUnappliedFull {
+			refused.cause = overloadLeader
+		}
+		return Result{Reply: a.Reply}, refused
 	}
 	return Result{Reply: a.Reply, Index: a.Index, Time: a.Time, Leader: a.Leader,
 		Forwarded: f.published.membership().address(lead.leader)}, nil
 }
 
 // errCongested is the refusal of a command that has not left this replica, because it would only queue on its way.
-var errCongested error = &RefusedError{Reason: core.RefusedUnappliedFull}
+var errCongested error = refuse(overloadLink)
 
 // refusedAddress stands for ErrAddress in the answer to a forwarded change. The core does not use this value.
 const refusedAddress core.RefusalReason = 0x80
 
 const (
-	// resolveElections is how many election timeouts a request waits for the next leader's log to resolve it.
+	// resolveElections is how many election timeouts a request waits for a former leader's answer, or for the next
+	// leader's log to resolve it.
 	resolveElections = 6
 	// resolveEntriesMax bounds the entries that the loop inspects for one request.
 	resolveEntriesMax = 1 << 16

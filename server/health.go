@@ -52,7 +52,11 @@ func (h *health) check() {
 		return
 	}
 	h.tried = h.now
-	if better := h.succession.betterLeader(); better != 0 {
+	better := h.succession.betterLeader()
+	if better != 0 {
+		h.succession.prepare(better)
+	}
+	if better != 0 && h.succession.accepts(better) {
 		h.transfer(better, "its state machine is saturated, and that of the new leader is faster", h.succession.noteYielded)
 	} else if h.verdict.Resigns {
 		h.succession.prepareAll()
@@ -71,13 +75,16 @@ func (h *health) transfer(target core.ReplicaID, reason string, succeeded func()
 	}}), target)
 }
 
+// olderBacklog is how much more work a leader of v0.6.0 admits. Its followers must not take that for a lag of their own.
+const olderBacklog = 200 * time.Millisecond
+
 func (h *health) condition() fitness.Input {
 	in := fitness.Input{
 		Now:             h.now,
 		ElectionTimeout: h.electionTimeout(),
 		Patience:        time.Duration(h.ticker.patience.Ticks()) * h.tick,
 		Term:            h.seen.Term,
-		BacklogMax:      h.machine.meter.BacklogMax() + h.timings.commitPause(),
+		BacklogMax:      h.machine.meter.BacklogMax() + olderBacklog + h.timings.commitPause(),
 		Applied:         h.seen.Applied,
 		Commit:          h.seen.Commit,
 		Restoring:       h.outputs.restores > 0,

@@ -1,13 +1,11 @@
 package server
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -198,10 +196,10 @@ func (in *inbox) queueProposals(proposals ...*request) error {
 		if size > in.proposalBytesMax && len(proposals) > 1 { // a retry would not help
 			return &RefusedError{Reason: core.RefusedTooLarge}
 		}
-		return &RefusedError{Reason: core.RefusedUnappliedFull}
+		return refuse(overloadQueue)
 	}
 	if in.seat != nil && in.proposals.bytes > 0 && in.proposals.bytes+size > uint64(in.seat.Queue(int(min(in.proposalBytesMax, 1<<30)))) {
-		return &RefusedError{Reason: core.RefusedUnappliedFull}
+		return refuse(overloadQueue)
 	}
 	for _, r := range proposals {
 		r.data = in.commands.copySmall(r.data)
@@ -306,7 +304,7 @@ func (in *inbox) holdsRequests() bool {
 
 // takeOrder says which proposals the loop takes.
 type takeOrder struct {
-	gate     *backpressure.Gate
+	intake   *intake
 	bytesMin uint64 // none, unless all together have that size
 	sweeps   bool
 }
@@ -315,7 +313,7 @@ type takeOrder struct {
 type queueState struct {
 	length           int
 	passed           uint64 // see proposalQueue.passed
-	blocked, hasLate bool   // blocked: the next one waits for the gate
+	blocked, hasLate bool   // blocked: the next one waits for the gate or for a snapshot
 }
 
 // takeProposals moves proposals from the queue to out.
@@ -324,12 +322,12 @@ func (in *inbox) takeProposals(o *takeOrder, out *turnout) queueState {
 	defer in.mu.Unlock()
 	q := &in.proposals
 	if o.sweeps {
-		q.sweep(o.gate.Now, out)
+		q.sweep(o.intake, out)
 	}
 	if q.bytes >= o.bytesMin {
-		q.take(o.gate, out)
+		q.take(o.intake, out)
 	}
-	return queueState{length: q.len(), passed: q.passed(), blocked: q.hasWaiting() && !o.gate.Open(), hasLate: len(q.late) > 0}
+	return queueState{length: q.len(), passed: q.passed(), blocked: q.hasWaiting() && !o.intake.open(), hasLate: len(q.late) > 0}
 }
 
 // withdraw reports whether a proposal is still queued, or a change has not been claimed. If so, it will be refused.
@@ -374,8 +372,7 @@ func (in *inbox) audit(require func(ok bool, want string)) {
 	require(in.idle == nil, "the loop runs only while it has the turn")
 	q := &in.proposals
 	require(q.bytes == sumOf(q.all(), (*request).bytes), "the size of the queued proposals is right")
-	require(q.patient == len(slices.DeleteFunc(q.all(), func(r *request) bool { return !r.deadline.IsZero() })),
-		"the number of proposals without a deadline is right")
+	require(q.len() == len(q.all()), "the number of queued proposals is right")
 	require(q.bytes <= in.proposalBytesMax || q.len() == 1, "the queued proposals are within their bound")
 	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
 	require(in.requestBytes <= inboxBytes || len(in.now.requests) == 1, "the queued requests are within their bound")

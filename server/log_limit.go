@@ -5,57 +5,17 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 	"github.com/seaworthy-raft/seaworthy/server/internal/logspace"
 )
 
-// holdMax is how long a proposal waits for a snapshot before it is refused with ErrBusy.
-const holdMax = fitness.HoldMax
-
-// logLimit keeps the log within the budget that space gives it. If a snapshot takes so long that the log is full, a leader
-// holds proposals back, and a follower drops entries.
+// logLimit keeps a follower's log within the budget that space gives it, by dropping entries while a snapshot takes so long
+// that the log is full. For a leader's log, see admission.
 type logLimit struct {
 	*raftState
 
-	space    *space
-	refusals *refusals
+	space *space
 
-	held      []*request // proposals, oldest first
-	heldBytes uint64
 	limitedAt time.Duration // when a follower last responded to an append whose commands it dropped
-}
-
-// admit returns the proposals, from earlier iterations or new ones, that may enter the log now. It holds or refuses the
-// others.
-func (g *logLimit) admit(proposals []*request) []*request {
-	if len(g.held) > 0 {
-		proposals = slices.Concat(g.held, proposals)
-		g.held = nil
-		g.heldBytes = 0
-	}
-	if len(proposals) == 0 || g.replica.Leader() != g.id {
-		return proposals
-	}
-
-	budget := g.space.budget(logspace.Proposal)
-	failing := g.space.savesFail()
-	return slices.DeleteFunc(proposals, func(p *request) bool {
-		if budget.takes(len(p.data), p.bytes()) {
-			return false
-		}
-
-		if p.since == 0 {
-			p.since = g.now
-		}
-		if failing || g.now-p.since >= holdMax || g.heldBytes >= g.space.heldBytesMax() {
-			g.refusals.note(core.RefusedUnappliedFull)
-			p.done(Result{}, &RefusedError{Reason: core.RefusedUnappliedFull})
-			return true
-		}
-		g.held = append(g.held, p)
-		g.heldBytes += p.bytes()
-		return true
-	})
 }
 
 // limitEntries drops the commands of an append that do not fit into a follower's log, and reports whether to deliver the rest.

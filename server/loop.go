@@ -47,7 +47,6 @@ type loop struct {
 	space      *space
 	fetches    *fetches
 	saves      *saves
-	refusals   *refusals
 	logLimit   *logLimit
 	admission  *admission
 	batcher    *batcher
@@ -170,10 +169,11 @@ func (l *loop) step(b *batch) {
 	if len(proposals) > 0 && l.founded {
 		l.ticker.catchUp()
 	}
-	l.propose(l.logLimit.admit(proposals))
+	l.propose(proposals)
 	l.admission.releaseProposals()
 
-	for r := l.admission.takeChange(); r != nil; r = l.admission.takeChange() {
+	l.succession.prepareRequested()
+	for r := l.admission.takeChange(l.succession.isReady); r != nil; r = l.admission.takeChange(l.succession.isReady) {
 		l.request(r)
 	}
 	for _, r := range b.requests {
@@ -224,7 +224,7 @@ func (l *loop) propose(admitted []*request) {
 	if st := l.replica.Core().Status(); st.Last.Index > before {
 		l.timings.noteProposed(st.Last.Index, st.Commit, int(st.Last.Index-before))
 		l.batcher.noteProposed(st.Last.Index)
-		l.refusals.noteAccepted()
+		l.admission.noteAccepted()
 	}
 	clear(l.proposals)
 	l.proposals = l.proposals[:0]
@@ -276,11 +276,14 @@ func (l *loop) reportChanges() {
 	if st.Snapshot.Index > l.seen.Snapshot.Index {
 		l.space.noteLatest()
 	}
-	l.timings.measure(&l.seen, &st)
+	l.admission.noteStatus(&st)
+	if flight, committed := l.timings.measure(&l.seen, &st); committed {
+		l.admission.noteCommit(flight)
+	}
 	l.seen = st
 
 	l.saves.report()
-	l.refusals.report()
+	l.admission.report()
 	if a := l.auditor; a != nil {
 		a.Reported(&l.seen)
 	}
@@ -334,7 +337,7 @@ func (l *loop) shutdown() {
 	l.pending.abandon()
 	l.saves.abandon()
 	l.admission.abandon()
-	for _, r := range slices.Concat(l.logLimit.held, l.batch.requests, l.inbox.close()) {
+	for _, r := range slices.Concat(l.batch.requests, l.inbox.close()) {
 		r.done(Result{}, ErrClosed)
 	}
 	if l.recorder != nil {

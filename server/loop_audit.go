@@ -27,7 +27,6 @@ func (l *loop) audit() {
 	}
 	require(unused == len(l.pending.free), "every tag is either free or has a request")
 	require(len(l.saves.waiting) <= savesMax, "the requests for a snapshot are within their bound")
-	require(l.logLimit.heldBytes == sumOf(l.logLimit.held, (*request).bytes), "the size of the held proposals is right")
 	if st := c.Status(); l.founded && l.replica.Fetches() && l.replica.Halted() == nil {
 		require(c.BytesAfter(0) <= l.space.decision.ResidentBytes || min(st.Applied, st.Persisted) <= st.First,
 			"the applied entries in memory are within their bound")
@@ -45,8 +44,10 @@ func (l *loop) gauges() audit.Gauges {
 		PatienceTicks: l.ticker.patience.Ticks(),
 		LogFull:       l.space.logIsFull(),
 		LogCapped:     l.space.decision.BacklogBytes == 0,
-		HeldProposals: len(l.logLimit.held),
 		Orders:        l.auditor.tasks + int(l.outputs.logWrites.Begun-l.outputs.logWrites.Ended),
+	}
+	if l.admission.fullSince != 0 {
+		g.HeldProposals = l.admission.queue.length
 	}
 
 	c := l.replica.Core()

@@ -71,7 +71,7 @@ func (l *loop) Answer(a *replica.Answer) {
 		r.done(Result{Reply: reply, Index: a.Index, Level: r.level, Time: logTime, Leader: a.Leader}, nil)
 	case replica.AnswerRefused:
 		if r.kind == requestPropose {
-			l.refusals.note(a.Reason)
+			l.admission.noteRefused(a.Reason)
 		}
 		r.done(Result{Reply: reply}, &RefusedError{Reason: a.Reason, Leader: a.Leader, Address: l.address(a.Leader)})
 	default:

@@ -1,5 +1,7 @@
 package server
 
+import "slices"
+
 // pending holds the requests that the replica has not answered yet. It runs on the loop.
 type pending struct {
 	waiting []*request // by tag
@@ -24,6 +26,11 @@ func (p *pending) take(tag uint64) *request {
 	p.waiting[tag] = nil
 	p.free = append(p.free, tag)
 	return r
+}
+
+// holdsProposals reports whether a command in the log still waits for its answer.
+func (p *pending) holdsProposals() bool {
+	return slices.ContainsFunc(p.waiting, func(r *request) bool { return r != nil && r.kind == requestPropose })
 }
 
 // abandon fails all requests, when the loop exits.

@@ -31,7 +31,7 @@ type request struct {
 	done  func(Result, error)
 	data  []byte
 	term  core.Term     // for a forwarded request: the only term in which it may be accepted
-	since time.Duration // when the loop took it up, for a linearizable read or a proposal that is held
+	since time.Duration // when the loop took it up, for a linearizable read or a request that is held
 	kind  requestKind
 	level Level
 	// unanswered is used only by the auditor.
@@ -39,6 +39,7 @@ type request struct {
 
 	// For a proposal or a change; see proposalQueue and admission. A change has the serial of the proposal before it.
 	place            place
+	light            bool // its lane was empty, and had used less than its share
 	serial           uint64
 	deadline, expiry time.Time // the caller's, and the end of the wait; zero: none
 	origin           origin
@@ -61,6 +62,11 @@ func (r *request) reuse(kind requestKind, data []byte, level Level) {
 
 // changes reports whether the request can modify state.
 func (r *request) changes() bool { return r.kind < requestRead }
+
+// movesLeadership reports whether the request asks a leader to give way.
+func (r *request) movesLeadership(leader core.ReplicaID) bool {
+	return r.kind == requestResign || (r.kind == requestTransfer && r.target != leader)
+}
 
 // bytes returns the size that the request counts for in queue limits.
 func (r *request) bytes() uint64 { return (&core.Entry{Data: r.data}).Bytes() }

@@ -72,8 +72,9 @@ func ParseLevel(name string) (Level, error) {
 //
 // Only the leader accepts proposals. Other replicas return [ErrNotLeader]; use [Server.Submit] to have them forward the
 // command. Under overload, Propose waits for its turn. It returns [ErrBusy] if ctx is done first, if too little of its time
-// is left, or if too many bytes are waiting. If ctx is done or leadership is lost after the command has entered the log,
-// Propose returns [ErrUnknown]: the command may still be applied. After any other error it never will be.
+// is left, or if too many bytes are waiting. If ctx is done after the command has entered the log, or the leader is deposed
+// before the command is committed, Propose returns [ErrUnknown]: the command may still be applied. After any other error it
+// never will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
 	return s.caller.executeData(ctx, requestPropose, command, Linearizable)
 }

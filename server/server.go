@@ -57,6 +57,7 @@ type Server struct {
 
 	// These run on the loop.
 	comparison *comparison
+	pending    *pending
 	repairer   *repairer
 }
 
@@ -87,6 +88,8 @@ func (s *Server) Err() error {
 // Resign transfers leadership away if this replica is the leader, and keeps it from campaigning again until it
 // restarts. If ctx is done before the transfer completes, the other replicas hold a normal election. The replica keeps
 // serving requests as a follower until it is closed. A sole voter has no successor, so its cluster then has no leader.
+//
+// Resign then waits, for at most six election timeouts, until the writes in this replica's log are answered.
 func (s *Server) Resign(ctx context.Context) error {
 	for ; ; sleep(ctx, s.config.Tick) {
 		_, err := s.caller.execute(ctx, request{kind: requestResign})
@@ -94,6 +97,9 @@ func (s *Server) Resign(ctx context.Context) error {
 		case ok && (refused.Reason == core.RefusedTransferring || errors.Is(err, ErrBusy)): // it has not resigned yet
 		case ok || errors.Is(err, ErrClosed):
 			return nil // there is no replica to transfer to
+		case err == nil:
+			s.forwarder.awaitAnswers(ctx, s.pending)
+			return nil
 		default:
 			return err
 		}

@@ -36,9 +36,6 @@ func (s *space) freeBytes(allowance logspace.Allowance) uint64 {
 
 func (s *space) logIsFull() bool { return s.freeBytes(logspace.Proposal) == 0 }
 
-// heldBytesMax returns how many bytes of proposals may wait for room in the log.
-func (s *space) heldBytesMax() uint64 { return s.policy.HeldBytes() }
-
 // budget divides the free bytes of the log among commands. The last one may exceed them.
 type budget struct{ free, reserve, used uint64 }
 

@@ -138,6 +138,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 
 	// The replica's inputs and outputs.
 	l.pending = new(pending)
+	s.pending = l.pending
 	l.senders = &senders{raftState: raft, peers: s.peers, chunks: transport.NewChunkSource(s.storage, s.snapshotter.chunkFailed)}
 	l.outputs = &outputs{raftState: raft, disk: s.disk, machine: s.machine}
 	l.ticker = &ticker{raftState: raft, peers: s.peers, senders: l.senders}
@@ -162,11 +163,11 @@ func connectLoop(s *Server, l *loop, data *opened) {
 	l.fetches = &fetches{raftState: raft, logger: s.logger, space: l.space}
 	l.saves = &saves{raftState: raft, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
 		quarantine: l.quarantine, space: l.space}
-	l.refusals = &refusals{raftState: raft, logger: s.logger, publisher: publisher, space: l.space}
-	l.logLimit = &logLimit{raftState: raft, space: l.space, refusals: l.refusals}
+	l.logLimit = &logLimit{raftState: raft, space: l.space}
 
 	// Requests.
-	l.admission = &admission{raftState: raft, meter: s.machine.meter, inbox: &s.inbox, timings: l.timings}
+	l.admission = &admission{raftState: raft, logger: s.logger, meter: s.machine.meter, inbox: &s.inbox, publisher: publisher,
+		timings: l.timings, space: l.space}
 	l.batcher = &batcher{raftState: raft, admission: l.admission, inbox: &s.inbox, ticker: l.ticker}
 	l.reads = &reads{raftState: raft, leaseDriftPPM: c.LeaseDriftPPM, seat: seat, peers: s.peers, published: s.published,
 		leaderTime: &leaderTime{published: s.published}, pending: l.pending, outputs: l.outputs, ticker: l.ticker,

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -27,6 +28,8 @@ type succession struct {
 	before  backpressure.Totals
 	delayed bool // calls have had to wait for the state machine in the previous period
 	contest fitness.Contest
+
+	prepareAt time.Duration // the earliest time at which prepareRequested acts again
 }
 
 // advance does the periodic work.
@@ -77,7 +80,11 @@ const transferCommits = 4
 
 // extension returns how much longer than an election timeout a transfer may take.
 func (s *succession) extension() time.Duration {
-	return max(transferCommits*s.timings.lastCommit-s.electionTimeout(), 0)
+	return max(transferCommits*s.commitTime()-s.electionTimeout(), 0)
+}
+
+func (s *succession) commitTime() time.Duration {
+	return cmp.Or(s.timings.lastCommit, s.timings.firstCommit)
 }
 
 // prepare gives this leader and a voter more time, if commits are too slow for a transfer. The voter declines until then.
@@ -97,25 +104,57 @@ func (s *succession) prepareAll() {
 	}
 }
 
-// betterLeader returns the voter to which this leader should transfer leadership now, or zero. It prepares that voter.
-func (s *succession) betterLeader() core.ReplicaID {
-	detour := func(id core.ReplicaID) time.Duration { return s.senders.distance(id) - s.timings.lastCommit }
-	return s.contest.Winner(s.now, detour, func(id core.ReplicaID) (eligible bool) {
-		members := s.replica.Core().Configuration()
-		// A voter of lower priority would soon hand leadership back to a replica that keeps up.
-		if !s.delayed && members.Member(id).Priority < members.Member(s.id).Priority {
-			return false
-		}
+// prepareRequested keeps the voters prepared while a caller's transfer or resignation waits.
+func (s *succession) prepareRequested() {
+	if s.admission.holdsHandover() && s.now >= s.prepareAt && s.replica.Leader() == s.id {
+		s.prepareAt = s.now + s.heartbeatInterval()
+		s.prepareAll()
+	}
+}
 
-		s.replica.Core().Peers(func(p *progress.Progress) {
-			if p.ID != id || !members.Votes(id) || p.Match < s.seen.Applied {
-				return
-			}
-			eligible = !p.Unfit
-			s.prepare(id)
-		})
-		return eligible
+// isReady reports whether a request may start. If commits are slow, a transfer or a resignation waits for a prepared voter to
+// stop declining. The response that says so waits for that voter's disk.
+func (s *succession) isReady(r *request) bool {
+	if !r.movesLeadership(s.id) || s.extension() == 0 {
+		return true
+	}
+
+	waited, commit := s.now-r.since, s.commitTime()
+	// A voter declines if a write takes half of its timeout. A response from before its preparation would abort the transfer.
+	settled := commit < s.electionTimeout()/2 || waited >= 2*commit
+	return (settled && s.accepts(r.target)) || waited >= transferCommits*min(commit, s.electionTimeout())
+}
+
+// accepts reports whether a voter, or with an ID of zero any other voter, would take over.
+func (s *succession) accepts(id core.ReplicaID) bool {
+	return s.hasVoter(func(p *progress.Progress) bool { return (id == 0 || p.ID == id) && !p.Unfit && !s.isQuiet(p) })
+}
+
+// hasVoter reports whether another voter meets a condition.
+func (s *succession) hasVoter(meets func(*progress.Progress) bool) (found bool) {
+	members := s.replica.Core().Configuration()
+	s.replica.Core().Peers(func(p *progress.Progress) {
+		found = found || (p.ID != s.id && members.Votes(p.ID) && meets(p))
 	})
+	return found
+}
+
+// betterLeader returns the voter to which this leader should yield, or zero. It prefers one that already accepts.
+func (s *succession) betterLeader() core.ReplicaID {
+	voters := s.replica.Core().Configuration().Voters
+	detour := func(id core.ReplicaID) time.Duration { return s.senders.distance(id) - s.timings.lastCommit }
+	willing := func(id core.ReplicaID) bool { return s.isEligible(id) && s.accepts(id) }
+	return cmp.Or(s.contest.Winner(s.now, voters, detour, willing), s.contest.Winner(s.now, voters, detour, s.isEligible))
+}
+
+// isEligible reports whether a peer's priority and log allow this leader to yield to it.
+func (s *succession) isEligible(id core.ReplicaID) bool {
+	members := s.replica.Core().Configuration()
+	// A voter of lower priority would soon hand leadership back to a replica that keeps up.
+	if !s.delayed && members.Member(id).Priority < members.Member(s.id).Priority {
+		return false
+	}
+	return s.hasVoter(func(p *progress.Progress) bool { return p.ID == id && p.Match >= s.seen.Applied })
 }
 
 // noteYielded is called when leadership has moved to the result of betterLeader.

@@ -18,17 +18,14 @@ type timings struct {
 	leaderTerm  core.Term     // of that leader
 	inFlight    proposalBatches
 	lastCommit  time.Duration // how long the latest batch of this term has taken
+	electedAt   time.Duration // when this leader was elected, until its first entry is committed
+	firstCommit time.Duration // how long that entry has taken
 	pauses      backpressure.Pauses
-	window      backpressure.Window
 }
 
 // pauseElections bounds timings.commitPause, in election timeouts. A longer pause is an outage, which no backlog should
 // bridge.
 const pauseElections = 4
-
-// stallElections is the pause, in election timeouts, after which a leader whose own disk has stalled lifts its window. The
-// core refuses proposals after ten, and callers would otherwise wait for as long as the stall lasts.
-const stallElections = 11
 
 // proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
 type proposalBatches []proposalBatch
@@ -54,14 +51,6 @@ func (t *timings) noteProposed(last, commit core.Index, count int) {
 	t.inFlight = append(t.inFlight, proposalBatch{last, count, t.now, backpressure.Flight{Ahead: pending - bytes, Bytes: bytes}})
 }
 
-// room returns what the disks and links of a leader can carry.
-func (t *timings) room(st *core.Status) backpressure.Room {
-	if st.Persisted < st.Last.Index && t.pauses.Current(t.now) >= stallElections*t.electionTimeout() {
-		return backpressure.Room{}
-	}
-	return t.window.Room(t.now, t.replica.Core().BytesAfter(st.Commit), t.commitTime())
-}
-
 // commitTime returns how long the latest commit has taken, or the oldest one in progress if that has taken longer.
 func (t *timings) commitTime() time.Duration {
 	if len(t.inFlight) == 0 {
@@ -75,13 +64,17 @@ func (t *timings) commitPause() time.Duration {
 	return min(t.pauses.Longest(t.now), pauseElections*t.electionTimeout())
 }
 
+// currentPause returns for how long entries have been waiting without any commit.
+func (t *timings) currentPause() time.Duration { return t.pauses.Current(t.now) }
+
+func (t *timings) hasSeenLeader() bool { return t.leaderTerm != 0 }
+
 // sinceContact returns the time since the last contact with a leader before this iteration.
 func (t *timings) sinceContact() time.Duration { return t.now - t.lastContact }
 
-// measure updates the measures after an iteration.
-func (t *timings) measure(before, now *core.Status) {
+// measure updates the measures after an iteration. If that has committed commands, it returns the flight of the last one.
+func (t *timings) measure(before, now *core.Status) (last backpressure.Flight, committed bool) {
 	m := t.measures
-	hadLeader := t.leaderTerm != 0
 	if now.Leader != 0 && now.Term != t.leaderTerm {
 		t.leaderTerm = now.Term
 		m.Elections.Add(t.now-t.lastContact, 1)
@@ -93,10 +86,8 @@ func (t *timings) measure(before, now *core.Status) {
 	if now.Role != core.RoleLeader || now.Term != before.Term {
 		t.inFlight = t.inFlight[:0]
 		t.lastCommit = 0
-		if hadLeader {
-			t.window = backpressure.SlowStart(t.now)
-		}
 	}
+	t.measureFirstCommit(before, now)
 	// The wait for a new leader says nothing about its disks.
 	t.pauses.Note(t.now, now.Commit > before.Commit, now.Last.Index > now.Commit && now.Leader != 0 && now.Term == before.Term)
 	done := 0
@@ -105,8 +96,23 @@ func (t *timings) measure(before, now *core.Status) {
 		m.Commits.Add(t.lastCommit, t.inFlight[done].count)
 	}
 	if done > 0 {
-		t.window.NoteCommit(t.now, t.inFlight[done-1].flight, t.lastCommit)
+		last = t.inFlight[done-1].flight
 		t.inFlight = t.inFlight[:copy(t.inFlight, t.inFlight[done:])]
 	}
 	m.busy.Store(int64(t.now - t.idle))
+	return last, done > 0
+}
+
+// measureFirstCommit times the entry that opens a leader's term. An idle cluster has no other commit.
+func (t *timings) measureFirstCommit(before, now *core.Status) {
+	switch {
+	case now.Role != core.RoleLeader:
+	case before.Role != core.RoleLeader:
+		t.electedAt = t.now
+	case t.electedAt != 0:
+		t.firstCommit = t.now - t.electedAt
+		if now.Commit > before.Commit {
+			t.electedAt = 0
+		}
+	}
 }

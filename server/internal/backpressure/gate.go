@@ -6,7 +6,7 @@ const (
 	// backlogMax is the work that may wait for the state machine. It is long enough for batching, and far below the usual
 	// timeouts of clients. It grows by the overhead of a batch, and by overheads times that again, up to spreadMax: larger
 	// batches spread the overhead, but must stay well below the lag at which a replica is unfit.
-	backlogMax = 400 * time.Millisecond
+	backlogMax = 200 * time.Millisecond
 	overheads  = 7
 	spreadMax  = 700 * time.Millisecond
 	// entriesMin lets even very slow commands share a batch, which shows the meter whether they are slow or their batch is.
@@ -14,6 +14,10 @@ const (
 	// margin is the factor by which a caller's remaining time must exceed the backlog. A command is answered with its whole
 	// batch, which may be as large again as the work before it. The rest is for errors of the estimate.
 	margin = 3
+	// A light caller needs only lightMargin, because its few commands cannot waste much work. [Gate.MakeRoom] aims at
+	// roomMargin, so that it still has that when its turn has come.
+	lightMargin = 2
+	roomMargin  = 2.5
 )
 
 // Gate decides which proposals may enter the log at one moment. The zero value admits all.
@@ -28,6 +32,7 @@ type Gate struct {
 	entries          int // unapplied
 	commit, overhead time.Duration
 	pause            time.Duration
+	aheadMax         time.Duration // see MakeRoom; zero is no bound
 	// whole spreads the overhead of a batch over its commands, and so never lets the log grow far beyond the batches that
 	// were measured. own leaves it out, because a caller waits for it however short the log is.
 	whole, own backlog
@@ -50,16 +55,34 @@ func (g *Gate) Open() bool {
 	if !g.Room.Open() {
 		return false
 	}
-	return g.entries < entriesMin || g.whole.work-g.commit < backlogLimit(g.overhead)+g.pause
+	if g.entries < entriesMin {
+		return true
+	}
+	return g.whole.work-g.commit < backlogLimit(g.overhead)+g.pause && (g.aheadMax == 0 || g.own.work-g.commit < g.aheadMax)
 }
+
+// MakeRoom keeps the backlog short enough for a light caller with the given timeout. It takes back only what overhead and pauses
+// have added to the limit, and nothing for a caller whom that would not help.
+func (g *Gate) MakeRoom(timeout time.Duration) {
+	if timeout < lightMargin*max(backlogMax+2*g.overhead, g.pause) {
+		return
+	}
+	ahead := max(time.Duration(float64(timeout-g.ownTime())/roomMargin), backlogMax)
+	if g.aheadMax == 0 || ahead < g.aheadMax {
+		g.aheadMax = ahead
+	}
+}
+
+// ownTime returns the time that a command takes apart from its backlog.
+func (g *Gate) ownTime() time.Duration { return g.commit + 2*g.overhead + g.own.cost }
 
 func backlogLimit(overhead time.Duration) time.Duration {
 	return backlogMax + overhead + min(overheads*overhead, spreadMax)
 }
 
 // InTime reports whether the next command would be answered before a deadline, as far as its backlog is concerned. One that
-// would not costs as much as any other, and ends with an unknown outcome.
-func (g *Gate) InTime(deadline time.Time) bool {
+// would not costs as much as any other, and ends with an unknown outcome. A light caller uses less than its share of the log.
+func (g *Gate) InTime(deadline time.Time, light bool) bool {
 	if deadline.IsZero() {
 		return true
 	}
@@ -73,7 +96,10 @@ func (g *Gate) InTime(deadline time.Time) bool {
 	if ahead <= g.overhead { // waiting would not shorten its time
 		return true
 	}
-	return left >= g.commit+2*g.overhead+margin*ahead+g.own.cost
+	if light {
+		return left >= g.ownTime()+lightMargin*ahead
+	}
+	return left >= g.ownTime()+margin*ahead
 }
 
 // Admit accounts for a command that enters the log, in an entry of the given size.

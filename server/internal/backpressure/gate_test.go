@@ -27,7 +27,7 @@ func fill(g Gate, timeout time.Duration) (n int) {
 	if timeout != 0 {
 		deadline = g.Now.Add(timeout)
 	}
-	for ; n < 10000 && g.Open() && g.InTime(deadline); n++ {
+	for ; n < 10000 && g.Open() && g.InTime(deadline, false); n++ {
 		g.Admit(0)
 	}
 	return n
@@ -42,15 +42,15 @@ func TestGate(t *testing.T) {
 		want            int
 	}{
 		"nothing is known":           {meter: new(Meter), want: firstCommands},
-		"an empty log":               {meter: meterOf(10*ms, 0), want: 40},
-		"a log with work":            {meter: meterOf(10*ms, 0), unapplied: 30, want: 10},
+		"an empty log":               {meter: meterOf(10*ms, 0), want: 20},
+		"a log with work":            {meter: meterOf(10*ms, 0), unapplied: 15, want: 5},
 		"very slow commands":         {meter: meterOf(time.Second, 0), want: entriesMin},
 		"free commands":              {meter: meterOf(0, 0), want: 10000},
-		"a slow commit":              {meter: meterOf(10*ms, 0), commit: time.Second, want: 140},
-		"a pause between commits":    {meter: meterOf(10*ms, 0), pause: 500 * ms, want: 90},
+		"a slow commit":              {meter: meterOf(10*ms, 0), commit: time.Second, want: 120},
+		"a pause between commits":    {meter: meterOf(10*ms, 0), pause: 500 * ms, want: 70},
 		"a short timeout":            {meter: meterOf(10*ms, 0), timeout: 310 * ms, want: 11},
 		"a timeout below the commit": {meter: meterOf(10*ms, 0), commit: time.Second, timeout: 500 * ms, want: 101},
-		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 650},
+		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 550},
 	} {
 		if got := fill(c.meter.Gate(epoch, c.unapplied, c.commit, c.pause), c.timeout); got != c.want {
 			t.Errorf("with %s, %d commands are admitted, want %d", name, got, c.want)
@@ -58,11 +58,21 @@ func TestGate(t *testing.T) {
 	}
 }
 
+func TestRoomForALightCaller(t *testing.T) {
+	for timeout, want := range map[time.Duration]int{time.Minute: 60, 1010 * ms: 40, 100 * ms: 60} {
+		g := meterOf(10*ms, 0).Gate(epoch, 0, 0, 400*ms)
+		g.MakeRoom(timeout)
+		if got := fill(g, 0); got != want {
+			t.Errorf("beside a caller with %v, %d commands are admitted, want %d", timeout, got, want)
+		}
+	}
+}
+
 func TestBacklogFollowsTheRunningBatch(t *testing.T) {
 	m := meterOf(10*ms, 0)
-	m.Begin(40, epoch)
-	for elapsed, want := range map[time.Duration]int{0: 0, 100 * ms: 10, 400 * ms: 40, 1600 * ms: 10, time.Minute: 1} {
-		if got := fill(m.Gate(epoch.Add(elapsed), 40, 0, 0), 0); got != want {
+	m.Begin(20, epoch)
+	for elapsed, want := range map[time.Duration]int{0: 0, 100 * ms: 10, 200 * ms: 20, 800 * ms: 5, time.Minute: 1} {
+		if got := fill(m.Gate(epoch.Add(elapsed), 20, 0, 0), 0); got != want {
 			t.Errorf("after %v, %d commands are admitted, want %d", elapsed, got, want)
 		}
 	}
@@ -73,7 +83,7 @@ func TestSmallBatchDoesNotCloseTheGateDuringALargeOne(t *testing.T) {
 	m.Begin(1, epoch)
 	m.End(50*ms, false)
 	m.Begin(100, epoch)
-	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0, 0), 0); got < 30 {
+	if got := fill(m.Gate(epoch.Add(time.Second), 100, 0, 0), 0); got < 15 {
 		t.Errorf("near the end of the batch, %d commands are admitted", got)
 	}
 }

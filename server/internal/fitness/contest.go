@@ -19,6 +19,8 @@ const (
 	strainedPeriods = 2
 	// advantage is how much faster a follower must be. Leading costs something too.
 	advantage = 1.5
+	// noise is the factor by which the measured costs of equal machines may differ.
+	noise = 1.1
 	// A replica that has yielded does not do so again for a pause that doubles. If leading is what makes a replica slow,
 	// leadership thus soon stays.
 	yieldPauseMin = 5 * time.Second
@@ -96,24 +98,45 @@ func (c *Contest) NotePeer(from core.ReplicaID, load Load, now time.Duration) {
 	}
 }
 
-// Winner returns the fastest of the eligible peers, if this replica should yield to it, or else zero. detour returns by how much
-// the round trip to a peer exceeds the time of this leader's commits.
-func (c *Contest) Winner(now time.Duration, detour func(core.ReplicaID) time.Duration,
+// Winner returns the eligible peer to which this replica should yield, or zero. It is the one whose speed is closest to that of
+// the fastest majority of the voters. A faster one would leave the majority ever further behind, and writes would stop for as
+// long after the next change of leader. detour returns by how much the round trip to a peer exceeds the time of this leader's
+// commits.
+func (c *Contest) Winner(now time.Duration, voters []core.ReplicaID, detour func(core.ReplicaID) time.Duration,
 	eligible func(core.ReplicaID) bool) (winner core.ReplicaID) {
 	if c.strained < strainedPeriods || now < c.pausedUntil {
 		return 0
 	}
 
-	best := c.own.Cost
+	pace := c.majorityCost(voters)
+	var closest time.Duration
 	for _, r := range c.reports {
 		// Forwarding and replication may each add the detour to every call, also after the load has ended.
 		pays := c.own.Cost-r.load.Cost > 2*detour(r.from)
-		if pays && r.load.isClearlyBelow(c.own) && r.load.Cost < best && eligible(r.from) {
+		matched := noise*float64(r.load.Cost) >= float64(pace)
+		gap := (r.load.Cost - pace).Abs()
+		if pays && matched && r.load.isClearlyBelow(c.own) && (winner == 0 || gap < closest) && eligible(r.from) {
 			winner = r.from
-			best = r.load.Cost
+			closest = gap
 		}
 	}
 	return winner
+}
+
+// majorityCost returns the cost of a command at the slowest voter of the fastest majority. A voter without a recent report
+// counts as no faster than this replica.
+func (c *Contest) majorityCost(voters []core.ReplicaID) time.Duration {
+	var costs []time.Duration
+	for _, r := range c.reports {
+		if slices.Contains(voters, r.from) {
+			costs = append(costs, r.load.Cost)
+		}
+	}
+	if len(costs) <= len(voters)/2 {
+		return c.own.Cost
+	}
+	slices.Sort(costs)
+	return costs[len(voters)/2]
 }
 
 // NoteYielded begins a pause.

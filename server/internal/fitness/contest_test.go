@@ -9,6 +9,8 @@ import (
 
 const ms = time.Millisecond
 
+var three = []core.ReplicaID{1, 2, 3}
+
 func anyPeer(core.ReplicaID) bool { return true }
 
 func twoMillis(core.ReplicaID) time.Duration { return 2 * ms }
@@ -45,23 +47,50 @@ func TestWinner(t *testing.T) {
 	} {
 		contest, now := contestAfter(c.periods, c.busy, c.delayed)
 		contest.NotePeer(2, c.peer, now)
-		if got := contest.Winner(now, twoMillis, anyPeer); got != c.want {
+		contest.NotePeer(3, c.peer, now)
+		if got := contest.Winner(now, three, twoMillis, anyPeer); got != c.want {
 			t.Errorf("with %s, the winner is %d", name, got)
 		}
 	}
 }
 
-func TestFastestEligiblePeerWinsWhileItsReportIsRecent(t *testing.T) {
+func TestWinnerIsMatchedByAMajority(t *testing.T) {
+	five := []core.ReplicaID{1, 2, 3, 4, 5}
+	for name, c := range map[string]struct {
+		voters           []core.ReplicaID
+		costs            []time.Duration // from replica 2 on; the leader's is 10 ms
+		ineligible, want core.ReplicaID
+	}{
+		"one fast peer":             {three, []time.Duration{10 * ms, ms}, 0, 0},
+		"a silent peer":             {three, []time.Duration{ms}, 0, 0},
+		"a fast learner":            {three, []time.Duration{10 * ms, ms, ms}, 4, 0},
+		"three speeds":              {three, []time.Duration{ms, 4 * ms}, 0, 3},
+		"only the fastest eligible": {three, []time.Duration{ms, 4 * ms}, 3, 0},
+		"nearly equal peers":        {three, []time.Duration{4*ms - ms/10, 4 * ms}, 3, 2},
+		"two fast of five":          {five, []time.Duration{ms, ms, 10 * ms, 10 * ms}, 0, 0},
+		"five speeds":               {five, []time.Duration{4 * ms, ms, 3 * ms, 2 * ms}, 0, 4},
+	} {
+		contest, now := contestAfter(2, time.Second, true)
+		for i, cost := range c.costs {
+			contest.NotePeer(core.ReplicaID(i+2), Load{uint64(100 * cost / ms), cost}, now)
+		}
+		if got := contest.Winner(now, c.voters, twoMillis, func(id core.ReplicaID) bool { return id != c.ineligible }); got != c.want {
+			t.Errorf("with %s, the winner is %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestEligiblePeerWinsWhileItsReportIsRecent(t *testing.T) {
 	c, now := contestAfter(2, time.Second, true)
 	for id := range core.ReplicaID(2 * peersMax) {
 		c.NotePeer(id+2, Load{300, time.Duration(id+1) * ms}, now-ms)
 	}
-	if got := c.Winner(now, twoMillis, func(id core.ReplicaID) bool { return id != 2 }); got != 3 || len(c.reports) != peersMax {
+	if got := c.Winner(now, three, twoMillis, func(id core.ReplicaID) bool { return id != 2 }); got != 3 || len(c.reports) != peersMax {
 		t.Errorf("the winner is %d, of %d", got, len(c.reports))
 	}
 
 	c.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: time.Second, Delayed: true})
-	if got := c.Winner(now+time.Second, twoMillis, anyPeer); got != 0 {
+	if got := c.Winner(now+time.Second, three, twoMillis, anyPeer); got != 0 {
 		t.Errorf("replica %d wins with an old report", got)
 	}
 }
@@ -81,7 +110,8 @@ func TestYieldingBacksOff(t *testing.T) {
 	for now := time.Duration(0); now < time.Hour; now += time.Second {
 		c.NoteOwn(Period{Began: now - time.Second, Ended: now, Commands: 100, Busy: time.Second, Delayed: true})
 		c.NotePeer(2, Load{100, ms}, now)
-		if c.Winner(now, twoMillis, anyPeer) != 0 {
+		c.NotePeer(3, Load{100, ms}, now)
+		if c.Winner(now, three, twoMillis, anyPeer) != 0 {
 			c.NoteYielded(now)
 			yields++
 		}

@@ -52,6 +52,3 @@ func LoadBytes(s Settings) uint64 {
 
 // ShareBytes returns how much of the log a compaction may keep for followers that respond.
 func (p *Policy) ShareBytes() uint64 { return p.memory.share() }
-
-// HeldBytes bounds the proposals that wait outside a full log.
-func (p *Policy) HeldBytes() uint64 { return p.memory.reserve() }
