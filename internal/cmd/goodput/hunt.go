@@ -20,16 +20,22 @@ const (
 	flawedPercentMax = 5
 )
 
+// The percentages of the possible writes, and of the bystanders' calls, that all points together must serve.
+const (
+	servedPercentMin    = 95
+	bystanderPercentMin = 99
+)
+
 const progressInterval = 30 * time.Second
 
 // hunt runs consecutive seeds on the first of its builds, and compares it with the others.
 type hunt struct {
-	base, seeds uint64
-	jobs        int
-	json        bool
-	builds      []build
-	out         io.Writer
-	logs        io.Writer // of the first build's replicas, or nil
+	base, seeds    uint64
+	jobs           int
+	json, noFaults bool
+	builds         []build
+	out            io.Writer
+	logs           io.Writer // of the first build's replicas, or nil
 
 	summary summary
 }
@@ -51,10 +57,14 @@ type summary struct {
 	Points, Overloaded     uint64
 	Short, ShortOverloaded uint64
 	Flawed, Worse          uint64
-	Passed                 bool
+	// Served is the sum of the points' shares. The calls are those of the bystanders that must be served.
+	Served                          float64
+	BystanderCalls, BystanderServed int
+	Passed                          bool
 }
 
 func (h *hunt) run(ctx context.Context) (err error) {
+	seeds := h.pickSeeds()
 	reported := time.Now()
 	options := pool.Options{Workers: h.jobs, Jobs: h.seeds, Tick: func() {
 		if time.Since(reported) >= progressInterval {
@@ -62,7 +72,7 @@ func (h *hunt) run(ctx context.Context) (err error) {
 			fmt.Fprintf(os.Stderr, "%d of %d points\n", h.summary.Points, h.seeds)
 		}
 	}}
-	pool.Run(ctx, options, func(job uint64) result { return h.judge(ctx, h.base+job) }, func(_ uint64, r result) bool {
+	pool.Run(ctx, options, func(job uint64) result { return h.judge(ctx, seeds[job]) }, func(_ uint64, r result) bool {
 		err = r.err
 		if err == nil {
 			h.summary.add(&r)
@@ -75,18 +85,29 @@ func (h *hunt) run(ctx context.Context) (err error) {
 	}
 
 	s := &h.summary
-	s.Passed = s.Worse == 0 && 100*s.Short <= shortPercentMax*s.Points && 100*s.Flawed <= flawedPercentMax*s.Points
+	s.Passed = s.passes()
 	if h.json {
 		err = json.NewEncoder(h.out).Encode(s)
 	} else {
 		_, err = fmt.Fprintf(h.out, "%d of %d points below capacity, and %d of %d above it, serve less than 90 %% of what is "+
-			"possible; %d have any flaw, and %d are clearly worse than in an old build\n",
-			s.Short-s.ShortOverloaded, s.Points-s.Overloaded, s.ShortOverloaded, s.Overloaded, s.Flawed, s.Worse)
+			"possible; %d have any flaw, and %d are clearly worse than in an old build\n"+
+			"mean goodput is %.1f %%, and bystanders get %d of %d answers\n",
+			s.Short-s.ShortOverloaded, s.Points-s.Overloaded, s.ShortOverloaded, s.Overloaded, s.Flawed, s.Worse,
+			100*s.Served/float64(s.Points), s.BystanderServed, s.BystanderCalls)
 	}
 	if !s.Passed {
 		return cmp.Or(err, errFailed)
 	}
 	return err
+}
+
+func (h *hunt) pickSeeds() (seeds []uint64) {
+	for seed := h.base; uint64(len(seeds)) < h.seeds; seed++ {
+		if p := goodput.Draw(seed); !h.noFaults || !p.HasFault() {
+			seeds = append(seeds, seed)
+		}
+	}
+	return seeds
 }
 
 func (h *hunt) judge(ctx context.Context, seed uint64) (r result) {
@@ -124,11 +145,21 @@ func (s *summary) add(r *result) {
 
 	short := len(r.Flaws) > 0 && r.Flaws[0].Kind == goodput.Goodput
 	s.Points++
+	s.Served += r.Served
+	if r.Point.OwesBystander() {
+		s.BystanderCalls += r.Outcome.BystanderCalls
+		s.BystanderServed += r.Outcome.BystanderServed
+	}
 	count(&s.Overloaded, r.Point.Overloaded())
 	count(&s.Short, short)
 	count(&s.ShortOverloaded, short && r.Point.Overloaded())
 	count(&s.Flawed, len(r.Flaws) > 0)
 	count(&s.Worse, len(r.Regressions) > 0)
+}
+
+func (s *summary) passes() bool {
+	return s.Worse == 0 && 100*s.Short <= shortPercentMax*s.Points && 100*s.Flawed <= flawedPercentMax*s.Points &&
+		100*s.Served >= servedPercentMin*float64(s.Points) && 100*s.BystanderServed >= bystanderPercentMin*s.BystanderCalls
 }
 
 func (h *hunt) print(r *result) error {

@@ -21,6 +21,7 @@ prints those that fall short. Run it in the root of the repository.
 
   -seeds N      number of points (default 100)
   -base N       the first seed (default 1)
+  -no-faults    skip the seeds whose points have a hung or full disk
   -replay N     run only this seed, and print the replicas' logs
   -new COMMIT   the build to judge (default: the working tree)
   -old COMMITS  the builds to compare it with, separated by commas, or none
@@ -33,7 +34,8 @@ All builds must be v0.4.0 or later. For example:
   go run ./internal/cmd/goodput -seeds 1000 -base 5000 -old a7202de6,99a832cd
   go run ./internal/cmd/goodput -replay 42
 
-The exit code is 1 if more than 2 % of the points serve less than 90 % of what is
+The exit code is 1 if mean goodput is below 95 %, if bystanders get less than 99 %
+of their answers, if more than 2 % of the points serve less than 90 % of what is
 possible, if more than 5 % have any flaw, or if one is clearly worse than in an
 old build. It is 2 after any other error.`
 
@@ -45,6 +47,7 @@ func main() {
 	flag.Uint64Var(&h.base, "base", 1, "")
 	flag.IntVar(&h.jobs, "jobs", 0, "")
 	flag.BoolVar(&h.json, "json", false, "")
+	flag.BoolVar(&h.noFaults, "no-faults", false, "")
 	replay := flag.Uint64("replay", 0, "")
 	newer := flag.String("new", workingTree, "")
 	older := flag.String("old", "", "")
@@ -57,6 +60,7 @@ func main() {
 	if *replay != 0 {
 		h.base = *replay
 		h.seeds = 1
+		h.noFaults = false
 		h.logs = os.Stderr
 	}
 

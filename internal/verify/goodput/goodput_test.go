@@ -13,7 +13,7 @@ func TestEveryPointHasAHealthyReplicaAndTimeForItsCalls(t *testing.T) {
 		if !p.Healthy(1) && !p.Healthy(2) && !p.Healthy(3) {
 			t.Fatalf("no replica is healthy: %v", p)
 		}
-		if p.Commit() > 4*time.Second || (p.Timeout != 0 && p.Timeout < 6*p.Commit()) || p.Capacity() < 10 {
+		if p.Commit() > 4*time.Second || (p.Timeout != 0 && p.Timeout < 6*p.Commit()) || p.Capacity() < 2 {
 			t.Fatalf("nothing is possible: %v", p)
 		}
 
@@ -28,9 +28,15 @@ func TestEveryPointHasAHealthyReplicaAndTimeForItsCalls(t *testing.T) {
 }
 
 func TestJudge(t *testing.T) {
-	below := Point{Replicas: 3, Sync: ms, Command: 10 * ms, Timeout: time.Second, Load: 0.5, Operation: Change}
+	below := Point{Replicas: 3, Sync: ms, Command: 10 * ms, Timeout: time.Second, Load: 0.5, Operation: Change,
+		BystanderTimeout: time.Second}
 	above := below
 	above.Load = 2
+	distant, faulty, fastThird, fastFirst := above, above, above, above
+	distant.RoundTrip = 200 * ms
+	faulty.Parties = []Party{{Replica: 1, Trouble: HungDisk}}
+	fastThird.Paces = []float64{2, 2, 1}
+	fastFirst.Paces = []float64{1, 2, 2}
 	for name, c := range map[string]struct {
 		point   Point
 		outcome Outcome
@@ -45,6 +51,14 @@ func TestJudge(t *testing.T) {
 		"full capacity":    {above, Outcome{Offered: 2000, Completed: 990, Latency: 900 * ms}, nil},
 		"a collapse":       {above, Outcome{Offered: 2000, Completed: 100, Unknown: 1900}, []Kind{Goodput, Unknown}},
 		"nothing was done": {below, Outcome{}, []Kind{Goodput}},
+
+		"a starved bystander":   {above, Outcome{Completed: 990, BystanderCalls: 70}, []Kind{Bystander}},
+		"a hasty bystander":     {distant, Outcome{Completed: 990, BystanderCalls: 70}, nil},
+		"an abandoned write":    {above, Outcome{Completed: 990, Abandoned: 1}, []Kind{Abandoned}},
+		"the same with a fault": {faulty, Outcome{Completed: 990, Abandoned: 1}, nil},
+		"the majority's pace":   {fastThird, Outcome{Completed: 495, Stopped: 1, Pause: time.Second}, nil},
+		"a yield that outruns":  {fastThird, Outcome{Completed: 990, Stopped: 3, Pause: 9 * time.Second}, []Kind{Pause}},
+		"a fast first leader":   {fastFirst, Outcome{Completed: 990, Stopped: 1, Pause: 9 * time.Second}, nil},
 	} {
 		var got []Kind
 		for _, f := range c.point.Judge(&c.outcome) {

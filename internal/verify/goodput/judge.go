@@ -2,13 +2,14 @@ package goodput
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
 // Outcome is what a cluster has done during [Measured].
 type Outcome struct {
-	// Offered counts the writes that began in that time. Of those, Applied have succeeded, and Unknown have ended with an
-	// unknown outcome. Completed counts the writes that succeeded in that time, whenever they began.
+	// Offered counts the writes that began in that time, and Applied those of them that have succeeded. Completed and Unknown
+	// count the writes that ended in that time, with success or with an unknown outcome, whenever they began.
 	Offered, Applied, Unknown, Completed int
 	// Latency is the 90th percentile of the writes that Applied counts.
 	Latency time.Duration
@@ -16,6 +17,14 @@ type Outcome struct {
 	Reads, ReadsServed int
 	LeaderChanges      int
 	OperationFailed    bool
+
+	// The following cover the whole run. Abandoned counts the writes that ended as unknown while their callers had time.
+	BystanderCalls, BystanderServed, Abandoned int
+	// Stopped is the leader that has stopped at the end, and Pause the longest time without a successful write around that.
+	// Both are zero at a point with a fault, where the other replicas may be no majority.
+	Stopped int
+	Pause   time.Duration
+
 	// Hash identifies the run, by its traffic.
 	Hash uint64
 }
@@ -30,6 +39,9 @@ const (
 	Unknown    Kind = "unknown outcomes"
 	Leadership Kind = "leader changes"
 	Refusal    Kind = "operation"
+	Bystander  Kind = "bystander"
+	Abandoned  Kind = "abandoned writes"
+	Pause      Kind = "pause"
 )
 
 // Flaw is a shortfall of an outcome.
@@ -39,8 +51,6 @@ type Flaw struct {
 }
 
 const (
-	// electionTimeout is the default of package server.
-	electionTimeout = 300 * ms
 	// servedMin is the share of what is possible that a cluster must serve.
 	servedMin = 0.9
 	// unknownMax is the share of the possible writes that may end with an unknown outcome.
@@ -76,16 +86,31 @@ func (p *Point) latencyMax() time.Duration {
 	if p.Uneven {
 		commit *= 2
 	}
-	return 3*commit + 2*p.Burst + 20*(p.Batch+p.Command) + slack
+	return 3*commit + 2*p.Burst + 20*p.applyTime(p.majorityPace()) + slack
 }
 
-// disksAreSlow reports whether two slow syncs of a healthy disk take longer than an election timeout.
-func (p *Point) disksAreSlow() bool {
-	slowest := 2 * p.Sync
-	if p.Uneven {
-		slowest = 5 * p.Sync
-	}
-	return 2*slowest > electionTimeout
+// OwesBystander reports whether the bystander must be served: there is no fault, and the idle cluster would answer it in a
+// quarter of its time.
+func (p *Point) OwesBystander() bool {
+	return !p.HasFault() && p.Commit()+p.applyTime(max(p.pace(1), p.majorityPace())) <= p.BystanderTimeout/4
+}
+
+func (o *Outcome) bystanderShare() float64 {
+	return float64(o.BystanderServed+1) / float64(o.BystanderCalls+1)
+}
+
+// pauseMax returns the acceptable pause after a graceful stop: the time for a backlog, a transfer and a write, at the
+// remaining replicas.
+func (p *Point) pauseMax(stopped int) time.Duration {
+	rest := *p
+	rest.Parties = append(slices.Clone(p.Parties), Party{Replica: stopped, Trouble: HungDisk})
+	return 2*time.Second + 8*rest.Commit() + 8*p.applyTime(rest.majorityPace())
+}
+
+// mayOutrun reports whether a leader is faster than the majority, and may lead for another reason than its speed: from the
+// start, by the operator's choice, or in place of an unfit leader. The liveness guarantee does not bound the pause after it.
+func (p *Point) mayOutrun(leader int) bool {
+	return p.pace(leader) < p.majorityPace() && (leader == 1 || p.Operation == Transfer || p.isParty(1))
 }
 
 // Judge returns the flaws of an outcome.
@@ -104,14 +129,22 @@ func (p *Point) Judge(o *Outcome) (flaws []Flaw) {
 		note(o.Latency > p.latencyMax(), Latency, "a tenth of the writes take more than %.2f s", o.Latency.Seconds())
 	}
 
+	note(p.OwesBystander() && o.bystanderShare() < servedMin, Bystander, "it gets %.0f %% of its answers", 100*o.bystanderShare())
+	note(!p.HasFault() && o.Abandoned > 0, Abandoned, "%.0f end as unknown while their callers have time", float64(o.Abandoned))
+	if o.Stopped != 0 && !p.mayOutrun(o.Stopped) {
+		note(o.Pause > p.pauseMax(o.Stopped), Pause, "no write succeeds for %.1f s when the leader stops", o.Pause.Seconds())
+	}
+
 	// A cluster may still react to a party, but not leave a leader that is as good as the others.
 	changesMax := len(p.Parties)
+	if p.Paces != nil && !p.Healthy(1) {
+		changesMax++
+	}
 	if p.Operation == Transfer {
 		changesMax++
 	}
 	note(o.LeaderChanges > changesMax, Leadership, "the leader changes %.0f times", float64(o.LeaderChanges))
-	// A voter with a slow disk may decline a transfer, and the time bounds of the guarantees assume fast disks.
-	if o.OperationFailed && (p.Operation != Transfer || !p.disksAreSlow()) {
+	if o.OperationFailed {
 		flaws = append(flaws, Flaw{Refusal, fmt.Sprintf("the %s does not succeed", p.Operation)})
 	}
 	return flaws
@@ -124,6 +157,8 @@ func (p *Point) Regression(o, earlier *Outcome) string {
 		return fmt.Sprintf("it serves %.0f %% of the possible writes, not %.0f %%", 100*p.Served(o), 100*p.Served(earlier))
 	case !p.Overloaded() && o.readShare() < earlier.readShare()-clearly:
 		return fmt.Sprintf("it serves %.0f %% of the reads, not %.0f %%", 100*o.readShare(), 100*earlier.readShare())
+	case p.OwesBystander() && o.bystanderShare() < earlier.bystanderShare()-clearly:
+		return fmt.Sprintf("the bystander gets %.0f %% of its answers, not %.0f %%", 100*o.bystanderShare(), 100*earlier.bystanderShare())
 	}
 	return ""
 }

@@ -1,12 +1,13 @@
 // Package goodput is the oracle of the goodput hunt. It draws operating points from seeds, and judges what a cluster has
 // served at one. What is possible follows from the drawn costs alone, never from an estimate of the product.
 //
-// A point has no crash and no partition. Its load runs for [Settling] and then for [Measured], in virtual time. Package
-// worker runs it, and internal/cmd/goodput hunts; see docs/simulating-the-server.md.
+// A point has no crash and no partition. Its load runs for [Settling] and then for [Measured], in virtual time. Then its
+// leader stops gracefully. Package worker runs it, and internal/cmd/goodput hunts; see docs/simulating-the-server.md.
 package goodput
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -49,6 +50,8 @@ type Point struct {
 	// the links is the limit instead.
 	Narrow, NarrowLinks bool
 	Parties             []Party
+	// Paces, if not nil, has a factor on Command and Batch for each replica. Such a point has no parties.
+	Paces []float64
 
 	Call Call
 	// At lists the replicas at which calls arrive.
@@ -61,6 +64,9 @@ type Point struct {
 	// Burst, if not zero, is the interval at which the calls arrive together.
 	Burst     time.Duration
 	Operation Operation
+
+	// BystanderTimeout is that of a light client, which calls Submit at a replica at which no other call arrives.
+	BystanderTimeout time.Duration
 }
 
 // Party is a replica with a slow or broken part.
@@ -128,17 +134,29 @@ func Draw(seed uint64) Point {
 	if p.Command == 0 {
 		p.Load = min(p.Load, 0.7) // such a state machine has no limit
 	}
-	p.drawParties(r)
+	if p.Command != 0 && r.IntN(3) == 0 {
+		p.drawPaces(r)
+	} else {
+		p.drawParties(r)
+	}
 	p.drawTimeout(r)
 
 	p.At = []int{pick(r, 1, 2)}
 	if r.IntN(3) == 0 {
-		p.At = []int{1, 2, 3, 4, 5}[:p.Replicas]
+		p.At = []int{1, 2, 3, 4}[:p.Replicas-1] // the last one is for the bystander
 	}
-	if len(p.Parties) == 0 && r.IntN(2) == 0 {
+	if len(p.Parties) == 0 && p.Paces == nil && r.IntN(3) > 0 {
 		p.drawNarrow(r)
 	}
+	p.BystanderTimeout = pick(r, time.Second, 2*time.Second, usualTimeout)
 	return p
+}
+
+func (p *Point) drawPaces(r *rand.Rand) {
+	for range p.Replicas {
+		p.Paces = append(p.Paces, pick(r, 0.5, 1, 2))
+	}
+	p.Load = pick(r, 0.7, 1.5, 2) // a light load would show no difference
 }
 
 func (p *Point) drawNarrow(r *rand.Rand) {
@@ -168,7 +186,7 @@ func (p *Point) drawParties(r *rand.Rand) {
 			Factor:  pick(r, 3, 10),
 			Until:   pick(r, 0, 0, 0, Settling/2, Settling+Measured/2),
 		}
-		if party.Trouble == HungDisk || party.Trouble == FullDisk {
+		if party.isBroken() {
 			broken++
 			if broken > p.Replicas/2 { // no majority could serve anything
 				continue
@@ -180,7 +198,7 @@ func (p *Point) drawParties(r *rand.Rand) {
 
 // drawTimeout gives each call time for six slow commits, and for several batches and bursts.
 func (p *Point) drawTimeout(r *rand.Rand) {
-	least := max(6*p.Commit(), 8*(p.Batch+p.Command), 4*p.Burst)
+	least := max(6*p.Commit(), 8*p.applyTime(p.majorityPace()), 4*p.Burst)
 	p.Timeout = pick(r, 500*ms, 1500*ms, 5000*ms, 60000*ms, 0)
 	switch {
 	case p.Call == Redis && least > redisTimeout:
@@ -195,9 +213,50 @@ func (p *Point) drawTimeout(r *rand.Rand) {
 	}
 }
 
-// Healthy reports whether nothing is ever wrong with a replica.
+// Healthy reports whether nothing is ever wrong with a replica, and it keeps up with the best majority.
 func (p *Point) Healthy(replica int) bool {
-	return !slices.ContainsFunc(p.Parties, func(party Party) bool { return party.Replica == replica })
+	return !p.isParty(replica) && p.pace(replica) <= p.majorityPace()
+}
+
+func (p *Point) isParty(replica int) bool {
+	return slices.ContainsFunc(p.Parties, func(party Party) bool { return party.Replica == replica })
+}
+
+// HasFault reports whether a disk is ever hung or full. A part that is only slow is no fault.
+func (p *Point) HasFault() bool { return slices.ContainsFunc(p.Parties, Party.isBroken) }
+
+func (p Party) isBroken() bool { return p.Trouble == HungDisk || p.Trouble == FullDisk }
+
+// pace returns the factor on the costs of a replica's state machine at its slowest. It is infinite if the disk breaks.
+func (p *Point) pace(replica int) float64 {
+	if p.Paces != nil {
+		return p.Paces[replica-1]
+	}
+	for _, party := range p.Parties {
+		switch {
+		case party.Replica != replica:
+		case party.isBroken():
+			return math.Inf(1)
+		case party.Trouble == SlowMachine:
+			return float64(party.Factor)
+		}
+	}
+	return 1
+}
+
+// majorityPace returns the pace of the slowest replica in the best majority.
+func (p *Point) majorityPace() float64 {
+	var paces []float64
+	for replica := 1; replica <= p.Replicas; replica++ {
+		paces = append(paces, p.pace(replica))
+	}
+	slices.Sort(paces)
+	return paces[p.Replicas/2]
+}
+
+// applyTime returns the time for a single command, at a pace.
+func (p *Point) applyTime(pace float64) time.Duration {
+	return time.Duration(pace * float64(p.Batch+p.Command))
 }
 
 // Commit returns the time of a slow commit in the best majority: two syncs of its slowest disk, and the round trips of
@@ -217,8 +276,8 @@ func (p *Point) Commit() time.Duration {
 	return 2*syncs[p.Replicas/2] + 2*p.RoundTrip
 }
 
-// Capacity returns the commands per second that a healthy state machine applies, in batches that take a quarter of the
-// callers' time. At least one replica of every point is healthy. Narrow disks or links set the capacity themselves.
+// Capacity returns the commands per second that the best majority applies, in batches that take a quarter of the
+// callers' time. Narrow disks or links set the capacity themselves.
 func (p *Point) Capacity() float64 {
 	if p.Narrow {
 		return NarrowRate / NarrowCommandBytes
@@ -231,10 +290,10 @@ func (p *Point) Capacity() float64 {
 	if p.Timeout != 0 {
 		batch = min(batch, p.Timeout/4)
 	}
-	return float64(batch-p.Batch) / float64(p.Command) / batch.Seconds()
+	return (float64(batch)/p.majorityPace() - float64(p.Batch)) / float64(p.Command) / batch.Seconds()
 }
 
-// Overloaded reports whether more writes arrive than a healthy replica can apply.
+// Overloaded reports whether more writes arrive than the best majority can apply.
 func (p *Point) Overloaded() bool { return p.Load > 1 }
 
 func (p Point) String() string {
@@ -258,7 +317,11 @@ func (p Point) String() string {
 	if p.Operation != NoOperation {
 		fmt.Fprintf(&b, ", %s", p.Operation)
 	}
+	fmt.Fprintf(&b, "; a bystander with %v", p.BystanderTimeout)
 
+	if p.Paces != nil {
+		fmt.Fprintf(&b, "; paces %v", p.Paces)
+	}
 	for _, party := range p.Parties {
 		fmt.Fprintf(&b, "; %d has a %s", party.Replica, party.Trouble)
 		if party.Trouble == SlowMachine || party.Trouble == SlowDisk {

@@ -22,7 +22,8 @@ import (
 // caller makes single calls, in the way of the point. A write returns nil, server.ErrUnknown, or a refusal.
 type caller struct {
 	*cluster
-	leader atomic.Int64 // the one that Propose and ProposeAsync try first
+	leader atomic.Int64    // the one that Propose and ProposeAsync try first
+	ctx    context.Context // ends with the load
 
 	mu   sync.Mutex
 	idle map[int][]*respclient.Conn // by replica
@@ -30,9 +31,9 @@ type caller struct {
 
 func (c *caller) context() (context.Context, context.CancelFunc) {
 	if c.point.Timeout == 0 {
-		return context.WithCancel(context.Background())
+		return context.WithCancel(c.ctx)
 	}
-	return context.WithTimeout(context.Background(), c.point.Timeout)
+	return context.WithTimeout(c.ctx, c.point.Timeout)
 }
 
 var narrowValue = bytes.Repeat([]byte("v"), goodput.NarrowCommandBytes)
@@ -85,7 +86,7 @@ func (c *caller) propose(ctx context.Context, s *server.Server) error {
 }
 
 func (c *caller) put(at int) error {
-	request := httptest.NewRequest(http.MethodPut, "http://localhost/v1/kv/k", bytes.NewReader(c.value()))
+	request := httptest.NewRequestWithContext(c.ctx, http.MethodPut, "http://localhost/v1/kv/k", bytes.NewReader(c.value()))
 	request.Header.Set("Timeout-Ms", fmt.Sprint(c.point.Timeout.Milliseconds()))
 	response := httptest.NewRecorder()
 	c.handlers[at-1].ServeHTTP(response, request)

@@ -39,6 +39,9 @@ func (h *hardware) factor(trouble goodput.Trouble) time.Duration {
 }
 
 func (h *hardware) spend(d time.Duration, slower goodput.Trouble) {
+	if paces := h.point.Paces; slower == goodput.SlowMachine && h.replica <= len(paces) {
+		d = time.Duration(float64(d) * paces[h.replica-1])
+	}
 	if h.began.Load() != nil {
 		time.Sleep(d * max(h.factor(slower), 1))
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -35,13 +36,15 @@ func measured(t time.Duration) bool { return goodput.Settling <= t && t < end }
 
 // offer runs the load, and returns its outcome.
 func offer(c *cluster) goodput.Outcome {
-	l := &load{caller: caller{cluster: c, idle: map[int][]*respclient.Conn{}}}
+	ctx, cancel := context.WithCancel(context.Background())
+	l := &load{caller: caller{cluster: c, ctx: ctx, idle: map[int][]*respclient.Conn{}}}
 	l.leader.Store(1)
 	c.began.Store(new(time.Now()))
 
 	p, reader := c.point, c.healthy()
 	var others sync.WaitGroup
 	others.Go(func() { l.countLeaders(reader) })
+	others.Go(l.standBy)
 	if p.Operation != goodput.NoOperation {
 		others.Go(func() {
 			time.Sleep(goodput.Settling + time.Second)
@@ -61,7 +64,13 @@ func offer(c *cluster) goodput.Outcome {
 		}
 	}
 	others.Wait()
-	l.drain()
+	if !p.Overloaded() { // otherwise later answers do not count, and a rest would let lagging replicas catch up
+		l.drain()
+	}
+	cancel()
+	if !p.HasFault() {
+		l.stopLeader()
+	}
 
 	l.counting.Lock()
 	defer l.counting.Unlock()
@@ -98,19 +107,32 @@ func (l *load) countWrite(at int) {
 	}
 
 	err := l.write(at)
+	if l.ctx.Err() != nil {
+		return
+	}
+	l.countAbandoned(err, began, l.point.Timeout)
 	l.count(func(o *goodput.Outcome) {
-		if err == nil && measured(l.now()) {
-			o.Completed++
-		}
-		switch {
-		case !measured(began):
-		case err == nil:
+		if err == nil && measured(began) {
 			o.Applied++
 			l.latencies = append(l.latencies, l.now()-began)
+		}
+		switch {
+		case !measured(l.now()):
+		case err == nil:
+			o.Completed++
 		case errors.Is(err, server.ErrUnknown):
 			o.Unknown++
 		}
 	})
+}
+
+// countAbandoned counts a write that has just ended, if its outcome is unknown although its caller has time.
+func (l *load) countAbandoned(err error, began, timeout time.Duration) {
+	// The store's protocols give up a little early, so that their answer arrives in time.
+	if errors.Is(err, server.ErrUnknown) && (timeout == 0 || l.now()-began < timeout*9/10) {
+		l.logger.Info("a write is abandoned", "began", began, "after", l.now())
+		l.count(func(o *goodput.Outcome) { o.Abandoned++ })
+	}
 }
 
 func (l *load) countRead(at int) {
