@@ -88,6 +88,18 @@ func TestSmallBatchDoesNotCloseTheGateDuringALargeOne(t *testing.T) {
 	}
 }
 
+func TestOverheadIsFoundUnderALoadThatLastsFromTheStart(t *testing.T) {
+	m, commands := new(Meter), 0
+	for range 5 {
+		commands = fill(m.Gate(epoch, 0, 40*ms, 0), 0)
+		m.Begin(commands, epoch)
+		m.End(80*ms+time.Duration(commands)*6*ms, false)
+	}
+	if commands < 80 {
+		t.Errorf("batches stay at %d commands", commands)
+	}
+}
+
 func TestWrongOverheadAdmitsNoHugeBatch(t *testing.T) {
 	m := meterOf(20*ms, 0)
 	for _, commands := range []int{1, 2} {

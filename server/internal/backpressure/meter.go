@@ -39,6 +39,7 @@ type Meter struct {
 	// batch with which later ones are compared, to find it.
 	overhead  time.Duration
 	reference batch
+	settled   bool // the overhead has once come from batches of very different sizes
 	// ownShare is the part of the latest batch's time that is not overhead.
 	ownShare float64
 
@@ -102,14 +103,17 @@ func (m *Meter) End(took time.Duration, skipped bool) {
 // batches smaller still.
 //
 // The overhead is the time of an empty batch, on the line through two batches of which one is at least twice as large.
-// It never exceeds the time of either, or of a later batch.
+// It never exceeds the time of either, or of a later batch. Until there are two such batches, any two sizes will do: under a
+// load that lasts from the start, the gate makes all batches similar.
 func (m *Meter) noteOverhead(b batch) {
 	small, large := m.reference, b
 	if small.commands > large.commands {
 		small, large = large, small
 	}
 
-	if large.commands >= 2*small.commands {
+	distinct := large.commands >= 2*small.commands
+	if distinct || (!m.settled && large.commands > small.commands) {
+		m.settled = m.settled || (distinct && small.commands > 0)
 		perCommand := max(large.took-small.took, 0) / time.Duration(large.commands-small.commands)
 		m.overhead = min(small.took-perCommand*time.Duration(small.commands), large.took)
 		m.reference = b
