@@ -14,7 +14,7 @@ import (
 )
 
 // The percentages of the points that may serve too little, and that may have any flaw. A few points have no good answer,
-// for example because every disk is too slow for a leadership transfer.
+// for example because a single batch takes a tenth of the measured time.
 const (
 	shortPercentMax  = 2
 	flawedPercentMax = 5

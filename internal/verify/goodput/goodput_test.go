@@ -74,3 +74,16 @@ func TestJudge(t *testing.T) {
 		t.Error("only a difference of more than a tenth is a regression")
 	}
 }
+
+func TestUnfairGainsOfAnEarlierReleaseAreNoRegression(t *testing.T) {
+	p := Point{Replicas: 3, Command: 10 * ms, Paces: []float64{1, 1, 0.5}, Load: 2, BystanderTimeout: time.Second}
+	for earlier, want := range map[Outcome]bool{
+		{Completed: 1000, Stopped: 1}:                     true,
+		{Completed: 1000, Stopped: 3}:                     false,
+		{Completed: 1000, Stopped: 1, BystanderCalls: 70}: false,
+	} {
+		if how := p.Regression(&Outcome{Completed: 850, Stopped: 1}, &earlier); (how != "") != want {
+			t.Errorf("compared with %+v, the regression is %q", earlier, how)
+		}
+	}
+}

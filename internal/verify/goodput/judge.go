@@ -107,10 +107,12 @@ func (p *Point) pauseMax(stopped int) time.Duration {
 	return 2*time.Second + 8*rest.Commit() + 8*p.applyTime(rest.majorityPace())
 }
 
+func (p *Point) outruns(leader int) bool { return leader != 0 && p.pace(leader) < p.majorityPace() }
+
 // mayOutrun reports whether a leader is faster than the majority, and may lead for another reason than its speed: from the
 // start, by the operator's choice, or in place of an unfit leader. The liveness guarantee does not bound the pause after it.
 func (p *Point) mayOutrun(leader int) bool {
-	return p.pace(leader) < p.majorityPace() && (leader == 1 || p.Operation == Transfer || p.isParty(1))
+	return p.outruns(leader) && (leader == 1 || p.Operation == Transfer || p.isParty(1))
 }
 
 // Judge returns the flaws of an outcome.
@@ -153,7 +155,7 @@ func (p *Point) Judge(o *Outcome) (flaws []Flaw) {
 // Regression returns in which way an outcome is clearly worse than that of an earlier release, or "".
 func (p *Point) Regression(o, earlier *Outcome) string {
 	switch {
-	case p.Served(o) < p.Served(earlier)-clearly:
+	case p.Served(o) < p.Served(earlier)-clearly && !p.gainsUnfairly(earlier, o):
 		return fmt.Sprintf("it serves %.0f %% of the possible writes, not %.0f %%", 100*p.Served(o), 100*p.Served(earlier))
 	case !p.Overloaded() && o.readShare() < earlier.readShare()-clearly:
 		return fmt.Sprintf("it serves %.0f %% of the reads, not %.0f %%", 100*o.readShare(), 100*earlier.readShare())
@@ -161,6 +163,13 @@ func (p *Point) Regression(o, earlier *Outcome) string {
 		return fmt.Sprintf("the bystander gets %.0f %% of its answers, not %.0f %%", 100*o.bystanderShare(), 100*earlier.bystanderShare())
 	}
 	return ""
+}
+
+// gainsUnfairly reports whether an outcome owes its writes to a leader that outruns the majority, or to a starved bystander,
+// while the other outcome does not.
+func (p *Point) gainsUnfairly(o, other *Outcome) bool {
+	starves := p.OwesBystander() && o.bystanderShare() < other.bystanderShare()-clearly
+	return starves || (p.outruns(o.Stopped) && !p.outruns(other.Stopped))
 }
 
 // CanRegress reports whether any outcome could be clearly better than o. If not, no earlier release needs to run the point.
