@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -28,6 +29,9 @@ type forwarder struct {
 	published *published
 	addresses *addressBook
 	caller    *caller
+
+	// stopping is set once Shutdown has begun. Close would leave the outcome of a request unknown that is forwarded after that.
+	stopping atomic.Bool
 }
 
 // submitChange is submit for a change, whose operations the caller must not modify later. It returns the leader's
@@ -115,6 +119,8 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request, ca
 	}
 	c := f.peers.Link(lead.leader).Conn()
 	switch {
+	case f.stopping.Load():
+		return Result{}, ErrClosed
 	case c == nil || isClosed(c.Done()):
 		return Result{}, f.published.refusal(core.RefusedNotLeader, lead.leader)
 	case c.Protocol < transport.ProtocolIntroduced:

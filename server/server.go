@@ -112,6 +112,7 @@ func (s *Server) Resign(ctx context.Context) error {
 // Shutdown returns at most a second after ctx is done. If the state machine or the disk is still stuck in a call by
 // then, Shutdown returns ctx's error, and the replica finishes closing in the background; Close waits for that.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.forwarder.stopping.Store(true)
 	resigned := s.Resign(ctx)
 	closed := make(chan error, 1)
 	go func() { closed <- s.Close() }()

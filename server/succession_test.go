@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -55,5 +56,26 @@ func TestOperatorCanTransferOverSlowDisks(t *testing.T) {
 		// This leader has committed no command, and the timeouts are as usual again.
 		time.Sleep(5 * time.Second)
 		c.must(c.follower.Transfer(c.within(time.Minute), c.third().config.ID))
+	})
+}
+
+func TestShutdownLeavesNoWriteOfItsOwnCallersUnknown(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		c.setCost(10 * time.Millisecond)
+		var load sync.WaitGroup
+		defer load.Wait()
+		for range 100 {
+			load.Go(func() {
+				var err error
+				for err == nil {
+					err = c.increment(c.leader, time.Minute)
+				}
+				if !errors.Is(err, ErrClosed) {
+					t.Errorf("a write ends with %v", err)
+				}
+			})
+		}
+		time.Sleep(2 * time.Second)
+		c.must(c.leader.Shutdown(c.within(time.Minute)))
 	})
 }
