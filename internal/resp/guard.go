@@ -272,6 +272,9 @@ func (g *Guard) giveUp() bool {
 		g.refuse(whileStopped, len(g.out.Bytes))
 		g.mayDrop = !g.InTransaction
 	}
+	if g.in.Buffered() > 0 { // this looks like a long pipeline, whose first commands may have been executed
+		g.mayDrop = false
+	}
 
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {

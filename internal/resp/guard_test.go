@@ -306,3 +306,18 @@ func TestWithoutResendsLeavesStringsAlone(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+// The refusal can begin where a long pipeline happens to be split between two commands.
+func TestGuardAnswersTheTailOfALongPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startGuarded(t)
+		c.guard.Stop(t.Context())
+		sent := c.send(command, int((finishTime-lastCallTime)/gap)+1, gap)
+		c.send("IN", 1, 0)
+		sent += c.send("CR\r\nIN", 8, gap)
+		sent += c.send("CR\r\n", 1, pauseTime)
+		if n := c.want(t, "OK CLUSTERDOWN", true); n != sent {
+			t.Errorf("%d replies to %d commands", n, sent)
+		}
+	})
+}
