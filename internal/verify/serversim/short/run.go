@@ -163,7 +163,7 @@ func (r *run) finish() {
 	}
 	members := r.awaitMembers()
 	for _, n := range r.started() {
-		if !members.Has(n.id) { // it is cut off for good, and would hold up each visit of a watch for seconds
+		if !members.Has(n.id) { // it is cut off permanently, and would hold up each visit of a watch for seconds
 			n.down(false)
 		}
 	}
