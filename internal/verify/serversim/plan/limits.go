@@ -59,7 +59,7 @@ var Limits = []Limit{
 	{Name: "server.savesMax", Min: 2},
 	{Name: "server.smallCommandBytes", Min: 64},
 	{Name: "server.smallDataBytes", Min: 16},
-	{Name: "server/internal/backpressure.backlogMax", Min: int64(ms), Unobserved: true},
+	{Name: "server/internal/backpressure.backlogMax", Min: int64(ms)},
 	{Name: "server/internal/backpressure.entriesMin", Min: 1},
 	{Name: "server/internal/backpressure.firstCommands", Min: 1, Type: "int64", Unobserved: true},
 	{Name: "server/internal/backpressure.sampleTime", Min: int64(ms)},
