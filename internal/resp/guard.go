@@ -29,8 +29,8 @@ const (
 	// lastCallTime is the end of that time, in which a connection begins to refuse once it has answered all that has arrived.
 	// That is probably between two pipelines, so that none is executed in part.
 	lastCallTime = refuseTimeMax / 2
-	// JoinTime is how long a stop with enough time can serve new connections; see [Guard.JoinStop].
-	JoinTime = finishTime - lastCallTime - pollTime
+	// BusyStopTime is how long a stop with enough time takes for a busy client that waits for its replies.
+	BusyStopTime = finishTime - lastCallTime + pauseTime
 
 	// heldBytesMax bounds the replies that a Guard withholds.
 	heldBytesMax = 64 << 10

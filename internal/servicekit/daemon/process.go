@@ -173,7 +173,7 @@ func (p *Process) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime+answerTime)
 	defer cancel()
 	p.redis.kept.Store(true)
-	defer time.AfterFunc(resp.JoinTime, p.redis.release).Stop()
+	defer time.AfterFunc(resp.BusyStopTime, p.redis.release).Stop()
 	drained := make(chan error, 1)
 	go func() { drained <- p.Drain(ctx) }()
 

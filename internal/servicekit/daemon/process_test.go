@@ -146,8 +146,8 @@ func TestShutdownAnswersEveryAppliedCommand(t *testing.T) {
 	}
 }
 
-// While a busy connection prolongs a stop, the Redis port serves every client that it accepts. It refuses late ones, so that
-// they can try another replica.
+// While a busy connection prolongs a stop, the Redis port serves new clients. It closes before the slowest connection ends, so that
+// late clients can try another replica.
 func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const gap = 100 * time.Millisecond
@@ -170,7 +170,10 @@ func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(gap)
+		for range 5 {
+			_, _ = io.WriteString(busy, "PING\r\n") // likewise
+			time.Sleep(gap)
+		}
 		if _, err := l.clients.Dial(t.Context(), redisAt); err == nil {
 			t.Error("the port is still open")
 		}

@@ -7,7 +7,8 @@ import (
 
 // redisPort is a listener that can stay open while its server drains. A drain takes seconds, during which the replica cannot
 // be restarted. Most Redis clients have only one address, and go-redis fails its callers once that has refused connections for
-// half a second. The port therefore stays open for as long as the server can serve new clients.
+// half a second. The port therefore stays open until the connections of such a client have ended. Those that it opens
+// while its last refusals are withheld wait in the backlog, and are then reset, after which it dials again.
 type redisPort struct {
 	net.Listener // nil if the process does not serve Redis
 	kept         atomic.Bool
