@@ -3,7 +3,7 @@ package serversim
 import "fmt"
 
 // Without the patched runtime, code that forgets the simulated dialer opens a real socket. So all addresses come from the
-// ranges that RFC 5737 and RFC 3849 reserve for documentation, and lead to nobody's machine.
+// ranges that RFC 5737 and RFC 3849 reserve for documentation, and lead to no real machine.
 
 // unusedHost is the host of no simulated machine.
 const unusedHost = "192.0.2.99"

@@ -220,7 +220,7 @@ func (n *node) down(powerLoss bool) (release func()) {
 	return release
 }
 
-// call runs f within the node's process. If that is killed meanwhile, nobody learns the result.
+// call runs f within the node's process. If that is killed meanwhile, the result is lost.
 func (n *node) call(f func(*process) error) error {
 	var p *process
 	n.run.locked(func() { p = n.process })

@@ -264,7 +264,7 @@ func (r *run) locked(f func()) {
 	f()
 }
 
-// sleep waits, and reports whether the run goes on.
+// sleep waits, and reports whether the run continues.
 func (r *run) sleep(d time.Duration) bool { return engine.Sleep(r.Context(), d) }
 
 func unless(ok bool, problem string) error {

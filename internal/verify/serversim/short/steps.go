@@ -144,7 +144,7 @@ func (r *run) otherThan(nodes ...*node) *node {
 func (p *process) shutDown(resignFirst bool) error {
 	ctx, cancel := context.WithTimeout(p.alive, pick(0, between(time.Millisecond, 8*election)))
 	defer cancel()
-	if resignFirst { // the stop goes on after a timeout
+	if resignFirst { // the stop continues after a timeout
 		_ = p.server.Resign(ctx)
 		if p.frontend != nil {
 			_ = p.frontend.Drain(ctx)
