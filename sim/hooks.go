@@ -154,7 +154,7 @@ type hostMonitor interface {
 	passOverlapReads()
 	passProposals(proposals []core.Proposal)
 	passAdmin(tag uint64, q *request)
-	passCompleted(previous uint64) // the writes up to writes.told are durable
+	passCompleted(previous uint64) // the writes up to writes.reported are durable
 	passSaved(t *replica.Task)
 	passTakeSnapshot()
 	passSnapshotRequest()

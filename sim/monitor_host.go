@@ -26,7 +26,7 @@ type observed struct {
 
 	outputs   uint64 // counts the replica's messages and writes
 	results   uint64 // counts its tasks and answers
-	seen      uint64 // did+gave at the end of the previous event
+	seen      uint64 // outputs+results at the end of the previous event
 	idleWakes uint64 // counts wake-ups at which the replica had nothing to do
 
 	saveErr error // the error of the last SaveFailed call
