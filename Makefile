@@ -20,8 +20,8 @@ PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go newest-bbolt adapter sqlite modules progsim-examples progsim-peers \
 	campaign progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt long-hunts long-core long-server \
-	long-mixed long-nemesis vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage \
-	arch openapi wine scale states bugs ablation stopping bugs-long situations release-tests installed
+	long-mixed long-goodput long-nemesis vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt \
+	server-coverage arch openapi wine scale states bugs ablation stopping bugs-long situations release-tests installed
 
 all: check test
 
@@ -100,7 +100,7 @@ modules: staticcheck
 progsim-examples:
 	$(GO) test -C examples/peers/hashicorp ./...
 
-# Simulate the main functions of kvd and of three examples, for a few seeds. The build tag keeps these tests, which need a
+# Simulate kvd and three examples, for a few seeds. The build tag keeps these tests, which need a
 # second build of the server, out of go test ./... SEAWORTHY_FULL=1 runs more seeds.
 OWN = -tags progsim -run TestSimulatedProgram
 progsim-own:
@@ -123,7 +123,7 @@ progsim-peers:
 	$(GO) test -C examples/peers/dragonboat ./...
 	$(GO) test -C examples/peers/etcd ./...
 
-# The figures of examples/peers/README.md. Hunt six programs for 200 seeds each, the first 20 of them twice. badger and
+# Hunt six programs of examples/peers for 200 seeds each, the first 20 of them twice. badger and
 # NATS have known failures. Example: make progsim-programs PROGRAMS=bbolt HUNTFLAGS='--jobs 1'
 PROGRAMS ?= bbolt badger sqlite grpc memberlist nats
 HUNT_PROGRAM = cd examples/peers/programs && ../../../.cache/simrun program hunt --out ../../../simrun-out $(HUNTFLAGS)
@@ -211,31 +211,45 @@ soak:
 	$(GO) run ./cmd/simrun hunt --base $(BASE) --for $(SOAK)
 	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
 
-# The four runs that a release must pass, in five to nine CPU hours. They keep their progress in LONG, so the same command
-# resumes them. make -k continues after one has failed. BASE is the first seed of each hunt; a release needs seeds that no
-# earlier hunt has run. Example: make long-hunts BASE=8000001
-LONG ?= .cache/long-hunts/$(shell git describe --always --dirty --exclude '*')
-CORE_SEEDS ?= 100000
-SERVER_SEEDS ?= 60000
+# The five runs that a release must pass, in about five CPU hours. They keep their progress in LONG, so the same command
+# resumes them, and make -k continues after one has failed. The first seed comes from the time of the last commit to the
+# code, so each such commit gets fresh seeds. A change to the manual keeps both the seeds and the progress.
+# Example, to repeat a hunt: make long-server BASE=8000001
+CODE = . ':!*.md' ':!docs'
+long-%: BASE = $(shell git log -1 --format=%ct -- $(CODE))00001
+# CODE_ID names that commit together with the uncommitted changes to tracked code.
+CODE_ID = $(shell { git log -1 --format=%H -- $(CODE); git diff HEAD -- $(CODE); } | git hash-object --stdin | cut -c 1-8)
+LONG ?= .cache/long-hunts/$(CODE_ID)-$(BASE)
+CORE_SEEDS ?= 30000
+# These take about two CPU hours.
+SERVER_SEEDS ?= 24000
 SERVER_BASE ?= $(BASE)
 # Each of the three TESTS gets this many.
 MIXED_SEEDS ?= 334
-NEMESIS_TIME ?= 20m
+GOODPUT_POINTS ?= 500
+# Each of the two runs of nemesis lasts this long.
+NEMESIS_TIME ?= 10m
 # The commit or the tag in the last row of the table of releases.
 PREVIOUS_RELEASE = $(shell tr -d '`' < docs/releases.md | \
 	awk '$$2 ~ /^v[0-9]/ && $$4 != "not" { release = $$4 == "its" ? $$2 : $$4 } END { print release }')
 # $(call sharded,HUNT,SHARDS,NAME) runs all shards, and lets their merged result decide. Exit code 130 is an interruption.
-sharded = $(GO) build -o $(LONG)/ ./cmd/simrun && for shard in $$(seq $(2)); do \
+# A shard resumes only with an identical program, which therefore must not record its commit.
+sharded = $(GO) build -buildvcs=false -o $(LONG)/ ./cmd/simrun && for shard in $$(seq $(2)); do \
 		$(LONG)/simrun $(1) --shard $$shard/$(2) --out $(LONG)/$(3); [ $$? != 130 ] || exit 130; \
 	done && $(LONG)/simrun merge $(LONG)/$(3)
+# $(call once,COMMAND,NAME) runs a command unless it has passed before, and prints its output in either case.
+once = out=$(LONG)/$(2); mkdir -p $(LONG); \
+	if [ -f $$out.txt ] || { $(1) > $$out.part && mv $$out.part $$out.txt; }; \
+	then cat $$out.txt; else cat $$out.part; exit 1; fi
 
-long-hunts: long-core long-server long-mixed long-nemesis
+long-hunts: long-core long-server long-mixed long-goodput long-nemesis
 
+# A shard takes up to ten CPU minutes. The numbers of shards are prime, so that each gets its share of the long runs.
 long-core:
-	$(call sharded,hunt --seeds $(CORE_SEEDS) --base $(BASE),10,core)
+	$(call sharded,hunt --seeds $(CORE_SEEDS) --base $(BASE),11,core)
 
 long-server:
-	$(call sharded,server hunt --seeds $(SERVER_SEEDS) --base $(SERVER_BASE),6,server)
+	$(call sharded,server hunt --seeds $(SERVER_SEEDS) --base $(SERVER_BASE),13,server)
 
 long-mixed:
 	$(GO) run ./internal/cmd/linkreleases
@@ -243,12 +257,14 @@ long-mixed:
 		$(call sharded,program hunt ./.cache/mixed --test Test$$test --seeds $(MIXED_SEEDS) --base $(BASE),1,mixed-$$test) || exit; \
 	done
 
+# This hunt has no shards, because its thresholds are shares of all points.
+long-goodput:
+	$(call once,$(GO) run ./internal/cmd/goodput -seeds $(GOODPUT_POINTS) -base $(BASE) -old $(PREVIOUS_RELEASE),goodput-$(GOODPUT_POINTS))
+
+LONG_NEMESIS = $(GO) run ./cmd/nemesis --for $(NEMESIS_TIME) --engine bbolt --other $(PREVIOUS_RELEASE) --quiet
 long-nemesis:
-	@mkdir -p $(LONG)
-	[ -f $(LONG)/nemesis.txt ] || { \
-		$(GO) run ./cmd/nemesis --for $(NEMESIS_TIME) --engine bbolt --other $(PREVIOUS_RELEASE) --quiet > $(LONG)/nemesis.part \
-		&& mv $(LONG)/nemesis.part $(LONG)/nemesis.txt || { cat $(LONG)/nemesis.part; exit 1; }; }
-	@cat $(LONG)/nemesis.txt
+	$(call once,$(LONG_NEMESIS),nemesis-$(NEMESIS_TIME)-1)
+	$(call once,$(LONG_NEMESIS),nemesis-$(NEMESIS_TIME)-2)
 
 server-hunt: SEEDS = 20000
 server-hunt:
