@@ -71,8 +71,10 @@ var exampleDirs = []string{"core/coretest/", "examples/", "service/jobqueue/"}
 // tutorial is the page whose code TestWalkthroughs runs.
 const tutorial = "docs/tutorial.md"
 
+var importLine = regexp.MustCompile(`^import (".+")\n`)
+
 // Every other block of Go in the manual is an excerpt of a test or an example, so it is known to run. Comments may
-// differ.
+// differ, and a block may begin with one import that such code has.
 func TestDocsShowCodeThatRuns(t *testing.T) {
 	const lock = "simtest/example/lock_test.go"
 	var running strings.Builder
@@ -88,6 +90,9 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 		}
 		for _, code := range codeBlocks(readFile(t, page), "go") {
 			shown++
+			if m := importLine.FindStringSubmatch(code); m != nil && strings.Contains(running.String(), goTokens(m[1])) {
+				code = strings.TrimPrefix(code, m[0])
+			}
 			if !strings.Contains(running.String(), goTokens(code)) {
 				t.Errorf("%s shows code that is in no test, and in none of %v:\n%s", page, exampleDirs, code)
 			}
@@ -147,7 +152,7 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 	}
 	testName := regexp.MustCompile(`\b(?:simtest\.)?(?:Test|Fuzz)[A-Z]\w+`)
 	for _, page := range projectFiles(t, ".md") {
-		if path.Dir(page) != "docs" || page == tutorial {
+		if !strings.HasPrefix(page, "docs/") || page == tutorial {
 			continue
 		}
 		for _, name := range testName.FindAllString(readFile(t, page), -1) {

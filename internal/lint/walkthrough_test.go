@@ -36,6 +36,17 @@ func TestWalkthroughs(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	const replayHeading = "\n## Replay a failure\n"
+	inModule, inCheckout, _ := strings.Cut(readFile(t, "README.md"), replayHeading)
+	t.Run("FSM", func(t *testing.T) {
+		r := reader{t: t, dir: t.TempDir(), adapt: strings.NewReplacer("../seaworthy", shellQuote(root))}
+		// The user's module has the adapter's example, with the mistake that the README describes.
+		example := readFile(t, "adapter/hashicorp/fsmtest/example_test.go")
+		example = strings.NewReplacer("clear(s.counts)", "", "func ExampleRun", "func _", "func FuzzFSM", "func _").Replace(example)
+		r.save("fsm_test.go", example)
+		r.save("go.mod", "module example.com/app\n\nrequire github.com/hashicorp/raft v1.3.0\n")
+		r.follow("README.md", inModule)
+	})
 	t.Run("README", func(t *testing.T) {
 		// The commands run in the checkout, but leave nothing there.
 		out := shellQuote(t.TempDir())
@@ -44,11 +55,12 @@ func TestWalkthroughs(t *testing.T) {
 			"./simrun-B072", "cd "+out+" && ./simrun-B072",
 			"kvd dev", "kvd dev --dir "+out+"/kvd-dev",
 		)}
-		r.follow("README.md")
+		r.follow("README.md", inCheckout)
+		r.follow("docs/simulator.md", readFile(t, "docs/simulator.md")) // it uses the program that the README has built
 	})
 	t.Run("tutorial", func(t *testing.T) {
 		r := reader{t: t, dir: t.TempDir(), adapt: strings.NewReplacer("../seaworthy", shellQuote(root))}
-		r.follow(tutorial)
+		r.follow(tutorial, readFile(t, tutorial))
 	})
 }
 
@@ -79,10 +91,10 @@ var (
 
 // follow saves each block of Go that begins with a file's name, applies each diff to main.go, and runs each console
 // block.
-func (r *reader) follow(page string) {
+func (r *reader) follow(page, content string) {
 	r.tmp = r.t.TempDir()
 	commands := 0
-	for _, block := range anyBlock.FindAllStringSubmatch(readFile(r.t, page), -1) {
+	for _, block := range anyBlock.FindAllStringSubmatch(content, -1) {
 		language, text := block[1], block[2]
 		switch {
 		case language == "console":

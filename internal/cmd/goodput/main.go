@@ -37,7 +37,7 @@ All builds must be v0.4.0 or later. For example:
 The exit code is 1 if mean goodput is below 95 %, if bystanders get less than 99 %
 of their answers, if more than 2 % of the points serve less than 90 % of what is
 possible, if more than 5 % have any flaw, or if one is clearly worse than in an
-old build; see docs/simulating-the-server.md. It is 2 after any other error.`
+old build; see internal/verify/goodput/README.md. It is 2 after any other error.`
 
 var errFailed = errors.New("the hunt has failed")
 

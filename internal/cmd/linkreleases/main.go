@@ -1,5 +1,5 @@
 // Command linkreleases generates the tests of package mixed, which link two builds of the library into one program. It
-// takes the old build from git, and gives its packages other import paths. See docs/simulating-upgrades.md.
+// takes the old build from git, and gives its packages other import paths. See internal/verify/mixed/README.md.
 package main
 
 import (

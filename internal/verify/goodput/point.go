@@ -2,7 +2,7 @@
 // served at one. What is possible follows from the drawn costs alone, never from an estimate of the product.
 //
 // A point has no crash and no partition. Its load runs for [Settling] and then for [Measured], in virtual time. Then its
-// leader stops gracefully. Package worker runs it, and internal/cmd/goodput hunts; see docs/simulating-the-server.md.
+// leader stops gracefully. Package worker runs it, and internal/cmd/goodput hunts; see README.md.
 package goodput
 
 import (

@@ -3,7 +3,7 @@
 // it.
 //
 // This package imports neither build. The command internal/cmd/linkreleases generates the tests that pass both to
-// [Store], [Service] and [Groups]. See docs/simulating-upgrades.md.
+// [Store], [Service] and [Groups]. See README.md.
 //
 // The operator and the machines share variables without locks, as package progsim permits.
 package mixed

@@ -53,7 +53,7 @@ func options(dir string) badger.Options {
 }
 
 // failStop ends the process when badger logs a disk error. Otherwise badger would append after the hole that the error
-// has left in its log or its manifest; see findings/badger-disk-errors.sh.
+// has left in its log or its manifest; see examples/peers/findings/badger-disk-errors.sh.
 type failStop struct{ badger.Logger }
 
 func (f failStop) Errorf(format string, args ...any) { f.Warningf(format, args...) }

@@ -25,7 +25,7 @@
 # Exits with 0 if the behavior is unchanged. Needs go, the network and this repository. Writes only to a temporary
 # directory. Takes less than a CPU minute, after the first build.
 set -eu
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../../.." && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 go build -C "$root" -o "$dir/simrun" ./cmd/simrun
