@@ -64,6 +64,9 @@ func (h *health) check() {
 	}
 }
 
+// hasProblem reports whether the latest verdict keeps this replica from leading.
+func (h *health) hasProblem() bool { return h.verdict.Declines || h.verdict.Resigns }
+
 // transfer starts a transfer, and calls succeeded if it does. The core refuses it, and nothing happens, unless the target
 // is fit, or with a target of zero, any other voter.
 func (h *health) transfer(target core.ReplicaID, reason string, succeeded func()) {

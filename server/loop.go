@@ -35,29 +35,30 @@ type loop struct {
 	backups      *backups
 
 	// The parts that run on the loop.
-	publisher  *publisher
-	pending    *pending
-	senders    *senders
-	outputs    *outputs
-	ticker     *ticker
-	timings    *timings
-	quarantine *quarantine
-	comparison *comparison
-	repairer   *repairer
-	space      *space
-	fetches    *fetches
-	saves      *saves
-	logLimit   *logLimit
-	admission  *admission
-	batcher    *batcher
-	reads      *reads
-	overlap    *overlapPace
-	changes    *memberChanges
-	upgrader   *upgrader
-	lags       *lags
-	succession *succession
-	health     *health
-	reporter   *reporter
+	publisher   *publisher
+	pending     *pending
+	senders     *senders
+	outputs     *outputs
+	ticker      *ticker
+	timings     *timings
+	quarantine  *quarantine
+	comparison  *comparison
+	repairer    *repairer
+	space       *space
+	fetches     *fetches
+	saves       *saves
+	logLimit    *logLimit
+	admission   *admission
+	batcher     *batcher
+	reads       *reads
+	overlap     *overlapPace
+	changes     *memberChanges
+	upgrader    *upgrader
+	lags        *lags
+	succession  *succession
+	health      *health
+	reporter    *reporter
+	maintenance *maintenance
 
 	timer   *time.Timer
 	timerAt time.Duration // when timer fires; zero if it may have fired
@@ -121,7 +122,7 @@ func (l *loop) iterate() bool {
 	l.batch.clear()
 	l.reportChanges()
 	if l.founded {
-		l.maintain()
+		l.advance()
 	}
 	l.flush()
 	return l.replica.Halted() == nil
@@ -130,6 +131,7 @@ func (l *loop) iterate() bool {
 // step feeds a batch of inputs to the replica.
 func (l *loop) step(b *batch) {
 	l.reads.beginIteration()
+	l.maintenance.noteInputs(b)
 
 	if b.usageSet {
 		l.space.noteUsage(&b.usage, b.trimmed)
@@ -276,6 +278,7 @@ func (l *loop) reportChanges() {
 	if st.Snapshot.Index > l.seen.Snapshot.Index {
 		l.space.noteLatest()
 	}
+	l.maintenance.noteStatus(&st)
 	l.admission.noteStatus(&st)
 	if flight, committed := l.timings.measure(&l.seen, &st); committed {
 		l.admission.noteCommit(flight)
@@ -287,6 +290,17 @@ func (l *loop) reportChanges() {
 	if a := l.auditor; a != nil {
 		a.Reported(&l.seen)
 	}
+}
+
+// advance does the work that follows a step.
+func (l *loop) advance() {
+	if l.maintenance.isDue() {
+		l.maintain()
+		l.maintenance.noteDone()
+	} else {
+		l.space.retain()
+	}
+	l.overlap.maybeOverlapReads()
 }
 
 // maintain gives each part its turn for periodic work.
@@ -302,7 +316,6 @@ func (l *loop) maintain() {
 	l.backups.noteRetention()
 	l.space.manage()
 	l.lags.watch()
-	l.overlap.maybeOverlapReads()
 }
 
 // flush hands the replica's outputs to the links, the disk and the state machine.

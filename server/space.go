@@ -40,10 +40,12 @@ type space struct {
 	machine   *machine
 	outputs   *outputs
 
-	policy   *logspace.Policy
-	decision logspace.Decision // the latest
-	latest   logspace.Snapshot
-	files    wal.Usage // as the disk goroutine has last reported it
+	policy     *logspace.Policy
+	decision   logspace.Decision // the latest
+	stateBytes uint64            // the size of the state at that time
+	grown      uint64            // the bytes of entries and of files that the log has gained since then
+	latest     logspace.Snapshot
+	files      wal.Usage // as the disk goroutine has last reported it
 
 	// The Seq of the write that publishes a snapshot, until it is complete, and of the latest that frees space.
 	publishing, releasing uint64
@@ -107,10 +109,19 @@ func (s *space) input() logspace.Input {
 	return in
 }
 
-// manage carries out the decisions of an iteration.
+// needsDecision reports whether manage must run now, because the latest decision no longer holds.
+func (s *space) needsDecision() bool {
+	state := s.machine.stateBytes.Load()
+	resized := max(state, s.stateBytes) - min(state, s.stateBytes)
+	return max(s.grown, resized) >= s.decision.SlackBytes || s.isReleasing() || s.heldSave != nil
+}
+
+// manage makes a decision, and carries it out.
 func (s *space) manage() {
 	in := s.input()
 	s.decision = s.policy.Step(&in)
+	s.grown = 0
+	s.stateBytes = in.StateBytes
 	d := &s.decision
 
 	s.shortages.Set(shortage.Segment, d.Full)
@@ -118,7 +129,7 @@ func (s *space) manage() {
 		s.seat.NoteShortage()
 	}
 	s.seat.NoteLogPressure(d.Pressed)
-	s.replica.SetRetention(replica.Retention{MemoryBytes: d.ResidentBytes, BacklogBytes: d.BacklogBytes})
+	s.retain()
 
 	if d.Trim {
 		s.trimming = true
@@ -148,6 +159,11 @@ func (s *space) manage() {
 	if d.Snapshot { // one that is in progress suffices
 		s.replica.RequestSnapshot(replica.SnapshotRequest{Index: s.latest.Index + 1})
 	}
+}
+
+// retain keeps the entries in memory, and the backlog, within the bounds of the latest decision.
+func (s *space) retain() {
+	s.replica.SetRetention(replica.Retention{MemoryBytes: s.decision.ResidentBytes, BacklogBytes: s.decision.BacklogBytes})
 }
 
 func (s *space) isReleasing() bool { return s.releasing > s.outputs.logWrites.Ended }
@@ -205,6 +221,7 @@ func (s *space) noteSaveEnded() { s.policy.NoteSaveEnded() }
 
 // noteUsage takes the log's use of the disk. trimmed says that the disk goroutine has carried out its order.
 func (s *space) noteUsage(files *wal.Usage, trimmed bool) {
+	s.grown += uint64(max(files.Written-s.files.Written, 0))
 	s.files = *files
 	s.trimming = s.trimming && !trimmed
 }
@@ -221,8 +238,11 @@ func (s *space) noteFree(free *freeSpace) {
 	s.removalFailed = free.removalErr != nil
 }
 
-// noteSubmitted follows the writes that replace snapshots.
+// noteSubmitted follows the growth of the log, and the writes that replace snapshots.
 func (s *space) noteSubmitted(w *replica.Write) {
+	for i := range w.Entries {
+		s.grown += w.Entries[i].Bytes()
+	}
 	if w.PublishSet || w.Compact != 0 || w.Reset || len(w.Released) > 0 {
 		s.releasing = w.Seq
 	}

@@ -184,6 +184,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 		machine: s.machine, publisher: publisher, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
 		timings: l.timings, quarantine: l.quarantine, space: l.space, succession: l.succession,
 		machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
+	l.maintenance = &maintenance{raftState: raft, space: l.space, health: l.health}
 	l.reporter = &reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
 		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: s.disk, backups: s.backups,
 		publisher: publisher, quarantine: l.quarantine}

@@ -113,6 +113,10 @@ type Decision struct {
 	Measure bool
 	// Full means that the next segment does not fit.
 	Full bool
+
+	// SlackBytes is how much the entries and the files together may grow, or the size of the state may change, before the
+	// next Step is due. It is zero while a snapshot is due, or space is short or being freed.
+	SlackBytes uint64
 }
 
 // Policy holds what the decisions depend on beyond one Input.
@@ -155,7 +159,19 @@ func (p *Policy) Step(in *Input) Decision {
 	settled := !in.Releasing && !in.Trimming && !d.Trim
 	d.Measure = settled && p.disk.beginsMeasurement(in)
 	d.HoldsSave = !settled || p.disk.stale
+	d.SlackBytes = p.slack(in, &d, room)
 	return d
+}
+
+// slackDivisor gives the part of the smallest limit by which the log may grow between two steps.
+const slackDivisor = 64
+
+func (p *Policy) slack(in *Input, d *Decision, r room) uint64 {
+	crowded := r.tight || d.Full || p.disk.grown(in.Files.Written) >= p.disk.limit/dueDivisor
+	if crowded || d.Snapshot || d.SnapshotAll || d.HoldsSave {
+		return 0
+	}
+	return min(p.memory.share(), usualBytes(in), p.disk.limit) / slackDivisor
 }
 
 func (p *Policy) noteSnapshot(in *Input) {
