@@ -17,7 +17,7 @@ import (
 // loop is the event loop. It gives the replica its inputs, routes the replica's outputs (loop_host.go), and calls the parts
 // that run on it in a fixed order. Only the goroutine that holds the turn may use it; see inbox and loop_turn.go.
 type loop struct {
-	*raftState
+	raftState
 	seat     *serverenv.Seat
 	logger   *slog.Logger
 	peers    *transport.Transport
@@ -29,36 +29,37 @@ type loop struct {
 	founding     *founding
 	auditor      *auditor // or nil
 	inbox        *inbox
-	supersession *supersession
+	supersession supersession
 	finisher     *finisher
 	disk         *disk
 	backups      *backups
 
-	// The parts that run on the loop.
-	publisher   *publisher
-	pending     *pending
-	senders     *senders
-	outputs     *outputs
-	ticker      *ticker
-	timings     *timings
-	quarantine  *quarantine
-	comparison  *comparison
-	repairer    *repairer
-	space       *space
-	fetches     *fetches
-	saves       *saves
-	logLimit    *logLimit
-	admission   *admission
-	batcher     *batcher
-	reads       *reads
-	overlap     *overlapPace
-	changes     *memberChanges
-	upgrader    *upgrader
-	lags        *lags
-	succession  *succession
-	health      *health
-	reporter    *reporter
-	maintenance *maintenance
+	// The parts that run on the loop. They share its allocation: in a host of many groups, each further object that an
+	// iteration touches costs a miss in the processor's cache and in its TLB.
+	publisher   publisher
+	pending     pending
+	senders     senders
+	outputs     outputs
+	ticker      ticker
+	timings     timings
+	quarantine  quarantine
+	comparison  comparison
+	repairer    repairer
+	space       space
+	fetches     fetches
+	saves       saves
+	logLimit    logLimit
+	admission   admission
+	batcher     batcher
+	reads       reads
+	overlap     overlapPace
+	changes     memberChanges
+	upgrader    upgrader
+	lags        lags
+	succession  succession
+	health      health
+	reporter    reporter
+	maintenance maintenance
 
 	timer   *time.Timer
 	timerAt time.Duration // when timer fires; zero if it may have fired
@@ -95,7 +96,7 @@ func (l *loop) iterate() bool {
 	if l.batch.nudged {
 		l.timerAt = 0
 	}
-	l.stopped = isClosed(l.lifetime.closed)
+	l.stopped = l.lifetime.isClosing()
 	if l.stopped {
 		return false
 	}

@@ -73,7 +73,7 @@ func (l *loop) gauges() audit.Gauges {
 // overlooked implements audit.Trail.Overlooked. The next tick or ping hides a lost wakeup, so that a client would see
 // only a delay. Any goroutine may call it.
 func (l *loop) overlooked() (work string) {
-	if isClosed(l.lifetime.closed) {
+	if l.lifetime.isClosing() {
 		return ""
 	}
 	work, closing := l.peers.Audit(l.auditor.Trail)

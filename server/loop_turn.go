@@ -7,28 +7,15 @@ import "time"
 // run is the loop's own goroutine. It holds the first turn and the last; see inbox.
 func (l *loop) run() {
 	l.begin()
-	l.timer = time.NewTimer(0)
+	l.timer = time.AfterFunc(0, l.inbox.nudge)
 	defer l.timer.Stop()
 	for l.iterate() {
 		if l.rest() {
-			l.awaitTurn()
+			<-l.inbox.wake
 		}
 		l.batcher.yieldToProposers()
 	}
 	l.shutdown()
-}
-
-// awaitTurn returns when the loop's goroutine holds the turn. Another goroutine may handle its nudges.
-func (l *loop) awaitTurn() {
-	for closed := l.lifetime.closed; ; l.inbox.nudge() {
-		select {
-		case <-l.inbox.wake:
-			return
-		case <-l.timer.C:
-		case <-closed:
-			closed = nil
-		}
-	}
 }
 
 // rest gives up the turn, unless there is more work. The caller must not use the loop after it has returned true.

@@ -94,7 +94,7 @@ func (m *machine) save(t *replica.Task) {
 }
 
 // stopping reports whether the remaining work can be dropped, because the next start repeats it.
-func (m *machine) stopping() bool { return isClosed(m.lifetime.closed) || m.unsupported() != nil }
+func (m *machine) stopping() bool { return m.lifetime.isClosing() || m.unsupported() != nil }
 
 // unsupported returns why this build must not use the state, or nil.
 func (m *machine) unsupported() error { return valueOf(&m.tooNew) }

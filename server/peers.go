@@ -17,6 +17,6 @@ const queueBytes = 16 << 20
 
 // peerHandler implements transport.Handler.
 type peerHandler struct {
-	*handshaker
-	*receiver
+	handshaker
+	receiver
 }

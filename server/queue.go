@@ -10,6 +10,7 @@ type queue[T any] struct {
 	mu       sync.Mutex
 	items    []T
 	woken    bool
+	ended    bool // closed is closed; reading this is cheaper
 	nonEmpty sync.Cond
 	closed   chan struct{}
 }
@@ -43,7 +44,7 @@ func (q *queue[T]) take(spare []T) (items []T, open bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.items) == 0 && !q.woken {
-		if isClosed(q.closed) {
+		if q.ended {
 			return nil, false
 		}
 		q.nonEmpty.Wait()
@@ -65,6 +66,7 @@ func (q *queue[T]) pause(d time.Duration) bool {
 
 func (q *queue[T]) close() {
 	q.mu.Lock()
+	q.ended = true
 	close(q.closed)
 	q.mu.Unlock()
 	q.nonEmpty.Broadcast()

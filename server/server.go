@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/pacing"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
@@ -34,10 +35,11 @@ type Server struct {
 	recorder  *recorder.Recorder // or nil
 	shortages shortage.Tracker
 	pacer     pacing.Pacer
+	meter     backpressure.Meter
 	measures  Measures
 
-	lifetime    *lifetime
-	published   *published
+	lifetime    lifetime
+	published   published
 	observers   observers
 	tuning      tuner
 	versions    versions
@@ -45,15 +47,15 @@ type Server struct {
 	readers     snapshotReaders
 	auditor     *auditor // or nil
 	inbox       inbox
-	disk        *disk
-	machine     *machine
-	caller      *caller
-	forwarder   *forwarder
+	disk        disk
+	machine     machine
+	caller      caller
+	forwarder   forwarder
 	snapshotter *snapshotter
 	backups     *backups
 	mover       *mover
 	builds      *builds
-	handler     *peerHandler
+	handler     peerHandler
 
 	// These run on the loop.
 	comparison *comparison
@@ -139,7 +141,8 @@ const closeGrace = time.Second
 // [ErrUnknown] or [ErrClosed]. Close is idempotent.
 func (s *Server) Close() (err error) {
 	s.closing.Do(func() {
-		close(s.lifetime.closed)
+		s.lifetime.close()
+		s.inbox.nudge()
 		<-s.lifetime.done
 		s.lifetime.cancel()
 		s.config.closeListener()

@@ -7,7 +7,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/server/internal/backpressure"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -26,11 +25,11 @@ func Start(c Config) (_ *Server, err error) {
 	s := newServer(c)
 
 	// The replica needs its host when it is opened, but makes no call until the first iteration.
-	l := &loop{seat: c.env.Seat, logger: s.logger, peers: s.peers, lifetime: s.lifetime, inbox: &s.inbox, auditor: s.auditor}
+	l := &loop{seat: c.env.Seat, logger: s.logger, peers: s.peers, lifetime: &s.lifetime, inbox: &s.inbox, auditor: s.auditor}
 	if s.auditor != nil {
 		s.auditor.Overlooked = l.overlooked
 	}
-	o := &opener{config: &s.config, logger: s.logger, shortages: &s.shortages, lifetime: s.lifetime, tuning: &s.tuning,
+	o := &opener{config: &s.config, logger: s.logger, shortages: &s.shortages, lifetime: &s.lifetime, tuning: &s.tuning,
 		versions: &s.versions, addresses: &s.addresses, auditor: s.auditor, measures: &s.measures, pacer: &s.pacer}
 	if err := o.open(l); err != nil {
 		s.config.closeListener()
@@ -62,10 +61,10 @@ func newServer(c Config) *Server {
 	c.Logger = ownLog.Wrap(c.Logger)
 	c.env.Log = logqueue.Of(c.Logger)
 
-	s := &Server{config: c, logger: c.Logger.With("replica", c.ID), ownLog: ownLog, process: rand.Uint64(),
-		lifetime: newLifetime()}
+	s := &Server{config: c, logger: c.Logger.With("replica", c.ID), ownLog: ownLog, process: rand.Uint64()}
+	s.lifetime.init()
 	uptime := startClock(c.env.System)
-	s.published = &published{started: uptime.start}
+	s.published.started = uptime.start
 	s.shortages.Logger = s.logger
 	s.measures.log = c.env.Log
 	s.tuning.replace(c.Tuning())
@@ -75,10 +74,10 @@ func newServer(c Config) *Server {
 	s.inbox.auditor = s.auditor
 	s.inbox.init(c.Limits.UnappliedBytes)
 
-	s.handler = new(peerHandler) // the transport makes no call until it has addresses; see connectPeers
+	// The transport does not call the handler until it has addresses; see connectPeers.
 	s.peers = transport.New(s.lifetime.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: uptime.read,
 		Tick: c.Tick, Seat: c.env.Seat, DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
-		PublicError: helloErrorOf, Answer: c.env.Answer}, s.handler)
+		PublicError: helloErrorOf, Answer: c.env.Answer}, &s.handler)
 	s.versions.init(c.Machine)
 	return s
 }
@@ -87,13 +86,13 @@ func newServer(c Config) *Server {
 func connectWorkers(s *Server, data *opened) {
 	c := &s.config
 
-	s.disk = &disk{tick: c.Tick, markers: data.markers, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
-		dir: s.dir, storage: s.storage, lifetime: s.lifetime, versions: &s.versions, inbox: &s.inbox}
+	s.disk = disk{tick: c.Tick, markers: data.markers, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
+		dir: s.dir, storage: s.storage, lifetime: &s.lifetime, versions: &s.versions, inbox: &s.inbox}
 	s.disk.queue.init()
 
-	s.machine = &machine{id: c.ID, state: c.Machine, seat: c.env.Seat, logger: s.logger, log: c.env.Log,
-		measures: &s.measures, dir: s.dir, lifetime: s.lifetime, versions: &s.versions, auditor: s.auditor,
-		meter: new(backpressure.Meter), inbox: &s.inbox}
+	s.machine = machine{id: c.ID, state: c.Machine, seat: c.env.Seat, logger: s.logger, log: c.env.Log,
+		measures: &s.measures, dir: s.dir, lifetime: &s.lifetime, versions: &s.versions, auditor: s.auditor,
+		meter: &s.meter, inbox: &s.inbox}
 	s.machine.applied = max(data.replica.Core().Status().Applied, data.replica.Ahead())
 	s.machine.stateBytes.Store(data.stateBytes)
 	s.machine.queue.init()
@@ -103,103 +102,101 @@ func connectWorkers(s *Server, data *opened) {
 func connectCallers(s *Server, data *opened) {
 	c := &s.config
 
-	s.caller = &caller{auditor: s.auditor, inbox: &s.inbox}
-	s.forwarder = &forwarder{id: c.ID, tick: c.Tick, electionTicks: c.ElectionTicks, heartbeatTicks: c.HeartbeatTicks,
-		inFlightBytesMax: c.Limits.UnappliedBytes, peers: s.peers, lifetime: s.lifetime, published: s.published,
-		addresses: &s.addresses, caller: s.caller}
-	s.snapshotter = &snapshotter{logger: s.logger, storage: s.storage, lifetime: s.lifetime, published: s.published,
-		inbox: &s.inbox, caller: s.caller, verifying: make(chan struct{}, 1)}
+	s.caller = caller{auditor: s.auditor, inbox: &s.inbox}
+	s.forwarder = forwarder{id: c.ID, tick: c.Tick, electionTicks: c.ElectionTicks, heartbeatTicks: c.HeartbeatTicks,
+		inFlightBytesMax: c.Limits.UnappliedBytes, peers: s.peers, lifetime: &s.lifetime, published: &s.published,
+		addresses: &s.addresses, caller: &s.caller}
+	s.snapshotter = &snapshotter{logger: s.logger, storage: s.storage, lifetime: &s.lifetime, published: &s.published,
+		inbox: &s.inbox, caller: &s.caller, verifying: make(chan struct{}, 1)}
 	s.backups = &backups{cluster: c.Cluster, tick: c.Tick, path: filepath.Join(c.snapshotDir(), backupsName),
-		markers: data.markers, logger: s.logger, dir: s.dir, storage: s.storage, lifetime: s.lifetime, tuning: &s.tuning,
+		markers: data.markers, logger: s.logger, dir: s.dir, storage: s.storage, lifetime: &s.lifetime, tuning: &s.tuning,
 		readers: &s.readers, snapshotter: s.snapshotter}
 	s.backups.init()
-	s.mover = &mover{id: c.ID, address: c.Address, logger: s.logger, dir: s.dir, lifetime: s.lifetime,
-		published: s.published, caller: s.caller, forwarder: s.forwarder}
+	s.mover = &mover{id: c.ID, address: c.Address, logger: s.logger, dir: s.dir, lifetime: &s.lifetime,
+		published: &s.published, caller: &s.caller, forwarder: &s.forwarder}
 	s.mover.moving.Store(data.moving)
-	s.builds = &builds{id: c.ID, dir: s.dir, peers: s.peers, published: s.published, tuning: &s.tuning, versions: &s.versions}
+	s.builds = &builds{id: c.ID, dir: s.dir, peers: s.peers, published: &s.published, tuning: &s.tuning, versions: &s.versions}
 }
 
 // connectLoop creates the parts that run on the loop.
 func connectLoop(s *Server, l *loop, data *opened) {
 	c, seat := &s.config, s.config.env.Seat
-	raft := &raftState{id: c.ID, tick: c.Tick, startElectionTicks: c.ElectionTicks, replica: data.replica}
-	publisher := newPublisher(s.published)
+	l.raftState = raftState{id: c.ID, tick: c.Tick, startElectionTicks: c.ElectionTicks, replica: data.replica}
+	l.publisher = *newPublisher(&s.published)
+	raft, publisher := &l.raftState, &l.publisher
 
-	l.raftState = raft
 	l.recorder = s.recorder
 	l.versions = &s.versions
-	l.disk = s.disk
+	l.disk = &s.disk
 	l.backups = s.backups
 	l.founding = new(founding)
-	l.supersession = &supersession{logger: s.logger, dir: s.dir, inbox: &s.inbox, marked: make(chan struct{})}
+	l.supersession = supersession{logger: s.logger, dir: s.dir, inbox: &s.inbox, marked: make(chan struct{})}
 	l.finisher = &finisher{id: c.ID, resumed: data.options, logger: s.logger, ownLog: s.ownLog, dir: s.dir,
-		lifetime: s.lifetime, supersession: l.supersession}
-	l.publisher = publisher
+		lifetime: &s.lifetime, supersession: &l.supersession}
 
 	// The replica's inputs and outputs.
-	l.pending = new(pending)
-	s.pending = l.pending
-	l.senders = &senders{raftState: raft, peers: s.peers, chunks: transport.NewChunkSource(s.storage, s.snapshotter.chunkFailed)}
-	l.outputs = &outputs{raftState: raft, disk: s.disk, machine: s.machine}
-	l.ticker = &ticker{raftState: raft, peers: s.peers, senders: l.senders}
-	l.timings = &timings{raftState: raft, measures: &s.measures}
+	s.pending = &l.pending
+	l.senders = senders{raftState: raft, peers: s.peers, chunks: transport.NewChunkSource(s.storage, s.snapshotter.chunkFailed)}
+	l.outputs = outputs{raftState: raft, disk: &s.disk, machine: &s.machine}
+	l.ticker = ticker{raftState: raft, peers: s.peers, senders: &l.senders}
+	l.timings = timings{raftState: raft, measures: &s.measures}
 
 	// The comparison of states.
-	l.quarantine = &quarantine{raftState: raft, logger: s.logger, dir: s.dir, lifetime: s.lifetime}
+	l.quarantine = quarantine{raftState: raft, logger: s.logger, dir: s.dir, lifetime: &s.lifetime}
 	l.quarantine.init(data.diverged)
-	l.comparison = &comparison{raftState: raft, logger: s.logger, measures: &s.measures, observers: &s.observers,
-		versions: &s.versions, inbox: &s.inbox, publisher: publisher, senders: l.senders, outputs: l.outputs,
-		quarantine: l.quarantine}
+	l.comparison = comparison{raftState: raft, logger: s.logger, measures: &s.measures, observers: &s.observers,
+		versions: &s.versions, inbox: &s.inbox, publisher: publisher, senders: &l.senders, outputs: &l.outputs,
+		quarantine: &l.quarantine}
 	l.comparison.init(c, data.diverged)
-	l.repairer = &repairer{raftState: raft, lastAttempt: s.process, lifetime: s.lifetime, published: s.published,
-		inbox: &s.inbox, senders: l.senders, outputs: l.outputs, quarantine: l.quarantine, comparison: l.comparison}
-	s.comparison = l.comparison
-	s.repairer = l.repairer
+	l.repairer = repairer{raftState: raft, lastAttempt: s.process, lifetime: &s.lifetime, published: &s.published,
+		inbox: &s.inbox, senders: &l.senders, outputs: &l.outputs, quarantine: &l.quarantine, comparison: &l.comparison}
+	s.comparison = &l.comparison
+	s.repairer = &l.repairer
 
 	// The space of the log.
-	l.space = &space{raftState: raft, markers: data.markers, seat: seat, logger: s.logger, shortages: &s.shortages,
-		lifetime: s.lifetime, published: s.published, tuning: &s.tuning, readers: &s.readers, disk: s.disk,
-		machine: s.machine, outputs: l.outputs, pacer: &s.pacer}
-	l.fetches = &fetches{raftState: raft, logger: s.logger, space: l.space}
-	l.saves = &saves{raftState: raft, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
-		quarantine: l.quarantine, space: l.space}
-	l.logLimit = &logLimit{raftState: raft, space: l.space}
+	l.space = space{raftState: raft, markers: data.markers, seat: seat, logger: s.logger, shortages: &s.shortages,
+		lifetime: &s.lifetime, published: &s.published, tuning: &s.tuning, readers: &s.readers, disk: &s.disk,
+		machine: &s.machine, outputs: &l.outputs, pacer: &s.pacer}
+	l.fetches = fetches{raftState: raft, logger: s.logger, space: &l.space}
+	l.saves = saves{raftState: raft, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
+		quarantine: &l.quarantine, space: &l.space}
+	l.logLimit = logLimit{raftState: raft, space: &l.space}
 
 	// Requests.
-	l.admission = &admission{raftState: raft, logger: s.logger, meter: s.machine.meter, inbox: &s.inbox, publisher: publisher,
-		timings: l.timings, space: l.space}
-	l.batcher = &batcher{raftState: raft, admission: l.admission, inbox: &s.inbox, ticker: l.ticker}
-	l.reads = &reads{raftState: raft, leaseDriftPPM: c.LeaseDriftPPM, seat: seat, peers: s.peers, published: s.published,
-		leaderTime: &leaderTime{published: s.published}, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
-		quarantine: l.quarantine}
-	l.overlap = &overlapPace{raftState: raft, seat: seat, senders: l.senders}
-	l.changes = &memberChanges{raftState: raft, published: s.published, addresses: &s.addresses, pending: l.pending}
-	l.upgrader = &upgrader{raftState: raft, logger: s.logger, versions: &s.versions, builds: s.builds, pending: l.pending}
+	l.admission = admission{raftState: raft, logger: s.logger, meter: &s.meter, inbox: &s.inbox, publisher: publisher,
+		timings: &l.timings, space: &l.space}
+	l.batcher = batcher{raftState: raft, admission: &l.admission, inbox: &s.inbox, ticker: &l.ticker}
+	l.reads = reads{raftState: raft, leaseDriftPPM: c.LeaseDriftPPM, seat: seat, peers: s.peers, published: &s.published,
+		leaderTime: &leaderTime{published: &s.published}, pending: &l.pending, outputs: &l.outputs, ticker: &l.ticker,
+		quarantine: &l.quarantine}
+	l.overlap = overlapPace{raftState: raft, seat: seat, senders: &l.senders}
+	l.changes = memberChanges{raftState: raft, published: &s.published, addresses: &s.addresses, pending: &l.pending}
+	l.upgrader = upgrader{raftState: raft, logger: s.logger, versions: &s.versions, builds: s.builds, pending: &l.pending}
 
 	// Monitoring.
-	l.lags = &lags{raftState: raft, logger: s.logger, publisher: publisher}
-	l.succession = &succession{raftState: raft, meter: s.machine.meter, inbox: &s.inbox, senders: l.senders,
-		ticker: l.ticker, timings: l.timings, admission: l.admission}
-	l.health = &health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: s.disk,
-		machine: s.machine, publisher: publisher, pending: l.pending, outputs: l.outputs, ticker: l.ticker,
-		timings: l.timings, quarantine: l.quarantine, space: l.space, succession: l.succession,
+	l.lags = lags{raftState: raft, logger: s.logger, publisher: publisher}
+	l.succession = succession{raftState: raft, meter: &s.meter, inbox: &s.inbox, senders: &l.senders,
+		ticker: &l.ticker, timings: &l.timings, admission: &l.admission}
+	l.health = health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: &s.disk,
+		machine: &s.machine, publisher: publisher, pending: &l.pending, outputs: &l.outputs, ticker: &l.ticker,
+		timings: &l.timings, quarantine: &l.quarantine, space: &l.space, succession: &l.succession,
 		machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
-	l.maintenance = &maintenance{raftState: raft, space: l.space, health: l.health}
-	l.reporter = &reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
-		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: s.disk, backups: s.backups,
-		publisher: publisher, quarantine: l.quarantine}
+	l.maintenance = maintenance{raftState: raft, space: &l.space, health: &l.health}
+	l.reporter = reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
+		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: &s.disk, backups: s.backups,
+		publisher: publisher, quarantine: &l.quarantine}
 }
 
 // connectPeers creates the parts that the transport calls.
 func connectPeers(s *Server, l *loop, data *opened) {
 	c := &s.config
 
-	s.handler.handshaker = &handshaker{id: c.ID, cluster: c.Cluster, tick: c.Tick, process: s.process, founders: data.founders,
+	s.handler.handshaker = handshaker{id: c.ID, cluster: c.Cluster, tick: c.Tick, process: s.process, founders: data.founders,
 		announcement: c.env.Announcement, seat: c.env.Seat, logger: s.logger, dir: s.dir, storage: s.storage,
-		published: s.published, observers: &s.observers, tuning: &s.tuning, versions: &s.versions, addresses: &s.addresses,
-		founding: l.founding, auditor: s.auditor, supersession: l.supersession}
-	s.handler.receiver = &receiver{inbox: &s.inbox, leaderTime: l.reads.leaderTime, comparison: l.comparison,
-		repairer: l.repairer, succession: l.succession}
+		published: &s.published, observers: &s.observers, tuning: &s.tuning, versions: &s.versions, addresses: &s.addresses,
+		founding: l.founding, auditor: s.auditor, supersession: &l.supersession}
+	s.handler.receiver = receiver{inbox: &s.inbox, leaderTime: l.reads.leaderTime, comparison: &l.comparison,
+		repairer: &l.repairer, succession: &l.succession}
 }
 
 // launch publishes the replica's first state, and starts the goroutines.
@@ -214,7 +211,7 @@ func launch(s *Server, l *loop, data *opened) {
 	l.space.begin(s.storage.Usage())
 	data.files.Started.Store(true)
 	l.ticker.start(c.env.System, seat)
-	registerBudgets(c.env.Audit, s.machine, &s.inbox, s.peers)
+	registerBudgets(c.env.Audit, &s.machine, &s.inbox, s.peers)
 
 	running := &s.lifetime.running
 	running.Go(s.disk.run)
@@ -228,7 +225,7 @@ func launch(s *Server, l *loop, data *opened) {
 		running.Go(s.mover.move)
 	}
 	if seat != nil {
-		seat.Replica = &hosted{id: c.ID, dir: s.dir, storage: s.storage, Transport: s.peers, published: s.published}
+		seat.Replica = &hosted{id: c.ID, dir: s.dir, storage: s.storage, Transport: s.peers, published: &s.published}
 	}
 	go l.run()
 }
