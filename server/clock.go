@@ -21,6 +21,9 @@ func startClock(s system.System) clock {
 
 func (c *clock) now() time.Duration { return time.Since(c.start) + c.suspended }
 
+// at converts a result of now to Go's clock. wake must not have been called in between.
+func (c *clock) at(now time.Duration) time.Time { return c.start.Add(now - c.suspended) }
+
 // wake adds any suspension since the last call.
 func (c *clock) wake() { c.suspended = c.system.ClockOffset() - c.before }
 

@@ -101,9 +101,9 @@ func (l *loop) iterate() bool {
 		return false
 	}
 
-	l.ticker.beginIteration()
+	began := l.ticker.beginIteration()
 	l.timings.noteWork()
-	l.publisher.beginIteration()
+	l.publisher.beginIteration(began)
 	defer l.publisher.endIteration()
 
 	// The order matters: a handshake that ends the founding requests its halt first.

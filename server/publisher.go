@@ -53,6 +53,6 @@ func (p *publisher) setStuck(stuck bool) { p.stuck.Store(stuck) }
 
 func (p *publisher) setRefusingWrites(since time.Duration) { p.refusing.Store(int64(since)) }
 
-func (p *publisher) beginIteration() { p.iterating.Store(int64(max(time.Since(p.started), 1))) }
+func (p *publisher) beginIteration(at time.Time) { p.iterating.Store(int64(max(at.Sub(p.started), 1))) }
 
 func (p *publisher) endIteration() { p.iterating.Store(0) }

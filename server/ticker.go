@@ -30,8 +30,11 @@ func (t *ticker) start(on system.System, seat *serverenv.Seat) {
 	t.clock.start = seat.Align(t.clock.start, t.tick)
 }
 
-// beginIteration sets the time of an iteration.
-func (t *ticker) beginIteration() { t.now = t.clock.now() }
+// beginIteration sets the time of an iteration, and returns it by Go's clock.
+func (t *ticker) beginIteration() time.Time {
+	t.now = t.clock.now()
+	return t.clock.at(t.now)
+}
 
 // skipTicks drops the ticks that are due.
 func (t *ticker) skipTicks() { t.ticked = int64(t.now / t.tick) }
@@ -39,13 +42,20 @@ func (t *ticker) skipTicks() { t.ticked = int64(t.now / t.tick) }
 // deliverTicks delivers the ticks that are due. They precede all other inputs: a process that was paused must not rely
 // on a lease that has expired meanwhile.
 func (t *ticker) deliverTicks() {
-	t.now = t.clock.now()
-	if int64(t.now/t.tick) <= t.ticked {
-		return
+	if t.now >= t.nextTick() {
+		t.catchUp()
 	}
+}
+
+// catchUp is like deliverTicks, but reads the clock again, and notices a suspension of the machine even if no tick seems due.
+func (t *ticker) catchUp() {
 	t.clock.wake()
 	t.now = t.clock.now()
-	due := max(int64(t.now/t.tick)-t.ticked, 0)
+	if t.now < t.nextTick() {
+		return
+	}
+
+	due := int64(t.now/t.tick) - t.ticked
 	t.ticked += due
 	ticks := uint32(min(due, 1<<30))
 	t.peers.SetElectionTicks(t.replica.Settings().ElectionTicks)
@@ -57,12 +67,6 @@ func (t *ticker) deliverTicks() {
 // extendTimeouts lengthens the replica's timeouts by d, from the next tick on and for a while.
 func (t *ticker) extendTimeouts(d time.Duration) {
 	t.patience.Extend(t.replica, uint32(min(d/t.tick, math.MaxUint32)))
-}
-
-// catchUp is like deliverTicks, but notices a suspension of the machine even if no tick seems due.
-func (t *ticker) catchUp() {
-	t.clock.wake()
-	t.deliverTicks()
 }
 
 // nextTick returns when the next tick is due.
