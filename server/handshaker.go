@@ -160,10 +160,13 @@ func (k *handshaker) Addresses(peer core.ReplicaID, configured string) []string 
 	return k.addresses.candidates(peer, configured)
 }
 
-// Standing implements transport.Handler.
-func (k *handshaker) Standing(peer core.ReplicaID, b *transport.Build) (outdated, removed bool) {
-	return b.Supported < k.versions.required.Load() || b.Revision < k.versions.revision.Required(), k.removed(peer)
+// Outdated implements transport.Handler.
+func (k *handshaker) Outdated(b *transport.Build) bool {
+	return b.Supported < k.versions.required.Load() || b.Revision < k.versions.revision.Required()
 }
+
+// Removed implements transport.Handler.
+func (k *handshaker) Removed(peer core.ReplicaID) bool { return k.removed(peer) }
 
 // Report implements transport.Handler.
 func (k *handshaker) Report(e transport.Event) {

@@ -317,6 +317,7 @@ func (l *loop) maintain() {
 	l.backups.noteRetention()
 	l.space.manage()
 	l.lags.watch()
+	l.senders.sweep()
 }
 
 // flush hands the replica's outputs to the links, the disk and the state machine.
@@ -327,8 +328,10 @@ func (l *loop) flush() {
 	if l.recorder != nil {
 		l.recorder.Flush(l.replica.Core().Hash, false)
 	}
-	l.sendPostponed()
-	l.senders.flush()
+	if l.senders.active {
+		l.sendPostponed()
+		l.senders.flush()
+	}
 	l.outputs.flush()
 }
 

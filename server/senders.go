@@ -15,10 +15,14 @@ type senders struct {
 	chunks *transport.ChunkSource
 
 	links []*transport.Sender
+	// active is set if a link may have been used in this iteration, or holds a postponed heartbeat. Most iterations send
+	// nothing, and then do not touch the links.
+	active bool
 }
 
 // link returns the loop's sender to a peer. It returns nil if there are too many links.
 func (s *senders) link(id core.ReplicaID) *transport.Sender {
+	s.active = true
 	for _, k := range s.links {
 		if k.Peer() == id {
 			return k
@@ -66,6 +70,9 @@ func (s *senders) sendControl(to core.ReplicaID, kind transport.FrameKind, numbe
 
 // postponedDeadline returns when the next postponed heartbeat is due, if that is before deadline.
 func (s *senders) postponedDeadline(deadline time.Duration) time.Duration {
+	if !s.active {
+		return deadline
+	}
 	for _, k := range s.links {
 		if postponed, due := k.Postponed(); postponed != nil {
 			deadline = min(deadline, due)
@@ -74,10 +81,17 @@ func (s *senders) postponedDeadline(deadline time.Duration) time.Duration {
 	return deadline
 }
 
+// sweep has the next flush look for links that have ended, even if nothing is sent.
+func (s *senders) sweep() { s.active = true }
+
 // flush sends the messages of this iteration, and forgets the links that have ended.
 func (s *senders) flush() {
+	s.active = false
 	s.links = slices.DeleteFunc(s.links, func(k *transport.Sender) bool {
 		k.Flush()
+		if postponed, _ := k.Postponed(); postponed != nil {
+			s.active = true
+		}
 		return k.Obsolete()
 	})
 }

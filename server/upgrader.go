@@ -28,6 +28,10 @@ type upgrade struct {
 
 // maybeUpgrade proposes the highest revision and version that all members support and allow, unless they are in effect.
 func (g *upgrader) maybeUpgrade() {
+	if g.replica.Leader() != g.id {
+		return
+	}
+
 	v := g.versions
 	now := v.current()
 	if gate := &v.revision; now.Revision < gate.Supported {
@@ -50,7 +54,7 @@ func (g *upgrader) maybeUpgrade() {
 func (g *upgrader) maybeRaise(u *upgrade, what string, current, required uint32, command func(uint32) []byte,
 	allowed func(transport.Build) uint32, matters func(core.ReplicaID, *transport.Link) bool) {
 	target := allowed(g.builds.own())
-	if current >= target || g.replica.Leader() != g.id {
+	if current >= target {
 		return
 	}
 	st := g.replica.Core().Status()

@@ -44,8 +44,8 @@ type Conn struct {
 	once           sync.Once
 
 	// Guarded by sending.
-	direct *directWriter // or nil
-	unsent []byte        // the rest of the frames that sendNow has begun
+	direct directWriter // or nil
+	unsent []byte       // the rest of the frames that sendNow has begun
 
 	// Build is the peer's, and Protocol the highest that both sides speak. They do not change.
 	Build        Build
@@ -68,14 +68,20 @@ type Conn struct {
 	questionBytes atomic.Int64 // of the peer's questions that are being answered
 }
 
+// directWriter writes to a connection without ever waiting for it. It is not safe for concurrent use.
+type directWriter interface {
+	// TryWrite writes as much of b as is accepted at once. It leaves errors to a normal write of the rest.
+	TryWrite(b []byte) int
+}
+
 func newConn(nc net.Conn, k *Link, theirs *Hello, build Build) *Conn {
 	c := &Conn{Conn: nc, link: k, accepted: theirs.Kind == Ask, sending: make(chan struct{}, 1), closed: make(chan struct{}),
 		theirs: *theirs, Protocol: min(theirs.Protocol, protocolLatest), Build: build}
-	c.direct = newDirectWriter(nc)
 	c.stream, _ = nc.(serverenv.Stream)
 	if c.stream != nil {
 		c.seat = k.t.config.Seat
 	}
+	c.direct = newDirectWriter(nc)
 	c.out.wake, c.out.start = make(chan struct{}, 1), func() { c.out.run(c) }
 	c.calls.waiting = map[uint64]*Call{}
 	c.calls.window.init()
@@ -89,10 +95,7 @@ func (c *Conn) Peer() core.ReplicaID { return c.link.id }
 func (c *Conn) Done() <-chan struct{} { return c.closed }
 
 // outdated reports whether nothing may be sent to the peer's build any more.
-func (c *Conn) outdated() bool {
-	outdated, _ := c.link.t.handler.Standing(c.link.id, &c.Build)
-	return outdated
-}
+func (c *Conn) outdated() bool { return c.link.t.handler.Outdated(&c.Build) }
 
 // Read implements io.Reader, and records that the peer is alive. It first has the handler process the frames of the
 // previous read.
@@ -160,7 +163,7 @@ func (c *Conn) sendNow(b []byte) (taken, complete bool) {
 	if c.direct == nil || len(c.unsent) > 0 {
 		return false, false
 	}
-	c.unsent = append(c.unsent, b[c.direct.tryWrite(b):]...)
+	c.unsent = append(c.unsent, b[c.direct.TryWrite(b):]...)
 	return true, len(c.unsent) == 0
 }
 

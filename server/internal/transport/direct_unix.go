@@ -10,23 +10,26 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
-// directWriter writes to a socket without ever waiting for it. It is not safe for concurrent use.
-type directWriter struct {
+// socketWriter is the directWriter of a TCP connection.
+type socketWriter struct {
 	raw     syscall.RawConn
 	write   func(fd uintptr) bool // writes data, and sets written
 	data    []byte
 	written int
-
-	other func([]byte) int // replaces all of the above
 }
 
+// simulatedWriter is the directWriter of a simulated socket.
+type simulatedWriter func([]byte) int
+
+func (w simulatedWriter) TryWrite(b []byte) int { return w(b) }
+
 // newDirectWriter returns nil unless c is a plain TCP connection or a stream. A wrapper, such as TLS, must see every byte.
-func newDirectWriter(c net.Conn) *directWriter {
+func newDirectWriter(c net.Conn) directWriter {
 	if s, ok := c.(system.Socket); ok && s.SimulatedSocket() != nil {
-		return &directWriter{other: s.SimulatedSocket()}
+		return simulatedWriter(s.SimulatedSocket())
 	}
 	if s, ok := c.(serverenv.Stream); ok {
-		return &directWriter{other: s.TryWrite}
+		return s
 	}
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
@@ -36,7 +39,7 @@ func newDirectWriter(c net.Conn) *directWriter {
 	if err != nil {
 		return nil
 	}
-	w := &directWriter{raw: raw}
+	w := &socketWriter{raw: raw}
 	w.write = func(fd uintptr) bool {
 		w.written, _ = syscall.Write(int(fd), w.data)
 		return true
@@ -44,11 +47,7 @@ func newDirectWriter(c net.Conn) *directWriter {
 	return w
 }
 
-// tryWrite writes as much of b as the socket accepts at once. It leaves errors to a normal write of the rest.
-func (w *directWriter) tryWrite(b []byte) int {
-	if w.other != nil {
-		return w.other(b)
-	}
+func (w *socketWriter) TryWrite(b []byte) int {
 	w.data, w.written = b, 0
 	_ = w.raw.Write(w.write)
 	w.data = nil

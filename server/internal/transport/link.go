@@ -181,10 +181,7 @@ func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure er
 	return nil, failure
 }
 
-func (k *Link) removed() bool {
-	_, removed := k.t.handler.Standing(k.id, &Build{})
-	return removed
-}
+func (k *Link) removed() bool { return k.t.handler.Removed(k.id) }
 
 // closeIfObsolete ends the link of a removed member once its connections are gone.
 func (k *Link) closeIfObsolete() bool {

@@ -30,9 +30,11 @@ type Handler interface {
 	Admit(h *Handshake) (Build, error)
 	// Addresses returns where to dial a peer, the most likely address first. configured is from SetAddresses.
 	Addresses(peer core.ReplicaID, configured string) []string
-	// Standing reports whether nothing may be sent to a peer with this build any more, and whether the peer
-	// has left permanently. It is called for each write and under locks, so it must be fast and not call the transport.
-	Standing(peer core.ReplicaID, b *Build) (outdated, removed bool)
+	// Outdated reports whether nothing may be sent to a peer with this build any more. It is called for each write and
+	// under locks, so it must be fast and not call the transport.
+	Outdated(b *Build) bool
+	// Removed reports whether a peer has left permanently. It must not call the transport either.
+	Removed(peer core.ReplicaID) bool
 	// Report announces what has happened on a link.
 	Report(e Event)
 	// Receive takes a frame, which is valid only during the call. It may block to keep the connection from being read.

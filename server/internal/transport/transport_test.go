@@ -27,7 +27,8 @@ func (p *peer) Greet(core.ReplicaID) (Hello, []byte) {
 func (p *peer) Check(*Hello, net.Conn) Refusal                { return 0 }
 func (p *peer) Admit(h *Handshake) (Build, error)             { return Build{Name: string(h.Introduction)}, nil }
 func (p *peer) Addresses(_ core.ReplicaID, a string) []string { return []string{a} }
-func (p *peer) Standing(core.ReplicaID, *Build) (bool, bool)  { return false, false }
+func (p *peer) Outdated(*Build) bool                          { return false }
+func (p *peer) Removed(core.ReplicaID) bool                   { return false }
 func (p *peer) Report(Event)                                  {}
 func (p *peer) Flush()                                        {}
 
