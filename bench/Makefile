@@ -37,8 +37,9 @@ goodput:
 stores:
 	cd stores && $(GO) run . $(STOREFLAGS) -out ../../docs/results/stores.md
 
-# Count round trips and snapshots in virtual time, which does not depend on the machine.
+# Count the work of one write. Then count round trips and snapshots in virtual time, which does not depend on the machine.
 counts:
+	$(GO) run ./counts
 	SEAWORTHY_FULL=1 $(GO) test -C .. -count 1 -v ./server -run 'DistantReads|JoinsUnderWritesWithOneSnapshot|InProportionToTheState'
 
 # Measure clusters, many groups, and all parts of bench/stores. Run it on a quiet machine.

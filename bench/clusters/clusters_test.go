@@ -14,8 +14,8 @@ func TestTheSummaryComparesWithTheBestPeerOfEachColumn(t *testing.T) {
 	r := run{contestants: contestants, setups: []setup{s}, results: map[cell][]figures{
 		{title, seaworthy.name}: {
 			{PerSecond: 900, P50: 2, P99: 90}, {PerSecond: 100, P50: 1, P99: 20}, {PerSecond: 300, P50: 7, P99: 10}},
-		{title, lastRelease.name}: {{PerSecond: 1800, P50: 1, P99: 1}, {}, {}},
-		{title, bare.name}:        {{PerSecond: 1000, P50: 1, P99: 1}, {}, {}},
+		{title, "v0.6.0"}:  {{PerSecond: 1800, P50: 1, P99: 1}, {}, {}},
+		{title, bare.name}: {{PerSecond: 1000, P50: 1, P99: 1}, {}, {}},
 		{title, hashicorp.name}: {
 			{PerSecond: 100, P50: 8, P99: 10}, {PerSecond: 400, P50: 8, P99: 10}, {PerSecond: 100, P50: 8, P99: 20}},
 		{title, dragonboatTan.name}: {{}, {PerSecond: 200, P50: 4, P99: 40}, {PerSecond: 150, P50: 4, P99: 40}},
@@ -23,9 +23,12 @@ func TestTheSummaryComparesWithTheBestPeerOfEachColumn(t *testing.T) {
 
 	// dragonboat has the best throughput and p50, but no result in the first round. hashicorp has the best p99. The
 	// last release is no peer.
-	want := []string{title, "1.25 (0.50–2.00)", "0.90", "0.50", "1.00 (0.25–1.75)", "2.00 (0.50–9.00)", "90.00",
-		"20.00 (1.43–45.00)"}
+	want := []string{title, "1.25 (0.50–2.00)", "0.90", "1.00 (0.25–1.75)", "2.00 (0.50–9.00)", "20.00 (1.43–45.00)"}
 	if got := r.summary()[1]; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	want = []string{title, "v0.6.0", "0.50", "–", "90.00"}
+	if got := r.releases()[1]; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -51,7 +51,8 @@ func (c contestant) isPeer() bool {
 	return c.name != seaworthy.name && c.name != bare.name && c.commit == ""
 }
 
-var contestants = []contestant{seaworthy, lastRelease, bare, dragonboatTan, dragonboatPebble, hashicorp}
+var contestants = []contestant{seaworthy, release("v0.6.0", "99a832cd"), release("v0.5.0", "a7202de6"), bare,
+	dragonboatTan, dragonboatPebble, hashicorp}
 
 func find(name string) (contestant, error) {
 	i := slices.IndexFunc(contestants, func(c contestant) bool { return c.name == name })
@@ -124,7 +125,8 @@ func compare() error {
 		}
 	}
 	if *summary != "" {
-		return report.ReplaceTable(*summary, "make -C bench clusters", r.summary().Markdown(1)+"\n"+r.durations().Markdown(1))
+		tables := []string{r.summary().Markdown(1), r.releases().Markdown(2), r.durations().Markdown(1)}
+		return report.ReplaceTable(*summary, "make -C bench clusters", strings.Join(tables, "\n"))
 	}
 	return nil
 }
@@ -134,6 +136,7 @@ type run struct {
 	procs       int
 	rounds      int
 	length      time.Duration
+	loads       string // the flag
 	profile     string
 	trace       string
 	contestants []contestant
@@ -153,6 +156,7 @@ func (r *run) choose(names, loads string) error {
 		}
 		r.contestants = append(r.contestants, c)
 	}
+	r.loads = loads
 	wanted, err := regexp.Compile(loads)
 	if err != nil {
 		return fmt.Errorf("-loads: %w", err)

@@ -8,11 +8,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
-var lastRelease = contestant{
-	name:     "v0.6.0",
-	settings: "package `server` of the last release, under today's benchmark",
-	commit:   "99a832cd",
-	start:    startSeaworthy,
+// release returns the contestant for an earlier release of seaworthy.
+func release(name, commit string) contestant {
+	return contestant{
+		name:     name,
+		settings: "package `server` of that release, under today's benchmark",
+		commit:   commit,
+		start:    startSeaworthy,
+	}
 }
 
 // program returns the build of this benchmark that measures the contestant. For a release, it compiles the source in the
@@ -39,6 +42,6 @@ func (c contestant) program(ctx context.Context, dir string) (string, error) {
 	}
 
 	program := filepath.Join(root, "clusters.exe")
-	_, err = gocmd.Run(ctx, source, nil, "build", "-trimpath", "-o", program, ".")
+	_, err = gocmd.Run(ctx, source, nil, "build", "-o", program, ".")
 	return program, err
 }

@@ -42,36 +42,54 @@ func (r *run) details() report.Table {
 // summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
 // column. It compares latencies only where the libraries do the same work: at equal rates, and for a lone client.
 func (r *run) summary() report.Table {
-	all := report.Table{{"load", "requests/s ÷ best peer", "÷ bare log", "÷ " + lastRelease.name, "p50 ÷ best peer",
-		"p99 ÷ best peer", "p99 ÷ " + lastRelease.name, "p99 ÷ own p50"}}
+	all := report.Table{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p99 ÷ best peer", "p99 ÷ own p50"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
 			if len(r.measured(cell{title, seaworthy.name})) == 0 || l.Operation != "" {
 				continue
 			}
-			row := []string{title, r.ratioToBest(title, perSecond, higher), r.ratio(title, bare.name, perSecond),
-				r.ratio(title, lastRelease.name, perSecond)}
+			row := []string{title, r.ratioToBest(title, perSecond, higher), r.ratio(title, bare.name, perSecond)}
 			all.Add(append(row, r.latencyRatios(&s, l)...)...)
 		}
 	}
 	return all
 }
 
-// latencyRatios returns the last four cells of a row of the summary.
+// latencyRatios returns the last three cells of a row of the summary.
 func (r *run) latencyRatios(s *setup, l load) []string {
 	title := s.title(l)
 	if l.Rate == 0 && l.Clients > 1 {
-		return []string{report.None, report.None, report.None, report.None}
+		return []string{report.None, report.None, report.None}
 	}
 	middle := r.ratioToBest(title, p50, lower)
 	if s.span(l) == spansAny {
-		return []string{middle, report.None, report.None, report.None}
+		return []string{middle, report.None, report.None}
 	}
 
 	ours := r.results[cell{title, seaworthy.name}]
-	return []string{middle, r.ratioToBest(title, p99, lower), r.ratio(title, lastRelease.name, p99),
-		report.Ratio(report.Each(ours, p99), report.Each(ours, p50))}
+	return []string{middle, r.ratioToBest(title, p99, lower), report.Ratio(report.Each(ours, p99), report.Each(ours, p50))}
+}
+
+// releases returns seaworthy's figures divided by those of its earlier releases.
+func (r *run) releases() report.Table {
+	all := report.Table{{"load", "÷ release", "requests/s", "CPU per request", "p99"}}
+	for _, s := range r.setups {
+		for _, l := range s.Loads {
+			title := s.title(l)
+			for _, c := range r.contestants {
+				if c.commit == "" || len(r.measured(cell{title, c.name})) == 0 {
+					continue
+				}
+				tail := report.None
+				if (l.Rate > 0 || l.Clients == 1) && s.span(l) != spansAny {
+					tail = r.ratio(title, c.name, p99)
+				}
+				all.Add(title, c.name, r.ratio(title, c.name, perSecond), r.ratio(title, c.name, cpuMicros), tail)
+			}
+		}
+	}
+	return all
 }
 
 // snapshots formats the range of the replicas' numbers of snapshots.
@@ -110,6 +128,7 @@ func higher(a, b float64) bool { return a > b }
 func lower(a, b float64) bool  { return a < b }
 
 func perSecond(f figures) float64 { return f.PerSecond }
+func cpuMicros(f figures) float64 { return f.CPUMicros }
 func p50(f figures) float64       { return f.P50.Seconds() }
 func p99(f figures) float64       { return f.P99.Seconds() }
 func took(f figures) float64      { return f.Took.Seconds() }
@@ -154,7 +173,7 @@ func percent(part float64) string {
 // text formats the results for a terminal.
 func (r *run) text() string {
 	var b strings.Builder
-	for _, t := range []report.Table{r.details(), r.summary(), r.durations()} {
+	for _, t := range []report.Table{r.details(), r.summary(), r.releases(), r.durations()} {
 		fmt.Fprintln(&b, t.Text())
 	}
 	for _, c := range r.complaints {
@@ -175,10 +194,10 @@ func (r *run) page(now time.Time) string {
 
 Each cluster has three replicas. All were measured in rotation, in one run of %[1]smake -C bench clusters%[1]s on %[2]s:
 %[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s. [Another page](clusters-ratios.md) has the ratios.
-The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d%[1]s.
+The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d -loads '%[10]s'%[1]s.
 
 `, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version(),
-		strings.Join(names, ","), r.length.Seconds(), r.rounds)
+		strings.Join(names, ","), r.length.Seconds(), r.rounds, r.loads)
 	for _, c := range r.contestants {
 		fmt.Fprintf(&b, "- **%s**: %s.%s\n", c.name, c.settings, versions(c.modules))
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
-var header = []string{"groups", "library", "writes/s", "range", "CPU per write, µs", "fsyncs per write",
+var header = []string{"groups", "library", "writes/s", "range", "seaworthy ÷ it", "CPU per write, µs", "fsyncs per write",
 	"idle CPU, ms/s", "resident, MiB", "descriptors", "all serve after a kill, s"}
 
 // figures are the results of one trial.
@@ -21,8 +21,8 @@ type figures struct {
 	failoverSeconds float64
 }
 
-// row formats the medians of several rounds, and the range of their throughput.
-func row(groups int, name string, rounds []figures) []string {
+// row formats the medians of several rounds, and the range of their throughput. ours are seaworthy's rounds.
+func row(groups int, name string, rounds, ours []figures) []string {
 	if len(rounds) == 0 {
 		return []string{report.Thousands(groups), name, "failed"}
 	}
@@ -30,12 +30,18 @@ func row(groups int, name string, rounds []figures) []string {
 		return fmt.Sprintf(format, report.Median(report.Each(rounds, figure)))
 	}
 
-	rates := report.Each(rounds, func(f figures) float64 { return f.writesPerSecond })
+	rate := func(f figures) float64 { return f.writesPerSecond }
+	rates := report.Each(rounds, rate)
+	ratio := report.None
+	if name != "seaworthy" && len(ours) == len(rounds) {
+		ratio = report.Ratio(report.Each(ours, rate), rates)
+	}
 	return []string{
 		report.Thousands(groups),
 		name,
 		report.Thousands(report.Median(rates)),
 		report.Thousands(slices.Min(rates)) + "–" + report.Thousands(slices.Max(rates)),
+		ratio,
 		median("%.1f", func(f figures) float64 { return f.microsPerWrite }),
 		median("%.3f", func(f figures) float64 { return f.fsyncsPerWrite }),
 		median("%.1f", func(f figures) float64 { return f.idleMillis }),

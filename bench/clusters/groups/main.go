@@ -107,7 +107,7 @@ func compare() error {
 			}
 		}
 		for _, s := range able {
-			table.Add(row(groups, s.name, results[s.name])...)
+			table.Add(row(groups, s.name, results[s.name], results["seaworthy"])...)
 		}
 		fmt.Fprintf(os.Stderr, "-groups %d done\n", groups)
 	}
@@ -115,10 +115,10 @@ func compare() error {
 	fmt.Print(table.Text())
 	if *out != "" {
 		page := fmt.Sprintf("# Many groups, compared\n\n"+
-			"`cd bench/clusters && go run ./groups -groups %s -seconds %g -rounds %d`, on %d cores with %s.\n"+
+			"`cd bench/clusters && go run ./groups -groups %s -only %s -seconds %g -rounds %d`, on %d cores with %s.\n"+
 			"The libraries take turns, and each figure is the median of the rounds. Idle figures are per host; "+
 			"the cost of a write\ncovers all three.\n\n%s",
-			*counts, *seconds, *rounds, runtime.NumCPU(), runtime.Version(), table.Markdown(2))
+			*counts, *only, *seconds, *rounds, runtime.NumCPU(), runtime.Version(), table.Markdown(2))
 		failures = errors.Join(failures, os.WriteFile(*out, []byte(page), 0o644))
 	}
 	return failures
