@@ -1,6 +1,6 @@
 // Package testsize chooses how much work the tests do. By default they use few seeds and small sizes, and the slowest
-// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 runs every test, as .ci/run does. SEAWORTHY_FULL=1 also
-// restores the full sizes, as a release does.
+// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 runs every test at a medium size, as .ci/run does.
+// SEAWORTHY_FULL=1 runs every test at full size, as a release does.
 package testsize
 
 import (
@@ -12,18 +12,30 @@ import (
 // Full reports whether tests run at full size.
 func Full() bool { return os.Getenv("SEAWORTHY_FULL") != "" }
 
-// Pick returns quick by default, and full if tests run at full size.
-func Pick[T any](quick, full T) T {
-	if Full() {
+// Quick reports whether tests run at their smallest size, which is the default.
+func Quick() bool { return !Full() && os.Getenv("SEAWORTHY_SLOW") == "" }
+
+// Scale returns quick by default, medium with SEAWORTHY_SLOW, and full with SEAWORTHY_FULL.
+func Scale[T any](quick, medium, full T) T {
+	switch {
+	case Quick():
+		return quick
+	case Full():
 		return full
 	}
-	return quick
+	return medium
 }
+
+// Pick is Scale for a size that only a full run raises.
+func Pick[T any](usual, full T) T { return Scale(usual, usual, full) }
+
+// Reduce is Scale for a size that only a quick run lowers.
+func Reduce[T any](quick, usual T) T { return Scale(quick, usual, usual) }
 
 // Slow skips a test that takes seconds even at its smallest size, unless every test is to run or -run has selected it.
 func Slow(t testing.TB) {
 	t.Helper()
-	if !Full() && os.Getenv("SEAWORTHY_SLOW") == "" && flag.Lookup("test.run").Value.String() == "" {
+	if Quick() && flag.Lookup("test.run").Value.String() == "" {
 		t.Skip("this test is slow; SEAWORTHY_SLOW=1 runs it")
 	}
 }
