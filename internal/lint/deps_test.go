@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -122,7 +123,7 @@ core/ids < internal/kvapi < kv, client, kvserver/internal/store
 server < internal/verify/testcluster
 core < internal/verify/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/store, kvserver/internal/metrics
-server/servertest, kv < kvserver/internal/testkit
+server/servertest, kv, internal/verify/streams < kvserver/internal/testkit
 kvserver/internal/riotapi < kvserver
 kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
@@ -417,6 +418,17 @@ type imported struct {
 
 func readModule(t *testing.T) *sources {
 	t.Helper()
+	h, err := parseModuleOnce()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// parseModuleOnce lets the tests share the syntax trees, which they only read.
+var parseModuleOnce = sync.OnceValues(parseModule)
+
+func parseModule() (*sources, error) {
 	h := &sources{fset: token.NewFileSet()}
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -441,10 +453,7 @@ func readModule(t *testing.T) *sources {
 		}
 		return h.add(filepath.ToSlash(name), string(text))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return h
+	return h, err
 }
 
 func (h *sources) add(name, text string) error {
@@ -868,7 +877,10 @@ func TestRulesFire(t *testing.T) {
 		{"tables are fine", "sim/x.go", "var table [4]int\nfunc init() { table[1] = 2 }", ""},
 	}
 	fset := token.NewFileSet()
-	imp := importer.ForCompiler(fset, "source", nil) // keeps what it has read
+	imp, err := exportImporter(fset, []string{"server"}) // it depends on every package that the cases import
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			h := &sources{fset: fset}

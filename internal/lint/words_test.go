@@ -6,15 +6,19 @@ import (
 	"testing"
 )
 
-// bannedWords are phrases for which there is a standard term: see the glossary in ARCHITECTURE.md.
+// bannedWords are phrases for which there is a standard term: see the glossary in ARCHITECTURE.md. Each pattern
+// begins with fixed text, which package regexp finds many times faster than an alternative or a word boundary.
 var bannedWords = []struct{ word, instead string }{
 	{`handovers?`, "transfer"},
 	{`(stands?|stood) for election`, "campaign"},
 	{`in force`, "in effect"},
-	{`master|slave`, "leader, follower"},
+	{`master`, "leader"},
+	{`slave`, "follower"},
 	{`can not`, "cannot"},
 	{`for ever`, "forever"},
-	{`(entr(y|ies)|append|log) behind`, "after: behind is said of a replica that lags"},
+	{`entr(y|ies) behind`, "after: behind is said of a replica that lags"},
+	{`append behind`, "after: behind is said of a replica that lags"},
+	{`log behind`, "after: behind is said of a replica that lags"},
 	{`clients? of Redis`, "Redis client"},
 	{`reads? by lease`, "lease read"},
 	{`most replicas`, "a majority, a quorum"},
@@ -33,23 +37,25 @@ var quoted = strings.NewReplacer(`redisLeader = "master"`, "", "calls can not be
 
 // The code and the documentation use one term for each thing.
 func TestWords(t *testing.T) {
-	var words []string
+	var anywhere, whole []*regexp.Regexp
 	for _, b := range bannedWords {
-		words = append(words, b.word)
+		word := strings.ToLower(b.word)
+		anywhere = append(anywhere, regexp.MustCompile(word))
+		whole = append(whole, regexp.MustCompile(`\b(`+word+`)\b`))
 	}
-	banned := regexp.MustCompile(`(?i)\b(` + strings.Join(words, "|") + `)\b`)
+
 	for _, name := range projectFiles(t, ".go", ".md", ".txt", ".txtar") {
 		if name == "internal/lint/words_test.go" {
 			continue
 		}
-		for n, line := range strings.Split(readFile(t, name), "\n") {
-			for _, found := range banned.FindAllString(quoted.Replace(line), -1) {
-				for _, b := range bannedWords {
-					if regexp.MustCompile(`(?i)^(` + b.word + `)$`).MatchString(found) {
-						t.Errorf("%s:%d: %q; write instead: %s", name, n+1, found, b.instead)
-						break
-					}
-				}
+		text := strings.ToLower(quoted.Replace(readFile(t, name)))
+		for i, b := range bannedWords {
+			if !anywhere[i].MatchString(text) {
+				continue
+			}
+			for _, at := range whole[i].FindAllStringIndex(text, -1) {
+				line := strings.Count(text[:at[0]], "\n") + 1
+				t.Errorf("%s:%d: %q; write instead: %s", name, line, text[at[0]:at[1]], b.instead)
 			}
 		}
 	}
