@@ -51,8 +51,14 @@ func fetch(ctx context.Context, method, url string) (string, bool) {
 
 func TestSumsAreExactThroughKillsAndANewHost(t *testing.T) {
 	testsize.Slow(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(120+10**kills)*time.Second)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	// Each step waits for its event, however slow the machine is. The test gives up only shortly before go test would,
+	// so that it can print the logs.
+	if deadline, ok := t.Deadline(); ok {
+		defer time.AfterFunc(time.Until(deadline)*9/10, cancel).Stop()
+	}
+
 	var addresses, urls []string
 	for range 4 {
 		peers, err := loopback.Free()

@@ -23,13 +23,16 @@ type Replica interface {
 const (
 	defaultTicks = 30   // as in server.Config
 	heldTicks    = 1500 // 15 s with the default tick
+
+	// holdTimeMax only ends a test that hangs. On an overloaded machine, a stable leader can take more than a minute.
+	holdTimeMax = 5 * time.Minute
 )
 
 // Hold waits until all running replicas follow a leader, and then raises their election timeout so far that the leader
 // stays. Leadership transfers still work. Call Release before a step that needs a failover.
 func Hold[R Replica](t testing.TB, replicas []R) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(holdTimeMax); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		if !caughtUp(t, replicas) {
 			continue
 		}
@@ -39,7 +42,7 @@ func Hold[R Replica](t testing.TB, replicas []R) {
 		}
 		Release(t, replicas) // an election began in between
 	}
-	t.Fatal("no stable leader within a minute")
+	t.Fatalf("no stable leader within %v", holdTimeMax)
 }
 
 // Release restores the default election timeout.

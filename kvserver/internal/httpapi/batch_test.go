@@ -9,17 +9,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
+	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/servertest"
 )
 
 func newBatchHandler(t testing.TB) *Handler {
-	s := servertest.Start(t, kv.New(kv.DefaultLimits()))[0]
+	return batchHandlerOf(servertest.Start(t, kv.New(kv.DefaultLimits()))[0])
+}
+
+func batchHandlerOf(s *server.Server) *Handler {
 	return New(store.New(s, store.Options{Hosts: []string{"*"}}), metrics.New(s), false)
 }
 
@@ -94,61 +101,65 @@ func TestEachCallOfABatchHasItsOwnOutcome(t *testing.T) {
 }
 
 func TestBatchesAreBounded(t *testing.T) {
-	h := newBatchHandler(t)
-	get := callOf(kv.Command{Op: kv.OpGet, Key: []byte("key")}, "")
-	if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(kvapi.Call{Command: make([]byte, kvapi.BatchBytesMax)})); w.Code != 413 {
-		t.Errorf("a long batch has status %d", w.Code)
-	}
-
-	var open []*store.Batch
-	for len(open) < 1000 {
-		b, err := h.service.BeginBatch(kvapi.BatchCallsMax, 0)
-		if err != nil {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		h := batchHandlerOf(testkit.StartInBubble(t))
+		get := callOf(kv.Command{Op: kv.OpGet, Key: []byte("key")}, "")
+		if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(kvapi.Call{Command: make([]byte, kvapi.BatchBytesMax)})); w.Code != 413 {
+			t.Errorf("a long batch has status %d", w.Code)
 		}
-		open = append(open, b)
-	}
-	if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(get)); w.Code != 429 {
-		t.Errorf("with %d open batches, another has status %d", len(open), w.Code)
-	}
 
-	// One batch of the full size frees enough capacity for this one, but not for the replies to its reads.
-	open[0].End()
-	serve(h, http.MethodPut, "/v1/kv/key", make([]byte, 60<<10))
-	gets := slices.Repeat([]kvapi.Call{get}, 100)
-	got := statusesOf(t, serve(h, http.MethodPost, kvapi.BatchPath, batchOf(gets...)), len(gets))
-	if !slices.Contains(got, 200) || !slices.Contains(got, kvapi.StatusAlone) {
-		t.Errorf("statuses %v, want 200 and %d", got, kvapi.StatusAlone)
-	}
+		var open []*store.Batch
+		for len(open) < 1000 {
+			b, err := h.service.BeginBatch(kvapi.BatchCallsMax, 0)
+			if err != nil {
+				break
+			}
+			open = append(open, b)
+		}
+		if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(get)); w.Code != 429 {
+			t.Errorf("with %d open batches, another has status %d", len(open), w.Code)
+		}
 
-	// Writes get their replies all the same, and no batch is admitted until the client has them.
-	conflict := kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}
-	b, err := h.service.BeginBatch(len(gets), 0)
-	for i := 0; i < len(gets) && err == nil; i++ {
-		_, err = b.Execute(t.Context(), &conflict, store.ExecOptions{})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(get)); w.Code != 429 {
-		t.Errorf("with unread replies, another batch has status %d", w.Code)
-	}
-	b.End()
-	wantStatuses(t, h, []int{200}, get)
-	for _, b := range open[1:] {
+		// One batch of the full size frees enough capacity for this one, but not for the replies to its reads.
+		open[0].End()
+		serve(h, http.MethodPut, "/v1/kv/key", make([]byte, 60<<10))
+		gets := slices.Repeat([]kvapi.Call{get}, 100)
+		got := statusesOf(t, serve(h, http.MethodPost, kvapi.BatchPath, batchOf(gets...)), len(gets))
+		if !slices.Contains(got, 200) || !slices.Contains(got, kvapi.StatusAlone) {
+			t.Errorf("statuses %v, want 200 and %d", got, kvapi.StatusAlone)
+		}
+
+		// Writes get their replies all the same, and no batch is admitted until the client has them.
+		conflict := kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}
+		b, err := h.service.BeginBatch(len(gets), 0)
+		for i := 0; i < len(gets) && err == nil; i++ {
+			_, err = b.Execute(t.Context(), &conflict, store.ExecOptions{})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if w := serve(h, http.MethodPost, kvapi.BatchPath, batchOf(get)); w.Code != 429 {
+			t.Errorf("with unread replies, another batch has status %d", w.Code)
+		}
 		b.End()
-	}
+		wantStatuses(t, h, []int{200}, get)
+		for _, b := range open[1:] {
+			b.End()
+		}
+	})
 }
 
 // Together these replies exceed what the sessions keep, so one that was dropped might be lost permanently.
 func TestWritesOfABatchGetLargeReplies(t *testing.T) {
-	h := newBatchHandler(t)
-	value := make([]byte, 500<<10)
-	serve(h, http.MethodPut, "/v1/kv/key", value)
-	conflict := callOf(kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}, "")
-	conflict.TimeoutMillis = 60_000 // the race detector is slow to copy that much
-	n := int(kv.DefaultLimits().SessionBytesMax)/len(value) + 10
-	wantStatuses(t, h, slices.Repeat([]int{200}, n), slices.Repeat([]kvapi.Call{conflict}, n)...)
+	testsize.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		h := batchHandlerOf(testkit.StartInBubble(t))
+		value := make([]byte, 500<<10)
+		serve(h, http.MethodPut, "/v1/kv/key", value)
+		conflict := callOf(kv.Command{Op: kv.OpPutIfAbsent, Key: []byte("key")}, "")
+		n := int(kv.DefaultLimits().SessionBytesMax)/len(value) + 10
+		wantStatuses(t, h, slices.Repeat([]int{200}, n), slices.Repeat([]kvapi.Call{conflict}, n)...)
+	})
 }
 
 // A batch ends only with its last call. That may wait for the memory of large replies, so the batch must not hold any.

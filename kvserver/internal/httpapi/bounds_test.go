@@ -20,40 +20,42 @@ import (
 
 // Open transactions are bounded in number and in bytes. One that finishes frees its share.
 func TestOpenTransactionsAreBounded(t *testing.T) {
-	var o openTxns
-	used := func() int { return int(o.budget.Used()) }
-	value := make([]byte, kv.ValueBytesMax-100) // two of them fit into a transaction
-	write := func(id uint64, name string) error {
-		return o.with(id, func(tx *store.TxnBuffer) error { return tx.Put([]byte(name), value, true) })
-	}
-	var ids []uint64
-	for {
-		id, err := o.open()
-		if err != nil {
-			if node.ErrorOf(err).Code != "busy" {
-				t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		var o openTxns
+		used := func() int { return int(o.budget.Used()) }
+		value := make([]byte, kv.ValueBytesMax-100) // two of them fit into a transaction
+		write := func(id uint64, name string) error {
+			return o.with(id, func(tx *store.TxnBuffer) error { return tx.Put([]byte(name), value, true) })
+		}
+		var ids []uint64
+		for {
+			id, err := o.open()
+			if err != nil {
+				if node.ErrorOf(err).Code != "busy" {
+					t.Error(err)
+				}
+				break
 			}
-			break
+			ids = append(ids, id)
+			_, _ = write(id, "a"), write(id, "b") // refused when all together are full
+			if err := write(id, "c"); err == nil {
+				t.Fatal("a transaction takes more than a command can have")
+			}
 		}
-		ids = append(ids, id)
-		_, _ = write(id, "a"), write(id, "b") // refused when all together are full
-		if err := write(id, "c"); err == nil {
-			t.Fatal("a transaction takes more than a command can have")
+		if most := txnBytesMax - len(value); len(ids) != txnsMax || used() > txnBytesMax || used() < most {
+			t.Errorf("%d transactions with %d bytes, want %d with %d to %d", len(ids), used(), txnsMax, most, txnBytesMax)
 		}
-	}
-	if most := txnBytesMax - len(value); len(ids) != txnsMax || used() > txnBytesMax || used() < most {
-		t.Errorf("%d transactions with %d bytes, want %d with %d to %d", len(ids), used(), txnsMax, most, txnBytesMax)
-	}
-	o.drop(ids[0])
-	if err := write(ids[len(ids)-1], "a"); err != nil {
-		t.Error(err)
-	}
-	for _, id := range ids {
-		o.drop(id)
-	}
-	if used() != 0 {
-		t.Errorf("%d bytes are left of no transaction", used())
-	}
+		o.drop(ids[0])
+		if err := write(ids[len(ids)-1], "a"); err != nil {
+			t.Error(err)
+		}
+		for _, id := range ids {
+			o.drop(id)
+		}
+		if used() != 0 {
+			t.Errorf("%d bytes are left of no transaction", used())
+		}
+	})
 }
 
 func TestWatchesAreBounded(t *testing.T) {

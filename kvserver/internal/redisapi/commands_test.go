@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -50,11 +51,19 @@ func serveRedis(t *testing.T, servers []*server.Server, o store.Options, timeout
 	return addresses, apis
 }
 
-// A session of commands, with the exact replies.
+// A session of commands, with the exact replies. It runs in virtual time, because the replies to TTL depend on the clock.
 func TestRedisCommands(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, store.Options{})
-	c := testkit.DialRedis(t, addresses[0])
+	synctest.Test(t, testRedisCommands)
+}
+
+func testRedisCommands(t *testing.T) {
+	r := New(store.New(testkit.StartInBubble(t), store.Options{}))
+	defer r.Close()
+	ours, theirs := net.Pipe()
+	r.connect(ours)
+	c := testkit.Dialed(t, theirs)
+
 	for _, s := range []struct{ command, want string }{
 		{"PING", "+PONG"},
 		{"ping hello", "$5 hello"},
