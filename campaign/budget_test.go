@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -68,6 +69,7 @@ func TestEveryPhaseEnds(t *testing.T) {
 }
 
 func TestTraceKeepsTheLastEvents(t *testing.T) {
+	testsize.Slow(t)
 	o := Options{Dir: t.TempDir()}
 	o.simulate = func(so *sim.Options) *sim.Result {
 		for i := 0; so.Trace != nil && i < traceEventsMax; i++ {

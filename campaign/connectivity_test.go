@@ -8,18 +8,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 // The result does not depend on the number of workers.
 func TestConnectivityWorkers(t *testing.T) {
+	seeds := testsize.Reduce[uint64](1, 3)
 	var hashes []string
 	for _, jobs := range []int{1, 3} {
-		s, err := RunConnectivity(context.Background(), ConnectivityOptions{Size: 3, Seeds: 3, Jobs: jobs})
+		s, err := RunConnectivity(context.Background(), ConnectivityOptions{Size: 3, Seeds: seeds, Jobs: jobs})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Runs != 48 || s.Failures != 0 || s.ExitCode != 0 {
+		if s.Runs != 16*seeds || s.Failures != 0 || s.ExitCode != 0 {
 			t.Errorf("%d runs, %d failures, exit code %d", s.Runs, s.Failures, s.ExitCode)
 		}
 		hashes = append(hashes, s.TraceHash)

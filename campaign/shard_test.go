@@ -51,7 +51,7 @@ func mustMerge(t *testing.T, dirs ...string) *Summary {
 func TestShardsMakeTheWhole(t *testing.T) {
 	simulate := recovering(failing(12, 40, 41, 90))
 	whole := mustRun(t, Options{Base: 7, Seeds: 100, Dir: t.TempDir(), simulate: simulate})
-	for _, of := range []uint64{1, 3, 8} {
+	for _, of := range testsize.Reduce([]uint64{3}, []uint64{1, 3, 8}) {
 		dir := t.TempDir()
 		for i := range of {
 			mustRun(t, Options{Base: 7, Seeds: 100, Shard: Shard{of - i, of}, Dir: dir, simulate: simulate})

@@ -32,7 +32,7 @@ func TestFewRunsAreRare(t *testing.T) {
 	if *rewriteSituations {
 		writeCommonSituations(t)
 	}
-	seeds, rare := testsize.Pick[uint64](20, 200), uint64(0)
+	seeds, rare := testsize.Scale[uint64](4, 20, 200), uint64(0)
 	for seed := range seeds {
 		if slices.ContainsFunc(situationsOf(t, seed), func(s sim.Situation) bool { return !common[s] }) {
 			rare++

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 )
@@ -146,7 +147,7 @@ func TestSharedCallsAreAppliedOnce(t *testing.T) {
 				leader := c.leader()
 				p := c.proxy(leader)
 				cl, _ := c.client(client.Config{Addresses: []string{p.address, c.addresses[(leader+1)%3]}})
-				const rounds = 10
+				rounds := testsize.Reduce[int64](4, 10)
 				var sums sync.Map
 				concurrently(func(int) {
 					for range rounds {

@@ -153,7 +153,7 @@ func TestTryLockWaitsItsTurnButNotForTheDead(t *testing.T) {
 	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 		for _, dead := range []bool{false, true} {
 			q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{})
-			q.add(20, client.LockOptions{}, func(int) { time.Sleep(time.Second) })
+			q.add(testsize.Reduce(8, 20), client.LockOptions{}, func(int) { time.Sleep(time.Second) })
 			for _, crash := range q.crash {
 				if dead {
 					crash()

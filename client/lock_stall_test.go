@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 )
 
@@ -45,9 +46,10 @@ func (c *cluster) abandonTickets(n int) {
 }
 
 func TestOneShortCallClearsCrashedWaiters(t *testing.T) {
+	many := testsize.Reduce(20, 150)
 	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 		for name, lock := range map[string]lockFunc{"Lock": (*client.Client).Lock, "TryLock": (*client.Client).TryLock} {
-			for crashed, timeout := range map[int]time.Duration{1: 500 * time.Millisecond, 10: 2 * time.Second, 150: 20 * time.Millisecond} {
+			for crashed, timeout := range map[int]time.Duration{1: 500 * time.Millisecond, 10: 2 * time.Second, many: 20 * time.Millisecond} {
 				for _, announced := range []bool{false, true} {
 					c.abandonTickets(crashed)
 					c.attempt(lock, timeout, announced)
@@ -92,7 +94,7 @@ func TestShortCallClearsCrashedWaitersBesideAReleasedClient(t *testing.T) {
 
 func TestShortCallsCostNobodyTheirPlace(t *testing.T) {
 	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
-		const n = 20
+		n := testsize.Reduce(8, 20)
 		q := &queue{cluster: c}
 		first := c.lock(c.operator, client.LockOptions{})
 		before := c.entries()

@@ -338,8 +338,8 @@ func (c *testCluster) sameLogs(ids ...ReplicaID) {
 	}
 }
 
-// chaosSeeds returns the number of chaos runs: count at full size, and a quarter of it by default. SEAWORTHY_CHAOS
-// overrides both.
+// chaosSeeds returns the number of chaos runs: count at full size, and a part of it otherwise. SEAWORTHY_CHAOS
+// overrides that.
 func chaosSeeds(t testing.TB, count uint64) uint64 {
 	if s := os.Getenv("SEAWORTHY_CHAOS"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 32)
@@ -348,5 +348,5 @@ func chaosSeeds(t testing.TB, count uint64) uint64 {
 		}
 		return n
 	}
-	return testsize.Pick(count/4, count)
+	return testsize.Scale(count/10, count/4, count)
 }

@@ -1178,7 +1178,7 @@ func TestChangesSurviveTheLossOfTheLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			joint, away := 0, 0
-			for messages := 0; messages < 120; messages += 3 {
+			for messages := 0; messages < 120; messages += testsize.Reduce(9, 3) {
 				c := newTestCluster(t, 5)
 				l := c.elect()
 				c.join(6)

@@ -112,8 +112,8 @@ func TestSlowDisksAreNotDead(t *testing.T) {
 			if l == 0 {
 				t.Fatal("the leader is gone")
 			}
-			const commands = 100
-			for tag := uint64(1); tag <= commands; tag++ {
+			commands := testsize.Reduce(20, 100)
+			for tag := uint64(1); tag <= uint64(commands); tag++ {
 				d.propose(l, tag)
 				d.step(l, Input{Kind: InputRead, Tag: 1000 + tag})
 				d.step(l%3+1, Input{Kind: InputRead, Tag: 1000 + tag})

@@ -469,6 +469,7 @@ func TestTransferThatTheOldLeaderWins(t *testing.T) {
 
 // A voter that cannot lead, or not for long, must not block writes indefinitely, whatever its priority.
 func TestPreferenceForOneThatCanNotLeadCostsLittle(t *testing.T) {
+	testsize.Slow(t)
 	const ticks = 6000
 	for name, unwell := range map[string]func(c *testCluster, x ReplicaID){
 		"it has resigned": func(c *testCluster, x ReplicaID) { c.step(x, Input{Kind: InputResign, Tag: 7}) },
@@ -511,6 +512,7 @@ func TestPreferenceForOneThatCanNotLeadCostsLittle(t *testing.T) {
 // Where no more run than a majority, the preferred voter cannot lead without that
 // link, and a leader that transfers to it loses its leadership for nothing.
 func TestPreferenceBehindACutLinkCostsLittle(t *testing.T) {
+	testsize.Slow(t)
 	const ticks = 6000
 	sizes := []struct{ voters, running ReplicaID }{{3, 3}, {4, 3}, {5, 3}}
 	for _, size := range testsize.Pick(sizes[:1], sizes) {

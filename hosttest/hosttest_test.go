@@ -111,7 +111,7 @@ func TestRequiredCallsAlone(t *testing.T) {
 
 func TestCorrectHostPasses(t *testing.T) {
 	var unseen []string
-	for seed := range testsize.Pick[uint64](60, 1000) {
+	for seed := range testsize.Scale[uint64](20, 60, 1000) {
 		w := newWorld(seed, "")
 		w.inputsOnly = seed%4 == 3
 		w.run()

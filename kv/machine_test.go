@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // store is a machine that counts indexes for the test and speaks in commands
@@ -398,7 +400,7 @@ func TestSnapshotsStandStillWhileManyKeysChange(t *testing.T) {
 		stream   []byte
 	}
 	var all []held
-	for i := uint64(1); i <= 6000; i++ {
+	for i := uint64(1); i <= testsize.Reduce[uint64](2000, 6000); i++ {
 		c := Command{Op: OpPut, Key: key(), Value: key()}
 		switch rng.IntN(20) {
 		case 0, 1, 2, 3, 4:

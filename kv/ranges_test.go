@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/btree"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // countingEngine is an engine that counts the records that it is asked to touch.
@@ -156,7 +158,7 @@ func TestRemovalKeepsUp(t *testing.T) {
 
 // Leaves differ between replicas, and nothing may show it: not their size, nor an engine, nor a restore.
 func TestLeavesDoNotShow(t *testing.T) {
-	for version := uint32(versionFirst); version <= versionLatest; version++ {
+	for version := testsize.Reduce[uint32](versionLatest, versionFirst); version <= versionLatest; version++ {
 		random := rand.New(rand.NewPCG(uint64(version), 0))
 		machines := []*Machine{New(DefaultLimits()), New(DefaultLimits()), NewOn(DefaultLimits(), newCountingEngine()),
 			NewOn(DefaultLimits(), droppingEngine{newCountingEngine()})}

@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
@@ -146,6 +147,7 @@ func TestStalledReadersGiveWay(t *testing.T) {
 
 // A small write can have a large reply. Clients that do not read theirs keep no more than the budget.
 func TestStalledWritersKeepOnlyTheBudget(t *testing.T) {
+	testsize.Slow(t)
 	const txn = `{"read":["large"],"write":[{"key":"n","increment":1}]}`
 	const fitting = node.RepliesBytesMax / kv.ValueBytesMax
 	post := fmt.Sprintf("POST /v1/txn HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", len(txn), txn)
@@ -185,6 +187,7 @@ func TestStalledWritersKeepOnlyTheBudget(t *testing.T) {
 
 // Redis clients share a budget for long commands and open transactions.
 func TestStalledRedisSendersGiveWay(t *testing.T) {
+	testsize.Slow(t)
 	set := redisSet(kv.ValueBytesMax)
 	for name, text := range map[string]string{
 		"within a command":     set[:len(set)-1],

@@ -80,7 +80,7 @@ func TestHonestHistoriesAreOk(t *testing.T) {
 
 // Long histories with all kinds of commands.
 func TestLongHonestHistoriesAreOk(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range uint64(testsize.Reduce(2, 6)) {
 		o := options{ops: 3000, clients: 20, keys: 3 + 40*int(seed), lossy: 5, refused: 2, sessions: seed%2 == 0}
 		h := generate(o, seeded(seed))
 		r := points(t, KV{}, h)
@@ -255,7 +255,8 @@ func (m unpruned) Equal(a, b any) bool { return m.kv.Equal(a, b) }
 // Nothing that makes Whole faster changes its verdict.
 func TestWholeAgreesWithExhaustiveSearch(t *testing.T) {
 	verdicts := map[Verdict]int{}
-	for seed := range uint64(3000) {
+	seeds := testsize.Reduce(600, 3000)
+	for seed := range uint64(seeds) {
 		choose := seeded(seed)
 		o := options{
 			ops: 1 + choose(9), clients: 1 + choose(4), keys: 1 + choose(2),
@@ -281,14 +282,14 @@ func TestWholeAgreesWithExhaustiveSearch(t *testing.T) {
 			t.Fatalf("seed %d: without the pruner %s, want %s\n%s", seed, u.Verdict, want, dump(h))
 		}
 	}
-	if verdicts[Ok] < 500 || verdicts[Illegal] < 500 {
+	if verdicts[Ok] < seeds/6 || verdicts[Illegal] < seeds/6 {
 		t.Errorf("the test has become empty: %v", verdicts)
 	}
 }
 
 // A checker gives a history read back from its file the same result.
 func TestHistoryFile(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range uint64(testsize.Reduce(30, 200)) {
 		choose := seeded(seed)
 		h := generate(options{ops: 30, clients: 4, keys: 3, lossy: 20, refused: 5, sessions: true}, choose)
 		if seed%2 == 0 {

@@ -26,7 +26,7 @@ func fastCheck(t testing.TB, h *History, propose proposer) Report {
 
 // The search alone decides small histories as porcupine does, and its counterexamples hold in the whole history.
 func TestSearchAgreesWithPorcupine(t *testing.T) {
-	seeds := testsize.Pick(5000, 300_000)
+	seeds := testsize.Scale(1000, 5000, 300_000)
 	verdicts := map[Verdict]int{}
 	for seed := range seeds {
 		ops := smallRegisterHistory(rand.New(rand.NewPCG(uint64(seed), 0)))
@@ -88,7 +88,7 @@ func TestWrongRulesFalsifyNoVerdict(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			rejected := 0
-			for seed := range testsize.Pick(uint64(1000), 20_000) {
+			for seed := range testsize.Scale(300, uint64(1000), 20_000) {
 				ops := smallRegisterHistory(rand.New(rand.NewPCG(seed, 1)))
 				h := registerHistory(ops)
 				if fast := fastCheck(t, h, propose); fast.Verdict == Unknown {
@@ -133,7 +133,7 @@ func TestNoProofAgainstLinearizableHistories(t *testing.T) {
 	for i, load := range targetLoads(600) {
 		r := rand.New(rand.NewPCG(uint64(i), 5))
 		ops, _ := numberValues(registerHistory(load.generate(r)))
-		for range testsize.Pick(30, 1000) {
+		for range testsize.Scale(8, 30, 1000) {
 			gapMax := 1 << r.IntN(7)
 			count := 1 + r.IntN(1<<r.IntN(7))
 			var answers []register.ID
@@ -196,7 +196,7 @@ var plantedViolations = map[string][]timedOp{
 
 func TestLongHistories(t *testing.T) {
 	const answersMax = 5
-	for i, load := range targetLoads(testsize.Pick(2000, 100_000)) {
+	for i, load := range targetLoads(testsize.Scale(500, 2000, 100_000)) {
 		t.Run(load.String(), func(t *testing.T) {
 			ops := load.generate(rand.New(rand.NewPCG(uint64(i), 2)))
 			if got := fastCheck(t, registerHistory(ops), search.Propose); got.Verdict != Ok {

@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // flaky fails ReadSnapshot on demand.
@@ -149,7 +150,7 @@ func TestHeldAnswersAreBounded(t *testing.T) {
 	n.take()
 	n.receive(appendTo(1, 1, nil, "one entry"))
 	// the disk is stalled from here on
-	for i := 0; i < 100000; i++ {
+	for i := 0; i < testsize.Reduce(10000, 100000); i++ {
 		n.receive(core.Message{Kind: core.KindAppendEntries, From: 1, Term: 1, AppendEntries: core.AppendEntries{Round: uint64(i)}})
 	}
 	if k := n.replica.held.len(); k > 1024 {

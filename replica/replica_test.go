@@ -18,7 +18,7 @@ import (
 // was acknowledged stays, and reads see it.
 func TestWalk(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range testsize.Pick[uint64](30, 60) {
+	for seed := range testsize.Scale[uint64](10, 30, 60) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWalk(t, seed, []int{3, 1, 5, 2, 3, 4}[seed%6])
 			for range 8000 {

@@ -118,6 +118,7 @@ func (m *largeTally) Snapshot() io.WriterTo {
 
 // A marker is due several times during each transfer, and the first member occupies the place of the older snapshot.
 func TestSecondMemberJoinsAPersistentMachineWithOneSnapshot(t *testing.T) {
+	testsize.Slow(t)
 	for name, failure := range map[string]*error{"the first joins too": nil, "the first has a full disk": &vfs.ErrFull} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(l *lab) {
@@ -147,6 +148,7 @@ func TestSecondMemberJoinsAPersistentMachineWithOneSnapshot(t *testing.T) {
 }
 
 func TestStatusShowsAMemberThatIsOutpaced(t *testing.T) {
+	testsize.Slow(t)
 	inLab(t, func(l *lab) {
 		leader, member, stop := joinCase{state: 256 << 10, link: 64 << 10, writes: 100 << 10, limits: scaledDown}.begin(l)
 		outpaced := func() bool { return l.statusOf(leader).Followers[0].Outpaced }
@@ -203,6 +205,7 @@ func TestSnapshotsAreInProportionToTheState(t *testing.T) {
 }
 
 func TestSmallDiskKeepsTheLogSmall(t *testing.T) {
+	testsize.Slow(t)
 	inLab(t, func(l *lab) {
 		const state = 2 << 20
 		t.Cleanup(system.Mount(l.dirOf(1), smallDisk{free: state - 1}))

@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -157,6 +158,7 @@ func (l *lab) sentTo(from *Server, id core.ReplicaID) uint64 {
 
 // With one chunk in flight, the snapshot would take ten seconds.
 func TestDistantMemberJoinsUnderLoad(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip, size = 50 * time.Millisecond, 48 << 20
 	inLab(t, func(l *lab) {
 		n := newWAN(roundTrip)
@@ -173,6 +175,7 @@ func TestDistantMemberJoinsUnderLoad(t *testing.T) {
 }
 
 func TestDistantFollowerCatchesUpFromTheLog(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip = 50 * time.Millisecond
 	inLab(t, func(l *lab) {
 		n := newWAN(roundTrip)
@@ -191,6 +194,7 @@ func TestDistantFollowerCatchesUpFromTheLog(t *testing.T) {
 // Replica 2 is down, so each read needs up to two responses from the follower that is receiving a snapshot. If that one
 // cannot dial the leader, there is no express lane, and heartbeats wait behind the window.
 func TestSnapshotFillsASlowLinkButDelaysLittle(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip, rate, size = 50 * time.Millisecond, 4 << 20, 16 << 20
 	const chunkTrip, heartbeat = roundTrip + time.Second*(256<<10)/rate, 50 * time.Millisecond
 	for dials, delayMax := range map[bool]time.Duration{true: roundTrip + time.Millisecond, false: 2*chunkTrip + heartbeat} {

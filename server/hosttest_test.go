@@ -217,7 +217,7 @@ func TestServerKeepsTheHostContract(t *testing.T) {
 	if testing.Short() {
 		moves = 12
 	}
-	seeds := testsize.Pick[uint64](10, 1000)
+	seeds := testsize.Scale[uint64](3, 10, 1000)
 	unseen := map[string]uint64{}
 	for seed := uint64(1); seed <= seeds && !t.Failed(); seed++ {
 		inLab(t, func(lab *lab) {

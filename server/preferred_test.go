@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestPreferredVoterTakesOverOnlyAfterItsReplay(t *testing.T) {
@@ -44,6 +45,7 @@ func TestPreferredVoterTakesOverOnlyAfterItsReplay(t *testing.T) {
 }
 
 func TestPreferredLeaderYieldsOnlyIfWritesWait(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	for cost, wantElections := range map[time.Duration]core.Term{9300 * time.Microsecond: 0, 20 * time.Millisecond: 1} {
 		inSlowCluster(t, func(c *slowCluster) {

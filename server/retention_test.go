@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -228,6 +229,7 @@ func TestFullFollowerCausesNoRetransmissionStorm(t *testing.T) {
 
 // Replicas that took their snapshots together would stall every quorum.
 func TestReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
+	testsize.Slow(t)
 	for name, limit := range map[string]func(*Config){
 		"log on disk":   func(c *Config) { c.SnapshotBytes = 1 << 20 },
 		"log in memory": func(c *Config) { c.LogMemoryBytes = 5 << 19 },

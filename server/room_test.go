@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -106,6 +107,7 @@ func (l *lab) startSaved(m *hooked) *Server {
 
 // The disk always has room for two copies of the state and the usual log.
 func TestRecycledSegmentsMakeRoomForAGrowingState(t *testing.T) {
+	testsize.Slow(t)
 	inLab(t, func(l *lab) {
 		l.boundDisk(11 << 20)
 		m := &hooked{}
@@ -173,6 +175,7 @@ func TestFailedPreallocationIsReported(t *testing.T) {
 
 // Each small write takes two blocks, so the files grow much faster than the entries.
 func TestLogOnAVolumeOfItsOwnLeavesSpaceForASnapshot(t *testing.T) {
+	testsize.Slow(t)
 	for _, command := range []int{1, 32 << 10} {
 		inLab(t, func(l *lab) {
 			const state = 1 << 20
@@ -216,6 +219,7 @@ func TestBacklogYieldsToABackup(t *testing.T) {
 
 // The disk holds two snapshots and six segments, so a third one must go.
 func TestSlowReaderOfASnapshotStopsNoWrite(t *testing.T) {
+	testsize.Slow(t)
 	const state = 1 << 20
 	overwrite := func(l *lab, s *Server) {
 		for range 3 * state / (16 << 10) {
@@ -370,6 +374,7 @@ func TestSnapshotsOnAnotherDiskNeedNoRoomBesideTheLog(t *testing.T) {
 
 // A distant follower gets a whole burst before it learns of any commit.
 func TestBurstDoesNotFillTheDiskOfAFollower(t *testing.T) {
+	testsize.Slow(t)
 	inLab(t, func(l *lab) {
 		l.boundDisk(7 * 128 << 10)
 		network := newWAN(100 * time.Millisecond)

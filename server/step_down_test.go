@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -22,6 +23,7 @@ func (l *lab) fillLog(s *Server) {
 }
 
 func TestLeaderWithABadSnapshotDiskHandsOver(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	for reason, failure := range map[string]error{"no space left": vfs.ErrFull, "read-only": errReadOnly, "does not respond": errHangs} {
 		inLab(t, func(l *lab) {

@@ -314,7 +314,7 @@ func (o *rollout) run() {
 func TestEditedClusters(t *testing.T) {
 	t.Parallel()
 	counts := map[string]int{}
-	for i := range cmp.Or(*editSeeds, testsize.Pick[uint64](10, 200)) {
+	for i := range cmp.Or(*editSeeds, testsize.Scale[uint64](2, 10, 200)) {
 		seed := *editBase + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -171,7 +171,7 @@ func TestEditedPairs(t *testing.T) {
 	t.Parallel()
 	const failuresMax = 10
 	counts := map[string]int{}
-	for i := range cmp.Or(*editSeeds, testsize.Pick[uint64](1500, 10_000)) {
+	for i := range cmp.Or(*editSeeds, testsize.Scale[uint64](200, 1500, 10_000)) {
 		seed := *editBase + i
 		r := rand.New(rand.NewPCG(seed, 1))
 		p := pairOf(t, drawEdit(r), counts)

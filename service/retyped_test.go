@@ -236,7 +236,7 @@ func TestRetypedBuilds(t *testing.T) {
 	t.Parallel()
 	ways := []string{"upgrade", "rollback"}
 	refusals := map[string]int{}
-	seeds := testsize.Pick(24, 600)
+	seeds := testsize.Scale(8, 24, 600)
 	for seed := range seeds {
 		way := ways[seed%len(ways)]
 		t.Run(fmt.Sprint(way, "/seed=", seed), func(t *testing.T) {

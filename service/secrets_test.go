@@ -195,7 +195,7 @@ func TestNothingHiddenLeavesTheServer(t *testing.T) {
 	lostEvents := regexp.MustCompile(`.*stream=dossiers.*`)
 	const accept = "Accept: application/vnd.seaworthy.corrected+json"
 
-	for seed := range testsize.Pick[uint64](40, 1000) {
+	for seed := range testsize.Scale[uint64](8, 40, 1000) {
 		var seen [2]string
 		for i := range secrets {
 			argument := fmt.Sprintf("[%d,%d]", seed, i)

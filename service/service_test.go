@@ -89,7 +89,7 @@ func TestExactlyOnceUnderFaults(t *testing.T) {
 	s := &Service[int]{Name: "counter"}
 	Command(s, "increment", func(n *int, _ Entry, _ struct{}) (int, error) { *n++; return *n, nil })
 	Query(s, "get", func(n *int, _ struct{}) (int, error) { return *n, nil })
-	servertest.Simulate(t, testsize.Pick(4, 40), servertest.Service{
+	servertest.Simulate(t, testsize.Scale(1, 4, 40), servertest.Service{
 		Model: counterModel{},
 		New: func() replica.StateMachine {
 			m, _ := s.Machine("")

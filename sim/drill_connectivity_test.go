@@ -31,7 +31,7 @@ func TestConnectivityCases(t *testing.T) {
 	for i := range cases {
 		k := &cases[i]
 		t.Run(k.Name, func(t *testing.T) {
-			for seed := uint64(1); seed <= testsize.Pick[uint64](3, 20); seed++ {
+			for seed := uint64(1); seed <= testsize.Scale[uint64](1, 3, 20); seed++ {
 				c := k.RunOf(seed)
 				r := c.Run()
 				switch {
@@ -49,10 +49,12 @@ func TestConnectivityCases(t *testing.T) {
 	}
 }
 
-func TestConnectivityOfThree(t *testing.T) { testConnectivity(t, 3, 1, testsize.Pick[uint64](4, 20)) }
+func TestConnectivityOfThree(t *testing.T) {
+	testConnectivity(t, 3, 1, testsize.Scale[uint64](1, 4, 20))
+}
 
 // This tests a sample of the graphs; simrun connectivity tests all.
-func TestConnectivityOfFive(t *testing.T) { testConnectivity(t, 5, testsize.Pick(499, 97), 2) }
+func TestConnectivityOfFive(t *testing.T) { testConnectivity(t, 5, testsize.Scale(1499, 499, 97), 2) }
 
 func testConnectivity(t *testing.T, size, every int, seeds uint64) {
 	graphs := netsim.Digraphs(size)

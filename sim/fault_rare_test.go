@@ -53,7 +53,7 @@ func brittleRun(seed uint64, machine brittle) *sim.Result {
 // One snapshot that cannot be written costs nothing.
 func TestOneSaveThatFailsIsNoFailure(t *testing.T) {
 	failed := uint32(0)
-	seeds := testsize.Pick[uint64](4, 20)
+	seeds := testsize.Scale[uint64](1, 4, 20)
 	for seed := uint64(1); seed <= seeds; seed++ {
 		r := brittleRun(seed, brittle{failsFirst: true})
 		if r.Verdict != sim.Passed {
@@ -70,7 +70,8 @@ func TestOneSaveThatFailsIsNoFailure(t *testing.T) {
 // Restore returned.
 func TestFailedRestoreIsToldInItsOwnWords(t *testing.T) {
 	found := 0
-	for seed := uint64(1); seed <= 20; seed++ {
+	seeds := testsize.Reduce(4, 20)
+	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		r := brittleRun(seed, brittle{unreadable: true})
 		if r.Failure == nil {
 			continue
@@ -80,7 +81,7 @@ func TestFailedRestoreIsToldInItsOwnWords(t *testing.T) {
 			t.Errorf("seed %d: %s: %s", seed, r.Failure.Property, r.Failure.Detail)
 		}
 	}
-	if found < 10 {
+	if found < seeds/2 {
 		t.Errorf("found in %d of 20 runs", found)
 	}
 }

@@ -4,10 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // The seeds of a hunt reach each way in which entries are read back.
 func TestRunsReachTheFetchMarks(t *testing.T) {
+	testsize.Slow(t)
 	var seeds fetchMarks
 	for seed := uint64(1); seed <= 1000 && slices.Contains(seeds[:], 0); seed++ {
 		r := Run(&Options{Seed: seed})

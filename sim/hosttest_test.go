@@ -76,7 +76,7 @@ func runChecked(o *Options, checker *hosttest.Cluster) *Result {
 // With -short, which suits the race detector, it ends after 500 steps.
 func TestSimulatorKeepsTheHostContract(t *testing.T) {
 	const faultNanos = 3e9
-	seeds := testsize.Pick[uint64](20, 1000)
+	seeds := testsize.Scale[uint64](4, 20, 1000)
 	var until uint64
 	if testing.Short() {
 		until = 500

@@ -5,11 +5,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // The checks take their rules from package spec. Of the protocol's packages they may call only what observes a core or
 // drives a copy of it, and the few functions listed here, which encode, measure or print a value.
 func TestChecksDoNotCallTheRulesThatTheyJudge(t *testing.T) {
+	testsize.Slow(t)
 	const protocol = "github.com/seaworthy-raft/seaworthy/core"
 	allowed := []string{"String", "Clone", "Bytes", "Decode", "Chain", "IsZero", "Full", "Len", "Withheld", "DefaultLimits"}
 	calls := 0

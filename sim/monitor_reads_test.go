@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
@@ -32,6 +33,7 @@ func TestReadsAreRefusedInTime(t *testing.T) {
 }
 
 func TestDrawnRunsOverlapReads(t *testing.T) {
+	testsize.Slow(t)
 	var rounds, requests int
 	for seed := uint64(1); seed <= 200 && min(rounds, requests) == 0; seed++ {
 		r := Run(&Options{Seed: seed})

@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestEveryCallIsMadeInEveryRole(t *testing.T) {
+	testsize.Slow(t)
 	type callInRole struct {
 		call hostCall
 		role core.Role

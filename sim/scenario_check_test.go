@@ -165,7 +165,7 @@ func TestWhatCheckPassesDoesNotPanic(t *testing.T) {
 				continue
 			}
 			for seed := range testsize.Pick[uint64](1, 2) {
-				r := Run(&Options{Seed: seed, Scenario: &s, MaxNanos: 2e9, MaxDecisions: 20_000, Until: testsize.Pick[uint64](1_500, 100_000)})
+				r := Run(&Options{Seed: seed, Scenario: &s, MaxNanos: 2e9, MaxDecisions: 20_000, Until: testsize.Scale[uint64](300, 1_500, 100_000)})
 				if r.Verdict == Panic {
 					t.Errorf("%s of %s, seed %d: %s", c.field, value, seed, r.Failure.Detail)
 				}

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // family returns the part of the package that a file belongs to.
@@ -37,6 +39,7 @@ var mayUse = map[string][]string{
 // declares, and of wiring.go only wire. It does not feed the checker either. Fault drivers and monitors do not use
 // each other.
 func TestEngineUsesOnlyInterfaces(t *testing.T) {
+	testsize.Slow(t)
 	fset, pkg, info := typeCheck(t, ".")
 	crossings := 0
 	for id, obj := range info.Uses {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest"
@@ -128,6 +129,7 @@ func readOnce(r io.Reader) io.Reader {
 }
 
 func TestRestoreGetsShortReads(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	user{t, "TestMistakenSessions", "one-read"}.fails(nil, "Restore assumes full reads", "io.ReadFull")
 	user{t, "TestMistakenSessionWorkload", "one-read"}.fails(nil, "Restore assumes full reads")

@@ -288,6 +288,7 @@ func TestStuckCodeIsReported(t *testing.T) {
 
 // A failure of a full workload is explained and shrunk too, and its small run can be replayed, traced and analyzed.
 func TestSmallRunOfAWorkload(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	u := user{t, "TestMistakenWorkload", "logic"}
 	small := replay.FindString(u.fails([]string{"SEAWORTHY_SEEDS=1"}, "wrong reply: the reply to `add`", commands(4)))
@@ -308,6 +309,7 @@ func TestSmallRunOfAWorkload(t *testing.T) {
 
 // CI keeps the files of a failure, so they say what the terminal says, and nothing about elections.
 func TestFilesOpenWithTheDiagnosis(t *testing.T) {
+	testsize.Slow(t)
 	for _, c := range []struct {
 		test, mistake, headline string
 		files                   int
@@ -342,6 +344,7 @@ func TestFilesOpenWithTheDiagnosis(t *testing.T) {
 }
 
 func TestReplayRunsOnlyWhatItNames(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	script := replay.FindString(user{t, "TestMistakenMachine", "merge"}.fails(nil))
 	simulated := replay.FindString(user{t, "TestMistakenWorkload", "logic"}.fails([]string{"SEAWORTHY_SEEDS=1"}))

@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -25,7 +26,10 @@ import (
 func TestSeeds(t *testing.T) { Seeds(t, Config{}) }
 
 // TestRegressions does the runs that once broke something.
-func TestRegressions(t *testing.T) { Regressions(t, "../testdata/seeds") }
+func TestRegressions(t *testing.T) {
+	testsize.Slow(t)
+	Regressions(t, "../testdata/seeds")
+}
 
 func TestSeedsOfConfig(t *testing.T) {
 	env := func(pairs ...string) func(string) string {

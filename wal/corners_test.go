@@ -10,6 +10,7 @@ import (
 	"testing/iotest"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -192,6 +193,7 @@ func TestLogGoesOnAfterAnyCrashBetweenSegments(t *testing.T) {
 // If the whole tail of the log is destroyed, at most one MiB and the last write are lost undetected, however large the
 // segments are. Large writes work like small ones, and their memory is released.
 func TestLittleIsLostWithoutAWord(t *testing.T) {
+	testsize.Slow(t)
 	w := newWorkload()
 	w.options.SegmentBytes = 32 << 20
 	all(t, w.begin)

@@ -208,7 +208,7 @@ func fromEnvironment(t *testing.T, name string, usual int) int {
 // synced and nothing that was not written. SEAWORTHY_STATES adds workloads until that many distinct states have been
 // tried.
 func TestEveryCrashPoint(t *testing.T) {
-	want := fromEnvironment(t, "SEAWORTHY_STATES", 1000)
+	want := fromEnvironment(t, "SEAWORTHY_STATES", testsize.Reduce(200, 1000))
 	var mu sync.Mutex
 	points, states, distinct := 0, 0, map[uint64]bool{}
 	each(func(worker int) {
@@ -249,7 +249,7 @@ func each(do func(worker int)) {
 // everyCrashPoint does the workload once, and tries states of each moment. It returns how many moments and
 // states there were, and adds the hashes of the states.
 func everyCrashPoint(t *testing.T, options Options, seed uint64, tried map[uint64]bool) (points, states int) {
-	const most = 60 // at each point
+	most := testsize.Reduce(12, 60) // at each point
 	w := newWorkload()
 	w.options, w.files.BlockBytes, w.seed = options, options.BlockBytes, seed
 	w.files.Fault = func(op vfs.Op) vfs.Fault {
@@ -442,7 +442,7 @@ func damage(t *testing.T, w *workload, want, before *core.State) int {
 		}()
 	}
 	try := func(what string, do func(*vfs.Mem)) { trials <- trial{what, false, do} }
-	stride := fromEnvironment(t, "SEAWORTHY_STRIDE", testsize.Pick(307, 37)) // of bits; 1 for all of them
+	stride := fromEnvironment(t, "SEAWORTHY_STRIDE", testsize.Scale(1009, 307, 37)) // of bits; 1 for all of them
 	if testing.Short() {
 		stride = 1009
 	}
@@ -505,7 +505,7 @@ func TestCrashWhileRepairing(t *testing.T) {
 	points, count := 0, map[outcome]int{}
 	for _, name := range names {
 		data, _ := w.files.Read(name)
-		for _, at := range testsize.Pick([]int{0, len(data) / 2}, []int{0, len(data) / 3, len(data) / 2}) {
+		for _, at := range testsize.Scale([]int{len(data) / 2}, []int{0, len(data) / 2}, []int{0, len(data) / 3, len(data) / 2}) {
 			at = at / vfs.SectorBytes * vfs.SectorBytes
 			damaged := w.files.Crash(func(int) int { return 0 })
 			corrupted := slices.Clone(data)

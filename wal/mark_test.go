@@ -74,7 +74,7 @@ func (s *interleaver) schedule() {
 // acknowledged write on, either state file alone must reveal that.
 func TestEveryCrashPointOfAMark(t *testing.T) {
 	const markBytes = 16 << 10
-	for _, every := range testsize.Pick([]int{0, 1, 3}, []int{0, 1, 2, 3, 5, 7}) {
+	for _, every := range testsize.Scale([]int{1}, []int{0, 1, 3}, []int{0, 1, 2, 3, 5, 7}) {
 		var w *workload
 		var acknowledged []int64 // the ends of the frames
 		points := uint64(0)

@@ -51,8 +51,8 @@ func TestBankHasTheCanary(t *testing.T) {
 	}
 }
 
-// Every patch applies and yields valid Go syntax. Compiling takes longer, so this test compiles only a sample; bugbank
-// check compiles them all.
+// Every patch applies and yields valid Go syntax. Compiling takes longer, so this test compiles only a sample, and none
+// in a quick run; bugbank check compiles them all.
 func TestPatchesFit(t *testing.T) {
 	dir := t.TempDir()
 	for i, r := range openBank(t).Bugs {
@@ -64,7 +64,7 @@ func TestPatchesFit(t *testing.T) {
 		if _, err := goparser.ParseFile(token.NewFileSet(), patched, nil, goparser.SkipObjectResolution); err != nil {
 			t.Errorf("%s: %v", r.ID, err)
 		}
-		if i%testsize.Pick(1000, 10) != 0 {
+		if testsize.Quick() || i%testsize.Pick(1000, 10) != 0 {
 			continue
 		}
 		if err := r.Compile(t.Context(), dir); err != nil {
@@ -326,6 +326,7 @@ func fixtureRows(t *testing.T) []*Bug {
 
 // A seed that fails without the bug is reported, but does not count as a detection for a bug or a control.
 func TestSeedThatFailsWithoutBug(t *testing.T) {
+	testsize.Slow(t)
 	finds := map[string]*Detection{}
 	table, err := HuntAll(t.Context(), fixtureRows(t), t.TempDir(), CampaignOptions{
 		HuntOptions: HuntOptions{Seeds: 10, Limit: time.Minute},
@@ -360,6 +361,7 @@ func TestSeedThatFailsWithoutBug(t *testing.T) {
 
 // Bugs that change function bodies share a build. A bug that changes anything else gets its own, and is still found.
 func TestMergedBuild(t *testing.T) {
+	testsize.Slow(t)
 	rows := fixtureRows(t)
 	renamed := *rows[0]
 	renamed.ID = "B002"
@@ -388,6 +390,7 @@ func TestMergedBuild(t *testing.T) {
 
 // TestHuntAll builds and hunts a row and a control.
 func TestHuntAll(t *testing.T) {
+	testsize.Slow(t)
 	rows := fixtureRows(t)
 	seen := map[string]int{}
 	table, err := HuntAll(t.Context(), rows, t.TempDir(), CampaignOptions{

@@ -54,7 +54,7 @@ func mutateText(t *testing.T, text string) *finder {
 		t.Fatal(err)
 	}
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	pkg, err := (&types.Config{Importer: importer.ForCompiler(fset, "source", nil)}).Check("example", fset, []*ast.File{file}, info)
+	pkg, err := (&types.Config{Importer: importer.ForCompiler(fset, "gc", nil)}).Check("example", fset, []*ast.File{file}, info)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,6 +125,7 @@ func TestReasonForABoundDoesNotExcuseTheNegation(t *testing.T) {
 
 // The mutated code is valid and does the same as before, unless a mutant is chosen; lines keep their numbers.
 func TestMutatedCodeRuns(t *testing.T) {
+	testsize.Slow(t)
 	f := mutateText(t, example)
 	text := string(f.rewrite())
 	if a, b := strings.Count(text, "\n"), strings.Count(example, "\n"); a != b {
@@ -176,6 +177,7 @@ func TestBranches(t *testing.T) {
 // Every location in testdata/branches.md and testdata/mutants.md still exists. A renamed file or function must be
 // renamed there too.
 func TestReasonsMatchTheCode(t *testing.T) {
+	testsize.Slow(t)
 	s, err := Mutate(t.Context(), "../..", t.TempDir())
 	if err != nil {
 		t.Fatal(err)

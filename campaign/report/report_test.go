@@ -258,6 +258,7 @@ func TestNamesAreNoHTML(t *testing.T) {
 
 // TestLongRun: the page of a long run is small enough to be opened and sent, and says what it leaves out.
 func TestLongRun(t *testing.T) {
+	testsize.Slow(t)
 	scenario := sim.Bench()
 	scenario.FaultNanos = testsize.Pick[uint64](30e9, 100e9)
 	page := explain(t, &sim.Options{Scenario: &scenario}, sim.Passed)

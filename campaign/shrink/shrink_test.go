@@ -151,7 +151,7 @@ func TestShrunkRunIsNeverLonger(t *testing.T) {
 	const shortSteps = 1000
 	workload := func() sim.Workload { return impatient{faulty.Counter()} }
 	shrunk := 0
-	for seed := uint64(1); shrunk < testsize.Pick(4, 20); seed++ {
+	for seed := uint64(1); shrunk < testsize.Scale(1, 4, 20); seed++ {
 		failed := sim.Run(&sim.Options{Seed: seed, Workload: workload, Source: choice.NewRecording(seed), Until: shortSteps})
 		if failed.Failure == nil {
 			continue

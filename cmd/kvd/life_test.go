@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // programs holds the binaries of kvd and kvctl, and their working directory.
@@ -92,10 +93,8 @@ func (p *programs) watch(prefix, line string) {
 // The life of a cluster, through the real binaries: founding, a second replica that joins, a reload, a backup, the loss
 // of quorum, and a new cluster from the backup.
 func TestLifeOfACluster(t *testing.T) {
+	testsize.VerySlow(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it builds and runs programs")
-	}
 	p := &programs{t: t, dir: t.TempDir(), bin: t.TempDir()}
 	if out, err := exec.Command("go", "build", "-o", p.bin, ".", "../kvctl").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -31,14 +31,17 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Setup: func(env *testscript.Env) error {
-			env.Setenv("SEEDS", testsize.Pick("3", "12"))
+			env.Setenv("SEEDS", testsize.Scale("2", "3", "12"))
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
-			if name != "full" {
-				return false, fmt.Errorf("unknown condition %q", name)
+			switch name {
+			case "quick":
+				return testsize.Quick(), nil
+			case "full":
+				return testsize.Full(), nil
 			}
-			return testsize.Full(), nil
+			return false, fmt.Errorf("unknown condition %q", name)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"same":  sameFields,

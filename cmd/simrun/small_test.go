@@ -58,6 +58,7 @@ func TestSmallRunStays(t *testing.T) {
 }
 
 func TestInterruptionKeepsTheSmallerRun(t *testing.T) {
+	testsize.Slow(t)
 	dir := t.TempDir()
 	fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir, "--shrink", "20")
 	folder := filepath.Join(dir, "seed-1")

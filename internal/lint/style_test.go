@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -24,7 +25,22 @@ func TestAndWithinOrHasParentheses(t *testing.T) {
 // checkStyle reports each place that find returns, with the remedy. It reads all modules, and their tests too.
 func checkStyle(t *testing.T, find func(*ast.File) []token.Pos, remedy string) {
 	t.Helper()
-	fset := token.NewFileSet()
+	all, err := parseAllOnce()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range all.files {
+		for _, pos := range find(f.syntax) {
+			t.Errorf("%s: %s", all.fset.Position(pos), remedy)
+		}
+	}
+}
+
+var parseAllOnce = sync.OnceValues(parseAll)
+
+// parseAll returns only the syntax trees, of the files of all modules.
+func parseAll() (*sources, error) {
+	all := &sources{fset: token.NewFileSet()}
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -37,18 +53,14 @@ func checkStyle(t *testing.T, find func(*ast.File) []token.Pos, remedy string) {
 			return nil
 		}
 
-		file, err := parser.ParseFile(fset, name, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(all.fset, name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
-		for _, pos := range find(file) {
-			t.Errorf("%s: %s", fset.Position(pos), remedy)
-		}
+		all.files = append(all.files, source{syntax: file})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	return all, err
 }
 
 // foldedStatements finds the statements at the head of an if or a switch that belong on their own line.

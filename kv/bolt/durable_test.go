@@ -276,7 +276,7 @@ func TestDamagedDurableFileIsRefused(t *testing.T) {
 	intact, err := os.ReadFile(file)
 	check(t, err)
 	refused := 0
-	for page := 2 * os.Getpagesize(); page < used; page += os.Getpagesize() {
+	for page := 2 * os.Getpagesize(); page < used; page += testsize.Reduce(3, 1) * os.Getpagesize() {
 		data := bytes.Clone(intact)
 		copy(data[page+16:], bytes.Repeat([]byte{0x7f}, 64))
 		name := filepath.Join(testsize.TempDir(t), "keys")

@@ -98,7 +98,7 @@ func TestChangesDuringCompaction(t *testing.T) {
 	var views []held
 	key := func() string { return fmt.Sprintf("%04d", random.IntN(5000)) }
 	files := map[*file]bool{}
-	for round := range testsize.Pick(300, 3000) {
+	for round := range testsize.Scale(100, 300, 3000) {
 		for range random.IntN(200) {
 			if k := key(); random.IntN(5) == 0 {
 				delete(model, k)
@@ -187,6 +187,7 @@ func TestRemapWaitsForNoView(t *testing.T) {
 
 // Small writes between large values do not make one commit rewrite them all.
 func TestCommitsAreBounded(t *testing.T) {
+	testsize.Slow(t)
 	e := open(t)
 	const values = 120
 	for i := range values {
@@ -226,6 +227,7 @@ func (w *heapWatcher) Write(b []byte) (int, error) {
 
 // The heap does not grow with a store that is written, snapshotted and restored.
 func TestHeapStaysSmall(t *testing.T) {
+	testsize.Slow(t)
 	source, target := kv.NewOn(kv.DefaultLimits(), open(t)), kv.NewOn(kv.DefaultLimits(), open(t))
 	heap := &heapWatcher{Writer: io.Discard}
 	for i, size := 0, 0; size < testsize.Pick(40<<20, 512<<20); i++ {

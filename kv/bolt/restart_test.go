@@ -172,6 +172,7 @@ func (c *counting) Ascend(from, end []byte, visit func(key, value []byte) bool) 
 }
 
 func TestLargeStoreResumesWithoutReadingItsKeys(t *testing.T) {
+	testsize.Slow(t)
 	const keys = 5000
 	name, r := fill(t, keys, 5000), rand.New(rand.NewPCG(3, 4))
 	resumed := func(readsMin, readsMax int) (*counting, *kv.Machine) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -154,7 +155,8 @@ func lines(ops []tried, positions func(o *tried) bool) string {
 // The verdicts match an exhaustive search. Each contradiction holds with all other operations optional, and is minimal.
 func TestAllOrders(t *testing.T) {
 	verdicts := map[linearizability.Verdict]int{}
-	for seed := range uint64(3000) {
+	seeds := testsize.Reduce(600, 3000)
+	for seed := range uint64(seeds) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		ops := random(r)
 		want := linearizability.Illegal
@@ -183,7 +185,7 @@ func TestAllOrders(t *testing.T) {
 			t.Fatalf("with positions: %v, %v, want %v\n%s", j.Verdict, err, want, text)
 		}
 	}
-	if verdicts[linearizability.Ok] < 500 || verdicts[linearizability.Illegal] < 500 {
+	if verdicts[linearizability.Ok] < seeds/6 || verdicts[linearizability.Illegal] < seeds/6 {
 		t.Errorf("they are too much alike: %v", verdicts)
 	}
 }

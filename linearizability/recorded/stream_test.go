@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"unicode/utf16"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // staleRead has the same violation in each format, in lines 2 and 3 or in lines 2 to 5.
@@ -91,6 +93,7 @@ func TestReadsAsStream(t *testing.T) {
 }
 
 func TestWrongFilesAreNotReadToTheirEnd(t *testing.T) {
+	testsize.Slow(t)
 	for _, tt := range [][2]string{{"", "\x00"}, {"\xff\xfe", "\x4e"}, {`{"a":"`, "x"}, {`{"version":1,"a":"`, "x"}, {`{:a "`, "x"}, {";", "x"}} {
 		in := strings.NewReader(tt[0] + strings.Repeat(tt[1], unrecognizedBytesMax+4*bufferBytes))
 		if _, err := Read(in); err == nil || in.Len() == 0 {
@@ -100,6 +103,7 @@ func TestWrongFilesAreNotReadToTheirEnd(t *testing.T) {
 }
 
 func TestHistoriesHaveNoLimit(t *testing.T) {
+	testsize.Slow(t)
 	long := strings.Repeat("x", unrecognizedBytesMax)
 	for _, format := range []string{
 		`{"call":1,"op":"read"} {"call":2,"op":"write","value":"%s"}`,

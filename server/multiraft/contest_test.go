@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trash"
@@ -329,6 +330,7 @@ func TestSecondFoundingKeepsItsWrites(t *testing.T) {
 }
 
 func TestConcurrentFoundersRaiseNoAlarm(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 6, func(w *world) {
 		w.introduce()
 		tasks.Each(w.nodes, len(w.nodes), func(n *node) {
@@ -375,6 +377,7 @@ func (w *world) uniteCopies(group string) {
 }
 
 func TestCallsDoNotTrustTheMembershipOfCopies(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 7, func(w *world) {
 		a, dead, copies, spare := w.nodes[0], w.nodes[2], w.nodes[3:6], w.nodes[6]
 		name := w.create(1, 0, 1, 2)[0]
@@ -446,6 +449,7 @@ func TestReplaceEndsTheForkOfARolledBackQuorum(t *testing.T) {
 }
 
 func TestRunningHostsDoNotYieldToTheirCopies(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 6, func(w *world) {
 		originals, copies := w.nodes[:3], w.nodes[3:]
 		name := w.create(1, 0, 1, 2)[0]
@@ -489,6 +493,7 @@ func TestContestIsLoggedOnce(t *testing.T) {
 }
 
 func TestRepeatedRemoveWaitsWhateverTheNameHasHadBefore(t *testing.T) {
+	testsize.Slow(t)
 	for history, prepare := range map[string]func(w *world, a, spare *node) (name string){
 		"a drill that was given up": func(w *world, a, spare *node) string {
 			name := w.create(1, 0, 1, 2)[0]
@@ -529,7 +534,7 @@ func TestRepeatedRemoveWaitsWhateverTheNameHasHadBefore(t *testing.T) {
 
 // A drill of the same name proves nothing about a group, whenever it ends and whichever host repeats the call.
 func TestRepeatedRemoveNeedsProofDespiteADrill(t *testing.T) {
-	for _, test := range []struct {
+	for i, test := range []struct {
 		drillEnds string // relative to the first call
 		known     bool   // that call knows of the drill
 		repeatAt  int
@@ -538,6 +543,9 @@ func TestRepeatedRemoveNeedsProofDespiteADrill(t *testing.T) {
 		{"after", false, 0}, {"after", false, 3}, {"after", true, 0}, {"after", true, 3},
 		{"never", true, 0},
 	} {
+		if testsize.Quick() && i%4 != 0 {
+			continue
+		}
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			simulate(t, 4, func(w *world) {
 				a, spare := w.nodes[0], w.nodes[3]

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -58,6 +59,7 @@ func TestDrainRefusesAnUnknownAddress(t *testing.T) {
 }
 
 func TestDrainWaitsForAQuorumBehindAPartition(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 7, func(w *world) {
 		a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
 		name := w.create(1, 0, 1, 2)[0]
@@ -182,6 +184,7 @@ func TestRepeatedDrainFindsTheGroupsBehindAPartition(t *testing.T) {
 
 // The dead host has writes that the backup lacks, and would serve again if it returned.
 func TestDrainWaitsForTheDeadRivalOfARestoredGroup(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 5, func(w *world) {
 		dead, b, d := w.nodes[0], w.nodes[1], w.nodes[3]
 		name := w.create(1, 0)[0]

@@ -74,6 +74,7 @@ func TestHostRestartsAtANewAddress(t *testing.T) {
 }
 
 func TestHeartbeatsSharePackets(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 3, func(w *world) {
 		w.create(40, 0, 1, 2)
 		time.Sleep(10 * time.Second)
@@ -225,6 +226,7 @@ func TestStoppedReplicaStaysStopped(t *testing.T) {
 }
 
 func TestOneGroupHarmsNoOther(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 3, func(w *world) {
 		names, a, b := w.create(4, 0, 1, 2), w.nodes[0], w.nodes[1]
 		healthy, stalled, halted, flooding := names[0], names[1], names[2], names[3]
@@ -305,6 +307,7 @@ func TestCloseStopsAReplicaThatWasStartingWhileAnotherIsStuck(t *testing.T) {
 }
 
 func TestLeadersAreSpread(t *testing.T) {
+	testsize.Slow(t)
 	simulate(t, 3, func(w *world) {
 		names := w.create(20, 0, 1, 2)
 		even := func() bool {
@@ -467,7 +470,7 @@ func TestFailoverTakesOneElection(t *testing.T) {
 			c.Tick, c.ElectionTicks, c.HeartbeatTicks = timeout/6, 6, 1
 			return nil
 		}
-		names := w.create(40, 0, 1, 2)
+		names := w.create(testsize.Reduce(8, 40), 0, 1, 2)
 		terms := map[string]core.Term{}
 		for _, name := range names {
 			w.lead(w.nodes[0], name)

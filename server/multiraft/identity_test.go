@@ -431,6 +431,7 @@ func TestProofAfterARestoreLetsNoFilesExpire(t *testing.T) {
 }
 
 func TestHostWipedAtAnEarlierAddressIsRebuiltByItsID(t *testing.T) {
+	testsize.Slow(t)
 	for _, test := range []struct{ begun, reused bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		simulate(t, 4, func(w *world) {
 			a, c := w.nodes[0], w.nodes[2]
@@ -596,7 +597,7 @@ func TestRepeatedCreateFollowsFoundersThatHaveMoved(t *testing.T) {
 
 // The restore overwrites the record of the only host on its side that has stored the joint membership.
 func TestProofCoversAMoveThatAReplacedVoterHasAccepted(t *testing.T) {
-	for delay := time.Duration(0); delay < 6*time.Millisecond; delay += time.Millisecond {
+	for delay := time.Duration(0); delay < 6*time.Millisecond; delay += testsize.Reduce(6*time.Millisecond, time.Millisecond) {
 		simulate(t, 4, func(w *world) {
 			a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
 			name := w.create(1, 0, 1, 2)[0]
@@ -723,6 +724,7 @@ func TestRemovalWaitsForAReplicaThatIsStarting(t *testing.T) {
 
 // The hosts' IDs are random, and must not decide between the homes.
 func TestReplicasThatNewHostsTakeInFindEachOther(t *testing.T) {
+	testsize.Slow(t)
 	for range 16 {
 		simulate(t, 2, func(w *world) {
 			name := w.create(1, 0, 1)[0]

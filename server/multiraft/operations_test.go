@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
@@ -90,7 +91,7 @@ func TestStuckMoveIsRedirectedOrCanceled(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	for _, dead := range []bool{false, true} {
+	for _, dead := range testsize.Reduce([]bool{true}, []bool{false, true}) {
 		t.Run(fmt.Sprint("dead=", dead), func(t *testing.T) {
 			simulate(t, 5, func(w *world) {
 				w.configure = func(_ *node, _ string, c *server.Config) error {
@@ -238,7 +239,7 @@ func TestCrashAtEveryChange(t *testing.T) {
 			}
 		}},
 	} {
-		for change, crashed := 1, true; crashed && !t.Failed(); change++ {
+		for change, crashed := 1, true; crashed && !t.Failed(); change += testsize.Reduce(7, 1) {
 			crashed = false
 			t.Run(fmt.Sprint(test.name, change), func(t *testing.T) {
 				simulate(t, 3, func(w *world) {

@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -110,6 +111,7 @@ func (n *node) startBounded(size func(group string) *atomic.Int64) boundedDisk {
 
 // Groups take space for a large log while there is room, and then become idle. Another group needs that space later.
 func TestIdleGroupsGiveTheirRoomBack(t *testing.T) {
+	testsize.Slow(t)
 	const commandBytes = 48 << 10
 	for name, c := range map[string]struct {
 		idle      int

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -104,7 +105,7 @@ func callCounter(ctx context.Context, network Network, input []byte, _ bool) (re
 func TestSimulateOwnProtocol(t *testing.T) {
 	service := counterService()
 	service.Serve, service.Call = serveCounter, callCounter
-	Simulate(t, 5, service)
+	Simulate(t, testsize.Reduce(1, 5), service)
 }
 
 // A client that retries without a session applies some commands twice.

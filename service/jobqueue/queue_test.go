@@ -18,7 +18,7 @@ func TestSimulate(t *testing.T) {
 	}})
 }
 
-var seeds = testsize.Pick(2, 10)
+var seeds = testsize.Scale(1, 2, 10)
 
 // A job whose lease expires goes to another worker, although nobody writes meanwhile.
 func TestExpiredLease(t *testing.T) {

@@ -123,7 +123,11 @@ func TestJournal(t *testing.T) {
 		return true, j.add(e, l)
 	})
 	service.Query(s, "lines", func(j *journal, _ struct{}) ([]line, error) { return j.Lines, nil })
-	Simulate(t, s, Options[journal]{Seeds: 3, Invariant: func(j *journal) error {
+	seeds := 3
+	if testsize.Quick() && mistake == "" {
+		seeds = 1
+	}
+	Simulate(t, s, Options[journal]{Seeds: seeds, Invariant: func(j *journal) error {
 		if j.Total < 0 {
 			return errors.New("the total has overflowed")
 		}

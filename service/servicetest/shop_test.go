@@ -112,7 +112,7 @@ func newShop() (*service.Service[shop], []Generator) {
 
 func TestShop(t *testing.T) {
 	s, _ := newShop()
-	Simulate(t, s, Options[shop]{Seeds: 2})
+	Simulate(t, s, Options[shop]{Seeds: testsize.Reduce(1, 2)})
 }
 
 // successRates applies generated calls to one machine, and returns the share of each operation's that succeed.

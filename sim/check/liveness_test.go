@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // voters is a configuration with the replicas 1 to n as voters.
@@ -224,7 +225,7 @@ func TestCanStandStillExhaustive(t *testing.T) {
 // For every set of running replicas and every order of logs, an unpartitioned cluster of five to seven may stall
 // exactly if no majority is up.
 func TestCanStandStillMajority(t *testing.T) {
-	for n := 5; n <= 7; n++ {
+	for n := 5; n <= testsize.Reduce(6, 7); n++ {
 		ends := make([]core.EntryID, n)
 		l := AllLinks(n)
 		orders := 1

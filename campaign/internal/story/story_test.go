@@ -160,7 +160,7 @@ func TestLongRunKeepsItsLandmarks(t *testing.T) {
 // effect that has ended.
 func TestAnyStepHasAStory(t *testing.T) {
 	told := 0
-	for seed := uint64(1); seed <= testsize.Pick[uint64](30, 300); seed++ {
+	for seed := uint64(1); seed <= testsize.Scale[uint64](8, 30, 300); seed++ {
 		from := 100 + seed*37%1500
 		var step uint64
 		var inEffect []string

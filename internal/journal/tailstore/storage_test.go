@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -176,8 +177,8 @@ func TestPowerFailsAtEachOperation(t *testing.T) {
 				t.Fatalf("after %d operations: %v", operations, err)
 			}
 		}
-		vfs.Enumerate(64, try) // that covers a write of up to three sectors
-		for range 5 {
+		vfs.Enumerate(testsize.Reduce(4, 64), try) // 64 states cover a write of up to three sectors
+		for range testsize.Reduce(1, 5) {
 			try(random)
 		}
 	}

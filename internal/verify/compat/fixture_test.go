@@ -79,6 +79,9 @@ func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
 	if err != nil || len(archives) < 6 {
 		t.Fatalf("%s has only the archives %v (%v)", archivesDir, archives, err)
 	}
+	if testsize.Quick() { // only the newest release
+		archives = archives[len(archives)-1:]
+	}
 	for _, name := range archives {
 		release := strings.TrimSuffix(filepath.Base(name), ".zip")
 		if slices.Contains(lacking[release], dir) {

@@ -289,7 +289,7 @@ func TestStartsFromEveryScript(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i%testsize.Pick(6, 1) != 0 {
+		if i%testsize.Scale(24, 6, 1) != 0 {
 			continue
 		}
 		scope := Scope{Name: name, Start: string(text), Bounds: Bounds{Terms: 1, Commands: 1, Heartbeats: 1, Restarts: 1}}

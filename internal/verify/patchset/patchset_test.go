@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 //go:embed testdata/tiny.go
@@ -74,6 +75,7 @@ func replacing(pairs ...string) Patch {
 const fourSeeds = 3500 * time.Millisecond
 
 func TestMisses(t *testing.T) {
+	testsize.Slow(t)
 	const imports = `import "syscall"`
 	const moreImports = imports + "\n" + `import "math/bits"`
 	cases := []struct {
@@ -144,6 +146,7 @@ func TestFinds(t *testing.T) {
 }
 
 func TestOwnBuilds(t *testing.T) {
+	testsize.Slow(t)
 	_, set := buildTiny(t, replacing("limit = 3", "limit = 2"), replacing("n += 10", ""), replacing("n++", "typo++"))
 
 	for i, reason := range []string{errDeclaration.Error(), "does not compile"} {

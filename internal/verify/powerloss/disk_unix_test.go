@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // A bench makes changes to a real directory, and announces them.
@@ -230,6 +232,9 @@ func TestStatesAfterPowerLoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b, seen := newBench(t), map[string]bool{}
 			for seed := range uint64(300) {
+				if testsize.Quick() && seed >= 30 && len(seen) == len(strings.Split(c.states, "|")) {
+					break
+				}
 				b.must(os.RemoveAll(b.path("d")))
 				b.must(os.RemoveAll(b.path("g")))
 				b.must(os.RemoveAll(b.path("f")))

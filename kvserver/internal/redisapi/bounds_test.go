@@ -217,7 +217,7 @@ func TestRedisMillionCommands(t *testing.T) {
 	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET n 0")
-	n := testsize.Pick(100_000, 1_000_000)
+	n := testsize.Scale(20_000, 100_000, 1_000_000)
 	sets := func(i int) bool { return i%1000 == 0 || (i%2 == 0 && i < n/10) } // writes wait for the disk, a hundred at a time
 	before := heapBytes()
 	var part strings.Builder

@@ -184,7 +184,7 @@ func (m *replicaModel) apply() {
 }
 
 func TestWritesNeverStopIfTwoSnapshotsFit(t *testing.T) {
-	for seed := range uint64(testsize.Pick(300, 10_000)) {
+	for seed := range uint64(testsize.Scale(60, 300, 10_000)) {
 		m := newReplicaModel(seed)
 		for m.snapshots < 6 {
 			m.step()

@@ -16,11 +16,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // The drawn cases are the same in each run, unless -rapid.seed chooses others.
 func TestMain(m *testing.M) {
-	_, _ = flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", "3000")
+	_, _ = flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", testsize.Reduce("600", "3000"))
 	os.Exit(m.Run())
 }
 
@@ -91,7 +93,7 @@ func newGraph(n int, amount *big.Int) *graph {
 }
 
 func TestSharedObjectsAndCycles(t *testing.T) {
-	for _, n := range []int{1, 3, 200_000} {
+	for _, n := range []int{1, 3, testsize.Reduce(20_000, 200_000)} {
 		g := newGraph(n, big.NewInt(5))
 		back := must(through[graph](g))
 		length := 0

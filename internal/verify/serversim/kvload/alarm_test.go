@@ -29,7 +29,7 @@ func shortPlan(seed uint64) *plan.Plan {
 func TestNoFalseAlarm(t *testing.T) {
 	seeds, _ := strconv.ParseUint(os.Getenv("SEAWORTHY_SEEDS"), 10, 64)
 	var digests uint64
-	for seed := range cmp.Or(seeds, testsize.Pick[uint64](3, 30)) {
+	for seed := range cmp.Or(seeds, testsize.Scale[uint64](1, 3, 30)) {
 		t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
 			var mu sync.Mutex
 			var processes []*serversim.Process

@@ -57,6 +57,7 @@ func (e edited) Apply(index, now uint64, command, reply []byte) []byte {
 }
 
 func TestWrongEffectsAreReported(t *testing.T) {
+	testsize.Slow(t)
 	for want, edit := range map[string]func(*kv.Command){
 		"have grown the store":  func(c *kv.Command) { c.Quota = 0 },
 		"the store had at most": func(c *kv.Command) { c.Quota /= 2 },

@@ -4,11 +4,16 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestSeedsDrawValidPlansOfEveryKind(t *testing.T) {
 	missing := kinds(func(*Row) bool { return true })
 	for seed := range uint64(1000) {
+		if testsize.Quick() && seed >= 100 && len(missing) == 0 {
+			break
+		}
 		p := Draw(seed)
 		if err := p.Check(); err != nil || !reflect.DeepEqual(p, Draw(seed)) {
 			t.Fatalf("seed %d is invalid (%v), or draws two plans", seed, err)
@@ -83,7 +88,7 @@ func TestGroupPlansDoNotDependOnTheFlag(t *testing.T) {
 }
 
 func TestMutationsAreValidAndLeaveTheirParentAlone(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range uint64(testsize.Reduce(20, 100)) {
 		parent := Draw(seed)
 		p := parent
 		for next := range uint64(20) {

@@ -1,9 +1,14 @@
 package plan
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+)
 
 // A check that runs only in some plans would stop running unnoticed if no seed drew those.
 func TestSeedsDrawThePlansOfEveryCheck(t *testing.T) {
+	testsize.Slow(t)
 	for name, c := range map[string]struct {
 		applies func(*Plan) bool
 		least   int

@@ -49,12 +49,14 @@ func TestSeeds(t *testing.T) {
 }
 
 func TestDurableServiceIsRestoredAndRecovered(t *testing.T) {
+	testsize.Slow(t)
 	p := planWith(plan.WrongFlags, plan.Blackout, plan.Backups, plan.Restore, plan.Recover)
 	p.Durable = true
 	mustPass(t, p)
 }
 
 func TestTokensAreRotated(t *testing.T) {
+	testsize.Slow(t)
 	p := planWith(plan.Rotate, plan.BadCredentials)
 	p.Secure = true
 	if timeline := mustPass(t, p); !strings.Contains(timeline, "the secrets are rotated") {
@@ -145,6 +147,7 @@ func TestViolationsAreReported(t *testing.T) {
 
 // With an even seed, the old build's library has no revisions, so the upgrade also switches the format of snapshots.
 func TestSnapshotsAcrossALibraryUpgrade(t *testing.T) {
+	testsize.Slow(t)
 	p := planWith(plan.Upgrade, plan.Backups)
 	p.Seed, p.OldVersion, p.SnapshotBytes = 2, 1, 4<<10
 	timeline := mustPass(t, p)

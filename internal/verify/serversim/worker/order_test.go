@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestShortHuntsBeginWithTheRarestPlans(t *testing.T) {
+	testsize.Slow(t)
 	const seeds = 50
 	count := func(draw func(uint64) *plan.Plan, seeds uint64) int {
 		var all []string
@@ -26,6 +28,7 @@ func TestShortHuntsBeginWithTheRarestPlans(t *testing.T) {
 }
 
 func TestOrderKeepsEveryPlanAndEachSeedsFamily(t *testing.T) {
+	testsize.Slow(t)
 	order := rarestFirst(1)
 	if !slices.Equal(order, rarestFirst(1)) {
 		t.Error("the order is not repeatable")

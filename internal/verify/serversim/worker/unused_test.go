@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestUnusedPartsAreReported(t *testing.T) {
+	testsize.Slow(t)
 	marks, err := usageMarks("../../../..")
 	must(t, err)
 	timeline := plan.UsedText("kv.Command.TTL") + plan.Limits[0].LoweredText()

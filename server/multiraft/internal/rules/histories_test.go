@@ -201,7 +201,7 @@ func (e *explorer) checkReported(a, b *host) error {
 
 func TestAllHistories(t *testing.T) {
 	type size struct{ hosts, events int }
-	for _, s := range testsize.Pick([]size{{2, 4}, {3, 3}, {4, 2}}, []size{{2, 5}, {3, 4}, {4, 3}}) {
+	for _, s := range testsize.Scale([]size{{2, 3}, {3, 2}}, []size{{2, 4}, {3, 3}, {4, 2}}, []size{{2, 5}, {3, 4}, {4, 3}}) {
 		worlds, err := explore(actual, s.hosts, s.events)
 		if err != nil {
 			t.Errorf("%d hosts: %v", s.hosts, err)
@@ -245,6 +245,7 @@ func sparingNothing() variant {
 }
 
 func TestHistoriesExposeFaultyRules(t *testing.T) {
+	testsize.Slow(t)
 	for _, test := range []struct {
 		name  string
 		rules variant

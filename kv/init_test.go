@@ -1,5 +1,5 @@
-package servertest
+package kv
 
 import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 
-func init() { testsize.UseSmallSegments() }
+func init() { testsize.CollectLessOften() }

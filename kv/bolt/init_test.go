@@ -1,5 +1,5 @@
-package servicetest
+package bolt
 
 import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 
-func init() { testsize.UseSmallSegments() }
+func init() { testsize.UseFewChecksIfQuick() }

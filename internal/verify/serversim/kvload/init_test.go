@@ -1,0 +1,8 @@
+package kvload
+
+import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+
+func init() {
+	testsize.CollectLessOften()
+	testsize.UseOneThreadIfQuick()
+}

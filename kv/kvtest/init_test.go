@@ -1,0 +1,5 @@
+package kvtest_test
+
+import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+
+func init() { testsize.UseFewChecksIfQuick() }

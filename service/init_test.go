@@ -1,0 +1,9 @@
+package service
+
+import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+
+func init() {
+	testsize.UseSmallSegments()
+	testsize.CollectLessOften()
+	testsize.SkipFirstSeedIfQuick()
+}

@@ -1,0 +1,5 @@
+package simtest
+
+import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+
+func init() { testsize.CollectLessOften() }
