@@ -30,7 +30,7 @@ type forwarder struct {
 	addresses *addressBook
 	caller    *caller
 
-	// stopping is set once Shutdown has begun. Close would leave the outcome of a request unknown that is forwarded after that.
+	// stopping is set once a graceful stop has begun. Close would leave the outcome of a request unknown that is forwarded later.
 	stopping atomic.Bool
 }
 

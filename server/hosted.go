@@ -16,6 +16,7 @@ type hosted struct {
 	storage datadir.Storage
 
 	published *published
+	forwarder *forwarder
 }
 
 func (h *hosted) View() serverenv.View {
@@ -28,6 +29,8 @@ func (h *hosted) View() serverenv.View {
 	}
 	return v
 }
+
+func (h *hosted) StopForwarding() { h.forwarder.stopping.Store(true) }
 
 func (h *hosted) HasMet(id core.ReplicaID) bool { return h.dir.Identity().Met[id] != "" }
 

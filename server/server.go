@@ -91,7 +91,8 @@ func (s *Server) Err() error {
 // restarts. If ctx is done before the transfer completes, the other replicas hold a normal election. The replica keeps
 // serving requests as a follower until it is closed. A sole voter has no successor, so its cluster then has no leader.
 //
-// Resign then waits, for at most six election timeouts, until the writes in this replica's log are answered.
+// Resign then waits, for at most six election timeouts, until the writes in this replica's log are answered. To stop
+// a replica, use [Server.Shutdown]: Close leaves the outcome of the writes unknown that have been forwarded since.
 func (s *Server) Resign(ctx context.Context) error {
 	for ; ; sleep(ctx, s.config.Tick) {
 		_, err := s.caller.execute(ctx, request{kind: requestResign})

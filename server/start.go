@@ -225,7 +225,8 @@ func launch(s *Server, l *loop, data *opened) {
 		running.Go(s.mover.move)
 	}
 	if seat != nil {
-		seat.Replica = &hosted{id: c.ID, dir: s.dir, storage: s.storage, Transport: s.peers, published: &s.published}
+		seat.Replica = &hosted{id: c.ID, dir: s.dir, storage: s.storage, Transport: s.peers, published: &s.published,
+			forwarder: &s.forwarder}
 	}
 	go l.run()
 }

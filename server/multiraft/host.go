@@ -348,7 +348,7 @@ func (h *Host) Shutdown(ctx context.Context) error {
 	defer cancel()
 	tasks.Each(h.table.all(), GroupsMax, func(g group) {
 		if g.runs() {
-			_ = g.run.Resign(resigning) // otherwise the group holds an election
+			g.run.prepareClose(resigning)
 		}
 	})
 	h.beginClose()

@@ -18,6 +18,12 @@ const resignMax = 5 * time.Second
 func (t *table) resign(r *run) {
 	ctx, cancel := context.WithTimeout(t.tasks.Context, resignMax)
 	defer cancel()
+	r.prepareClose(ctx)
+}
+
+// prepareClose does what [server.Server.Shutdown] does before it closes a replica.
+func (r *run) prepareClose(ctx context.Context) {
+	r.seat.Replica.StopForwarding()
 	_ = r.Resign(ctx) // otherwise the group holds an election
 }
 
