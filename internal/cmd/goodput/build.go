@@ -77,8 +77,8 @@ func checkOut(ctx context.Context, commit string) (string, error) {
 	return root, err
 }
 
-// run runs the point of a seed. The replicas' logs go to logs, unless that is nil.
-func (b build) run(ctx context.Context, seed uint64, logs io.Writer) (o goodput.Outcome, err error) {
+// run runs the point of a seed, with the random timing of a run number. The replicas' logs go to logs, unless that is nil.
+func (b build) run(ctx context.Context, seed uint64, number int, logs io.Writer) (o goodput.Outcome, err error) {
 	scratch, err := os.MkdirTemp(plan.ScratchRoot(), "goodput")
 	if err != nil {
 		return o, err
@@ -86,7 +86,7 @@ func (b build) run(ctx context.Context, seed uint64, logs io.Writer) (o goodput.
 	defer os.RemoveAll(scratch)
 
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, b.program, fmt.Sprint(seed), scratch)
+	cmd := exec.CommandContext(ctx, b.program, fmt.Sprint(seed), scratch, fmt.Sprint(number))
 	cmd.Env = append(os.Environ(), toolchain.RunEnvironment...)
 	cmd.Stderr = &stderr
 	if logs != nil {
@@ -94,7 +94,7 @@ func (b build) run(ctx context.Context, seed uint64, logs io.Writer) (o goodput.
 	}
 	out, err := cmd.Output()
 	if err != nil {
-		return o, fmt.Errorf("seed %d on %s: %w\n%s", seed, b.name, err, &stderr)
+		return o, fmt.Errorf("run %d of seed %d on %s: %w\n%s", number, seed, b.name, err, &stderr)
 	}
 	return o, json.Unmarshal(out, &o)
 }

@@ -26,6 +26,10 @@ const (
 	bystanderPercentMin = 99
 )
 
+// comparedRuns is how often both builds run a point that seems to have regressed. Random timing alone, such as a slow sync
+// during a transfer, can move a single run by more than the difference that counts.
+const comparedRuns = 10
+
 const progressInterval = 30 * time.Second
 
 // hunt runs consecutive seeds on the first of its builds, and compares it with the others.
@@ -112,7 +116,7 @@ func (h *hunt) pickSeeds() (seeds []uint64) {
 
 func (h *hunt) judge(ctx context.Context, seed uint64) (r result) {
 	r.Point = goodput.Draw(seed)
-	r.Outcome, r.err = h.builds[0].run(ctx, seed, h.logs)
+	r.Outcome, r.err = h.builds[0].run(ctx, seed, 0, h.logs)
 	if r.err != nil {
 		return r
 	}
@@ -123,17 +127,43 @@ func (h *hunt) judge(ctx context.Context, seed uint64) (r result) {
 	}
 
 	for _, old := range h.builds[1:] {
-		var earlier goodput.Outcome
-		earlier, r.err = old.run(ctx, seed, nil)
+		r.err = h.compare(ctx, old, &r)
 		if r.err != nil {
-			return r
-		}
-		r.OldServed = append(r.OldServed, r.Point.Served(&earlier))
-		if how := r.Point.Regression(&r.Outcome, &earlier); how != "" {
-			r.Regressions = append(r.Regressions, fmt.Sprintf("worse than %s: %s", old.name, how))
+			break
 		}
 	}
 	return r
+}
+
+// compare adds the verdict of an old build to r. If the first run is clearly worse, the mean of comparedRuns decides.
+func (h *hunt) compare(ctx context.Context, old build, r *result) error {
+	p := &r.Point
+	earlier, err := old.run(ctx, p.Seed, 0, nil)
+	if err != nil {
+		return err
+	}
+	r.OldServed = append(r.OldServed, p.Served(&earlier))
+	var c goodput.Comparison
+	c.Add(p, &r.Outcome, &earlier)
+	if c.Regression() == "" {
+		return nil
+	}
+
+	for number := 1; number < comparedRuns; number++ {
+		judged, err := h.builds[0].run(ctx, p.Seed, number, nil)
+		if err != nil {
+			return err
+		}
+		earlier, err := old.run(ctx, p.Seed, number, nil)
+		if err != nil {
+			return err
+		}
+		c.Add(p, &judged, &earlier)
+	}
+	if how := c.Regression(); how != "" {
+		r.Regressions = append(r.Regressions, fmt.Sprintf("worse than %s in %d runs: %s", old.name, comparedRuns, how))
+	}
+	return nil
 }
 
 func (s *summary) add(r *result) {

@@ -70,8 +70,30 @@ func TestJudge(t *testing.T) {
 	}
 
 	all, most, half := &Outcome{Offered: 500, Applied: 500}, &Outcome{Offered: 500, Applied: 460}, &Outcome{Offered: 500, Applied: 250}
-	if below.Regression(most, all) != "" || below.Regression(half, most) == "" || below.CanRegress(most) || !below.CanRegress(half) {
+	if regression(&below, most, all) != "" || regression(&below, half, most) == "" || below.CanRegress(most) || !below.CanRegress(half) {
 		t.Error("only a difference of more than a tenth is a regression")
+	}
+}
+
+func regression(p *Point, o, earlier *Outcome) string {
+	var c Comparison
+	c.Add(p, o, earlier)
+	return c.Regression()
+}
+
+func TestRunsAreComparedByTheirMeans(t *testing.T) {
+	p := Point{Replicas: 3, Command: 10 * ms, Load: 2}
+	for runs, want := range map[[3]int]string{
+		{800, 1000, 990}: "",
+		{800, 850, 990}:  "it serves 88 % of the possible writes, not 100 %",
+	} {
+		var c Comparison
+		for _, completed := range runs {
+			c.Add(&p, &Outcome{Completed: completed}, &Outcome{Completed: 1000})
+		}
+		if got := c.Regression(); got != want {
+			t.Errorf("the regression of %v is %q, want %q", runs, got, want)
+		}
 	}
 }
 
@@ -82,7 +104,7 @@ func TestUnfairGainsOfAnEarlierReleaseAreNoRegression(t *testing.T) {
 		{Completed: 1000, Stopped: 3}:                     false,
 		{Completed: 1000, Stopped: 1, BystanderCalls: 70}: false,
 	} {
-		if how := p.Regression(&Outcome{Completed: 850, Stopped: 1}, &earlier); (how != "") != want {
+		if how := regression(&p, &Outcome{Completed: 850, Stopped: 1}, &earlier); (how != "") != want {
 			t.Errorf("compared with %+v, the regression is %q", earlier, how)
 		}
 	}

@@ -1,6 +1,7 @@
 package goodput
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -152,17 +153,47 @@ func (p *Point) Judge(o *Outcome) (flaws []Flaw) {
 	return flaws
 }
 
-// Regression returns in which way an outcome is clearly worse than that of an earlier release, or "".
-func (p *Point) Regression(o, earlier *Outcome) string {
-	switch {
-	case p.Served(o) < p.Served(earlier)-clearly && !p.gainsUnfairly(earlier, o):
-		return fmt.Sprintf("it serves %.0f %% of the possible writes, not %.0f %%", 100*p.Served(o), 100*p.Served(earlier))
-	case !p.Overloaded() && o.readShare() < earlier.readShare()-clearly:
-		return fmt.Sprintf("it serves %.0f %% of the reads, not %.0f %%", 100*o.readShare(), 100*earlier.readShare())
-	case p.OwesBystander() && o.bystanderShare() < earlier.bystanderShare()-clearly:
-		return fmt.Sprintf("the bystander gets %.0f %% of its answers, not %.0f %%", 100*o.bystanderShare(), 100*earlier.bystanderShare())
+// Comparison adds up the runs of one point on two builds.
+type Comparison struct {
+	writes, reads, bystander shares
+}
+
+// shares has the sums of what the judged build and an earlier release have served.
+type shares struct{ runs, judged, earlier float64 }
+
+func (s *shares) add(judged, earlier float64) {
+	s.runs++
+	s.judged += judged
+	s.earlier += earlier
+}
+
+// regression formats both means as percentages, if that of the judged build is clearly lower. Otherwise it returns "".
+func (s *shares) regression(format string) string {
+	if s.judged >= s.earlier-clearly*s.runs {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf(format, 100*s.judged/s.runs, 100*s.earlier/s.runs)
+}
+
+// Add counts one run on each build.
+func (c *Comparison) Add(p *Point, o, earlier *Outcome) {
+	if !p.gainsUnfairly(earlier, o) {
+		c.writes.add(p.Served(o), p.Served(earlier))
+	}
+	if !p.Overloaded() {
+		c.reads.add(o.readShare(), earlier.readShare())
+	}
+	if p.OwesBystander() {
+		c.bystander.add(o.bystanderShare(), earlier.bystanderShare())
+	}
+}
+
+// Regression returns in which way the judged build is clearly worse on average than the earlier release, or "".
+func (c *Comparison) Regression() string {
+	return cmp.Or(
+		c.writes.regression("it serves %.0f %% of the possible writes, not %.0f %%"),
+		c.reads.regression("it serves %.0f %% of the reads, not %.0f %%"),
+		c.bystander.regression("the bystander gets %.0f %% of its answers, not %.0f %%"))
 }
 
 // gainsUnfairly reports whether an outcome owes its writes to a leader that outruns the majority, or to a starved bystander,
@@ -176,5 +207,7 @@ func (p *Point) gainsUnfairly(o, other *Outcome) bool {
 func (p *Point) CanRegress(o *Outcome) bool {
 	const all = 1 << 30
 	best := Outcome{Offered: all, Applied: all, Completed: all}
-	return p.Regression(o, &best) != ""
+	var c Comparison
+	c.Add(p, o, &best)
+	return c.Regression() != ""
 }
