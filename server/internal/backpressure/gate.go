@@ -9,6 +9,10 @@ const (
 	backlogMax = 200 * time.Millisecond
 	overheads  = 7
 	spreadMax  = 700 * time.Millisecond
+	// A short backlog costs throughput only if batches have an overhead. The limit then grows by a further extraOverheads times
+	// that overhead, up to extraMax.
+	extraOverheads = 5
+	extraMax       = 200 * time.Millisecond
 	// entriesMin lets even very slow commands share a batch, which shows the meter whether they are slow or their batch is.
 	entriesMin = 4
 	// margin is the factor by which a caller's remaining time must exceed the backlog. A command is answered with its whole
@@ -58,7 +62,8 @@ func (g *Gate) Open() bool {
 	if g.entries < entriesMin {
 		return true
 	}
-	return g.whole.work-g.commit < backlogLimit(g.overhead)+g.pause && (g.aheadMax == 0 || g.own.work-g.commit < g.aheadMax)
+	limit := backlogLimit(g.overhead) + min(extraOverheads*g.overhead, extraMax) + g.pause
+	return g.whole.work-g.commit < limit && (g.aheadMax == 0 || g.own.work-g.commit < g.aheadMax)
 }
 
 // MakeRoom keeps the backlog short enough for a light caller with the given timeout. It takes back only what overhead and pauses

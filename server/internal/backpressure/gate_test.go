@@ -50,7 +50,7 @@ func TestGate(t *testing.T) {
 		"a pause between commits":    {meter: meterOf(10*ms, 0), pause: 500 * ms, want: 70},
 		"a short timeout":            {meter: meterOf(10*ms, 0), timeout: 310 * ms, want: 11},
 		"a timeout below the commit": {meter: meterOf(10*ms, 0), commit: time.Second, timeout: 500 * ms, want: 101},
-		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 550},
+		"an overhead":                {meter: meterOf(0, 200*ms), timeout: 500 * ms, want: 650},
 	} {
 		if got := fill(c.meter.Gate(epoch, c.unapplied, c.commit, c.pause), c.timeout); got != c.want {
 			t.Errorf("with %s, %d commands are admitted, want %d", name, got, c.want)
@@ -89,7 +89,17 @@ func TestSmallBatchDoesNotCloseTheGateDuringALargeOne(t *testing.T) {
 }
 
 func TestOverheadIsFoundUnderALoadThatLastsFromTheStart(t *testing.T) {
-	m, commands := new(Meter), 0
+	t.Run("as the first batch", func(t *testing.T) { findOverhead(t, new(Meter)) })
+	t.Run("after a free batch", func(t *testing.T) {
+		m := new(Meter)
+		m.Begin(1, epoch)
+		m.End(0, false)
+		findOverhead(t, m)
+	})
+}
+
+func findOverhead(t *testing.T, m *Meter) {
+	commands := 0
 	for range 5 {
 		commands = fill(m.Gate(epoch, 0, 40*ms, 0), 0)
 		m.Begin(commands, epoch)
@@ -97,6 +107,20 @@ func TestOverheadIsFoundUnderALoadThatLastsFromTheStart(t *testing.T) {
 	}
 	if commands < 80 {
 		t.Errorf("batches stay at %d commands", commands)
+	}
+}
+
+func TestBatchesSpreadTheirOverhead(t *testing.T) {
+	for overhead, want := range map[time.Duration]int{40 * ms: 680, 300 * ms: 1100} {
+		m, commands := meterOf(ms, overhead), 0
+		for range 10 {
+			commands = fill(m.Gate(epoch, 0, 0, 0), 0)
+			m.Begin(commands, epoch)
+			m.End(overhead+time.Duration(commands)*ms, false)
+		}
+		if commands < want {
+			t.Errorf("with an overhead of %v, batches stay at %d commands, want %d", overhead, commands, want)
+		}
 	}
 }
 

@@ -113,8 +113,10 @@ func (m *Meter) noteOverhead(b batch) {
 
 	distinct := large.commands >= 2*small.commands
 	if distinct || (!m.settled && large.commands > small.commands) {
-		m.settled = m.settled || (distinct && small.commands > 0)
 		perCommand := max(large.took-small.took, 0) / time.Duration(large.commands-small.commands)
+		// If the small batch has taken far less than its commands alone would, the costs have changed between the two.
+		consistent := 2*small.took > perCommand*time.Duration(small.commands)
+		m.settled = m.settled || (distinct && consistent)
 		m.overhead = min(small.took-perCommand*time.Duration(small.commands), large.took)
 		m.reference = b
 	}
@@ -133,7 +135,8 @@ func (m *Meter) Totals(now time.Time) Totals {
 	return totals
 }
 
-// BacklogMax returns the backlog from which a [Gate] is closed, if commits do not pause.
+// BacklogMax returns the backlog from which a [Gate] is closed, if commits do not pause. It leaves out up to extraMax,
+// which the caller must allow for.
 func (m *Meter) BacklogMax() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
