@@ -15,6 +15,9 @@ const (
 	windowMemory = 10 * time.Second
 	// headroom is the share of the measured size to which a slow commit shrinks the window, so that the next ones are in time.
 	headroom = 0.875
+	// fullMargin is the factor on the time that a saturated window is expected to take. It is for the commands that join a commit
+	// later, and for the way back to a follower.
+	fullMargin = 1.5
 )
 
 // Window bounds the bytes in flight by what the disks and links can carry in a short time, as TCP's congestion window does. A
@@ -28,15 +31,18 @@ const (
 // has seen no commit. The times that its methods receive never decrease.
 type Window struct {
 	size   uint64
+	since  time.Duration // the size has applied
 	until  time.Duration // the size applies
 	light  time.Duration // the latest commit without a queue
 	queued bool          // the latest commit had one
 	slow   slowRun       // up to the latest commit
+	// saturated is set if a command that was sent within the size has been slow too. A single stall does not set it.
+	saturated bool
 }
 
 // SlowStart returns a window that begins at the smallest size, and may double with each commit. It suits a change of leader,
 // after which all the calls that were queued at the old one arrive at once.
-func SlowStart(now time.Duration) Window { return Window{until: now + windowMemory} }
+func SlowStart(now time.Duration) Window { return Window{since: now, until: now + windowMemory} }
 
 // A Flight describes a command at the moment when it was sent.
 type Flight struct {
@@ -59,7 +65,7 @@ func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 		w.light = took
 	}
 
-	allowed := queueTime + lightCommits*w.light
+	allowed := w.allowed()
 	latest := sample{f.Ahead + f.Bytes, took}
 	if took <= allowed {
 		w.size = max(w.size, latest.fits(allowed)) // a quick commit of few bytes is no reason to shrink
@@ -75,14 +81,22 @@ func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	if w.slow.largest.bytes == 0 || now >= w.until {
 		w.slow = slowRun{began: now}
 	}
+	if now >= w.until {
+		w.since = now
+	}
+	sent := now - took
+	w.saturated = sent >= w.since
 	w.until = now + windowMemory
 	if latest.bytes > w.slow.largest.bytes {
 		w.slow.largest = latest
 	}
-	if sent := now - took; sent > w.slow.began+allowed {
+	if sent > w.slow.began+allowed {
 		w.slow.probing = true
 	}
 }
+
+// allowed returns the time from which a commit is too slow.
+func (w *Window) allowed() time.Duration { return queueTime + lightCommits*w.light }
 
 // slowRun describes consecutive commits that have taken too long.
 type slowRun struct {
@@ -108,10 +122,18 @@ func (w *Window) Room(now time.Duration, pendingBytes uint64, commit time.Durati
 	r := Room{pending: pendingBytes, queued: w.queued, wait: commit + max(commit-w.light, 0)}
 	switch {
 	case now >= w.until:
+		// A commit behind a queue is already too slow. Further bursts must not join that queue until it has ended.
+		if w.queued && commit > w.allowed() {
+			r.size = max(w.size, windowBytesMin)
+		}
 	case w.slow.probing:
 		r.size = windowBytesMin
 	default:
 		r.size = max(w.size, windowBytesMin)
+		if w.saturated {
+			r.light = w.light
+			r.full = w.allowed()
+		}
 	}
 	return r
 }
@@ -121,6 +143,8 @@ type Room struct {
 	pending, size uint64 // a size of zero is no bound
 	queued        bool
 	wait          time.Duration // for a command that has to queue
+	// A saturated window takes light if it is empty, and up to full more. Otherwise both are zero.
+	light, full time.Duration
 }
 
 // Open reports whether another command may be sent.
@@ -130,5 +154,15 @@ func (r *Room) Open() bool { return r.size == 0 || r.pending < r.size }
 // always counts as in time, so that its commit shows when a queue is gone.
 func (r *Room) InTime(left time.Duration) bool {
 	queues := r.pending >= windowBytesMin || (r.queued && r.pending > 0)
-	return !queues || r.wait == 0 || left >= r.wait
+	return !queues || r.wait == 0 || left >= max(r.wait, r.drainTime())
+}
+
+// drainTime returns the time for the bytes in a saturated window, or zero. The latest commit does not show it: once the queue has
+// drained, that one is quick, and would let the window fill with commands that have almost no time left.
+func (r *Room) drainTime() time.Duration {
+	if r.full == 0 {
+		return 0
+	}
+	used := min(float64(r.pending)/float64(r.size), 1)
+	return r.light + time.Duration(fullMargin*used*float64(r.full))
 }

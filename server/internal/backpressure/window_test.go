@@ -77,6 +77,35 @@ func TestOnlyAQueueMakesShortDeadlinesLate(t *testing.T) {
 	}
 }
 
+func TestQuickCommitDoesNotFillASaturatedWindowWithLateCommands(t *testing.T) {
+	// A single slow commit may have been a stall.
+	for slowCommits, want := range map[int]bool{1: true, 2: false} {
+		d := groupDisk{sync: 100 * ms, rate: 2 << 20}
+		d.commit(1)
+		for range slowCommits {
+			d.now += time.Second
+			d.window.NoteCommit(d.now, Flight{Ahead: 2 << 20}, time.Second)
+		}
+		d.commit(1)
+
+		room := d.window.Room(d.now, 600<<10, d.sync)
+		if got := room.InTime(300 * ms); got != want || !room.InTime(time.Second) {
+			t.Errorf("after %d slow commits, 300 ms are enough: %v, and a second: %v", slowCommits, got, room.InTime(time.Second))
+		}
+	}
+}
+
+func TestWindowClosesBeforeItsFirstSlowCommitEnds(t *testing.T) {
+	var w Window
+	w.NoteCommit(0, Flight{Bytes: 100}, 50*ms)
+	w.NoteCommit(0, Flight{Ahead: windowBytesMin, Bytes: 100}, 150*ms)
+	for commit, want := range map[time.Duration]bool{250 * ms: true, 500 * ms: false} {
+		if room := w.Room(commit, 2<<20, commit); room.Open() != want {
+			t.Errorf("after %v of a commit, the window is open: %v", commit, room.Open())
+		}
+	}
+}
+
 // A pipe has no limit of bandwidth, and commits its commands in order.
 type pipe struct {
 	window   Window
