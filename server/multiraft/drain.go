@@ -26,8 +26,9 @@ const drainingMax = 16
 // If no host answers at from, the error is [ErrInvalid] if no host is known to have had that address, or if the last one
 // has taken replicas to a new one.
 //
-// With from as its only target, Drain rebuilds the replicas that have failed or were lost there. For a host that was wiped
-// and has another address since, call DrainHost with its earlier ID.
+// With from as its only target, Drain rebuilds the replicas that have failed or were lost there. A host may also have
+// been wiped at an earlier address. So if the call finds nothing to rebuild, it waits for each silent host
+// that has a voter and shares no group with this one. The error has the ID to give to DrainHost.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
 		return err
@@ -80,6 +81,7 @@ func placesOf(replies []exchange.Reply, addresses []string) (places []catalog.Pl
 func (h *Host) drain(ctx context.Context, d *drain) error {
 	d.host = h
 	d.finished = map[string]error{}
+	d.voters = map[string][]core.ReplicaID{}
 	d.excluded = map[string]bool{}
 	if len(d.source.Directories) > 0 {
 		d.id = d.source.Directories[0]
@@ -105,9 +107,11 @@ type drain struct {
 	to        []string        // their present addresses
 	byAddress bool
 	rebuilds  bool
-	marked    bool             // the catalog has the host as draining
-	finished  map[string]error // by group: nil for a replica that was rebuilt, or a permanent error
-	excluded  map[string]bool  // the targets that were being drained at some time during the call
+	wiped     bool                        // the call has found a member of an earlier disk at the host's address
+	voters    map[string][]core.ReplicaID // by group: those on the host, when the call first saw it
+	marked    bool                        // the catalog has the host as draining
+	finished  map[string]error            // by group: nil for a replica that was rebuilt, or a permanent error
+	excluded  map[string]bool             // the targets that were being drained at some time during the call
 }
 
 // follow finds the present addresses of the host and the targets, and makes the host refuse new replicas.
@@ -232,6 +236,11 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, source
 		switch {
 		case over:
 		case d.isOn(p):
+			isLost := func(id core.ReplicaID) bool { return p.Home(id).Directory != source.Directory }
+			d.wiped = d.wiped || (source.Err == nil && slices.ContainsFunc(d.members(p, d.source), isLost))
+			if d.voters[name] == nil {
+				d.voters[name] = slices.DeleteFunc(d.members(p, d.source), func(id core.ReplicaID) bool { return !p.Committed.Votes(id) })
+			}
 			targets[name], errs[name] = d.chooseTarget(name, p, load, silent)
 			if errs[name] == nil {
 				names = append(names, name)
@@ -352,7 +361,7 @@ func (d *drain) checkEmpty(source exchange.Reply, replies []exchange.Reply) erro
 		return fmt.Errorf("%w: %s and its targets know no group, so they cannot tell which groups have a member on "+
 			"it; call Placement with another host first", ErrInvalid, d.from)
 	case d.rebuilds:
-		return d.checkOthers(replies)
+		return cmp.Or(d.checkEarlierDisks(replies), d.checkOthers(replies))
 	case len(source.Groups) > 0:
 		return fmt.Errorf("%s still holds a replica of group %q; its Status tells why", d.from, source.Groups[0].Name)
 	case source.Expects:
@@ -411,6 +420,35 @@ func (d *drain) checkForks(replies []exchange.Reply) error {
 func (d *drain) checkOthers(replies []exchange.Reply) error {
 	others := slices.DeleteFunc(d.host.holders(replies), func(host string) bool { return host == d.from })
 	return exchange.CheckAnswered(addrs.Union(others, exchange.Answered(replies)), replies)
+}
+
+// checkEarlierDisks returns an error if a rebuild may have missed replicas, because the host has lost its disk at
+// another address. Nothing links the two directories, so any missing host may be the earlier one, unless they share a
+// group.
+func (d *drain) checkEarlierDisks(replies []exchange.Reply) error {
+	if d.wiped {
+		return nil
+	}
+
+	var missing, peers []catalog.Directory
+	for _, i := range d.host.catalog.Claims() {
+		if slices.ContainsFunc(d.voters[i.Name], i.Committed.Retired) { // the call has found its damage, and has rebuilt it
+			return nil
+		}
+		hosts := d.missing(&i.Incarnation, replies)
+		if d.isOn(newPlacement(&i.Incarnation)) {
+			peers = append(peers, hosts...)
+		} else {
+			missing = append(missing, hosts...)
+		}
+	}
+	for _, host := range missing {
+		if !slices.Contains(peers, host) {
+			return fmt.Errorf("the host with the ID %d, last at %s, has voters and does not answer. If that was %s "+
+				"before it was wiped, drain it with %[3]s as the target; otherwise start it", host.ID, host.Address, d.from)
+		}
+	}
+	return nil
 }
 
 // missing returns the hosts of a group's voters that have not answered a survey. Another one may have, at that address.

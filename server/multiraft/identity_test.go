@@ -430,7 +430,7 @@ func TestProofAfterARestoreLetsNoFilesExpire(t *testing.T) {
 	})
 }
 
-func TestHostWipedAtAnEarlierAddressIsRebuiltByItsID(t *testing.T) {
+func TestRebuildDoesNotMissTheLossesAtAnEarlierAddress(t *testing.T) {
 	testsize.Slow(t)
 	for _, test := range []struct{ begun, reused bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		simulate(t, 4, func(w *world) {
@@ -449,6 +449,7 @@ func TestHostWipedAtAnEarlierAddressIsRebuiltByItsID(t *testing.T) {
 				w.nodes[3].relocate(former)
 			}
 
+			w.mentions(a.Drain(w.within(20*time.Second), c.address, c.address), fmt.Sprint("the ID ", id))
 			w.must(a.DrainHost(w.ctx(), id, c.address))
 			w.must(a.Drain(w.ctx(), c.address, c.address))
 			for _, name := range names {
@@ -465,14 +466,19 @@ func TestRebuildDoesNotWaitForOtherDeadHosts(t *testing.T) {
 		w.create(1, 1, 3, 4)
 		w.introduce()
 
-		// This host shares a group with it.
+		// A host that shares a group with it is not its earlier disk.
 		b.stop()
 		w.must(a.Drain(w.ctx(), c.address, c.address))
 		b.start()
 
-		// This one shares none.
+		// Nor is any other, if the losses are at its address.
 		stranger.stop()
+		files := c.dataDir(name)
+		c.stop()
+		w.must(c.process.RemoveAll(files))
+		c.start()
 		w.must(a.Drain(w.ctx(), c.address, c.address))
+
 		c.stop()
 		c.wipe()
 		c.start()

@@ -181,25 +181,19 @@ func (f *fleet) drain(ctx context.Context, h *host, from string, to ...string) e
 	return nil
 }
 
-// rebuild calls Drain with a wiped node as its own target, which must replace the members that the node has lost. If the
-// node has changed its address, that takes DrainHost with the ID from before the wipe too, as the manual says.
-func (o *operation) rebuild(ctx context.Context, h *host, n *node, id multiraft.HostID, lost []departure) error {
+// rebuild calls Drain with a wiped node as its own target, which must replace the members that the node has lost.
+func (o *operation) rebuild(ctx context.Context, h *host, n *node, lost []departure) error {
 	p := n.Running()
 	if p == nil {
 		return fmt.Errorf("%v is down", n)
 	}
-
-	hasMoved := func(other *node) bool { return o.machine(other).rescheduledAt != 0 }
 	err := o.drain(ctx, h, p.Config.Address, p.Config.Address)
-	if err == nil && hasMoved(n) {
-		h.p.Damage.Note(damage.Drained)
-		err = h.DrainHost(ctx, id, p.Config.Address)
-	}
 	if err != nil || !p.Alive() || !o.alone() || hasHad(h.p.Node, damage.Wiped|damage.RolledBack) {
 		return err
 	}
 
 	// The address also stands for a host that has left it unheard, whose replicas the call then rebuilds instead.
+	hasMoved := func(other *node) bool { return o.machine(other).rescheduledAt != 0 }
 	if !slices.ContainsFunc(without(o.nodes, n, h.p.Node), hasMoved) {
 		for _, d := range lost {
 			o.checkDeparture(h, "A rebuild", d)

@@ -289,12 +289,10 @@ func (o *orchestration) drainJob() {
 // is rescheduled again.
 func (o *orchestration) rebuildJob() {
 	n := o.pick(o.read(o.g).hosts)
-	before := o.host(n)
-	if before == nil || len(without(o.near, n)) == 0 {
+	if len(without(o.near, n)) == 0 {
 		return
 	}
 	at := o.pick(without(o.near, n))
-	id := before.Status(o.Context()).ID
 	former := n.Address()
 
 	up := o.handle(n, serversim.PowerOff)
@@ -312,7 +310,7 @@ func (o *orchestration) rebuildJob() {
 		})
 		o.restart(n)
 	}
-	call := func(ctx context.Context, h *host) error { return o.rebuild(ctx, h, n, id, lost) }
+	call := func(ctx context.Context, h *host) error { return o.rebuild(ctx, h, n, lost) }
 	o.repeat(fmt.Sprintf("Drain(%v, %[1]v)", n), at, call, func() {})
 }
 
