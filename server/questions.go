@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
@@ -33,6 +34,9 @@ func (b *builds) Ask(ctx context.Context, peer serverenv.Peer, question []byte) 
 	}
 	return c.Ask(ctx, question)
 }
+
+// Distance implements serverenv.Builds.
+func (b *builds) Distance(peer serverenv.Peer) time.Duration { return b.peers.Link(peer.ID).Distance() }
 
 // IsQuorum implements serverenv.Builds.
 func (b *builds) IsQuorum(with func(core.ReplicaID) bool) bool {

@@ -14,13 +14,20 @@ import (
 // that catches up may take seconds to answer.
 
 const (
-	// answerTime is how long a member has for its answer before it is late. An unasked member may halt at the call, so this
-	// is well above an ordinary pause.
+	// answerTime is how long a member has for its answer, beyond its distance, before it is late. An unasked member may halt or
+	// diverge at the call, so this is well above an ordinary pause.
 	answerTime = 100 * time.Millisecond
-	// lateTime is how long a member then counts as late, unless it recovers. Callers thus wait for a slow one a twentieth
-	// of the time.
+	// distanceMax bounds that distance. A longer round trip is likely due to a queue.
+	distanceMax = 300 * time.Millisecond
+	// lateTime is how long a member then counts as late, unless it recovers. Callers thus wait for a slow one at most a
+	// fifth of the time.
 	lateTime = 20 * answerTime
 )
+
+// timeFor returns how long a member may take to answer. One that is merely far away is not late.
+func timeFor(builds serverenv.Builds, peer serverenv.Peer) time.Duration {
+	return answerTime + min(builds.Distance(peer), distanceMax)
+}
 
 // lateMembers holds the members that have not answered in time. It is safe for concurrent use.
 type lateMembers struct{ peers sync.Map }
@@ -37,7 +44,7 @@ func (l *lateMembers) add(builds serverenv.Builds, peer serverenv.Peer, question
 		defer cancel()
 		for {
 			asked := time.Now()
-			if _, ok := builds.Ask(ctx, peer, question); !ok || time.Since(asked) < answerTime {
+			if _, ok := builds.Ask(ctx, peer, question); !ok || time.Since(asked) < timeFor(builds, peer) {
 				return
 			}
 		}
@@ -59,7 +66,7 @@ func (p *poll) ask(ctx context.Context, build announcement, question []byte) (an
 		if p.late.has(peer) {
 			continue
 		}
-		brief, cancel := context.WithTimeout(ctx, answerTime)
+		brief, cancel := context.WithTimeout(ctx, timeFor(p.builds, peer))
 		answer, ok = p.builds.Ask(brief, peer, question)
 		cancel()
 		if ok || ctx.Err() != nil { // an impatient caller makes no member late

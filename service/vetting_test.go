@@ -174,6 +174,21 @@ func TestLateMemberIsNotAwaited(t *testing.T) {
 	}
 }
 
+func TestDistantMemberIsNotLate(t *testing.T) {
+	t.Parallel()
+	for _, delay := range []time.Duration{60 * time.Millisecond, 140 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newBubbleCluster(t, 1, 3)
+			c.network.Delay(0, delay)
+			c.run(buildOf[hours](1), 0, 1, 2)
+			c.run(buildOf[hoursOrDays](2), 1, 2)
+			c.post(2, "/v1/leader?to=3", "")
+			c.expect(2, `"1h"`, "200")
+			c.expect(2, `"7d"`, "409")
+		})
+	}
+}
+
 // A late member is asked again when it has recovered, and awaited if it leads or a quorum needs it. Otherwise it is like an
 // absent one, and halts at a call that it cannot read.
 func TestLateMemberLosesNothing(t *testing.T) {

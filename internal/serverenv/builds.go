@@ -2,6 +2,7 @@ package serverenv
 
 import (
 	"context"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 )
@@ -17,6 +18,8 @@ type Builds interface {
 	// Ask returns what Env.Answer of a peer makes of a question. It reports false if the peer is not connected with that
 	// announcement, cannot answer or is too busy, or if ctx is done first.
 	Ask(ctx context.Context, peer Peer, question []byte) (answer []byte, ok bool)
+	// Distance returns the shortest recent round trip to a peer, or zero if it is unknown.
+	Distance(peer Peer) time.Duration
 	// IsQuorum reports whether this replica and the members for which with returns true are a quorum.
 	IsQuorum(with func(core.ReplicaID) bool) bool
 	// RevisionDue reports whether this replica would raise the library's revision if it were the leader.
