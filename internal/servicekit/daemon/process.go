@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/connlimit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -172,8 +171,6 @@ func (p *Process) shutdown() error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime+answerTime)
 	defer cancel()
-	p.redis.kept.Store(true)
-	defer time.AfterFunc(resp.BusyStopTime, p.redis.release).Stop()
 	drained := make(chan error, 1)
 	go func() { drained <- p.Drain(ctx) }()
 

@@ -146,13 +146,32 @@ func TestShutdownAnswersEveryAppliedCommand(t *testing.T) {
 	}
 }
 
-// While a busy connection prolongs a stop, the Redis port serves new clients. It closes before the slowest connection ends, so that
+// Clients with several addresses can then go to another replica at once.
+func TestShutdownClosesTheRedisPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := startLone(t, discard)
+		l.send(redisAt, "CLIENT SETINFO LIB-NAME ioredis\r\n")
+		time.Sleep(10 * time.Millisecond)
+		stopped := make(chan error)
+		go func() { stopped <- l.shutdown() }()
+
+		time.Sleep(10 * time.Millisecond)
+		if _, err := l.clients.Dial(t.Context(), redisAt); err == nil {
+			t.Error("the port is still open")
+		}
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// While a busy go-redis prolongs a stop, the Redis port serves new clients. It closes before the slowest connection ends, so that
 // late clients can try another replica.
 func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const gap = 100 * time.Millisecond
 		l := startLone(t, discard)
-		busy, _ := l.send(redisAt, "PING\r\n")
+		busy, _ := l.send(redisAt, "CLIENT SETINFO LIB-NAME go-redis(,go1.26.0)\r\n")
 		time.Sleep(gap)
 		stopped := make(chan error)
 		go func() { stopped <- l.shutdown() }()

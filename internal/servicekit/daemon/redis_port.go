@@ -3,20 +3,23 @@ package daemon
 import (
 	"net"
 	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/resp"
 )
 
-// redisPort is a listener that can stay open while its server drains. A drain takes seconds, during which the replica cannot
-// be restarted. Most Redis clients have only one address, and go-redis fails its callers once that has refused connections for
-// half a second. The port therefore stays open until the connections of such a client have ended. Those that it opens
-// while its last refusals are withheld wait in the backlog, and are then reset, after which it dials again.
+// redisPort is a resp.Port.
 type redisPort struct {
 	net.Listener // nil if the process does not serve Redis
-	kept         atomic.Bool
+	kept         atomic.Pointer[time.Timer]
 }
+
+// KeepOpen implements resp.Port.
+func (p *redisPort) KeepOpen() { p.kept.Store(time.AfterFunc(resp.BusyStopTime, p.release)) }
 
 // Close closes the listener, unless it is kept open until release.
 func (p *redisPort) Close() error {
-	if p.kept.Load() {
+	if p.kept.Load() != nil {
 		return nil
 	}
 	return p.Listener.Close()
@@ -24,7 +27,8 @@ func (p *redisPort) Close() error {
 
 // release closes a listener that was kept open.
 func (p *redisPort) release() {
-	if p.kept.Swap(false) && p.Listener != nil {
+	if timer := p.kept.Swap(nil); timer != nil {
+		timer.Stop()
 		_ = p.Listener.Close() // its server may have closed it just now
 	}
 }

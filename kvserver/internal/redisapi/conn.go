@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
@@ -49,11 +50,12 @@ type clientConn struct {
 	authenticated bool
 	token         string // the admin token, if it has authenticated with one
 	name          string
-	library       [2]string // its name and version
-	deadline      time.Time // for reading, or zero
-	arrived       bool      // a command has arrived since the deadline was set
-	reserved      int       // bytes taken from the server's budget, for a long command
-	closing       bool      // close after sending the replies
+	library       [2]string   // its name and version
+	isGoRedis     atomic.Bool // see resp.Port
+	deadline      time.Time   // for reading, or zero
+	arrived       bool        // a command has arrived since the deadline was set
+	reserved      int         // bytes taken from the server's budget, for a long command
+	closing       bool        // close after sending the replies
 
 	// calls are commands that can be executed as one batch. held is a command that must wait for them.
 	calls  []invocation

@@ -224,6 +224,7 @@ func (c *clientConn) setClientInfo(args [][]byte) {
 		return
 	}
 	c.library[i] = string(args[3])
+	c.isGoRedis.Store(strings.HasPrefix(c.library[0], "go-redis"))
 	c.out.Status("OK")
 }
 

@@ -135,6 +135,7 @@ func (r *Server) drop(c *clientConn) {
 // Shutdown stops accepting clients, closes each connection once its pipeline is answered, and closes the rest when ctx
 // is done.
 func (r *Server) Shutdown(ctx context.Context) error {
+	r.maybeKeepPortsOpen()
 	r.stopAccepting(func(c *clientConn) { c.guard.Stop(ctx) })
 	done := make(chan struct{})
 	go func() {
@@ -153,6 +154,21 @@ func (r *Server) Shutdown(ctx context.Context) error {
 	case <-time.After(resp.ReleaseTime):
 	}
 	return r.Close()
+}
+
+// maybeKeepPortsOpen keeps the listeners that can do so open during the stop, if a client needs that; see resp.Port.
+func (r *Server) maybeKeepPortsOpen() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	needed := false
+	for c := range r.conns {
+		needed = needed || c.isGoRedis.Load()
+	}
+	for _, l := range r.listeners {
+		if port, ok := l.(resp.Port); ok && needed {
+			port.KeepOpen()
+		}
+	}
 }
 
 // Close closes all connections, and returns when their goroutines have exited.

@@ -93,31 +93,11 @@ func (s *Server) Serve(l net.Listener) error {
 		} else if err != nil { // too many open files, for example
 			s.node.Logger.Warn("cannot accept a Redis connection", "error", err)
 			open = node.Pause(s.context)
-		} else if open = s.admit(newClient(conn)); !open {
+		} else if open = s.unlessClosing(func() { s.start(newClient(conn)) }); !open {
 			_ = conn.Close()
 		}
 	}
 	return nil
-}
-
-// admit starts to serve a client. It returns false if neither this client nor any further one will be served.
-func (s *Server) admit(c *client) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closing && !s.joinsStop(c) {
-		return false
-	}
-	s.start(c)
-	return true
-}
-
-// joinsStop reports whether a client that arrives during Shutdown can be served while the others finish. That happens if the
-// listener stays open. The caller holds s.mu.
-func (s *Server) joinsStop(c *client) bool {
-	for _, other := range s.conns { // all have the same stop
-		return s.context.Err() == nil && c.guard.JoinStop(other.guard)
-	}
-	return false
 }
 
 // start serves a new client. The caller holds s.mu.
