@@ -98,6 +98,9 @@ returns its exit code.`,
 
 // refuseDashes refuses "-" for a file or a directory, because no command reads or writes a stream in its place.
 func refuseDashes(cmd *cobra.Command, args []string) error {
+	if cmd.Name() == cobra.ShellCompRequestCmd { // there, "-" begins a flag
+		return nil
+	}
 	if passedOn := cmd.ArgsLenAtDash(); passedOn >= 0 {
 		args = args[:passedOn]
 	}

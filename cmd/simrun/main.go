@@ -59,7 +59,8 @@ var impliedCommands = map[string]string{"--seed": "run", "--seeds": "hunt", "--f
 
 // withImpliedCommand returns args, preceded by the command that their flags imply if they name none.
 func withImpliedCommand(root *cobra.Command, args []string) []string {
-	if named, _, _ := root.Find(args); named != root {
+	completes := len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) // cobra adds that command later
+	if named, _, _ := root.Find(args); named != root || completes {
 		return args
 	}
 	for _, arg := range args {
@@ -93,7 +94,7 @@ func noArguments(meant string) cobra.PositionalArgs {
 
 // refuseDashes refuses "-" for a file or a directory. Only the histories of check can be a stream.
 func refuseDashes(cmd *cobra.Command, args []string) (err error) {
-	if cmd.Name() != "check" {
+	if cmd.Name() != "check" && cmd.Name() != cobra.ShellCompRequestCmd {
 		err = cli.RefuseDash("an argument", args...)
 	}
 	for _, name := range []string{"from", "out", "picture", "scenario"} {

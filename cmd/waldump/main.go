@@ -87,7 +87,10 @@ startup would handle that damage.`,
 	}
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
 	root.PersistentFlags().StringVar(&p.snapshotDir, "snapshot-dir", "", "`directory` of the snapshots (default: the one that DIR records)")
-	root.PersistentPreRunE = func(_ *cobra.Command, args []string) error {
+	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		if cmd.Name() == cobra.ShellCompRequestCmd { // there, "-" begins a flag
+			return nil
+		}
 		return errors.Join(cli.RefuseDash("DIR", args...), cli.RefuseDash("--snapshot-dir", p.snapshotDir))
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true

@@ -1,0 +1,16 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestShellCompletesFlags(t *testing.T) {
+	for typed, want := range map[string]string{"-": "--json"} {
+		var out strings.Builder
+		code := run(strings.Fields("__complete "+typed), &out, &out)
+		if code != 0 || !strings.Contains(out.String(), want+"\t") {
+			t.Errorf("%s: exit code %d, want 0 and %s:\n%s", typed, code, want, &out)
+		}
+	}
+}
