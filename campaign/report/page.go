@@ -75,7 +75,7 @@ type page struct {
 	Commands []Command
 	Causes   []line   // of the step that failed
 	State    []string // of its replica
-	Story    []line   // the timeline, if there are no Causes
+	Story    []line   // the timeline, which is collapsed if there are Causes
 	StoryOut int
 	Fate     *Fate
 	Strip    strip
@@ -130,16 +130,14 @@ func Write(w io.Writer, run *Run) error {
 		}
 	}
 	p.Replicas, p.Who = rec.standings(p.Step, f, run.Verdict == sim.Liveness.String())
+	p.Story, p.StoryOut = rec.story()
 	if told := rec.causes.Tell(); told != nil {
 		for _, e := range told.Events {
 			p.Causes = append(p.Causes, rec.line(e.Step, e.At, e.Text))
 		}
 		p.State = told.State
-	} else {
-		p.Story, p.StoryOut = rec.story()
-		if f != nil && f.Replica >= 0 {
-			p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until), rec.acknowledged(f.Replica, p.Step))
-		}
+	} else if f != nil && f.Replica >= 0 {
+		p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until), rec.acknowledged(f.Replica, p.Step))
 	}
 	p.Strip = rec.strip(r.SimulatedNanos, failed)
 	p.Clients = rec.clients(r, until)

@@ -274,7 +274,7 @@ func TestLongRun(t *testing.T) {
 func TestViolationIsToldOnce(t *testing.T) {
 	o := &sim.Options{Workload: func() sim.Workload { return tight{workload{"c"}} }}
 	text := scripts.ReplaceAllString(explain(t, o, sim.Safety), "")
-	for part, want := range map[string]int{"has applied 2": 1, "Causes of the violation": 1, "<h2>Timeline": 0} {
+	for part, want := range map[string]int{"has applied 2": 1, "Causes of the violation": 1, "<h2>Timeline": 0, "<summary>Timeline": 1} {
 		if n := strings.Count(text, part); n != want {
 			t.Errorf("the page has %q %d times, want %d", part, n, want)
 		}
