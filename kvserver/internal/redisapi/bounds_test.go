@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
@@ -394,15 +395,16 @@ func bulk(words ...string) string {
 // A large listing waits for a slot before it collects its keys. A small one needs none.
 func TestLargeListingsAreBounded(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 1, store.Options{})
-	c, slots := testkit.DialRedis(t, addresses[0]), apis[0].listings
+	synctest.Test(t, testLargeListingsAreBounded)
+}
+
+func testLargeListingsAreBounded(t *testing.T) {
+	c, r := startRedisInBubble(t)
+	slots := r.listings
 	var keys []string
 	for i := range 200 {
 		keys = append(keys, fmt.Sprintf("%01000d", i))
-		c.Send("SET " + keys[i] + " v")
-	}
-	for range keys {
-		c.Reply()
+		c.Do("SET " + keys[i] + " v")
 	}
 
 	for range listingsMax {

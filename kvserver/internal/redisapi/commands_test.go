@@ -29,6 +29,16 @@ func startRedis(t *testing.T, n int, o store.Options) (addresses []string, apis 
 	return addresses, apis, servers
 }
 
+// startRedisInBubble starts one replica within synctest.Test, and connects a client to it.
+func startRedisInBubble(t *testing.T) (*testkit.RedisClient, *Server) {
+	t.Helper()
+	r := New(store.New(testkit.StartInBubble(t), store.Options{}))
+	t.Cleanup(func() { _ = r.Close() })
+	ours, theirs := net.Pipe()
+	r.connect(ours)
+	return testkit.Dialed(t, theirs), r
+}
+
 // serveRedis starts a Redis server for each replica.
 func serveRedis(t *testing.T, servers []*server.Server, o store.Options, timeout time.Duration) (addresses []string, apis []*Server) {
 	t.Helper()
@@ -58,12 +68,7 @@ func TestRedisCommands(t *testing.T) {
 }
 
 func testRedisCommands(t *testing.T) {
-	r := New(store.New(testkit.StartInBubble(t), store.Options{}))
-	defer r.Close()
-	ours, theirs := net.Pipe()
-	r.connect(ours)
-	c := testkit.Dialed(t, theirs)
-
+	c, _ := startRedisInBubble(t)
 	for _, s := range []struct{ command, want string }{
 		{"PING", "+PONG"},
 		{"ping hello", "$5 hello"},
