@@ -12,7 +12,7 @@ import (
 // One seed is one run, and the tape of a run repeats it.
 func TestSameSeedSameRunAndSoDoesItsTape(t *testing.T) {
 	seen := map[uint64]uint64{}
-	for seed := uint64(1); seed <= testsize.Pick[uint64](2, 8); seed++ {
+	for seed := uint64(1); seed <= testsize.Scale[uint64](1, 2, 8); seed++ {
 		focus := ""
 		if seed > 5 {
 			focus = "MGPCUX"
@@ -44,7 +44,7 @@ func TestSameSeedSameRunAndSoDoesItsTape(t *testing.T) {
 // What a tape does not say is benign: cut anywhere, or with decisions taken
 // out, it still makes a run, and one that holds.
 func TestDamagedTapesMakeCalmerRuns(t *testing.T) {
-	for seed := uint64(1); seed <= testsize.Pick[uint64](2, 6); seed++ {
+	for seed := uint64(1); seed <= testsize.Scale[uint64](1, 2, 6); seed++ {
 		focus := ""
 		if seed > 4 {
 			focus = "MGPCUX"

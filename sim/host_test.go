@@ -133,7 +133,7 @@ func (r *requests) with(host int) int {
 // In a world without faults everything is answered, nothing is lost, and the
 // first leader stays.
 func TestWithoutFaults(t *testing.T) {
-	for seed := range testsize.Pick[uint64](4, 10) {
+	for seed := range testsize.Scale[uint64](1, 4, 10) {
 		s := Draw(choice.New(seed), 0)
 		s.Faults = 0
 		s.FaultNanos = min(s.FaultNanos, 5e9)

@@ -82,6 +82,7 @@ func separates(fault *sim.TraceEvent, a, b int) bool {
 
 // A fault is in effect from its event to the event of its end, and no longer, however it ends.
 func TestEveryFaultThatEndsSaysSo(t *testing.T) {
+	testsize.Slow(t)
 	ended := map[sim.FaultKind]int{}
 	for seed := uint64(1); seed <= testsize.Pick[uint64](20, 200); seed++ {
 		o := &openFaults{t: t, seed: seed, ended: ended}

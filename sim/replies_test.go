@@ -66,7 +66,7 @@ func TestRepliesAreAppended(t *testing.T) {
 		found := false
 		seeds := uint64(30)
 		if tt.want == "" {
-			seeds = testsize.Pick(3, seeds)
+			seeds = testsize.Scale(1, 3, seeds)
 		}
 		for seed := uint64(1); seed <= seeds && !found; seed++ {
 			r := sim.Run(&sim.Options{Seed: seed, MaxNanos: 20e9, Workload: func() sim.Workload { return counterWorkload{tt.machine} }})

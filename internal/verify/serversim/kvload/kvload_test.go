@@ -46,7 +46,8 @@ func TestEveryKindOfStep(t *testing.T) {
 
 // These runs do not repeat exactly, but they let the race detector see the whole server under faults.
 func TestSeeds(t *testing.T) {
-	for seed := range testsize.Scale[uint64](1, 4, 20) {
+	testsize.Slow(t)
+	for seed := range testsize.Pick[uint64](4, 20) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
 			mustPass(t, plan.New(seed+1))
