@@ -78,7 +78,8 @@ func (h *health) transfer(target core.ReplicaID, reason string, succeeded func()
 	}}), target)
 }
 
-// olderBacklog is how much more work a leader of v0.6.0 admits. Its followers must not take that for a lag of their own.
+// olderBacklog is how much more work than Meter.BacklogMax a leader may admit, if it runs v0.6.0 or its batches are
+// expensive. A replica must not take that for a lag of its own.
 const olderBacklog = 200 * time.Millisecond
 
 func (h *health) condition() fitness.Input {
