@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -78,6 +79,7 @@ func (c *slowCluster) wantServed(limit time.Duration) {
 
 // Callers offer five times what the state machine can do.
 func TestOverloadEndsWithTheLoad(t *testing.T) {
+	testsize.Slow(t)
 	const ms, burst, round = time.Millisecond, 6 * time.Second, 50 * time.Millisecond
 	leader := func(c *slowCluster) []*Server { return []*Server{c.leader} }
 	follower := func(c *slowCluster) []*Server { return []*Server{c.follower} }
@@ -148,6 +150,7 @@ func (s batchStore) ApplyEntries(entries []core.Entry) [][]byte {
 
 // Smaller batches are no faster, so no load may be refused.
 func TestOverheadOfBatchesIsNoOverload(t *testing.T) {
+	testsize.Slow(t)
 	const ms, calls = time.Millisecond, 1000
 	for name, load := range map[string]struct {
 		cost, timeout time.Duration

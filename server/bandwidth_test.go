@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // The links carry 250 commands a second, and callers offer twice as many.
 func TestOverloadOfTheLinksEndsWithTheLoad(t *testing.T) {
+	testsize.Slow(t)
 	t.Run("at the leader", func(t *testing.T) { overloadLinks(t, false) })
 	t.Run("at a follower", func(t *testing.T) { overloadLinks(t, true) })
 }
@@ -50,6 +52,7 @@ func overloadLinks(t *testing.T, forwarded bool) {
 
 // The calls that wait would take the links several times as long as they have left.
 func TestQueuedCallsDoNotFloodANewLeader(t *testing.T) {
+	testsize.Slow(t)
 	t.Run("at the old leader", func(t *testing.T) { transferUnderOverload(t, false) })
 	t.Run("at the new leader", func(t *testing.T) { transferUnderOverload(t, true) })
 }
@@ -84,6 +87,7 @@ func transferUnderOverload(t *testing.T, forwarded bool) {
 
 // The same callers keep the link to the leader full. Each waits for about a second of its five.
 func TestCongestedFollowerServesItsCallersInOrder(t *testing.T) {
+	testsize.Slow(t)
 	inLab(t, func(l *lab) {
 		c := &slowCluster{lab: l}
 		_, follower := l.startThree(padded(0), narrowTo("", 2_000_000, new(atomic.Int64)))
@@ -103,6 +107,7 @@ func TestCongestedFollowerServesItsCallersInOrder(t *testing.T) {
 
 // Each sync takes as long whatever its size, so a larger window costs nothing.
 func TestWindowGrowsOverSlowSyncs(t *testing.T) {
+	testsize.Slow(t)
 	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
 		const clients, syncs = 64, 30
 		const each = 250 * time.Millisecond

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // isolate makes a replica fall silent without closing any connection.
@@ -218,6 +219,7 @@ func TestBuffersMayBeReused(t *testing.T) {
 
 // Whatever the limits of one replica allow reaches the others.
 func TestLargeEntries(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)

@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -146,6 +147,7 @@ func secure(ca *testca.Pair) func(*Config) {
 }
 
 func TestDefaultsWorkAcrossRegions(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip = 150 * time.Millisecond
 	inLab(t, func(l *lab) {
 		n, withTLS := newWAN(roundTrip), secure(testca.New())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -27,6 +28,7 @@ func (c *slowCluster) readAt(s *Server) error {
 }
 
 func TestPausesOfCommitsLeaveTheStateMachineBusy(t *testing.T) {
+	testsize.Slow(t)
 	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
 		c.setCost(20 * time.Millisecond)
 		var load sync.WaitGroup
@@ -44,6 +46,7 @@ func TestPausesOfCommitsLeaveTheStateMachineBusy(t *testing.T) {
 }
 
 func TestReadsWaitForTheEntriesOfASlowCommit(t *testing.T) {
+	testsize.Slow(t)
 	inSlowDiskCluster(t, func(c *slowCluster, syncTime *atomic.Int64) {
 		c.setCost(18 * time.Millisecond)
 		var load sync.WaitGroup
