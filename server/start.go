@@ -64,7 +64,7 @@ func newServer(c Config) *Server {
 	s := &Server{config: c, logger: c.Logger.With("replica", c.ID), ownLog: ownLog, process: rand.Uint64()}
 	s.lifetime.init()
 	uptime := startClock(c.env.System)
-	s.published.started = uptime.start
+	s.published = published{started: uptime.start}
 	s.shortages.Logger = s.logger
 	s.measures.log = c.env.Log
 	s.tuning.replace(c.Tuning())
