@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -249,5 +251,50 @@ func TestSubmitReturnsWhileTheLoopIsStuck(t *testing.T) {
 			t.Errorf("Submit returns after %v with %v", time.Since(began), err)
 		}
 		<-stuck
+	})
+}
+
+// A leader that has lost its power or its network cannot answer, although its connections still look open.
+func TestForwardedWriteDoesNotWaitForASilentLeader(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const applyTime = 20 * time.Millisecond
+		var dark atomic.Bool
+		var leaderID atomic.Uint64
+		leader, follower := l.startThree(func(c *Config) {
+			id, dial := c.ID, c.Dial
+			c.Machine = &hooked{apply: func() {
+				if leaderID.Load() == uint64(id) {
+					time.Sleep(applyTime)
+				}
+			}}
+			c.Dial = func(ctx context.Context, to string) (net.Conn, error) {
+				if dark.Load() {
+					return nil, errors.New("no route")
+				}
+				return dial(ctx, to)
+			}
+		})
+		leaderID.Store(uint64(leader.config.ID))
+		time.AfterFunc(applyTime/2, func() { // the command is committed, but not answered
+			dark.Store(true)
+			for _, m := range leader.config.Founding {
+				l.net.cut(fmt.Sprint(leader.config.ID), m.Address)
+			}
+		})
+
+		outcome := make(chan error, 1)
+		ctx := l.within(time.Minute)
+		go func() {
+			_, err := follower.Submit(ctx, []byte("x"))
+			outcome <- err
+		}()
+		for slices.Contains([]core.ReplicaID{0, leader.config.ID}, follower.Leadership().Leader) {
+			time.Sleep(time.Millisecond)
+		}
+		elected := time.Now()
+		timeout := time.Duration(follower.config.ElectionTicks) * follower.config.Tick
+		if err := <-outcome; !errors.Is(err, ErrUnknown) || time.Since(elected) > timeout {
+			l.t.Errorf("the write ends %v after the election with %v, want ErrUnknown within %v", time.Since(elected), err, timeout)
+		}
 	})
 }

@@ -185,7 +185,7 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 		}
 		if known == resolvedUnknown {
 			// Only the former leader has the reply. It sends that once it has applied the command, if it still can.
-			if answers == nil || isClosed(c.Done()) {
+			if answers == nil || isClosed(c.Done()) || lead.silent.Load() {
 				limit = min(limit, time.Since(begin)+grace)
 			}
 			continue

@@ -35,6 +35,7 @@ type leadership struct {
 	leader core.ReplicaID // zero: none
 	term   core.Term
 	ended  chan struct{} // closed when either changes
+	silent atomic.Bool   // set if it has ended because the leader was no longer heard
 }
 
 func (p *published) membership() *membership { return p.members.Load() }

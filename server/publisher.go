@@ -28,6 +28,9 @@ func (p *publisher) setLeadership(leader core.ReplicaID, term core.Term) {
 	close(old.ended)
 }
 
+// setLeaderSilent marks the current leadership, just before it ends.
+func (p *publisher) setLeaderSilent() { p.lead.Load().silent.Store(true) }
+
 func (p *publisher) setMembership(m *membership) { p.members.Store(m) }
 
 // setLog publishes the commit index, and whether the log is empty.

@@ -58,6 +58,10 @@ func (r *reporter) publish(st *core.Status) {
 	if m := r.publisher.membership(); m.committed.EntryID != m.latest.EntryID && st.Commit != r.seen.Commit {
 		r.noteMembers()
 	}
+	// Another follower may have heard the leader for the last time a little earlier, and so campaigns a little earlier.
+	if st.Leader != r.seen.Leader && r.now-r.leaderMessage >= r.electionTimeout()*3/4 {
+		r.publisher.setLeaderSilent()
+	}
 	r.publisher.setLeadership(st.Leader, st.Term)
 }
 
