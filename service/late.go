@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -24,9 +25,10 @@ const (
 	lateTime = 20 * answerTime
 )
 
-// timeFor returns how long a member may take to answer. One that is merely far away is not late.
+// timeFor returns how long a member may take to answer. One that is merely far away is not late. The distance is
+// unknown until the first ping has returned.
 func timeFor(builds serverenv.Builds, peer serverenv.Peer) time.Duration {
-	return answerTime + min(builds.Distance(peer), distanceMax)
+	return answerTime + min(cmp.Or(builds.Distance(peer), distanceMax), distanceMax)
 }
 
 // lateMembers holds the members that have not answered in time. It is safe for concurrent use.

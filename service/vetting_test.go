@@ -185,6 +185,11 @@ func TestDistantMemberIsNotLate(t *testing.T) {
 			c.post(2, "/v1/leader?to=3", "")
 			c.expect(2, `"1h"`, "200")
 			c.expect(2, `"7d"`, "409")
+
+			// A replica that has just started does not know the distance yet.
+			c.start(1, buildOf[hoursOrDays](2))
+			time.Sleep(7 * delay)
+			c.expect(1, `"7d"`, "409")
 		})
 	}
 }
