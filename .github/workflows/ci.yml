@@ -71,10 +71,14 @@ jobs:
         go: [oldstable, stable]
     steps:
     - uses: actions/checkout@v5
+      with:
+        fetch-depth: 0
     - uses: actions/setup-go@v6
       with:
         go-version: ${{ matrix.go }}
     - run: make test
+      env:
+        SEAWORTHY_SLOW: 1
 
   race:
     runs-on: ubuntu-latest
