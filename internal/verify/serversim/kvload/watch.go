@@ -22,6 +22,8 @@ type watcher struct {
 	prefix string
 	// position is the first change in the history that the watch has not passed.
 	position int
+	// awaited is set once the check of recovery waits for the watch.
+	awaited bool
 }
 
 func (l *workload) startWatchers(h *history, c *goClient) {
@@ -52,12 +54,15 @@ func (w *watcher) origin() uint64 {
 
 // restart skips to the end of the history, as a client does by reading the keys again, or goes back to changes that
 // some replicas may lack. It returns the index to watch from.
+//
+// It no longer goes back once it is awaited. Each such attempt can wait for a dead address before it ends with ErrCompacted,
+// so a random number of them would fit into no deadline.
 func (w *watcher) restart() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.history
 	w.position = len(h.changes)
-	if w.position > 0 && w.Random.IntN(2) == 0 {
+	if !w.awaited && w.position > 0 && w.Random.IntN(2) == 0 {
 		w.position = h.from(h.changes[w.Random.IntN(w.position)].index)
 	}
 	if w.position == 0 {
@@ -183,6 +188,7 @@ func (l *workload) caughtUp(h *history) error {
 	}
 	for _, w := range l.watchers {
 		if next := w.expected(); w.history == h && next != nil {
+			w.awaited = true
 			return fmt.Errorf("%s of %q has not delivered %v", w.Name, w.prefix, next)
 		}
 	}
