@@ -75,7 +75,7 @@ newest-bbolt:
 	required=$$($(GO) list -m $(BBOLT)); newest=$$($(GO) list $(BBOLT_MOD) -m $(BBOLT)); \
 	if [ "$$newest" = "$$required" ]; then echo "go.mod already requires the newest bbolt: $$newest"; exit 0; fi; \
 	echo "testing with $$newest"; \
-	$(GO) test $(BBOLT_MOD) ./kv/bolt
+	SEAWORTHY_SLOW=1 $(GO) test $(BBOLT_MOD) ./kv/bolt
 
 # The adapters are a separate module, which ./... does not include. Test them with the oldest versions of the other Raft
 # libraries (go.mod) and with today's (today.mod). The last command also tests that users can install all modules.
@@ -298,7 +298,7 @@ openapi: staticcheck
 
 # Test the Windows build under Wine. .ci/wine lists the packages that it needs.
 wine:
-	.ci/wine ./vfs/osfs ./wal ./server/... ./kv/bolt ./cmd/kvd ./cmd/kvctl
+	SEAWORTHY_SLOW=1 .ci/wine ./vfs/osfs ./wal ./server/... ./kv/bolt ./cmd/kvd ./cmd/kvctl
 
 # Run a hunt under a real Slurm, with preempted tasks, and validate the Kubernetes manifests with Kubernetes' own code
 # (in a separate module). Needs root and the packages slurmctld, slurmd, slurm-client and munge.
@@ -310,7 +310,7 @@ scale:
 
 # Recover the write-ahead log after a power loss at every point, from a million disk states, and with every bit flipped.
 states:
-	SEAWORTHY_STATES=1000000 SEAWORTHY_STRIDE=1 $(GO) test -run 'Every' -v -timeout 30m ./wal
+	SEAWORTHY_SLOW=1 SEAWORTHY_STATES=1000000 SEAWORTHY_STRIDE=1 $(GO) test -run 'Every' -v -timeout 30m ./wal
 
 # The 114 bugs in docs/results/bugs.md: all but the controls and the small mistakes from P6 on.
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
