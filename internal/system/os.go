@@ -58,4 +58,4 @@ func (OS) Rename(from, to string) error { return os.Rename(from, to) }
 func (OS) RemoveAll(path string) error { return os.RemoveAll(path) }
 
 // ClockOffset implements System.
-func (OS) ClockOffset() time.Duration { return suspension.get(time.Now(), suspended) }
+func (OS) ClockOffset() time.Duration { return suspension.get(readInstant(), suspended) }

@@ -6,19 +6,20 @@ import (
 )
 
 func TestAClockOffsetIsReusedOnlyBriefly(t *testing.T) {
-	start := time.Now()
+	const moment = offsetAgeMax / 2
 	for _, c := range []struct {
 		name   string
-		now    time.Time
+		now    instant
 		reused bool
 	}{
-		{"a moment later", start.Add(offsetAgeMax / 2), true},
-		{"too late", start.Add(offsetAgeMax), false},
-		{"the wall clock has jumped ahead", start.Round(0).Add(time.Minute), false},
-		{"the wall clock was set back", start.Round(0).Add(-time.Microsecond), false},
+		{"a moment later", instant{wall: moment, monotonic: moment}, true},
+		{"too late", instant{wall: offsetAgeMax, monotonic: offsetAgeMax}, false},
+		{"after a suspension", instant{wall: time.Minute, monotonic: moment}, false},
+		{"the wall clock was set back", instant{wall: -moment, monotonic: moment}, false},
+		{"it was set back to the reading", instant{wall: moment, monotonic: time.Second}, false},
 	} {
 		var cache offsetCache
-		cache.get(start, func() time.Duration { return time.Second })
+		cache.get(instant{}, func() time.Duration { return time.Second })
 		got := cache.get(c.now, func() time.Duration { return time.Hour })
 		if reused := got == time.Second; reused != c.reused {
 			t.Errorf("%s: reused is %t, want %t", c.name, reused, c.reused)
