@@ -97,7 +97,7 @@ func (k *handshaker) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 		return transport.RefusedFounders
 	case !k.certified(c, h.From):
 		return transport.RefusedCertificate
-	case k.removed(h.From):
+	case k.Removed(h.From):
 		return transport.RefusedRemoved
 	case k.dir.Contradicts(h.From, h.Life):
 		return transport.RefusedLife
@@ -165,9 +165,6 @@ func (k *handshaker) Outdated(b *transport.Build) bool {
 	return b.Supported < k.versions.required.Load() || b.Revision < k.versions.revision.Required()
 }
 
-// Removed implements transport.Handler.
-func (k *handshaker) Removed(peer core.ReplicaID) bool { return k.removed(peer) }
-
 // Report implements transport.Handler.
 func (k *handshaker) Report(e transport.Event) {
 	switch e.Kind {
@@ -210,9 +207,9 @@ func (k *handshaker) otherFounders(h *transport.Hello) bool {
 	return foundersDiffer(h.Founders, k.founders)
 }
 
-// removed reports whether id has left the cluster permanently. Only a committed configuration proves that: a later one
+// Removed implements transport.Handler. Only a committed configuration proves that a replica has left: a later one
 // may still be truncated, and the replica that it removes may be needed for the quorum that does so.
-func (k *handshaker) removed(id core.ReplicaID) bool {
+func (k *handshaker) Removed(id core.ReplicaID) bool {
 	return k.published.membership().retired(id)
 }
 

@@ -67,5 +67,5 @@ func (k *handshaker) mistakenFounder(h *transport.Hello) bool {
 // is not credible: a stale process must not bring down a healthy cluster.
 func (k *handshaker) credible(theirs *transport.Hello, c net.Conn) bool {
 	return theirs.Cluster == k.cluster && theirs.From != k.id && k.certified(c, theirs.From) &&
-		!k.dir.Contradicts(theirs.From, theirs.Life) && (k.published.isEmpty() || !k.removed(theirs.From))
+		!k.dir.Contradicts(theirs.From, theirs.Life) && (k.published.isEmpty() || !k.Removed(theirs.From))
 }
