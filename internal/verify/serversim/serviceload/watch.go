@@ -19,10 +19,12 @@ import (
 // Every change of the ledger emits its receipt, and changes the answer of the query read. So a stream must walk along the
 // tree link by link, and a waiting query must never get the same link twice.
 
-// watcher follows a cluster's changes. The workload's lock guards at.
+// watcher follows a cluster's changes. The workload's lock guards at and awaited.
 type watcher struct {
 	*user
 	at *link // the last that it has seen, or nil
+	// awaited is set once the check of recovery waits for the watcher.
+	awaited bool
 }
 
 func (l *workload) startWatchers(h *history, c *typedClient) {
@@ -60,11 +62,12 @@ func (w *watcher) see(r *request, a answer, mustDiffer bool) bool {
 	return k != nil
 }
 
-// rewind may take the watcher back to changes that some replicas lack. It returns the index to watch from.
+// rewind may take the watcher back to changes that some replicas lack. It returns the index to watch from. An awaited
+// watcher stays where it is, because each further attempt could wait for a dead address.
 func (w *watcher) rewind(index uint64) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.at.Count == 0 || w.Random.IntN(2) == 0 {
+	if w.awaited || w.at.Count == 0 || w.Random.IntN(2) == 0 {
 		return index + 1
 	}
 	from := w.at.ancestor(1 + w.Random.Uint64N(w.at.Count)).Entry.Index
@@ -197,6 +200,7 @@ func (w *watcher) pollStream(ctx context.Context) error {
 func (l *workload) watchersSettled(h *history) error {
 	for _, w := range l.watchers {
 		if w.history == h && (w.at == nil || w.at.Count < h.tip.Count) {
+			w.awaited = true
 			return fmt.Errorf("%s has not seen %v", w.Name, h.tip)
 		}
 	}
