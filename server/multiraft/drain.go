@@ -28,7 +28,8 @@ const drainingMax = 16
 //
 // With from as its only target, Drain rebuilds the replicas that have failed or were lost there. A host may also have
 // been wiped at an earlier address. So if the call finds nothing to rebuild, it waits for each silent host
-// that has a voter and shares no group with this one. The error has the ID to give to DrainHost.
+// that has a voter and shares no group with this one. The error has the ID to give to DrainHost. A call that has rebuilt
+// a replica does not wait for them; repeat it to check for such an earlier disk.
 func (h *Host) Drain(ctx context.Context, from string, to ...string) error {
 	if err := h.checkAddresses(append([]string{from}, to...)...); err != nil {
 		return err

@@ -21,9 +21,12 @@ func (t *table) resign(r *run) {
 	r.prepareClose(ctx)
 }
 
-// prepareClose does what [server.Server.Shutdown] does before it closes a replica.
+// prepareClose does what [server.Server.Shutdown] does before it closes a replica. Only a leader has queued writes, which
+// Close would cut off on their way to its successor. A follower keeps serving, because its host may wait for other groups.
 func (r *run) prepareClose(ctx context.Context) {
-	r.seat.Replica.StopForwarding()
+	if r.Leadership().Leads {
+		r.seat.Replica.StopForwarding()
+	}
 	_ = r.Resign(ctx) // otherwise the group holds an election
 }
 

@@ -56,3 +56,20 @@ func TestGracefulStopOfALeaderLeavesNoWriteUnknown(t *testing.T) {
 		})
 	}
 }
+
+func TestFollowerServesWhileItsHostWaitsForAnotherGroup(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		w.introduce()
+		n, led, followed := w.nodes[0], w.create(1, 0, 3, 4)[0], w.create(1, 1, 0, 2)[0]
+		w.lead(n, led)
+		w.lead(w.nodes[1], followed)
+		w.nodes[3].crash()
+		w.nodes[4].crash()
+
+		stopped := make(chan error, 1)
+		go func() { stopped <- n.Shutdown(w.ctx()) }()
+		time.Sleep(50 * time.Millisecond)
+		w.add(n, followed)
+		w.must(<-stopped)
+	})
+}
