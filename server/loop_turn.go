@@ -7,7 +7,7 @@ import "time"
 // run is the loop's own goroutine. It holds the first turn and the last; see inbox.
 func (l *loop) run() {
 	l.begin()
-	l.timer = time.AfterFunc(0, l.inbox.nudge)
+	l.timer = time.AfterFunc(time.Hour, l.inbox.nudge) // rest sets the time
 	defer l.timer.Stop()
 	for l.iterate() {
 		if l.rest() {

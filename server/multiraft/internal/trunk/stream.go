@@ -234,7 +234,9 @@ func (s *Stream) setDeadlines(at time.Time, all ...*deadline) error {
 	s.trunk.mu.Lock()
 	defer s.trunk.mu.Unlock()
 	for _, d := range all {
-		d.set(at, s.notify)
+		if passed := d.set(at, s.notify); passed {
+			s.changed.Broadcast()
+		}
 	}
 	return nil
 }
@@ -245,14 +247,22 @@ type deadline struct {
 	timer *time.Timer
 }
 
-func (d *deadline) set(at time.Time, notify func()) {
+// set has notify called at the given time, unless that has passed. Within testing/synctest, a timer that is due at once
+// can crash the race detector of Go 1.26.
+func (d *deadline) set(at time.Time, notify func()) (passed bool) {
 	if d.timer != nil {
 		d.timer.Stop()
 	}
 	*d = (deadline{at: at})
-	if !at.IsZero() {
-		d.timer = time.AfterFunc(time.Until(at), notify)
+	if at.IsZero() {
+		return false
 	}
+
+	left := time.Until(at)
+	if left > 0 {
+		d.timer = time.AfterFunc(left, notify)
+	}
+	return left <= 0
 }
 
 func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }

@@ -123,6 +123,24 @@ func TestStreamsAreConnections(t *testing.T) {
 	})
 }
 
+func TestPassedDeadlineEndsAWaitingRead(t *testing.T) {
+	connect(t, func(p *pair) {
+		near, _ := p.open()
+		ended := make(chan error, 1)
+		go func() {
+			_, err := near.Read(make([]byte, 1))
+			ended <- err
+		}()
+		time.Sleep(time.Second)
+
+		_ = near.SetReadDeadline(time.Now())
+		synctest.Wait()
+		if len(ended) == 0 || !errors.Is(<-ended, os.ErrDeadlineExceeded) {
+			p.Error("the read has not ended at its deadline")
+		}
+	})
+}
+
 func TestUnreadStreamsAreBounded(t *testing.T) {
 	connect(t, func(p *pair) {
 		near, far := p.open()
