@@ -30,7 +30,7 @@ func (h *hosted) View() serverenv.View {
 	return v
 }
 
-func (h *hosted) StopForwarding() { h.forwarder.stopping.Store(true) }
+func (h *hosted) SetForwarding(on bool) { h.forwarder.stopping.Store(!on) }
 
 func (h *hosted) HasMet(id core.ReplicaID) bool { return h.dir.Identity().Met[id] != "" }
 

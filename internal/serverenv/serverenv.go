@@ -49,8 +49,8 @@ type Replica interface {
 	Take(c net.Conn) bool
 	// CheckConns must be called about once a second, and returns false once the replica is closed.
 	CheckConns() bool
-	// StopForwarding makes the replica refuse the requests that it would forward, because it is about to be closed.
-	StopForwarding()
+	// SetForwarding decides whether the replica forwards requests, or refuses them because it is about to be closed.
+	SetForwarding(on bool)
 }
 
 // View is what a replica has published. The caller must not modify it.

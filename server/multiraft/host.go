@@ -349,6 +349,7 @@ func (h *Host) Shutdown(ctx context.Context) error {
 	tasks.Each(h.table.all(), GroupsMax, func(g group) {
 		if g.runs() {
 			g.run.prepareClose(resigning)
+			g.run.seat.Replica.SetForwarding(true) // another group may take seconds longer
 		}
 	})
 	h.beginClose()

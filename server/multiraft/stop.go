@@ -22,10 +22,10 @@ func (t *table) resign(r *run) {
 }
 
 // prepareClose does what [server.Server.Shutdown] does before it closes a replica. Only a leader has queued writes, which
-// Close would cut off on their way to its successor. A follower keeps serving, because its host may wait for other groups.
+// Close would cut off on their way to its successor.
 func (r *run) prepareClose(ctx context.Context) {
 	if r.Leadership().Leads {
-		r.seat.Replica.StopForwarding()
+		r.seat.Replica.SetForwarding(false)
 	}
 	_ = r.Resign(ctx) // otherwise the group holds an election
 }

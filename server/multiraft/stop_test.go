@@ -57,19 +57,22 @@ func TestGracefulStopOfALeaderLeavesNoWriteUnknown(t *testing.T) {
 	}
 }
 
-func TestFollowerServesWhileItsHostWaitsForAnotherGroup(t *testing.T) {
+func TestReplicasServeWhileTheirHostWaitsForAnotherGroup(t *testing.T) {
 	simulate(t, 5, func(w *world) {
 		w.introduce()
-		n, led, followed := w.nodes[0], w.create(1, 0, 3, 4)[0], w.create(1, 1, 0, 2)[0]
-		w.lead(n, led)
-		w.lead(w.nodes[1], followed)
+		n, stuck, healthy := w.nodes[0], w.create(1, 0, 3, 4)[0], w.create(2, 1, 0, 2)
+		w.lead(n, stuck)
+		w.lead(n, healthy[0])
+		w.lead(w.nodes[1], healthy[1])
 		w.nodes[3].crash()
 		w.nodes[4].crash()
 
 		stopped := make(chan error, 1)
 		go func() { stopped <- n.Shutdown(w.ctx()) }()
-		time.Sleep(50 * time.Millisecond)
-		w.add(n, followed)
+		time.Sleep(100 * time.Millisecond)
+		for _, group := range healthy {
+			w.add(n, group)
+		}
 		w.must(<-stopped)
 	})
 }
