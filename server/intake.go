@@ -43,7 +43,7 @@ func (in *intake) inTime(r *request) bool {
 	switch {
 	case in.gate.InTime(r.deadline, r.light):
 		return true
-	case in.gate.Room.InTime(r.deadline.Sub(in.gate.Now)):
+	case in.gate.CommitsInTime(r.deadline.Sub(in.gate.Now), r.light):
 		in.obstacle = overloadMachine
 	default:
 		in.obstacle = overloadBandwidth

@@ -22,6 +22,8 @@ const (
 	// roomMargin, so that it still has that when its turn has come.
 	lightMargin = 2
 	roomMargin  = 2.5
+	// lightCommitMargin is the factor by which a light caller's remaining time must exceed that of a commit.
+	lightCommitMargin = 1.25
 )
 
 // Gate decides which proposals may enter the log at one moment. The zero value admits all.
@@ -93,7 +95,7 @@ func (g *Gate) InTime(deadline time.Time, light bool) bool {
 	}
 
 	left := deadline.Sub(g.Now)
-	if !g.Room.InTime(left) {
+	if !g.CommitsInTime(left, light) {
 		return false
 	}
 
@@ -105,6 +107,12 @@ func (g *Gate) InTime(deadline time.Time, light bool) bool {
 		return left >= g.ownTime()+lightMargin*ahead
 	}
 	return left >= g.ownTime()+margin*ahead
+}
+
+// CommitsInTime is the part of InTime that concerns the disks and the links. A [Room] allows for a queue that doubles. A light
+// caller needs less, and would not get another turn for as long as the load lasts.
+func (g *Gate) CommitsInTime(left time.Duration, light bool) bool {
+	return g.Room.InTime(left) || (light && float64(left) >= lightCommitMargin*float64(g.commit))
 }
 
 // Admit accounts for a command that enters the log, in an entry of the given size.

@@ -68,6 +68,18 @@ func TestRoomForALightCaller(t *testing.T) {
 	}
 }
 
+func TestLightCallerNeedsLittleMoreThanACommit(t *testing.T) {
+	const commit = 400 * ms
+	g := meterOf(ms, 0).Gate(epoch, 0, commit, 0)
+	g.Room = new(Window).Room(0, 1<<20, commit)
+	for left, want := range map[time.Duration][2]bool{commit: {false, false}, 600 * ms: {true, false}, time.Second: {true, true}} {
+		deadline := epoch.Add(left)
+		if got := [2]bool{g.InTime(deadline, true), g.InTime(deadline, false)}; got != want {
+			t.Errorf("with %v left, a light and a bulk caller are in time: %v, want %v", left, got, want)
+		}
+	}
+}
+
 func TestBacklogFollowsTheRunningBatch(t *testing.T) {
 	m := meterOf(10*ms, 0)
 	m.Begin(20, epoch)

@@ -31,7 +31,7 @@ const (
 // has seen no commit. The times that its methods receive never decrease.
 type Window struct {
 	size   uint64
-	since  time.Duration // the size has applied
+	since  time.Duration // a slow commit has first set the size; zero in a slow start
 	until  time.Duration // the size applies
 	light  time.Duration // the latest commit without a queue
 	queued bool          // the latest commit had one
@@ -42,7 +42,7 @@ type Window struct {
 
 // SlowStart returns a window that begins at the smallest size, and may double with each commit. It suits a change of leader,
 // after which all the calls that were queued at the old one arrive at once.
-func SlowStart(now time.Duration) Window { return Window{since: now, until: now + windowMemory} }
+func SlowStart(now time.Duration) Window { return Window{until: now + windowMemory} }
 
 // A Flight describes a command at the moment when it was sent.
 type Flight struct {
@@ -62,6 +62,7 @@ func (f Flight) Reordered(arrived uint64) Flight {
 func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	w.queued = f.Ahead >= windowBytesMin
 	if !w.queued {
+		w.saturated = w.saturated && took <= w.allowed() // otherwise the latency has grown
 		w.light = took
 	}
 
@@ -81,7 +82,7 @@ func (w *Window) NoteCommit(now time.Duration, f Flight, took time.Duration) {
 	if w.slow.largest.bytes == 0 || now >= w.until {
 		w.slow = slowRun{began: now}
 	}
-	if now >= w.until {
+	if w.since == 0 || now >= w.until {
 		w.since = now
 	}
 	sent := now - took

@@ -95,6 +95,33 @@ func TestQuickCommitDoesNotFillASaturatedWindowWithLateCommands(t *testing.T) {
 	}
 }
 
+// stall gives a window consecutive slow commits, of 250 ms each.
+func stall(w Window, commits time.Duration) Window {
+	for i := range commits {
+		w.NoteCommit((i+1)*250*ms, Flight{Ahead: 800 << 10}, 250*ms)
+	}
+	return w
+}
+
+func TestOneStallIsNoSaturation(t *testing.T) {
+	for _, start := range []Window{{}, SlowStart(0)} {
+		for commits, want := range map[time.Duration]bool{1: true, 2: false} {
+			w := stall(start, commits)
+			if room := w.Room(time.Second, 800<<10, 10*ms); room.InTime(100*ms) != want {
+				t.Errorf("after %d slow commits of %+v, a command is in time: %v", commits, start, !want)
+			}
+		}
+	}
+}
+
+func TestLongerLatencyEndsSaturation(t *testing.T) {
+	w := stall(Window{}, 2)
+	w.NoteCommit(time.Second, Flight{Bytes: 1}, 250*ms)
+	if room := w.Room(time.Second, 800<<10, 250*ms); !room.InTime(500 * ms) {
+		t.Error("a command with the time for two commits is late")
+	}
+}
+
 func TestWindowClosesBeforeItsFirstSlowCommitEnds(t *testing.T) {
 	var w Window
 	w.NoteCommit(0, Flight{Bytes: 100}, 50*ms)
