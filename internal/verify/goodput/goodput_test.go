@@ -109,3 +109,18 @@ func TestUnfairGainsOfAnEarlierReleaseAreNoRegression(t *testing.T) {
 		}
 	}
 }
+
+func TestComparisonAllowsForATransferThatTheEarlierReleaseRefused(t *testing.T) {
+	p := Point{Replicas: 3, Command: 10 * ms, Load: 2, Operation: Transfer}
+	refused, moved := Outcome{Completed: 1000, OperationFailed: true}, Outcome{Completed: 1000, LeaderChanges: 1}
+	for pair, want := range map[[2]Outcome]bool{
+		{{Completed: 850}, refused}:                        false,
+		{{Completed: 750}, refused}:                        true,
+		{{Completed: 850}, moved}:                          true,
+		{{Completed: 850, OperationFailed: true}, refused}: true,
+	} {
+		if how := regression(&p, &pair[0], &pair[1]); (how != "") != want {
+			t.Errorf("of %+v against %+v, the regression is %q", pair[0], pair[1], how)
+		}
+	}
+}

@@ -58,6 +58,8 @@ const (
 	unknownMax = 0.1
 	// clearly is the difference in a share from which one build is worse than another.
 	clearly = 0.1
+	// transferShare is the share of the writes that a transfer may cost, which a release saves by refusing it.
+	transferShare = 0.1
 )
 
 // possible returns how many writes the best majority could have served.
@@ -177,14 +179,19 @@ func (s *shares) regression(format string) string {
 
 // Add counts one run on each build.
 func (c *Comparison) Add(p *Point, o, earlier *Outcome) {
+	scale := 1.0
+	if p.Operation == Transfer && !o.OperationFailed && earlier.OperationFailed && earlier.LeaderChanges == 0 {
+		scale -= transferShare
+	}
+
 	if !p.gainsUnfairly(earlier, o) {
-		c.writes.add(p.Served(o), p.Served(earlier))
+		c.writes.add(p.Served(o), scale*p.Served(earlier))
 	}
 	if !p.Overloaded() {
 		c.reads.add(o.readShare(), earlier.readShare())
 	}
 	if p.OwesBystander() {
-		c.bystander.add(o.bystanderShare(), earlier.bystanderShare())
+		c.bystander.add(o.bystanderShare(), scale*earlier.bystanderShare())
 	}
 }
 
