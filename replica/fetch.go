@@ -50,9 +50,8 @@ func (r *Replica) SetRetention(t Retention) {
 	}
 
 	// Every write carries the limit, but space must also return if there is none.
-	withdrawn := r.keep != 0 && t.BacklogBytes == 0 && r.retention.BacklogBytes != 0
 	r.retention = t
-	if withdrawn {
+	if t.BacklogBytes == 0 && r.keepBytes != 0 {
 		r.submit(r.takeWrite())
 	}
 

@@ -181,6 +181,7 @@ func (r *Replica) submit(w *Write) {
 	if r.keep != 0 {
 		w.Keep, w.KeepBytes = r.keep, r.retention.BacklogBytes
 	}
+	r.keepBytes = w.KeepBytes
 	*r.writes.push() = w
 	r.host.Submit(w)
 }
@@ -319,7 +320,7 @@ func (r *Replica) handPage(entries []core.Entry) {
 	}
 	r.handed = t.Entries[len(t.Entries)-1].Index
 	r.hand(t)
-	r.snapshots.noteHanded(bytes)
+	r.snapshots.noteHanded(bytes, r.handed)
 	r.maybeTakeSnapshot()
 }
 

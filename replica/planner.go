@@ -95,10 +95,10 @@ func (p *planner) dropMet() {
 	}
 }
 
-// noteHanded counts entries that were handed over, and requests a snapshot if they call for one.
-func (p *planner) noteHanded(bytes uint64) {
+// noteHanded counts entries that were handed over, and requests a snapshot if they call for one and allow one.
+func (p *planner) noteHanded(bytes uint64, handed core.Index) {
 	p.bytes += bytes
-	if p.everyBytes != 0 && p.bytes >= p.everyBytes && !p.taking {
+	if p.everyBytes != 0 && p.bytes >= p.everyBytes && !p.taking && p.reach(handed, false) > p.latest {
 		p.request(SnapshotRequest{Index: p.latest + 1})
 	}
 }

@@ -61,7 +61,7 @@ var plannerEvents = []struct {
 	name string
 	run  func(*plannerWorld)
 }{
-	{"write", func(w *plannerWorld) { w.handed++; w.noteHanded(1) }},
+	{"write", func(w *plannerWorld) { w.handed++; w.noteHanded(1, w.handed) }},
 	{"request", func(w *plannerWorld) { w.ask(false, true) }},
 	{"backup", func(w *plannerWorld) { w.ask(true, true) }},
 	{"peer", func(w *plannerWorld) { w.ask(true, false) }},
@@ -123,7 +123,7 @@ func TestMarkersCompactTheLogWhileDataFails(t *testing.T) {
 	var delays []uint64
 	for range 200 {
 		w.handed++
-		w.noteHanded(1)
+		w.noteHanded(1, w.handed)
 		w.ask(true, false)
 		w.tick(1, w.handed)
 		w.step()

@@ -76,9 +76,10 @@ type Replica struct {
 	hardState core.HardState // the last one submitted
 	chunk     []byte         // memory for InstallSnapshot.Data
 
-	// fetches is core.Config.Fetches, and keep the latest core.Ready.Keep.
+	// fetches is core.Config.Fetches, keep the latest core.Ready.Keep, and keepBytes the latest Write.KeepBytes.
 	fetches   bool
 	keep      core.Index
+	keepBytes uint64
 	retention Retention
 	// canceled holds the fetches of entries that the core has given up; see submitFetch.
 	canceled []core.Fetch

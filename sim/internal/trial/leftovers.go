@@ -37,7 +37,8 @@ var exemptions = []exemption{
 	{"a replacement counts as readable once it has been replaced itself", "unreadable.failures"},
 	{"the state machine reports them with its next task", "dueTimer.due dueTimer.command dueTimer.stamper"},
 	{"they depend on how much of the log is in memory, and the copy of the disk cannot read entries back", `Replica.fetches
-		Replica.keep Config.Fetches Raft.stored Raft.configurations raftLog.base raftLog.baseDigest raftLog.baseTime raftLog.entries`},
+		Replica.keep Replica.keepBytes Config.Fetches Raft.stored Raft.configurations raftLog.base raftLog.baseDigest
+		raftLog.baseTime raftLog.entries`},
 	{"they have a meaning only while a request or a snapshot is in progress", `forwardedReads.elapsedTicks forwardedReads.ageTicks
 		planner.takingData`},
 }
