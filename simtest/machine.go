@@ -255,7 +255,8 @@ func FromRapid(g *rapid.Generator[[]byte]) func(*rand.Rand) []byte {
 }
 
 // Format prints a value much like a Go literal, for use as a reply in [Spec.Read] or in an [Adapter]. Values have the
-// same text if they are equal in the sense of [Spec.State]: pointers are followed, and maps are sorted.
+// same text if they are equal in the sense of [Spec.State]: pointers are followed, maps are sorted, and the call stacks
+// in errors are left out.
 func Format(v any) []byte {
 	const bytesMax = 1 << 10
 	return []byte(deep.Capture(v, deep.Options{}).Whole(bytesMax))

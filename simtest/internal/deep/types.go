@@ -25,7 +25,8 @@ var skippedPackages = []string{
 }
 
 // skippedTypes are single types of that kind.
-var skippedTypes = []string{"time.Timer", "time.Ticker", "github.com/hashicorp/raft.Raft"}
+var skippedTypes = []string{"time.Timer", "time.Ticker", "runtime.Frame", "runtime.Frames", "runtime.Func",
+	"github.com/hashicorp/raft.Raft"}
 
 // handlePackages hold types whose contents are in files. Walking them would race with their goroutines. Any other store
 // is noticed when the walk reaches its os.File.
@@ -41,6 +42,7 @@ func within(pkg string, packages []string) bool {
 // A structInfo says how to walk a struct type.
 type structInfo struct {
 	skipped    bool
+	isError    bool
 	incomplete bool    // it stands for a C type that is only declared
 	special    special // if not nil, it replaces the walk of the fields
 	fields     []field
@@ -62,7 +64,7 @@ func infoOf(t reflect.Type) *structInfo {
 	if info, ok := infos.Load(t); ok {
 		return info.(*structInfo)
 	}
-	info := &structInfo{skipped: isSkippedStruct(t), special: specialFor(t)}
+	info := &structInfo{skipped: isSkippedStruct(t), isError: isError(t), special: specialFor(t)}
 	for i := range t.NumField() {
 		f := t.Field(i)
 		info.incomplete = info.incomplete || (f.Type.PkgPath() == "runtime/cgo" && f.Type.Name() == "Incomplete")

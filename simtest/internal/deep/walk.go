@@ -1,8 +1,10 @@
 // Package deep hashes, compares and prints Go values by reflection, including their unexported fields.
 //
 // It looks at what a value means rather than at how it is laid out. Addresses, capacities, the order of a map, and
-// whether an empty map or slice is nil make no difference. Locks are skipped, and whatever else cannot be compared
-// is reported as a [Gap]. Cycles are allowed, there is no limit on size or depth, and the cost is linear in the size.
+// whether an empty map or slice is nil make no difference. Locks and the call stacks in errors are skipped, and
+// whatever else cannot be compared is reported as a [Gap].
+//
+// Cycles are allowed, there is no limit on size or depth, and the cost is linear in the size.
 package deep
 
 import (
@@ -57,6 +59,7 @@ type walker struct {
 	seen        map[reference]visit
 	fields      []string // the path to the current value
 	cyclic      bool
+	inError     bool            // the current value is part of an error
 	collections int             // the lists, maps and special types around the current value
 	handles     map[uint64]*any // the values of cgo handles
 	places      *places         // if not nil, it collects aliases
@@ -84,6 +87,9 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 	case reflect.Array, reflect.Slice, reflect.Map:
 		w.collections++
 		defer w.leaveCollection()
+		if w.inError && v.Kind() != reflect.Map && isStack(v) {
+			return w.list(0, nil)
+		}
 	default:
 	}
 
@@ -111,6 +117,9 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 		if w.Dir != "" {
 			s = strings.ReplaceAll(s, w.Dir, "$DIR")
 		}
+		if w.inError {
+			s = beforeStack(s)
+		}
 		w.Bytes += len(s)
 		return w.leaf(digest.String(uint64(len(s)), s), func() string { return strconv.Quote(s) })
 	case reflect.Interface:
@@ -122,6 +131,9 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			b := v.Bytes()
+			if w.inError {
+				b = b[:len(beforeStack(string(b)))]
+			}
 			w.Bytes += len(b)
 			return w.leaf(digest.Bytes(uint64(len(b)), b), func() string { return strconv.Quote(string(b)) })
 		}
@@ -273,6 +285,10 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 		own := reflect.New(v.Type()).Elem()
 		own.Set(v)
 		v = own
+	}
+	if info.isError && !w.inError {
+		w.inError = true
+		defer func() { w.inError = false }()
 	}
 	if info.special != nil {
 		w.collections++
