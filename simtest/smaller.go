@@ -20,6 +20,9 @@ import (
 // smallerRuns is the number of attempts to find a smaller run that fails in the same way.
 const smallerRuns = 300
 
+// fewerOperationsTime bounds each call of fewerOperations. It matters only for a slow state machine.
+const fewerOperationsTime = 20 * time.Second
+
 // A smallRun is a shrunk run.
 type smallRun struct {
 	outcome *campaign.Outcome
@@ -38,8 +41,16 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
 	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
 	// Short runs are cheap to shrink, and a scenario that has been shrunk makes short runs fail more often.
-	small := shrink.Run(ctx, fewerOperations(ctx, failed, o), o)
-	if fewer := fewerOperations(ctx, small, o); fewer != small {
+	timedOut := false
+	shorten := func(r *sim.Result) *sim.Result {
+		ctx, cancel := context.WithTimeout(ctx, fewerOperationsTime)
+		defer cancel()
+		r = fewerOperations(ctx, r, o)
+		timedOut = timedOut || ctx.Err() != nil
+		return r
+	}
+	small := shrink.Run(ctx, shorten(failed), o)
+	if fewer := shorten(small); fewer != small {
 		if small = shrink.Run(ctx, fewer, o); small.Operations > fewer.Operations {
 			small = fewer
 		}
@@ -53,6 +64,8 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	}
 	if ctx.Err() != nil {
 		text += "  shrinking took half of the time that the test had left; with a longer -timeout it may get smaller\n"
+	} else if timedOut {
+		text += "  shrinking stopped early, at its time limit, so some of these operations may be unnecessary\n"
 	}
 	result := &smallRun{outcome: told, again: o.Again(small)}
 	dir, err := smallDir(out.Folder)
@@ -120,16 +133,13 @@ func smallDir(original string) (dir string, err error) {
 func fewerOperations(ctx context.Context, best *sim.Result, o shrink.Options) *sim.Result {
 	const (
 		stepsMax   = 1_500_000
-		setUpSteps = 200              // what a run costs besides its steps
-		timeMax    = 20 * time.Second // matters only for a slow state machine
+		setUpSteps = 200 // what a run costs besides its steps
 		few        = 4
 	)
 	// In a run that does not recover, the operations are the probes that go unanswered.
 	if o.Run.Workload == nil || best.Verdict == sim.Liveness {
 		return best
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeMax)
-	defer cancel()
 	random := rand.New(rand.NewPCG(best.TraceHash, 0))
 	for steps := uint64(0); steps < stepsMax && best.Operations > few && ctx.Err() == nil; {
 		run := o.Run

@@ -124,7 +124,7 @@ func (w *upgradeWorkload) Caller(n int, c *sim.Choices) sim.Caller {
 			input = next(random, w.references[newBuild], slices.Clip(w.past))
 		}
 		if read {
-			w.queries = append(w.queries[max(0, len(w.queries)+1-queriesKept):], input)
+			w.queries = append(w.queries[max(0, len(w.queries)+1-queriesKept):], bytes.Clone(input))
 		}
 		return sim.Operation{Bytes: append(dst, input...), Read: read}
 	})
@@ -155,22 +155,22 @@ func (w *upgradeWorkload) fail(property, format string, args ...any) {
 	}
 }
 
-// applyEntry applies one entry. reuse and the results are as in calls.Lend.
-func applyEntry(m replica.StateMachine, e core.Entry, reuse bool) (reply []byte, appended bool) {
+// applyEntry applies one entry. reuse and size are as in calls.Lend.
+func applyEntry(m replica.StateMachine, e core.Entry, reuse bool, size int) (reply []byte) {
 	if applier, ok := m.(replica.EntryApplier); ok {
 		if replies := applier.ApplyEntries([]core.Entry{e}); len(replies) > 0 && e.Kind == core.EntryCommand {
 			reply = bytes.Clone(replies[0])
 		}
 	} else if e.Kind == core.EntryCommand {
-		return calls.Lend(reuse, func(reply []byte) []byte { return m.Apply(uint64(e.Index), e.Time, e.Data, reply) })
+		return calls.Lend(reuse, size, func(reply []byte) []byte { return m.Apply(uint64(e.Index), e.Time, e.Data, reply) })
 	}
-	return reply, true
+	return reply
 }
 
 // record has the references apply the next entry, and compares the two builds.
 func (w *upgradeWorkload) record(e core.Entry) {
 	older, newer := w.references[oldBuild], w.references[newBuild]
-	reply, _ := applyEntry(newer, e, false) // The replicas check that it appends.
+	reply := applyEntry(newer, e, false, 0)
 	r := upgradeEntry{replies: [2][]byte{reply, reply}}
 	r.version, _ = versionsOf(newer)
 	if e.Kind == core.EntryCommand {
@@ -183,7 +183,7 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	r.digests[newBuild] = newer.Digest()
 	if r.version <= w.oldVersion {
 		const advice = "the new build must behave like the old one until the cluster version rises"
-		r.replies[oldBuild], _ = applyEntry(older, e, false)
+		r.replies[oldBuild] = applyEntry(older, e, false, 0)
 		if !agree(e.Data, r.replies[oldBuild], reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
 				r.version, calls.Quote(r.replies[oldBuild]), e.Index, w.subject.Text(e.Data), calls.Quote(reply), advice)
@@ -296,9 +296,8 @@ func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 		if w.failure != nil {
 			continue
 		}
-		if got, appended := applyEntry(p.machine, e, true); !appended {
-			w.fail(sameAsReference, "in %v, Apply of %s fails: %s", p.build, w.subject.Text(e.Data), calls.MustAppend)
-		} else if !bytes.Equal(got, want) {
+		got := applyEntry(p.machine, e, true, len(want))
+		if !bytes.Equal(got, want) {
 			p.differs(fmt.Sprintf("it replies %s to %s instead of %s", calls.Quote(got), w.subject.Text(e.Data),
 				calls.Quote(want)))
 		}
@@ -318,10 +317,7 @@ func (p *upgradeProxy) Query(query, reply []byte) []byte {
 	if w.failure != nil {
 		return reply
 	}
-	got, appended := calls.LendQuery(true, p.machine, query)
-	if !appended {
-		w.fail(sameAsReference, "in %v, Query of %s fails: %s", p.build, w.subject.Text(query), calls.MustAppend)
-	}
+	got := w.subject.LendQuery(true, p.machine, query)
 	w.noteReply(&w.firstAnswer, got)
 	if int(p.index) == len(w.log)-1 {
 		if want := w.references[p.build].Query(query, nil); !bytes.Equal(got, want) {

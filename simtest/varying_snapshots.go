@@ -37,7 +37,7 @@ func snapshotsVary(m replica.StateMachine, log []core.Entry) (vary bool) {
 
 	const tries = 64 // A map with two keys has its rarer order in one of eight iterations.
 	for i, e := range log {
-		applyEntry(m, e, false)
+		applyEntry(m, e, false, 0)
 		if bits.OnesCount(uint(i)) > 2 { // Large states are expensive, so the samples get rarer.
 			continue
 		}

@@ -5,40 +5,33 @@ import (
 	"slices"
 )
 
-const (
-	// earlierReplies stands for the replies to other calls, which a host collects in the same buffer.
-	earlierReplies = "given"
-	// replyCapacity is enough for a short reply to be appended in place.
-	replyCapacity = 64
-)
+// spareBytes is the capacity of a reply buffer beyond the expected size of the reply.
+const spareBytes = 64
 
-// MustAppend is the rule that a method has broken if Lend reports false.
-const MustAppend = "it must append its reply to its last argument, and return the result"
-
-// Lend calls Apply or Query with a reply buffer. It returns a copy of the reply, and whether that was appended.
+// Lend calls Apply or Query with an empty buffer in which a reply of that size fits, and returns a copy of the reply.
 //
-// If reuse is set, Lend then overwrites the buffer, as a host's next calls would. A host continues with the slice that
-// the method returns, so that is overwritten too.
-func Lend(reuse bool, method func(reply []byte) []byte) (reply []byte, appended bool) {
-	buffer := append(make([]byte, 0, replyCapacity), earlierReplies...)
-	result := method(buffer)
-	reply, appended = bytes.CutPrefix(result, []byte(earlierReplies))
-	reply = append([]byte{}, reply...)
-	if reuse && appended {
-		overwrite(buffer[:cap(buffer)])
-		overwrite(result)
+// If reuse is set, Lend then overwrites the buffer, as a host's next calls would. A reply that is elsewhere stays intact.
+func Lend(reuse bool, size int, method func(reply []byte) []byte) []byte {
+	buffer := make([]byte, size+spareBytes)
+	reply := append([]byte{}, method(buffer[:0])...)
+	if reuse {
+		overwrite(buffer)
 	}
-	return reply, appended
+	return reply
 }
 
 // LendQuery is Lend for m.Query, which only borrows the query too.
-func LendQuery(reuse bool, m Machine, query []byte) (reply []byte, appended bool) {
+func (s *Subject) LendQuery(reuse bool, m Machine, query []byte) []byte {
 	own := bytes.Clone(query)
-	reply, appended = Lend(reuse, func(reply []byte) []byte { return m.Query(own, reply) })
+	size := int(s.longestAnswer.Load())
+	reply := Lend(reuse, size, func(reply []byte) []byte { return m.Query(own, reply) })
+	if len(reply) > size {
+		s.longestAnswer.Store(int64(len(reply)))
+	}
 	if reuse {
 		overwrite(own)
 	}
-	return reply, appended
+	return reply
 }
 
 func overwrite(b []byte) {

@@ -27,13 +27,20 @@ func (m *register) Apply(_, _ uint64, command, reply []byte) []byte {
 	case m.variant == "retains a reply":
 		m.value = result[len(reply):]
 	case m.variant == "retains a long reply":
-		result = append(result, make([]byte, replyCapacity)...)
+		result = append(result, make([]byte, 100*spareBytes)...)
 		m.value = result[len(reply):]
 	default:
 		m.value = command
 	}
-	if m.variant == "returns a copy of the buffer" {
+	switch m.variant {
+	case "returns a copy of the buffer":
 		return slices.Clone(result)
+	case "returns its input":
+		return command
+	case "returns its state":
+		return m.value
+	case "returns nil":
+		return nil
 	}
 	return result
 }
@@ -49,8 +56,15 @@ func (m *register) Query(query, reply []byte) []byte {
 		m.answer = result[len(reply):]
 	case "retains a query":
 		m.answer = query
-	case "does not append":
+	case "retains a long answer":
+		result = append(result, make([]byte, 100*spareBytes)...)
+		m.answer = result
+	case "returns its input":
 		return query
+	case "returns its state":
+		return m.value
+	case "returns nil":
+		return nil
 	}
 	return result
 }
@@ -87,7 +101,10 @@ func TestBorrowedMemory(t *testing.T) {
 		"retains a long reply":         "retained buffer",
 		"retains an answer":            "retained buffer",
 		"retains a query":              "retained buffer",
-		"does not append":              "Query fails: it must append",
+		"retains a long answer":        "retained buffer",
+		"returns its input":            "",
+		"returns its state":            "",
+		"returns nil":                  "",
 		"writes into a command":        "Apply modifies an earlier command",
 	} {
 		t.Run(variant, func(t *testing.T) {

@@ -86,6 +86,9 @@ func (s *Subject) Coverage() string {
 		lines = append(lines, fmt.Sprintf("\nnot compared: %s (%s): %s", cmp.Or(g.Field, "a part of the state"), g.Type, why))
 	}
 	slices.Sort(lines)
+	if reason := s.snapshots.declineReason(); reason != "" {
+		lines = append(lines, "\nsome snapshots were not tested: "+reason)
+	}
 	if s.longDue.Load() {
 		lines = append(lines, fmt.Sprintf("\nDue did not advance within %d of its commands; unless there was that much to do, "+
 			"check that %s handles everything that is due at or before its time", dueBatches, s.Names.Apply))

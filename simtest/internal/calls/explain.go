@@ -62,7 +62,11 @@ func Explain(script Script, original *Run) string {
 	if x.f.replica != reference {
 		section("\nsteps:", r.stepLines(x.kind == kindIncomplete || x.f.crashed()))
 	}
-	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.effect()), wrap(x.healing())))
+	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.effect()), wrap(x.healing()), wrap(x.partAdvice())))
+	if original.cutShort {
+		section("\nshrinking stopped early:", wrap("It has reached its limit of time or of calls. Some of these commands "+
+			"and steps may be unnecessary, and the kind of bug, which is inferred from them, may be wrong."))
+	}
 	return b.String()
 }
 
@@ -259,6 +263,9 @@ func (x *explainer) evidence() (lines []string) {
 			got, want = plain(deep.Excerpt(string(f.got), string(f.want))), plain(deep.Excerpt(string(f.want), string(f.got)))
 		}
 		both("the reply", got, want)
+		if part := differingPart(f.got, f.want); part != "" {
+			lines = append(lines, "The replies differ only in "+part+".")
+		}
 	case rejected:
 		lines = append(lines, x.rejection()...)
 	case violated:
@@ -367,7 +374,7 @@ func (x *explainer) advice() string {
 		return "No fault and no snapshot is needed. Either the state machine or the model gets the last call wrong, or " +
 			"an earlier command has left their states different."
 	case kindRetained:
-		return fmt.Sprintf("%s or %s keeps a part of its reply buffer, of the slice that it returns, or of the query. A host "+
+		return fmt.Sprintf("%s or %s keeps a part of its reply buffer or of the query. A host "+
 			"reuses that memory, so the test overwrites it with # after each call. Keep a copy instead (bytes.Clone).",
 			n.Apply, n.Query)
 	case kindModifiedLater:
@@ -450,6 +457,24 @@ func (x *explainer) healing() string {
 	}
 	return "In this example, replaying the later commands repairs the state. If your snapshots rely on that by design, " +
 		"set Spec.FuzzySnapshots to test that it always does."
+}
+
+// partAdvice says how to leave out a part of a reply, if nothing else differs.
+func (x *explainer) partAdvice() string {
+	f := x.f
+	onlyReplies := (f.symptom == replyDiffers || f.symptom == answerDiffers) && len(x.differences) == 0
+	mayBeLocal := x.kind == kindNondeterministic || x.kind == kindQueryVaries || x.kind == kindIncomplete
+	wrappable := x.subject.SnapshotAdvice == "" // The methods of a service are called by the library's state machine.
+	if !onlyReplies || !mayBeLocal || !wrappable || differingPart(f.got, f.want) == "" {
+		return ""
+	}
+
+	how := "test a wrapper that embeds the state machine, and clears that part in the result of " + f.method
+	if f.method == "Spec.Read" {
+		how = "clear it in Spec.Read"
+	}
+	return "If that part of the reply may differ between replicas, as an elapsed time does, leave it out: " + how +
+		". Spec.Ignore and Spec.State do not apply to replies."
 }
 
 // extensions returns the script with one more query or command, for some of those that the original run had.

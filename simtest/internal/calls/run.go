@@ -49,6 +49,7 @@ type Run struct {
 	separated []deep.Alias // those that a restore has not kept, if the run keeps details
 	work      int          // roughly, the number of calls
 	failure   *Failure
+	cutShort  bool // Shrink has run out of time or work on this run's script
 }
 
 // A replica is an instance with its position in the log.
@@ -65,16 +66,18 @@ type replica struct {
 
 // A result is what the reference did with an entry.
 type result struct {
-	reply []byte
-	state state
-	model any    // the state of the model
-	time  uint64 // the log time of the model
+	reply   []byte
+	state   state
+	content content
+	model   any    // the state of the model
+	time    uint64 // the log time of the model
 }
 
 type state struct {
 	sum, digest uint64                // by reflection, and by the machine's own Digest
 	node        *deep.Node            // nil unless the run keeps details
 	local       map[string]*deep.Node // the fields that Subject.IgnoreLocal has left out of sum
+	fields      map[string]uint64     // see deep.Coverage
 	repeated    bool                  // the result of Instance.Repeated
 }
 
@@ -329,7 +332,7 @@ func (r *Run) advance(n int) bool {
 	}
 	c := r.replica(reference)
 	if len(r.results) == 0 {
-		first := result{state: r.observe(c)}
+		first := result{state: r.observe(c), content: contentInitial}
 		if r.subject.NewModel != nil {
 			r.call(c, methodModel, nil, func() {
 				r.model = r.subject.NewModel()
@@ -343,7 +346,8 @@ func (r *Run) advance(n int) bool {
 		next.reply = nil
 		if replies := r.apply(c, c.at+1); replies != nil {
 			next.reply, next.state = replies[0], r.observe(c)
-			if next.state.sum != r.results[0].state.sum || next.state.digest != r.results[0].state.digest {
+			next.content = r.contentAfter(e, next.state)
+			if next.content != contentInitial {
 				r.subject.changed.Store(true)
 			}
 			r.checkLocal(c, e, next.state)
@@ -379,14 +383,13 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 			c.given = append(c.given, givenCommand{entries[i].Data, own[i].Data})
 		}
 	}
-	appended := true
 	method, input := r.subject.Names.Apply, commandOf(last)
 	ok := r.call(c, method, input, func() {
 		if batches {
 			replies = m.ApplyEntries(own)
 		} else {
 			replies = make([][]byte, 1)
-			replies[0], appended = Lend(r.reuses(c), func(reply []byte) []byte {
+			replies[0] = Lend(r.reuses(c), len(r.Reply(last.Index)), func(reply []byte) []byte {
 				return c.Machine.Apply(uint64(last.Index), last.Time, own[0].Data, reply)
 			})
 		}
@@ -398,9 +401,6 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 		r.fail(c, &Failure{symptom: failed, method: method, input: input,
 			text: fmt.Sprintf("it returned %d replies for %d entries", len(replies), len(entries))})
 		return nil
-	}
-	if !appended {
-		r.fail(c, &Failure{symptom: failed, method: method, input: input, text: MustAppend})
 	}
 	kept := make([][]byte, len(entries))
 	for i, reply := range replies {
@@ -450,17 +450,13 @@ func (r *Run) catchUp(c *replica, end int, batch bool) bool {
 // query has c answer a query. The answer must be the same on every replica that has applied the same entries.
 func (r *Run) query(c *replica, query []byte) (reply []byte) {
 	method := r.subject.Names.Query
-	appended := true
 	ok := r.call(c, method, query, func() {
 		if c.Read != nil {
 			reply = append([]byte{}, c.Read(bytes.Clone(query))...)
 		} else {
-			reply, appended = LendQuery(r.reuses(c), c.Machine, query)
+			reply = r.subject.LendQuery(r.reuses(c), c.Machine, query)
 		}
 	})
-	if !appended {
-		r.fail(c, &Failure{symptom: failed, method: method, input: query, text: MustAppend})
-	}
 	r.note(event{op: OpQuery, replica: c.id, input: query, output: reply, failed: !ok})
 	r.compare(c, method, query)
 	if r.failure != nil {
@@ -507,6 +503,7 @@ func (r *Run) observe(c *replica) (s state) {
 		}
 	})
 	s.local = seen.Watched
+	s.fields = seen.Fields
 	r.subject.coverage.add(seen)
 	if i := slices.IndexFunc(seen.Gaps, func(g deep.Gap) bool { return g.Kind == deep.Opaque }); i >= 0 {
 		r.fail(c, unseen(seen.Gaps[i]))

@@ -24,9 +24,12 @@ const (
 
 // Shrink returns the smallest script that it can find that fails as failed did, though not necessarily because of the
 // same bug. If the failure cannot be repeated, it returns the calls of failed.
-func Shrink(failed *Run) Script {
+// If it stops early, it notes that in failed, for Explain.
+func Shrink(failed *Run) Script { return shrinkWithin(failed, timeMax) }
+
+func shrinkWithin(failed *Run, limit time.Duration) Script {
 	s := &shrinker{subject: failed.subject, dog: failed.dog, like: failed.failure, tries: Tries,
-		deadline: time.Now().Add(timeMax)}
+		limit: limit, deadline: time.Now().Add(limit)}
 	s.adopt(failed)
 	first := s.best
 	// Nondeterminism makes any script fail at times, and would be blamed on whatever else the script does, so the
@@ -38,13 +41,22 @@ func Shrink(failed *Run) Script {
 		return first
 	}
 	s.reduce()
+	cutShort := s.tired()
+
+	// This search has no natural end, so it is only cut short if it lacks the time for its usual work.
 	s.lookAgain()
+	cutShort = cutShort || time.Now().After(s.deadline)
+
 	s.polish()
+	cutShort = cutShort || s.tired()
+
 	s.renew()
 	if s.blameClock() {
 		s.reduce()
+		cutShort = cutShort || s.tired()
 		s.plainEntries()
 	}
+	failed.cutShort = cutShort
 	return s.best
 }
 
@@ -55,13 +67,14 @@ type shrinker struct {
 	best     Script
 	tries    int
 	work     int
+	limit    time.Duration
 	deadline time.Time
 }
 
 func (s *shrinker) tired() bool { return s.work > workMax || time.Now().After(s.deadline) }
 
 // renew gives a late phase a budget of its own.
-func (s *shrinker) renew() { s.work, s.deadline = workMax*3/4, time.Now().Add(timeMax/2) }
+func (s *shrinker) renew() { s.work, s.deadline = workMax*3/4, time.Now().Add(s.limit/2) }
 
 // adopt makes the script of a failed run the best one, without the entries that no replica has applied.
 func (s *shrinker) adopt(r *Run) {

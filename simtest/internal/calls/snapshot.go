@@ -88,11 +88,11 @@ func (r *Run) release(c *replica, id int, write bool) {
 		c.broken = true
 		r.fail(c, &Failure{symptom: panicked, method: method, text: s.panicked.value, stack: s.panicked.stack})
 	case s.declined():
-		r.subject.declined.Store(true)
+		r.subject.snapshots.noteDeclined(r.results[s.at].content, s.err)
 	case s.err != nil:
 		r.fail(c, &Failure{symptom: failed, method: method, text: s.err.Error()})
 	case write:
-		r.subject.written.Store(true)
+		r.subject.snapshots.noteWritten(r.results[s.at].content)
 	}
 	s.usable, s.written = write, c.at
 	r.compare(c, method, nil)

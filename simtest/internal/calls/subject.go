@@ -65,10 +65,12 @@ type Subject struct {
 	// Stateful gives the generators the reference and its past.
 	Stateful bool
 
-	coverage                   coverage
-	changed, declined, written atomic.Bool
-	longDue                    atomic.Bool  // checkDue has given up on a state that kept changing
-	blocked                    atomic.Int32 // counts the calls that waited for a snapshot to be written
+	coverage      coverage
+	snapshots     snapshotEvidence
+	changed       atomic.Bool
+	longestAnswer atomic.Int64 // the size of the longest reply to a query
+	longDue       atomic.Bool  // checkDue has given up on a state that kept changing
+	blocked       atomic.Int32 // counts the calls that waited for a snapshot to be written
 }
 
 // IgnoreLocal adds to Ignore the fields that differ between two new instances, such as a node ID or a start time.
@@ -119,12 +121,9 @@ func (r *Run) checkLocal(c *replica, e *core.Entry, now state) {
 
 // Vacuous returns the reason why the runs so far have tested nothing, or "".
 func (s *Subject) Vacuous() string {
-	switch {
-	case !s.changed.Load():
+	if !s.changed.Load() {
 		return "no command changed any state that the test can see, so nothing was compared. Check that the commands " +
 			"are valid. If the state is in files or in another process, set Spec.State to a function that reads it"
-	case s.declined.Load() && !s.written.Load():
-		return s.Names.Snapshot + " returned an error every time, so no snapshot was tested"
 	}
-	return ""
+	return s.snapshots.vacuous(s.Names.Snapshot)
 }
