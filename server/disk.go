@@ -38,6 +38,9 @@ type disk struct {
 	seq       uint64                 // of the latest durable write
 	trimAfter atomic.Pointer[uint64] // see orderTrim; the loop gives one order at a time
 
+	// syncFailed forbids further writes, even if the cause was a full disk, because it is unknown what is durable.
+	syncFailed bool
+
 	history         atomic.Uint64 // see noteHistory
 	historyRecorded uint64
 	historyRetry    time.Time // after a failure
@@ -61,7 +64,7 @@ func (d *disk) run() {
 			if err == nil {
 				continue
 			}
-			if !errors.Is(err, replica.ErrFull) {
+			if !errors.Is(err, replica.ErrFull) || d.syncFailed {
 				d.inbox.complete(0, err)
 				return
 			}
@@ -129,6 +132,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	seq := writes[n-1].Seq
 	begin := time.Now()
 	if err := d.storage.Sync(seq); err != nil {
+		d.syncFailed = true
 		return 0, err
 	}
 	if !d.markers && slices.ContainsFunc(writes[:n], func(w *replica.Write) bool { return w.PublishSet }) {

@@ -1,7 +1,11 @@
 package server
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -64,4 +68,51 @@ func TestBatchThatFitsInPartIsNotRepeated(t *testing.T) {
 			l.t.Error("every batch has fitted")
 		}
 	})
+}
+
+// failingSync is a storage whose syncs fail once fails is set. It reports any write after that.
+type failingSync struct {
+	*replica.Memory
+	t     *testing.T
+	cause error
+	fails atomic.Bool
+
+	failed bool
+}
+
+func (s *failingSync) Append(w *replica.Write) error {
+	if s.failed {
+		s.t.Errorf("write %d follows a failed Sync", w.Seq)
+	}
+	return s.Memory.Append(w)
+}
+
+func (s *failingSync) Sync(upTo uint64) error {
+	if s.fails.Load() {
+		s.failed = true
+		return s.cause
+	}
+	return s.Memory.Sync(upTo)
+}
+
+func TestFailedSyncHaltsWithItsCause(t *testing.T) {
+	for _, cause := range []error{io.ErrShortWrite, replica.ErrFull, fmt.Errorf("commit: %w", replica.ErrFull)} {
+		inLab(t, func(l *lab) {
+			storage := &failingSync{t: l.t, cause: cause}
+			s := l.start(1, foundedBy(1), func(c *Config) {
+				c.Storage = func(founding core.Configuration) (replica.Storage, error) {
+					storage.Memory = replica.NewMemory(founding)
+					return storage, nil
+				}
+			})
+			l.submit(s, incrementN)
+
+			storage.fails.Store(true)
+			_, err := s.Submit(l.within(time.Minute), nil)
+			time.Sleep(s.Tick())
+			if err == nil || !errors.Is(s.Err(), cause) {
+				t.Errorf("after %q, Submit returns %v, and the replica stops with %v", cause, err, s.Err())
+			}
+		})
+	}
 }
