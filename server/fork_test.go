@@ -175,3 +175,36 @@ func TestEmptyReplicaCannotBeRecovered(t *testing.T) {
 		}
 	})
 }
+
+// The abandoned side of a recovery has added a replica, which contacts the survivor. The new history uses its ID again.
+func TestRecoveredClusterMayReuseAnAbandonedID(t *testing.T) {
+	for restarts := range 2 {
+		inLabToday(t, func(l *lab) {
+			l.startThree()
+			l.stop(1)
+			time.Sleep(3 * time.Second)
+			l.start(9, foundedBy())
+			_, err := l.servers[2].SubmitChange(l.within(time.Minute), addLearner9)
+			l.must(err)
+			time.Sleep(3 * time.Second)
+			for range restarts {
+				l.stop(9)
+				l.start(9, foundedBy())
+			}
+
+			_, err = Rescue(l.dirOf(1), nil)
+			l.must(err)
+			survivor := l.start(1)
+			time.Sleep(5 * time.Second)
+			l.wipe(2, 3, 9)
+
+			fresh := l.start(9, foundedBy())
+			_, err = survivor.SubmitChange(l.within(time.Minute), addLearner9)
+			l.must(err)
+			time.Sleep(10 * time.Second)
+			if err := fresh.Barrier(l.within(time.Minute)); err != nil {
+				t.Errorf("after %d restarts of the abandoned replica, the new one does not join: %v", restarts, err)
+			}
+		})
+	}
+}

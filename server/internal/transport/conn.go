@@ -227,7 +227,7 @@ func (t *Transport) readFrames(c *Conn) error {
 		}
 		if len(b) == echoBytes && b[0] == echoByte {
 			sent, theirs := binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])
-			c.link.handleEcho(c.theirs.Boot, clockSample{time.Duration(sent), t.config.Uptime(), time.Duration(theirs)})
+			c.link.handleEcho(&c.theirs, clockSample{time.Duration(sent), t.config.Uptime(), time.Duration(theirs)})
 			continue
 		}
 		if len(b) == 2 && b[0] == refusalByte {

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // A clock that runs too fast or too slow is detected within a minute. A correct clock is never suspected, however the
@@ -36,16 +38,19 @@ func TestRates(t *testing.T) {
 
 // A peer's clock begins at zero with each start, so an echo of its previous process must not be compared with later ones.
 func TestLateEchoOfEarlierBoot(t *testing.T) {
-	k := &Link{t: &Transport{config: Config{DriftPPM: 200}, logger: slog.New(slog.DiscardHandler)}}
-	k.noteProcess(1, 1)
-	k.noteProcess(2, 2)
-	k.handleEcho(1, clockSample{time.Second, 2 * time.Second, time.Hour})
-	k.handleEcho(2, clockSample{3 * time.Second, 3 * time.Second, time.Second})
-	if n := k.t.Drifting(); n != 0 {
-		t.Fatalf("%d clocks drift after a restart, want 0", n)
-	}
-	k.handleEcho(2, clockSample{4 * time.Second, 4 * time.Second, 3 * time.Second})
-	if n := k.t.Drifting(); n != 1 {
-		t.Fatalf("%d clocks drift at twice the rate, want 1", n)
+	earlier := &Hello{Boot: 1, Process: 1}
+	for _, later := range []*Hello{{Boot: 2, Process: 2}, {Life: wal.Life{1}, Boot: 1, Process: 2}} {
+		k := &Link{t: &Transport{config: Config{DriftPPM: 200}, logger: slog.New(slog.DiscardHandler)}}
+		k.noteProcess(earlier)
+		k.noteProcess(later)
+		k.handleEcho(earlier, clockSample{time.Second, 2 * time.Second, time.Hour})
+		k.handleEcho(later, clockSample{3 * time.Second, 3 * time.Second, time.Second})
+		if n := k.t.Drifting(); n != 0 {
+			t.Fatalf("%d clocks drift after a restart, want 0", n)
+		}
+		k.handleEcho(later, clockSample{4 * time.Second, 4 * time.Second, 3 * time.Second})
+		if n := k.t.Drifting(); n != 1 {
+			t.Fatalf("%d clocks drift at twice the rate, want 1", n)
+		}
 	}
 }

@@ -221,7 +221,7 @@ func (t *Transport) checkHello(h *Hello, c net.Conn) (*Link, Refusal) {
 	switch {
 	case k == nil:
 		return nil, RefusedMany
-	case k.noteProcess(h.Boot, h.Process):
+	case k.noteProcess(h):
 		return nil, RefusedProcess
 	}
 	return k, 0

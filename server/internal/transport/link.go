@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // A connection is closed after silentPingsMax ping intervals in which nothing arrives.
@@ -44,6 +45,7 @@ type Link struct {
 	accepted *Conn
 	state    LinkState
 	refused  string // the last connection error that was logged
+	life     wal.Life
 	boot     core.Boot
 	process  uint64
 	build    Build // from the latest handshake
@@ -280,18 +282,26 @@ func (k *Link) setAddress(address string) {
 
 // noteProcess records the peer's boot number and process. It reports whether they conflict with the known ones, which
 // suggests a process that runs on a copy of the data directory.
-func (k *Link) noteProcess(boot core.Boot, process uint64) (copied bool) {
+func (k *Link) noteProcess(h *Hello) (copied bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if boot < k.boot || (boot == k.boot && process != k.process) {
+	if k.isCurrent(h) {
+		return h.Process != k.process
+	}
+	// Each directory counts its own boots. Whether the peer may have another directory is for Handler.Check to decide.
+	if h.Life == k.life && h.Boot < k.boot {
 		return true
 	}
-	if k.boot != boot {
-		k.drift = driftEstimator{}
-	}
-	k.boot, k.process = boot, process
+
+	k.life = h.Life
+	k.boot = h.Boot
+	k.process = h.Process
+	k.drift = driftEstimator{}
 	return false
 }
+
+// isCurrent reports whether a hello is from the peer's latest known boot. The caller holds mu.
+func (k *Link) isCurrent(h *Hello) bool { return h.Life == k.life && h.Boot == k.boot }
 
 // driftExceeded reports whether lease reads are enabled and the peer's clock drifts too much for them.
 func (k *Link) driftExceeded() bool {
@@ -301,11 +311,11 @@ func (k *Link) driftExceeded() bool {
 
 // handleEcho updates the round-trip time and the drift estimate. An echo may be read after the peer has restarted, and
 // then shows the clock of an earlier boot.
-func (k *Link) handleEcho(boot core.Boot, m clockSample) {
+func (k *Link) handleEcho(from *Hello, m clockSample) {
 	k.noteRoundTrip(m.received - m.sent)
 	k.mu.Lock()
 	before := k.driftExceeded()
-	if boot == k.boot {
+	if k.isCurrent(from) {
 		k.driftPPM = k.drift.observe(m)
 	}
 	now, ppm := k.driftExceeded(), int(k.driftPPM)

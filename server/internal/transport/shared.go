@@ -33,7 +33,7 @@ func (t *Transport) Take(c net.Conn) bool {
 // checkStream takes the round-trip time and the peer's clock from the host's pings, and interrupts an idle reader.
 func (c *Conn) checkStream() {
 	if sent, received, theirs := c.stream.Echo(); received != 0 && c == c.link.serving.Load() {
-		c.link.handleEcho(c.theirs.Boot, clockSample{sent, received, theirs})
+		c.link.handleEcho(&c.theirs, clockSample{sent, received, theirs})
 	}
 	if c.received.Swap(false) {
 		c.silent = 0
