@@ -59,8 +59,8 @@ type Config struct {
 	// SegmentBytes is the size of the write-ahead log's files, which are allocated in advance: from 64 KiB to 4 GiB, and
 	// 16 MiB by default. A small size suits a process with many replicas. It may change between starts.
 	SegmentBytes int64
-	// Listener accepts connections from peers. The server takes ownership, and closes it. For TLS, pass a listener from
-	// tls.NewListener and set Dial.
+	// Listener accepts connections from peers. The server takes ownership, and closes it, even if Start fails. For TLS,
+	// pass a listener from tls.NewListener and set Dial.
 	Listener net.Listener
 	// Dial connects to a peer. The default is plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)

@@ -19,6 +19,7 @@ import (
 // An error that matches [ErrDirectory] is permanent.
 func Start(c Config) (_ *Server, err error) {
 	if err := c.Check(); err != nil {
+		c.closeListener()
 		return nil, err
 	}
 
