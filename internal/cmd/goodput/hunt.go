@@ -13,12 +13,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/goodput"
 )
 
-// The percentages of the points that may serve too little, and that may have any flaw. A few points have no good answer,
-// for example because a single batch takes a tenth of the measured time.
-const (
-	shortPercentMax  = 2
-	flawedPercentMax = 5
-)
+// shortPercentMax is the percentage of the points that may serve too little. A few points have no good answer, for example
+// because a single batch takes a tenth of the measured time.
+const shortPercentMax = 2
+
+// extraFlawedMax is how many more points may have a flaw than in the previous release, on the same seeds. An absolute limit
+// would judge the seeds, because the count varies more between samples than between builds.
+const extraFlawedMax = 5
 
 // The percentages of the possible writes, and of the bystanders' calls, that all points together must serve.
 const (
@@ -32,7 +33,8 @@ const comparedRuns = 10
 
 const progressInterval = 30 * time.Second
 
-// hunt runs consecutive seeds on the first of its builds, and compares it with the others.
+// hunt runs consecutive seeds on the first of its builds, and compares it with the others. The last of those is the
+// previous release.
 type hunt struct {
 	base, seeds    uint64
 	jobs           int
@@ -61,19 +63,46 @@ type summary struct {
 	Points, Overloaded     uint64
 	Short, ShortOverloaded uint64
 	Flawed, Worse          uint64
+	// OldFlawed is Flawed for the previous release. It is nil if there is none, or if Flawed is too low for it to matter.
+	OldFlawed *uint64 `json:",omitempty"`
 	// Served is the sum of the points' shares. The calls are those of the bystanders that must be served.
 	Served                          float64
 	BystanderCalls, BystanderServed int
 	Passed                          bool
 }
 
-func (h *hunt) run(ctx context.Context) (err error) {
+func (h *hunt) run(ctx context.Context) error {
+	err := h.runPoints(ctx)
+	if err != nil {
+		return err
+	}
+
+	s := &h.summary
+	if len(h.builds) > 1 && s.Flawed > extraFlawedMax {
+		previous := hunt{base: h.base, seeds: h.seeds, jobs: h.jobs, noFaults: h.noFaults, builds: h.builds[len(h.builds)-1:],
+			out: io.Discard}
+		if err := previous.runPoints(ctx); err != nil {
+			return err
+		}
+		s.OldFlawed = &previous.summary.Flawed
+	}
+
+	s.Passed = s.passes()
+	err = h.printSummary()
+	if !s.Passed {
+		return cmp.Or(err, errFailed)
+	}
+	return err
+}
+
+// runPoints judges and prints each point, and adds it to the summary.
+func (h *hunt) runPoints(ctx context.Context) (err error) {
 	seeds := h.pickSeeds()
 	reported := time.Now()
 	options := pool.Options{Workers: h.jobs, Jobs: h.seeds, Tick: func() {
 		if time.Since(reported) >= progressInterval {
 			reported = time.Now()
-			fmt.Fprintf(os.Stderr, "%d of %d points\n", h.summary.Points, h.seeds)
+			fmt.Fprintf(os.Stderr, "%d of %d points of build %q\n", h.summary.Points, h.seeds, h.builds[0].name)
 		}
 	}}
 	pool.Run(ctx, options, func(job uint64) result { return h.judge(ctx, seeds[job]) }, func(_ uint64, r result) bool {
@@ -84,25 +113,7 @@ func (h *hunt) run(ctx context.Context) (err error) {
 		}
 		return err == nil
 	})
-	if err := cmp.Or(ctx.Err(), err); err != nil {
-		return err
-	}
-
-	s := &h.summary
-	s.Passed = s.passes()
-	if h.json {
-		err = json.NewEncoder(h.out).Encode(s)
-	} else {
-		_, err = fmt.Fprintf(h.out, "%d of %d points below capacity, and %d of %d above it, serve less than 90 %% of what is "+
-			"possible; %d have any flaw, and %d are clearly worse than in an old build\n"+
-			"mean goodput is %.1f %%, and bystanders get %d of %d answers\n",
-			s.Short-s.ShortOverloaded, s.Points-s.Overloaded, s.ShortOverloaded, s.Overloaded, s.Flawed, s.Worse,
-			100*s.Served/float64(s.Points), s.BystanderServed, s.BystanderCalls)
-	}
-	if !s.Passed {
-		return cmp.Or(err, errFailed)
-	}
-	return err
+	return cmp.Or(ctx.Err(), err)
 }
 
 func (h *hunt) pickSeeds() (seeds []uint64) {
@@ -188,7 +199,10 @@ func (s *summary) add(r *result) {
 }
 
 func (s *summary) passes() bool {
-	return s.Worse == 0 && 100*s.Short <= shortPercentMax*s.Points && 100*s.Flawed <= flawedPercentMax*s.Points &&
+	if s.OldFlawed != nil && s.Flawed > *s.OldFlawed+extraFlawedMax {
+		return false
+	}
+	return s.Worse == 0 && 100*s.Short <= shortPercentMax*s.Points &&
 		100*s.Served >= servedPercentMin*float64(s.Points) && 100*s.BystanderServed >= bystanderPercentMin*s.BystanderCalls
 }
 
@@ -211,6 +225,28 @@ func (h *hunt) print(r *result) error {
 		text += fmt.Sprintf("  %+v\n", r.Outcome)
 	} else {
 		text += fmt.Sprintf("  go run ./internal/cmd/goodput -new %s -replay %d\n", h.builds[0].name, r.Point.Seed)
+	}
+	_, err := io.WriteString(h.out, text)
+	return err
+}
+
+func (h *hunt) printSummary() error {
+	s := &h.summary
+	if h.json {
+		return json.NewEncoder(h.out).Encode(s)
+	}
+
+	text := fmt.Sprintf("%d of %d points below capacity, and %d of %d above it, serve less than 90 %% of what is "+
+		"possible; %d have any flaw, and %d are clearly worse than in an old build\n"+
+		"mean goodput is %.1f %%, and bystanders get %d of %d answers\n",
+		s.Short-s.ShortOverloaded, s.Points-s.Overloaded, s.ShortOverloaded, s.Overloaded, s.Flawed, s.Worse,
+		100*s.Served/float64(s.Points), s.BystanderServed, s.BystanderCalls)
+	switch {
+	case s.OldFlawed != nil:
+		text += fmt.Sprintf("%d points have a flaw in %s, so the limit is %d\n", *s.OldFlawed, h.builds[len(h.builds)-1].name,
+			*s.OldFlawed+extraFlawedMax)
+	case s.Flawed > extraFlawedMax:
+		text += "the number of flawed points is not judged, because there is no old build\n"
 	}
 	_, err := io.WriteString(h.out, text)
 	return err

@@ -36,8 +36,9 @@ All builds must be v0.4.0 or later. For example:
 
 The exit code is 1 if mean goodput is below 95 %, if bystanders get less than 99 %
 of their answers, if more than 2 % of the points serve less than 90 % of what is
-possible, if more than 5 % have any flaw, or if one is clearly worse than in an
-old build; see internal/verify/goodput/README.md. It is 2 after any other error.`
+possible, if one is clearly worse than in an old build, or if the number of flawed
+points exceeds that of the last old build by more than five. It is 2 after any
+other error. See internal/verify/goodput/README.md.`
 
 var errFailed = errors.New("the hunt has failed")
 
