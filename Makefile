@@ -165,7 +165,7 @@ vuln:
 actionlint:
 	$(GO) run $(ACTIONLINT) .github/workflows/*.yml deploy/github/hunt.yml
 
-# make release VERSION=v0.7.0; see docs/releases.md.
+# make release VERSION=v0.8.0; see docs/releases.md.
 release:
 	.ci/release $(VERSION)
 

@@ -51,7 +51,7 @@ func (c contestant) isPeer() bool {
 	return c.name != seaworthy.name && c.name != bare.name && c.commit == ""
 }
 
-var contestants = []contestant{seaworthy, release("v0.6.0", "99a832cd"), release("v0.5.0", "a7202de6"), bare,
+var contestants = []contestant{seaworthy, release("v0.7.0", "3eeabb23"), release("v0.6.0", "99a832cd"), bare,
 	dragonboatTan, dragonboatPebble, hashicorp}
 
 func find(name string) (contestant, error) {

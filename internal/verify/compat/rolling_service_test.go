@@ -115,7 +115,7 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 	testsize.Slow(t)
 	today := build(t, "internal/verify/compat/testdata/hall")
 	for release, commit := range map[string]string{"v0.2.0": "3456f39", "v0.3.0": "2956717", "v0.4.0": "ea2f65b",
-		"v0.5.0": "a7202de6", "v0.6.0": "99a832cd"} {
+		"v0.5.0": "a7202de6", "v0.6.0": "99a832cd", "v0.7.0": "3eeabb23"} {
 		t.Run(release, func(t *testing.T) {
 			released := buildHallAt(t, commit)
 			c := &hallCluster{t: t, dir: t.TempDir(), audit: release != "v0.3.0"} // that prints an address in an Entry
