@@ -19,9 +19,9 @@ FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go newest-bbolt adapter sqlite modules progsim-examples progsim-peers \
-	campaign progsim-own progsim-programs progsim-losses progsim-cost mixed-hunt long-hunts long-core long-server \
+	campaign progsim-own progsim-programs progsim-losses mixed-hunt long-hunts long-core long-server \
 	long-mixed long-goodput long-nemesis vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt \
-	server-coverage arch openapi wine scale states bugs ablation stopping bugs-long situations release-tests installed
+	arch openapi wine scale states bugs situations release-tests installed
 
 all: check test
 
@@ -142,10 +142,6 @@ progsim-losses:
 		(export NO_SYNC=1; $(HUNT_PROGRAM) ./$$program --seeds 200 --failures 1 || echo "exit code $$?") | tee .cache/loss.txt; \
 		grep -qE '^exit code (1|4)$$' .cache/loss.txt; \
 	done
-
-# Measure what the disk model adds to the CPU time of a seed.
-progsim-cost:
-	$(GO) test -C examples/peers/programs -bench DiskModel -benchtime 4x -timeout 1h ./stores
 
 # A short run of each tool: the two simulators, the goodput hunt, the model checker, and faults on real processes, the second time with
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.
@@ -270,12 +266,6 @@ server-hunt: SEEDS = 20000
 server-hunt:
 	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE)
 
-# Hunt in the whole server, and print the share of error branches that were taken, and the others.
-# Example: make server-coverage SEEDS=500 HUNTFLAGS='--jobs 1 --shrink 0'
-server-coverage: SEEDS = 5000
-server-coverage:
-	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE) --error-branches $(HUNTFLAGS)
-
 # Check that the same seeds give the same runs with one worker, as a 32-bit program, and on arm64 if an emulator is
 # installed.
 arch:
@@ -325,27 +315,6 @@ bugs:
 	$(BUGBANK) hunt $(ROWS) --json --bases 1 --cpu $(CPU) $(HUNTFLAGS) > .cache/bugs.jsonl
 	$(BUGBANK) table .cache/bugs.jsonl > docs/results/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
-
-# Hunt each bug from twenty first seeds, with and without a focus, shrink one failure of each, and print the table.
-# Takes hours.
-bugs-long:
-	@mkdir -p .cache
-	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs-long.jsonl
-	$(BUGBANK) shrink $(ROWS) --cpu 10m --json > .cache/small.jsonl
-	$(BUGBANK) table .cache/bugs-long.jsonl --shrunk .cache/small.jsonl
-
-# Show which bugs a hunt misses without each kind of fault.
-ablation:
-	$(BUGBANK) ablate $(ROWS) --cpu 3s
-
-# Show how coverage grows with the length of a hunt.
-STOPS ?= 1 10 100 800
-stopping:
-	@mkdir -p .cache
-	$(GO) build -o .cache ./cmd/simrun
-	@set -e; for seeds in $(STOPS); do \
-		.cache/simrun hunt --marks --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (coverage|mark pairs|known bugs) )' .cache/hunt.txt; \
-	done
 
 # List the situations that rough runs often reach; a hunt branches at all others. Takes a minute, and is needed when
 # TestFewRunsAreRare fails.
