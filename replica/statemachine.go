@@ -22,12 +22,15 @@ type StateMachine interface {
 	// a command. time is the entry's timestamp (log time) in ticks. It never decreases, and it is the only clock that
 	// the state machine may use.
 	//
-	// Apply appends its result to reply and returns the extended slice. It must not retain reply or modify command. It
-	// may retain command, which is immutable. However, a command shares its memory with the others that arrived with it,
-	// and retaining any part of it keeps them all alive. Clone the bytes that you keep for long.
+	// Apply returns its reply in any slice, even a part of the state or of command. The replica copies it before the next
+	// call, and never modifies it. To avoid an allocation, append to reply, which is empty. Apply must not retain that
+	// buffer, or what it has appended to it, because the next call reuses it.
+	//
+	// Apply may retain command, but must never modify it. However, a command shares its memory with the others that
+	// arrived with it, and retaining any part of it keeps them all alive. Clone the bytes that you keep for long.
 	Apply(index, time uint64, command, reply []byte) []byte
 
-	// Query answers a read-only query and appends the result to reply, as Apply does. It must not change the state or
+	// Query answers a read-only query, and returns its reply as Apply does. It must not change the state or
 	// retain query.
 	Query(query, reply []byte) []byte
 
@@ -62,7 +65,7 @@ type Timed interface {
 	// nothing is scheduled. The leader proposes the command at that time, unless another command with the same or a
 	// later timestamp has been applied first, and discards its reply.
 	//
-	// The command must never be modified. Applying it must advance the next due time or leave nothing scheduled,
+	// The replica copies the command. Applying it must advance the next due time or leave nothing scheduled,
 	// because the leader keeps proposing while the returned time is in the past. Due is called after each task that
 	// changes the state.
 	Due() (time uint64, command []byte)

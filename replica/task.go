@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/sticky"
@@ -58,14 +59,14 @@ type Task struct {
 	applying int         // TaskApply: the position of the entry in Apply
 	asked    int         // TaskQuery: how many of the waiters' queries have run
 	replies  []byte      // arena of the waiters' replies
-	scratch  []byte      // buffer for replies that have no waiter
+	scratch  []byte      // empty buffer for replies that have no waiter
 	source   io.WriterTo // from TaskSnapshot to TaskSave
 	// fallible is set if source belongs to a Fallible state machine. broken is set if its WriteTo then failed without
 	// an error from the storage, or if the sync of a marker failed.
 	fallible, broken bool
 	// The result of Timed.Due after a TaskApply or a TaskRestore.
 	due        uint64
-	dueCommand []byte
+	dueCommand []byte // a copy in scratch, or nil
 	stamper    dueStamper
 	err        error
 	stage      taskStage
@@ -176,9 +177,9 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 			waits := w < len(t.waiters) && t.waiters[w].entry == i
 			if e.Kind == core.EntryCommand {
 				if waits {
-					t.replies = sm.Apply(uint64(e.Index), e.Time, e.Data, t.replies)
+					t.replies = keepReply(t.replies, sm.Apply(uint64(e.Index), e.Time, slices.Clip(e.Data), spare(t.replies)))
 				} else {
-					t.scratch = sm.Apply(uint64(e.Index), e.Time, e.Data, t.scratch[:0])
+					t.scratch = growFor(t.scratch, sm.Apply(uint64(e.Index), e.Time, slices.Clip(e.Data), t.scratch))
 				}
 			}
 			if waits {
@@ -190,7 +191,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 		for t.asked = 0; t.asked < len(t.waiters) && len(t.replies) < repliesBytes; t.asked++ {
 			w := &t.waiters[t.asked]
 			if !w.barrier {
-				t.replies = sm.Query(w.query, t.replies)
+				t.replies = keepReply(t.replies, sm.Query(slices.Clip(w.query), spare(t.replies)))
 			}
 			w.end = len(t.replies)
 		}
@@ -219,8 +220,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 		return
 	}
 	if timed, ok := sm.(Timed); ok && (t.Kind == TaskApply || t.Kind == TaskRestore) {
-		t.due, t.dueCommand = timed.Due()
-		t.stamper, _ = sm.(dueStamper)
+		t.askDue(timed)
 	}
 }
 
@@ -268,6 +268,22 @@ func (t *Task) restore(sm StateMachine) error {
 		err = e
 	}
 	return err
+}
+
+// spare returns the unused end of an arena, to which a state machine may append its reply.
+func spare(arena []byte) []byte { return arena[len(arena):] }
+
+// keepReply appends a reply to the arena, which moves nothing if it was written to spare(arena). Any other reply may be a
+// part of the state, so it must never become the arena.
+func keepReply(arena, reply []byte) []byte { return append(growFor(arena, reply), reply...) }
+
+// reserveBytesMax bounds the room that an arena makes for a reply's unused capacity.
+const reserveBytesMax = 64 << 10
+
+// growFor makes room in the arena for a reply. That includes its capacity, because a state machine that reserves more than it
+// uses would otherwise allocate in every call.
+func growFor(arena, reply []byte) []byte {
+	return slices.Grow(arena, max(len(reply), min(cap(reply), reserveBytesMax)))
 }
 
 // repliesBytes bounds the replies of a TaskQuery. Once they reach this size, the remaining reads move to a new task.

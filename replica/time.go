@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/seaworthy-raft/seaworthy/core"
+import (
+	"bytes"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
 
 // dueTimer drives a Timed state machine. When something is due and no client proposes anything, the leader proposes an
 // entry itself to advance log time.
@@ -9,13 +13,24 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //
 // At most one such entry is in flight, and none while nothing is due. Followers only apply the leader's entry.
 type dueTimer struct {
-	due     uint64     // log time
-	command []byte     // nil: nothing is due
+	due     uint64 // log time
+	command dueCommand
 	stamper dueStamper // or nil
 	// entry is the index of the entry in flight, or zero.
 	entry core.Index
 	// pause is the number of ticks to wait after a refused attempt.
 	pause uint64
+}
+
+// dueCommand is a copy of the command that Due has returned. Its memory is reused, because every task reports one.
+type dueCommand struct {
+	data      []byte
+	scheduled bool
+}
+
+func (c *dueCommand) set(command []byte) {
+	c.data = append(c.data[:0], command...)
+	c.scheduled = command != nil
 }
 
 // dueStamper is a Timed state machine that completes its command when that is proposed, as package service does with the
@@ -29,7 +44,7 @@ const timeTag = readTag | 1<<62
 // false if it has nothing to propose.
 func (r *Replica) ticksUntilDue() (ticks uint64, waits bool) {
 	p := &r.dueTimer
-	if p.command == nil || p.entry != 0 || r.halted != nil {
+	if !p.command.scheduled || p.entry != 0 || r.halted != nil {
 		return 0, false
 	}
 	s := r.core.Status()
@@ -44,19 +59,31 @@ func (r *Replica) maybeProposeDue() {
 	if ticks, waits := r.ticksUntilDue(); !waits || ticks > 0 {
 		return
 	}
-	r.one[0] = core.Proposal{Tag: timeTag, Data: r.dueTimer.command}
+	r.one[0] = core.Proposal{Tag: timeTag, Data: bytes.Clone(r.dueTimer.command.data)}
 	if stamper := r.dueTimer.stamper; stamper != nil {
-		r.one[0].Data = stamper.StampDue(r.dueTimer.command)
+		r.one[0].Data = stamper.StampDue(r.one[0].Data)
 	}
 	r.in.Kind, r.in.Proposals = core.InputPropose, r.one[:]
 	_ = r.step()
 	r.one[0] = core.Proposal{}
 }
 
+// askDue calls Due, and copies its command: the next task may overwrite that before this one is reported.
+func (t *Task) askDue(sm Timed) {
+	t.due, t.dueCommand = sm.Due()
+	if len(t.dueCommand) > 0 {
+		t.dueCommand = append(t.scratch, t.dueCommand...)
+		t.scratch = t.dueCommand[:0]
+	}
+	t.stamper, _ = sm.(dueStamper)
+}
+
 // timeApplied notes what is due after a task.
 func (r *Replica) timeApplied(t *Task) {
 	p := &r.dueTimer
-	p.due, p.command, p.stamper = t.due, t.dueCommand, t.stamper
+	p.due = t.due
+	p.command.set(t.dueCommand)
+	p.stamper = t.stamper
 	if p.entry <= t.Index {
 		p.entry = 0
 	}

@@ -318,7 +318,6 @@ func (m *Machine) replay(log *openLog, st *core.State, applied core.EntryID, clu
 		}
 		applied = st.Snapshot.EntryID
 	}
-	var reply []byte
 	var pending uint64
 	applier, _ := machine.(replica.EntryApplier)
 	for e, err := range log.entries(applied.Index) {
@@ -328,7 +327,7 @@ func (m *Machine) replay(log *openLog, st *core.State, applied core.EntryID, clu
 		case applier != nil:
 			applier.ApplyEntries([]core.Entry{e})
 		case e.Kind == core.EntryCommand:
-			reply = machine.Apply(uint64(e.Index), e.Time, e.Data, reply[:0])
+			machine.Apply(uint64(e.Index), e.Time, e.Data, nil)
 		}
 
 		// A persistent state machine may hold its changes in memory until Commit.
