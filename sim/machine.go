@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,7 +19,7 @@ type tracedMachine struct {
 	restored  int32
 	task      *replica.Task // the task in progress, or nil
 	at        int           // the position in task.Entries of the next entry to apply
-	replies   replies
+	timer     machineTimer
 	snapshots int  // counts the snapshots that have not been closed
 	failing   bool // the next apply or query task will fail
 	broken    bool // a task has failed
@@ -46,22 +45,23 @@ func (m *tracedMachine) renew() bool {
 
 // Apply implements replica.StateMachine.
 func (m *tracedMachine) Apply(index, time uint64, command, reply []byte) []byte {
-	n := len(reply)
 	for m.at < len(m.task.Entries) && uint64(m.task.Entries[m.at].Index) < index {
 		m.at++
 	}
 	e := &m.task.Entries[m.at]
 	m.at++
 	m.applying(e)
-	reply = m.appended("Apply", reply, m.machine.Apply(index, time, command, m.replies.given()))
-	m.h.monitor.applied(e, time, reply[n:])
+
+	// The checks call the state machine again, which may overwrite a reply in its own memory.
+	reply = append(reply, m.machine.Apply(index, time, command, reply)...)
+	m.h.monitor.applied(e, time, reply)
 	return reply
 }
 
 // Query implements replica.StateMachine.
 func (m *tracedMachine) Query(query, reply []byte) []byte {
 	m.querying(query)
-	return m.appended("Query", reply, m.machine.Query(query, m.replies.given()))
+	return m.machine.Query(query, reply)
 }
 
 // Digest implements replica.StateMachine.
@@ -152,17 +152,6 @@ type work struct {
 	saves []*replica.Task // snapshot saves, which run concurrently with tasks
 }
 
-// Due implements replica.Timed, if the workload's state machine does.
-func (m *tracedMachine) Due() (time uint64, command []byte) {
-	if timed, ok := m.machine.(replica.Timed); ok {
-		time, command = timed.Due()
-		if w := m.h.w; command != nil && !w.ownCommands[string(command)] {
-			w.ownCommands[string(command)] = true
-		}
-	}
-	return time, command
-}
-
 // restored records that a state machine was restored from a snapshot.
 type restored struct {
 	at       uint64
@@ -174,53 +163,4 @@ func (m *tracedMachine) noteRestored(snapshot core.EntryID) {
 	w := m.h.w
 	w.restored = append(w.restored, restored{w.now, snapshot})
 	m.restored = int32(len(w.restored))
-}
-
-// A state machine must append its reply to the buffer that it is given (see replica.StateMachine). If it returns
-// another slice or overwrites the buffer, it corrupts the replies of other commands, which would look like a protocol
-// bug. So the simulator passes it a buffer with a sentinel instead of other replies, and checks the sentinel
-// afterwards.
-
-// givenBytes is the sentinel.
-const givenBytes = "\xa5\x5agiven\xa5"
-
-// replyCapacity is the initial capacity for a reply. Only if the reply fits can taken tell whether it was appended in
-// place.
-const replyCapacity = 512
-
-// replies holds the buffer that a state machine appends to.
-type replies struct{ array []byte }
-
-// given returns the buffer, with the sentinel in it.
-func (r *replies) given() []byte {
-	if r.array == nil {
-		r.array = make([]byte, 0, len(givenBytes)+replyCapacity)
-	}
-	return append(r.array[:0], givenBytes...)
-}
-
-// taken extracts the reply from what the state machine returned, or says what is wrong with it.
-func (r *replies) taken(got []byte) (reply []byte, wrong string) {
-	switch {
-	case !bytes.HasPrefix(got, []byte(givenBytes)):
-		return nil, fmt.Sprintf("was given %q to append to, and returned %.64q, which does not begin with that",
-			givenBytes, got)
-	case len(got) > cap(r.array): // the reply did not fit; the next one will
-		r.array = make([]byte, 0, 2*len(got))
-	case &got[0] != &r.array[:1][0]:
-		return nil, "returned a slice of its own, although the slice it was given had capacity for the reply"
-	}
-	return got[len(givenBytes):], ""
-}
-
-// appended appends to reply what the state machine has appended in got. If got is wrong, it fails the run with a
-// message that names the state machine.
-func (m *tracedMachine) appended(method string, reply, got []byte) []byte {
-	own, wrong := m.replies.taken(got)
-	if wrong != "" {
-		m.h.w.failAt(Safety, m.h.index, PropertyReplies, fmt.Sprintf(
-			"%s of the workload's state machine (%T) %s: it has to append its reply to its last argument, and return the result",
-			method, m.machine, wrong))
-	}
-	return append(reply, own...)
 }

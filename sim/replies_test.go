@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
@@ -28,59 +27,31 @@ func (c *copier) Apply(index, time uint64, command, reply []byte) []byte {
 	return c.buffer
 }
 
-// overwriter begins its reply where others have theirs.
+// overwriter resets the buffer before it appends.
 type overwriter struct{ counter }
 
 func (o *overwriter) Apply(index, time uint64, command, reply []byte) []byte {
 	return o.counter.Apply(index, time, command, reply[:0])
 }
 
-// asker is an overwriter when it is asked, and right when it applies.
+// asker answers a query in a new slice.
 type asker struct{ counter }
 
-func (a *asker) Query(query, reply []byte) []byte { return a.counter.Query(query, reply[:0]) }
+func (a *asker) Query(query, _ []byte) []byte { return a.counter.Query(query, nil) }
 
-// silent returns nothing where it was to return what it was given.
-type silent struct{ counter }
-
-func (s *silent) Apply(index, time uint64, command, reply []byte) []byte {
-	s.counter.Apply(index, time, command, reply)
-	return nil
-}
-
-// A state machine that garbles replies is named, by its type and method, and
-// before a client could see it. One that appends is left alone.
-func TestRepliesAreAppended(t *testing.T) {
-	tests := []struct {
-		machine func() replica.StateMachine
-		want    string // in the failure
-	}{
-		{func() replica.StateMachine { return &keeper{} }, "Apply of the workload's state machine (*sim_test.keeper) was given"},
-		{func() replica.StateMachine { return &copier{} }, "Apply of the workload's state machine (*sim_test.copier) returned a slice of its own"},
-		{func() replica.StateMachine { return &overwriter{} }, "Apply of the workload's state machine (*sim_test.overwriter) was given"},
-		{func() replica.StateMachine { return &asker{} }, "Query of the workload's state machine (*sim_test.asker) was given"},
-		{func() replica.StateMachine { return &silent{} }, "Apply of the workload's state machine (*sim_test.silent) was given"},
-		{func() replica.StateMachine { return &counter{} }, ""},
-	}
-	for _, tt := range tests {
-		found := false
-		seeds := uint64(30)
-		if tt.want == "" {
-			seeds = testsize.Scale(1, 3, seeds)
-		}
-		for seed := uint64(1); seed <= seeds && !found; seed++ {
-			r := sim.Run(&sim.Options{Seed: seed, MaxNanos: 20e9, Workload: func() sim.Workload { return counterWorkload{tt.machine} }})
-			switch {
-			case r.Failure == nil:
-			case r.Failure.Property == "Replies" && tt.want != "" && strings.Contains(r.Failure.Detail, tt.want):
-				found = true
-			default:
-				t.Errorf("%T, seed %d: %s: %s", tt.machine(), seed, r.Failure.Property, r.Failure.Detail)
-				found = true
+// The simulator accepts a reply in any memory, as a real host does.
+func TestAnyReplyIsAccepted(t *testing.T) {
+	for _, machine := range []func() replica.StateMachine{
+		func() replica.StateMachine { return &keeper{} },
+		func() replica.StateMachine { return &copier{} },
+		func() replica.StateMachine { return &overwriter{} },
+		func() replica.StateMachine { return &asker{} },
+	} {
+		for seed := range testsize.Pick[uint64](1, 10) {
+			r := sim.Run(&sim.Options{Seed: seed + 1, Workload: func() sim.Workload { return counterWorkload{machine} }})
+			if r.Failure != nil || r.Acknowledged == 0 {
+				t.Errorf("%T, seed %d: %d replies, and the failure %+v", machine(), seed+1, r.Acknowledged, r.Failure)
 			}
-		}
-		if !found && tt.want != "" {
-			t.Errorf("%T passed 30 seeds", tt.machine())
 		}
 	}
 }

@@ -219,6 +219,9 @@ type proxy struct {
 	id    int
 	index core.Index // of the last entry
 	last  core.Index // of the last command
+
+	// The latest result of Due, in the time of the state machine and in that of the simulator.
+	due, dueTicks uint64
 }
 
 func (p *proxy) do(step calls.Step) []byte {
@@ -258,7 +261,17 @@ func (p *proxy) Digest() uint64 { return uint64(p.last) }
 // Due implements replica.Timed.
 func (p *proxy) Due() (time uint64, command []byte) {
 	time, command = p.w.run.Due(p.id)
-	return time/p.w.scale + min(1, time%p.w.scale), command
+	ticks := time/p.w.scale + min(1, time%p.w.scale)
+
+	// Scaling may put thousands of due times in one tick. Each gets its own, so that the simulator sees the timer advance.
+	switch {
+	case time > p.due:
+		p.dueTicks = max(ticks, p.dueTicks+1)
+	case time < p.due:
+		p.dueTicks = ticks
+	}
+	p.due = time
+	return p.dueTicks, command
 }
 
 // A ticket is the snapshot of a proxy.
