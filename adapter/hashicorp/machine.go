@@ -38,7 +38,7 @@ type Machine struct {
 	// Tick is server.Config.Tick, and has the same default.
 	Tick time.Duration
 	// Encode turns what the FSM returns into the bytes of a reply. By default nil is empty, a []byte or a string is
-	// unchanged, an error is "error: " and its message, and anything else is JSON.
+	// unchanged, an error is "error: " and its message, and anything else is JSON. The result is copied.
 	Encode func(response any) []byte
 	// Read answers server.Server.Read, and is never concurrent with Apply or Restore. If it is nil, every query gets an
 	// error as its reply. You can also read the FSM directly, under its own lock, after server.Server.Barrier.
@@ -46,11 +46,14 @@ type Machine struct {
 
 	pending   *snapshot // the latest one
 	responses responses
+	encoded   []byte // the results of Encode in the latest batch
 }
 
 const (
 	tickDefault = 10 * time.Millisecond
 	batchMax    = 64 // the default of raft.Config.MaxAppendEntries
+	// encodedKeepBytes keeps one large reply from occupying memory forever.
+	encodedKeepBytes = 1 << 20
 )
 
 var _ replica.EntryApplier = (*Machine)(nil)
@@ -58,6 +61,11 @@ var _ replica.EntryApplier = (*Machine)(nil)
 // ApplyEntries implements replica.EntryApplier.
 func (m *Machine) ApplyEntries(entries []core.Entry) [][]byte {
 	defer m.pending.releaseIfBlocking()()
+	m.encoded = m.encoded[:0]
+	if cap(m.encoded) > encodedKeepBytes {
+		m.encoded = nil
+	}
+
 	replies := make([][]byte, len(entries))
 	batcher, batches := m.FSM.(raft.BatchingFSM)
 	store, stores := m.FSM.(raft.ConfigurationStore)
@@ -136,7 +144,10 @@ func (m *Machine) respond(e *core.Entry, response any) []byte {
 	}
 	m.responses.add(e.Index, response)
 	if m.Encode != nil {
-		return m.Encode(response)
+		// The result may be a part of the state or a buffer of Encode, which the next command of the batch overwrites.
+		start := len(m.encoded)
+		m.encoded = append(m.encoded, m.Encode(response)...)
+		return slices.Clip(m.encoded[start:])
 	}
 	return reply.Encode(response, reply.JSON)
 }

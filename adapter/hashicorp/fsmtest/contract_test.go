@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime/debug"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -123,4 +125,35 @@ func TestBatchingFSM(t *testing.T) {
 		Ignore:  []string{"batches", "changes"},
 		Config:  simtest.Config{Seeds: 16, Focus: "members"},
 	})
+}
+
+// timedStore reports how long each command took, and an error with a stack.
+type timedStore struct{ *store }
+
+type timedResponse struct {
+	Err     error
+	Elapsed time.Duration
+}
+
+type stackError struct{ stack []byte }
+
+func (stackError) Error() string { return "refused" }
+
+func (s *timedStore) Apply(l *raft.Log) any {
+	start := time.Now()
+	s.store.Apply(l)
+	return timedResponse{stackError{debug.Stack()}, time.Since(start)}
+}
+
+type untimed struct{ *timedStore }
+
+func (u untimed) Apply(l *raft.Log) any {
+	response := u.timedStore.Apply(l).(timedResponse)
+	response.Elapsed = 0
+	return response
+}
+
+func TestResponseWithElapsedTimeAndStack(t *testing.T) {
+	fsmtest.Run(t, fsmtest.Spec[untimed]{New: func() untimed { return untimed{&timedStore{newStore()}} }, Command: add,
+		Config: simtest.Config{Seeds: 2}})
 }
