@@ -95,10 +95,9 @@ func (c *Checker) groups(h *History) ([][]bool, error) {
 		id OpID
 	}
 	var all []owned
-	var spans []Span
 	for i := range h.ops {
-		var err error
-		if spans, err = m.Spans(spans[:0], h.ops[i].Input); err != nil {
+		spans, err := m.Spans(nil, h.ops[i].Input)
+		if err != nil {
 			return nil, fmt.Errorf("linearizability: operation %d: %w", i, err)
 		}
 		for _, s := range spans {

@@ -108,3 +108,29 @@ func TestPictureShowsTheGroup(t *testing.T) {
 		t.Error("the page leaves out what the scan ties together")
 	}
 }
+
+// cachedSpans returns a slice of its own for the key "a", and appends for any other.
+type cachedSpans struct {
+	Register
+	a []Span
+}
+
+func (m cachedSpans) Group() Model { return m }
+
+func (m cachedSpans) Spans(dst []Span, key []byte) ([]Span, error) {
+	if string(key) == "a" {
+		return m.a, nil
+	}
+	return append(dst, Span{string(key), string(key) + "\x00"}), nil
+}
+
+func TestSpansMayBelongToTheModel(t *testing.T) {
+	m := cachedSpans{a: []Span{{"a", "a\x00"}}}
+	var h History
+	h.Call(0, 0, []byte("a"))
+	h.Call(1, 0, []byte("b"))
+	_, err := NewChecker(m).groups(&h)
+	if err != nil || m.a[0].From != "a" {
+		t.Errorf("the model's spans have become %q: %v", m.a, err)
+	}
+}

@@ -68,7 +68,7 @@ func (f field) count(stamps []stamp) (n int) {
 	return n
 }
 
-// copied reports whether all answers repeat f from their invocations. It then belongs to operations, and not to events.
+// copied reports whether all answers repeat f from their invocations. It may then belong to operations, and not to events.
 func (f field) copied(stamps []stamp) bool {
 	answered := false
 	invoked := map[int]float64{} // by process
@@ -103,9 +103,8 @@ func sortedByIndex(stamps []stamp) []stamp {
 }
 
 // recordedOrder returns the inversion that speaks against the order of the lines, or nil. sure means that the order of
-// its field is the true one.
-func recordedOrder(stamps []stamp) (found *inversion, sure bool, err error) {
-	timed := timeField.count(stamps) > 0 && !timeField.copied(stamps)
+// its field is the true one. timed says that the events have times of their own.
+func recordedOrder(stamps []stamp, timed bool) (found *inversion, sure bool, err error) {
 	var byTime, byIndex *inversion
 	if timed {
 		byTime = timeField.inversion(stamps)
@@ -156,7 +155,14 @@ func (f field) places(stamps []stamp, sure bool) ([]float64, error) {
 // reorder gives the operations the order that their events have recorded, if the lines contradict it. Until then, the
 // times of the operations are positions in stamps. Unless that order is sure, the order of the lines remains as a doubt.
 func (s *operations) reorder(stamps []stamp) error {
-	found, sure, err := recordedOrder(stamps)
+	timed := timeField.count(stamps) > 0
+	if timed && timeField.copied(stamps) {
+		timed = invocationsGoBack(stamps)
+		if timed {
+			widenTimes(stamps)
+		}
+	}
+	found, sure, err := recordedOrder(stamps, timed)
 	if err != nil || found == nil {
 		return err
 	}

@@ -107,6 +107,81 @@ func TestJoinedFilesKeepTheirVerdicts(t *testing.T) {
 	}
 }
 
+// repeatedTimes returns three clocks by which each answer has the time of its invocation. A second ends only while no
+// operation is in flight. racing is like copies, but consecutive invocations have read the clock in reverse order.
+func repeatedTimes(events []stampedEvent) (seconds, copies, racing []int) {
+	invoked := map[int]int{} // by process
+	second := 1
+	for i, e := range events {
+		seconds = append(seconds, second)
+		switch {
+		case e.kind != "invoke":
+			copies = append(copies, invoked[e.process])
+			racing = append(racing, racing[invoked[e.process]])
+			delete(invoked, e.process)
+		default:
+			invoked[e.process] = i
+			copies = append(copies, i)
+			racing = append(racing, 10*(i+1))
+			if i > 0 && events[i-1].kind == "invoke" {
+				racing[i] = racing[i-1] - 1
+			}
+		}
+		if len(invoked) == 0 {
+			second++
+		}
+	}
+	return seconds, copies, racing
+}
+
+func TestRepeatedTimes(t *testing.T) {
+	verdicts := map[linearizability.Verdict]int{}
+	for seed := range uint64(200) {
+		events := concurrentEvents(rand.New(rand.NewPCG(seed, 1)))
+		seconds, copies, racing := repeatedTimes(events)
+		verdict := func(events []stampedEvent, time func(stampedEvent) int) linearizability.Verdict {
+			text := ""
+			for _, e := range events {
+				text += fmt.Sprintf("{:process %d :type :%s :f :%s :value %s :time %d}\n", e.process, e.kind, e.f, e.value, time(e))
+			}
+			return verdictWithInitial(t, text, "1")
+		}
+
+		want := verdict(events, func(e stampedEvent) int { return e.index })
+		verdicts[want]++
+		for name, times := range map[string][]int{"seconds": seconds, "copies": copies, "racing copies": racing} {
+			if got := verdict(events, func(e stampedEvent) int { return times[e.index] }); got != want {
+				t.Errorf("seed %d, with %s: got %v, want %v", seed, name, got, want)
+			}
+		}
+
+		// Files of one second each, with their own clients, are joined in the wrong order.
+		joined := slices.Clone(events)
+		for i := range joined {
+			joined[i].process += 3 * seconds[i]
+		}
+		if want == linearizability.Ok {
+			slices.SortStableFunc(joined, func(a, b stampedEvent) int { return seconds[b.index] - seconds[a.index] })
+			if verdict(joined, func(e stampedEvent) int { return seconds[e.index] }) == linearizability.Illegal {
+				t.Errorf("seed %d: joining the files makes a violation", seed)
+			}
+		}
+	}
+	if verdicts[linearizability.Ok] == 0 || verdicts[linearizability.Illegal] == 0 {
+		t.Errorf("the generator reaches only %v", verdicts)
+	}
+}
+
+func TestStaleReadInJoinedLogsWithWholeSeconds(t *testing.T) {
+	const joined = `{:process 1 :type :invoke :f :read :time 5} %s {:process 1 :type :ok :time 5}
+		{:process 2 :type :invoke :f :write :value 1 :time 1} {:process 2 :type :ok :time 1}`
+	for _, otherThread := range []string{"", "{:process 3 :type :invoke :f :read :time 6} {:process 3 :type :ok :time 6}"} {
+		if got := judge(t, fmt.Sprintf(joined, otherThread)); !strings.HasPrefix(got, "unknown") {
+			t.Errorf("with %q: %s", otherThread, got)
+		}
+	}
+}
+
 func TestStampsThatContradictTheLines(t *testing.T) {
 	const staleRead = `{:process 0 :type :invoke :f :write :value 1 %s}
 		{:process 0 :type :ok :f :write :value 1 %s}
@@ -121,7 +196,7 @@ func TestStampsThatContradictTheLines(t *testing.T) {
 		{"a small inversion", [...]string{":time 0", ":time 5000100000", ":time 5000000000", ":time 9000000000"}, "unknown"},
 		{"a large one", [...]string{":time 0", ":time 6", ":time 5", ":time 9"}, "unknown"},
 		{"one that does not matter", [...]string{":time 2", ":time 1", ":time 5", ":time 9"}, violation},
-		{"copied times", [...]string{":time 2", ":time 2", ":time 1", ":time 1"}, violation},
+		{"whole seconds", [...]string{":time 2", ":time 2", ":time 1", ":time 1"}, "unknown"},
 		{"indexes of operations", [...]string{":index 1", ":index 1", ":index 0", ":index 0"}, violation},
 		{"indexes of a log", [...]string{"", ":index 7", "", ":index 6"}, violation},
 		{"the time confirms the lines", [...]string{":index 2 :time 1", ":index 3 :time 2", ":index 0 :time 3", ":index 1 :time 4"},
