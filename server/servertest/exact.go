@@ -43,7 +43,8 @@ func findWorker(t *testing.T, build bool) string {
 }
 
 // runAlone runs a seed in a new process, because earlier runs would affect it through caches and pools.
-func runAlone(t *testing.T, worker, pattern string, seed uint64, whole bool, repeat string) {
+// It reports whether a request has succeeded.
+func runAlone(t *testing.T, worker, pattern string, seed uint64, whole bool, repeat string) (answered bool) {
 	detail := "brief"
 	if whole {
 		detail = "full"
@@ -65,6 +66,7 @@ func runAlone(t *testing.T, worker, pattern string, seed uint64, whole bool, rep
 	case !bytes.Contains(out, fmt.Appendf(nil, "/seed=%d ", seed)):
 		t.Errorf("seed %d has not run: in a new process, the test did not reach Simulate under the same name", seed)
 	}
+	return !bytes.Contains(out, []byte(" requests, 0 acknowledged, ")) // as runSeed logs it
 }
 
 var testFraming = regexp.MustCompile(`(?m)^(=== .*| *--- (PASS|FAIL|SKIP): .*|PASS|FAIL|coverage: .*)\n`)

@@ -63,7 +63,8 @@ const seedVariable = "SEAWORTHY_SERVER_SEED"
 // Simulate runs a service on the real server, with seeds 1 to seeds, as subtests. The network, disks and clocks are
 // simulated in a testing/synctest bubble, where a run of ten seconds takes a fraction of a second. Each seed is a plan
 // of crashes, power losses, partitions, full disks, membership changes, restores and operator mistakes. Simulate checks
-// that replies are linearizable, that states converge, that the cluster recovers, and that no goroutine leaks.
+// that replies are linearizable, that states converge, that the cluster recovers, and that no goroutine leaks. The
+// test also fails if no request succeeds in any seed.
 //
 // A seed repeats exactly with [Service.Exact], or under "simrun server test". Otherwise it fixes the plan but not the
 // order of goroutines, and a panic in the service ends the test binary; -v shows which seed was running.
@@ -88,16 +89,26 @@ func Simulate(t *testing.T, seeds int, service Service) {
 	pattern := runPattern(t.Name())
 	worker := findWorker(t, service.Exact)
 	whole := chosen.Selected && os.Getenv(workerVariable) != "brief"
+	unanswered := uint64(0) // counts seeds
 	for i := uint64(0); i < chosen.Count && !t.Failed(); i++ {
 		seed := chosen.First + i
 		repeat := repeatCommand(pattern, seed, service.Exact)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			var answered bool
 			if worker != "" {
-				runAlone(t, worker, pattern, seed, whole, repeat)
+				answered = runAlone(t, worker, pattern, seed, whole, repeat)
 			} else {
-				runSeed(t, seed, &service, whole, repeat)
+				answered = runSeed(t, seed, &service, whole, repeat)
+			}
+			if !answered {
+				unanswered++
 			}
 		})
+	}
+
+	// A history without answers is always linearizable. A user who selects a seed asks only about that.
+	if unanswered == chosen.Count && !chosen.Selected && !t.Failed() {
+		t.Error("the test proves nothing, because no request has succeeded in any seed; check Service.Serve and Service.Call")
 	}
 }
 
@@ -109,7 +120,8 @@ func runPattern(name string) string {
 // timelineLines is how much of the timeline a failure shows, unless its seed was selected.
 const timelineLines = 40
 
-func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat string) {
+// runSeed reports whether a request has succeeded.
+func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat string) (answered bool) {
 	var timeline bytes.Buffer
 	p := plan.New(seed)
 	p.SnapshotBytes = 16 << 10 // the commands are few, and most restarts should restore a snapshot
@@ -119,7 +131,7 @@ func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat str
 		if r.Unchecked {
 			t.Skip("the other checks passed, but the history was too hard to check for linearizability")
 		}
-		return
+		return r.Acknowledged > 0
 	}
 	lines := strings.SplitAfter(timeline.String(), "\n")
 	if !whole {
@@ -131,6 +143,7 @@ func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat str
 	}
 	t.Errorf("seed %d violates %s: %s\n%s\n\nthe timeline ends with:\n%s\nto %s:\n%s", seed, r.Property,
 		p.Meaning(r.Property), r.Detail, strings.Join(lines, ""), again, repeat)
+	return r.Acknowledged > 0
 }
 
 func repeatCommand(pattern string, seed uint64, exact bool) string {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -87,6 +88,7 @@ func TestReal(t *testing.T) {
 	cluster := servertest.Start(t, &lock{}, &lock{}, &lock{})
 	var history linearizability.History
 	var clients sync.WaitGroup
+	var answers atomic.Int32
 	for n := range 4 {
 		clients.Go(func() {
 			for i := range 100 {
@@ -97,11 +99,15 @@ func TestReal(t *testing.T) {
 				id := history.Call(n, 0, o.Bytes)
 				if reply, err := cluster.Do(t.Context(), o.Bytes, o.Read); err == nil { // after any other error, the outcome is unknown
 					history.Return(id, 0, reply)
+					answers.Add(1)
 				}
 			}
 		})
 	}
 	clients.Wait()
+	if n := answers.Load(); n < 300 { // A history without answers is always linearizable.
+		t.Errorf("only %d of 400 calls were answered", n)
+	}
 	r, err := linearizability.NewChecker(model{}).Whole(&history, linearizability.WholeStepsMax)
 	if err != nil || r.Verdict != linearizability.Ok {
 		t.Error(r, err)
