@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -94,6 +95,41 @@ func addAndRead(ctx context.Context, id core.ReplicaID, dir string, members []co
 		return fmt.Errorf("Read returned %q, %v; want 1", result.Reply, err)
 	}
 	return nil
+}
+
+func TestManualNewMember(t *testing.T) {
+	const cluster = 1 // that of servertest
+	s := servertest.Start(t, &counter{}, &counter{}, &counter{})[0]
+	dir := t.TempDir()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := listener.Addr().String()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	joiner, err := server.Start(server.Config{ID: 4, Cluster: cluster, Dir: dir, Machine: &counter{}, Listener: listener})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer joiner.Close()
+
+	members, err := s.SubmitChange(ctx, core.Change{
+		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 4, Address: address}},
+	})
+	if err != nil || !members.Has(4) {
+		t.Fatalf("the voters are %v and the learners %v: %v", members.Voters, members.Learners, err)
+	}
+
+	for !members.Votes(4) {
+		time.Sleep(10 * time.Millisecond)
+		status, err := joiner.Status(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		members = status.Configuration
+	}
 }
 
 func TestManualServer(t *testing.T) {
