@@ -560,3 +560,36 @@ func TestCommittedLastFrame(t *testing.T) {
 		t.Error("nothing is kept of the damaged segment")
 	}
 }
+
+// Without the vote files, the directory ID that rebuilds a frame header must come from another segment.
+func TestExplainWithoutVoteFiles(t *testing.T) {
+	explain := func(files *vfs.Mem) (frames []Frame) {
+		err := ExplainLog(files, func(f *Frame) error {
+			frames = append(frames, *f)
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return frames
+	}
+
+	w := newWorkload()
+	all(t, w.begin, w.grow(3000), w.sync, w.grow(3000), w.sync, w.grow(3000), w.sync, func() error { return w.log.Close() })
+	intact := explain(w.files)
+	for segment := uint64(1); segment <= 3; segment++ {
+		files, name := w.files.Clone(), segmentName(segment)
+		data, _ := files.Read(name)
+		for _, f := range intact {
+			if f.File == name {
+				clear(data[f.Offset:][:w.log.block])
+			}
+		}
+		files.Put(name, data)
+		all(t, func() error { return files.Remove("vote-0") }, func() error { return files.Remove("vote-1") })
+
+		if got := explain(files); len(got) != len(intact) {
+			t.Errorf("without the headers of segment %d, %d of %d frames are listed", segment, len(got), len(intact))
+		}
+	}
+}

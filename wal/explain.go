@@ -52,6 +52,14 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	if err != nil {
 		return err
 	}
+	votesLost := s.number == 0
+	if votesLost {
+		s, err = stateFromSegments(dir, names)
+		if err != nil {
+			return err
+		}
+	}
+
 	for _, aside := range []bool{false, true} {
 		for _, name := range names {
 			n, ok := segmentNumber(strings.TrimPrefix(name, damagedPrefix))
@@ -61,6 +69,9 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 			data, err := readAll(dir, name)
 			if err != nil {
 				return err
+			}
+			if votesLost {
+				s = stateFromFrames(n, data, s)
 			}
 			if err := explainSegment(s, name, n, data, each); err != nil {
 				return err
@@ -73,15 +84,39 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	return nil
 }
 
-// explainSegment calls each for the frames in a segment. If s is zero, the first readable frame supplies the directory
-// ID and the block size.
-func explainSegment(s state, name string, n uint64, data []byte, each func(*Frame) error) error {
-	for at := 0; at < len(data) && s.number == 0; at += vfs.SectorBytes {
-		life := lifeOf(data[at:])
-		if f, ok := readFrame(data[at:], life, n, uint64(at)); ok && isBlock(f.block) {
-			s = state{number: 1, life: life, block: f.block}
+// stateFromSegments returns the directory ID and the block size of the first segment that has an intact frame header, or
+// zero if none has. They are needed to rebuild the headers of the other segments.
+func stateFromSegments(dir vfs.Dir, names []string) (state, error) {
+	for _, name := range names {
+		n, ok := segmentNumber(strings.TrimPrefix(name, damagedPrefix))
+		if !ok {
+			continue
+		}
+		data, err := readAll(dir, name)
+		if err != nil {
+			return state{}, err
+		}
+		if s := stateFromFrames(n, data, state{}); s.number != 0 {
+			return s, nil
 		}
 	}
+	return state{}, nil
+}
+
+// stateFromFrames returns the directory ID and the block size in the first intact frame header of segment n, or fallback
+// if there is none.
+func stateFromFrames(n uint64, data []byte, fallback state) state {
+	for at := 0; at < len(data); at += vfs.SectorBytes {
+		life := lifeOf(data[at:])
+		if f, ok := readFrame(data[at:], life, n, uint64(at)); ok && isBlock(f.block) {
+			return state{number: 1, life: life, block: f.block}
+		}
+	}
+	return fallback
+}
+
+// explainSegment calls each for the frames in a segment. It finds none if s is zero.
+func explainSegment(s state, name string, n uint64, data []byte, each func(*Frame) error) error {
 	if s.number == 0 {
 		return nil
 	}

@@ -321,7 +321,7 @@ func (l *Log) mustBeNew(names []string) error {
 		if err != nil {
 			return err
 		}
-		err = explainSegment(state{}, name, 1, data, func(f *Frame) error {
+		err = explainSegment(stateFromFrames(1, data, state{}), name, 1, data, func(f *Frame) error {
 			if f.Number > 1 {
 				return errNoVote
 			}
