@@ -85,10 +85,17 @@ func (cm *clusterMonitor) settled() bool {
 	return 2*silent >= len(next)
 }
 
-// inTouch reports whether a replica can exchange messages with the leader, and has not lost its disk.
+// inTouch reports whether a replica can exchange messages with the leader, and has not been excluded by it. A lost disk
+// that no leader has noticed excludes no replica.
 func (cm *clusterMonitor) inTouch(leader int, id core.ReplicaID) bool {
 	h := &cm.hosts[int(id)-1]
-	return h.index == leader || (h.replica != nil && !h.lost && cm.links.Both(leader, h.index))
+	if h.index == leader {
+		return true
+	}
+
+	excluded := false
+	cm.hosts[leader].replica.Core().Peers(func(p *progress.Progress) { excluded = excluded || (p.ID == id && p.Lost) })
+	return h.replica != nil && !excluded && cm.links.Both(leader, h.index)
 }
 
 // quiet reports whether all clients are idle and all requests have been answered.
