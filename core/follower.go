@@ -151,7 +151,9 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		resp.Match = min(verified, r.log.persistedIndex)
 	}
 	r.extendResponse(resp)
-	r.maybeClearMissing(out) // only now, so that the response above still reports the loss
+	if !r.cfg.follows(rulesOfV08) {
+		r.maybeClearMissing(out)
+	}
 }
 
 // extendResponse sets the flags of Config.ExtendedResponses.

@@ -233,8 +233,8 @@ func (r *Raft) respondedBallot(id ReplicaID) quorum.Ballot {
 
 // quorumActive reports whether a quorum of c is responding and able to commit. A configuration takes effect
 // immediately, so without such a quorum the leader could commit nothing more, and no replica that has the entry could
-// be elected. A replica with missing entries does not count, because it recovers only after something has been
-// committed without it. Neither does one that responds but stores nothing, or soon will; see blocked.go.
+// be elected. A replica with missing entries does not count, because it may be unable to vote if this leader
+// fails during the repair. Neither does one that responds but stores nothing, or soon will; see blocked.go.
 func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ballot) bool {
 	if r.reliesMoreOnBlocked(c, active) {
 		return false

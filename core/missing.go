@@ -15,8 +15,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //   - Its responses report the loss. The leader forgets the earlier acknowledgements, resends the entries, and does not
 //     count the replica towards commits.
 //
-// Recovery is complete when the durable log is as up to date as what was acknowledged, or when a leader confirms it
-// (recoveredBoot). docs/design.md gives the safety argument.
+// Recovery is complete when the replica has stored an entry or a snapshot that is as up to date as what it had
+// acknowledged, or when a leader confirms it (recoveredBoot). docs/design.md gives the safety argument.
 //
 // The term and vote are intact, so the replica's responses still confirm leadership for reads, leases and CheckQuorum.
 
@@ -31,9 +31,9 @@ func (r *Raft) acknowledged() EntryID {
 	return r.missing
 }
 
-// maybeClearMissing ends recovery if the durable log has caught up with the missing entries. The leader must learn of
-// the loss even if the log was up to date enough at startup: the surviving entries may predate a truncation, and then
-// they are not the ones that were acknowledged.
+// maybeClearMissing ends recovery if the durable log has caught up with the missing entries. Call it only when something
+// from a leader has become durable. The log that survived the corruption proves nothing, however up to date it is: it may
+// predate a truncation, and a leader that has not heard of the loss would then take the disk for wiped.
 func (r *Raft) maybeClearMissing(out *Ready) {
 	if r.missing == (EntryID{}) {
 		return
@@ -64,6 +64,7 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	case a.Missing && m.Boot > p.MissingBoot:
 		r.noteContact(m)
 		p.BecomeMissing(r.nextAfter(a.Hint), r.log.lastIndex())
+		p.MissingBoot = m.Boot // the report may be late, and a later boot may have lost more
 		r.releaseSending(out)
 		out.Events = append(out.Events, Event{EventEntriesMissing, p.ID})
 	case p.Missing && !a.Missing && a.Match > 0: // the answers to an older term and to TimeoutNow never have the flag
@@ -73,15 +74,14 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	return false
 }
 
-// recoveredBoot returns p's boot number if p has recovered whatever it lost, and zero otherwise. p has recovered once
-// it holds an entry of this leader's term that was committed without counting p and that follows everything p was
-// counted for in this term.
+// recoveredBoot returns the boot of p that reported missing entries if p has recovered them, and zero otherwise. p has
+// recovered once it has stored this leader's log as it was when the report arrived. That log ends in this term, and whatever
+// p had acknowledged is in it or of an earlier term.
 func (r *Raft) recoveredBoot(p *progress.Progress) Boot {
-	if !p.Missing {
+	if !p.Missing || p.Match < p.MissingAfter {
 		return 0
 	}
-	after := max(p.MissingAfter, r.lead.termStart)
-	if p.Match < after || Index(r.voters().Reached(r.matchOf)) < after {
+	if !r.cfg.follows(rulesOfV08) && Index(r.voters().Reached(r.matchOf)) < p.MissingAfter {
 		return 0
 	}
 	return p.MissingBoot

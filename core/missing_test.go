@@ -27,9 +27,8 @@ func (c *testCluster) tear(id ReplicaID, keep Index, unknown bool) {
 	c.start(id, d, r.cfg.Boot+1, r.cfg.Limits)
 }
 
-// The log ends before its commit index, and the names of what is gone are gone too: the replica
-// starts, gives no vote, and counts for no commit, until it holds an entry of a leader's own term that
-// was committed without it. Then it votes.
+// The log ends before its commit index, and the IDs of the lost entries are unknown. The replica starts, but gives no
+// vote and counts for no commit until a leader has confirmed that it holds the log. Then it votes.
 func TestCommitBeyondLogRestart(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -49,7 +48,9 @@ func TestCommitBeyondLogRestart(t *testing.T) {
 		t.Fatalf("%+v", r.Status())
 	}
 
-	// The leader sends everything again, and commits nothing with its help.
+	// The leader sends everything again. Its confirmation is lost, so it commits nothing with the replica's help.
+	isolated := c.cut
+	c.cut = func(m *Message) bool { return isolated(m) || m.AppendEntries.Found != 0 }
 	before := c.replicas[l].log.commitIndex
 	c.propose(l, 4)
 	c.run(9)
@@ -88,6 +89,123 @@ func TestCommitBeyondLogRestart(t *testing.T) {
 	}
 	c.restart(l)
 	c.elect()
+}
+
+// A repair needs only the leader and the follower, so writes resume even if every quorum includes that follower.
+func TestRepairNeedsNoCommit(t *testing.T) {
+	for name, disable := range map[string]func(c *testCluster, other ReplicaID){
+		"cut off":   (*testCluster).isolate,
+		"hung disk": func(c *testCluster, other ReplicaID) { c.replicas[other].auto = false },
+		"removed": func(c *testCluster, other ReplicaID) {
+			c.step(c.leader(), Input{Kind: InputChange, Tag: 9, Change: Change{Operations: []Operation{{Kind: confchange.Remove, ID: other}}}})
+		},
+	} {
+		for _, unknown := range []bool{false, true} {
+			c := newTestCluster(t, 3)
+			l := c.elect()
+			x := l%3 + 1
+			c.propose(l, 1)
+			c.run(3)
+
+			c.tear(x, 1, unknown)
+			disable(c, 6-l-x)
+			c.propose(l, 2)
+			c.run(9)
+			if s := c.replicas[l].Status(); s.Commit != s.Last.Index || c.replicas[x].missing != (EntryID{}) {
+				t.Errorf("third voter: %s; unknown IDs: %t\nleader %+v\nfollower %+v", name, unknown, s, c.replicas[x].Status())
+			}
+		}
+	}
+}
+
+// A report from the first of two corruptions acknowledges an entry that the second has destroyed. It arrives when the
+// leader already knows of the later boot, and must not end that boot's repair.
+func TestLateReportBelongsToItsBoot(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	x := l%3 + 1
+	c.run(3)
+	var entry, report Message
+	c.cut = func(m *Message) bool {
+		if m.To == x && len(m.AppendEntries.Entries) > 0 {
+			entry = m.Clone()
+		}
+		if m.AppendEntriesResponse.Missing {
+			report = m.Clone()
+		}
+		return m.AppendEntriesResponse.Missing
+	}
+	c.propose(l, 1)
+	c.run(3)
+
+	c.tear(x, 1, false)
+	c.step(x, Input{Kind: InputMessage, Message: &entry})
+	c.deliver()
+	late := report
+
+	// The next boot has the entry only in memory, and makes itself known with a read.
+	c.tear(x, 1, false)
+	r := c.replicas[x]
+	r.auto = false
+	c.step(x, Input{Kind: InputMessage, Message: &entry})
+	c.step(x, Input{Kind: InputRead, Tag: 2})
+	c.deliver()
+	if p := c.replicas[l].peer(x); late.AppendEntriesResponse.Match != 2 || p.Boot <= late.Boot {
+		t.Fatalf("the situation was not reached: %v, %+v", &late, p)
+	}
+
+	c.cut = nil
+	c.step(l, Input{Kind: InputMessage, Message: &late})
+	c.run(4)
+	if r.missing == (EntryID{}) || r.lost {
+		t.Fatalf("before the entry is durable: %+v", r.Status())
+	}
+	c.resume(x)
+	c.run(4)
+	if r.missing != (EntryID{}) || r.lost {
+		t.Errorf("after the entry is durable: %+v", r.Status())
+	}
+}
+
+// Corruption has undone a truncation: the replica had acknowledged 2@1, and now has 2@2 again. That log is more up to date,
+// but the leader counts on the other. A message that only confirms the common prefix must not end the reports.
+func TestSurvivingLogDoesNotEndALoss(t *testing.T) {
+	for _, late := range []string{"heartbeat", "entry", "snapshot"} {
+		c := newTestCluster(t, 3)
+		c.installs = true
+		first := c.elect()
+		c.run(3)
+		c.snapshot(first)
+		snapshot := c.replicas[first].snapshot
+		c.isolate(first)
+		x := first
+		c.runWhile(func() bool { x = c.leader(); return x == first || x == 0 })
+		c.run(3)
+
+		r := c.replicas[x]
+		disk := r.disk
+		disk.HardState.Commit = 0
+		disk.HardState.Missing = EntryID{Term: snapshot.Term, Index: 2}
+		c.start(x, disk, r.cfg.Boot+1, r.cfg.Limits)
+
+		m := Message{Kind: KindAppendEntries, Cluster: r.cfg.Cluster, From: first, To: x, Boot: 1, Term: r.term + 1}
+		switch late {
+		case "entry":
+			m.AppendEntries.Entries = disk.Entries[:1]
+		case "snapshot":
+			m.Kind = KindInstallSnapshot
+			m.InstallSnapshot = &InstallSnapshot{Snapshot: snapshot, Length: uint32(snapshot.Size), Data: make([]byte, snapshot.Size)}
+		}
+		c.step(x, Input{Kind: InputMessage, Message: &m})
+		c.deliver()
+		s := c.replicas[x].Status()
+		if s.Leader != first || s.Last.Term == snapshot.Term || (late == "snapshot") != (s.Snapshot == snapshot.EntryID) {
+			t.Fatalf("%s: the situation was not reached: %+v", late, s)
+		}
+		if s.Missing == (EntryID{}) {
+			t.Errorf("after a late %s, the replica no longer reports its loss", late)
+		}
+	}
 }
 
 // A leader may learn of missing entries while a snapshot transfer is in progress. It does not restart the transfer.
@@ -241,8 +359,7 @@ func TestBareAnswerDoesNotEndALoss(t *testing.T) {
 	}
 }
 
-// No change may leave the decision to a replica with missing entries: it counts only after something was committed
-// without it, and nothing would be.
+// No change may leave the decision to a replica with missing entries: it could not vote if the leader failed.
 func TestChangeDoesNotRelyOnMissingEntries(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

@@ -1,7 +1,11 @@
 package core
 
-// The values of Config.Rules. A change that makes a replica respond differently to the same inputs needs the next one, and
-// the same version in package recording.
+// The values of Config.Rules. Each is also a version in package recording, so that a recording replays under the rules
+// that made it.
+//
+// A fix that changes only the runs that meet the bug needs no version. An old recording of such a run stops at its first
+// differing checkpoint, and the error names the release that can replay it. Any other change to how a replica responds to
+// its inputs takes the next version, once in a release. A version is never a reason to leave a bug.
 const (
 	// rulesPeerDisks adds that a leader compares its disk with those of its peers.
 	rulesPeerDisks = 3
@@ -12,8 +16,11 @@ const (
 	// rulesOfV06 adds that a leader that commits nothing steps down, that a widened election timeout narrows again, that
 	// patience lets a replica with a slow disk take over, and that a leader with a stalling disk tests the others with a no-op.
 	// A snapshot that overtakes the log also ends a stall.
-	rulesOfV06  = 6
-	rulesLatest = rulesOfV06
+	rulesOfV06 = 6
+	// rulesOfV08 changes when a repair of missing entries ends: the leader waits for no commit, and the follower does not
+	// rely on the log that survived.
+	rulesOfV08  = 7
+	rulesLatest = rulesOfV08
 )
 
 // follows reports whether the replica follows a rule set, which includes all earlier ones.

@@ -314,7 +314,9 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		out.RestoreSet, out.Restore = true, *s
 		r.noteRestore(s.Index)
 	}
-	r.maybeClearMissing(out)
+	if s.EntryID.UpToDate(r.missing) || !r.cfg.follows(rulesOfV08) {
+		r.maybeClearMissing(out)
+	}
 	if r.leader != 0 {
 		r.answerInstall(r.leader, &InstallSnapshot{Snapshot: *s}, s.Size, s.Index, out)
 	}

@@ -32,12 +32,20 @@ type Result struct {
 	Cut bool
 }
 
-// DifferenceError reports that the replay diverged from the recorded replica. Either the code has changed or the
-// recording is corrupt.
-type DifferenceError struct{ Inputs, Got, Want uint64 }
+// DifferenceError reports that the replay diverged from the recorded replica. Either the replica met a bug that has since
+// been fixed, or the recording is corrupt. The message names the release that can replay it.
+type DifferenceError struct {
+	Inputs, Got, Want uint64
+
+	version int // of the recording
+}
 
 func (e *DifferenceError) Error() string {
-	return fmt.Sprintf("recording: after %d inputs the state has hash %016x, and that of the replica had %016x: the code has changed, or the recording is damaged", e.Inputs, e.Got, e.Want)
+	text := fmt.Sprintf("recording: after %d inputs the state has hash %016x, and that of the replica had %016x: the code has changed, or the recording is damaged", e.Inputs, e.Got, e.Want)
+	if e.version != 0 {
+		text += fmt.Sprintf("; replay it with the simrun of the release that recorded it (%s)", releases[e.version])
+	}
+	return text
 }
 
 // Replay runs a recording through a new core. If each is not nil, Replay calls it after every input; the Step and
@@ -76,7 +84,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 		case len(b) == 17 && b[0] == frameCheck:
 			n, want := binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])
 			if got := raft.Hash(); got != want || n != result.Inputs {
-				return result, &DifferenceError{result.Inputs, got, want}
+				return result, &DifferenceError{Inputs: result.Inputs, Got: got, Want: want, version: s.Version}
 			}
 			result.Checks, result.Checked = result.Checks+1, n
 			continue
