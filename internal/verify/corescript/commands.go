@@ -69,11 +69,15 @@ var commands = map[string]func(c *Cluster, a *arguments){
 	},
 	"corrupt": func(c *Cluster, a *arguments) {
 		unknown := a.flag("unknown")
+		undo := a.flag("undo")
 		h, from := c.replica(a.id()), core.Index(number(a.word("index")))
 		if h.Raft != nil || !h.MayCorrupt(from) {
 			fail("replica %d must be down, and have an entry at index %d after its snapshot", h.ID(), from)
 		}
-		h.Corrupt(from, unknown)
+		if undo && !h.MayUndo(from) {
+			fail("the latest truncation of replica %d was not at index %d", h.ID(), from)
+		}
+		h.Corrupt(model.Corruption{From: from, Unknown: unknown, Undo: undo})
 		c.print("%d loses its entries from %d on", h.ID(), from)
 	},
 

@@ -30,7 +30,7 @@ const (
 	inputPersist
 	inputApply
 	inputRestart // a model.Torn, times two, plus one if the state machine survives
-	inputCorrupt // the first lost index, times two, plus one if the entries' ids are lost too
+	inputCorrupt // see corruptionOf
 	inputOverlap
 	inputKinds
 )
@@ -39,6 +39,18 @@ func inputOf(kind inputKind, argument int) input { return input(kind)<<16 | inpu
 
 func (in input) kind() inputKind { return inputKind(in >> 16) }
 func (in input) argument() int   { return int(uint16(in)) }
+
+// The argument of inputCorrupt is the first lost index times corruptIndex, plus these flags.
+const (
+	corruptUnknown = 1 << iota
+	corruptUndo
+	corruptIndex
+)
+
+func corruptionOf(argument int) model.Corruption {
+	return model.Corruption{From: core.Index(argument / corruptIndex), Unknown: argument&corruptUnknown != 0,
+		Undo: argument&corruptUndo != 0}
+}
 
 // choice is an input other than a message, with the budget that it uses.
 type choice struct {
@@ -63,8 +75,11 @@ func (s *space) choices(n *model.Node) (all []choice) {
 		}
 	}
 	for from := n.Disk.Latest().Index + 1; n.MayCorrupt(from); from++ {
-		offer(inputCorrupt, 2*int(from), Corruptions)
-		offer(inputCorrupt, 2*int(from)+1, Corruptions)
+		for flags := range corruptIndex {
+			if flags&corruptUndo == 0 || n.MayUndo(from) {
+				offer(inputCorrupt, corruptIndex*int(from)+flags, Corruptions)
+			}
+		}
 	}
 	if n.Raft == nil {
 		return all
@@ -158,7 +173,7 @@ func (s *space) perform(h *model.Host, n *model.Node, in input) {
 			n.Crash(0, model.Torn(x/2))
 		} else {
 			n.Crash(0, model.TornNothing)
-			n.Corrupt(core.Index(x/2), x%2 == 1)
+			n.Corrupt(corruptionOf(x))
 		}
 		h.Start(n, in.kind() == inputRestart && x%2 == 1)
 		n.DiskStalled, n.MachineStalled = disk, machine
@@ -210,7 +225,7 @@ func (s *space) commands(n *model.Node, in input) []string {
 		say("restart %d" + [...]string{"", " keep-machine"}[x%2])
 	case inputCorrupt:
 		say("crash %d")
-		say("corrupt %d %d"+[...]string{"", " unknown"}[x%2], x/2)
+		say("corrupt %d %d"+[...]string{"", " unknown", " undo", " unknown undo"}[x%corruptIndex], x/corruptIndex)
 		say("restart %d")
 	}
 	if restarts := in.kind() == inputRestart || in.kind() == inputCorrupt; restarts {

@@ -114,6 +114,7 @@ const symmetricMax = 5
 func (s *space) symmetries() []model.Hasher {
 	hasher := func(to []core.ReplicaID) model.Hasher {
 		return model.Hasher{Ticks: s.timed || s.plain.NoTimers, Restarts: s.scope.Bounds[Restarts]+s.scope.Bounds[Corruptions] > 0,
+			Corruptions: s.scope.Bounds[Corruptions] > 0,
 			Rename: func(id core.ReplicaID) core.ReplicaID {
 				if i := s.place(id); i >= 0 {
 					return to[i]

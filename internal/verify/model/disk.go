@@ -151,6 +151,7 @@ type Disk struct {
 
 	snapshots []Snapshot // in the order of their indexes; the first is the initial configuration alone
 	incoming  []byte
+	truncated []core.Entry // what the latest truncation removed; an append-only file still holds these entries
 }
 
 // Latest returns the latest snapshot.
@@ -172,7 +173,7 @@ func (d *Disk) write(w *Write) bool {
 			violate(hostContract, "the log is compacted up to %d, but the snapshot is at %v", w.compact, d.Latest().EntryID)
 		}
 		d.HardState = w.HardState
-		d.Log.write(w)
+		d.writeLog(w)
 	}
 	if w.Taken != nil {
 		d.keep(*w.Taken)
@@ -206,6 +207,18 @@ func (d *Disk) write(w *Write) bool {
 	return true
 }
 
+// writeLog makes the changes to the log durable.
+func (d *Disk) writeLog(w *Write) {
+	old := d.Log
+	d.Log.write(w)
+	switch {
+	case w.reset != nil:
+		d.truncated = nil
+	case w.Truncate != 0:
+		d.truncated = old.Entries[w.Truncate-old.Base.Index-1:]
+	}
+}
+
 func (d *Disk) keep(s Snapshot) {
 	i := len(d.snapshots)
 	for d.snapshots[i-1].Index > s.Index {
@@ -221,6 +234,7 @@ func (d *Disk) recover() core.State {
 	latest := d.Latest()
 	if !d.Log.has(latest.EntryID) {
 		d.Log.reset(&latest.Snapshot)
+		d.truncated = nil
 	}
 	d.Log.baseConfiguration = latest.Configuration
 	d.snapshots, d.incoming = []Snapshot{d.snapshots[0], *latest}, nil
