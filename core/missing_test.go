@@ -479,8 +479,11 @@ func (c *chaos) forget(id ReplicaID) {
 }
 
 // stuck reports whether members were removed until, for lack of names, those whose disks have
-// forgotten something are needed for a quorum. Then nothing is safe but to wait for others.
+// forgotten something are needed for a quorum. Without a leader, nothing is then safe but to wait for others.
 func (c *chaos) stuck() bool {
+	if c.leader() != 0 {
+		return false
+	}
 	for _, id := range c.ids {
 		k := c.replicas[id].Configuration()
 		if k.Joint().Tally(func(id ReplicaID) quorum.Ballot {

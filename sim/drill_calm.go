@@ -234,8 +234,8 @@ func (d *driller) writesToNormal(leader *host) (least, most int) {
 	return least, most + reportWrites
 }
 
-// reportWrites is how many writes the news of a recovery may lag. A replica that has lost entries needs one commit without
-// it, learns of that with the next append, and its answer to the one after that shows it to be fit.
+// reportWrites is how many writes the news of a recovery may lag. A replica that has lost entries stores the leader's log
+// with one append, gets the confirmation with the next, and its answer to the one after that shows it to be fit.
 const reportWrites = 3
 
 // writesToFast returns after how many fast writes a replica may no longer take its disk for slow. Its estimate of a write's

@@ -136,8 +136,8 @@ func (d *driller) drillStall(h *host) {
 	h.replanSync()
 }
 
-// drillFound checks that replicas whose disks have lost entries stop reporting that, once a quorum has committed
-// another entry without them. Until then they neither campaign nor count.
+// drillFound checks that replicas whose disks have lost entries stop reporting that once they have the leader's log.
+// Until then they neither campaign nor count.
 func (d *driller) drillFound() {
 	leader := d.leader()
 	raft := d.hosts[leader].replica.Core()
@@ -146,14 +146,10 @@ func (d *driller) drillFound() {
 		r := d.hosts[id-1].replica
 		return r != nil && r.Core().Status().Missing != (core.EntryID{})
 	}
-	if !spec.Quorum(&c, func(id core.ReplicaID) bool { return d.hosts[id-1].replica != nil && !missing(id) }) ||
-		!d.warmUp(leader, "drill") {
-		return
-	}
 	for _, id := range spec.Members(&c) {
 		if !d.await(drillTimeouts, func() bool { return !missing(id) }) && !d.over() && raft.Status().Term == term {
 			d.failAt(Liveness, int(id)-1, PropertyPromises,
-				"without faults, it has the leader's log and more has been committed, but it still reports missing entries")
+				"without faults, it has the leader's log, but it still reports missing entries")
 		}
 	}
 }

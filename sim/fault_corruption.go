@@ -120,6 +120,9 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 	}
 	t.log.Put(files)
 	h.torn = true
+	if end := simdisk.EndOf(&before.State); spec.UpToDate(end, h.tornEnd) {
+		h.tornEnd = end
+	}
 	return true
 }
 

@@ -308,7 +308,7 @@ func (l *diskLoss) watch() {
 func (l *diskLoss) answerable(leader, victim *host) bool {
 	w := l.w
 	if l.nemesis.partition != 0 || w.network.Clogged() || w.filtered || leader.paused || victim.replica == nil ||
-		victim.paused {
+		victim.paused || max(leader.withheld.until, victim.withheld.until) > w.now {
 		return false
 	}
 	// The victim has forgotten the leader's term, and sends nothing until that term is durable again.

@@ -11,7 +11,7 @@ import (
 )
 
 // reflexes is the driver of Scenario.Reflexes. scenario.Reflex describes the moments and the reactions, and
-// fault_reflex_network.go and fault_reflex_sequences.go have the more involved reactions.
+// the other files fault_reflex_*.go have the more involved reactions.
 type reflexes struct {
 	w        *world
 	nemesis  *nemesis
@@ -198,6 +198,8 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		r.echo(h)
 	case do == plan.ReactStray && has(FaultStraggle) && r.strays != nil:
 		r.stray(h, l)
+	case do == plan.ReactWithhold && has(FaultStraggle) && h.replica != nil:
+		r.withhold(h)
 	case do == plan.ReactPause && has(FaultPause):
 		n.pauseProcess(h.index)
 	case do == plan.ReactHoldSync && has(FaultDiskStall):
@@ -357,5 +359,6 @@ func (r *reflexes) heal() {
 	r.w.phaseVisits = nil
 	for i := range r.w.hosts {
 		r.w.hosts[i].disk.fuse = 0
+		r.w.hosts[i].withheld = withheld{}
 	}
 }

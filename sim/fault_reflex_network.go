@@ -134,6 +134,7 @@ type inbox [core.KindTimeoutNow]struct {
 
 // sawDelivery implements messageObserver.
 func (r *reflexes) sawDelivery(h *host, m *core.Message, p *packet) {
+	r.maybeReleaseWithheld(&r.w.hosts[p.from], m)
 	if r.strays != nil {
 		r.strays[h.index].keep(m, p)
 	}

@@ -49,7 +49,10 @@ type host struct {
 	joined    bool // the replica has seen a configuration that includes it
 	oldBuild  bool // the machine has the old build of a workload with Upgrades
 	addresses addresses
-	monitor   hostMonitor
+
+	withheld withheld     // the messages that a reflex holds back
+	tornEnd  core.EntryID // the most up-to-date end that the durable log had before a corruption
+	monitor  hostMonitor
 	// ableUpTo is the highest index up to which a process has been asked to acknowledge entries while it was not blocked.
 	ableUpTo core.Index
 

@@ -16,8 +16,20 @@ func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
 	if hard.Commit > max(held.Last.Index, held.Snapshot.Index) {
 		mon.fail(PropertyTrueDurability, "it writes the commit index %d, but its durable log ends in %v", hard.Commit, held.Last)
 	}
-	if lost := held.HardState.Missing; hard.Missing != lost && !mon.found &&
-		!spec.UpToDate(held.Last, lost) && !spec.UpToDate(held.Snapshot.EntryID, lost) {
+
+	lost := held.HardState.Missing
+	if hard.Missing == lost {
+		return
+	}
+	if mon.found {
+		// A leader has confirmed the repair, so the disk must make up for what was really lost. No leader can know of a
+		// rollback, or of entries from a term that never became durable here.
+		lost = mon.tornEnd
+		if mon.lost || lost.Term > hard.Term {
+			return
+		}
+	}
+	if !spec.UpToDate(held.Last, lost) && !spec.UpToDate(held.Snapshot.EntryID, lost) {
 		mon.fail(PropertyTrueDurability,
 			"it writes that the entries up to %v are no longer missing, but its durable log ends in %v", lost, held.Last)
 	}
@@ -26,7 +38,11 @@ func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
 // checkLossBelieved is called when a leader has learnt from m that a peer has lost entries. Whatever it was sending to
 // that peer, no earlier acknowledgement may count any longer.
 func (mon *replicaMonitor) checkLossBelieved(m *core.Message) {
-	if p := mon.peer(m.From); p.Match > m.AppendEntriesResponse.Match {
+	p := mon.peer(m.From)
+	if p.MissingBoot > m.Boot {
+		mon.fail(PropertyTrueDurability, "it takes %v from boot %d of replica %d for a report of boot %d", m, m.Boot, m.From, p.MissingBoot)
+	}
+	if p.Match > m.AppendEntriesResponse.Match {
 		mon.fail(PropertyTrueDurability, "it has got %v from replica %d, and still takes its log to be durable up to %d",
 			m, m.From, p.Match)
 	}

@@ -39,7 +39,7 @@ func (cm *clusterMonitor) awaitRecovery() {
 			return
 		}
 	}
-	if cm.over() || check.MayStall(cm.checker.Standings(), cm.links) {
+	if cm.over() || (cm.impaired() && cm.mayStall(cm.checker.Standings(), cm.links)) {
 		return
 	}
 	missing := cm.recovery.Missing()
@@ -48,6 +48,17 @@ func (cm *clusterMonitor) awaitRecovery() {
 	}
 	cm.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended at %s%s",
 		missing, p.Ticks(bound), show.Seconds(cm.recovery.HealedAt), cm.unrecoveredText()))
+}
+
+// impaired reports whether any fault has outlasted the healing. If none has, a cluster in which no replica can be elected has
+// no excuse: the protocol itself has led it there.
+func (cm *clusterMonitor) impaired() bool {
+	for i := range cm.installed {
+		if h := &cm.hosts[i]; h.replica == nil || h.torn || h.lost {
+			return true
+		}
+	}
+	return cm.scenario.LeaveCut != ""
 }
 
 // settled reports whether the leader has nothing left to finish: no joint or uncommitted configuration, no transfer,

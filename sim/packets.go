@@ -100,6 +100,7 @@ func (h *host) Send(m *core.Message) {
 	n := w.network.Send(w.now, netsim.Packet{
 		From: netsim.End(h.index), To: netsim.End(to), Kind: uint8(m.Kind), Size: uint32(len(p.bytes)), Handle: uint64(slot),
 	}, out)
+	h.withheld.delay(m.Kind, out[:n])
 	if w.sink != nil {
 		w.traceSent(h.index, m, out[:n])
 	}

@@ -50,8 +50,20 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	if d.Chance("calm", 1, 1) { // the tape of an earlier release lacks this decision, and so has no calm
 		s.Calm = oneOf(d, "calm/procedure", plan.CalmNames[:]...)
 	}
+	if !rough {
+		d.boundLength(&s)
+	}
 	out.leaveOut(&s)
 	return s
+}
+
+// boundLength shortens seven in eight of the runs that are both long and busy. One of those costs as much as fifty rough
+// runs, and seldom reaches anything that they miss.
+func (d draw) boundLength(s *Scenario) {
+	const operationsMax = 4000
+	if d.Chance("length/bounded", 7, 8) {
+		s.FaultNanos = min(s.FaultNanos, operationsMax*1e9/s.Traffic.RatePerSecond)
+	}
 }
 
 // host gives the hosts of a quarter of the scenarios some of the options that servers use.

@@ -43,6 +43,7 @@ import (
 //	filter       messages of some kinds, from or to the replica, are lost or delayed for a while (loss, reorder)
 //	echo         messages that the replica received earlier arrive again (straggle)
 //	stray        so do snapshot chunks and messages about lost entries, at it and at the leader (straggle)
+//	withhold     its messages of some kinds are held back until it has restarted and a later one has arrived (straggle)
 //	pause        its process is suspended (pause)
 //	hold-sync    its disk stalls until it replaces the end of its log or enters another term (disk-stall)
 //	stall-apply  its state machine stalls (apply-stall)

@@ -90,7 +90,7 @@ var reactionFaults = [plan.ReactionCount][]FaultKind{
 	plan.ReactOutrun: {FaultIsolate}, plan.ReactReboot: {FaultPowerOne}, plan.ReactFill: {FaultDiskFull},
 	plan.ReactLag: {FaultDiskStall, FaultPowerOne}, plan.ReactChurn: {FaultIsolate},
 	plan.ReactStray: {FaultStraggle}, plan.ReactPause: {FaultPause},
-	plan.ReactRelapse: {FaultDiskSectors, FaultDiskTail},
+	plan.ReactRelapse: {FaultDiskSectors, FaultDiskTail}, plan.ReactWithhold: {FaultStraggle, FaultPowerOne},
 }
 
 // frequentMoments occur many times in each election timeout.
@@ -181,6 +181,9 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 		d.reflex(s, "any", plan.MomentNames[1:plan.MomentPhase], plan.ReactionNames[:plan.ReactCall])
 	}
 	d.roughPhases(s)
+	if d.Chance("rough/withhold", 1, 16) {
+		d.reflex(s, "withhold", plan.MomentNames[1:plan.MomentPhase], []string{"withhold"})
+	}
 	if t.LeaseReads != 0 {
 		s.Faults &^= ClockFaults
 	}
@@ -196,7 +199,7 @@ func (d draw) roughPhases(s *Scenario) {
 		s.addReflex("phase", "again", oneOf(d, "rough/phases/again/percent", 10, 20, 40))
 	}
 	if d.Chance("rough/phases/any", 1, 8) {
-		s.addReflex("phase", oneOf(d, "rough/phases/do", plan.ReactionNames[:]...), 20)
+		s.addReflex("phase", oneOf(d, "rough/phases/do", plan.ReactionNames[:plan.ReactWithhold]...), 20)
 	}
 }
 
@@ -335,6 +338,20 @@ func (d draw) roughRepairs(s *Scenario) {
 	s.addReflex("found", "relapse", 50)
 	s.addReflex("start", "stray", 70)
 	s.addReflex("entries", "stray", 20)
+	if d.Chance("rough/repairs/withhold", 1, 2) {
+		// A forwarded read can tell the leader of a restart before any response does.
+		s.Traffic.FollowerReads = max(s.Traffic.FollowerReads, 50)
+		s.addReflex("start", "withhold", 50)
+		s.addReflex("start", "burst", 100)
+	}
+	if d.Chance("rough/repairs/end", 1, 3) {
+		// The faults end in the middle of a repair, and what remains of the cluster may need that replica.
+		s.addReflex("start", "end", 20)
+		s.Drill, s.LeaveDown, s.LeaveCut = "", (s.Replicas-1)/2, ""
+		if d.Chance("rough/repairs/cut", 1, 2) {
+			s.LeaveDown, s.LeaveCut = 0, netsim.ShapeAny.String()
+		}
+	}
 }
 
 // roughChurn makes clients wait long enough for their requests to see several leaders.

@@ -104,9 +104,9 @@ func TestScenariosAreVaried(t *testing.T) {
 			t.Errorf("fault %v is on in %d of %d scenarios", FaultKind(k), n, seeds)
 		}
 	}
-	// 20,000 seeds are to cover 250 hours.
-	if mean := sum / seeds; mean < 46_000 {
-		t.Errorf("scenarios have faults for %d ms on average, want 46 s", mean)
+	// 20,000 seeds are to cover 200 hours.
+	if mean := sum / seeds; mean < 36_000 {
+		t.Errorf("scenarios have faults for %d ms on average, want 36 s", mean)
 	}
 }
 

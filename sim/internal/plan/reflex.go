@@ -46,6 +46,7 @@ const (
 	ReactRelapse
 	ReactCall
 	ReactAgain
+	ReactWithhold
 	ReactionCount
 )
 
@@ -53,5 +54,5 @@ const (
 var ReactionNames = [ReactionCount]string{
 	"fault", "cut-off", "cut-half", "rival", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync",
 	"stall-apply", "crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
-	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause", "relapse", "call", "again",
+	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause", "relapse", "call", "again", "withhold",
 }
