@@ -151,9 +151,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		resp.Match = min(verified, r.log.persistedIndex)
 	}
 	r.extendResponse(resp)
-	if !r.cfg.follows(rulesOfV08) {
-		r.maybeClearMissing(out)
-	}
+	r.maybeTrustSurvivingLog(out) // only now, so that the response above still reports the loss
 }
 
 // extendResponse sets the flags of Config.ExtendedResponses.

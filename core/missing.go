@@ -15,8 +15,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //   - Its responses report the loss. The leader forgets the earlier acknowledgements, resends the entries, and does not
 //     count the replica towards commits.
 //
-// Recovery is complete when the replica has stored an entry or a snapshot that is as up to date as what it had
-// acknowledged, or when a leader confirms it (recoveredBoot). docs/design.md gives the safety argument.
+// Recovery is complete when the durable log matches a leader's and is as up to date as what was acknowledged, or when a
+// leader confirms it (recoveredBoot). docs/design.md gives the safety argument.
 //
 // The term and vote are intact, so the replica's responses still confirm leadership for reads, leases and CheckQuorum.
 
@@ -31,9 +31,9 @@ func (r *Raft) acknowledged() EntryID {
 	return r.missing
 }
 
-// maybeClearMissing ends recovery if the durable log has caught up with the missing entries. Call it only when something
-// from a leader has become durable. The log that survived the corruption proves nothing, however up to date it is: it may
-// predate a truncation, and a leader that has not heard of the loss would then take the disk for wiped.
+// maybeClearMissing ends recovery if the durable log has caught up with the missing entries. That log must be known to
+// match the leader's. One that has merely survived may predate a truncation, however up to date it is, and a leader that
+// has not heard of the loss would then take the disk for wiped.
 func (r *Raft) maybeClearMissing(out *Ready) {
 	if r.missing == (EntryID{}) {
 		return
@@ -41,6 +41,17 @@ func (r *Raft) maybeClearMissing(out *Ready) {
 	term, _, _ := r.log.position(r.log.persistedIndex)
 	if (EntryID{Term: term, Index: r.log.persistedIndex}).UpToDate(r.missing) {
 		r.clearMissing(out)
+	}
+}
+
+// maybeTrustSurvivingLog ends recovery if no entry was lost after all. A log that ends in the leader's term matches the
+// leader's, so it needs no confirmation, which a leader of an earlier release may never send.
+func (r *Raft) maybeTrustSurvivingLog(out *Ready) {
+	if r.missing == (EntryID{}) {
+		return
+	}
+	if term, _, _ := r.log.position(r.log.persistedIndex); term == r.term || !r.cfg.follows(rulesOfV08) {
+		r.maybeClearMissing(out)
 	}
 }
 

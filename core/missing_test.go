@@ -208,6 +208,26 @@ func TestSurvivingLogDoesNotEndALoss(t *testing.T) {
 	}
 }
 
+// A leader of an earlier release confirms no repair that its quorum needs. A follower that has lost no entry must not wait
+// for that.
+func TestCompleteLogNeedsNoConfirmation(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	x := l%3 + 1
+	c.run(3)
+	c.replicas[l].cfg.Rules = rulesOfV06
+	c.cut = func(m *Message) bool { return m.To != x }
+	c.propose(l, 1)
+	c.run(1)
+
+	c.isolate(6 - l - x)
+	c.tear(x, c.replicas[l].log.lastIndex(), false)
+	c.run(6)
+	if s := c.replicas[l].Status(); s.Commit != s.Last.Index {
+		t.Errorf("leader %+v\nfollower %+v", s, c.replicas[x].Status())
+	}
+}
+
 // A leader may learn of missing entries while a snapshot transfer is in progress. It does not restart the transfer.
 func TestSnapshotGoesOnWhenEntriesAreMissing(t *testing.T) {
 	c := newTestCluster(t, 3)
