@@ -123,7 +123,7 @@ core/ids < internal/kvapi < kv, client, kvserver/internal/store
 server < internal/verify/testcluster
 core < internal/verify/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/store, kvserver/internal/metrics
-server/servertest, kv, internal/verify/streams < kvserver/internal/testkit
+server/servertest, kv, internal/verify/streams, internal/verify/testsize < kvserver/internal/testkit
 kvserver/internal/riotapi < kvserver
 kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd

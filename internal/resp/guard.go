@@ -29,8 +29,9 @@ const (
 	// lastCallTime is the end of that time, in which a connection begins to refuse once it has answered all that has arrived.
 	// That is probably between two pipelines, so that none is executed in part.
 	lastCallTime = refuseTimeMax / 2
-	// BusyStopTime is how long a stop with enough time takes for a busy client that waits for its replies.
-	BusyStopTime = finishTime - lastCallTime + pauseTime
+	// AdmitTime is how long a port may stay open in a stop with enough time. It ends before [Guard.JoinStop] turns clients
+	// away, so that the last of them is still served.
+	AdmitTime = finishTime - lastCallTime - pollTime
 
 	// heldBytesMax bounds the replies that a Guard withholds.
 	heldBytesMax = 64 << 10
@@ -60,16 +61,17 @@ const (
 // the current one, and the pause is sure to come. The reply to a command that has taken effect is never withheld, because a
 // client that times out would send the command again. A stop therefore ends a busy connection with a refusal.
 //
-// A client that keeps sending during that refusal shares the connection among its callers. Such libraries report refusals, but
-// resend unanswered commands, so the connection then closes without the refusals.
+// A client that keeps sending during that refusal shares the connection among its callers. It is taken for an older
+// ioredis, which has no name, reports refusals and resends unanswered commands. The connection then closes without the refusals.
 //
 // Stop and Release may be called at any time. The other methods belong to the goroutine that serves the connection.
 type Guard struct {
 	// InTransaction is set by the server before Await if the next commands depend on the connection's state, such as a WATCH.
 	// They would mean something else on a new connection, so a stop executes or refuses them rather than have them resent.
 	InTransaction bool
-	// ResendsUnanswered is set by the server if the client never resends a command that was answered, even within a pipeline.
-	ResendsUnanswered bool
+	// NeverResendsAnswered is set by the server if the client never resends a write that was answered, even within a pipeline.
+	// A stop then needs no refusal, and closes the connection when all that has arrived is answered.
+	NeverResendsAnswered bool
 
 	conn net.Conn
 	in   *Reader
@@ -278,7 +280,7 @@ func (g *Guard) giveUp() bool {
 
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {
-	case g.released.Load(), g.mayDrop && g.ResendsUnanswered && len(g.held) == 0:
+	case g.released.Load(), g.mayDrop && g.NeverResendsAnswered && len(g.held) == 0:
 		g.End()
 		return true
 	case !g.overdue():

@@ -4,7 +4,7 @@ package resp
 // restarted, and go-redis fails its callers once its only address has refused connections for half a second. Clients with several
 // addresses do better with a closed port, so a server keeps it open only for go-redis.
 type Port interface {
-	// KeepOpen postpones the effect of Close until the drain has ended, or by BusyStopTime. Connections that are too late to
-	// join the stop wait in the backlog, and are then reset, after which go-redis dials again.
+	// KeepOpen postpones the effect of Close until the drain has ended, or by AdmitTime. Later connections are refused,
+	// which unlike a reset tells their clients that nothing was done.
 	KeepOpen()
 }

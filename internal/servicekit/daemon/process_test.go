@@ -204,6 +204,41 @@ func TestShutdownKeepsTheRedisPortOpen(t *testing.T) {
 	})
 }
 
+// A client that connects for each request is served or refused, at any moment of a stop. A reset would leave its outcome unknown.
+func TestShutdownResetsNoNewConnection(t *testing.T) {
+	for _, library := range []string{"go-redis(,go1.26.0)", "redis-py"} {
+		synctest.Test(t, func(t *testing.T) {
+			const gap = 17 * time.Millisecond // so that no dial coincides with the closing of the port
+			l := startLone(t, discard)
+			busy, _ := l.send(redisAt, "CLIENT SETINFO LIB-NAME "+library+"\r\n")
+			time.Sleep(gap)
+			stopped := make(chan error)
+			go func() { stopped <- l.shutdown() }()
+
+			var clients sync.WaitGroup
+			for at := gap; at < drainTime; at += gap {
+				time.Sleep(gap)
+				_, _ = io.WriteString(busy, "PING\r\n") // it only prolongs the stop
+				clients.Go(func() {
+					conn, err := l.clients.Dial(t.Context(), redisAt)
+					if err != nil {
+						return
+					}
+					defer conn.Close()
+					_, _ = io.WriteString(conn, "INCR n\r\n") // the reply reports a failure
+					if reply, err := bufio.NewReader(conn).ReadString('\n'); !strings.HasPrefix(reply, ":") {
+						t.Errorf("beside %s, after %v: got %q and %v", library, at, reply, err)
+					}
+				})
+			}
+			clients.Wait()
+			if err := <-stopped; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // go-redis resends a whole pipeline if one reply is missing.
 func TestShutdownAnswersAWholePipeline(t *testing.T) {
 	const commands = 2000

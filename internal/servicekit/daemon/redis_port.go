@@ -15,7 +15,7 @@ type redisPort struct {
 }
 
 // KeepOpen implements resp.Port.
-func (p *redisPort) KeepOpen() { p.kept.Store(time.AfterFunc(resp.BusyStopTime, p.release)) }
+func (p *redisPort) KeepOpen() { p.kept.Store(time.AfterFunc(resp.AdmitTime, p.release)) }
 
 // Close closes the listener, unless it is kept open until release.
 func (p *redisPort) Close() error {

@@ -32,11 +32,21 @@ func startRedis(t *testing.T, n int, o store.Options) (addresses []string, apis 
 // startRedisInBubble starts one replica within synctest.Test, and connects a client to it.
 func startRedisInBubble(t *testing.T) (*testkit.RedisClient, *Server) {
 	t.Helper()
-	r := New(store.New(testkit.StartInBubble(t), store.Options{}))
+	r := serveInBubble(t, testkit.StartInBubble(t), store.Options{})
+	return connectTo(t, r), r
+}
+
+// serveInBubble returns a server without a listener, for connectTo.
+func serveInBubble(t *testing.T, s *server.Server, o store.Options) *Server {
+	r := New(store.New(s, o))
 	t.Cleanup(func() { _ = r.Close() })
+	return r
+}
+
+func connectTo(t *testing.T, r *Server) *testkit.RedisClient {
 	ours, theirs := net.Pipe()
 	r.connect(ours)
-	return testkit.Dialed(t, theirs), r
+	return testkit.Dialed(t, theirs)
 }
 
 // serveRedis starts a Redis server for each replica.

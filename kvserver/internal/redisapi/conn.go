@@ -61,6 +61,8 @@ type clientConn struct {
 	calls  []invocation
 	held   *invocation
 	runNow bool // execute calls before reading further commands
+	// batchLimit is how many of calls the next batch may take; see batchGrowth.
+	batchLimit int
 	// merged is scratch space for runBatch.
 	merged merged
 
@@ -123,6 +125,7 @@ func (c *clientConn) serve() {
 			continue
 		}
 		c.runNow = false
+		c.batchLimit = batchCallsMax
 		if c.held != nil {
 			held := c.held
 			c.held = nil
@@ -206,8 +209,15 @@ func (c *clientConn) fill() bool {
 		c.calls, c.merged = nil, merged{}
 	}
 	c.guard.InTransaction = c.txnState() != txnState{}
-	c.guard.ResendsUnanswered = strings.HasPrefix(c.library[0], "ioredis")
+	c.guard.NeverResendsAnswered = neverResendsAnswered(c.library[0])
 	return c.guard.Await(c.deadline, c.read)
+}
+
+// neverResendsAnswered reports whether a library is known not to resend a write that was answered. valkey is the name
+// of valkey-go, which has the code of rueidis.
+func neverResendsAnswered(library string) bool {
+	name, _, _ := strings.Cut(library, "(") // a framework may add its own name
+	return strings.HasPrefix(name, "ioredis") || name == "node-redis" || name == "rueidis" || name == "valkey"
 }
 
 // reserveBuffer adjusts the reserved memory to what the next read needs. It returns false if the budget lacks that.

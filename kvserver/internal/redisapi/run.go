@@ -17,6 +17,10 @@ import (
 // batchCallsMax is the largest number of commands in a batch.
 const batchCallsMax = 128
 
+// After a command has failed, the waiting commands continue in short batches, because the next failure logs its whole batch
+// in vain. Each command that succeeds lengthens them by batchGrowth, so the wasted bytes are linear in the pipeline.
+const batchGrowth = 4
+
 var (
 	errValueNumber = "ERR value is not an integer or out of range"
 	errSyntax      = "ERR syntax error"
@@ -128,7 +132,7 @@ func (c *clientConn) runBatch() {
 	m.Command = kv.Command{Op: kv.OpTxn, Reads: m.Reads, Conditions: m.Conditions, Writes: m.Writes}
 	m.ends, m.bytes = m.ends[:0], 0
 	m.expiring = nil
-	for i := range c.calls {
+	for i := range min(len(c.calls), c.batchLimit) {
 		call := &c.calls[i]
 		before := m.at()
 		if (i > 0 && call.startsBatch) || !m.add(call) {
@@ -174,6 +178,9 @@ func (c *clientConn) runBatch() {
 		}
 	} else {
 		c.answer(c.calls[:n], m, r)
+		if r.Status == kv.StatusOK || r.Status == kv.StatusConflict {
+			c.batchLimit += batchGrowth * n
+		}
 	}
 	for i := range n {
 		c.server.metrics.note(&c.calls[i], c.calls[i].outcome)
@@ -205,6 +212,18 @@ func (c *clientConn) splitBatch(m *merged, r *kv.Reply) {
 		c.calls[len(m.ends)/2].startsBatch = true
 		return
 	}
+
+	if r.Status == kv.StatusFull { // the store blames no single write, so each command runs alone
+		for i := range m.ends {
+			call := &c.calls[i]
+			call.startsBatch = true
+			if call.refused == "" && call.flags&flagExpire != 0 { // its key is probably absent, which a read shows without an entry
+				call.command = call.asChange
+			}
+		}
+		return
+	}
+
 	for i := range m.ends {
 		end := m.ends[i].writes
 		if r.Status == kv.StatusConflict {
@@ -212,6 +231,7 @@ func (c *clientConn) splitBatch(m *merged, r *kv.Reply) {
 		}
 		if int(r.Failed) < end {
 			c.calls[i].startsBatch = true
+			c.batchLimit = max(i, 1)
 			return
 		}
 	}

@@ -38,12 +38,14 @@ type rivalMachine struct {
 	*kv.Machine
 	rival        atomic.Pointer[kv.Command]
 	transactions atomic.Int64
+	bytes        atomic.Int64 // of the transactions
 }
 
 func (m *rivalMachine) Apply(index, now uint64, command, reply []byte) []byte {
 	var c kv.Command
 	if kv.DecodeCommand(command, &c) == nil && c.Op == kv.OpTxn {
 		m.transactions.Add(1)
+		m.bytes.Add(int64(len(command)))
 		if rival := m.rival.Load(); rival != nil {
 			m.Machine.Apply(2*index-1, now, kv.AppendCommand(nil, rival), nil)
 		}

@@ -52,3 +52,35 @@ func TestStopRefusesUnlessAResendIsSafe(t *testing.T) {
 		})
 	}
 }
+
+// These libraries share a connection among their callers. A stop closes it as soon as it ceases to execute commands, because
+// most of them report an unknown outcome for each command that is left unanswered.
+func TestStopAnswersASharedConnectionToItsEnd(t *testing.T) {
+	for _, library := range []string{"node-redis", "node-redis(keyv_v5)", "rueidis", "valkey", "ioredis", "ioredis(bullmq)"} {
+		synctest.Test(t, func(t *testing.T) {
+			c, r := pipeToRedis(t, nil)
+			c.Do("CLIENT SETINFO LIB-NAME " + library)
+			go func() { _ = r.Shutdown(t.Context()) }() // it has no error
+
+			ended, total := make(chan struct{}), make(chan int)
+			go func() {
+				for sent := 0; ; sent++ {
+					select {
+					case <-ended:
+						total <- sent
+						return
+					case <-time.After(30 * time.Millisecond):
+						_, _ = io.WriteString(c.Conn, "PING\r\n") // the replies report a failure
+					}
+				}
+			}()
+			replies, _ := io.ReadAll(c.In) // it ends with the connection
+			close(ended)
+
+			if sent, answered := <-total, strings.Count(string(replies), "+PONG"); answered != sent || sent == 0 {
+				t.Errorf("%s: %d of %d commands were answered", library, answered, sent)
+			}
+			time.Sleep(2 * time.Second) // for the goroutines to end
+		})
+	}
+}
