@@ -2,13 +2,39 @@ package daemon
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/server"
 )
+
+// openBackup returns a reader of the named file, or of stdin for "-", that fails once ctx is done. A goroutine opens and reads
+// the file, because either can block on a pipe and cannot be interrupted.
+func openBackup(ctx context.Context, name string, stdin io.Reader) io.ReadCloser {
+	r, w := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(errors.New("interrupted, so nothing was restored")) })
+	go func() {
+		defer stop()
+		in := stdin
+		if name != "-" {
+			f, err := os.Open(name)
+			if err != nil {
+				w.CloseWithError(err)
+				return
+			}
+			defer f.Close()
+			in = f
+		}
+		_, err := io.Copy(w, in)
+		w.CloseWithError(err)
+	}()
+	return r
+}
 
 // A checkedBackup reads a backup, and ends with an error if the backup is intact but does not fit the program. It reads
 // its source only once, because that may be a pipe.

@@ -3,7 +3,9 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -14,11 +16,18 @@ import (
 // reload reads the environment, the configuration file and the secrets again, and applies the reloadable settings.
 // Secrets and settings fail independently: a mistake in one must not keep a withdrawn token valid.
 func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *Process, logger *slog.Logger) error {
+	if err := checkRereadable(o.configFile); err != nil {
+		return errors.Join(err, p.setup.Secrets.Reload(p.setup.Secrets.Files()))
+	}
 	next, fresh, err := o.program.reread(cmd)
 	if err != nil {
 		return errors.Join(err, p.setup.Secrets.Reload(p.setup.Secrets.Files()))
 	}
 	secretsErr := p.setup.Secrets.Reload(next.files)
+	if err := checkRereadable(next.memberFile); err != nil {
+		return errors.Join(err, secretsErr)
+	}
+
 	c, err := next.config()
 	level, levelErr := next.level()
 	if err = errors.Join(next.locate(err), next.locate(levelErr)); err == nil {
@@ -39,6 +48,15 @@ func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *Proces
 			"heartbeat-ticks", c.HeartbeatTicks)
 	}
 	return secretsErr
+}
+
+// checkRereadable refuses a file such as a pipe. A second read would block, or find it empty and so bring back the defaults.
+func checkRereadable(name string) error {
+	info, err := os.Stat(name)
+	if err != nil || info.Mode().IsRegular() || name == os.DevNull {
+		return nil // the read reports a file that is missing
+	}
+	return fmt.Errorf("%s is not a regular file, so it cannot be read again; restart the replica to change its settings", name)
 }
 
 // reread returns the settings that the same command line would have now.

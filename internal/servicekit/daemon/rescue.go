@@ -51,15 +51,8 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 			if err != nil {
 				return cli.Usage(err)
 			}
-			in := cmd.InOrStdin()
-			if args[0] != "-" {
-				f, err := os.Open(args[0])
-				if err != nil {
-					return err
-				}
-				defer f.Close()
-				in = f
-			}
+			in := openBackup(cmd.Context(), args[0], cmd.InOrStdin())
+			defer in.Close()
 			backup := p.checkWhileRead(in)
 			defer backup.wait()
 			index, err := server.Restore(dir, clusterID(cluster), first, backup)
