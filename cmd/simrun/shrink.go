@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -101,6 +102,8 @@ by default with 500 attempts.`,
 func targetWith(word, focus string) (*campaign.Single, error) {
 	s, err := campaign.ParseTarget(word)
 	switch {
+	case err != nil && isPipe(word): // it cannot be read again to find out what it held
+		return nil, fmt.Errorf("only a repro.json can come from a pipe, so save a plan or a recording in a file first: %w", err)
 	case err != nil:
 		return nil, cmp.Or(checkSimulated(word), checkScript(word), err)
 	case s.Repro == nil:
@@ -109,6 +112,11 @@ func targetWith(word, focus string) (*campaign.Single, error) {
 		return nil, fmt.Errorf("--focus %s: a recorded run keeps the focus that it was recorded with", focus)
 	}
 	return s, nil
+}
+
+func isPipe(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
 }
 
 // repeat executes a run in order to analyze it.
