@@ -18,7 +18,7 @@ import (
 const batchCallsMax = 128
 
 // After a command has failed, the waiting commands continue in short batches, because the next failure logs its whole batch
-// in vain. Each command that succeeds lengthens them by batchGrowth, so the wasted bytes are linear in the pipeline.
+// without effect. Each command that succeeds lengthens them by batchGrowth, so the wasted bytes are linear in the pipeline.
 const batchGrowth = 4
 
 var (
