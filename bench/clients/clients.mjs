@@ -1,14 +1,15 @@
 // Increments a key repeatedly with the given client until stdin closes. Usage: clients.mjs CLIENT HOST:PORT KEY
-// PAUSE_MS. The client ioredis-pipelines sends a GET and 20 increments at a time. ioredis-concurrent sends increments at
-// random intervals, and ioredis-waiting also waits for each reply.
+// PAUSE_MS. The client ioredis-pipelines sends a GET and 20 increments at a time. With the suffix -concurrent, redis or
+// ioredis sends increments at random intervals, and with -waiting it also waits for each reply.
 import Redis from 'ioredis'
 import { createClient } from 'redis'
 
 const [name, address, key, pause] = process.argv.slice(2)
+const [library, mode] = name.split('-')
 const [host, port] = address.split(':')
 
 let client
-if (name === 'redis') {
+if (library === 'redis') {
   client = createClient({ url: `redis://${address}` })
   client.on('error', () => {}) // without this, it throws them
   await client.connect()
@@ -43,9 +44,9 @@ async function increment() {
 
 const requestGapMillis = 20
 const calls = []
-while (!ended && (name === 'ioredis-concurrent' || name === 'ioredis-waiting')) {
+while (!ended && (mode === 'concurrent' || mode === 'waiting')) {
   calls.push(increment())
-  if (name === 'ioredis-waiting') await calls.pop()
+  if (mode === 'waiting') await calls.pop()
   await new Promise(resolve => setTimeout(resolve, Math.random() * 2 * requestGapMillis))
 }
 await Promise.all(calls)

@@ -16,16 +16,8 @@ import (
 // goClients are written in Go.
 func goClients() []client {
 	return []client{
-		{"go-redis", module("github.com/redis/go-redis/v9"), one(func(at *procs.Replica) (increment, func(), error) {
-			c := goredis.NewClient(&goredis.Options{Addr: at.Redis}) // it speaks RESP3
-			return func(ctx context.Context, key string) (int64, error) { return c.Incr(ctx, key).Result() }, func() { _ = c.Close() }, nil
-		})},
-		{"rueidis", module("github.com/redis/rueidis"), one(func(at *procs.Replica) (increment, func(), error) {
-			c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Redis}, DisableCache: true})
-			return func(ctx context.Context, key string) (int64, error) {
-				return c.Do(ctx, c.B().Incr().Key(key).Build()).AsInt64()
-			}, func() { c.Close() }, err
-		})},
+		{"go-redis", module("github.com/redis/go-redis/v9"), one(openGoRedis)},
+		{"rueidis", module("github.com/redis/rueidis"), one(openRueidis)},
 		{"valkey-go", module("github.com/valkey-io/valkey-go"), one(func(at *procs.Replica) (increment, func(), error) {
 			c, err := valkey.NewClient(valkey.ClientOption{InitAddress: []string{at.Redis}, DisableCache: true})
 			return func(ctx context.Context, key string) (int64, error) {
@@ -45,11 +37,26 @@ func goClients() []client {
 
 type increment func(ctx context.Context, key string) (int64, error)
 
+// opener connects a client to a replica, and also returns the function that closes it.
+type opener func(at *procs.Replica) (increment, func(), error)
+
+func openGoRedis(at *procs.Replica) (increment, func(), error) {
+	c := goredis.NewClient(&goredis.Options{Addr: at.Redis}) // it speaks RESP3
+	return func(ctx context.Context, key string) (int64, error) { return c.Incr(ctx, key).Result() }, func() { _ = c.Close() }, nil
+}
+
+func openRueidis(at *procs.Replica) (increment, func(), error) {
+	c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Redis}, DisableCache: true})
+	return func(ctx context.Context, key string) (int64, error) {
+		return c.Do(ctx, c.B().Incr().Key(key).Build()).AsInt64()
+	}, func() { c.Close() }, err
+}
+
 // errorPause is how long a caller waits after an error before the next increment.
 const errorPause = 20 * time.Millisecond
 
 // one increments sequentially until it is stopped.
-func one(open func(at *procs.Replica) (increment, func(), error)) func(context.Context, *procs.Replica, string, <-chan struct{}, func(outcome)) error {
+func one(open opener) func(context.Context, *procs.Replica, string, <-chan struct{}, func(outcome)) error {
 	return func(ctx context.Context, at *procs.Replica, key string, stop <-chan struct{}, tell func(outcome)) error {
 		increment, closeIt, err := open(at)
 		if err != nil {
