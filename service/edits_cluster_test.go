@@ -48,6 +48,8 @@ type bubbleMember struct {
 	build   int
 	running *server.Server
 	handler http.Handler
+	host    *streams.Host
+	redis   daemon.RedisServer
 	stop    func() // nil while it is down
 }
 
@@ -151,6 +153,8 @@ func (c *bubbleCluster) start(i int, s *Service[[]string]) error {
 
 	m.running = running
 	m.handler = frontend.HTTP
+	m.host = host
+	m.redis = frontend.Redis
 	m.stop = func() {
 		frontend.Stop()
 		_ = running.Close() // it may have halted

@@ -37,6 +37,7 @@ func transaction(c *testkit.RedisClient, commands ...string) string {
 type rivalMachine struct {
 	*kv.Machine
 	rival        atomic.Pointer[kv.Command]
+	once         bool // rival is cleared after its first write
 	transactions atomic.Int64
 	bytes        atomic.Int64 // of the transactions
 }
@@ -48,6 +49,9 @@ func (m *rivalMachine) Apply(index, now uint64, command, reply []byte) []byte {
 		m.bytes.Add(int64(len(command)))
 		if rival := m.rival.Load(); rival != nil {
 			m.Machine.Apply(2*index-1, now, kv.AppendCommand(nil, rival), nil)
+			if m.once {
+				m.rival.Store(nil)
+			}
 		}
 	}
 	return m.Machine.Apply(2*index, now, command, reply)

@@ -1,0 +1,376 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+)
+
+// The tests in this file cross the kinds of call with each other, with lost answers, and with what another client does meanwhile.
+
+var keyK = []byte("k")
+
+// lossyClient reaches the leader through a gateway that can lose an answer.
+type lossyClient struct {
+	*client.Client
+	// If meanwhile is set, the next write to k loses its answer, and the function runs before the client notices that.
+	meanwhile atomic.Pointer[func()]
+}
+
+func (c *cluster) lossyClient() *lossyClient {
+	l := new(lossyClient)
+	address := c.gateway(c.leader(), func(w http.ResponseWriter, q *http.Request, next http.Handler) {
+		body, _ := io.ReadAll(q.Body) // the replica refuses a part of one
+		q.Body = io.NopCloser(bytes.NewReader(body))
+		if writesK(body) {
+			if meanwhile := l.meanwhile.Swap(nil); meanwhile != nil {
+				next.ServeHTTP(httptest.NewRecorder(), q)
+				(*meanwhile)()
+				w.WriteHeader(http.StatusBadGateway)
+				return
+			}
+		}
+		next.ServeHTTP(w, q)
+	})
+	l.Client, _ = c.client(client.Config{Addresses: []string{address}})
+	return l
+}
+
+func writesK(encoded []byte) bool {
+	var c kv.Command
+	if kv.DecodeCommand(encoded, &c) != nil || c.ReadOnly() {
+		return false
+	}
+	return bytes.Equal(c.Key, keyK) || slices.ContainsFunc(c.Writes, func(w kv.TxnWrite) bool { return bytes.Equal(w.Key, keyK) })
+}
+
+// sighting is the key k at one time, with the store's revision.
+type sighting struct {
+	value             string
+	version, revision uint64
+	expires           bool
+}
+
+func (c *cluster) look() sighting {
+	r, err := c.operator.Do(c.t.Context(), &kv.Command{Op: kv.OpTxn, Reads: [][]byte{keyK}, Revision: true})
+	if err != nil {
+		c.t.Error(err)
+		return sighting{}
+	}
+	return sighting{string(r.Items[0].Value), r.Items[0].Version, r.Version, r.Items[0].Deadline != 0}
+}
+
+// set has another client set k, or delete it for "".
+func (c *cluster) set(value string) {
+	command := kv.Command{Op: kv.OpPut, Key: keyK, Value: []byte(value)}
+	if value == "" {
+		command.Op = kv.OpDelete
+	}
+	if _, err := c.operator.Do(c.t.Context(), &command); err != nil {
+		c.t.Error(err)
+	}
+}
+
+// conditionalCall is a write to k by a client that has seen that key.
+type conditionalCall struct {
+	name string
+	// from is the value of k in which the call succeeds, and to its value afterwards. "" means that k is absent.
+	from, to string
+	expires  bool
+	// defeat lists values that another client can write one after the other to make the call fail.
+	defeat []string
+	call   func(seen sighting) error
+}
+
+func conditionalCalls(ctx context.Context, cl *client.Client) []conditionalCall {
+	two := []byte("2")
+	do := func(c kv.Command, ttl time.Duration) error {
+		r, err := cl.DoFor(ctx, &c, ttl)
+		return errors.Join(err, r.Err())
+	}
+	calls := []conditionalCall{
+		{"Put", "1", "2", false, nil, func(sighting) error { return errorOf(cl.Put(ctx, "k", two)) }},
+		{"PutFor", "1", "2", true, nil, func(sighting) error { return errorOf(cl.PutFor(ctx, "k", two, time.Hour)) }},
+		{"PutIf", "1", "2", false, []string{"1"}, func(s sighting) error { return errorOf(cl.PutIf(ctx, "k", two, s.version)) }},
+		{"PutIf absent", "", "2", false, []string{"2"}, func(sighting) error { return errorOf(cl.PutIf(ctx, "k", two, 0)) }},
+		{"Delete", "1", "", false, []string{""}, func(sighting) error { return cl.Delete(ctx, "k") }},
+		{"Expire", "1", "1", true, []string{""}, func(sighting) error { return cl.Expire(ctx, "k", time.Hour) }},
+		{"Increment", "1", "3", false, []string{"x"}, func(sighting) error { return errorOf(cl.Increment(ctx, "k", 2)) }},
+		{"OpAppend", "1", "12", false, nil, func(sighting) error { return do(kv.Command{Op: kv.OpAppend, Key: keyK, Value: two}, 0) }},
+		{"OpDeleteRange", "1", "", false, nil, func(sighting) error {
+			return do(kv.Command{Op: kv.OpDeleteRange, Key: keyK, End: kv.NextKey(keyK)}, 0)
+		}},
+		{"OpPutIfAbsent", "", "2", true, []string{"2"}, func(sighting) error {
+			return do(kv.Command{Op: kv.OpPutIfAbsent, Key: keyK, Value: two}, time.Hour)
+		}},
+		{"OpCompareAndSet", "1", "2", true, []string{""}, func(s sighting) error {
+			return do(kv.Command{Op: kv.OpCompareAndSet, Key: keyK, Value: two, Version: s.version}, time.Hour)
+		}},
+	}
+
+	for _, condition := range []struct {
+		kind   kv.ConditionKind
+		from   string
+		defeat []string
+	}{
+		{kv.ConditionVersion, "0", []string{"0"}}, {kv.ConditionValue, "0", []string{"7"}}, {kv.ConditionExists, "0", []string{""}},
+		{kv.ConditionAbsent, "", []string{"7"}}, {kv.ConditionAbsentSince, "", []string{"7", ""}},
+	} {
+		from := condition.from
+		for op, to := range map[kv.Op]string{kv.OpPut: "2", kv.OpDelete: "", kv.OpAppend: from + "2", kv.OpIncrement: "2", kv.OpExpire: from} {
+			calls = append(calls, conditionalCall{fmt.Sprint(op, " if ", condition.kind), from, to, false, condition.defeat,
+				func(s sighting) error { // k is the latest key that was written, so its version is the revision
+					return do(kv.Command{Op: kv.OpTxn,
+						Conditions: []kv.Condition{{Kind: condition.kind, Key: keyK, Version: s.revision, Value: []byte(from)}},
+						Writes:     []kv.TxnWrite{{Op: op, Key: keyK, Value: two, Delta: 2}}}, 0)
+				}})
+		}
+	}
+	return calls
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// A write takes effect exactly if its condition holds. After a lost answer, the retry reports that outcome and writes nothing.
+func TestRequestsWriteOnceIfTheConditionHolds(t *testing.T) {
+	t.Parallel()
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		cl := c.lossyClient()
+		for _, w := range conditionalCalls(t.Context(), cl.Client) {
+			for _, defeat := range [][]string{nil, w.defeat} {
+				for _, answer := range []string{"delivered", "lost", "lost while k is set back"} {
+					c.set(w.from)
+					seen := c.look()
+					for _, value := range defeat {
+						c.set(value)
+					}
+
+					var first, final sighting // after the first attempt, and before the retry
+					meanwhile := func() {
+						first = c.look()
+						final = first
+						if answer == "lost while k is set back" {
+							c.set(w.from)
+							final = c.look()
+						}
+					}
+					if answer != "delivered" {
+						cl.meanwhile.Store(&meanwhile)
+					}
+					before := c.look()
+					err := w.call(seen)
+					if answer == "delivered" {
+						meanwhile()
+					}
+
+					right := err == nil && first.value == w.to && first.expires == w.expires
+					if defeat != nil {
+						right = errors.As(err, new(*client.StatusError)) && !errors.Is(err, client.ErrUnknown) && first == before
+					}
+					if after := c.look(); !right || after != final {
+						t.Fatalf("%s after %q, with the answer %s: %v; k goes through %v", w.name, defeat, answer, err,
+							[]sighting{before, first, final, after})
+					}
+				}
+			}
+		}
+	})
+}
+
+// No step of a lock overwrites or deletes the key of a rival who has taken it over, as one does when it has expired.
+func TestRequestsOfALockSpareARival(t *testing.T) {
+	t.Parallel()
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		cl := c.lossyClient()
+		for _, queued := range []bool{false, true} {
+			for _, step := range []string{"acquire", "renew", "release"} {
+				for _, lost := range []bool{false, true} {
+					for _, rival := range []bool{false, true} {
+						lockCase{step, queued, lost, rival}.check(c, cl)
+					}
+				}
+			}
+		}
+	})
+}
+
+// lockCase disturbs one step of a lock. The rival comes before that step or, if its answer is lost, before the retry.
+type lockCase struct {
+	step                string
+	queued, lost, rival bool
+}
+
+func (l lockCase) check(c *cluster, cl *lossyClient) {
+	const ttl = 900 * time.Millisecond
+	disturb := func(step string) {
+		takeOver := func() {
+			if l.rival {
+				c.set("rival")
+			}
+		}
+		if step == l.step && l.lost {
+			cl.meanwhile.Store(&takeOver)
+		} else if step == l.step {
+			takeOver()
+		}
+	}
+
+	c.set("")
+	if l.queued {
+		c.set("earlier")
+		time.AfterFunc(ttl/10, func() {
+			disturb("acquire")
+			if c.look().value == "earlier" {
+				c.set("")
+			}
+		})
+	} else {
+		disturb("acquire")
+	}
+	ctx, cancel := context.WithTimeout(c.t.Context(), ttl/2)
+	defer cancel()
+	lock, err := cl.Lock(ctx, "k", client.LockOptions{TTL: ttl})
+
+	held := false
+	if err == nil {
+		disturb("renew")
+		time.Sleep(ttl) // for two renewals, of which the second notices any rival
+		held = lock.Context().Err() == nil
+		fenced, _ := cl.Do(c.t.Context(), &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{lock.Condition()}})
+		if (fenced.Status == kv.StatusOK) != held {
+			c.t.Errorf("%+v: held is %t, and the lock's condition gives %v", l, held, fenced.Status)
+		}
+		disturb("release")
+		err = lock.Unlock(c.t.Context())
+	}
+	time.Sleep(ttl / 10) // for what the client cleans up in the background
+
+	want, kept := "", !l.rival || l.step == "release"
+	if l.rival {
+		want = "rival"
+	}
+	released := !l.rival || (l.step == "release" && l.lost)
+	if got := c.look().value; got != want || held != kept || (err == nil) != released || cl.meanwhile.Load() != nil {
+		c.t.Fatalf("%+v: held is %t, the error is %v, and the key has %q", l, held, err, got)
+	}
+}
+
+// A replica that has missed a write answers only stale reads, also where calls of several kinds share an exchange.
+func TestRequestsAtAReplicaThatIsCutOff(t *testing.T) {
+	t.Parallel()
+	for role, offset := range map[string]int{"leader": 0, "follower": 1} {
+		inCluster(t, kvserver.Options{OfferBatches: true}, func(t *testing.T, c *cluster) {
+			position := (c.leader() + offset) % 3
+			stale, _ := c.client(client.Config{Addresses: []string{c.addresses[position], c.proxy(position).address}})
+			c.set("old")
+			if _, _, err := stale.Get(t.Context(), "k"); err != nil {
+				t.Fatal(err)
+			}
+			for _, other := range []int{(position + 1) % 3, (position + 2) % 3} {
+				t.Cleanup(c.network.Cut(streams.Site(position), streams.Site(other)))
+				t.Cleanup(c.network.Cut(streams.Site(other), streams.Site(position)))
+			}
+			c.set("new")
+
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			var calls sync.WaitGroup
+			check := func(what string, answered bool, call func() error) {
+				calls.Go(func() {
+					if err := call(); (err == nil) != answered || errors.Is(err, client.ErrLocked) {
+						t.Errorf("at the %s, %s returns %v", role, what, err)
+					}
+				})
+			}
+			for _, read := range []kv.Command{
+				{Op: kv.OpGet, Key: keyK}, {Op: kv.OpScan, Reverse: true}, {Op: kv.OpScanPrefix, Key: keyK},
+				{Op: kv.OpTxn, Reads: [][]byte{keyK}}, {Op: kv.OpTxn, Conditions: []kv.Condition{{Kind: kv.ConditionAbsent, Key: keyK}}},
+			} {
+				check(fmt.Sprint("Do of ", read.Op), false, func() error { return errorOf(stale.Do(ctx, &read)) })
+				for _, level := range []string{"stale", "", "linearizable", "lease"} {
+					for _, hedge := range []time.Duration{0, time.Millisecond} {
+						opts := client.ReadOptions{Consistency: level, Hedge: hedge}
+						check(fmt.Sprint("Read of ", read.Op, opts), level == "stale", func() error { return errorOf(stale.Read(ctx, &read, opts)) })
+					}
+				}
+			}
+			check("Get", false, func() error {
+				_, _, err := stale.Get(ctx, "k")
+				return err
+			})
+			check("Holder", false, func() error { return errorOf(stale.Holder(ctx, "k")) })
+			check("TryLock", false, func() error { return errorOf(stale.TryLock(ctx, "k", client.LockOptions{})) })
+			check("Backup", false, func() error { return errorOf(stale.Call(ctx, http.MethodGet, "/v1/backup", nil)) })
+			check("Observe", false, func() error {
+				for _, err := range stale.Observe(ctx, "k") {
+					return err
+				}
+				return nil
+			})
+			calls.Wait()
+		})
+	}
+}
+
+// A watch delivers each change once, wherever its stream breaks.
+func TestRequestsCrossParts(t *testing.T) {
+	t.Parallel()
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		from, want := uint64(c.entries()+1), []string{"p/a", "p/b", "p/c", "p/d", "p/e"}
+		for keys := range slices.Chunk(want, 2) {
+			command := kv.Command{Op: kv.OpTxn}
+			for _, key := range append(keys, "unwatched") {
+				command.Writes = append(command.Writes, kv.TxnWrite{Op: kv.OpPut, Key: []byte(key)})
+			}
+			if _, err := c.operator.Do(t.Context(), &command); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		var breakAt, length atomic.Int64 // in bytes; only the first stream of a watch breaks
+		address := c.gateway(c.leader(), func(w http.ResponseWriter, q *http.Request, next http.Handler) {
+			q.Header.Set(kvapi.BriefHeader, "1")
+			whole := httptest.NewRecorder()
+			next.ServeHTTP(whole, q)
+			if n := breakAt.Swap(0); n > 0 {
+				length.Store(int64(whole.Body.Len()))
+				whole.Body.Truncate(int(n))
+			}
+			maps.Copy(w.Header(), whole.Header())
+			_, _ = whole.Body.WriteTo(w) // the watch reports a failure
+		})
+		cl, _ := c.client(client.Config{Addresses: []string{address}})
+
+		for n := int64(1); n == 1 || n < length.Load(); n++ {
+			breakAt.Store(n)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			var got []string
+			for change, err := range cl.Watch(ctx, client.WatchOptions{Prefix: "p/", From: from}) {
+				got = append(got, string(change.Key))
+				if err != nil || len(got) == len(want) {
+					break
+				}
+			}
+			cancel()
+			if !slices.Equal(got, want) {
+				t.Fatalf("with a break after %d bytes: got %q", n, got)
+			}
+		}
+	})
+}
