@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -333,6 +335,37 @@ func TestBulkLoadLeavesOtherReplicasAShare(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The client needs a tenth of the state machine's time, whatever the size of its commands.
+func TestBulkLoadLeavesAShareForCommandsOfAnySize(t *testing.T) {
+	for _, bulkBytes := range testsize.Reduce([]int{0}, []int{0, 1 << 10, 16 << 10}) {
+		for _, clientBytes := range []int{0, 16 << 10, 64 << 10} {
+			t.Run(fmt.Sprintf("%d bytes beside a load of %d", clientBytes, bulkBytes), func(t *testing.T) {
+				inSlowCluster(t, func(c *slowCluster) {
+					c.setCost(10 * time.Millisecond)
+					for range 700 {
+						c.must(c.leader.ProposeAsync(make([]byte, bulkBytes), func(Result, error) {}))
+					}
+
+					const n = 50
+					var got outcomes
+					var calls sync.WaitGroup
+					for range n {
+						time.Sleep(100 * time.Millisecond)
+						calls.Go(func() {
+							_, err := c.follower.Submit(c.within(2*time.Second), make([]byte, clientBytes))
+							got.note(err)
+						})
+					}
+					calls.Wait()
+					if got.applied.Load() != n {
+						t.Error(&got)
+					}
+				})
+			})
+		}
 	}
 }
 

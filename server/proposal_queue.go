@@ -100,7 +100,11 @@ func (q *proposalQueue) add(r *request) {
 	if r.light {
 		l.light = r.deadline
 	}
-	l.turn = max(l.turn, q.turn) // a lane saves nothing up while it is idle
+	// An empty lane has saved nothing up, and owes nothing. Its debt for one large command would cost it many turns, although the
+	// state machine may need no longer for that than for a small one.
+	if len(l.waiting) == 0 {
+		l.turn = q.turn
+	}
 	l.waiting = append(l.waiting, r)
 }
 
