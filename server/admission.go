@@ -37,7 +37,15 @@ type admission struct {
 	heldAt    time.Duration // when proposals last waited for the gate
 	fullSince time.Duration // since when proposals wait for a full log, and none has entered it; zero if they do not
 	refusing  refusalPeriod
-	changes   []*request // oldest first
+	changes   []heldChange // oldest first
+	resigning bool         // a resignation waits for the last commit, so no proposal may enter the log; see strandsEntries
+}
+
+// heldChange is a transfer, a resignation or a change that waits for earlier proposals.
+type heldChange struct {
+	*request
+	delayed bool       // those proposals have had to wait in the queue
+	after   core.Index // the end of the log when the last of them left it; zero unless delayed
 }
 
 const (
@@ -68,7 +76,7 @@ func (a *admission) holdChanges(requests []*request) []*request {
 		if !r.deadline.IsZero() {
 			r.expiry = r.deadline.Add(-time.Until(r.deadline) / 2)
 		}
-		a.changes = append(a.changes, r)
+		a.changes = append(a.changes, heldChange{request: r})
 		return true
 	})
 }
@@ -117,6 +125,7 @@ func (a *admission) intake() intake {
 	}
 	in.log = a.space.budget(logspace.Proposal)
 	in.savesFail = a.space.savesFail()
+	in.resigning = a.resigning
 	return in
 }
 
@@ -158,15 +167,14 @@ func (a *admission) releaseProposals() {
 
 // takeChange returns the next request of holdChanges whose wait is over, or nil. A request also waits until it is ready.
 func (a *admission) takeChange(ready func(*request) bool) *request {
+	a.resigning = false
 	for i := 0; i < len(a.changes); {
-		r := a.changes[i]
-		// Proposals that wait for a snapshot delay nothing, because another leader may be the remedy.
-		hasTurn := r.serial <= a.queue.passed || a.fullSince != 0
-		if a.replica.Leader() == a.id && !r.isExpired(time.Now()) && !(hasTurn && ready(r)) {
+		if !a.isDue(&a.changes[i], ready) {
 			i++
 			continue
 		}
 
+		r := a.changes[i].request
 		a.changes = slices.Delete(a.changes, i, i+1)
 		if a.inbox.claim(r) {
 			return r
@@ -176,9 +184,48 @@ func (a *admission) takeChange(ready func(*request) bool) *request {
 	return nil
 }
 
+// isDue advances the wait of a change, and reports whether it is over.
+func (a *admission) isDue(c *heldChange, ready func(*request) bool) bool {
+	if a.replica.Leader() != a.id || c.isExpired(time.Now()) {
+		return true
+	}
+	// Proposals that wait for a snapshot delay nothing, because another leader may be the remedy.
+	hasTurn := a.fullSince != 0 || a.followsProposals(c)
+	if !hasTurn || !ready(c.request) {
+		return false
+	}
+	if c.kind == requestResign && a.strandsEntries() {
+		a.resigning = true
+		return false
+	}
+	return true
+}
+
+// followsProposals reports whether the proposals before a change have left the queue. If they have had to wait, they must also be
+// applied: their backlog would outlast a transfer, after which the caller may close the replica.
+func (a *admission) followsProposals(c *heldChange) bool {
+	if c.serial > a.queue.passed {
+		c.delayed = true
+		return false
+	}
+
+	st := a.replica.Core().Status()
+	if c.delayed && c.after == 0 {
+		c.after = st.Last.Index
+	}
+	return st.Applied >= c.after
+}
+
+// strandsEntries reports whether this leader is about to commit entries that no successor could, because it is the sole voter.
+func (a *admission) strandsEntries() bool {
+	st, members := a.replica.Core().Status(), a.replica.Core().Configuration()
+	stalled := a.timings.currentPause() >= resolveElections*a.electionTimeout()
+	return len(members.Voters) == 1 && members.Voters[0] == a.id && st.Commit < st.Last.Index && !stalled
+}
+
 // holdsHandover reports whether a request waits that would move leadership.
 func (a *admission) holdsHandover() bool {
-	return slices.ContainsFunc(a.changes, func(r *request) bool { return r.movesLeadership(a.id) })
+	return slices.ContainsFunc(a.changes, func(c heldChange) bool { return c.movesLeadership(a.id) })
 }
 
 // abandon fails the changes that wait, when the loop exits.

@@ -180,9 +180,6 @@ func TestChangesWaitForQueuedProposals(t *testing.T) {
 				var got outcomes
 				c.queue(n, &got)
 				c.must(call(c, c.within(time.Minute)))
-				if name == "Transfer" { // the former leader applies the last ones afterwards
-					time.Sleep(time.Second)
-				}
 				if got.applied.Load() != n {
 					t.Error(&got)
 				}

@@ -32,6 +32,7 @@ type forwarder struct {
 
 	// stopping is set once a graceful stop has begun. Close would leave the outcome of a request unknown that is forwarded later.
 	stopping atomic.Bool
+	inFlight atomic.Int64 // the calls of forward
 }
 
 // submitChange is submit for a change, whose operations the caller must not modify later. It returns the leader's
@@ -141,6 +142,13 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request, ca
 
 // forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
 func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request) (Result, error) {
+	// A stop may have begun since attempt has checked. It must either see this request, or refuse it.
+	f.inFlight.Add(1)
+	defer f.inFlight.Add(-1)
+	if f.stopping.Load() {
+		return Result{}, ErrClosed
+	}
+
 	committed := f.published.commit() // the request's entry, if any, comes later
 	frame := &transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change, Target: r.target}
 	call, err := c.Forward(ctx, lead.ended, frame, f.inFlightBytesMax)
@@ -222,6 +230,20 @@ func (f *forwarder) awaitAnswers(ctx context.Context, p *pending) {
 	// The last pause lets the answers to forwarded writes leave.
 	for waits := unanswered(); waits; sleep(ctx, f.tick) {
 		waits = unanswered()
+	}
+}
+
+// finish stops forwarding, and waits for the requests in flight, which Close would leave unknown. They may be in a long queue at
+// the leader, so it gives up only if none has ended for a while.
+func (f *forwarder) finish(ctx context.Context) {
+	f.stopping.Store(true)
+	left, progressed := f.inFlight.Load(), time.Now()
+	for left > 0 && ctx.Err() == nil && time.Since(progressed) < f.resolveTime() {
+		sleep(ctx, f.tick)
+		if n := f.inFlight.Load(); n < left {
+			left = n
+			progressed = time.Now()
+		}
 	}
 }
 

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
@@ -31,6 +33,8 @@ func (h *hosted) View() serverenv.View {
 }
 
 func (h *hosted) SetForwarding(on bool) { h.forwarder.stopping.Store(!on) }
+
+func (h *hosted) FinishForwarding(ctx context.Context) { h.forwarder.finish(ctx) }
 
 func (h *hosted) HasMet(id core.ReplicaID) bool { return h.dir.Identity().Met[id] != "" }
 

@@ -15,6 +15,7 @@ type intake struct {
 	gate      backpressure.Gate
 	log       budget
 	savesFail bool // so a proposal that does not fit into the log gains nothing by waiting
+	resigning bool // see admission.resigning
 
 	now, fullSince time.Duration // see admission.fullSince
 	obstacle       overload      // the latest cause for which a proposal could not enter
@@ -28,6 +29,8 @@ func (in *intake) open() bool {
 	switch {
 	case in.awaitsSnapshot():
 		in.obstacle = overloadLog
+	case in.resigning:
+		in.obstacle = overloadWait
 	case in.gate.Open():
 		return true
 	case in.gate.Room.Open():

@@ -130,7 +130,8 @@ func (s *Server) Change(ctx context.Context, change core.Change) error {
 // no target can take over or the transfer is aborted.
 //
 // Transfer, [Server.Change] and [Server.Resign] first wait for the proposals that were queued before them, but for at most
-// half of the time that ctx has left, or for 30 election timeouts if it has no deadline.
+// half of the time that ctx has left, or for 30 election timeouts if it has no deadline. Some writes may still be unanswered
+// when Transfer returns, so stop the replica with [Server.Shutdown] rather than [Server.Close].
 func (s *Server) Transfer(ctx context.Context, target core.ReplicaID) error {
 	_, err := s.caller.execute(ctx, request{kind: requestTransfer, target: target})
 	return err

@@ -92,7 +92,7 @@ func (s *Server) Err() error {
 // serving requests as a follower until it is closed. A sole voter has no successor, so its cluster then has no leader.
 //
 // Resign then waits, for at most six election timeouts, until the writes in this replica's log are answered. To stop
-// a replica, use [Server.Shutdown]: Close leaves the outcome of the writes unknown that have been forwarded since.
+// a replica, use [Server.Shutdown]: Close does not wait for the writes that the replica has forwarded.
 func (s *Server) Resign(ctx context.Context) error {
 	for ; ; sleep(ctx, s.config.Tick) {
 		_, err := s.caller.execute(ctx, request{kind: requestResign})
@@ -112,11 +112,16 @@ func (s *Server) Resign(ctx context.Context) error {
 // Shutdown stops the replica gracefully: it calls [Server.Resign] and then [Server.Close]. The cluster fails over
 // without waiting for an election timeout.
 //
+// Before it closes the replica, Shutdown also waits for the writes that the replica has forwarded to a leader, until ctx is
+// done or none has been answered for six election timeouts. It forwards no further ones; they fail with [ErrClosed].
+//
 // Shutdown returns at most a second after ctx is done. If the state machine or the disk is still stuck in a call by
 // then, Shutdown returns ctx's error, and the replica finishes closing in the background; Close waits for that.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.forwarder.stopping.Store(true)
 	resigned := s.Resign(ctx)
+	s.forwarder.finish(ctx)
+
 	closed := make(chan error, 1)
 	go func() { closed <- s.Close() }()
 	select {

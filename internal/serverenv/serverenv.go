@@ -4,6 +4,7 @@
 package serverenv
 
 import (
+	"context"
 	"math/bits"
 	"net"
 	"slices"
@@ -51,6 +52,8 @@ type Replica interface {
 	CheckConns() bool
 	// SetForwarding decides whether the replica forwards requests, or refuses them because it is about to be closed.
 	SetForwarding(on bool)
+	// FinishForwarding turns forwarding off, and waits for the outcomes of the requests that have been forwarded.
+	FinishForwarding(ctx context.Context)
 }
 
 // View is what a replica has published. The caller must not modify it.

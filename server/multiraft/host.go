@@ -340,7 +340,8 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 	})
 }
 
-// Shutdown stops the host gracefully: it transfers all leadership away, and calls [Host.Close]. If ctx is done and a
+// Shutdown stops the host gracefully: it transfers all leadership away, waits for the writes that its replicas have
+// forwarded, and calls [Host.Close]. Each of the first two steps takes at most five seconds. If ctx is done and a
 // replica is still closing a second later, Shutdown returns ctx's error; Close waits for the rest.
 func (h *Host) Shutdown(ctx context.Context) error {
 	h.reconciler.leaving.Store(true)
@@ -352,6 +353,12 @@ func (h *Host) Shutdown(ctx context.Context) error {
 			g.run.seat.Replica.SetForwarding(true) // another group may take seconds longer
 		}
 	})
+	tasks.Each(h.table.all(), GroupsMax, func(g group) {
+		if g.runs() {
+			g.run.finishForwarding(ctx)
+		}
+	})
+
 	h.beginClose()
 	select {
 	case <-h.closed:

@@ -11,23 +11,31 @@ import (
 
 // This file closes replicas.
 
-// resignMax bounds the wait for a transfer of leadership before a replica stops.
+// resignMax bounds the wait for a transfer of leadership before a replica stops, and that for its forwarded writes.
 const resignMax = 5 * time.Second
 
-// resign transfers leadership away from a replica that is about to stop.
+// resign transfers leadership away from a replica that is about to stop, and lets it finish its writes.
 func (t *table) resign(r *run) {
 	ctx, cancel := context.WithTimeout(t.tasks.Context, resignMax)
 	defer cancel()
 	r.prepareClose(ctx)
+	r.finishForwarding(t.tasks.Context)
 }
 
-// prepareClose does what [server.Server.Shutdown] does before it closes a replica. Only a leader has queued writes, which
+// prepareClose makes a replica resign, as [server.Server.Shutdown] does. Only a leader has queued writes, which
 // Close would cut off on their way to its successor.
 func (r *run) prepareClose(ctx context.Context) {
 	if r.Leadership().Leads {
 		r.seat.Replica.SetForwarding(false)
 	}
 	_ = r.Resign(ctx) // otherwise the group holds an election
+}
+
+// finishForwarding waits for the writes that a replica has forwarded, and makes it refuse further ones.
+func (r *run) finishForwarding(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, resignMax)
+	defer cancel()
+	r.seat.Replica.FinishForwarding(ctx)
 }
 
 // stop closes the replica, if it is open.

@@ -57,6 +57,54 @@ func TestGracefulStopOfALeaderLeavesNoWriteUnknown(t *testing.T) {
 	}
 }
 
+func TestGracefulStopWaitsForForwardedWrites(t *testing.T) {
+	shutdown := func(n *node, _ []string) error { return n.Shutdown(n.w.ctx()) }
+	for name, stop := range map[string]func(n *node, groups []string) error{
+		"the host": shutdown,
+		"the host, while another group has no quorum": func(n *node, groups []string) error {
+			stuck := n.w.create(1, 3, 0, 4)[0]
+			n.w.lead(n, stuck)
+			n.w.nodes[3].crash()
+			n.w.nodes[4].crash()
+			n.w.must(n.w.replica(n, stuck).ProposeAsync([]byte{1}, func(server.Result, error) {}))
+			return shutdown(n, groups)
+		},
+		"each group": func(n *node, groups []string) error {
+			return errors.Join(n.Stop(n.w.ctx(), groups[0]), n.Stop(n.w.ctx(), groups[1]))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 5, func(w *world) {
+				w.configure = func(_ *node, _ string, c *server.Config) error {
+					c.Machine = slowCounter{c.Machine.(*counter)}
+					return nil
+				}
+				w.introduce()
+				n, groups := w.nodes[0], w.create(2, 0, 1, 2)
+				w.lead(n, groups[0])
+				w.lead(w.nodes[1], groups[1])
+
+				var load sync.WaitGroup
+				for i := range 16 {
+					s, ctx := w.replica(n, groups[i%2]), w.ctx()
+					load.Go(func() {
+						var err error
+						for err == nil {
+							_, err = s.Submit(ctx, []byte{1})
+						}
+						if !errors.Is(err, server.ErrClosed) {
+							w.Errorf("a write to %s ends with %v, want ErrClosed", groups[i%2], err)
+						}
+					})
+				}
+				time.Sleep(500 * time.Millisecond)
+				w.must(stop(n, groups))
+				load.Wait()
+			})
+		})
+	}
+}
+
 func TestReplicasServeWhileTheirHostWaitsForAnotherGroup(t *testing.T) {
 	simulate(t, 5, func(w *world) {
 		w.introduce()
