@@ -7,7 +7,7 @@ require (
 	github.com/hashicorp/go-memdb v1.3.5
 	github.com/hashicorp/raft v1.7.3
 	github.com/lni/dragonboat/v4 v4.0.0-20250723143628-076c7f6497dc
-	github.com/seaworthy-raft/seaworthy v0.0.0-20261228233502-12c99c21d80b
+	github.com/seaworthy-raft/seaworthy v0.0.0-20270101222901-3eeabb231d49
 )
 
 require (

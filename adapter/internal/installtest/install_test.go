@@ -5,6 +5,7 @@ package installtest
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"net/http/httptest"
 	"os"
@@ -20,6 +21,8 @@ const (
 	module  = "github.com/seaworthy-raft/seaworthy"
 	release = "v0.999.0"
 )
+
+var installs = flag.Bool("install", false, "install the modules and the programs, and use them, which takes minutes")
 
 // A user is a module that adds one of our packages and runs a test with it.
 type user struct {
@@ -39,8 +42,8 @@ var users = []user{
 }
 
 func TestOneGoGetIsEnough(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the release scripts need a Unix shell")
+	if !*installs {
+		t.Skip("make installed runs this test")
 	}
 	repository := publish(t)
 	commit := run(t, repository, nil, "git", "rev-parse", "HEAD")
@@ -54,9 +57,10 @@ func TestOneGoGetIsEnough(t *testing.T) {
 			}
 		}
 	}
+	required := requiredLibrary(t, repository, commit)
 	install("commit", commit, func(t *testing.T, library string) {
-		if !strings.Contains(library, "-") {
-			t.Errorf("the library has version %s, although the repository has no tags", library)
+		if library != required && !strings.HasSuffix(library, "-"+commit[:12]) {
+			t.Errorf("the library has version %s, want the commit %s or the adapter's %s", library, commit, required)
 		}
 	})
 	run(t, repository, identity, "bash", ".ci/tag", release)
@@ -123,8 +127,11 @@ var identity = []string{
 	"GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@example.com", "GOFLAGS=",
 }
 
-// publish returns a new repository that has this one's history, no tags, and the working tree as its last commit.
+// publish returns a new repository that has this one's history and tags, and the working tree as its last commit.
 func publish(t *testing.T) string {
+	if runtime.GOOS == "windows" {
+		t.Skip("the release scripts need a Unix shell")
+	}
 	root, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +143,7 @@ func publish(t *testing.T) string {
 		t.Skip("the adapter requires an earlier commit of the library; run git fetch --unshallow")
 	}
 	dir := t.TempDir()
-	run(t, dir, nil, "git", "clone", "--shared", "--no-tags", "--single-branch", root, ".")
+	run(t, dir, nil, "git", "clone", "--shared", "--single-branch", root, ".")
 	run(t, dir, identity, "git", "checkout", "-B", "published")
 	run(t, dir, identity, "git", "--work-tree", root, "add", "--all", root)
 	run(t, dir, identity, "git", "commit", "--allow-empty", "--message", "working tree")

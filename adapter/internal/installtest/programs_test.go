@@ -4,7 +4,6 @@ import (
 	"archive/zip"
 	"bufio"
 	"context"
-	"flag"
 	"fmt"
 	"io/fs"
 	"net"
@@ -18,15 +17,13 @@ import (
 	"time"
 )
 
-var programs = flag.Bool("programs", false, "install the programs and run all their commands, which takes minutes")
-
 const (
 	exitUsage = 2
 	exitDrift = 7
 )
 
 func TestInstalledPrograms(t *testing.T) {
-	if !*programs {
+	if !*installs {
 		t.Skip("make installed runs this test")
 	}
 	repository := publish(t)
