@@ -18,10 +18,12 @@ BASE     ?= 1
 FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
-.PHONY: all staticcheck check fix test race newer-go newest-bbolt adapter sqlite modules progsim-examples progsim-peers \
-	campaign progsim-own progsim-programs progsim-losses mixed-hunt long-hunts long-core long-server \
-	long-mixed long-goodput long-nemesis vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt \
-	arch openapi wine scale states bugs situations release-tests installed
+.PHONY: all staticcheck check fix test race alerts newer-go newest-bbolt adapter raise-adapter sqlite bench-tests other-lint \
+	modules changed-modules record-modules module-tests progsim-examples progsim-own progsim-peers progsim-programs \
+	progsim-losses mixed-hunt campaign slow-checks old-releases deep-checks patched-runtime sweeps controls guided-hunt \
+	nemesis-five benchmarks-run redis-clients overload vuln actionlint release release-tests installed tags fuzz nemesis \
+	kills hunt soak long-hunts long-core long-server long-mixed long-goodput long-nemesis server-hunt arch openapi wine \
+	scale states bugs situations
 
 all: check test
 
@@ -49,8 +51,14 @@ test:
 	$(GO) test $(PACKAGES)
 
 # Example: make race PACKAGES='./server/... ./client'
+# An empty SLOW leaves out the slow tests.
+SLOW = 1
 race:
-	SEAWORTHY_SLOW=1 $(GO) test -race -short -timeout 60m $(PACKAGES)
+	SEAWORTHY_SLOW=$(SLOW) $(GO) test -race -short -timeout 60m $(PACKAGES)
+
+# Test the alerting rules. It needs promtool.
+alerts:
+	promtool test rules deploy/testdata/alerts_test.yml
 
 # Test, with the newer Go release, what depends on encoding/json or on the patched runtime, and that replicas of both
 # releases agree on replies, digests and snapshots.
@@ -78,34 +86,74 @@ newest-bbolt:
 	SEAWORTHY_SLOW=1 $(GO) test $(BBOLT_MOD) ./kv/bolt
 
 # The adapters are a separate module, which ./... does not include. Test them with the oldest versions of the other Raft
-# libraries (go.mod) and with today's (today.mod). The last command also tests that users can install all modules.
-# Unlike ./..., the pattern work includes the directories that go.mod ignores.
-adapter: staticcheck
+# libraries (go.mod) and with today's (today.mod). Unlike ./..., the pattern work includes the directories that go.mod
+# ignores.
+adapter:
 	cd adapter && $(GO) mod tidy -diff && $(GO) test ./hashicorp/...
-	cd adapter && $(call modfile,today) && $(GO) vet work && "$(STATICCHECK)" work
 	cd adapter && GOFLAGS="$$GOFLAGS -modfile=today.mod" $(GO) test work
 
-# The SQLite example is a separate module, and needs a C compiler.
-sqlite: staticcheck
-	cd examples/sqlite && $(LINT) && $(GO) test ./...
+# Make the adapter require the library of COMMIT, which must never be rewritten afterwards. The pseudo-version follows
+# the last tag before that commit, if there is one.
+COMMIT = main
+raise-adapter:
+	@set -e; \
+	suffix=$$(TZ=UTC git log -1 --abbrev=12 --date=format-local:%Y%m%d%H%M%S --format=%cd-%h '$(COMMIT)' --); \
+	tag=$$(git tag --list 'v*' --merged '$(COMMIT)' --sort=version:refname | tail -n 1); \
+	if [ -z "$$tag" ]; then version=v0.0.0-$$suffix; \
+	elif [ "$$(git rev-list --count "$$tag..$(COMMIT)")" = 0 ]; then version=$$tag; \
+	else version=$${tag%.*}.$$(($${tag##*.} + 1))-0.$$suffix; fi; \
+	for file in adapter/go.mod adapter/today.mod; do $(GO) mod edit -require "$$($(GO) list -m)@$$version" $$file; done; \
+	echo "the adapter requires $$version"
 
-# Run vet and staticcheck on every module that has no target of its own.
-MODULES = $(filter-out . ./adapter ./examples/sqlite ./kvserver/openapitest, $(patsubst %/go.mod,%,$(sort \
+# The SQLite example is a separate module, and needs a C compiler.
+sqlite:
+	$(GO) test -C examples/sqlite ./...
+
+# Test the code that the benchmarks share, which is a separate module.
+bench-tests:
+	$(GO) test -C bench ./...
+
+# Run vet and staticcheck on our own code that make check does not see: three modules, and the tests with a build tag.
+other-lint: staticcheck
+	cd examples/sqlite && $(LINT)
+	cd adapter && $(call modfile,today) && $(GO) vet work && "$(STATICCHECK)" work
+	cd bench && $(LINT)
+	$(GO) vet -tags progsim $(OWN_PROGRAMS) && "$(STATICCHECK)" -tags progsim $(OWN_PROGRAMS)
+
+# Run vet and staticcheck on the remaining modules. They compile other projects, which takes many minutes.
+ALL_MODULES = $(patsubst ./%/go.mod,%,$(filter-out ./go.mod,$(sort \
 	$(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print))))
+PEER_MODULES = $(filter-out adapter bench examples/sqlite kvserver/openapitest,$(ALL_MODULES))
+MODULES = $(PEER_MODULES)
 modules: staticcheck
 	@set -e; for dir in $(MODULES); do echo "$$dir"; (cd "$$dir" && $(LINT)); done
+ifneq ($(filter bench/etcd,$(MODULES)),)
 	cd bench/etcd && $(call modfile,v37) && GOFLAGS="$$GOFLAGS -tags=v37" && $(GO) vet . && "$(STATICCHECK)" .
+endif
 
-# Simulate an unchanged program on hashicorp/raft.
+# Lint only the modules that have changed. A fresh clone has no base to compare with, so LINTED holds the git tree with
+# which each module has last passed. An outdated line costs only time.
+LINTED = .ci/linted
+CHANGED_MODULES = $(shell for dir in $(PEER_MODULES); do \
+	[ -z "$$(git status --porcelain $$dir)" ] && grep -qxF "$$(git rev-parse HEAD:$$dir) $$dir" $(LINTED) || echo $$dir; done)
+changed-modules:
+	$(MAKE) modules MODULES='$(CHANGED_MODULES)'
+
+# Lint the changed modules, and update LINTED.
+record-modules: changed-modules
+	@[ -z "$$(git status --porcelain $(PEER_MODULES))" ] || { echo "commit the changes to these modules first"; exit 1; }
+	@for dir in $(PEER_MODULES); do echo "$$(git rev-parse HEAD:$$dir) $$dir"; done > $(LINTED)
+
+# Simulate kvd and two examples, for a few seeds. The build tag keeps these tests, which need a second build of the
+# server, out of go test ./... SEAWORTHY_FULL=1 runs more seeds.
+OWN = -tags progsim -run TestSimulatedProgram
+OWN_PROGRAMS = ./cmd/kvd ./examples/sharded ./examples/boltnode
+progsim-own:
+	$(GO) test $(OWN) $(OWN_PROGRAMS)
+
+# Simulate an unchanged program on hashicorp/raft, and the SQLite example with a driver that is translated to Go.
 progsim-examples:
 	$(GO) test -C examples/peers/hashicorp ./...
-
-# Simulate kvd and three examples, for a few seeds. The build tag keeps these tests, which need a
-# second build of the server, out of go test ./... SEAWORTHY_FULL=1 runs more seeds.
-OWN = -tags progsim -run TestSimulatedProgram
-progsim-own:
-	$(GO) vet -tags progsim ./cmd/kvd ./examples/sharded ./examples/boltnode
-	$(GO) test $(OWN) ./cmd/kvd ./examples/sharded ./examples/boltnode
 	cd examples/sqlite && $(GO) vet -tags progsim . && $(GO) test $(OWN) .
 
 # Simulate upgrades and rollbacks between the previous release and this tree, or between the commits OLD and NEW. Without
@@ -143,16 +191,75 @@ progsim-losses:
 		grep -qE '^exit code (1|4)$$' .cache/loss.txt; \
 	done
 
-# A short run of each tool: the two simulators, the goodput hunt, the model checker, and faults on real processes, the second time with
-# rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.
+# A short run of each tool: the two simulators, the goodput hunt, the model checker, and faults on real processes. A
+# failure leaves its files in simrun-out or nemesis-out.
 campaign:
 	$(GO) run ./cmd/simrun hunt --seeds 500
 	$(GO) run ./cmd/simrun server hunt --seeds 500
 	$(GO) run ./cmd/simrun server hunt --seeds 100 --base 501 --twice
-	$(GO) run ./internal/cmd/goodput -seeds 100
+	$(GO) run ./internal/cmd/goodput -seeds 100 -old none
 	$(GO) run ./cmd/simrun explore
 	$(GO) run ./cmd/nemesis --for 30s --quiet
+
+# The checks that compile too much for .ci/run: earlier releases, other projects, or another Go release. make release
+# and the nightly workflow run them.
+slow-checks: export SEAWORTHY_SLOW = 1
+slow-checks: export SEAWORTHY_FULL =
+slow-checks: DIRS =
+slow-checks: modules newer-go progsim-examples installed release-tests old-releases
+
+# Upgrade from earlier releases, and compare goodput with the latest. Commit 3456f39 is v0.2.0.
+old-releases:
+	SEAWORTHY_FULL=1 $(GO) test -timeout 30m -run TestRollingUpgradeOfAService ./internal/verify/compat
+	$(MAKE) mixed-hunt SEEDS=4
+	$(GO) run ./internal/cmd/goodput -seeds 100
 	$(GO) run ./cmd/nemesis --for 30s --engine bbolt --other 3456f39 --quiet
+
+# The checks that neither go test ./... nor a plain hunt reaches. make release and the nightly workflow run them.
+deep-checks: module-tests patched-runtime sweeps controls states fuzz nemesis-five
+
+# Test the benchmarks' own code, the Kubernetes manifests, and the manual's first simulated program.
+module-tests:
+	@set -e; for dir in bench/clients bench/clusters bench/stores deploy/kubernetes; do $(GO) test -C $$dir ./...; done
+	$(GO) test -C examples/peers/programs -timeout 30m ./quickstart
+
+# Vet the code that compiles only with the patched runtime, and run the test that needs that runtime.
+patched-runtime:
+	$(GO) run ./cmd/simrun server test -vet=all -run TestProcessStops \
+		./internal/verify/kernel ./internal/verify/serversim ./internal/cmd/simworker
+
+# Check liveness under every pattern of failed links, and leases at every clock drift.
+sweeps:
+	$(GO) run ./cmd/simrun connectivity
+	$(GO) run ./cmd/simrun leases --seeds 50
+
+# Check that neither the simulator nor the model checker objects to a control of the bug bank, which is a correct change.
+CONTROLS = $(basename $(notdir $(wildcard testdata/bugs/C*.patch)))
+controls:
+	@mkdir -p .cache
+	$(BUGBANK) hunt $(CONTROLS) --json --bases 1 --cpu $(CPU) > .cache/controls.jsonl
+	! grep '"found":true' .cache/controls.jsonl
+	$(GO) test ./internal/verify/explore -timeout 1h -run 'TestBank$$' -bank 'C.*'
+
+# Inject faults into five real processes with snapshot directories. The fault "rivals" needs more than three.
+nemesis-five:
+	$(GO) run ./cmd/nemesis --for 5m --replicas 5 --separate-snapshots --quiet
+
+# Hunt in the whole server with mutated copies of the plans that have reached rare code.
+guided-hunt:
+	$(GO) run ./cmd/simrun server hunt --guided --long --for 30m --base $(BASE)
+
+# Run each Go benchmark once, to see that it still works.
+benchmarks-run:
+	$(GO) test -run '^$$' -bench . -benchtime 1x -timeout 1h ./...
+
+# Check third-party Redis clients and libraries against kvd. It needs redis-server and python3-redis.
+redis-clients:
+	@set -e; for flags in '' -libraries -pipelines '-restarts 20'; do $(GO) run -C bench/clients . $$flags; done
+
+# Check that throughput holds under ten times the load. It needs an idle machine.
+overload:
+	$(GO) test ./nemesis -v -count 1 -run TestOverload -overload 2m
 
 # Look for known vulnerabilities in the code that the library and the programs call. It needs the network.
 vuln:
@@ -166,26 +273,30 @@ release:
 	.ci/release $(VERSION)
 
 # Run the examples and public-API tests of earlier releases against this tree. An empty DIRS selects all packages.
+# RELEASE is a version, latest, or empty for all.
 DIRS = service client
+RELEASE =
 release-tests:
-	$(GO) run ./internal/cmd/releasetests $(DIRS)
+	$(GO) run ./internal/cmd/releasetests -release '$(RELEASE)' $(DIRS)
 
-# Install the programs as a user would, and run each of their commands outside a checkout. make release includes this.
+# Install the modules and the programs as a user would, and run each command outside a checkout.
 installed:
-	cd adapter && $(GO) test -count 1 -timeout 1h -v ./internal/installtest -run InstalledPrograms -programs
+	cd adapter && $(GO) test -count 1 -timeout 1h -v ./internal/installtest -install
 
-# Create the tags of earlier releases in a clone that lacks them.
+# Create the tags of earlier releases, for the library and the adapter, in a clone that lacks them.
 tags:
 	.ci/tag
 
 # Run each fuzz target for FUZZTIME.
-fuzz:
-	@set -e; for pkg in $$($(GO) list ./...); do \
+FUZZ = for pkg in $$($(GO) list work); do \
 		for target in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
 			echo "$$pkg $$target"; \
 			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1000x $$pkg; \
 		done; \
 	done
+fuzz:
+	@set -e; $(FUZZ)
+	@set -e; cd adapter; export GOFLAGS="$$GOFLAGS -modfile=today.mod"; $(FUZZ)
 
 # Inject faults into real processes for an hour.
 nemesis:

@@ -28,13 +28,14 @@ jobs:
         targets:
         - check actionlint
         - test
-        - release-tests
+        - alerts
+        - release-tests RELEASE=latest
         - adapter
         - newest-bbolt
-        - sqlite openapi progsim-examples
+        - sqlite openapi bench-tests
         - progsim-own
         - mixed-hunt
-        - modules
+        - other-lint changed-modules
         - arch
         - campaign
         - vuln
@@ -43,13 +44,15 @@ jobs:
     steps:
     - uses: actions/checkout@v5
       with:
-        fetch-depth: 0 # The released tests, the installation test and the upgrade under faults need earlier commits.
+        fetch-depth: 0 # The released tests, the upgrades and the adapter's tests need earlier commits.
     - uses: actions/setup-go@v6
       with:
         go-version: 1.26.x
         check-latest: true
     - if: matrix.targets == 'test'
       run: sudo apt-get update && sudo apt-get install -y redis-server nginx-light
+    - if: matrix.targets == 'alerts'
+      run: sudo apt-get update && (sudo apt-get install -y promtool || sudo apt-get install -y prometheus)
     - if: matrix.targets == 'arch'
       run: sudo apt-get update && sudo apt-get install -y qemu-user-static
     - run: make ${{ matrix.targets }}

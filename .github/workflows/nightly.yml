@@ -14,25 +14,49 @@ jobs:
   make:
     name: make ${{ matrix.targets }}
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 330
     strategy:
       fail-fast: false
       matrix:
         targets:
+        - slow-checks
+        - deep-checks
         - hunt
         - server-hunt
+        - guided-hunt
+        - nemesis
+        - kills
+        - overload
+        - benchmarks-run
         - progsim-peers
+        - progsim-programs PROGRAMS='bbolt sqlite grpc memberlist' # The others have known failures.
+        - progsim-losses
         - vuln
+        include:
+        - targets: redis-clients
+          packages: redis-server python3-redis
+        - targets: wine
+          packages: wine wine64 binutils-mingw-w64-x86-64
+        - targets: scale
+          packages: slurmctld slurmd slurm-client munge
+          prefix: sudo env "PATH=$PATH"
     steps:
     - uses: actions/checkout@v5
+      with:
+        fetch-depth: 0 # slow-checks builds earlier releases.
     - uses: actions/setup-go@v6
       with:
         go-version: 1.26.x
         check-latest: true
-    - run: make ${{ matrix.targets }} BASE=${{ github.run_number }}000000
+    - if: matrix.packages
+      run: sudo apt-get update && sudo apt-get install -y ${{ matrix.packages }}
+    - run: ${{ matrix.prefix }} make --keep-going ${{ matrix.targets }} BASE=${{ github.run_number }}000000
     - uses: actions/upload-artifact@v4
       if: failure()
       with:
         name: failures-${{ strategy.job-index }}
-        path: simrun-out
+        path: |
+          simrun-out
+          nemesis-out
+          **/testdata/fuzz
         if-no-files-found: ignore

@@ -120,7 +120,7 @@ func (a *Ablation) WriteMarkdown(w io.Writer) error {
 	if len(a.rare) > 0 {
 		fmt.Fprintf(&b, "\nThe table excludes %d bugs that take longer to find even with all features: %s.\n", len(a.rare), strings.Join(a.rare, " "))
 	}
-	b.WriteString("\nA bug that few seeds expose may be missed by chance, so it can also appear in unrelated rows. `make ablation` generates this page.\n")
+	b.WriteString("\nA bug that few seeds expose may be missed by chance, so it can also appear in unrelated rows. `bugbank ablate` generates this page.\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
-const usage = `usage: go run ./internal/cmd/releasetests [-release VERSION] [DIRECTORY...]
+const usage = `usage: go run ./internal/cmd/releasetests [-release VERSION|latest] [DIRECTORY...]
 
 Runs the tests of earlier releases against today's library, for all packages or
 for those in and below the directories. It needs a full clone. For example:
@@ -56,6 +56,10 @@ func run(ctx context.Context, out io.Writer, root, only string, dirs []string) e
 	if err != nil {
 		return err
 	}
+	if only == "latest" {
+		only = releases[len(releases)-1].Version
+	}
+
 	j := &judge{out: out, today: root}
 	j.intended, err = readDifferences(filepath.Join(root, differencesFile))
 	if err != nil {

@@ -56,7 +56,8 @@ func TestChangedBehaviourIsFound(t *testing.T) {
 	git("init")
 	git("add", ".")
 
-	write("docs/releases.md", "| v0.1.0 | `"+git("write-tree")+"` |")
+	// The first release is not in the repository, so a run fails unless it takes only the latest.
+	write("docs/releases.md", "| v0.0.1 | `0000000` |\n| v0.1.0 | `"+git("write-tree")+"` |")
 	write("sum/sum.go", "package sum\nvar A, B, C = 1, 20, 30")
 	write("gone/gone.go", "package gone")
 	write("internal/want/want.go", "package want")
@@ -66,7 +67,10 @@ func TestChangedBehaviourIsFound(t *testing.T) {
 		{"releases": ["v0.1.0"], "package": "sum", "test": "TestSame", "output": "got", "reason": "outdated"}]`)
 
 	var out strings.Builder
-	if err := run(t.Context(), &out, root, "", nil); err == nil || !strings.HasPrefix(err.Error(), "3 failed") {
+	if err := run(t.Context(), &out, root, "", nil); err == nil || !strings.HasPrefix(err.Error(), "v0.0.1: ") {
+		t.Errorf("the result for all releases is %v", err)
+	}
+	if err := run(t.Context(), &out, root, "latest", nil); err == nil || !strings.HasPrefix(err.Error(), "3 failed") {
 		t.Errorf("the result is %v", err)
 	}
 	for _, want := range []string{

@@ -113,12 +113,16 @@ func awaitProgress(t *testing.T, counter func() int) {
 // is rolled back on the way, one starts from a snapshot of the release, and one replays its whole log.
 func TestRollingUpgradeOfAService(t *testing.T) {
 	testsize.Slow(t)
+	releases := must(gocmd.Releases("../../.."))[1:] // v0.1.0 has no services
+	if !testsize.Full() {
+		releases = releases[len(releases)-1:] // Each release has to be compiled.
+	}
+
 	today := build(t, "internal/verify/compat/testdata/hall")
-	for release, commit := range map[string]string{"v0.2.0": "3456f39", "v0.3.0": "2956717", "v0.4.0": "ea2f65b",
-		"v0.5.0": "a7202de6", "v0.6.0": "99a832cd", "v0.7.0": "3eeabb23"} {
-		t.Run(release, func(t *testing.T) {
-			released := buildHallAt(t, commit)
-			c := &hallCluster{t: t, dir: t.TempDir(), audit: release != "v0.3.0"} // that prints an address in an Entry
+	for _, release := range releases {
+		t.Run(release.Version, func(t *testing.T) {
+			released := buildHallAt(t, release.Commit)
+			c := &hallCluster{t: t, dir: t.TempDir(), audit: release.Version != "v0.3.0"} // that prints an address in an Entry
 			for i := range c.replicas {
 				c.addresses = append(c.addresses, freeAddress(t))
 				c.members = append(c.members, fmt.Sprintf("--member=%d=%s,%s", i+1, freeAddress(t), c.addresses[i]))
