@@ -1,11 +1,9 @@
 package client_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -26,38 +24,66 @@ import (
 
 var keyK = []byte("k")
 
-// lossyClient reaches the leader through a gateway that can lose an answer.
-type lossyClient struct {
+// disturbance is what happens to one request of a client. Watches do not count.
+type disturbance struct {
+	after int // so many other requests
+	// meanwhile runs before the request arrives or, if its answer is lost, before the client notices that.
+	meanwhile func()
+	lost      bool
+}
+
+// disturbedClient reaches the leader through a gateway that carries out a disturbance.
+type disturbedClient struct {
 	*client.Client
-	// If meanwhile is set, the next write to k loses its answer, and the function runs before the client notices that.
-	meanwhile atomic.Pointer[func()]
+	mu      sync.Mutex
+	pending *disturbance
 }
 
-func (c *cluster) lossyClient() *lossyClient {
-	l := new(lossyClient)
+func (c *cluster) disturbedClient() *disturbedClient {
+	cl := new(disturbedClient)
 	address := c.gateway(c.leader(), func(w http.ResponseWriter, q *http.Request, next http.Handler) {
-		body, _ := io.ReadAll(q.Body) // the replica refuses a part of one
-		q.Body = io.NopCloser(bytes.NewReader(body))
-		if writesK(body) {
-			if meanwhile := l.meanwhile.Swap(nil); meanwhile != nil {
-				next.ServeHTTP(httptest.NewRecorder(), q)
-				(*meanwhile)()
-				w.WriteHeader(http.StatusBadGateway)
-				return
-			}
+		switch d := cl.due(q); {
+		case d == nil:
+			next.ServeHTTP(w, q)
+		case d.lost:
+			next.ServeHTTP(httptest.NewRecorder(), q)
+			d.meanwhile()
+			w.WriteHeader(http.StatusBadGateway)
+		default:
+			d.meanwhile()
+			next.ServeHTTP(w, q)
 		}
-		next.ServeHTTP(w, q)
 	})
-	l.Client, _ = c.client(client.Config{Addresses: []string{address}})
-	return l
+	cl.Client, _ = c.client(client.Config{Addresses: []string{address}})
+	if _, err := cl.Put(c.t.Context(), "k", nil); err != nil { // it opens a session
+		c.t.Fatal(err)
+	}
+	return cl
 }
 
-func writesK(encoded []byte) bool {
-	var c kv.Command
-	if kv.DecodeCommand(encoded, &c) != nil || c.ReadOnly() {
-		return false
+// plan replaces the disturbance, and reports whether the previous one has happened.
+func (cl *disturbedClient) plan(d *disturbance) (happened bool) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	happened = cl.pending == nil
+	cl.pending = d
+	return happened
+}
+
+// due counts a request, and returns its disturbance or nil.
+func (cl *disturbedClient) due(q *http.Request) *disturbance {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	d := cl.pending
+	if d == nil || q.URL.Path == "/v1/watch" {
+		return nil
 	}
-	return bytes.Equal(c.Key, keyK) || slices.ContainsFunc(c.Writes, func(w kv.TxnWrite) bool { return bytes.Equal(w.Key, keyK) })
+	if d.after > 0 {
+		d.after--
+		return nil
+	}
+	cl.pending = nil
+	return d
 }
 
 // sighting is the key k at one time, with the store's revision.
@@ -151,7 +177,7 @@ func errorOf[T any](_ T, err error) error { return err }
 func TestRequestsWriteOnceIfTheConditionHolds(t *testing.T) {
 	t.Parallel()
 	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
-		cl := c.lossyClient()
+		cl := c.disturbedClient()
 		for _, w := range conditionalCalls(t.Context(), cl.Client) {
 			for _, defeat := range [][]string{nil, w.defeat} {
 				for _, answer := range []string{"delivered", "lost", "lost while k is set back"} {
@@ -171,7 +197,7 @@ func TestRequestsWriteOnceIfTheConditionHolds(t *testing.T) {
 						}
 					}
 					if answer != "delivered" {
-						cl.meanwhile.Store(&meanwhile)
+						cl.plan(&disturbance{lost: true, meanwhile: meanwhile})
 					}
 					before := c.look()
 					err := w.call(seen)
@@ -193,16 +219,33 @@ func TestRequestsWriteOnceIfTheConditionHolds(t *testing.T) {
 	})
 }
 
-// No step of a lock overwrites or deletes the key of a rival who has taken it over, as one does when it has expired.
+// A lock works although any one answer is lost. If a rival takes its key between any two requests, as one does when the key is
+// free or has expired, the client neither overwrites nor deletes it.
 func TestRequestsOfALockSpareARival(t *testing.T) {
 	t.Parallel()
 	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
-		cl := c.lossyClient()
+		cl := c.disturbedClient()
 		for _, queued := range []bool{false, true} {
-			for _, step := range []string{"acquire", "renew", "release"} {
-				for _, lost := range []bool{false, true} {
-					for _, rival := range []bool{false, true} {
-						lockCase{step, queued, lost, rival}.check(c, cl)
+			for _, row := range []struct{ lost, rival bool }{{true, false}, {false, true}, {true, true}} {
+				for after := 0; ; after++ {
+					cl.plan(&disturbance{after: after, lost: row.lost, meanwhile: func() {
+						if row.rival {
+							c.set("rival")
+						}
+					}})
+					err := c.holdBriefly(cl.Client, queued)
+					if !cl.plan(nil) { // the lock needs fewer requests
+						break
+					}
+
+					got := c.look().value
+					right := got == "" && err == nil
+					if row.rival { // Unlock succeeds only if the rival has come after its first attempt
+						noticed := errors.Is(err, client.ErrLocked) || errors.Is(err, client.ErrLockLost)
+						right = got == "rival" && (noticed || (row.lost && err == nil))
+					}
+					if !right {
+						t.Fatalf("queued %t, %+v after %d requests: the error is %v, and the key has %q", queued, row, after, err, got)
 					}
 				}
 			}
@@ -210,65 +253,27 @@ func TestRequestsOfALockSpareARival(t *testing.T) {
 	})
 }
 
-// lockCase disturbs one step of a lock. The rival comes before that step or, if its answer is lost, before the retry.
-type lockCase struct {
-	step                string
-	queued, lost, rival bool
-}
-
-func (l lockCase) check(c *cluster, cl *lossyClient) {
-	const ttl = 900 * time.Millisecond
-	disturb := func(step string) {
-		takeOver := func() {
-			if l.rival {
-				c.set("rival")
-			}
-		}
-		if step == l.step && l.lost {
-			cl.meanwhile.Store(&takeOver)
-		} else if step == l.step {
-			takeOver()
-		}
-	}
-
+// holdBriefly acquires the lock k, renews it once and releases it. If queued is set, it must first wait for another holder.
+func (c *cluster) holdBriefly(cl *client.Client, queued bool) error {
+	const ttl = 600 * time.Millisecond
+	defer time.Sleep(ttl / 10) // for what the client cleans up in the background
 	c.set("")
-	if l.queued {
-		c.set("earlier")
-		time.AfterFunc(ttl/10, func() {
-			disturb("acquire")
-			if c.look().value == "earlier" {
-				c.set("")
-			}
-		})
-	} else {
-		disturb("acquire")
+	if queued {
+		earlier, err := c.operator.Lock(c.t.Context(), "k", client.LockOptions{})
+		if err != nil {
+			return err
+		}
+		time.AfterFunc(ttl/6, func() { _ = earlier.Unlock(c.t.Context()) }) // the rival may have taken it
 	}
+
 	ctx, cancel := context.WithTimeout(c.t.Context(), ttl/2)
 	defer cancel()
 	lock, err := cl.Lock(ctx, "k", client.LockOptions{TTL: ttl})
-
-	held := false
-	if err == nil {
-		disturb("renew")
-		time.Sleep(ttl) // for two renewals, of which the second notices any rival
-		held = lock.Context().Err() == nil
-		fenced, _ := cl.Do(c.t.Context(), &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{lock.Condition()}})
-		if (fenced.Status == kv.StatusOK) != held {
-			c.t.Errorf("%+v: held is %t, and the lock's condition gives %v", l, held, fenced.Status)
-		}
-		disturb("release")
-		err = lock.Unlock(c.t.Context())
+	if err != nil {
+		return err
 	}
-	time.Sleep(ttl / 10) // for what the client cleans up in the background
-
-	want, kept := "", !l.rival || l.step == "release"
-	if l.rival {
-		want = "rival"
-	}
-	released := !l.rival || (l.step == "release" && l.lost)
-	if got := c.look().value; got != want || held != kept || (err == nil) != released || cl.meanwhile.Load() != nil {
-		c.t.Fatalf("%+v: held is %t, the error is %v, and the key has %q", l, held, err, got)
-	}
+	time.Sleep(ttl / 2)
+	return lock.Unlock(c.t.Context())
 }
 
 // A replica that has missed a write answers only stale reads, also where calls of several kinds share an exchange.
@@ -288,7 +293,7 @@ func TestRequestsAtAReplicaThatIsCutOff(t *testing.T) {
 			}
 			c.set("new")
 
-			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			var calls sync.WaitGroup
 			check := func(what string, answered bool, call func() error) {

@@ -189,9 +189,12 @@ func TestRequestsRunOnce(t *testing.T) {
 	})
 }
 
+// respond serves a request, which gives up after half a second.
 func respond(h http.Handler, method, path, body string) *httptest.ResponseRecorder {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second/2)
+	defer cancel()
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, httptest.NewRequest(method, "http://127.0.0.1"+path, strings.NewReader(body)))
+	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, strings.NewReader(body)))
 	return w
 }
 
@@ -234,7 +237,7 @@ type stackRead struct {
 }
 
 func (c *stackCluster) clientReads(member int) (reads []stackRead) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 	c.t.Cleanup(cancel)
 	for way, plain := range c.clientsOf(member) {
 		levels := map[string]*Client{"default": plain, "lease": plain.WithLevel(server.Lease), "stale": plain.WithLevel(server.Stale)}

@@ -418,3 +418,46 @@ func TestRequestsInPartsAreAtomic(t *testing.T) {
 		}
 	})
 }
+
+// A request may fail or start again after its first write. Its effect is the same when it shares a transaction of the store
+// with another client's request.
+func TestRequestsShareACommit(t *testing.T) {
+	t.Parallel()
+	incrementAnd := func(rest string) string { return `EVAL "redis.call('incr', 'n') ` + rest + `" 1 n` }
+	brief := incrementAnd("")
+	increments := map[string]int{"INCR n": 1, "INCRBYFLOAT n 1": 1, "MULTI;INCR n;INCR text;" + brief + ";EXEC": 2}
+	for script, kept := range map[string]int{
+		brief: 1,
+		incrementAnd("redis.call('incr', 'text')"):                            1, // an error keeps the earlier writes
+		incrementAnd(fmt.Sprint("for i = 1, ", briefLimits.Steps, " do end")): 1,
+		incrementAnd(fmt.Sprint("string.rep('x', ", 2*fullLimits.Bytes, ")")): 0,
+	} {
+		increments[script] = kept
+		increments[brief+";"+script] = 1 + kept
+		increments["MULTI;INCR n;"+script+";EXEC"] = 2 * kept
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		r := serveInBubble(t, testkit.StartBubble(t, slowReader{kv.New(kv.DefaultLimits())}).Servers[0], store.Options{})
+		clients := []*testkit.RedisClient{connectTo(t, r), connectTo(t, r), connectTo(t, r)}
+		for request, own := range increments {
+			// The later two wait together while the first one reads its key.
+			for _, requests := range [][]string{{brief, request, brief}, {brief, brief, request}} {
+				clients[0].Do("MSET n 0 text x")
+				for i, c := range clients {
+					c.Send(strings.ReplaceAll(requests[i], ";", "\r\n"))
+					synctest.Wait()
+				}
+				var replies []string
+				for i, c := range clients {
+					for range strings.SplitSeq(requests[i], ";") {
+						replies = append(replies, c.Reply())
+					}
+				}
+				if got := ask(t, clients[0], "GET", "n").Text; got != fmt.Sprint(own+2) {
+					t.Errorf("%q: the replies are %q, and n is %s instead of %d", requests, replies, got, own+2)
+				}
+			}
+		}
+	})
+}
