@@ -13,7 +13,23 @@ func (p *program) meanings() *cobra.Command {
 		Long: `marks explains the given coverage marks, or all of them. A coverage mark names a
 situation that testing should reach, such as a new leader being elected while the
 old one still acts as leader. simrun hunt --marks shows how often a hunt reached
-each one.`,
+each one, and ends with these estimates of what the hunt has covered:
+
+  coverage    The marks that no run has reached. It says nothing about situations
+              that have no mark.
+  fields      The fields of the options and requests of core and replica that no
+              seed has set, but not which values or combinations have occurred.
+              Rules, and the deprecated fields that it replaces, only replay old
+              recordings, and are never set.
+  constants   The large size constants of core, replica and wal, whether or not a
+              run has reached one. This simulator cannot lower them; simrun server
+              lowers some.
+  mark pairs  How many pairs of marks have occurred in one run, as a proxy for the
+              states visited, and how soon a new pair is expected (a Good-Turing
+              estimate). It ignores triples, and the order of the marks.
+  known bugs  How many bugs of the bug bank a hunt of this length is expected to
+              find, from the seeds that each took. The simulator was developed
+              against these bugs, so an unknown one may be much harder.`,
 		Example: `  simrun marks
   simrun marks two-leaders ack-overwritten`,
 		RunE: func(_ *cobra.Command, names []string) error {

@@ -47,7 +47,8 @@ A run may take 3 minutes and, on Linux, 4 GiB each of memory and disk;
 SEAWORTHY_WORKER_MIB changes that size. Time does not count while the hunt is
 suspended or, on Linux, while the run waits for a core or the disk. A run that
 needs more violates the property No Crash. Shrinking may take 3 minutes for each
-100 runs, and then saves the smallest plan so far.
+100 runs, and then saves the smallest plan so far. If something else kills a run's
+process, or ulimit -v denies it memory, the hunt stops with exit code 2.
 
 --shard works as for simrun hunt: it runs a part of --seeds and can resume, and
 simrun merge combines the parts. All shards need the same source, at the same path,
