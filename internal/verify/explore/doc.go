@@ -1,5 +1,5 @@
 // Package explore is a model checker for the production core. It visits every state that a small cluster of real
-// core.Raft values can reach within a Scope, breadth-first, and package model checks every step. docs/model-checking.md
+// core.Raft values can reach within a Scope, breadth-first, and package model checks every step. README.md
 // is the manual.
 //
 // A state is the replicas with their disks, the history that the properties need, the budgets that are left, and the
