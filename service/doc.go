@@ -8,4 +8,44 @@
 //	func main() { counter.Main() }
 //
 // docs/services.md is the manual, package jobqueue is an example, and package servicetest simulates a service.
+//
+// # Limits of the checks between builds
+//
+// While builds differ, a replica proposes a command only if each other connected build decodes the same value, including its
+// private fields, and those builds have a majority. Builds are equal if they are one executable, or the same unmodified commit
+// built with one Go release. A member counts as absent if it takes 100 ms longer than its usual round trip, or more than
+// 400 ms, unless the leader runs its build or a quorum needs it. An upgraded replica also checks each call against the schema
+// of the build that it has replaced, and checks its stored data at the start.
+//
+// Follow docs/changing-a-service.md all the same, because these checks have limits:
+//
+//   - None sees what a command does, or what an earlier Unmarshal method has made of a logged text. Use servicetest.Upgrade
+//     and the program's inspect command for those.
+//   - None can inspect what a [Snapshotter] writes.
+//   - A schema does not show the types inside an interface, such as a protobuf oneof, nor most private fields, as in
+//     protobuf's opaque API or an ordered map. Only a build that is asked notices a new field there; an absent one ignores it.
+//   - If a build drops an embedded pointer, it accepts a logged call that has set the pointer with only zero members.
+//   - If a build changes a type without raising Version, it does not notice that in the calls from while it was absent.
+//   - A replica that joins or is restored has no earlier schema, and checks only that it has a field for all logged data.
+//   - With a [Codec], a change that might lose data is refused at the start while the log has a call of that command.
+//
+// # Unusual marshallers
+//
+// docs/service-values.md has the rules for types with their own JSON or text methods. These are the remaining cases.
+//
+// A marshaller is called even if it has a pointer receiver, and its value is in a map or an interface. The exception is an
+// interface in an argument, where a value arrives as encoding/json writes it, unless it is a struct without exported fields.
+//
+// A [Client] refuses an argument with a string type, or a struct of one string, that does not read back. It can overlook what
+// any other marshaller changes, such as a masked field that is empty or equals another field, and does not check map keys.
+//
+// If Go promotes an embedded type's method, that method skips the struct's other fields, so an argument with data in them is
+// refused. With a promoted marshaller, a result has only what that marshaller writes. With a promoted Unmarshal method, a watch
+// fails at such an event, and the fields of an error arrive as zero. If Go promotes none of several marshallers, each type is
+// sent as its exported fields, which in a result first pass through its own JSON. That applies a mask, but undoes an
+// encryption, and the call fails unless that JSON reads back.
+//
+// In the state, a struct with only MarshalJSON is stored by its fields. If it holds an interface, a function or a channel, its
+// JSON is stored instead, and the snapshot fails unless that reads back. Before service revision 3, any JSON that reads back is
+// stored instead.
 package service

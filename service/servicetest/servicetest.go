@@ -64,6 +64,10 @@ type Options[S any] struct {
 // Simulate logs a warning for a type whose JSON seems to drop fields or to reveal a masked value; see [Options].AcceptTypes.
 // It fails if such a field has lost data of a result, or of the arguments from a [Generator]. It also fails if no command
 // succeeds in any seed, unless you have selected one seed.
+//
+// The warning rests on sample values, which may not be valid ones. It misses a marshaller that drops a private field, or drops
+// a field only for values that the samples lack. It also misses a type inside an interface, one that cannot decode the dropped
+// field from a plain JSON object, and a field that a result's own marshaller or the service's Codec omits.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
