@@ -88,22 +88,28 @@ history without any answer that could be wrong gets no verdict.`,
 
 // historyLine is the JSON result for one history.
 type historyLine struct {
-	Type         string       `json:"type"`
-	File         string       `json:"file"`
-	Verdict      string       `json:"verdict"`
-	Operations   int          `json:"operations"`
-	Answered     int          `json:"answered"`
-	Observations int          `json:"observations"`
-	Keys         int          `json:"keys"`
-	Reordered    string       `json:"reordered,omitempty"`
-	NamedClients []string     `json:"named_clients,omitempty"`
-	Skipped      []string     `json:"skipped,omitempty"`
-	Key          *string      `json:"key,omitempty"`
-	Detail       string       `json:"detail,omitempty"`
-	Answers      []answerLine `json:"answers,omitempty"`
-	Source       *answerLine  `json:"source,omitempty"`
-	Undecided    []stallLine  `json:"undecided,omitempty"`
-	Exit         int          `json:"exit_code"`
+	Type string `json:"type"`
+	File string `json:"file"`
+	// Verdict is ok, illegal or unknown. It is also unknown without observations, or if it depends on how the file is understood.
+	Verdict      string `json:"verdict"`
+	Operations   int    `json:"operations"`
+	Answered     int    `json:"answered"`     // the operations with an answer
+	Observations int    `json:"observations"` // the answers that could have been wrong
+	Keys         int    `json:"keys"`
+	// Reordered says why Jepsen's events were not taken in the order of their lines.
+	Reordered string `json:"reordered,omitempty"`
+	// NamedClients and Skipped list the processes with a name that were, and were not, taken for clients.
+	NamedClients []string `json:"named_clients,omitempty"`
+	Skipped      []string `json:"skipped,omitempty"`
+	// Key is the key whose history is illegal.
+	Key *string `json:"key,omitempty"`
+	// Detail says why the verdict is unknown, or describes answers that are wrong only in log order.
+	Detail string `json:"detail,omitempty"`
+	// Answers contradict each other. Source is the latest write of the value that the last of them has found.
+	Answers   []answerLine `json:"answers,omitempty"`
+	Source    *answerLine  `json:"source,omitempty"`
+	Undecided []stallLine  `json:"undecided,omitempty"`
+	Exit      int          `json:"exit_code"`
 
 	clientNames map[int]string // see recorded.File
 }
@@ -116,8 +122,8 @@ type stallLine struct {
 
 // answerLine is one of the answers that contradict each other.
 type answerLine struct {
-	Client int    `json:"client"`
-	Lines  [2]int `json:"lines"`
+	Client int    `json:"client"` // negative for a client with a name
+	Lines  [2]int `json:"lines"`  // of its call and its return; 0 for the write of --initial
 	Text   string `json:"text"`
 	// Process is the client's name in the file, if that is not a number.
 	Process string `json:"process,omitempty"`

@@ -50,16 +50,16 @@ func withRecordings(names []string) (all []string, err error) {
 type recordingLine struct {
 	Type    string         `json:"type"`
 	Replica core.ReplicaID `json:"replica"`
-	Inputs  uint64         `json:"inputs"`
-	Checks  uint64         `json:"checks"`
-	Checked uint64         `json:"checked"`
-	Hash    string         `json:"hash"`
+	Inputs  uint64         `json:"inputs"`  // the number of inputs replayed
+	Checks  uint64         `json:"checks"`  // how often the state was compared with the recording
+	Checked uint64         `json:"checked"` // the input after which it was last compared
+	Hash    string         `json:"hash"`    // of the final state, which the next four fields describe
 	Role    string         `json:"role"`
 	Term    core.Term      `json:"term"`
 	Last    core.Index     `json:"last"`
 	Commit  core.Index     `json:"commit"`
-	Cut     bool           `json:"cut"`
-	Detail  string         `json:"detail,omitempty"`
+	Cut     bool           `json:"cut"`              // the process exited while it was recording
+	Detail  string         `json:"detail,omitempty"` // why the replay has failed
 	Exit    int            `json:"exit_code"`
 }
 
