@@ -1,9 +1,3 @@
-// Package backpressure bounds the work in a leader's log by the time that the state machine, the disks and the links
-// will need for it.
-//
-// A [Meter] estimates what a command and a batch cost. From those two estimates, and from the [Pauses] between commits, a
-// [Gate] decides which proposals may enter the log now, within a [Window] of uncommitted bytes. The others wait in the
-// leader's queue, where they can still be refused without effect.
 package backpressure
 
 import (

@@ -1,6 +1,3 @@
-// Package catalog records which groups and hosts of package multiraft exist. Every host has a copy. Facts only move one
-// way, so copies merge in any order, and a copy that was lost or rolled back is merely behind. The package does no I/O;
-// docs/design.md has the argument.
 package catalog
 
 import (

@@ -1,9 +1,3 @@
-// Package rules decides which groups are founded, which replicas stop, and which files expire. Each decision is a pure
-// function of recorded facts: those of a catalog, and those in a replica's record.
-//
-// A replica stops, or its files expire, only because of a call that named its incarnation. Every other conflict is
-// contested: both sides keep running until an operator decides. No result of this package is written to the catalog,
-// except as the target of a call. docs/design.md has the argument.
 package rules
 
 import (
