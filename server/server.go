@@ -20,8 +20,8 @@ import (
 
 // Server is a running replica, created by [Start]. Its methods are safe for concurrent use.
 type Server struct {
-	// Server has only the calls of the API. The work is done by the parts below, which know nothing of it. ARCHITECTURE.md
-	// has their table, and start.go connects them.
+	// Server has only the calls of the API. The work is done by the parts below, which know nothing of it. start.go
+	// lists and connects them.
 
 	config  Config
 	logger  *slog.Logger

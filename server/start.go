@@ -10,7 +10,78 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
-// This file connects the parts of a server. It is the only one that sees them all; see ARCHITECTURE.md.
+// This file connects the parts of a server, and is the only one that sees them all. ARCHITECTURE.md has their picture.
+//
+// Each part is listed with what it owns, and uses only parts above it. A star marks one with a goroutine, and brackets name the
+// package that holds its policy. Package internal/lint reads this list.
+//
+// For any goroutine:
+//
+//	datadir.Dir          the identity file and the marks
+//	datadir.Storage      the log and the snapshots
+//	transport.Transport  the connections
+//	shortage.Tracker     which resources are short
+//	pacing.Pacer         whether a save may pause
+//	lifetime             the signals to stop, and the goroutines that Close waits for
+//	published            the leader, members, commit index, latest snapshot, divergence, fitness and refusals, as the
+//	                     loop has last set them
+//	observers            the subscribers, and the latest events
+//	tuner                the Tuning in effect
+//	versions             the cluster versions that are supported, applied and required [revision]
+//	addressBook          the addresses from outside the log [membercheck]
+//	founding             the founders that have not answered
+//	snapshotReaders      the snapshots that backups have open
+//	auditor              the hooks of the simulation; nil in production
+//	leaderTime           the latest reading of the leader's clock
+//	inbox                the loop's inputs with their bounds in bytes, the queue of proposals, and the turn to run the
+//	                     loop
+//	supersession         why the replica is obsolete
+//	finisher             the report of the loop's exit
+//	opener               the recovery at Start, and nothing after it
+//	disk *               the queue of writes, their fsyncs, reads of old entries, and measuring the free space
+//	machine *            the state machine, its queue, the saves, and measuring its batches [backpressure]
+//	caller               the calls to this replica's loop
+//	forwarder            the retries at the leader, and the proof that a request was lost
+//	snapshotter          a caller's wait for a readable snapshot
+//	backups *            backups in progress, and the retained files [backupfile]
+//	mover *              the update of this replica's own address
+//	builds               what the members' programs allow
+//	hosted               the view of a multiraft.Host
+//	handshaker           which peers are admitted, and what the handshake announces [intro]
+//
+// On the loop:
+//
+//	raftState            the replica, its status and the time; the parts below embed it
+//	publisher            every write to published
+//	pending              the requests that the replica has not answered
+//	senders              this iteration's messages
+//	outputs              this iteration's writes and tasks, and the count of unfinished ones
+//	ticker               the clock, and longer timeouts under overload [patience]
+//	timings              the times of elections and commits, and of the last contact with a leader [backpressure]
+//	quarantine           whether the state has diverged, and what is refused then
+//	comparison           digests and scrubbing [verdict]
+//	repairer             this replica's repair, and those of its followers
+//	space                when to snapshot, and the log's budget in memory and on disk [logspace]
+//	fetches              the results of reading old entries
+//	saves                the requests that wait for a snapshot
+//	logLimit             the entries that a follower drops while its log is full
+//	admission            which queued proposals enter the log or are refused, and why; the window of uncommitted bytes;
+//	                     the changes that wait for proposals [backpressure]
+//	batcher              when proposals leave the inbox
+//	reads                the level of each read, and the age of the state
+//	overlapPace          the pace of ReadIndex rounds
+//	memberChanges        the check of a change, and the promotion of a lone learner
+//	upgrader             the proposal of a cluster version or revision
+//	lags                 the followers that do not catch up
+//	succession           the utilization of the state machines, and the time for a transfer [fitness]
+//	health               whether this replica can work [fitness]
+//	maintenance          which iterations do the periodic work
+//	reporter             passing on changes of the leader, members, snapshot and history ID
+//	loop *               the order of an iteration, the timer, and routing the replica's outputs
+//
+// On the transport's goroutines:
+//
+//	receiver             decoding the peers' frames, and answering forwarded requests
 
 // Start opens the data directory and starts a replica. It returns once the log has been read; the replica connects to
 // its peers and catches up in the background. To wait for that, call [Server.Barrier] until it succeeds; it returns

@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -72,21 +71,16 @@ func receiverOf(d ast.Decl) string {
 	return strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")
 }
 
-// serverParts returns the names in the table of the section on package server.
+// serverParts returns the names in the list at the head of server/start.go.
 func serverParts(t *testing.T) (parts []string) {
 	t.Helper()
-	text, err := os.ReadFile("ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "\n## Inside `server`\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	head, _, _ := strings.Cut(readFile(t, "server/start.go"), "\nfunc ")
 
-	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(section, -1) {
+	for _, row := range regexp.MustCompile(`(?m)^//\t(\S+)`).FindAllStringSubmatch(head, -1) {
 		parts = append(parts, row[1])
 	}
 	if len(parts) == 0 {
-		t.Fatal("ARCHITECTURE.md has no table of the parts of package server")
+		t.Fatal("server/start.go has no list of the parts of package server")
 	}
 	return parts
 }
@@ -123,7 +117,7 @@ func TestAServerFileHasMethodsOfOnePart(t *testing.T) {
 	}
 }
 
-// The table has the publisher on the loop, so this makes the loop the only writer.
+// The list has the publisher on the loop, so this makes the loop the only writer.
 func TestOnlyThePublisherWritesWhatIsPublished(t *testing.T) {
 	files := serverFiles(t)
 	isField := map[string]bool{}

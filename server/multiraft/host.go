@@ -108,14 +108,14 @@ func (c *Config) check() error {
 type Host struct {
 	// Each part owns its state, and uses only those before it. The calls of the API use them all.
 	*environment
-	table      *table
-	eraser     *eraser
-	copies     *copyGuard
-	launcher   *launcher
-	intake     *intake
-	mover      *mover
-	handler    *handler
-	reconciler *reconciler
+	table      *table      // the groups on this host, their records and their locks
+	eraser     *eraser     // the replicas that a verdict of package rules gives up, and their expiry
+	copies     *copyGuard  // the search for a copy of this host or of a replica
+	launcher   *launcher   // the start of a replica, and its streams
+	intake     *intake     // whether the host takes a new replica, or a directory that has appeared
+	mover      *mover      // the membership changes of a move or a restore
+	handler    *handler    // the execution of requests
+	reconciler *reconciler // the periodic work
 
 	founding chan struct{} // a slot for each attempt of Create
 
