@@ -12,6 +12,19 @@
 //
 // A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
 // spans two of them. See docs/many-groups.md.
+//
+// # Bounds of a host
+//
+//   - Config.LogMemoryBytes is divided by the number of groups, rounded up to a power of two.
+//   - Up to 16 groups each have the queues of a standalone server, and more groups share that much. Unread messages take up to
+//     128 MiB. The groups also share 4,000 overlapping ReadIndex rounds per second.
+//   - Four snapshots are saved at once, plus four for groups whose logs are over half full. Four are sent to each other host. A
+//     stalled one releases its slot within 10 s.
+//   - There are two connections with every host that has replicas, and with each of the 64 most recent hosts that have none. A
+//     host keeps dialing those 64 addresses even if their hosts were retired.
+//   - A host keeps 128 records of former replicas, and one for each name whose removal or replacement is not confirmed.
+//   - The catalog takes about 150 bytes for each removed group, and 100 for each host that there has ever been, and is rewritten
+//     whole. It remembers at least the last 32 groups of a name; a replica of an earlier one that returns contests the name.
 package multiraft
 
 import (
