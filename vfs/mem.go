@@ -243,8 +243,9 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// lend returns the contents without copying them. They stay unchanged, because the next write copies them first.
-func (f *memFile) lend() ([]byte, bool) {
+// Lend returns the contents without copying them. They stay unchanged, because the next write copies them first.
+// Package wal looks for this method.
+func (f *memFile) Lend() ([]byte, bool) {
 	if f.open("read") != nil || f.m.Fault != nil {
 		return nil, false
 	}

@@ -55,7 +55,7 @@ type File interface {
 // returned as zeros.
 func Contents(f File) ([]byte, error) {
 	if m, ok := f.(*memFile); ok {
-		if data, ok := m.lend(); ok {
+		if data, ok := m.Lend(); ok {
 			return data, nil
 		}
 	}

@@ -216,7 +216,7 @@ func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error)
 	if size < snapshotTailBytes {
 		return nil, errBlock
 	}
-	if _, err := f.ReadAt(tail, size-snapshotTailBytes); err != nil && err != io.EOF {
+	if err := readWithRetry(f, tail, size-snapshotTailBytes); err != nil {
 		return nil, unreadable(err)
 	}
 	table, blocks := le.Uint64(tail[32:]), le.Uint64(tail[40:])
@@ -225,7 +225,7 @@ func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error)
 		return nil, errBlock
 	}
 	b := make([]byte, uint64(size)-table)
-	if _, err := f.ReadAt(b, int64(table)); err != nil && err != io.EOF {
+	if err := readWithRetry(f, b, int64(table)); err != nil {
 		return nil, unreadable(err)
 	}
 	if digest.Finish(digest.Bytes(snapshotMagic, b[:len(b)-8])) != le.Uint64(b[len(b)-8:]) {
@@ -259,7 +259,7 @@ func (s *source) readStored(i int, buffer *[]byte) ([]byte, error) {
 	}
 
 	b := (*buffer)[:n]
-	if _, err := s.file.ReadAt(b, k.offset); err != nil && err != io.EOF {
+	if err := readWithRetry(s.file, b, k.offset); err != nil {
 		return nil, unreadable(err)
 	}
 	if digest.Bytes(blockSeed(s.life, s.number, i), b) != k.digest {

@@ -26,7 +26,8 @@
 //   - If no copy of the term and vote is readable, it fails with a [DamageError], because the replica could vote twice.
 //
 // One case is undetectable. After a crash, corruption of several blocks in the last frames looks like a torn write if
-// nothing readable records that those frames were durable. This is limited to about the last MiB of the log.
+// nothing readable records that those frames were durable. This is limited to about the last MiB of the log. If the
+// disk reports read errors for those blocks, the entries count as missing.
 //
 // [Verify], [ExplainLog] and [ExplainSnapshots] inspect a directory without modifying it; the waldump command uses
 // them. docs/repair.md explains what to do about a corrupt disk.
@@ -41,6 +42,7 @@
 //	format.go record.go        the formats of frames, state files and records
 //	blocks.go founding.go      the formats of snapshot files and of the initial configuration
 //	recover.go read.go         Open, and the rules of recovery
+//	read_errors.go             reading files that have bad sectors
 //	unclaimed.go               which files recovery may remove
 //	repair.go headers.go       rebuilding blocks; finding frames after corruption
 //	journal.go                 sharing fsyncs with the other logs of a host

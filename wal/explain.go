@@ -368,6 +368,6 @@ func lifeOfSnapshot(dir vfs.Dir, name string) (life Life, err error) {
 	if err != nil || size < snapshotTailBytes {
 		return life, err
 	}
-	_, _ = f.ReadAt(life[:], size-snapshotTailBytes+8) // if this fails, the snapshot is reported as unreadable later
+	_ = readWithRetry(f, life[:], size-snapshotTailBytes+8) // if this fails, the snapshot is reported as unreadable later
 	return life, nil
 }

@@ -28,12 +28,13 @@ type rewrite struct {
 // readLog reads the segments up to the first corruption that cannot be repaired.
 func (l *Log) readLog(names []string) (*lostPart, error) {
 	for n := l.state.firstSegment; n <= l.state.segments; n++ {
-		data, err := readAll(l.dir, segmentName(n))
+		data, bad, err := readBlocks(l.dir, segmentName(n), l.block)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 		what := "the segment is missing"
 		l.offset = 0
+		l.badBlocks = bad
 		if err == nil {
 			data, what = l.readSegment(n, data)
 			l.written += l.offset
@@ -61,7 +62,7 @@ func (l *Log) readLog(names []string) (*lostPart, error) {
 }
 
 // readSegment reads the frames of a segment up to the first one that can be neither read nor rebuilt. It returns the
-// repaired contents and, if that frame was durable, a description of the problem.
+// repaired contents and, if that frame counts as durable, a description of the problem.
 func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 	at, rebuilt := 0, false
 	for !l.image.ended || at == 0 {
@@ -128,6 +129,12 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		}
 		l.leftOver = true
 	}
+	if l.hidesFrame(n, data, l.badBlocks, at) {
+		return data, fmt.Sprintf("the disk fails to read several blocks where frame %d may have been durable", l.next.number)
+	}
+	if len(l.badBlocks) > 0 && l.state.phase != phaseClosed {
+		l.leftOver = true // they may hold frames, and become readable again
+	}
 	// The remains of an older segment in a recycled file are not a torn write.
 	if f, _ := readFrame(data[at:], l.state.life, n, uint64(at)); f.segment == n && f.life == l.state.life {
 		l.noteRepair(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
@@ -182,23 +189,29 @@ func (l *Log) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebui
 func (l *Log) lastAcknowledged(n uint64, data []byte, at int, later []uint64) (core.EntryID, error) {
 	s := &l.state
 	latest, seen := frame{}, false // seen: the last segment exists and has its full size
-	look := func(k uint64, data []byte, at int) {
+	hidden := false                // read errors may hide a frame after the latest one
+	look := func(k uint64, data []byte, bad []int, at int) {
+		end := at
 		seen = k == s.segments && hasItsSize(data, s.life, k)
 		for f := range l.headersFrom(k, data, at) {
 			if f.number > latest.number {
 				latest = f
+				end = int(f.offset) + frameBytes(int(f.length), l.block)
 			}
 		}
+		hidden = l.hidesFrame(k, data, bad, end)
 	}
-	look(n, data, at)
+	look(n, data, l.badBlocks, at)
 	for _, k := range later {
-		data, err := readAll(l.dir, segmentName(k))
+		data, bad, err := readBlocks(l.dir, segmentName(k), l.block)
 		if inaccessible(err) {
 			return core.EntryID{}, err
 		}
-		look(k, data, 0)
+		look(k, data, bad, 0)
 	}
 	switch {
+	case hidden:
+		return core.EntryID{Term: core.TermUnknown}, nil
 	case s.durable < max(l.next.number, 1) && latest.number == 0 && !l.lacksCommitted():
 		return core.EntryID{}, nil
 	case s.phase == phaseClosed && s.durable >= latest.number:
@@ -231,23 +244,24 @@ func hasItsSize(data []byte, life Life, n uint64) bool {
 	return ok && len(data) >= vfs.SectorBytes && sizeIn(data[frameHeaderBytes:]) == int64(len(data))
 }
 
-// readAll returns the contents of a file. The caller must not modify them.
+// readAll returns the contents of a file, with zeros for what cannot be read. The caller must not modify them.
 func readAll(dir vfs.Dir, name string) ([]byte, error) {
-	f, err := dir.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return contents(f, name)
+	data, _, err := readBlocks(dir, name, pageBytes)
+	return data, err
 }
 
-// fileBytesMax bounds the files that are read as a whole: a segment has the size of Options.SegmentBytes or that of a
-// frame, and both are at most 4 GiB.
-const fileBytesMax = 5 << 30
-
-func contents(f vfs.File, name string) ([]byte, error) {
-	if size, err := f.Size(); err == nil && size > fileBytesMax {
-		return nil, &DamageError{name, 0, fmt.Sprintf("it has %d bytes, more than any file of a log", size), "move it out of the directory; then it counts as missing"}
+// readBlocks is like readAll, but also returns the offsets of the blocks with read errors.
+func readBlocks(dir vfs.Dir, name string, block int) (data []byte, bad []int, err error) {
+	f, err := dir.Open(name)
+	if err != nil {
+		return nil, nil, err
 	}
-	return vfs.Contents(f)
+	defer f.Close()
+	return salvage(f, name, block)
+}
+
+// contents is readAll for an open file.
+func contents(f vfs.File, name string) ([]byte, error) {
+	data, _, err := salvage(f, name, pageBytes)
+	return data, err
 }

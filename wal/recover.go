@@ -33,7 +33,12 @@ import (
 // Otherwise the frame is a torn write from a power loss, and the log ends before it. One case is indistinguishable from
 // that: corruption of several blocks of a frame that nothing readable records as durable, because it was the last frame
 // or everything after it is destroyed too. The state records what is durable after every MiB (markEvery), with every
-// vote or commit index that it stores, and when the log is closed, which bounds that window.
+// vote or commit index that it stores, and when the log is closed, which bounds that window. If an earlier frame is
+// lost as well, Missing likewise ends at the last readable header.
+//
+// Read errors. A failed read is repeated, and then counts as corruption. Unlike zeros or garbage, it is no evidence
+// that a write was incomplete. So after a crash, a frame also counts as durable if several blocks that it may occupy
+// have read errors. A single one, as a torn sector may cause, cannot hide a complete frame.
 //
 // The latest snapshot. If it is unreadable, recovery uses another snapshot or none, and reports its entries as missing.
 //
@@ -317,9 +322,12 @@ func (l *Log) mustBeNew(names []string) error {
 			continue
 		}
 		// An interrupted initialization leaves an unused first segment.
-		data, err := readAll(l.dir, name)
+		data, bad, err := readBlocks(l.dir, name, l.options.BlockBytes)
 		if err != nil {
 			return err
+		}
+		if len(bad) > 1 { // enough to hide a frame
+			return errNoVote
 		}
 		err = explainSegment(stateFromFrames(1, data, state{}), name, 1, data, func(f *Frame) error {
 			if f.Number > 1 {

@@ -109,9 +109,11 @@ type Log struct {
 	here image
 	// lastData holds the last segment that was read. It is used only during recovery.
 	lastData []byte
+	// badBlocks has the offsets of the blocks with read errors in that segment.
+	badBlocks []int
 	// expendable names the files that recovery tries to remove first if the disk is full.
 	expendable []string
-	// leftOver is set if frames that were never durable follow the end of the log. They must be erased, or they could
+	// leftOver is set if frames that were never durable may follow the end of the log. They must be erased, or they could
 	// be mistaken for later frames.
 	leftOver bool
 

@@ -23,6 +23,9 @@ type streamFaults struct {
 // until end is called.
 func (w *World) aimAtStreams(f hardware.Failure) (end func()) {
 	aimed := &hardware.Failure{Disk: f.Disk, Err: f.Err, Reads: f.Reads, Volume: hardware.IsSnapshot, Extent: hardware.Once, Odds: 1}
+	if f.Reads { // the log repeats a failed read
+		aimed.Extent = hardware.SameSite
+	}
 	s := &w.streamFaults
 	s.mu.Lock()
 	defer s.mu.Unlock()

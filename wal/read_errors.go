@@ -1,0 +1,89 @@
+package wal
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// readAttempts is how often a read must fail before its bytes count as lost. Each attempt at a bad sector can take
+// seconds.
+const readAttempts = 2
+
+// readWithRetry is f.ReadAt, except that neither a transient error nor the end of the file is an error.
+func readWithRetry(f vfs.File, p []byte, offset int64) (err error) {
+	for range readAttempts {
+		_, err = f.ReadAt(p, offset)
+		if err == nil || err == io.EOF {
+			return nil
+		}
+	}
+	return err
+}
+
+// pageBytes is the unit in which most operating systems read, and so fail to read.
+const pageBytes = 4 << 10
+
+// fileBytesMax bounds the files that are read as a whole: a segment has the size of Options.SegmentBytes or that of a
+// frame, and both are at most 4 GiB.
+const fileBytesMax = 5 << 30
+
+// salvage returns the contents of f, with zeros for what cannot be read, and the sorted offsets of the blocks that had
+// such read errors. The caller must not modify the contents.
+func salvage(f vfs.File, name string, block int) (data []byte, bad []int, err error) {
+	size, err := f.Size()
+	if err != nil {
+		return nil, nil, err
+	}
+	if size > fileBytesMax {
+		return nil, nil, &DamageError{name, 0, fmt.Sprintf("it has %d bytes, more than any file of a log", size),
+			"move it out of the directory; then it counts as missing"}
+	}
+	if m, ok := f.(interface{ Lend() ([]byte, bool) }); ok { // a file of a vfs.Mem needs no copy
+		if data, ok := m.Lend(); ok {
+			return data, nil, nil
+		}
+	}
+
+	data = make([]byte, size)
+	if _, err := f.ReadAt(data, 0); err == nil || err == io.EOF {
+		return data, nil, nil
+	}
+
+	step := pageBytes
+	if block%pageBytes != 0 { // one bad sector must not cost two blocks
+		step = vfs.SectorBytes
+	}
+	for at := 0; at < len(data); at += step {
+		b := data[at:min(at+step, len(data))]
+		if err := readWithRetry(f, b, int64(at)); err != nil {
+			clear(b)
+			bad = append(bad, at-at%block)
+		}
+	}
+	return data, slices.Compact(bad), nil
+}
+
+// hidesFrame reports whether read errors in the blocks bad may be all that keeps recovery from finding a complete frame
+// at an offset of segment n.
+func (l *Log) hidesFrame(n uint64, data []byte, bad []int, at int) bool {
+	// Unless the log was open, the state accounts for everything that was acknowledged.
+	if l.state.phase != phaseOpen {
+		return false
+	}
+
+	// A complete frame with a single bad block would have been rebuilt.
+	i, headerIsBad := slices.BinarySearch(bad, at)
+	if len(bad[i:]) < 2 {
+		return false
+	}
+
+	second := bad[i+1]
+	if f, ok := readFrame(data[at:], l.state.life, n, uint64(at)); ok {
+		return second < at+frameBytes(int(f.length), l.block)
+	}
+	// The state records a longer frame before that is acknowledged.
+	return headerIsBad && second < at+markEvery
+}
