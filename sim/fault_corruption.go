@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"errors"
+
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
@@ -73,7 +75,10 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 	case err != nil && kind == FaultDiskSector:
 		_ = t.fail("after damage to one sector the storage does not open: %v", err)
 		return false
+	case errors.Is(err, replica.ErrCorrupt):
+		return false // the replica would need an operator
 	case err != nil:
+		_ = t.fail("after damage the storage does not open, and does not report corruption: %v", err)
 		return false
 	case simdisk.SameState(&found.State, &before.State):
 		t.log.Put(files)
@@ -100,8 +105,12 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 		_ = t.fail("the journal has lost durable data, but the storage opens with %s%s, and says that nothing is missing; want %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
 		return false
+	case t.log.LooksTorn(files, &found):
+		return false
 	default:
-		return false // the damage is in the final frames
+		_ = t.fail("after damage that does not look like a torn write, the storage opens with %s%s; want %s, or that reported as missing",
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
+		return false
 	}
 	if !w.scenario.Beyond {
 		standings := w.checker.Standings()

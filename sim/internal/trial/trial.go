@@ -73,6 +73,7 @@ func Disk(disk *simdisk.Disk, d *Rand) (f Failure) {
 		f.note(Storage, s.tryCopies(d))
 		f.note(Storage, s.tryFrame(d))
 		f.note(FileErrors, s.tryLostVote(d))
+		f.note(FileErrors, s.tryUnreadableTail(d))
 	}
 	return f
 }

@@ -14,7 +14,7 @@ type failingDir struct {
 	calls     []fileCall
 	failAt    int       // the number of the call that fails, from 1; zero means none
 	failed    *fileCall // nil until that call
-	reads     bool      // count reads too; recovery would treat their errors as corruption
+	lasting   bool      // once a read has failed, so do later reads of that file, which defeats a retry
 	suspended bool      // calls are not counted for now
 }
 
@@ -25,7 +25,7 @@ func (c *fileCall) String() string { return c.verb + " " + c.name }
 // changes reports whether the call modifies the disk. The log may ignore an error from any other call, if that does no
 // harm.
 func (c *fileCall) changes() bool {
-	return !slices.Contains([]string{"open", "list", "size", "close"}, c.verb)
+	return !slices.Contains([]string{"open", "list", "size", "read", "close"}, c.verb)
 }
 
 var errCall = errors.New("sim: this call fails")
@@ -114,7 +114,8 @@ type failingFile struct {
 }
 
 func (f failingFile) ReadAt(p []byte, off int64) (int, error) {
-	if f.dir.reads && f.dir.fails("read", f.name) {
+	again := f.dir.lasting && f.dir.failed != nil && *f.dir.failed == fileCall{"read", f.name}
+	if again || f.dir.fails("read", f.name) {
 		return 0, errCall
 	}
 	return f.File.ReadAt(p, off)

@@ -3,6 +3,7 @@ package trial
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -66,6 +67,32 @@ func (s *diskCopy) tryStart(d *Rand) error {
 			return fmt.Errorf("a start cannot %v, and the next one finds %s%s; want %s%s",
 				dir.failed, simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&s.found.State), simdisk.RepairsText(s.found.Repairs))
 		}
+	}
+	return nil
+}
+
+// tryUnreadableTail fails all reads of the log from one of the last frames on. A start must find what it would have
+// found, or report that as missing.
+func (s *diskCopy) tryUnreadableTail(d *Rand) error {
+	frames := simdisk.Frames(s.files)
+	if len(frames) == 0 || s.found.Boot == 1 || simdisk.ReportsLoss(&s.found) {
+		return nil
+	}
+	f := &frames[len(frames)-1-d.Index(min(len(frames), 4))]
+	files := s.files.Clone()
+	files.Fault = func(o vfs.Op) vfs.Fault {
+		inTail := o.Name > f.File || (o.Name == f.File && o.Offset+int64(o.Bytes) > f.Offset)
+		if o.Kind == vfs.OpRead && strings.HasPrefix(o.Name, "log-0") && inTail {
+			return vfs.FaultError
+		}
+		return vfs.FaultNone
+	}
+
+	found, err := wal.New(files, s.options).Open()
+	st, end := &found.State, simdisk.EndOf(&s.found.State)
+	if err != nil || (simdisk.EndOf(st) != end && !spec.UpToDate(st.HardState.Missing, end)) {
+		return fmt.Errorf("%s cannot be read from %d on, and a start finds %s%s, error %v; want %s, or that reported as missing",
+			f.File, f.Offset, simdisk.StateText(st), simdisk.RepairsText(found.Repairs), err, simdisk.StateText(&s.found.State))
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	switch {
 	case err != nil && !errors.Is(err, errCall):
 		return err
-	case err == nil && dir.failed != nil && dir.failed.changes() && !dir.repeatsRemoval(w.log):
+	case err == nil && dir.failed != nil && (dir.failed.changes() || dir.failed.verb == "read") && !dir.repeatsRemoval(w.log):
 		return errors.New("it reports no error")
 	case dir.files.InUse != 0 || w.held != 0:
 		return fmt.Errorf("the log is closed, but has %d files open and holds its lock %d times",
@@ -137,7 +137,8 @@ func (w *logWriter) open(o wal.Options) error {
 	if err != nil {
 		return err
 	}
-	w.dir.suspended, w.dir.reads = false, true
+	w.dir.suspended = false
+	w.dir.lasting = true
 	w.hard, w.latest, w.last = st.HardState, st.Snapshot, core.Entry{EntryID: st.Base, Digest: st.BaseDigest,
 		Time: st.BaseTime}
 	if n := len(st.Entries); n > 0 {
