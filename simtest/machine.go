@@ -118,6 +118,24 @@ type Adapter[M any] struct {
 	// SnapshotAdvice is set if the wrapper makes the snapshots, and not a method of M. Reports then name no such method,
 	// and give this text as the likely cause of a wrong snapshot.
 	SnapshotAdvice string
+
+	// Concurrent tests M against the contract of dragonboat's IConcurrentStateMachine, with random sequences of calls
+	// instead of a cluster. Query and WriteTo then overlap other calls, and a reply that begins with "error: " stands for
+	// a query that has failed. The result of Wrap needs ApplyEntries of replica.EntryApplier, and these methods:
+	//
+	//	// Reuse overwrites the memory that the last ApplyEntries has only lent to M.
+	//	Reuse()
+	//	// Stop announces a shutdown, perhaps repeatedly. WriteTo may then return
+	//	// replica.ErrSnapshotDeclined, and RestoreFrom and Open context.Canceled.
+	//	Stop()
+	//	// RestoreFrom is called instead of Restore. r reads what snapshot has written.
+	//	RestoreFrom(snapshot io.WriterTo, r io.Reader) error
+	Concurrent bool
+	// OnDisk is Concurrent for an IOnDiskStateMachine, which is also crashed. It needs two more methods:
+	//
+	//	Open() (index uint64, err error)
+	//	Sync() error
+	OnDisk bool
 }
 
 // Adapted is [Machine] for a state machine that needs an adapter. It compares the states of the M, not of the wrappers.
@@ -129,7 +147,7 @@ func Adapted[M any](t *testing.T, spec Spec[M], adapter Adapter[M]) {
 // newMachineTest fails the test if its arguments are invalid, or if the state machine cannot be made or compared.
 func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *machineTest {
 	t.Helper()
-	if err := spec.check(); err != nil {
+	if err := cmp.Or(spec.check(), spec.checkConcurrent(t, adapter)); err != nil {
 		t.Fatal(err)
 	}
 	if adapter.Wrap == nil {
@@ -144,6 +162,9 @@ func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *mach
 		operations: spec.Operations,
 	}
 	m.describe = m.subject.Text
+	if m.subject.WorkingDir {
+		t.Chdir(".") // This refuses a parallel test, and returns from the directory of a run that is stuck.
+	}
 
 	var failure *calls.Failure
 	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { failure = m.subject.IgnoreLocal(dog) })
@@ -189,6 +210,9 @@ func (s *Spec[M]) subject(a Adapter[M]) *calls.Subject {
 			Snapshot: cmp.Or(a.Snapshot, nativeNames.Snapshot), Write: cmp.Or(a.WriteTo, nativeNames.Write),
 			Restore: cmp.Or(a.Restore, nativeNames.Restore),
 		},
+	}
+	if a.Concurrent || a.OnDisk {
+		s.makeConcurrent(subject, a.OnDisk)
 	}
 	if s.Model != nil {
 		subject.NewModel = func() linearizability.Model { return s.Model }

@@ -51,24 +51,25 @@ func (m *machineTest) run(t *testing.T) {
 		m.replay(t, name, true)
 		return
 	}
+	if m.subject.Concurrent {
+		m.runThemes(t)
+		return
+	}
 	m.config.Workload = func() sim.Workload { return nil } // tells inspected that this test has a workload
 	if single := m.inspected(t, m.scenario(m.seeds.first)); single != nil {
 		m.inspect(t, single)
 		return
 	}
 
-	for _, name := range m.keptScripts() {
-		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) { m.replay(t, name, false) })
-	}
+	m.replayKept(t)
 	var late atomic.Uint64
 	t.Cleanup(func() {
 		if late.Load() > 0 {
-			t.Logf("ran %d of %d seeds in the default time; set Spec.Config.Seeds or SEAWORTHY_SEEDS to run them all",
-				m.totals.seeds, m.seeds.n)
+			m.logSeedsLeft(t, m.totals.seeds)
 		}
 		m.conclude(t, evidence{verified: m.subject.Coverage(), vacuous: m.subject.Vacuous()})
 	})
-	limited := m.config.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
+	limited := m.timeLimited()
 	end := sync.OnceValue(func() time.Time { return time.Now().Add(defaultTime) })
 	m.each(t, func(t *testing.T, seed uint64) {
 		if time.Now().After(end()) && limited {
@@ -79,6 +80,21 @@ func (m *machineTest) run(t *testing.T) {
 	})
 	if !testing.Short() {
 		t.Run("clock", m.clock)
+	}
+}
+
+// timeLimited reports whether the user has left the number of seeds open.
+func (m *machineTest) timeLimited() bool {
+	return m.config.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
+}
+
+func (m *machineTest) logSeedsLeft(t *testing.T, ran uint64) {
+	t.Logf("ran %d of %d seeds in the default time; set Spec.Config.Seeds or SEAWORTHY_SEEDS to run them all", ran, m.seeds.n)
+}
+
+func (m *machineTest) replayKept(t *testing.T) {
+	for _, name := range m.keptScripts() {
+		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) { m.replay(t, name, false) })
 	}
 }
 

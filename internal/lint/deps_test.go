@@ -54,7 +54,7 @@ sim/scenario, sim/workload, sim/check < sim/internal/kvload < sim
 sim/internal/plan < sim/internal/simclock < sim
 replica < internal/exercised < sim
 internal/shortread < sim
-internal/shortread < simtest/internal/calls
+internal/shortread, simtest/internal/dirimage < simtest/internal/calls
 replica, netsim < sim/internal/show < sim
 wal, sim/internal/spec < sim/internal/simdisk
 sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim

@@ -86,6 +86,13 @@ func (s *Subject) Coverage() string {
 		lines = append(lines, fmt.Sprintf("\nnot compared: %s (%s): %s", cmp.Or(g.Field, "a part of the state"), g.Type, why))
 	}
 	slices.Sort(lines)
+	if f := s.failedStart.Load(); f != nil {
+		lines = append(lines, "\nafter a crash had left a file empty, a start failed and had to be repeated: "+Quote([]byte(f.text)))
+	}
+	if s.ByQueries {
+		lines = append(lines, fmt.Sprintf("\na state was the replies to %d queries; if they do not read all of it, set Spec.State",
+			len(s.probes)))
+	}
 	if reason := s.snapshots.declineReason(); reason != "" {
 		lines = append(lines, "\nsome snapshots were not tested: "+reason)
 	}

@@ -40,18 +40,22 @@ const differencesMax = 3
 // Explain describes the failure of a shrunk script: the kind of bug and the field, both values, the commands, the
 // steps, and what to look for. original is the run from which the script was shrunk, or of which it is a copy.
 func Explain(script Script, original *Run) string {
-	r := Play(original.subject, original.dog, script, 4*Tries)
+	r := original.shrunk
+	if r == nil || !r.detail {
+		r = Play(original.subject, original.dog, script, 4*Tries)
+	}
 	if r == nil || r.failure.symptom == misuse {
 		return fmt.Sprintf("%s: %v\nIt did not happen again when the same calls were repeated, so it depends on something "+
 			"else: a clock, a random number, a goroutine or a global variable.", kindNondeterministic, original.failure)
 	}
+	r.log = script.Log
 	x := explainer{Run: r, f: r.failure, script: script, original: original}
 	if x.f.gotState.node != nil && x.f.wantState.node != nil {
 		x.differences = deep.Diff(x.f.wantState.node, x.f.gotState.node, differencesMax)
 	}
 	x.kind = x.classify()
 	var b strings.Builder
-	b.WriteString(x.headline())
+	b.WriteString(x.inOwnNames(x.headline()))
 	section := func(title string, lines []string) {
 		if len(lines) > 0 {
 			b.WriteString(title + "\n  " + strings.Join(lines, "\n  "))
@@ -62,7 +66,8 @@ func Explain(script Script, original *Run) string {
 	if x.f.replica != reference {
 		section("\nsteps:", r.stepLines(x.kind == kindIncomplete || x.f.crashed()))
 	}
-	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.effect()), wrap(x.healing()), wrap(x.partAdvice())))
+	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.circumstances()),
+		wrap(x.effect()), wrap(x.healing()), wrap(x.partAdvice())))
 	if original.cutShort {
 		section("\nshrinking stopped early:", wrap("It has reached its limit of time or of calls. Some of these commands "+
 			"and steps may be unnecessary, and the kind of bug, which is inferred from them, may be wrong."))
@@ -82,6 +87,9 @@ type explainer struct {
 
 // classify names the kind of bug. The script is minimal, so every event in it is necessary for the failure.
 func (x *explainer) classify() string {
+	if kind := x.classifyConcurrent(); kind != "" {
+		return kind
+	}
 	f, names := x.f, x.subject.Names
 	happened := func(events []event, match func(event) bool) bool { return slices.ContainsFunc(events, match) }
 	count := func(op Op) (n int) {
@@ -254,8 +262,12 @@ func (x *explainer) evidence() (lines []string) {
 	switch f.symptom {
 	case stateDiffers:
 		if len(x.differences) == 0 {
-			both("Digest()", fmt.Sprintf("%#x", f.gotState.digest), fmt.Sprintf("%#x", f.wantState.digest))
-			lines = append(lines, "All compared fields are equal, so check that Digest depends only on the state.")
+			digest := "Digest"
+			if x.subject.Concurrent {
+				digest = "GetHash"
+			}
+			both(digest+"()", fmt.Sprintf("%#x", f.gotState.digest), fmt.Sprintf("%#x", f.wantState.digest))
+			lines = append(lines, "All compared fields are equal, so check that "+digest+" depends only on the state.")
 		}
 	case replyDiffers, answerDiffers:
 		got, want := Quote(f.got), Quote(f.want)
@@ -320,6 +332,9 @@ func (x *explainer) rejection() []string {
 
 // advice says what this kind of bug usually is.
 func (x *explainer) advice() string {
+	if text, ok := concurrentAdvice[x.kind]; ok && x.subject.Concurrent {
+		return text
+	}
 	n := x.subject.Names
 	if own := x.subject.SnapshotAdvice; own != "" && (x.f.method == n.Snapshot || x.f.method == n.Write ||
 		x.f.method == n.Restore || x.kind == kindIncomplete || x.kind == kindShared || x.kind == kindKeepsOld) {
@@ -423,7 +438,7 @@ func (x *explainer) source() string {
 
 // effect looks for an input that lets a client see a difference in state. If there is none, the field may be harmless.
 func (x *explainer) effect() string {
-	if x.f.symptom != stateDiffers || len(x.differences) == 0 || x.script.has(OpPause) {
+	if x.f.symptom != stateDiffers || len(x.differences) == 0 || x.script.has(OpPause) || x.subject.ByQueries {
 		return ""
 	}
 	for _, extended := range x.extensions() {

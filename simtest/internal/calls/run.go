@@ -43,6 +43,7 @@ type Run struct {
 	highest      int              // the highest number of a replica or snapshot
 	reached      int              // the highest position of any replica but the reference
 	goroutine    string
+	overlapped   []overlapped // the replies that finalChecks has yet to check
 
 	steps     []Step // without those that only catch up
 	events    []event
@@ -50,6 +51,7 @@ type Run struct {
 	work      int          // roughly, the number of calls
 	failure   *Failure
 	cutShort  bool // Shrink has run out of time or work on this run's script
+	shrunk    *Run // the failed run of Shrink's result, if the subject is Concurrent
 }
 
 // A replica is an instance with its position in the log.
@@ -62,6 +64,7 @@ type replica struct {
 	broken  bool           // it has panicked, and may hold its locks
 	given   []givenCommand // kept only for the reference
 	durability
+	concurrentState
 }
 
 // A result is what the reference did with an entry.
@@ -102,6 +105,9 @@ func NewRun(s *Subject, dog *watchdog.Dog) *Run {
 func (r *Run) play(s Script) *Run {
 	defer r.Close()
 	r.log = s.Log
+	if r.subject.Concurrent {
+		r.beginConcurrent(s)
+	}
 	for _, step := range s.Steps {
 		r.Do(step)
 	}
@@ -112,6 +118,7 @@ func (r *Run) play(s Script) *Run {
 // finalChecks makes the checks that would cost too much after every command, or that use up the reference. No step may
 // follow.
 func (r *Run) finalChecks() {
+	r.checkOverlapped()
 	c := r.replicas[reference]
 	if r.failure != nil || c == nil || c.at == 0 {
 		return
@@ -161,6 +168,8 @@ func (r *Run) Do(step Step) (reply []byte) {
 	r.highest = max(r.highest, step.Replica, step.Snapshot)
 	if step.Op == OpPause {
 		r.pause()
+	} else if r.subject.Concurrent {
+		r.doConcurrent(step)
 	} else if c := r.replica(step.Replica); r.catchUp(c, position(r.log, step.Index), step.Op == OpBatch) {
 		switch step.Op {
 		case OpQuery:
@@ -178,7 +187,7 @@ func (r *Run) Do(step Step) (reply []byte) {
 			r.crash(c)
 		}
 	}
-	if step.Op != OpApply || r.failure != nil {
+	if step.Op != OpApply || r.failure != nil || r.subject.Concurrent {
 		r.steps = append(r.steps, step)
 	}
 	return reply
@@ -221,6 +230,9 @@ func (r *Run) Retire(id int) {
 		})
 		r.dog.Leave()
 	}
+	if r.subject.Concurrent {
+		r.vacate(c)
+	}
 	if c.dir != "" {
 		_ = os.RemoveAll(c.dir)
 	}
@@ -237,6 +249,9 @@ func (r *Run) Close() {
 func (r *Run) replica(id int) *replica {
 	if c := r.replicas[id]; c != nil {
 		return c
+	}
+	if r.subject.Concurrent {
+		return r.onlyReplica(id)
 	}
 	c := &replica{id: id, durability: durability{commits: []int{0}}}
 	r.replicas[id] = c
@@ -490,6 +505,7 @@ func (r *Run) finishReference() {
 
 // observe returns the state of c.
 func (r *Run) observe(c *replica) (s state) {
+	r.probe(c)
 	var seen deep.Coverage
 	r.call(c, methodState, nil, func() {
 		if m, ok := c.Machine.(digester); ok {

@@ -37,6 +37,7 @@ const (
 	OpRestore  Op = "restore"  // restore it, unless it was not written or the replica is ahead of it
 	OpSync     Op = "sync"     // call Sync of a persistent state machine
 	OpCrash    Op = "crash"    // reopen a persistent state machine on a copy of its files
+	OpRestart  Op = "restart"  // close the state machine of a Concurrent subject, and start another
 	OpPause    Op = "pause"    // let the reference apply the whole log, and wait for the next second of real time
 )
 
@@ -47,6 +48,15 @@ type Step struct {
 	Index    core.Index `json:"index,omitempty"`
 	Query    []byte     `json:"query,omitempty"`
 	Snapshot int        `json:"snapshot,omitempty"`
+
+	// The remaining fields are for a Concurrent subject.
+	During Incident `json:"during,omitempty"`
+	// Point says when the incident happens. For OpWrite it is the number of a write, and otherwise a percentage.
+	Point   int      `json:"point,omitempty"`
+	Queries [][]byte `json:"queries,omitempty"`
+	Short   bool     `json:"short,omitempty"` // OpRestore gets short reads
+	// Quiet leaves the state unread, because reading it may hide a bug, for example by flushing a buffer.
+	Quiet bool `json:"quiet,omitempty"`
 }
 
 func (s Script) clone() Script { return Script{slices.Clone(s.Log), slices.Clone(s.Steps)} }
@@ -131,10 +141,13 @@ func Decode(text []byte) (s Script, test string, err error) {
 		s.Log = append(s.Log, core.Entry{EntryID: core.EntryID{Term: e.Term, Index: e.Index}, Time: e.Time, Kind: e.Kind,
 			Data: e.Data})
 	}
-	ops := []Op{OpApply, OpBatch, OpQuery, OpSnapshot, OpWrite, OpDiscard, OpRestore, OpSync, OpCrash, OpPause}
+	ops := []Op{OpApply, OpBatch, OpQuery, OpSnapshot, OpWrite, OpDiscard, OpRestore, OpSync, OpCrash, OpRestart, OpPause}
 	for i, step := range f.Steps {
 		if !slices.Contains(ops, step.Op) || step.Replica < 1 {
 			return s, "", fmt.Errorf("step %d needs a replica from 1 on, and one of the ops %v", i+1, ops)
+		}
+		if !slices.Contains(incidents, step.During) || step.Point < 0 || step.Point > pointMax {
+			return s, "", fmt.Errorf("step %d has an unknown incident, or a point that is not from 0 to %d", i+1, pointMax)
 		}
 	}
 	s.Steps = f.Steps

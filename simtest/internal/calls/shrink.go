@@ -31,6 +31,9 @@ func shrinkWithin(failed *Run, limit time.Duration) Script {
 	s := &shrinker{subject: failed.subject, dog: failed.dog, like: failed.failure, tries: Tries,
 		limit: limit, deadline: time.Now().Add(limit)}
 	s.adopt(failed)
+	if s.subject.Concurrent {
+		return s.shrinkConcurrent(failed)
+	}
 	first := s.best
 	// Nondeterminism makes any script fail at times, and would be blamed on whatever else the script does, so the
 	// script that does nothing else comes first.
@@ -65,6 +68,7 @@ type shrinker struct {
 	dog      *watchdog.Dog
 	like     *Failure
 	best     Script
+	last     *Run // the run of best
 	tries    int
 	work     int
 	limit    time.Duration
@@ -78,6 +82,7 @@ func (s *shrinker) renew() { s.work, s.deadline = workMax*3/4, time.Now().Add(s.
 
 // adopt makes the script of a failed run the best one, without the entries that no replica has applied.
 func (s *shrinker) adopt(r *Run) {
+	s.last = r
 	s.best = r.Script()
 	s.best.Log = s.best.Log[:max(r.reached, r.failure.at)]
 }
@@ -97,6 +102,9 @@ func (s *shrinker) try(candidates ...Script) bool {
 			break
 		}
 		for range s.tries {
+			if s.subject.Concurrent && s.tired() { // One run may take seconds.
+				return false
+			}
 			if s.accept(NewRun(s.subject, s.dog).play(c)) {
 				return true
 			}
@@ -223,7 +231,7 @@ func (s *shrinker) fewerSteps() {
 		c := s.best.clone()
 		switch step := c.Steps[i]; {
 		case step.Op == OpBatch:
-			c.Steps[i].Op = OpApply
+			c.Steps[i] = Step{Op: OpApply, Replica: step.Replica, Index: step.Index, Quiet: step.Quiet}
 		case step.Op == OpRestore: // on a new replica
 			for j := i; j < len(c.Steps); j++ {
 				if c.Steps[j].Replica == step.Replica {
@@ -410,12 +418,17 @@ func (s *shrinker) shorterCommands() {
 
 // renumbered returns the script with the indexes 1, 2, 3 and so on.
 func (s Script) renumbered() Script {
+	return s.reindexed(func(i int) core.Index { return core.Index(i + 1) })
+}
+
+// reindexed returns the script in which entry i has the index indexOf(i).
+func (s Script) reindexed(indexOf func(i int) core.Index) Script {
 	c := s.clone()
-	for i := range c.Steps {
-		c.Steps[i].Index = core.Index(position(s.Log, c.Steps[i].Index))
-	}
 	for i := range c.Log {
-		c.Log[i].Index = core.Index(i + 1)
+		c.Log[i].Index = indexOf(i)
+	}
+	for i := range c.Steps {
+		c.Steps[i].Index = Script{Log: c.Log[:position(s.Log, c.Steps[i].Index)]}.last()
 	}
 	return c
 }

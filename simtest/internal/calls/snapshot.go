@@ -17,6 +17,7 @@ import (
 // finished before its step only if it holds a lock.
 type snapshot struct {
 	source   io.WriterTo // nil once it is finished
+	taken    io.WriterTo // what source was, if the subject is Concurrent
 	replica  int
 	at       int
 	written  int // the replica's position when it released the snapshot
@@ -57,6 +58,9 @@ func (r *Run) snapshot(c *replica, id int) {
 	r.note(event{op: OpSnapshot, replica: c.id, snapshot: s})
 	ok := r.call(c, method, nil, func() {
 		s.source = c.Machine.Snapshot()
+		if r.subject.Concurrent {
+			s.taken = s.source
+		}
 		if s.source == nil {
 			s.err = errors.New(method + " returned nil")
 		} else if r.subject.blocked.Load() >= blockedMax {
@@ -120,17 +124,22 @@ func (r *Run) restore(c *replica, id int) {
 	}
 	c.restoring = true
 	r.commit(c)
+	r.noteSeparated(c, s)
+	for r.fuzzy && c.at < s.written && r.failure == nil { // Until then, its states and replies may be anything.
+		r.apply(c, c.at+1)
+	}
+	r.compare(c, method, nil)
+	r.checkInvariant(c, method)
+}
+
+// noteSeparated records the aliases that c has lost by restoring s.
+func (r *Run) noteSeparated(c *replica, s *snapshot) {
 	kept := r.aliases(c)
 	for _, alias := range s.aliases {
 		if r.failure == nil && !slices.Contains(kept, alias) {
 			r.separated = append(r.separated, alias)
 		}
 	}
-	for r.fuzzy && c.at < s.written && r.failure == nil { // Until then, its states and replies may be anything.
-		r.apply(c, c.at+1)
-	}
-	r.compare(c, method, nil)
-	r.checkInvariant(c, method)
 }
 
 // A snapshot may hold a lock until it has been written. That is correct, because a host writes it in another goroutine,

@@ -21,7 +21,11 @@ type event struct {
 	input, output []byte // for OpQuery
 	failed        bool   // there is no output
 	snapshot      *snapshot
+	text          string // for opTell
 }
+
+// opTell is the op of an event that has its own text.
+const opTell Op = "tell"
 
 // note records an event if the run keeps details. It merges entries that are applied one after another.
 func (r *Run) note(e event) {
@@ -147,6 +151,8 @@ func (r *Run) stepLines(suspect bool) (lines []string) {
 			line = fmt.Sprintf("%s takes a snapshot%s.", who, by(names.Snapshot))
 		case OpWrite:
 			line = fmt.Sprintf("%s writes its snapshot%s: %s", who, by(names.Write), r.snapshotText(e.snapshot, suspect))
+		case opTell:
+			line = who + " " + e.text
 		case OpSync:
 			line = who + " makes its state durable (Sync)."
 		case OpCrash:

@@ -65,8 +65,16 @@ type Subject struct {
 	// Stateful gives the generators the reference and its past.
 	Stateful bool
 
+	// Concurrent and OnDisk are as in simtest.Adapter. The other fields of this group need Concurrent.
+	Concurrent, OnDisk bool
+	WorkingDir         bool // the directory of the open instance is the process's working directory
+	ByQueries          bool // the state is the replies to the probes, instead of Instance.State
+	OwnClose           bool // Instance.Close is the user's function
+	probes             []string
+
 	coverage      coverage
 	snapshots     snapshotEvidence
+	failedStart   atomic.Pointer[Failure] // one that reopen has tolerated
 	changed       atomic.Bool
 	longestAnswer atomic.Int64 // the size of the longest reply to a query
 	longDue       atomic.Bool  // checkDue has given up on a state that kept changing
@@ -80,12 +88,14 @@ func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	r := NewRun(s, dog)
 	defer r.Close()
 	r.blind = true
-	a, b := r.replica(reference), r.replica(1)
+	r.call(&replica{}, methodGenerator, nil, r.drawProbes)
+	a := r.replica(reference)
 	r.observe(a)
-	if r.failure != nil {
-		return r.failure
-	}
-	one, other := r.capture(a), r.capture(b)
+	one := r.capture(a)
+
+	b := r.replica(1)
+	r.probe(b)
+	other := r.capture(b)
 	if r.failure != nil {
 		return r.failure
 	}
@@ -121,6 +131,10 @@ func (r *Run) checkLocal(c *replica, e *core.Entry, now state) {
 
 // Vacuous returns the reason why the runs so far have tested nothing, or "".
 func (s *Subject) Vacuous() string {
+	if !s.changed.Load() && s.ByQueries {
+		return "no command changed the reply to any query, so nothing was compared. Check that the commands are valid, " +
+			"that Spec.Query asks for the keys that they write, and that " + s.Names.Query + " accepts a []byte"
+	}
 	if !s.changed.Load() {
 		return "no command changed any state that the test can see, so nothing was compared. Check that the commands " +
 			"are valid. If the state is in files or in another process, set Spec.State to a function that reads it"

@@ -1,0 +1,146 @@
+package simtest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
+)
+
+const (
+	// themeTime takes the place of defaultTime in a theme that is not Thorough.
+	themeTime = 2 * time.Second
+	// themeSeedsMin is the number of seeds that a theme runs however long they take. A Thorough one runs twice as many.
+	themeSeedsMin = 4
+)
+
+// checkConcurrent reports what in the Spec does not suit an Adapter with Concurrent or OnDisk.
+func (s *Spec[M]) checkConcurrent(t testing.TB, a Adapter[M]) error {
+	_, fuzzing := t.(*testing.F)
+	c := &s.Config
+	switch {
+	case !a.Concurrent && !a.OnDisk:
+	case fuzzing:
+		return errors.New("simtest: a concurrent or on-disk state machine cannot be fuzzed")
+	case s.Caller != nil || s.Repeated != nil || c.Focus != "" || c.Scenario != nil || c.Disk != nil || c.Host != nil:
+		return errors.New("simtest: a concurrent or on-disk state machine is tested without a cluster, so the Spec " +
+			"must not set Caller or Repeated, and its Config may only choose seeds")
+	case a.OnDisk && s.State == nil && s.Query == nil:
+		return errors.New("simtest: to read the state of an on-disk state machine, the Spec needs Query or State")
+	}
+	return nil
+}
+
+// makeConcurrent completes the subject of an Adapter with Concurrent or OnDisk.
+func (s *Spec[M]) makeConcurrent(subject *calls.Subject, onDisk bool) {
+	subject.Concurrent = true
+	subject.OnDisk = onDisk
+	subject.WorkingDir = onDisk && s.New != nil
+	subject.Files = onDisk || s.Open != nil
+	subject.ByQueries = subject.Files && s.State == nil && s.Query != nil
+	subject.OwnClose = s.Close != nil
+}
+
+// runThemes tests a concurrent state machine with random scripts. Its subtests are not parallel, so that only one
+// state machine is open at a time.
+func (m *machineTest) runThemes(t *testing.T) {
+	t.Helper()
+	testseeds.SkipDuringReplay(t) // this test leaves only scripts
+	m.replayKept(t)
+
+	// Short reads let the later themes interrupt a restore at any byte, unless the user has skipped them.
+	shortReads := false
+	for i, theme := range m.subject.Themes() {
+		if t.Failed() {
+			return
+		}
+		t.Run(theme.Name, func(t *testing.T) {
+			shortReads = shortReads || theme.ShortReads
+			theme.ShortReads = shortReads
+			m.runTheme(t, i, theme)
+		})
+	}
+	if !t.Failed() && !testing.Short() {
+		t.Run("clock", func(t *testing.T) {
+			m.tryScripts(t, "the test of clocks", func(dog *watchdog.Dog) *calls.Run {
+				return calls.TryLater(m.subject, dog, rand.New(rand.NewPCG(1, 1)))
+			})
+		})
+	}
+	m.conclude(t, evidence{verified: m.subject.Coverage(), vacuous: m.subject.Vacuous()})
+}
+
+// runTheme runs the seeds of the theme with that number.
+func (m *machineTest) runTheme(t *testing.T, number int, theme calls.Theme) {
+	limit, seedsMin := themeTime, uint64(themeSeedsMin)
+	if theme.Thorough {
+		limit, seedsMin = defaultTime, 2*themeSeedsMin
+	}
+
+	end := time.Now().Add(limit)
+	for n := uint64(0); n < m.seeds.n && !t.Failed(); n++ {
+		if m.timeLimited() && n >= seedsMin && time.Now().After(end) {
+			m.logSeedsLeft(t, n)
+			return
+		}
+		seed := m.seeds.first + n
+		m.totals.seeds++
+		m.tryScripts(t, fmt.Sprintf("seed %d", seed), func(dog *watchdog.Dog) *calls.Run {
+			random := rand.New(rand.NewPCG(seed, uint64(number)))
+			for _, commands := range m.logLengths(random, seed, theme.Thorough) {
+				if failed := theme.Try(m.subject, dog, random, inputSource(random), commands); failed != nil {
+					return failed
+				}
+			}
+			return nil
+		})
+	}
+}
+
+// logLengths returns the number of commands in each script of a seed. Most special cases lie in small states, and a
+// short log shrinks fastest, so only some seeds end with a long one.
+func (m *machineTest) logLengths(random *rand.Rand, seed uint64, thorough bool) (lengths []int) {
+	most := cmp.Or(m.operations, operationsDefault)
+	short := 1
+	if thorough && !m.subject.Files { // Opening a database takes longer than many commands.
+		short = 8
+	}
+	for range short {
+		lengths = append(lengths, min(most, 8+random.IntN(33)))
+	}
+	if seed%16 == 0 || (thorough && seed%4 == 0) {
+		lengths = append(lengths, most)
+	}
+	return lengths
+}
+
+// inputSource returns the random numbers for the generators of one script.
+func inputSource(random *rand.Rand) *rand.Rand {
+	source := &paletteSource{}
+	source.Seed(random.Uint64(), 0)
+	if random.IntN(4) == 0 {
+		for range 8 << random.IntN(2) {
+			source.palette = append(source.palette, random.Uint64())
+		}
+	}
+	return rand.New(source)
+}
+
+// tryScripts fails the test with a report if try returns a run. what names the attempt.
+func (m *machineTest) tryScripts(t *testing.T, what string, try func(*watchdog.Dog) *calls.Run) {
+	dir, text := artifacts(t), ""
+	m.watch(t, what, func(dog *watchdog.Dog) {
+		if failed := try(dog); failed != nil {
+			text = m.report(failed, dir)
+		}
+	})
+	if text != "" {
+		fail(t, text)
+	}
+}
