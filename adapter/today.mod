@@ -6,8 +6,9 @@ go 1.26.0
 require (
 	github.com/hashicorp/go-memdb v1.3.5
 	github.com/hashicorp/raft v1.7.3
+	github.com/lni/dragonboat/v3 v3.3.8
 	github.com/lni/dragonboat/v4 v4.0.0-20250723143628-076c7f6497dc
-	github.com/seaworthy-raft/seaworthy v0.0.0-20270101222901-3eeabb231d49
+	github.com/seaworthy-raft/seaworthy v0.0.0-20270102035958-e6c805900819
 )
 
 require (

@@ -38,20 +38,16 @@ var _ replica.Fallible = (*Machine)(nil)
 
 // Apply implements replica.StateMachine. The reply is Result.Value in decimal, followed by a space and Result.Data if
 // there is any; see [ParseResult].
-func (m *Machine) Apply(index, _ uint64, command, reply []byte) []byte {
+func (m *Machine) Apply(index, _ uint64, command, dst []byte) []byte {
 	if m.err != nil {
-		return reply
+		return dst
 	}
 	result, err := m.SM.Update(statemachine.Entry{Index: index, Cmd: command})
 	if err != nil {
 		m.err = fmt.Errorf("update at index %d: %w", index, err)
-		return reply
+		return dst
 	}
-	reply = strconv.AppendUint(reply, result.Value, 10)
-	if len(result.Data) > 0 {
-		reply = append(append(reply, ' '), result.Data...)
-	}
-	return reply
+	return reply.AppendResult(dst, result.Value, result.Data)
 }
 
 // ParseResult returns what Update has returned, given the reply to a command. Data is part of reply.

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// bug is the bug that this process has. Without one, TestRegistry, TestBank and TestQueue test the correct versions.
+// bug is the bug that this process has. Without one, TestRegistry and the like test the correct versions.
 var bug = os.Getenv("PLANTED_BUG")
 
 var bugs = []struct {
@@ -39,11 +39,12 @@ var (
 	replay   = regexp.MustCompile(`SEAWORTHY_REPLAY=(\S+)`)
 )
 
-// failing runs the test of a bug's state machine in another process, and returns its output.
-func failing(t *testing.T, bug string, env ...string) string {
+// failing runs the test of a bug's state machine in another process, and returns its output. An empty subtest
+// stands for all.
+func failing(t *testing.T, bug, subtest string, env ...string) string {
 	t.Helper()
 	machine, _, _ := strings.Cut(bug, "-")
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "(?i)^Test"+machine+"$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "(?i)^Test"+machine+"$/"+subtest)
 	// The number of seeds is the default. Setting it keeps a busy machine from running fewer.
 	cmd.Env = append(os.Environ(), "PLANTED_BUG="+bug, "SEAWORTHY_SEEDS=50", "SEAWORTHY_ARTIFACTS=", "TMPDIR="+t.TempDir())
 	cmd.Env = append(cmd.Env, env...)
@@ -66,9 +67,9 @@ func TestPlantedBugs(t *testing.T) {
 				}
 				t.Logf("%d commands, of which it needs %d", n, b.needs)
 			}
-			out := failing(t, b.name)
+			out := failing(t, b.name, "")
 			check(out)
-			check(failing(t, b.name, replay.FindString(out)))
+			check(failing(t, b.name, "", replay.FindString(out)))
 		})
 	}
 }

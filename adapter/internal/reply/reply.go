@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strconv"
 )
 
 // Encode returns nothing for nil, bytes and strings as they are, "error: " and the message for an error, and the result
@@ -22,6 +23,15 @@ func Encode(v any, other func(any) []byte) []byte {
 		return []byte("error: " + v.Error())
 	}
 	return other(v)
+}
+
+// AppendResult appends a Result of dragonboat: its value in decimal, and then a space and its data if it has any.
+func AppendResult(dst []byte, value uint64, data []byte) []byte {
+	dst = strconv.AppendUint(dst, value, 10)
+	if len(data) > 0 {
+		dst = append(append(dst, ' '), data...)
+	}
+	return dst
 }
 
 // JSON encodes v as JSON or, if that is impossible, as an error that says so.

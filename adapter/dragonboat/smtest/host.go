@@ -1,0 +1,193 @@
+package smtest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+
+	"github.com/lni/dragonboat/v4/statemachine"
+
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// A host calls an IConcurrentStateMachine as dragonboat's package internal/rsm does, and reports as an error whatever
+// would make that panic. It has the methods that simtest.Adapter.Concurrent requires.
+type host struct {
+	sm   statemachine.IConcurrentStateMachine
+	hash statemachine.IHash // may be nil
+	dir  string             // where external files are unpacked
+
+	stopped  chan struct{}
+	stopOnce sync.Once
+	entries  []statemachine.Entry // of the last Update
+	unpacked string               // the directory of the files of the last restore
+	results  heldResults
+	files    heldFiles
+	err      error
+}
+
+func newHost(sm statemachine.IConcurrentStateMachine, dir string) *host {
+	hash, _ := sm.(statemachine.IHash)
+	return &host{sm: sm, hash: hash, dir: dir, stopped: make(chan struct{})}
+}
+
+// ApplyEntries implements replica.EntryApplier. All entries are commands.
+func (h *host) ApplyEntries(entries []core.Entry) [][]byte {
+	replies, err := h.update(entries)
+	h.err = cmp.Or(h.err, err)
+	return replies
+}
+
+func (h *host) update(entries []core.Entry) (replies [][]byte, err error) {
+	h.entries = make([]statemachine.Entry, len(entries))
+	for i, e := range entries {
+		h.entries[i] = statemachine.Entry{Index: uint64(e.Index), Cmd: e.Data}
+	}
+	updated, err := h.sm.Update(h.entries)
+	if err != nil {
+		return nil, err
+	}
+	if len(updated) != len(entries) {
+		return nil, fmt.Errorf("it returns %d entries for %d, on which dragonboat panics", len(updated), len(entries))
+	}
+	if err := cmp.Or(h.results.check(), h.files.check()); err != nil {
+		return nil, err
+	}
+
+	for i, e := range updated {
+		if e.Index != uint64(entries[i].Index) {
+			return nil, fmt.Errorf("it returns index %d in place of %d, on which dragonboat panics", e.Index, entries[i].Index)
+		}
+		h.results.hold("Result.Data of an earlier Update", e.Result.Data)
+		replies = append(replies, reply.AppendResult(nil, e.Result.Value, e.Result.Data))
+	}
+	return replies, nil
+}
+
+// Reuse overwrites the slice of entries. Dragonboat never reuses the bytes of a command.
+func (h *host) Reuse() {
+	for i := range h.entries {
+		h.entries[i] = statemachine.Entry{Cmd: []byte("########")}
+	}
+}
+
+// Apply implements simtest.StateMachine.
+func (h *host) Apply(_, _ uint64, _, _ []byte) []byte { panic("smtest: Apply instead of ApplyEntries") }
+
+// Query implements simtest.StateMachine. It may overlap any other call.
+func (h *host) Query(query, dst []byte) []byte {
+	result, err := h.sm.Lookup(query)
+	if err != nil {
+		return append(dst, encode(err)...)
+	}
+	return append(dst, h.results.hold("the result of an earlier Lookup", result)...)
+}
+
+// Digest returns the result of GetHash, or zero.
+func (h *host) Digest() uint64 {
+	if h.hash == nil {
+		return 0
+	}
+	sum, err := h.hash.GetHash()
+	if err != nil {
+		return 0
+	}
+	return sum
+}
+
+// Snapshot implements simtest.StateMachine.
+func (h *host) Snapshot() io.WriterTo {
+	prepared, err := h.sm.PrepareSnapshot()
+	if err == nil {
+		return &snapshot{host: h, prepared: prepared}
+	}
+	if !isAborted(err) {
+		h.err = err
+	}
+	return &snapshot{err: declined(err)}
+}
+
+// A snapshot is the result of PrepareSnapshot.
+type snapshot struct {
+	host     *host // nil if SaveSnapshot must not be called, or has been
+	prepared any
+	err      error
+	files    externalFiles
+}
+
+// WriteTo implements io.WriterTo. It may overlap ApplyEntries. simtest does not use the number of bytes.
+func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	h := s.host
+	if h == nil {
+		return 0, s.err
+	}
+	s.host = nil
+
+	err := h.sm.SaveSnapshot(s.prepared, struct{ io.Writer }{w}, &s.files, h.stopped)
+	switch {
+	case isAborted(err):
+		return 0, declined(err)
+	case err != nil:
+		return 0, err
+	}
+	return 0, h.files.replace(s.files)
+}
+
+// Close implements io.Closer. Only SaveSnapshot frees what PrepareSnapshot has returned.
+func (s *snapshot) Close() error {
+	_, _ = s.WriteTo(io.Discard) // Nobody wants this snapshot any longer.
+	return nil
+}
+
+func isAborted(err error) bool {
+	return errors.Is(err, statemachine.ErrSnapshotAborted) || errors.Is(err, statemachine.ErrSnapshotStopped)
+}
+
+func declined(err error) error { return fmt.Errorf("%w: %w", replica.ErrSnapshotDeclined, err) }
+
+// Restore implements simtest.StateMachine.
+func (h *host) Restore(io.Reader) error { panic("smtest: Restore instead of RestoreFrom") }
+
+// RestoreFrom calls RecoverFromSnapshot with r, and with copies of the external files of from.
+func (h *host) RestoreFrom(from io.WriterTo, r io.Reader) error {
+	defer os.RemoveAll(h.unpacked) // The state machine may use the older files until it has recovered.
+	dir, files, err := from.(*snapshot).files.unpack(h.dir)
+	h.unpacked = dir
+	if err != nil {
+		return err
+	}
+
+	h.files.release() // Dragonboat deletes its own snapshot once it has a newer one.
+	if err := h.sm.RecoverFromSnapshot(r, files, h.stopped); err != nil {
+		return canceledIf(err, statemachine.ErrSnapshotStopped)
+	}
+	return h.results.check()
+}
+
+// canceledIf returns an error that matches context.Canceled only if err matches stopped.
+func canceledIf(err, stopped error) error {
+	if errors.Is(err, stopped) {
+		return fmt.Errorf("%w: %w", context.Canceled, err)
+	}
+	return errors.New(err.Error())
+}
+
+// Stop closes the stop channel.
+func (h *host) Stop() { h.stopOnce.Do(func() { close(h.stopped) }) }
+
+// Close implements io.Closer.
+func (h *host) Close() error {
+	defer os.RemoveAll(h.unpacked)
+	defer h.files.release()
+	h.err = h.sm.Close()
+	return h.err
+}
+
+// Err implements replica.Fallible.
+func (h *host) Err() error { return h.err }

@@ -1,0 +1,196 @@
+package planted
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"testing"
+
+	v3 "github.com/lni/dragonboat/v3/statemachine"
+	v4 "github.com/lni/dragonboat/v4/statemachine"
+
+	"github.com/seaworthy-raft/seaworthy/adapter/dragonboat/smtest"
+)
+
+// This file has the wrappers that the manual shows.
+
+type regularV3 struct{ v3.IStateMachine }
+
+func (m regularV3) Update(e v4.Entry) (v4.Result, error) {
+	result, err := m.IStateMachine.Update(e.Cmd)
+	return v4.Result(result), err
+}
+
+func (m regularV3) SaveSnapshot(w io.Writer, files v4.ISnapshotFileCollection, stop <-chan struct{}) error {
+	return errorV4(m.IStateMachine.SaveSnapshot(w, files, stop))
+}
+
+func (m regularV3) RecoverFromSnapshot(r io.Reader, files []v4.SnapshotFile, stop <-chan struct{}) error {
+	return errorV4(m.IStateMachine.RecoverFromSnapshot(r, filesV3(files), stop))
+}
+
+type concurrentV3 struct{ v3.IConcurrentStateMachine }
+
+func (m concurrentV3) Update(entries []v4.Entry) ([]v4.Entry, error) {
+	return updateV3(m.IConcurrentStateMachine.Update, entries)
+}
+
+func (m concurrentV3) SaveSnapshot(prepared any, w io.Writer, files v4.ISnapshotFileCollection, stop <-chan struct{}) error {
+	return errorV4(m.IConcurrentStateMachine.SaveSnapshot(prepared, w, files, stop))
+}
+
+func (m concurrentV3) RecoverFromSnapshot(r io.Reader, files []v4.SnapshotFile, stop <-chan struct{}) error {
+	return errorV4(m.IConcurrentStateMachine.RecoverFromSnapshot(r, filesV3(files), stop))
+}
+
+func filesV3(files []v4.SnapshotFile) (old []v3.SnapshotFile) {
+	for _, f := range files {
+		old = append(old, v3.SnapshotFile(f))
+	}
+	return old
+}
+
+type onDiskV3 struct{ v3.IOnDiskStateMachine }
+
+func (m onDiskV3) Open(stop <-chan struct{}) (uint64, error) {
+	index, err := m.IOnDiskStateMachine.Open(stop)
+	return index, errorV4(err)
+}
+
+func (m onDiskV3) Update(entries []v4.Entry) ([]v4.Entry, error) {
+	return updateV3(m.IOnDiskStateMachine.Update, entries)
+}
+
+func (m onDiskV3) SaveSnapshot(prepared any, w io.Writer, stop <-chan struct{}) error {
+	return errorV4(m.IOnDiskStateMachine.SaveSnapshot(prepared, w, stop))
+}
+
+func (m onDiskV3) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
+	return errorV4(m.IOnDiskStateMachine.RecoverFromSnapshot(r, stop))
+}
+
+func updateV3(update func([]v3.Entry) ([]v3.Entry, error), entries []v4.Entry) (updated []v4.Entry, err error) {
+	var old []v3.Entry
+	for _, e := range entries {
+		old = append(old, v3.Entry{Index: e.Index, Cmd: e.Cmd})
+	}
+	old, err = update(old)
+	for _, e := range old {
+		updated = append(updated, v4.Entry{Index: e.Index, Result: v4.Result(e.Result)})
+	}
+	return updated, err
+}
+
+func errorV4(err error) error {
+	for old, current := range map[error]error{
+		v3.ErrSnapshotStopped: v4.ErrSnapshotStopped, v3.ErrSnapshotAborted: v4.ErrSnapshotAborted,
+		v3.ErrSnapshotStreaming: v4.ErrSnapshotStreaming, v3.ErrOpenStopped: v4.ErrOpenStopped,
+	} {
+		if errors.Is(err, old) {
+			return current
+		}
+	}
+	return err
+}
+
+// meter is an IConcurrentStateMachine of dragonboat v3, which counts the bytes of its commands.
+type meter struct{ bytes atomic.Uint64 }
+
+type meterQuery struct{ Label string }
+
+func (m *meter) Update(entries []v3.Entry) ([]v3.Entry, error) {
+	for i, e := range entries {
+		entries[i].Result.Value = m.bytes.Add(uint64(len(e.Cmd)))
+	}
+	return entries, nil
+}
+
+func (m *meter) Lookup(query any) (any, error) {
+	return map[string]uint64{query.(meterQuery).Label: m.bytes.Load()}, nil
+}
+
+func (m *meter) PrepareSnapshot() (any, error) { return m.bytes.Load(), nil }
+func (m *meter) Close() error                  { return nil }
+
+func (m *meter) SaveSnapshot(prepared any, w io.Writer, _ v3.ISnapshotFileCollection, stop <-chan struct{}) error {
+	if isClosed(stop) {
+		return v3.ErrSnapshotStopped
+	}
+	_, err := fmt.Fprint(w, prepared)
+	return err
+}
+
+func (m *meter) RecoverFromSnapshot(r io.Reader, _ []v3.SnapshotFile, _ <-chan struct{}) error {
+	var n uint64
+	_, err := fmt.Fscan(r, &n)
+	m.bytes.Store(n)
+	return err
+}
+
+type byteQueries struct{ *meter }
+
+func (m byteQueries) Lookup(query any) (any, error) {
+	return m.meter.Lookup(meterQuery{Label: string(query.([]byte))})
+}
+
+func TestConcurrentV3(t *testing.T) {
+	t.Parallel()
+	smtest.RunConcurrent(t, smtest.Spec[concurrentV3]{
+		New:     func() concurrentV3 { return concurrentV3{byteQueries{&meter{}}} },
+		Command: countCommand,
+		Query:   countKey,
+		Config:  fewSeeds(),
+	})
+}
+
+// regularMeter is a meter as an IStateMachine of dragonboat v3.
+type regularMeter struct{ meter }
+
+func (m *regularMeter) Update(command []byte) (v3.Result, error) {
+	return v3.Result{Value: m.bytes.Add(uint64(len(command)))}, nil
+}
+
+func (m *regularMeter) SaveSnapshot(w io.Writer, files v3.ISnapshotFileCollection, stop <-chan struct{}) error {
+	return m.meter.SaveSnapshot(m.bytes.Load(), w, files, stop)
+}
+
+func TestRegularV3(t *testing.T) {
+	t.Parallel()
+	smtest.Run(t, smtest.Spec[regularV3]{
+		New:     func() regularV3 { return regularV3{&regularMeter{}} },
+		Command: countCommand,
+		Config:  fewSeeds(),
+	})
+}
+
+// oldJournal is a journal with the interface of dragonboat v3.
+type oldJournal struct{ *journal }
+
+func (j oldJournal) Open(stop <-chan struct{}) (uint64, error) {
+	if isClosed(stop) {
+		return 0, v3.ErrOpenStopped
+	}
+	return j.journal.Open(stop)
+}
+
+func (j oldJournal) Update(entries []v3.Entry) ([]v3.Entry, error) {
+	for i, e := range entries {
+		updated, err := j.journal.Update([]v4.Entry{{Index: e.Index, Cmd: e.Cmd}})
+		if err != nil {
+			return nil, err
+		}
+		entries[i].Result = v3.Result(updated[0].Result)
+	}
+	return entries, nil
+}
+
+func TestOnDiskV3(t *testing.T) {
+	t.Parallel()
+	smtest.RunOnDisk(t, smtest.Spec[onDiskV3]{
+		Open:    func(dir string) (onDiskV3, error) { return onDiskV3{oldJournal{newJournal(dir)}}, nil },
+		Command: countCommand,
+		Query:   countKey,
+		Config:  fewSeeds(),
+	})
+}
