@@ -22,7 +22,7 @@ PACKAGES ?= ./...
 	modules changed-modules record-modules module-tests progsim-examples progsim-own progsim-peers progsim-programs \
 	progsim-losses mixed-hunt campaign slow-checks old-releases deep-checks patched-runtime sweeps controls guided-hunt \
 	nemesis-five benchmarks-run redis-clients overload vuln actionlint release release-tests installed tags fuzz nemesis \
-	kills hunt soak long-hunts long-core long-server long-mixed long-goodput long-nemesis server-hunt arch openapi wine \
+	kills hunt soak long-hunts long-core long-repairs long-scopes long-server long-mixed long-goodput long-nemesis server-hunt arch openapi wine \
 	scale states bugs situations
 
 all: check test
@@ -318,7 +318,7 @@ soak:
 	$(GO) run ./cmd/simrun hunt --base $(BASE) --for $(SOAK)
 	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
 
-# The five runs that a release must pass, in about five CPU hours. They keep their progress in LONG, so the same command
+# The runs that a release must pass, in about six CPU hours. They keep their progress in LONG, so the same command
 # resumes them, and make -k continues after one has failed. The first seed comes from the time of the last commit to the
 # code, so each such commit gets fresh seeds. A change to the manual keeps both the seeds and the progress.
 # Example, to repeat a hunt: make long-server BASE=8000001
@@ -328,6 +328,10 @@ long-%: BASE = $(shell git log -1 --format=%ct -- $(CODE))00001
 CODE_ID = $(shell { git log -1 --format=%H -- $(CODE); git diff HEAD -- $(CODE); } | git hash-object --stdin | cut -c 1-8)
 LONG ?= .cache/long-hunts/$(CODE_ID)-$(BASE)
 CORE_SEEDS ?= 30000
+# Each of the three hunts of long-repairs gets this many.
+REPAIR_SEEDS ?= 2000
+# The search of a large scope ends after this many states.
+SCOPE_STATES ?= 5000000
 # These take about two CPU hours.
 SERVER_SEEDS ?= 24000
 SERVER_BASE ?= $(BASE)
@@ -349,11 +353,22 @@ once = out=$(LONG)/$(2); mkdir -p $(LONG); \
 	if [ -f $$out.txt ] || { $(1) > $$out.part && mv $$out.part $$out.txt; }; \
 	then cat $$out.txt; else cat $$out.part; exit 1; fi
 
-long-hunts: long-core long-server long-mixed long-goodput long-nemesis
+long-hunts: long-core long-repairs long-scopes long-server long-mixed long-goodput long-nemesis
 
 # A shard takes up to ten CPU minutes. The numbers of shards are prime, so that each gets its share of the long runs.
 long-core:
 	$(call sharded,hunt --seeds $(CORE_SEEDS) --base $(BASE),11,core)
+
+# Repeated corruption, without and with membership changes, and corruption beyond repair, which no plain hunt injects.
+REPAIR_HUNT = hunt --seeds $(REPAIR_SEEDS) --base $(BASE)
+long-repairs:
+	$(call sharded,$(REPAIR_HUNT) --scenario sim/testdata/relapses.json,1,relapses)
+	$(call sharded,$(REPAIR_HUNT) --scenario sim/testdata/relapses-with-members.json,1,relapses-with-members)
+	$(call sharded,$(REPAIR_HUNT) --focus worst,1,worst)
+
+long-scopes:
+	$(GO) build -buildvcs=false -o $(LONG)/ ./cmd/simrun
+	.ci/large-scopes $(LONG)/simrun $(SCOPE_STATES) $(LONG)/scopes-$(SCOPE_STATES)
 
 long-server:
 	$(call sharded,server hunt --seeds $(SERVER_SEEDS) --base $(SERVER_BASE),13,server)
