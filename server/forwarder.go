@@ -114,7 +114,7 @@ func (f *forwarder) attempt(ctx context.Context, lead *leadership, r request, ca
 	}
 	switch lead.leader {
 	case 0: // a request that waited in the loop's queue when ctx ended would have an unknown outcome
-		return Result{}, &RefusedError{Reason: core.RefusedNotLeader}
+		return Result{}, &RefusedError{Reason: core.RefusedNotLeader, cause: "not leader, and no leader is known"}
 	case f.id:
 		return f.caller.execute(ctx, r)
 	}
