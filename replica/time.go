@@ -37,6 +37,10 @@ func (c *dueCommand) set(command []byte) {
 // date. StampDue is called concurrently with other methods.
 type dueStamper interface{ StampDue(command []byte) []byte }
 
+// timerPauser is a Host in a simulation, whose final checks need an idle cluster. While PausesTimer returns true, a timer
+// that has fired and advanced waits for the next entry, so that a periodic one comes to rest.
+type timerPauser interface{ PausesTimer() bool }
+
 // timeTag marks the proposals that the replica makes itself. They are never reported to the host.
 const timeTag = readTag | 1<<62
 
@@ -81,8 +85,13 @@ func (t *Task) askDue(sm Timed) {
 // timeApplied notes what is due after a task.
 func (r *Replica) timeApplied(t *Task) {
 	p := &r.dueTimer
-	p.due = t.due
 	p.command.set(t.dueCommand)
+	if p.entry != 0 && t.due > p.due {
+		if host, ok := r.host.(timerPauser); ok && host.PausesTimer() {
+			p.command.scheduled = false
+		}
+	}
+	p.due = t.due
 	p.stamper = t.stamper
 	if p.entry <= t.Index {
 		p.entry = 0

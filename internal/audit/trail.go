@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -64,6 +65,8 @@ type Trail struct {
 	// Overlooked returns the work that no goroutine is going to do, or "". It may be called only while all goroutines
 	// are blocked. The replica sets it when it starts.
 	Overlooked func() string
+	// TimersPaused, if not nil, is true while the timer of a replica.Timed state machine must come to rest.
+	TimersPaused *atomic.Bool
 
 	mu      sync.Mutex
 	gauges  Gauges

@@ -27,6 +27,7 @@ type workload struct {
 }
 
 func (s *Service) workload(w *serversim.World) serversim.Workload {
+	w.EndlessTimers = true
 	return &workload{Service: s, world: w}
 }
 

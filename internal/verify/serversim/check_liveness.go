@@ -234,6 +234,7 @@ func (c *Cluster) Converged(ctx context.Context) error {
 }
 
 func (w standalone) AwaitRecovery() {
+	w.timersPaused.Store(w.EndlessTimers)
 	c := w.current()
 	ok := w.Await("convergence", c.Converged)
 	for _, n := range c.Members() {

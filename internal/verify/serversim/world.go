@@ -26,6 +26,9 @@ type World struct {
 	Plan *plan.Plan
 	// Host is the clients' access to the network.
 	Host *streams.Host
+	// EndlessTimers says that the state machine may have a periodic timer, which is then paused for the checks of recovery.
+	// The constructor of a workload sets it.
+	EndlessTimers bool
 
 	damage       damage.Record
 	deployment   Deployment
@@ -41,6 +44,7 @@ type World struct {
 	supervisors, others sync.WaitGroup
 	ending              atomic.Bool
 	quiet               atomic.Bool // see keepQuiet
+	timersPaused        atomic.Bool
 	readOnly            atomic.Int32
 	impatient           atomic.Int32 // see overlappingCalls
 	tearing             atomic.Int32 // reasons for answers to break off
