@@ -23,6 +23,9 @@ const smallerRuns = 300
 // fewerOperationsTime bounds each call of fewerOperations. It matters only for a slow state machine.
 const fewerOperationsTime = 20 * time.Second
 
+// fewOperations is the size at which fewerOperations is satisfied.
+const fewOperations = 4
+
 // A smallRun is a shrunk run.
 type smallRun struct {
 	outcome *campaign.Outcome
@@ -57,15 +60,16 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	}
 	told := campaign.OutcomeOf(small, "")
 	campaign.Tell(told, o.Again(small))
-	text := violationText(told) + fmt.Sprintf("shrunk to %d of %d operations and %s\n", small.Operations,
-		failed.Operations, shrink.SizeText(small))
+	text := violationText(told)
+	if timedOut && ctx.Err() == nil && small.Operations > fewOperations {
+		text += "shrinking stopped early, at its time limit, so some operations may be unnecessary\n"
+	}
+	text += fmt.Sprintf("shrunk to %d of %d operations and %s\n", small.Operations, failed.Operations, shrink.SizeText(small))
 	if len(told.Story) > 0 && !rejectsUnanswered(small) {
 		text += "  " + strings.Join(told.Story, "\n  ") + "\n"
 	}
 	if ctx.Err() != nil {
 		text += "  shrinking took half of the time that the test had left; with a longer -timeout it may get smaller\n"
-	} else if timedOut {
-		text += "  shrinking stopped early, at its time limit, so some of these operations may be unnecessary\n"
 	}
 	result := &smallRun{outcome: told, again: o.Again(small)}
 	dir, err := smallDir(out.Folder)
@@ -134,16 +138,15 @@ func fewerOperations(ctx context.Context, best *sim.Result, o shrink.Options) *s
 	const (
 		stepsMax   = 1_500_000
 		setUpSteps = 200 // what a run costs besides its steps
-		few        = 4
 	)
 	// In a run that does not recover, the operations are the probes that go unanswered.
 	if o.Run.Workload == nil || best.Verdict == sim.Liveness {
 		return best
 	}
 	random := rand.New(rand.NewPCG(best.TraceHash, 0))
-	for steps := uint64(0); steps < stepsMax && best.Operations > few && ctx.Err() == nil; {
+	for steps := uint64(0); steps < stepsMax && best.Operations > fewOperations && ctx.Err() == nil; {
 		run := o.Run
-		operations := 1 + random.IntN(min(best.Operations-1, few<<random.IntN(6)))
+		operations := 1 + random.IntN(min(best.Operations-1, fewOperations<<random.IntN(6)))
 		run.Scenario = withTraffic(best.Scenario, operations, random)
 		run.Focus, run.Forks, run.Source = "", nil, choice.NewRecording(random.Uint64())
 		r := sim.Run(&run)
