@@ -243,10 +243,11 @@ func TestStateMachinesThatStandStillDoNotDeadlock(t *testing.T) {
 
 // A tail goes, and what should replace it has to wait for the state machine.
 // The write of the tail is acknowledged late: it counts for nothing, and breaks
-// nothing.
+// nothing. Later rules keep the tail until the new term is durable.
 func TestLateAcknowledgementOfATailThatWasNotReplaced(t *testing.T) {
 	c := newBoundedCluster(t, 100, 300)
 	f := c.replicas[1]
+	f.cfg.Rules = rulesOfV06
 	f.auto = false
 	one := appended(Entry{}, 1, nil)
 	two := appended(one, 1, nil)

@@ -120,16 +120,20 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		if r.log.matches(e.EntryID) {
 			continue
 		}
-		if e.Index <= r.log.lastIndex() {
-			r.log.truncate(e.Index, r.term)
-			out.Truncate = e.Index
-			r.truncateConfigurations(e.Index)
-		}
 		rest := entries[i:]
 		if n := r.acceptableCount(rest); n < len(rest) {
 			// Treat the entries that do not fit as dropped by the network: the leader sends them again.
 			verified = rest[n].Index - 1
 			rest = rest[:n]
+		}
+
+		// A power loss may keep a truncation and lose the new term. Unless an entry restores that term, the previous leader
+		// would take the disk for wiped.
+		keepsTerm := len(rest) > 0 || r.durableTerm == r.term
+		if e.Index <= r.log.lastIndex() && (keepsTerm || !r.cfg.follows(rulesOfV08)) {
+			r.log.truncate(e.Index, r.term)
+			out.Truncate = e.Index
+			r.truncateConfigurations(e.Index)
 		}
 		r.appendEntries(rest)
 		// Do not take the maximum: this replica's clock may be ahead of a restarted leader's, and log time would jump
@@ -167,7 +171,7 @@ func (r *Raft) acceptableCount(entries []Entry) int {
 	if r.log.commitIndex <= r.log.appliedIndex {
 		return len(entries)
 	}
-	bytes := r.log.unappliedBytes()
+	bytes := r.log.unappliedBytes() - r.log.bytesAfter(entries[0].Index-1) // without those that they replace
 	for i := range entries {
 		bytes += entries[i].Bytes()
 		if bytes > r.cfg.Limits.UnappliedBytes {

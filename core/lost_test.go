@@ -177,3 +177,47 @@ func TestDiskThatWasKeptIsNotTakenForLost(t *testing.T) {
 		}
 	}
 }
+
+// A new leader replaces an entry that a follower has acknowledged to the old one, which is paused. A power loss keeps the
+// follower's log, but not its new hard state. The old leader must not take that for a wiped disk.
+func TestLostTermIsNoLostDisk(t *testing.T) {
+	for _, hasRoom := range []bool{false, true} {
+		c := newExtendedCluster(t, 5)
+		follower := c.replicas[2]
+		follower.noApply = true
+		c.propose(1, 1)
+		c.run(3)
+
+		var probe Message
+		c.cut = func(m *Message) bool {
+			if m.To == 2 && m.From > 2 && len(m.AppendEntries.Entries) > 0 {
+				probe = *m
+			}
+			return (m.From <= 2) != (m.To <= 2)
+		}
+		c.propose(1, 2)
+		c.deliver()
+		all := c.ids
+		c.ids = all[2:]
+		c.elect()
+		c.ids = all
+
+		// The new entry fits at most in place of the old one.
+		follower.cfg.Limits.UnappliedBytes = 1
+		if hasRoom {
+			follower.cfg.Limits.UnappliedBytes = follower.log.unappliedBytes()
+		}
+		hard := follower.disk.HardState
+		c.step(2, Input{Kind: InputMessage, Message: &probe})
+		if replaced := follower.log.last().Term == probe.Term; replaced != hasRoom {
+			t.Errorf("with room: %t, the log ends in %v", hasRoom, follower.log.last())
+		}
+		follower.disk.HardState = hard
+		c.restart(2)
+
+		c.run(6)
+		if c.happened(1, Event{EventDiskLost, 2}) != 0 {
+			t.Errorf("with room: %t, the old leader excludes an intact follower", hasRoom)
+		}
+	}
+}

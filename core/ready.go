@@ -9,7 +9,8 @@ type Ready struct {
 	// (1) Storage. WriteSet reports that the fields from HardState to Compact must be written. Chunk and Released may
 	// be set without it. A step requests at most one write, and writes must reach the disk in the order of their steps.
 	// A write need not be atomic: after a crash before fsync, the disk may hold any prefix of the changes to the log,
-	// with or without the new hard state.
+	// with or without the new hard state. But if it keeps a truncation with neither the first new entry nor the new term, the
+	// previous leader may report EventDiskLost.
 	WriteSet bool
 	// HardState replaces the stored hard state. It is complete whenever WriteSet is true, even if unchanged.
 	HardState HardState
@@ -187,7 +188,8 @@ type Event struct {
 	Replica ReplicaID
 }
 
-// Refusal reports that the request identified by Tag had no effect and never will.
+// Refusal reports that the request identified by Tag had no effect and never will. The exception is a transfer that had
+// begun; see RefusedTransferAborted and RefusedLeadershipLost.
 type Refusal struct {
 	Tag    uint64
 	Reason RefusalReason
@@ -221,7 +223,7 @@ const (
 	// target.
 	RefusedTransferring
 	// RefusedTransferAborted: the target cannot take over, or did not within an election timeout. If this replica is
-	// still the leader, it remains so.
+	// still the leader, it accepts proposals again. A request to campaign cannot be recalled, so the target may yet take over.
 	RefusedTransferAborted
 	// RefusedNoTarget: the requested target, or every other voter if there was none, is unreachable or unable to take
 	// over.
