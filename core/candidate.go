@@ -45,6 +45,7 @@ func (r *Raft) becomeCandidate(transfer bool, out *Ready) {
 	r.role = RoleCandidate
 	r.term++
 	r.vote = r.cfg.ID
+	r.maybeClearMissing(out) // no leader of the new term has counted on the lost log
 	r.candidate = candidate{transfer: transfer, promised: promised}
 	r.requestVotes(out)
 }

@@ -90,7 +90,7 @@ func (r *Raft) configurationAt(i Index) *Configuration { return &r.configuration
 // learner that is to be promoted may campaign: others may already need its vote, and not
 // get it, because its log is more up to date than theirs.
 func (r *Raft) mayCampaign() bool {
-	if r.resigned || r.lost || r.missing != (EntryID{}) || r.diskStalled() || r.follower.incoming.installing || r.term == termMax {
+	if r.resigned || r.lost || r.awaitsRepair() || r.diskStalled() || r.follower.incoming.installing || r.term == termMax {
 		return false
 	}
 	candidates := r.configurations[r.effectiveAt(r.log.commitIndex):]

@@ -11,12 +11,12 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //   - It votes only for candidates whose logs are at least as up to date as what it had acknowledged, rather than what
 //     it still has. A candidate that lacks an entry that this replica helped to commit therefore cannot get its vote.
 //     If the entry's ID is lost too, no log is up to date enough.
-//   - It does not campaign.
+//   - The same goes for its own vote: it campaigns only if its durable log is that up to date.
 //   - Its responses report the loss. The leader forgets the earlier acknowledgements, resends the entries, and does not
 //     count the replica towards commits.
 //
-// Recovery is complete when the durable log matches a leader's and is as up to date as what was acknowledged, or when a
-// leader confirms it (recoveredBoot). docs/design.md gives the safety argument.
+// Recovery is complete when the durable log matches a leader's and is as up to date as what was acknowledged, when a
+// leader confirms it (recoveredBoot), or when the replica becomes a candidate. docs/design.md gives the safety argument.
 //
 // The term and vote are intact, so the replica's responses still confirm leadership for reads, leases and CheckQuorum.
 
@@ -32,16 +32,27 @@ func (r *Raft) acknowledged() EntryID {
 }
 
 // maybeClearMissing ends recovery if the durable log has caught up with the missing entries. That log must be known to
-// match the leader's. One that has merely survived may predate a truncation, however up to date it is, and a leader that
-// has not heard of the loss would then take the disk for wiped.
+// match the leader's, if the term has one. A log that has merely survived may predate a truncation, however up to date it
+// is, and a leader that has not heard of the loss would then take the disk for wiped.
 func (r *Raft) maybeClearMissing(out *Ready) {
-	if r.missing == (EntryID{}) {
-		return
-	}
-	term, _, _ := r.log.position(r.log.persistedIndex)
-	if (EntryID{Term: term, Index: r.log.persistedIndex}).UpToDate(r.missing) {
+	if r.missing != (EntryID{}) && r.coversMissing() {
 		r.clearMissing(out)
 	}
+}
+
+// coversMissing reports whether the durable log is at least as up to date as the last missing entry.
+func (r *Raft) coversMissing() bool {
+	term, _, _ := r.log.position(r.log.persistedIndex)
+	return EntryID{Term: term, Index: r.log.persistedIndex}.UpToDate(r.missing)
+}
+
+// awaitsRepair reports whether missing entries keep this replica from campaigning. A sole voter has the only copy of the
+// log, so it leaves any corruption to its operator.
+func (r *Raft) awaitsRepair() bool {
+	if r.missing == (EntryID{}) {
+		return false
+	}
+	return !r.coversMissing() || r.decidesAlone() || !r.cfg.follows(rulesOfV08)
 }
 
 // maybeTrustSurvivingLog ends recovery if no entry was lost after all. A log that ends in the leader's term matches the

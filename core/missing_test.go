@@ -555,3 +555,46 @@ func TestChaosOnDisksThatForget(t *testing.T) {
 		t.Error("something never happens")
 	}
 }
+
+// The leader is gone, and the third voter lacks a committed entry. Only the replica with the corrupt disk can lead, if it
+// knows that it still has every entry.
+func TestCompleteLogMayCampaign(t *testing.T) {
+	for name, tt := range map[string]struct {
+		lost    Index
+		unknown bool
+		rules   uint32
+		leads   bool
+	}{
+		"no entry is lost":      {leads: true},
+		"an entry is lost":      {lost: 1},
+		"the loss is unknown":   {unknown: true},
+		"a recording of v0.7.0": {rules: rulesOfV06},
+	} {
+		c := newExtendedCluster(t, 3)
+		c.isolate(3)
+		c.propose(1, 1)
+		c.run(3)
+		delete(c.replicas, 1)
+		c.cut = nil
+		c.tear(2, c.replicas[2].log.lastIndex()-tt.lost, tt.unknown)
+		r := c.replicas[2]
+		r.cfg.Rules = tt.rules
+
+		c.run(100)
+		repaired := r.disk.HardState.Missing == EntryID{}
+		if (c.leader() == 2) != tt.leads || repaired != tt.leads {
+			t.Errorf("%s: %+v", name, r.Status())
+		}
+	}
+}
+
+// A pre-vote leaves the term as it is, so the leader of that term must still learn of the loss.
+func TestPreVoteDoesNotEndALoss(t *testing.T) {
+	c := newExtendedCluster(t, 3)
+	c.isolate(2)
+	c.tear(2, c.replicas[2].log.lastIndex(), false)
+	c.run(50)
+	if s := c.replicas[2].Status(); s.Role != RolePreCandidate || s.Missing == (EntryID{}) {
+		t.Errorf("%+v", s)
+	}
+}

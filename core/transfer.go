@@ -257,7 +257,7 @@ func (r *Raft) mayTakeOver() bool {
 	if !r.cfg.follows(rulesOfV06) {
 		return r.mayCampaign() && !r.diskSlow()
 	}
-	return r.mayCampaign() && r.diskPace() <= r.failureTicks()/2
+	return r.mayCampaign() && r.missing == (EntryID{}) && r.diskPace() <= r.failureTicks()/2
 }
 
 // targetUnfit ends a transfer to a voter that cannot take over. A leader that must step

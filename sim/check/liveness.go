@@ -93,10 +93,14 @@ func electable(replicas []Standing, l Links) uint64 {
 func mayLead(replicas []Standing, l Links, c int) bool {
 	candidate := &replicas[c]
 	conf := &candidate.Configuration
-	if !candidate.Up || candidate.Missing != (core.EntryID{}) ||
-		(!candidate.MayCampaign && !spec.Votes(conf, candidate.ID)) {
+	if !candidate.Up || (!candidate.MayCampaign && !spec.Votes(conf, candidate.ID)) {
 		return false
 	}
+	// After corruption, a replica needs a log that makes up for its loss, and a sole voter needs its operator.
+	if candidate.Missing != (core.EntryID{}) && (!spec.UpToDate(candidate.Last, candidate.Missing) || len(conf.Voters) == 1) {
+		return false
+	}
+
 	var in, out int
 	for v := range replicas {
 		voter := &replicas[v]
