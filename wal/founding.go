@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // The initial configuration is stored in its own file, twice, with each copy aligned to a block:
@@ -40,8 +41,8 @@ func decodeFounding(b []byte) (core.Configuration, bool) {
 	return c, err == nil
 }
 
-// readFounding reads the initial configuration, and rewrites the file if one copy is corrupt. If both are, the replica
-// eventually learns the membership from a leader.
+// readFounding reads the initial configuration, and rewrites the file if a copy is corrupt. Until the first snapshot, the log
+// has a third copy. Without any, the replica learns the membership with the next snapshot or change that a leader sends.
 func (l *Log) readFounding() error {
 	data, err := readAll(l.dir, foundingName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -53,9 +54,12 @@ func (l *Log) readFounding() error {
 	if !ok {
 		l.founding = second
 	}
-	switch {
+	switch logged := &l.image.latest; {
 	case ok && too:
 		return nil
+	case !ok && !too && logged.IsZero() && len(logged.Configuration.Voters) > 0:
+		l.founding = logged.Configuration
+		l.noteRepair(replica.RepairCopy, foundingName, 0, "the founding members can be read only from the log")
 	case !ok && !too:
 		l.noteRepair(replica.RepairFounding, foundingName, 0, "the founding members cannot be read")
 		return nil
@@ -64,7 +68,12 @@ func (l *Log) readFounding() error {
 	default:
 		l.noteRepair(replica.RepairCopy, foundingName, len(data)/2, "a copy of the founding members cannot be read")
 	}
-	if err := l.write(newName, encodeFounding(&l.founding, l.block)); err != nil {
+
+	err = l.write(newName, encodeFounding(&l.founding, l.block))
+	if errors.Is(err, vfs.ErrFull) {
+		return nil // the replica can run without the file, and the next start tries again
+	}
+	if err != nil {
 		return err
 	}
 	if err := l.dir.Rename(newName, foundingName); err != nil {

@@ -96,15 +96,17 @@ func corruptRecentFrame(source *choice.Source, files *vfs.Mem) bool {
 	return true
 }
 
-// removeOrTruncate sometimes removes or truncates a file, and reports whether it did. It spares the founding members: a
-// replica without them waits until a leader sends it a configuration, which check.MayStall does not model.
+// removeOrTruncate sometimes removes or truncates a file, and reports whether it did. It spares the founding members once
+// there is a snapshot, because the log then has no copy of them. A replica that lost the snapshot too would wait until a leader
+// sends it a configuration, which check.MayStall does not model.
 func removeOrTruncate(source *choice.Source, files *vfs.Mem, names []string) bool {
 	st := source.Stream("damage/file", 0, 0)
 	if !source.Chance(st, 1, 6) {
 		return false
 	}
 	name := names[source.ChooseRange(st, 0, uint64(len(names))-1)]
-	if name == "founding" {
+	hasSnapshot := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "snapshot-") })
+	if name == "founding" && hasSnapshot {
 		return false
 	}
 	if data, _ := files.Read(name); len(data) > 0 && source.Chance(st, 1, 2) {
