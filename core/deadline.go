@@ -82,7 +82,7 @@ func (r *Raft) NextDeadline() uint32 {
 		if lost && r.voters().Tally(r.activeBallot) != quorum.Won {
 			d.next = 1 // its quorum depended on a replica whose disk is now known to be lost
 		}
-		if !r.transfer.active() && ((r.diskStalledAlone() && !r.voters().Alone(r.cfg.ID)) || r.preferred() != 0) {
+		if !r.transfer.active() && ((r.diskStalledAlone() && r.bestVoter(0) != nil) || r.preferred() != 0) {
 			d.next = 1 // a transfer target may be available
 		}
 	}

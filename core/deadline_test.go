@@ -214,3 +214,15 @@ func TestDeadlineAfterALostDisk(t *testing.T) {
 		t.Errorf("a %v sleeps for %d ticks", r.role, next)
 	}
 }
+
+func TestStalledLeaderWithoutASuccessorSleeps(t *testing.T) {
+	c := newExtendedCluster(t, 2)
+	c.step(2, Input{Kind: InputResign})
+	leader := c.replicas[1]
+	leader.auto = false
+	c.propose(1, 1)
+	c.runWhile(func() bool { return !leader.diskStalledAlone() || leader.lead.heartbeatElapsed != 0 })
+	if next := leader.NextDeadline(); leader.role != RoleLeader || next != leader.cfg.HeartbeatTicks {
+		t.Errorf("the %v has its next deadline in %d ticks", leader.role, next)
+	}
+}

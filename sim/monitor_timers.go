@@ -11,12 +11,10 @@ import (
 // checks on a copy what the replica would have done if it had been woken on each tick.
 
 // sleeping fails the run if the replica keeps waking its host with nothing to do. A timer that is reset when it fires
-// may do that, but none is shorter than the heartbeat interval. A leader with a stalled disk is exempt, because it
-// looks for a successor on each tick.
+// may do that, but none is shorter than the heartbeat interval.
 func (mon *replicaMonitor) sleeping() {
 	a, s := &mon.observed, mon.w.scenario
-	if mon.slept && mon.wakes == 0 && mon.clock.Next != never && a.outputs+a.results == a.seen && mon.replica != nil &&
-		!mon.diskStalled() {
+	if mon.slept && mon.wakes == 0 && mon.clock.Next != never && a.outputs+a.results == a.seen && mon.replica != nil {
 		a.idleWakes++
 		beat := uint64(cmp.Or(s.Settings.HeartbeatTicks, s.HeartbeatTicks))
 		if ticks := mon.clock.Delivered - mon.begun; a.idleWakes > idleWakesMax+ticks/beat {
