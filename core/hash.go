@@ -161,6 +161,9 @@ func (h *hasher) raft(r *Raft) uint64 {
 		h.flag(r.diskFull)
 		h.flag(r.unreadable)
 	}
+	if r.ahead != 0 && r.cfg.follows(rulesOfV08) {
+		h.word(uint64(r.ahead))
+	}
 	h.word(uint64(r.role))
 	h.id(r.leader)
 	h.free(r.clock)

@@ -213,6 +213,9 @@ type Raft struct {
 	diskFull  bool
 	// unreadable is set if the host cannot read the latest snapshot.
 	unreadable bool
+	// ahead is the index of State.Applied if the log lacked that entry at startup, until it is applied again. A host that
+	// cannot roll its state machine back takes no snapshot in the meantime.
+	ahead Index
 
 	role   Role
 	leader ReplicaID // zero: unknown
@@ -531,6 +534,9 @@ func (r *Raft) handleApplied(i Index) {
 	r.log.appliedIndex = max(r.log.appliedIndex, i)
 	if i >= r.restoring {
 		r.restoring = 0
+	}
+	if i >= r.ahead {
+		r.ahead = 0
 	}
 }
 

@@ -44,6 +44,7 @@ func (r *Raft) resume(applied EntryID) error {
 		return fmt.Errorf("%w: the state machine has applied entry %v, but the log of this replica, the only voter, has %v instead", ErrLostLog, applied, at)
 	default:
 		r.restorePending = true
+		r.ahead = applied.Index
 	}
 	return nil
 }

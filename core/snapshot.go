@@ -164,6 +164,11 @@ func (r *Raft) handleInstallSnapshotResponse(m *Message, out *Ready) {
 	}
 	// This may send heartbeats, which start a snapshot transfer to any peer that needs one and has none in progress.
 	r.noteAnswer(p, a.Round, a.Sent, out)
+
+	// Only the outcome of an installation names a snapshot and answers no chunk; see answerInstall.
+	if p.State == progress.Snapshot && a.Snapshot == p.Stream.ID && a.Sent == 0 && a.Match == 0 {
+		r.noteFailedSnapshot(p.ID, out)
+	}
 }
 
 // continueStream sends the next chunks, or ends the stream.

@@ -8,7 +8,7 @@ import "github.com/seaworthy-raft/seaworthy/core/quorum"
 //
 // If they could not, as when all disks stall, it keeps leading, because it can still serve reads. It also does while the voters
 // that it needs only catch up, however long that takes: the ones that it cannot reach may be dead, and the next leader would
-// begin a snapshot anew.
+// begin a snapshot anew. A voter does not catch up if it has just failed to store a snapshot, or if the leader has none for it.
 
 // tickStuck counts the time for which entries have been pending, without a commit or any step towards one.
 func (r *Raft) tickStuck(n uint32) {
@@ -22,20 +22,51 @@ func (r *Raft) stuckTicksMax() uint32 { return r.stallTicksMax() + r.patience }
 
 // blocksQuorum reports whether this leader must step down for the sake of the others.
 func (r *Raft) blocksQuorum() bool {
-	if r.lead.stuckTicks < r.stuckTicksMax() {
-		return false
-	}
+	return r.lead.stuckTicks >= r.stuckTicksMax() && r.onlyOthersCanCommit(0)
+}
 
+// noteFailedSnapshot is called when a peer has received a whole snapshot, and could not store it. Its chunks have counted
+// as progress, so the age of the pending entry takes the place of stuckTicks. The transfer starts over under any leader.
+func (r *Raft) noteFailedSnapshot(id ReplicaID, out *Ready) {
+	pending := r.log.at(max(r.log.commitIndex+1, r.lead.termStart))
+	if pending == nil || !r.cfg.follows(rulesOfV08) {
+		return
+	}
+	if r.clock >= pending.Time+uint64(r.stuckTicksMax()) && r.onlyOthersCanCommit(id) {
+		r.becomeFollower(out)
+	}
+}
+
+// onlyOthersCanCommit reports whether this leader has no working quorum, while the other voters may have one. failed, unless
+// it is zero, is a peer that counts as unfit whatever it reports.
+func (r *Raft) onlyOthersCanCommit(failed ReplicaID) bool {
 	commits := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
 		if id == r.cfg.ID {
 			return ballotOf(!r.diskStalled())
 		}
-		return ballotOf(r.hasPending(id) || (r.activeBallot(id) == quorum.BallotYes && !r.peer(id).Unfit))
+		catchesUp := id != failed && !r.peer(id).Unfit && !r.lacksSnapshotFor(id)
+		return ballotOf(r.hasPending(id) || (r.activeBallot(id) == quorum.BallotYes && catchesUp))
 	})
 	others := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
-		return ballotOf(id != r.cfg.ID && !r.peer(id).Lost && (r.keepsStoring(id) || r.activeBallot(id) == quorum.BallotNo))
+		if id == r.cfg.ID || r.peer(id).Lost {
+			return quorum.BallotNo
+		}
+		// A voter with missing entries may be unable to elect the leader that has a snapshot for it.
+		needsOtherLeader := r.lacksSnapshotFor(id) && !r.peer(id).Missing
+		return ballotOf(r.keepsStoring(id) || needsOtherLeader || r.activeBallot(id) == quorum.BallotNo)
 	})
 	return commits != quorum.Won && others == quorum.Won
+}
+
+// lacksSnapshotFor reports whether a peer needs a snapshot, and this leader can neither send its latest one nor take another
+// without a further commit.
+func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
+	if r.peer(id).Next > r.reach() || !r.cfg.follows(rulesOfV08) {
+		return false
+	}
+	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= r.reach()
+	replaceable := r.log.commitIndex > r.snapshot.Index && r.log.commitIndex >= r.ahead
+	return !usable && !replaceable
 }
 
 // hasPending reports whether a peer has stored the next entry that this leader can commit. An entry of an earlier term may

@@ -200,13 +200,33 @@ func (s storage) OpenSnapshot(snap *core.Snapshot) (io.ReadCloser, error) {
 
 // ReadSnapshot implements replica.Storage.
 func (s storage) ReadSnapshot(snap *core.Snapshot, offset uint64, p []byte) (int, error) {
-	// A replacement needs a later commit, which may need the very peer that waits. Only the end of the fault helps then.
-	excused := s.h.w.phase != phaseFaults && s.h.replica.Core().Status().Commit <= snap.Index
-	if s.h.unsendable || (snap.EntryID == s.h.disk.decayed && !excused) {
+	if s.h.unsendable || (snap.EntryID == s.h.disk.decayed && s.h.decayLasts()) {
 		s.h.monitor.snapshotUnreadable(snap)
 		return 0, errUnreadable
 	}
 	return s.Storage.ReadSnapshot(snap, offset, p)
+}
+
+// decayLasts reports whether a leader's decayed snapshot is still unreadable. A replacement needs a later commit, which may
+// need the very peer that waits. After the faults, the first leader in that position must step down if the others can do without
+// it. For any other the fault ends, because no voter may have a better snapshot.
+func (h *host) decayLasts() bool {
+	w, st := h.w, h.replica.Core().Status()
+	if w.links == nil || st.Commit > h.disk.decayed.Index {
+		return true // the healing has not chosen the links yet, or the snapshot can be replaced
+	}
+	if w.decayedTerm == 0 {
+		w.decayedTerm = st.Term
+	}
+
+	others := w.checker.Standings()
+	for i := range others {
+		if i == h.index || others[i].Missing != (core.EntryID{}) {
+			others[i].Up = false
+		}
+		others[i].Configuration = others[h.index].Configuration // the leader knows no other
+	}
+	return st.Term == w.decayedTerm && !check.MayStall(others, w.links)
 }
 
 // cutOff is a snapshot stream that fails after a few bytes, as if the disk were full.

@@ -85,3 +85,23 @@ func TestFailedRestoreIsToldInItsOwnWords(t *testing.T) {
 		t.Errorf("found in %d of 20 runs", found)
 	}
 }
+
+// One voter lags, and the leader of a nearly idle cluster cannot read its snapshot. In some runs it then reaches only that
+// voter, and must step down.
+func TestLeaderWithADecayedSnapshotMakesWay(t *testing.T) {
+	s, err := sim.ParseScenario([]byte(`{
+		"replicas": 3, "strict": true, "fault_nanos": 3000000000, "leave_cut": "chain",
+		"snapshot_bytes": 1, "limits": {"trailing_bytes": 0},
+		"faults": ["restore-fail"], "nemesis": {"every_nanos": 50000000, "duration_nanos": 2000000000},
+		"traffic": {"clients": 2, "rate_per_second": 3},
+		"schedule": [{"at_nanos": 1000000, "do": "cut", "replicas": ["r3"]}]
+	}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for seed := range uint64(50) {
+		if r := sim.Run(&sim.Options{Seed: seed + 1, Scenario: s}); r.Verdict != sim.Passed {
+			t.Errorf("seed %d: %+v", r.Seed, r.Failure)
+		}
+	}
+}

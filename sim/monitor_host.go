@@ -403,6 +403,7 @@ func (mon *replicaMonitor) SaveFailed(err error, ticks uint64) {
 
 func (mon *replicaMonitor) snapshotRejected(s *core.Snapshot) {
 	mon.incoming.failed = true
+	mon.cluster.steady = steadyLeader{} // a leader that needs this replica may step down
 	mon.w.checker.OnSnapshotFailed(mon.index, s)
 }
 

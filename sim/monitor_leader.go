@@ -72,12 +72,21 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 	}
 	asked := successor != 0 || cm.checker.MayResign(h.index)
 	*o = steadyLeader{}
-	if !asked {
+	if !asked && !h.mayLackSnapshot() {
 		cm.failAt(Liveness, h.index, PropertyLeaderKept,
 			fmt.Sprintf(
 				"the leader stopped leading %d.%03d s after the faults ended, although all replicas followed it and nothing was wrong",
 				(cm.now-cm.recovery.HealedAt)/1e9, (cm.now-cm.recovery.HealedAt)/1e6%1e3))
 	}
+}
+
+// mayLackSnapshot reports whether h may have no snapshot for a peer until it commits more.
+func (h *host) mayLackSnapshot() bool {
+	if h.replica == nil {
+		return false
+	}
+	unreadable, _ := h.replica.UnreadableSnapshots()
+	return unreadable > 0 || h.replica.Core().Status().Commit < h.replica.Ahead()
 }
 
 // noteStalledDisk records that h has reported its disk as stalled.

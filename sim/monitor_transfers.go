@@ -20,6 +20,8 @@ type tenure struct {
 	commit      core.Index
 	committedAt uint64
 	asked       core.ReplicaID // the target of the current transfer, once it has been sent TimeoutNow
+	// snapshotFailedAt is 1 + the last tick at which a peer reported that it could not store a snapshot, or zero.
+	snapshotFailedAt uint64
 }
 
 // checkTransferMessage is called after the replica, which was in the state before, has received m. diskWasIdle is true
@@ -28,6 +30,8 @@ func (mon *replicaMonitor) checkTransferMessage(m *core.Message, before *core.So
 	switch {
 	case m.Kind == core.KindTimeoutNow && m.Term >= before.Term && diskWasIdle:
 		mon.checkTakesOver(m)
+	case m.Kind == core.KindInstallSnapshotResponse && m.InstallSnapshotResponse.Sent == 0 && m.InstallSnapshotResponse.Match == 0:
+		mon.tenure.snapshotFailedAt = 1 + mon.clock.Delivered
 	case m.Kind == core.KindAppendEntriesResponse && before.Role == core.RoleLeader && m.Term == before.Term:
 		if a := &m.AppendEntriesResponse; !a.Reject {
 			mon.tenure.stored[m.From-1] = max(mon.tenure.stored[m.From-1], a.Match)
@@ -108,8 +112,12 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 		return id == mon.id || (at != 0 && now+1-at < mon.electionTicksMin() && !peer.lost)
 	}
 	// A leader that has long committed nothing makes way for a quorum of the others.
-	others := func(id core.ReplicaID) bool { return id != mon.id && (!heard(id) || t.stored[id-1] > t.commit) }
-	makesWay := now-t.committedAt >= stuckTimeouts*mon.electionTicksMin() && spec.Quorum(&c, others)
+	others := func(id core.ReplicaID) bool {
+		stored := t.stored[id-1]
+		return id != mon.id && (!heard(id) || stored > t.commit || (stored < t.commit && mon.mayLackSnapshot()))
+	}
+	stuck := now-t.committedAt >= stuckTimeouts*mon.electionTicksMin() || t.snapshotFailedAt == 1+now
+	makesWay := stuck && spec.Quorum(&c, others)
 	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, heard) && !makesWay {
 		mon.fail(PropertyLeaderKept,
 			"it stops leading term %d, although a quorum of %s has responded within its election timeout", s.Term,

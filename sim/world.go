@@ -72,6 +72,7 @@ type world struct {
 	faultsCutShort bool        // the run has reached Options.MaxDecisions, or a reflex has ended the faults
 	filtered       bool        // a reflex drops or delays nearly all messages of some kinds
 	staysDown      *host       // the first to stay down after the faults, or nil
+	decayedTerm    core.Term   // of the first leader after the faults that cannot replace its snapshot; see decayLasts
 	timeoutNanos   uint64      // the clients' timeout in this phase
 	saveNanos      uint64      // the time to save a snapshot in this phase
 	restoreNanos   uint64      // the time to restore one
