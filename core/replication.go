@@ -182,6 +182,9 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		switch {
 		case p.Agreed(a.Prev):
 			p.StreamOn()
+		case p.Next <= r.reach() && r.nextAfter(a.Hint) > r.reach() && r.cfg.follows(rulesOfV08):
+			// Acknowledgements were lost, and the peer's log is long enough to do without a snapshot.
+			p.BecomeProbe(r.nextAfter(a.Hint))
 		case a.Match < p.Next-1 && r.cfg.follows(rulesOfV04):
 			// This acknowledges an append from before the probe, and must not reopen the window.
 		case p.Probed(a.Match, news):

@@ -78,3 +78,24 @@ func TestTransferSurvivesSnapshotsAfterARestart(t *testing.T) {
 		t.Errorf("the leader sends the snapshot up to %v, want it to finish that up to %v", peer.Stream.ID, want)
 	}
 }
+
+// A follower installs a snapshot, but its responses are lost until the leader has given up and taken another.
+func TestLostResponseCostsNoSecondSnapshot(t *testing.T) {
+	for rules, want := range map[uint32]int{rulesLatest: 1, rulesOfV06: 2} {
+		c := laggingVoter(t, 3)
+		leader, follower := c.replicas[1], c.replicas[2]
+		leader.cfg.Rules = rules
+		leader.cfg.Limits.TrailingBytes = 1 << 20
+		c.cut = func(m *Message) bool { return m.From == 2 && len(follower.chunks) > 0 }
+		c.propose(1, 3)
+		c.run(30)
+		c.snapshot(1)
+
+		c.cut = nil
+		c.run(10)
+		c.sameLogs(1, 2)
+		if len(follower.chunks) != want {
+			t.Errorf("with rules %d, the follower gets %d snapshots, want %d", rules, len(follower.chunks), want)
+		}
+	}
+}

@@ -18,7 +18,8 @@ const (
 	// A snapshot that overtakes the log also ends a stall.
 	rulesOfV06 = 6
 	// rulesOfV08 changes when a repair of missing entries ends: the leader waits for no commit, and the follower does not
-	// rely on the log that survived.
+	// rely on the log that survived, unless it campaigns with it. It adds that no truncation can outlive its term,
+	// that a leader steps down if a snapshot cannot reach a voter that it needs, and that a heartbeat can spare a snapshot.
 	rulesOfV08  = 7
 	rulesLatest = rulesOfV08
 )

@@ -179,7 +179,6 @@ func (d *driller) drillCatchUp(leader int) bool {
 	if check.MayStall(standings, d.links) {
 		return true
 	}
-	receiving := d.sendsSnapshot(leader, away)
 	d.isolate(away)
 	defer func() { d.partition(nil) }()
 	d.steady = steadyLeader{} // the leader may lose its leadership
@@ -200,7 +199,7 @@ func (d *driller) drillCatchUp(leader int) bool {
 			return false
 		}
 	}
-	return d.checkCatchUp(away, receiving)
+	return d.checkCatchUp(away)
 }
 
 // sendsSnapshot reports whether a leader is sending a snapshot to a replica.
@@ -211,9 +210,9 @@ func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
 	return sends
 }
 
-// checkCatchUp reconnects a replica, and checks that it is sent little more than it lacks. If it was receiving a
-// snapshot when it was cut off, it may have all of it without the leader knowing.
-func (d *driller) checkCatchUp(away int, receiving bool) bool {
+// checkCatchUp reconnects a replica, and checks that it is sent little more than it lacks. A snapshot transfer
+// that the leader has not given up may continue.
+func (d *driller) checkCatchUp(away int) bool {
 	leader := d.leader()
 	if leader < 0 || leader == away {
 		return false
@@ -221,7 +220,7 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	h := &d.hosts[leader]
 	from, to := h.replica.Core(), d.hosts[away].replica.Core()
 	first, terms, last, known := divergence(from, to)
-	known = known && !receiving && !d.sendsSnapshot(leader, away)
+	known = known && !d.sendsSnapshot(leader, away)
 	ticks := h.clock.Delivered
 	term := h.role.term
 	d.partition(nil)
