@@ -185,7 +185,7 @@ func (c *client) begin() {
 	if w.failure != nil {
 		return
 	}
-	c.scratch = o.Bytes[:0]
+	c.scratch = append(c.scratch[:0], o.Bytes...) // o.Bytes may belong to the caller, so it is never reused
 	c.bytes = w.memory.keep(o.Bytes)
 	c.read, c.once, c.probe = o.Read, o.Once, probe
 	c.tries = 0
@@ -402,6 +402,9 @@ func (c *client) receive(slot uint32) {
 // notifyCaller passes the reply to the caller, and reports whether the outcome of the operation is known.
 func (c *client) notifyCaller(reply []byte) bool {
 	if l, ok := c.caller.(Listener); ok && !c.upgrade {
+		if len(reply) > 0 { // The listener may keep it, but the packet is reused.
+			reply = c.w.memory.keep(reply)
+		}
 		return l.Done(reply)
 	}
 	return reply != nil

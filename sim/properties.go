@@ -126,7 +126,7 @@ var (
 
 	// What the simulator requires of the user's code.
 	PropertyReplies = check.Property{Name: "Replies",
-		Meaning: "A state machine appends its reply to the bytes it is given, and does not change them."}
+		Meaning: "ApplyEntries returns one reply for each entry."}
 	PropertyModel = check.Property{Name: "Model",
 		Meaning: "The model of the state machine can check every operation."}
 	PropertyOptions = check.Property{Name: "Options",

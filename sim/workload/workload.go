@@ -35,7 +35,7 @@ func (f CallerFunc) Next(dst []byte) Operation { return f(dst) }
 
 // A Listener is a Caller that is notified of the outcome of its operations.
 type Listener interface {
-	// Done is called when an operation ends. reply is valid only during the call. Done returns whether the outcome is
+	// Done is called when an operation ends. It may retain reply. Done returns whether the outcome is
 	// known, which it is unless the reply itself says otherwise.
 	//
 	// A nil reply means that the operation was not executed or that the client will never know. The result of Done is
