@@ -105,6 +105,10 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 		_ = t.fail("the journal has lost durable data, but the storage opens with %s%s, and says that nothing is missing; want %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
 		return false
+	case found.Boot == 1 && simdisk.EndOf(&before.State).Index == 0:
+		// The power loss and the damage have each destroyed a vote file, and the log was empty. That looks like an
+		// interrupted first start. Only the simulator sets wal.Options.New again; a server would refuse to start.
+		return false
 	case t.log.LooksTorn(files, &found):
 		return false
 	default:

@@ -46,6 +46,7 @@ func TestLooksTorn(t *testing.T) {
 		}
 
 		found := replica.Opened{State: core.State{Base: core.EntryID{Term: 1, Index: c.end}}}
+		found.Repairs = []replica.Repair{{Kind: replica.RepairCopy}} // a torn vote file is no loss
 		if c.missing != 0 {
 			found.State.HardState.Missing = core.EntryID{Term: 1, Index: c.missing}
 			found.Repairs = []replica.Repair{{Kind: replica.RepairMissing}}

@@ -113,7 +113,9 @@ func Rebuilt(r replica.Repair) bool { return r.Kind == replica.RepairSector }
 
 // ReportsLoss reports whether a start has found that durable data is lost.
 func ReportsLoss(o *replica.Opened) bool {
-	return slices.ContainsFunc(o.Repairs, func(r replica.Repair) bool { return r.Kind >= replica.RepairMissing })
+	return slices.ContainsFunc(o.Repairs, func(r replica.Repair) bool {
+		return r.Kind >= replica.RepairMissing && r.Kind != replica.RepairCopy
+	})
 }
 
 // SnapshotBytes reads a whole snapshot. It returns nil for the zero snapshot.
