@@ -61,17 +61,21 @@ const (
 // the current one, and the pause is sure to come. The reply to a command that has taken effect is never withheld, because a
 // client that times out would send the command again. A stop therefore ends a busy connection with a refusal.
 //
-// A client that keeps sending during that refusal shares the connection among its callers. It is taken for an older
-// ioredis, which has no name, reports refusals and resends unanswered commands. The connection then closes without the refusals.
+// A client that keeps sending during that refusal shares the connection among its callers. Unless the server knows its
+// library, it is taken for an older ioredis, which reports refusals but resends unanswered commands. The connection then closes
+// without the refusals.
 //
 // Stop and Release may be called at any time. The other methods belong to the goroutine that serves the connection.
 type Guard struct {
 	// InTransaction is set by the server before Await if the next commands depend on the connection's state, such as a WATCH.
 	// They would mean something else on a new connection, so a stop executes or refuses them rather than have them resent.
 	InTransaction bool
-	// NeverResendsAnswered is set by the server if the client never resends a write that was answered, even within a pipeline.
+	// ResendsUnanswered is set by the server if the client never resends a command that was answered, even within a pipeline.
 	// A stop then needs no refusal, and closes the connection when all that has arrived is answered.
-	NeverResendsAnswered bool
+	ResendsUnanswered bool
+	// ReportsUnanswered is set by the server if the client resends no write, so that one without a reply has an unknown outcome.
+	// A stop then sends its refusals, and closes the connection as soon as there are several.
+	ReportsUnanswered bool
 
 	conn net.Conn
 	in   *Reader
@@ -280,7 +284,10 @@ func (g *Guard) giveUp() bool {
 
 	expired := g.refusal != "" && g.unfinishedAt.Sub(g.refusedAt) >= refuseTimeMax
 	switch {
-	case g.released.Load(), g.mayDrop && g.NeverResendsAnswered && len(g.held) == 0:
+	case g.released.Load(), g.mayDrop && g.ResendsUnanswered && len(g.held) == 0:
+		g.End()
+		return true
+	case g.mayDrop && g.ReportsUnanswered && bytes.Count(g.held, []byte("\n")) > 1: // a longer wait would only fail more callers
 		g.End()
 		return true
 	case !g.overdue():

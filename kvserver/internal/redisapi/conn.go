@@ -209,15 +209,16 @@ func (c *clientConn) fill() bool {
 		c.calls, c.merged = nil, merged{}
 	}
 	c.guard.InTransaction = c.txnState() != txnState{}
-	c.guard.NeverResendsAnswered = neverResendsAnswered(c.library[0])
+	c.guard.ResendsUnanswered = strings.HasPrefix(c.library[0], "ioredis")
+	c.guard.ReportsUnanswered = resendsNoWrite(c.library[0])
 	return c.guard.Await(c.deadline, c.read)
 }
 
-// neverResendsAnswered reports whether a library is known not to resend a write that was answered. valkey is the name
-// of valkey-go, which has the code of rueidis.
-func neverResendsAnswered(library string) bool {
+// resendsNoWrite reports whether a library is known never to resend a write. valkey is the name of valkey-go, which has
+// the code of rueidis.
+func resendsNoWrite(library string) bool {
 	name, _, _ := strings.Cut(library, "(") // a framework may add its own name
-	return strings.HasPrefix(name, "ioredis") || name == "node-redis" || name == "rueidis" || name == "valkey"
+	return name == "node-redis" || name == "rueidis" || name == "valkey"
 }
 
 // reserveBuffer adjusts the reserved memory to what the next read needs. It returns false if the budget lacks that.

@@ -22,6 +22,7 @@ func TestStopRefusesUnlessAResendIsSafe(t *testing.T) {
 		"one caller":               {"PING\r\n", busy, true, true},
 		"ioredis":                  {ioredis, busy, true, false},
 		"ioredis in a transaction": {ioredis + "AUTOCOMMIT OFF\r\n", busy, true, true},
+		"one caller of rueidis":    {"CLIENT SETINFO LIB-NAME rueidis\r\n", busy, true, true},
 		"a slow transaction":       {"AUTOCOMMIT OFF\r\n", idle, true, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -53,8 +54,8 @@ func TestStopRefusesUnlessAResendIsSafe(t *testing.T) {
 	}
 }
 
-// These libraries share a connection among their callers. A stop closes it as soon as it ceases to execute commands, because
-// most of them report an unknown outcome for each command that is left unanswered.
+// These libraries share a connection among their callers. A stop refuses at most two of their commands, and leaves none
+// unanswered, which most of them would report as an unknown outcome.
 func TestStopAnswersASharedConnectionToItsEnd(t *testing.T) {
 	for _, library := range []string{"node-redis", "node-redis(keyv_v5)", "rueidis", "valkey", "ioredis", "ioredis(bullmq)"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -77,8 +78,9 @@ func TestStopAnswersASharedConnectionToItsEnd(t *testing.T) {
 			replies, _ := io.ReadAll(c.In) // it ends with the connection
 			close(ended)
 
-			if sent, answered := <-total, strings.Count(string(replies), "+PONG"); answered != sent || sent == 0 {
-				t.Errorf("%s: %d of %d commands were answered", library, answered, sent)
+			done, refused := strings.Count(string(replies), "+PONG"), strings.Count(string(replies), "nothing was done")
+			if sent := <-total; done+refused != sent || done == 0 || refused > 2 {
+				t.Errorf("%s: of %d commands, %d were executed and %d refused", library, sent, done, refused)
 			}
 			time.Sleep(2 * time.Second) // for the goroutines to end
 		})
