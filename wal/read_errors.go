@@ -85,5 +85,5 @@ func (l *Log) hidesFrame(n uint64, data []byte, bad []int, at int) bool {
 		return second < at+frameBytes(int(f.length), l.block)
 	}
 	// The state records a longer frame before that is acknowledged.
-	return headerIsBad && second < at+markEvery
+	return headerIsBad && int64(second-at) < markEvery
 }
