@@ -210,15 +210,8 @@ func (c *clientConn) fill() bool {
 	}
 	c.guard.InTransaction = c.txnState() != txnState{}
 	c.guard.ResendsUnanswered = strings.HasPrefix(c.library[0], "ioredis")
-	c.guard.ReportsUnanswered = resendsNoWrite(c.library[0])
+	c.guard.ReportsUnanswered = resp.ResendsNoWrite(c.library[0])
 	return c.guard.Await(c.deadline, c.read)
-}
-
-// resendsNoWrite reports whether a library is known never to resend a write. valkey is the name of valkey-go, which has
-// the code of rueidis.
-func resendsNoWrite(library string) bool {
-	name, _, _ := strings.Cut(library, "(") // a framework may add its own name
-	return name == "node-redis" || name == "rueidis" || name == "valkey"
 }
 
 // reserveBuffer adjusts the reserved memory to what the next read needs. It returns false if the budget lacks that.

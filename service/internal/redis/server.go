@@ -205,6 +205,7 @@ func (s *Server) serve(from *client) {
 			out.Error(guard.Refusal())
 		default:
 			hold(in.Size()) // releases the previous reply
+			noteLibrary(guard, args)
 			open = s.execute(&c, args, out)
 			if open && !hold(in.Size()+len(out.Bytes)) {
 				out.Bytes = nil
@@ -224,6 +225,14 @@ func (s *Server) serve(from *client) {
 			return
 		}
 		out.Bytes = nil
+	}
+}
+
+// noteLibrary tells the guard about the library that a CLIENT SETINFO names. The command still goes to the service.
+func noteLibrary(guard *resp.Guard, args [][]byte) {
+	is := func(i int, word string) bool { return len(args[i]) == len(word) && strings.EqualFold(string(args[i]), word) }
+	if len(args) == 4 && is(0, "client") && is(1, "setinfo") && is(2, "lib-name") {
+		guard.ReportsUnanswered = resp.ResendsNoWrite(string(args[3]))
 	}
 }
 

@@ -147,3 +147,32 @@ func TestShutdownAnswersASlowPipeline(t *testing.T) {
 		})
 	}
 }
+
+// These libraries share a connection among their callers, and report a command without a reply as unknown.
+func TestShutdownAnswersLibrariesThatResendNothing(t *testing.T) {
+	for _, library := range []string{"node-redis", "rueidis"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := New(node.New(nil, node.Options{}), func(_ context.Context, _ *Command, out *resp.Reply) { out.Status("OK") })
+			near, far := net.Pipe()
+			s.unlessClosing(func() { s.start(newClient(far)) })
+			time.AfterFunc(time.Second, func() { _ = s.Shutdown(t.Context()) }) // it has no error
+
+			var sent atomic.Int64
+			go func() {
+				for command := "CLIENT SETINFO LIB-NAME " + library; ; command = "INCR n" {
+					if _, err := io.WriteString(near, command+"\r\n"); err != nil {
+						return
+					}
+					sent.Add(1)
+					time.Sleep(33 * time.Millisecond)
+				}
+			}()
+
+			replies, _ := io.ReadAll(near) // it ends with the connection
+			time.Sleep(time.Minute)        // for the goroutines to end
+			if answered := strings.Count(string(replies), "\n"); answered != int(sent.Load()) {
+				t.Errorf("%s: %d of %d commands were answered", library, answered, sent.Load())
+			}
+		})
+	}
+}
