@@ -86,7 +86,9 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	case a.Missing && m.Boot > p.MissingBoot:
 		r.noteContact(m)
 		p.BecomeMissing(r.nextAfter(a.Hint), r.log.lastIndex())
-		p.MissingBoot = m.Boot // the report may be late, and a later boot may have lost more
+		if r.cfg.follows(rulesOfV08) {
+			p.MissingBoot = m.Boot // the report may be late, and a later boot may have lost more
+		}
 		r.releaseSending(out)
 		out.Events = append(out.Events, Event{EventEntriesMissing, p.ID})
 	case p.Missing && !a.Missing && a.Match > 0: // the answers to an older term and to TimeoutNow never have the flag

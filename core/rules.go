@@ -17,9 +17,9 @@ const (
 	// patience lets a replica with a slow disk take over, and that a leader with a stalling disk tests the others with a no-op.
 	// A snapshot that overtakes the log also ends a stall.
 	rulesOfV06 = 6
-	// rulesOfV08 changes when a repair of missing entries ends: the leader waits for no commit, and the follower does not
-	// rely on the log that survived, unless it campaigns with it. It adds that no truncation can outlive its term,
-	// that a leader steps down if a snapshot cannot reach a voter that it needs, and that a heartbeat can spare a snapshot.
+	// rulesOfV08 changes the repair of missing entries: a report belongs to its boot, the leader waits for no commit, and the
+	// follower does not rely on the log that survived, unless it campaigns with it. It adds that no truncation can outlive its
+	// term, that a leader steps down if a snapshot cannot reach a voter that it needs, and that a heartbeat can spare a snapshot.
 	rulesOfV08  = 7
 	rulesLatest = rulesOfV08
 )

@@ -32,6 +32,10 @@ func (r *Raft) noteFailedSnapshot(id ReplicaID, out *Ready) {
 	if pending == nil || !r.cfg.follows(rulesOfV08) {
 		return
 	}
+	// A learner holds up no commit. A voter with missing entries may be unable to elect another leader to repair it.
+	if !r.voters().Has(id) || r.peer(id).Missing {
+		return
+	}
 	if r.clock >= pending.Time+uint64(r.stuckTicksMax()) && r.onlyOthersCanCommit(id) {
 		r.becomeFollower(out)
 	}
@@ -63,6 +67,9 @@ func (r *Raft) onlyOthersCanCommit(failed ReplicaID) bool {
 func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
 	if r.peer(id).Next > r.reach() || !r.cfg.follows(rulesOfV08) {
 		return false
+	}
+	if s := &r.peer(id).Stream; s.Size > 0 && s.Offset == s.Size {
+		return false // the peer has all of a snapshot, and is installing it
 	}
 	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= r.reach()
 	replaceable := r.log.commitIndex > r.snapshot.Index && r.log.commitIndex >= r.ahead

@@ -125,3 +125,43 @@ func TestLeaderHasOnlyAMarker(t *testing.T) {
 		}
 	}
 }
+
+// Two of five voters are down, so no other leader could be elected without the vote of replica 2.
+func TestFailedSnapshotDoesNotEndARepair(t *testing.T) {
+	c := laggingVoter(t, 5)
+	c.installs = false
+	delete(c.replicas, 4)
+	delete(c.replicas, 5)
+	c.tear(2, 0, true)
+	c.cut = nil
+	c.propose(1, 3)
+
+	leader := c.replicas[1]
+	failsUntil := leader.ticks + 2*uint64(leader.stuckTicksMax())
+	commits := c.commitsSoon(func() {
+		c.installs = leader.ticks > failsUntil
+		if in := c.replicas[2].follower.incoming; in.installing {
+			c.step(2, Input{Kind: InputSnapshotFailed, Snapshot: in.snapshot})
+		}
+	})
+	if !commits {
+		t.Errorf("the old leader has %+v", leader.Status())
+	}
+}
+
+// A read of the snapshot has failed once, but the voter has received all of it, and takes long to install it.
+func TestLeaderAwaitsADeliveredSnapshot(t *testing.T) {
+	c := laggingVoter(t, 3)
+	c.installs = false
+	c.isolate(3)
+	leader := c.replicas[1]
+	term := leader.term
+	c.propose(1, 3)
+	c.runWhile(func() bool { return !c.replicas[2].follower.incoming.installing })
+	c.step(1, Input{Kind: InputSnapshotUnreadable, Snapshot: leader.snapshot})
+
+	c.run(3 * int(leader.stuckTicksMax()))
+	if leader.role != RoleLeader || leader.term != term {
+		t.Errorf("the old leader has %+v", leader.Status())
+	}
+}

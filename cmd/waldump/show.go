@@ -72,7 +72,7 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 	if v.Missing == wal.UnknownEntry {
 		say("  missing    acknowledged entries, and their IDs too: this replica does not vote until a leader has brought it up to date")
 	} else if v.Missing != "" {
-		say("  missing    entries up to %s: until they are recovered, this replica does not campaign or count towards commits", v.Missing)
+		say("  missing    entries up to %s: until they are recovered, this replica does not count towards commits", v.Missing)
 	}
 	for _, d := range v.Damage {
 		say("  damaged    %s at %d: %s; %s", d.File, d.Offset, d.What, d.Remedy)
