@@ -132,7 +132,7 @@ func TestFailedSnapshotDoesNotEndARepair(t *testing.T) {
 	c.installs = false
 	delete(c.replicas, 4)
 	delete(c.replicas, 5)
-	c.tear(2, 0, true)
+	c.tear(2, c.replicas[2].log.lastIndex(), true)
 	c.cut = nil
 	c.propose(1, 3)
 
