@@ -45,6 +45,7 @@ func (s *Spec[M]) makeConcurrent(subject *calls.Subject, onDisk bool) {
 	subject.Files = onDisk || s.Open != nil
 	subject.ByQueries = subject.Files && s.State == nil && s.Query != nil
 	subject.OwnClose = s.Close != nil
+	subject.OwnRead = s.Read != nil
 }
 
 // runThemes tests a concurrent state machine with random scripts. Its subtests are not parallel, so that only one
@@ -82,6 +83,12 @@ func (m *machineTest) runTheme(t *testing.T, number int, theme calls.Theme) {
 	if theme.Thorough {
 		limit, seedsMin = defaultTime, 2*themeSeedsMin
 	}
+
+	defer func() {
+		if t.Failed() && theme.Caveat != "" {
+			fmt.Fprintln(t.Output(), theme.Caveat)
+		}
+	}()
 
 	end := time.Now().Add(limit)
 	for n := uint64(0); n < m.seeds.n && !t.Failed(); n++ {

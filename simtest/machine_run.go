@@ -74,7 +74,7 @@ func (m *machineTest) run(t *testing.T) {
 	m.each(t, func(t *testing.T, seed uint64) {
 		if time.Now().After(end()) && limited {
 			late.Add(1)
-			t.Skip("the default time is over")
+			t.SkipNow() // logSeedsLeft gives the reason once.
 		}
 		m.seed(t, seed)
 	})
@@ -168,7 +168,7 @@ func (m *machineTest) options(seed uint64, all *workloads) *sim.Options {
 
 func (m *machineTest) seed(t *testing.T, seed uint64) {
 	if m.failed.Load() {
-		t.Skip("the test has failed")
+		t.SkipNow()
 	}
 	dir, text := artifacts(t), ""
 	ctx, cancel := halfOfTimeLeft(t)

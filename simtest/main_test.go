@@ -18,5 +18,10 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 	}
+
+	// No result may depend on the machine's speed. This lifts the limits on calls and on shrinking, in subprocesses too.
+	if os.Getenv(envCallTimeout) == "" {
+		os.Setenv(envCallTimeout, "10m")
+	}
 	m.Run()
 }

@@ -8,20 +8,17 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 )
 
 // smallerRuns is the number of attempts to find a smaller run that fails in the same way.
 const smallerRuns = 300
-
-// fewerOperationsTime bounds each call of fewerOperations. It matters only for a slow state machine.
-const fewerOperationsTime = 20 * time.Second
 
 // fewOperations is the size at which fewerOperations is satisfied.
 const fewOperations = 4
@@ -46,7 +43,7 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	// Short runs are cheap to shrink, and a scenario that has been shrunk makes short runs fail more often.
 	timedOut := false
 	shorten := func(r *sim.Result) *sim.Result {
-		ctx, cancel := context.WithTimeout(ctx, fewerOperationsTime)
+		ctx, cancel := context.WithTimeout(ctx, calls.ShrinkTime(s.callTimeout))
 		defer cancel()
 		r = fewerOperations(ctx, r, o)
 		timedOut = timedOut || ctx.Err() != nil

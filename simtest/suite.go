@@ -93,7 +93,9 @@ func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
 			t.Parallel()
 			begin.Do(func() { go progress() })
 			defer func() {
-				done.Add(1)
+				if !t.Skipped() {
+					done.Add(1)
+				}
 				if t.Failed() {
 					failed.Add(1)
 				}
@@ -150,6 +152,9 @@ func (s *suite) stallText(t testing.TB, what string, stall *watchdog.Stall) stri
 		call, earlier = callText(earlier[n-1]), earlier[:n-1]
 	}
 	var b strings.Builder
+	if stall.Panic != "" {
+		fmt.Fprintf(&b, "%s\nthat panic may have left a lock held, and so caused this ", stall.Panic)
+	}
 	switch stall.Kind {
 	case watchdog.Overflow:
 		fmt.Fprintf(&b, "stack overflow: %s recurses without end", call)

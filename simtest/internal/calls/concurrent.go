@@ -56,7 +56,6 @@ type concurrentState struct {
 	crashed   dirimage.Image // the files that a crash has left, until they are opened
 	synced    int            // the position of the last Sync
 	unchecked string         // the last method that was called, if the state has not been compared since
-	ownRead   bool           // Instance.Read is the user's
 	probed    lookups
 	home      string // the directory that the state machine is given
 	outside   string // the working directory to return to
@@ -251,7 +250,6 @@ func (r *Run) construct(c *replica) bool {
 			closeMachine()
 		}
 	}
-	c.ownRead = c.Read != nil
 	c.Read = r.reader(c)
 	if r.subject.ByQueries {
 		c.State = func() any { return c.probed }

@@ -30,6 +30,11 @@ func (x *explainer) classifyConcurrent() string {
 		return kindRetainsEntries
 	}
 
+	// Steps that are left for lack of time prove nothing, so the call at which the states diverge gets the blame.
+	if x.original.cutShort && x.f.method == x.subject.Names.Restore && x.f.restored != nil && x.f.restored.step.During == "" {
+		return ""
+	}
+
 	for _, step := range slices.Backward(x.script.Steps) {
 		switch {
 		case step.During.crashes():
@@ -77,7 +82,7 @@ func (x *explainer) inOwnNames(headline string) string {
 		return headline
 	}
 	n := x.subject.Names
-	what := strings.TrimPrefix(headline, x.kind)
+	what := strings.TrimPrefix(headline, x.title)
 	switch {
 	case what == ": field Lookup" && x.subject.ByQueries:
 		what = ": the reply to " + x.differences[0].Path
@@ -86,12 +91,15 @@ func (x *explainer) inOwnNames(headline string) string {
 	case x.f.crashed() && !strings.Contains(headline, x.f.method):
 		what = ": " + x.f.method + " fails" + what
 	}
-	return strings.NewReplacer("Apply", n.Apply, "Restore", n.Restore, "query mutates", n.Query+" mutates").Replace(x.kind) + what
+	return strings.NewReplacer("Apply", n.Apply, "Restore", n.Restore, "query mutates", n.Query+" mutates").Replace(x.title) + what
 }
 
 const indexAdvice = "Open must return the index of the last entry whose effects it has loaded, and at least that of the " +
 	"last Sync. So Update and RecoverFromSnapshot must store the index atomically with all of the state, Sync must write " +
 	"whatever is still in memory, and Open must load all of it."
+
+const wrappingAdvice = "Return that error unchanged: v3 compares it with ==, and v4 sees through a single %w, but not " +
+	"always through errors.Join."
 
 var concurrentAdvice = map[string]string{
 	kindRecovery: indexAdvice,
@@ -100,16 +108,14 @@ var concurrentAdvice = map[string]string{
 		"and the state in one transaction or record, replace a file by renaming a new one, and let Open cut off an " +
 		"incomplete last record. RecoverFromSnapshot must not store the snapshot's index before its data.",
 	kindStopped: "Once the stop channel is closed, a call must either finish its work, or return ErrSnapshotStopped (Open: " +
-		"ErrOpenStopped). Dragonboat takes nil for success, and panics on any other error.",
+		"ErrOpenStopped). Dragonboat takes nil for success, and panics on any other error. " + wrappingAdvice,
 	kindWriteError: "SaveSnapshot must return the error of its writer, also from a final Flush or Close, and free its locks " +
-		"and resources. Wrap that error only with %w: dragonboat survives a lost connection only if it gets " +
-		"ErrSnapshotStreaming back.",
+		"and resources. Dragonboat survives a lost connection only if it gets ErrSnapshotStreaming back. " + wrappingAdvice,
 	kindReadError: "RecoverFromSnapshot returns nil with an incomplete state. It must return the error of its reader, and " +
 		"take only io.EOF for the end.",
 	kindOverlap: "Dragonboat calls Lookup at any time, without a lock. It must see the state after some whole command, or " +
-		"return an error, which a Spec.Read must turn into a reply that begins with \"" + errorPrefix + "\".",
-	kindAfterClose: "Dragonboat may call Lookup during and after Close. It must answer as before, or return an error, which " +
-		"a Spec.Read must turn into a reply that begins with \"" + errorPrefix + "\".",
+		"return an error. It must not panic, for example on a database that another call has closed.",
+	kindAfterClose: "Dragonboat may call Lookup during and after Close. It must answer as before, or return an error.",
 	kindSaveOverlap: "Update and Sync go on while SaveSnapshot runs. It must write the state as of PrepareSnapshot, from " +
 		"data that they no longer change.",
 	kindLookupsMatter: "The result depends on whether the state was read between the commands. Look for a Lookup that " +
@@ -126,12 +132,17 @@ func (x *explainer) circumstances() string {
 		return ""
 	}
 	var sentences []string
-	if n := len(x.log); n > 0 && x.log[0].Index != firstIndex {
+	if x.subject.OwnRead && (x.kind == kindOverlap || x.kind == kindAfterClose) {
+		sentences = append(sentences, fmt.Sprintf("Spec.Read must turn an error into a reply that begins with %q.", errorPrefix))
+	}
+	n := len(x.log)
+	indexesMatter := n > 0 && x.original.indexesMatter
+	if indexesMatter && x.log[0].Index != firstIndex {
 		sentences = append(sentences, "It did not happen with small indexes, so check how the index is encoded.")
-	} else if n > 0 && int(x.log[n-1].Index-firstIndex) >= n {
+	} else if indexesMatter && int(x.log[n-1].Index-firstIndex) >= n {
 		sentences = append(sentences, "It needs the gap between the indexes, as an election or a membership change leaves one.")
 	}
-	if x.hasQuietStep() && x.kind != kindLookupsMatter {
+	if x.original.shrunk != nil && x.hasQuietStep() && x.kind != kindLookupsMatter {
 		sentences = append(sentences, "It did not happen when the state was read after every call.")
 	}
 	if x.kind == kindShortRead {
@@ -140,7 +151,7 @@ func (x *explainer) circumstances() string {
 	if x.subject.ByQueries && x.kind == kindNondeterministic && x.f.symptom == stateDiffers {
 		sentences = append(sentences, fmt.Sprintf("The state is read with %s, so the cause may as well be there.", x.subject.Names.Query))
 	}
-	if x.subject.ByQueries && x.kind == kindIncomplete {
+	if x.subject.ByQueries && x.kind == kindIncomplete && x.f.method == x.subject.Names.Restore {
 		sentences = append(sentences, "The new replica has answered queries before, so a cache that is not cleared has this effect too.")
 	}
 	if x.f.method == methodOpen || x.f.method == methodNew {

@@ -67,6 +67,7 @@ type readers struct {
 	queries [][]byte
 	rounds  chan struct{} // offers a value whenever the first reader begins a round
 	ending  atomic.Bool
+	asked   atomic.Uint64 // counts the queries of the first reader
 }
 
 // A reading is what one reader has seen.
@@ -76,9 +77,16 @@ type reading struct {
 	query    []byte // the last one
 }
 
+// failure describes the reader's panic in method.
+func (seen *reading) failure(method string) *Failure {
+	return &Failure{symptom: panicked, method: method, input: seen.query, text: seen.panicked.value, stack: seen.panicked.stack}
+}
+
 // overlap runs f, which makes one call of method, while other goroutines ask c the step's queries.
 func (r *Run) overlap(c *replica, step Step, method string, f func(*readers)) {
 	defer r.blindIf(true)()
+	defer r.dog.SetPanic("")
+	from, name := c.at, r.subject.Names.Query
 	all := &readers{read: c.Read, queries: step.Queries, rounds: make(chan struct{})}
 	var readings [readersCount]reading
 	var started, running sync.WaitGroup
@@ -87,6 +95,9 @@ func (r *Run) overlap(c *replica, step Step, method string, f func(*readers)) {
 		running.Go(func() {
 			started.Done()
 			readings[i].panicked = protect(func() { all.ask(&readings[i], i == 0) })
+			if readings[i].panicked != nil {
+				r.dog.SetPanic(readings[i].failure(name).Error())
+			}
 		})
 	}
 	done := make(chan struct{})
@@ -95,8 +106,8 @@ func (r *Run) overlap(c *replica, step Step, method string, f func(*readers)) {
 		close(done)
 	}()
 
-	from, name := c.at, r.subject.Names.Query
 	started.Wait()
+	all.awaitParallel()
 	f(all)
 	all.ending.Store(true)
 	r.tell(c, fmt.Sprintf("answers queries in other goroutines during and after that %s (%s).", method, name))
@@ -106,9 +117,9 @@ func (r *Run) overlap(c *replica, step Step, method string, f func(*readers)) {
 
 	for _, seen := range readings {
 		// The user's own Read may well panic on an error that the state machine is free to return here.
-		if p := seen.panicked; p != nil && (!c.ownRead || p.mayBeIn(name)) {
+		if p := seen.panicked; p != nil && (!r.subject.OwnRead || p.mayBeIn(name)) {
 			c.broken = true
-			r.fail(c, &Failure{symptom: panicked, method: name, input: seen.query, text: p.value, stack: p.stack})
+			r.fail(c, seen.failure(name))
 		}
 		for _, e := range seen.replies {
 			r.overlapped = append(r.overlapped, overlapped{e, method, c.id, from, c.at})
@@ -132,6 +143,9 @@ func (all *readers) ask(seen *reading, first bool) {
 			}
 		}
 		for _, seen.query = range all.queries {
+			if first {
+				all.asked.Add(1)
+			}
 			e := exchange{string(seen.query), string(all.read(seen.query))}
 			if !strings.HasPrefix(e.reply, errorPrefix) && len(seen.replies) < repliesMax && !slices.Contains(seen.replies, e) {
 				seen.replies = append(seen.replies, e)
@@ -141,6 +155,18 @@ func (all *readers) ask(seen *reading, first bool) {
 			return
 		}
 		runtime.Gosched()
+	}
+}
+
+// awaitParallel spins until a reader runs on another core, or for a moment. A call in memory would otherwise be over
+// before that core has woken up.
+func (all *readers) awaitParallel() {
+	const patience = 200 * time.Microsecond
+	asked, start := all.asked.Load(), time.Now()
+	for time.Since(start) < patience {
+		if len(all.queries) == 0 || all.asked.Load() != asked {
+			return
+		}
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 type Theme struct {
 	Name       string
 	ShortReads bool
-	Thorough   bool // it deserves more scripts, because it finds the most bugs or needs luck
+	Thorough   bool   // it deserves more scripts, because it finds the most bugs or needs luck
+	Caveat     string // follows the report of a failure
 	incidents  map[Op][]Incident
 }
 
@@ -35,10 +36,14 @@ func (s *Subject) Themes() []Theme {
 				OpBatch: {duringCrash}, OpSync: {duringCrash}, OpRestore: {duringCrash, duringReadCrash}}})
 	}
 	if s.Query != nil && !s.OwnClose {
-		themes = append(themes, Theme{Name: "lookup-after-close", incidents: map[Op][]Incident{OpRestart: {duringLookups}}})
+		themes = append(themes, Theme{Name: "lookup-after-close", Caveat: afterCloseCaveat,
+			incidents: map[Op][]Incident{OpRestart: {duringLookups}}})
 	}
 	return themes
 }
+
+const afterCloseCaveat = "dragonboat v3.3.4 and later may call Lookup after Close, but some older versions never do; with one of those:\n" +
+	"  go test -skip /lookup-after-close"
 
 const (
 	// firstIndex is the lowest index of a command. A membership change and a leader's empty entry come before it.

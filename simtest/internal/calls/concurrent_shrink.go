@@ -29,6 +29,7 @@ func (s *shrinker) shrinkConcurrent(failed *Run) Script {
 		s.fewerReplicas()
 		s.measureTries()
 		s.tries = min(s.tries, 2*fewTries)
+		s.fewerRestarts()
 		s.fewerSteps()
 		s.removeChunks(func() int { return len(s.best.Log) }, func(from, to int) Script { return s.best.closedUp(from, to) })
 		s.removeChunks(func() int { return len(s.best.Log) }, func(from, to int) Script { return s.best.withoutEntries(from, to) })
@@ -47,7 +48,7 @@ func (s *shrinker) shrinkConcurrent(failed *Run) Script {
 	s.renew()
 	s.try(s.best.reindexed(func(i int) core.Index { return firstIndex + core.Index(i) }),
 		s.best.reindexed(func(i int) core.Index { return firstIndex + s.best.Log[i].Index - s.best.Log[0].Index }))
-	failed.cutShort = failed.cutShort || s.tired()
+	failed.indexesMatter = s.tries == 1 && !s.tired()
 	failed.shrunk = s.last
 	return s.best
 }
@@ -67,6 +68,14 @@ func (s *shrinker) fewerReplicas() {
 		})
 		return step.Replica != final && !restored
 	}))
+}
+
+// fewerRestarts removes all crashes and restarts at once. They are the slowest steps, and would be blamed if they stayed.
+func (s *shrinker) fewerRestarts() {
+	c := s.best.withoutSteps(func(step Step) bool { return step.Op == OpCrash || step.Op == OpRestart })
+	if len(c.Steps) < len(s.best.Steps) {
+		s.try(c)
+	}
 }
 
 // plainSteps takes from each step what the failure does not need.

@@ -187,8 +187,7 @@ func (r *Run) recover(c *replica, step Step) {
 // load passes s to the state machine, and reports whether that has restored it. reached, if not nil, is called at
 // the step's point.
 func (r *Run) load(c *replica, s *snapshot, step Step, reached func()) (complete bool) {
-	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
-	c.at = s.at
+	r.beginRestore(c, s, step)
 
 	left := len(s.bytes) - len(s.bytes)*step.Point/pointMax
 	var stream io.Reader = &pointReader{from: bytes.NewReader(s.bytes), left: left, reached: reached}
@@ -211,8 +210,7 @@ func (r *Run) load(c *replica, s *snapshot, step Step, reached func()) (complete
 
 // loadFailing is load with a reader that fails at the step's point. The state machine may not need the rest.
 func (r *Run) loadFailing(c *replica, s *snapshot, step Step) (complete bool) {
-	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
-	c.at = s.at
+	r.beginRestore(c, s, step)
 
 	n := len(s.bytes) * step.Point / pointMax
 	r.tell(c, fmt.Sprintf("gets a read error during that call, after %d of %d bytes.", n, len(s.bytes)))

@@ -25,6 +25,7 @@ func (c *coverage) add(seen deep.Coverage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Values, c.Bytes = max(c.Values, seen.Values), max(c.Bytes, seen.Bytes)
+	c.Huge = cmp.Or(c.Huge, seen.Huge)
 	for _, g := range seen.Gaps {
 		c.Add(g)
 	}
@@ -65,6 +66,25 @@ func unseen(g deep.Gap) *Failure {
 	return &Failure{symptom: misuse, text: fmt.Sprintf("the state machine has a value of type %s in %s, and reflection "+
 		"cannot see what that holds. Set Spec.State to a function that reads the state or, if no "+
 		"replicated state is in there, list the field in Spec.Ignore", g.Type, cmp.Or(g.Field, "its state"))}
+}
+
+// tooLarge returns the failure for a state machine that is huge before its first command.
+func (c *coverage) tooLarge() *Failure {
+	return &Failure{symptom: misuse, text: fmt.Sprintf("a new state machine already has %d MiB in %s, which is too much to "+
+		"compare after every call. If that is a store with preallocated buffers, set Spec.State to a function that reads "+
+		"its keys and values. If no replicated state is in there, list the field in Spec.Ignore", c.Size()>>20, fieldText(c.Huge))}
+}
+
+// ignored returns the fields that Spec.Ignore has left out so far.
+func (c *coverage) ignored() (fields []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, g := range c.Gaps {
+		if g.Kind == deep.Ignored && !slices.Contains(c.local, g.Field) {
+			fields = append(fields, g.Field)
+		}
+	}
+	return fields
 }
 
 // Coverage says how much state the runs so far have compared, and lists all that they have not.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -31,6 +32,7 @@ const (
 	kindModified         = "Apply modifies its command"
 	kindModifiedLater    = "Apply modifies an earlier command"
 	kindRetained         = "retained buffer"
+	kindPanicIn          = "panic in "
 	kindStillDue         = "Due does not advance"
 )
 
@@ -54,6 +56,13 @@ func Explain(script Script, original *Run) string {
 		x.differences = deep.Diff(x.f.wantState.node, x.f.gotState.node, differencesMax)
 	}
 	x.kind = x.classify()
+	healing, effect := x.healing(), ""
+	if healing == "" { // Otherwise only replayed commands and stale reads would show an effect.
+		effect = x.effect()
+	}
+	doubt := x.doubt(effect != "")
+	x.title = cmp.Or(doubt.title, x.kind)
+
 	var b strings.Builder
 	b.WriteString(x.inOwnNames(x.headline()))
 	section := func(title string, lines []string) {
@@ -62,15 +71,21 @@ func Explain(script Script, original *Run) string {
 		}
 	}
 	section("", x.evidence())
+	section("\nis it a bug?", append(wrap(doubt.text), doubt.code...))
 	section("\ncommands:", r.logLines())
 	if x.f.replica != reference {
 		section("\nsteps:", r.stepLines(x.kind == kindIncomplete || x.f.crashed()))
 	}
 	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.circumstances()),
-		wrap(x.effect()), wrap(x.healing()), wrap(x.partAdvice())))
+		wrap(x.hiddenCause()), wrap(effect), wrap(healing), wrap(x.partAdvice())))
 	if original.cutShort {
 		section("\nshrinking stopped early:", wrap("It has reached its limit of time or of calls. Some of these commands "+
-			"and steps may be unnecessary, and the kind of bug, which is inferred from them, may be wrong."))
+			"and steps may be unnecessary, and the kind of bug, which is inferred from them, may be wrong. "+
+			"A longer SEAWORTHY_CALL_TIMEOUT, such as 1m, gives it more time."))
+	}
+	isBinaryCommand := func(e core.Entry) bool { return !isText(commandOf(&e)) }
+	if r.subject.Describe == nil && !r.subject.ByDigest && slices.ContainsFunc(r.log, isBinaryCommand) {
+		b.WriteString("\nto make the commands readable, set Spec.Describe")
 	}
 	return b.String()
 }
@@ -82,6 +97,7 @@ type explainer struct {
 	original    *Run
 	differences []deep.Difference
 	kind        string
+	title       string     // begins the headline: the kind, unless the difference may well be harmless
 	alias       deep.Alias // for kindAliased
 }
 
@@ -139,7 +155,7 @@ func (x *explainer) classify() string {
 	}
 	switch {
 	case f.symptom == panicked:
-		return "panic in " + f.method
+		return kindPanicIn + f.method
 	case f.symptom == failed:
 		return f.method + " fails"
 	case f.symptom == modified:
@@ -210,23 +226,24 @@ func (x *explainer) headline() string {
 	f := x.f
 	switch {
 	case x.kind == kindAliased && x.alias[0] == x.alias[1]:
-		return fmt.Sprintf("%s: two parts of %s share memory", x.kind, fieldText(x.alias[0]))
+		return fmt.Sprintf("%s: two parts of %s share memory", x.title, fieldText(x.alias[0]))
 	case x.kind == kindAliased:
-		return fmt.Sprintf("%s: %s and %s share memory", x.kind, fieldText(x.alias[0]), fieldText(x.alias[1]))
-	case f.crashed() && (x.kind == kindKeepsOld || x.kind == kindShared):
-		return fmt.Sprintf("%s: %s fails: %s", x.kind, f.method, plain(f.text))
+		return fmt.Sprintf("%s: %s and %s share memory", x.title, fieldText(x.alias[0]), fieldText(x.alias[1]))
+	case f.crashed() && (x.kind == kindKeepsOld || x.kind == kindShared),
+		f.symptom == panicked && x.kind != kindPanicIn+f.method:
+		return x.title + ": " + f.crashText()
 	case f.crashed() || f.symptom == violated || f.symptom == stillDue:
-		return x.kind + ": " + plain(f.text)
+		return x.title + ": " + plain(f.text)
 	case f.symptom == modified || f.symptom == modifiedLater:
-		return x.kind
+		return x.title
 	case len(x.differences) > 0:
-		return x.kind + ": " + fieldText(x.differences[0].Field)
+		return x.title + ": " + fieldText(x.differences[0].Field)
 	case f.symptom == stateDiffers:
-		return x.kind + ": the result of Digest"
+		return x.title + ": the result of Digest"
 	case f.method == x.subject.Names.Query:
-		return x.kind + ": the reply to the query " + x.subject.Text(f.input)
+		return x.title + ": the reply to the query " + x.subject.Text(f.input)
 	}
-	return x.kind + ": the reply to " + x.subject.Text(f.input)
+	return x.title + ": the reply to " + x.subject.Text(f.input)
 }
 
 func fieldText(field string) string {
@@ -361,9 +378,13 @@ func (x *explainer) advice() string {
 			return "The snapshot already has the effect of a later command, and replaying that command changes the " +
 				"state again. Spec.FuzzySnapshots is right only if such a replay is harmless."
 		}
+		remedy := "copy the maps, slices and pointed-to values that it hands over, at every depth."
+		if x.subject.Files {
+			remedy = "begin a read transaction or take a snapshot of the database, and copy any state that is in memory. " +
+				n.Write + " must read only from those, and not from the live database."
+		}
 		return fmt.Sprintf("The snapshot is right if it is written at once, but not if the replica continues between %s "+
-			"and %s, as it may. %[1]s must copy the maps, slices and pointed-to values that it hands over, at every depth.",
-			n.Snapshot, n.Write)
+			"and %s, as it may. %[1]s must %[3]s", n.Snapshot, n.Write, remedy)
 	case kindKeepsOld:
 		return fmt.Sprintf("%s merges the snapshot into what the replica had before, or does not reset all of it. A "+
 			"follower that lags receives a snapshot while it has an older state, so %[1]s must discard that state first.",
@@ -441,7 +462,11 @@ func (x *explainer) effect() string {
 	if x.f.symptom != stateDiffers || len(x.differences) == 0 || x.script.has(OpPause) || x.subject.ByQueries {
 		return ""
 	}
+	deadline := time.Now().Add(ShrinkTime(x.dog.Limit()) / 2)
 	for _, extended := range x.extensions() {
+		if time.Now().After(deadline) {
+			break
+		}
 		r := NewRun(x.subject, x.dog)
 		r.blind = true
 		if f := r.play(extended).failure; f != nil && (f.symptom == replyDiffers || f.symptom == answerDiffers) {
@@ -453,9 +478,22 @@ func (x *explainer) effect() string {
 				x.subject.Text(f.input), Quote(got), Quote(want))
 		}
 	}
-	if field := x.differences[0].Field; field != "" && !x.subject.ByDigest && x.kind != kindShared &&
-		x.kind != kindAliased && x.kind != kindRetained {
-		return fmt.Sprintf("If %s is not replicated state but a cache or a statistic, list it in Spec.Ignore.", field)
+	return ""
+}
+
+// hiddenCause says where to look if a restored state seemed right, and has gone wrong only later.
+func (x *explainer) hiddenCause() string {
+	restore := x.subject.Names.Restore
+	if (x.kind != kindIncomplete && x.kind != kindKeepsOld) || x.f.method == restore || x.hasQuietStep() {
+		return ""
+	}
+	if x.subject.ByQueries {
+		return "All queries had the right replies just after " + restore + ", so look for state that they do not read, " +
+			"such as a sequence number."
+	}
+	if fields := x.subject.coverage.ignored(); len(fields) > 0 {
+		return fmt.Sprintf("The compared fields were right just after %s, so check that it also resets or rebuilds "+
+			"what Spec.Ignore leaves out: %s.", restore, strings.Join(fields, ", "))
 	}
 	return ""
 }
@@ -480,7 +518,7 @@ func (x *explainer) partAdvice() string {
 	onlyReplies := (f.symptom == replyDiffers || f.symptom == answerDiffers) && len(x.differences) == 0
 	mayBeLocal := x.kind == kindNondeterministic || x.kind == kindQueryVaries || x.kind == kindIncomplete
 	wrappable := x.subject.SnapshotAdvice == "" // The methods of a service are called by the library's state machine.
-	if !onlyReplies || !mayBeLocal || !wrappable || differingPart(f.got, f.want) == "" {
+	if !onlyReplies || !mayBeLocal || !wrappable || reordered(f.got, f.want) || differingPart(f.got, f.want) == "" {
 		return ""
 	}
 

@@ -35,6 +35,8 @@ type Failure struct {
 	method  string // the call that went wrong
 	input   []byte
 
+	restored *transfer // the last restore of the replica, or nil
+
 	got, want           []byte // replies
 	other               int    // the replica that answered want
 	gotState, wantState state
@@ -46,6 +48,14 @@ type Failure struct {
 }
 
 func (f *Failure) crashed() bool { return f.symptom == panicked || f.symptom == failed }
+
+// crashText names the call that has crashed, and says how.
+func (f *Failure) crashText() string {
+	if f.symptom == panicked {
+		return f.method + " panics: " + plain(f.text)
+	}
+	return f.method + " fails: " + plain(f.text)
+}
 
 // Misuse reports whether the failure is a mistake in the test, which no shrinking will explain better.
 func (f *Failure) Misuse() bool { return f.symptom == misuse }

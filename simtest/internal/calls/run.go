@@ -52,17 +52,20 @@ type Run struct {
 	failure   *Failure
 	cutShort  bool // Shrink has run out of time or work on this run's script
 	shrunk    *Run // the failed run of Shrink's result, if the subject is Concurrent
+
+	indexesMatter bool // Shrink has made the indexes as plain as the failure allows
 }
 
 // A replica is an instance with its position in the log.
 type replica struct {
 	Instance
-	id      int
-	dir     string
-	at      int // the number of entries that its state covers
-	pending []*snapshot
-	broken  bool           // it has panicked, and may hold its locks
-	given   []givenCommand // kept only for the reference
+	id       int
+	dir      string
+	at       int // the number of entries that its state covers
+	pending  []*snapshot
+	broken   bool           // it has panicked, and may hold its locks
+	given    []givenCommand // kept only for the reference
+	restored *transfer      // its last restore, or nil
 	durability
 	concurrentState
 }
@@ -276,7 +279,7 @@ func (r *Run) replica(id int) *replica {
 // The calls that are not methods of Machine.
 const (
 	methodNew       = "the constructor"
-	methodState     = "Digest or Spec.State"
+	methodState     = "reading the state (by reflection, Digest or Spec.State)"
 	methodModel     = "the model"
 	methodInvariant = "the invariant"
 	methodDue       = "Due"
@@ -336,6 +339,7 @@ func protect(f func()) (p *recovered) {
 func (r *Run) fail(c *replica, f *Failure) {
 	if r.failure == nil {
 		f.replica, f.at = c.id, c.at
+		f.restored = c.restored
 		r.failure = f
 	}
 }

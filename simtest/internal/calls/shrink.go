@@ -15,22 +15,29 @@ const (
 	// Tries is how often a script must pass before a nondeterministic failure counts as gone. Two replicas iterate over
 	// a map of two keys in different orders about one time in five.
 	Tries = 40
-	// workMax and timeMax bound the search for fewer commands. The time matters only for a slow state machine.
+	// workMax bounds the search for fewer commands.
 	workMax = 600_000
-	timeMax = 20 * time.Second
+	// checkShare is the inverse of the share of ShrinkTime that the repetitions of one check may take.
+	checkShare = 10
 	// fewMax is the number of entries up to which the expensive reductions are tried.
 	fewMax = 16
 )
 
+// ShrinkTime returns the time limit for the main phase of shrinking, given that for one call. It matters only for a slow
+// state machine.
+func ShrinkTime(callLimit time.Duration) time.Duration { return max(20*time.Second, 4*callLimit) }
+
 // Shrink returns the smallest script that it can find that fails as failed did, though not necessarily because of the
 // same bug. If the failure cannot be repeated, it returns the calls of failed.
 // If it stops early, it notes that in failed, for Explain.
-func Shrink(failed *Run) Script { return shrinkWithin(failed, timeMax) }
+func Shrink(failed *Run) Script { return shrinkWithin(failed, ShrinkTime(failed.dog.Limit())) }
 
 func shrinkWithin(failed *Run, limit time.Duration) Script {
 	s := &shrinker{subject: failed.subject, dog: failed.dog, like: failed.failure, tries: Tries,
 		limit: limit, deadline: time.Now().Add(limit)}
 	s.adopt(failed)
+	s.narrow(failed.failure)
+	s.deadline = time.Now().Add(limit)
 	if s.subject.Concurrent {
 		return s.shrinkConcurrent(failed)
 	}
@@ -41,17 +48,17 @@ func shrinkWithin(failed *Run, limit time.Duration) Script {
 	case s.repeats(first.alone(), Tries/4):
 	case !first.has(OpPause) && s.repeats(first, Tries):
 	case !s.try(Later(first.Log)) && !s.try(first):
+		failed.cutShort = s.tired()
 		return first
 	}
 	s.reduce()
 	cutShort := s.tired()
 
-	// This search has no natural end, so it is only cut short if it lacks the time for its usual work.
+	// This search has no natural end, so it is only cut short if it lacks the time to reduce what it has found.
+	reduced := s.best.Commands()
 	s.lookAgain()
-	cutShort = cutShort || time.Now().After(s.deadline)
-
+	cutShort = cutShort || (s.best.Commands() < reduced && s.late())
 	s.polish()
-	cutShort = cutShort || s.tired()
 
 	s.renew()
 	if s.blameClock() {
@@ -75,7 +82,11 @@ type shrinker struct {
 	deadline time.Time
 }
 
-func (s *shrinker) tired() bool { return s.work > workMax || time.Now().After(s.deadline) }
+func (s *shrinker) tired() bool { return s.work > workMax || s.late() }
+func (s *shrinker) late() bool  { return time.Now().After(s.deadline) }
+
+// checkedLong reports whether a check that began at start has used up its share of the time.
+func (s *shrinker) checkedLong(start time.Time) bool { return time.Since(start) > s.limit/checkShare }
 
 // renew gives a late phase a budget of its own.
 func (s *shrinker) renew() { s.work, s.deadline = workMax*3/4, time.Now().Add(s.limit/2) }
@@ -102,7 +113,7 @@ func (s *shrinker) try(candidates ...Script) bool {
 			break
 		}
 		for range s.tries {
-			if s.subject.Concurrent && s.tired() { // One run may take seconds.
+			if s.late() || (s.subject.Concurrent && s.tired()) { // One run may take seconds.
 				return false
 			}
 			if s.accept(NewRun(s.subject, s.dog).play(c)) {
@@ -116,7 +127,8 @@ func (s *shrinker) try(candidates ...Script) bool {
 // repeats adopts c if it fails within tries runs. A run across the beginning of a second does not count, because then
 // any script fails if the state machine reads a clock.
 func (s *shrinker) repeats(c Script, tries int) bool {
-	for doubtful := 0; tries > 0 && doubtful < 3 && !s.tired(); tries-- {
+	start := time.Now()
+	for doubtful := 0; tries > 0 && doubtful < 3 && !s.tired() && !s.checkedLong(start); tries-- {
 		second := time.Now().Unix()
 		r := NewRun(s.subject, s.dog).play(c)
 		if r.failure != nil && r.failure.replica != reference && time.Now().Unix() != second {
@@ -162,10 +174,11 @@ func (s *shrinker) blameClock() bool {
 	if s.best.has(OpPause) || len(s.best.Log) > entriesMax {
 		return false
 	}
+	start := time.Now()
 	for n, failures := 0, 0; n < samples; n++ {
 		if NewRun(s.subject, s.dog).play(s.best).failure != nil {
 			failures++
-			if failures > samples/2 {
+			if failures > samples/2 || s.checkedLong(start) {
 				return false
 			}
 		}
@@ -204,7 +217,8 @@ func (s *shrinker) measureTries() {
 	if s.best.has(OpPause) {
 		return
 	}
-	for range samples {
+	start := time.Now()
+	for n := 0; n < samples && !s.late() && !s.checkedLong(start); n++ {
 		r := NewRun(s.subject, s.dog).play(s.best)
 		s.work += r.work
 		if r.failure == nil {
@@ -369,6 +383,7 @@ func (s *shrinker) polish() {
 		s.measureTries()
 		s.shorterCommands()
 	}
+	s.renew()
 	s.plainEntries()
 }
 

@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -13,5 +14,49 @@ func TestReportSaysIfShrinkingStoppedEarly(t *testing.T) {
 		if strings.Contains(report, "shrinking stopped early") != want {
 			t.Errorf("with a limit of %v, the report is:\n%s", limit, report)
 		}
+	}
+}
+
+// lateRestore returns a run in which a wrong restore comes after hundreds of commands and a crash.
+func lateRestore(t *testing.T) *Run {
+	s := (&audit{t: t, forgetful: true}).subject()
+	log := RandomLog(s, nil, rand.New(rand.NewPCG(1, 2)), 400, 0)[firstIndex:]
+	return Play(s, nil, Script{log, []Step{
+		{Op: OpCrash, Replica: 1, Index: 100},
+		{Op: OpSnapshot, Replica: 1, Index: 400, Snapshot: 1},
+		{Op: OpWrite, Replica: 1, Snapshot: 1},
+		{Op: OpRestore, Replica: 2, Snapshot: 1},
+	}}, 1)
+}
+
+func TestShrinkingTriesShortScriptsFirst(t *testing.T) {
+	failed := lateRestore(t)
+	longest, open := 0, failed.subject.Open
+	failed.subject.Open = func(dir string) (Instance, error) {
+		instance, err := open(dir)
+		checks := 0
+		instance.Check = func() error { // follows each command of the reference
+			checks++
+			longest = max(longest, checks)
+			return nil
+		}
+		return instance, err
+	}
+	if small := Shrink(failed); small.Commands() != 1 || longest > fewMax {
+		t.Errorf("%d commands are left, after a run of %d", small.Commands(), longest)
+	}
+}
+
+func TestUnshrunkReportBlamesTheFirstDivergence(t *testing.T) {
+	failed := lateRestore(t)
+	if report := Explain(shrinkWithin(failed, -time.Second), failed); !strings.HasPrefix(report, kindIncomplete) {
+		t.Error(report)
+	}
+}
+
+func TestReplayDoesNotBlameIndexes(t *testing.T) {
+	failed := lateRestore(t)
+	if report := Explain(failed.Script(), failed); strings.Contains(report, "small indexes") {
+		t.Error(report)
 	}
 }

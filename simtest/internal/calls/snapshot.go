@@ -112,8 +112,7 @@ func (r *Run) restore(c *replica, id int) {
 		return
 	}
 	method := r.subject.Names.Restore
-	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
-	c.at = s.at
+	r.beginRestore(c, s, Step{Op: OpRestore})
 	var stream io.Reader = struct{ io.Reader }{bytes.NewReader(s.bytes)} // A host's stream has no other method.
 	if !r.fullReads {
 		stream = shortread.New(stream)
@@ -130,6 +129,13 @@ func (r *Run) restore(c *replica, id int) {
 	}
 	r.compare(c, method, nil)
 	r.checkInvariant(c, method)
+}
+
+// beginRestore records that step has c restore s.
+func (r *Run) beginRestore(c *replica, s *snapshot, step Step) {
+	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
+	c.restored = &transfer{step: step, onto: c.at, taken: s.at, written: s.written}
+	c.at = s.at
 }
 
 // noteSeparated records the aliases that c has lost by restoring s.

@@ -70,6 +70,7 @@ type Subject struct {
 	WorkingDir         bool // the directory of the open instance is the process's working directory
 	ByQueries          bool // the state is the replies to the probes, instead of Instance.State
 	OwnClose           bool // Instance.Close is the user's function
+	OwnRead            bool // so is Instance.Read
 	probes             []string
 
 	coverage      coverage
@@ -91,6 +92,9 @@ func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	r.call(&replica{}, methodGenerator, nil, r.drawProbes)
 	a := r.replica(reference)
 	r.observe(a)
+	if s.coverage.Size() > deep.HugeSize {
+		r.fail(a, s.coverage.tooLarge())
+	}
 	one := r.capture(a)
 
 	b := r.replica(1)

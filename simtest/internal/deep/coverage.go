@@ -12,10 +12,21 @@ type Coverage struct {
 	Values int // numbers, strings and other values without parts
 	Bytes  int // in strings and byte slices
 	Gaps   []Gap
+	// Huge is the innermost field, in no list or map, whose size exceeds HugeSize. It is empty if there is none.
+	Huge string
 	// Watched has the fields of Options.Watch that the value has.
 	Watched map[string]*Node
 	// Fields has the hashes of the outer struct fields that are in no list or map, by their paths.
 	Fields map[string]uint64
+}
+
+// HugeSize is the size above which a value is too large to hash and capture thousands of times.
+const HugeSize = 64 << 20
+
+// Size estimates the bytes that the digest covers.
+func (c *Coverage) Size() int {
+	const bytesPerValue = 8
+	return c.Bytes + bytesPerValue*c.Values
 }
 
 // A Gap is a part of a value that is not compared.
@@ -68,8 +79,11 @@ func (w *walker) note(kind GapKind, t reflect.Type) {
 // fieldDepthMax bounds the paths in Coverage.Fields, which a tree of pointers would otherwise fill.
 const fieldDepthMax = 3
 
-// noteField records the hash of the current field.
-func (w *walker) noteField(sum uint64) {
+// noteField records the hash and the size of the current field.
+func (w *walker) noteField(sum uint64, size int) {
+	if size > HugeSize && w.collections == 0 && w.Huge == "" {
+		w.Huge = strings.Join(w.fields, ".")
+	}
 	if w.collections > 0 || len(w.fields) > fieldDepthMax {
 		return
 	}

@@ -304,8 +304,9 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 		} else if f.hidden {
 			w.noteSkipped(v.Field(f.index))
 		} else {
+			before := w.Size()
 			one, n := w.walk(readable(v.Field(f.index)))
-			w.noteField(one)
+			w.noteField(one, w.Size()-before)
 			sum = digest.Word(sum, one)
 			if w.build {
 				parts = append(parts, part{f.name, n})

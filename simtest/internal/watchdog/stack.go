@@ -35,7 +35,8 @@ func Find(id string) Goroutine {
 	return Goroutine{}
 }
 
-// working returns the goroutine with that ID or, if it has started goroutines that run simulations, one of those.
+// working returns the goroutine with that ID or, if it has started goroutines that run simulations or make the call
+// that it waits for, one of those.
 func working(id string) (found Goroutine) {
 	simulates := func(f Frame) bool { return strings.HasSuffix(f.Function, module+"sim.Run") }
 	var workers []string // the goroutines of package pool are grandchildren at most
@@ -52,7 +53,21 @@ func working(id string) (found Goroutine) {
 			return g
 		}
 	}
+
+	if !found.Blocked() || len(found.Frames) == 0 || !found.Frames[0].inHarness() {
+		return found
+	}
+	makesCall := func(f Frame) bool { return f.Function == module+"simtest/internal/calls.protect" }
+	for _, g := range goroutines {
+		if g.Parent == id && slices.ContainsFunc(g.Frames, makesCall) {
+			return g
+		}
+	}
 	return found
+}
+
+func (f Frame) inHarness() bool {
+	return strings.HasPrefix(f.Function, module) && !strings.Contains(f.At, "_test.go:")
 }
 
 func all() (goroutines []Goroutine) {
@@ -111,9 +126,8 @@ const (
 func (g *Goroutine) Lines() (lines []string) {
 	var previous Frame
 	for _, f := range g.Frames {
-		ours := strings.HasPrefix(f.Function, module) && !strings.Contains(f.At, "_test.go:")
 		switch {
-		case ours && len(lines) > 0:
+		case f.inHarness() && len(lines) > 0:
 			return lines
 		case len(lines) == framesMax:
 			return append(lines, "…")

@@ -16,14 +16,17 @@ type Call struct {
 	Input   []byte // a command or a query, or nil
 }
 
-// A Dog follows the calls of one function. Its methods are safe for concurrent use, and Enter and Leave do nothing on a
-// nil Dog.
+// A Dog follows the calls of one function. Its methods are safe for concurrent use, and all but Rest may be called
+// on a nil Dog.
 type Dog struct {
-	mu      sync.Mutex
-	recent  [recentMax]Call // a ring
-	calls   uint64
-	inside  bool
-	resting bool
+	limit time.Duration
+
+	mu       sync.Mutex
+	recent   [recentMax]Call // a ring
+	calls    uint64
+	inside   bool
+	resting  bool
+	panicked string
 }
 
 const recentMax = 128
@@ -54,6 +57,31 @@ func (d *Dog) Rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.resting = true
+}
+
+// Limit returns how long one call may take. A nil Dog allows a day.
+func (d *Dog) Limit() time.Duration {
+	if d == nil {
+		return 24 * time.Hour
+	}
+	return d.limit
+}
+
+// SetPanic records a panic in another goroutine, which may have left a lock held. An empty text clears it.
+func (d *Dog) SetPanic(text string) {
+	if d == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.panicked = text
+}
+
+func (d *Dog) stall(kind Kind, after time.Duration, g Goroutine) *Stall {
+	calls := d.last()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return &Stall{Kind: kind, After: after, Calls: calls, Goroutine: g, Panic: d.panicked}
 }
 
 func (d *Dog) state() (calls uint64, inside, resting bool) {
@@ -94,6 +122,7 @@ type Stall struct {
 	// Calls ends with the call in progress. It is empty if the function is stuck between two calls.
 	Calls     []Call
 	Goroutine Goroutine
+	Panic     string // see Dog.SetPanic
 }
 
 const (
@@ -109,7 +138,7 @@ const (
 // grows without bound, Watch abandons the goroutine and describes it. It counts its own ticks instead of reading a
 // clock, so time in a debugger or a suspended process does not count.
 func Watch(limit time.Duration, f func(*Dog)) *Stall {
-	d, started, done := &Dog{}, make(chan string, 1), make(chan struct{})
+	d, started, done := &Dog{limit: limit}, make(chan string, 1), make(chan struct{})
 	go func() {
 		defer close(done)
 		started <- Self()
@@ -136,15 +165,15 @@ func Watch(limit time.Duration, f func(*Dog)) *Stall {
 		if size := stacks[0].Value.Uint64(); size > examined && quiet > 0 {
 			examined = size + size/4
 			if g := working(id); g.Deep {
-				return &Stall{Overflow, quiet, d.last(), g}
+				return d.stall(Overflow, quiet, g)
 			}
 		}
 		if (inside && quiet >= limit) || quiet >= outsideFactor*limit {
 			g := working(id)
 			if g.Blocked() {
-				return &Stall{Deadlock, quiet, d.last(), g}
+				return d.stall(Deadlock, quiet, g)
 			}
-			return &Stall{Loop, quiet, d.last(), g}
+			return d.stall(Loop, quiet, g)
 		}
 	}
 }
