@@ -4,6 +4,7 @@ module github.com/seaworthy-raft/seaworthy/adapter
 go 1.26.0
 
 require (
+	github.com/cockroachdb/errors v1.9.0
 	github.com/hashicorp/go-memdb v1.3.5
 	github.com/hashicorp/raft v1.7.3
 	github.com/lni/dragonboat/v3 v3.3.8
@@ -14,7 +15,6 @@ require (
 require (
 	github.com/anishathalye/porcupine v1.3.1 // indirect
 	github.com/armon/go-metrics v0.4.1 // indirect
-	github.com/cockroachdb/errors v1.9.0 // indirect
 	github.com/cockroachdb/logtags v0.0.0-20211118104740-dabe8e521a4f // indirect
 	github.com/cockroachdb/redact v1.1.3 // indirect
 	github.com/dustin/go-humanize v1.0.1 // indirect

@@ -3,6 +3,7 @@ package planted
 import (
 	"regexp"
 	"runtime"
+	"strings"
 	"testing"
 )
 
@@ -46,11 +47,14 @@ var contractBugs = []struct{ name, subtest, headline string }{
 	{"journal-stops-silently", "stop", "stop channel mishandled: Open returns index"},
 	{"journal-wrong-open-error", "stop", "stop channel mishandled: Open fails"},
 	{"journal-hides-streaming", "io-error", "write error mishandled: SaveSnapshot fails: save:"},
+	{"journal-joins-streaming", "io-error", "write error mishandled: SaveSnapshot fails"},
+	{"ondiskv3-wraps-streaming", "io-error", "write error mishandled: SaveSnapshot fails: save:"},
+	{"ondiskv3-wraps-stopped", "stop", "stop channel mishandled: Open fails"},
 	{"journal-two-records", "torn-write", crashInCall},
 	{"journal-keeps-torn-line", "torn-write", crashInCall + "Open fails"},
 	{"journal-index-first", "crash-in-call", crashInCall},
 	{"journal-in-place", "crash-in-call", crashInCall + "Open returns index 0"},
-	{"journal-never-closed", "lookup-after-close", "Lookup after Close goes wrong: .*nil pointer"},
+	{"journal-never-closed", "lookup-after-close", "Lookup after Close goes wrong: Lookup panics: .*nil pointer"},
 	{"markedjournal-stays-empty", "calls", "wrong state after a crash: Open fails: empty marker"},
 }
 
@@ -77,6 +81,23 @@ func TestPlantedContractBugs(t *testing.T) {
 			out := failing(t, b.name, b.subtest)
 			check(out)
 			check(failing(t, b.name, "", replay.FindString(out)))
+		})
+	}
+}
+
+func TestReportsNameTheCause(t *testing.T) {
+	for _, c := range []struct{ bug, subtest, timeout, says string }{
+		{"journal-stays-locked", "lookup-after-close", "5s", `deadlock: .*\(\*journal\).Lookup at .*-skip /lookup-after-close`},
+		{"journal-panics-locked", "lookup-after-close", "5s", `Lookup of \S+ panics: closed .*lock held`},
+		{"journal-never-closed", "lookup-after-close", "", `or return an error\.`},
+		{"journal-live-counts", "calls", "", "PrepareSnapshot must begin a read transaction"},
+	} {
+		t.Run(c.bug, func(t *testing.T) {
+			t.Parallel()
+			out := failing(t, c.bug, c.subtest, "SEAWORTHY_CALL_TIMEOUT="+c.timeout)
+			if !regexp.MustCompile(c.says).MatchString(strings.Join(strings.Fields(out), " ")) || strings.Contains(out, "Spec.Read") {
+				t.Errorf("want %q, and nothing about Spec.Read:\n%s", c.says, out)
+			}
 		})
 	}
 }

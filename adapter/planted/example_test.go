@@ -16,3 +16,15 @@ func Example_onDisk() {
 		})
 	}
 }
+
+func Example_concurrent() {
+	_ = func(t *testing.T) {
+		dir := t.TempDir()
+		smtest.RunConcurrent(t, smtest.Spec[*tally]{
+			New:     func() *tally { return &tally{dir: dir, Counts: counts{}} },
+			Command: countCommand,
+			Query:   countKey,
+			Ignore:  []string{"buffer"},
+		})
+	}
+}

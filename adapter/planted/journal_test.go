@@ -125,6 +125,12 @@ func (j *journal) Update(entries []statemachine.Entry) ([]statemachine.Entry, er
 
 func (j *journal) Lookup(query any) (any, error) {
 	j.mu.Lock()
+	if j.state == nil && bug == "journal-panics-locked" {
+		panic("closed")
+	}
+	if j.state == nil && bug == "journal-stays-locked" {
+		return nil, errors.New("closed")
+	}
 	defer j.mu.Unlock()
 	if j.state == nil && bug != "journal-never-closed" {
 		return nil, errors.New("closed")
@@ -156,10 +162,16 @@ func (j *journal) SaveSnapshot(prepared any, w io.Writer, _ <-chan struct{}) err
 	if bug == "journal-live-index" {
 		state.Index = j.state.Index
 	}
+	if bug == "journal-live-counts" {
+		state.Counts = j.state.Counts
+	}
 	counts, _ := json.Marshal(state.Counts)
 	_, err := fmt.Fprintf(w, "%d\n%s", state.Index, counts)
 	if err != nil && bug == "journal-hides-streaming" {
 		return fmt.Errorf("save: %v", err)
+	}
+	if bug == "journal-joins-streaming" {
+		return errors.Join(err)
 	}
 	return err
 }
@@ -252,6 +264,14 @@ func (j markedJournal) Open(stop <-chan struct{}) (uint64, error) {
 		return 0, err
 	}
 	return j.journal.Open(stop)
+}
+
+// SaveSnapshot wraps its error, which dragonboat v4 allows.
+func (j markedJournal) SaveSnapshot(prepared any, w io.Writer, stop <-chan struct{}) error {
+	if err := j.journal.SaveSnapshot(prepared, w, stop); err != nil {
+		return fmt.Errorf("save: %w", err)
+	}
+	return nil
 }
 
 func (j markedJournal) Close() error { return errors.Join(j.journal.Close(), os.Remove(j.marker())) }

@@ -138,7 +138,7 @@ func TestMemDBIsCompared(t *testing.T) {
 		"renewals": `incomplete snapshot: field db.Renewals\n(?s:.*)commands:\n.*create.*\n.*renew.*\n\s+steps`,
 	} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestSessions$")
-		cmd.Env = append(os.Environ(), "SESSIONS_FAULT="+fault, "SEAWORTHY_ARTIFACTS=", "TMPDIR="+t.TempDir())
+		cmd.Env = append(os.Environ(), "SESSIONS_FAULT="+fault, "SEAWORTHY_SEEDS=50", "SEAWORTHY_ARTIFACTS=", "TMPDIR="+t.TempDir())
 		if out, err := cmd.CombinedOutput(); err == nil || !regexp.MustCompile(want).Match(out) {
 			t.Errorf("want a failure with %q:\n%s", want, out)
 		}

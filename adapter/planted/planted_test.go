@@ -11,6 +11,14 @@ import (
 // bug is the bug that this process has. Without one, TestRegistry and the like test the correct versions.
 var bug = os.Getenv("PLANTED_BUG")
 
+// TestMain lifts the time limits on calls and on shrinking, so that no result depends on the machine's speed.
+func TestMain(m *testing.M) {
+	if os.Getenv("SEAWORTHY_CALL_TIMEOUT") == "" {
+		os.Setenv("SEAWORTHY_CALL_TIMEOUT", "10m")
+	}
+	m.Run()
+}
+
 var bugs = []struct {
 	name     string
 	headline string

@@ -1,7 +1,6 @@
 package planted
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -36,6 +35,11 @@ func (m concurrentV3) Update(entries []v4.Entry) ([]v4.Entry, error) {
 	return updateV3(m.IConcurrentStateMachine.Update, entries)
 }
 
+func (m concurrentV3) PrepareSnapshot() (any, error) {
+	prepared, err := m.IConcurrentStateMachine.PrepareSnapshot()
+	return prepared, errorV4(err)
+}
+
 func (m concurrentV3) SaveSnapshot(prepared any, w io.Writer, files v4.ISnapshotFileCollection, stop <-chan struct{}) error {
 	return errorV4(m.IConcurrentStateMachine.SaveSnapshot(prepared, w, files, stop))
 }
@@ -62,12 +66,27 @@ func (m onDiskV3) Update(entries []v4.Entry) ([]v4.Entry, error) {
 	return updateV3(m.IOnDiskStateMachine.Update, entries)
 }
 
+func (m onDiskV3) PrepareSnapshot() (any, error) {
+	prepared, err := m.IOnDiskStateMachine.PrepareSnapshot()
+	return prepared, errorV4(err)
+}
+
 func (m onDiskV3) SaveSnapshot(prepared any, w io.Writer, stop <-chan struct{}) error {
-	return errorV4(m.IOnDiskStateMachine.SaveSnapshot(prepared, w, stop))
+	return errorV4(m.IOnDiskStateMachine.SaveSnapshot(prepared, writerV3{w}, stop))
 }
 
 func (m onDiskV3) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
 	return errorV4(m.IOnDiskStateMachine.RecoverFromSnapshot(r, stop))
+}
+
+type writerV3 struct{ io.Writer }
+
+func (w writerV3) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	if err != nil {
+		return n, v3.ErrSnapshotStreaming
+	}
+	return n, nil
 }
 
 func updateV3(update func([]v3.Entry) ([]v3.Entry, error), entries []v4.Entry) (updated []v4.Entry, err error) {
@@ -87,7 +106,7 @@ func errorV4(err error) error {
 		v3.ErrSnapshotStopped: v4.ErrSnapshotStopped, v3.ErrSnapshotAborted: v4.ErrSnapshotAborted,
 		v3.ErrSnapshotStreaming: v4.ErrSnapshotStreaming, v3.ErrOpenStopped: v4.ErrOpenStopped,
 	} {
-		if errors.Is(err, old) {
+		if err == old { // Version 3 does not recognize a wrapped error.
 			return current
 		}
 	}
@@ -168,6 +187,9 @@ func TestRegularV3(t *testing.T) {
 type oldJournal struct{ *journal }
 
 func (j oldJournal) Open(stop <-chan struct{}) (uint64, error) {
+	if isClosed(stop) && bug == "ondiskv3-wraps-stopped" {
+		return 0, fmt.Errorf("open: %w", v3.ErrOpenStopped)
+	}
 	if isClosed(stop) {
 		return 0, v3.ErrOpenStopped
 	}
@@ -183,6 +205,17 @@ func (j oldJournal) Update(entries []v3.Entry) ([]v3.Entry, error) {
 		entries[i].Result = v3.Result(updated[0].Result)
 	}
 	return entries, nil
+}
+
+func (j oldJournal) SaveSnapshot(prepared any, w io.Writer, stop <-chan struct{}) error {
+	err := j.journal.SaveSnapshot(prepared, w, stop)
+	switch {
+	case err != nil && bug == "ondiskv3-wraps-streaming":
+		return fmt.Errorf("save: %w", err)
+	case err == nil || err == v3.ErrSnapshotStreaming:
+		return err
+	}
+	return fmt.Errorf("unexpected error: %v", err)
 }
 
 func TestOnDiskV3(t *testing.T) {

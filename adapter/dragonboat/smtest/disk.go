@@ -1,7 +1,6 @@
 package smtest
 
 import (
-	"errors"
 	"io"
 
 	"github.com/lni/dragonboat/v4/statemachine"
@@ -39,7 +38,7 @@ type streaming struct {
 
 func (s streaming) SaveSnapshot(prepared any, w io.Writer, _ statemachine.ISnapshotFileCollection, stop <-chan struct{}) error {
 	err := s.IOnDiskStateMachine.SaveSnapshot(prepared, connection{w}, stop)
-	if errors.Is(err, statemachine.ErrSnapshotStreaming) {
+	if matches(err, statemachine.ErrSnapshotStreaming) {
 		return declined(err)
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync"
 
+	cockroach "github.com/cockroachdb/errors"
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
@@ -145,8 +146,12 @@ func (s *snapshot) Close() error {
 	return nil
 }
 
+// matches compares errors with the function that dragonboat v4 uses. Unlike errors.Is, it follows Cause methods, and in
+// the version that dragonboat requires it does not look into the result of errors.Join.
+func matches(err, target error) bool { return cockroach.Is(err, target) }
+
 func isAborted(err error) bool {
-	return errors.Is(err, statemachine.ErrSnapshotAborted) || errors.Is(err, statemachine.ErrSnapshotStopped)
+	return matches(err, statemachine.ErrSnapshotAborted) || matches(err, statemachine.ErrSnapshotStopped)
 }
 
 func declined(err error) error { return fmt.Errorf("%w: %w", replica.ErrSnapshotDeclined, err) }
@@ -172,7 +177,7 @@ func (h *host) RestoreFrom(from io.WriterTo, r io.Reader) error {
 
 // canceledIf returns an error that matches context.Canceled only if err matches stopped.
 func canceledIf(err, stopped error) error {
-	if errors.Is(err, stopped) {
+	if matches(err, stopped) {
 		return fmt.Errorf("%w: %w", context.Canceled, err)
 	}
 	return errors.New(err.Error())
