@@ -22,6 +22,8 @@ type proposalQueue struct {
 	late   []*request
 	bytes  uint64 // of all
 	added  uint64 // the serial of the latest
+	// machineBound is set if proposals have last waited for the state machine.
+	machineBound bool
 	// canceled has the forwarded proposals that their callers have given up since the last sweep.
 	canceled map[origin]struct{}
 }
@@ -100,10 +102,12 @@ func (q *proposalQueue) add(r *request) {
 	if r.light {
 		l.light = r.deadline
 	}
-	// An empty lane has saved nothing up, and owes nothing. Its debt for one large command would cost it many turns, although the
-	// state machine may need no longer for that than for a small one.
-	if len(l.waiting) == 0 {
-		l.turn = q.turn
+	l.turn = max(l.turn, q.turn) // a lane saves nothing up while it is idle
+
+	// The state machine may need no longer for a large command than for a small one, so an empty lane forgets its debt for the
+	// bytes. If disks or links are the limit, that debt is real, and a few large callers would otherwise take every turn.
+	if len(l.waiting) == 0 && q.machineBound {
+		l.turn = min(l.turn, q.turn+commandCostBytes)
 	}
 	l.waiting = append(l.waiting, r)
 }
@@ -190,6 +194,8 @@ func (q *proposalQueue) take(in *intake, out *turnout) {
 	}
 	if q.len() == 0 {
 		q.canceled = nil
+	} else {
+		q.machineBound = in.obstacle == overloadMachine
 	}
 }
 
