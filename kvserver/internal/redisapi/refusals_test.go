@@ -119,6 +119,26 @@ func TestOneRefusalKeepsBatching(t *testing.T) {
 	})
 }
 
+// At the quota, commands that write nothing still share entries beside one that is refused.
+func TestFullStoreKeepsBatchingWhatWritesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := &rivalMachine{Machine: kv.New(kv.DefaultLimits())}
+		s := testkit.StartBubble(t, m).Servers[0]
+		existing := forKeys(64, "SETNX @ 1")
+		pipe(connectTo(t, serveInBubble(t, s, store.Options{})), existing...)
+
+		full := connectTo(t, serveInBubble(t, s, store.Options{QuotaBytes: 1}))
+		for _, position := range []int{0, len(existing) / 2, len(existing)} {
+			var replies []string
+			cost := m.costOf(func() { replies = pipe(full, slices.Insert(slices.Clone(existing), position, "SETNX new 1")...) })
+			if cost.entries > 4 || !strings.HasPrefix(replies[position], "-OOM") {
+				t.Errorf("a new key at position %d: %d entries, and the reply %q", position, cost.entries, replies[position])
+			}
+		}
+	})
+}
+
 // A rival who overtakes every decision does not make a pipeline log its remaining commands again for each one.
 func TestOvertakenDecisionsCostLinearly(t *testing.T) {
 	t.Parallel()

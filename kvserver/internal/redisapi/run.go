@@ -213,8 +213,14 @@ func (c *clientConn) splitBatch(m *merged, r *kv.Reply) {
 		return
 	}
 
-	if r.Status == kv.StatusFull { // the store blames no single write, so each command runs alone
-		for i := range m.ends {
+	if r.Status == kv.StatusFull { // the store blames no single write, so each command that writes runs alone
+		writes := 0
+		for i, end := range m.ends {
+			if end.writes == writes { // a read, or a command whose condition does not hold
+				continue
+			}
+			writes = end.writes
+
 			call := &c.calls[i]
 			call.startsBatch = true
 			if call.refused == "" && call.flags&flagExpire != 0 { // its key is probably absent, which a read shows without an entry
