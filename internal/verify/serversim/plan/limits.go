@@ -182,7 +182,7 @@ var Limits = []Limit{
 	{Name: "service/internal/worker.pauseMax", Min: int64(500 * ms)},
 
 	{Name: "wal.compressMin", Min: 64},
-	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64", Unobserved: true},
+	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64"},
 	{Name: "server/internal/pacing.pieceBytes", Min: 64},
 	{Name: "kv/bolt.writeBackBytesMin", Min: 1, Type: "int64"},
 }
