@@ -57,6 +57,9 @@ func (t *table) makeMistake(verb, key string) {
 		}
 	case "deadlock":
 		t.mu.Lock()
+	case "stuck-panic":
+		defer func() { select {} }()
+		panic("stuck")
 	case "recursion":
 		t.reads = deeper(0)
 	}
@@ -269,6 +272,7 @@ func TestStuckCodeIsReported(t *testing.T) {
 	const repeat = `repeat it:\n\s+go test .*(seed=\d|clock)`
 	for _, c := range []struct{ test, mistake, headline, frame string }{
 		{"TestMistakenMachine", "deadlock", "deadlock: Apply of `del ", "makeMistake"},
+		{"TestMistakenMachine", "stuck-panic", "panic: the code below has panicked", "makeMistake"},
 		{"TestMistakenMachine", "recursion", "stack overflow: Apply of `del ", "deeper at .*, calling itself"},
 		{"TestMistakenWorkload", "loop", "endless loop: Apply of `add`", `\(\*sum\).Apply`},
 	} {

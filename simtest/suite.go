@@ -154,6 +154,8 @@ func (s *suite) stallText(t testing.TB, what string, stall *watchdog.Stall) stri
 	var b strings.Builder
 	if stall.Panic != "" {
 		fmt.Fprintf(&b, "%s\nthat panic may have left a lock held, and so caused this ", stall.Panic)
+	} else if stall.Goroutine.Panicking {
+		b.WriteString("panic: the code below has panicked, and one of its deferred calls does not return\n")
 	}
 	switch stall.Kind {
 	case watchdog.Overflow:

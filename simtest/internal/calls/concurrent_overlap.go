@@ -57,6 +57,7 @@ type overlapped struct {
 	exchange
 	method            string
 	replica, from, to int
+	steps, events     int // how many the run had at the end of that call
 }
 
 type exchange struct{ query, reply string }
@@ -122,7 +123,7 @@ func (r *Run) overlap(c *replica, step Step, method string, f func(*readers)) {
 			r.fail(c, seen.failure(name))
 		}
 		for _, e := range seen.replies {
-			r.overlapped = append(r.overlapped, overlapped{e, method, c.id, from, c.at})
+			r.overlapped = append(r.overlapped, overlapped{e, method, c.id, from, c.at, len(r.steps) + 1, len(r.events)})
 		}
 	}
 }
@@ -198,7 +199,10 @@ func (r *Run) checkOverlapped() {
 			}
 
 			matches := bytes.Equal(right[q], []byte(o.reply))
-			if !matches && at == o.to {
+			if !matches && at == o.to && r.failure == nil {
+				// What came after that call is no part of the failure.
+				r.steps = r.steps[:o.steps]
+				events = o.events
 				r.fail(&replica{id: o.replica, at: at}, &Failure{symptom: failed, method: name, input: query, text: fmt.Sprintf(
 					"the reply to %s is %s, but the right one is %s before that %s and %s after it", r.subject.Text(query),
 					Quote([]byte(o.reply)), Quote(right[question{o.from, o.query}]), o.method, Quote(right[q]))})

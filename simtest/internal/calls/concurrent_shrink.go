@@ -97,11 +97,6 @@ func (s *shrinker) plainSteps() {
 		change(i, func(step *Step) bool { return unset(&step.Quiet) })
 		change(i, func(step *Step) bool { return unset(&step.Short) })
 	}
-
-	// Overlapped replies are checked after the last step, which may therefore be unnecessary too.
-	if n := len(s.best.Steps); n > 1 {
-		s.try(Script{s.best.Log, s.best.Steps[:n-1]})
-	}
 }
 
 func unset(flag *bool) (was bool) {

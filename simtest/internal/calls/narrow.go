@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
 )
 
 // A transfer is the way of a snapshot to another replica. Its numbers are positions in the log.
@@ -35,6 +36,31 @@ func (s *shrinker) narrow(f *Failure) {
 				return
 			}
 		}
+	}
+}
+
+// keepWriters tries only the entries that change the value in which the states differ, such as the writes to one key.
+func (s *shrinker) keepWriters() {
+	r := s.last
+	if r.failure.symptom != stateDiffers || s.best.has(OpPause) || len(s.best.Log) > shortLogMax || s.tired() {
+		return
+	}
+	if !r.detail {
+		r = Play(s.subject, s.dog, s.best, 1)
+	}
+	if r == nil {
+		return
+	}
+
+	path := deep.FirstDifference(r.failure.wantState.node, r.failure.gotState.node)
+	c := Script{Steps: s.best.Steps}
+	for i, e := range s.best.Log {
+		if i+1 < len(r.results) && r.results[i].state.node.SumAt(path) != r.results[i+1].state.node.SumAt(path) {
+			c.Log = append(c.Log, e)
+		}
+	}
+	if len(c.Log) < len(s.best.Log) {
+		s.accept(NewRun(s.subject, s.dog).play(c))
 	}
 }
 

@@ -38,6 +38,7 @@ func shrinkWithin(failed *Run, limit time.Duration) Script {
 	s.adopt(failed)
 	s.narrow(failed.failure)
 	s.deadline = time.Now().Add(limit)
+	s.keepWriters()
 	if s.subject.Concurrent {
 		return s.shrinkConcurrent(failed)
 	}

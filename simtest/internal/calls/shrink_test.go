@@ -60,3 +60,22 @@ func TestReplayDoesNotBlameIndexes(t *testing.T) {
 		t.Error(report)
 	}
 }
+
+func TestOnlyTheWritersOfTheWrongValueAreKept(t *testing.T) {
+	subject := derivedSubject(func(m *derived) []byte {
+		m.counts[string(m.commands[len(m.commands)-1])] = 1
+		return nil
+	})
+	failed := Play(subject, nil, Script{RandomLog(subject, nil, rand.New(rand.NewPCG(1, 2)), 30, 0), []Step{
+		{Op: OpSnapshot, Replica: 1, Index: 30, Snapshot: 1},
+		{Op: OpWrite, Replica: 1, Snapshot: 1},
+		{Op: OpRestore, Replica: 2, Snapshot: 1},
+	}}, 1)
+
+	s := &shrinker{subject: subject, like: failed.failure, deadline: time.Now().Add(time.Hour)}
+	s.adopt(failed)
+	s.keepWriters()
+	if log := s.best.Log; len(log) != 1 || string(log[0].Data) != "a" {
+		t.Errorf("the log is %v", log)
+	}
+}

@@ -90,6 +90,11 @@ func (r *Run) logLines() (lines []string) {
 		}
 		lines = append(lines, line)
 	}
+
+	// Of a long log, the commands that lead up to the failure matter most.
+	if end := max(r.failure.at, linesMax); end < len(lines) {
+		return append(tail(lines[:end]), fmt.Sprintf("(%d later lines omitted)", len(lines)-end))
+	}
 	return tail(lines)
 }
 

@@ -2,6 +2,7 @@ package deep
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -93,6 +94,39 @@ func Diff(a, b *Node, most int) []Difference {
 	return d.found
 }
 
+// FirstDifference returns the names of the parts that lead to the first place where a and b differ.
+func FirstDifference(a, b *Node) []string {
+	if a == nil || b == nil {
+		return nil
+	}
+	one, other := a.partsByName(), b.partsByName()
+	for _, p := range slices.Concat(a.parts, b.parts) {
+		if x, y := one[p.name], other[p.name]; x.SumAt(nil) != y.SumAt(nil) {
+			return append([]string{p.name}, FirstDifference(x, y)...)
+		}
+	}
+	return nil
+}
+
+// SumAt returns the hash of the value at a result of FirstDifference, or zero if there is none. n may be nil.
+func (n *Node) SumAt(path []string) uint64 {
+	switch {
+	case n == nil:
+		return 0
+	case len(path) == 0:
+		return n.sum
+	}
+	return n.partsByName()[path[0]].SumAt(path[1:])
+}
+
+func (n *Node) partsByName() map[string]*Node {
+	parts := make(map[string]*Node, len(n.parts))
+	for _, p := range n.parts {
+		parts[p.name] = p.Node
+	}
+	return parts
+}
+
 type differ struct {
 	most  int
 	seen  map[[2]*Node]bool
@@ -116,10 +150,7 @@ func (d *differ) compare(a, b *Node, path, field string) {
 			d.compare(a, b, path+"["+name+"]", field)
 		}
 	}
-	others := map[string]*Node{}
-	for _, p := range b.parts {
-		others[p.name] = p.Node
-	}
+	others := b.partsByName()
 	for _, p := range a.parts {
 		descend(p.name, p.Node, others[p.name], a.shape)
 		delete(others, p.name)

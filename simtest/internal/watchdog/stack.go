@@ -14,6 +14,7 @@ type Goroutine struct {
 	State      string // such as "running" or "sync.Mutex.Lock"
 	Frames     []Frame
 	Deep       bool // the runtime has elided frames
+	Panicking  bool // it is running the deferred calls of a panic
 }
 
 // A Frame is a function with its package, and the file and line at which it is.
@@ -101,6 +102,7 @@ func Parse(text string) (g Goroutine) {
 		case !strings.HasPrefix(line, "\t"):
 		case strings.HasPrefix(previous, "panic("):
 			g.Frames = nil
+			g.Panicking = true
 		default:
 			at, _, _ := strings.Cut(line[1:], " +0x")
 			g.Frames = append(g.Frames, Frame{previous[:max(0, strings.LastIndexByte(previous, '('))], at})
