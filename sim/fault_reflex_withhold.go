@@ -7,23 +7,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// withheld says which messages of a host arrive late. Unlike the duplicates of an echo, they are news to their receivers.
-type withheld struct {
-	kinds uint64    // a bit for each kind of message
-	until uint64    // when they arrive at the latest
-	boot  core.Boot // of the host when the delay began
-}
-
-// delay postpones the arrivals of a message if its kind is withheld.
-func (x *withheld) delay(kind core.MessageKind, arrivals []netsim.Delivery) {
-	if x.kinds>>kind&1 == 0 {
-		return
-	}
-	for i := range arrivals {
-		arrivals[i].At = max(arrivals[i].At, x.until)
-	}
-}
-
 // withhold holds back some kinds of message from h, and restarts h meanwhile, with corruption if the scenario allows that.
 func (r *reflexes) withhold(h *host) {
 	w := r.w
