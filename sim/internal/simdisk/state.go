@@ -111,10 +111,10 @@ func RepairsText(list []replica.Repair) string {
 // sector next to it would be unrecoverable.
 func Rebuilt(r replica.Repair) bool { return r.Kind == replica.RepairSector }
 
-// ReportsLoss reports whether a start has found that durable data is lost.
+// ReportsLoss reports whether a start has found that durable entries or a snapshot are lost.
 func ReportsLoss(o *replica.Opened) bool {
 	return slices.ContainsFunc(o.Repairs, func(r replica.Repair) bool {
-		return r.Kind >= replica.RepairMissing && r.Kind != replica.RepairCopy
+		return r.Kind >= replica.RepairMissing && r.Kind <= replica.RepairSnapshot
 	})
 }
 
