@@ -230,7 +230,9 @@ func (s *Server) serve(from *client) {
 
 // noteLibrary tells the guard about the library that a CLIENT SETINFO names. The command still goes to the service.
 func noteLibrary(guard *resp.Guard, args [][]byte) {
-	is := func(i int, word string) bool { return len(args[i]) == len(word) && strings.EqualFold(string(args[i]), word) }
+	is := func(i int, word string) bool {
+		return len(args[i]) == len(word) && strings.EqualFold(string(args[i]), word)
+	}
 	if len(args) == 4 && is(0, "client") && is(1, "setinfo") && is(2, "lib-name") {
 		guard.ReportsUnanswered = resp.ResendsNoWrite(string(args[3]))
 	}
