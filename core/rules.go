@@ -20,6 +20,7 @@ const (
 	// rulesOfV08 changes the repair of missing entries: a report belongs to its boot, the leader waits for no commit, and the
 	// follower does not rely on the log that survived, unless it campaigns with it. It adds that no truncation can outlive its
 	// term, that a leader steps down if a snapshot cannot reach a voter that it needs, and that a heartbeat can spare a snapshot.
+	// A failed snapshot begins again at most once in a tick.
 	rulesOfV08  = 7
 	rulesLatest = rulesOfV08
 )

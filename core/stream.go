@@ -73,6 +73,8 @@ func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, ou
 	case a.Received > s.Offset:
 		r.noteCatchUp(p.ID)
 		r.advanceStream(p, a, out)
+	case a.Received == 0 && a.Sent == 0 && s.Offset > 0 && r.cfg.follows(rulesOfV08):
+		r.restartFailedStream(p, out)
 	case a.Received < s.Offset && (a.Received == 0 || (s.Repeats > 0 && a.Sent >= s.RewoundAt)):
 		// The follower has lost its partial snapshot, and a late first chunk may have restarted the transfer since. A
 		// response that is merely late must not move the offset back, so that happens only if the follower has nothing
@@ -85,6 +87,18 @@ func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, ou
 	default:
 		r.repeatChunk(p, out)
 	}
+}
+
+// restartFailedStream begins a snapshot again that the follower could not store, at most once in a tick. Each copy of a
+// single chunk fails by itself, so duplicates would otherwise multiply for as long as the follower's disk is full.
+func (r *Raft) restartFailedStream(p *progress.Progress, out *Ready) {
+	s := &p.Stream
+	if s.RewoundAt == r.lead.ticks {
+		return // repeatChunk resumes the stream if no other copy is in flight
+	}
+	s.Offset = 0
+	s.RewoundAt = r.lead.ticks
+	r.sendFirstChunk(p, out)
 }
 
 // advanceStream moves the window forward, and fills it.

@@ -165,3 +165,43 @@ func TestLeaderAwaitsADeliveredSnapshot(t *testing.T) {
 		t.Errorf("the old leader has %+v", leader.Status())
 	}
 }
+
+// The follower fails to store each copy of a snapshot, and the network duplicates every chunk.
+func TestFailingSnapshotDoesNotMultiply(t *testing.T) {
+	c := laggingVoter(t, 3)
+	c.installs = false
+	var chunks []Message
+	c.cut = func(m *Message) bool {
+		if m.Kind == KindInstallSnapshot {
+			chunk := m.Clone()
+			chunk.InstallSnapshot.Data = make([]byte, m.InstallSnapshot.Length)
+			chunks = append(chunks, chunk)
+		}
+		return m.Kind == KindInstallSnapshot
+	}
+
+	failures := 0
+	for range 20 {
+		c.run(1)
+		if len(chunks) > 2 {
+			t.Fatalf("after %d failures, %d chunks are in flight", failures, len(chunks))
+		}
+		copies := slices.Repeat(chunks, 2)
+		chunks = nil
+		for i := range copies {
+			c.step(2, Input{Kind: InputMessage, Message: &copies[i]})
+			if in := c.replicas[2].follower.incoming; in.installing {
+				c.step(2, Input{Kind: InputSnapshotFailed, Snapshot: in.snapshot})
+				failures++
+			}
+		}
+	}
+
+	c.cut = nil
+	c.installs = true
+	c.run(30)
+	if failures == 0 {
+		t.Error("no snapshot has failed")
+	}
+	c.sameLogs(1, 2, 3)
+}

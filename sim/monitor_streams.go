@@ -146,6 +146,8 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
 	case s.ID.Index <= mon.unreadable:
 	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
+	case same && a.Received == 0 && a.Sent == 0 && s.RewoundAt != 0 && !o.fresh && o.sentAt == mon.clock.Delivered:
+		// A snapshot that has failed begins again only once in a tick.
 	case same && a.Received > s.Offset && o.end > a.Received &&
 		(s.Window > 0 || limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes)):
 		o.sentAt, o.repeats = mon.clock.Delivered, 0 // later chunks are in flight
