@@ -80,6 +80,10 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 	case err != nil:
 		_ = t.fail("after damage the storage does not open, and does not report corruption: %v", err)
 		return false
+	case found.Boot == 1 && simdisk.EndOf(&before.State).Index == 0 && kind != FaultDiskSector && !t.closed:
+		// The power loss and the damage have each destroyed a vote file, and the log was empty. That looks like an
+		// interrupted first start. Only the simulator sets wal.Options.New again; a server would refuse to start.
+		return false
 	case simdisk.SameState(&found.State, &before.State):
 		t.log.Put(files)
 		return true
@@ -104,10 +108,6 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 	case !told && t.log.JournalLost(files):
 		_ = t.fail("the journal has lost durable data, but the storage opens with %s%s, and says that nothing is missing; want %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
-		return false
-	case found.Boot == 1 && simdisk.EndOf(&before.State).Index == 0:
-		// The power loss and the damage have each destroyed a vote file, and the log was empty. That looks like an
-		// interrupted first start. Only the simulator sets wal.Options.New again; a server would refuse to start.
 		return false
 	case t.log.LooksTorn(files, &found):
 		return false
