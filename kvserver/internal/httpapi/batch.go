@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"runtime"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
@@ -47,11 +48,11 @@ func (h *Handler) batch(q *web.Request) error {
 			ctx = limited
 			contexts[call.TimeoutMillis] = ctx
 		}
-		go func() {
+		h.workers.run(func() {
 			a := h.answer(ctx, q, b, &calls[i])
 			a.Call = i
 			answers <- a
-		}()
+		})
 	}
 	h.writeAnswers(q.W, answers, len(calls))
 	return nil
@@ -62,7 +63,9 @@ func (h *Handler) writeAnswers(w http.ResponseWriter, answers <-chan kvapi.Answe
 	web.BeginStream(w, kvapi.BatchType)
 
 	var named *node.Identity
-	var ready []byte
+	buffer := writeBuffers.Get().(*[writeBytes]byte)
+	defer writeBuffers.Put(buffer)
+	ready := buffer[:0]
 	for n > 0 {
 		a := <-answers
 		runtime.Gosched() // commands that were committed together are about to answer too
@@ -89,6 +92,8 @@ func (h *Handler) writeAnswers(w http.ResponseWriter, answers <-chan kvapi.Answe
 
 // writeBytes is the size from which answers are written without looking for more.
 const writeBytes = 32 << 10
+
+var writeBuffers = sync.Pool{New: func() any { return new([writeBytes]byte) }}
 
 // answer serves one call of a batch, and measures it as a request of the route command.
 func (h *Handler) answer(ctx context.Context, q *web.Request, b *store.Batch, call *kvapi.Call) (a kvapi.Answer) {

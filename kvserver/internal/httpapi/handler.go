@@ -25,6 +25,7 @@ type Handler struct {
 	watches watches
 	// observeCall counts a call of a batch as a request of the route command.
 	observeCall admin.Observer
+	workers     workers
 
 	// byKey holds the routes whose paths end with a key, by pattern. They bypass the ServeMux, which would clean the path.
 	byKey  map[string]http.Handler
@@ -36,6 +37,7 @@ func New(s *store.Service, m *metrics.Metrics, profile bool, others ...web.Route
 	h := &Handler{service: s, watches: newWatches(), byKey: map[string]http.Handler{},
 		Handler: admin.New(s.Node, m, profile, "openapi.yaml lists the routes")}
 	h.Match = h.matchKey
+	h.workers.stopped = h.service.Server.Done()
 	h.observeCall = h.Observer("POST /v1/command")
 	trail := serverenv.EnvOf(s.Server).Audit
 	trail.Register("transactions", h.txns.leaked)

@@ -90,7 +90,8 @@ func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level
 	if level != server.Stale {
 		c.Clock = s.clock()
 	}
-	for query := kv.AppendCommand(nil, c); ; {
+	const usualOverhead = 16
+	for query := kv.AppendCommand(make([]byte, 0, usualOverhead+len(c.Key)), c); ; {
 		result, err := s.Read(ctx, query, level, share)
 		if err != nil || !bytes.Equal(result.Reply, clockBehind) {
 			return result, err

@@ -44,7 +44,7 @@ func (q *Request) readBody(limit int64) ([]byte, error) {
 		_, err := io.Copy(io.Discard, body)
 		return nil, errors.Join(err, &http.MaxBytesError{Limit: limit})
 	}
-	head, err := io.ReadAll(io.LimitReader(body, smallBodyBytes+1))
+	head, err := readHead(body, q.ContentLength)
 	if err != nil || len(head) <= smallBodyBytes {
 		return head, err
 	}
@@ -66,6 +66,16 @@ func (q *Request) readBody(limit int64) ([]byte, error) {
 	}
 	q.upload.Keep(int64(all.Len()))
 	return all.Bytes(), err
+}
+
+// readHead reads up to one byte more than smallBodyBytes from a body of the given length, which is negative if unknown.
+func readHead(body io.Reader, length int64) ([]byte, error) {
+	if length <= smallBodyBytes {
+		return io.ReadAll(io.LimitReader(body, smallBodyBytes+1))
+	}
+	head := make([]byte, smallBodyBytes+1)
+	_, err := io.ReadFull(body, head)
+	return head, err
 }
 
 // NoBody refuses a body, except for the empty JSON values that some clients always send.
