@@ -192,9 +192,15 @@ func kindOf(command *kv.Command, consistency string) failover.Kind {
 	return failover.Read
 }
 
+// encode encodes a command. One on a single key takes one allocation.
+func encode(command *kv.Command) []byte {
+	const usualOverhead = 32
+	return kv.AppendCommand(make([]byte, 0, usualOverhead+len(command.Key)+len(command.Value)), command)
+}
+
 // command sends a command, with retries. After an error, Repeatedly reports whether the command may have taken effect.
 func (c *Client) command(ctx context.Context, path string, command *kv.Command) (r Reply, err error) {
-	a, err := c.cluster.SendCommand(ctx, 0, kindOf(command, ""), path, kv.AppendCommand(nil, command))
+	a, err := c.cluster.SendCommand(ctx, 0, kindOf(command, ""), path, encode(command))
 	if err == nil {
 		err = kv.DecodeReply(a.Body, &r.Reply)
 		a.Uncertain = a.Uncertain || err != nil

@@ -32,11 +32,27 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 	if !command.ReadOnly() { // it may be sent twice
 		return Reply{}, kv.ErrBadCommand
 	}
-	path, body := commandPath, kv.AppendCommand(nil, command)
+	path, body := commandPath, encode(command)
 	kind := kindOf(command, opts.Consistency)
 	if opts.Consistency != "" {
 		path += "?consistency=" + url.QueryEscape(opts.Consistency)
 	}
+	send := func(ctx context.Context, from int) (Reply, error) {
+		a, err := c.cluster.SendCommand(ctx, from, kind, path, body)
+		r := Reply{Index: a.Index, Lives: a.TTL}
+		if err == nil {
+			err = kv.DecodeReply(a.Body, &r.Reply)
+		}
+		return r, err
+	}
+	if opts.Hedge <= 0 || len(c.cluster.Addresses()) == 1 {
+		return send(ctx, 0)
+	}
+	return hedged(ctx, opts.Hedge, send)
+}
+
+// hedged sends a read to the first address and, after delay, to the second. It returns the first reply.
+func hedged(ctx context.Context, delay time.Duration, send func(ctx context.Context, from int) (Reply, error)) (Reply, error) {
 	ctx, cancel := context.WithCancel(ctx) // cancels the slower request
 	defer cancel()
 	type answered struct {
@@ -45,20 +61,13 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 	}
 	answers := make(chan answered, 2)
 	ask := func(from int) {
-		a, err := c.cluster.SendCommand(ctx, from, kind, path, body)
-		r := Reply{Index: a.Index, Lives: a.TTL}
-		if err == nil {
-			err = kv.DecodeReply(a.Body, &r.Reply)
-		}
+		r, err := send(ctx, from)
 		answers <- answered{r, err}
 	}
+
 	go ask(0)
-	var hedge <-chan time.Time
-	if opts.Hedge > 0 && len(c.cluster.Addresses()) > 1 {
-		timer := time.NewTimer(opts.Hedge)
-		defer timer.Stop()
-		hedge = timer.C
-	}
+	hedge := time.NewTimer(delay)
+	defer hedge.Stop()
 	for open := 1; ; {
 		select {
 		case a := <-answers:
@@ -66,7 +75,7 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 			if a.err == nil || open == 0 {
 				return a.reply, a.err
 			}
-		case <-hedge:
+		case <-hedge.C:
 			open++
 			go ask(1)
 		}

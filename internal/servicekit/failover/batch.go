@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
@@ -19,9 +21,11 @@ type batch struct {
 	// values is the first call's context, without its end. The dialer gets its values, as it gets those of a lone call.
 	values  context.Context
 	calls   []*sharedCall
-	body    []byte
-	waiting int // calls that have not ended
+	bytes   int    // an upper bound on the length of body
+	body    []byte // nil until the exchange starts
+	waiting int    // calls that have not ended
 	linger  *time.Timer
+	expiry  *time.Timer // for the earliest timeout of any call; nil until the exchange starts
 
 	// cancel ends the exchange. It is nil until that has started.
 	cancel context.CancelFunc
@@ -35,11 +39,17 @@ type batch struct {
 
 // sharedCall is one attempt in a batch.
 type sharedCall struct {
-	batch    *batch
-	offset   int // in the batch's body
-	deadline time.Time
-	done     chan struct{} // closed when ended is set
-	ended    bool
+	batch   *batch
+	query   string
+	command []byte // the caller's, so it must not be read once the call has ended
+	offset  int    // in the batch's body
+
+	silence  silence
+	deadline time.Time // the caller's, or the end of the first silence if that is earlier
+
+	done    chan struct{} // closed when ended is set
+	ended   bool
+	expired bool // the silence has ended it
 
 	// alone means that the batch had no effect for this call, which must now make an exchange of its own.
 	alone  bool
@@ -49,7 +59,7 @@ type sharedCall struct {
 
 // newBatch returns an empty batch, which is flushed after lingerMax at the latest.
 func newBatch(ctx context.Context, l *lane) *batch {
-	b := &batch{lane: l, values: context.WithoutCancel(ctx), body: []byte(kvapi.BatchPrefix)}
+	b := &batch{lane: l, values: context.WithoutCancel(ctx), bytes: len(kvapi.BatchPrefix)}
 	b.linger = time.AfterFunc(lingerMax, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -58,13 +68,19 @@ func newBatch(ctx context.Context, l *lane) *batch {
 	return b
 }
 
-// add appends a call. Its timeout stays zero, which keeps it from being executed, until there is a connection.
-func (b *batch) add(query string, command []byte, deadline time.Time) *sharedCall {
-	call := &sharedCall{batch: b, offset: len(b.body), deadline: deadline, done: make(chan struct{})}
-	b.body = kvapi.AppendCall(b.body, &kvapi.Call{Query: query, Command: command})
-	b.calls = append(b.calls, call)
-	b.waiting++
+// newSharedCall returns an attempt that times out after a silence of timeout.
+func newSharedCall(ctx context.Context, timeout time.Duration, r *request) *sharedCall {
+	call := &sharedCall{command: r.body, silence: silence{time.Now(), timeout}, done: make(chan struct{})}
+	_, call.query, _ = strings.Cut(r.path, "?")
+	call.deadline = earlierDeadline(ctx, call.silence.end(nil))
 	return call
+}
+
+func (b *batch) add(call *sharedCall) {
+	call.batch = b
+	b.calls = append(b.calls, call)
+	b.bytes += len(call.query) + len(call.command) + kvapi.CallOverheadMax
+	b.waiting++
 }
 
 // end gives a call its outcome, unless it has one.
@@ -77,6 +93,51 @@ func (b *batch) end(call *sharedCall, a Answer, err error) {
 	call.err = err
 	b.waiting--
 	close(call.done)
+	if b.waiting == 0 && b.expiry != nil {
+		b.expiry.Stop()
+	}
+}
+
+// withdraw ends a call that no longer waits for its answer, unless it has just ended otherwise.
+func (b *batch) withdraw(call *sharedCall, cause error) {
+	l := b.lane
+	if call.ended {
+		return
+	}
+	b.end(call, Answer{Uncertain: b.connected}, l.client.transportError(l.at, cause))
+	if b.waiting > 0 || b.cancel == nil {
+		return
+	}
+
+	b.cancel()
+	if !b.answered && cause == context.DeadlineExceeded {
+		l.noteUnanswered()
+	}
+}
+
+// expire withdraws the calls that have timed out, and runs again when the next one may have.
+func (b *batch) expire() {
+	now := time.Now()
+	next := attemptTimeoutMax
+	for _, call := range b.calls {
+		if call.ended {
+			continue
+		}
+		if left := call.silence.end(&b.response).Sub(now); left > 0 {
+			next = min(next, left)
+		} else {
+			call.expired = true
+			b.withdraw(call, context.DeadlineExceeded)
+		}
+	}
+
+	if b.waiting > 0 {
+		b.expiry = time.AfterFunc(next, func() {
+			b.lane.mu.Lock()
+			defer b.lane.mu.Unlock()
+			b.expire()
+		})
+	}
 }
 
 // endAlone tells a call that has not ended to go alone.
@@ -94,8 +155,21 @@ func (b *batch) sendAlone() {
 	}
 }
 
+// encode builds the body from the calls that are still waiting. Their timeouts stay zero, which keeps them from being
+// executed, until there is a connection.
+func (b *batch) encode() {
+	b.calls = slices.DeleteFunc(b.calls, func(call *sharedCall) bool { return call.ended })
+	b.body = append(make([]byte, 0, b.bytes), kvapi.BatchPrefix...)
+	for _, call := range b.calls {
+		call.offset = len(b.body)
+		b.body = kvapi.AppendCall(b.body, &kvapi.Call{Query: call.query, Command: call.command})
+	}
+}
+
 // start begins the exchange, which lasts until the last call has ended.
 func (b *batch) start() {
+	b.encode()
+
 	var last time.Time
 	for _, call := range b.calls {
 		if call.deadline.After(last) {
@@ -105,6 +179,7 @@ func (b *batch) start() {
 	ctx, cancel := withSilenceTimeout(b.values, time.Until(last))
 	follow(ctx, &b.response)
 	b.cancel = cancel
+	b.expire()
 
 	go func() {
 		defer cancel()

@@ -51,16 +51,16 @@ func (c *Client) Send(ctx context.Context, from int, method, path string, body [
 // SendWith is Send with further headers.
 func (c *Client) SendWith(ctx context.Context, header http.Header, from int, method, path string, body []byte,
 	idempotent bool) (a Answer, err error) {
-	return c.send(ctx, from, &request{method: method, path: path, header: header, body: body}, idempotent)
+	return c.send(ctx, from, request{method: method, path: path, header: header, body: body}, idempotent)
 }
 
 // SendCommand is Send for an idempotent request to kvapi.CommandPath, whose attempts may share an exchange with those of
 // other calls. The answer may have no Header.
 func (c *Client) SendCommand(ctx context.Context, from int, kind Kind, path string, command []byte) (Answer, error) {
-	return c.send(ctx, from, &request{method: http.MethodPost, path: path, body: command, kind: kind}, true)
+	return c.send(ctx, from, request{method: http.MethodPost, path: path, body: command, kind: kind}, true)
 }
 
-func (c *Client) send(ctx context.Context, from int, q *request, idempotent bool) (a Answer, err error) {
+func (c *Client) send(ctx context.Context, from int, q request, idempotent bool) (a Answer, err error) {
 	uncertain := false
 	var causes map[string]error // the latest failure at each address, other than a timeout
 	timeout := attemptTimeoutMin
@@ -83,22 +83,19 @@ func (c *Client) send(ctx context.Context, from int, q *request, idempotent bool
 			if err != nil && ctx.Err() != nil {
 				return Answer{Uncertain: uncertain}, c.noAnswer(ctx, err, causes)
 			}
-			attempt := func(ctx context.Context, at string) result {
-				begin := time.Now()
-				a, err := c.attempt(ctx, limit, at, q)
-				return result{a, at, err, time.Since(begin)}
-			}
 			r, ended := result{at: at}, true
 			switch patience := c.patience(ctx, limit); {
 			case !idempotent:
 				r.err = c.checkAlive(ctx, at)
 				if r.err == nil {
-					r = attempt(ctx, at)
+					r = c.timedAttempt(ctx, limit, at, q)
 				}
 			case patience < limit || len(others.open) > 0:
-				r, ended = others.try(ctx, at, patience, attempt)
+				r, ended = others.try(ctx, at, patience, func(ctx context.Context, at string) result {
+					return c.timedAttempt(ctx, limit, at, q)
+				})
 			default:
-				r = attempt(ctx, at)
+				r = c.timedAttempt(ctx, limit, at, q)
 			}
 			if !ended {
 				c.avoid(at)
@@ -204,9 +201,15 @@ func (c *Client) prefer(answered, leader string) {
 
 // addressOrder returns all addresses: the preferred one first, and those that have failed most recently last.
 func (c *Client) addressOrder() []string {
+	const usualMax = 7 // with a constant capacity, the list stays on the caller's stack
+	return c.sortAddresses(make([]string, 0, usualMax))
+}
+
+// sortAddresses implements addressOrder. list is empty.
+func (c *Client) sortAddresses(list []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	list := append(make([]string, 0, len(c.addresses)), c.current)
+	list = append(list, c.current)
 	for _, a := range c.addresses {
 		if a != c.current {
 			list = append(list, a)
@@ -248,20 +251,38 @@ func (c *Client) Request(ctx context.Context, at, method, path string, body []by
 
 func get(path string) *request { return &request{method: http.MethodGet, path: path} }
 
-// attempt sends a request to one address, with a timeout.
-func (c *Client) attempt(ctx context.Context, timeout time.Duration, at string, q *request) (a Answer, err error) {
-	caller := ctx
-	ctx, cancel := withSilenceTimeout(ctx, timeout)
-	defer cancel()
+// attempt sends a request to one address. It fails after a silence of timeout.
+func (c *Client) attempt(ctx context.Context, timeout time.Duration, at string, q *request) (Answer, error) {
 	if l := c.laneOf(ctx, at, q); l != nil {
-		a, err = l.send(ctx, q)
-	} else {
-		a, err = c.exchange(ctx, at, q)
+		return l.send(ctx, timeout, q)
 	}
-	if err != nil && a.Uncertain && ctx.Err() != nil && caller.Err() == nil {
-		c.Close() // idle connections may have gone silent too, and each would cost another attempt
+	return c.attemptAlone(ctx, timeout, at, q)
+}
+
+// timedAttempt is attempt, and also measures how long that takes.
+func (c *Client) timedAttempt(ctx context.Context, timeout time.Duration, at string, q request) result {
+	begin := time.Now()
+	a, err := c.attempt(ctx, timeout, at, &q)
+	return result{a, at, err, time.Since(begin)}
+}
+
+// attemptAlone is attempt with an exchange of its own.
+func (c *Client) attemptAlone(caller context.Context, timeout time.Duration, at string, q *request) (Answer, error) {
+	ctx, cancel := withSilenceTimeout(caller, timeout)
+	defer cancel()
+	a, err := c.exchange(ctx, at, q)
+	if err != nil && ctx.Err() != nil {
+		c.noteTimeout(caller, a)
 	}
 	return a, err
+}
+
+// noteTimeout closes the idle connections if an attempt has timed out on a connection while its caller still waits. They may
+// have gone silent too, and each would cost another attempt.
+func (c *Client) noteTimeout(caller context.Context, a Answer) {
+	if a.Uncertain && caller.Err() == nil {
+		c.Close()
+	}
 }
 
 // replicaMillis returns the timeout for a replica whose client waits for left. The replica is to time out first, and say

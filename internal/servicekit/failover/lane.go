@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http/httptrace"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -66,9 +65,9 @@ func (c *Client) laneOf(ctx context.Context, at string, r *request) *lane {
 	return &c.lanes[slices.Index(c.addresses, at)][r.kind]
 }
 
-// send makes one attempt, in a batch if there are calls to share one with. ctx must have a deadline.
-func (l *lane) send(ctx context.Context, r *request) (Answer, error) {
-	call := l.join(ctx, r)
+// send makes one attempt, in a batch if there are calls to share one with.
+func (l *lane) send(ctx context.Context, timeout time.Duration, r *request) (Answer, error) {
+	call := l.join(ctx, timeout, r)
 	defer l.leave()
 
 	if call != nil {
@@ -80,12 +79,15 @@ func (l *lane) send(ctx context.Context, r *request) (Answer, error) {
 				return Answer{}, ctx.Err()
 			}
 		}
+		if call.expired {
+			l.client.noteTimeout(ctx, call.answer)
+		}
 		if !call.alone {
 			return call.answer, call.err
 		}
 	}
 
-	a, err := l.client.exchange(ctx, l.at, r)
+	a, err := l.client.attemptAlone(ctx, timeout, l.at, r)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
@@ -95,7 +97,7 @@ func (l *lane) send(ctx context.Context, r *request) (Answer, error) {
 }
 
 // join opens a call and queues it. It returns nil if the call is to go alone.
-func (l *lane) join(ctx context.Context, r *request) *sharedCall {
+func (l *lane) join(ctx context.Context, timeout time.Duration, r *request) *sharedCall {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open++
@@ -106,10 +108,8 @@ func (l *lane) join(ctx context.Context, r *request) *sharedCall {
 	if l.next == nil {
 		l.next = newBatch(ctx, l)
 	}
-	_, query, _ := strings.Cut(r.path, "?")
-	deadline, _ := ctx.Deadline()
-	call := l.next.add(query, r.body, deadline)
-	follow(ctx, &l.next.response)
+	call := newSharedCall(ctx, timeout, r)
+	l.next.add(call)
 	l.maybeFlush()
 	return call
 }
@@ -127,7 +127,7 @@ func (l *lane) isDue(n int) bool { return n >= min(l.open/batchShare, kvapi.Batc
 // maybeFlush sends the queue if it is due, or might have no capacity for another call.
 func (l *lane) maybeFlush() {
 	b := l.next
-	if b != nil && (l.isDue(len(b.calls)) || len(b.body)+sharedBytesMax+kvapi.CallOverheadMax > kvapi.BatchBytesMax) {
+	if b != nil && (l.isDue(len(b.calls)) || b.bytes+sharedBytesMax+kvapi.CallOverheadMax > kvapi.BatchBytesMax) {
 		l.flush(b)
 	}
 }
@@ -150,19 +150,7 @@ func (l *lane) flush(b *batch) {
 func (l *lane) withdraw(call *sharedCall, cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	b := call.batch
-	if call.ended {
-		return
-	}
-	b.end(call, Answer{Uncertain: b.connected}, l.client.transportError(l.at, cause))
-	if b.waiting > 0 || b.cancel == nil {
-		return
-	}
-
-	b.cancel()
-	if !b.answered && cause == context.DeadlineExceeded {
-		l.noteUnanswered()
-	}
+	call.batch.withdraw(call, cause)
 }
 
 // noteUnanswered stops batches until the next offer. One silent batch is usually a replica that has failed. If that

@@ -31,11 +31,32 @@ func (r notingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// silence is the timeout of an attempt.
+type silence struct {
+	start   time.Time
+	timeout time.Duration
+}
+
+// end returns when the attempt times out, unless there is further activity. response may be nil.
+func (s silence) end(response *activity) time.Time {
+	if response != nil && response.Load() != nil {
+		return response.Load().Add(s.timeout)
+	}
+	return s.start.Add(s.timeout)
+}
+
+// earlierDeadline returns the deadline of ctx, or own if that is earlier.
+func earlierDeadline(ctx context.Context, own time.Time) time.Time {
+	if parent, ok := ctx.Deadline(); ok && parent.Before(own) {
+		return parent
+	}
+	return own
+}
+
 // silenceContext is like that of context.WithTimeout, but each activity of its response postpones the deadline.
 type silenceContext struct {
 	context.Context
-	start    time.Time
-	timeout  time.Duration
+	silence  silence
 	response atomic.Pointer[activity]
 	timer    atomic.Pointer[time.Timer]
 }
@@ -46,7 +67,7 @@ type silenceKey struct{}
 // withSilenceTimeout returns a context that ends after a silence of timeout; see follow.
 func withSilenceTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	c := &silenceContext{Context: ctx, start: time.Now(), timeout: timeout}
+	c := &silenceContext{Context: ctx, silence: silence{time.Now(), timeout}}
 
 	var expire func()
 	expire = func() {
@@ -72,20 +93,11 @@ func follow(ctx context.Context, response *activity) {
 }
 
 // silenceEnd returns when the context times out, unless there is further activity.
-func (c *silenceContext) silenceEnd() time.Time {
-	if response := c.response.Load(); response != nil && response.Load() != nil {
-		return response.Load().Add(c.timeout)
-	}
-	return c.start.Add(c.timeout)
-}
+func (c *silenceContext) silenceEnd() time.Time { return c.silence.end(c.response.Load()) }
 
 // Deadline implements context.Context.
 func (c *silenceContext) Deadline() (time.Time, bool) {
-	own := c.silenceEnd()
-	if parent, ok := c.Context.Deadline(); ok && parent.Before(own) {
-		return parent, true
-	}
-	return own, true
+	return earlierDeadline(c.Context, c.silenceEnd()), true
 }
 
 // Err implements context.Context.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -84,6 +85,31 @@ func TestAttemptEndsWhenItsReplyFallsSilent(t *testing.T) {
 		took := time.Since(begin)
 		if !errors.Is(err, context.DeadlineExceeded) || !a.Uncertain || took < 3*time.Second || took > 5*time.Second {
 			t.Errorf("after %v, the attempt returns %v; uncertain: %t", took, err, a.Uncertain)
+		}
+	})
+}
+
+func TestEachCallOfABatchHasItsOwnTimeout(t *testing.T) {
+	withEcho(t, func(t *testing.T, e *echo) {
+		e.onBatch = func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() }
+		e.client.lanes[0][Write].open = kvapi.BatchCallsMax // so that all calls wait for one batch
+		var calls sync.WaitGroup
+		for _, timeout := range []time.Duration{2 * time.Second, time.Second, 4 * time.Second, time.Second} {
+			calls.Go(func() {
+				begin := time.Now()
+				a, err := e.client.attempt(t.Context(), timeout, "replica:1", &request{path: kvapi.CommandPath, kind: Write})
+				if took := time.Since(begin); took != timeout || !errors.Is(err, context.DeadlineExceeded) || !a.Uncertain {
+					t.Errorf("with a timeout of %v, the attempt returns %v after %v; uncertain: %t", timeout, err, took, a.Uncertain)
+				}
+			})
+			time.Sleep(lingerMax / 10)
+		}
+		calls.Wait()
+
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if len(e.batches) != 1 || len(e.batches[0]) != 4 {
+			t.Errorf("the batches are %v, want one with all calls", e.batches)
 		}
 	})
 }
