@@ -248,6 +248,10 @@ type file struct {
 // dirtyBytesMax bounds what a stream sends to the disk at once. The syncs of other files queue behind that much.
 const dirtyBytesMax = 256 << 10
 
+// largeWriteBytes is the size from which other writes go to the disk at once. The disk then works while a log encodes the
+// remaining frames of the same sync.
+const largeWriteBytes = 1 << 20
+
 // WriteAt implements vfs.File.
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if f.failed != nil {
@@ -259,6 +263,9 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	}
 	n, err := f.File.WriteAt(p, off)
 	f.dirty += n
+	if !f.stream && n >= largeWriteBytes && f.lost == nil {
+		f.lost = queueWriteBack(f.File, off, int64(n))
+	}
 	return n, full(err)
 }
 

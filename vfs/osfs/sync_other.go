@@ -8,4 +8,6 @@ func syncData(f *os.File) error { return f.Sync() }
 
 func writeBack(*os.File, int64, int64) error { return nil }
 
+func queueWriteBack(*os.File, int64, int64) error { return nil }
+
 func beginWriteBack(*os.File) error { return nil }

@@ -17,6 +17,11 @@ func writeBack(f *os.File, offset, length int64) error {
 	return syncRange(f, offset, length, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
 }
 
+// queueWriteBack is like writeBack, but does not wait.
+func queueWriteBack(f *os.File, offset, length int64) error {
+	return syncRange(f, offset, length, unix.SYNC_FILE_RANGE_WRITE)
+}
+
 // beginWriteBack waits for what it has sent to the disk before, and then sends the rest of the file without waiting. So
 // the caller prepares the next piece while the disk writes this one.
 func beginWriteBack(f *os.File) error {
