@@ -162,6 +162,7 @@ func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *mach
 		operations: spec.Operations,
 	}
 	m.describe = m.subject.Text
+	m.sizeAdvice = m.subject.SizeAdvice
 	if m.subject.WorkingDir {
 		t.Chdir(".") // This refuses a parallel test, and returns from the directory of a run that is stuck.
 	}

@@ -238,8 +238,8 @@ func (m *machineTest) report(failed *calls.Run, dir string) string {
 		return f.Error() + "\n"
 	}
 	defer m.shrinks()()
-	small := calls.Shrink(failed)
-	text := calls.Explain(small, failed) + "\n"
+	small, text := calls.Report(failed)
+	text += "\n"
 	name, err := m.write(small, dir)
 	if err != nil {
 		return text + "these steps could not be written: " + err.Error() + "\n"

@@ -10,8 +10,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unsafe"
@@ -86,6 +89,19 @@ func TestMistakenMachine(t *testing.T) {
 	case "file":
 		f, _ := os.Open(".")
 		spec.State = func(*table) any { return struct{ db *os.File }{f} }
+	case "huge", "huge-and-slow":
+		var first sync.Once // Only one state is huge, to keep the test quick.
+		spec.State = func(t *table) any {
+			var shards [][]byte
+			first.Do(func() { shards = slices.Repeat([][]byte{make([]byte, 1<<20)}, 65) })
+			if shards != nil {
+				return struct{ shards [][]byte }{shards}
+			}
+			for mistake == "huge-and-slow" {
+				runtime.Gosched()
+			}
+			return t.values
+		}
 	case "unsafe":
 		spec.State = func(t *table) any { return struct{ root unsafe.Pointer }{unsafe.Pointer(t)} }
 	case "address":
@@ -360,5 +376,17 @@ func TestReplayRunsOnlyWhatItNames(t *testing.T) {
 		if !passed || !strings.Contains(out, "--- SKIP: "+c.test+" ") {
 			t.Errorf("%s is not skipped with %s:\n%s", c.test, c.setting, out)
 		}
+	}
+}
+
+func TestHugeStateFailsOnlyIfItIsTooSlow(t *testing.T) {
+	t.Parallel()
+	out, passed := user{t, "TestMistakenMachine", "huge"}.run("SEAWORTHY_SEEDS=1")
+	if !passed {
+		t.Errorf("a huge state fails the test:\n%s", out)
+	}
+	out, passed = user{t, "TestMistakenMachine", "huge-and-slow"}.run("SEAWORTHY_CALL_TIMEOUT=3s")
+	if passed || !strings.Contains(out, "state too large") || !strings.Contains(out, "65 MiB in field shards") {
+		t.Errorf("the report does not name the huge field:\n%s", out)
 	}
 }

@@ -29,6 +29,7 @@ type suite struct {
 	chosen      bool // the user has asked for one particular seed, with -run or the environment
 	callTimeout time.Duration
 	describe    func(input []byte) string
+	sizeAdvice  func(method string) string // may be nil
 
 	progress         io.Writer // t.Log would show nothing until the test ends
 	progressInterval time.Duration
@@ -151,6 +152,11 @@ func (s *suite) stallText(t testing.TB, what string, stall *watchdog.Stall) stri
 	if n := len(earlier); n > 0 {
 		call, earlier = callText(earlier[n-1]), earlier[:n-1]
 	}
+	sizeAdvice := ""
+	if n := len(stall.Calls); n > 0 && s.sizeAdvice != nil && stall.Kind == watchdog.Loop {
+		sizeAdvice = s.sizeAdvice(stall.Calls[n-1].Method)
+	}
+
 	var b strings.Builder
 	if stall.Panic != "" {
 		fmt.Fprintf(&b, "%s\nthat panic may have left a lock held, and so caused this ", stall.Panic)
@@ -163,7 +169,11 @@ func (s *suite) stallText(t testing.TB, what string, stall *watchdog.Stall) stri
 	case watchdog.Deadlock:
 		fmt.Fprintf(&b, "deadlock: %s has been blocked for %v (%s)", call, stall.After, stall.Goroutine.State)
 	default:
-		fmt.Fprintf(&b, "endless loop: %s has not returned after %v", call, stall.After)
+		cause := "endless loop"
+		if sizeAdvice != "" {
+			cause = "state too large"
+		}
+		fmt.Fprintf(&b, "%s: %s has not returned after %v", cause, call, stall.After)
 	}
 	fmt.Fprintf(&b, ", in %s\n  %s\n", what, strings.Join(stall.Goroutine.Lines(), "\n  "))
 	var lines []string
@@ -175,6 +185,9 @@ func (s *suite) stallText(t testing.TB, what string, stall *watchdog.Stall) stri
 	if len(lines) > 0 {
 		fmt.Fprintf(&b, "the last calls to this state machine before that:\n  %s\n",
 			strings.Join(lines[max(0, len(lines)-earlierMax):], "\n  "))
+	}
+	if sizeAdvice != "" {
+		fmt.Fprintln(&b, sizeAdvice)
 	}
 	if stall.Kind != watchdog.Overflow {
 		fmt.Fprintf(&b, "if the call is only slow, set %s=1m\n", envCallTimeout)

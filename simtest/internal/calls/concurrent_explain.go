@@ -116,7 +116,7 @@ var concurrentAdvice = map[string]string{
 	kindOverlap: "Dragonboat calls Lookup at any time, without a lock. It must see the state after some whole command, or " +
 		"return an error. It must not panic, for example on a database that another call has closed.",
 	kindAfterClose: "Dragonboat may call Lookup during and after Close. It must answer as before, or return an error.",
-	kindSaveOverlap: "Update and Sync go on while SaveSnapshot runs. It must write the state as of PrepareSnapshot, from " +
+	kindSaveOverlap: "Update and Sync continue while SaveSnapshot runs. It must write the state as of PrepareSnapshot, from " +
 		"data that they no longer change.",
 	kindLookupsMatter: "The result depends on whether the state was read between the commands. Look for a Lookup that " +
 		"writes, or for a cache that Update fails to invalidate.",

@@ -16,7 +16,7 @@ import (
 
 const (
 	// lockPatience is how long a paused call waits for one in another goroutine, which may need a lock that it holds.
-	// Going on too early only makes the two overlap less.
+	// Continuing too early only makes the two overlap less.
 	lockPatience = 10 * time.Millisecond
 	// readersCount is enough for queries to overlap each other as well.
 	readersCount = 2

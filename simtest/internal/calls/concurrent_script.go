@@ -57,17 +57,26 @@ const (
 // Try runs a random script of a theme on up to commands commands, and returns the run if it has failed. inputs is for
 // the user's generators.
 func (t Theme) Try(s *Subject, dog *watchdog.Dog, random, inputs *rand.Rand, commands int) *Run {
-	r := NewRun(s, dog)
-	queries := r.drawLog(random, inputs, commands)
+	script, r := t.draw(s, dog, random, inputs, commands)
 	if r.failure == nil {
-		w := scriptWriter{Script: Script{Log: r.log}, theme: t, random: random, queries: queries, onDisk: s.OnDisk}
-		w.write()
-		r = NewRun(s, dog).play(w.Script)
+		r = NewRun(s, dog).play(script)
 	}
 	if r.failure == nil {
 		return nil
 	}
 	return r
+}
+
+// draw returns a random script, and the run that has generated its log. The script is empty if that run has failed.
+func (t Theme) draw(s *Subject, dog *watchdog.Dog, random, inputs *rand.Rand, commands int) (Script, *Run) {
+	r := NewRun(s, dog)
+	queries := r.drawLog(random, inputs, commands)
+	if r.failure != nil {
+		return Script{}, r
+	}
+	w := scriptWriter{Script: Script{Log: r.log}, theme: t, random: random, queries: queries, onDisk: s.OnDisk}
+	w.write()
+	return w.Script, r
 }
 
 // TryLater applies random commands in two different seconds of real time, and returns the run if it has failed.

@@ -55,7 +55,7 @@ func (s *shrinker) shrinkConcurrent(failed *Run) Script {
 
 // unobserved is like alone, but the replica's state is read only at the end.
 func (s Script) unobserved() Script {
-	return Script{s.Log, []Step{{Op: OpApply, Replica: 1, Index: s.last(), Quiet: true}, {Op: OpApply, Replica: 1}}}
+	return Script{Log: s.Log, Steps: []Step{{Op: OpApply, Replica: 1, Index: s.last(), Quiet: true}, {Op: OpApply, Replica: 1}}}
 }
 
 // fewerReplicas keeps only the last replica, and the snapshots that it may need.

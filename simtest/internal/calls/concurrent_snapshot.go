@@ -32,11 +32,11 @@ func (r *Run) save(c *replica, step Step, end int) {
 	}
 }
 
-// saveDuringUpdates writes s in another goroutine, which waits at the step's point while c goes on to position end.
+// saveDuringUpdates writes s in another goroutine, which waits at the step's point while c continues to position end.
 func (r *Run) saveDuringUpdates(c *replica, s *snapshot, step Step, end int) {
 	defer r.blindIf(true)()
 	method := r.subject.Names.Write
-	r.tell(c, fmt.Sprintf("begins %s in another goroutine, and goes on %s.", method, writeText(step.Point)))
+	r.tell(c, fmt.Sprintf("begins %s in another goroutine, and continues %s.", method, writeText(step.Point)))
 
 	reached, updated, saved := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	w := &pointWriter{point: step.Point, reached: func() error {

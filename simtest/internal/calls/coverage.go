@@ -61,18 +61,29 @@ func (c *coverage) count(restored bool) {
 	}
 }
 
-// unseen returns the failure for data that the comparison cannot reach. A test that went on would prove nothing.
-func unseen(g deep.Gap) *Failure {
+// unseen returns the failure for data that the comparison cannot reach. A test that continued would prove nothing.
+func (s *Subject) unseen(g deep.Gap) *Failure {
+	byQueries := "have Spec.State return the replies to queries that read all of it"
+	if s.Concurrent {
+		byQueries = "set Spec.Query, and Spec.Open in place of New, and leave Spec.State unset"
+	}
 	return &Failure{symptom: misuse, text: fmt.Sprintf("the state machine has a value of type %s in %s, and reflection "+
 		"cannot see what that holds. Set Spec.State to a function that reads the state or, if no "+
-		"replicated state is in there, list the field in Spec.Ignore", g.Type, cmp.Or(g.Field, "its state"))}
+		"replicated state is in there, list the field in Spec.Ignore. To compare the state by queries, %s",
+		g.Type, cmp.Or(g.Field, "its state"), byQueries)}
 }
 
-// tooLarge returns the failure for a state machine that is huge before its first command.
-func (c *coverage) tooLarge() *Failure {
-	return &Failure{symptom: misuse, text: fmt.Sprintf("a new state machine already has %d MiB in %s, which is too much to "+
-		"compare after every call. If that is a store with preallocated buffers, set Spec.State to a function that reads "+
-		"its keys and values. If no replicated state is in there, list the field in Spec.Ignore", c.Size()>>20, fieldText(c.Huge))}
+// SizeAdvice says what to do if method, which has taken too long, was reading a huge state. Otherwise it returns "".
+func (s *Subject) SizeAdvice(method string) string {
+	c := &s.coverage
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if method != methodState || c.Size() <= deep.HugeSize {
+		return ""
+	}
+	return fmt.Sprintf("the state machine has %d MiB in %s, which is compared after every call. If that is a store with "+
+		"preallocated buffers, set Spec.State to a function that reads its keys and values. If no replicated state is in "+
+		"there, list the field in Spec.Ignore", c.Size()>>20, fieldText(c.Huge))
 }
 
 // ignored returns the fields that Spec.Ignore has left out so far.

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
 )
 
 // A derived state machine keeps all its commands, and nothing else, in snapshots. apply maintains the other fields.
@@ -99,19 +97,6 @@ func TestReordered(t *testing.T) {
 	} {
 		if reordered([]byte(pair[0]), []byte(pair[1])) != want {
 			t.Errorf("%q: want %t", pair, want)
-		}
-	}
-}
-
-func TestHugeNewStateIsRefused(t *testing.T) {
-	const shardBytes = 1 << 20
-	type cache struct{ shards [][]byte }
-	for shards, refused := range map[int]bool{2: false, 1 + deep.HugeSize/shardBytes: true} {
-		state := struct{ cache cache }{cache{slices.Repeat([][]byte{make([]byte, shardBytes)}, shards)}}
-		s := &Subject{Open: func(string) (Instance, error) { return Instance{State: func() any { return state }}, nil }}
-		f := s.IgnoreLocal(nil)
-		if (f != nil) != refused || (refused && !strings.Contains(f.Error(), "65 MiB in field cache.shards")) {
-			t.Errorf("%d shards: %v", shards, f)
 		}
 	}
 }

@@ -42,20 +42,26 @@ const differencesMax = 3
 // Explain describes the failure of a shrunk script: the kind of bug and the field, both values, the commands, the
 // steps, and what to look for. original is the run from which the script was shrunk, or of which it is a copy.
 func Explain(script Script, original *Run) string {
+	text, _ := explain(script, original, nil)
+	return text
+}
+
+// explain also returns its explainer if the failure is a difference between states that may be harmless. wrongReply, if
+// not nil, is the failure of a longer run with that difference.
+func explain(script Script, original *Run, wrongReply *Failure) (text string, doubted *explainer) {
 	r := original.shrunk
 	if r == nil || !r.detail {
 		r = Play(original.subject, original.dog, script, 4*Tries)
 	}
 	if r == nil || r.failure.symptom == misuse {
 		return fmt.Sprintf("%s: %v\nIt did not happen again when the same calls were repeated, so it depends on something "+
-			"else: a clock, a random number, a goroutine or a global variable.", kindNondeterministic, original.failure)
+			"else: a clock, a random number, a goroutine or a global variable.", kindNondeterministic, original.failure), nil
 	}
-	r.log = script.Log
-	x := explainer{Run: r, f: r.failure, script: script, original: original}
-	if x.f.gotState.node != nil && x.f.wantState.node != nil {
-		x.differences = deep.Diff(x.f.wantState.node, x.f.gotState.node, differencesMax)
+	x := newExplainer(r, script, original)
+	x.wrongReply = wrongReply
+	if script.RepliesOnly {
+		x.divergence = x.firstDivergence(script)
 	}
-	x.kind = x.classify()
 	healing, effect := x.healing(), ""
 	if healing == "" { // Otherwise only replayed commands and stale reads would show an effect.
 		effect = x.effect()
@@ -87,7 +93,10 @@ func Explain(script Script, original *Run) string {
 	if r.subject.Describe == nil && !r.subject.ByDigest && slices.ContainsFunc(r.log, isBinaryCommand) {
 		b.WriteString("\nto make the commands readable, set Spec.Describe")
 	}
-	return b.String()
+	if doubt.text != "" && x.f.symptom == stateDiffers && !r.subject.ByQueries {
+		doubted = x
+	}
+	return b.String(), doubted
 }
 
 type explainer struct {
@@ -99,6 +108,19 @@ type explainer struct {
 	kind        string
 	title       string     // begins the headline: the kind, unless the difference may well be harmless
 	alias       deep.Alias // for kindAliased
+	divergence  *explainer // the result of firstDivergence, if the script compares only replies
+	wrongReply  *Failure   // see explain
+}
+
+// newExplainer classifies the failure of r, which has played script and kept the details.
+func newExplainer(r *Run, script Script, original *Run) *explainer {
+	r.log = script.Log
+	x := &explainer{Run: r, f: r.failure, script: script, original: original}
+	if x.f.gotState.node != nil && x.f.wantState.node != nil {
+		x.differences = deep.Diff(x.f.wantState.node, x.f.gotState.node, differencesMax)
+	}
+	x.kind = x.classify()
+	return x
 }
 
 // classify names the kind of bug. The script is minimal, so every event in it is necessary for the failure.
@@ -236,7 +258,9 @@ func (x *explainer) headline() string {
 		return x.title + ": " + plain(f.text)
 	case f.symptom == modified || f.symptom == modifiedLater:
 		return x.title
-	case len(x.differences) > 0:
+	case x.divergence != nil:
+		return x.title + ": " + x.divergence.suspects()
+	case len(x.differences) > 0 && !x.repliesOnly:
 		return x.title + ": " + fieldText(x.differences[0].Field)
 	case f.symptom == stateDiffers:
 		return x.title + ": the result of Digest"
@@ -273,8 +297,15 @@ func (x *explainer) evidence() (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s is %s %s,", what, got, here),
 			fmt.Sprintf("%*s %s %s.", len([]rune(what))+3, "but", want, there))
 	}
-	for _, d := range x.differences {
-		both(cmp.Or(d.Path, "the state"), d.B, d.A)
+	if x.divergence != nil && x.divergence.f.symptom == stateDiffers {
+		lines = x.divergence.evidence()
+	} else {
+		for _, d := range x.differences {
+			both(cmp.Or(d.Path, "the state"), d.B, d.A)
+		}
+	}
+	if x.repliesOnly && len(lines) > 0 {
+		lines = append(lines, "That may include a harmless difference, but clients can see this one:")
 	}
 	switch f.symptom {
 	case stateDiffers:
@@ -446,8 +477,14 @@ func (x *explainer) source() string {
 			values[fmt.Sprint(r.failure.gotState.sum, r.failure.gotState.digest, r.failure.got)] = true
 		}
 	}
-	if failures == Tries && len(values) > Tries*3/4 {
-		return "The value is new in every run, which is typical of time.Now, a random number or a global counter."
+
+	// Two replicas may read a clock within one of its ticks, so not every run needs to fail.
+	if failures >= Tries/4 && len(values) > failures*3/4 {
+		return "The value is new in almost every run that fails, which is typical of time.Now, a random number or a global counter."
+	}
+	if len(values) == failures {
+		return fmt.Sprintf("The replicas disagreed in only %d of %d runs. Look for time.Now, a random choice, or the "+
+			"iteration order of a map.", failures, Tries)
 	}
 	variety := fmt.Sprintf("%d different values", len(values))
 	if len(values) == 1 {
@@ -459,7 +496,7 @@ func (x *explainer) source() string {
 
 // effect looks for an input that lets a client see a difference in state. If there is none, the field may be harmless.
 func (x *explainer) effect() string {
-	if x.f.symptom != stateDiffers || len(x.differences) == 0 || x.script.has(OpPause) || x.subject.ByQueries {
+	if x.f.symptom != stateDiffers || len(x.differences) == 0 || x.script.has(OpPause) || x.subject.ByQueries || x.wrongReply != nil {
 		return ""
 	}
 	deadline := time.Now().Add(ShrinkTime(x.dog.Limit()) / 2)
@@ -468,7 +505,7 @@ func (x *explainer) effect() string {
 			break
 		}
 		r := NewRun(x.subject, x.dog)
-		r.blind = true
+		r.repliesOnly = true
 		if f := r.play(extended).failure; f != nil && (f.symptom == replyDiffers || f.symptom == answerDiffers) {
 			got, want := f.got, f.want
 			if f.symptom == answerDiffers {
@@ -484,7 +521,7 @@ func (x *explainer) effect() string {
 // hiddenCause says where to look if a restored state seemed right, and has gone wrong only later.
 func (x *explainer) hiddenCause() string {
 	restore := x.subject.Names.Restore
-	if (x.kind != kindIncomplete && x.kind != kindKeepsOld) || x.f.method == restore || x.hasQuietStep() {
+	if (x.kind != kindIncomplete && x.kind != kindKeepsOld) || x.f.method == restore || x.hasQuietStep() || x.repliesOnly {
 		return ""
 	}
 	if x.subject.ByQueries {
@@ -569,6 +606,9 @@ func wrap(text string) (lines []string) {
 	const width = 100
 	for len(text) > width {
 		cut := strings.LastIndexByte(text[:width], ' ')
+		if cut <= 0 { // A long word gets a line of its own.
+			cut = strings.IndexByte(text, ' ')
+		}
 		if cut <= 0 {
 			break
 		}

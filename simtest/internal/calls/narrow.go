@@ -32,7 +32,7 @@ func (s *shrinker) narrow(f *Failure) {
 			guesses = append(guesses, first.ending(f, width))
 		}
 		for _, c := range guesses {
-			if s.tired() || s.accept(NewRun(s.subject, s.dog).play(c)) {
+			if s.tired() || s.accept(s.newRun().play(c)) {
 				return
 			}
 		}
@@ -60,7 +60,7 @@ func (s *shrinker) keepWriters() {
 		}
 	}
 	if len(c.Log) < len(s.best.Log) {
-		s.accept(NewRun(s.subject, s.dog).play(c))
+		s.accept(s.newRun().play(c))
 	}
 }
 
@@ -78,7 +78,7 @@ func (s Script) transfersAlone(f *Failure) (scripts []Script) {
 		restore.Index = index(onto)
 		restore.Snapshot = 1
 		restore.Quiet = false
-		scripts = append(scripts, Script{s.Log, []Step{
+		scripts = append(scripts, Script{Log: s.Log, Steps: []Step{
 			{Op: OpSnapshot, Replica: 1, Index: index(t.taken), Snapshot: 1},
 			{Op: OpWrite, Replica: 1, Index: index(written), Snapshot: 1},
 			restore,

@@ -24,7 +24,8 @@ type Run struct {
 	dog           *watchdog.Dog
 	model         linearizability.Model
 	detail        bool // keep states and events, to explain a failure
-	blind         bool // compare replies only
+	blind         bool // do not compare states for the moment
+	repliesOnly   bool // see Script.RepliesOnly
 	fuzzy         bool // see Subject.Fuzzy
 	fullReads     bool // fill the buffers of Restore, to find out whether it depends on that
 	intactBuffers bool // never overwrite the buffers of Apply and Query, for the same purpose
@@ -108,6 +109,7 @@ func NewRun(s *Subject, dog *watchdog.Dog) *Run {
 func (r *Run) play(s Script) *Run {
 	defer r.Close()
 	r.log = s.Log
+	r.repliesOnly = r.repliesOnly || s.RepliesOnly
 	if r.subject.Concurrent {
 		r.beginConcurrent(s)
 	}
@@ -153,7 +155,9 @@ func (r *Run) Next() int {
 func (r *Run) Failure() *Failure { return r.failure }
 
 // Script returns a script that repeats the run up to its failure.
-func (r *Run) Script() Script { return Script{r.log, r.steps}.clone() }
+func (r *Run) Script() Script {
+	return Script{Log: r.log, Steps: r.steps, RepliesOnly: r.repliesOnly}.clone()
+}
 
 // Reply returns the reference's reply to the entry at index, or nil if it has none.
 func (r *Run) Reply(index core.Index) []byte {
@@ -526,7 +530,7 @@ func (r *Run) observe(c *replica) (s state) {
 	s.fields = seen.Fields
 	r.subject.coverage.add(seen)
 	if i := slices.IndexFunc(seen.Gaps, func(g deep.Gap) bool { return g.Kind == deep.Opaque }); i >= 0 {
-		r.fail(c, unseen(seen.Gaps[i]))
+		r.fail(c, r.subject.unseen(seen.Gaps[i]))
 	}
 	if r.detail {
 		s.node = r.capture(c)
@@ -561,7 +565,7 @@ func (r *Run) explained(c *replica) state {
 
 // compare checks that c, on which method has just been called, has the state that the reference had at that position.
 func (r *Run) compare(c *replica, method string, input []byte) {
-	if !r.advance(c.at) || r.blind {
+	if !r.advance(c.at) || r.blind || r.repliesOnly {
 		return
 	}
 	r.subject.coverage.count(method == r.subject.Names.Restore)

@@ -22,6 +22,8 @@ import (
 type Script struct {
 	Log   []core.Entry
 	Steps []Step
+	// RepliesOnly turns off the comparison of states, so that a run continues to a wrong reply.
+	RepliesOnly bool
 }
 
 // An Op is the action of a Step.
@@ -59,7 +61,9 @@ type Step struct {
 	Quiet bool `json:"quiet,omitempty"`
 }
 
-func (s Script) clone() Script { return Script{slices.Clone(s.Log), slices.Clone(s.Steps)} }
+func (s Script) clone() Script {
+	return Script{Log: slices.Clone(s.Log), Steps: slices.Clone(s.Steps), RepliesOnly: s.RepliesOnly}
+}
 
 // Commands returns the number of commands in the log.
 func (s Script) Commands() (n int) {
@@ -94,6 +98,8 @@ type file struct {
 	Test    string      `json:"test"`
 	Log     []fileEntry `json:"log"`
 	Steps   []Step      `json:"steps"`
+
+	RepliesOnly bool `json:"replies_only,omitempty"`
 }
 
 type fileEntry struct {
@@ -108,7 +114,7 @@ const fileVersion = 1
 
 // Encode returns the script as JSON, with the name of the test that it belongs to.
 func Encode(s Script, test string) ([]byte, error) {
-	f := file{Version: fileVersion, Test: test, Steps: s.Steps}
+	f := file{Version: fileVersion, Test: test, Steps: s.Steps, RepliesOnly: s.RepliesOnly}
 	for _, e := range s.Log {
 		f.Log = append(f.Log, fileEntry{e.Index, e.Term, e.Time, e.Kind, e.Data})
 	}
@@ -151,5 +157,6 @@ func Decode(text []byte) (s Script, test string, err error) {
 		}
 	}
 	s.Steps = f.Steps
+	s.RepliesOnly = f.RepliesOnly
 	return s, f.Test, nil
 }

@@ -83,6 +83,13 @@ type shrinker struct {
 	deadline time.Time
 }
 
+// newRun returns a run that compares what the failed one did.
+func (s *shrinker) newRun() *Run {
+	r := NewRun(s.subject, s.dog)
+	r.repliesOnly = s.best.RepliesOnly
+	return r
+}
+
 func (s *shrinker) tired() bool { return s.work > workMax || s.late() }
 func (s *shrinker) late() bool  { return time.Now().After(s.deadline) }
 
@@ -101,7 +108,7 @@ func (s *shrinker) adopt(r *Run) {
 
 // alone returns a script in which one replica applies the log, and nothing else happens.
 func (s Script) alone() Script {
-	return Script{s.Log, []Step{{Op: OpApply, Replica: 1, Index: s.last()}}}
+	return Script{Log: s.Log, Steps: []Step{{Op: OpApply, Replica: 1, Index: s.last()}}}
 }
 
 // try adopts the first of the candidates that fails, and reports whether there was one.
@@ -117,7 +124,7 @@ func (s *shrinker) try(candidates ...Script) bool {
 			if s.late() || (s.subject.Concurrent && s.tired()) { // One run may take seconds.
 				return false
 			}
-			if s.accept(NewRun(s.subject, s.dog).play(c)) {
+			if s.accept(s.newRun().play(c)) {
 				return true
 			}
 		}
@@ -131,7 +138,7 @@ func (s *shrinker) repeats(c Script, tries int) bool {
 	start := time.Now()
 	for doubtful := 0; tries > 0 && doubtful < 3 && !s.tired() && !s.checkedLong(start); tries-- {
 		second := time.Now().Unix()
-		r := NewRun(s.subject, s.dog).play(c)
+		r := s.newRun().play(c)
 		if r.failure != nil && r.failure.replica != reference && time.Now().Unix() != second {
 			doubtful++
 		} else if s.accept(r) {
@@ -160,7 +167,7 @@ func (s *shrinker) tryPaused(candidates []Script) bool {
 // references returns a run for each script in which only the reference has run, so that they all share one pause.
 func (s *shrinker) references(scripts []Script) (runs []*Run) {
 	for _, c := range scripts {
-		r := NewRun(s.subject, s.dog)
+		r := s.newRun()
 		r.log = c.Log
 		r.finishReference()
 		r.Close()
@@ -177,7 +184,7 @@ func (s *shrinker) blameClock() bool {
 	}
 	start := time.Now()
 	for n, failures := 0, 0; n < samples; n++ {
-		if NewRun(s.subject, s.dog).play(s.best).failure != nil {
+		if s.newRun().play(s.best).failure != nil {
 			failures++
 			if failures > samples/2 || s.checkedLong(start) {
 				return false
@@ -220,7 +227,7 @@ func (s *shrinker) measureTries() {
 	}
 	start := time.Now()
 	for n := 0; n < samples && !s.late() && !s.checkedLong(start); n++ {
-		r := NewRun(s.subject, s.dog).play(s.best)
+		r := s.newRun().play(s.best)
 		s.work += r.work
 		if r.failure == nil {
 			s.tries = Tries / 2
@@ -329,9 +336,10 @@ func (s *shrinker) fewerEntriesPaused() {
 }
 
 // lookAgain searches new short logs. Removal alone cannot shorten a log whose last command names the fifth job.
+// It takes too long to be repeated for the result of searchReplies.
 func (s *shrinker) lookAgain() {
 	const logsMax = 4000
-	if s.subject.Command == nil || s.best.has(OpPause) {
+	if s.subject.Command == nil || s.best.has(OpPause) || s.best.RepliesOnly {
 		return
 	}
 	random := rand.New(rand.NewPCG(1, 2))
@@ -351,7 +359,7 @@ func (s *shrinker) lookAgain() {
 			}
 			continue
 		}
-		r := NewRun(s.subject, s.dog)
+		r := s.newRun()
 		r.extend(random, 2+random.IntN(fewMax), least.Log[len(least.Log)-1].Time-least.Log[0].Time)
 		if slices.ContainsFunc(least.Steps, func(step Step) bool { return step.Op != OpApply }) {
 			r.Trials(random, r.inputs(s.subject.Query, random, queriesTried))

@@ -21,7 +21,7 @@ func TestReportSaysIfShrinkingStoppedEarly(t *testing.T) {
 func lateRestore(t *testing.T) *Run {
 	s := (&audit{t: t, forgetful: true}).subject()
 	log := RandomLog(s, nil, rand.New(rand.NewPCG(1, 2)), 400, 0)[firstIndex:]
-	return Play(s, nil, Script{log, []Step{
+	return Play(s, nil, Script{Log: log, Steps: []Step{
 		{Op: OpCrash, Replica: 1, Index: 100},
 		{Op: OpSnapshot, Replica: 1, Index: 400, Snapshot: 1},
 		{Op: OpWrite, Replica: 1, Snapshot: 1},
@@ -66,7 +66,7 @@ func TestOnlyTheWritersOfTheWrongValueAreKept(t *testing.T) {
 		m.counts[string(m.commands[len(m.commands)-1])] = 1
 		return nil
 	})
-	failed := Play(subject, nil, Script{RandomLog(subject, nil, rand.New(rand.NewPCG(1, 2)), 30, 0), []Step{
+	failed := Play(subject, nil, Script{Log: RandomLog(subject, nil, rand.New(rand.NewPCG(1, 2)), 30, 0), Steps: []Step{
 		{Op: OpSnapshot, Replica: 1, Index: 30, Snapshot: 1},
 		{Op: OpWrite, Replica: 1, Snapshot: 1},
 		{Op: OpRestore, Replica: 2, Snapshot: 1},

@@ -49,6 +49,14 @@ func (s *snapshot) finish(write bool) {
 
 func (s *snapshot) declined() bool { return errors.Is(s.err, seaworthy.ErrSnapshotDeclined) }
 
+// ownBytes returns the part of a snapshot that the user's code has written.
+func (s *Subject) ownBytes(written *snapshot) []byte {
+	if s.SnapshotBody == nil {
+		return written.bytes
+	}
+	return s.SnapshotBody(written.bytes)
+}
+
 func (r *Run) snapshot(c *replica, id int) {
 	if len(c.pending) > 0 || !r.sync(c) { // A replica takes one snapshot at a time.
 		return
@@ -62,7 +70,7 @@ func (r *Run) snapshot(c *replica, id int) {
 			s.taken = s.source
 		}
 		if s.source == nil {
-			s.err = errors.New(method + " returned nil")
+			r.fail(c, &Failure{symptom: failed, method: method, text: "it returned nil instead of a snapshot"})
 		} else if r.subject.blocked.Load() >= blockedMax {
 			s.finish(true)
 		}

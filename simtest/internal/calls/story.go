@@ -111,10 +111,7 @@ func (r *Run) entryText(e *core.Entry) string {
 
 // snapshotText shows what the user's code has written if that is text, or if the bytes are likely to be the bug.
 func (r *Run) snapshotText(s *snapshot, suspect bool) string {
-	own := s.bytes
-	if r.subject.SnapshotBody != nil {
-		own = r.subject.SnapshotBody(own)
-	}
+	own := r.subject.ownBytes(s)
 	if json.Valid(own) { // An encoder's final newline would make Quote escape every quotation mark.
 		own = bytes.TrimSpace(own)
 	}

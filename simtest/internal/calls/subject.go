@@ -92,9 +92,6 @@ func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	r.call(&replica{}, methodGenerator, nil, r.drawProbes)
 	a := r.replica(reference)
 	r.observe(a)
-	if s.coverage.Size() > deep.HugeSize {
-		r.fail(a, s.coverage.tooLarge())
-	}
 	one := r.capture(a)
 
 	b := r.replica(1)
@@ -106,7 +103,7 @@ func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	for _, d := range deep.Diff(one, other, fieldsMax) {
 		isAddress := func(g deep.Gap) bool { return g.Kind == deep.Address && g.Field == d.Field }
 		if i := slices.IndexFunc(s.coverage.Gaps, isAddress); i >= 0 {
-			return unseen(s.coverage.Gaps[i])
+			return s.unseen(s.coverage.Gaps[i])
 		}
 		if d.Field != "" && d.Field == d.Path { // A whole map must not be ignored because of one entry.
 			s.coverage.local, s.Ignore = append(s.coverage.local, d.Field), append(s.Ignore, "."+d.Field)

@@ -20,7 +20,7 @@ type Coverage struct {
 	Fields map[string]uint64
 }
 
-// HugeSize is the size above which a value is too large to hash and capture thousands of times.
+// HugeSize is the size above which a value is the likely cause of a slow comparison.
 const HugeSize = 64 << 20
 
 // Size estimates the bytes that the digest covers.

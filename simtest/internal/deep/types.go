@@ -79,7 +79,7 @@ func infoOf(t reflect.Type) *structInfo {
 	return info
 }
 
-// lockTypes hold no data, so that nobody needs to be told that they are skipped.
+// lockTypes hold no data, so the log does not list them as skipped.
 var lockTypes = []string{"sync.Mutex", "sync.RWMutex", "sync.WaitGroup", "sync.Cond", "sync.Locker",
 	"google.golang.org/protobuf/internal/impl.MessageState",
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine.ScopeRef"} // in a service.Entry, which a state may keep

@@ -1,0 +1,110 @@
+package calls
+
+import (
+	"math/rand/v2"
+	"strings"
+	"time"
+)
+
+// A run stops at the first difference between states. If that is harmless, it hides the bugs that clients can see.
+
+// Report shrinks and explains a failure. If it is a difference between states that no reply shows, and a short search
+// finds a wrong reply that may have another cause, Report returns the script and the explanation of that instead.
+func Report(failed *Run) (Script, string) {
+	small := Shrink(failed)
+	text, doubted := explain(small, failed, nil)
+	if doubted == nil {
+		return small, text
+	}
+	visible := searchReplies(failed)
+	if visible == nil {
+		return small, text
+	}
+
+	longer := Shrink(visible)
+	if doubted.accountsFor(longer) { // The first script is closer to the cause.
+		text, _ = explain(small, failed, visible.failure)
+		return small, text
+	}
+	headline, _, _ := strings.Cut(text, "\n")
+	return longer, Explain(longer, visible) + "\nthe test first found this difference, which fails it too:\n  " + headline
+}
+
+// searchReplies runs short logs without comparing states. It returns a run in which replies differ, or nil.
+func searchReplies(failed *Run) *Run {
+	const logsMax = 100
+	random := rand.New(rand.NewPCG(7, 8))
+	deadline := time.Now().Add(ShrinkTime(failed.dog.Limit()) / 4)
+	for n := 0; n < logsMax && time.Now().Before(deadline); n++ {
+		r := tryReplies(failed, random)
+		f := r.failure
+		if f != nil && (f.symptom == replyDiffers || f.symptom == answerDiffers) && !reordered(f.got, f.want) {
+			return r
+		}
+	}
+	return nil
+}
+
+// tryReplies returns a finished random run that has compared only replies.
+func tryReplies(failed *Run, random *rand.Rand) *Run {
+	const commands, gap = 2 * window, 100
+	s := failed.subject
+	r := NewRun(s, failed.dog)
+	r.repliesOnly = true
+	defer r.Close()
+
+	switch {
+	case s.Concurrent:
+		script, _ := Theme{}.draw(s, failed.dog, random, random, commands) // An empty script passes.
+		return r.play(script)
+	case s.Command == nil:
+		r.log = failed.log[:min(len(failed.log), shortLogMax)]
+	default:
+		r.extend(random, commands, gap)
+	}
+	r.Trials(random, r.inputs(s.Query, random, queriesTried))
+	return r
+}
+
+// accountsFor reports whether the wrong reply of a shrunk script seems to follow from the difference that x explains:
+// the script needs no other kind of step, and its states begin to differ in the same way.
+func (x *explainer) accountsFor(script Script) bool {
+	// One field may hold a whole database, which a restore gets wrong in several ways. The steps then tell the kind of bug.
+	if script.has(OpRestore) {
+		return false
+	}
+	for _, step := range script.Steps {
+		if step.Op != OpApply && step.Op != OpQuery && !x.script.has(step.Op) {
+			return false
+		}
+	}
+	first := x.firstDivergence(script)
+	return first != nil && first.f.symptom == stateDiffers && first.suspects() == x.suspects()
+}
+
+// firstDivergence explains where the states begin to differ in a script that compares only replies. It returns nil if
+// that is another kind of bug than x has.
+func (x *explainer) firstDivergence(script Script) *explainer {
+	script.RepliesOnly = false
+	r := Play(x.subject, x.dog, script, Tries)
+	if r == nil {
+		return nil
+	}
+	first := newExplainer(r, script, x.original)
+	if first.kind != x.kind || len(first.differences) == 0 {
+		return nil
+	}
+	return first
+}
+
+// suspects names the fields that differ, of which some may be harmless.
+func (x *explainer) suspects() string {
+	var fields []string
+	for _, d := range x.differences {
+		if d.Field == "" {
+			return fieldText("")
+		}
+		fields = append(fields, d.Field)
+	}
+	return fieldText(strings.Join(fields, " or "))
+}
