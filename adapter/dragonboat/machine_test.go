@@ -148,3 +148,34 @@ func TestReadErrorThatTheMachineDrops(t *testing.T) {
 		t.Errorf("got %v, want the error of the read", err)
 	}
 }
+
+// announcing adds its external file before it writes it, and expects dragonboat's name for the copy.
+type announcing struct{ archive }
+
+func (a *announcing) SaveSnapshot(_ io.Writer, files statemachine.ISnapshotFileCollection, _ <-chan struct{}) error {
+	name := filepath.Join(a.dir, "text")
+	files.AddFile(7, name, nil)
+	return os.WriteFile(name, []byte(a.text), 0o600)
+}
+
+func (a *announcing) RecoverFromSnapshot(_ io.Reader, files []statemachine.SnapshotFile, _ <-chan struct{}) error {
+	text, err := os.ReadFile(filepath.Join(filepath.Dir(files[0].Filepath), "external-file-7"))
+	a.text = string(text)
+	return err
+}
+
+func TestExternalFileIsReadAfterSaveSnapshot(t *testing.T) {
+	sm := &announcing{archive{dir: t.TempDir()}}
+	m := &dragonboat.Machine{SM: sm, Dir: t.TempDir()}
+	for _, text := range []string{"new", "longer than before"} {
+		sm.text = text
+		var b bytes.Buffer
+		s := m.Snapshot()
+		_, err := s.WriteTo(&b)
+		sm.text = ""
+		err = errors.Join(err, s.(io.Closer).Close(), m.Restore(&b))
+		if err != nil || sm.text != text {
+			t.Errorf("got %q, %v, want %q", sm.text, err, text)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 
 	"github.com/lni/dragonboat/v4/statemachine"
 
@@ -34,6 +33,7 @@ type snapshot struct {
 
 type file struct {
 	fileHead
+	path     string
 	metadata []byte
 	content  *os.File
 }
@@ -45,24 +45,46 @@ func (m *Machine) Snapshot() io.WriterTo {
 	if errors.Is(err, statemachine.ErrSnapshotAborted) || errors.Is(err, statemachine.ErrSnapshotStopped) {
 		err = fmt.Errorf("%w: %w", replica.ErrSnapshotDeclined, err)
 	}
-	s.err = errors.Join(err, s.err)
+	s.err = err
+	for i := range s.files {
+		if err := s.files[i].open(); err != nil {
+			s.err = errors.Join(s.err, fmt.Errorf("external file %d: %w", s.files[i].ID, err))
+		}
+	}
 	return s
 }
 
-// AddFile implements statemachine.ISnapshotFileCollection. It opens the file at once, where dragonboat makes a hard
-// link, so that the state machine may delete it afterwards.
+// AddFile implements statemachine.ISnapshotFileCollection.
 func (s *snapshot) AddFile(id uint64, path string, metadata []byte) {
-	f, err := os.Open(path)
+	f := file{fileHead: fileHead{ID: id, MetadataBytes: uint64(len(metadata))}, path: path, metadata: bytes.Clone(metadata)}
+	f.content, _ = os.Open(path) // SaveSnapshot may yet remove the file, or create it.
+	s.files = append(s.files, f)
+}
+
+// open takes the file as SaveSnapshot has left it, which is when dragonboat makes a hard link. If it is gone, the one
+// that AddFile has opened stays.
+func (f *file) open() error {
+	latest, err := os.Open(f.path)
 	if err == nil {
-		var info os.FileInfo
-		if info, err = f.Stat(); err == nil {
-			head := fileHead{id, uint64(len(metadata)), uint64(info.Size())}
-			s.files = append(s.files, file{head, bytes.Clone(metadata), f})
-			return
-		}
-		_ = f.Close()
+		_ = f.close() // It was not written to.
+		f.content = latest
+	} else if f.content == nil {
+		return err
 	}
-	s.err = errors.Join(s.err, fmt.Errorf("external file %d: %w", id, err))
+
+	info, err := f.content.Stat()
+	if err != nil {
+		return err
+	}
+	f.ContentBytes = uint64(info.Size())
+	return nil
+}
+
+func (f *file) close() error {
+	if f.content == nil {
+		return nil
+	}
+	return f.content.Close()
 }
 
 // WriteTo implements io.WriterTo.
@@ -89,7 +111,7 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 // Close implements io.Closer.
 func (s *snapshot) Close() (err error) {
 	for _, f := range s.files {
-		err = errors.Join(err, f.content.Close())
+		err = errors.Join(err, f.close())
 	}
 	s.files = nil
 	return err
@@ -119,9 +141,9 @@ func (m *Machine) restore(r io.Reader) (err error) {
 			return err
 		}
 	}
-	var files []statemachine.SnapshotFile
+	files := []statemachine.SnapshotFile{}
 	for n := range head.Files {
-		f, err := unpack(in, filepath.Join(m.unpacked, strconv.FormatUint(n, 10)))
+		f, err := unpack(in, m.unpacked, n)
 		if err != nil {
 			return fmt.Errorf("dragonboat: unpack external file %d of %d: %w", n+1, head.Files, err)
 		}
@@ -130,8 +152,9 @@ func (m *Machine) restore(r io.Reader) (err error) {
 	return m.SM.RecoverFromSnapshot(in, files, make(chan struct{}))
 }
 
-// unpack reads one external file. Its sizes are not trusted: nothing is allocated before the bytes have arrived.
-func unpack(in io.Reader, name string) (unpacked statemachine.SnapshotFile, err error) {
+// unpack writes external file number n to dir, under the name that dragonboat gives it.
+// Its sizes are not trusted: nothing is allocated before the bytes have arrived.
+func unpack(in io.Reader, dir string, n uint64) (unpacked statemachine.SnapshotFile, err error) {
 	var head fileHead
 	if err := binary.Read(in, binary.LittleEndian, &head); err != nil {
 		return unpacked, err
@@ -142,6 +165,11 @@ func unpack(in io.Reader, name string) (unpacked statemachine.SnapshotFile, err 
 	var metadata bytes.Buffer
 	if _, err := io.CopyN(&metadata, in, int64(head.MetadataBytes)); err != nil {
 		return unpacked, err
+	}
+
+	name := filepath.Join(dir, fmt.Sprintf("external-file-%d", head.ID))
+	if _, err := os.Stat(name); err == nil { // Unlike dragonboat, AddFile accepts an ID twice.
+		name = fmt.Sprintf("%s-%d", name, n)
 	}
 	f, err := os.Create(name)
 	if err != nil {

@@ -33,6 +33,9 @@ import (
 // Each raft.Log has Index, Term, Type, Data and AppendedAt. AppendedAt is the entry's log time, counted from the Unix
 // epoch. It never decreases, but it is not the time of day: it starts at zero in a new cluster and at the time of the
 // [Import] in an imported one, and it stops while the whole cluster is down.
+//
+// The ID of a snapshot's sink is TERM-INDEX-MILLISECONDS, from the last applied entry and its log time. All three are zero
+// if no entry has been applied since the start or the last Restore.
 type Machine struct {
 	FSM raft.FSM
 	// Tick is server.Config.Tick, and has the same default.
@@ -44,7 +47,9 @@ type Machine struct {
 	// error as its reply. You can also read the FSM directly, under its own lock, after server.Server.Barrier.
 	Read func(query []byte) []byte
 
-	pending   *snapshot // the latest one
+	last      core.EntryID // the last applied entry
+	lastTime  uint64       // its log time
+	pending   *snapshot    // the latest one
 	responses responses
 	encoded   []byte // the results of Encode in the latest batch
 }
@@ -64,6 +69,11 @@ func (m *Machine) ApplyEntries(entries []core.Entry) [][]byte {
 	m.encoded = m.encoded[:0]
 	if cap(m.encoded) > encodedKeepBytes {
 		m.encoded = nil
+	}
+
+	if n := len(entries); n > 0 {
+		m.last = entries[n-1].EntryID
+		m.lastTime = entries[n-1].Time
 	}
 
 	replies := make([][]byte, len(entries))
@@ -108,14 +118,17 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 }
 
 func (m *Machine) logOf(e *core.Entry) *raft.Log {
-	l := &raft.Log{Index: uint64(e.Index), Term: uint64(e.Term),
-		AppendedAt: time.Unix(0, int64(e.Time)*int64(cmp.Or(m.Tick, tickDefault))).UTC()}
+	l := &raft.Log{Index: uint64(e.Index), Term: uint64(e.Term), AppendedAt: m.timeOf(e.Time)}
 	if e.Kind == core.EntryCommand {
 		l.Type, l.Data = raft.LogCommand, bytes.Clone(e.Data) // Nothing forbids an FSM to modify it.
 	} else {
 		l.Type, l.Data = raft.LogConfiguration, raft.EncodeConfiguration(configurationOf(e))
 	}
 	return l
+}
+
+func (m *Machine) timeOf(ticks uint64) time.Time {
+	return time.Unix(0, int64(ticks)*int64(cmp.Or(m.Tick, tickDefault))).UTC()
 }
 
 // configurationOf converts a configuration entry. hashicorp/raft has no joint configurations, so a replica that votes
@@ -168,7 +181,8 @@ func (m *Machine) Snapshot() io.WriterTo {
 	if err != nil {
 		m.pending = &snapshot{err: fmt.Errorf("%w: %w", replica.ErrSnapshotDeclined, err)}
 	} else {
-		m.pending = &snapshot{own: s}
+		id := fmt.Sprintf("%d-%d-%d", m.last.Term, m.last.Index, m.timeOf(m.lastTime).UnixMilli())
+		m.pending = &snapshot{own: s, id: id}
 	}
 	return m.pending
 }
@@ -178,7 +192,9 @@ func (m *Machine) Restore(r io.Reader) error {
 	if m.pending != nil { // The FSM may rely on Restore being concurrent with nothing.
 		_ = m.pending.Close()
 	}
-	return lent.Read(r, func(r io.Reader) error { return m.FSM.Restore(io.NopCloser(r)) })
+	m.last = core.EntryID{}
+	m.lastTime = 0
+	return lent.Read(r, func(r io.Reader) error { return m.FSM.Restore(&source{ReadCloser: io.NopCloser(r)}) })
 }
 
 // Digest implements replica.StateMachine. It is zero, unless the FSM has a method Digest() uint64.

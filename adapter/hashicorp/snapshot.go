@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,14 @@ type snapshot struct {
 	mu  sync.Mutex       // held during Persist
 	own raft.FSMSnapshot // nil once it is released
 	err error            // why there is nothing to write
+	id  string           // for the sink
+}
+
+// Missing reports whether the FSM has returned neither a snapshot nor an error. Package fsmtest calls it.
+func (s *snapshot) Missing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.own == nil && s.err == nil
 }
 
 // WriteTo implements io.WriterTo. The bytes are streamed, so a second call declines.
@@ -30,7 +39,7 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 		return 0, s.err
 	}
 	defer s.release()
-	to := &sink{to: w}
+	to := &sink{id: s.id, to: w}
 	err := s.own.Persist(to)
 	switch {
 	case to.err != nil: // even if Persist has ignored it
@@ -74,6 +83,7 @@ func (s *snapshot) releaseIfBlocking() (stop func() bool) {
 
 // A sink is a raft.SnapshotSink. As in a file snapshot, the first of Close and Cancel decides.
 type sink struct {
+	id               string
 	to               io.Writer
 	written          int64
 	err              error
@@ -108,4 +118,23 @@ func (s *sink) Cancel() error {
 }
 
 // ID implements raft.SnapshotSink.
-func (s *sink) ID() string { return "seaworthy" }
+func (s *sink) ID() string { return s.id }
+
+// A source is the reader of Restore. It has the methods of the one that hashicorp/raft 1.7 passes.
+type source struct {
+	io.ReadCloser
+	count atomic.Int64
+}
+
+// Read implements io.Reader.
+func (s *source) Read(p []byte) (int, error) {
+	n, err := s.ReadCloser.Read(p)
+	s.count.Add(int64(n))
+	return n, err
+}
+
+// Count implements raft.CountingReader.
+func (s *source) Count() int64 { return s.count.Load() }
+
+// WrappedReadCloser implements raft.ReadCloserWrapper.
+func (s *source) WrappedReadCloser() io.ReadCloser { return s.ReadCloser }

@@ -153,6 +153,8 @@ func (s *tally) SaveSnapshot(prepared any, w io.Writer, files statemachine.ISnap
 		switch {
 		case isClosed(stop) && bug == "tally-stops-silently":
 			return nil
+		case isClosed(stop) && bug == "tally-own-stop-error":
+			return fmt.Errorf("save: %v", statemachine.ErrSnapshotStopped)
 		case isClosed(stop):
 			return statemachine.ErrSnapshotStopped
 		case unchanged && bug == "tally-saves-live":

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 
 	cockroach "github.com/cockroachdb/errors"
@@ -135,14 +136,14 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 	case isAborted(err):
 		return 0, declined(err)
 	case err != nil:
-		return 0, err
+		return 0, unrecognized(err, statemachine.ErrSnapshotStopped, statemachine.ErrSnapshotAborted, statemachine.ErrSnapshotStreaming)
 	}
 	return 0, h.files.replace(s.files)
 }
 
 // Close implements io.Closer. Only SaveSnapshot frees what PrepareSnapshot has returned.
 func (s *snapshot) Close() error {
-	_, _ = s.WriteTo(io.Discard) // Nobody wants this snapshot any longer.
+	_, _ = s.WriteTo(io.Discard) // The snapshot is no longer needed.
 	return nil
 }
 
@@ -180,7 +181,18 @@ func canceledIf(err, stopped error) error {
 	if matches(err, stopped) {
 		return fmt.Errorf("%w: %w", context.Canceled, err)
 	}
-	return errors.New(err.Error())
+	return errors.New(unrecognized(err, stopped).Error())
+}
+
+// unrecognized adds an explanation to an error that reads like one of known, but does not match it.
+func unrecognized(err error, known ...error) error {
+	for _, target := range known {
+		if strings.Contains(err.Error(), target.Error()) && !matches(err, target) {
+			return fmt.Errorf("%w (this only has the text of dragonboat's error: it is another value, or is wrapped in a way "+
+				"that dragonboat does not recognize)", err)
+		}
+	}
+	return err
 }
 
 // Stop closes the stop channel.

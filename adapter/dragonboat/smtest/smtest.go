@@ -37,7 +37,7 @@ func Fuzz[S statemachine.IStateMachine](f *testing.F, spec Spec[S]) {
 }
 
 // RunConcurrent tests a state machine with random sequences of the calls that dragonboat makes. Update gets batches of
-// all sizes, and goes on before and during SaveSnapshot. Lookup overlaps the other calls, stop channels are closed, and
+// all sizes, and continues before and during SaveSnapshot. Lookup overlaps the other calls, stop channels are closed, and
 // the snapshot's writer and reader fail. States and results are compared, and failures reported, as by simtest.Machine.
 // With Spec.Open and Spec.Query, the default state is that of [RunOnDisk].
 //

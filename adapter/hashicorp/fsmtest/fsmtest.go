@@ -9,6 +9,7 @@
 package fsmtest
 
 import (
+	"io"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -49,7 +50,19 @@ func checkQueries[F raft.FSM](t testing.TB, spec Spec[F]) {
 func adapter[F raft.FSM]() simtest.Adapter[F] {
 	encode := func(response any) []byte { return reply.Encode(response, simtest.Format) }
 	return simtest.Adapter[F]{
-		Wrap:  func(fsm F) simtest.StateMachine { return &hashicorp.Machine{FSM: fsm, Encode: encode} },
+		Wrap:  func(fsm F) simtest.StateMachine { return machine{&hashicorp.Machine{FSM: fsm, Encode: encode}} },
 		Query: "Spec.Read", WriteTo: "Persist",
 	}
+}
+
+// A machine passes a nil snapshot on to the test, which then blames Snapshot instead of Persist.
+type machine struct{ *hashicorp.Machine }
+
+// Snapshot implements simtest.StateMachine.
+func (m machine) Snapshot() io.WriterTo {
+	s := m.Machine.Snapshot()
+	if s.(interface{ Missing() bool }).Missing() {
+		return nil
+	}
+	return s
 }
