@@ -69,8 +69,8 @@ func tryReplies(failed *Run, random *rand.Rand) *Run {
 // accountsFor reports whether the wrong reply of a shrunk script seems to follow from the difference that x explains:
 // the script needs no other kind of step, and its states begin to differ in the same way.
 func (x *explainer) accountsFor(script Script) bool {
-	// One field may hold a whole database, which a restore gets wrong in several ways. The steps then tell the kind of bug.
-	if script.has(OpRestore) {
+	// One field may hold a whole database, of which a snapshot omits both a harmless part and one that matters.
+	if x.kind == kindIncomplete {
 		return false
 	}
 	for _, step := range script.Steps {
