@@ -83,12 +83,14 @@ func exit(err error) {
 
 // compare runs the benchmarks that the flags select.
 func compare() error {
-	names := make([]string, len(contestants))
-	for i, c := range contestants {
-		names[i] = c.name
+	var names []string
+	for _, c := range contestants {
+		if c.commit == "" {
+			names = append(names, c.name)
+		}
 	}
 	var r run
-	only := flag.String("only", strings.Join(names, ","), "which clusters")
+	only := flag.String("only", strings.Join(names, ","), "which clusters, or the releases v0.7.0 and v0.6.0")
 	loads := flag.String("loads", "", "only the loads whose titles match this regular expression, such as 'writes, one.*256'")
 	seconds := flag.Float64("seconds", 1.2, "shortest length of a measurement in seconds")
 	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new processes; a ratio is their median and range")
@@ -125,7 +127,7 @@ func compare() error {
 		}
 	}
 	if *summary != "" {
-		tables := []string{r.summary().Markdown(1), r.releases().Markdown(2), r.durations().Markdown(1)}
+		tables := []string{r.summary().Markdown(1), r.durations().Markdown(1)}
 		return report.ReplaceTable(*summary, "make -C bench clusters", strings.Join(tables, "\n"))
 	}
 	return nil

@@ -83,12 +83,13 @@ func (l *lab) compareEtcd(ctx context.Context) (string, error) {
 		}
 	}
 
-	table := report.Table{{fmt.Sprintf("Go clients, %d callers", callers), stores[0].name, stores[1].name, "ratio", "÷ " + stores[2].name}}
+	table := report.Table{{fmt.Sprintf("Go clients, %d callers", callers), stores[0].name, stores[1].name, "ratio"}}
+	release := report.Table{{"with today's client", "÷ " + stores[2].name}} // for contributors, not for the manual
 	row := func(name string, samples [len(stores)][]sample, figure func(sample) float64) {
 		theirs := report.Each(samples[0], figure)
 		ours := report.Each(samples[1], figure)
-		table.Add(name, format(report.Median(theirs)), format(report.Median(ours)), report.Ratio(ours, theirs),
-			report.Ratio(ours, report.Each(samples[2], figure)))
+		table.Add(name, format(report.Median(theirs)), format(report.Median(ours)), report.Ratio(ours, theirs))
+		release.Add(name, report.Ratio(ours, report.Each(samples[2], figure)))
 	}
 	for i, load := range etcdLoads {
 		r := results[i]
@@ -99,6 +100,7 @@ func (l *lab) compareEtcd(ctx context.Context) (string, error) {
 		row("p50 at "+rate+"/s, ms", r.paced, sample.p50)
 		row("p99 at "+rate+"/s, ms", r.paced, sample.p99)
 	}
+	progress("%s", release.Text())
 	return table.Markdown(1), nil
 }
 

@@ -8,9 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
-// releases maps the names that -only accepts for earlier releases to their commits. Those commits have this
-// benchmark in bench/groups.
-var releases = map[string]string{"v0.3.0": "2956717"}
+// releases maps the names that -only accepts for earlier releases to their commits.
+var releases = map[string]string{"v0.7.0": "3eeabb23", "v0.3.0": "2956717"}
 
 // buildRelease builds this benchmark as it was at a commit, below dir. The result takes the same orders as today's hosts.
 func buildRelease(ctx context.Context, commit, dir string) (program string, _ error) {
@@ -23,7 +22,11 @@ func buildRelease(ctx context.Context, commit, dir string) (program string, _ er
 		return "", err
 	}
 
+	benchmark := filepath.Join(source, "bench", "clusters", "groups")
+	if _, err := os.Stat(benchmark); err != nil { // it was a module of its own in v0.3.0
+		benchmark = filepath.Join(source, "bench", "groups")
+	}
 	program = filepath.Join(source, "groups.exe")
-	_, err = gocmd.Run(ctx, filepath.Join(source, "bench", "groups"), nil, "build", "-o", program, ".")
+	_, err = gocmd.Run(ctx, benchmark, nil, "build", "-o", program, ".")
 	return program, err
 }
