@@ -19,16 +19,18 @@ import (
 // forwarder executes requests at the leader, wherever that is, and each at most once. Any goroutine may use it. The
 // leader's side is receiver.handleRequest.
 type forwarder struct {
-	id                            core.ReplicaID
-	tick                          time.Duration
-	electionTicks, heartbeatTicks uint32 // as at the start
-	inFlightBytesMax              uint64
-	peers                         *transport.Transport
+	id               core.ReplicaID
+	tick             time.Duration
+	inFlightBytesMax uint64
+	peers            *transport.Transport
 
 	lifetime  *lifetime
 	published *published
 	addresses *addressBook
 	caller    *caller
+
+	// These follow Server.Configure.
+	electionTicks, heartbeatTicks atomic.Uint32
 
 	// stopping is set once a graceful stop has begun. Close would leave the outcome of a request unknown that is forwarded later.
 	stopping atomic.Bool
@@ -174,7 +176,7 @@ func (f *forwarder) forward(ctx context.Context, c *transport.Conn, lead *leader
 	}
 
 	// The leader or its connection is gone. Its answer may still arrive, or the next leader's log may resolve it.
-	grace := 2 * time.Duration(f.heartbeatTicks) * f.tick
+	grace := 2 * time.Duration(f.heartbeatTicks.Load()) * f.tick
 	limit := f.resolveTime()
 	sent := *r // the loop may look at it after this call has returned
 	sent.data, sent.change.Operations = bytes.Clone(r.data), slices.Clone(r.change.Operations)
@@ -247,8 +249,13 @@ func (f *forwarder) finish(ctx context.Context) {
 	}
 }
 
+func (f *forwarder) setTimeouts(s core.Settings) {
+	f.electionTicks.Store(s.ElectionTicks)
+	f.heartbeatTicks.Store(s.HeartbeatTicks)
+}
+
 func (f *forwarder) resolveTime() time.Duration {
-	return resolveElections * time.Duration(f.electionTicks) * f.tick
+	return resolveElections * time.Duration(f.electionTicks.Load()) * f.tick
 }
 
 func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, error) {
@@ -277,7 +284,7 @@ const refusedAddress core.RefusalReason = 0x80
 
 const (
 	// resolveElections is how many election timeouts a request waits for a former leader's answer, or for the next
-	// leader's log to resolve it.
+	// leader's log to resolve it. The wait for the answer ends early if the connection closes, or that leader has fallen silent.
 	resolveElections = 6
 	// resolveEntriesMax bounds the entries that the loop inspects for one request.
 	resolveEntriesMax = 1 << 16

@@ -14,10 +14,9 @@ import (
 // Any of those parts may call the replica, which may call the loop before it returns; see loop_host.go.
 type raftState struct {
 	// These never change.
-	id                 core.ReplicaID
-	tick               time.Duration
-	startElectionTicks uint32 // Config.ElectionTicks
-	replica            *replica.Replica
+	id      core.ReplicaID
+	tick    time.Duration
+	replica *replica.Replica
 
 	// Only the ticker writes these.
 	now    time.Duration // at the start of this iteration
@@ -54,4 +53,6 @@ func (r *raftState) address(id core.ReplicaID) string {
 }
 
 // isQuiet reports whether a follower has been silent for so long that the leader should not wait for it.
-func (r *raftState) isQuiet(p *progress.Progress) bool { return p.QuietTicks >= 2*r.startElectionTicks }
+func (r *raftState) isQuiet(p *progress.Progress) bool {
+	return p.QuietTicks >= 2*r.replica.Settings().ElectionTicks
+}

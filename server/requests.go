@@ -140,7 +140,11 @@ func (s *Server) Transfer(ctx context.Context, target core.ReplicaID) error {
 // Configure changes this replica's limits and timeouts while it runs. The change is not persisted. See [core.Settings]
 // for how to change the timeouts of a whole cluster safely.
 func (s *Server) Configure(ctx context.Context, settings core.Settings) error {
-	refused, err := inspect(ctx, s, func(r *replica.Replica) error { return r.Configure(settings) })
+	refused, err := inspect(ctx, s, func(r *replica.Replica) error {
+		err := r.Configure(settings)
+		s.forwarder.setTimeouts(r.Settings())
+		return err
+	})
 	return errors.Join(err, refused)
 }
 

@@ -175,9 +175,9 @@ func connectCallers(s *Server, data *opened) {
 	c := &s.config
 
 	s.caller = caller{auditor: s.auditor, inbox: &s.inbox}
-	s.forwarder = forwarder{id: c.ID, tick: c.Tick, electionTicks: c.ElectionTicks, heartbeatTicks: c.HeartbeatTicks,
-		inFlightBytesMax: c.Limits.UnappliedBytes, peers: s.peers, lifetime: &s.lifetime, published: &s.published,
-		addresses: &s.addresses, caller: &s.caller}
+	s.forwarder = forwarder{id: c.ID, tick: c.Tick, inFlightBytesMax: c.Limits.UnappliedBytes, peers: s.peers,
+		lifetime: &s.lifetime, published: &s.published, addresses: &s.addresses, caller: &s.caller}
+	s.forwarder.setTimeouts(data.replica.Settings())
 	s.snapshotter = &snapshotter{logger: s.logger, storage: s.storage, lifetime: &s.lifetime, published: &s.published,
 		inbox: &s.inbox, caller: &s.caller, verifying: make(chan struct{}, 1)}
 	s.backups = &backups{cluster: c.Cluster, tick: c.Tick, path: filepath.Join(c.snapshotDir(), backupsName),
@@ -193,7 +193,7 @@ func connectCallers(s *Server, data *opened) {
 // connectLoop creates the parts that run on the loop.
 func connectLoop(s *Server, l *loop, data *opened) {
 	c, seat := &s.config, s.config.env.Seat
-	l.raftState = raftState{id: c.ID, tick: c.Tick, startElectionTicks: c.ElectionTicks, replica: data.replica}
+	l.raftState = raftState{id: c.ID, tick: c.Tick, replica: data.replica}
 	l.publisher = *newPublisher(&s.published)
 	raft, publisher := &l.raftState, &l.publisher
 

@@ -259,6 +259,23 @@ func TestShutdownWaitsForForwardedWritesWhileTheyAreAnswered(t *testing.T) {
 	}
 }
 
+func TestShutdownWaitsLongerOnceTheElectionTimeoutIsRaised(t *testing.T) {
+	inSlowCluster(t, func(c *slowCluster) {
+		for _, s := range c.servers {
+			c.must(s.Configure(c.t.Context(), core.Settings{Limits: s.config.Limits, ElectionTicks: 300, HeartbeatTicks: 5}))
+		}
+		c.setCost(3 * time.Second) // ten of the initial timeouts, and one of the new ones
+		defer c.setCost(0)
+		c.costs[c.follower.config.ID].Store(0)
+		outcome := make(chan error, 1)
+		go func() { outcome <- c.increment(c.follower, time.Minute) }()
+		synctest.Wait()
+
+		c.must(c.follower.Shutdown(c.within(time.Minute)))
+		c.must(<-outcome)
+	})
+}
+
 func TestSoleVoterResignsDespiteAStalledDisk(t *testing.T) {
 	inLab(t, func(l *lab) {
 		var stall atomic.Int64
