@@ -52,8 +52,11 @@ func (m *tracedMachine) Apply(index, time uint64, command, reply []byte) []byte 
 	m.at++
 	m.applying(e)
 
-	// The checks call the state machine again, which may overwrite a reply in its own memory.
-	reply = append(reply, m.machine.Apply(index, time, command, reply)...)
+	// The checks call the state machine again, which may overwrite a reply in its own memory. The copy keeps the capacity,
+	// by which the replica sizes its buffers.
+	const capacityMax = 64 << 10
+	own := m.machine.Apply(index, time, command, reply)
+	reply = append(slices.Grow(reply, min(cap(own), capacityMax)), own...)
 	m.h.monitor.applied(e, time, reply)
 	return reply
 }

@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
@@ -53,5 +54,29 @@ func TestAnyReplyIsAccepted(t *testing.T) {
 				t.Errorf("%T, seed %d: %d replies, and the failure %+v", machine(), seed+1, r.Acknowledged, r.Failure)
 			}
 		}
+	}
+}
+
+// reserver reserves more room for its reply than it uses, and counts the buffers that have had that room.
+type reserver struct {
+	counter
+	fits *int
+}
+
+func (r *reserver) Apply(index, time uint64, command, reply []byte) []byte {
+	const reserveBytes = 32 << 10
+	if cap(reply) >= reserveBytes {
+		*r.fits++
+	}
+	return r.counter.Apply(index, time, command, slices.Grow(reply, reserveBytes))
+}
+
+// Otherwise such a state machine would never write to the host's memory, and could retain its reply unnoticed.
+func TestReplyBufferGrowsAsInARealHost(t *testing.T) {
+	fits := 0
+	machine := func() replica.StateMachine { return &reserver{fits: &fits} }
+	r := sim.Run(&sim.Options{Seed: 1, Workload: func() sim.Workload { return counterWorkload{machine} }})
+	if r.Failure != nil || fits == 0 {
+		t.Errorf("%d buffers have had the room; the failure is %+v", fits, r.Failure)
 	}
 }
