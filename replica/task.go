@@ -283,6 +283,9 @@ const reserveBytesMax = 64 << 10
 // growFor makes room in the arena for a reply. That includes its capacity, because a state machine that reserves more than it
 // uses would otherwise allocate in every call.
 func growFor(arena, reply []byte) []byte {
+	if len(reply) > arenaKeepBytes { // the task would not keep that room
+		return arena
+	}
 	return slices.Grow(arena, max(len(reply), min(cap(reply), reserveBytesMax)))
 }
 
