@@ -186,12 +186,12 @@ func (a *admission) takeChange(ready func(*request) bool) *request {
 
 // isDue advances the wait of a change, and reports whether it is over.
 func (a *admission) isDue(c *heldChange, ready func(*request) bool) bool {
-	if a.replica.Leader() != a.id || c.isExpired(time.Now()) {
+	if a.replica.Leader() != a.id {
 		return true
 	}
 	// Proposals that wait for a snapshot delay nothing, because another leader may be the remedy.
 	hasTurn := a.fullSince != 0 || a.followsProposals(c)
-	if !hasTurn || !ready(c.request) {
+	if !c.isExpired(time.Now()) && (!hasTurn || !ready(c.request)) {
 		return false
 	}
 	if c.kind == requestResign && a.strandsEntries() {

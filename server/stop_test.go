@@ -276,6 +276,29 @@ func TestShutdownWaitsLongerOnceTheElectionTimeoutIsRaised(t *testing.T) {
 	})
 }
 
+func TestSoleVoterCommitsItsLogEvenIfItsQueueOutlastsTheShutdown(t *testing.T) {
+	inLab(t, func(l *lab) {
+		slow := &hooked{apply: func() { time.Sleep(time.Millisecond) }}
+		s := l.start(1, foundedBy(1), running(slow), l.hookStorage(func(core.ReplicaID) hookedStorage {
+			return hookedStorage{sync: func() error {
+				time.Sleep(25 * time.Millisecond)
+				return nil
+			}}
+		}))
+		_, err := s.Submit(l.within(time.Minute), nil)
+		l.must(err)
+
+		var got outcomes
+		for range 5000 {
+			l.must(s.ProposeAsync(nil, func(_ Result, err error) { got.noteEffects([]error{err}) }))
+		}
+		l.must(s.Shutdown(l.within(5 * time.Second)))
+		if got.unknown.Load() > 0 || got.refused.Load() == 0 {
+			t.Errorf("%v; want some refusals, and no unknown outcome", &got)
+		}
+	})
+}
+
 func TestSoleVoterResignsDespiteAStalledDisk(t *testing.T) {
 	inLab(t, func(l *lab) {
 		var stall atomic.Int64
