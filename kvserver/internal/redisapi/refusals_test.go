@@ -119,6 +119,29 @@ func TestOneRefusalKeepsBatching(t *testing.T) {
 	})
 }
 
+// One command that exceeds the quota does not give each write of its batch an entry.
+func TestFullStoreResumesBatching(t *testing.T) {
+	t.Parallel()
+	const keys = 100
+	synctest.Test(t, func(t *testing.T) {
+		m := &rivalMachine{Machine: kv.New(kv.DefaultLimits())}
+		s := testkit.StartBubble(t, m).Servers[0]
+		pipe(connectTo(t, serveInBubble(t, s, store.Options{})), forKeys(keys, "SET @ 1000")...)
+		full := connectTo(t, serveInBubble(t, s, store.Options{QuotaBytes: 1}))
+
+		for _, write := range []string{"INCR @", "EXPIRE @ 900", "SET @ 2000", "SET @ 3000 XX"} {
+			for _, position := range []int{0, 1, 3, 4, 5, 10, 30, 70, keys} {
+				var replies []string
+				cost := m.costOf(func() { replies = pipe(full, slices.Insert(forKeys(keys, write), position, "INCR new")...) })
+				onlyRefusal := strings.HasPrefix(replies[position], "-OOM") && strings.Count(fmt.Sprint(replies), "-OOM") == 1
+				if entriesMax := min(10+2*position, 40); cost.entries > int64(entriesMax) || !onlyRefusal {
+					t.Errorf("%s, and a new key at position %d: %d entries, and the reply %q", write, position, cost.entries, replies[position])
+				}
+			}
+		}
+	})
+}
+
 // At the quota, commands that write nothing still share entries beside one that is refused.
 func TestFullStoreKeepsBatchingWhatWritesNothing(t *testing.T) {
 	t.Parallel()

@@ -135,7 +135,8 @@ func (c *clientConn) runBatch() {
 	for i := range min(len(c.calls), c.batchLimit) {
 		call := &c.calls[i]
 		before := m.at()
-		if (i > 0 && call.startsBatch) || !m.add(call) {
+		alone := call.startsBatch || call.suspect
+		if (i > 0 && alone) || !m.add(call) {
 			break
 		}
 		// Reads that precede all writes need not go through the log.
@@ -144,7 +145,7 @@ func (c *clientConn) runBatch() {
 			m.ends = m.ends[:i]
 			break
 		}
-		if call.startsBatch {
+		if alone {
 			break
 		}
 	}
@@ -181,6 +182,9 @@ func (c *clientConn) runBatch() {
 		if r.Status == kv.StatusOK || r.Status == kv.StatusConflict {
 			c.batchLimit += batchGrowth * n
 		}
+		if c.calls[0].suspect {
+			c.noteSuspect(m, r.Status)
+		}
 	}
 	for i := range n {
 		c.server.metrics.note(&c.calls[i], c.calls[i].outcome)
@@ -213,20 +217,8 @@ func (c *clientConn) splitBatch(m *merged, r *kv.Reply) {
 		return
 	}
 
-	if r.Status == kv.StatusFull { // the store blames no single write, so each command that writes runs alone
-		writes := 0
-		for i, end := range m.ends {
-			if end.writes == writes { // a read, or a command whose condition does not hold
-				continue
-			}
-			writes = end.writes
-
-			call := &c.calls[i]
-			call.startsBatch = true
-			if call.refused == "" && call.flags&flagExpire != 0 { // its key is probably absent, which a read shows without an entry
-				call.command = call.asChange
-			}
-		}
+	if r.Status == kv.StatusFull {
+		c.suspectWrites(m)
 		return
 	}
 
