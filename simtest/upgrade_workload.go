@@ -155,14 +155,14 @@ func (w *upgradeWorkload) fail(property, format string, args ...any) {
 	}
 }
 
-// applyEntry applies one entry. reuse and size are as in calls.Lend.
-func applyEntry(m replica.StateMachine, e core.Entry, reuse bool, size int) (reply []byte) {
+// applyEntry applies one entry. reuse and size are as in s.Lend.
+func applyEntry(s *calls.Subject, m replica.StateMachine, e core.Entry, reuse bool, size int) (reply []byte) {
 	if applier, ok := m.(replica.EntryApplier); ok {
 		if replies := applier.ApplyEntries([]core.Entry{e}); len(replies) > 0 && e.Kind == core.EntryCommand {
 			reply = bytes.Clone(replies[0])
 		}
 	} else if e.Kind == core.EntryCommand {
-		return calls.Lend(reuse, size, func(reply []byte) []byte { return m.Apply(uint64(e.Index), e.Time, e.Data, reply) })
+		return s.Lend(reuse, size, func(reply []byte) []byte { return m.Apply(uint64(e.Index), e.Time, e.Data, reply) })
 	}
 	return reply
 }
@@ -170,7 +170,7 @@ func applyEntry(m replica.StateMachine, e core.Entry, reuse bool, size int) (rep
 // record has the references apply the next entry, and compares the two builds.
 func (w *upgradeWorkload) record(e core.Entry) {
 	older, newer := w.references[oldBuild], w.references[newBuild]
-	reply := applyEntry(newer, e, false, 0)
+	reply := applyEntry(&w.subject, newer, e, false, 0)
 	r := upgradeEntry{replies: [2][]byte{reply, reply}}
 	r.version, _ = versionsOf(newer)
 	if e.Kind == core.EntryCommand {
@@ -183,7 +183,7 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	r.digests[newBuild] = newer.Digest()
 	if r.version <= w.oldVersion {
 		const advice = "the new build must behave like the old one until the cluster version rises"
-		r.replies[oldBuild] = applyEntry(older, e, false, 0)
+		r.replies[oldBuild] = applyEntry(&w.subject, older, e, false, 0)
 		if !agree(e.Data, r.replies[oldBuild], reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
 				r.version, calls.Quote(r.replies[oldBuild]), e.Index, w.subject.Text(e.Data), calls.Quote(reply), advice)
@@ -296,7 +296,7 @@ func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 		if w.failure != nil {
 			continue
 		}
-		got := applyEntry(p.machine, e, true, len(want))
+		got := applyEntry(&w.subject, p.machine, e, true, len(want))
 		if !bytes.Equal(got, want) {
 			p.differs(fmt.Sprintf("it replies %s to %s instead of %s", calls.Quote(got), w.subject.Text(e.Data),
 				calls.Quote(want)))

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
@@ -37,7 +38,7 @@ func snapshotsVary(m replica.StateMachine, log []core.Entry) (vary bool) {
 
 	const tries = 64 // A map with two keys has its rarer order in one of eight iterations.
 	for i, e := range log {
-		applyEntry(m, e, false, 0)
+		applyEntry(new(calls.Subject), m, e, false, 0)
 		if bits.OnesCount(uint(i)) > 2 { // Large states are expensive, so the samples get rarer.
 			continue
 		}

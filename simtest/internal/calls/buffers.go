@@ -8,12 +8,19 @@ import (
 // spareBytes is the capacity of a reply buffer beyond the expected size of the reply.
 const spareBytes = 64
 
+// reservedBytesMax is the most unused capacity of a reply for which package replica makes room.
+const reservedBytesMax = 64 << 10
+
 // Lend calls Apply or Query with an empty buffer in which a reply of that size fits, and returns a copy of the reply.
 //
 // If reuse is set, Lend then overwrites the buffer, as a host's next calls would. A reply that is elsewhere stays intact.
-func Lend(reuse bool, size int, method func(reply []byte) []byte) []byte {
-	buffer := make([]byte, size+spareBytes)
-	reply := append([]byte{}, method(buffer[:0])...)
+func (s *Subject) Lend(reuse bool, size int, method func(reply []byte) []byte) []byte {
+	buffer := make([]byte, max(size+spareBytes, int(s.reserved.Load())))
+	result := method(buffer[:0])
+	reply := append([]byte{}, result...)
+	if cap(result) > len(buffer) { // A host's buffer grows too, until the method no longer leaves it.
+		s.reserved.Store(int64(min(cap(result), reservedBytesMax)))
+	}
 	if reuse {
 		overwrite(buffer)
 	}
@@ -24,7 +31,7 @@ func Lend(reuse bool, size int, method func(reply []byte) []byte) []byte {
 func (s *Subject) LendQuery(reuse bool, m Machine, query []byte) []byte {
 	own := bytes.Clone(query)
 	size := int(s.longestAnswer.Load())
-	reply := Lend(reuse, size, func(reply []byte) []byte { return m.Query(own, reply) })
+	reply := s.Lend(reuse, size, func(reply []byte) []byte { return m.Query(own, reply) })
 	if len(reply) > size {
 		s.longestAnswer.Store(int64(len(reply)))
 	}

@@ -29,6 +29,9 @@ func (m *register) Apply(_, _ uint64, command, reply []byte) []byte {
 	case m.variant == "retains a long reply":
 		result = append(result, make([]byte, 100*spareBytes)...)
 		m.value = result[len(reply):]
+	case m.variant == "retains a reply with room":
+		result = slices.Grow(result, 100*spareBytes)
+		m.value = result
 	default:
 		m.value = command
 	}
@@ -54,6 +57,9 @@ func (m *register) Query(query, reply []byte) []byte {
 	switch m.variant {
 	case "retains an answer":
 		m.answer = result[len(reply):]
+	case "retains an answer with room":
+		result = slices.Grow(result, 100*spareBytes)
+		m.answer = result
 	case "retains a query":
 		m.answer = query
 	case "retains a long answer":
@@ -102,6 +108,8 @@ func TestBorrowedMemory(t *testing.T) {
 		"retains an answer":            "retained buffer",
 		"retains a query":              "retained buffer",
 		"retains a long answer":        "retained buffer",
+		"retains a reply with room":    "retained buffer",
+		"retains an answer with room":  "retained buffer",
 		"returns its input":            "",
 		"returns its state":            "",
 		"returns nil":                  "",

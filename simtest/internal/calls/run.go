@@ -412,7 +412,7 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 			replies = m.ApplyEntries(own)
 		} else {
 			replies = make([][]byte, 1)
-			replies[0] = Lend(r.reuses(c), len(r.Reply(last.Index)), func(reply []byte) []byte {
+			replies[0] = r.subject.Lend(r.reuses(c), len(r.Reply(last.Index)), func(reply []byte) []byte {
 				return c.Machine.Apply(uint64(last.Index), last.Time, own[0].Data, reply)
 			})
 		}

@@ -78,6 +78,7 @@ type Subject struct {
 	failedStart   atomic.Pointer[Failure] // one that reopen has tolerated
 	changed       atomic.Bool
 	longestAnswer atomic.Int64 // the size of the longest reply to a query
+	reserved      atomic.Int64 // the largest capacity of a reply, up to reservedBytesMax
 	longDue       atomic.Bool  // checkDue has given up on a state that kept changing
 	blocked       atomic.Int32 // counts the calls that waited for a snapshot to be written
 }

@@ -31,7 +31,8 @@ func isFrame(v reflect.Value) bool {
 		return false
 	}
 	if v.Kind() != reflect.Struct {
-		return isPlace(v)
+		isFileName := v.Kind() == reflect.String && strings.HasSuffix(v.String(), ".go") // It has no line number.
+		return isPlace(v) && !isFileName
 	}
 	for i := range v.NumField() {
 		if isPlace(v.Field(i)) {

@@ -73,6 +73,7 @@ func TestOtherDataIsNoStack(t *testing.T) {
 		"numbers":        {{err: errorWith("", []int{1})}, {err: errorWith("", []int{2})}},
 		"error numbers":  {{err: errorWith("", []syscall.Errno{1})}, {err: errorWith("", []syscall.Errno{2})}},
 		"one position":   {{err: errors.Join(errors.New("a.go:1: full"))}, {err: errors.Join(errors.New("a.go:1: empty"))}},
+		"file names":     {{err: errorWith("", []string{"a.go"})}, {err: errorWith("", []string{"b.go"})}},
 		"after an error": {{errors.New(""), []string{"a.go"}}, {errors.New(""), []string{"b.go"}}},
 	} {
 		if len(Diff(Capture(pair[0], Options{}), Capture(pair[1], Options{}), 1)) == 0 {
