@@ -428,7 +428,7 @@ scale:
 states:
 	SEAWORTHY_SLOW=1 SEAWORTHY_STATES=1000000 SEAWORTHY_STRIDE=1 $(GO) test -run 'Every' -v -timeout 30m ./wal
 
-# The 114 bugs in docs/results/bugs.md: all but the controls and the small mistakes from P6 on.
+# The bugs in docs/results/bugs.md: all but the controls and the small mistakes from P6 on.
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
 # A hunt from one first seed gives up after this much CPU time.
 CPU ?= 10s
