@@ -130,8 +130,13 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 			}
 			content, rebuilt = l.rebuildFrame(n, data, at)
 		}
-		f, ok := readFrame(data[at:], s.life, n, uint64(at))
-		next := at + l.block
+		f, found := l.nextHeader(n, data, at)
+		if !found {
+			return nil // the bytes after the last frame are arbitrary
+		}
+
+		ok := int(f.offset) == at
+		var next int
 		switch {
 		case content != nil:
 			next = at + frameBytes(len(content), l.block)
@@ -141,15 +146,7 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 		case ok:
 			next, x.Damage = min(at+frameBytes(int(f.length), l.block), len(data)), DamageLost
 		default:
-			next = len(data)
-			for later := range l.headersFrom(n, data, at+l.block) {
-				next = int(later.offset)
-				break
-			}
-			if next >= len(data) {
-				return nil // the bytes after the last frame are arbitrary
-			}
-			x.Damage = DamageLost
+			next, x.Damage = int(f.offset), DamageLost
 		}
 		x.Bytes = int64(next - at)
 		if ok {

@@ -39,6 +39,14 @@ func (l *Log) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
 	}
 }
 
+// nextHeader returns the first result of headersFrom. The rest of that frame may be lost.
+func (l *Log) nextHeader(n uint64, data []byte, from int) (frame, bool) {
+	for f := range l.headersFrom(n, data, from) {
+		return f, true
+	}
+	return frame{}, false
+}
+
 // headerBefore rebuilds the header of the frame whose parity is at an offset, if it begins at from or later.
 func (l *Log) headerBefore(n uint64, data []byte, from, parity int) (frame, bool) {
 	var sum [frameHeaderBytes]byte

@@ -136,7 +136,11 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		l.leftOver = true // they may hold frames, and become readable again
 	}
 	// The remains of an older segment in a recycled file are not a torn write.
-	if f, _ := readFrame(data[at:], l.state.life, n, uint64(at)); f.segment == n && f.life == l.state.life {
+	remains, _ := readFrame(data[at:], l.state.life, n, uint64(at))
+	if f, found := l.nextHeader(n, data, at); found && int(f.offset) == at {
+		remains = f
+	}
+	if remains.segment == n && remains.life == l.state.life {
 		l.noteRepair(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
 	}
 	return data, ""
