@@ -18,7 +18,7 @@ func (s *Subject) Lend(reuse bool, size int, method func(reply []byte) []byte) [
 	buffer := make([]byte, max(size+spareBytes, int(s.reserved.Load())))
 	result := method(buffer[:0])
 	reply := append([]byte{}, result...)
-	if cap(result) > len(buffer) { // A host's buffer grows too, until the method no longer leaves it.
+	if len(result) <= len(buffer) && cap(result) > len(buffer) { // It has reserved room, which a host then provides.
 		s.reserved.Store(int64(min(cap(result), reservedBytesMax)))
 	}
 	if reuse {
@@ -42,8 +42,8 @@ func (s *Subject) LendQuery(reuse bool, m Machine, query []byte) []byte {
 }
 
 func overwrite(b []byte) {
-	for i := range b {
-		b[i] = '#'
+	for n := copy(b, "#"); n < len(b); {
+		n += copy(b[n:], b[:n])
 	}
 }
 
