@@ -11,8 +11,9 @@ import (
 )
 
 // Pipelined commands are batched into one transaction of the store. That costs one log entry, and one request to the
-// leader if this replica is a follower. A client cannot tell the atomic batch from sequential execution. The
-// transaction reads the values from before its writes, and the reply to each command is derived from those.
+// leader if this replica is a follower. A client cannot tell the atomic batch from sequential execution, except that
+// the quota counts its net effect. The transaction reads the values from before its writes, and the reply to each command is
+// derived from those.
 
 // batchCallsMax is the largest number of commands in a batch.
 const batchCallsMax = 128
