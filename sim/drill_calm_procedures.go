@@ -100,7 +100,11 @@ func (d *driller) concludeTransfer(leader, target *host) bool {
 	}
 
 	// A follower draws its election timeout only when a term begins, so an earlier one may still reflect a slow disk.
+	voters := target.replica.Core().Configuration().Voters
 	for _, h := range d.members(target) {
+		if h == target && len(voters) == 1 { // it is its own quorum, so no silence makes it step down
+			continue
+		}
 		d.call(h, func() { d.checkPatience(h) })
 	}
 	return !d.over()
