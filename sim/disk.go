@@ -103,7 +103,7 @@ func (d *disk) startSync(h *host) bool {
 
 // replanSync draws a new duration for the sync in flight, if there is one.
 func (h *host) replanSync() {
-	if h.replica != nil && h.writes.syncing != h.writes.synced {
+	if h.replica != nil && h.writes.syncing != h.writes.synced && !h.writes.failed {
 		h.disk.plan(h, eventDisk, h.disk.takes(h.w, 0))
 	}
 }

@@ -76,6 +76,7 @@ func (d *driller) try(kind plan.Drill) {
 	}
 	for try := 1; d.stable(); try++ {
 		leader := d.leader()
+		before := d.hosts[leader].replica.Core().Configuration()
 		what, done := d.beginDrill(kind, leader, fmt.Sprint("drill.", try))
 		if done == nil {
 			return
@@ -88,12 +89,24 @@ func (d *driller) try(kind plan.Drill) {
 		case finished:
 			d.mark(check.MarkDrilled)
 			return
+		case d.promotedSince(&before): // a learner has returned, and the drill was meant for the earlier voters
+			return
 		case try == tries:
 			d.failAt(Liveness, leader, PropertyPromises, fmt.Sprintf(
 				"%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, tries))
 			return
 		}
 	}
+}
+
+// promotedSince reports whether the leader has carried out a promotion that an earlier configuration had only planned.
+func (d *driller) promotedSince(before *core.Configuration) bool {
+	l := d.leader()
+	if l < 0 {
+		return false
+	}
+	voters := d.hosts[l].replica.Core().Configuration().Voters
+	return slices.ContainsFunc(voters, func(id core.ReplicaID) bool { return spec.Promotes(before, id) && !spec.Votes(before, id) })
 }
 
 // stable reports whether all replicas follow a leader that has nothing left to finish.

@@ -171,7 +171,9 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 			"replica %d has said that it holds %d bytes of the snapshot up to %v, and is sent those from %d on again",
 			m.To, old.held, next.snapshot.EntryID, next.offset)
 	}
-	if answered && next.offset == s.stream.Received && next.offset < old.offset {
+	// A leader counts the chunks in flight by their bytes, so one from before the limit was lowered counts as several.
+	several := next.offset < old.offset || old.end-next.offset > uint64(limits.ChunkBytes)
+	if answered && next.offset == s.stream.Received && several {
 		s.to[k].times = 1 // a later chunk has found a gap
 		return nil
 	}
