@@ -247,7 +247,8 @@ func connectLoop(s *Server, l *loop, data *opened) {
 
 	// Monitoring.
 	l.lags = lags{raftState: raft, logger: s.logger, publisher: publisher}
-	l.succession = succession{raftState: raft, meter: &s.meter, inbox: &s.inbox, senders: &l.senders,
+	l.succession = succession{raftState: raft, ownDisk: data.markers,
+		meter: &s.meter, inbox: &s.inbox, senders: &l.senders,
 		ticker: &l.ticker, timings: &l.timings, admission: &l.admission}
 	l.health = health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: &s.disk,
 		machine: &s.machine, publisher: publisher, pending: &l.pending, outputs: &l.outputs, ticker: &l.ticker,

@@ -17,6 +17,8 @@ import (
 type succession struct {
 	*raftState
 
+	ownDisk bool // the state machine keeps its state on disk
+
 	meter     *backpressure.Meter
 	inbox     *inbox
 	senders   *senders
@@ -27,6 +29,7 @@ type succession struct {
 	began   time.Duration // the current period
 	before  backpressure.Totals
 	delayed bool // calls have had to wait for the state machine in the previous period
+	stalled bool // see fitness.Period.Stalled
 	contest fitness.Contest
 
 	prepareAt time.Duration // the earliest time at which prepareRequested acts again
@@ -38,7 +41,15 @@ func (s *succession) advance() {
 	if s.seen.Role == core.RoleLeader && s.seen.Successor != 0 {
 		s.ticker.extendTimeouts(s.extension())
 	}
+	s.stalled = s.stalled || (s.ownDisk && s.commitsStall())
 	s.measure()
+}
+
+// stallCommits is how many times as long as the latest commit a pause must last to count as a stall.
+const stallCommits = 4
+
+func (s *succession) commitsStall() bool {
+	return s.timings.currentPause() >= max(s.electionTimeout(), stallCommits*s.commitTime())
 }
 
 // measure ends the current period, if it is over.
@@ -48,7 +59,9 @@ func (s *succession) measure() {
 	}
 	totals := s.meter.Totals(time.Now())
 	p := fitness.Period{Began: s.began, Ended: s.now, Commands: totals.Commands - s.before.Commands,
-		Took: totals.Took - s.before.Took, Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began}
+		Took: totals.Took - s.before.Took, Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began,
+		Stalled: s.stalled}
+	s.stalled = false
 	s.began = s.now
 	s.before = totals
 	s.delayed = p.Delayed

@@ -38,6 +38,9 @@ type Period struct {
 	Took     time.Duration
 	// Delayed is set if calls have had to wait for the state machine.
 	Delayed bool
+	// Stalled is set if the state machine uses the disk, and commits have stalled. If all disks stall, the one replica
+	// whose state machine happens to wait for its own would seem slower than the others.
+	Stalled bool
 }
 
 // Load is what replicas compare.
@@ -83,7 +86,8 @@ func (c *Contest) NoteOwn(p Period) {
 	c.reports = slices.DeleteFunc(c.reports, func(r report) bool { return r.at < p.Began })
 	c.own = p.Load()
 	busy := c.own.BusyPermille
-	if busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille) {
+	strained := busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille)
+	if strained && !p.Stalled {
 		c.strained++
 	} else {
 		c.strained = 0

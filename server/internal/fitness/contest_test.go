@@ -120,3 +120,16 @@ func TestYieldingBacksOff(t *testing.T) {
 		t.Errorf("a replica yields %d times in an hour", yields)
 	}
 }
+
+func TestStalledDisksAreNoSaturation(t *testing.T) {
+	contest, now := contestAfter(1, time.Second, true)
+	for i, want := range []core.ReplicaID{0, 0, 2} {
+		contest.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: time.Second, Stalled: i == 0})
+		now += time.Second
+		contest.NotePeer(2, Load{300, 3 * ms}, now)
+		contest.NotePeer(3, Load{300, 3 * ms}, now)
+		if got := contest.Winner(now, three, twoMillis, anyPeer); got != want {
+			t.Errorf("%d periods after a stall, the winner is %d, want %d", i, got, want)
+		}
+	}
+}
