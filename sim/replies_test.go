@@ -57,7 +57,7 @@ func TestAnyReplyIsAccepted(t *testing.T) {
 	}
 }
 
-// reserver reserves more room for its reply than it uses, and counts the buffers that have had that room.
+// reserver reserves more capacity for its reply than it uses, and counts the buffers that have had that capacity.
 type reserver struct {
 	counter
 	fits *int
@@ -77,6 +77,6 @@ func TestReplyBufferGrowsAsInARealHost(t *testing.T) {
 	machine := func() replica.StateMachine { return &reserver{fits: &fits} }
 	r := sim.Run(&sim.Options{Seed: 1, Workload: func() sim.Workload { return counterWorkload{machine} }})
 	if r.Failure != nil || fits == 0 {
-		t.Errorf("%d buffers have had the room; the failure is %+v", fits, r.Failure)
+		t.Errorf("%d buffers have had the capacity; the failure is %+v", fits, r.Failure)
 	}
 }
