@@ -1,5 +1,5 @@
 // Package testsize chooses how much work the tests do. By default they use few seeds and small sizes, and the slowest
-// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 runs every test at a medium size, as .ci/run does.
+// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 adds them at a medium size, as .ci/run does.
 // SEAWORTHY_FULL=1 runs every test at full size, as a release does.
 package testsize
 
@@ -32,15 +32,15 @@ func Pick[T any](usual, full T) T { return Scale(usual, usual, full) }
 // Reduce is Scale for a size that only a quick run lowers.
 func Reduce[T any](quick, usual T) T { return Scale(quick, usual, usual) }
 
-// Slow skips a test that takes seconds even at its smallest size, unless every test is to run or -run has selected it.
+// Slow skips a test that takes seconds even at its smallest size, unless a larger size or -run has selected it.
 func Slow(t testing.TB) {
 	t.Helper()
-	if Quick() && flag.Lookup("test.run").Value.String() == "" {
+	if Quick() && !isSelected() {
 		t.Skip("this test is slow; SEAWORTHY_SLOW=1 runs it")
 	}
 }
 
-// VerySlow is Slow for a test that -short also skips, such as one that builds variants of the programs. Such a test
+// VerySlow is Slow for a test that -short also skips, such as one that mostly runs other programs. Such a test
 // would add much time and no coverage to a run with the race detector.
 func VerySlow(t testing.TB) {
 	t.Helper()
@@ -49,3 +49,15 @@ func VerySlow(t testing.TB) {
 	}
 	Slow(t)
 }
+
+// Rebuilds is VerySlow for a test that compiles much of the library again, such as with a planted bug or at an earlier
+// release. Such a test runs only at full size, or if -run has selected it.
+func Rebuilds(t testing.TB) {
+	t.Helper()
+	if !Full() && !isSelected() {
+		t.Skip("this test compiles the library again; SEAWORTHY_FULL=1 runs it")
+	}
+	VerySlow(t)
+}
+
+func isSelected() bool { return flag.Lookup("test.run").Value.String() != "" }
