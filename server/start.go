@@ -247,7 +247,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 
 	// Monitoring.
 	l.lags = lags{raftState: raft, logger: s.logger, publisher: publisher}
-	l.succession = succession{raftState: raft, ownDisk: data.markers,
+	l.succession = succession{raftState: raft, ownDisk: data.options.Persistent,
 		meter: &s.meter, inbox: &s.inbox, senders: &l.senders,
 		ticker: &l.ticker, timings: &l.timings, admission: &l.admission}
 	l.health = health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: &s.disk,

@@ -29,8 +29,10 @@ type succession struct {
 	began   time.Duration // the current period
 	before  backpressure.Totals
 	delayed bool // calls have had to wait for the state machine in the previous period
-	stalled bool // see fitness.Period.Stalled
 	contest fitness.Contest
+
+	stalled   time.Duration // in the current period; see fitness.Period.Stalled
+	stalledAt time.Duration // the time up to which stalls have been counted
 
 	prepareAt time.Duration // the earliest time at which prepareRequested acts again
 }
@@ -41,7 +43,10 @@ func (s *succession) advance() {
 	if s.seen.Role == core.RoleLeader && s.seen.Successor != 0 {
 		s.ticker.extendTimeouts(s.extension())
 	}
-	s.stalled = s.stalled || (s.ownDisk && s.commitsStall())
+	if s.ownDisk && s.commitsStall() {
+		s.stalled += min(s.timings.currentPause(), s.now-max(s.stalledAt, s.began))
+		s.stalledAt = s.now
+	}
 	s.measure()
 }
 
@@ -61,7 +66,7 @@ func (s *succession) measure() {
 	p := fitness.Period{Began: s.began, Ended: s.now, Commands: totals.Commands - s.before.Commands,
 		Took: totals.Took - s.before.Took, Busy: totals.Busy - s.before.Busy, Delayed: s.admission.heldAt > s.began,
 		Stalled: s.stalled}
-	s.stalled = false
+	s.stalled = 0
 	s.began = s.now
 	s.before = totals
 	s.delayed = p.Delayed

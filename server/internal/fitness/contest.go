@@ -38,9 +38,9 @@ type Period struct {
 	Took     time.Duration
 	// Delayed is set if calls have had to wait for the state machine.
 	Delayed bool
-	// Stalled is set if the state machine uses the disk, and commits have stalled. If all disks stall, the one replica
+	// Stalled is for how long commits have stalled, if the state machine uses the disk. If all disks stall, the one replica
 	// whose state machine happens to wait for its own would seem slower than the others.
-	Stalled bool
+	Stalled time.Duration
 }
 
 // Load is what replicas compare.
@@ -54,9 +54,16 @@ type Load struct {
 // Load returns the load during the period.
 func (p *Period) Load() Load {
 	return Load{
-		BusyPermille: uint64(1000 * float64(p.Busy) / float64(max(p.Ended-p.Began, 1))),
+		BusyPermille: permille(p.Busy, p.Ended-p.Began),
 		Cost:         cmp.Or(p.Took, p.Busy) / time.Duration(max(p.Commands, 1)),
 	}
+}
+
+func permille(part, whole time.Duration) uint64 {
+	if whole <= 0 {
+		return 0
+	}
+	return uint64(1000 * float64(part) / float64(whole))
 }
 
 // isClearlyBelow reports whether a replica with the load l would do better than one with the other.
@@ -84,10 +91,12 @@ type report struct {
 // NoteOwn takes this replica's latest period.
 func (c *Contest) NoteOwn(p Period) {
 	c.reports = slices.DeleteFunc(c.reports, func(r report) bool { return r.at < p.Began })
+
+	// The state machine may only have waited during a stall, so it is judged by the rest of the period.
+	p.Busy = max(p.Busy-p.Stalled, 0)
 	c.own = p.Load()
-	busy := c.own.BusyPermille
-	strained := busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille)
-	if strained && !p.Stalled {
+	busy := permille(p.Busy, p.Ended-p.Began-p.Stalled)
+	if busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille) {
 		c.strained++
 	} else {
 		c.strained = 0

@@ -124,7 +124,11 @@ func TestYieldingBacksOff(t *testing.T) {
 func TestStalledDisksAreNoSaturation(t *testing.T) {
 	contest, now := contestAfter(1, time.Second, true)
 	for i, want := range []core.ReplicaID{0, 0, 2} {
-		contest.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: time.Second, Stalled: i == 0})
+		p := Period{Began: now, Ended: now + time.Second, Commands: 100, Busy: time.Second}
+		if i == 0 {
+			p.Stalled = time.Second
+		}
+		contest.NoteOwn(p)
 		now += time.Second
 		contest.NotePeer(2, Load{300, 3 * ms}, now)
 		contest.NotePeer(3, Load{300, 3 * ms}, now)
