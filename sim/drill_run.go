@@ -89,7 +89,7 @@ func (d *driller) try(kind plan.Drill) {
 		case finished:
 			d.mark(check.MarkDrilled)
 			return
-		case d.promotedSince(&before): // a learner has returned, and the drill was meant for the earlier voters
+		case kind == plan.DrillPriority && d.promotedSince(&before): // the priority was meant for the earlier voters
 			return
 		case try == tries:
 			d.failAt(Liveness, leader, PropertyPromises, fmt.Sprintf(
