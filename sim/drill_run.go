@@ -256,15 +256,27 @@ func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.Repl
 // highest priority, and gives the leader another entry just before each tick at which that voter would have the whole
 // log.
 
-// preferTimeouts is how many election timeouts that may take: 8 after the election, plus a transfer.
-const preferTimeouts = 12
+// preferTimeouts is how many election timeouts that may take: 8 after the election, plus a transfer. After a
+// failed attempt, the leader waits for preferAgainTimeouts.
+const (
+	preferTimeouts      = 12
+	preferAgainTimeouts = 16
+)
 
 // prefer gives a voter the highest priority, and returns a function that reports whether it leads.
 func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 	l, updates := &d.hosts[leader], 0
+	target := &d.hosts[id-1]
+	installs := target.installs
+	leads := func() bool { return target.role.role == core.RoleLeader }
 	return func() bool {
-		if d.hosts[id-1].role.role == core.RoleLeader {
+		if leads() {
 			return true
+		}
+		if target.installs > installs {
+			// The leader compacts the drill's entries at once, and a voter declines a transfer while it installs a
+			// snapshot. Without more entries, the second attempt must succeed.
+			return d.await(preferTimeouts+preferAgainTimeouts, leads)
 		}
 		d.runUntil(max(d.now, l.clock.Next-1))
 		whole := updates == 0

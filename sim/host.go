@@ -29,6 +29,7 @@ type host struct {
 	jitter   choice.Stream
 	overlap  choice.Stream
 	timeouts uint64 // counts the random election timeouts drawn so far
+	installs int    // counts the snapshots received from leaders
 	disk     disk
 	applier  device // runs the tasks of the state machine
 
@@ -582,6 +583,7 @@ func (h *host) Submit(wr *replica.Write) {
 	}
 	if wr.ChunkSet && wr.Chunk.Last && !wr.SnapshotFailed {
 		w.result.SnapshotsInstalled++
+		h.installs++
 		if wr.Chunk.Snapshot.Size >= hugeBytes {
 			w.mark(check.MarkSnapshotHuge)
 		}

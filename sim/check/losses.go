@@ -3,6 +3,7 @@ package check
 import (
 	"slices"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -33,6 +34,8 @@ func (c *Checker) forget(i int, memberless bool) {
 //     may have voted.
 //   - All voters have the same configuration, which is committed and not joint, and every other replica is a member of
 //     it or knows no configuration.
+//   - Every quorum of an earlier configuration includes another of today's voters, or a machine that is gone. The
+//     replica passes through those configurations while it catches up, and must not win an election there.
 //   - No leader still holds one of its read requests. The replica may reuse its boot number, and would take the answer
 //     for that of a new request.
 //
@@ -73,7 +76,20 @@ func (c *Checker) MayForget(i int, before *replica.Durable) bool {
 		}
 	}
 	all = len(conf.Voters)
-	return 2*held > all
+	return 2*held > all && !c.hadQuorumWithout(i, conf.Voters)
+}
+
+// hadQuorumWithout reports whether replica i could get a quorum of any committed configuration, without the other voters.
+func (c *Checker) hadQuorumWithout(i int, voters []core.ReplicaID) bool {
+	var supporters []core.ReplicaID
+	for k := range c.replicas {
+		if id := c.replicas[k].id; k == i || (c.view.Installed(k) && !slices.Contains(voters, id)) {
+			supporters = append(supporters, id)
+		}
+	}
+	return slices.ContainsFunc(c.committedConfigurations, func(at int32) bool {
+		return spec.Quorum(&c.configurations[at].conf, func(id core.ReplicaID) bool { return slices.Contains(supporters, id) })
+	})
 }
 
 // SameMembers reports whether d, which replica i finds on its disk, has the members of
