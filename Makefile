@@ -128,9 +128,12 @@ other-lint: staticcheck
 # Run vet and staticcheck on the remaining modules. They compile other projects, which takes many minutes.
 ALL_MODULES = $(patsubst ./%/go.mod,%,$(filter-out ./go.mod,$(sort \
 	$(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print))))
-PEER_MODULES = $(filter-out adapter bench examples/sqlite kvserver/openapitest,$(ALL_MODULES))
+PEER_MODULES = $(filter-out adapter bench examples/sqlite,$(ALL_MODULES))
 MODULES = $(PEER_MODULES)
 modules: staticcheck
+ifneq ($(filter kvserver/openapitest,$(MODULES)),)
+	$(GO) generate -C kvserver/openapitest .
+endif
 	@set -e; for dir in $(MODULES); do echo "$$dir"; (cd "$$dir" && $(LINT)); done
 ifneq ($(filter bench/etcd,$(MODULES)),)
 	cd bench/etcd && $(call modfile,v37) && GOFLAGS="$$GOFLAGS -tags=v37" && $(GO) vet . && "$(STATICCHECK)" .
@@ -196,22 +199,21 @@ progsim-losses:
 		grep -qE '^exit code (1|4)$$' .cache/loss.txt; \
 	done
 
-# A short run of each tool: the two simulators, the goodput hunt, the model checker, and faults on real processes. A
-# failure leaves its files in simrun-out or nemesis-out.
+# A short run of the two simulators, the model checker, and faults on real processes. A failure
+# leaves its files in simrun-out or nemesis-out.
 campaign:
 	$(GO) run ./cmd/simrun hunt --seeds 500
 	$(GO) run ./cmd/simrun server hunt --seeds 250
 	$(GO) run ./cmd/simrun server hunt --seeds 50 --base 251 --twice
-	$(GO) run ./internal/cmd/goodput -seeds 100 -old none
 	$(GO) run ./cmd/simrun explore
 	$(GO) run ./cmd/nemesis --for 30s --quiet
 
-# The checks that compile too much for .ci/run: earlier releases, other projects, or another Go release. make release
-# and the nightly workflow run them.
+# The checks that compile too much for .ci/run: earlier releases, other projects, or another Go release or runtime.
+# make release and the nightly workflow run them.
 slow-checks: export SEAWORTHY_SLOW = 1
 slow-checks: export SEAWORTHY_FULL =
 slow-checks: DIRS =
-slow-checks: modules newer-go progsim-examples installed release-tests old-releases
+slow-checks: modules openapi newer-go progsim-own progsim-examples installed release-tests old-releases
 
 # Upgrade from earlier releases, and compare goodput with the latest. Commit 3456f39 is v0.2.0.
 old-releases:
@@ -414,8 +416,8 @@ arch:
 	else echo "arm64       skipped: no qemu-aarch64-static (package qemu-user-static)"; fi
 
 # Generate a client from kvserver/openapi.yaml, and use every operation against kvd (in a separate module).
-openapi: staticcheck
-	cd kvserver/openapitest && $(GO) generate . && $(LINT) && $(GO) test -count 1 .
+openapi:
+	cd kvserver/openapitest && $(GO) generate . && $(GO) test -count 1 .
 
 # Test the Windows build under Wine. .ci/wine lists the packages that it needs.
 wine:

@@ -16,7 +16,7 @@ import (
 // With the planted bug, two of four replicas count as a majority. Both halves then accept writes, and those of one half
 // are lost. The clients notice that, and replaying the processes' recordings shows which committed entry was lost.
 func TestRecordedBug(t *testing.T) {
-	testsize.Rebuilds(t)
+	testsize.FullOnly(t)
 	bank, err := bugbank.Open("..", filepath.Join("..", "testdata", "bugs"))
 	if err != nil {
 		t.Fatal(err)

@@ -180,7 +180,7 @@ func TestPrograms(t *testing.T) {
 }
 
 func TestDefectsAreFound(t *testing.T) {
-	testsize.Slow(t)
+	testsize.FullOnly(t)
 	test := program.Test{Package: ".", Name: "TestPrograms"}
 	r, err := test.Build(t.Context(), t.TempDir())
 	if errors.Is(err, toolchain.ErrUnsupported) {

@@ -79,7 +79,7 @@ var sampleRows = []string{"B015", "B218", "B114", "B228", "C5"}
 
 // The sample bugs are found within their seed budgets, and each failure can be replayed.
 func TestBugsAreFound(t *testing.T) {
-	testsize.Rebuilds(t)
+	testsize.FullOnly(t)
 	b := openBank(t)
 	unmutated, err := BuildUnmutated(t.Context(), root, t.TempDir())
 	if err != nil {

@@ -154,7 +154,7 @@ func main() { s, err := Judge(2, 4, nil); println(s, err != nil) }
 
 // All of the code can be instrumented, and a hunt without an active mutant passes and records its coverage.
 func TestBranches(t *testing.T) {
-	testsize.Rebuilds(t)
+	testsize.FullOnly(t)
 	ctx := context.Background()
 	s, err := Mutate(ctx, "../..", t.TempDir())
 	if err != nil {

@@ -41,7 +41,7 @@ func TestFixed(t *testing.T) { simulate(t, 1000) }
 
 // A test in a module outside the checkout is hunted in shards, merged, shrunk and replayed.
 func TestProgramCommands(t *testing.T) {
-	testsize.VerySlow(t)
+	testsize.FullOnly(t)
 	if tools, err := toolchain.Prepare(t.Context(), ".", t.TempDir(), nil); err == nil && tools.Inexact != nil {
 		t.Skip(tools.Inexact)
 	}

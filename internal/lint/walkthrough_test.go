@@ -20,7 +20,7 @@ import (
 
 // The README's console blocks and the tutorial work as printed. They run in turn, because both use the ports of dev.
 func TestWalkthroughs(t *testing.T) {
-	testsize.VerySlow(t)
+	testsize.FullOnly(t)
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip(err)
 	}

@@ -112,7 +112,7 @@ func awaitProgress(t *testing.T, counter func() int) {
 // An unchanged service moves from each release to today's library, one replica at a time and under writes. One replica
 // is rolled back on the way, one starts from a snapshot of the release, and one replays its whole log.
 func TestRollingUpgradeOfAService(t *testing.T) {
-	testsize.Rebuilds(t)
+	testsize.FullOnly(t)
 	releases := must(gocmd.Releases("../../.."))[1:] // v0.1.0 has no services
 	if !testsize.Full() {
 		releases = releases[len(releases)-1:] // Each release has to be compiled.

@@ -63,7 +63,7 @@ func coreBugs(t *testing.T, pattern string) []*bugbank.Bug {
 
 // Figure 8 and the membership bug of 2015 are found by the damage that they do, not by a rule that names them.
 func TestFamousBugsAreFoundByTheirConsequences(t *testing.T) {
-	testsize.Rebuilds(t)
+	testsize.FullOnly(t)
 	bugs := coreBugs(t, "B072|S2")
 	if len(bugs) != 2 {
 		t.Fatalf("the bank has %d of the two bugs", len(bugs))

@@ -50,12 +50,12 @@ func VerySlow(t testing.TB) {
 	Slow(t)
 }
 
-// Rebuilds is VerySlow for a test that compiles much of the library again, such as with a planted bug or at an earlier
-// release. Such a test runs only at full size, or if -run has selected it.
-func Rebuilds(t testing.TB) {
+// FullOnly is VerySlow for a test that runs only at full size, or if -run has selected it. It suits a test that hunts
+// planted bugs or compiles the library again, which checks a tool more than it checks a change.
+func FullOnly(t testing.TB) {
 	t.Helper()
 	if !Full() && !isSelected() {
-		t.Skip("this test compiles the library again; SEAWORTHY_FULL=1 runs it")
+		t.Skip("this test is very slow; SEAWORTHY_FULL=1 runs it")
 	}
 	VerySlow(t)
 }

@@ -19,7 +19,7 @@ import (
 
 // A planted bug is found, shrunk, saved and replayed with the same hash.
 func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
-	testsize.Rebuilds(t)
+	testsize.FullOnly(t)
 	bank, err := bugbank.Open("../../../..", "../../../../"+bugbank.ProcessesDir)
 	must(t, err)
 	bug, err := bank.Bug("R3")
