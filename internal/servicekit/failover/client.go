@@ -70,7 +70,7 @@ func New(config Config) (*Client, error) {
 		}
 	}
 	transport := &bearer.Transport{Tokens: config.Tokens, Transport: &http.Transport{MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial}}
+		IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial, WriteBufferSize: writeBufferBytes}}
 	if tokens := []string{config.Token}; config.Tokens == nil {
 		transport.Tokens = func() []string { return tokens }
 	}

@@ -21,6 +21,8 @@ const (
 	lingerMax  = time.Millisecond
 	// sharedBytesMax is the size of the largest call that joins a batch. A larger one would delay the others.
 	sharedBytesMax = 16 << 10
+	// writeBufferBytes lets a usual batch of writes leave in one system call, without a temporary buffer.
+	writeBufferBytes = 32 << 10
 	// refusedTime is how long calls go alone after a batch has met something that does not serve the route.
 	refusedTime = 10 * time.Second
 )
