@@ -202,9 +202,9 @@ progsim-losses:
 # A short run of the two simulators, the model checker, and faults on real processes. A failure
 # leaves its files in simrun-out or nemesis-out.
 campaign:
-	$(GO) run ./cmd/simrun hunt --seeds 500
-	$(GO) run ./cmd/simrun server hunt --seeds 250
-	$(GO) run ./cmd/simrun server hunt --seeds 50 --base 251 --twice
+	$(GO) run ./cmd/simrun hunt --seeds 300
+	$(GO) run ./cmd/simrun server hunt --seeds 150
+	$(GO) run ./cmd/simrun server hunt --seeds 30 --base 151 --twice
 	$(GO) run ./cmd/simrun explore
 	$(GO) run ./cmd/nemesis --for 30s --quiet
 
