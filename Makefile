@@ -18,7 +18,7 @@ BASE     ?= 1
 FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
-.PHONY: all staticcheck check fix test race quick-race alerts newer-go newest-bbolt adapter raise-adapter sqlite bench-tests other-lint \
+.PHONY: all staticcheck check fix test race alerts newer-go newest-bbolt adapter raise-adapter sqlite bench-tests other-lint \
 	modules changed-modules record-modules module-tests progsim-examples progsim-own progsim-peers progsim-programs \
 	progsim-losses mixed-hunt campaign slow-checks old-releases deep-checks patched-runtime sweeps controls guided-hunt \
 	nemesis-five benchmarks-run redis-clients overload vuln actionlint release release-tests installed tags fuzz nemesis \
@@ -55,11 +55,6 @@ test:
 SLOW = 1
 race:
 	SEAWORTHY_SLOW=$(SLOW) $(GO) test -race -short -timeout 60m $(PACKAGES)
-
-# The part of make race that .ci/run has time for.
-quick-race:
-	$(MAKE) race SLOW= PACKAGES='./server ./server/internal/... ./client'
-	$(MAKE) race PACKAGES='-run Script ./kvserver/internal/redisapi'
 
 # Test the alerting rules. It needs promtool.
 alerts:
