@@ -94,8 +94,9 @@ func (c *Contest) NoteOwn(p Period) {
 
 	// The state machine may only have waited during a stall, so it is judged by the rest of the period.
 	p.Busy = max(p.Busy-p.Stalled, 0)
+	p.Ended -= p.Stalled
 	c.own = p.Load()
-	busy := permille(p.Busy, p.Ended-p.Began-p.Stalled)
+	busy := c.own.BusyPermille
 	if busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille) {
 		c.strained++
 	} else {

@@ -137,3 +137,19 @@ func TestStalledDisksAreNoSaturation(t *testing.T) {
 		}
 	}
 }
+
+// A follower's report includes its own waits for the disk.
+func TestSaturationBetweenStallsCountsInFull(t *testing.T) {
+	var contest Contest
+	var now time.Duration
+	for range strainedPeriods {
+		contest.NoteOwn(Period{Began: now, Ended: now + time.Second, Commands: 50, Took: time.Second, Busy: time.Second,
+			Stalled: 500 * ms})
+		now += time.Second
+	}
+	contest.NotePeer(2, Load{500, 5 * ms}, now)
+	contest.NotePeer(3, Load{500, 5 * ms}, now)
+	if got := contest.Winner(now, three, twoMillis, anyPeer); got != 2 {
+		t.Errorf("the winner is %d, want 2", got)
+	}
+}
