@@ -267,13 +267,13 @@ const (
 func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 	l, updates := &d.hosts[leader], 0
 	target := &d.hosts[id-1]
-	installs := target.installs
+	installs, aborts := target.installs, l.aborts
 	leads := func() bool { return target.role.role == core.RoleLeader }
 	return func() bool {
 		if leads() {
 			return true
 		}
-		if target.installs > installs {
+		if target.installs > installs && l.aborts > aborts {
 			// The leader compacts the drill's entries at once, and a voter declines a transfer while it installs a
 			// snapshot. Without more entries, the second attempt must succeed.
 			return d.await(preferTimeouts+preferAgainTimeouts, leads)

@@ -30,6 +30,7 @@ type host struct {
 	overlap  choice.Stream
 	timeouts uint64 // counts the random election timeouts drawn so far
 	installs int    // counts the snapshots received from leaders
+	aborts   int    // counts the leadership transfers that it has aborted
 	disk     disk
 	applier  device // runs the tasks of the state machine
 
@@ -679,6 +680,8 @@ func (h *host) Event(e core.Event) {
 		if h.diskStalled() {
 			w.mark(check.MarkDiskStallTransfer)
 		}
+	case core.EventTransferAborted:
+		h.aborts++
 	}
 }
 
