@@ -53,13 +53,19 @@ func (s *succession) advance() {
 // stallCommits is how many times as long as the latest commit a pause must last to count as a stall.
 const stallCommits = 4
 
+// commitsStall reports whether the current pause is a stall. At the end of a period, a short pause may be the start of one.
 func (s *succession) commitsStall() bool {
-	return s.timings.currentPause() >= max(s.electionTimeout(), stallCommits*s.commitTime())
+	pause := s.timings.currentPause()
+	return pause >= stallCommits*s.commitTime() && (pause >= s.electionTimeout() || s.isPeriodOver())
+}
+
+func (s *succession) isPeriodOver() bool {
+	return s.now-s.began >= fitness.PeriodElections*s.electionTimeout()
 }
 
 // measure ends the current period, if it is over.
 func (s *succession) measure() {
-	if s.now-s.began < fitness.PeriodElections*s.electionTimeout() {
+	if !s.isPeriodOver() {
 		return
 	}
 	totals := s.meter.Totals(time.Now())

@@ -92,9 +92,17 @@ type report struct {
 func (c *Contest) NoteOwn(p Period) {
 	c.reports = slices.DeleteFunc(c.reports, func(r report) bool { return r.at < p.Began })
 
-	// The state machine may only have waited during a stall, so it is judged by the rest of the period.
-	p.Busy = max(p.Busy-p.Stalled, 0)
-	p.Ended -= p.Stalled
+	if length := p.Ended - p.Began; length-p.Stalled < length/PeriodElections {
+		c.strained = 0 // less than an election timeout is too short to measure
+		return
+	}
+	if p.Stalled > 0 {
+		// The state machine may only have waited, so it is judged by the rest of the period. The time of its batches
+		// includes the whole stall, even if that began in an earlier period.
+		p.Ended -= p.Stalled
+		p.Busy = max(p.Busy-p.Stalled, 0)
+		p.Took = min(p.Took, p.Busy)
+	}
 	c.own = p.Load()
 	busy := c.own.BusyPermille
 	if busy >= saturatedPermille || (p.Delayed && busy >= delayingPermille) {

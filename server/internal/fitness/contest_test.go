@@ -153,3 +153,19 @@ func TestSaturationBetweenStallsCountsInFull(t *testing.T) {
 		t.Errorf("the winner is %d, want 2", got)
 	}
 }
+
+func TestBacklogAfterAStallIsNoSlowness(t *testing.T) {
+	for _, p := range []Period{
+		{Commands: 100, Took: 1200 * ms, Stalled: 600 * ms},
+		{Commands: 18, Took: 900 * ms, Stalled: 800 * ms}, // most of the backlog is in a batch that has not ended
+	} {
+		contest, now := contestAfter(1, time.Second, true)
+		p.Began, p.Ended, p.Busy = now, now+time.Second, time.Second
+		contest.NoteOwn(p)
+		contest.NotePeer(2, Load{300, 4 * ms}, p.Ended)
+		contest.NotePeer(3, Load{300, 4 * ms}, p.Ended)
+		if got := contest.Winner(p.Ended, three, twoMillis, anyPeer); got != 0 {
+			t.Errorf("after a stall of %v, the winner is %d, which is no faster", p.Stalled, got)
+		}
+	}
+}
