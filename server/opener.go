@@ -65,7 +65,7 @@ func (o *opener) open(host replica.Host) (err error) {
 	o.files = &shortage.Dir{Dir: o.dir.Files(), Shortages: o.shortages,
 		Closed: o.lifetime.closed, ErrClosed: ErrClosed}
 	storage := &datadir.StorageOptions{Files: o.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
-		Journal: c.env.Journal, Logger: o.logger, Repaired: o.noteRepaired}
+		Journal: c.env.Journal, Logger: o.logger, Repaired: o.noteRepaired, Retry: o.files.Retry}
 	options, err := o.resume(isNew) // no snapshot interval: package logspace decides
 	if err != nil {
 		return err

@@ -47,6 +47,8 @@ type StorageOptions struct {
 	Logger       *slog.Logger
 	// Repaired, if not nil, is called for each repair that opening a storage has made.
 	Repaired func(replica.Repair)
+	// Retry repeats an update of the identity file while it lacks space or a file descriptor. Own requires it.
+	Retry func(update func() error) error
 	// LoadBytes is wal.Options.LoadBytes. Zero means as little as possible.
 	LoadBytes uint64
 }
@@ -82,7 +84,7 @@ func (d *Dir) selectStorage(o *StorageOptions) (Storage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("server: Config.Storage: %w", err)
 	}
-	return &ownStorage{Storage: own, dir: d, record: record}, nil
+	return &ownStorage{Storage: own, dir: d, retry: o.Retry, record: record}, nil
 }
 
 // newLog returns the write-ahead log, unopened.
@@ -171,6 +173,7 @@ type StorageRecord struct {
 type ownStorage struct {
 	replica.Storage
 	dir     *Dir
+	retry   func(update func() error) error
 	record  StorageRecord
 	boot    core.Boot
 	written int64
@@ -217,7 +220,10 @@ func (o *ownStorage) Sync(upto uint64) error {
 		return err
 	}
 	o.record.Used = true
-	return o.dir.Update(func(i *Identity) { i.Storage = new(o.record) })
+	// An error from Sync halts the replica, which a shortage must not do.
+	return o.retry(func() error {
+		return o.dir.Update(func(i *Identity) { i.Storage = new(o.record) })
+	})
 }
 
 // ReadCompressed implements Storage. The application's storage has only uncompressed data to offer.

@@ -109,6 +109,9 @@ func (d *Dir) beginCall() *atomic.Uint64 {
 
 func endCall(ended *atomic.Uint64) { ended.Add(1) }
 
+// Retry repeats op while it fails for lack of a descriptor or of disk space. It is for other files that the log waits for.
+func (d *Dir) Retry(op func() error) error { return d.retry(true, op) }
+
 // retry repeats op while it fails for lack of a descriptor or, if space is set, of disk space.
 func (d *Dir) retry(space bool, op func() error) error {
 	for pause := Retry(0); ; pause = Retry(pause) {

@@ -1,0 +1,70 @@
+package server
+
+import (
+	"fmt"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// falteringSystem is a machine that fails to replace a file when its countdown reaches zero.
+type falteringSystem struct {
+	steadySystem
+	countdown *atomic.Int64
+	err       error
+}
+
+func (s falteringSystem) ReplaceFile(path string, content []byte) error {
+	if s.countdown.Add(-1) == 0 {
+		return s.err
+	}
+	return s.steadySystem.ReplaceFile(path, content)
+}
+
+func TestJoinSurvivesAShortageAtEachUpdateOfTheIdentity(t *testing.T) {
+	t.Parallel()
+	for _, own := range []bool{false, true} {
+		for _, shortage := range []error{vfs.ErrFull, syscall.EMFILE} {
+			t.Run(fmt.Sprintf("own storage %v, %v", own, shortage), func(t *testing.T) {
+				update := int64(1)
+				for joinWithShortage(t, own, shortage, update) {
+					update++
+				}
+				if update == 1 {
+					t.Error("no update has failed")
+				}
+			})
+		}
+	}
+}
+
+// joinWithShortage fails one update, and reports whether the joining replica has made so many.
+func joinWithShortage(t *testing.T, ownStorage bool, shortage error, update int64) (failed bool) {
+	inLab(t, func(l *lab) {
+		countdown := new(atomic.Int64)
+		t.Cleanup(system.Mount(l.dirOf(2), falteringSystem{countdown: countdown, err: shortage}))
+		storage := tallyInMemory
+		if ownStorage {
+			storage = storageIn(l.path("storage"))
+		}
+		leader := l.start(1, foundedBy(1), tallyInMemory)
+		l.count(leader, 1)
+
+		joiner := l.start(2, foundedBy(), storage)
+		countdown.Store(update)
+		l.change(leader, confchange.AddLearner, 2)
+		time.Sleep(3 * time.Second)
+		l.must(joiner.Err())
+		l.wantCount(joiner, 1)
+		if ownStorage && !joiner.disk.dir.Identity().Storage.Used {
+			t.Errorf("after update %d has failed, the storage does not count as used", update)
+		}
+		failed = countdown.Load() <= 0
+	})
+	return failed
+}
