@@ -130,6 +130,7 @@ func (d *Dir) retry(space bool, op func() error) error {
 		}
 		select {
 		case <-d.Closed:
+			d.Shortages.active[kind].Store(false) // Set would log that the resource is available again
 			return err
 		case <-time.After(pause):
 		}

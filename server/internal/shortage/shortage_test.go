@@ -1,9 +1,14 @@
 package shortage
 
 import (
+	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 func TestGateFollowsTheFreeSpace(t *testing.T) {
@@ -44,5 +49,20 @@ func TestGateForgetsItsFailuresOnceTheReplicaHasCaughtUp(t *testing.T) {
 			t.Errorf("in round %d, the pauses take %v and %v", round, first, second)
 		}
 		g.Reset()
+	}
+}
+
+func TestCloseDoesNotLogTheEndOfAShortage(t *testing.T) {
+	var log strings.Builder
+	closed := make(chan struct{})
+	close(closed)
+	d := Dir{Shortages: &Tracker{Logger: slog.New(slog.NewTextHandler(&log, nil))}, Closed: closed}
+	d.Started.Store(true)
+
+	if err := d.Retry(func() error { return vfs.ErrFull }); !errors.Is(err, vfs.ErrFull) {
+		t.Errorf("the error is %v, want ErrFull", err)
+	}
+	if got := log.String(); !strings.Contains(got, "the disk is full") || strings.Contains(got, "free space again") {
+		t.Errorf("the log has %q, want only the start of the shortage", got)
 	}
 }
