@@ -112,8 +112,8 @@ func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
 
 	// A request that is already met still hastens the retry that a failed save has left.
 	waits := q.Index > u.newest.Index || (!q.Data && u.owed > u.newest.Index)
-	if q.Urgent && waits {
-		u.retryAt = 0
+	if q.Urgent && waits && u.retryAt != 0 {
+		u.retryAt, u.forgetAt = 0, c.view.Ticks(i)+1
 	}
 }
 

@@ -43,6 +43,9 @@ type upkeep struct {
 	failures uint32
 	retryAt  uint64
 	before   core.Index
+	// forgetAt is the tick after an urgent request has ended that delay, or zero. If there is nothing to save by then, the
+	// failures are forgotten, as at retryAt.
+	forgetAt uint64
 	// owed follows the snapshot that was the latest when a save failed. If there is nothing to save when the retry is due,
 	// the retry comes with the next entry, unless a snapshot from the leader covers owed by then.
 	owed core.Index
@@ -112,6 +115,8 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, t.Snapshot.Index, true, 0, false, false, 0
 		u.estimated = false
 		u.owed = 0
+		c.forgetFailures(i)
+		u.forgetAt = 0
 	}
 	return nil
 }
@@ -193,9 +198,17 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 	return nil
 }
 
+// forgetFailures resets the count of failed saves, if replica i had nothing to save at the tick forgetAt.
+func (c *Checker) forgetFailures(i int) {
+	u := &c.replicas[i].upkeep
+	if u.forgetAt != 0 && c.view.Ticks(i) >= u.forgetAt && u.before <= c.replicas[i].st.Snapshot.Index {
+		u.forgetAt, u.failures = 0, 0
+	}
+}
+
 // pending reports whether checkUpkeep has anything to look at.
 func (u *upkeep) pending() bool {
-	return u.durable || u.due || u.retryAt != 0 || u.stirred || u.requested.Index != 0
+	return u.durable || u.due || u.retryAt != 0 || u.forgetAt != 0 || u.stirred || u.requested.Index != 0
 }
 
 // checkRequested: a request stands until a snapshot meets it or a save fails, even if nothing else happens.
@@ -247,8 +260,9 @@ func (c *Checker) checkUpkeep(i int) *violation {
 			}
 			u.retryAt, u.failures = 0, 0
 		}
-		u.before = u.handed
 	}
+	c.forgetFailures(i)
+	u.before = u.handed
 	if u.stirred {
 		u.stirred = false
 		return c.checkReleased(i, false)
