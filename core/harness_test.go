@@ -196,6 +196,11 @@ func (c *testCluster) step(id ReplicaID, in Input) {
 		}
 	}
 	for _, m := range out.Messages {
+		for i := range out.Released {
+			if m.Kind == KindInstallSnapshot && m.InstallSnapshot.Snapshot.Same(&out.Released[i]) {
+				c.t.Fatalf("replica %d sends %v, and has released that snapshot", id, &m)
+			}
+		}
 		m.AppendEntries.Entries = slices.Clone(m.AppendEntries.Entries)
 		c.flight = append(c.flight, m)
 	}

@@ -548,6 +548,9 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 	if r.role == RoleLeader {
 		r.advanceChange(out)
 	}
+	if len(out.Released) > 0 && r.cfg.follows(rulesOfV08) {
+		dropReleasedChunks(out)
+	}
 	for i := range out.Refusals {
 		// The message that deposed this leader may have named the new one.
 		if f := &out.Refusals[i]; f.Reason != RefusedTransferring {

@@ -1,6 +1,10 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/progress"
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
 
 // Snapshots (dissertation §5). The host takes local snapshots and reports them to the core. A follower that lags too
 // far behind receives the leader's latest snapshot in chunks; stream.go has their flow control. Each response reports how
@@ -119,6 +123,16 @@ func (r *Raft) releaseSending(out *Ready) {
 	if !r.lead.sending.IsZero() && !r.streams(&r.lead.sending) {
 		out.Released = append(out.Released, r.lead.sending)
 		r.lead.sending = Snapshot{}
+	}
+}
+
+// dropReleasedChunks withdraws the chunks whose snapshot was released later in the same step, for example because the
+// leader stepped down. The host may delete that snapshot before it reads the data of the chunks.
+func dropReleasedChunks(out *Ready) {
+	for i := range out.Released {
+		out.Messages = slices.DeleteFunc(out.Messages, func(m Message) bool {
+			return m.Kind == KindInstallSnapshot && m.InstallSnapshot.Snapshot.Same(&out.Released[i])
+		})
 	}
 }
 

@@ -167,6 +167,7 @@ type hostMonitor interface {
 	sentToLayer(m *core.Message) // the replica has sent m, which a user's layer may drop
 	snapshotRejected(s *core.Snapshot)
 	snapshotUnreadable(s *core.Snapshot)
+	chunkRead(s *core.Snapshot)
 	applied(e *core.Entry, time uint64, reply []byte)
 	ranTask(t *replica.Task)
 	skippedTask(t *replica.Task)

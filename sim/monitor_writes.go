@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -35,4 +36,16 @@ func (mon *replicaMonitor) checkWritesUnchanged(seq uint64) {
 		}
 	}
 	mon.owned = append(mon.owned[:0], mon.owned[n:]...)
+}
+
+// chunkRead checks that s has not been released. Storage may delete a snapshot as soon as it has the write that
+// releases it.
+func (mon *replicaMonitor) chunkRead(s *core.Snapshot) {
+	for _, o := range mon.owned {
+		for i := range o.write.Released {
+			if o.write.Released[i].Same(s) {
+				mon.fail(PropertyPromises, "it sends the snapshot up to %v, which write %d has released", s.EntryID, o.write.Seq)
+			}
+		}
+	}
 }
