@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
 
 // stallingCluster is a slowCluster whose persistent state machines share their disks with the logs.
@@ -77,6 +78,35 @@ func TestLeaderIsKeptIfItsMachineWaitsForStalledDisks(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestShortPauseIsAStallOnlyAtTheEndOfAPeriod(t *testing.T) {
+	inStallingCluster(t, 0, func(c *stallingCluster) {
+		done := make(chan struct{})
+		c.leader.inbox.onLoop(func() {
+			defer close(done)
+			state := *c.leader.comparison.raftState
+			timeout := state.electionTimeout()
+			period, commit := fitness.PeriodElections*timeout, timeout/100
+			for _, tt := range []struct {
+				now, pause time.Duration
+				stalls     bool
+			}{
+				{period / 2, timeout, true},
+				{period / 2, timeout / 2, false},
+				{period, timeout / 2, true},
+				{period, commit, false},
+			} {
+				state.now = tt.now
+				s := succession{raftState: &state, timings: &timings{raftState: &state, lastCommit: commit}}
+				s.timings.pauses.Note(tt.now-tt.pause, false, true)
+				if got := s.commitsStall(); got != tt.stalls {
+					t.Errorf("after %v of a period of %v, a pause of %v is a stall: %t", tt.now, period, tt.pause, got)
+				}
+			}
+		})
+		<-done
+	})
 }
 
 func TestLeaderWithASlowPersistentMachineYields(t *testing.T) {
