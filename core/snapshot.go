@@ -69,13 +69,13 @@ func (r *Raft) checkTaken(s *Snapshot) HaltReason {
 	return HaltNone
 }
 
-// releaseIfObsolete releases s if it is not later than the latest snapshot, and reports
-// whether that is so.
+// releaseIfObsolete reports whether s is not later than the latest snapshot. If so, it releases s, unless the host has
+// only repeated its report of a snapshot that is in use.
 func (r *Raft) releaseIfObsolete(s *Snapshot, out *Ready) bool {
 	if s.Index > r.snapshot.Index {
 		return false
 	}
-	if !s.Same(&r.snapshot) {
+	if !s.Same(&r.snapshot) && !s.Same(&r.lead.sending) {
 		out.Released = append(out.Released, *s)
 	}
 	return true

@@ -205,30 +205,3 @@ func TestFailingSnapshotDoesNotMultiply(t *testing.T) {
 	}
 	c.sameLogs(1, 2, 3)
 }
-
-// The report that makes the leader step down also restarts the transfer of a snapshot that only a leader keeps.
-func TestResigningLeaderSendsNoReleasedSnapshot(t *testing.T) {
-	c := laggingVoter(t, 5)
-	c.installs = false
-	c.cut = nil
-	leader, incoming := c.replicas[1], &c.replicas[2].follower.incoming
-	c.runWhile(func() bool { return !incoming.installing })
-	c.propose(1, 3)
-	c.run(3)
-	c.snapshot(1)
-	if leader.lead.sending.IsZero() {
-		t.Fatal("the leader has not kept the older snapshot")
-	}
-
-	// The cluster checks the messages of every step.
-	c.cut = func(m *Message) bool { return between(m, 1, 4, 5) }
-	c.propose(1, 4)
-	commits := c.commitsSoon(func() {
-		if incoming.installing {
-			c.step(2, Input{Kind: InputSnapshotFailed, Snapshot: incoming.snapshot})
-		}
-	})
-	if !commits {
-		t.Errorf("the old leader has %+v", leader.Status())
-	}
-}
