@@ -66,6 +66,15 @@ func (s *Tracker) Set(kind Kind, active bool) {
 	}
 }
 
+// endWait ends the shortage that a call has waited for. Only its success shows that the resource is available again.
+func (s *Tracker) endWait(kind Kind, err error) {
+	if err != nil {
+		s.active[kind].Store(false)
+		return
+	}
+	s.Set(kind, false)
+}
+
 // Any reports whether there is a shortage.
 func (s *Tracker) Any() bool {
 	for i := range s.active {
@@ -113,9 +122,10 @@ func endCall(ended *atomic.Uint64) { ended.Add(1) }
 func (d *Dir) Retry(op func() error) error { return d.retry(true, op) }
 
 // retry repeats op while it fails for lack of a descriptor or, if space is set, of disk space.
-func (d *Dir) retry(space bool, op func() error) error {
+func (d *Dir) retry(space bool, op func() error) (err error) {
 	for pause := Retry(0); ; pause = Retry(pause) {
-		err, kind := op(), overwrite
+		err = op()
+		kind := overwrite
 		if resources.OutOfDescriptors(err) {
 			kind = descriptors
 		} else if !space || !errors.Is(err, vfs.ErrFull) {
@@ -126,11 +136,10 @@ func (d *Dir) retry(space bool, op func() error) error {
 		}
 		if !d.Shortages.active[kind].Load() {
 			d.Shortages.Set(kind, true)
-			defer d.Shortages.Set(kind, false)
+			defer func() { d.Shortages.endWait(kind, err) }()
 		}
 		select {
 		case <-d.Closed:
-			d.Shortages.active[kind].Store(false) // Set would log that the resource is available again
 			return err
 		case <-time.After(pause):
 		}

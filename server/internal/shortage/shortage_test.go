@@ -66,3 +66,22 @@ func TestCloseDoesNotLogTheEndOfAShortage(t *testing.T) {
 		t.Errorf("the log has %q, want only the start of the shortage", got)
 	}
 }
+
+func TestOnlySuccessLogsTheEndOfAShortage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, second := range []error{nil, errors.New("input/output error")} {
+			var log strings.Builder
+			d := Dir{Shortages: &Tracker{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+			d.Started.Store(true)
+
+			next := vfs.ErrFull
+			err := d.Retry(func() (err error) {
+				err, next = next, second
+				return err
+			})
+			if err != second || d.Shortages.Any() || strings.Contains(log.String(), "free space again") != (second == nil) {
+				t.Errorf("after %v, the error is %v, the shortage lasts: %t, and the log has %q", second, err, d.Shortages.Any(), &log)
+			}
+		}
+	})
+}
