@@ -64,9 +64,9 @@ func (h *host) retain() bool {
 		h.retention = t
 		exercised.Note(&h.w.fields, &h.retention)
 	}
-	before := h.writes.submitted
+	before := h.writesAsked()
 	h.monitor.passRetention(t)
-	return h.writes.submitted != before
+	return h.writesAsked() != before
 }
 
 // appendFetch appends a write that reads entries, possibly with a fault.

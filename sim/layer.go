@@ -126,6 +126,14 @@ func (o layerOutput) Answer(a *replica.Answer) {
 	o.Host.Answer(a)
 }
 
+// writesAsked returns how many writes the replica has submitted, including those that a layer has not passed on yet.
+func (h *host) writesAsked() uint64 {
+	if h.layer != nil {
+		return uint64(h.layer.asked.writes)
+	}
+	return h.writes.submitted
+}
+
 // endTurn flushes the layer, and reports whether that passed anything on.
 func (h *host) endTurn() bool {
 	l := h.layer

@@ -93,3 +93,34 @@ func TestOwnHost(t *testing.T) {
 		t.Errorf("no Host: %v: %+v", r.Verdict, r.Failure)
 	}
 }
+
+// A backlogWatcher is a gatherer that counts the writes whose only purpose is to give up the backlog.
+type backlogWatcher struct {
+	gatherer
+	keepBytes uint64
+	givenUp   *int
+}
+
+func (b *backlogWatcher) Submit(w *replica.Write) {
+	if w.Keep != 0 && w.KeepBytes < b.keepBytes && !w.ChangesLog() && !w.HardStateSet && w.Fetch == nil {
+		*b.givenUp++
+	}
+	b.keepBytes = w.KeepBytes
+	b.gatherer.Submit(w)
+}
+
+// The simulator sets the retention at the end of a turn, when it has already flushed the layer once.
+func TestLayerIsFlushedAfterAChangeOfRetention(t *testing.T) {
+	turns, givenUp := 0, 0
+	for seed := uint64(37); givenUp == 0; seed++ {
+		if seed > 500 {
+			t.Fatal("no replica has given up its backlog")
+		}
+		r := Run(&Options{Seed: seed, Host: func(_ core.ReplicaID, next replica.Host) replica.Host {
+			return &backlogWatcher{gatherer: gatherer{Host: next, turns: &turns}, givenUp: &givenUp}
+		}})
+		if r.Failure != nil {
+			t.Fatalf("seed %d: %s", seed, r.Failure.Detail)
+		}
+	}
+}
