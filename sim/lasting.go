@@ -28,6 +28,10 @@ type lastingFault struct {
 // firstFreeSlot is above all slots of the nemesis, which has one for each of its concurrent faults.
 const firstFreeSlot = 1 << 20
 
+// lastingMax bounds the faults whose ends are awaited, because every step examines each of them. Further faults appear in
+// the trace without an end.
+const lastingMax = 256
+
 // emitLasting emits the TraceFault of f. words are the event's last two words.
 func (w *world) emitLasting(f lastingFault, words [2]uint64) {
 	w.fold(TraceFault, f.replica, uint64(f.kind), uint64(f.slot), words[0], words[1])
@@ -43,13 +47,16 @@ func (w *world) publishLasting(f lastingFault, words [2]uint64) {
 			f.slot++
 		}
 	}
-	w.lasting = append(w.lasting, f)
+	awaited := len(w.lasting) < lastingMax
+	if awaited {
+		w.lasting = append(w.lasting, f)
+	}
 
 	detail := f.what
 	if nanos := words[1]; nanos > 0 {
 		detail = strings.TrimPrefix(detail+", for "+show.Seconds(nanos), ", ")
 	}
-	w.publish(TraceEvent{Kind: TraceFault, Replica: f.replica, Lasts: true, Detail: detail,
+	w.publish(TraceEvent{Kind: TraceFault, Replica: f.replica, Lasts: awaited, Detail: detail,
 		Words: [4]uint64{uint64(f.kind), uint64(f.slot), words[0], words[1]}})
 }
 

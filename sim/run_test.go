@@ -110,6 +110,24 @@ func TestLivelockIsFound(t *testing.T) {
 	}
 }
 
+// Each step examines the faults that last, so without a bound such a run would take hours to reach its verdict.
+func TestLastingFaultsAreBounded(t *testing.T) {
+	s := Bench()
+	s.Nemesis.EveryNanos, s.Nemesis.Cascade = 0, 0
+	open, most := 0, 0
+	Run(&Options{Seed: 1, Scenario: &s, Until: 5000, Trace: func(e *TraceEvent) {
+		if e.Kind == TraceFault && e.Lasts {
+			open++
+		} else if e.Kind == TraceFaultEnd {
+			open--
+		}
+		most = max(most, open)
+	}})
+	if most != lastingMax {
+		t.Errorf("up to %d faults have lasted, want %d", most, lastingMax)
+	}
+}
+
 // credulous is a workload that reports every retry as a new command.
 type credulous struct{ *kvload.Workload }
 
