@@ -53,7 +53,7 @@ func (h *host) fetchMark(f *replica.Fetch, fault fetchFault) int {
 }
 
 // retain has the replica evict entries. As a server does, it gives up the backlog while snapshots cannot be saved. It
-// reports whether that has caused a write.
+// reports whether that has caused a write, or anything else that a layer must pass on.
 func (h *host) retain() bool {
 	s := &h.w.scenario.Retention
 	t := replica.Retention{MemoryBytes: s.MemoryBytes, BacklogBytes: s.BacklogBytes}
@@ -64,9 +64,9 @@ func (h *host) retain() bool {
 		h.retention = t
 		exercised.Note(&h.w.fields, &h.retention)
 	}
-	before := h.writesAsked()
+	before := h.dutiesAsked()
 	h.monitor.passRetention(t)
-	return h.writesAsked() != before
+	return h.dutiesAsked() != before
 }
 
 // appendFetch appends a write that reads entries, possibly with a fault.

@@ -165,6 +165,7 @@ type hostMonitor interface {
 	ticksDue(n uint64)           // the clock has advanced by n ticks, which the replica has not seen yet
 	commandArrived()             // possibly to wait for a batch
 	sentToLayer(m *core.Message) // the replica has sent m, which a user's layer may drop
+	answeredToLayer(a *replica.Answer)
 	snapshotRejected(s *core.Snapshot)
 	snapshotUnreadable(s *core.Snapshot)
 	chunkRead(s *core.Snapshot)

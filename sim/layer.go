@@ -34,9 +34,20 @@ type layer struct {
 	flush        func() // nil if the user's Host has no Flush
 	asked        duties
 	passed       duties
-	sent         map[uint64]bool // digests of the messages that the replica has sent in this turn
+	sent         map[uint64]bool  // digests of the messages that the replica has sent in this turn
+	answered     map[outcome]bool // the replica's answers in this turn
 	bytes        []byte
 }
+
+// An outcome is the part of an answer that depends on the state of the replica when it answers.
+type outcome struct {
+	tag    uint64
+	kind   replica.AnswerKind
+	reason core.RefusalReason
+	leader core.ReplicaID
+}
+
+func outcomeOf(a *replica.Answer) outcome { return outcome{a.Tag, a.Kind, a.Reason, a.Leader} }
 
 type duties struct{ writes, tasks, answers int }
 
@@ -45,7 +56,7 @@ func (h *host) layered() replica.Host {
 	if h.w.options.Host == nil {
 		return h.monitor
 	}
-	h.layer = &layer{h: h, sent: map[uint64]bool{}}
+	h.layer = &layer{h: h, sent: map[uint64]bool{}, answered: map[outcome]bool{}}
 	h.layer.Host = h.w.options.Host(h.id, layerOutput{h.monitor, h.layer})
 	if h.layer.Host == nil {
 		h.w.misuse(PropertyHost, "Host returns nil")
@@ -78,6 +89,8 @@ func (l *layer) Apply(t *replica.Task) {
 
 // Answer implements replica.Host.
 func (l *layer) Answer(a *replica.Answer) {
+	l.h.monitor.answeredToLayer(a)
+	l.answered[outcomeOf(a)] = true
 	l.asked.answers++
 	l.Host.Answer(a)
 }
@@ -126,12 +139,12 @@ func (o layerOutput) Answer(a *replica.Answer) {
 	o.Host.Answer(a)
 }
 
-// writesAsked returns how many writes the replica has submitted, including those that a layer has not passed on yet.
-func (h *host) writesAsked() uint64 {
+// dutiesAsked counts the replica's calls, including those that a layer still holds. Without a layer it counts only writes.
+func (h *host) dutiesAsked() duties {
 	if h.layer != nil {
-		return uint64(h.layer.asked.writes)
+		return h.layer.asked
 	}
-	return h.writes.submitted
+	return duties{writes: int(h.writes.submitted)}
 }
 
 // endTurn flushes the layer, and reports whether that passed anything on.
@@ -149,6 +162,7 @@ func (h *host) endTurn() bool {
 func (h *host) checkTurn() {
 	l := h.layer
 	clear(l.sent)
+	clear(l.answered)
 	if l.asked == l.passed || h.replica.Halted() != nil {
 		return
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -121,6 +122,49 @@ func TestLayerIsFlushedAfterAChangeOfRetention(t *testing.T) {
 		}})
 		if r.Failure != nil {
 			t.Fatalf("seed %d: %s", seed, r.Failure.Detail)
+		}
+	}
+}
+
+// A deferrer is a correct layer that passes nothing on before Flush.
+type deferrer struct {
+	replica.Host
+	calls []func()
+}
+
+func (d *deferrer) later(call func())       { d.calls = append(d.calls, call) }
+func (d *deferrer) Submit(w *replica.Write) { d.later(func() { d.Host.Submit(w) }) }
+func (d *deferrer) Apply(t *replica.Task)   { d.later(func() { d.Host.Apply(t) }) }
+
+func (d *deferrer) Send(m *core.Message) {
+	own := m.Clone()
+	d.later(func() { d.Host.Send(&own) })
+}
+
+func (d *deferrer) Answer(a *replica.Answer) {
+	own := *a
+	own.Reply = slices.Clone(a.Reply)
+	d.later(func() { d.Host.Answer(&own) })
+}
+
+func (d *deferrer) Flush() {
+	for _, call := range d.calls {
+		call()
+	}
+	d.calls = nil
+}
+
+func TestLayerMayHoldEverythingUntilFlush(t *testing.T) {
+	// In seeds 3 and 5 a tick answers a resignation. In 37 and 140 an eviction is the first step of a process. In 1430
+	// the leader changes between an answer and the end of its turn.
+	seeds := []uint64{3, 5, 37, 140, 1430}
+	for seed := range testsize.Pick[uint64](0, 200) {
+		seeds = append(seeds, 1000+seed)
+	}
+	for _, seed := range seeds {
+		r := Run(&Options{Seed: seed, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return &deferrer{Host: next} }})
+		if r.Failure != nil {
+			t.Errorf("seed %d: %s: %s", seed, r.Failure.Property, r.Failure.Detail)
 		}
 	}
 }

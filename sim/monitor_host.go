@@ -339,7 +339,9 @@ func (mon *replicaMonitor) Answer(a *replica.Answer) {
 		return
 	}
 	mon.results++
-	mon.checkOutcome(q, a)
+	if mon.layer == nil || !mon.layer.answered[outcomeOf(a)] {
+		mon.checkOutcome(q, a)
+	}
 	if a.Kind == replica.AnswerApplied {
 		mon.cluster.traffic.checkTimely(mon.host, q)
 	}
@@ -359,6 +361,13 @@ func (mon *replicaMonitor) Answer(a *replica.Answer) {
 	admin := q.admin // the host clears q
 	mon.host.Answer(a)
 	mon.checkAdminAnswer(&admin, a)
+}
+
+// answeredToLayer checks an outcome at once, because the replica's state may change while a layer holds the answer.
+func (mon *replicaMonitor) answeredToLayer(a *replica.Answer) {
+	if _, q := mon.requestFor(a); q != nil {
+		mon.checkOutcome(q, a)
+	}
 }
 
 // Members implements replica.Host.

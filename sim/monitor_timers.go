@@ -90,6 +90,7 @@ func (mon *replicaMonitor) checkFreshTimeout() {
 
 // checkTransferAnswered fails the run if a transfer or resignation has not been answered within an election timeout.
 func (mon *replicaMonitor) checkTransferAnswered() {
+	mon.endTurn() // a layer may be holding the answer back
 	waited := mon.clock.Delivered - mon.transferAt
 	if _, q := mon.w.requests.find(mon.transferTag); q == nil {
 		mon.transferTag = 0

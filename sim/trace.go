@@ -123,7 +123,7 @@ type TraceEvent struct {
 	Replica int    // the replica's position (its ID minus 1), or -1
 	Kind    TraceKind
 	Words   [4]uint64
-	// Lasts reports whether a fault lasts until its TraceFaultEnd.
+	// Lasts reports whether a fault lasts until its TraceFaultEnd. It is false for a fault that begins while 256 others last.
 	Lasts bool
 	// Message is the message that was sent, held, released, lost or delivered, or that reached a replica that is down.
 	// It may be nil, and is valid only during the call.
