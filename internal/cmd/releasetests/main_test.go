@@ -21,8 +21,10 @@ import (
 
 func peek() int { return private }
 
+func leaveFile(t *testing.T) { want.Equal(t, os.Mkdir(os.TempDir()+"/left", 0o700), nil) }
+
 func TestSame(t *testing.T)     { want.Equal(t, A, 1) }
-func TestChanged(t *testing.T)  { want.Equal(t, B, 2) }
+func TestChanged(t *testing.T)  { leaveFile(t); want.Equal(t, B, 2) }
 func TestIntended(t *testing.T) { want.Equal(t, C, 3) }
 func TestPrivate(t *testing.T)  { want.Equal(t, peek(), 4) }
 func TestSource(t *testing.T)   { _, err := os.Stat("sum.go"); want.Equal(t, err, nil) }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -16,9 +17,16 @@ const processesMax = 4
 type testProgram struct{ file, dir string }
 
 func (p *testProgram) execute(ctx context.Context, args ...string) (output string, _ error) {
+	// Tests whose simulated disks depend on an internal package write real files here, which a later run must not find.
+	temp, err := os.MkdirTemp("", "test")
+	if err != nil {
+		return err.Error(), err
+	}
+	defer os.RemoveAll(temp)
+
 	cmd := exec.CommandContext(ctx, p.file, args...)
 	cmd.Dir = p.dir
-	cmd.Env = append(append(cmd.Environ(), goEnv()...), "SEAWORTHY_FULL=")
+	cmd.Env = append(append(cmd.Environ(), goEnv()...), "SEAWORTHY_FULL=", "TMPDIR="+temp)
 	cmd.WaitDelay = 10 * time.Second
 	text, err := cmd.CombinedOutput()
 	return string(text), err
