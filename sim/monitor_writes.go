@@ -43,7 +43,7 @@ func (mon *replicaMonitor) checkWritesUnchanged(seq uint64) {
 func (mon *replicaMonitor) chunkRead(s *core.Snapshot) {
 	for _, o := range mon.owned {
 		for i := range o.write.Released {
-			if o.write.Released[i].Same(s) {
+			if r := &o.write.Released[i]; r.EntryID == s.EntryID && r.Size == s.Size && r.Checksum == s.Checksum {
 				mon.fail(PropertyPromises, "it sends the snapshot up to %v, which write %d has released", s.EntryID, o.write.Seq)
 			}
 		}
