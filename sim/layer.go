@@ -22,8 +22,8 @@ import (
 // clock. A layer that wraps another must call the other's Flush.
 type Layer interface {
 	replica.Host
-	// Flush is called at the end of a turn, when the replica has nothing more to do. A replica.Host without Flush can
-	// also serve as a layer, if it passes on every call at once.
+	// Flush is called at the end of a turn, when the replica has nothing more to do, and may also be called earlier
+	// in the turn. A replica.Host without Flush can also serve as a layer, if it passes on every call at once.
 	Flush()
 }
 

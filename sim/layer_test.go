@@ -37,6 +37,9 @@ func (g *gatherer) Answer(a *replica.Answer) {
 	if g.fault == "it swallows a refusal" && a.Kind == replica.AnswerRefused {
 		return
 	}
+	if g.fault == "it forgets the leader in a refusal" && a.Kind == replica.AnswerRefused {
+		a.Leader = 0
+	}
 	g.Host.Answer(a)
 	if g.fault == "it answers twice" {
 		g.Host.Answer(a)
@@ -66,6 +69,7 @@ func TestOwnHost(t *testing.T) {
 		{"", ""},
 		{"it leaves out appends without entries", "Recovery"},
 		{"it answers twice", "Answered Once"},
+		{"it forgets the leader in a refusal", "True Outcomes"},
 		{"it forgets a write", "Duties Passed On"},
 		{"it swallows a refusal", "Duties Passed On"},
 		{"it keeps what was lent", "Duties Passed On"},
@@ -166,5 +170,21 @@ func TestLayerMayHoldEverythingUntilFlush(t *testing.T) {
 		if r.Failure != nil {
 			t.Errorf("seed %d: %s: %s", seed, r.Failure.Property, r.Failure.Detail)
 		}
+	}
+}
+
+func TestLayerDoesNotHideAnUntrueAnswer(t *testing.T) {
+	w, _ := quietWorld(t, 1, nil)
+	w.options.Host = func(_ core.ReplicaID, next replica.Host) replica.Host { return &deferrer{Host: next} }
+	leader := &w.hosts[w.leader()]
+	slot := w.requests.take()
+	q := &w.requests.slots[slot]
+	q.out, q.host = true, uint8(leader.index)
+
+	leader.layered().Answer(&replica.Answer{
+		Tag: w.requests.tag(slot), Kind: replica.AnswerRefused, Reason: core.RefusedNotLeader, Leader: leader.id,
+	})
+	if w.failure == nil || w.failure.Property != PropertyOutcome.Name {
+		t.Errorf("the leader says that it does not lead: %+v, want %q", w.failure, PropertyOutcome.Name)
 	}
 }
