@@ -242,6 +242,7 @@ func (w standalone) AwaitRecovery() {
 	}
 	ok = ok && w.Await("settling", func(context.Context) error { return w.workload.Settled(c) })
 	ok = ok && w.Await("the snapshots that the options call for", c.keepsSnapshots)
+	ok = ok && w.Await("a handshake between every two members", c.allHaveMet)
 	if ok {
 		c.knock()
 	}

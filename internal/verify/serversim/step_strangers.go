@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -38,6 +40,8 @@ type visit struct {
 	bytes []byte
 	// unwelcome is set if the replica must not accept the hello, and incomplete if it may wait for more bytes.
 	unwelcome, incomplete bool
+	// original is the member whose earlier start the visit imitates, or nil.
+	original *Node
 }
 
 // Positions in a hello, and their values.
@@ -147,14 +151,15 @@ func (s *stranger) visits() []visit {
 // of a member's data directory.
 func (s *stranger) ghosts(n *Node) (visits []visit) {
 	w := n.cluster.world
-	add := func(what string, edit func([]byte)) {
-		visits = append(visits, visit{what: what, bytes: append(s.hello(edit), introduction(plainIntroduction)...), unwelcome: true})
+	add := func(what string, original *Node, edit func([]byte)) {
+		sent := append(s.hello(edit), introduction(plainIntroduction)...)
+		visits = append(visits, visit{what: what, bytes: sent, unwelcome: true, original: original})
 	}
 	for _, other := range n.cluster.Members() {
 		var seen []byte
 		w.locked(func() { seen = w.hellos[other.Slot] })
 		if seen != nil && other != n && binary.LittleEndian.Uint64(seen[helloFromAt:]) == uint64(other.id) {
-			add(fmt.Sprint("the hello of an earlier start of ", other), func(b []byte) {
+			add(fmt.Sprint("the hello of an earlier start of ", other), other, func(b []byte) {
 				copy(b, seen)
 				binary.LittleEndian.PutUint64(b[helloToAt:], uint64(n.id))
 				binary.LittleEndian.PutUint64(b[helloBootAt:], 0)
@@ -167,11 +172,37 @@ func (s *stranger) ghosts(n *Node) (visits []visit) {
 		st, err := p.Server.Status(ctx)
 		for id := core.ReplicaID(1); err == nil && id < 10; id++ {
 			if c := &st.Configuration; c.Retired(id) && c.Index <= st.Commit {
-				add(fmt.Sprint("the hello of the removed replica ", id), func(b []byte) { binary.LittleEndian.PutUint64(b[helloFromAt:], uint64(id)) })
+				add(fmt.Sprint("the hello of the removed replica ", id), nil, func(b []byte) {
+					binary.LittleEndian.PutUint64(b[helloFromAt:], uint64(id))
+				})
 			}
 		}
 	}
 	return visits
+}
+
+// hasMet reports whether the node's process has completed a handshake with a peer. Until then, it has no boot number by
+// which to recognize an earlier start of that peer.
+func (n *Node) hasMet(ctx context.Context, peer *Node) bool {
+	p := n.serving()
+	if p == nil {
+		return false
+	}
+	st, err := p.Server.Status(ctx)
+	return err == nil && slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return k.Peer == peer.id && k.Build != "" })
+}
+
+// allHaveMet returns nil if every member has met all others. Followers can serve without that.
+func (c *Cluster) allHaveMet(ctx context.Context) error {
+	members := c.Members()
+	for _, n := range members {
+		for _, peer := range Without(members, n) {
+			if !n.hasMet(ctx, peer) {
+				return fmt.Errorf("%v has had no handshake with %v since its start", n, peer)
+			}
+		}
+	}
+	return nil
 }
 
 // strangers has strangers visit a node. A node that only they affect still counts as healthy.
@@ -223,7 +254,11 @@ func (w *World) dialNode(n *Node, address string) *streams.Conn {
 
 // visit sends bad bytes, and checks that the replica hangs up.
 func (w *World) visit(n *Node, address string, v visit) {
-	began, conn := w.Now(), w.dialNode(n, address)
+	began := w.Now()
+	if v.original != nil && !n.hasMet(w.Context(), v.original) {
+		return
+	}
+	conn := w.dialNode(n, address)
 	if conn == nil {
 		return
 	}

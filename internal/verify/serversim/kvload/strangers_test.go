@@ -1,0 +1,21 @@
+package kvload
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+// A replica recognizes an earlier start of a peer by the boot number in the peer's own hello. In these runs, a restarted
+// replica has to wait for that hello.
+func TestStrangersAfterRestart(t *testing.T) {
+	for _, away := range []plan.Kind{plan.Crash, plan.Isolate, plan.Freeze} {
+		t.Run(string(away), func(t *testing.T) {
+			mustPass(t, planWith(
+				plan.Step{At: 500 * time.Millisecond, Kind: away, Target: 1, For: 2 * time.Second},
+				plan.Step{At: 700 * time.Millisecond, Kind: plan.Crash, Target: 0, For: 100 * time.Millisecond},
+				plan.Step{At: 1500 * time.Millisecond, Kind: plan.Strangers, Target: 0, For: 200 * time.Millisecond}))
+		})
+	}
+}
