@@ -46,6 +46,7 @@ func (r *Replica) checkReports(events <-chan server.Event) {
 }
 
 func (r *reports) follow(events <-chan server.Event) {
+	r.noteLinks(r.first.Links)
 	for _, k := range r.first.Links {
 		r.connected[k.Peer] = k.State == server.LinkConnected
 	}
@@ -71,6 +72,7 @@ func (r *reports) note(e server.Event) {
 	r.events, r.suspicion = append(r.events, e), ""
 	if e.Kind == server.EventConnected || e.Kind == server.EventDisconnected {
 		r.connected[e.Replica] = e.Kind == server.EventConnected
+		r.noteMet(e.Replica)
 	}
 }
 
@@ -85,6 +87,7 @@ func (r *reports) look(events <-chan server.Event) string {
 		r.note(<-events)
 	}
 	r.last, r.version = st, r.Server.Version()
+	r.noteLinks(st.Links)
 	r.checkIndexes(&st.Status)
 	r.Require(st.First-1 <= st.Snapshot.Index, "the log begins at %d, after the snapshot %v", st.First, st.Snapshot)
 	leads := st.Role == core.RoleLeader

@@ -36,6 +36,8 @@ type Replica struct {
 	backups atomic.Int32 // calls of Backup in progress, each of which may hold a snapshot open until its writer returns
 
 	reconfigured atomic.Int64 // the world's time of its latest membership change, or zero
+
+	met []core.ReplicaID // see Node.hasMet; the world's lock guards it
 }
 
 func (r *Replica) String() string { return r.name }

@@ -10,7 +10,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
-	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -181,30 +179,6 @@ func (s *stranger) ghosts(n *Node) (visits []visit) {
 	return visits
 }
 
-// hasMet reports whether the node's process has completed a handshake with a peer. Until then, it has no boot number by
-// which to recognize an earlier start of that peer.
-func (n *Node) hasMet(ctx context.Context, peer *Node) bool {
-	p := n.serving()
-	if p == nil {
-		return false
-	}
-	st, err := p.Server.Status(ctx)
-	return err == nil && slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return k.Peer == peer.id && k.Build != "" })
-}
-
-// allHaveMet returns nil if every member has met all others. Followers can serve without that.
-func (c *Cluster) allHaveMet(ctx context.Context) error {
-	members := c.Members()
-	for _, n := range members {
-		for _, peer := range Without(members, n) {
-			if !n.hasMet(ctx, peer) {
-				return fmt.Errorf("%v has had no handshake with %v since its start", n, peer)
-			}
-		}
-	}
-	return nil
-}
-
 // strangers has strangers visit a node. A node that only they affect still counts as healthy.
 func (s *Step) strangers() {
 	w, n := s.world, s.Node
@@ -255,7 +229,7 @@ func (w *World) dialNode(n *Node, address string) *streams.Conn {
 // visit sends bad bytes, and checks that the replica hangs up.
 func (w *World) visit(n *Node, address string, v visit) {
 	began := w.Now()
-	if v.original != nil && !n.hasMet(w.Context(), v.original) {
+	if v.original != nil && !n.hasMet(v.original) {
 		return
 	}
 	conn := w.dialNode(n, address)

@@ -1,6 +1,7 @@
 package kvload
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -17,5 +18,15 @@ func TestStrangersAfterRestart(t *testing.T) {
 				plan.Step{At: 700 * time.Millisecond, Kind: plan.Crash, Target: 0, For: 100 * time.Millisecond},
 				plan.Step{At: 1500 * time.Millisecond, Kind: plan.Strangers, Target: 0, For: 200 * time.Millisecond}))
 		})
+	}
+}
+
+func TestEarlierStartIsRefusedWhileOriginalIsDown(t *testing.T) {
+	timeline := mustPass(t, planWith(
+		plan.Step{At: 500 * time.Millisecond, Kind: plan.Crash, Target: 1, For: 2 * time.Second},
+		plan.Step{At: 1500 * time.Millisecond, Kind: plan.Strangers, Target: 0, For: 200 * time.Millisecond}))
+	steps, _, _ := strings.Cut(timeline, "all steps have ended")
+	if !strings.Contains(steps, "another process runs as replica 2") {
+		t.Errorf("no earlier start of replica 2 was refused:\n%s", steps)
 	}
 }
