@@ -70,7 +70,7 @@ func (s *stranger) hello(edit func(b []byte)) []byte {
 }
 
 // plainIntroduction is acceptable to any replica, and makes no claim about it.
-const plainIntroduction = `{"supported":1000,"required":1,"empty":true}`
+const plainIntroduction = `{"supported":1000,"required":1,"empty":true,"revision":{"supported":1000}}`
 
 func introduction(text string) []byte {
 	b := binary.LittleEndian.AppendUint32(nil, uint32(len(text)))
