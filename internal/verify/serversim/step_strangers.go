@@ -160,7 +160,8 @@ func (s *stranger) ghosts(n *Node) (visits []visit) {
 			add(fmt.Sprint("the hello of an earlier start of ", other), other, func(b []byte) {
 				copy(b, seen)
 				binary.LittleEndian.PutUint64(b[helloToAt:], uint64(n.id))
-				binary.LittleEndian.PutUint64(b[helloBootAt:], 0)
+				// No real process has boot 0, so it stands in only while the member is in its first start.
+				binary.LittleEndian.PutUint64(b[helloBootAt:], min(1, binary.LittleEndian.Uint64(seen[helloBootAt:])-1))
 			})
 		}
 	}

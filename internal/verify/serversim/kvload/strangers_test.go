@@ -23,7 +23,8 @@ func TestStrangersAfterRestart(t *testing.T) {
 
 func TestEarlierStartIsRefusedWhileOriginalIsDown(t *testing.T) {
 	timeline := mustPass(t, planWith(
-		plan.Step{At: 500 * time.Millisecond, Kind: plan.Crash, Target: 1, For: 2 * time.Second},
+		plan.Step{At: 100 * time.Millisecond, Kind: plan.Crash, Target: 1, For: 100 * time.Millisecond},
+		plan.Step{At: time.Second, Kind: plan.Crash, Target: 1, For: 2 * time.Second},
 		plan.Step{At: 1500 * time.Millisecond, Kind: plan.Strangers, Target: 0, For: 200 * time.Millisecond}))
 	steps, _, _ := strings.Cut(timeline, "all steps have ended")
 	if !strings.Contains(steps, "another process runs as replica 2") {
