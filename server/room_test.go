@@ -366,8 +366,9 @@ func TestSnapshotsOnAnotherDiskNeedNoRoomBesideTheLog(t *testing.T) {
 		snapshots := filepath.Join(l.dir, "snapshots")
 		t.Cleanup(system.Mount(l.dirOf(1), smallDisk{free: state - 1}))
 		t.Cleanup(system.Mount(snapshots, smallDisk{free: 1 << 30}))
-		if n := l.snapshotsFor(state, 128<<10, func(c *Config) { c.SnapshotDir = snapshots }); n > 14 {
-			t.Errorf("%d snapshots, want one for each quarter of the log's space, less the write in flight", n)
+		// The order of goroutines decides whether one or two writes count as in flight. Two of this size share a segment.
+		if n := l.snapshotsFor(state, 48<<10, func(c *Config) { c.SnapshotDir = snapshots }); n > 14 {
+			t.Errorf("%d snapshots, want one for each quarter of the log's space, less the segment in flight", n)
 		}
 	})
 }
