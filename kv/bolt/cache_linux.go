@@ -16,3 +16,16 @@ func prefetch(file *os.File, offset, length int64) {
 func beginWriteBack(file *os.File) {
 	_ = unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // the sync writes whatever is left
 }
+
+// evictMetas drops bbolt's two meta pages from the page cache, unless they are still to be written. After a failed sync, Linux
+// keeps a page that the disk lacks, and no later sync writes it. The file must not be mapped.
+func evictMetas(name string) error {
+	file, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	// The kernel evicts only whole folios, and the largest is as much as one page table maps.
+	page := int64(os.Getpagesize())
+	_ = unix.Fadvise(int(file.Fd()), 0, page*page/8, unix.FADV_DONTNEED) // a sandbox may forbid the call
+	return file.Close()
+}

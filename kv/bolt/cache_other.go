@@ -9,3 +9,6 @@ func prefetch(*os.File, int64, int64) {}
 
 // beginWriteBack does nothing on this system.
 func beginWriteBack(*os.File) {}
+
+// evictMetas does nothing on this system.
+func evictMetas(string) error { return nil }

@@ -150,6 +150,11 @@ const lockTimeout = 200 * time.Millisecond
 
 // reopen opens an existing durable file. If that has at least deferFrom bytes, it may be unverified.
 func reopen(name string, deferFrom int64) (f *file, err error) {
+	// The caller may discard the log that leads to the state in the file, so a failed commit must not count.
+	if err := evictMetas(name); err != nil {
+		return nil, err
+	}
+
 	f = newFile(name, true)
 	err = guarded(name, nil, func() (err error) {
 		f.unverified, err = verifyFile(name, deferFrom)

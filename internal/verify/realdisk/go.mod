@@ -11,6 +11,7 @@ require (
 require (
 	github.com/google/btree v1.1.3 // indirect
 	github.com/klauspost/compress v1.20.5 // indirect
+	go.etcd.io/bbolt v1.4.3 // indirect
 )
 
 replace github.com/seaworthy-raft/seaworthy => ../../..
