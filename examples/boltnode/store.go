@@ -96,6 +96,12 @@ func (s *store) openFile() error {
 		return err
 	}
 
+	// A commit whose sync has failed stays in the page cache, and no later sync writes it. The next commit would then
+	// overwrite pages that belong to the state on the disk.
+	err = evict(s.path)
+	if err != nil {
+		return err
+	}
 	s.db, err = bolt.Open(s.path, 0o600, &bolt.Options{Timeout: time.Second, NoSync: s.noSync})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", s.path, err)

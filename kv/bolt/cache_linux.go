@@ -1,7 +1,9 @@
 package bolt
 
 import (
+	"errors"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,12 +20,22 @@ func beginWriteBack(file *os.File) {
 }
 
 // evictMetas drops bbolt's two meta pages from the page cache, unless they are still to be written. After a failed sync, Linux
-// keeps a page that the disk lacks, and no later sync writes it. The file must not be mapped.
+// keeps a page that the disk lacks, and no later sync writes it.
 func evictMetas(name string) error {
 	file, err := os.Open(name)
 	if err != nil {
 		return err
 	}
+
+	// The kernel evicts no page that is mapped, and bbolt holds its lock for as long as its map.
+	deadline := time.Now().Add(lockTimeout)
+	for unix.Flock(int(file.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK {
+		if time.Now().After(deadline) {
+			return errors.Join(errInUse, file.Close())
+		}
+		time.Sleep(lockTimeout / 10)
+	}
+
 	// The kernel evicts only whole folios, and the largest is as much as one page table maps.
 	page := int64(os.Getpagesize())
 	_ = unix.Fadvise(int(file.Fd()), 0, page*page/8, unix.FADV_DONTNEED) // a sandbox may forbid the call

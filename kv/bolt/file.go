@@ -232,11 +232,12 @@ func (f *file) store(tx *bbolt.Tx) error {
 	if step := f.system.SegmentBytes(); step != 0 {
 		f.db.AllocSize = int(step)
 	}
-	commit := tx.Commit
+	commit := func() error { return f.commitTx(tx) }
+	write := commit
 	if stats := tx.Stats(); f.durable && stats.GetNodeCount()*pageBytes+int64(f.bytes) >= writeBackBytesMin {
-		commit = func() error { return writeBackDuring(f.handle, tx.Commit) }
+		write = func() error { return writeBackDuring(f.handle, commit) }
 	}
-	err := f.system.Commit(f.name, commit)
+	err := f.system.Commit(f.name, write)
 	if err != nil {
 		_ = tx.Rollback() // it fails if bbolt has done that
 	}
@@ -244,6 +245,24 @@ func (f *file) store(tx *bbolt.Tx) error {
 		err = &os.PathError{Op: "commit", Path: f.name, Err: errno}
 	}
 	return recoverFull(err)
+}
+
+// commitTx commits tx. isFull recognizes its error only if the commit may be repeated.
+func (f *file) commitTx(tx *bbolt.Tx) error {
+	id := tx.ID()
+	err := tx.Commit()
+	if !isFull(err) {
+		return err
+	}
+
+	// If only the sync of the meta page has failed, bbolt continues from that page. Another commit would then overwrite
+	// pages that belong to the state on the disk.
+	return cmp.Or(f.db.View(func(visible *bbolt.Tx) error {
+		if visible.ID() == id {
+			return fmt.Errorf("the sync of %s has failed (%v), so its state on the disk is unknown", f.name, err)
+		}
+		return nil
+	}), err)
 }
 
 // recoverFull makes isFull recognize a file that could not be lengthened. bbolt formats that error with %s, so only its

@@ -148,6 +148,8 @@ func durableOptions(mapSize int) bbolt.Options {
 // lockTimeout is how long to wait for another process to close a file.
 const lockTimeout = 200 * time.Millisecond
 
+var errInUse = errors.New("another process is using it")
+
 // reopen opens an existing durable file. If that has at least deferFrom bytes, it may be unverified.
 func reopen(name string, deferFrom int64) (f *file, err error) {
 	// The caller may discard the log that leads to the state in the file, so a failed commit must not count.
@@ -205,7 +207,7 @@ func reopen(name string, deferFrom int64) (f *file, err error) {
 func openError(err error) error {
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return errors.New("another process is using it")
+		return errInUse
 	case errors.As(err, new(syscall.Errno)):
 		return err
 	}

@@ -1,11 +1,13 @@
 package realdisk
 
 import (
-	"errors"
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 )
@@ -13,48 +15,145 @@ import (
 // A replica discards the log that leads to the state in which it finds its engine. That state must therefore be on the
 // disk, although a failed commit stays readable in the page cache.
 func TestEngineOpensADurableStateAfterAFailedSync(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		noSpace    bool
+		closeAfter time.Duration // the failed engine stays open for so long while the next one starts
+	}{
+		{name: "io-error"},
+		{name: "no-space", noSpace: true},
+		{name: "overlap", closeAfter: 50 * time.Millisecond},
+	} {
+		forEachEngineFile(t, c.name, func(f *engineFile) {
+			engine := f.open()
+			retries := 0
+			engine.OnFull(func() bool { retries++; return retries <= 1 })
+
+			// bbolt ends a commit with a write to one of the file's first two pages.
+			f.set(Faults{Unwritable: f.sectors(0, 2), NoSpace: c.noSpace})
+			if err := save(engine, durableRounds+1); err == nil || !strings.Contains(err.Error(), f.name) {
+				f.t.Errorf("a save on unwritable sectors returns %v", err)
+			}
+			f.set(Faults{})
+
+			closed := make(chan error, 1)
+			if c.closeAfter == 0 {
+				closed <- engine.Close()
+			} else {
+				time.AfterFunc(c.closeAfter, func() { closed <- engine.Close() })
+			}
+			f.expect(durableRounds, "after a restart")
+			check(f.t, <-closed)
+			f.reboot()
+			f.expect(durableRounds, "after a reboot")
+		})
+	}
+}
+
+// A commit that lacks space for its other pages has changed nothing, so the engine can wait and repeat it.
+func TestEngineRepeatsACommitThatLackedSpace(t *testing.T) {
+	forEachEngineFile(t, "pages", func(f *engineFile) {
+		engine := f.open()
+		waited := false
+		engine.OnFull(func() bool {
+			waited = true
+			f.set(Faults{})
+			return true
+		})
+
+		f.set(Faults{Unwritable: f.sectors(2, 1024), NoSpace: true})
+		if err := save(engine, durableRounds+1); err != nil || !waited {
+			f.t.Errorf("the save returns %v, and has waited: %t", err, waited)
+		}
+		check(f.t, engine.Close())
+		f.reboot()
+		f.expect(durableRounds+1, "after a reboot")
+	})
+}
+
+// Round n sets n*keysPerRound keys to n, and saves them with the header n.
+const (
+	durableRounds = 4
+	keysPerRound  = 50
+)
+
+func save(engine *bolt.Durable, round byte) error {
+	for i := range keysPerRound * int(round) {
+		if err := engine.Put(fmt.Appendf(nil, "%05d", i), bytes.Repeat([]byte{round}, 500)); err != nil {
+			return err
+		}
+	}
+	return engine.Save([]byte{round})
+}
+
+// An engineFile is the file of a bolt.Durable on a mounted disk.
+type engineFile struct {
+	*disk
+	name string
+}
+
+// forEachEngineFile runs a test on each file system, with a file that has had durableRounds.
+func forEachEngineFile(t *testing.T, name string, test func(*engineFile)) {
 	if unavailable != nil {
 		t.Skip(unavailable)
 	}
 	for _, fs := range fileSystems {
-		t.Run(fs.name, func(t *testing.T) {
+		t.Run(name+"-"+fs.name, func(t *testing.T) {
 			d := newDisk(t, fs)
 			d.mount()
-			name := filepath.Join(d.dir, "keys.db")
-			reopen := func() string {
-				engine, err := bolt.OpenDurable(name)
-				check(t, err)
-				defer func() { check(t, engine.Close()) }()
-				return string(engine.Saved())
-			}
-
-			engine, err := bolt.OpenDurable(name)
-			check(t, err)
-			check(t, engine.Put([]byte("key"), make([]byte, 64<<10)))
-			check(t, errors.Join(engine.Save([]byte("first")), engine.Close()))
-			d.unmount()
-			d.mount()
-			_, err = os.ReadFile(name) // the kernel may now cache the first pages in a larger folio
-			check(t, err)
-
-			// bbolt ends a commit with a write to one of the file's first two pages.
-			first, _ := d.locate(name, 0)
-			second, _ := d.locate(name, int64(os.Getpagesize()))
-			engine, err = bolt.OpenDurable(name)
-			check(t, err)
-			d.set(Faults{Unwritable: []int64{first, second}})
-			if err := engine.Save([]byte("second")); !errors.Is(err, syscall.EIO) {
-				t.Errorf("a save on unwritable sectors returns %v", err)
+			f := &engineFile{d, filepath.Join(d.dir, "keys.db")}
+			engine := f.open()
+			for round := range byte(durableRounds) {
+				check(t, save(engine, round+1))
 			}
 			check(t, engine.Close())
-			d.set(Faults{})
 
-			afterRestart := reopen()
-			d.unmount()
-			d.mount()
-			if afterReboot := reopen(); afterReboot != afterRestart {
-				t.Errorf("the engine has the state %q after a restart, but %q after a reboot", afterRestart, afterReboot)
-			}
+			f.reboot()
+			_, err := os.ReadFile(f.name) // the kernel may now cache the first pages in a larger folio
+			check(t, err)
+			test(f)
 		})
+	}
+}
+
+// open waits until no other engine has the file open.
+func (f *engineFile) open() *bolt.Durable {
+	f.t.Helper()
+	for {
+		engine, err := bolt.OpenDurable(f.name)
+		if err == nil || !strings.Contains(err.Error(), "another process is using it") {
+			check(f.t, err)
+			return engine
+		}
+	}
+}
+
+func (f *engineFile) reboot() {
+	f.unmount()
+	f.mount()
+}
+
+// sectors returns the first sector of each of these pages that has one.
+func (f *engineFile) sectors(from, end int) (all []int64) {
+	for page := from; page < end; page++ {
+		if sector, ok := f.locate(f.name, int64(page*os.Getpagesize())); ok {
+			all = append(all, sector)
+		}
+	}
+	return all
+}
+
+func (f *engineFile) expect(round byte, when string) {
+	f.t.Helper()
+	engine := f.open()
+	defer func() { check(f.t, engine.Close()) }()
+
+	keys := map[byte]int{} // by the round of their values
+	check(f.t, engine.Ascend(nil, []byte("z"), func(_, value []byte) bool {
+		keys[value[0]]++
+		return true
+	}))
+	if !bytes.Equal(engine.Saved(), []byte{round}) || len(keys) != 1 || keys[round] != keysPerRound*int(round) {
+		f.t.Errorf("%s, the engine has the header %v and the keys %v, want those of round %d", when, engine.Saved(), keys, round)
 	}
 }

@@ -75,6 +75,8 @@ type write struct {
 type Faults struct {
 	// Unreadable and Unwritable have the offsets of bad sectors.
 	Unreadable, Unwritable []int64
+	// NoSpace makes the unwritable sectors fail with ENOSPC, as on a thinly provisioned volume.
+	NoSpace bool
 	// PowerFor, if positive, is the number of the write or flush before which the power fails. Seed decides what is lost.
 	PowerFor int
 	Seed     uint64
@@ -201,6 +203,9 @@ func (d *Device) write(p []byte, offset int64) syscall.Errno {
 	}
 	if slices.ContainsFunc(d.faults.Unwritable, within(offset, len(p))) {
 		d.report.Errors++
+		if d.faults.NoSpace {
+			return syscall.ENOSPC
+		}
 		return syscall.EIO
 	}
 

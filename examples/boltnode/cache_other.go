@@ -1,0 +1,6 @@
+//go:build !linux
+
+package main
+
+// evict does nothing on this system.
+func evict(string) error { return nil }
