@@ -1,18 +1,25 @@
 package main
 
 import (
-	"errors"
+	"fmt"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
-// evict drops a file from the page cache, except for the pages that are still to be written or that a process has mapped.
+// evict drops a file from the page cache, except for the pages that are still to be written.
 func evict(path string) error {
-	f, err := os.Open(path)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	err = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
-	return errors.Join(os.NewSyscallError("fadvise", err), f.Close())
+	defer f.Close()
+
+	// The kernel evicts no page that is mapped, and bbolt holds this lock for as long as its map.
+	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	if err != nil {
+		return fmt.Errorf("lock %s, which another process may be using: %w", path, err)
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a sandbox may forbid the call
+	return nil
 }

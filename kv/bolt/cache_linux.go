@@ -22,14 +22,14 @@ func beginWriteBack(file *os.File) {
 // evictMetas drops bbolt's two meta pages from the page cache, unless they are still to be written. After a failed sync, Linux
 // keeps a page that the disk lacks, and no later sync writes it.
 func evictMetas(name string) error {
-	file, err := os.Open(name)
+	file, err := os.OpenFile(name, os.O_RDWR, 0) // as NFS requires for the lock
 	if err != nil {
 		return err
 	}
 
 	// The kernel evicts no page that is mapped, and bbolt holds its lock for as long as its map.
 	deadline := time.Now().Add(lockTimeout)
-	for unix.Flock(int(file.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK {
+	for unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB) == unix.EWOULDBLOCK {
 		if time.Now().After(deadline) {
 			return errors.Join(errInUse, file.Close())
 		}

@@ -3,11 +3,14 @@ package realdisk
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 )
@@ -16,13 +19,15 @@ import (
 // disk, although a failed commit stays readable in the page cache.
 func TestEngineOpensADurableStateAfterAFailedSync(t *testing.T) {
 	for _, c := range []struct {
-		name       string
-		noSpace    bool
-		closeAfter time.Duration // the failed engine stays open for so long while the next one starts
+		name    string
+		noSpace bool
+		overlap bool // the file is still open when the next engine starts
+		reader  bool // another program reads the file after the failed engine
 	}{
 		{name: "io-error"},
 		{name: "no-space", noSpace: true},
-		{name: "overlap", closeAfter: 50 * time.Millisecond},
+		{name: "overlap", overlap: true},
+		{name: "reader", overlap: true, reader: true},
 	} {
 		forEachEngineFile(t, c.name, func(f *engineFile) {
 			engine := f.open()
@@ -36,12 +41,20 @@ func TestEngineOpensADurableStateAfterAFailedSync(t *testing.T) {
 			}
 			f.set(Faults{})
 
-			closed := make(chan error, 1)
-			if c.closeAfter == 0 {
-				closed <- engine.Close()
-			} else {
-				time.AfterFunc(c.closeAfter, func() { closed <- engine.Close() })
+			var last io.Closer = engine
+			if c.reader {
+				check(f.t, engine.Close())
+				reader, err := bbolt.Open(f.name, 0, &bbolt.Options{ReadOnly: true})
+				check(f.t, err)
+				last = reader
 			}
+			closed := make(chan error, 1)
+			if c.overlap {
+				time.AfterFunc(50*time.Millisecond, func() { closed <- last.Close() })
+			} else {
+				closed <- last.Close()
+			}
+
 			f.expect(durableRounds, "after a restart")
 			check(f.t, <-closed)
 			f.reboot()

@@ -5,13 +5,13 @@ go 1.26.0
 require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/seaworthy-raft/seaworthy v0.0.0
+	go.etcd.io/bbolt v1.4.3
 	golang.org/x/sys v0.49.0
 )
 
 require (
 	github.com/google/btree v1.1.3 // indirect
 	github.com/klauspost/compress v1.20.5 // indirect
-	go.etcd.io/bbolt v1.4.3 // indirect
 )
 
 replace github.com/seaworthy-raft/seaworthy => ../../..
