@@ -119,6 +119,48 @@ func (l *lab) startTallies() (leader, follower *Server, disks *[4]tallyDisk) {
 	return leader, follower, disks
 }
 
+// slowSync is a tallyMachine whose markers take a second.
+type slowSync struct{ *tallyMachine }
+
+func (m slowSync) Sync() error {
+	time.Sleep(time.Second)
+	return m.tallyMachine.Sync()
+}
+
+// A start may load none of the committed entries. A marker needs the last one, so only a further entry can lead to one.
+func TestFullLogTakesTheEntryThatAMarkerNeeds(t *testing.T) {
+	inLab(t, func(l *lab) {
+		disks := new([4]tallyDisk)
+		keepsNone := func(c *Config) {
+			c.Limits = core.DefaultLimits()
+			c.Limits.TrailingBytes = 0
+		}
+		leader, follower := l.startThree(keepsNone, func(c *Config) { c.Machine = slowSync{&tallyMachine{disk: &disks[c.ID]}} })
+		l.count(leader, 2)
+
+		// This marker is published after the large entries, and so its compaction records that they are committed.
+		marked := make(chan error)
+		go func() {
+			_, err := follower.Snapshot(l.within(time.Minute))
+			marked <- err
+		}()
+		time.Sleep(time.Millisecond)
+		for range 5 {
+			l.write(leader, 500<<10)
+		}
+		l.must(<-marked)
+		before := l.latestSnapshot(follower).Index
+
+		id := follower.config.ID
+		l.stop(id)
+		follower = l.start(id, disks[id].open, keepsNone, smallLog)
+		l.wantCount(follower, l.count(leader, 1))
+		if l.latestSnapshot(follower).Index == before {
+			t.Error("the follower has not compacted its log")
+		}
+	})
+}
+
 func TestPersistentMachineResumes(t *testing.T) {
 	inLab(t, func(l *lab) {
 		var d tallyDisk

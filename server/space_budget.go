@@ -17,6 +17,9 @@ func (s *space) freeBytes(allowance logspace.Allowance) uint64 {
 	}
 	// A state that is ahead of the log allows no snapshot until the log has caught up.
 	canCompact := st.Commit > covered && st.Commit >= s.replica.Ahead()
+	if s.markers && st.Commit < st.First { // a start has loaded no committed entry, and a marker needs the last one
+		canCompact = false
+	}
 	evictable := min(st.Applied, st.Persisted)
 	members := &s.published.membership().committed
 
