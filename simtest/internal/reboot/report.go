@@ -28,15 +28,19 @@ func storyOf(boots []*result) string {
 		b.WriteString("nothing has crashed yet, so the test without power loss may explain this better\n")
 	}
 
-	// Damage can stay hidden for some boots, so the story includes the last loss however early that was.
+	// Damage can stay hidden for some boots. So the story includes the last loss, and the last earlier boot that got beyond
+	// Open, however early those were.
 	first := max(0, len(boots)-bootsShown)
-	lastLoss := len(boots) - 1
-	for lastLoss >= 0 && boots[lastLoss].Losses == 0 {
-		lastLoss--
+	includeLast := func(among []*result, matches func(*result) bool) {
+		for i, boot := range slices.Backward(among) {
+			if matches(boot) {
+				first = min(first, i)
+				return
+			}
+		}
 	}
-	if lastLoss >= 0 {
-		first = min(first, lastLoss)
-	}
+	includeLast(boots, func(r *result) bool { return r.Losses > 0 })
+	includeLast(boots[:max(0, len(boots)-1)], func(r *result) bool { return len(r.Story) > 0 })
 	if first > 0 {
 		fmt.Fprintf(&b, "after %d earlier boots:\n", first)
 	}
