@@ -1,7 +1,7 @@
 package core
 
 import (
-	"fmt"
+	"encoding/json"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -12,7 +12,11 @@ func duties(out *Ready) string {
 	if out.WriteSet || out.ChunkSet || out.RestoreSet || out.LeaderChanged || out.LostLeadership || out.ConfigurationSet ||
 		len(out.Released)+len(out.Messages)+len(out.Held)+len(out.Committed)+len(out.Reads)+
 			len(out.Accepted)+len(out.Done)+len(out.Refusals)+len(out.Events) > 0 {
-		return fmt.Sprintf("%+v", *out)
+		text, err := json.Marshal(out) // fmt would print the address of each InstallSnapshot
+		if err != nil {
+			panic(err)
+		}
+		return string(text)
 	}
 	return ""
 }
