@@ -20,11 +20,16 @@ import (
 // judge returns the verdict, and the lines of the answers that contradict each other.
 func judge(t *testing.T, text string) string {
 	t.Helper()
+	return judgeWithin(t, text, StepsMax/5)
+}
+
+func judgeWithin(t *testing.T, text string, stepsMax uint64) string {
+	t.Helper()
 	parts, err := Read(strings.NewReader(text))
 	if err != nil {
 		return err.Error()
 	}
-	j, err := Judge(parts, StepsMax/5)
+	j, err := Judge(parts, stepsMax)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +274,7 @@ func TestPublicHistories(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := judge(t, string(text))
+		got := judgeWithin(t, string(text), StepsMax)
 		if (got == "ok") != (ok == "true") || strings.HasPrefix(got, "unknown") {
 			t.Errorf("%s: %s, but it is linearizable: %s", name, got, ok)
 		}
