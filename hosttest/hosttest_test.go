@@ -238,3 +238,45 @@ func TestNilCostsNothing(t *testing.T) {
 		t.Errorf("%v allocations and %d calls", allocations, calls)
 	}
 }
+
+func TestResponseMayLoseItsExtensions(t *testing.T) {
+	var violation string
+	p := hosttest.New(func(rule, _ string, _ ...any) { violation = rule }).Process()
+	config := core.Config{ID: 1, Cluster: 1, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 2, Limits: core.DefaultLimits(),
+		ExtendedResponses: true}
+	state := core.State{
+		HardState: core.HardState{Term: 1},
+		Snapshot:  core.Snapshot{Configuration: core.Configuration{Voters: []core.ReplicaID{1, 2}}},
+	}
+	p.Start(&config, &state)
+	raft, err := core.New(config, state)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var out core.Ready
+	heartbeat := core.Message{Kind: core.KindAppendEntries, Cluster: 1, From: 2, To: 1, Boot: 1, Term: 1}
+	for _, in := range []core.Input{{Kind: core.InputDiskFull, DiskFull: true}, {Kind: core.InputMessage, Message: &heartbeat}} {
+		p.Input(&in)
+		if err := raft.Step(&in, &out); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m := slices.Concat(out.Messages, out.Held)[0]
+	if !m.AppendEntriesResponse.Blocked {
+		t.Fatalf("the response is %v", &m)
+	}
+
+	m.AppendEntriesResponse.StripExtensions()
+	p.Sent(&m)
+	m.AppendEntriesResponse.Unfit = true
+	p.Sent(&m)
+	if violation != "" {
+		t.Errorf("a response without its extensions violates %s", violation)
+	}
+	m.AppendEntriesResponse.WantsEntry = true
+	p.Sent(&m)
+	if violation == "" {
+		t.Error("a response may gain an extension")
+	}
+}

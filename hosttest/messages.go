@@ -100,7 +100,7 @@ func (p *Process) noteMessages() {
 	}
 }
 
-// noteMessage records a message that must wait for a write, and the form with a weaker claim that a host may give it.
+// noteMessage records a message that must wait for a write, and the other forms that a host may give it.
 func (p *Process) noteMessage(m *core.Message, write int) {
 	own := m.Clone()
 	p.note(topicNetwork, "the core produces %q for replica %d", &own, m.To)
@@ -113,9 +113,14 @@ func (p *Process) noteMessage(m *core.Message, write int) {
 		weaker.AppendEntries = core.AppendEntries{Round: a.Round, Sent: a.Sent}
 		p.permit(&weaker, write)
 	case m.Kind == core.KindAppendEntriesResponse:
-		// A host may have reasons of its own to decline leadership.
-		weaker.AppendEntriesResponse.Unfit = true
-		p.permit(&weaker, write)
+		// A host may have reasons of its own to decline leadership, and a peer that cannot decode the extensions.
+		for _, unfit := range []bool{m.AppendEntriesResponse.Unfit, true} {
+			weaker.AppendEntriesResponse = m.AppendEntriesResponse
+			weaker.AppendEntriesResponse.Unfit = unfit
+			p.permit(&weaker, write)
+			weaker.AppendEntriesResponse.StripExtensions()
+			p.permit(&weaker, write)
+		}
 	}
 }
 
