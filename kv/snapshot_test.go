@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -318,7 +319,8 @@ func body(f *testing.F, m *Machine) []byte {
 	return b[len(snapshotMagic)+4+4 : len(b)-4] // one block
 }
 
-// FuzzApply takes its bytes for commands, each after its length in a byte.
+// FuzzApply takes its bytes for commands, each after its length in a byte. It compares the replies with the model's until a
+// command upgrades the machine, because the model lacks some features of later versions.
 func FuzzApply(f *testing.F) {
 	var all []byte
 	for _, c := range sampleCommands() {
@@ -329,6 +331,7 @@ func FuzzApply(f *testing.F) {
 	}
 	f.Add(all)
 	f.Add(append(all, all...))
+	f.Add(slices.Concat([]byte{byte(upgradeBytes)}, new(Machine).UpgradeCommand(versionLatest, 1), all))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		limits := Limits{SessionsMax: 2, SessionBytesMax: 30, SessionTicks: 5}
 		m, model := New(limits), newModel(limits)
@@ -344,8 +347,9 @@ func FuzzApply(f *testing.F) {
 			before, queried := m.Digest(), m.Query(command, nil)
 			reply := m.Apply(index, index-1, command, nil)
 			var c Command
-			err := DecodeCommand(command, &c)
-			switch {
+			err := decodeCommand(command, &c, m.version)
+			switch upgrade := m.UpgradeVersion(command); {
+			case upgrade != 0 && upgrade <= versionLatest:
 			case err != nil && m.Digest() != before:
 				t.Fatalf("%x is no command and changed the state", command)
 			case err != nil:
@@ -353,6 +357,7 @@ func FuzzApply(f *testing.F) {
 				if decodeReply(t, reply).Status != want {
 					t.Fatalf("%x, which is %v, was answered %s", command, err, showReply(reply))
 				}
+			case m.version != versionFirst:
 			case !bytes.Equal(reply, model.apply(index, index-1, &c)):
 				t.Fatalf("%+v was answered %s", c, showReply(reply))
 			case c.ReadOnly() && c.Session == 0 && !bytes.Equal(queried, reply):
