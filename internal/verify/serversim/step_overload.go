@@ -29,6 +29,9 @@ func (s *Step) overload() {
 		return
 	}
 	w.awaitLastFault()
+	// A leader whose snapshot fails while its log is full would be right to transfer leadership.
+	w.calmNeeded.Add(1)
+	defer w.calmNeeded.Add(-1)
 	if !w.Await("convergence", c.Converged) {
 		return
 	}

@@ -43,7 +43,8 @@ type World struct {
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	ending              atomic.Bool
-	quiet               atomic.Bool // see keepQuiet
+	calmNeeded          atomic.Int32 // by this many steps
+	quiet               atomic.Bool  // see keepQuiet
 	timersPaused        atomic.Bool
 	readOnly            atomic.Int32
 	impatient           atomic.Int32 // see overlappingCalls
@@ -220,8 +221,12 @@ func (w *World) Schedule(faults *sync.WaitGroup, s plan.Step, inject func(plan.S
 	})
 }
 
-// Ending reports whether the clients have stopped. A workload must inject no fault of its own from then on.
+// Ending reports whether the clients have stopped.
 func (w *World) Ending() bool { return w.ending.Load() }
+
+// NeedsCalm reports whether the run is ending, or a step is checking the effect of its own fault alone. A workload must
+// inject no fault of its own meanwhile.
+func (w *World) NeedsCalm() bool { return w.Ending() || w.calmNeeded.Load() > 0 }
 
 // Go runs f on a goroutine that must have ended by the end of the run.
 func (w *World) Go(f func()) { w.others.Go(f) }

@@ -139,7 +139,7 @@ func (b *build) Restore(r io.Reader) error {
 
 // Snapshot implements replica.StateMachine.
 func (b *build) Snapshot() io.WriterTo {
-	b.failed = !b.failed && b.random.IntN(8) == 0 && !b.tap.load.world.Ending()
+	b.failed = !b.failed && b.random.IntN(8) == 0 && !b.tap.load.world.NeedsCalm()
 	if b.failed {
 		b.tap.process.Damage.Note(damage.MachineFailed)
 	}

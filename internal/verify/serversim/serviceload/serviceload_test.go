@@ -158,6 +158,18 @@ func TestSnapshotsAcrossALibraryUpgrade(t *testing.T) {
 	}
 }
 
+// The step that requires a stable leader must be the only fault, because a failed snapshot can rightly cost leadership.
+func TestNoSnapshotFailsWhileLeadershipMustBeStable(t *testing.T) {
+	p := planWith(plan.Overload)
+	p.SnapshotBytes = 256
+	p.Steps[0].Form, p.Steps[0].At = "disks in-calm", 3*time.Second
+	before, rest, stalled := strings.Cut(mustPass(t, p), "disk stalled")
+	during, _, ended := strings.Cut(rest, "overload (disks, in-calm) ends")
+	if failure := errFickle.Error(); !stalled || !ended || !strings.Contains(before, failure) || strings.Contains(during, failure) {
+		t.Errorf("snapshots must fail before the disks stall, and not while they do:\n%s\nThe disks stall.\n%s", before, rest)
+	}
+}
+
 func TestWorkerMovesWithTheLeader(t *testing.T) {
 	p := planWith(plan.Transfer, plan.Isolate)
 	p.Duration = 10 * time.Second
