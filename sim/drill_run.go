@@ -306,6 +306,9 @@ const lateTimeouts = 1
 // checkDue checks that no member has a key that should have expired. The cluster must have been fault-free for more
 // than lateTimeouts.
 func (d *driller) checkDue(leader int) {
+	if d.hosts[leader].machine.timer.stopped { // the simulator keeps the leader from firing it, for the followers too
+		return
+	}
 	raft := d.hosts[leader].replica.Core()
 	now, c := raft.Status().Clock, raft.Configuration()
 	for i := range d.hosts {
