@@ -42,10 +42,10 @@ type logMark struct {
 
 // The cost of each operation, in writes and syncs. The hard state is in two files, each of which is written and synced.
 // To switch segments, the log writes, ends and syncs the old one; fills, syncs, begins, syncs and renames the new one;
-// and records it in the state. The end of a snapshot and its table are written, synced and renamed. Each sync counts
-// twice, because a redundant one is not a bug.
+// and records it in the state. The end of a snapshot and its table are written, synced and renamed. A sync writes a
+// frame before and a mark after its fsync, which counts twice, because a redundant one is not a bug.
 const (
-	syncWork     = 3
+	syncWork     = 4
 	stateWork    = 6
 	segmentWork  = 12 + stateWork
 	snapshotWork = 6
