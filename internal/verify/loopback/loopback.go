@@ -24,11 +24,28 @@ func Free() (string, error) {
 	var err error
 	for range 1000 {
 		address := fmt.Sprintf("127.0.0.1:%d", portMin+last.Add(1)%(portMax-portMin+1))
-		l, failed := net.Listen("tcp", address)
-		if failed == nil {
-			return address, l.Close()
+		var l net.Listener
+		l, err = net.Listen("tcp", address)
+		if err == nil {
+			err = release(l)
 		}
-		err = failed
+		if err == nil {
+			return address, nil
+		}
 	}
 	return "", fmt.Errorf("loopback: no free port: %w", err)
+}
+
+// release closes l, and fails if its port still accepts connections. A process that another goroutine has just forked
+// holds a copy of the socket until it executes its program. Until then a server could not bind the port, and a client
+// that waits for the server would get a connection that is later reset.
+func release(l net.Listener) error {
+	if err := l.Close(); err != nil {
+		return err
+	}
+	if c, err := net.Dial("tcp", l.Addr().String()); err == nil {
+		_ = c.Close()
+		return fmt.Errorf("%s still accepts connections", l.Addr())
+	}
+	return nil
 }
