@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,9 +17,12 @@ func evict(path string) error {
 	defer f.Close()
 
 	// The kernel evicts no page that is mapped, and bbolt holds this lock for as long as its map.
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if err != nil {
-		return fmt.Errorf("lock %s, which another process may be using: %w", path, err)
+	deadline := time.Now().Add(lockTimeout)
+	for unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == unix.EWOULDBLOCK {
+		if time.Now().After(deadline) {
+			return fmt.Errorf("another process is using %s", path)
+		}
+		time.Sleep(lockTimeout / 20)
 	}
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a sandbox may forbid the call
 	return nil

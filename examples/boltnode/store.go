@@ -27,6 +27,9 @@ var (
 	headKey        = []byte("head")
 )
 
+// lockTimeout is how long a start waits for another process to close the file.
+const lockTimeout = time.Second
+
 // head is all that a start needs, except for the entries.
 type head struct {
 	Boot      core.Boot
@@ -102,7 +105,7 @@ func (s *store) openFile() error {
 	if err != nil {
 		return err
 	}
-	s.db, err = bolt.Open(s.path, 0o600, &bolt.Options{Timeout: time.Second, NoSync: s.noSync})
+	s.db, err = bolt.Open(s.path, 0o600, &bolt.Options{Timeout: lockTimeout, NoSync: s.noSync})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", s.path, err)
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
 )
@@ -13,6 +15,27 @@ func TestStore(t *testing.T) {
 		d := &testDisk{store: &store{path: filepath.Join(t.TempDir(), "raft.db")}}
 		t.Cleanup(func() { d.store.Close() })
 		return d
+	})
+}
+
+// A restart may overlap the end of the previous process.
+func TestOpenWaitsForThePreviousOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "raft.db")
+		previous := &store{path: path, founding: storagetest.Founding}
+		if _, _, err := previous.Open(); err != nil {
+			t.Fatal(err)
+		}
+		next := &store{path: path, founding: storagetest.Founding}
+		defer next.Close()
+		if _, _, err := next.Open(); err == nil {
+			t.Fatal("two stores have the file open")
+		}
+
+		time.AfterFunc(500*time.Millisecond, func() { previous.Close() })
+		if _, _, err := next.Open(); err != nil {
+			t.Fatal(err)
+		}
 	})
 }
 
