@@ -73,6 +73,18 @@ func TestPeriodicTimersPass(t *testing.T) {
 	}
 }
 
+// The simulator stops an endless timer at the leader, so that the run can end. It then remains due at the followers.
+func TestStoppedTimerIsNotOverdue(t *testing.T) {
+	next := schedule(func(_, now uint64) uint64 { return now + 1 })
+	r := sim.Run(&sim.Options{Seed: 511, Workload: func() sim.Workload { return next }})
+	if r.Scenario.Drill != "calm" {
+		t.Fatalf("the seed draws the drill %q; choose one that draws calm", r.Scenario.Drill)
+	}
+	if r.Failure != nil {
+		t.Errorf("the failure is %+v", r.Failure)
+	}
+}
+
 func TestTimerThatStaysDuePreventsRecovery(t *testing.T) {
 	for name, next := range map[string]schedule{
 		"constant": func(_, _ uint64) uint64 { return 5 },
