@@ -18,9 +18,13 @@ func evict(path string) error {
 
 	// The kernel evicts no page that is mapped, and bbolt holds this lock for as long as its map.
 	deadline := time.Now().Add(lockTimeout)
-	for unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == unix.EWOULDBLOCK {
-		if time.Now().After(deadline) {
-			return fmt.Errorf("another process is using %s", path)
+	for {
+		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		if err == nil {
+			break
+		}
+		if err != unix.EWOULDBLOCK || time.Now().After(deadline) {
+			return fmt.Errorf("lock %s, which another process may be using: %w", path, err)
 		}
 		time.Sleep(lockTimeout / 20)
 	}
