@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// evict drops a file from the page cache, except for the pages that are still to be written.
-func evict(path string) error {
+// evictMetas drops bbolt's two meta pages from the page cache, unless they are still to be written. The other pages
+// stay, because bbolt would read them back one at a time.
+func evictMetas(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -28,6 +29,9 @@ func evict(path string) error {
 		}
 		time.Sleep(lockTimeout / 20)
 	}
-	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a sandbox may forbid the call
+
+	// The kernel evicts only whole folios, and the largest is as much as one page table maps.
+	page := int64(os.Getpagesize())
+	_ = unix.Fadvise(int(f.Fd()), 0, page*page/8, unix.FADV_DONTNEED) // a sandbox may forbid the call
 	return nil
 }

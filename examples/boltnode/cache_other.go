@@ -2,5 +2,5 @@
 
 package main
 
-// evict does nothing on this system.
-func evict(string) error { return nil }
+// evictMetas does nothing on this system.
+func evictMetas(string) error { return nil }

@@ -101,7 +101,7 @@ func (s *store) openFile() error {
 
 	// A commit whose sync has failed stays in the page cache, and no later sync writes it. The next commit would then
 	// overwrite pages that belong to the state on the disk.
-	err = evict(s.path)
+	err = evictMetas(s.path)
 	if err != nil {
 		return err
 	}
