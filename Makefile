@@ -299,7 +299,7 @@ vuln:
 actionlint:
 	$(GO) run $(ACTIONLINT) .github/workflows/*.yml deploy/github/hunt.yml
 
-# make release VERSION=v0.9.0; see docs/releases.md.
+# make release VERSION=v0.9.0; see docs/reference/releases.md.
 release:
 	.ci/release $(VERSION)
 
@@ -369,7 +369,7 @@ GOODPUT_POINTS ?= 500
 # Each of the two runs of nemesis lasts this long.
 NEMESIS_TIME ?= 10m
 # The commit or the tag in the last row of the table of releases.
-PREVIOUS_RELEASE = $(shell tr -d '`' < docs/releases.md | \
+PREVIOUS_RELEASE = $(shell tr -d '`' < docs/reference/releases.md | \
 	awk '$$2 ~ /^v[0-9]/ && $$4 != "not" { release = $$4 == "its" ? $$2 : $$4 } END { print release }')
 # $(call sharded,HUNT,SHARDS,NAME) runs all shards, and lets their merged result decide. Exit code 130 is an interruption.
 # A shard resumes only with an identical program, which therefore must not record its commit.

@@ -23,11 +23,11 @@ peers:
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
 	cd clusters && $(GO) run . $(CLUSTERFLAGS) -out ../../docs/results/clusters-compared.md \
-		-summary ../../docs/results/clusters-ratios.md -picture ../../docs/throughput.svg
+		-summary ../../docs/results/clusters-ratios.md -picture ../../docs/results/throughput.svg
 
 # Measure goodput against offered load with a slow leader, beside other Raft libraries.
 goodput:
-	cd clusters && $(GO) run . -goodput ../../docs/goodput.svg
+	cd clusters && $(GO) run . -goodput ../../docs/results/goodput.svg
 
 # Benchmark kvd beside etcd and Redis. Example: make -C bench stores STOREFLAGS='-only scale -keys 10000000'
 stores:
@@ -49,7 +49,7 @@ clients:
 
 # Run lock, rate-limit and cache libraries against kvd and Redis.
 clients-libraries:
-	cd clients && $(GO) run . -libraries -out ../../docs/redis.md
+	cd clients && $(GO) run . -libraries -out ../../docs/kvd/redis.md
 
 # Compare a script on one key with INCR.
 clients-hot-key:

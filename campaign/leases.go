@@ -31,7 +31,7 @@ type Leases struct {
 	simulate func(*sim.Options) *sim.Result
 }
 
-// DefaultLeases returns the experiment that simrun leases runs by default. docs/design.md discusses its result.
+// DefaultLeases returns the experiment that simrun leases runs by default. docs/internals/design.md discusses its result.
 func DefaultLeases() Leases {
 	return Leases{
 		BoundPPM: 100_000,

@@ -16,7 +16,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //     count the replica towards commits.
 //
 // Recovery is complete when the durable log matches a leader's and is as up to date as what was acknowledged, when a
-// leader confirms it (recoveredBoot), or when the replica becomes a candidate. docs/design.md gives the safety argument.
+// leader confirms it (recoveredBoot), or when the replica becomes a candidate. docs/internals/design.md gives the
+// safety argument.
 //
 // The term and vote are intact, so the replica's responses still confirm leadership for reads, leases and CheckQuorum.
 

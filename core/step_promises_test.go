@@ -438,7 +438,7 @@ func (w *walk) checkPeer(was, p *progress.Progress, beats bool) {
 		fetches := p.Next >= a.FirstStored() && p.Next <= a.log.base.Index && a.pageOf(p.ID) != nil && a.pageOf(p.ID).pending != 0
 		w.must(waits || fetches || (w.out.WantSnapshot > a.snapshot.Index && w.out.WantSnapshot+1 == a.FirstStored()), "a peer gets what it lacks, as far as its window allows")
 	}
-	wantsEntry := acks && m.AppendEntriesResponse.WantsEntry // see gap:extra-snapshot in promises.md
+	wantsEntry := acks && m.AppendEntriesResponse.WantsEntry // see gap:extra-snapshot in docs/reference/promises.md
 	w.when(len(chunks) > 0 && was.State != progress.Snapshot && !wantsEntry, p.Match+1 < a.FirstStored() && a.snapshot.Index+1 >= a.FirstStored(), "only a peer that needs a snapshot gets one")
 	w.when(len(chunks) > 1, p.Stream.Next-p.Stream.Offset <= max(limits.SnapshotWindowBytes, uint64(limits.ChunkBytes)), "the chunks in flight are bounded")
 	w.when(p.CatchUp.Done && !was.CatchUp.Done, acks && was.CatchUp.Target > 0 && p.Match >= was.CatchUp.Target && was.CatchUp.Ticks < w.T, "only a round within T shows that a learner has caught up")

@@ -86,7 +86,8 @@ type HardState struct {
 	// Missing is the last entry that this replica acknowledged and then lost to disk corruption, or zero if nothing is
 	// missing. Storage sets it at startup if durable entries are unreadable, and returns the log up to the corruption,
 	// with the commit index as of that point. The core clears it once the entries have been replicated again. A term of
-	// TermUnknown means that even the IDs of the missing entries are lost. docs/design.md explains why this is safe.
+	// TermUnknown means that even the IDs of the missing entries are lost. docs/internals/design.md explains why this
+	// is safe.
 	Missing EntryID
 }
 

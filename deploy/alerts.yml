@@ -128,7 +128,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "After that, peers and clients cannot connect. See Rotate secrets in docs/operating.md."
+          description: "After that, peers and clients cannot connect. See Rotate secrets in docs/operating/operating.md."
 
       - alert: SeaworthyStatesDiffer
         expr: seaworthy_divergence_alarm == 1
@@ -136,7 +136,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports that the states of some replicas differ"
-          description: "kvctl status names the replica. See Repair a replica in docs/state-checks-and-upgrades.md."
+          description: "kvctl status names the replica. See Repair a replica in docs/operating/state-checks-and-upgrades.md."
 
       - alert: SeaworthySecretsInvalid
         expr: seaworthy_secrets_invalid == 1

@@ -17,7 +17,7 @@
 // verified, and [Cluster.Unseen] what it has left out. A nil Process does nothing, so the calls can stay in production code.
 //
 // All replicas must run in one operating system process, either in an ordinary test or under package progsim. All
-// methods are safe for concurrent use. docs/testing-your-host.md is the guide, and lists the limits.
+// methods are safe for concurrent use. docs/testing/testing-your-host.md is the guide, and lists the limits.
 //
 // Test your storage with package [github.com/seaworthy-raft/seaworthy/replica/storagetest] first. It crashes between
 // any two writes, and so reaches recovery code that a running cluster rarely does.

@@ -264,7 +264,7 @@ paths:
       description: >-
         A batch is not a transaction. Its calls run concurrently, each with its own timeout and outcome, and the response
         streams their answers as they become ready. A replica invites clients to use this route with "Seaworthy-Batch: 1" in
-        the responses of /v1/command. docs/formats.md has the encoding.
+        the responses of /v1/command. docs/reference/formats.md has the encoding.
       requestBody:
         required: true
         content: {application/octet-stream: {schema: {type: string, format: binary}}}

@@ -18,9 +18,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 )
 
-// rotate replaces the CA, all certificates and the token, in the three steps of docs/operating.md. No replica restarts,
-// and the run fails if an HTTP client of the workload is refused. The victim is left with a certificate that does not
-// match its key for a while.
+// rotate replaces the CA, all certificates and the token, in the three steps of docs/operating/operating.md. No replica
+// restarts, and the run fails if an HTTP client of the workload is refused. The victim is left with a certificate that
+// does not match its key for a while.
 func rotate(r *run, victim int) (activeFault, error) {
 	if r.primitive() {
 		return postponed, nil

@@ -9,7 +9,7 @@
 // goroutines started in init are outside the simulation.
 //
 // A test calls [Run], and go test runs it. [CheckStore] is a ready check for key-value stores. "simrun program" hunts,
-// replays and shrinks; see docs/simulating-programs.md.
+// replays and shrinks; see docs/testing/simulating-programs.md.
 //
 // # Connections and time
 //

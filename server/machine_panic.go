@@ -40,6 +40,6 @@ func (m *machine) namePanic(t *replica.Task, returned *bool) {
 	}
 	m.logger.Error("the state machine has panicked", "in", where, "panic", cause)
 	panic(fmt.Sprintf("server: the state machine of replica %d panicked in %s: %v. The entry is committed, so every "+
-		"start applies it again; deploy a build that can apply it (see docs/state-checks-and-upgrades.md)",
+		"start applies it again; deploy a build that can apply it (see docs/operating/state-checks-and-upgrades.md)",
 		m.id, where, cause))
 }

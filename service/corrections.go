@@ -12,7 +12,7 @@ import (
 )
 
 // correctedType is the media type of a result together with the plain values in it that JSON has changed, such as a
-// string that is not valid UTF-8. Only a client that accepts it receives it; see docs/formats.md.
+// string that is not valid UTF-8. Only a client that accepts it receives it; see docs/reference/formats.md.
 const correctedType = "application/vnd.seaworthy.corrected+json"
 
 // acceptCorrections returns the header of a call.

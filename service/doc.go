@@ -7,7 +7,7 @@
 //
 //	func main() { counter.Main() }
 //
-// docs/services.md is the manual, package jobqueue is an example, and package servicetest simulates a service.
+// docs/services/services.md is the manual, package jobqueue is an example, and package servicetest simulates a service.
 //
 // # Rules for commands
 //
@@ -17,7 +17,7 @@
 //     flags, the environment or the order of a map. Nor may it use the host's time zone, as time.Unix does without UTC.
 //   - leave the state unchanged if it returns an error. Nothing is rolled back.
 //   - never panic, whatever its argument. Every replica would halt.
-//   - keep its name and its meaning in later builds; see docs/changing-a-service.md.
+//   - keep its name and its meaning in later builds; see docs/services/changing-a-service.md.
 //
 // A [Query] must change nothing. Commands and queries never run concurrently, so the state needs no lock.
 //
@@ -29,7 +29,7 @@
 // 400 ms, unless the leader runs its build or a quorum needs it. An upgraded replica also checks each call against the schema
 // of the build that it has replaced, and checks its stored data at the start.
 //
-// Follow docs/changing-a-service.md all the same, because these checks have limits:
+// Follow docs/services/changing-a-service.md all the same, because these checks have limits:
 //
 //   - None sees what a command does, or what an earlier Unmarshal method has made of a logged text. Use servicetest.Upgrade
 //     and the program's inspect command for those.
@@ -43,7 +43,8 @@
 //
 // # Unusual marshallers
 //
-// docs/service-values.md has the rules for types with their own JSON or text methods. These are the remaining cases.
+// docs/services/service-values.md has the rules for types with their own JSON or text methods. These are the remaining
+// cases.
 //
 // A marshaller is called even if it has a pointer receiver, and its value is in a map or an interface. The exception is an
 // interface in an argument, where a value arrives as encoding/json writes it, unless it is a struct without exported fields.

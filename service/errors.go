@@ -53,7 +53,7 @@ func isBetweenColons(text, message string) bool {
 	return strings.Contains(": "+message+": ", ": "+text+": ")
 }
 
-// wrapsHeader carries Rejection.wraps; see docs/formats.md.
+// wrapsHeader carries Rejection.wraps; see docs/reference/formats.md.
 const wrapsHeader = "Wraps"
 
 // wrapsMax bounds the errors that wrapsOf examines. Each costs a search of the message at every replica, and a word in

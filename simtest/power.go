@@ -27,7 +27,7 @@ import (
 // The test fails if the state machine writes files outside its directory, or through cgo, because the simulated disk does
 // not cover those. It runs 200 seeds, or as many as fit in 24 seconds of CPU time, unless Spec.Config sets their number.
 // The longest logs have Spec.Operations commands, where zero means 1,200. Each kind of fault is a subtest of the subtest
-// "power-loss", which go test -skip can leave out; see docs/power-loss.md.
+// "power-loss", which go test -skip can leave out; see docs/testing/power-loss.md.
 //
 // PowerLoss builds the test's package again, against a patched copy of the Go runtime, and runs the test once for each
 // start. Give it a test function of its own, because the code before the call runs each time. It needs Linux on amd64 or

@@ -31,7 +31,7 @@
 // blocks, the entries count as missing.
 //
 // [Verify], [ExplainLog] and [ExplainSnapshots] inspect a directory without modifying it; the waldump command uses
-// them. docs/repair.md explains what to do about a corrupt disk.
+// them. docs/operating/repair.md explains what to do about a corrupt disk.
 //
 // # Source files
 //

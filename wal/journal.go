@@ -12,7 +12,7 @@ import (
 // tail becomes obsolete. If the log still ends before the frame after a crash, recovery writes it from the tail.
 //
 // The state names the journal from Open until Close, so recovery notices a journal that is absent or has lost data. Terms
-// and votes never depend on the journal. docs/design.md has the argument.
+// and votes never depend on the journal. docs/internals/design.md has the argument.
 
 // tailCheck identifies the place of the next frame.
 func (l *Log) tailCheck() uint64 {

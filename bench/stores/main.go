@@ -1,4 +1,4 @@
-// Command stores measures kvd, and prints Markdown tables. docs/performance.md has the methods, and
+// Command stores measures kvd, and prints Markdown tables. docs/results/performance.md has the methods, and
 // docs/results/stores.md the results.
 //
 //	cd bench/stores && go run . [-only etcd,redis,scale,join,delete] [-keys N] [-rounds N] [-time D] [-out FILE]

@@ -411,7 +411,7 @@ func TestHuntAll(t *testing.T) {
 	want := `# Bug bank: the cost of finding each bug
 
 Each bug was hunted once from each of these first seeds: 1 and 7.
-[Reliability](../reliability.md#the-bug-bank) gives the command and the method.
+[Reliability](reliability.md#the-bug-bank) gives the command and the method.
 
 - "found" is the number of hunts that found the bug, out of all hunts.
 - Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile.

@@ -330,7 +330,7 @@ func pageHeading(firstSeeds []uint64, shown columns) string {
 	return "# Bug bank: the cost of finding each bug\n\n" + hunts + method + "\n\n- " + strings.Join(legend, "\n- ") + "\n\n"
 }
 
-const method = "\n[Reliability](../reliability.md#the-bug-bank) gives the command and the method."
+const method = "\n[Reliability](reliability.md#the-bug-bank) gives the command and the method."
 
 const layersHeading = "\n## By layer\n\nMedians over the bugs of each layer, and the bug that took the most seeds.\n\n"
 

@@ -1,5 +1,5 @@
 // Package report writes a self-contained HTML page that explains a run: which property was violated, when, by which
-// replica, and what led to it. docs/simulator.md describes each section of the page.
+// replica, and what led to it. docs/testing/simulator.md describes each section of the page.
 //
 // A [Recorder] collects the run's trace events, and [Write] turns them into the page. The page can be read without
 // JavaScript; its script adds stepping through the messages and logs.

@@ -59,7 +59,7 @@ SIGTERM a fifth of --ttl before the lock can expire, and SIGKILL a tenth before.
 is killed, they get SIGTERM at once and SIGKILL a tenth of --ttl later. Processes that
 COMMAND leaves behind get two seconds to finish, and are then ended in the same way,
 with a warning. The lock is released when all have exited. Only Linux finds every
-descendant; docs/http-api.md has the limits of each system.
+descendant; docs/kvd/http-api.md has the limits of each system.
 
 The exit code is that of COMMAND, or:
     4  cluster unavailable; COMMAND has not run

@@ -74,7 +74,7 @@ func (s *site) follow(heading string) {
 	s.t.Helper()
 	var pages string
 	for _, name := range []string{"operating.md", "capacity.md", "repair.md", "upgrading.md"} {
-		page, err := os.ReadFile("../../docs/" + name)
+		page, err := os.ReadFile("../../docs/operating/" + name)
 		if err != nil {
 			s.t.Fatal(err)
 		}

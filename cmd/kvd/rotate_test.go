@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// rotateSecrets follows "Rotate secrets" in docs/operating.md. After each step on each host, all replicas accept writes.
+// rotateSecrets follows "Rotate secrets" in docs/operating/operating.md. After each step on each host, all replicas
+// accept writes.
 func rotateSecrets(t *testing.T, bin string) {
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
@@ -51,7 +52,7 @@ func rotateSecrets(t *testing.T, bin string) {
 	}
 	s.want(onHost("1", "kvctl --at 10.0.0.N:8000 put ship Fram"+own), "", 0, "version")
 
-	page, err := os.ReadFile("../../docs/operating.md")
+	page, err := os.ReadFile("../../docs/operating/operating.md")
 	_, section, _ := strings.Cut(string(page), "# Rotate secrets\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	blocks := strings.Split(section, "```console\n")[1:]

@@ -41,7 +41,7 @@ func (p *program) check() *cobra.Command {
 of the data could have given every answer that the clients received. If it is
 not, check lists the few answers that contradict each other.
 
-check reads these formats; docs/checking-histories.md has examples.
+check reads these formats; docs/testing/checking-histories.md has examples.
   JSON     one object per operation, with call, return, op, key and value
   Jepsen   history.edn, history.txt, Jepsen's log, or its events in JSON
   simrun   history.json from the directory of a failing seed
@@ -370,7 +370,7 @@ func (l *historyLine) stallsText(steps uint64) string {
 	if more := len(l.Undecided) - stallsShown; more > 0 {
 		text += fmt.Sprintf("(and %d more; --json lists all keys)\n", more)
 	}
-	return text + fmt.Sprintf("Raise --steps above %d, or see \"Hard cases\" in docs/checking-histories.md.\n", steps)
+	return text + fmt.Sprintf("Raise --steps above %d, or see \"Hard cases\" in docs/testing/checking-histories.md.\n", steps)
 }
 
 // keyPrefix returns the start of a line about a key. It is empty for a history without keys.

@@ -24,7 +24,7 @@ module. PACKAGE defaults to the current directory, and --test to its only test.
 These commands build the test against a Go runtime that is patched to schedule
 goroutines by the seed, and to simulate the network and disks. The installed Go is
 not changed. The first build takes about a minute. See
-docs/simulating-programs.md.`
+docs/testing/simulating-programs.md.`
 	cmd.Example = c.examples(`hunt ./cluster --test TestCluster --for 10m
 run ./cluster --test TestCluster --seed 42 --timeline | less -S
 replay ` + outDir + `/TestCluster-seed-42

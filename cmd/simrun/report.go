@@ -23,7 +23,7 @@ property was violated, when and by which replica, the timeline that led to it,
 what the clients saw, and every message around the failure, step by step.
 
 The directory of a failing seed already contains this page as report.html. Use
-report to write it again, or to get a page for a passing run. docs/simulator.md
+report to write it again, or to get a page for a passing run. docs/testing/simulator.md
 explains each section. The exit code is that of the run.
 
 For a failure of simrun server or simrun program, the page shows the plan and the

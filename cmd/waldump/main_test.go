@@ -99,9 +99,9 @@ func describe(t *testing.T, path string) string {
 	return text
 }
 
-// The transcripts in docs/repair.md match the output for the files in wal/testdata.
+// The transcripts in docs/operating/repair.md match the output for the files in wal/testdata.
 func TestDocs(t *testing.T) {
-	page, err := os.ReadFile("../../docs/repair.md")
+	page, err := os.ReadFile("../../docs/operating/repair.md")
 	if err != nil {
 		t.Fatal(err)
 	}

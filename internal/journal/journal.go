@@ -4,7 +4,7 @@
 // ever waits for another.
 //
 // This package has the goroutines. Package tailstore has the files, package logtail the seam to package wal, and
-// docs/design.md the argument.
+// docs/internals/design.md the argument.
 package journal
 
 import (

@@ -69,7 +69,7 @@ func goTokens(source string) string {
 var exampleDirs = []string{"adapter/hashicorp/example/", "core/coretest/", "examples/", "service/jobqueue/"}
 
 // tutorial is the page whose code TestWalkthroughs runs.
-const tutorial = "docs/tutorial.md"
+const tutorial = "docs/services/tutorial.md"
 
 var importLine = regexp.MustCompile(`^import (".+")\n`)
 
@@ -85,7 +85,7 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 	}
 	shown := 0
 	for _, page := range projectFiles(t, ".md") {
-		if dir := path.Dir(page); (dir != "." && dir != "docs") || page == tutorial {
+		if (path.Dir(page) != "." && !strings.HasPrefix(page, "docs/")) || page == tutorial {
 			continue
 		}
 		for _, code := range codeBlocks(readFile(t, page), "go") {
@@ -166,7 +166,7 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 
 // Help texts, error messages and comments name only pages that exist.
 func TestSourceNamesPagesThatExist(t *testing.T) {
-	pageName := regexp.MustCompile(`\bdocs/[a-z-]+\.md`)
+	pageName := regexp.MustCompile(`\bdocs/[a-z/-]+\.md`)
 	for _, name := range projectFiles(t, ".go", ".yml", ".service") {
 		if name == "internal/lint/docs_test.go" {
 			continue
@@ -250,7 +250,8 @@ func TestIndexListsEveryPage(t *testing.T) {
 		t.Error("README.md does not link to docs/README.md")
 	}
 	for _, page := range projectFiles(t, ".md") {
-		if name := path.Base(page); path.Dir(page) == "docs" && name != "README.md" && !strings.Contains(index, "]("+name) {
+		name, inManual := strings.CutPrefix(page, "docs/")
+		if inManual && name != "README.md" && path.Dir(name) != "results" && !strings.Contains(index, "]("+name) {
 			t.Errorf("docs/README.md lacks a link to %s", name)
 		}
 	}

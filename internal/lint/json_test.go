@@ -45,7 +45,7 @@ var (
 )
 
 // TestJSONNames checks that every field that is written has a name in snake_case with its unit last, and has a
-// comment, because docs/formats.md sends its readers to go doc.
+// comment, because docs/reference/formats.md sends its readers to go doc.
 func TestJSONNames(t *testing.T) {
 	packages := map[string]map[string]bool{}
 	described := func(typ reflect.Type, field string) bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// testdata/promises.md has a row for every operation, and the tests, properties and gaps that it names exist.
+// docs/reference/promises.md has a row for every operation, and the tests, properties and gaps that it names exist.
 func TestPromises(t *testing.T) {
 	names := func(pattern, text string) (all []string) {
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
@@ -19,7 +19,7 @@ func TestPromises(t *testing.T) {
 		return all
 	}
 	tests := testFunctions(t)
-	page := readFile(t, "testdata/promises.md")
+	page := readFile(t, "docs/reference/promises.md")
 	checks := names(`(?m)^\| (gap:[a-z-]+) \|`, page)
 	for _, name := range projectFiles(t, ".go") {
 		if strings.HasPrefix(name, "sim/") && !strings.HasSuffix(name, "_test.go") {
@@ -66,7 +66,7 @@ func TestPromises(t *testing.T) {
 	}
 	for _, verb := range verbs {
 		if !promised[verb] {
-			t.Errorf("testdata/promises.md has no row for %s", verb)
+			t.Errorf("docs/reference/promises.md has no row for %s", verb)
 		}
 	}
 	if len(verbs) < 14+13+20+7 {

@@ -56,7 +56,8 @@ func TestWalkthroughs(t *testing.T) {
 			"kvd dev", "kvd dev --dir "+out+"/kvd-dev",
 		)}
 		r.follow("README.md", inCheckout)
-		r.follow("docs/simulator.md", readFile(t, "docs/simulator.md")) // it uses the program that the README has built
+		// This page uses the program that the README has built.
+		r.follow("docs/testing/simulator.md", readFile(t, "docs/testing/simulator.md"))
 	})
 	t.Run("tutorial", func(t *testing.T) {
 		r := reader{t: t, dir: t.TempDir(), adapt: strings.NewReplacer("../seaworthy", shellQuote(root))}

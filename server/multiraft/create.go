@@ -100,7 +100,7 @@ func (f *founding) establishes(d exchange.Description) bool {
 		d.State == records.Left || d.State == records.Stopped || d.State == records.Damaged
 }
 
-// attempt makes one attempt at Create. docs/design.md explains its conditions.
+// attempt makes one attempt at Create. docs/internals/design.md explains its conditions.
 func (f *founding) attempt(ctx context.Context) error {
 	h, r := f.host, f.template
 	replies := h.peers.Survey(ctx, []string{r.Group}, r.Hosts)

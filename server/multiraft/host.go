@@ -11,7 +11,7 @@
 // stays one group.
 //
 // A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
-// spans two of them. See docs/many-groups.md.
+// spans two of them. See docs/multiraft/many-groups.md.
 //
 // # Bounds of a host
 //

@@ -3,7 +3,7 @@
 //
 // Call [Start] in each process. One node has [Config.Bootstrap]. The others have the addresses of members in
 // [Config.Join], or wait until a member calls [Node.Add]. For each request, get the server and its state machine from
-// [Node.Replica]. docs/coming-from-hashicorp-raft.md has a complete program.
+// [Node.Replica]. docs/migrating/coming-from-hashicorp-raft.md has a complete program.
 //
 // # Returning
 //

@@ -1,4 +1,4 @@
-// Command example runs a raft.FSM as a cluster of named nodes. docs/coming-from-hashicorp-raft.md explains it.
+// Command example runs a raft.FSM as a cluster of named nodes. docs/migrating/coming-from-hashicorp-raft.md explains it.
 //
 //	PUT /keys/KEY    GET /keys/KEY    GET /members    DELETE /members/NAME
 package main

@@ -22,8 +22,8 @@ type subject struct {
 }
 
 const (
-	hashicorpPage  = "../../../docs/coming-from-hashicorp-raft.md"
-	dragonboatPage = "../../../docs/dragonboat.md"
+	hashicorpPage  = "../../../docs/migrating/coming-from-hashicorp-raft.md"
+	dragonboatPage = "../../../docs/migrating/dragonboat.md"
 )
 
 var subjects = []subject{

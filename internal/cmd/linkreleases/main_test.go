@@ -51,7 +51,7 @@ func TestACopyImportsItsOwnPackages(t *testing.T) {
 func TestWithoutHistory(t *testing.T) {
 	root := t.TempDir()
 	const page = "| v0.1.0 | `0000000` | |\n| v0.98.0 | its tag | |\n| v0.99.0 | not yet released | |\n"
-	for name, content := range map[string]string{"docs/releases.md": page, outDir + "/mixed_test.go": ""} {
+	for name, content := range map[string]string{"docs/reference/releases.md": page, outDir + "/mixed_test.go": ""} {
 		if err := writeFile(filepath.Join(root, name), []byte(content)); err != nil {
 			t.Fatal(err)
 		}

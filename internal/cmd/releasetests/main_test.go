@@ -64,7 +64,7 @@ func TestChangedBehaviourIsFound(t *testing.T) {
 	git("add", ".")
 
 	// The first release is not in the repository, so a run fails unless it takes only the latest.
-	write("docs/releases.md", "| v0.0.1 | `0000000` |\n| v0.1.0 | `"+git("write-tree")+"` |")
+	write("docs/reference/releases.md", "| v0.0.1 | `0000000` |\n| v0.1.0 | `"+git("write-tree")+"` |")
 	write("sum/sum.go", "package sum\nvar A, B, C = 1, 20, 30")
 	write("gone/gone.go", "package gone")
 	write("internal/want/want.go", "package want")

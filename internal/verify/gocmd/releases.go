@@ -14,13 +14,13 @@ type Release struct {
 	Version, Commit string
 }
 
-// releaseRow matches the first row of a release in docs/releases.md, with its version and, unless it has a tag, its
-// commit.
+// releaseRow matches the first row of a release in docs/reference/releases.md, with its version and, unless it has a
+// tag, its commit.
 var releaseRow = regexp.MustCompile("(?m)^\\| (v[0-9.]+) \\| (?:`([0-9a-f]+)`|its tag) \\|")
 
 // Releases returns the releases of the repository at root, oldest first. There is at least one.
 func Releases(root string) ([]Release, error) {
-	name := filepath.Join(root, "docs", "releases.md")
+	name := filepath.Join(root, "docs", "reference", "releases.md")
 	page, err := os.ReadFile(name)
 	if err != nil {
 		return nil, fmt.Errorf("run this in the root of the repository: %w", err)

@@ -1,6 +1,6 @@
 // Package mixed simulates clusters whose machines run two builds of the library. Under the faults of package progsim,
-// an operator upgrades and rolls back single machines and administers the cluster, as far as docs/upgrading.md allows
-// it.
+// an operator upgrades and rolls back single machines and administers the cluster, as far as
+// docs/operating/upgrading.md allows it.
 //
 // This package imports neither build. The command internal/cmd/linkreleases generates the tests that pass both to
 // [Store], [Service] and [Groups]. See README.md.

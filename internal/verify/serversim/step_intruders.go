@@ -23,7 +23,7 @@ type Guarded interface {
 // Write is one write, both as an HTTP request and as an inline Redis command.
 type Write struct{ Method, Path, Body, Redis string }
 
-// rotate replaces the CA, all certificates and the token, by the steps of docs/operating.md.
+// rotate replaces the CA, all certificates and the token, by the steps of docs/operating/operating.md.
 func (s *Step) rotate() {
 	c := s.cluster
 	w, all := c.world, c.world.credentials

@@ -14,5 +14,5 @@
 //     select.go, chan.go, sema.go, time.go and synctest.go of package runtime; the hash functions of maps; new ways to
 //     a socket in package net, and to entropy in package crypto.
 //  4. Run the tests of packages kernel and progsim, and "simrun server hunt --twice", with the new release. Change it in
-//     CI and in docs/simulating-programs.md.
+//     CI and in docs/testing/simulating-programs.md.
 package toolchain

@@ -67,7 +67,7 @@ func near(a, b string) bool {
 	return err1 == nil && err2 == nil && x > 0 && y > 0 && x-y < 10_000 && y-x < 10_000
 }
 
-// The test avoids the deliberate differences that docs/redis.md lists: commands about the server itself, numbers that
+// The test avoids the deliberate differences that docs/kvd/redis.md lists: commands about the server itself, numbers that
 // only the store accepts (+5 and 05), the order of keys, commands on all keys in a transaction, a watched key that was
 // created and deleted again, and the number of keys while some have expired.
 var onAllKeys = []string{"DBSIZE", "KEYS", "FLUSHDB"}

@@ -22,7 +22,7 @@ var (
 	luaSeed     = settings.Uint64("lua-seed", 1, "the `seed` of the first one; zero: others each time")
 )
 
-// Generated programs get the same reply as from a real redis-server. Of the differences that docs/redis.md lists, the
+// Generated programs get the same reply as from a real redis-server. Of the differences that docs/kvd/redis.md lists, the
 // prelude hides the wording of errors and the sign of NaN, sameReply allows for the last digits of some functions, and
 // the grammar avoids the others.
 func TestGeneratedScriptsAgainstRealRedis(t *testing.T) {

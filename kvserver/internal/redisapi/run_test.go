@@ -75,7 +75,7 @@ var batchedWrites = []string{
 	"PEXPIREAT @ 4000000000000 XX", "GETEX @ EX 1000", "GETEX @ PXAT 4000000000000", "GETEX @ PERSIST",
 }
 
-// unbatchedWrites lists the commands for which the store has no operation, as docs/redis.md does.
+// unbatchedWrites lists the commands for which the store has no operation, as docs/kvd/redis.md does.
 var unbatchedWrites = []string{"incrbyfloat", "setrange", "rename", "renamenx", "copy"}
 
 func TestWritesShareEntriesAndDoNotConflict(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package redisapi serves the store to Redis clients; docs/redis.md is its manual.
+// Package redisapi serves the store to Redis clients; docs/kvd/redis.md is its manual.
 //
 // conn.go reads commands from a connection, commands.go looks them up, and run.go turns them into transactions of the
 // store. Most other files implement one group of commands each.

@@ -17,7 +17,7 @@ import (
 // Print returns *v as JSON for people, with what encoding/json would skip or refuse: unexported fields, keys of any type
 // and cycles. A type's own marshaller still decides what is shown of it. Equal values give equal text.
 //
-// docs/formats.md describes the text.
+// docs/reference/formats.md describes the text.
 func Print(v values.Pointer) (text []byte, err error) {
 	defer catch(&err)
 	root := reflect.ValueOf(v)

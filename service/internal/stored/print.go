@@ -30,8 +30,8 @@ type command struct {
 }
 
 // Print replays contents on the new machine m, and writes the commands and the final state as one JSON object, which
-// docs/formats.md describes. If m is nil, it only decodes the commands. dir is the data directory, or empty for a
-// backup. Print returns the error with which this build would refuse the data.
+// docs/reference/formats.md describes. If m is nil, it only decodes the commands. dir is the data directory, or empty
+// for a backup. Print returns the error with which this build would refuse the data.
 func Print(w io.Writer, dir string, contents server.Contents, d *machine.Definition, m *machine.Machine) error {
 	p := printer{out: bufio.NewWriter(w), definition: d, machine: m}
 	p.check = &Check{change: schema.NewTransition(nil, d.Schema())}

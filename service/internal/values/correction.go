@@ -19,7 +19,7 @@ import (
 //
 //	JSON 0x00 corrections
 //
-// where corrections is a JSON array. docs/formats.md describes them, and how clients ask for them.
+// where corrections is a JSON array. docs/reference/formats.md describes them, and how clients ask for them.
 const correctionsMark = "\x00"
 
 // correction replaces one part of a decoded result. With neither JSON nor Bytes, the part cannot be sent.

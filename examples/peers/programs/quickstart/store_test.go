@@ -1,4 +1,4 @@
-// Package quickstart has the first test of docs/simulating-programs.md.
+// Package quickstart has the first test of docs/testing/simulating-programs.md.
 package quickstart
 
 import (

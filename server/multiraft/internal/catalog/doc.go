@@ -9,7 +9,7 @@
 //
 // A catalog begins empty, and each host adds what it learns from its own replicas. Hosts exchange changes when they
 // connect, after a change, and every two seconds. That includes hosts without replicas, so a reinstalled host learns what
-// it has forgotten. docs/design.md says why the catalog is not a Raft group.
+// it has forgotten. docs/internals/design.md says why the catalog is not a Raft group.
 //
 // # A host is its directory
 //

@@ -7,13 +7,13 @@
 //
 // # The ID of a founded group
 //
-// docs/design.md argues that a name is founded only once. A founded group's cluster ID is a hash of its name, its founders'
-// addresses and the IDs of their directories. Concurrent and interrupted calls thus arrive at one group, while wiped
-// founders arrive at another. Founders that were all rolled back cannot be told from those of an interrupted call, and
-// arrive at the same ID again. So each founder also draws a random number for its replica, which accompanies every report
-// of a membership. Two numbers for one founder prove a second founding. The catalog's membership may then belong to either
-// group, and retires no replica. Timestamps cannot serve for this, because concurrent calls record different times for one
-// group.
+// docs/internals/design.md argues that a name is founded only once. A founded group's cluster ID is a hash of its name,
+// its founders' addresses and the IDs of their directories. Concurrent and interrupted calls thus arrive at one group,
+// while wiped founders arrive at another. Founders that were all rolled back cannot be told from those of an
+// interrupted call, and arrive at the same ID again. So each founder also draws a random number for its replica, which
+// accompanies every report of a membership. Two numbers for one founder prove a second founding. The catalog's
+// membership may then belong to either group, and retires no replica. Timestamps cannot serve for this, because
+// concurrent calls record different times for one group.
 //
 // A founder that was down during the founding creates its replica when it finds the group in the catalog, and needs no
 // leader for that. An empty replica must never take the ID of one that has voted, so the catalog records the ID of each
