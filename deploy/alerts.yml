@@ -81,6 +81,17 @@ groups:
           summary: "{{ $labels.instance }} has found corrupt files when it started; its disk may be failing"
           description: "The replica's log names the files. Check the disk, and replace the replica if this repeats."
 
+      # A leader resends what corruption has destroyed, which ends this state. It sends nothing to a replica that it has excluded.
+      - alert: SeaworthyReplicaCannotVote
+        expr: seaworthy_entries_missing == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost entries that it had acknowledged, and may be unable to vote"
+          description: >-
+            The cluster tolerates one failure less. kvctl status gives the remedy: replace the replica while there is a leader.
+            If no leader can be elected, the cluster needs recover.
+
       - alert: SeaworthyUnfit
         expr: seaworthy_unfit == 1
         for: 5m

@@ -781,6 +781,16 @@ components:
       required: [replicas]
       properties:
         replicas: {type: array, items: {$ref: "#/components/schemas/Status"}}
+        problems:
+          type: array
+          description: What needs attention, the most urgent first, as on the status page. v0.9.0 and earlier omit it.
+          items: {$ref: "#/components/schemas/Problem"}
+    Problem:
+      type: object
+      required: [severity, text]
+      properties:
+        severity: {type: string, description: critical or warning.}
+        text: {type: string, description: "The problem and its remedy, for an operator. The wording may change."}
     Status:
       type: object
       required: [replica, role, term, leader, commit, applied, last, snapshot]
@@ -793,7 +803,9 @@ components:
         applied: {type: integer, format: int64}
         last: {type: integer, format: int64, description: The last entry in the log.}
         snapshot: {type: integer, format: int64, description: The last entry in the latest snapshot.}
-        missing: {type: boolean, description: The replica is fetching entries that its disk has lost.}
+        missing: {type: boolean, description: "The replica lacks entries that it has acknowledged, and does not count towards commits."}
+        cannot_vote: {type: boolean, description: "The replica does not know which entries it lacks, so it grants no vote."}
+        excluded: {type: boolean, description: "A leader has found that the replica's disk was wiped or rolled back. Replace the replica."}
         peers: {type: [array, "null"], items: {$ref: "#/components/schemas/Link"}}
         events: {type: array, items: {$ref: "#/components/schemas/Event"}, description: "The latest events, newest first."}
         followers: {type: array, items: {$ref: "#/components/schemas/Follower"}, description: Only the leader has them.}

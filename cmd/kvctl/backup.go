@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -113,7 +114,7 @@ type madeBackup struct {
 func (p *program) isDisputed(cmd *cobra.Command) bool {
 	ctx, cancel := p.withTimeout(cmd)
 	defer cancel()
-	var r replica
+	var r node.Status
 	answer, err := p.client.Call(ctx, http.MethodGet, "/v1/status", nil)
 	return err == nil && json.Unmarshal(answer, &r) == nil && len(r.Divergence.Disputed) > 0
 }

@@ -189,7 +189,8 @@ func TestMemberCommands(t *testing.T) {
 			t.Fatalf("replica %d is a %v after the transfer: %v", id, st.Role, err)
 		}
 	}
-	c.ok("status", `replica +role .*\n1 +leader .*\n2 +follower .*\n3 +follower .*\n`)
+	// The transfers may count as frequent elections, and the test's disk as slow.
+	c.ok("status", `replica +role .*\n1 +leader .*\n2 +follower .*\n3 +follower .*\n(warning: .*(leader has changed|slow disk).*\n)*`)
 	c.ok("status --json", `{"replicas":\[{"replica":1,"role":"leader".*\n`)
 
 	fourth := c.startNext()

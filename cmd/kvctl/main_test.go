@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -23,13 +24,13 @@ func kvctl(t *testing.T, args ...string) (code int, output string) {
 const fakeBackup = `{"seaworthy_backup":2,"size":5}` + "\nstate"
 
 // fake is a ready replica that reports a status, and has a backup.
-func fake(t *testing.T, status replica) string {
+func fake(t *testing.T, status node.Status) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		switch q.URL.Path {
 		case "/v1/status":
 			_ = json.NewEncoder(w).Encode(status)
 		case "/v1/cluster":
-			_ = json.NewEncoder(w).Encode(map[string][]replica{"replicas": {status}})
+			_ = json.NewEncoder(w).Encode(map[string][]node.Status{"replicas": {status}})
 		case "/v1/backup":
 			_, _ = io.WriteString(w, fakeBackup)
 		}
@@ -39,17 +40,17 @@ func fake(t *testing.T, status replica) string {
 }
 
 func TestStatusFailsForTwoClusters(t *testing.T) {
-	first := replica{Replica: 1, Term: 2, Leader: 1, Commit: 9, Cluster: "a", History: "1-0"}
+	first := node.Status{Replica: 1, Term: 2, Leader: 1, Commit: 9, Cluster: "a", History: "1-0"}
 	for name, c := range map[string]struct {
-		change func(*replica)
+		change func(*node.Status)
 		code   int
 	}{
-		"the same cluster":        {func(*replica) {}, 0},
-		"another name":            {func(r *replica) { r.Cluster = "b" }, exitFailed},
-		"another history":         {func(r *replica) { r.History = "2-0" }, exitFailed},
-		"no history":              {func(r *replica) { r.History = "" }, exitFailed},
-		"two leaders":             {func(r *replica) { r.Leader = 2 }, exitFailed},
-		"left behind by recovery": {func(r *replica) { r.Term, r.Commit, r.History = 70000, 1<<50, "1-5" }, exitFailed},
+		"the same cluster":        {func(*node.Status) {}, 0},
+		"another name":            {func(r *node.Status) { r.Cluster = "b" }, exitFailed},
+		"another history":         {func(r *node.Status) { r.History = "2-0" }, exitFailed},
+		"no history":              {func(r *node.Status) { r.History = "" }, exitFailed},
+		"two leaders":             {func(r *node.Status) { r.Leader = 2 }, exitFailed},
+		"left behind by recovery": {func(r *node.Status) { r.Term, r.Commit, r.History = 70000, 1<<50, "1-5" }, exitFailed},
 	} {
 		other := first
 		other.Replica = 2
@@ -66,7 +67,7 @@ func TestBackupOverwritesNothing(t *testing.T) {
 	if err := os.WriteFile(name+".part", []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, output := kvctl(t, "--at", fake(t, replica{}), "backup", name); code != 0 {
+	if code, output := kvctl(t, "--at", fake(t, node.Status{}), "backup", name); code != 0 {
 		t.Fatal(output)
 	}
 	if err := publish(name+".part", name); err == nil {
@@ -80,7 +81,7 @@ func TestBackupOverwritesNothing(t *testing.T) {
 }
 
 func TestAddressListsAsPeopleWriteThem(t *testing.T) {
-	a, b := fake(t, replica{Replica: 1}), fake(t, replica{Replica: 2})
+	a, b := fake(t, node.Status{Replica: 1}), fake(t, node.Status{Replica: 2})
 	for _, at := range []string{a + ", " + b, a + "," + b + ",", a + " " + b} {
 		if code, output := kvctl(t, "--at", at, "barrier", "--all"); code != 0 || strings.Count(output, "has applied") != 2 {
 			t.Errorf("--at %q: exit code %d: %s", at, code, output)

@@ -70,7 +70,7 @@ func (p *program) addressOf(ctx context.Context, id uint64) (string, error) {
 			continue
 		}
 		for _, at := range p.config.Addresses {
-			if r, _ := p.probe(ctx, at); r.Replica == id {
+			if r, _ := p.probe(ctx, at); r.Replica == m.ID {
 				return at, nil
 			}
 		}

@@ -113,3 +113,16 @@ tests:
     promql_expr_test:
       - {eval_time: 2m, expr: *peers, exp_samples: []}
       - {eval_time: 15m, expr: *peers, exp_samples: *lost}
+
+  - name: one replica is repaired within minutes, and another stays excluded
+    interval: 1m
+    input_series:
+      - {series: 'seaworthy_term{job="kvd",instance="a"}', values: 1x20}
+      - {series: 'seaworthy_entries_missing{job="kvd",instance="a"}', values: 0x20}
+      - {series: 'seaworthy_entries_missing{job="kvd",instance="b"}', values: 1x3 0x16}
+      - {series: 'seaworthy_entries_missing{job="kvd",instance="c"}', values: 1x20}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+      - eval_time: 10m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="SeaworthyReplicaCannotVote",instance="c"}', value: 1}]

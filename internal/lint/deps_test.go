@@ -156,7 +156,7 @@ internal/verify/serversim/plan, internal/verify/engine/runner, internal/verify/g
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
 server, internal/kvapi, internal/servicekit/bearer, internal/strictjson < internal/servicekit/node < internal/servicekit/node/web, internal/servicekit/node/metrics, kvserver/internal/store
-internal/servicekit/node < internal/servicekit/node/statuspage
+internal/servicekit/node < internal/servicekit/node/statuspage < cmd/kvctl
 internal/servicekit/node/web, internal/servicekit/node/metrics, internal/servicekit/node/statuspage, internal/servicekit/origin < internal/servicekit/node/admin < kvserver/internal/httpapi
 internal/servicekit/node/metrics < kvserver/internal/metrics
 internal/servicekit/node/web < internal/servicekit/node/watch < kvserver/internal/store, service/internal/machine

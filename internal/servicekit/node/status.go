@@ -26,9 +26,14 @@ type Status struct {
 	Last    core.Index     `json:"last"`
 	// Snapshot is the last entry in the latest snapshot.
 	Snapshot core.Index `json:"snapshot"`
-	// Missing is set while the replica fetches entries that its disk has lost.
-	Missing bool                `json:"missing,omitempty"`
-	Peers   []server.LinkStatus `json:"peers"`
+	// Missing is set while the replica lacks entries that it has acknowledged. It does not count towards commits then.
+	Missing bool `json:"missing,omitempty"`
+	// CannotVote is set if the replica does not even know which entries it lacks, and therefore grants no vote.
+	CannotVote bool `json:"cannot_vote,omitempty"`
+	// Excluded is set if a leader has proved that the replica's disk was wiped or rolled back. It implies CannotVote, and
+	// no leader sends the replica entries while it is set.
+	Excluded bool                `json:"excluded,omitempty"`
+	Peers    []server.LinkStatus `json:"peers"`
 	// Events are the most recent ones, newest first.
 	Events []server.Event `json:"events,omitempty"`
 	// Followers are known to the leader only.
@@ -144,6 +149,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Address: peers, Client: clients, AdminToken: s.NeedsAdminToken(),
 		Replica: st.ID, Role: role, Term: st.Term, Leader: st.Leader, Commit: st.Commit, Applied: st.Applied,
 		Last: st.Last.Index, Snapshot: st.Snapshot.Index, Missing: st.Missing != (core.EntryID{}),
+		CannotVote: st.Lost || st.Missing.Term == core.TermUnknown, Excluded: st.Lost,
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported, Tick: s.Server.Tick(),

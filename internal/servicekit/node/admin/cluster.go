@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/statuspage"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -37,8 +38,18 @@ func (h *Handler) status(q *web.Request) error {
 }
 
 func (h *Handler) cluster(q *web.Request) error {
-	all, err := h.node.ClusterStatus(q.Context(), detailOf(q))
-	return respond(q, map[string][]*node.Status{"replicas": all}, err)
+	c, err := h.survey(q.Context())
+	if err != nil {
+		return q.Redirect(err)
+	}
+
+	report := statuspage.Report{Replicas: c.Replicas, Problems: c.Problems()}
+	if detailOf(q) == node.Brief { // the problems have needed the activity, but the client does not
+		for _, s := range report.Replicas {
+			s.Activity = nil
+		}
+	}
+	return respond(q, report, nil)
 }
 
 func (h *Handler) members(q *web.Request) error {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -14,22 +15,28 @@ import (
 
 // page serves the status page.
 func (h *Handler) page(q *web.Request) error {
-	c := statuspage.Cluster{Now: time.Now(), NoKeys: h.node.Store == nil}
-	own, err := h.node.Server.Status(q.Context())
-	if err != nil {
-		return err
-	}
-	c.Members = node.MembersOf(&own.Configuration)
-	c.Own, err = h.node.Status(q.Context(), node.Brief)
-	if err != nil {
-		return err
-	}
-	c.Replicas, err = h.node.ClusterStatus(q.Context(), node.WithActivity)
+	c, err := h.survey(q.Context())
 	if err != nil {
 		return err
 	}
 	q.W.Header().Set("Content-Type", "text/html; charset=utf-8")
-	return statuspage.Write(q.W, &c)
+	return statuspage.Write(q.W, c)
+}
+
+// survey asks all members for their status, with their activity.
+func (h *Handler) survey(ctx context.Context) (*statuspage.Cluster, error) {
+	c := &statuspage.Cluster{Now: time.Now(), NoKeys: h.node.Store == nil}
+	own, err := h.node.Server.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.Members = node.MembersOf(&own.Configuration)
+	c.Own, err = h.node.Status(ctx, node.Brief)
+	if err != nil {
+		return nil, err
+	}
+	c.Replicas, err = h.node.ClusterStatus(ctx, node.WithActivity)
+	return c, err
 }
 
 // view is the data of an event of /v1/events.

@@ -41,7 +41,7 @@ var gauges = []gauge{
 		func(s *server.Status) float64 { return float64(s.Last.Index + 1 - s.First) }},
 	{Describe("unapplied_bytes", "Size of the entries that have not been applied yet."),
 		func(s *server.Status) float64 { return float64(s.UnappliedBytes) }},
-	{Describe("entries_missing", "1 while entries that the disk has lost are being fetched from the leader."),
+	{Describe("entries_missing", "1 while this replica lacks entries that it has acknowledged, and may be unable to vote."),
 		func(s *server.Status) float64 { return flag(s.Missing != core.EntryID{}) }},
 	{Describe("disk_full", "1 while the disk is full and writes wait."),
 		func(s *server.Status) float64 { return flag(s.Disk.Full) }},

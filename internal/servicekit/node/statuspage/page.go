@@ -1,4 +1,4 @@
-// Package statuspage renders the status page of a cluster from the statuses of its members.
+// Package statuspage finds the problems of a cluster in the statuses of its members, and renders its status page.
 package statuspage
 
 import (
@@ -19,7 +19,8 @@ import (
 // Cluster is what one replica has learned about its cluster.
 type Cluster struct {
 	// Own is the status of the replica that serves the page.
-	Own     *node.Status
+	Own *node.Status
+	// Members may be nil if they are unknown. The quorum is not checked then.
 	Members []node.Member
 	// Replicas has the status of each member, with its activity.
 	Replicas []*node.Status
@@ -81,7 +82,7 @@ var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 type page struct {
 	*Cluster
 	Leader   core.ReplicaID
-	Problems []problem
+	Problems []Problem
 	Charts   []chart
 	Rows     []row
 	Events   []event
@@ -101,7 +102,7 @@ type event struct{ Age, Text string }
 
 // Write writes the page. It is complete without JavaScript, which only reloads it.
 func Write(w io.Writer, c *Cluster) error {
-	p := page{Cluster: c, Leader: Leader(c.Replicas), Problems: c.problems(), Charts: chartsOf(c.Replicas)}
+	p := page{Cluster: c, Leader: Leader(c.Replicas), Problems: c.Problems(), Charts: chartsOf(c.Replicas)}
 	for _, s := range c.Replicas {
 		p.Rows = append(p.Rows, row{s, c.member(s.Replica), Lag(s, c.Replicas), Links(s)})
 	}

@@ -51,6 +51,7 @@ func TestProblems(t *testing.T) {
 		{func(c *Cluster, _ *node.Status) { c.Own.Events = leaders(990) }, []string{"has changed 4 times"}},
 		{func(c *Cluster, _ *node.Status) { c.Own.Events = leaders(10) }, nil},
 		{func(_ *Cluster, s *node.Status) { s.Build, s.Disk = "", nil }, []string{"builds: v2, unknown"}},
+		{func(_ *Cluster, s *node.Status) { s.SupportedVersion = 2 }, []string{"2 supports version 1, replica 3 supports version 2"}},
 		{func(_ *Cluster, s *node.Status) { s.History = "b-0" }, []string{"not one cluster"}},
 		{func(_ *Cluster, s *node.Status) { s.Missing, s.Disk.Full = true, true }, []string{"out of disk", "has lost"}},
 		{func(_ *Cluster, s *node.Status) { s.Applied = 100 }, []string{"lags by 49,900 entries"}},
@@ -86,8 +87,8 @@ func TestProblems(t *testing.T) {
 	} {
 		c := healthy()
 		tt.change(c, c.Replicas[2])
-		got, page := c.problems(), render(t, c)
-		if !slices.EqualFunc(got, tt.want, func(p problem, part string) bool {
+		got, page := c.Problems(), render(t, c)
+		if !slices.EqualFunc(got, tt.want, func(p Problem, part string) bool {
 			return strings.Contains(p.Text, part) && strings.Contains(page, part)
 		}) || strings.Contains(page, "nothing needs attention") != (len(got) == 0) {
 			t.Errorf("%q, want %q", got, tt.want)

@@ -33,30 +33,41 @@ const (
 	recentSamples = int(time.Minute / node.SampleInterval)
 )
 
-// problem is something that needs an operator's attention.
-type problem struct {
-	Severity severity
-	Text     string
+// Report is the response of /v1/cluster.
+type Report struct {
+	Replicas []*node.Status `json:"replicas"`
+	// Problems is nil in the response of v0.9.0 and earlier.
+	Problems []Problem `json:"problems"`
 }
 
-type severity string
+// Problem is something that needs an operator's attention.
+type Problem struct {
+	Severity Severity `json:"severity"`
+	// Text is one or more sentences. It may quote what a peer has sent, so escape it for the page or the terminal.
+	Text string `json:"text"`
+}
+
+// Severity says how urgent a problem is: "critical" or "warning".
+type Severity string
 
 // In alphabetical order, the more urgent comes first.
 const (
-	critical severity = "critical"
-	warning  severity = "warning"
+	critical Severity = "critical"
+	warning  Severity = "warning"
 )
 
-type problems []problem
+type problems []Problem
 
-func (p *problems) add(s severity, sentence ...string) {
-	*p = append(*p, problem{s, strings.Join(sentence, " ")})
+func (p *problems) add(s Severity, sentence ...string) {
+	*p = append(*p, Problem{s, strings.Join(sentence, " ")})
 }
 
-// problems returns what needs attention, the most urgent first.
-func (c *Cluster) problems() []problem {
-	var p problems
+// Problems returns what needs attention, the most urgent first. The result is never nil. It is the only such list: the status
+// page, /v1/cluster and kvctl status all show it.
+func (c *Cluster) Problems() []Problem {
+	p := problems{}
 	c.checkLeadership(&p)
+	c.checkQuorum(&p)
 	c.checkVersions(&p)
 	for _, s := range c.Replicas {
 		name := fmt.Sprint("Replica ", s.Replica)
@@ -65,6 +76,7 @@ func (c *Cluster) problems() []problem {
 			continue
 		}
 		checkState(&p, name, s)
+		c.checkVote(&p, name, s)
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
 		c.checkDigest(&p, name, s)
@@ -72,32 +84,17 @@ func (c *Cluster) problems() []problem {
 		c.checkSecrets(&p, name, s)
 		checkActivity(&p, name, s.Activity)
 	}
-	slices.SortStableFunc(p, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
+	slices.SortStableFunc(p, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return p
 }
 
 func (c *Cluster) checkLeadership(p *problems) {
 	if c.Own.Role == "removed" {
-		p.add(critical, "This replica was removed from the cluster, so its list of members may be outdated.")
+		p.add(critical, fmt.Sprintf("Replica %d, which gives this report, was removed from the cluster,", c.Own.Replica),
+			"so its list of members may be outdated.")
 	}
 	if Leader(c.Replicas) == 0 {
 		p.add(critical, "No replica that answers is the leader. Writes and linearizable reads need one.")
-	}
-	voters, up := 0, 0
-	for _, s := range c.Replicas {
-		if c.member(s.Replica).Kind == "voter" {
-			voters++
-			if s.Error == "" {
-				up++
-			}
-		}
-	}
-	switch quorum, count := voters/2+1, fmt.Sprintf("Only %d of %d voters can be reached.", up, voters); {
-	case up == voters:
-	case up < quorum:
-		p.add(critical, count, fmt.Sprintf("A quorum needs %d.", quorum))
-	case up == quorum:
-		p.add(critical, count, "One more failure stops the cluster.")
 	}
 	leaders := 0
 	for _, e := range c.Own.Events {
@@ -110,21 +107,35 @@ func (c *Cluster) checkLeadership(p *problems) {
 	}
 }
 
+// checkVersions reports an unfinished upgrade. Two builds of a service may have the same name, and differ only in the version
+// that they support.
 func (c *Cluster) checkVersions(p *problems) {
-	var builds []string
+	var builds, support []string
+	versions := map[uint32]bool{}
 	for _, s := range c.Replicas {
-		if s.Error == "" && !slices.Contains(builds, buildOf(s)) {
+		if s.Error != "" {
+			continue
+		}
+		if !slices.Contains(builds, buildOf(s)) {
 			builds = append(builds, buildOf(s))
 		}
+		version := max(s.SupportedVersion, 1)
+		versions[version] = true
+		support = append(support, fmt.Sprintf("replica %d supports version %d", s.Replica, version))
 	}
+
 	if len(builds) > 1 {
 		p.add(warning, "The replicas run different builds:", strings.Join(builds, ", ")+".", "Finish the upgrade.")
+	}
+	if len(versions) > 1 {
+		p.add(warning, "An upgrade is in progress:", strings.Join(support, ", ")+".")
 	}
 }
 
 func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 	if own := c.Own.History; s.History != "" && own != "" && s.History != own {
-		p.add(critical, name, "has the history", s.History+", and this replica has", own+".", "They are not one cluster.")
+		p.add(critical, name, "has the history", s.History+",", fmt.Sprintf("and replica %d has %s.", c.Own.Replica, own),
+			"They are not one cluster.")
 	}
 	if s.Unfit != "" && !s.Divergence.Stopped { // checkState reports that
 		p.add(critical, name, "cannot do its work, because", s.Unfit+".")
@@ -137,9 +148,6 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 			p.add(warning, name, "has a round trip of", k.RoundTrip.Round(time.Millisecond).String(),
 				fmt.Sprintf("to replica %d. Set --election-ticks %d on all replicas.", k.Peer, k.ElectionTicksWanted))
 		}
-	}
-	if s.Missing {
-		p.add(warning, name, "is fetching entries that its disk has lost.")
 	}
 	if lag := Lag(s, c.Replicas); lag >= lagEntries {
 		p.add(warning, name, "lags by", humanize.Comma(int64(lag)), "entries.")

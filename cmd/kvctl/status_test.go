@@ -1,0 +1,67 @@
+package main
+
+import (
+	"html"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// status prints the problems of the status page, and they do not change its exit code.
+func TestStatusPrintsTheProblemsOfThePage(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	if err := c.servers[2].Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	r, err := http.Get("http://" + c.members[0].Client + "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	page, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	output := c.ok("status", anything)
+	for _, start := range []string{"Only 2 of 3 voters", "Replica 3 does not answer"} {
+		notice := regexp.MustCompile(`<b>(\w+:)</b>( ` + start + `.*)</p>`).FindStringSubmatch(string(page))
+		if notice == nil {
+			t.Fatalf("the page lacks %q:\n%s", start, page)
+		}
+		if line := notice[1] + html.UnescapeString(notice[2]); !strings.Contains(output, "\n"+line+"\n") {
+			t.Errorf("status lacks %q:\n%s", line, output)
+		}
+	}
+	c.ok("status --json", `{"replicas":\[.*\],"problems":\[.*{"severity":"critical","text":"Only 2 of 3 voters.*\n`)
+}
+
+func TestStatusOfOtherBuilds(t *testing.T) {
+	const leader = `{"replica":1,"role":"leader"}`
+	for name, tt := range map[string]struct {
+		response string
+		code     int
+		want     string // a regular expression for standard error
+	}{
+		"healthy":             {`{"replicas":[` + leader + `],"problems":[]}`, 0, ``},
+		"healthy, on v0.9.0":  {`{"replicas":[` + leader + `]}`, 0, ``},
+		"unfit, on v0.9.0":    {`{"replicas":[` + leader + `,{"replica":2,"unfit":"its disk hangs"}]}`, 0, `critical: Replica 2 .* hangs.\n`},
+		"excluded, on v0.9.0": {`{"replicas":[` + leader + `,{"replica":2,"missing":true}]}`, 0, `warning: .* replace replica 2.*\n`},
+		"a later problem":     {`{"replicas":[` + leader + `],"problems":[{"severity":"note","text":"New."}]}`, 0, `note: New.\n`},
+		"control characters":  {`{"replicas":[],"problems":[{"severity":"warning","text":"a\u001b[2J\nb"}]}`, 0, `warning: a�\[2J�b\n`},
+		"no status":           {`{"replicas":[null]}`, exitFailed, `kvctl: .* without a status.*\n`},
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, tt.response) }))
+		var stderr strings.Builder
+		code := run(t.Context(), []string{"--at", s.Listener.Addr().String(), "status"}, nil, io.Discard, &stderr)
+		s.Close()
+		if code != tt.code || !regexp.MustCompile("^"+tt.want+"$").MatchString(stderr.String()) {
+			t.Errorf("%s: exit code %d: %q", name, code, &stderr)
+		}
+	}
+}
