@@ -299,7 +299,7 @@ vuln:
 actionlint:
 	$(GO) run $(ACTIONLINT) .github/workflows/*.yml deploy/github/hunt.yml
 
-# make release VERSION=v0.9.0; see docs/reference/releases.md.
+# make release VERSION=v0.10.0; see docs/reference/releases.md.
 release:
 	.ci/release $(VERSION)
 

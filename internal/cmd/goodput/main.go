@@ -31,7 +31,7 @@ prints those that fall short. Run it in the root of the repository.
 
 All builds must be v0.4.0 or later. For example:
 
-  go run ./internal/cmd/goodput -seeds 1000 -base 5000 -old 3eeabb23,ecaae9e4
+  go run ./internal/cmd/goodput -seeds 1000 -base 5000 -old ecaae9e4,c21881f7
   go run ./internal/cmd/goodput -replay 42
 
 The exit code is 1 if mean goodput is below 95 %, if bystanders get less than 99 %

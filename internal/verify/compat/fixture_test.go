@@ -4,10 +4,12 @@ package compat
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -64,11 +66,27 @@ func (f fixture) sub(t *testing.T, dir string) fixture {
 
 const archivesDir = "testdata/releases"
 
-// lacking lists the directories whose features a release did not have.
-var lacking = map[string][]string{
-	"582866d": {"bbolt", "service", "plans", "programs", "hosts", "separate"},
-	"3456f39": {"programs", "hosts", "separate"},
+// firstWith gives the first release whose archive has a directory.
+var firstWith = map[string]string{
+	"bbolt": "v0.2.0", "service": "v0.2.0", "plans": "v0.2.0",
+	"programs": "v0.3.0", "hosts": "v0.3.0", "separate": "v0.3.0",
+	"named": "v0.9.0", "times": "v0.9.0",
 }
+
+// namedByCommit gives the versions of the archives that are named by their commits.
+var namedByCommit = map[string]string{"582866d": "v0.1.0", "3456f39": "v0.2.0", "2956717": "v0.3.0"}
+
+// compareReleases orders two versions, or names of archives, by age. An empty one is the oldest.
+func compareReleases(a, b string) int {
+	numbers := func(name string) []int {
+		var major, minor, patch int
+		_, _ = fmt.Sscanf(cmp.Or(namedByCommit[name], name), "v%d.%d.%d", &major, &minor, &patch)
+		return []int{major, minor, patch}
+	}
+	return slices.Compare(numbers(a), numbers(b))
+}
+
+func releaseOf(archive string) string { return strings.TrimSuffix(filepath.Base(archive), ".zip") }
 
 // forEachRelease runs test on the directory dir of each release's archive.
 func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
@@ -76,15 +94,16 @@ func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
 		t.Skip("the archives are only in a clone of the repository")
 	}
 	archives, err := filepath.Glob(filepath.Join(archivesDir, "*.zip"))
-	if err != nil || len(archives) < 8 {
+	if err != nil || len(archives) < 9 {
 		t.Fatalf("%s has only the archives %v (%v)", archivesDir, archives, err)
 	}
+	slices.SortFunc(archives, func(a, b string) int { return compareReleases(releaseOf(a), releaseOf(b)) })
 	if testsize.Quick() { // only the newest release
 		archives = archives[len(archives)-1:]
 	}
 	for _, name := range archives {
-		release := strings.TrimSuffix(filepath.Base(name), ".zip")
-		if slices.Contains(lacking[release], dir) {
+		release := releaseOf(name)
+		if compareReleases(release, firstWith[dir]) < 0 {
 			continue
 		}
 		t.Run(path.Join(release, dir), func(t *testing.T) {

@@ -21,7 +21,7 @@ const (
 	outcomesFile  = ordinaryDir + "/outcomes.md"
 	outcomesTitle = "# Ordinary types and edits\n\nWhat each release makes of the [rows](rows.go) of this program. An empty cell " +
 		"repeats the one to its left.\n`SEAWORTHY_SLOW=1 go test ./internal/verify/compat -run Ordinary -update-outcomes` " +
-		"writes this file.\n\n| row | v0.2.0 | v0.3.0 | v0.4.0 | v0.5.0 | v0.6.0 | v0.7.0 | v0.8.0 | current |\n|---|---|---|---|---|---|---|---|---|\n"
+		"writes this file.\n\n| row | v0.2.0 | v0.3.0 | v0.4.0 | v0.5.0 | v0.6.0 | v0.7.0 | v0.8.0 | v0.9.0 | current |\n|---|---|---|---|---|---|---|---|---|---|\n"
 )
 
 // runOrdinary returns the lines of the program, built against the library in a directory.
@@ -77,7 +77,7 @@ func TestOrdinaryTypes(t *testing.T) {
 
 func writeOutcomes(t *testing.T, current []string) {
 	var columns [][]string
-	for _, commit := range []string{"3456f39", "2956717", "ea2f65b", "a7202de6", "99a832cd", "3eeabb23", "ecaae9e4"} {
+	for _, commit := range []string{"3456f39", "2956717", "ea2f65b", "a7202de6", "99a832cd", "3eeabb23", "ecaae9e4", "c21881f7"} {
 		library := t.TempDir()
 		must(0, os.CopyFS(library, must(gocmd.CommitFiles(t.Context(), ".", commit))))
 		columns = append(columns, runOrdinary(t, library))

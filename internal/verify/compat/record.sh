@@ -152,9 +152,35 @@ while call take 86400 >>waiting.jsonl 2>/dev/null; do :; done
 stop 1 TERM
 cd ..
 
+# A service in Berlin stores times with the host's offset and with others, and moves them across a change of the clocks.
+mkdir times
+cd times
+moments=('"2027-03-22T09:00:00+01:00"' '"2027-03-22T09:00:00Z"' '"2027-03-22T09:00:00+05:30"' '"2027-10-25T09:00:00+02:00"')
+answer() { echo "$1 $2 $(call "$1" "$2")"; }
+meet() {
+	answer meetings '{}'
+	for at in "${moments[@]}"; do answer guests "$at"; done
+	for at in "${moments[@]}"; do answer invite "$at"; done
+	answer postpone 7
+}
+in_berlin() { TZ=Europe/Berlin alone agenda "$@"; }
+in_berlin logged --member "$(member 1)"
+meet >/dev/null
+stop 1 KILL
+cp -r logged snapshotted
+in_berlin snapshotted
+lone backup backup
+stop 1 TERM
+cp -r logged "$work/continued"
+in_berlin "$work/continued"
+for _ in 1 2; do meet; done >answers.txt
+stop 1 TERM
+cd ..
+
 "$bin/saveplans" plans
 "$bin/saveprograms" programs
 "$bin/savehosts" hosts $((port + 1))
+"$bin/savenamed" named $((port + 1))
 
 # A sole voter has a snapshot in a directory of its own, and has the keys of keys.json only with the entries after it.
 mkdir separate
