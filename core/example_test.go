@@ -16,7 +16,7 @@ import (
 )
 
 // host is one replica, with its disk, its state machine and its connections. It completes every action immediately;
-// docs/embedding.md says which may be deferred.
+// docs/reference/replica-and-core.md says which may be deferred.
 type host struct {
 	raft    *core.Raft
 	disk    *coretest.Disk
@@ -37,7 +37,7 @@ func start(id core.ReplicaID, d *coretest.Disk, peers map[core.ReplicaID]*bytes.
 	limits.TrailingBytes = 1 << 10 // so that even a short log is compacted
 	raft, err := core.New(core.Config{
 		ID: id, Cluster: 0x5ea, Boot: boot,
-		ElectionTicks: 10, HeartbeatTicks: 2, Jitter: rand.Uint32(), Limits: limits,
+		ElectionTicks: 10, HeartbeatTicks: 2, Jitter: rand.Uint32(), Limits: limits, ExtendedResponses: true,
 	}, state)
 	return &host{raft: raft, disk: d, peers: peers}, err
 }
