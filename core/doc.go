@@ -5,7 +5,7 @@
 //
 // Most applications should use package server, which runs a state machine on real sockets and disks, or package
 // replica, which adds storage and a state machine but leaves the I/O to the caller. Use core directly to control all of
-// that yourself. The examples contain a complete host, and docs/embedding.md explains it.
+// that yourself. The examples contain a complete host, and docs/reference/replica-and-core.md explains it.
 //
 // # Inputs
 //

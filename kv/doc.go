@@ -30,7 +30,7 @@
 // # Storage engines
 //
 // By default the keys are in memory. [NewOn] keeps them in an [Engine] instead, such as the one in package bolt.
-// docs/embedding.md explains how to write one.
+// docs/kvd/storage-engine.md explains how to write one.
 //
 // # Source files
 //

@@ -5,7 +5,7 @@
 //
 // A [Replica] has no goroutines, clock, files or connections. A [Host] supplies them: package server is the host for
 // production, and package sim is the host for deterministic simulation. Most applications implement only StateMachine
-// and use those two packages. To write your own host, start with the example and docs/embedding.md.
+// and use those two packages. To write your own host, start with the example and docs/reference/replica-and-core.md.
 //
 // # Driving a replica
 //

@@ -25,7 +25,7 @@ import (
 const memory = "btree"
 
 // engines maps the values of --engine to functions that open a store in a data directory, and return what to close
-// afterwards. To add an engine, add it here; see docs/embedding.md.
+// afterwards. To add an engine, add it here; see docs/kvd/storage-engine.md.
 var engines = map[string]func(at server.Offline) (*kv.Machine, io.Closer, error){
 	memory:  openInMemory,
 	"bbolt": openBolt,

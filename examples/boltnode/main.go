@@ -7,7 +7,7 @@
 //	curl -X PUT -d 127.0.0.1:7002 127.0.0.1:8001/members/2
 //	curl 127.0.0.1:8002/keys/ship
 //
-// Read node.go first, and docs/embedding.md beside it:
+// Read node.go first, and docs/reference/replica-and-core.md beside it:
 //
 //	node.go       the event loop, which owns the core and the state machine
 //	writer.go     group commit, and the messages that wait for it

@@ -111,6 +111,7 @@ server, server/multiraft/internal/catalog < server/multiraft/internal/records < 
 server < server/multiraft/internal/tasks < server/multiraft/internal/exchange < server/multiraft
 server/internal/datadir < server/multiraft/internal/trash < server/multiraft
 server < server/multiraft < examples/sharded
+server < examples/bank
 server < server/named
 internal/verify/loopback < cmd/kvd, kvserver, nemesis, internal/verify/nginx
 recording < cmd/simrun

@@ -68,8 +68,16 @@ func goTokens(source string) string {
 // exampleDirs hold programs that tests run.
 var exampleDirs = []string{"adapter/hashicorp/example/", "core/coretest/", "examples/", "service/jobqueue/"}
 
-// tutorial is the page whose code TestWalkthroughs runs.
-const tutorial = "docs/services/tutorial.md"
+// The tutorials have whole files, which TestWalkthroughs saves and runs.
+const (
+	tutorial        = "docs/tutorial.md"
+	serviceTutorial = "docs/services/tutorial.md"
+)
+
+func isTutorial(page string) bool { return page == tutorial || page == serviceTutorial }
+
+// fileComment begins a block of Go that is a whole file, and names it.
+var fileComment = regexp.MustCompile(`^// (\w+\.go)\n`)
 
 var importLine = regexp.MustCompile(`^import (".+")\n`)
 
@@ -85,10 +93,13 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 	}
 	shown := 0
 	for _, page := range projectFiles(t, ".md") {
-		if (path.Dir(page) != "." && !strings.HasPrefix(page, "docs/")) || page == tutorial {
+		if path.Dir(page) != "." && !strings.HasPrefix(page, "docs/") {
 			continue
 		}
 		for _, code := range codeBlocks(readFile(t, page), "go") {
+			if isTutorial(page) && fileComment.MatchString(code) {
+				continue
+			}
 			shown++
 			if m := importLine.FindStringSubmatch(code); m != nil && strings.Contains(running.String(), goTokens(m[1])) {
 				code = strings.TrimPrefix(code, m[0])
@@ -103,6 +114,29 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 	}
 	if n := strings.Count(readFile(t, lock), "\n"); n > 120 {
 		t.Errorf("%s has %d lines, but the manual says about a hundred", lock, n)
+	}
+}
+
+// Every sample of a core.Config sets ExtendedResponses. Users copy the samples, and without that field a leader promotes
+// a learner whose state machine has applied nothing.
+func TestSamplesSetExtendedResponses(t *testing.T) {
+	extendedResponses := regexp.MustCompile(`ExtendedResponses: +true`)
+	samples := 0
+	for _, name := range projectFiles(t, ".go", ".md") {
+		isExample := strings.HasPrefix(name, "examples/") || strings.HasPrefix(path.Base(name), "example")
+		if !isExample && path.Ext(name) != ".md" {
+			continue
+		}
+		for _, rest := range strings.Split(readFile(t, name), "core.Config{")[1:] {
+			samples++
+			fields, _, _ := strings.Cut(rest, "}")
+			if !extendedResponses.MatchString(fields) {
+				t.Errorf("%s has a core.Config without ExtendedResponses: true", name)
+			}
+		}
+	}
+	if samples == 0 {
+		t.Error("no sample has a core.Config")
 	}
 }
 
@@ -152,7 +186,7 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 	}
 	testName := regexp.MustCompile(`\b(?:simtest\.)?(?:Test|Fuzz)[A-Z]\w+`)
 	for _, page := range projectFiles(t, ".md") {
-		if !strings.HasPrefix(page, "docs/") || page == tutorial {
+		if !strings.HasPrefix(page, "docs/") || isTutorial(page) {
 			continue
 		}
 		for _, name := range testName.FindAllString(readFile(t, page), -1) {

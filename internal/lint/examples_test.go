@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -78,9 +79,9 @@ func TestManualInvariant(t *testing.T) {
 }
 
 // addAndRead starts a replica, increments its counter and checks the sum.
-func addAndRead(ctx context.Context, id core.ReplicaID, dir string, members []core.Member, listener net.Listener) error {
+func addAndRead(ctx context.Context, id core.ReplicaID, dir string, founders []core.Member, listener net.Listener) error {
 	s, err := server.Start(server.Config{
-		ID: id, Cluster: 0x5ea, Dir: dir, Founding: members, Machine: &counter{}, Listener: listener,
+		ID: id, Cluster: 0x5ea, Dir: dir, Founding: founders, Machine: &counter{}, Listener: listener,
 	})
 	if err != nil {
 		return err
@@ -97,6 +98,30 @@ func addAndRead(ctx context.Context, id core.ReplicaID, dir string, members []co
 	return nil
 }
 
+// replaceMember adds replica 4, waits until it votes, and removes replica 3.
+func replaceMember(ctx context.Context, s *server.Server, address string) error {
+	members, err := s.SubmitChange(ctx, core.Change{
+		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 4, Address: address}},
+	})
+	if err != nil {
+		return err
+	}
+
+	for !members.Votes(4) {
+		time.Sleep(10 * time.Millisecond)
+		status, err := s.Status(ctx)
+		if err != nil {
+			return err
+		}
+		members = status.Configuration
+	}
+
+	_, err = s.SubmitChange(ctx, core.Change{
+		Operations: []core.Operation{{Kind: confchange.Remove, ID: 3}},
+	})
+	return err
+}
+
 func TestManualNewMember(t *testing.T) {
 	const cluster = 1 // that of servertest
 	s := servertest.Start(t, &counter{}, &counter{}, &counter{})[0]
@@ -105,7 +130,6 @@ func TestManualNewMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := listener.Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
@@ -114,21 +138,17 @@ func TestManualNewMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer joiner.Close()
-
-	members, err := s.SubmitChange(ctx, core.Change{
-		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 4, Address: address}},
-	})
-	if err != nil || !members.Has(4) {
-		t.Fatalf("the voters are %v and the learners %v: %v", members.Voters, members.Learners, err)
+	if err := replaceMember(ctx, s, listener.Addr().String()); err != nil {
+		t.Fatal(err)
 	}
 
-	for !members.Votes(4) {
-		time.Sleep(10 * time.Millisecond)
-		status, err := joiner.Status(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		members = status.Configuration
+	// After a linearizable read, the new member has every committed change.
+	if _, err := joiner.SubmitRead(ctx, nil, server.Linearizable); err != nil {
+		t.Fatal(err)
+	}
+	status, err := joiner.Status(ctx)
+	if voters := status.Configuration.Voters; err != nil || !slices.Equal(voters, []core.ReplicaID{1, 2, 4}) {
+		t.Errorf("the voters are %v: %v", voters, err)
 	}
 }
 

@@ -14,20 +14,21 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
-// The README's console blocks and the tutorial work as printed. They run in turn, because both use the ports of dev.
+// The README's console blocks and the tutorials work as printed. They run in turn, because they use the same ports.
 func TestWalkthroughs(t *testing.T) {
 	testsize.FullOnly(t)
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip(err)
 	}
-	for port := 8000; port < 8010; port++ {
+	for _, port := range []int{7001, 7002, 7003, 7004, 8000, 8001, 8002, 8003, 8004, 8005, 8006, 8007, 8008, 8009} {
 		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err != nil {
-			t.Skipf("the ports of dev are not free: %v", err)
+			t.Skipf("the ports of the manual are not free: %v", err)
 		}
 		_ = l.Close()
 	}
@@ -63,6 +64,25 @@ func TestWalkthroughs(t *testing.T) {
 		r := reader{t: t, dir: t.TempDir(), adapt: strings.NewReplacer("../seaworthy", shellQuote(root))}
 		r.follow(tutorial, readFile(t, tutorial))
 	})
+	t.Run("service", func(t *testing.T) {
+		r := reader{t: t, dir: t.TempDir(), adapt: strings.NewReplacer("../seaworthy", shellQuote(root))}
+		r.follow(serviceTutorial, readFile(t, serviceTutorial))
+	})
+}
+
+// After all its edits, the tutorial's files are those of the example that it calls the finished program.
+func TestTutorialEndsWithTheExample(t *testing.T) {
+	r := reader{t: t, dir: t.TempDir(), editsOnly: true}
+	r.follow(tutorial, readFile(t, tutorial))
+	if len(r.saved) == 0 {
+		t.Fatal("the tutorial has no files")
+	}
+	for _, name := range r.saved {
+		got := readFile(t, filepath.Join(r.dir, name))
+		if goTokens(got) != goTokens(readFile(t, "examples/bank/"+name)) {
+			t.Errorf("examples/bank/%s differs from the tutorial's file:\n%s", name, got)
+		}
+	}
 }
 
 func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
@@ -74,26 +94,34 @@ type reader struct {
 	adapt *strings.Replacer // from the page's commands to those that run
 	tmp   string            // the commands' TMPDIR
 
+	editsOnly bool                 // leaves out the commands
+	saved     []string             // the names of the files from the page
+	jobs      map[string]*exec.Cmd // the replicas in the background, by ID
+
 	// The page tells its reader to copy these from earlier output.
-	replay string // the setting of SEAWORTHY_REPLAY
-	killed string // the id of a replica
+	script string // the path in SEAWORTHY_REPLAY
+	killed string // the ID of a replica
+	leader string // the ID of the first leader, which the page takes to be 1
 }
 
 var (
 	anyBlock      = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```")
-	fileComment   = regexp.MustCompile(`^// (\w+\.go)\n`)
-	replaySetting = regexp.MustCompile(`SEAWORTHY_REPLAY=\S+`)
+	replaySetting = regexp.MustCompile(`SEAWORTHY_REPLAY=(\S+)`)
+	shownScript   = regexp.MustCompile(`/tmp/simtest-\S+`)
+	namedLeader   = regexp.MustCompile(`^leader (\d)`)
+	replicaNumber = regexp.MustCompile(`(%|-id |:800)\d`)
 	killedReplica = regexp.MustCompile(`replica (\d) was killed`)
 	startRoute    = regexp.MustCompile(`/start/\d`)
 	outOfTime     = regexp.MustCompile(`; out of time after .*`)
+	wrongReply    = regexp.MustCompile(`^(wrong reply:|the reply is "",).*`)
 	digits        = regexp.MustCompile(`\d+`)
-	quotedString  = regexp.MustCompile(`"[^"]*"`)
+	quotedString  = regexp.MustCompile("\"[^\"]*\"|`[^`]*`")
 )
 
-// follow saves each block of Go that begins with a file's name, applies each diff to main.go, and runs each console
-// block.
+// follow saves each block of Go that begins with a file's name, applies each diff, and runs each console block.
 func (r *reader) follow(page, content string) {
 	r.tmp = r.t.TempDir()
+	r.jobs = map[string]*exec.Cmd{}
 	commands := 0
 	for _, block := range anyBlock.FindAllStringSubmatch(content, -1) {
 		language, text := block[1], block[2]
@@ -101,14 +129,18 @@ func (r *reader) follow(page, content string) {
 		case language == "console":
 			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
 				line, shown, _ := strings.Cut(step, "\n")
-				r.do(line, shown)
+				if !r.editsOnly {
+					r.do(line, shown)
+				}
 				commands++
 			}
 		case language == "diff":
-			r.edit("main.go", text)
+			r.edit(text)
 		case fileComment.MatchString(text):
-			r.save(fileComment.FindStringSubmatch(text)[1], text)
-		case page == tutorial:
+			name := fileComment.FindStringSubmatch(text)[1]
+			r.save(name, text)
+			r.saved = append(r.saved, name)
+		case isTutorial(page) && language != "go": // TestDocsShowCodeThatRuns checks the excerpts
 			r.t.Fatalf("the tutorial has a block that this test cannot follow:\n%s", text)
 		}
 	}
@@ -123,59 +155,128 @@ func (r *reader) save(name, text string) {
 	}
 }
 
-// edit applies a diff that replaces one line.
-func (r *reader) edit(name, diff string) {
-	before, after, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(diff, "-"), "\n"), "\n+")
-	text := readFile(r.t, filepath.Join(r.dir, name))
-
-	// NewLockers has the same loop as Rent, which comes later.
-	at := strings.LastIndex(text, before)
-	if at < 0 {
-		r.t.Fatalf("%s lacks the line %q", name, before)
+// edit applies a diff to the first saved file that has its old lines.
+func (r *reader) edit(diff string) {
+	var before, after string
+	for line := range strings.Lines(diff) {
+		if line[0] != '+' {
+			before += line[1:]
+		}
+		if line[0] != '-' {
+			after += line[1:]
+		}
 	}
-	r.save(name, text[:at]+after+text[at+len(before):])
+
+	for _, name := range r.saved {
+		text := readFile(r.t, filepath.Join(r.dir, name))
+		// In the tutorial of services, NewLockers has the same loop as Rent, which comes later.
+		if at := strings.LastIndex(text, before); at >= 0 {
+			r.save(name, text[:at]+after+text[at+len(before):])
+			return
+		}
+	}
+	r.t.Fatalf("none of %v has these lines:\n%s", r.saved, before)
 }
 
-// do runs a command, and checks its output. The command must succeed, unless its comment says that it exits with 1.
+// do carries out one line of a console block, and checks its output.
 func (r *reader) do(line, shown string) {
 	command, comment, _ := strings.Cut(line, "  # ")
-	command = strings.TrimSpace(command)
-	if dir, ok := strings.CutPrefix(command, "cd "); ok {
-		r.dir = filepath.Join(r.dir, dir)
-		return
-	}
+	command = r.swapLeader(strings.TrimSpace(command))
 
-	script := r.adapt.Replace(command)
-	script = replaySetting.ReplaceAllLiteralString(script, r.replay)
+	// Each command has a shell of its own, so the reader keeps the working directory and the jobs.
+	switch {
+	case strings.HasPrefix(command, "cd "):
+		r.dir = filepath.Join(r.dir, strings.TrimPrefix(command, "cd "))
+	case strings.HasPrefix(command, "kill -9 %"):
+		killJob(r.jobs[strings.TrimPrefix(command, "kill -9 %")])
+	case strings.HasSuffix(command, " &"):
+		r.compare(command, shown, r.startJob(strings.TrimSuffix(command, " &")))
+	case strings.HasSuffix(command, " dev"):
+		r.compare(command, shown, r.start(r.shell(command)))
+	default:
+		output := r.run(command, comment == "exits with 1")
+		if strings.HasPrefix(comment, "repeat until") {
+			for giveUp := time.Now().Add(time.Minute); missingLine(command, shown, output) != "" && time.Now().Before(giveUp); {
+				time.Sleep(50 * time.Millisecond)
+				output = r.run(command, false)
+			}
+		}
+		r.compare(command, shown, output)
+	}
+}
+
+// swapLeader swaps replica 1 with the first leader, once that is known.
+func (r *reader) swapLeader(command string) string {
+	if r.leader == "" {
+		return command
+	}
+	swap := strings.NewReplacer("1", r.leader, r.leader, "1")
+	return replicaNumber.ReplaceAllStringFunc(command, swap.Replace)
+}
+
+func (r *reader) shell(command string) *exec.Cmd {
+	script := shownScript.ReplaceAllLiteralString(command, r.script)
 	script = startRoute.ReplaceAllLiteralString(script, "/start/"+r.killed)
-	cmd := exec.Command("sh", "-c", script)
+	cmd := exec.Command("sh", "-c", r.adapt.Replace(script))
 	cmd.Dir = r.dir
 	// The checkout's go.sum has already vouched for the dependencies, so the checksum database is not needed.
 	cmd.Env = append(cmd.Environ(), "GOSUMDB=off", "GOWORK=off", "TMPDIR="+r.tmp)
-	if strings.HasSuffix(command, " dev") {
-		r.compare(command, shown, r.start(cmd))
-		return
-	}
+	return cmd
+}
 
+// run runs a command, which must exit with 1 if it fails and otherwise with 0. It notes what later commands copy from
+// the output.
+func (r *reader) run(command string, fails bool) (output string) {
+	cmd := r.shell(command)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
-	output := string(stdout)
+	output = string(stdout)
 	wantCode := 0
-	if comment == "exits with 1" {
+	if fails {
 		wantCode = 1
 	}
 	if cmd.ProcessState.ExitCode() != wantCode {
 		r.t.Fatalf("%s: %v, want exit code %d\n%s%s", command, err, wantCode, output, &stderr)
 	}
-	r.compare(command, shown, output)
 
-	if setting := replaySetting.FindString(output); setting != "" {
-		r.replay = setting
+	if m := replaySetting.FindStringSubmatch(output); m != nil {
+		r.script = m[1]
 	}
 	if m := killedReplica.FindStringSubmatch(output); m != nil {
 		r.killed = m[1]
 	}
+	if m := namedLeader.FindStringSubmatch(output); m != nil && r.leader == "" {
+		r.leader = m[1]
+	}
+	return output
+}
+
+// startJob runs a replica until it is killed or the test ends. The command ends with the replica's ID. startJob returns
+// the first line of the output, which shows that the replica has its ports.
+func (r *reader) startJob(command string) (greeting string) {
+	cmd := r.shell("exec " + command)
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { killJob(cmd) })
+	r.jobs[command[len(command)-1:]] = cmd
+
+	greeting, err = bufio.NewReader(stdout).ReadString('\n')
+	if err != nil {
+		r.t.Fatalf("%s has exited: %s", command, greeting)
+	}
+	return greeting
+}
+
+func killJob(cmd *exec.Cmd) {
+	_ = cmd.Process.Kill() // it may have been killed before
+	_ = cmd.Wait()         // the error only reports the signal
 }
 
 // start runs a dev cluster until the test ends. It returns the cluster's greeting, which shows that it has its ports.
@@ -209,14 +310,26 @@ func (r *reader) start(cmd *exec.Cmd) (greeting string) {
 	return ""
 }
 
-// compare checks that a command has printed each line that the page shows. Numbers and spacing may differ. So may the
-// values in the report of go test, because the tutorial's bug is a random choice.
+// compare checks that a command has printed each line that the page shows.
 func (r *reader) compare(command, shown, output string) {
+	if line := missingLine(command, shown, output); line != "" {
+		r.t.Fatalf("%s does not print %q; update the page from this output:\n%s", command, line, output)
+	}
+}
+
+// missingLine returns the first line of shown that is not in a command's output, or "". Spacing may differ, and so may
+// numbers, unless one is the whole line. So may the values in the report of go test, because any seed can fail first.
+func missingLine(command, shown, output string) string {
 	normalize := func(line string) string {
+		line = strings.TrimSpace(line)
+		if digits.FindString(line) == line {
+			return line
+		}
 		line = replaySetting.ReplaceAllString(line, "SEAWORTHY_REPLAY")
 		line = outOfTime.ReplaceAllString(line, "") // a busy machine does not finish a hunt's last attempts to shrink
 		if strings.Contains(command, "go test") {
 			line = quotedString.ReplaceAllString(line, `""`)
+			line = wrongReply.ReplaceAllString(line, "$1") // the call may be a command or a query
 		}
 		return strings.Join(strings.Fields(digits.ReplaceAllString(line, "N")), " ")
 	}
@@ -227,7 +340,8 @@ func (r *reader) compare(command, shown, output string) {
 	}
 	for line := range strings.Lines(shown) {
 		if want := normalize(line); want != "..." && !slices.Contains(printed, want) {
-			r.t.Fatalf("%s does not print %q; update the page from this output:\n%s", command, line, output)
+			return line
 		}
 	}
+	return ""
 }
