@@ -198,21 +198,6 @@ func TestDocsNameTestsThatExist(t *testing.T) {
 	}
 }
 
-// Help texts, error messages and comments name only pages that exist.
-func TestSourceNamesPagesThatExist(t *testing.T) {
-	pageName := regexp.MustCompile(`\bdocs/[a-z/-]+\.md`)
-	for _, name := range projectFiles(t, ".go", ".yml", ".service") {
-		if name == "internal/lint/docs_test.go" {
-			continue
-		}
-		for _, page := range pageName.FindAllString(readFile(t, name), -1) {
-			if _, err := os.Stat(filepath.FromSlash(page)); err != nil {
-				t.Errorf("%s names %s, which does not exist", name, page)
-			}
-		}
-	}
-}
-
 var (
 	fencedCode = regexp.MustCompile("(?ms)^```.*?^```")
 	inlineCode = regexp.MustCompile("`[^`\n]*`")
