@@ -1,5 +1,6 @@
 // Package seaworthy is the root of a Raft consensus library with a deterministic simulation tester, and of a replicated
-// key-value store that is built on it. It contains no code. The manual is in the directory docs.
+// key-value store that is built on it. It contains no code. The manual is in the directory docs, and
+// docs/tutorial.md is the place to start.
 //
 // The library has membership changes, learners, pre-vote, leadership transfer, ReadIndex and lease reads, and
 // snapshots. A replica repairs a corrupt log from its peers.
@@ -26,6 +27,7 @@
 // Start with package server. Packages replica and core give you more control, and leave the runtime to you.
 //
 //   - [github.com/seaworthy-raft/seaworthy/server] runs a replica of any state machine on real sockets and disks.
+//   - [github.com/seaworthy-raft/seaworthy/server/named] runs such replicas by name, and chooses their IDs.
 //   - [github.com/seaworthy-raft/seaworthy/server/multiraft] runs many Raft groups in one process.
 //   - [github.com/seaworthy-raft/seaworthy/service] makes a Go type a whole replicated server with a typed client.
 //   - [github.com/seaworthy-raft/seaworthy/replica] defines the state machine, and a replica for your own runtime.

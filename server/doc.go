@@ -3,7 +3,9 @@
 // and transport built in.
 //
 // Implement [replica.StateMachine], and call [Start] in each process with the same [Config].Founding members. The
-// package example has the code of such a process. Package servertest starts a cluster for your tests.
+// package example has the code of such a process, and docs/embedding.md is the guide. Package servertest starts a cluster
+// for your tests. If your nodes have names instead of permanent IDs, package named chooses the IDs, and lets a name return
+// after a removal or a wipe.
 //
 // # Writes and reads
 //
@@ -20,10 +22,10 @@
 //
 // # Operations
 //
-// [Server.Change] changes the membership and [Server.Transfer] transfers leadership. [Server.Backup] and [Restore] copy
-// the state into a new cluster, and [Rescue] recovers from permanent loss of quorum. [Server.Status], [Server.Events]
-// and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch [Server.Done] to learn
-// when it has failed.
+// [Server.SubmitChange] changes the membership and [Server.SubmitTransfer] transfers leadership. [Server.Backup] and
+// [Restore] copy the state into a new cluster, and [Rescue] recovers from permanent loss of quorum. [Server.Status],
+// [Server.Events] and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch
+// [Server.Done] to learn when it has failed.
 //
 // With [Config].CompareInterval, replicas compare their states while they run; see [Divergence] and [Server.Repair]. To
 // change a state machine's behaviour in a running cluster, implement [replica.Versioned].
