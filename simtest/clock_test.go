@@ -170,7 +170,8 @@ func TestLeases(t *testing.T) {
 	if mistake == "" {
 		t.Skip("other tests run it")
 	}
-	spec := simtest.Spec[*leases]{New: newLeases, Command: leaseName, Query: leaseName, Operations: 8}
+	spec := simtest.Spec[*leases]{New: newLeases, Command: leaseName, Query: leaseName, Operations: 8,
+		FakeClock: variant("asked")}
 	switch {
 	case variant("read"):
 		spec.State = func(s *leases) any { return s.live() }
@@ -181,8 +182,18 @@ func TestLeases(t *testing.T) {
 		}
 	case variant("twice"):
 		testStock(t)
-	case variant("counted"):
-		_, _ = os.MkdirTemp(os.Getenv("SETUP_DIR"), "") // The caller counts these.
+	case variant("tidy"):
+		defer setUpAndCleanUp(t)()
+	case variant("kept"):
+		t.Chdir(os.Getenv("PACKAGE_DIR"))
+		if err := os.WriteFile("shared", nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = os.Remove("shared") })
+		spec.Invariant = func(*leases) error {
+			_, err := os.Stat("shared")
+			return err
+		}
 	case variant("setup"):
 		name := filepath.Join(os.Getenv("SETUP_DIR"), "lock")
 		if os.Mkdir(name, 0o700) != nil {
@@ -190,6 +201,23 @@ func TestLeases(t *testing.T) {
 		}
 	}
 	simtest.Machine(t, spec)
+}
+
+// setUpAndCleanUp creates two directories, of which the test's clean-up removes one, and the returned function the other. It
+// also leaves a third, which counts its calls.
+func setUpAndCleanUp(t *testing.T) (deferred func()) {
+	dir := os.Getenv("SETUP_DIR")
+	create := func(pattern string) string {
+		name, err := os.MkdirTemp(dir, pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	create("counted")
+	first, second := create("deferred"), create("cleanup")
+	t.Cleanup(func() { _ = os.Remove(second) })
+	return func() { _ = os.Remove(first) }
 }
 
 func TestComparisonWithTheClockIsFound(t *testing.T) {
@@ -221,6 +249,7 @@ func TestComparisonWithTheClockIsFound(t *testing.T) {
 func TestComparisonWithTheClockIsReplayed(t *testing.T) {
 	t.Parallel()
 	saved := []string{replay.FindString(user{t, "TestLeases", "local"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "SEAWORTHY_REPLAY"))}
+	saved = append(saved, "SEAWORTHY_FAKE_CLOCK=0") // The report's command must work on its own.
 	user{t, "TestLeases", "local"}.fails(saved, `depends\s+on\s+the\s+clock`, commands(2))
 	out, passed := user{t, "TestLeases", "fixed"}.run(saved...)
 	if !passed {
@@ -258,16 +287,58 @@ func TestPassSaysWhatTheFakeClockHasTested(t *testing.T) {
 	}
 }
 
-// TestMain and a parent test may prepare files for other tests, which a second process would delete or wait for.
-func TestSharedSetUpIsRepeatedOnlyOnRequest(t *testing.T) {
+// A second process may delete the files of the first, or wait for its locks. If it runs, it leaves nothing behind.
+func TestSecondProcessRunsOnlyOnRequest(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	out, passed := user{t, "TestLeases", "counted"}.run("SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK=0", "SETUP_DIR="+dir)
-	if !passed || !strings.Contains(out, "if that may repeat TestMain, set SEAWORTHY_FAKE_CLOCK=1") {
-		t.Errorf("want a pass that says how to get the fake clock:\n%s", out)
+	const tested = "decades later got the same results"
+	for _, c := range []struct {
+		name, mistake, variable, says string
+		processes                     int
+	}{
+		{"default", "tidy", "0", "not tested: comparisons with time.Now.* set Spec.FakeClock", 1},
+		{"field", "tidy-asked", "0", tested, 2},
+		{"variable", "tidy", "1", tested, 2},
+		{"no verdict", "tidy-panics-asked", "0", "cannot run on a fake clock", 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			out, passed := user{t, "TestLeases", c.mistake}.run("SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK="+c.variable, "SETUP_DIR="+dir)
+			if !passed || !regexp.MustCompile(c.says).MatchString(out) {
+				t.Errorf("want a pass with %q:\n%s", c.says, out)
+			}
+
+			left, _ := filepath.Glob(filepath.Join(dir, "*"))
+			counted, _ := filepath.Glob(filepath.Join(dir, "counted*"))
+			if len(counted) != c.processes || len(left) != len(counted) {
+				t.Errorf("want %d set-ups, each with its clean-up, but found %q", c.processes, left)
+			}
+		})
 	}
-	if runs, err := os.ReadDir(dir); len(runs) != 1 {
-		t.Errorf("the set-up has run %d times, %v", len(runs), err)
+}
+
+// The clean-up of the second process may remove what the seeds of the first need, so a kept script waits for them.
+func TestKeptScriptOfTheFakeClockIsReplayedLast(t *testing.T) {
+	t.Parallel()
+	report := user{t, "TestLeases", "local"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "SEAWORTHY_REPLAY")
+	script, err := os.ReadFile(strings.TrimPrefix(replay.FindString(report), "SEAWORTHY_REPLAY="))
+	if err != nil {
+		t.Fatal(err)
+	}
+	pkg := t.TempDir()
+	kept := filepath.Join(pkg, "testdata", "simtest", "TestLeases")
+	if err := os.MkdirAll(kept, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(kept, "expiry.json"), script, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	env := []string{"SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK=0", "PACKAGE_DIR=" + pkg}
+	user{t, "TestLeases", "local-kept"}.fails(env, `depends\s+on\s+the\s+clock`, `steps are from \S+expiry.json`, "PASS: TestLeases/seed=1")
+	out, passed := user{t, "TestLeases", "kept"}.run(env...)
+	if !passed || !strings.Contains(out, "expiry.json: on a fake clock") {
+		t.Errorf("want a pass that has replayed the script:\n%s", out)
 	}
 }
 

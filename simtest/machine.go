@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 
@@ -76,6 +77,13 @@ type Spec[M any] struct {
 	// commands. A restored state is then compared only after those commands have been replayed on it.
 	FuzzySnapshots bool
 
+	// FakeClock also looks for comparisons with time.Now, as in an expiry, by replaying commands decades later on a fake
+	// clock. Set it if the code that applies commands can reach the clock. It starts a second process of the test binary
+	// while the first is still running. That process repeats TestMain, the test and its parents up to this call, and then
+	// their deferred calls and clean-up, so those must not disturb the first process or wait for it.
+	// SEAWORTHY_FAKE_CLOCK=1 sets it for every Spec. It has no effect with -short.
+	FakeClock bool
+
 	// Model, if not nil, specifies the correct replies. Without it, replies only have to be the same on all replicas.
 	// It is used by several goroutines at once.
 	Model linearizability.Model
@@ -104,10 +112,8 @@ type Exchange = struct{ Command, Reply []byte }
 // more are started after six seconds. There are two more kinds of subtest: "clock" applies commands at two different
 // times, and "script=NAME" replays each failure that has been copied to testdata/simtest/TESTNAME/NAME.json.
 //
-// If "clock" has run and all subtests have passed, Machine looks for comparisons with time.Now on a fake clock. It does so in
-// a second process of the test binary, which repeats the test function up to this call, in an empty directory. In a subtest, or
-// in a package with TestMain, that process would also repeat the set-up of other tests, so it starts only with
-// SEAWORTHY_FAKE_CLOCK=1. That variable also gives it the package's directory.
+// The subtest "clock" finds a reading of time.Now that is stored or returned. A reading that is only compared is found only
+// with Spec.FakeClock, after all subtests have passed.
 func Machine[M StateMachine](t *testing.T, spec Spec[M]) {
 	t.Helper()
 	Adapted(t, spec, Adapter[M]{Wrap: func(m M) StateMachine { return m }})
@@ -180,6 +186,7 @@ func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *mach
 		caller:     spec.Caller,
 		sessions:   spec.Repeated != nil,
 		operations: spec.Operations,
+		fakeClock:  spec.FakeClock || os.Getenv(envFakeClock) == "1",
 	}
 	m.describe = m.subject.Text
 	m.sizeAdvice = m.subject.SizeAdvice

@@ -22,22 +22,19 @@ import (
 )
 
 // A state machine may crash or block the process in which it runs on a fake clock. So the test binary is started again, as
-// a worker that runs the same test function up to the same call of Machine, and does only that. A set-up that other tests
-// share must not be repeated without the user's consent, because it may delete their files or wait for their locks.
+// a worker that runs the same test function up to the same call of Machine, and does only that. The worker repeats the test's
+// set-up and clean-up, which may delete the files of the first process or wait for its locks. Only the user can know whether
+// that is safe, so a worker starts only on request.
 
 const (
-	// envFakeClock gives that consent.
+	// envFakeClock has the effect of Spec.FakeClock on every test.
 	envFakeClock = "SEAWORTHY_FAKE_CLOCK"
 	// envClockWorker names the directory in which a worker finds its request, and leaves its verdict.
 	envClockWorker = "SEAWORTHY_CLOCK_WORKER"
 	requestName    = "request.json"
 	verdictName    = "verdict.json"
-	// workerTime bounds a worker, including the set-up of the user's test.
+	// workerTime bounds a worker, including the set-up and clean-up of the user's test.
 	workerTime = 30 * time.Second
-	// workerDone is its exit code. With zero, the race detector would wait for a second.
-	workerDone = 3
-	// mainGoroutine is the ID of the goroutine that calls TestMain.
-	mainGoroutine = "1"
 )
 
 // A worker starts as this process did, because the test's set-up runs again in it.
@@ -75,15 +72,23 @@ func countCall(t *testing.T) int {
 	return machineCalls.byTest[t]
 }
 
-// finish ends a test after all its subtests. The fake clock comes last, when no state machine is open and no other bug can
-// be taken for a dependence on the clock.
+// finish ends a test after all its subtests. The fake clock comes last, when no state machine is open, no subtest needs what
+// the worker's clean-up may remove, and no other bug can be taken for a dependence on the clock.
 func (m *machineTest) finish(t *testing.T) {
 	verified := m.subject.Coverage()
 	if m.subject.Concurrent && runtime.GOMAXPROCS(0) == 1 {
 		verified += "\ncalls have hardly overlapped, because GOMAXPROCS is 1"
 	}
-	if request := m.clockRequest; request != nil && !t.Failed() && !m.stalled.Load() {
-		verdict := m.searchOnFakeClock(t, *request)
+	for _, kept := range m.clockScripts {
+		m.replayOnFakeClock(t, kept.name, kept.script)
+	}
+
+	switch {
+	case !m.fakeClock:
+		verified += "\nnot tested: comparisons with time.Now, as in an expiry; to test them in a second process, set " +
+			"Spec.FakeClock or " + envFakeClock + "=1"
+	case m.clockRequest != nil && !t.Failed() && !m.stalled.Load():
+		verdict := m.askWorker(t, *m.clockRequest)
 		if verdict.Report != "" {
 			fail(t, verdict.Report+"\n"+m.replayAdvice(verdict.Script, artifacts(t)))
 		}
@@ -92,35 +97,9 @@ func (m *machineTest) finish(t *testing.T) {
 	m.conclude(t, evidence{verified: verified, vacuous: m.subject.Vacuous()})
 }
 
-// searchOnFakeClock is askWorker. Without consent, it repeats no set-up that it knows to be shared, and keeps any other, such
-// as an init function, away from the package's directory.
-func (m *machineTest) searchOnFakeClock(t *testing.T, request clockRequest) calls.ClockVerdict {
-	if os.Getenv(envFakeClock) == "1" {
-		return m.askWorker(t, request, false)
-	}
-	if shared := sharedSetUp(m.test, watchdog.Find(mainGoroutine).Frames); shared != "" {
-		return calls.ClockVerdict{Note: fmt.Sprintf("not tested: comparisons with time.Now, which take a second process; "+
-			"if that may repeat %s, set %s=1", shared, envFakeClock)}
-	}
-	return m.askWorker(t, request, true)
-}
-
-// sharedSetUp names the function that runs before a test and also serves other tests, or returns "". main is the
-// stack of the main goroutine.
-func sharedSetUp(test string, main []watchdog.Frame) string {
-	isTestMain := func(f watchdog.Frame) bool { return strings.HasSuffix(f.Function, ".TestMain") }
-	parent, _, isSubtest := strings.Cut(test, "/")
-	switch {
-	case slices.ContainsFunc(main, isTestMain):
-		return "TestMain"
-	case isSubtest:
-		return parent
-	}
-	return ""
-}
-
-// requestFakeClock has finish use a fake clock. log is needed only if the Spec has no generator of commands.
-func (m *machineTest) requestFakeClock(log []core.Entry) {
+// planFakeClock tells finish what to run if the user has asked for the fake clock. log is needed only if the Spec has no
+// generator of commands.
+func (m *machineTest) planFakeClock(log []core.Entry) {
 	// One log costs a small part of a seed. Three cover all gaps between commands.
 	const logsMin, logsMax, logsOnDiskMax = 3, 24, 6
 	most := uint64(logsMax)
@@ -133,21 +112,26 @@ func (m *machineTest) requestFakeClock(log []core.Entry) {
 	}
 }
 
-// replayOnFakeClock is replay for a script that needs a fake clock.
-func (m *machineTest) replayOnFakeClock(t testing.TB, s calls.Script) {
+// A clockScript is a script that needs a fake clock, with the name of its file.
+type clockScript struct {
+	name   string
+	script calls.Script
+}
+
+// replayOnFakeClock is replay for a script that needs a fake clock. Whoever keeps or names such a script has asked for a worker.
+func (m *machineTest) replayOnFakeClock(t testing.TB, name string, s calls.Script) {
 	t.Helper()
-	verdict := m.askWorker(t, clockRequest{Script: &s}, false)
+	verdict := m.askWorker(t, clockRequest{Script: &s})
 	if verdict.Report == "" {
-		t.Log(verdict.Note)
+		t.Logf("%s: %s", name, verdict.Note)
 		return
 	}
 	m.failed.Store(true)
-	fail(t, verdict.Report)
+	fail(t, verdict.Report+"\nthese steps are from "+name)
 }
 
-// askWorker runs a worker, and returns its verdict. If there is none, the verdict is a note that says why. An isolated
-// worker starts in an empty directory.
-func (m *machineTest) askWorker(t testing.TB, request clockRequest, isolated bool) (verdict calls.ClockVerdict) {
+// askWorker runs a worker, and returns its verdict. If there is none, the verdict is a note that says why.
+func (m *machineTest) askWorker(t testing.TB, request clockRequest) (verdict calls.ClockVerdict) {
 	if os.Getenv(envClockWorker) != "" { // A fuzz test replays its scripts in a worker too.
 		return calls.NoFakeClock("this is the second process")
 	}
@@ -163,25 +147,16 @@ func (m *machineTest) askWorker(t testing.TB, request clockRequest, isolated boo
 		return calls.NoFakeClock(err.Error())
 	}
 
-	workDir, advice := startDir, ""
-	if isolated {
-		workDir, err = os.MkdirTemp(dir, "work")
-		if err != nil {
-			return calls.NoFakeClock(err.Error())
-		}
-		advice = "; if it needs the files of the package's directory, set " + envFakeClock + "=1"
-	}
-
 	limit := workerTime
 	if test, ok := t.(*testing.T); ok {
 		if end, ok := test.Deadline(); ok {
 			limit = min(limit, time.Until(end)/2)
 		}
 	}
-	ending := runWorker(m.test, dir, workDir, limit)
+	ending := runWorker(m.test, dir, limit)
 	err = readJSON(filepath.Join(dir, verdictName), &verdict)
 	if err != nil {
-		return calls.NoFakeClock("a second process of the test " + ending + advice)
+		return calls.NoFakeClock("a second process of the test " + ending)
 	}
 	return verdict
 }
@@ -189,7 +164,7 @@ func (m *machineTest) askWorker(t testing.TB, request clockRequest, isolated boo
 var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic): .{0,200}`)
 
 // runWorker runs a worker for a test, and says how it has ended if that was without a verdict.
-func runWorker(test, dir, workDir string, limit time.Duration) (ending string) {
+func runWorker(test, dir string, limit time.Duration) (ending string) {
 	self, err := os.Executable()
 	if err != nil {
 		return "cannot be started: " + err.Error()
@@ -203,7 +178,7 @@ func runWorker(test, dir, workDir string, limit time.Duration) (ending string) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, self, workerArguments(test)...)
-	cmd.Dir = workDir
+	cmd.Dir = startDir
 	cmd.Stderr = output
 	cmd.Env = append(slices.Clip(startEnvironment), envClockWorker+"="+dir, "TMPDIR="+dir, "GOTMPDIR="+dir, "TMP="+dir)
 	err = runAndEndChildren(cmd)
@@ -232,7 +207,7 @@ func workerArguments(test string) []string {
 }
 
 // work is all that Machine does in a worker. It returns only if the request is for another call. Otherwise it ends the
-// process without the test's clean-up, which might remove something that the first process still needs.
+// test, whose deferred calls and clean-up then undo its set-up.
 func (m *machineTest) work(t *testing.T, dir string) {
 	var request clockRequest
 	err := readJSON(filepath.Join(dir, requestName), &request)
@@ -261,7 +236,7 @@ func (m *machineTest) work(t *testing.T, dir string) {
 		verdict = calls.NoFakeClock(stall.Calls[n-1].Method + " does not end there")
 	}
 	_ = writeJSON(filepath.Join(dir, verdictName), verdict) // The first process notices a missing verdict.
-	os.Exit(workerDone)
+	t.SkipNow()
 }
 
 func writeJSON[T any](name string, value T) error {

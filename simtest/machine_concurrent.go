@@ -69,7 +69,7 @@ func (m *machineTest) runThemes(t *testing.T) {
 	}
 	if !t.Failed() && !testing.Short() {
 		t.Run("clock", func(t *testing.T) {
-			m.requestFakeClock(nil)
+			m.planFakeClock(nil)
 			m.tryScripts(t, "the test of clocks", func(dog *watchdog.Dog) *calls.Run {
 				return calls.TryLater(m.subject, dog, rand.New(rand.NewPCG(1, 1)))
 			})

@@ -48,7 +48,9 @@ type machineTest struct {
 	failed atomic.Bool
 
 	call         int           // 1 for the test's first call of Machine, 2 for the second, and so on
+	fakeClock    bool          // the user has asked for the fake clock
 	clockRequest *clockRequest // set if the subtest "clock" has run
+	clockScripts []clockScript // the kept scripts that wait for finish
 }
 
 func (m *machineTest) run(t *testing.T) {
@@ -106,7 +108,13 @@ func (m *machineTest) logSeedsLeft(t *testing.T, ran uint64) {
 
 func (m *machineTest) replayKept(t *testing.T) {
 	for _, name := range m.keptScripts() {
-		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) { m.replay(t, name, false) })
+		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) {
+			if s, _ := readScript(t, name); s.NeedsFakeClock() {
+				m.clockScripts = append(m.clockScripts, clockScript{name, s})
+				t.Skip("it needs the fake clock, and is replayed after all subtests")
+			}
+			m.replay(t, name, false)
+		})
 	}
 }
 
@@ -235,7 +243,7 @@ func (m *machineTest) clock(t *testing.T) {
 				log = all.list[0].run.Script().Log
 			}
 		}
-		m.requestFakeClock(log)
+		m.planFakeClock(log)
 		if failed := calls.Play(m.subject, dog, calls.Later(log), 1); failed != nil && !m.failed.Swap(true) {
 			text = m.report(failed, dir)
 		}
@@ -307,24 +315,32 @@ func decodes(script []byte) bool {
 	return err == nil
 }
 
-// replay plays the script in a file. If ownOnly is set, it skips the script of another test.
-func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
+// readScript returns the script in a file, and the name of the test that has written it.
+func readScript(t testing.TB, name string) (s calls.Script, test string) {
 	t.Helper()
 	content, err := textfile.ReadObject(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, test, err := calls.Decode(content)
-	switch {
-	case err != nil:
+	s, test, err = calls.Decode(content)
+	if err != nil {
 		t.Fatalf("%s: %v", name, err)
+	}
+	return s, test
+}
+
+// replay plays the script in a file. If ownOnly is set, it skips the script of another test.
+func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
+	t.Helper()
+	s, test := readScript(t, name)
+	switch {
 	case ownOnly && test != m.test:
 		t.Skipf("%s names a script of the test %q", envReplay, test)
 	case ownOnly && (isSet(envTrace) || isSet(envFate)):
 		t.Fatalf("a script has no cluster to trace or analyze; use %s and %s with the command that repeats the whole seed",
 			envTrace, envFate)
 	case s.NeedsFakeClock():
-		m.replayOnFakeClock(t, s)
+		m.replayOnFakeClock(t, name, s)
 		return
 	}
 

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 		os.Setenv(envCallTimeout, "10m")
 	}
 
-	// A second process may repeat this function.
+	// A second process may repeat this function, so all correct state machines here also show that the fake clock passes them.
 	if os.Getenv(envFakeClock) == "" {
 		os.Setenv(envFakeClock, "1")
 	}

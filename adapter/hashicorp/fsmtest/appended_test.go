@@ -56,7 +56,8 @@ func (s leaseSnapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 func TestLease(t *testing.T) {
-	fsmtest.Run(t, fsmtest.Spec[*lease]{New: func() *lease { return &lease{} }, Command: add, Config: simtest.Config{Seeds: 2}})
+	fsmtest.Run(t, fsmtest.Spec[*lease]{New: func() *lease { return &lease{} }, Command: add, FakeClock: true,
+		Config: simtest.Config{Seeds: 2}})
 }
 
 func TestMistakesWithAppendedAt(t *testing.T) {
