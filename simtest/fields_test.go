@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/simtest"
@@ -106,7 +105,7 @@ func (c *catalog) Restore(r io.Reader) error {
 		}
 	}
 	c.rare = len(c.Log) > 9
-	if variant("next") {
+	if variant("next") || (variant("late") && len(c.Log) > 4) {
 		c.Next = 0
 	}
 	if variant("size") && c.root != nil {
@@ -153,17 +152,37 @@ func TestOneIgnoreLineEndsHarmlessReports(t *testing.T) {
 
 func TestReportListsVisibleFieldsFirst(t *testing.T) {
 	t.Parallel()
-	out := user{t, "TestCatalog", "next-highest"}.fails(nil,
-		`Clients can see these:\n( +(Next|highest): .*; replicas answer .*\n){2} +These differ only as a result:\n +ids: .*\n +No reply`)
-	line := advised(t, out)
-	for _, field := range []string{`"Next"`, `"highest"`, `"ids"`} {
-		if strings.Contains(line, field) {
-			t.Errorf("the report advises to ignore %s:\n%s", field, out)
-		}
-	}
+	user{t, "TestCatalog", "next-highest"}.fails(nil,
+		`Clients can see these:\n( +(Next|highest): .*; replicas answer .*\n){2} +No reply.*\n( +\S+: .*\n)* +ids: `)
+}
 
-	out, passed := user{t, "TestCatalog", "fixed"}.run("IGNORE="+line, "SEAWORTHY_SEEDS=3")
-	if !passed {
-		t.Errorf("the test fails after the fixes, with %s:\n%s", line, out)
+// Whatever makes a reply wrong may also damage data that no reply shows, as a lost Next does with ids. A user who fixed the
+// reply and ignored the rest could get a pass.
+func TestNoIgnoreLineWhileAReplyIsWrong(t *testing.T) {
+	t.Parallel()
+	for _, mistake := range []string{"next", "highest"} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			u := user{t, "TestCatalog", mistake}
+			report := u.fails(nil, "No reply that the test has tried shows these", "Ignore nothing yet")
+			for _, out := range []string{report, u.fails([]string{replay.FindString(report)}, "commands:")} {
+				if ignoreLine.MatchString(out) {
+					t.Errorf("the report has an Ignore line:\n%s", out)
+				}
+			}
+		})
+	}
+}
+
+// The script of a harmless difference may be replayed while the state machine also has a real bug.
+func TestReplayOffersNoIgnoreLineWhileAReplyIsWrong(t *testing.T) {
+	t.Parallel()
+	harmless := user{t, "TestCatalog", "harmless"}
+	script := []string{replay.FindString(harmless.fails(nil, "SEAWORTHY_REPLAY"))}
+	advised(t, harmless.fails(script, "is it a bug?"))
+
+	out := user{t, "TestCatalog", "late"}.fails(script, "Ignore nothing yet")
+	if ignoreLine.MatchString(out) {
+		t.Errorf("the report has an Ignore line:\n%s", out)
 	}
 }

@@ -46,6 +46,7 @@ func Explain(script Script, original *Run) string {
 	if x == nil {
 		return unrepeatable(original)
 	}
+	x.otherWrongReply = x.doubtsState() && searchReplies(original) != nil
 	return x.text(nil)
 }
 
@@ -79,6 +80,9 @@ func examine(script Script, original *Run) *explainer {
 func (x *explainer) text(findings []*finding) string {
 	r, original := x.Run, x.original
 	x.leadWithShown(findings)
+	if slices.ContainsFunc(findings, func(f *finding) bool { return f.wrongReply != nil }) {
+		x.otherWrongReply = true
+	}
 	doubt := wrap(x.doubt().text)
 	var fields []string
 	switch {
@@ -135,6 +139,8 @@ type explainer struct {
 	wrongReply  *Failure   // that of a longer run with the same difference between states, or nil
 	effect      *Run       // the result of findEffect
 	healed      string     // the result of healing
+	// otherWrongReply means that another run has had a wrong reply, which may have another cause.
+	otherWrongReply bool
 }
 
 // newExplainer classifies the failure of r, which has played script and kept the details.

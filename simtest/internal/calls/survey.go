@@ -39,14 +39,13 @@ type finding struct {
 	wrongReply *Failure // for roleShown and roleSuspected
 }
 
-// A role says whether clients can see a difference. Reports list the roles in this order.
+// A role says whether clients can see a difference. Reports list the highest role first.
 type role int8
 
 const (
-	roleShown     role = iota - 3 // it causes a wrong reply
-	roleSuspected                 // it differs when a reply is wrong, and the cause of that is unknown
-	roleFollows                   // it differs only if a field with roleShown does
-	roleUnseen
+	roleUnseen    role = iota // no reply has shown it
+	roleSuspected             // it differs when a reply is wrong, and the cause of that is unknown
+	roleShown                 // it causes a wrong reply
 )
 
 type survey struct {
@@ -69,7 +68,7 @@ func surveyFields(failed *Run, scripts []Script) []*finding {
 		s.renew()
 		s.findRoles(scripts)
 	}
-	slices.SortStableFunc(s.findings, func(a, b *finding) int { return int(a.role - b.role) })
+	slices.SortStableFunc(s.findings, func(a, b *finding) int { return int(b.role - a.role) })
 	return s.findings
 }
 
@@ -202,7 +201,6 @@ func (s *survey) findRoles(scripts []Script) {
 		default:
 		}
 	}
-	s.findConsequences()
 }
 
 // blame finds the causes of a script's wrong reply among the fields that are not known to cause one. It returns the role
@@ -282,19 +280,6 @@ func (s *survey) differsAlone(f *finding, script Script) bool {
 	l := lens{repair: s.patterns(isShown), statesOnly: true,
 		ignore: s.patterns(func(g *finding) bool { return g != f && !isShown(g) })}
 	return s.play(l, script, false) != nil
-}
-
-// findConsequences finds the fields that only differ because of one that causes wrong replies, such as the records that
-// are numbered by a lost counter. Ignoring those would hide data.
-func (s *survey) findConsequences() {
-	if !slices.ContainsFunc(s.findings, isShown) {
-		return
-	}
-	for _, f := range s.findings {
-		if f.role == roleUnseen && !f.witness.has(OpPause) && !s.differsAlone(f, f.witness) {
-			f.role = roleFollows
-		}
-	}
 }
 
 // repair gives c the right values of the fields that the run's lens names. It takes them from a new state machine, which

@@ -35,7 +35,6 @@ func (x *explainer) fieldLines(findings []*finding) (lines []string) {
 	headings := map[role]string{
 		roleShown:     "Clients can see these:",
 		roleSuspected: "These differ when a reply is wrong, so clients may see them:",
-		roleFollows:   "These differ only as a result:",
 		roleUnseen:    "No reply that the test has tried shows these:",
 	}
 	var unseen []deep.FieldDifference
@@ -55,11 +54,23 @@ func (x *explainer) fieldLines(findings []*finding) (lines []string) {
 	return append(lines, x.ignoreAdvice(unseen)...)
 }
 
+// knowsWrongReply reports whether the failure is a wrong reply, or any other run for this report has had one.
+func (x *explainer) knowsWrongReply() bool {
+	return x.f.isWrongReply() || x.effect != nil || x.wrongReply != nil || x.otherWrongReply
+}
+
 // ignoreAdvice says how to ignore fields that differ, or why that would be wrong.
 func (x *explainer) ignoreAdvice(fields []deep.FieldDifference) []string {
 	patterns := patternsOf(fields)
 	if len(patterns) == 0 {
 		return nil
+	}
+
+	// The mistake behind a wrong reply may also damage data that no reply shows, as when Restore merges into two maps. A user
+	// who fixed one map and ignored the other would get a pass. After the fix, the next report lists what still differs.
+	if x.knowsWrongReply() {
+		return wrap("Ignore nothing yet: replicas also give different replies, and the same mistake may damage data that no " +
+			"reply shows. Fix the replies first, and run the test again.")
 	}
 
 	it := "it"
