@@ -13,12 +13,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
-const (
-	// themeTime takes the place of defaultTime in a theme that is not Thorough.
-	themeTime = 2 * time.Second
-	// themeSeedsMin is the number of seeds that a theme runs however long they take. A Thorough one runs twice as many.
-	themeSeedsMin = 4
-)
+// themeSeedsMin takes the place of seedsMin in a theme that is not Thorough.
+const themeSeedsMin = 4
 
 // checkConcurrent reports what in the Spec does not suit an Adapter with Concurrent or OnDisk.
 func (s *Spec[M]) checkConcurrent(t testing.TB, a Adapter[M]) error {
@@ -78,18 +74,27 @@ func (m *machineTest) runThemes(t *testing.T) {
 	m.finish(t)
 }
 
-// runTheme runs the seeds of the theme with that number.
+// runTheme runs the theme with that number.
 func (m *machineTest) runTheme(t *testing.T, number int, theme calls.Theme) {
-	limit, seedsMin := themeTime, uint64(themeSeedsMin)
-	if theme.Thorough {
-		limit, seedsMin = defaultTime, 2*themeSeedsMin
-	}
-
 	defer func() {
 		if t.Failed() && theme.Caveat != "" {
 			fmt.Fprintln(t.Output(), theme.Caveat)
 		}
 	}()
+
+	m.runThemeSeeds(t, number, theme)
+	if theme.Thorough && !testing.Short() {
+		m.tryOtherShortLogs(t, themeShortLogs, m.times.theme, func(dog *watchdog.Dog, random *rand.Rand) *calls.Run {
+			return theme.Try(m.subject, dog, random, inputSource(random), m.shortLogLength(random))
+		})
+	}
+}
+
+func (m *machineTest) runThemeSeeds(t *testing.T, number int, theme calls.Theme) {
+	limit, always := m.times.theme, uint64(themeSeedsMin)
+	if theme.Thorough {
+		limit, always = m.times.seeds, seedsMin
+	}
 
 	seeds := m.seeds.n
 	if theme.Fixed {
@@ -98,7 +103,7 @@ func (m *machineTest) runTheme(t *testing.T, number int, theme calls.Theme) {
 
 	end := time.Now().Add(limit)
 	for n := uint64(0); n < seeds && !t.Failed(); n++ {
-		if m.timeLimited() && n >= seedsMin && time.Now().After(end) {
+		if m.timeLimited() && n >= always && !time.Now().Before(end) {
 			m.logSeedsLeft(t, n)
 			return
 		}
@@ -119,18 +124,22 @@ func (m *machineTest) runTheme(t *testing.T, number int, theme calls.Theme) {
 // logLengths returns the number of commands in each script of a seed. Most special cases lie in small states, and a
 // short log shrinks fastest, so only some seeds end with a long one.
 func (m *machineTest) logLengths(random *rand.Rand, seed uint64, thorough bool) (lengths []int) {
-	most := cmp.Or(m.operations, operationsDefault)
 	short := 1
-	if thorough && !m.subject.Files { // Opening a database takes longer than many commands.
-		short = 8
+	if thorough {
+		short = m.shortLogsInSeed(themeShortLogs)
 	}
 	for range short {
-		lengths = append(lengths, min(most, 8+random.IntN(33)))
+		lengths = append(lengths, m.shortLogLength(random))
 	}
 	if seed%16 == 0 || (thorough && seed%4 == 0) {
-		lengths = append(lengths, most)
+		lengths = append(lengths, cmp.Or(m.operations, operationsDefault))
 	}
 	return lengths
+}
+
+// shortLogLength draws the number of commands in a short log of a theme.
+func (m *machineTest) shortLogLength(random *rand.Rand) int {
+	return min(cmp.Or(m.operations, operationsDefault), 8+random.IntN(33))
 }
 
 // inputSource returns the random numbers for the generators of one script.

@@ -31,8 +31,18 @@ const (
 	scriptName = "script.json"
 )
 
-// defaultTime is how long seeds are started if their number is not set.
-const defaultTime = 6 * time.Second
+// seedsMin is the number of seeds that run however long they take. They are the first of the range, so that they do not
+// depend on the order in which go test starts parallel subtests.
+const seedsMin = 8
+
+// timeLimits say for how long a test starts more work.
+type timeLimits struct {
+	seeds     time.Duration // for the seeds of the clusters or of a Thorough theme, if their number is not set
+	shortLogs time.Duration // for the subtest "short-logs"
+	theme     time.Duration // for the seeds of any other theme, and for the further short logs of a Thorough one
+}
+
+var defaultTimes = timeLimits{seeds: 6 * time.Second, shortLogs: 6 * time.Second, theme: 2 * time.Second}
 
 // replayTime is how long SEAWORTHY_REPLAY repeats a script that depends on timing.
 const replayTime = 10 * time.Second
@@ -44,6 +54,7 @@ type machineTest struct {
 	caller     func(n int, c *sim.Choices) sim.Caller
 	sessions   bool
 	operations int
+	times      timeLimits
 
 	failed atomic.Bool
 
@@ -75,26 +86,34 @@ func (m *machineTest) run(t *testing.T) {
 	}
 
 	m.replayKept(t)
+	t.Cleanup(func() { m.finish(t) })
+	m.runMishaps(t)
+	m.runShortLogs(t)
+	m.runSeeds(t, m.seed)
+	if !testing.Short() {
+		t.Run("clock", m.clock)
+	}
+}
+
+// runSeeds calls body in a parallel subtest for each seed that fits the time.
+func (m *machineTest) runSeeds(t *testing.T, body func(t *testing.T, seed uint64)) {
 	var late atomic.Uint64
 	t.Cleanup(func() {
 		if late.Load() > 0 {
 			m.logSeedsLeft(t, m.totals.seeds)
 		}
-		m.finish(t)
 	})
-	m.runMishaps(t)
+
 	limited := m.timeLimited()
-	end := sync.OnceValue(func() time.Time { return time.Now().Add(defaultTime) })
+	end := sync.OnceValue(func() time.Time { return time.Now().Add(m.times.seeds) })
 	m.each(t, func(t *testing.T, seed uint64) {
-		if time.Now().After(end()) && limited {
+		timeIsUp := !time.Now().Before(end())
+		if limited && timeIsUp && seed-m.seeds.first >= seedsMin {
 			late.Add(1)
 			t.SkipNow() // logSeedsLeft gives the reason once.
 		}
-		m.seed(t, seed)
+		body(t, seed)
 	})
-	if !testing.Short() {
-		t.Run("clock", m.clock)
-	}
 }
 
 // timeLimited reports whether the user has left the number of seeds open.

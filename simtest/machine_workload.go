@@ -68,7 +68,7 @@ type machineWorkload struct {
 	// These are drawn with the first client.
 	seed    uint64
 	palette []uint64
-	scale   uint64 // the factor by which log time is faster for the state machines, so that long timeouts expire
+	scale   uint64 // one of timeScales
 }
 
 type sessionWorkload struct{ *machineWorkload }
@@ -130,7 +130,7 @@ func (m orderModel) Describe(input, output []byte) string {
 func (w *machineWorkload) Caller(n int, c *sim.Choices) sim.Caller {
 	draw := func() uint64 { return uint64(c.Choose(256)<<16 | c.Choose(256)<<8 | c.Choose(256)) }
 	if n == 0 {
-		w.seed, w.scale = draw(), [...]uint64{1, 1, 60, 3600}[c.Choose(4)]
+		w.seed, w.scale = draw(), timeScales[c.Choose(len(timeScales))]
 		if w.test.caller != nil {
 			w.scale = 1 // A caller may relate replies to its own pace.
 		}
@@ -194,15 +194,11 @@ func (w *machineWorkload) check(v *sim.View) error {
 
 // trials tries the simulation's log in more ways, and then some short logs.
 func (w *machineWorkload) trials() {
-	const gap = 100
-	random, logs := rand.New(rand.NewPCG(w.seed, 0)), 16
-	if w.test.subject.Files { // Opening a database takes longer than many commands.
-		logs = 1
-	}
+	random := rand.New(rand.NewPCG(w.seed, 0))
 	w.run.Trials(random, nil)
 	w.run.Close()
 	if w.run.Failure() == nil {
-		w.short = calls.Explore(w.test.subject, w.dog, random, logs, gap*w.scale)
+		w.short = calls.Explore(w.test.subject, w.dog, random, w.test.shortLogsInSeed(clusterShortLogs), shortLogGap*w.scale)
 	}
 }
 
