@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
@@ -57,6 +58,9 @@ func (m *machineTest) fuzz(f *testing.F) {
 			m.replay(f, name, false)
 		}
 		m.addCorpus(f)
+		if untested := m.subject.RestartUntested(); untested != "" {
+			f.Log(strings.TrimSpace(untested))
+		}
 	}
 
 	f.Fuzz(func(t *testing.T, input []byte, seed uint64) {

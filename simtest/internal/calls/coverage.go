@@ -127,7 +127,7 @@ func (s *Subject) Coverage() string {
 	if reason := s.snapshots.declineReason(); reason != "" {
 		lines = append(lines, "\nsome snapshots were not tested: "+reason)
 	}
-	lines = append(lines, s.blocking.untested(), s.restartUntested())
+	lines = append(lines, s.blocking.untested(), s.RestartUntested())
 	if s.Files || s.OnDisk {
 		lines = append(lines, s.snapshots.untestedSize())
 	}

@@ -22,8 +22,9 @@ const (
 // restarts reports whether c is restarted by a replay of the log.
 func (s *Subject) restarts(c *replica) bool { return s.Restart != 0 && !s.OnDisk && c.disk == nil }
 
-// restartUntested returns a line for the log of a pass, or "".
-func (s *Subject) restartUntested() string {
+// RestartUntested returns a line for the log of a pass, after a newline, if the runs never restart s on its files. Otherwise it
+// returns "".
+func (s *Subject) RestartUntested() string {
 	if !s.Files || s.Restart != 0 || s.OnDisk || s.persistent {
 		return ""
 	}
