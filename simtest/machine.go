@@ -92,6 +92,10 @@ type Spec[M any] struct {
 	// Describe, if not nil, formats a command or a query for reports. The default quotes the bytes.
 	Describe func(input []byte) string
 
+	// AcceptRisks lists subtests of [PowerLoss] that the state machine is known to fail, such as "posix" for one on Badger.
+	// PowerLoss skips them, and names them in its log. The other tests ignore this field.
+	AcceptRisks []string
+
 	// Operations is the number of commands and queries in the longest runs. Zero means 400.
 	Operations int
 	// Config selects seeds and faults. Its Workload and FailuresMax must be zero.

@@ -27,7 +27,7 @@ import (
 // The test fails if the state machine writes files outside its directory, or through cgo, because the simulated disk does
 // not cover those. It runs 200 seeds, or as many as fit in 24 seconds of CPU time, unless Spec.Config sets their number.
 // The longest logs have Spec.Operations commands, where zero means 1,200. Each kind of fault is a subtest of the subtest
-// "power-loss", which go test -skip can leave out; see docs/testing/power-loss.md.
+// "power-loss", which Spec.AcceptRisks can leave out; see docs/testing/power-loss.md.
 //
 // PowerLoss builds the test's package again, against a patched copy of the Go runtime, and runs the test once for each
 // start. Give it a test function of its own, because the code before the call runs each time. It needs Linux on amd64 or
@@ -50,6 +50,9 @@ func AdaptedPowerLoss[M any](t *testing.T, spec Spec[M], adapter Adapter[M]) {
 	case adapter.Concurrent && !adapter.OnDisk:
 		t.Fatal("simtest: PowerLoss cannot test an Adapter with Concurrent, unless it has OnDisk")
 	}
+	if err := checkAcceptRisks(spec.AcceptRisks); err != nil {
+		t.Fatal(err)
+	}
 
 	pkg := callerPackage()
 	t.Run("power-loss", func(t *testing.T) {
@@ -66,7 +69,7 @@ func AdaptedPowerLoss[M any](t *testing.T, spec Spec[M], adapter Adapter[M]) {
 		}
 		m := newMachineTest(t, spec, adapter)
 		m.pkg = pkg
-		m.runPowerLoss(t, cpu)
+		m.runPowerLoss(t, cpu, spec.AcceptRisks)
 	})
 }
 
@@ -88,15 +91,16 @@ var powerThemes = []struct {
 	{rebuilt.Ext4, ""},
 	{rebuilt.Kill, ""},
 	{rebuilt.POSIX, "In this subtest, a new, renamed or removed name is durable only after a sync of its directory. POSIX promises " +
-		"no more, although ext4 and XFS often do more. bbolt, for one, does not sync the directory of a new file."},
+		"no more, although ext4 and XFS often do more. bbolt, for one, does not sync the directory of a new file. " +
+		"Badger does not sync that of a new table, which a program on it cannot fix."},
 	{rebuilt.AfterKill, "In this subtest, a power loss can take what an earlier process has written but not synced. Open should " +
 		"sync the files and directories that it finds, before anything relies on them. With bbolt, call DB.Sync."},
 	{rebuilt.FirstOpen, "In this subtest, the process crashes during the first Open. No data is lost, but an operator may have to " +
 		"clear the directory. Create the files under another name, sync them, and rename them. bbolt, for one, does not."},
 }
 
-// runPowerLoss runs the themes. cpu is as in rebuilt.Request.
-func (m *machineTest) runPowerLoss(t *testing.T, cpu time.Duration) {
+// runPowerLoss runs the themes, other than the accepted ones. cpu is as in rebuilt.Request.
+func (m *machineTest) runPowerLoss(t *testing.T, cpu time.Duration, accepted []string) {
 	t.Helper()
 	binary, err := rebuilt.Build()
 	switch {
@@ -118,6 +122,9 @@ func (m *machineTest) runPowerLoss(t *testing.T, cpu time.Duration) {
 		refused := false
 		passed := t.Run(string(theme.name), func(t *testing.T) {
 			t.Helper()
+			if slices.Contains(accepted, string(theme.name)) {
+				t.Skip("Spec.AcceptRisks lists it")
+			}
 			request.Theme = theme.name
 			request.Artifacts = artifacts(t)
 			answer, err := binary.Ask(t.Context(), m.test, t.TempDir(), request)
@@ -138,12 +145,14 @@ func (m *machineTest) runPowerLoss(t *testing.T, cpu time.Duration) {
 	}
 
 	if len(risks) > 0 {
-		fail(t, fmt.Sprintf("to accept these risks, leave out the subtests that have failed:\n  go test -skip '%s/(%s)'",
-			t.Name(), strings.Join(risks, "|")))
+		fail(t, acceptAdvice(accepted, risks))
 	}
 	if ran && !changed && !m.chosen && !t.Failed() {
 		t.Error("no command changed any state that the test can see, so nothing was compared. Check that the commands are " +
 			"valid, and set Spec.State or Spec.Query to read the state from the files")
+	}
+	if len(accepted) > 0 {
+		t.Logf("not tested, because Spec.AcceptRisks accepts the risk: %s", strings.Join(accepted, ", "))
 	}
 }
 

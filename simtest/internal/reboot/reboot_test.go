@@ -174,6 +174,34 @@ func TestMistakesAreFound(t *testing.T) {
 	}
 }
 
+// The store of this test fails only the subtest posix.
+func TestAcceptedRisks(t *testing.T) {
+	const variable = "REBOOT_TEST_ACCEPT"
+	if accepted := os.Getenv(variable); accepted != "" {
+		spec := storeSpec("rename-is-not-synced", 0)
+		spec.AcceptRisks = strings.Fields(accepted)
+		simtest.PowerLoss(t, spec)
+		return
+	}
+
+	testsize.VerySlow(t)
+	for _, c := range []struct {
+		accepted, seeds, want string
+		passes                bool
+	}{
+		{"first-open ext4 kill", "200", `AcceptRisks: \[\]string\{"first-open", "ext4", "kill", "posix"`, false},
+		{"posix after-kill", "8", `accepts the risk: posix, after-kill\n(?s:.*)PASS: \S+/ext4 (?s:.*)SKIP: \S+/posix `, true},
+		{"power-loss", "1", `AcceptRisks has "power-loss"`, false},
+	} {
+		cmd := exec.Command(os.Args[0], "-test.v", "-test.run", "^TestAcceptedRisks$")
+		cmd.Env = append(cmd.Environ(), variable+"="+c.accepted, "SEAWORTHY_SEEDS="+c.seeds, "TMPDIR="+t.TempDir())
+		out, err := cmd.CombinedOutput()
+		if (err == nil) != c.passes || !regexp.MustCompile(c.want).Match(out) {
+			t.Errorf("with %q: want %q, got %v:\n%s", c.accepted, c.want, err, out)
+		}
+	}
+}
+
 func TestAFailureRepeatsFromItsSeed(t *testing.T) {
 	testsize.FullOnly(t)
 	names := []string{"timer-writes-in-place"}
