@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/lni/dragonboat/v4/statemachine"
+	"go.etcd.io/bbolt"
 
 	"github.com/seaworthy-raft/seaworthy/adapter/dragonboat/smtest"
 	"github.com/seaworthy-raft/seaworthy/adapter/hashicorp/fsmtest"
@@ -138,6 +139,14 @@ func TestPebble(t *testing.T) {
 	smtest.PowerLoss(t, specOf(openPebble))
 }
 
+// Badger names a new table in its manifest without syncing the directory, which a program cannot fix.
+func TestBadger(t *testing.T) {
+	t.Parallel()
+	spec := specOf(openBadger)
+	spec.AcceptRisks = []string{"posix"}
+	smtest.PowerLoss(t, spec)
+}
+
 // An fsm is the journal for hashicorp/raft. It skips the entries that it has applied before a restart.
 type fsm struct{ *journal }
 
@@ -165,21 +174,26 @@ type snapshot map[string]string
 func (s snapshot) Persist(sink raft.SnapshotSink) error { return json.NewEncoder(sink).Encode(s) }
 func (snapshot) Release()                               {}
 
+// A boltMachine is an fsm on bbolt.
+type boltMachine struct {
+	fsm
+	db *bbolt.DB
+}
+
+func openBoltMachine(dir string) (*boltMachine, error) {
+	s, err := openBolt(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &boltMachine{fsm: fsm{&journal{db: s}}, db: s.(boltStore).DB}, nil
+}
+
 func TestFSMOnBolt(t *testing.T) {
-	fsmtest.PowerLoss(t, fsmtest.Spec[fsm]{
-		Open: func(dir string) (fsm, error) {
-			db, err := openBolt(dir)
-			return fsm{&journal{db: db}}, err
-		},
+	fsmtest.PowerLoss(t, fsmtest.Spec[*boltMachine]{
+		Open:    openBoltMachine,
+		State:   func(m *boltMachine) any { return boltState(m.db) },
 		Restart: simtest.RestartOnFiles,
 		Command: command,
-		State: func(f fsm) any {
-			values, err := f.db.All()
-			if err != nil {
-				panic(err)
-			}
-			return values
-		},
-		Config: simtest.Config{Seeds: 200},
+		Config:  simtest.Config{Seeds: 200},
 	})
 }

@@ -69,8 +69,8 @@ func (s *Subject) unseen(g deep.Gap) *Failure {
 	}
 	return &Failure{symptom: misuse, text: fmt.Sprintf("the state machine has a value of type %s in %s, and reflection "+
 		"cannot see what that holds. Set Spec.State to a function that reads the state or, if no "+
-		"replicated state is in there, list the field in Spec.Ignore. To compare the state by queries, %s",
-		g.Type, cmp.Or(g.Field, "its state"), byQueries)}
+		"replicated state is in there, list the field in Spec.Ignore. To compare the state by queries, %s.%s",
+		g.Type, cmp.Or(g.Field, "its state"), byQueries, stateExampleAdvice(g.Type))}
 }
 
 // SizeAdvice says what to do if method, which has taken too long, was reading a huge state. Otherwise it returns "".
