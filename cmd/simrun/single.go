@@ -42,7 +42,7 @@ under --out.
 --scenario reads the scenario from a file instead of deriving it from the seed. A
 scenario sets the number of replicas, the faults to inject at random, and the
 faults to inject on your own schedule. The seed (default 1) determines the rest.
-docs/testing-your-state-machine.md has an example, and go doc -all ./sim/scenario
+docs/testing/workloads.md has an example, and go doc -all ./sim/scenario
 describes every field.`,
 		Example: `  simrun run 42
   simrun run --scenario cut-the-leader.json --trace | less -S

@@ -141,7 +141,7 @@ func TestSamplesSetExtendedResponses(t *testing.T) {
 }
 
 func TestDocsShowScenariosThatRun(t *testing.T) {
-	scenarios := codeBlocks(readFile(t, "docs/testing-your-state-machine.md"), "json")
+	scenarios := codeBlocks(readFile(t, "docs/testing/workloads.md"), "json")
 	if len(scenarios) == 0 {
 		t.Fatal("the page has no scenario")
 	}
