@@ -27,7 +27,8 @@ const (
 	// Configuration.Member returns the current values.
 	Update
 	// PromoteNow makes a learner a voter at once, without waiting for it or for other planned promotions. Use it only
-	// for a learner that has caught up.
+	// for a learner that has caught up. If no planned promotion remains, the planned removals and demotions take effect
+	// with it.
 	PromoteNow
 	// Restate appends the founding configuration to the log, where it is not otherwise, so that a founder that has started without
 	// it learns the members. ID is that of any member. Once the log has had a configuration, Restate changes nothing.
@@ -77,7 +78,8 @@ var (
 //
 // If the operations promote a replica, new members join as learners now, and all changes to voters are deferred
 // (Planned) until the learners have caught up. Otherwise everything takes effect in the returned configuration.
-// Previously planned operations remain, except for replicas that these operations promote, demote or remove.
+// Previously planned operations remain, except for replicas that these operations promote, demote or remove. If
+// the operations cancel the last planned promotion, they also cancel the removals and demotions that waited for it.
 func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
 	return c.begin(operations, c.HighestID())
 }
@@ -131,7 +133,15 @@ func (c *Configuration) begin(operations []Operation, spent ids.ReplicaID) (Conf
 			effective = append(effective, Planned{op.Kind, op.ID})
 		}
 	}
-	next.dropObsoletePlan()
+
+	// Planned removals and demotions wait only for promotions. If PromoteNow has made the last one, they are due with it.
+	// Otherwise the operations have canceled the last one, and the voters that it was to replace stay.
+	if !hasPromotion(next.Planned) {
+		if hasPromotion(effective) {
+			effective = append(effective, next.Planned...)
+		}
+		next.Planned = nil
+	}
 	next = next.enter(effective)
 	// The configuration that the plan leads to must be within the bounds too.
 	end := next.Enter()
@@ -231,14 +241,8 @@ func (c *Configuration) plan(op Planned) {
 	c.Planned = slices.Insert(c.Planned, i, op)
 }
 
-// dropObsoletePlan drops the plan if it no longer promotes a learner.
-func (c *Configuration) dropObsoletePlan() {
-	for _, op := range c.Planned {
-		if op.Kind == Promote {
-			return
-		}
-	}
-	c.Planned = nil
+func hasPromotion(operations []Planned) bool {
+	return slices.ContainsFunc(operations, func(op Planned) bool { return op.Kind == Promote })
 }
 
 func (c *Configuration) setMember(op *Operation) {

@@ -104,3 +104,43 @@ func TestRestateChangesOnlyTheFoundingConfiguration(t *testing.T) {
 		t.Errorf("after another configuration: %v", err)
 	}
 }
+
+// Every plan for three voters and three learners is hurried by PromoteNow, for one learner at a time and for all at once.
+func TestPromoteNowEndsWhereThePlanWould(t *testing.T) {
+	const plans = 3 * 3 * 3 * 3 // each voter stays, is demoted or is removed; one to three learners are promoted
+	for n := range plans {
+		var operations, hurry []Operation
+		rest := n
+		for _, id := range (set{1, 2, 3}) {
+			if kind := [...]OperationKind{0, Demote, Remove}[rest%3]; kind != 0 {
+				operations = append(operations, Operation{Kind: kind, ID: id})
+			}
+			rest /= 3
+		}
+		for _, id := range (set{4, 5, 6})[:rest+1] {
+			operations = append(operations, Operation{Kind: AddVoter, ID: id})
+			hurry = append(hurry, Operation{Kind: PromoteNow, ID: id})
+		}
+		planned := settle(t, Configuration{Voters: set{1, 2, 3}}, operations...)
+		entered := planned.Enter()
+		want := entered.Leave()
+
+		singly := planned
+		for _, op := range hurry {
+			singly = settle(t, singly, op)
+		}
+		if together := settle(t, planned, hurry...); !singly.Equal(&want) || !together.Equal(&want) {
+			t.Errorf("the plan %v ends in %+v, or in %+v all at once; want %+v", planned.Planned, singly, together, want)
+		}
+	}
+}
+
+// settle begins a change, and leaves its joint configuration if it has one.
+func settle(t *testing.T, c Configuration, operations ...Operation) Configuration {
+	t.Helper()
+	next, err := c.Begin(operations)
+	if err != nil {
+		t.Fatalf("%v in %+v: %v", operations, c, err)
+	}
+	return next.Leave()
+}
