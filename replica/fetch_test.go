@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -100,6 +101,8 @@ func TestReplicaHaltsWithoutItsEvictedEntries(t *testing.T) {
 	n.sync(len(n.writes))
 	if h := n.replica.Halted(); h == nil || h.Reason != HaltRead || !errors.Is(h, cause) {
 		t.Errorf("halted: %v", h)
+	} else if !strings.Contains(h.Error(), "log unreadable") {
+		t.Errorf("the error does not blame the log: %v", h)
 	}
 }
 

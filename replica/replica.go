@@ -471,7 +471,7 @@ const (
 	HaltStateMachine
 )
 
-var haltNames = [...]string{"none", "storage failed", "snapshot unreadable", "restore failed",
+var haltNames = [...]string{"none", "storage failed", "log unreadable", "restore failed",
 	"core halted", "wrong report by the host", "state machine failed"}
 
 func (h HaltReason) String() string {
