@@ -150,6 +150,7 @@ type State struct {
 	Applied EntryID
 	// Evicted, if not nil, stands for committed entries between the snapshot and Base, which the core fetches when it
 	// applies them. It needs Config.Fetches. Base then follows the snapshot, and is valid even if there are no Entries.
+	// Storage should load the last committed entry, because SnapshotAt knows no position before Base.
 	Evicted *Evicted `json:",omitempty"`
 }
 

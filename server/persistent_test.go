@@ -16,6 +16,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // tally is the state of a tallyMachine: it counts commands.
@@ -127,36 +129,75 @@ func (m slowSync) Sync() error {
 	return m.tallyMachine.Sync()
 }
 
-// A start may load none of the committed entries. A marker needs the last one, so only a further entry can lead to one.
+// restartWithEvictedLog restarts a persistent follower whose log records that its last entry is committed, and is much larger
+// than what the start may load. It returns the index of that follower's latest marker.
+func (l *lab) restartWithEvictedLog(storage func(*Config)) (leader, follower *Server, marker core.Index) {
+	disks := new([4]tallyDisk)
+	keepsNone := func(c *Config) {
+		c.Limits = core.DefaultLimits()
+		c.Limits.TrailingBytes = 0
+	}
+	leader, follower = l.startThree(storage, keepsNone, func(c *Config) { c.Machine = slowSync{&tallyMachine{disk: &disks[c.ID]}} })
+	l.count(leader, 2)
+
+	// This marker is published after the large entries, and so its compaction records that they are committed.
+	marked := make(chan error)
+	go func() {
+		_, err := follower.Snapshot(l.within(time.Minute))
+		marked <- err
+	}()
+	time.Sleep(time.Millisecond)
+	for range 5 {
+		l.write(leader, 500<<10)
+	}
+	l.must(<-marked)
+	marker = l.latestSnapshot(follower).Index
+
+	id := follower.config.ID
+	l.stop(id)
+	return leader, l.start(id, storage, disks[id].open, keepsNone, smallLog), marker
+}
+
+// evictingLog is an application's storage that loads none of the committed entries.
+type evictingLog struct{ *wal.Log }
+
+func (l evictingLog) Open() (replica.Opened, error) {
+	o, err := l.Log.Open()
+	st := &o.State
+	for st.Evicted != nil && len(st.Entries) > 0 && st.Entries[0].Index <= st.HardState.Commit {
+		e := st.Entries[0]
+		st.Evicted.Runs = append(st.Evicted.Runs, core.Run{Last: e.EntryID, Bytes: e.Bytes()})
+		st.Base, st.BaseDigest, st.BaseTime = e.EntryID, e.Digest, e.Time
+		st.Entries = st.Entries[1:]
+	}
+	return o, err
+}
+
+// A marker needs the last committed entry. If a start has not loaded that, only a further entry can lead to a marker.
 func TestFullLogTakesTheEntryThatAMarkerNeeds(t *testing.T) {
 	inLab(t, func(l *lab) {
-		disks := new([4]tallyDisk)
-		keepsNone := func(c *Config) {
-			c.Limits = core.DefaultLimits()
-			c.Limits.TrailingBytes = 0
-		}
-		leader, follower := l.startThree(keepsNone, func(c *Config) { c.Machine = slowSync{&tallyMachine{disk: &disks[c.ID]}} })
-		l.count(leader, 2)
-
-		// This marker is published after the large entries, and so its compaction records that they are committed.
-		marked := make(chan error)
-		go func() {
-			_, err := follower.Snapshot(l.within(time.Minute))
-			marked <- err
-		}()
-		time.Sleep(time.Millisecond)
-		for range 5 {
-			l.write(leader, 500<<10)
-		}
-		l.must(<-marked)
-		before := l.latestSnapshot(follower).Index
-
-		id := follower.config.ID
-		l.stop(id)
-		follower = l.start(id, disks[id].open, keepsNone, smallLog)
+		files := [4]vfs.Dir{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+		leader, follower, before := l.restartWithEvictedLog(func(c *Config) {
+			c.SegmentBytes = 0
+			c.Storage = func(founding core.Configuration) (replica.Storage, error) {
+				options := wal.Options{New: true, Founding: founding, SegmentBytes: 1 << 20, LoadBytes: 1, Lock: new(sync.Mutex)}
+				return evictingLog{wal.New(files[c.ID], options)}, nil
+			}
+		})
 		l.wantCount(follower, l.count(leader, 1))
 		if l.latestSnapshot(follower).Index == before {
 			t.Error("the follower has not compacted its log")
+		}
+	})
+}
+
+// A marker ends before the last applied entry, so a start must load that entry however large it is.
+func TestSnapshotAfterARestartNeedsNoWrite(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower, _ := l.restartWithEvictedLog(func(*Config) {})
+		want := l.status(leader).Commit - 1
+		if got, err := follower.Snapshot(l.within(time.Minute)); got != want || err != nil {
+			t.Errorf("the snapshot ends at %d, want %d: %v", got, want, err)
 		}
 	})
 }

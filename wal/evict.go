@@ -28,8 +28,11 @@ func (m *image) unload(n int) {
 	m.entries = m.entries[n:]
 }
 
-// evict drops the oldest entries up to commit from memory, if more than bytesMax are loaded. It drops an eighth more than
+// evict drops the oldest entries before commit from memory, if more than bytesMax are loaded. It drops an eighth more than
 // necessary, so that the runs are few.
+//
+// The entry at commit stays, because a marker ends one entry before the last applied one, and the core can describe only
+// positions from the last evicted entry on. Without it, an idle replica could take no marker until the next write.
 func (m *image) evict(bytesMax uint64, commit core.Index) {
 	v := &m.evicted
 	if v.loaded <= bytesMax {
@@ -37,7 +40,7 @@ func (m *image) evict(bytesMax uint64, commit core.Index) {
 	}
 
 	n, left := 0, v.loaded
-	for ; n < len(m.entries) && m.entries[n].Index <= commit && left > bytesMax-bytesMax/8; n++ {
+	for ; n < len(m.entries) && m.entries[n].Index < commit && left > bytesMax-bytesMax/8; n++ {
 		e := m.entries[n]
 		if n == 0 || e.Term != m.entries[n-1].Term {
 			v.runs = append(v.runs, core.Run{})

@@ -362,10 +362,10 @@ func TestOpenLoadsOnlyTheLatestEntries(t *testing.T) {
 	}
 	l.mustHold(4)
 
-	// Entries that are not committed may be truncated, so they stay in memory.
+	// Entries that are not committed may be truncated, and a marker needs the last committed one, so they stay in memory.
 	l.options.LoadBytes = 1
-	if st := l.open(t).State; len(st.Entries) != 2 {
-		t.Errorf("it has loaded %d entries, want the two uncommitted ones", len(st.Entries))
+	if st := l.open(t).State; len(st.Entries) != 3 {
+		t.Errorf("it has loaded %d entries, want the last committed one and the two after it", len(st.Entries))
 	}
 }
 

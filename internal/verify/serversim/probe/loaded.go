@@ -7,7 +7,8 @@ const LoadsAll = 1 << 62
 
 var loaded atomic.Uint64
 
-// NoteLoaded is called while a log is recovered, if the entries that it holds in memory include committed ones.
+// NoteLoaded is called while a log is recovered, if the entries that it holds in memory include committed ones
+// other than the last, which always stays.
 func NoteLoaded(bytes, loadBytes uint64) {
 	if loadBytes != LoadsAll && bytes > loaded.Load() {
 		loaded.Store(bytes)

@@ -24,7 +24,7 @@ const probePackage = "github.com/seaworthy-raft/seaworthy/internal/verify/server
 // observers has the statements that are inserted at the beginning of a function, by its file and name. They show the
 // simulation what happens in a deterministic package, which can have no audit.
 var observers = map[string]string{
-	"wal/evict.go:evict": "defer func() { if len(m.entries) > 0 && m.entries[0].Index <= commit " +
+	"wal/evict.go:evict": "defer func() { if len(m.entries) > 0 && m.entries[0].Index < commit " +
 		"{ simprobe.NoteLoaded(m.evicted.loaded, bytesMax) } }();",
 
 	// These metrics describe the real process, so they would differ between two runs.
