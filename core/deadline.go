@@ -21,6 +21,11 @@ func (r *Raft) NextDeadline() uint32 {
 		if left := r.stallTicks() - (r.stalledTicks - r.sharedTicks); left <= r.outpacedTicks() {
 			d.at(0, left)
 		}
+		if r.diskPace() != 0 {
+			// The estimate of the disk's latency halves at the end of each period, and the threshold of a stall falls with it.
+			period := diskPaceTimeouts * timeout
+			d.at(uint32((r.ticks-r.diskMeasured)%uint64(period)), period)
+		}
 	}
 	if r.jitterWanted {
 		d.at(r.jitterTicks, timeout)

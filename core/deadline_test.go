@@ -2,6 +2,7 @@ package core
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -228,5 +229,30 @@ func TestStalledLeaderWithoutASuccessorSleeps(t *testing.T) {
 	c.runWhile(func() bool { return !leader.diskStalledAlone() || leader.lead.heartbeatElapsed != 0 })
 	if next := leader.NextDeadline(); leader.role != RoleLeader || next != leader.cfg.HeartbeatTicks {
 		t.Errorf("the %v has its next deadline in %d ticks", leader.role, next)
+	}
+}
+
+// The threshold of a stall follows the estimate of the disk's latency, which decays while a write hangs.
+func TestDeadlineCoversTheDecayOfTheDiskLatency(t *testing.T) {
+	for idle := 110; idle < 200; idle += 10 {
+		c := newExtendedCluster(t, 3)
+		for range stallWrites {
+			c.propose(1, 1)
+			c.run(1)
+		}
+		f := c.replicas[2]
+		f.diskTicks = 10 // a stall takes 88 ticks, and 48 once that has halved after 200
+		c.step(2, Input{Kind: InputResign})
+		c.run(idle)
+
+		f.auto = false
+		c.propose(1, 1)
+		c.deliver()
+		for !f.diskStalled() {
+			c.tick(2, checkDeadline(t, f.Raft))
+		}
+		if !slices.Contains(f.events, Event{EventDiskStalled, 2}) {
+			t.Errorf("after %d idle ticks, the stall is not reported", idle)
+		}
 	}
 }

@@ -472,12 +472,13 @@ func (r *Raft) handleTick(in *Input, out *Ready) {
 			out.Events = append(out.Events, Event{EventJitterMissing, r.cfg.ID})
 		}
 	}
+	wasStalled := r.diskStalled() // now, because the threshold of a stall falls as time passes; see diskPace
 	r.clock += uint64(in.Ticks)
 	r.ticks += uint64(in.Ticks)
 	// A role that begins in this step is not charged with the ticks that passed before it.
 	role := r.role
 	r.tickTransfer(in.Ticks, out)
-	r.tickDisk(in.Ticks, out)
+	r.tickDisk(in.Ticks, wasStalled, out)
 	if r.role != role {
 		return
 	}

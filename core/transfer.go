@@ -283,15 +283,14 @@ func (h *transfer) stepsDown() bool {
 
 // tickDisk detects a stalled disk. A leader then transfers leadership, because it cannot make its own log durable. If
 // no other voter can take over, or their disks are no better, it remains leader, since it can still serve reads.
-func (r *Raft) tickDisk(n uint32, out *Ready) {
+func (r *Raft) tickDisk(n uint32, wasStalled bool, out *Ready) {
 	if !r.diskBehind() {
 		r.stalledTicks, r.sharedTicks = 0, 0
 		return
 	}
-	before := r.diskStalled()
 	n = saturatingAdd(r.stalledTicks, n) - r.stalledTicks
 	r.stalledTicks, r.sharedTicks = r.stalledTicks+n, r.sharedTicks+n-min(n, r.outpacedTicks())
-	r.reportStall(before, out)
+	r.reportStall(wasStalled, out)
 	if r.diskStalledAlone() && r.role == RoleLeader && !r.transfer.active() {
 		r.beginTransfer(transferStalled, 0, out)
 	}
