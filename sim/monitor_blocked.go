@@ -22,8 +22,12 @@ type blockage struct {
 	plannedAt [64]core.Index
 }
 
-// blocked reports whether the replica is blocked, as its host sees it.
+// blocked reports whether the replica is blocked, as its host sees it. Without core.Config.ExtendedResponses, none ever is.
 func (h *host) blocked() bool {
+	if h.w.scenario.Host.PlainResponses {
+		return false
+	}
+
 	// A restore with index zero only empties the state machine.
 	restores := func(t *replica.Task) bool { return t.Kind == replica.TaskRestore && t.Snapshot.Index != 0 }
 	return h.diskFull || slices.ContainsFunc(h.work.tasks, restores)
@@ -94,6 +98,7 @@ func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
 		case learner.ableUpTo < planned[id-1]:
 			mon.fail(PropertyAbleQuorum,
 				"it promotes replica %d, which has had a full disk or a snapshot to restore ever since that was planned", id)
+		case mon.w.scenario.Host.PlainResponses: // such a promotion looks only at the log
 		case learner.appliedUpTo < learner.plannedAt && !learner.outpaced:
 			mon.fail(PropertyAbleQuorum, "it promotes replica %d, which has applied only %d of the %d entries up to that plan",
 				id, learner.appliedUpTo, learner.plannedAt)

@@ -148,6 +148,8 @@ type HostScenario struct {
 	LogBackground   bool   `json:"log_background,omitempty"`   // wal.Options.Background
 	LogLock         bool   `json:"log_lock,omitempty"`         // wal.Options.Lock
 	DefersRemoval   bool   `json:"defers_removal,omitempty"`   // wal.Options.DefersRemoval
+	// PlainResponses leaves core.Config.ExtendedResponses unset, as hosts that were written for v0.4.0 do.
+	PlainResponses bool `json:"plain_responses,omitempty"`
 }
 
 // A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A
