@@ -52,19 +52,27 @@
 //
 //	types.go message.go input.go ready.go   inputs and outputs
 //	raft.go                                 Raft, Config, New, Step; tracking what is durable
+//	rules.go                                the rules of earlier releases, for replaying their recordings
 //	deadline.go                             how long the host may sleep
 //	resume.go                               where the state machine resumes at startup
 //	configure.go                            changing limits and timeouts at run time
 //	gate.go                                 message validation
 //	follower.go candidate.go leader.go      one role each: transition, tick, handlers
 //	election.go                             the election timer; granting votes
+//	patience.go                             longer timeouts for the failure detectors, on request
 //	replication.go                          sending entries and handling responses
 //	commit.go                               advancing the commit index
+//	stuck.go                                a leader that commits nothing steps down
 //	read.go                                 linearizable reads: ReadIndex and leases
 //	overlap.go                              several ReadIndex rounds in flight
 //	membership.go                           membership changes and joint consensus
+//	blocked.go                              replicas that a quorum must not come to depend on
+//	joining.go                              when a promotion waits for the learner's state machine
 //	transfer.go                             leadership transfer; detecting a stalled disk
 //	snapshot.go                             snapshot transfer and log compaction
+//	stream.go                               flow control of snapshot chunks
+//	unreadable.go                           replacing a snapshot that cannot be read
+//	resync.go                               replacing a follower's state with a snapshot
 //	missing.go                              recovering entries lost to disk corruption
 //	lost.go                                 detecting a wiped or rolled-back disk
 //	rescue.go                               recovering from permanent loss of quorum
@@ -73,5 +81,6 @@
 //	invariants.go                           what must hold after every step
 //	status.go                               what a host can read: Status, entries and snapshots
 //	clone.go hash.go                        copies and hashes of the whole state
+//	expire.go                               firing single timers, for model checkers
 //	show.go                                 formatting messages
 package core

@@ -135,9 +135,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 			r.log.truncate(e.Index, r.term)
 			out.Truncate = e.Index
 			r.truncateConfigurations(e.Index)
-			if e.Index <= r.applyRounds.target {
-				r.applyRounds = applyRounds{} // it may have waited for a plan that is gone
-			}
+			r.truncateApplyRounds(e.Index)
 		}
 		r.appendEntries(rest)
 		// Do not take the maximum: this replica's clock may be ahead of a restarted leader's, and log time would jump
@@ -166,7 +164,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 // extendResponse sets the flags of Config.ExtendedResponses.
 func (r *Raft) extendResponse(a *AppendEntriesResponse) {
 	a.Blocked = r.blocked()
-	a.Unfit = a.Unfit || (r.behind() && !r.waitsToApply())
+	a.Unfit = a.Unfit || r.unfitToApply()
 	a.WantsEntry = r.cfg.ExtendedResponses && r.wantsEntry()
 }
 

@@ -165,10 +165,13 @@ func (h *hasher) raft(r *Raft) uint64 {
 		h.word(uint64(u.target))
 		h.timer(u.ticks, r.cfg.ElectionTicks)
 		h.flag(u.short)
-		h.flag(u.outpaced)
+		if r.cfg.promotesLaggingLearners() {
+			h.flag(u.first)
+		}
+		h.flag(u.notGaining)
 		h.word(uint64(u.sample.applied))
 		h.word(uint64(u.sample.commit))
-		h.timer(u.sample.ticks, r.paceTicks())
+		h.timer(u.sample.ticks, r.gainTicks())
 	}
 	if r.ahead != 0 && r.cfg.follows(rulesOfV08) {
 		h.word(uint64(r.ahead))

@@ -102,7 +102,7 @@ func TestReplacementsLeaveAMajorityThatCanAnswer(t *testing.T) {
 				}
 
 				// A replica that is slower than the load falls behind again, whenever it is promoted.
-				able := func(v ReplicaID) bool { return c.canAnswer(v) || (v != id && !c.replicas[v].behind()) }
+				able := func(v ReplicaID) bool { return c.canAnswer(v) || (v != id && !c.replicas[v].applyLags()) }
 				all := c.members(c.leader()).Voters
 				if n := len(slices.DeleteFunc(slices.Clone(all), able)); 2*n >= len(all) {
 					t.Fatalf("%d of the voters %v are far behind", n, all)
@@ -129,24 +129,88 @@ func TestLearnerThatGainsIsPromotedOnceItCanAnswer(t *testing.T) {
 }
 
 func TestLearnerThatNeverCatchesUpIsPromotedIfOthersCanAnswer(t *testing.T) {
+	// A learner knows after one election timeout that it lags, and after two that it does not gain.
+	const lags, notGaining = 10, 20
 	for _, test := range []struct {
 		name         string
 		voters       int
 		dead, remove ReplicaID
 		speed        Index
+		ticks        int
 	}{
-		{"in place of a dead voter", 3, 3, 3, steadyLoad - 1},
-		{"in place of a healthy voter", 3, 0, 3, steadyLoad},
-		{"beside a dead voter", 3, 3, 0, steadyLoad},
-		{"as the third voter", 2, 0, 0, steadyLoad},
-		{"as the second voter", 1, 0, 0, steadyLoad},
+		{"in place of a dead voter", 3, 3, 3, steadyLoad - 1, lags},
+		{"in place of a healthy voter", 3, 0, 3, steadyLoad, lags},
+		{"beside a dead voter", 3, 3, 0, steadyLoad, notGaining},
+		{"as the third voter", 2, 0, 0, steadyLoad, lags},
+		{"as the second voter", 1, 0, 0, steadyLoad, notGaining},
 	} {
 		c := newLoadedCluster(t, test.voters, 200)
 		c.crash(test.dead)
 		id := c.replace(test.remove, test.speed)
-		if c.promotes(id, 15) || !c.promotes(id, 30) {
-			t.Errorf("%s: the learner is promoted before it has measured its pace, or not soon afterwards", test.name)
+		if c.promotes(id, test.ticks-1) || !c.promotes(id, 8) {
+			t.Errorf("%s: the learner is promoted before %d ticks, or not soon afterwards", test.name, test.ticks)
 		}
+	}
+}
+
+// The learner gains on the leader, and needs 25 election timeouts to catch up.
+func TestLearnerWaitsOnlyIfTheQuorumWouldNeedIt(t *testing.T) {
+	for voters := 1; voters <= 6; voters++ {
+		for _, remove := range []ReplicaID{0, ReplicaID(voters)} {
+			needed := (remove == 0 && voters%2 == 1) || (remove != 0 && voters <= 2)
+			c := newLoadedCluster(t, voters, 1000)
+			id := c.replace(remove, 2*steadyLoad)
+			if promoted := c.promotes(id, 20); promoted == needed {
+				t.Errorf("%d voters, removing %d: promoted is %t, and needed is %t", voters, remove, promoted, needed)
+			}
+
+			r := c.replicas[id]
+			if !c.runUntil(400, func() bool { return !r.Joining() }) || !c.canAnswer(id) || !c.promotes(id, 20) {
+				t.Errorf("%d voters, removing %d: joining is %t, with the status %+v", voters, remove, r.Joining(), r.Status())
+			}
+		}
+	}
+}
+
+func TestReplacementToleratesASecondFailureDuringItsReplay(t *testing.T) {
+	for _, second := range []ReplicaID{1, 2} {
+		c := newLoadedCluster(t, 3, 1000)
+		c.crash(3)
+		id := c.replace(3, 2*steadyLoad)
+		c.runUntil(20, func() bool { return false })
+
+		c.crash(second)
+		r := c.replicas[id]
+		later := r.log.lastIndex() + 10*steadyLoad
+		if !c.runUntil(100, func() bool { return r.log.commitIndex > later }) {
+			t.Errorf("after replica %d has failed, the replacement has the status %+v", second, r.Status())
+		}
+	}
+}
+
+// A voter that lags would answer nothing as the leader, whatever its priority.
+func TestNewVoterLeadsOnlyOnceItHasCaughtUp(t *testing.T) {
+	c := newLoadedCluster(t, 3, 1000)
+	id := c.replace(3, 2*steadyLoad)
+	if !c.promotes(id, 20) {
+		t.Fatal("the learner is not promoted")
+	}
+	c.mustChange(Operation{Kind: confchange.Update, ID: id, Priority: 1})
+	if !c.runUntil(500, func() bool { return c.leader() == id }) || !c.canAnswer(id) {
+		t.Errorf("the preferred voter has the status %+v", c.replicas[id].Status())
+	}
+}
+
+// A host waits for the end of Joining to finish a move, which a saturating load must not prevent.
+func TestVoterThatDoesNotGainIsNoLongerJoining(t *testing.T) {
+	c := newLoadedCluster(t, 3, 200)
+	id := c.replace(3, steadyLoad)
+	r := c.replicas[id]
+	if !c.promotes(id, 18) || !r.Joining() {
+		t.Fatal("the learner is not promoted while it is joining")
+	}
+	if !c.runUntil(10, func() bool { return !r.Joining() }) {
+		t.Error("the voter is still joining")
 	}
 }
 

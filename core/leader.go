@@ -40,7 +40,7 @@ type leaderState struct {
 func (r *Raft) becomeLeader(out *Ready) {
 	r.becomeFollower(out)
 	r.role, r.leader = RoleLeader, r.cfg.ID
-	r.applyRounds = applyRounds{}
+	r.stopApplyRounds()
 	r.discountPartialTick()
 	if r.transfer.active() {
 		r.endTransfer(r.cfg.ID, out)

@@ -67,8 +67,8 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Config holds the parameters for starting a replica. Every number except Jitter, Limits.TrailingBytes and
-// Limits.SnapshotWindowBytes must be non-zero.
+// Config holds the parameters for starting a replica. Leave Rules zero. Jitter, Limits.TrailingBytes and
+// Limits.SnapshotWindowBytes may be zero, and every other number must be non-zero.
 type Config struct {
 	// ID identifies this replica permanently. It must never be reused, not even for a replacement.
 	ID ReplicaID
@@ -108,10 +108,12 @@ type Config struct {
 	// leader then sends entries that are no longer in memory, instead of a snapshot, and InputEvict bounds the memory
 	// between snapshots.
 	Fetches bool `json:",omitempty"`
-	// ExtendedResponses lets the replica use AppendEntriesResponse.Blocked and WantsEntry. A leader then promotes a learner
-	// only after its state machine has caught up or stopped gaining, and does not rely on full disks. Set it, unless a peer
-	// may decode messages with package wire of v0.4.0 or earlier, which rejects those flags. A host that knows which peers do
-	// so can set it anyway, and call AppendEntriesResponse.StripExtensions on what it sends to them.
+	// ExtendedResponses lets the replica use AppendEntriesResponse.Blocked and WantsEntry. A promotion then waits for the
+	// learner's state machine if the quorum would need that replica, and a leader does not rely on full disks. Without it, a
+	// promotion looks only at the learner's log.
+	//
+	// Set it, unless a peer may decode messages with package wire of v0.4.0 or earlier, which rejects those flags. A host that
+	// knows which peers do so can set it anyway, and call AppendEntriesResponse.StripExtensions on what it sends to them.
 	ExtendedResponses bool `json:",omitempty"`
 }
 
@@ -513,7 +515,11 @@ func (r *Raft) handlePersisted(p Persisted, out *Ready) {
 		r.halt(HaltPersisted)
 		return
 	}
-	if p.Term > r.durableTerm || (p.Term == r.durableTerm && r.durableVote == 0) {
+
+	// Every report repeats the term and the vote. If that counted as a write of its own, the entries in the same report would
+	// seem to have taken no time.
+	newVote := p.Term == r.durableTerm && r.durableVote == 0 && (p.Vote != 0 || !r.cfg.timesEachWriteOnce())
+	if p.Term > r.durableTerm || newVote {
 		r.diskMoved()
 		r.durableTerm, r.durableVote = p.Term, p.Vote
 		if r.role == RoleCandidate && r.durableTerm == r.term && r.durableVote == r.cfg.ID {

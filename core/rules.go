@@ -24,8 +24,10 @@ const (
 	rulesOfV08 = 7
 	// rulesOfV09 adds that a leader reports a lost disk to its replica at once, and that the replica stores the loss. A
 	// promotion waits for the learner's state machine.
-	rulesOfV09  = 8
-	rulesLatest = rulesOfV09
+	rulesOfV09 = 8
+	// rulesOfV010 adds promotesLaggingLearners and timesEachWriteOnce.
+	rulesOfV010 = 9
+	rulesLatest = rulesOfV010
 )
 
 // follows reports whether the replica follows a rule set, which includes all earlier ones.
@@ -38,3 +40,15 @@ func (c *Config) follows(rules uint32) bool {
 	}
 	return c.Rules == 0 || c.Rules >= rules
 }
+
+// hasApplyRounds reports whether a planned voter measures its state machine; see joining.go. Under earlier rules, a promotion
+// looks only at the learner's log.
+func (c *Config) hasApplyRounds() bool { return c.follows(rulesOfV09) }
+
+// promotesLaggingLearners reports whether a learner whose state machine lags is promoted if the quorum does not need it. Such
+// a voter then declines leadership, and is still joining. Under earlier rules, every learner waits for as long as it gains.
+func (c *Config) promotesLaggingLearners() bool { return c.follows(rulesOfV010) }
+
+// timesEachWriteOnce reports whether only a new term or vote counts as a write of the hard state. Under earlier rules, a
+// replica that has not voted in its term counts one in every report of its disk, and so underestimates the disk's latency.
+func (c *Config) timesEachWriteOnce() bool { return c.follows(rulesOfV010) }

@@ -389,3 +389,30 @@ func TestInstalledSnapshotEndsAStall(t *testing.T) {
 		t.Errorf("the snapshot has changed the time of a write from %d ticks to %d", pace, got)
 	}
 }
+
+// A follower has no vote in its term if it was down during the election, or has joined since.
+func TestDiskLatencyDoesNotDependOnTheVote(t *testing.T) {
+	for delay := uint32(1); delay < 10; delay++ {
+		c := newTestCluster(t, 3)
+		c.isolate(3)
+		l := c.elect()
+		c.cut = nil
+		c.run(3)
+		voted, abstained := 3-l, ReplicaID(3)
+		if c.replicas[voted].vote == 0 || c.replicas[abstained].vote != 0 {
+			t.Fatal("the followers do not differ in their votes")
+		}
+
+		for _, id := range []ReplicaID{voted, abstained} {
+			f := c.replicas[id]
+			f.auto = false
+			c.propose(l, 1)
+			c.deliver()
+			c.run(int(delay))
+			c.resume(id)
+			if f.diskPace() != delay {
+				t.Errorf("a write takes %d ticks, and a follower with the vote %d measures %d", delay, f.vote, f.diskPace())
+			}
+		}
+	}
+}

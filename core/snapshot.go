@@ -332,7 +332,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.log.applyingIndex = s.Index
 		out.RestoreSet, out.Restore = true, *s
 		r.noteRestore(s.Index)
-		r.applyRounds = applyRounds{}
+		r.stopApplyRounds()
 	}
 	if s.EntryID.UpToDate(r.missing) || !r.cfg.follows(rulesOfV08) {
 		r.maybeClearMissing(out)

@@ -52,11 +52,11 @@ type start struct {
 
 // A version also selects the rules of the core; see core.Config.Rules. Version 1 had no times. Version 5 adds
 // Config.ExtendedResponses, and the inputs from InputDiskFull on.
-const version = 8
+const version = 9
 
 // releases names, for each version, the releases that write it.
 var releases = [version + 1]string{1: "a build before v0.1.0", 2: "v0.1.0 or v0.2.0", 3: "v0.3.0", 4: "v0.4.0", 5: "v0.5.0",
-	6: "v0.6.0 or v0.7.0", 7: "v0.8.0", 8: "v0.9.0 or later"}
+	6: "v0.6.0 or v0.7.0", 7: "v0.8.0", 8: "v0.9.0", 9: "v0.10.0 or later"}
 
 // AppendStart appends the first frame of a recording, which holds the arguments of core.New. machine identifies the
 // current boot of the machine; timestamps are compared only between recordings with the same value.

@@ -57,7 +57,7 @@ func TestVersionsHaveTheirOwnRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b = bytes.Replace(b, []byte(`"version":8`), []byte(`"version":`+version), 1)
+		b = bytes.Replace(b, []byte(`"version":9`), []byte(`"version":`+version), 1)
 		for _, in := range []core.Input{{Kind: core.InputTick, Ticks: 1}, {Kind: core.InputPersisted, Persisted: core.Persisted{Term: 1, Vote: 1}},
 			{Kind: core.InputTick, Ticks: 50}} {
 			b = AppendInput(b, &in)
@@ -80,7 +80,7 @@ func TestLogTimeOfEarlierVersions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b = bytes.Replace(b, []byte(`"version":8`), []byte(`"version":`+version), 1)
+		b = bytes.Replace(b, []byte(`"version":9`), []byte(`"version":`+version), 1)
 		b = AppendInput(b, &core.Input{Kind: core.InputTick, Ticks: 1})
 		b = AppendInput(b, &core.Input{Kind: core.InputPersisted, Persisted: core.Persisted{Term: 2, Vote: 1}})
 		if r, err := Replay(bytes.NewReader(b), nil); err != nil || r.Status.Clock != want {

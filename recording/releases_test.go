@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,6 +38,23 @@ func TestLostDisksReplay(t *testing.T) {
 		if err != nil || r.Checks != r.Inputs || !r.Status.Lost || r.Status.Missing.Term != want {
 			t.Errorf("%s: %d checks of %d inputs, the status %+v, %v", release, r.Checks, r.Inputs, r.Status, err)
 		}
+	}
+}
+
+// The code of v0.9.0 made this recording of a replica that joins two voters, with a checkpoint after each input. It has no
+// vote, each write takes three ticks, and its state machine catches up after several election timeouts.
+func TestLearnerOfV09Replays(t *testing.T) {
+	r, err := Replay(bytes.NewReader(recordingOf(t, "v0.9.0", "learner")), func(s *Step) error {
+		for _, m := range slices.Concat(s.Ready.Messages, s.Ready.Held) {
+			c := s.Raft.Configuration()
+			if a := &m.AppendEntriesResponse; c.Promotes(m.From) && a.Unfit {
+				t.Errorf("input %d: the learner stops waiting for its state machine, which v0.9.0 did not", s.Number)
+			}
+		}
+		return nil
+	})
+	if err != nil || r.Checks != r.Inputs {
+		t.Errorf("%d checks of %d inputs, %v", r.Checks, r.Inputs, err)
 	}
 }
 

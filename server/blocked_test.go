@@ -33,6 +33,24 @@ func TestPromotionWaitsForTheRestore(t *testing.T) {
 	})
 }
 
+// The replacement has the log at once, and needs 20 s to apply it.
+func TestReplacementVotesDuringItsReplay(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(padded(0))
+		for range 200 {
+			l.write(leader, 1)
+		}
+		l.stop(3)
+		l.must(l.reconfigure(leader, op(confchange.Remove, 3, "")))
+		l.start(4, joining, running(&hooked{apply: func() { time.Sleep(100 * time.Millisecond) }}))
+		l.must(l.reconfigure(leader, op(confchange.AddVoter, 4, "4")))
+
+		l.stop(2)
+		_, err := leader.Submit(l.within(time.Second), nil)
+		l.must(err)
+	})
+}
+
 func TestChangeDoesNotRelyOnAFullDisk(t *testing.T) {
 	for _, full := range []core.ReplicaID{1, 3} {
 		inLab(t, func(l *lab) {

@@ -281,8 +281,8 @@ func (h *Host) catalogChanged(changed catalog.Facts) {
 // and then returns server.ErrClosed, so call Group for each request; it is cheap. The error is [ErrNoReplica], and also
 // wraps [ErrRemoved] or the reason why the replica has failed.
 //
-// Group does not return a new replica until it has caught up enough to answer, has been promoted, or is restarted. It does
-// by the time that [Host.Move] of a voter returns. [Host.Groups] lists the replica from its creation.
+// Group does not return a new replica until it has caught up enough to answer, is restarted, or is a voter that the load keeps
+// from catching up. It does by the time that [Host.Move] of a voter returns. [Host.Groups] lists the replica from its creation.
 func (h *Host) Group(name string) (*server.Server, error) {
 	g := h.table.group(name)
 	if g.runs() && !g.run.seat.Replica.View().Joining {

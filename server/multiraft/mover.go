@@ -219,8 +219,8 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	return err
 }
 
-// isJoining reports whether the host at an address says that its replica is joining. A new voter does so until it has
-// received the entry that promotes it, and Host.Group does not return it meanwhile.
+// isJoining reports whether the host at an address says that its replica is joining. A new voter does so while its state
+// machine is catching up, and Host.Group does not return it meanwhile.
 func (mv *mover) isJoining(ctx context.Context, r *run, id core.ReplicaID, address string) bool {
 	ask, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout)
 	defer cancel()

@@ -20,6 +20,7 @@ type placement struct {
 	awaited      []string // the hosts of a restore whose voters the membership does not plan yet
 	membersKnown bool
 	joined       []core.ReplicaID // the replicas that run, and are no longer joining
+	joining      []core.ReplicaID // those that run, and still are
 }
 
 // placements merges the replies to a survey. It leaves out the incarnations that were removed. Of several that claim a
@@ -74,7 +75,9 @@ func (p *placement) add(r *exchange.Reply, d *exchange.Description) {
 	if p.Committed.HighestID() <= 1 {
 		p.awaited = addrs.Union(p.awaited, d.Grow)
 	}
-	if d.Runs && !d.Joining {
+	if d.Runs && d.Joining {
+		p.joining = append(p.joining, d.ID)
+	} else if d.Runs {
 		p.joined = append(p.joined, d.ID)
 	}
 	if d.Leader == d.ID {
@@ -119,7 +122,7 @@ func withReplicas(g catalog.Group, replies []exchange.Reply) catalog.Group {
 // Placement returns the addresses of the members of every group, as in their hosts' Config.Address. It asks the given
 // hosts, and all that this one has ever heard of. It skips hosts that do not answer within three seconds, and leaves
 // out a group of which it reaches no replica. Placement is for routing: cache its result. It therefore lists the host
-// of a new voter only once [Host.Group] succeeds there, or the voter has been promoted.
+// of a new voter only once [Host.Group] succeeds there, or if that host is silent and the voter has been promoted.
 //
 // A new host joins the cluster with its first call that names another host, such as this one or [Host.Create].
 func (h *Host) Placement(ctx context.Context, hosts ...string) (map[string][]string, error) {
@@ -137,15 +140,15 @@ func (h *Host) Placement(ctx context.Context, hosts ...string) (map[string][]str
 	return all, nil
 }
 
-// serving returns the sorted addresses of the members, without those of learners that cannot answer yet. The catalog may
-// not know of a promotion that is complete, so the learner's own host decides.
+// serving returns the sorted addresses of the members, without those of new replicas that cannot answer yet. A promotion
+// may precede that, and the catalog may not know of one that is complete, so the replica's own host decides.
 func (p *placement) serving() []string {
 	c := p.Committed
 	if len(c.Members) == 0 {
 		return addrs.Union(p.hosts, nil)
 	}
 	c.Members = slices.DeleteFunc(slices.Clone(c.Members), func(m core.Member) bool {
-		return c.Promotes(m.ID) && !slices.Contains(p.joined, m.ID)
+		return slices.Contains(p.joining, m.ID) || (c.Promotes(m.ID) && !slices.Contains(p.joined, m.ID))
 	})
 	return addrs.Union(addrs.Of(&c), nil)
 }
