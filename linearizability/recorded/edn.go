@@ -18,9 +18,6 @@ type edn struct {
 	values int
 }
 
-// ednDepthMax is the maximum nesting depth of values.
-const ednDepthMax = 100
-
 const (
 	ednSpace      = " \t\r\n\f,"
 	ednDelimiters = ednSpace + `()[]{}";\`
@@ -48,7 +45,7 @@ func ednErrorf(format string, text string) error {
 
 var (
 	errEDNEnd   = errors.New("invalid EDN: the text ends inside a value")
-	errEDNDepth = fmt.Errorf("invalid EDN: values are nested more than %d deep", ednDepthMax)
+	errEDNDepth = fmt.Errorf("invalid EDN: values are nested more than %d deep", depthMax)
 )
 
 // skip consumes whitespace, comments, and the values that #_ discards.
@@ -80,7 +77,7 @@ func (e *edn) consume(prefix string) (found bool) {
 
 // value reads the next value.
 func (e *edn) value(depth int) (value, error) {
-	if depth > ednDepthMax {
+	if depth > depthMax {
 		return value{}, errEDNDepth
 	}
 	e.values++

@@ -3,11 +3,9 @@ package recorded
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -183,63 +181,6 @@ func readJepsenJSON(s *jsonStream) (*operations, error) {
 			return j.result()
 		}
 	}
-}
-
-// UnmarshalJSON implements json.Unmarshaler. An array becomes a vector, and an object a map.
-func (v *value) UnmarshalJSON(b []byte) (err error) {
-	switch b[0] {
-	case 'n':
-		*v = value{}
-	case '"':
-		*v = value{kind: kindString}
-		v.text, err = unquote(b)
-	case '[', '{':
-		*v, err = jsonCollection(b)
-	default:
-		*v = atom(canonicalNumber(string(b)))
-	}
-	return err
-}
-
-func jsonCollection(b []byte) (value, error) {
-	if b[0] == '[' {
-		v := value{kind: kindSequence}
-		err := json.Unmarshal(b, &v.items)
-		return v, err
-	}
-
-	fields, err := jsonFields(b)
-	v := value{kind: kindMap}
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		v.items = append(v.items, value{kind: kindString, text: name}, fields[name])
-	}
-	return v, err
-}
-
-// jsonFields decodes a valid object. It takes the names from the text, for the reason given at unquote.
-func jsonFields(object []byte) (map[string]value, error) {
-	fields := map[string]value{}
-	d := json.NewDecoder(bytes.NewReader(object))
-	if _, err := d.Token(); err != nil {
-		return nil, err
-	}
-	for d.More() {
-		start := d.InputOffset()
-		if _, err := d.Token(); err != nil {
-			return nil, err
-		}
-		name, err := unquote(bytes.TrimLeft(object[start:d.InputOffset()], jsonSpace))
-		if err != nil {
-			return nil, err
-		}
-
-		var v value
-		if err := d.Decode(&v); err != nil {
-			return nil, err
-		}
-		fields[name] = v
-	}
-	return fields, nil
 }
 
 // logEvent matches an event up to its value: a process, a type and a function. They begin a line of history.txt. In

@@ -72,7 +72,7 @@ func TestEDNStructure(t *testing.T) {
 		}
 	}
 	for _, opener := range []string{"[", "#a ", "^", "#_[", "#:a"} {
-		if got := judge(t, "{:a "+strings.Repeat(opener, 10*ednDepthMax)); !strings.HasPrefix(got, "line 1: invalid EDN") {
+		if got := judge(t, "{:a "+strings.Repeat(opener, 10*depthMax)); !strings.HasPrefix(got, "line 1: invalid EDN") {
 			t.Errorf("deeply nested %s: %s", opener, got)
 		}
 	}

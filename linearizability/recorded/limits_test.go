@@ -3,6 +3,7 @@ package recorded
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -72,6 +73,67 @@ func TestElementsOfLaterOperationsAreBounded(t *testing.T) {
 		_, err := Read(strings.NewReader(format[0] + fmt.Sprintf(format[1], 2, value)))
 		if !errors.Is(err, errManyValues) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// nested returns core within levels of collections, which read the same in JSON and in EDN unless they are objects.
+func nested(opener, core, closer string, levels int) string {
+	return strings.Repeat(opener, levels) + core + strings.Repeat(closer, levels)
+}
+
+func TestJSONNestsAsDeepAsEDN(t *testing.T) {
+	for _, name := range []string{"EDN", "JSON", "a JSON array", "Jepsen's JSON"} {
+		format, object, tooDeep := withValue[name], `{"a":`, errJSONDepth
+		if name == "EDN" {
+			object, tooDeep = `{"a" `, errEDNDepth
+		}
+		for _, tt := range []struct {
+			value string
+			want  error
+		}{
+			{nested("[", "1", "]", depthMax-1), nil},
+			{nested("[", "1", "]", depthMax), tooDeep},
+			{nested("[ ", "", " ]", depthMax), nil},
+			{nested("[", "", "]", depthMax+1), tooDeep},
+			{nested(object, `"x"`, "}", depthMax-1), nil},
+			{nested(object, `"x"`, "}", depthMax), tooDeep},
+			{nested("["+object, "1", "}]", depthMax/2), tooDeep},
+			{"[" + strings.Repeat("[[1]],", 2*depthMax) + "1]", nil},
+			{`"` + strings.Repeat(`[{\"`, 2*depthMax) + `"`, nil},
+		} {
+			operations := fmt.Sprintf(format[1], 2, tt.value) + fmt.Sprintf(format[1], 3, tt.value)
+			_, err := Read(strings.NewReader(format[0] + operations + format[2]))
+			if !errors.Is(err, tt.want) || (err != nil && !strings.HasPrefix(err.Error(), "line ")) {
+				t.Errorf("%s, %.20s of %d bytes: %v, want %v", name, tt.value, len(tt.value), err, tt.want)
+			}
+		}
+	}
+}
+
+func TestDepthDoesNotMultiplyMemory(t *testing.T) {
+	const size = 1 << 20
+	text := []byte(nested(`[{"a":`, `"`+strings.Repeat("x", size)+`"`, "}]", depthMax/2-1))
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	err := new(value).UnmarshalJSON(text)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || allocated > 4*size {
+		t.Errorf("a value of %d bytes takes %d: %v", size, allocated, err)
+	}
+}
+
+func TestJSONValues(t *testing.T) {
+	for text, want := range map[string]string{
+		`null`:                                  `nil`,
+		`[ ]`:                                   `[]`,
+		`[1.50,true , null,[-0],"a\"]\\",{ }]`:  `[1.5 true nil [0] "a\"]\\" {}]`,
+		`{"b" : 1e2, "a:":{"}":[false]},"b":2}`: `{"a:" {"}" [false]}, "b" 2}`,
+	} {
+		var v value
+		if err := v.UnmarshalJSON([]byte(text)); err != nil || v.String() != want {
+			t.Errorf("%s is %s (%v), want %s", text, v, err, want)
 		}
 	}
 }

@@ -56,7 +56,7 @@ const bufferBytes = 64 << 10
 
 // Read parses a file as a stream, and keeps only its operations. Syntax errors include the line number. A file may have any
 // size. Read refuses it if its first 16 MiB have no operation, or if one operation, one line of a log or the space between two
-// operations has more than 32 MiB or 500,000 elements.
+// operations has more than 32 MiB or 500,000 elements, or if values are nested more than 100 deep.
 func Read(in io.Reader) ([]Part, error) {
 	f, err := ReadWith(in, Options{})
 	return f.Parts, err
