@@ -106,7 +106,7 @@ func (o *Options) directed(so *sim.Options, r *sim.Result) *sim.Scenario {
 // hasOwnScenario reports whether dir has a scenario.json that the user wrote, as opposed to a generated one.
 func hasOwnScenario(dir string) bool {
 	name := filepath.Join(dir, scenarioName)
-	text, err := textfile.ReadRun(name)
+	text, err := textfile.ReadScenario(name)
 	if err != nil { // A generated one can be read.
 		info, err := os.Stat(name)
 		return err == nil && info.Mode().IsRegular()
@@ -117,7 +117,7 @@ func hasOwnScenario(dir string) bool {
 
 // isInputScenario reports whether the scenario.json in dir is the scenario s that is being run.
 func isInputScenario(dir string, s *sim.Scenario) bool {
-	text, err := textfile.ReadRun(filepath.Join(dir, scenarioName))
+	text, err := textfile.ReadScenario(filepath.Join(dir, scenarioName))
 	if err != nil || s == nil {
 		return false
 	}

@@ -33,6 +33,22 @@ func withLimit(ctx context.Context, limit time.Duration) (context.Context, conte
 	return context.WithTimeout(ctx, limit)
 }
 
+// A scenario from largeScenarioBytes on stays in memory for the whole command, and gcPercent would multiply it, and the garbage
+// of its parser, by five. Such a command collects at eagerGCPercent instead.
+const (
+	largeScenarioBytes = 1 << 20
+	eagerGCPercent     = 25
+)
+
+// collectEagerly applies eagerGCPercent until restore is called. GOGC overrides it.
+func collectEagerly() (restore func()) {
+	if os.Getenv("GOGC") != "" {
+		return func() {}
+	}
+	before := debug.SetGCPercent(eagerGCPercent)
+	return func() { debug.SetGCPercent(before) }
+}
+
 // limitMemory keeps gcPercent from multiplying the heap of an unusually large run. It allows for the given number of
 // jobs, or one per core if that is zero, and for one run that is being saved. GOMEMLIMIT overrides it.
 func limitMemory(jobs int) {

@@ -86,15 +86,20 @@ func seedArgument(cmd *cobra.Command, args []string) error {
 	return cmd.Flags().Set("seed", args[0])
 }
 
-// readScenario reads the scenario in a file of at most 96 MiB; it returns nil if name is "".
+// readScenario reads the scenario in a file; it returns nil if name is "".
 func readScenario(name string) (*sim.Scenario, error) {
 	if name == "" {
 		return nil, nil
 	}
-	text, err := textfile.ReadRun(name)
+	restore := collectEagerly()
+	text, err := textfile.ReadScenario(name)
+	if len(text) < largeScenarioBytes {
+		restore()
+	}
 	if err != nil {
 		return nil, err
 	}
+
 	s, err := sim.ParseScenario(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)

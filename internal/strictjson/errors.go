@@ -62,8 +62,16 @@ func syntaxError(text []byte) error {
 	return errorAt(text, at, errors.New(what))
 }
 
+// searchBytesMax is the largest text in which valueError searches for the line of a mistake. The search decodes some twenty
+// beginnings of the text, and takes several times its size in memory.
+const searchBytesMax = 16 << 20
+
 // valueError describes err, which decoding well-formed JSON into a T has returned.
 func valueError[T any](text []byte, err error, decode func([]byte, *T) error) error {
+	if len(text) > searchBytesMax {
+		return err
+	}
+
 	// The mistake is in the last value of the shortest beginning of the text that has the same error.
 	message := err.Error()
 	s := scanTo(text, sort.Search(len(text), func(offset int) bool {

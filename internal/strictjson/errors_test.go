@@ -97,3 +97,10 @@ func FuzzUnmarshal(f *testing.F) {
 		}
 	})
 }
+
+func TestMistakeInALargeTextIsNotSearchedFor(t *testing.T) {
+	text := []byte(`{"oops":1` + strings.Repeat(" ", searchBytesMax) + `}`)
+	if err := Unmarshal(text, new(struct{})); err == nil || err.Error() != unknownFieldMessage("oops") {
+		t.Error(err)
+	}
+}

@@ -10,13 +10,14 @@ import (
 // compress to about two bytes each, and four at worst, which is 86 MiB in base64.
 const runBytesMax = 96 << 20
 
-// ReadRun is ReadObject for a scenario or a saved run of the simulator. It refuses a file of more than 96 MiB without reading
+const tooLargeRemedy = "check that it is the right file, and replay a long run from its repro.json instead of listing its decisions"
+
+// ReadRun is ReadObject for a saved run of the simulator. It refuses a file of more than 96 MiB without reading
 // it, and a pipe once it has exceeded that size.
 func ReadRun(name string) ([]byte, error) { return readObjectUpTo(name, runBytesMax) }
 
 func readObjectUpTo(name string, bytesMax int64) ([]byte, error) {
-	tooLarge := fmt.Errorf("%s is larger than %d MiB, the limit for a scenario or a saved run; "+
-		"check that it is the right file, and replay a long run from its repro.json instead of listing its decisions", name, bytesMax>>20)
+	tooLarge := fmt.Errorf("%s is larger than %d MiB, the limit for its kind of file; %s", name, bytesMax>>20, tooLargeRemedy)
 	info, err := os.Stat(name)
 	switch {
 	case err == nil && info.Size() > bytesMax:

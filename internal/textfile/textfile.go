@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Read returns the decoded content of a file. It refuses one of more than kibMax KiB without reading the rest.
@@ -77,11 +78,21 @@ func Decode(text []byte) []byte {
 	if order == nil || len(text)%2 != 0 {
 		return bytes.TrimPrefix(text, []byte("\ufeff"))
 	}
-	units := make([]uint16, 0, len(text)/2)
-	for i := 2; i < len(text); i += 2 {
-		units = append(units, order.Uint16(text[i:]))
+
+	// utf16.Decode would need six more bytes for each character. Most text is ASCII, which takes half the space in UTF-8.
+	decoded := make([]byte, 0, len(text)/2)
+	for rest := text[2:]; len(rest) > 0; {
+		r := rune(order.Uint16(rest))
+		rest = rest[2:]
+		if len(rest) > 0 {
+			if pair := utf16.DecodeRune(r, rune(order.Uint16(rest))); pair != utf8.RuneError {
+				r = pair
+				rest = rest[2:]
+			}
+		}
+		decoded = utf8.AppendRune(decoded, r) // half a pair becomes U+FFFD
 	}
-	return []byte(string(utf16.Decode(units)))
+	return decoded
 }
 
 // utf16Order returns the order that the byte order mark of UTF-16 at the start of text gives, or nil if there is none.

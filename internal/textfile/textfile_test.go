@@ -1,12 +1,14 @@
 package textfile
 
 import (
+	"encoding/binary"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/iotest"
+	"unicode/utf16"
 )
 
 func TestDecode(t *testing.T) {
@@ -67,6 +69,19 @@ func TestReadObject(t *testing.T) {
 		}
 		if tt.refusal != "" && (err == nil || !strings.Contains(err.Error(), tt.refusal)) {
 			t.Errorf("%s: %v, want %q", name, err, tt.refusal)
+		}
+	}
+}
+
+func TestDecodeAgreesWithPackageUTF16(t *testing.T) {
+	const high, low = 0xd83d, 0xde00
+	for _, units := range [][]uint16{{}, {'a', 0xe9, 0x8239, 0xfffd}, {high, low, 'a'}, {high}, {high, 'a'}, {low, high, high, low}} {
+		text := []byte{0xff, 0xfe}
+		for _, u := range units {
+			text = binary.LittleEndian.AppendUint16(text, u)
+		}
+		if got, want := string(Decode(text)), string(utf16.Decode(units)); got != want {
+			t.Errorf("%x is %q, want %q", units, got, want)
 		}
 	}
 }
