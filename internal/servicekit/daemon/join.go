@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -42,6 +43,10 @@ func (p *Process) join(ctx context.Context, self node.Member, addresses []string
 		}
 		return p.Replica.Err()
 	}
+	if err := p.checkCertificate(self, logger); err != nil {
+		return fmt.Errorf("cannot join the cluster at %s: %w; replace the certificate, and start again", at, err)
+	}
+
 	c, err := p.setup.client(addresses...)
 	if err != nil {
 		return err
@@ -87,6 +92,24 @@ func (p *Process) join(ctx context.Context, self node.Member, addresses []string
 		case <-time.After(pause):
 		}
 	}
+}
+
+// checkCertificate returns an error if the members could never connect to this replica. It would otherwise become a learner that
+// never catches up, and its removal would use up its ID. It only logs a defect with which a cluster may work.
+func (p *Process) checkCertificate(self node.Member, logger *slog.Logger) error {
+	host, _, err := net.SplitHostPort(self.Address)
+	if err != nil {
+		return err
+	}
+	if err := p.setup.Secrets.CheckServes(host); err != nil {
+		return err
+	}
+
+	if problem := p.setup.Secrets.Status().Problem; problem != nil {
+		logger.Warn("this replica asks to join although a TLS or token file is invalid; if it does not catch up, replace that "+
+			"file, which needs neither a restart nor a new id", "error", problem)
+	}
+	return nil
 }
 
 // statusAt returns the status of one of the replicas at some addresses. It fails only if none answers in time: a refusal

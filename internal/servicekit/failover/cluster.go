@@ -40,7 +40,12 @@ func (p *pin) check(r *http.Response, refusal *Error) error {
 		return fmt.Errorf("%w at %s: its name (--cluster) is not the expected one; check the address", ErrOtherCluster,
 			r.Request.URL.Host)
 	}
-	if differs(id, ownID) || (refusal != nil && refusal.Code == "other_cluster" && history != p.history) {
+	refused := refusal != nil && refusal.Code == "other_cluster" && history != p.history
+	if refused && p.history == "" {
+		// The client has named no history, so the replica has another reason, such as the name in a request to join.
+		return fmt.Errorf("%w at %s: %s", ErrOtherCluster, r.Request.URL.Host, refusal.Message)
+	}
+	if refused || differs(id, ownID) {
 		return fmt.Errorf("%w at %s: it has the same name as the one that this client has reached before, but was founded "+
 			"or restored separately, or left behind by a recovery", ErrOtherCluster, r.Request.URL.Host)
 	}

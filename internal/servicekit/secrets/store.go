@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -170,6 +171,27 @@ func (s *Store) Status() Status {
 		status.CertificateExpiry, status.CAExpiry = s.identity.pair.Leaf.NotAfter, s.identity.caExpiry
 	}
 	return status
+}
+
+// CheckServes returns an error if no peer that dials host can accept the certificate in use, whichever CAs it trusts, until the
+// certificate is replaced. Status reports more, including defects that a cluster may tolerate or that end by themselves.
+func (s *Store) CheckServes(host string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.identity == nil {
+		return nil
+	}
+
+	leaf := s.identity.pair.Leaf
+	options := x509.VerifyOptions{DNSName: host, Roots: x509.NewCertPool(), CurrentTime: s.now()}
+	options.Roots.AddCert(leaf)
+	if options.CurrentTime.Before(leaf.NotBefore) {
+		options.CurrentTime = leaf.NotBefore
+	}
+	if _, err := leaf.Verify(options); err != nil {
+		return cmp.Or(s.tlsErr, err) // tlsErr names the file
+	}
+	return nil
 }
 
 // Reload reads all files now, possibly under new names, and returns what cannot be used. The rest takes effect.
