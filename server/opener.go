@@ -123,7 +123,8 @@ func (o *opener) open(host replica.Host) (err error) {
 		return err
 	}
 	if o.replica.Core().Status().Missing.Term == core.TermUnknown {
-		o.logger.Warn("this replica has lost entries, and does not vote until a leader has repaired it")
+		o.logger.Warn("this replica has lost entries, and does not vote until a leader has repaired it; if the others " +
+			"cannot elect one without it, the cluster needs a recovery from the loss of quorum")
 	}
 	o.options = options
 	founders := o.storage.Founding()

@@ -110,9 +110,16 @@ func (r *reporter) reportMembers(c *core.Configuration) {
 
 // reportEvent passes on an event of the core.
 func (r *reporter) reportEvent(e core.Event) {
-	if e.Kind == core.EventMembersUnknown {
+	switch {
+	case e.Kind == core.EventMembersUnknown:
 		r.logger.Info("this replica knows no members; it waits until it is added to a cluster")
-	} else {
+	case e.Kind == core.EventDiskLost:
+		r.logger.Warn("a replica is excluded, because its disk was wiped or rolled back; it cannot vote and gets no entries, "+
+			"so remove it, and add a replica with a new id", "about", e.Replica)
+	case e.Kind == core.EventEntriesMissing && e.Replica == r.id:
+		r.logger.Warn("this replica has lost entries, and knows no other voter that could send them; unless a leader contacts it, " +
+			"the cluster needs a recovery from the loss of quorum")
+	default:
 		r.logger.Info(e.Kind.String(), "about", e.Replica)
 	}
 	r.observers.emit(Event{Kind: EventKind(e.Kind.String()), Replica: e.Replica,

@@ -48,7 +48,7 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 	case v.Start == wal.StartFine:
 		say("%s: no damage found. The replica can start.", path)
 	case v.Start == wal.StartMends && v.Missing != "":
-		say("%s: entries are missing. The replica can start safely and will get them from a leader.", path)
+		say("%s: entries are missing. The replica can start safely, but needs a leader to get them.", path)
 	case v.Start == wal.StartMends:
 		say("%s: damage found, which recovery will repair at startup. Nothing is missing.", path)
 	case v.Boot == 0 && len(v.Damage) == 0:
@@ -73,6 +73,9 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 		say("  missing    acknowledged entries, and their IDs too: this replica does not vote until a leader has brought it up to date")
 	} else if v.Missing != "" {
 		say("  missing    entries up to %s: until they are recovered, this replica does not count towards commits", v.Missing)
+	}
+	if v.Missing != "" {
+		say("             if the other replicas cannot elect a leader without it, the cluster needs recover")
 	}
 	for _, d := range v.Damage {
 		say("  damaged    %s at %d: %s; %s", d.File, d.Offset, d.What, d.Remedy)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -90,6 +91,9 @@ only. --voters must include that replica. Start it, then the others, which disca
 whatever they have beyond its log. Never start a lost replica again. A replica whose
 state has diverged is refused: choose the next best.
 
+recover cannot see the other survivors. Leave out of --voters each one of which waldump
+says that it does not vote, or the cluster may still be unable to elect a leader.
+
 The recovery takes effect at that start; until then, another recover can correct
 --voters. Log indexes and versions jump past all that can have been issued, sessions
 expire, and watches fail with "compacted".`,
@@ -119,8 +123,7 @@ expire, and watches fail with "compacted".`,
 			}); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(),
-				"replica %d is ready for recovery; start it, then the other survivors, and never a lost replica again\n", id)
+			reportRecovery(cmd, at, id, ids)
 			return nil
 		},
 	}
@@ -130,6 +133,35 @@ expire, and watches fail with "compacted".`,
 	cmd.Flags().Lookup("voters").DefValue = ""
 	cmd.Flags().BoolVar(&accepted, "accept-lost-writes", false, "confirm that acknowledged writes may be lost")
 	return cmd
+}
+
+// reportRecovery says what remains to be done after a recovery has been planned for replica id.
+//
+// The recovery lets that replica vote again, whatever it has lost, so alone it always elects itself. With other voters it needs
+// their votes, which a survivor that has lost entries may refuse. Their directories are on other machines, so only the operator
+// can rule that out.
+func reportRecovery(cmd *cobra.Command, at server.Offline, id core.ReplicaID, voters []core.ReplicaID) {
+	out := cmd.OutOrStdout()
+	voters = slices.Compact(slices.Sorted(slices.Values(voters)))
+	if len(voters) <= 1 {
+		fmt.Fprintf(out, "replica %d is ready for recovery; start it, and never another replica of the old cluster again\n", id)
+		return
+	}
+
+	others := slices.DeleteFunc(slices.Clone(voters), func(v core.ReplicaID) bool { return v == id })
+	fmt.Fprintf(out, `the recovery of replica %[1]d is planned, but it elects a leader only if at least %[2]d of the replicas %[3]d can vote
+check each of them with waldump DIR/log; if too many do not vote, run recover again without those in --voters
+then start replica %[1]d, then the other survivors, and never a lost replica again
+`, id, len(voters)/2, others)
+
+	// If the log cannot be read again, the start reports that.
+	_ = at.Scan(func(c server.Contents) error {
+		if c.Incomplete {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: replica %d has lost entries. If the others were copied or damaged in the same way, "+
+				"they cannot vote, and no leader will be elected; run recover again with --voters %[1]d\n", id)
+		}
+		return nil
+	})
 }
 
 const snapshotDirUsage = "its snapshot `directory`, if either directory was copied or moved since the last start"

@@ -77,6 +77,7 @@ func (c *Cluster) Problems() []Problem {
 		}
 		checkState(&p, name, s)
 		c.checkVote(&p, name, s)
+		c.checkHistory(&p, name, s)
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
 		c.checkDigest(&p, name, s)
@@ -132,11 +133,24 @@ func (c *Cluster) checkVersions(p *problems) {
 	}
 }
 
-func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
-	if own := c.Own.History; s.History != "" && own != "" && s.History != own {
-		p.add(critical, name, "has the history", s.History+",", fmt.Sprintf("and replica %d has %s.", c.Own.Replica, own),
-			"They are not one cluster.")
+// checkHistory reports a replica whose history differs from that of the replica that gives the report. A history is an ID and an
+// epoch, and a recovery from the loss of quorum changes only the epoch.
+func (c *Cluster) checkHistory(p *problems, name string, s *node.Status) {
+	own := c.Own.History
+	if s.History == "" || own == "" || s.History == own {
+		return
 	}
+
+	both := fmt.Sprintf("has the history %s, and replica %d has %s.", s.History, c.Own.Replica, own)
+	id, _, _ := strings.Cut(s.History, "-")
+	if strings.HasPrefix(own, id+"-") {
+		p.add(critical, name, both, "One of them has not followed the latest recovery from the loss of quorum.")
+	} else {
+		p.add(critical, name, both, "They are not one cluster.")
+	}
+}
+
+func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 	if s.Unfit != "" && !s.Divergence.Stopped { // checkState reports that
 		p.add(critical, name, "cannot do its work, because", s.Unfit+".")
 	}
