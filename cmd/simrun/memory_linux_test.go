@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
@@ -14,8 +13,7 @@ import (
 
 // The most expensive scenario within the limits has as many streams as decisions, and long names for them.
 func TestLargestScenarioFitsInMemory(t *testing.T) {
-	testsize.Slow(t)
-	const memoryKiBMax = 400_000_000 >> 10
+	testsize.VerySlow(t) // the race detector would need far more memory
 
 	var text strings.Builder
 	text.WriteString(`{"fault_nanos":1000000000,"decisions":[{"stream":"first","of":1}`)
@@ -28,12 +26,9 @@ func TestLargestScenarioFitsInMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	cmd := exec.Command(os.Args[0], "run", "--scenario", file, "--out", t.TempDir())
+	cmd := exec.Command("sh", "-c", `ulimit -d 409600 && exec "$0" "$@"`, os.Args[0], "run", "--scenario", file, "--out", t.TempDir())
 	cmd.Env = append(os.Environ(), asCommand+"=1", "GOGC=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %.500s", err, out)
-	}
-	if used := cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss; used > memoryKiBMax {
-		t.Errorf("the run has taken %d KiB", used)
 	}
 }
