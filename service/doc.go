@@ -5,6 +5,7 @@
 //	var counter = &service.Service[Counter]{Name: "counter"}
 //	var Add = service.Command(counter, "add", (*Counter).Add)
 //
+//	func init() { time.Local = time.FixedZone("UTC", 0) }
 //	func main() { counter.Main() }
 //
 // docs/services/services.md is the manual, package jobqueue is an example, and package servicetest simulates a service.
@@ -14,12 +15,20 @@
 // Every replica executes each [Command], and does so again when it replays its log. So a command must:
 //
 //   - use only the state, its argument and its [Entry], which has the date and random numbers. It must not read the clock,
-//     flags, the environment or the order of a map. Nor may it use the host's time zone, as time.Unix does without UTC.
+//     flags, the environment or the order of a map.
 //   - leave the state unchanged if it returns an error. Nothing is rolled back.
 //   - never panic, whatever its argument. Every replica would halt.
 //   - keep its name and its meaning in later builds; see docs/services/changing-a-service.md.
 //
 // A [Query] must change nothing. Commands and queries never run concurrently, so the state needs no lock.
+//
+// # The time zone
+//
+// time.Unix returns a time in the local zone, and so can time.Parse and the decoding of an argument. The program must
+// therefore set time.Local, as above, and keep that zone in later builds. A cluster that already has data needs the zone
+// in which it has run. A replica warns in its log and its status if the zone comes from the host and is not UTC.
+//
+// Do not assign time.UTC itself: a map key from time.Unix would not be found after a restore.
 //
 // # Limits of the checks between builds
 //

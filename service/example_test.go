@@ -22,6 +22,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
+// The time zone is part of the program, so that commands give the same results on every host.
+func init() { time.Local = time.FixedZone("UTC", 0) }
+
 type Bank struct {
 	Balances map[string]int64
 }

@@ -82,8 +82,8 @@ func (o operation) addTo(ops map[string]*machine.Op, op *machine.Op, zero func()
 		if encoding.decodeArgument(data, argument) != nil {
 			return machine.BadArgument, nil
 		}
-		if e.FixZones {
-			values.FixZones(argument)
+		if e.Decoded != nil {
+			e.Decoded(argument)
 		}
 		result, err := f(state, entryOf(e), argument)
 		if err != nil {

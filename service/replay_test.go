@@ -78,12 +78,6 @@ func TestEditsOfNew(t *testing.T) {
 	}
 }
 
-// optionalTime has its own JSON.
-type optionalTime struct{ at *time.Time }
-
-func (o optionalTime) MarshalJSON() ([]byte, error)     { return json.Marshal(o.at) }
-func (o *optionalTime) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &o.at) }
-
 // agenda has a time in each kind of place.
 type agenda struct {
 	At     time.Time
@@ -98,12 +92,6 @@ type ownAgenda agenda
 func (a *ownAgenda) Snapshot() io.WriterTo     { return bytes.NewReader(must(json.Marshal(a))) }
 func (a *ownAgenda) Restore(r io.Reader) error { return json.NewDecoder(r).Decode(a) }
 func (a *ownAgenda) Digest() uint64            { return 0 }
-
-// optionalAgenda has a time that decodes itself.
-type optionalAgenda struct {
-	agenda
-	Optional optionalTime
-}
 
 // zones returns how many of the four times have the host's zone, and whether a key is found.
 func (a *agenda) zones(key time.Time) string {
@@ -133,26 +121,35 @@ func founding(m *machine.Machine) []byte {
 	return m.RevisionCommand(latest)
 }
 
-// Arguments get fixed zones only in a new cluster whose snapshots keep zones. In any other, a stored key must still be found.
-// Either way, a replica that has restored a snapshot agrees with one that has not.
+// foundingWithOffsets returns the first command that v0.9.0 would propose for m, whose flag turns on fixed offsets.
+func foundingWithOffsets(m *machine.Machine) []byte {
+	const flagOffset = 16 // in the initial state, with which the command ends
+	initial := m.InitialState()
+	command := founding(m)
+	command[len(command)-len(initial)+flagOffset] = 1
+	return command
+}
+
+// Arguments get fixed offsets only in a cluster that v0.9.0 has founded with them. A stored key must be found in any cluster,
+// and a replica that has restored a snapshot agrees with one that has not.
 func TestZonesOfArguments(t *testing.T) {
 	t.Parallel()
 	// encoding/json chooses the local zone for the host's offset.
 	here := time.Date(2027, 3, 27, 20, 0, 0, 0, time.Local).Format("2006-01-02T15:04:05-07:00")
 	plain := agendaMachines(func(a *agenda) *agenda { return a })
 	own := agendaMachines(func(a *ownAgenda) *agenda { return (*agenda)(a) })
-	optional := agendaMachines(func(a *optionalAgenda) *agenda { return &a.agenda })
 
 	for name, test := range map[string]struct {
 		build    func() *machine.Machine
 		first    []byte
 		at, want string
 	}{
-		"a new cluster":                {plain, founding(plain()), here, "0 true"},
-		"an unusual offset":            {plain, founding(plain()), "2027-03-27T20:00:00+05:17", "0 true"},
-		"an upgraded cluster":          {plain, []byte("v\x04"), here, "4 true"},
-		"a founder with a Snapshotter": {plain, founding(own()), here, "4 true"},
-		"a time that decodes itself":   {optional, founding(optional()), here, "4 true"},
+		"a new cluster":                          {plain, founding(plain()), here, "4 true"},
+		"fixed offsets":                          {plain, foundingWithOffsets(plain()), here, "0 true"},
+		"an unusual fixed offset":                {plain, foundingWithOffsets(plain()), "2027-03-27T20:00:00+05:17", "0 true"},
+		"an upgraded cluster":                    {plain, []byte("v\x04"), here, "4 true"},
+		"a founder with a Snapshotter":           {plain, founding(own()), here, "4 true"},
+		"fixed offsets, and a later Snapshotter": {own, foundingWithOffsets(plain()), "2027-03-27T20:00:00+01:00", "0 true"},
 	} {
 		argument := strings.ReplaceAll(`{"At":@,"List":[@],"ByName":{"a":[@]},"ByTime":{@:true}}`, "@", `"`+test.at+`"`)
 		set := (&machine.Call{Name: "set", Argument: []byte(argument)}).Encode()
@@ -174,13 +171,13 @@ func TestZonesOfArguments(t *testing.T) {
 	}
 }
 
-func TestTextThatBecomesATimeLacksTheHostsZone(t *testing.T) {
+func TestTextThatBecomesATimeGetsAFixedOffset(t *testing.T) {
 	t.Parallel()
 	type was struct{ At string }
 	type is struct{ At time.Time }
 	here := time.Unix(77, 0).Format("2006-01-02T15:04:05-07:00")
 	old := must((&service.Service[was]{Name: "test", New: func() *was { return &was{here} }}).Machine(""))
-	old.Apply(1, 1, founding(old.(*machine.Machine)), nil)
+	old.Apply(1, 1, foundingWithOffsets(old.(*machine.Machine)), nil)
 	var snapshot bytes.Buffer
 	must(old.Snapshot().WriteTo(&snapshot))
 

@@ -25,8 +25,9 @@ func (p *program) status() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the role and progress of each replica",
-		Long: `status shows the role, term, log position and version of each member. On standard error,
-it lists the problems that the status page shows, such as a replica that cannot vote.
+		Long: `status shows the role, term, log position and version of each member, and the revision
+of a service. On standard error, it lists the problems that the status page shows, such as
+a replica that cannot vote.
 
 It fails if the addresses in --at, or those of the members, lead to more than one cluster,
 or if the states of some replicas differ. Other problems do not change the exit code.`,
@@ -78,18 +79,31 @@ func (p *program) showStatus(cmd *cobra.Command) error {
 
 func (p *program) printStatus(all []*node.Status) error {
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "replica\trole\tterm\tcommitted\tapplied\tversion\tbuild")
+	// Only a service has a revision.
+	revised := slices.ContainsFunc(all, func(r *node.Status) bool { return r.ServiceRevision > 0 })
+	printRow := func(row, revision string) {
+		if revised {
+			row += "\t" + revision
+		}
+		fmt.Fprintln(w, row)
+	}
+
+	printRow("replica\trole\tterm\tcommitted\tapplied\tversion\tbuild", "revision")
 	for _, r := range all {
 		if r.Error != "" {
-			fmt.Fprintf(w, "%d\tno answer\t-\t-\t-\t-\t-\n", r.Replica)
+			printRow(fmt.Sprintf("%d\tno answer\t-\t-\t-\t-\t-", r.Replica), "-")
 			continue
 		}
 		role := harmless(r.Role)
 		if diverged(r) {
 			role += " (diverged)"
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Replica, role, r.Term, r.Commit, r.Applied, max(r.ClusterVersion, 1),
-			harmless(cmp.Or(r.Build, "-")))
+		revision := "-"
+		if r.ServiceRevision > 0 {
+			revision = fmt.Sprint(r.ServiceRevision)
+		}
+		printRow(fmt.Sprintf("%d\t%s\t%d\t%d\t%d\t%d\t%s", r.Replica, role, r.Term, r.Commit, r.Applied,
+			max(r.ClusterVersion, 1), harmless(cmp.Or(r.Build, "-"))), revision)
 	}
 	return w.Flush()
 }

@@ -65,3 +65,15 @@ func TestStatusOfOtherBuilds(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusShowsTheServiceRevision(t *testing.T) {
+	const response = `{"replicas":[{"replica":1,"role":"leader","service_revision":5},{"replica":2},{"replica":3,"error":"down"}]}`
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, response) }))
+	defer s.Close()
+
+	var stdout strings.Builder
+	code := run(t.Context(), []string{"--at", s.Listener.Addr().String(), "status"}, nil, &stdout, io.Discard)
+	if code != 0 || !regexp.MustCompile(`^replica .* build +revision\n1 .* 5\n2 .* -\n3 .* -\n$`).MatchString(stdout.String()) {
+		t.Errorf("exit code %d:\n%s", code, &stdout)
+	}
+}

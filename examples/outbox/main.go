@@ -11,9 +11,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service"
 )
+
+// The time zone is part of the program, so that commands give the same results on every host.
+func init() { time.Local = time.FixedZone("UTC", 0) }
 
 var list = &service.Service[List]{Name: "outbox", New: newList}
 

@@ -6,7 +6,14 @@
 // database.go makes any SQLite schema a service.Durable, and ledger.go has the ledger's own SQL.
 package main
 
-import "github.com/seaworthy-raft/seaworthy/service"
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// The time zone is part of the program, so that commands give the same results on every host.
+func init() { time.Local = time.FixedZone("UTC", 0) }
 
 var ledger = &service.Service[Ledger]{Name: "ledger", Open: openLedger}
 

@@ -166,6 +166,7 @@ internal/kvapi, internal/servicekit/bearer < internal/servicekit/failover < clie
 internal/servicekit/node, internal/servicekit/failover, internal/servicekit/secrets, internal/servicekit/connlimit, internal/cli, internal/cmdline, internal/servicekit/origin < internal/servicekit/daemon < cmd/kvd
 server, internal/servicekit/failover, internal/session < service/internal/machine < service
 core/digest, service/internal/values < service/internal/schema
+service/internal/values < service/internal/offsets < service/internal/exact
 service/internal/schema < service/internal/exact < service/internal/machine < service/internal/stored < service
 internal/servicekit/node, internal/resp < service/internal/redis < service
 internal/servicekit/daemon, internal/servicekit/node/admin, client < service < service/jobqueue, cmd/kvctl

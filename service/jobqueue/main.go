@@ -4,7 +4,14 @@
 //	go run ./service/jobqueue dev
 package main
 
-import "github.com/seaworthy-raft/seaworthy/service"
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// The time zone is part of the program, so that commands give the same results on every host.
+func init() { time.Local = time.FixedZone("UTC", 0) }
 
 var jobs = &service.Service[Queue]{Name: "jobqueue"}
 

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
+	"github.com/seaworthy-raft/seaworthy/service/internal/offsets"
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )
 
@@ -33,8 +34,8 @@ type Reading struct {
 	Check func(t reflect.Type, text []byte) error
 	// SameHash refuses a new tag that changes the Hash of a value; see tagged.go.
 	SameHash bool
-	// FixedZones gives a time in a zone without a name its values.OffsetZone, and applies values.FixZones to a value that
-	// is converted from another type.
+	// FixedZones gives a time in a zone without a name its offsets.Zone, and applies offsets.Fix to a value that
+	// is converted from another type. Only clusters that v0.9.0 has founded set it.
 	FixedZones bool
 }
 
@@ -586,7 +587,7 @@ func (d *decoder) location(z zone) *time.Location {
 	l := d.zones[z]
 	switch {
 	case z.kind == zoneFixed && z.name == "" && d.check.fixedZones && !d.unshared:
-		return values.OffsetZone(z.offset)
+		return offsets.Zone(z.offset)
 	case z.kind == zoneFixed && (l == nil || d.unshared):
 		l = time.FixedZone(z.name, z.offset)
 	case l == nil:

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/values"
+	"github.com/seaworthy-raft/seaworthy/service/internal/offsets"
 )
 
 // This file has the rules for reading what another type has written. Its errors never quote a value, which may be
@@ -101,7 +101,7 @@ func convert[T bool | int64 | uint64 | float64 | string | time.Time](d *decoder,
 	}
 	d.want(n, fits, "a stored "+reflect.TypeFor[T]().String())
 	if d.check.fixedZones {
-		values.FixZones(v.Addr().Interface())
+		offsets.Fix(v.Addr().Interface())
 	}
 }
 

@@ -16,8 +16,8 @@ type Entry struct {
 	Version uint32
 	Date    time.Time
 	Scope   *Scope
-	// FixZones is set if the decoded argument must pass through values.FixZones.
-	FixZones bool
+	// Decoded, if not nil, may change the argument before the operation gets it; see offsets.go.
+	Decoded func(argument values.Pointer)
 	// Returned, if not nil, gets the result of the operation before that is encoded. It is for package servicetest.
 	Returned func(result values.Pointer)
 }
@@ -152,7 +152,7 @@ func (m *Machine) begin(index, now uint64, command []byte) (Entry, []byte) {
 		s, command = cutStamp(command)
 	}
 	m.scope = Scope{mark: '-', index: index, seed: [3]uint64{s.seed[0], s.seed[1], m.HistoryID}}
-	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Scope: &m.scope, FixZones: m.fixedZones}
+	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Scope: &m.scope, Decoded: m.afterDecoding()}
 	e.Version, _ = m.Versions()
 	m.feed.calendar.advance(s, e.Time)
 	if m.feed.calendar.date != 0 {

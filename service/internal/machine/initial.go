@@ -67,7 +67,7 @@ func (m *Machine) encodeInitial() (_ []byte, err error) {
 
 	b := binary.LittleEndian.AppendUint64(nil, sum)
 	b = binary.LittleEndian.AppendUint64(b, hash)
-	b = append(b, flagByte(m.canFixZones()))
+	b = append(b, 0) // a new cluster has no fixed offsets
 	return append(b, state.b...), nil
 }
 
@@ -128,8 +128,8 @@ func (m *Machine) maybeAdoptInitial(command []byte) error {
 // call it.
 func (m *Machine) NeedsSnapshot() bool { return m.needsSnapshot.Load() }
 
-// AdoptInitial makes the result of another machine's InitialState the state of this new one, and follows its choice
-// of zones.
+// AdoptInitial makes the result of another machine's InitialState the state of this new one. The initial state of
+// v0.9.0 may also turn on fixed offsets.
 func (m *Machine) AdoptInitial(initial []byte) error {
 	m.fixedZones = initial != nil && initial[initialZonesOffset] == 1
 	if m.keepsOwn(initial) {
@@ -175,5 +175,5 @@ func (m *Machine) restoreInitial(initial []byte) error {
 		err = fmt.Errorf("%w: %w", server.ErrDirectory, err)
 	}
 	return fmt.Errorf("%w. That snapshot is the initial state at the start of the log, from the Service.New that has founded "+
-		"the cluster. Run kvctl snapshot at a leader with --trailing-log-bytes=0, and add a member with a new id and directory", err)
+		"the cluster. Run kvctl snapshot at each replica, and then add a member with a new id and directory", err)
 }

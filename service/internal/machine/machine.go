@@ -125,7 +125,7 @@ type Machine struct {
 	begun         bool                   // a command or a snapshot has reached the state
 	offer         atomic.Pointer[[]byte] // the result of InitialState, until begun is set
 	needsSnapshot atomic.Bool
-	fixedZones    bool // see zones.go
+	fixedZones    bool // see offsets.go
 
 	// These belong to the default snapshot and digest; see state.go.
 	fitsJSON   bool   // commit 3456f39 accepts the type of the state
@@ -332,7 +332,7 @@ func (m *Machine) Query(query, reply []byte) (out []byte) {
 		}
 	}()
 	version, _ := m.Versions()
-	return m.run(&c, Entry{Version: version, FixZones: m.fixedZones}, true, reply)
+	return m.run(&c, Entry{Version: version, Decoded: m.afterDecoding()}, true, reply)
 }
 
 // Digest implements replica.StateMachine. It leaves out the cached replies, so that a build may reword an error.

@@ -8,7 +8,7 @@ import "math/rand/v2"
 // may have corrections, which v0.3.0 would pass on to its clients as part of the result, and a call may have
 // AcceptedBy. Revision 3 adds the users of sessions and Rejection.Wraps, and snapshots keep the fields of a struct that
 // has only MarshalJSON. From revision 4 on, they also keep the strings and bytes of a value that its methods do not give back.
-// Revision 5 puts the initial state into the log, and with it the choice of zones for arguments; see initial.go and zones.go.
+// Revision 5 puts the initial state into the log, and adds the flag for fixed offsets; see initial.go and offsets.go.
 const (
 	revisionCorrections   = 2
 	RevisionAcceptedBy    = 2
@@ -28,7 +28,6 @@ func (m *Machine) Revised() bool { return m.revision > 0 }
 // snapshot that fails is then an error of the machine, which the simulator reports.
 func (m *Machine) StartRevised() {
 	m.revision, m.least = revisionLatest, revisionLatest
-	m.fixedZones = m.canFixZones()
 }
 
 // Revisions implements the server's revision.Machine.

@@ -23,7 +23,7 @@ import (
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
 //	         and in format 3, from revision 1 on: uvarint(revision) users zones section
 //	users:   from revision 3 on, uvarint(user) for each session
-//	zones:   from revision 5 on, u8(fixedZones); see zones.go
+//	zones:   from revision 5 on, u8(fixedZones); see offsets.go
 //
 // state is an encoding of package exact, JSON (see state.go), or whatever the state's own Snapshot writes. hash is
 // hashOfExact, hashOf (see checkNothingLost), or zero. Format 1 has no hash. The log's checksums cover all of it.

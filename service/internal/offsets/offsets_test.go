@@ -1,16 +1,12 @@
-package values
+package offsets
 
 import (
-	"encoding/json"
 	"fmt"
-	"math/big"
-	"net/netip"
-	"reflect"
 	"testing"
 	"time"
 )
 
-func TestFixZones(t *testing.T) {
+func TestFix(t *testing.T) {
 	type stamp time.Time
 	type link struct {
 		Next    *link
@@ -25,7 +21,7 @@ func TestFixZones(t *testing.T) {
 	l := &link{hidden: stamp(local), Any: local, Named: named, Derived: local, Twins: map[time.Time]int{twin(): 1, twin(): 2}}
 	l.Next = l
 
-	FixZones(l)
+	Fix(l)
 	for _, got := range []time.Time{time.Time(l.hidden), l.Any.(time.Time)} {
 		if got.Location() == time.Local || got.Format(time.RFC3339) != local.Format(time.RFC3339) {
 			t.Errorf("got %#v", got)
@@ -47,37 +43,8 @@ func (*session) UnmarshalText([]byte) error { return nil }
 func TestZonesAreFixedOnlyWithinTheValue(t *testing.T) {
 	local := time.Unix(77, 0)
 	s := session{expires: new(local), pool: &struct{ Opened time.Time }{local}}
-	FixZones(&s)
+	Fix(&s)
 	if s.expires.Location() == time.Local || s.pool.Opened != local {
 		t.Errorf("got %#v and %#v", *s.expires, s.pool.Opened)
-	}
-}
-
-// tree decodes itself, and keeps its items behind a private pointer.
-type tree[T comparable] struct{ root *struct{ items []T } }
-
-func (t *tree[T]) UnmarshalJSON(text []byte) error {
-	t.root = new(struct{ items []T })
-	return json.Unmarshal(text, &t.root.items)
-}
-
-func TestDecodesOwnTimes(t *testing.T) {
-	type plain struct {
-		At      *time.Time
-		Slots   map[time.Time][]plain
-		Amount  *big.Int
-		Peer    netip.Addr
-		Names   tree[string]
-		Derived tree[time.Time] `json:"-"`
-	}
-	for typ, want := range map[reflect.Type]bool{
-		reflect.TypeFor[plain]():                      false,
-		reflect.TypeFor[session]():                    true,
-		reflect.TypeFor[map[int][]*tree[time.Time]](): true,
-		reflect.TypeFor[tree[fmt.Stringer]]():         true,
-	} {
-		if DecodesOwnTimes(typ) != want {
-			t.Errorf("%v: want %t", typ, want)
-		}
 	}
 }

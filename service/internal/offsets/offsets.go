@@ -1,27 +1,32 @@
-package values
+// Package offsets gives times a fixed offset in place of the local zone. Only the clusters that v0.9.0 has founded use it.
+// Their logs replay through it, so its results must never change.
+//
+// The decoders of package time give a time the local zone if its offset is that of the host. AddDate and similar methods
+// then follow the host's rules for daylight saving time, whereas another host keeps the offset. Fixed offsets remove that
+// difference from arguments, but not from the times that a command parses or a Restore method decodes. In all other
+// clusters, the program therefore sets its zone instead.
+package offsets
 
 import (
 	"reflect"
-	"slices"
 	"time"
 	"unsafe"
-)
 
-// The decoders of package time give a time the local zone if its offset is that of the host. AddDate and similar methods
-// then follow the host's rules for daylight saving time, whereas another host keeps the offset.
+	"github.com/seaworthy-raft/seaworthy/service/internal/values"
+)
 
 var timeType = reflect.TypeFor[time.Time]()
 
-// OffsetZone returns a zone without a name. For the offsets of RFC 3339 it always returns the same pointer, because ==
+// Zone returns a zone without a name. For the offsets of RFC 3339 it always returns the same pointer, because ==
 // and maps compare times by that.
-func OffsetZone(offset int) *time.Location {
+func Zone(offset int) *time.Location {
 	if offset%60 != 0 || max(offset, -offset) > 25*60*60 { // this bounds the cache
 		return time.FixedZone("", offset)
 	}
 	return offsetZones(offset)
 }
 
-var offsetZones = Cached(func(offset int) *time.Location { return time.FixedZone("", offset) })
+var offsetZones = values.Cached(func(offset int) *time.Location { return time.FixedZone("", offset) })
 
 func withFixedZone(t time.Time) time.Time {
 	if l := t.Location(); l != time.Local && l.String() != "" {
@@ -31,12 +36,12 @@ func withFixedZone(t time.Time) time.Time {
 	if offset == 0 { // JSON writes it as UTC
 		return t.UTC()
 	}
-	return t.In(OffsetZone(offset))
+	return t.In(Zone(offset))
 }
 
-// FixZones gives each time in *v whose zone is local or has no name its [OffsetZone], or UTC if the offset is zero. It
+// Fix gives each time in *v whose zone is local or has no name its [Zone], or UTC if the offset is zero. It
 // writes nothing else.
-func FixZones(v Pointer) {
+func Fix(v values.Pointer) {
 	root, start := reflect.ValueOf(v).Elem(), path{public: true}
 	if !mayHoldTime(reach{root.Type(), start}) {
 		return
@@ -51,36 +56,6 @@ func FixZones(v Pointer) {
 	}
 }
 
-// DecodesOwnTimes reports whether a value of type t may hold a time within a value that decodes itself.
-func DecodesOwnTimes(t reflect.Type) bool {
-	type visited struct {
-		t   reflect.Type
-		own bool
-	}
-	seen := map[visited]bool{}
-	var visit func(t reflect.Type, own bool) bool
-	visit = func(t reflect.Type, own bool) bool {
-		own = own || (DecodesItself(t) && dereference(t) != timeType)
-		if seen[visited{t, own}] {
-			return false
-		}
-		seen[visited{t, own}] = true
-
-		switch t.Kind() {
-		case reflect.Interface:
-			return own
-		case reflect.Pointer, reflect.Slice, reflect.Array:
-			return visit(t.Elem(), own)
-		case reflect.Map:
-			return visit(t.Key(), own) || visit(t.Elem(), own)
-		case reflect.Struct:
-			return (own && isTime(t)) || slices.ContainsFunc(dataFields(t), func(f reflect.StructField) bool { return visit(f.Type, own) })
-		}
-		return false
-	}
-	return visit(t, false)
-}
-
 // path describes how a value was reached.
 type path struct {
 	// public is set if only exported fields lead to it. An interface behind any other field is not data; it may be the type
@@ -92,7 +67,7 @@ type path struct {
 }
 
 func (p path) into(t reflect.Type) path {
-	p.own = p.own || (t != timeType && DecodesItself(t))
+	p.own = p.own || (t != timeType && values.DecodesItself(t))
 	return p
 }
 
@@ -112,16 +87,16 @@ type reach struct {
 func isTime(t reflect.Type) bool { return t.Kind() == reflect.Struct && t.ConvertibleTo(timeType) }
 
 // dataFields returns the fields of a struct that a decoder may have filled.
-var dataFields = Cached(func(t reflect.Type) (fields []reflect.StructField) {
+var dataFields = values.Cached(func(t reflect.Type) (fields []reflect.StructField) {
 	for f := range t.Fields() {
-		if !IsStandard(f.PkgPath) && (f.Tag.Get("json") != "-" || DecodesItself(t)) {
+		if !values.IsStandard(f.PkgPath) && (f.Tag.Get("json") != "-" || values.DecodesItself(t)) {
 			fields = append(fields, f)
 		}
 	}
 	return fields
 })
 
-var mayHoldTime = Cached(func(root reach) bool {
+var mayHoldTime = values.Cached(func(root reach) bool {
 	seen := map[reach]bool{}
 	var visit func(r reach) bool
 	visit = func(r reach) bool {
@@ -184,13 +159,13 @@ func (f *zoneFixer) fix(v reflect.Value, p path) (changed bool) {
 		return true
 	}
 
-	v = Open(v)
+	v = values.Open(v)
 	p = p.into(v.Type())
 	switch v.Kind() {
 	case reflect.Pointer:
 		f.later = append(f.later, zoneTarget{v.Elem(), p})
 	case reflect.Interface:
-		content := Open(v.Elem())
+		content := values.Open(v.Elem())
 		changed = f.fix(content, p)
 		if changed {
 			v.Set(content)
@@ -238,12 +213,12 @@ func (f *zoneFixer) fixMap(m reflect.Value, p path) {
 		if !m.MapIndex(key).IsValid() { // it has a NaN
 			continue
 		}
-		element = Open(element)
+		element = values.Open(element)
 		if f.fix(element, p) {
 			m.SetMapIndex(key, element)
 		}
 
-		fixed := Open(key)
+		fixed := values.Open(key)
 		if f.fix(fixed, p) && !m.MapIndex(fixed).IsValid() {
 			moves = append(moves, [2]reflect.Value{key, fixed})
 			claims[fixed.Interface()]++
