@@ -26,11 +26,12 @@ const (
 // policy; this part supplies its inputs, and carries out its decisions.
 type space struct {
 	*raftState
-	markers   bool // most snapshots have no data; see replica.Persistent
-	seat      *serverenv.Seat
-	logger    *slog.Logger
-	shortages *shortage.Tracker
-	pacer     *pacing.Pacer
+	markers    bool // most snapshots have no data; see replica.Persistent
+	dropsStart bool // see serverenv.Env.SnapshotDropsStart
+	seat       *serverenv.Seat
+	logger     *slog.Logger
+	shortages  *shortage.Tracker
+	pacer      *pacing.Pacer
 
 	lifetime  *lifetime
 	published *published
@@ -260,7 +261,7 @@ func (s *space) complete(seq uint64, err error) {
 		s.publishing = 0
 		usual := s.replica.Settings()
 		changed := usual
-		changed.Limits.TrailingBytes = max(usual.Limits.TrailingBytes, s.neededByFollowers())
+		changed.Limits.TrailingBytes = s.trailingBytes(usual.Limits.TrailingBytes)
 		if s.decision.CompactsAll {
 			changed.Limits.TrailingBytes = 0
 			changed.Limits.UnappliedBytes = 1 // the core keeps as much for a follower that receives a snapshot
@@ -271,6 +272,20 @@ func (s *space) complete(seq uint64, err error) {
 		}
 	}
 	s.replica.Completed(seq, err)
+}
+
+// trailingBytes returns how much of the log before the new snapshot is kept. usual is the configured amount.
+func (s *space) trailingBytes(usual uint64) uint64 {
+	needed := s.neededByFollowers()
+	kept := max(usual, needed)
+
+	c := s.replica.Core()
+	afterFirst := c.BytesAfter(1) - c.BytesAfter(s.publishingIndex)
+	keepsFirst := c.BytesAfter(0) > c.BytesAfter(1) && kept > afterFirst
+	if s.dropsStart && keepsFirst {
+		return min(needed, afterFirst)
+	}
+	return kept
 }
 
 // neededByFollowers returns how much of the log before the new snapshot the responsive followers still need.

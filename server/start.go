@@ -233,7 +233,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 	// The space of the log.
 	l.space = space{raftState: raft, markers: data.markers, seat: seat, logger: s.logger, shortages: &s.shortages,
 		lifetime: &s.lifetime, published: &s.published, tuning: &s.tuning, readers: &s.readers, disk: &s.disk,
-		machine: &s.machine, outputs: &l.outputs, pacer: &s.pacer}
+		machine: &s.machine, outputs: &l.outputs, pacer: &s.pacer, dropsStart: c.env.SnapshotDropsStart}
 	l.fetches = fetches{raftState: raft, logger: s.logger, space: &l.space}
 	l.saves = saves{raftState: raft, logger: s.logger, measures: &s.measures, shortages: &s.shortages,
 		quarantine: &l.quarantine, space: &l.space}

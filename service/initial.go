@@ -5,18 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
 
-// If a log does not begin with the initial state, its replay depends on Service.New. The replica then takes a snapshot,
-// and drops the log before it, so that a new member gets that snapshot too. It also does so after a change of the version or of
-// the state's type, because the new build may be unable to read the initial state, as when it lacks a field that was emptied.
-
-// snapshotPause is the time before another snapshot, if a follower has still needed the start of the log.
-const snapshotPause = 3 * time.Second
+// A new member may run a build that cannot replay the start of the log: one with another Service.New, or without a field
+// that has been emptied since. So every snapshot of a service drops the first entry, and a new member gets the snapshot.
+//
+// A replica takes such a snapshot by itself if its log does not begin with the initial state, so that the replay depends on
+// Service.New. It also does so after a change of the version or of the state's type.
 
 // awaitFirstSnapshot takes the snapshot as soon as it can, unless none is needed or the replica stops first.
 func (i *instance) awaitFirstSnapshot(running *server.Server) {
@@ -56,36 +54,17 @@ func (i *instance) tryFirstSnapshot(ctx context.Context, running *server.Server)
 	if err == nil && st.First > 1 && st.Snapshot.Index > 0 {
 		return true
 	}
-	if err != nil || st.Applied <= st.Snapshot.Index || time.Now().Before(i.snapshotDue) {
+	if err != nil || st.Applied <= st.Snapshot.Index {
 		return false
 	}
 
-	usual, err := running.Settings(ctx)
+	settings, err := running.Settings(ctx)
 	// A leader keeps its whole log for a member that has nothing, until that has been silent for two election timeouts.
-	isAwaited := func(f server.Follower) bool { return f.Match == 0 && f.QuietTicks < 2*usual.ElectionTicks }
+	isAwaited := func(f server.Follower) bool { return f.Match == 0 && f.QuietTicks < 2*settings.ElectionTicks }
 	if err != nil || slices.ContainsFunc(st.Followers, isAwaited) {
 		return false
 	}
 
-	err = snapshotAndDropLog(ctx, running, usual)
-	i.snapshotDue = time.Now().Add(snapshotPause)
-	return err != nil // the server reports a snapshot that fails, and repeats it
-}
-
-// snapshotAndDropLog takes a snapshot that keeps no log for slow followers, except for those that are catching up.
-func snapshotAndDropLog(ctx context.Context, running *server.Server, usual core.Settings) error {
-	changed := usual
-	changed.Limits.TrailingBytes = 0
-
-	defer func() {
-		ctx := context.WithoutCancel(ctx)
-		if now, err := running.Settings(ctx); err == nil && now == changed { // otherwise a reload has replaced them
-			_ = running.Configure(ctx, usual) // they are valid, so it fails only if the replica has stopped
-		}
-	}()
-	if err := running.Configure(ctx, changed); err != nil {
-		return err
-	}
-	_, err := running.Snapshot(ctx)
-	return err
+	_, _ = running.Snapshot(ctx) // the server reports a snapshot that fails, and repeats it
+	return true
 }

@@ -3,7 +3,9 @@ package service
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -121,7 +123,6 @@ func TestChangedSchemaDropsTheInitialState(t *testing.T) {
 		next := hallOf("a", "b")
 		next.Version = 2
 		c.startAll(next, 0, 1, 2)
-		time.Sleep(snapshotPause)
 
 		for i, m := range c.members {
 			if st, _ := m.running.Status(t.Context()); st.First == 1 {
@@ -156,7 +157,6 @@ func TestEarlierDirectoryGetsASnapshotWithTheRevision(t *testing.T) {
 
 		c.held = false
 		c.startAll(hallOf("a", "b"), 0, 1, 2)
-		time.Sleep(snapshotPause)
 		for i, m := range c.members {
 			st, _ := m.running.Status(t.Context())
 			settings, _ := m.running.Settings(t.Context())
@@ -166,5 +166,96 @@ func TestEarlierDirectoryGetsASnapshotWithTheRevision(t *testing.T) {
 		}
 		c.startAll(hallOf("x"), 0, 1, 2)
 		c.wantFree("b")
+	})
+}
+
+// After a snapshot, a member without a log never replays its start, on which the member's build may have another result.
+func TestMemberWithoutALogGetsTheSnapshot(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		take    func(c *bubbleCluster, i int) error
+		restart bool
+	}{
+		"kvctl snapshot":       {take: (*bubbleCluster).takeSnapshot},
+		"and then a restart":   {take: (*bubbleCluster).takeSnapshot, restart: true},
+		"right after a backup": {take: (*bubbleCluster).takeBackupAndSnapshot},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				// The log of an earlier release lacks the initial state, so a replay would begin with the edited New.
+				c := newBubbleCluster(t, 1, 3)
+				c.held = true
+				c.earlier = true
+				c.startAll(hallOf("a", "b"), 0, 1)
+				c.buy()
+				time.Sleep(settleTime)
+				for i := range 2 {
+					if err := test.take(c, i); err != nil {
+						t.Fatal(err)
+					}
+				}
+
+				if test.restart {
+					c.startAll(hallOf("x"), 0, 1)
+					time.Sleep(settleTime)
+				}
+				c.startAll(hallOf("x"), 2)
+				c.wantFree("b")
+			})
+		})
+	}
+}
+
+func (c *bubbleCluster) takeSnapshot(i int) error {
+	if status, response := c.post(i, "/v1/snapshot", ""); status != http.StatusOK {
+		return errors.New(response)
+	}
+	return nil
+}
+
+// takeBackupAndSnapshot asks for a snapshot when the backup has just taken one, so that no new one is needed.
+func (c *bubbleCluster) takeBackupAndSnapshot(i int) error {
+	_, err := c.members[i].running.Backup(c.t.Context(), io.Discard)
+	return errors.Join(err, c.takeSnapshot(i))
+}
+
+// Only the first snapshot gives up the log that is kept for slow followers.
+func TestLaterSnapshotsKeepTheTrailingLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newBubbleCluster(t, 1, 3)
+		c.startAll(hallOf("a", "b", "c"), 0, 1, 2)
+		var firsts []core.Index
+		for range 2 {
+			c.buy()
+			if err := c.takeSnapshot(0); err != nil {
+				t.Fatal(err)
+			}
+			st, _ := c.members[0].running.Status(t.Context())
+			firsts = append(firsts, st.First)
+		}
+		if firsts[0] == 1 || firsts[1] != firsts[0] {
+			t.Errorf("after two snapshots, the log has begun at the entries %d", firsts)
+		}
+	})
+}
+
+func TestRevisionIsShown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newBubbleCluster(t, 1, 1)
+		c.startAll(hallOf("a"), 0)
+		revision := c.members[0].running.Version().Revision
+		for path, format := range map[string]string{
+			"/v1/status": `"service_revision":%d`,
+			"/metrics":   "\nseaworthy_service_revision %d\n",
+			"/":          "service revision %d",
+		} {
+			w := httptest.NewRecorder()
+			c.members[0].handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1"+path, nil))
+			if want := fmt.Sprintf(format, revision); !strings.Contains(w.Body.String(), want) {
+				t.Errorf("%s lacks %q:\n%s", path, want, w.Body)
+			}
+		}
 	})
 }

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
 
@@ -203,6 +202,7 @@ func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	}
 	env.Announcement = string(announcementOf(build, env.Program))
 	env.Answer = m.Answer
+	env.SnapshotDropsStart = true // see initial.go
 	return &instance{service: s, machine: m, check: check, snapshotting: make(chan struct{}, 1)}, nil
 }
 
@@ -231,7 +231,6 @@ type instance struct {
 	transition   sync.WaitGroup
 
 	snapshotting chan struct{} // a lock for tryFirstSnapshot
-	snapshotDue  time.Time     // of its next attempt
 }
 
 func (i *instance) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {

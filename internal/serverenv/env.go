@@ -28,6 +28,9 @@ type Env struct {
 	// MachineAwaitsSpace, if not nil, reports whether the state machine is waiting for space on its own disk. It does not
 	// count as stuck then. The function must not block.
 	MachineAwaitsSpace func() bool
+	// SnapshotDropsStart makes a snapshot drop the log's first entry, even if Limits.TrailingBytes would keep it. A new
+	// member then gets the snapshot, and never replays the entries before it.
+	SnapshotDropsStart bool
 	// Log is the queue of the server's log, which its front ends share. server.Start sets it.
 	Log *logqueue.Queue
 	// Announcement describes the program to its peers, in up to AnnouncementBytesMax. The server does not interpret it.
