@@ -55,6 +55,27 @@ func TestSecondUpgrade(t *testing.T) {
 	Upgrade(t, counter(2, "add", self), next, Options[int]{Seeds: 5})
 }
 
+// stocked has a field that version 2 retires.
+type stocked struct{ Stock, Left int }
+
+func (s *stocked) Upgrade(service.Entry) { s.Stock = 0 }
+
+func TestRetiredField(t *testing.T) {
+	type unstocked struct{ Left int }
+	old := counter(2, "add", func(s *stocked) *int { return &s.Left })
+	if mistake == "stock" {
+		old.New = func() *stocked { return &stocked{Stock: 10} }
+	}
+	Upgrade(t, old, counter(3, "add", func(s *unstocked) *int { return &s.Left }), Options[unstocked]{Seeds: 3})
+}
+
+func TestFieldThatNewStillFillsIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	if out := fails(t, "TestRetiredField", "stock", `no longer fills it.*Stock`); strings.Count(out, "initial state.") != 1 {
+		t.Errorf("want one error:\n%s", out)
+	}
+}
+
 // Replicas refuse each call of the generator until the version rises, because it sets a new field.
 func TestGeneratorSetsANewField(t *testing.T) {
 	type payment struct{ Amount int8 }
