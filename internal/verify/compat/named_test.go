@@ -1,5 +1,7 @@
 package compat
 
+//lint:file-ignore SA1019 The tests use the API of v0.9.0, including what later releases deprecate.
+
 import (
 	"context"
 	"fmt"
@@ -44,8 +46,7 @@ func (c *namedCluster) start(name, dir string, bootstrap bool, join []string) {
 		Server:     server.Config{Dir: dir, Address: address, Listener: c.listeners[address], Dial: c.listeners.dial},
 		NewMachine: func(string) (*kv.Machine, error) { return kv.New(kv.DefaultLimits()), nil },
 		Join:       join,
-		//lint:ignore SA1019 Programs that were written for v0.9.0 set it.
-		Bootstrap: bootstrap,
+		Bootstrap:  bootstrap,
 	})
 	if err != nil {
 		c.t.Fatalf("%s: %v", name, err)
