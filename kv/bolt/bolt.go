@@ -63,6 +63,9 @@ func Open(file string) (*Engine, error) {
 
 // OnFull makes the engine wait while its disk is full, instead of failing. It calls wait after each failed write, and
 // tries again if wait returns true. wait should sleep, and must return false before the engine can be closed.
+//
+// The engine never waits after a failed sync, which is how a thinly provisioned volume or a network file system may report
+// that it is full. It fails instead, and OpenDurable then finds the last Save that reached the disk.
 func (e *Engine) OnFull(wait func() bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

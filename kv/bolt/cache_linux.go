@@ -19,9 +19,16 @@ func beginWriteBack(file *os.File) {
 	_ = unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // the sync writes whatever is left
 }
 
-// evictMetas drops bbolt's two meta pages from the page cache, unless they are still to be written. After a failed sync, Linux
-// keeps a page that the disk lacks, and no later sync writes it.
-func evictMetas(name string) error {
+// evict syncs a file, and drops all of it from the page cache. After a failed sync, by this process or an earlier one, a
+// cached page can be wrong in two ways:
+//
+//   - Linux keeps the page although the disk lacks it, and no later sync writes it. A meta page would show a commit that a
+//     reboot undoes.
+//   - If the page was the first write to its block, ext4 in Linux 6.12 leaves the block marked as unwritten, and forgets
+//     that for as long as the page is cached. Later writes to it sync without an error, and read back as zeros after a reboot.
+//
+// The second can strike any page that a commit may use, also below the high-water mark, because a free page may be a hole.
+func evict(name string) error {
 	file, err := os.OpenFile(name, os.O_RDWR, 0) // as NFS requires for the lock
 	if err != nil {
 		return err
@@ -36,8 +43,8 @@ func evictMetas(name string) error {
 		time.Sleep(lockTimeout / 10)
 	}
 
-	// The kernel evicts only whole folios, and the largest is as much as one page table maps.
-	page := int64(os.Getpagesize())
-	_ = unix.Fadvise(int(file.Fd()), 0, page*page/8, unix.FADV_DONTNEED) // a sandbox may forbid the call
-	return file.Close()
+	// Nor does it evict a page that is still to be written.
+	err = file.Sync()
+	_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED) // a sandbox may forbid the call
+	return errors.Join(err, file.Close())
 }

@@ -10,5 +10,5 @@ func prefetch(*os.File, int64, int64) {}
 // beginWriteBack does nothing on this system.
 func beginWriteBack(*os.File) {}
 
-// evictMetas does nothing on this system.
-func evictMetas(string) error { return nil }
+// evict does nothing on this system.
+func evict(string) error { return nil }

@@ -232,7 +232,7 @@ func (f *file) store(tx *bbolt.Tx) error {
 	if step := f.system.SegmentBytes(); step != 0 {
 		f.db.AllocSize = int(step)
 	}
-	commit := func() error { return f.commitTx(tx) }
+	commit := func() error { return f.commitError(tx.Commit()) }
 	write := commit
 	if stats := tx.Stats(); f.durable && stats.GetNodeCount()*pageBytes+int64(f.bytes) >= writeBackBytesMin {
 		write = func() error { return writeBackDuring(f.handle, commit) }
@@ -241,40 +241,36 @@ func (f *file) store(tx *bbolt.Tx) error {
 	if err != nil {
 		_ = tx.Rollback() // it fails if bbolt has done that
 	}
-	if errno, bare := err.(syscall.Errno); bare { // bbolt reports a failed sync without the file's name
-		err = &os.PathError{Op: "commit", Path: f.name, Err: errno}
-	}
-	return recoverFull(err)
+	return err
 }
 
-// commitTx commits tx. isFull recognizes its error only if the commit may be repeated.
-func (f *file) commitTx(tx *bbolt.Tx) error {
-	id := tx.ID()
-	err := tx.Commit()
-	if !isFull(err) {
-		return err
-	}
-
-	// If only the sync of the meta page has failed, bbolt continues from that page. Another commit would then overwrite
-	// pages that belong to the state on the disk.
-	return cmp.Or(f.db.View(func(visible *bbolt.Tx) error {
-		if visible.ID() == id {
-			return fmt.Errorf("the sync of %s has failed (%v), so its state on the disk is unknown", f.name, err)
-		}
+// commitError translates the result of bbolt's Commit, so that isFull recognizes it only if the commit may be repeated.
+// That is the case if the file system has refused to write or to lengthen the file, and never after a failed sync:
+//
+//   - If the sync of a data page has failed, a second write to it may sync without an error and still be lost; see evict.
+//   - If the sync of the meta page has failed, bbolt continues from that page. Another commit would then overwrite pages
+//     that belong to the state on the disk.
+func (f *file) commitError(err error) error {
+	if err == nil {
 		return nil
-	}), err)
-}
-
-// recoverFull makes isFull recognize a file that could not be lengthened. bbolt formats that error with %s, so only its
-// text remains.
-func recoverFull(err error) error {
-	if err == nil || isFull(err) {
+	}
+	if e, ok := errors.AsType[*os.PathError](err); ok && e.Op == "write" {
 		return err
 	}
+
+	// bbolt formats a failure to lengthen the file with %s, so only its text remains.
 	for _, errno := range [...]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
-		if text, ok := strings.CutSuffix(err.Error(), ": "+errno.Error()); ok {
+		text, ok := strings.CutSuffix(err.Error(), ": "+errno.Error())
+		if ok && strings.HasPrefix(text, "file resize error") {
 			return fmt.Errorf("%s: %w", text, errno)
 		}
+	}
+
+	if isFull(err) {
+		return fmt.Errorf("the sync of %s has failed (%v), so its state on the disk is unknown", f.name, err)
+	}
+	if errno, bare := err.(syscall.Errno); bare { // bbolt reports a failed sync without the file's name
+		return &os.PathError{Op: "commit", Path: f.name, Err: errno}
 	}
 	return err
 }

@@ -11,22 +11,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// refuseGrowth makes ftruncate fail with errno on the calling goroutine, whose thread ends with it.
-func refuseGrowth(t *testing.T, errno unix.Errno) {
+// refuseCall makes a system call fail with errno on the calling goroutine, whose thread ends with it. It reports whether the
+// system can do that.
+func refuseCall(call uint32, errno unix.Errno) bool {
 	runtime.LockOSThread()
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_FTRUNCATE, Jf: 1},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: call, Jf: 1},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(errno)},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	}
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		t.Skip(err)
+		return false
 	}
 	_, _, err := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program)))
-	if err != 0 {
-		t.Skip(err)
+	return err == 0
+}
+
+// refuseGrowth makes ftruncate fail with errno on the calling goroutine.
+func refuseGrowth(t *testing.T, errno unix.Errno) {
+	if !refuseCall(unix.SYS_FTRUNCATE, errno) {
+		t.Skip("this system cannot filter system calls")
 	}
 	if unix.Ftruncate(-1, 0) != errno {
 		t.Skip("this architecture truncates with another system call")

@@ -153,7 +153,7 @@ var errInUse = errors.New("another process is using it")
 // reopen opens an existing durable file. If that has at least deferFrom bytes, it may be unverified.
 func reopen(name string, deferFrom int64) (f *file, err error) {
 	// The caller may discard the log that leads to the state in the file, so a failed commit must not count.
-	if err := evictMetas(name); err != nil {
+	if err := evict(name); err != nil {
 		return nil, err
 	}
 

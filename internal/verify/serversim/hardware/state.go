@@ -97,7 +97,8 @@ func (s stateSystem) SegmentBytes() int64 { return s.p.SegmentBytes() }
 
 func (s stateSystem) Commit(path string, write func() error) error { return s.p.Commit(path, write) }
 
-// Commit implements system.System. write is atomic: a fault strikes before or after it.
+// Commit implements system.System. write is atomic: a fault strikes before or after it. A full disk always strikes
+// before it, like a refused write, which is the only failure after which an engine may repeat its commit.
 func (p *Process) Commit(path string, write func() error) error {
 	e := syncs | renames
 	if p.disk.options.WaitAnywhere { // an engine waits for space while it holds its mutex
