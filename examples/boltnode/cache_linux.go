@@ -2,15 +2,16 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// evictMetas drops bbolt's two meta pages from the page cache, unless they are still to be written. The other pages
-// stay, because bbolt would read them back one at a time.
-func evictMetas(path string) error {
+// reload replaces the cached pages of a file by what the disk has. After a failed sync, Linux keeps pages that the disk
+// lacks, and no later sync writes them. ext4 may even lose a later write to such a page, although its sync succeeds.
+func reload(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -30,8 +31,14 @@ func evictMetas(path string) error {
 		time.Sleep(lockTimeout / 20)
 	}
 
-	// The kernel evicts only whole folios, and the largest is as much as one page table maps.
-	page := int64(os.Getpagesize())
-	_ = unix.Fadvise(int(f.Fd()), 0, page*page/8, unix.FADV_DONTNEED) // a sandbox may forbid the call
+	// Nor does it evict a page that is still to be written.
+	err = f.Sync()
+	if err != nil {
+		return err
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a sandbox may forbid the call
+
+	// bbolt would read the log and the snapshot back one page at a time. An error matters only in a page that it needs.
+	_, _ = io.Copy(io.Discard, f)
 	return nil
 }

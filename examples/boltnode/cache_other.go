@@ -2,5 +2,5 @@
 
 package main
 
-// evictMetas does nothing on this system.
-func evictMetas(string) error { return nil }
+// reload does nothing on this system.
+func reload(string) error { return nil }

@@ -10,13 +10,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -91,17 +91,13 @@ func (s *store) Open() (core.Boot, core.State, error) {
 
 // openFile opens the file, which it creates if necessary, and reads the head.
 func (s *store) openFile() error {
-	_, err := os.Stat(s.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = s.create()
-	}
+	err := s.ensureFile()
 	if err != nil {
 		return err
 	}
 
-	// A commit whose sync has failed stays in the page cache, and no later sync writes it. The next commit would then
-	// overwrite pages that belong to the state on the disk.
-	err = evictMetas(s.path)
+	// The previous process may have ended at a failed sync, after which the page cache is not to be trusted.
+	err = reload(s.path)
 	if err != nil {
 		return err
 	}
@@ -118,10 +114,30 @@ func (s *store) openFile() error {
 	return s.db.View(func(tx *bolt.Tx) error { return readHead(tx, &s.head) })
 }
 
+// ensureFile creates the file unless it exists, and makes its name durable.
+func (s *store) ensureFile() error {
+	// bbolt's lock needs a file. Without the directory's lock, two first starts could each create one, and the second would
+	// replace the file that the first is using.
+	dir, err := osfs.Open(filepath.Dir(s.path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	_, err = os.Stat(s.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = s.create()
+	}
+	if err != nil {
+		return err
+	}
+	return dir.Sync()
+}
+
 // create builds a new file under another name, because bbolt cannot open one whose creation a power loss has torn.
 func (s *store) create() error {
-	dir, draft := filepath.Dir(s.path), s.path+".new"
-	err := errors.Join(os.MkdirAll(dir, 0o700), os.RemoveAll(draft))
+	draft := s.path + ".new"
+	err := os.RemoveAll(draft)
 	if err != nil {
 		return err
 	}
@@ -143,18 +159,7 @@ func (s *store) create() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(draft, s.path), syncDir(dir), syncDir(filepath.Dir(dir)))
-}
-
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" { // it cannot sync a directory
-		return nil
-	}
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return os.Rename(draft, s.path)
 }
 
 // load reads the synced state from the file, and changes nothing.

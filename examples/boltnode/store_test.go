@@ -2,6 +2,7 @@ package main
 
 import (
 	"path/filepath"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,26 @@ func TestOpenWaitsForThePreviousOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// Two processes that both start first must not each get a file of their own.
+func TestOnlyOneFirstStartSucceeds(t *testing.T) {
+	for range 100 {
+		synctest.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "data", "raft.db")
+			var errs [2]error
+			var starts sync.WaitGroup
+			for i := range errs {
+				s := &store{path: path, founding: storagetest.Founding}
+				defer s.Close()
+				starts.Go(func() { _, _, errs[i] = s.Open() })
+			}
+			starts.Wait()
+			if (errs[0] == nil) == (errs[1] == nil) {
+				t.Fatalf("the starts return %v, want exactly one error", errs)
+			}
+		})
+	}
 }
 
 // A testDisk is the file of a store, and the store that has it open.

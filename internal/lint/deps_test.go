@@ -31,7 +31,8 @@ const module = "github.com/seaworthy-raft/seaworthy"
 const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 internal/sticky < replica < replica/storagetest
-replica, wire < hosttest < examples/boltnode
+replica, wire < hosttest
+hosttest, vfs/osfs < examples/boltnode
 core < core/coretest < examples/barecore
 core < internal/verify/model < internal/verify/corescript < internal/verify/explore < cmd/simrun
 internal/cputime, internal/output < internal/verify/explore
