@@ -63,6 +63,10 @@ func (d *database) open() (err error) {
 	if err != nil {
 		return err
 	}
+	// The previous process may have ended at a failed sync.
+	if err := d.evictFiles(); err != nil {
+		return err
+	}
 	// The exclusive lock keeps other processes from making a checkpoint.
 	source := url.URL{Scheme: "file", Path: filepath.ToSlash(d.name), RawQuery: "_locking_mode=EXCLUSIVE&_busy_timeout=200"}
 	d.pool, err = sql.Open("sqlite3", source.String())
@@ -86,6 +90,20 @@ func (d *database) open() (err error) {
 		return err
 	}
 	return nil
+}
+
+// evictFiles drops the main file and the write-ahead log from the page cache. It must precede any checkpoint after a
+// failed sync. That checkpoint could otherwise succeed without reaching the disk, and then empty the log.
+func (d *database) evictFiles() error {
+	err := evict(d.file)
+	log, openErr := os.Open(d.name + "-wal")
+	if errors.Is(openErr, fs.ErrNotExist) {
+		return err
+	}
+	if openErr != nil {
+		return errors.Join(err, openErr)
+	}
+	return errors.Join(err, evict(log), log.Close())
 }
 
 // run executes SQL. After an error it does nothing, and the replica halts before it sends any reply; see Err.
@@ -221,6 +239,9 @@ func (d *database) Restore(r io.Reader) error {
 // Close discards the changes since the last Commit.
 func (d *database) Close() (err error) {
 	if d.conn != nil {
+		if d.err != nil { // SQLite makes a checkpoint when it is closed, even if the last one has failed
+			_ = d.evictFiles() // its syncs may repeat that error
+		}
 		err = d.conn.Close()
 	}
 	if d.pool != nil {
