@@ -317,7 +317,7 @@ func (f *file) Fill(size int64) error {
 		}
 		if end := at + int64(len(zeros)); end%fillPieceBytes == 0 {
 			if err := full(writeBack(f.File, end-fillPieceBytes, fillPieceBytes)); err != nil {
-				f.failed = err // the next sync would not report it again
+				f.fail(err) // the next sync would not report it again
 				return err
 			}
 			f.dirty = 0
@@ -333,10 +333,18 @@ func (f *file) Sync() error {
 	}
 	f.dirty = 0
 	err := full(f.named.relabel(f, cmp.Or(f.lost, syncData(f.File), f.named.check(f))))
-	if !errors.Is(err, fs.ErrClosed) {
-		f.failed = err
+	if err != nil && !errors.Is(err, fs.ErrClosed) {
+		f.fail(err)
 	}
 	return err
+}
+
+// fail makes err the result of all later writes and syncs, and drops the file from the page cache, so that whoever opens it
+// next continues from what the disk has. If the first write to a block has failed, ext4 in Linux 6.12 loses every later write
+// to it for as long as its page is cached, although their syncs succeed.
+func (f *file) fail(err error) {
+	f.failed = err
+	evict(f.File)
 }
 
 // Close implements vfs.File.

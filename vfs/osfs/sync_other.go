@@ -9,6 +9,8 @@ import (
 
 func syncData(f *os.File) error { return f.Sync() }
 
+func evict(*os.File) {}
+
 func writeBack(*os.File, int64, int64) error { return nil }
 
 func queueWriteBack(*os.File, int64, int64) error { return nil }

@@ -23,6 +23,11 @@ func readInPages(f *os.File) error {
 	})
 }
 
+// evict drops the pages of f from the page cache, except for those that are still to be written.
+func evict(f *os.File) {
+	_ = control(f, "advise", func(fd int) error { return unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) }) // a sandbox may forbid it
+}
+
 // writeBack sends a range of the file to the disk and waits for that, which does not make it durable.
 func writeBack(f *os.File, offset, length int64) error {
 	return syncRange(f, offset, length, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
