@@ -137,3 +137,30 @@ func TestCheckDiscardGetsTheMembers(t *testing.T) {
 		}
 	}
 }
+
+// A process is killed before it has synced a snapshot, and a segment is lost. Recovery then continues from that snapshot,
+// which it has read from the page cache, so it must make the snapshot durable.
+func TestRecoverySyncsTheSnapshotThatItAdopts(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(3000), w.sync, w.grow(3000), w.sync, w.grow(3000), w.sync)
+	s := core.Snapshot{EntryID: w.tail.EntryID, Digest: w.tail.Digest, Configuration: storagetest.Founding}
+	var killed *vfs.Mem
+	w.files.Fault = func(op vfs.Op) vfs.Fault {
+		if op.Kind == vfs.OpSync && op.Name == snapshotName(1) {
+			killed = w.files.Clone()
+		}
+		return vfs.FaultNone
+	}
+	must(nil, w.log.SaveSnapshot(&s, strings.NewReader("state")))
+	w.files = killed
+	w.files.Fault = nil
+	must(nil, w.files.Remove(segmentName(2)))
+
+	if got := w.open(t).State.Snapshot.EntryID; got != s.EntryID {
+		t.Fatalf("after a restart, the snapshot is at %v, want %v", got, s.EntryID)
+	}
+	w.files = w.files.Durable()
+	if got := w.open(t).State.Snapshot.EntryID; got != s.EntryID {
+		t.Errorf("after a power loss, the snapshot is at %v, want %v", got, s.EntryID)
+	}
+}

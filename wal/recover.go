@@ -536,6 +536,9 @@ func (l *Log) resume(lost *lostPart) error {
 	if err := l.finishState(); err != nil {
 		return err
 	}
+	if err := l.syncAdoptedSnapshot(); err != nil {
+		return err
+	}
 	l.next.number = max(l.next.number, 1) // nothing may have been read
 	clean := l.state.durable == l.next.number-1 && !l.leftOver
 	l.next.life, l.next.block = l.state.life, l.state.block
@@ -575,6 +578,21 @@ func (l *Log) resume(lost *lostPart) error {
 	f, err := l.dir.Open(name)
 	l.segment, l.next.segment = f, last
 	return err
+}
+
+// syncAdoptedSnapshot makes the snapshot that recovery has chosen durable, unless the log already names it. The previous
+// process may have crashed before it synced that file, and recovery is about to remove the earlier snapshots.
+func (l *Log) syncAdoptedSnapshot() error {
+	chosen, named := &l.here.latest, &l.image.latest
+	if chosen.file == 0 || (chosen.file == named.file && chosen.Same(&named.Snapshot)) {
+		return nil
+	}
+
+	f, err := l.dir.Open(snapshotName(chosen.file))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // quarantine keeps the corrupt segment and all later ones under other names. It first records in the state what is
