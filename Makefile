@@ -27,7 +27,7 @@ WINDOWS_PACKAGES = ./vfs/osfs ./wal ./server/... ./kv/bolt ./cmd/kvd ./cmd/kvctl
 	progsim-losses mixed-hunt campaign slow-checks old-releases deep-checks patched-runtime sweeps controls guided-hunt \
 	nemesis-five benchmarks-run redis-clients overload vuln actionlint release release-tests installed tags fuzz nemesis \
 	kills hunt soak long-hunts long-core long-repairs long-scopes long-server long-mixed long-goodput long-nemesis server-hunt arch openapi wine \
-	scale states bugs situations real-disk real-disk-hunt oracle power-loss
+	scale states bugs situations real-disk real-disk-hunt real-disk-guest oracle power-loss
 
 # A target appears in the help if ## and a description follow its name.
 help:
@@ -226,18 +226,26 @@ slow-checks: export SEAWORTHY_SLOW = 1
 slow-checks: export SEAWORTHY_FULL =
 slow-checks: DIRS =
 slow-checks: modules openapi newer-go progsim-own progsim-examples installed release-tests old-releases real-disk-hunt \
-	oracle power-loss
+	real-disk-guest oracle power-loss
 
-# Run real processes on ext4 and XFS, with bad sectors and power losses (in a separate module). Without root, the tests are
-# skipped.
+# Run real processes on ext4 and XFS, with bad sectors, full pools and power losses (in a separate module). Without root,
+# the tests are skipped.
 REAL_DISK = $(GO) test -C internal/verify/realdisk -count 1 -timeout 1h
 real-disk:
-	$(REAL_DISK) -v -skip 'Unwritable/.*(three|multiraft)'
+	$(REAL_DISK) -v -skip '(Unwritable|FullPool)/.*(three|multiraft)'
 
 # The same at full size. A build without fsync must then lose a write, or refuse to start.
 real-disk-hunt:
 	SEAWORTHY_FULL=1 $(REAL_DISK) -v
 	$(REAL_DISK) -v -run 'PowerLoss/.*btree' -seeds 8 -no-fsync | grep -E 'power losses: |SKIP: TestPowerLoss '
+
+# The same in QEMU, under Debian's long-term kernel, which the first run downloads. Each of the four seeded tests runs for
+# GUEST_TIME. It needs no root, but the packages qemu-system-x86, busybox-static, e2fsprogs and xfsprogs.
+GUEST_TIME ?= 7m30s
+GUEST_KERNEL = $(CURDIR)/.cache/long-term-kernel
+real-disk-guest:
+	.ci/long-term-kernel "$(GUEST_KERNEL)"
+	$(REAL_DISK) -timeout 3h -v -kernel "$(GUEST_KERNEL)" -base $(BASE) -for $(GUEST_TIME)
 
 # Upgrade from earlier releases, and compare goodput with the latest. Commit 3456f39 is v0.2.0.
 old-releases:

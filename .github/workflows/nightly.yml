@@ -19,7 +19,6 @@ jobs:
       fail-fast: false
       matrix:
         targets:
-        - slow-checks
         - deep-checks
         - hunt
         - server-hunt
@@ -33,6 +32,8 @@ jobs:
         - progsim-losses
         - vuln
         include:
+        - targets: slow-checks
+          packages: qemu-system-x86 busybox-static xfsprogs
         - targets: redis-clients
           packages: redis-server python3-redis
         - targets: wine
@@ -53,6 +54,10 @@ jobs:
         check-latest: true
     - if: matrix.packages
       run: sudo apt-get update && sudo apt-get install -y ${{ matrix.packages }}
+    - if: matrix.targets == 'slow-checks' # Ubuntu's apt does not have Debian's kernel.
+      run: |
+        mkdir -p .cache
+        docker run --rm -v "$PWD:/src" -w /src debian:12 sh -c 'apt-get update && .ci/long-term-kernel .cache/long-term-kernel'
     - run: ${{ matrix.prefix }} make --keep-going ${{ matrix.targets }} BASE=${{ github.run_number }}000000
     - uses: actions/upload-artifact@v4
       if: failure()

@@ -63,24 +63,30 @@ func TestEngineOpensADurableStateAfterAFailedSync(t *testing.T) {
 	}
 }
 
-// A commit that lacks space for its other pages has changed nothing, so the engine can wait and repeat it.
-func TestEngineRepeatsACommitThatLackedSpace(t *testing.T) {
-	forEachEngineFile(t, "pages", func(f *engineFile) {
+// The sync of a commit's new pages fails. ext4 in Linux 6.12 loses every later write to those pages for as long as they are
+// cached. So the engine must not repeat the commit, and the next engine must not use the cached pages.
+func TestEngineKeepsLaterCommitsAfterAFailedSync(t *testing.T) {
+	const round = 200 // its pages reach far into the file
+	forEachEngineFile(t, "full-pool", func(f *engineFile) {
 		engine := f.open()
-		waited := false
 		engine.OnFull(func() bool {
-			waited = true
+			f.t.Error("the engine waits for space after a failed sync")
 			f.set(Faults{})
 			return true
 		})
 
-		f.set(Faults{Unwritable: f.sectors(2, 1024), NoSpace: true})
-		if err := save(engine, durableRounds+1); err != nil || !waited {
-			f.t.Errorf("the save returns %v, and has waited: %t", err, waited)
+		f.fillPool(0)
+		if err := save(engine, round); err == nil || !strings.Contains(err.Error(), f.name) {
+			f.t.Errorf("a save with a full pool returns %v", err)
 		}
 		check(f.t, engine.Close())
+		f.set(Faults{})
+
+		engine = f.open()
+		check(f.t, save(engine, round))
+		check(f.t, engine.Close())
 		f.reboot()
-		f.expect(durableRounds+1, "after a reboot")
+		f.expect(round, "after a reboot")
 	})
 }
 

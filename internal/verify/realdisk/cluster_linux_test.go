@@ -2,12 +2,14 @@ package realdisk
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,22 +20,36 @@ import (
 type subject struct {
 	name     string
 	replicas int
-	engine   string // of kvd; empty for a multiraft host
+	engine   string // of kvd; empty for the other programs
+	// snapshotBytes is that of kvd. Zero means 4 MiB.
+	snapshotBytes int
 }
 
 var subjects = []subject{
-	{"sole-btree", 1, "btree"},
-	{"sole-bbolt", 1, "bbolt"},
-	{"multiraft", 1, ""},
-	{"three-bbolt", 3, "bbolt"},
+	{name: "sole-btree", replicas: 1, engine: "btree"},
+	{name: "sole-bbolt", replicas: 1, engine: "bbolt"},
+	{name: "multiraft", replicas: 1},
+	{name: "three-bbolt", replicas: 3, engine: "bbolt"},
+}
+
+// boltnode has no defense against corruption, so it takes part only in TestFullPool.
+var boltnode = subject{name: "boltnode", replicas: 1}
+
+// slowdown is the factor for all timeouts. An emulated processor is that much slower, or more on a busy host.
+func slowdown() time.Duration {
+	if *kernel != "" {
+		return 10
+	}
+	return 1
 }
 
 // patience ends the wait for a process that hangs.
-const patience = time.Minute
+func patience() time.Duration { return time.Minute * slowdown() }
 
 // A process is one start of a replica.
 type process struct {
 	id     int
+	keys   string // what precedes a key in the path of a request
 	cmd    *exec.Cmd
 	done   chan struct{}
 	output bytes.Buffer // it may be read once done is closed
@@ -47,11 +63,19 @@ func (d *disk) replicaDir(id int) string { return filepath.Join(d.dir, fmt.Sprin
 
 func (s subject) command(id int, dir string) *exec.Cmd {
 	programs := os.Getenv(programsVariable)
+	if s.name == boltnode.name {
+		return exec.Command(filepath.Join(programs, "boltnode"), "-id", fmt.Sprint(id), "-dir", dir,
+			"-peer", peerAddress(id), "-http", clientAddress(id), "-founders", peerAddress(id))
+	}
 	if s.engine == "" {
 		return exec.Command(filepath.Join(programs, "host"), dir, peerAddress(id), clientAddress(id))
 	}
 
-	args := []string{"start", "--id", fmt.Sprint(id), "--dir", dir, "--engine", s.engine, "--snapshot-bytes", "4MiB"}
+	args := []string{"start", "--id", fmt.Sprint(id), "--dir", dir, "--engine", s.engine,
+		"--snapshot-bytes", fmt.Sprint(cmp.Or(s.snapshotBytes, 4<<20))}
+	if *kernel != "" && s.replicas > 1 { // otherwise a leader would lose its term in each slow sync
+		args = append(args, "--election-ticks", "300")
+	}
 	for member := 1; member <= s.replicas; member++ {
 		args = append(args, "--member", fmt.Sprintf("%d=%s,%s", member, peerAddress(member), clientAddress(member)))
 	}
@@ -65,7 +89,10 @@ type cluster []*process
 func (s subject) start(t *testing.T, d *disk) (c cluster) {
 	t.Cleanup(func() { c.stop(syscall.SIGKILL) })
 	for id := 1; id <= s.replicas; id++ {
-		p := &process{id: id, cmd: s.command(id, d.replicaDir(id)), done: make(chan struct{})}
+		p := &process{id: id, keys: "/v1/kv/", cmd: s.command(id, d.replicaDir(id)), done: make(chan struct{})}
+		if s.name == boltnode.name {
+			p.keys = "/keys/"
+		}
 		p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		p.cmd.Stdout = &p.output
 		p.cmd.Stderr = &p.output
@@ -99,6 +126,8 @@ func (c cluster) outputs() string {
 	return text.String()
 }
 
+func (c cluster) anyExited() bool { return slices.ContainsFunc(c, (*process).exited) }
+
 func (p *process) exited() bool {
 	select {
 	case <-p.done:
@@ -108,23 +137,24 @@ func (p *process) exited() bool {
 	}
 }
 
-// refusedWith reports whether p has exited by itself, without a crash, and has named a file.
-func (p *process) refusedWith(file string) bool {
+// refusedWith reports whether p has exited by itself, without a crash, and has named a cause, such as a file.
+func (p *process) refusedWith(cause string) bool {
 	if !p.exited() {
 		return false
 	}
 	output := p.output.String()
-	return p.cmd.ProcessState.ExitCode() > 0 && !strings.Contains(output, "goroutine ") && strings.Contains(output, file)
+	return p.cmd.ProcessState.ExitCode() > 0 && !strings.Contains(output, "goroutine ") && strings.Contains(output, cause)
 }
 
-var client = http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: writers}}
+var transport = &http.Transport{MaxIdleConnsPerHost: writers}
 
 // request makes one attempt. The status is zero if there was no complete response.
-func (p *process) request(method, path string, body []byte) (status int, response []byte) {
-	request, err := http.NewRequest(method, "http://"+clientAddress(p.id)+path, bytes.NewReader(body))
+func (p *process) request(method string, key int, body []byte) (status int, response []byte) {
+	request, err := http.NewRequest(method, fmt.Sprint("http://", clientAddress(p.id), p.keys, "key-", key), bytes.NewReader(body))
 	if err != nil {
 		panic(err)
 	}
+	client := http.Client{Timeout: patience(), Transport: transport}
 	r, err := client.Do(request)
 	if err != nil {
 		return 0, nil
@@ -140,7 +170,7 @@ func (p *process) request(method, path string, body []byte) (status int, respons
 
 // await repeats attempt until it succeeds. It returns an error if p exits first, or hangs.
 func (p *process) await(attempt func() bool) error {
-	for deadline := time.Now().Add(patience); !attempt(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(patience()); !attempt(); time.Sleep(5 * time.Millisecond * slowdown()) {
 		if p.exited() {
 			return fmt.Errorf("replica %d has exited", p.id)
 		}

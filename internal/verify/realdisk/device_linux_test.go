@@ -22,6 +22,7 @@ import (
 //     sectors or in blocks.
 //   - Without power, every request fails.
 //   - A request that touches a bad sector fails as a whole. A write cures an unreadable sector, as on a disk that remaps it.
+//   - The device is thinly provisioned: a block takes space in a pool from its first write on, and never returns it.
 //
 // The device has a process and a mount namespace of its own. A process that served a file system and also held its mount
 // could never exit, because the kernel would wait for it to answer the unmount's writes.
@@ -77,6 +78,9 @@ type Faults struct {
 	Unreadable, Unwritable []int64
 	// NoSpace makes the unwritable sectors fail with ENOSPC, as on a thinly provisioned volume.
 	NoSpace bool
+	// PoolLimited leaves the pool only PoolBlocks more blocks. A write that needs more than are left fails with ENOSPC.
+	PoolLimited bool
+	PoolBlocks  int
 	// PowerFor, if positive, is the number of the write or flush before which the power fails. Seed decides what is lost.
 	PowerFor int
 	Seed     uint64
@@ -86,7 +90,7 @@ type Faults struct {
 type Report struct {
 	Off     bool // the power has failed
 	Dropped int  // bytes that the power loss has cost
-	Errors  int  // requests that have met a bad sector
+	Errors  int  // requests that have met a bad sector or the full pool
 }
 
 // Device implements the FUSE file, and the calls with which a test controls it.
@@ -96,6 +100,7 @@ type Device struct {
 	flushed   image
 	unflushed []write
 	saved     image
+	allocated [deviceBytes / blockBytes]bool // Restore does not change it
 	faults    Faults
 	report    Report
 }
@@ -209,10 +214,35 @@ func (d *Device) write(p []byte, offset int64) syscall.Errno {
 		return syscall.EIO
 	}
 
+	if !d.allocate(offset, len(p)) {
+		d.report.Errors++
+		return syscall.ENOSPC
+	}
+
 	d.faults.Unreadable = slices.DeleteFunc(d.faults.Unreadable, within(offset, len(p)))
 	d.cached.write(p, offset)
 	d.unflushed = append(d.unflushed, write{offset, slices.Clone(p)})
 	return 0
+}
+
+// allocate takes the blocks from the pool that a write is the first to touch, and reports whether the pool has enough.
+func (d *Device) allocate(offset int64, bytes int) bool {
+	blocks := d.allocated[offset/blockBytes : (offset+int64(bytes)+blockBytes-1)/blockBytes]
+	needed := 0
+	for _, allocated := range blocks {
+		if !allocated {
+			needed++
+		}
+	}
+	if d.faults.PoolLimited && needed > d.faults.PoolBlocks {
+		return false
+	}
+
+	d.faults.PoolBlocks -= needed
+	for i := range blocks {
+		blocks[i] = true
+	}
+	return true
 }
 
 func (d *Device) flush() syscall.Errno {

@@ -119,6 +119,22 @@ func (d *disk) powerOff()    { check(d.t, d.device.Call("Device.PowerOff", struc
 func (d *disk) save()        { check(d.t, d.device.Call("Device.Save", struct{}{}, nil)) }
 func (d *disk) restore()     { check(d.t, d.device.Call("Device.Restore", struct{}{}, nil)) }
 
+// fillPool leaves the pool that many free blocks. It first writes back the file system's metadata, because the file system
+// gives up if such a write fails.
+func (d *disk) fillPool(freeBlocks int) {
+	root, err := os.Open(d.dir)
+	check(d.t, err)
+	defer root.Close()
+	check(d.t, unix.Syncfs(int(root.Fd())))
+	d.set(Faults{PoolLimited: true, PoolBlocks: freeBlocks})
+}
+
+// isWritable reports whether the file system still accepts changes.
+func (d *disk) isWritable() bool {
+	f, err := os.CreateTemp(d.dir, "probe")
+	return err == nil && errors.Join(f.Sync(), f.Close(), os.Remove(f.Name())) == nil
+}
+
 func (d *disk) report() (r Report) {
 	check(d.t, d.device.Call("Device.Report", struct{}{}, &r))
 	return r

@@ -23,8 +23,6 @@ type history [writers * keysPerWriter]struct {
 	acknowledged, sent uint64
 }
 
-func keyPath(key int) string { return fmt.Sprint("/v1/kv/key-", key) }
-
 // valueOf returns a version of a key's value. It cannot be compressed, and its size varies from a part of a block to many.
 func valueOf(key int, version uint64) []byte {
 	var seed [32]byte
@@ -64,7 +62,7 @@ func (h *history) put(p *process, key int, stop func() bool) error {
 	k := &h[key]
 	err := p.await(func() bool {
 		k.sent++
-		status, _ := p.request(http.MethodPut, keyPath(key), valueOf(key, k.sent))
+		status, _ := p.request(http.MethodPut, key, valueOf(key, k.sent))
 		if status/100 == 2 {
 			k.acknowledged = k.sent
 		}
@@ -86,7 +84,7 @@ func (h *history) verify(p *process, stop func() bool) error {
 		var value []byte
 		answered := func() bool { return status == http.StatusOK || status == http.StatusNotFound }
 		err := p.await(func() bool {
-			status, value = p.request(http.MethodGet, keyPath(key), nil)
+			status, value = p.request(http.MethodGet, key, nil)
 			return answered() || stop()
 		})
 		if err != nil {

@@ -22,11 +22,13 @@ import (
 var (
 	firstSeed = flag.Uint64("base", 1, "the first seed")
 	seeds     = flag.Uint64("seeds", 0, "the number of seeds of each test (default: 8, or 56 with SEAWORTHY_FULL=1)")
+	period    = flag.Duration("for", 0, "instead of -seeds, how long each test keeps starting new seeds")
+	kernel    = flag.String("kernel", "", "run in QEMU, under the kernel that .ci/long-term-kernel has put in this `directory`")
 	commit    = flag.String("commit", "", "test the programs of this commit instead of the working tree")
 	noFsync   = flag.Bool("no-fsync", false, "test programs whose log never calls fsync, which must fail")
 )
 
-// The test binary starts itself twice: in new namespaces for the tests, and as the server of each device.
+// The test binary starts itself twice: in new namespaces or a guest for the tests, and as the server of each device.
 const (
 	programsVariable = "REALDISK_PROGRAMS" // the directory with the programs under test
 	deviceVariable   = "REALDISK_DEVICE"   // the directory in which to serve a device
@@ -50,6 +52,12 @@ func TestMain(m *testing.M) {
 	}
 
 	flag.Parse()
+	if *kernel != "" {
+		if err := runInGuest(); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	unavailable = checkMachine()
 	if unavailable != nil {
 		os.Exit(m.Run())
@@ -59,11 +67,18 @@ func TestMain(m *testing.M) {
 	}
 }
 
+// childCommand returns a command that ends with this process.
+func childCommand(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
+
 // inNamespaces returns a command that has its own mounts and its own loopback interface. Its mounts end with it, and no
 // other program uses its ports.
 func inNamespaces(name string, args ...string) *exec.Cmd {
-	cmd := exec.Command(name, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	cmd := childCommand(name, args...)
+	cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS | syscall.CLONE_NEWNET
 	return cmd
 }
 
@@ -116,7 +131,9 @@ func raiseLoopback() error {
 	return unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, request)
 }
 
-// buildPrograms builds kvd and host in dir.
+var programPackages = []string{"./cmd/kvd", "./cmd/host", "./examples/boltnode"}
+
+// buildPrograms builds programPackages in dir.
 func buildPrograms(dir string) error {
 	here, err := os.Getwd()
 	if err != nil {
@@ -153,7 +170,8 @@ func buildPrograms(dir string) error {
 		return err
 	}
 
-	build := exec.Command("go", "build", "-C", library, "-pgo=off", "-overlay", overlayFile, "-o", dir, "./cmd/kvd", "./cmd/host")
+	build := exec.Command("go", "build", "-C", library, "-pgo=off", "-overlay", overlayFile, "-o", dir)
+	build.Args = append(build.Args, programPackages...)
 	build.Stderr = os.Stderr
 	return build.Run()
 }

@@ -127,7 +127,7 @@ func (r *run) tryUnwritable() {
 	r.disk.set(Faults{Unwritable: []int64{bad.onDevice}})
 
 	when := fmt.Sprint("with the unwritable sector ", bad)
-	err := r.history.write(c[0], 30, func() bool { return slices.ContainsFunc(c, (*process).exited) })
+	err := r.history.write(c[0], 30, c.anyExited)
 	cause := filepath.Base(bad.path)
 	if _, err := os.Stat(bad.path); err != nil { // the file is gone, and any other may have got the sector
 		cause = syscall.EIO.Error()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
@@ -23,13 +24,16 @@ type run struct {
 }
 
 // forEachSeed calls test with an empty file system. Any eight consecutive seeds have each subject on each file system.
-func forEachSeed(t *testing.T, test func(*run)) {
+func forEachSeed(t *testing.T, test func(*run)) { forEachSeedOf(t, subjects, test) }
+
+// forEachSeedOf is like forEachSeed, with other subjects.
+func forEachSeedOf(t *testing.T, subjects []subject, test func(*run)) {
 	if unavailable != nil {
 		t.Skip(unavailable)
 	}
 
 	counts := map[string]int{}
-	for i := range cmp.Or(*seeds, testsize.Scale[uint64](8, 8, 56)) {
+	for i, began := uint64(0), time.Now(); isWanted(i, began); i++ {
 		seed := *firstSeed + i
 		fs := fileSystems[seed%uint64(len(fileSystems))]
 		s := subjects[seed/uint64(len(fileSystems))%uint64(len(subjects))]
@@ -37,13 +41,32 @@ func forEachSeed(t *testing.T, test func(*run)) {
 			test(&run{T: t, subject: s, random: rand.New(rand.NewPCG(seed, 0)), disk: newDisk(t, fs), counts: counts})
 		})
 		if !passed {
-			t.Logf("to repeat it: go test -C internal/verify/realdisk -run '^%s$' -base %d -seeds 1", t.Name(), seed)
+			t.Logf("to repeat it: go test -C internal/verify/realdisk -run '^%s$' -base %d -seeds 1%s", t.Name(), seed, setUpFlags())
 		}
 	}
 
 	for _, situation := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%4d  %s", counts[situation], situation)
 	}
+}
+
+// isWanted reports whether a test that has run that many seeds takes another.
+func isWanted(done uint64, began time.Time) bool {
+	if *period != 0 {
+		return time.Since(began) < *period
+	}
+	return done < cmp.Or(*seeds, testsize.Scale[uint64](8, 8, 56))
+}
+
+// setUpFlags returns the flags that select the programs and the kernel.
+func setUpFlags() (flags string) {
+	if *commit != "" {
+		flags += " -commit " + *commit
+	}
+	if *kernel != "" {
+		flags += " -timeout 0 -kernel " + *kernel
+	}
+	return flags
 }
 
 // faultsPerSeed is how many sectors or power losses a seed tries. Fewer are the first ones of the same sequence.

@@ -25,6 +25,9 @@ import (
 
 var groups = []string{"north", "east", "south", "west"}
 
+// requestTimeout ends a request to a group that waits for disk space.
+const requestTimeout = 3 * time.Second
+
 func check(err error) {
 	if err != nil {
 		log.Fatal(err)
@@ -92,11 +95,13 @@ func call(host *multiraft.Host, r *http.Request) (reply kv.Reply, err error) {
 		return reply, err
 	}
 
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
 	var result server.Result
 	if r.Method == http.MethodPut {
-		result, err = group.Submit(r.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: key, Value: value}))
+		result, err = group.Submit(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: key, Value: value}))
 	} else {
-		result, err = group.SubmitRead(r.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: key}), server.Linearizable)
+		result, err = group.SubmitRead(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: key}), server.Linearizable)
 	}
 	if err != nil {
 		return reply, err
