@@ -131,7 +131,7 @@ func (o *opener) open(host replica.Host) (err error) {
 	o.founders = intro.Founders(&founders)
 	if isNew {
 		// Either update marks the directory as used. If the log is missing later, the replica has lost its votes.
-		if c.env.Seat != nil && c.env.Seat.Moved {
+		if c.env.FounderMoved || (c.env.Seat != nil && c.env.Seat.Moved) {
 			o.moving = true
 			return o.announceMove()
 		}

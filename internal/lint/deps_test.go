@@ -113,7 +113,7 @@ server < server/multiraft/internal/tasks < server/multiraft/internal/exchange < 
 server/internal/datadir < server/multiraft/internal/trash < server/multiraft
 server < server/multiraft < examples/sharded
 server < examples/bank
-server < server/named
+internal/serverenv, server/internal/datadir, server < server/named
 internal/verify/loopback < cmd/kvd, kvserver, nemesis, internal/verify/nginx
 recording < cmd/simrun
 internal/cmdline, internal/cputime < cmd/kvd

@@ -22,6 +22,9 @@ type Env struct {
 	// Seat, if not nil, has the budgets and the time base of a multiraft.Host. The host then also supplies the inbound
 	// streams, and the server has no listener.
 	Seat *Seat
+	// FounderMoved is set if Config.Founding has an earlier address of this replica than Config.Address. Only its first start
+	// needs that.
+	FounderMoved bool
 	// CheckMove, if not nil, returns an error if Config.Address has changed to one that must stay out of the membership.
 	// The server itself understands only the part that peers dial.
 	CheckMove func(members *core.Configuration) error

@@ -3,8 +3,10 @@ package named
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -23,20 +25,42 @@ type Config[M replica.StateMachine] struct {
 	Server server.Config
 	// NewMachine returns the state machine for each replica that the node starts, after the previous replica has stopped.
 	// The machine must be empty, unless it is a replica.Persistent with its files in dir, which belongs to one replica.
-	// If it is an io.Closer, the node closes it after its replica.
+	// The node creates dir, and deletes it with that replica. If the machine is an io.Closer, the node closes it after its
+	// replica.
 	NewMachine func(dir string) (M, error)
-	// Join lists peer addresses at which the node asks to become a member. It may include the node's own.
+	// ClusterName keeps the node out of other deployments, which reach it when an address is reused: it joins and admits
+	// only nodes with the same ClusterName. It has at most 255 bytes of UTF-8, and the empty name is compared like any
+	// other. Members of one cluster do not compare it, so a rolling restart can set or change it.
+	ClusterName string
+	// Founders names up to 15 initial voters of a new cluster, in the same order on every node. The first one founds the
+	// cluster once all the others have answered that they have none, so they must all run at the same time. A node that is not
+	// listed only joins. Founders can stay set, and can be set for an existing cluster: it founds nothing while any of
+	// those nodes has its directory.
+	//
+	// A single name has no witness, and so means Bootstrap at that node, with its risks.
+	Founders []string
+	// Join lists peer addresses at which the node looks for the founders, or for members that can admit it. It may include the
+	// node's own. With Founders, one address is enough, such as that of any founder or of a load balancer, and addresses
+	// that do not answer are harmless.
 	Join []string
+	// Discover, if set, returns further addresses like those in Join, for example from DNS or gossip. They may be incomplete
+	// or stale. The node calls Discover from one goroutine, up to twice a second while it lacks a cluster, a leader or a
+	// member, and possibly before Start has returned. Discover must return when ctx is done, which is after two seconds.
+	Discover func(ctx context.Context) []string
+	// Import, if set, supplies the state with which the node founds the cluster. It creates first.Dir for first.ID,
+	// first.Cluster and first.Address, with server.Restore, server.Import or the Import of adapter/hashicorp.
+	//
+	// Set it only on the first of the Founders. That node then starts as the only voter, and serves once a second founder
+	// votes. Nothing is founded while another founder has Import too, because their states may differ. For the same reason, a
+	// node with Import and Bootstrap founds nothing while another one in Join has Bootstrap.
+	Import func(first server.Config) error
 	// Bootstrap lets a node that has never had a replica found a cluster. It does so only if every node in Join answers
 	// that it has no cluster, and no member contacts it for a second after it has reached itself at its address. Otherwise
 	// it joins. Of several such nodes that list each other, the one with the lowest name founds the cluster.
 	//
-	// Without Join, a wiped node that no member reaches founds a second cluster, so set Bootstrap only for the first start.
+	// Deprecated: Use Founders. Bootstrap takes silence for permission, so it founds a second cluster unless Join has a
+	// fixed address of every node. The node logs a warning at each start.
 	Bootstrap bool
-	// Import, if set, supplies the state with which Bootstrap founds the cluster. It creates first.Dir for first.ID,
-	// first.Cluster and first.Address, with server.Restore, server.Import or the Import of adapter/hashicorp. Only that node
-	// may have Bootstrap: it founds nothing while another one in Join has it too, because their states may differ.
-	Import func(first server.Config) error
 }
 
 // complete validates c, and fills in its defaults.
@@ -59,7 +83,55 @@ func (c *Config[M]) complete() error {
 	first := c.replica(record{Cluster: 1, ID: 1})
 	first.Dir = s.Dir
 	first.Machine = struct{ replica.StateMachine }{}
-	return errors.Join(checkName(c.Name), first.Check())
+	err := errors.Join(checkName(c.Name), c.checkFounding(), first.Check())
+	if err != nil {
+		return err
+	}
+
+	c.Join = slices.Clone(c.Join)
+	c.Founders = slices.Clone(c.Founders)
+	if len(c.Founders) == 1 {
+		c.Bootstrap = c.Founders[0] == c.Name
+		c.Founders = nil
+	}
+	return nil
+}
+
+const (
+	// These bounds keep a message that lists all founders below messageBytesMax.
+	foundersMax         = 15
+	clusterNameBytesMax = 255
+)
+
+// checkFounding validates ClusterName and Founders.
+func (c *Config[M]) checkFounding() error {
+	switch {
+	case len(c.ClusterName) > clusterNameBytesMax || !utf8.ValidString(c.ClusterName):
+		return fmt.Errorf("named: ClusterName must be UTF-8 of at most %d bytes", clusterNameBytesMax)
+	case len(c.Founders) > 0 && c.Bootstrap:
+		return errors.New("named: Founders replaces Bootstrap, so leave Bootstrap unset")
+	case len(c.Founders) > foundersMax:
+		return fmt.Errorf("named: Founders has %d names, but may have only %d; further nodes can join", len(c.Founders), foundersMax)
+	}
+
+	for i, name := range c.Founders {
+		err := checkName(name)
+		if err != nil {
+			return fmt.Errorf("%w (in Founders)", err)
+		}
+		if slices.Contains(c.Founders[:i], name) {
+			return fmt.Errorf("named: Founders has %q twice", name)
+		}
+	}
+	return nil
+}
+
+// isFounder reports whether the name is one of several Founders.
+func (c *Config[M]) isFounder(name string) bool { return slices.Contains(c.Founders, name) }
+
+// seeksCluster reports whether a new node can become a member without a call of Add.
+func (c *Config[M]) seeksCluster() bool {
+	return c.Bootstrap || c.isFounder(c.Name) || len(c.Join) > 0 || c.Discover != nil
 }
 
 // replica returns the settings of a replica, without its state machine.

@@ -19,6 +19,7 @@ import (
 //	node.json                   the record
 //	replica-ID-CLUSTER/raft     a replica's data directory
 //	replica-ID-CLUSTER/state    the files of its state machine, if any
+//	replica-ID-CLUSTER/second   if it exists, the reason why the replica must not start; see checkRecall
 //
 // The record exists before any replica. It names a replica after that replica's files are durable, and before the replica
 // gets a connection or a request. So a replica that the record names must have files, and a later one has promised nothing.
@@ -28,6 +29,7 @@ const (
 	replicaPrefix = "replica-"
 	raftName      = "raft"
 	stateName     = "state"
+	secondName    = "second"
 )
 
 // record says which replica a node has. Cluster and ID are zero until it has had one.
@@ -37,6 +39,10 @@ type record struct {
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
 	Voted   bool           `json:"voted"` // the node has seen the replica become a voter
+
+	// A build that does not know the next two fields drops them when it records a replica, which is safe.
+	Token    uint64    `json:"token,omitempty"`    // random; identifies a founder's directory until it has had a replica
+	Founding *founding `json:"founding,omitempty"` // set if the replica is one of several initial voters
 }
 
 func (r record) dir() string {
@@ -51,12 +57,9 @@ func (r record) save(dir string) error {
 	return osfs.ReplaceFile(filepath.Join(dir, recordName), append(text, '\n'))
 }
 
-// loadRecord returns the record in a locked directory, and creates it if the directory is new.
-func loadRecord(dir, name string) (r record, err error) {
+// readRecord returns the record in a directory. The error matches fs.ErrNotExist if there is none.
+func readRecord(dir string) (r record, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, recordName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return createRecord(dir, name)
-	}
 	if err != nil {
 		return r, err
 	}
@@ -67,11 +70,27 @@ func loadRecord(dir, name string) (r record, err error) {
 		return r, refuseDir("%s was written by a newer version (format %d): run that version", dir, r.Format)
 	case err != nil || r.Format != recordFormat || (r.ID == 0) != (r.Cluster == 0):
 		return r, refuseDir("%s in %s is corrupt. %s", recordName, dir, wipeAdvice)
+	}
+	return r, nil
+}
+
+// loadRecord returns the record with which a node starts in a locked directory, and creates it if the directory is new.
+func loadRecord(dir, name string) (record, error) {
+	r, err := readRecord(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return createRecord(dir, name)
+	case err != nil:
+		return r, err
 	case r.Name != name:
 		return r, refuseDir("%s belongs to the node %q, not %q: each node needs its own directory", dir, r.Name, name)
 	}
 
 	if r.ID != 0 {
+		err := r.checkNotSecond(dir)
+		if err != nil {
+			return r, err
+		}
 		files, err := os.ReadDir(r.path(dir, raftName))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return r, err
@@ -84,12 +103,12 @@ func loadRecord(dir, name string) (r record, err error) {
 }
 
 func createRecord(dir, name string) (record, error) {
-	replicas, err := replicaDirs(dir)
+	replicas, err := storedReplicas(dir)
 	if err != nil {
 		return record{}, err
 	}
 	if len(replicas) > 0 {
-		return record{}, refuseDir("%s has %s, but no %s. %s", dir, replicas[0], recordName, wipeAdvice)
+		return record{}, refuseDir("%s has %s, but no %s. %s", dir, replicas[0].dir(), recordName, wipeAdvice)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "replica.json")); err == nil {
 		return record{}, refuseDir("%s holds a replica without a name. To give its cluster names, make a backup, and "+
@@ -100,47 +119,33 @@ func createRecord(dir, name string) (record, error) {
 	return r, r.save(dir)
 }
 
-// replicaDirs returns the names of the replicas' directories.
-func replicaDirs(dir string) (names []string, err error) {
+// storedReplicas returns the cluster and the ID of each replica that has a directory.
+func storedReplicas(dir string) (replicas []record, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		var r record
-		_, _ = fmt.Sscanf(strings.TrimPrefix(e.Name(), replicaPrefix), "%d-%x", &r.ID, &r.Cluster)
-		if e.Name() == r.dir() {
-			names = append(names, e.Name())
+		r, ok := parseReplicaDir(e.Name())
+		if ok {
+			replicas = append(replicas, r)
 		}
 	}
-	return names, err
+	return replicas, err
+}
+
+// parseReplicaDir is the inverse of record.dir.
+func parseReplicaDir(name string) (r record, ok bool) {
+	_, _ = fmt.Sscanf(strings.TrimPrefix(name, replicaPrefix), "%d-%x", &r.ID, &r.Cluster) // the comparison finds any error
+	return r, name == r.dir()
 }
 
 // removeOtherReplicas deletes the directories of all replicas but r.
 func (r record) removeOtherReplicas(dir string) error {
-	names, err := replicaDirs(dir)
-	for _, name := range names {
-		if name != r.dir() {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+	replicas, err := storedReplicas(dir)
+	for _, other := range replicas {
+		if other.dir() != r.dir() {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, other.dir())))
 		}
 	}
 	return err
-}
-
-// checkNotMigrating refuses to found an empty cluster beside the files of hashicorp/raft. Package server cannot see them
-// from a replica's subdirectory.
-func checkNotMigrating(dir string) error {
-	find := func(pattern string) []string {
-		found, _ := fs.Glob(os.DirFS(dir), pattern)
-		return found
-	}
-	found := append(find("raft.db"), find("snapshots/[0-9]*-[0-9]*-"+strings.Repeat("[0-9]", 13)+"/meta.json")...)
-	if find("stable.dat") != nil {
-		found = append(found, find("logs.dat")...)
-	}
-
-	if len(found) > 0 {
-		return refuseDir("%s has %s of hashicorp/raft, and a new cluster would start without that data. Set Config.Import, "+
-			"or choose another directory", dir, found[0])
-	}
-	return nil
 }
 
 const wipeAdvice = "Put the files back or, if a majority of the voters has its data, empty the node's directory to let it return"

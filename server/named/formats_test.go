@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -20,6 +21,17 @@ var sampleMessages = []message{
 	{Kind: kindAnswer, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, Removed: true, Granted: 4},
 	{Kind: kindAnswer, Name: "a", Address: "a:7000", Process: 7, Error: "why", Refused: true, NameTaken: true},
 	{Kind: kindAnswer, Name: "a", Address: "a:7000", Process: 7, Founder: true, Imports: true},
+}
+
+var sampleFounding = &founding{Voters: []initialVoter{{11, "a:7000 name=a"}, {13, "b:7000 name=b b:8000"}}}
+
+var foundingMessages = []message{
+	{Kind: kindAnswer, Name: "b", Address: "b:7000", Process: 8, ClusterName: "staging", FoundersHash: 5, Token: 13, Migrating: true,
+		FirstFounder: "a:7000"},
+	{Kind: kindAnswer, Name: "a", Address: "a:7000", Process: 7, Awaits: "b c"},
+	{Kind: kindAnswer, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, Granted: 2, Founding: sampleFounding},
+	{Kind: kindInvite, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, AdmitsFounders: true, Recalls: "b"},
+	{Kind: kindAnswer, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, Error: "why", NoLeader: true},
 }
 
 // No line of the golden file may change: nodes of earlier releases have stored and send these bytes.
@@ -47,6 +59,24 @@ func TestGoldenFormats(t *testing.T) {
 	if back, err := loadRecord(dir, "a"); err != nil || back != r {
 		t.Errorf("%+v loads as %+v, %v", r, back, err)
 	}
+
+	for _, m := range foundingMessages {
+		fmt.Fprintf(&got, "message %q\n", encode(&m))
+		if back, err := decode(bytes.NewReader(encode(&m))); err != nil || !reflect.DeepEqual(*back, m) {
+			t.Errorf("%+v decodes as %+v, %v", m, back, err)
+		}
+	}
+	initial := r
+	initial.Founding = sampleFounding
+	for _, r := range []record{{Format: 1, Name: "a", Token: 11}, initial} {
+		check(t, r.save(dir))
+		fmt.Fprintf(&got, "%s %q\n", recordName, must(os.ReadFile(filepath.Join(dir, recordName))))
+		if back, err := loadRecord(dir, "a"); err != nil || !reflect.DeepEqual(back, r) {
+			t.Errorf("%+v loads as %+v, %v", r, back, err)
+		}
+	}
+	fmt.Fprintf(&got, "file %s/%s\n", r.dir(), secondName)
+	fmt.Fprintf(&got, "founders %d\n", (&Config[*register]{Name: "a", Founders: []string{"a", "b"}}).foundersHash())
 
 	const golden = "testdata/formats.golden"
 	if *update {

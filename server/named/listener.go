@@ -61,7 +61,7 @@ func (n *Node[M]) route(raw net.Conn) {
 	if r == nil {
 		_, _, err := server.Caller(c)
 		if err == nil {
-			n.clusterExists.Store(true)
+			n.noteReplicaCall()
 		}
 		return
 	}
@@ -73,13 +73,15 @@ func (n *Node[M]) route(raw net.Conn) {
 // serve performs the exchange that another node has begun.
 func (n *Node[M]) serve(ctx context.Context, c net.Conn) {
 	m, err := receive(c)
+	if err == nil {
+		err = n.checkClusterName(m)
+	}
+
 	switch {
 	case err != nil:
 		_ = send(c, n.answer(err))
 	case m.Kind == kindAsk:
-		answer := n.answer(nil)
-		answer.Removed = n.knowsRemoved(ctx, m)
-		_ = send(c, answer)
+		_ = send(c, n.answerAsk(ctx, m))
 	case m.Kind == kindInvite:
 		n.acceptInvitation(ctx, c, m)
 	case m.Kind == kindJoin:
@@ -87,6 +89,25 @@ func (n *Node[M]) serve(ctx context.Context, c net.Conn) {
 	default:
 		_ = send(c, n.answer(refuse("named: unknown request %q", m.Kind)))
 	}
+}
+
+// answerAsk describes this node to another, and notes what the question shows about that one.
+func (n *Node[M]) answerAsk(ctx context.Context, asker *message) *message {
+	answer := n.answer(nil)
+	answer.Removed = n.knowsRemoved(ctx, asker)
+	if asker.Process == n.process { // a load balancer has led the node to itself
+		return answer
+	}
+
+	// The address is read before this question can update it, so that a second node with the first founder's name hears of
+	// the other.
+	if len(n.config.Founders) > 0 && n.config.Founders[0] != n.config.Name {
+		answer.FirstFounder = n.addresses.of(n.config.Founders[0])
+	}
+	answer.Awaits = n.awaitedFounders()
+	n.meet(asker)
+	n.bootstrap.noteAsker(asker)
+	return answer
 }
 
 // port is the listener of one replica.

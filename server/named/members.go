@@ -14,58 +14,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// A Member is a node in the membership.
-type Member struct {
-	// Name and Address are the node's Config.Name and Config.Server.Address.
-	Name, Address string
-	// Voter is unset while the member catches up.
-	Voter, Leader bool
-}
-
-// Members returns the latest membership that this node knows, or the error of [Node.Replica]. It contacts no other node.
-func (n *Node[M]) Members(ctx context.Context) ([]Member, error) {
-	r, err := n.serving()
-	if err != nil {
-		return nil, err
-	}
-	status, err := r.Status(ctx)
-
-	var members []Member
-	for _, m := range status.Configuration.Members {
-		name, address := splitMember(m)
-		members = append(members, Member{Name: name, Address: address, Voter: status.Configuration.Votes(m.ID), Leader: m.ID == status.Leader})
-	}
-	return members, err
-}
-
-// Leader returns the leader among [Node.Members], or server.ErrNotLeader if this node knows none.
-func (n *Node[M]) Leader(ctx context.Context) (Member, error) {
-	members, err := n.Members(ctx)
-	if err != nil {
-		return Member{}, err
-	}
-	if i := slices.IndexFunc(members, func(m Member) bool { return m.Leader }); i >= 0 {
-		return members[i], nil
-	}
-	return Member{}, server.ErrNotLeader
-}
-
 // Add makes the node with that name, which runs at the peer address, a member, and waits until it votes and serves. Add
 // is idempotent, works at any member, and may run concurrently with other changes. It replaces a member of that name at
 // another address, unless that one is alive; the error is then [ErrNameTaken]. If a member with another name
 // has the address, the error is server.ErrAddress, and you must remove that member first.
 //
 // Add retries until ctx is done, and then returns server.ErrUnknown: the node may still become a member. It returns
-// [ErrNotMember] if this node is not one and, unless it is starting or joining, does so at once.
+// [ErrNotMember] if this node is not one and, unless it is starting or joining, does so at once. Whatever the result, a
+// node that lacks a leader looks for its peers at the address from then on.
 func (n *Node[M]) Add(ctx context.Context, name, address string) error {
 	if _, _, err := net.SplitHostPort(peerAddress(address)); err != nil && n.config.Server.Dial == nil {
 		return fmt.Errorf("%w: cannot add %q: %w", server.ErrAddress, name, err)
 	}
-	return n.retry(ctx, func(ctx context.Context, _ *running[M]) error { return n.invite(ctx, name, address, byAdd) })
+
+	// If a majority has moved, there is no leader until the nodes have found each other. Founders must meet before that too.
+	if n.running() != nil || n.config.isFounder(n.config.Name) {
+		n.addresses.note(name, address)
+	}
+	return n.retry(ctx, func(ctx context.Context, _ *running[M]) error {
+		return n.invite(ctx, n.describe(kindInvite), name, address, byAdd)
+	})
 }
 
 // Remove removes the member with that name, which may be this node, and succeeds if there is none. It works at any
-// member, and retries as [Node.Add] does. The last voter cannot be removed.
+// member, and retries as [Node.Add] does. The last voter cannot be removed. A removed node joins again at its next start.
 func (n *Node[M]) Remove(ctx context.Context, name string) error {
 	var leaving *running[M]
 	err := n.retry(ctx, func(ctx context.Context, r *running[M]) error {
@@ -107,7 +79,7 @@ func (n *Node[M]) retry(ctx context.Context, try func(context.Context, *running[
 			}
 		}
 
-		mayServe := n.running() != nil || (n.joining.Load() && (n.config.Bootstrap || len(n.config.Join) > 0))
+		mayServe := n.running() != nil || (n.joining.Load() && n.config.seeksCluster())
 		if mayServe && sleep(ctx, pause) {
 			continue
 		}
@@ -134,9 +106,9 @@ const (
 )
 
 // invite has the node at address ask to join, and answers it. It returns nil only if that node already serves.
-func (n *Node[M]) invite(ctx context.Context, name, address string, by initiative) error {
+func (n *Node[M]) invite(ctx context.Context, invitation *message, name, address string, by initiative) error {
 	return n.exchange(ctx, address, exchangeTimeout, func(ctx context.Context, c net.Conn) error {
-		joiner, err := call(c, n.describe(kindInvite), kindJoin)
+		joiner, err := n.call(c, invitation, kindJoin)
 		if err != nil {
 			return err
 		}
@@ -153,7 +125,9 @@ func (n *Node[M]) recall(status *server.Status) {
 	var inviting sync.WaitGroup
 	for _, m := range status.Configuration.Members {
 		if name, address := splitMember(m); name != "" && !isConnected(status, m.ID) {
-			inviting.Go(func() { _ = n.invite(n.ctx, name, address, byLeader) })
+			invitation := n.describe(kindInvite)
+			invitation.Recalls = name
+			inviting.Go(func() { _ = n.invite(n.ctx, invitation, name, address, byLeader) })
 		}
 	}
 	inviting.Wait()
@@ -161,9 +135,15 @@ func (n *Node[M]) recall(status *server.Status) {
 
 // admit answers a join. It returns nil only if the joiner already serves as a member.
 func (n *Node[M]) admit(ctx context.Context, c net.Conn, joiner *message, by initiative) error {
-	granted, err := n.grant(ctx, joiner, by)
+	var err error
+	granted, founding := n.reservation(ctx, joiner)
+	if granted == 0 {
+		granted, err = n.grant(ctx, joiner, by)
+	}
+
 	answer := n.answer(err)
 	answer.Granted = granted
+	answer.Founding = founding
 	answer.Removed = granted != 0 && joiner.ID != 0
 	_ = send(c, answer) // if it is lost, the joiner does not serve
 
@@ -176,7 +156,7 @@ func (n *Node[M]) admit(ctx context.Context, c net.Conn, joiner *message, by ini
 // grant adds a learner for the joiner, in place of any member with its name, and returns the learner's ID. It returns zero
 // if the joiner's replica is a member.
 func (n *Node[M]) grant(ctx context.Context, joiner *message, by initiative) (core.ReplicaID, error) {
-	r, err := n.serving()
+	r, err := n.admitting(joiner)
 	if err != nil {
 		return 0, err
 	}
@@ -214,17 +194,64 @@ func (n *Node[M]) grant(ctx context.Context, joiner *message, by initiative) (co
 	if err != nil {
 		return 0, err
 	}
-	for _, m := range c.Members {
-		if name, address := splitMember(m); name != joiner.Name && peerAddress(address) == peerAddress(joiner.Address) {
-			return 0, refuse("%w: the member %q has the address %q of %q; remove that member first", server.ErrAddress, name,
-				peerAddress(address), joiner.Name)
-		}
+	moves, err := n.freeAddress(ctx, c, joiner)
+	if err != nil {
+		return 0, err
 	}
-	err = change(ctx, r.Server, &status, operations...)
+	err = change(ctx, r.Server, &status, append(operations, moves...)...)
 	if err != nil {
 		return 0, err
 	}
 	return id, nil
+}
+
+// admitting returns the replica through which this node can admit the joiner.
+func (n *Node[M]) admitting(joiner *message) (*running[M], error) {
+	r := n.running()
+	if r != nil && r.admitsFounders.Load() && n.config.isFounder(joiner.Name) {
+		return r, nil
+	}
+	return n.serving()
+}
+
+// freeAddress returns the updates that must accompany the joiner's move to its address, or an error if another member
+// keeps that address.
+//
+// If b and c have exchanged their addresses, neither can move before the other, so one change moves both. A longer cycle
+// is found in the same way: ask who is at the address that the joiner leaves, then at the address that this member has
+// left, and so on, until the member answers whose address the joiner wants.
+func (n *Node[M]) freeAddress(ctx context.Context, c *core.Configuration, joiner *message) ([]core.Operation, error) {
+	at := slices.IndexFunc(c.Members, func(m core.Member) bool {
+		name, address := splitMember(m)
+		return name != joiner.Name && peerAddress(address) == peerAddress(joiner.Address)
+	})
+	if at < 0 {
+		return nil, nil
+	}
+	occupant := c.Members[at]
+
+	var moves []core.Operation
+	left, isMember := findMember(c, joiner.Name)
+	for isMember && len(moves) < len(c.Members) {
+		other, err := n.ask(ctx, left.Address)
+		if err != nil || peerAddress(other.Address) != peerAddress(left.Address) {
+			break
+		}
+		if other.Cluster != 0 && other.Cluster != n.describe(kindAsk).Cluster { // it only has a member's name
+			break
+		}
+
+		left, isMember = findMember(c, other.Name)
+		moves = append(moves, core.Operation{Kind: confchange.Update, ID: left.ID,
+			Address: memberAddress(other.Name, other.Address), Priority: left.Priority})
+		if left.ID == occupant.ID {
+			return moves, nil
+		}
+	}
+
+	name, _ := splitMember(occupant)
+	return nil, refuse("%w: the member %q has the address %q of %q; remove that member first", server.ErrAddress, name,
+		peerAddress(occupant.Address), joiner.Name)
 }
 
 // checkWaiting returns an error unless the joiner is at its address, and still waits for the answer to this join.
@@ -243,15 +270,24 @@ func (n *Node[M]) checkWaiting(ctx context.Context, joiner *message) error {
 // members that it knows, and it knows none until a leader has reached it.
 func (n *Node[M]) maybeRelocate(ctx context.Context, r *running[M], status *server.Status, joiner *message) error {
 	member := status.Configuration.Member(joiner.ID)
-	if status.Configuration.Votes(joiner.ID) || peerAddress(member.Address) == peerAddress(joiner.Address) {
+	if peerAddress(member.Address) == peerAddress(joiner.Address) {
+		return nil
+	}
+	if status.Configuration.Votes(joiner.ID) { // it updates its address itself, once any member has reached it
+		r.Locate(joiner.ID, peerAddress(joiner.Address))
 		return nil
 	}
 	err := n.checkWaiting(ctx, joiner)
 	if err != nil {
 		return err
 	}
-	return change(ctx, r.Server, status, core.Operation{Kind: confchange.Update, ID: joiner.ID,
+	moves, err := n.freeAddress(ctx, &status.Configuration, joiner)
+	if err != nil {
+		return err
+	}
+	moves = append(moves, core.Operation{Kind: confchange.Update, ID: joiner.ID,
 		Address: memberAddress(joiner.Name, joiner.Address), Priority: member.Priority})
+	return change(ctx, r.Server, status, moves...)
 }
 
 // checkVacant returns an error unless the joiner may replace the member that has its name.

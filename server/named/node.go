@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,9 @@ var (
 	// ErrNotMember means that the node has not joined yet, is catching up, or was removed. The request had no effect.
 	// The error also matches server.ErrNotLeader.
 	ErrNotMember error = notMember{}
+	// ErrRemoved means that the node was removed while it ran, and stays out until it is added or restarted. The error also
+	// matches [ErrNotMember].
+	ErrRemoved = fmt.Errorf("%w: %v", ErrNotMember, errRemoved)
 	// ErrNameTaken means that another node has the name. A node that gets it for its own request to join stops.
 	ErrNameTaken = errors.New("named: another node has this name")
 )
@@ -31,8 +33,9 @@ func (notMember) Unwrap() error { return server.ErrNotLeader }
 
 // A Node runs at most one replica at a time, under its name. Its methods are safe for concurrent use.
 type Node[M replica.StateMachine] struct {
-	config  Config[M]
-	process uint64
+	config    Config[M]
+	process   uint64
+	migrating bool // see message
 
 	ctx      context.Context // done when the node begins to stop
 	stop     context.CancelCauseFunc
@@ -43,14 +46,18 @@ type Node[M replica.StateMachine] struct {
 	// described itself. It is a channel because the wait for it can be canceled.
 	turn chan struct{}
 
-	joining       atomic.Bool // the node has not been a member since Start, so it asks to become one
-	clusterExists atomic.Bool // the node has heard of a cluster, so it must not found one
+	joining atomic.Bool // the node has not been a member since Start, so it asks to become one
+
+	addresses  addressBook
+	bootstrap  bootstrapState
+	leadership leadershipFeed
 
 	mu      sync.Mutex
 	record  record
 	current *running[M] // nil before the first replica, and after a removal
 	attempt uint64      // see message
-	peers   []string    // the addresses of the members, as last known
+	witness string      // describes a node that has shown a cluster since Start; this node must then found none
+	awaits  []string    // the founders that have delayed this node's latest attempt to found a cluster
 	why     error       // why the node does not serve
 	failure error       // why its latest replica has stopped
 }
@@ -67,7 +74,6 @@ func Start[M replica.StateMachine](c Config[M]) (_ *Node[M], err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Join = slices.Clone(c.Join)
 	lock, err := osfs.Open(c.Server.Dir)
 	if err != nil {
 		return nil, err
@@ -76,11 +82,13 @@ func Start[M replica.StateMachine](c Config[M]) (_ *Node[M], err error) {
 	n := &Node[M]{config: c, process: rand.Uint64(), done: make(chan struct{}), turn: make(chan struct{}, 1),
 		why: errors.New("it has not joined a cluster yet")}
 	n.joining.Store(true)
+	n.leadership.init()
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
 	err = n.resume()
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
+	n.warnOfBootstrap()
 
 	go n.accept()
 	go n.run(lock)
@@ -92,6 +100,7 @@ func (n *Node[M]) run(lock io.Closer) {
 	var workers sync.WaitGroup
 	workers.Go(n.watchReplica)
 	workers.Go(n.watchPeers)
+	workers.Go(n.watchLeadership)
 	<-n.ctx.Done()
 	_ = n.config.Server.Listener.Close()
 	workers.Wait()
@@ -105,7 +114,7 @@ func (n *Node[M]) run(lock io.Closer) {
 // that returns has new ones.
 //
 // Replica returns [ErrNotMember] until a leader has confirmed, since the node started, that the replica is a voter and has
-// caught up. It does so again once the node learns of its removal, and then closes the server.
+// caught up. Once the node learns of its removal, it closes the server, and Replica returns [ErrRemoved].
 func (n *Node[M]) Replica() (s *server.Server, machine M, err error) {
 	r, err := n.serving()
 	if err != nil {
@@ -121,12 +130,22 @@ func (n *Node[M]) serving() (*running[M], error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.current == nil || !n.current.serves.Load() {
-		return nil, fmt.Errorf("%w: %v", ErrNotMember, n.why)
+		return nil, n.notMemberLocked()
 	}
 	return n.current, nil
 }
 
-// Await waits until [Node.Replica] succeeds. It returns Replica's error if the node stops or ctx is done first.
+// notMemberLocked returns ErrNotMember with its reason. The caller holds mu.
+func (n *Node[M]) notMemberLocked() error {
+	// A node that finds at its start that it was removed returns by itself, so its program must not give up.
+	if n.current == nil && n.failure == errRemoved && !n.joining.Load() {
+		return ErrRemoved
+	}
+	return fmt.Errorf("%w: %v", ErrNotMember, n.why)
+}
+
+// Await waits until [Node.Replica] succeeds. It returns Replica's error if the node stops or ctx is done first. That
+// error says what the node waits for.
 func (n *Node[M]) Await(ctx context.Context) error {
 	for {
 		_, err := n.serving()
@@ -155,6 +174,10 @@ func (n *Node[M]) Shutdown(ctx context.Context) error {
 	var err error
 	if r := n.running(); r != nil {
 		err = r.Shutdown(ctx)
+		// A leader that has removed itself is closed while it resigns, and has nothing left to transfer.
+		if r.removed.Load() && errors.Is(err, server.ErrUnknown) {
+			err = nil
+		}
 	}
 	if err == nil {
 		return n.Close()

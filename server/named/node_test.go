@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -202,6 +203,14 @@ func TestInvalidConfigs(t *testing.T) {
 		"no Dir":        func(c *Config[*register]) { c.Server.Dir = "" },
 		"no NewMachine": func(c *Config[*register]) { c.NewMachine = nil },
 		"unset":         func(c *Config[*register]) { c.Server.ID = 1 },
+		"twice":         func(c *Config[*register]) { c.Founders = []string{"a", "b", "a"} },
+		"in Founders":   func(c *Config[*register]) { c.Founders = []string{"a", ""} },
+		"only 15":       func(c *Config[*register]) { c.Founders = strings.Split("abcdefghijklmnop", "") },
+		"ClusterName":   func(c *Config[*register]) { c.ClusterName = "\xff" },
+		"replaces Bootstrap": func(c *Config[*register]) {
+			c.Founders = []string{"a", "b"}
+			c.Bootstrap = true
+		},
 	} {
 		c := newConfig("a", t.TempDir())
 		spoil(&c)
@@ -264,6 +273,35 @@ func TestFilesOfHashicorpRaft(t *testing.T) {
 		for name := range strings.FieldsSeq(files) {
 			check(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 			check(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		}
+		if err := checkNotMigrating(dir); (err != nil) != refused {
+			t.Errorf("%s: %v", files, err)
+		}
+	}
+}
+
+// A name that ends with a slash is an empty directory. The files are not empty.
+func TestLogsOfHashicorpRaftWithAnyName(t *testing.T) {
+	for files, refused := range map[string]bool{
+		"snapshots/ stable log/1.store":              true,
+		"raft/snapshots/ raft/node.bolt":             true,
+		"data/raft/n1/snapshots/ data/raft/n1/wal/1": true,
+		"snapshots/snapshots/ store.bolt":            true,
+		"snapshots/2-7-1700000000000.tmp/meta.json":  true,
+		"raft/snapshots/2-7-1700000000000/meta.json": true,
+		"snapshots/": false,
+		"snapshots/ node.json replica-1-00000000000005ea/log": false,
+		"config.yaml cache/ serf/local.snapshot":              false,
+		"snapshots data.db":                                   false,
+		"snapshots/monday.tar data.db":                        false,
+	} {
+		dir := t.TempDir()
+		for name := range strings.FieldsSeq(files) {
+			parent, file := path.Split(name)
+			check(t, os.MkdirAll(filepath.Join(dir, parent), 0o700))
+			if file != "" {
+				check(t, os.WriteFile(filepath.Join(dir, name), []byte("data"), 0o600))
+			}
 		}
 		if err := checkNotMigrating(dir); (err != nil) != refused {
 			t.Errorf("%s: %v", files, err)

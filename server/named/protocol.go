@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // A connection between nodes carries one of three exchanges:
@@ -22,7 +23,8 @@ import (
 //	member ─ invite ──► joiner ──── join ────► member ── answer ──►
 //
 // A member grants an ID only in its answer to a join, and only after its own change has added that ID. An ID therefore
-// reaches at most one node, once. If the answer is lost, the ID never runs, and the next join replaces it.
+// reaches at most one node, once. If the answer is lost, the ID never runs, and the next join replaces it. The IDs of the
+// initial voters are the exception: each is reserved for one directory, and can be granted again; see founding.go.
 //
 // A message is a header and that many bytes of JSON. Numbers are little-endian, and the checksum covers the JSON.
 //
@@ -63,12 +65,24 @@ type message struct {
 	Founder bool           `json:"founder,omitempty"` // Config.Bootstrap
 	Imports bool           `json:"imports,omitempty"` // Config.Import is set
 
+	ClusterName    string `json:"cluster_name,omitempty"`
+	FoundersHash   uint32 `json:"founders,omitempty"`        // zero unless the sender is one of its Config.Founders
+	Token          uint64 `json:"token,omitempty"`           // see record
+	Migrating      bool   `json:"migrating,omitempty"`       // the sender is a founder, and has data of hashicorp/raft
+	AdmitsFounders bool   `json:"admits_founders,omitempty"` // see running
+	Recalls        string `json:"recalls,omitempty"`         // in a leader's invitation, the member that it expects at this address
+
 	// The other fields are set only in answers.
 	Removed   bool           `json:"removed,omitempty"` // the asker's cluster has committed the removal of its replica
 	Granted   core.ReplicaID `json:"granted,omitempty"` // the joiner's new replica; zero if its present one is a member
 	Error     string         `json:"error,omitempty"`
 	Refused   bool           `json:"refused,omitempty"` // the error is a refusal
 	NameTaken bool           `json:"name_taken,omitempty"`
+
+	NoLeader     bool      `json:"no_leader,omitempty"`     // the error is for lack of a leader
+	Founding     *founding `json:"founding,omitempty"`      // set if Granted is one of the initial voters
+	FirstFounder string    `json:"first_founder,omitempty"` // the peer address at which the sender has last met that node
+	Awaits       string    `json:"awaits,omitempty"`        // the names that delay the sender's founding, separated by spaces
 }
 
 // A refusal is an error that a retry will not cure.
@@ -135,6 +149,8 @@ func receive(c net.Conn) (*message, error) {
 		return nil, refuse("%w; %q says %q", ErrNameTaken, m.Name, m.Error)
 	case m.Refused:
 		return nil, refuse("named: %q refuses: %q", m.Name, m.Error)
+	case m.NoLeader:
+		return nil, fmt.Errorf("named: the cluster of %q has no leader. %s", m.Name, stallAdvice)
 	case m.Error != "":
 		return nil, fmt.Errorf("named: %q says %q", m.Name, m.Error)
 	}
@@ -167,13 +183,51 @@ func certified(c net.Conn, address string) bool {
 	return err != nil || len(shown) == 0 || shown[0].VerifyHostname(host) == nil
 }
 
+// call is like the function call, but also refuses a response from another deployment.
+func (n *Node[M]) call(c net.Conn, m *message, response kind) (*message, error) {
+	m, err := call(c, m, response)
+	if err != nil {
+		return nil, err
+	}
+	return m, n.checkClusterName(m)
+}
+
+// checkClusterName refuses a sender with another ClusterName, unless it already belongs to this node's cluster.
+func (n *Node[M]) checkClusterName(sender *message) error {
+	if sender.ClusterName == n.config.ClusterName {
+		return nil
+	}
+	if sender.Cluster != 0 && sender.Cluster == n.describe(kindAsk).Cluster {
+		return nil
+	}
+	return refuse("named: %q at %q has the ClusterName %q, but %q at %q has %q", sender.Name, peerAddress(sender.Address),
+		sender.ClusterName, n.config.Name, peerAddress(n.config.Server.Address), n.config.ClusterName)
+}
+
 // describe returns a message of the given kind from this node.
 func (n *Node[M]) describe(k kind) *message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return &message{Kind: k, Name: n.config.Name, Address: n.config.Server.Address, Cluster: n.record.Cluster, ID: n.record.ID,
-		Process: n.process, Attempt: n.attempt, Serves: n.current != nil && n.current.serves.Load(),
-		Founder: n.config.Bootstrap, Imports: n.config.Import != nil}
+	m := &message{
+		Kind:         k,
+		Name:         n.config.Name,
+		Address:      n.config.Server.Address,
+		Cluster:      n.record.Cluster,
+		ID:           n.record.ID,
+		Process:      n.process,
+		Attempt:      n.attempt,
+		Founder:      n.config.Bootstrap,
+		Imports:      n.config.Import != nil,
+		ClusterName:  n.config.ClusterName,
+		FoundersHash: n.config.foundersHash(),
+		Token:        n.record.Token,
+		Migrating:    n.migrating,
+	}
+	if r := n.current; r != nil {
+		m.Serves = r.serves.Load()
+		m.AdmitsFounders = r.admitsFounders.Load()
+	}
+	return m
 }
 
 // answer returns an answer that carries err, which may be nil.
@@ -183,6 +237,7 @@ func (n *Node[M]) answer(err error) *message {
 		m.Error = fmt.Sprintf("%.500s", err)
 		m.Refused = isRefusal(err)
 		m.NameTaken = errors.Is(err, ErrNameTaken)
+		m.NoLeader = errors.Is(err, server.ErrNotLeader) && !errors.Is(err, ErrNotMember)
 	}
 	return m
 }
@@ -202,7 +257,7 @@ func (n *Node[M]) exchange(ctx context.Context, address string, limit time.Durat
 // ask returns the description of the node at address.
 func (n *Node[M]) ask(ctx context.Context, address string) (answer *message, err error) {
 	err = n.exchange(ctx, address, askTimeout, func(_ context.Context, c net.Conn) error {
-		answer, err = call(c, n.describe(kindAsk), kindAnswer)
+		answer, err = n.call(c, n.describe(kindAsk), kindAnswer)
 		return err
 	})
 	return answer, err

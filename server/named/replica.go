@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,9 @@ type running[M replica.StateMachine] struct {
 	port    *port
 	serves  atomic.Bool // see Node.Replica
 	removed atomic.Bool // the node has stopped it for that reason
+
+	// admitsFounders is set while the replica has an imported state, and is the only voter; see awaitsSecondFounder.
+	admitsFounders atomic.Bool
 }
 
 func (n *Node[M]) running() *running[M] {
@@ -34,7 +38,14 @@ func (n *Node[M]) running() *running[M] {
 // resume starts the replica that the directory has, if any.
 func (n *Node[M]) resume() (err error) {
 	n.record, err = loadRecord(n.config.Server.Dir, n.config.Name)
-	if err != nil || n.record.ID == 0 {
+	if err != nil {
+		return err
+	}
+	if n.record.ID == 0 {
+		return n.prepareFounder()
+	}
+	n.record, err = n.record.followRescue(n.config.Server.Dir)
+	if err != nil {
 		return err
 	}
 
@@ -65,6 +76,10 @@ func (n *Node[M]) startReplica(next record, c server.Config) (err error) {
 	}
 	c.Machine = r.machine
 	c.Listener = r.port
+	recorded := make(chan struct{})
+	if len(c.Founding) > 1 {
+		c.Dial = n.dialAfter(recorded)
+	}
 	r.Server, err = server.Start(c)
 	if err != nil {
 		return errors.Join(err, closeMachine(r.machine))
@@ -76,12 +91,29 @@ func (n *Node[M]) startReplica(next record, c server.Config) (err error) {
 			return errors.Join(err, r.Close(), closeMachine(r.machine))
 		}
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.record = next
 	n.current = r
-	n.why = errors.New("it is waiting for a leader, or catching up")
+	n.why = errCatchingUp
+	close(recorded)
 	return nil
+}
+
+// dialAfter returns a dialer that waits until recorded is closed.
+//
+// An initial voter knows its peers, and would dial them and vote as soon as it starts. If the node crashed before its record
+// named the replica, it would then show its token again, and tell the first founder that it has no cluster.
+func (n *Node[M]) dialAfter(recorded <-chan struct{}) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		select {
+		case <-recorded:
+			return n.config.dial(ctx, address)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }
 
 // resignTimeout bounds the wait of a removed leader for its successor.
@@ -101,6 +133,7 @@ func (n *Node[M]) stopReplica(why error) error {
 	if r == nil {
 		return nil
 	}
+	n.leadership.wake()
 
 	if n.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(n.ctx, resignTimeout)
@@ -117,7 +150,11 @@ func closeMachine(m replica.StateMachine) error {
 	return nil
 }
 
-var errRemoved = errors.New("it was removed, and returns when it is added or restarted")
+// These are reasons why a node does not serve.
+var (
+	errCatchingUp = errors.New("it is waiting for a leader, or catching up")
+	errRemoved    = errors.New("it was removed, and returns when it is added or restarted")
+)
 
 // giveUp stops r, unless the node has already replaced it.
 func (n *Node[M]) giveUp(r *running[M], why error) {
@@ -157,7 +194,7 @@ func (n *Node[M]) advance(ctx context.Context, r *running[M]) {
 	if err != nil {
 		return
 	}
-	n.notePeers(&status.Configuration)
+	n.addresses.noteMembers(&status.Configuration)
 	if provesRemoved(&status, id) {
 		n.giveUp(r, errRemoved)
 		return
@@ -169,6 +206,9 @@ func (n *Node[M]) advance(ctx context.Context, r *running[M]) {
 	status, err = currentStatus(ctx, r.Server)
 	switch c := &status.Configuration; {
 	case err != nil:
+	case n.awaitsSecondFounder(r, c):
+		r.admitsFounders.Store(true)
+		n.explain(fmt.Errorf("it has imported the state, and waits until one of the founders %q votes", n.config.Founders[1:]))
 	case c.Votes(id):
 		_ = n.withTurn(ctx, func() error { return n.beginServing(r) })
 	case c.Has(id) && !c.Promotes(id):
@@ -197,12 +237,30 @@ func (n *Node[M]) beginServing(r *running[M]) error {
 	n.mu.Unlock()
 	n.joining.Store(false)
 	r.serves.Store(true)
+	r.admitsFounders.Store(false)
+	n.leadership.wake()
 
-	err := voted.removeOtherReplicas(dir)
+	n.removeEarlierReplicas(r)
+	return nil
+}
+
+// freeSpace deletes the node's earlier replicas because r needs their disk space to catch up. Call it only while r hears from
+// a leader: the cluster then has a quorum without those replicas, and will not need them for a rescue.
+func (n *Node[M]) freeSpace(r *running[M]) {
+	_ = n.withTurn(n.ctx, func() error {
+		if n.running() == r {
+			n.removeEarlierReplicas(r)
+		}
+		return nil
+	})
+}
+
+// removeEarlierReplicas deletes the directories of all replicas but r. The caller has the turn.
+func (n *Node[M]) removeEarlierReplicas(r *running[M]) {
+	err := r.record.removeOtherReplicas(n.config.Server.Dir)
 	if err != nil {
 		n.config.Server.Logger.Warn("cannot delete an earlier replica; the next start tries again", "error", err)
 	}
-	return nil
 }
 
 // isSettled reports whether the configuration in a status is committed and applied.

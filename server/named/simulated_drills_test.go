@@ -142,7 +142,7 @@ func (s *scenario) checkVotes(ctx context.Context, h *host) error {
 
 		members, err := r.Members(ctx)
 		leader, _ := r.Leader(ctx)
-		want := Member{Name: h.name, Address: h.address() + " clients of " + h.machine, Voter: true, Leader: leader.Name == h.name}
+		want := Member{Name: h.name, Address: h.address() + " clients of " + h.machine, Voter: true, Leader: leader.Name == h.name, ID: id}
 		if err != nil || len(members) != len(c.Members) || !slices.Contains(members, want) || !leader.Leader {
 			return fmt.Errorf("%s lists %v (%v) with the leader %v, but the members are %v", h.machine, members, err, leader, c.Members)
 		}

@@ -173,7 +173,7 @@ func (h *host) config(r *run) Config[*register] {
 			if err != nil {
 				return nil, err
 			}
-			return &unreliableConn{Conn: conn, scenario: h.scenario}, nil
+			return &unreliableConn{Conn: conn, calm: &h.calm}, nil
 		}
 	}
 	return c
@@ -183,12 +183,12 @@ func (h *host) config(r *run) Config[*register] {
 // A delayed message arrives even if its sender has given up.
 type unreliableConn struct {
 	net.Conn
-	*scenario
+	calm    *bool // the faults have ended
 	delayed bool
 }
 
 func (c *unreliableConn) Write(b []byte) (int, error) {
-	if c.calm || !strings.HasPrefix(string(b), magic) || strings.Contains(string(b), `"kind":"ask"`) || rand.N(3) > 0 {
+	if *c.calm || !strings.HasPrefix(string(b), magic) || strings.Contains(string(b), `"kind":"ask"`) || rand.N(3) > 0 {
 		return c.Conn.Write(b)
 	}
 

@@ -31,8 +31,9 @@ func main() {
 	dir := flag.String("dir", "", "its directory")
 	peers := flag.String("peers", "127.0.0.1:7001", "its address for other nodes")
 	clients := flag.String("http", "127.0.0.1:8001", "its address for clients")
+	cluster := flag.String("cluster", "example", "the cluster's name, which no other deployment may have")
+	founders := flag.String("founders", "a,b,c", "the names of the initial voters, in the same order on all nodes")
 	join := flag.String("join", "", "the peer addresses of other nodes, separated by commas")
-	bootstrap := flag.Bool("bootstrap", false, "found a cluster if there is none")
 	flag.Parse()
 
 	listener, err := net.Listen("tcp", *peers)
@@ -40,10 +41,11 @@ func main() {
 		log.Fatal(err)
 	}
 	node, err := named.Start(named.Config[*hashicorp.Machine]{
-		Name:      *name,
-		Bootstrap: *bootstrap,
-		Join:      strings.FieldsFunc(*join, func(r rune) bool { return r == ',' }),
-		Server:    server.Config{Dir: *dir, Listener: listener, Address: *peers + " " + *clients, Logger: slog.Default()},
+		Name:        *name,
+		ClusterName: *cluster,
+		Founders:    strings.Split(*founders, ","),
+		Join:        strings.FieldsFunc(*join, func(r rune) bool { return r == ',' }),
+		Server:      server.Config{Dir: *dir, Listener: listener, Address: *peers + " " + *clients, Logger: slog.Default()},
 		NewMachine: func(string) (*hashicorp.Machine, error) {
 			return &hashicorp.Machine{FSM: newStore()}, nil
 		},
@@ -123,8 +125,8 @@ func routes(node *named.Node[*hashicorp.Machine]) http.Handler {
 		return get(ctx, node, r.PathValue("key"))
 	})
 	handle("GET /members", func(ctx context.Context, _ *http.Request) (string, error) {
-		members, err := node.Members(ctx)
-		text, _ := json.Marshal(members)
+		status, err := node.Status(ctx)
+		text, _ := json.Marshal(status.Members)
 		return string(text), err
 	})
 	handle("DELETE /members/{name}", func(ctx context.Context, r *http.Request) (string, error) {

@@ -46,10 +46,9 @@ func TestThreeProcesses(t *testing.T) {
 	join := strings.Join([]string{cluster[0].Peers, cluster[1].Peers, cluster[2].Peers}, ",")
 	for i, p := range cluster {
 		p.Env = []string{nodeVariable + "=1"}
-		p.Args = []string{program, "-name", string(rune('a' + i)), "-dir", p.Data, "-peers", p.Peers, "-http", p.HTTP, "-join", join}
+		p.Args = []string{program, "-name", string(rune('a' + i)), "-dir", p.Data, "-peers", p.Peers, "-http", p.HTTP, "-founders", "a,b,c", "-join", join}
 	}
 	a, b, c := cluster[0], cluster[1], cluster[2]
-	a.Args = append(a.Args, "-bootstrap")
 
 	await := func(what string, done func(context.Context) bool) {
 		t.Helper()
@@ -81,7 +80,7 @@ func TestThreeProcesses(t *testing.T) {
 		}
 	}
 
-	t.Log("bootstrap and join")
+	t.Log("founding")
 	check(t, cluster.Start())
 	write(b, "first")
 	allVoteAndHave("first")
@@ -101,7 +100,7 @@ func TestThreeProcesses(t *testing.T) {
 	check(t, cluster.Start())
 	allVoteAndHave("second")
 
-	t.Log("the return of a wiped node that has the bootstrap flag")
+	t.Log("the return of the first founder, wiped")
 	check(t, a.Kill())
 	check(t, os.RemoveAll(a.Data))
 	check(t, cluster.Start())

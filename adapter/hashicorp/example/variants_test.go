@@ -5,7 +5,13 @@ import (
 	"errors"
 	"io"
 	"log"
+	"maps"
+	"math/rand/v2"
 	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,7 +22,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/named"
 )
 
-// This file runs what the manual shows besides the program: membership by gossip, and an import.
+// This file runs what the manual shows besides the program: a StatefulSet, gossip, the leadership loop and an import.
 
 func newConfig(t *testing.T, name, dir, address string) named.Config[*hashicorp.Machine] {
 	listener, err := net.Listen("tcp", address)
@@ -57,10 +63,10 @@ type event struct {
 func follow(node *named.Node[*hashicorp.Machine], events <-chan event) {
 	for e := range events {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		s, _, err := node.Replica()
+		var err error
 		if e.joined {
 			err = node.Add(ctx, e.name, e.address)
-		} else if err == nil && s.Leadership().Leads { // a node that is cut off suspects all others
+		} else if node.Leadership().Leads { // a node that is cut off suspects all others
 			err = node.Remove(ctx, e.name)
 		}
 		cancel()
@@ -70,23 +76,45 @@ func follow(node *named.Node[*hashicorp.Machine], events <-chan event) {
 	}
 }
 
+// A memberList stands for the state of a gossip library.
+type memberList struct {
+	mu        sync.Mutex
+	addresses []string
+}
+
+func (l *memberList) add(address string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.addresses = append(l.addresses, address)
+}
+
+func (l *memberList) raftAddresses() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.addresses)
+}
+
 func TestGossip(t *testing.T) {
 	t.Parallel()
-	first := newConfig(t, "a", t.TempDir(), "127.0.0.1:0")
-	first.Bootstrap = true
-	a := start(t, first)
+	gossip := new(memberList)
+	run := func(config named.Config[*hashicorp.Machine]) *named.Node[*hashicorp.Machine] {
+		config.ClusterName = "production"
+		config.Founders = []string{"a", "b", "c"}
+		config.Discover = func(context.Context) []string { return gossip.raftAddresses() }
+		gossip.add(config.Server.Address)
+		return start(t, config)
+	}
+
+	first, config := newConfig(t, "a", t.TempDir(), "127.0.0.1:0"), newConfig(t, "c", t.TempDir(), "127.0.0.1:0")
+	a, b, node := run(first), run(newConfig(t, "b", t.TempDir(), "127.0.0.1:0")), run(config)
+	for _, founder := range []*named.Node[*hashicorp.Machine]{a, b, node} {
+		awaitValue(t, founder, "")
+	}
+	lead(t, a)
 	events := make(chan event)
 	defer close(events)
 	go follow(a, events)
 
-	var node *named.Node[*hashicorp.Machine]
-	var config named.Config[*hashicorp.Machine]
-	for _, name := range []string{"b", "c"} {
-		config = newConfig(t, name, t.TempDir(), "127.0.0.1:0")
-		node = start(t, config)
-		events <- event{true, name, config.Server.Address}
-		awaitValue(t, node, "")
-	}
 	check(t, put(t.Context(), a, []byte(`{"Key": "k", "Value": "v"}`)))
 	address := config.Server.Address
 	crash := func() {
@@ -98,12 +126,101 @@ func TestGossip(t *testing.T) {
 	crash()
 	events <- event{false, "c", address}
 	events <- event{true, "c", address}
-	node = start(t, newConfig(t, "c", config.Server.Dir, address))
+	node = run(newConfig(t, "c", config.Server.Dir, address))
 	awaitValue(t, node, "v")
 
 	t.Log("a wipe that it does not notice")
 	crash()
-	awaitValue(t, start(t, newConfig(t, "c", t.TempDir(), address)), "v")
+	awaitValue(t, run(newConfig(t, "c", t.TempDir(), address)), "v")
+}
+
+func watchLeadership(node *named.Node[*hashicorp.Machine], notify func(leads bool)) {
+	for {
+		leadership := node.Leadership()
+		notify(leadership.Leads)
+		select {
+		case <-leadership.Changed:
+		case <-node.Done():
+			notify(false)
+			return
+		}
+	}
+}
+
+// lead makes the node the leader.
+func lead(t *testing.T, node *named.Node[*hashicorp.Machine]) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	leads, notify := context.WithCancel(ctx)
+	go watchLeadership(node, func(leads bool) {
+		if leads {
+			notify()
+		}
+	})
+
+	s, _, err := node.Replica()
+	check(t, err)
+	status, err := node.Status(ctx)
+	check(t, err)
+	for ; leads.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		_, _ = s.SubmitTransfer(ctx, status.Replica.ID) // the loop repeats it
+	}
+	check(t, ctx.Err())
+}
+
+// A clusterDNS stands for Kubernetes. A pod's name leads to that pod, and the name of the Service to any.
+type clusterDNS struct {
+	mu   sync.Mutex
+	pods map[string]string
+}
+
+func (d *clusterDNS) set(address, listener string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.pods[address] = listener
+}
+
+func (d *clusterDNS) dial(ctx context.Context, address string) (net.Conn, error) {
+	d.mu.Lock()
+	listener, found := d.pods[address]
+	if address == "store:7000" {
+		all := slices.Collect(maps.Values(d.pods))
+		listener, found = all[rand.N(len(all))], true
+	}
+	d.mu.Unlock()
+
+	if !found {
+		return nil, errors.New("no such host")
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", listener)
+}
+
+func TestStatefulSet(t *testing.T) {
+	t.Parallel()
+	dns := &clusterDNS{pods: map[string]string{}}
+	run := func(pod, namespace string) *named.Node[*hashicorp.Machine] {
+		config := newConfig(t, "", t.TempDir(), "127.0.0.1:0")
+		config.Name = pod
+		config.ClusterName = namespace + "/store"
+		config.Founders = []string{"store-0", "store-1", "store-2"}
+		config.Join = []string{"store:7000"}
+		config.Server.Address = pod + ".store:7000"
+		config.Server.Dial = dns.dial
+		dns.set(config.Server.Address, config.Server.Listener.Addr().String())
+		return start(t, config)
+	}
+
+	pods := []*named.Node[*hashicorp.Machine]{run("store-2", "default"), run("store-1", "default"), run("store-0", "default")}
+	awaitValue(t, pods[0], "")
+	check(t, put(t.Context(), pods[0], []byte(`{"Key": "k", "Value": "v"}`)))
+	for _, pod := range pods {
+		awaitValue(t, pod, "v")
+	}
+
+	t.Log("the first pod loses its volume, and a fourth is added")
+	check(t, pods[2].Close())
+	awaitValue(t, run("store-0", "default"), "v")
+	awaitValue(t, run("store-3", "default"), "v")
 }
 
 func TestImport(t *testing.T) {
@@ -116,16 +233,27 @@ func TestImport(t *testing.T) {
 	check(t, err)
 	check(t, snapshot(`{"k": "old"}`).Persist(sink))
 
-	config := newConfig(t, "a", oldDir, "127.0.0.1:0")
-	config.Bootstrap = true
-	forgetful := start(t, config)
+	// The nodes keep the directories of the old cluster.
+	second := newConfig(t, "b", t.TempDir(), "127.0.0.1:0")
+	second.Founders = []string{"a", "b"}
+	_, err = raft.NewFileSnapshotStore(second.Server.Dir, 1, io.Discard)
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(second.Server.Dir, "store.bolt"), []byte("an older log"), 0o600))
+	b := start(t, second)
+	firstConfig := func() named.Config[*hashicorp.Machine] {
+		config := newConfig(t, "a", oldDir, "127.0.0.1:0")
+		config.Founders = second.Founders
+		config.Join = []string{second.Server.Address}
+		return config
+	}
+
+	forgetful := start(t, firstConfig())
 	if err := forgetful.Await(t.Context()); !errors.Is(err, server.ErrDirectory) {
 		t.Fatalf("without an import: %v", err)
 	}
 	check(t, forgetful.Close())
 
-	config = newConfig(t, "a", oldDir, "127.0.0.1:0")
-	config.Bootstrap = true
+	config := firstConfig()
 	config.Import = func(first server.Config) error {
 		snapshots, err := raft.NewFileSnapshotStore(oldDir, 1, io.Discard)
 		if err == nil {
@@ -134,8 +262,5 @@ func TestImport(t *testing.T) {
 		return err
 	}
 	awaitValue(t, start(t, config), "old")
-
-	second := newConfig(t, "b", t.TempDir(), "127.0.0.1:0")
-	second.Join = []string{config.Server.Address}
-	awaitValue(t, start(t, second), "old")
+	awaitValue(t, b, "old")
 }

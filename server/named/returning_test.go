@@ -1,0 +1,284 @@
+package named
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+func TestAddFindsPeersThatHaveAllMoved(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	a, b, c := w.cluster("a:1")
+	w.stop(a, b, c)
+
+	var moved []*Node[*register]
+	for _, n := range []*Node[*register]{a, b, c} {
+		n.config.Founders = nil
+		n.config.Join = nil
+		moved = append(moved, w.restart(n, "new-"+n.config.Name, n.config.Server.Dir))
+	}
+	awaitReason(t, moved[0], `no connection to the voters ["b" "c"]`)
+	check(t, moved[0].Add(patience(t), "b", "new-b:1"))
+	check(t, moved[0].Add(patience(t), "c", "new-c:1"))
+	wantValue(t, "old", moved...)
+}
+
+func TestHintsAreBounded(t *testing.T) {
+	var book addressBook
+	for i := range hintsMax + 1 {
+		book.note(fmt.Sprint("n", i), "old:1")
+		book.note(fmt.Sprint("n", i), fmt.Sprint("h", i, ":1 clients"))
+	}
+	book.note("long", strings.Repeat("h", 255))
+	if len(book.all()) != hintsMax || book.of("n0") != "" || book.of("n1") != "h1:1" || book.of("long") != "" {
+		t.Errorf("the book has %q", book.all())
+	}
+}
+
+func TestWipedMembersSwapAddresses(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	a, b, c := w.cluster("a:1")
+	d, e := start(t, w.founder("d", "a:1")), start(t, w.founder("e", "a:1"))
+	wantValue(t, "old", d, e)
+	w.stop(d, e)
+	wantValue(t, "old", w.restart(d, "e", t.TempDir()), w.restart(e, "d", t.TempDir()), a, b, c)
+}
+
+// returnHalfway leaves b's directory with the complete replica that was removed, and an empty one that has replaced it. It
+// stops a permanently.
+func returnHalfway(t *testing.T, w *network) *Node[*register] {
+	a := bootstrap(t, w.config("a", "a", t.TempDir()))
+	second := w.config("b", "b", t.TempDir())
+	second.Join = []string{"a:1"}
+	b := start(t, second)
+	submit(t, b, "old")
+	wantValue(t, "old", b)
+	check(t, a.Remove(patience(t), "b"))
+	w.stop(b)
+
+	newMachine := b.config.NewMachine
+	b.config.NewMachine = func(dir string) (*register, error) {
+		if !strings.Contains(dir, replicaPrefix+"2-") {
+			w.stop(a)
+		}
+		return newMachine(dir)
+	}
+	b = w.restart(b, "b", second.Server.Dir)
+	for ctx := patience(t); b.describe(kindAsk).ID == 2; {
+		if !sleep(ctx, retryMin) {
+			t.Fatal("b has not returned")
+		}
+	}
+	w.stop(b)
+	b.config.NewMachine = newMachine
+	return b
+}
+
+func TestRescueOfAReturningNode(t *testing.T) {
+	t.Parallel()
+	for name, rescue := range map[string]func(dir string) error{
+		"named": Rescue,
+		"server": func(dir string) error {
+			for _, path := range must(filepath.Glob(filepath.Join(dir, replicaPrefix+"*", raftName))) {
+				_, _ = server.Rescue(path, nil) // it refuses the empty one
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newNetwork(t)
+			b := returnHalfway(t, w)
+			dir := b.config.Server.Dir
+			check(t, rescue(dir))
+
+			for range 2 { // the second start finds no rescue, and must keep the choice
+				b = w.restart(b, "b", dir)
+				wantValue(t, "old", b)
+				if Rescue(dir) == nil {
+					t.Error("a running node was rescued")
+				}
+				w.stop(b)
+			}
+		})
+	}
+}
+
+func TestRescueNeedsAReplica(t *testing.T) {
+	mistyped := filepath.Join(t.TempDir(), "mistyped")
+	err := Rescue(mistyped)
+	if _, created := os.Stat(mistyped); !errors.Is(err, fs.ErrNotExist) || created == nil {
+		t.Errorf("a missing directory: %v; afterwards: %v", err, created)
+	}
+
+	c := newConfig("a", t.TempDir())
+	check(t, start(t, c).Close())
+	if err := Rescue(c.Server.Dir); !errors.Is(err, server.ErrDirectory) {
+		t.Errorf("a node that has never joined: %v", err)
+	}
+}
+
+// A crowdedDisk is full, from a replica's start on, for as long as the directory of its predecessor exists.
+type crowdedDisk struct {
+	system.OS
+	isFull func() bool
+}
+
+func (d crowdedDisk) OpenLog(path string) (system.LogDir, error) {
+	dir, err := d.OS.OpenLog(path)
+	return crowdedDir{dir, d.isFull}, err
+}
+
+type crowdedDir struct {
+	system.LogDir
+	isFull func() bool
+}
+
+func (d crowdedDir) Create(name string) (vfs.File, error) {
+	if d.isFull() {
+		return nil, vfs.ErrFull
+	}
+	return d.LogDir.Create(name)
+}
+
+func TestReturningNodeFreesSpace(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	a := bootstrap(t, w.config("a", "a", t.TempDir()))
+	second := w.config("b", "b", t.TempDir())
+	b := start(t, second)
+	check(t, a.Add(patience(t), "b", "b:1"))
+	old := b.describe(kindAsk)
+	check(t, a.Remove(patience(t), "b"))
+
+	large := strings.Repeat("x", 40<<10)
+	for range 8 { // several segments
+		submit(t, a, large)
+	}
+	isFull := func() bool {
+		_, err := os.Stat(record{Cluster: old.Cluster, ID: old.ID}.path(second.Server.Dir, raftName))
+		return err == nil && b.describe(kindAsk).ID > old.ID
+	}
+	defer system.Mount(record{Cluster: old.Cluster, ID: old.ID + 1}.path(second.Server.Dir, raftName), crowdedDisk{isFull: isFull})()
+	check(t, a.Add(patience(t), "b", "b:1"))
+	wantValue(t, large, b)
+}
+
+// awaitLeadership follows a node's leadership through its channel alone, until the result is as wanted.
+func awaitLeadership(t *testing.T, n *Node[*register], from server.Leadership, want func(server.Leadership) bool) server.Leadership {
+	t.Helper()
+	for ctx := patience(t); !want(from); from = n.Leadership() {
+		select {
+		case <-from.Changed:
+		case <-ctx.Done():
+			t.Fatalf("the leadership remains %+v", from)
+		}
+	}
+	return from
+}
+
+func TestLeadershipOutlivesAReplica(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	ctx := patience(t)
+	a, b := bootstrap(t, w.config("a", "a", t.TempDir())), start(t, w.config("b", "b", t.TempDir()))
+	unknown := func(l server.Leadership) bool { return l.Leader == 0 }
+	leads := func(l server.Leadership) bool { return l.Leads }
+	seen := b.Leadership()
+
+	for range 2 {
+		check(t, a.Add(ctx, "b", "b:1"))
+		seen = awaitLeadership(t, b, seen, func(l server.Leadership) bool { return l.Leader != 0 })
+		retry(t, a, func(ctx context.Context, s *server.Server) error {
+			members := must(a.Members(ctx))
+			at := slices.IndexFunc(members, func(m Member) bool { return m.Name == "b" })
+			_, err := s.SubmitTransfer(ctx, members[at].ID)
+			return err
+		})
+		seen = awaitLeadership(t, b, seen, leads)
+
+		check(t, a.Remove(ctx, "b"))
+		seen = awaitLeadership(t, b, seen, unknown)
+		awaitReason(t, b, "removed")
+		_, _, served := b.Replica()
+		_, listed := b.Status(ctx)
+		if !errors.Is(served, ErrRemoved) || !errors.Is(listed, ErrRemoved) || !errors.Is(served, server.ErrNotLeader) {
+			t.Errorf("a removed node says %v and %v", served, listed)
+		}
+	}
+
+	seen = awaitLeadership(t, a, a.Leadership(), leads)
+	w.stop(a)
+	awaitLeadership(t, a, seen, unknown)
+}
+
+// A program that exits on ErrRemoved would otherwise never return.
+func TestRestartedNodeIsNotRemoved(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	a, b, _ := w.cluster("a:1")
+	w.stop(b)
+	check(t, a.Remove(patience(t), "b"))
+
+	b = w.restart(b, "b", b.config.Server.Dir)
+	for ctx := patience(t); ; {
+		_, _, err := b.Replica()
+		if err == nil {
+			return
+		}
+		if errors.Is(err, ErrRemoved) || !sleep(ctx, retryMin) {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestStatusWithoutALeader(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	a, b, c := w.cluster("a:1")
+	if status := must(a.Status(t.Context())); !status.Serving || status.Reason != "" {
+		t.Errorf("a member has the status %+v", status)
+	}
+	w.stop(a, b, c)
+	if _, err := a.Status(t.Context()); !errors.Is(err, server.ErrClosed) {
+		t.Errorf("a closed node: %v", err)
+	}
+
+	a = w.restart(a, "a", a.config.Server.Dir)
+	status, err := a.Status(t.Context())
+	want := []Member{{"a", "a:1", true, false, 1}, {"b", "b:1", true, false, 2}, {"c", "c:1", true, false, 3}}
+	if err != nil || !slices.Equal(status.Members, want) || status.Serving || !strings.Contains(status.Reason, "waiting for a leader") {
+		t.Errorf("got %+v and %v", status, err)
+	}
+}
+
+func TestShutdownAfterLeaving(t *testing.T) {
+	t.Parallel()
+	var clusters sync.WaitGroup
+	for range 3 { // the error needs a race, which the leader mostly loses
+		a, b, c := newNetwork(t).cluster("a:1")
+		leader := must(a.Leader(t.Context()))
+		n := map[string]*Node[*register]{"a": a, "b": b, "c": c}[leader.Name]
+		ctx := patience(t)
+		clusters.Go(func() {
+			err := errors.Join(n.Remove(ctx, leader.Name), n.Shutdown(ctx))
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	clusters.Wait()
+}

@@ -1,0 +1,280 @@
+package named
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// This file decides whom a node asks, and what it does with the answers. founding.go and bootstrap.go decide whether it may
+// found a cluster.
+
+// watchPeers contacts other nodes whenever this one lacks a cluster or a leader, or leads and lacks a member.
+func (n *Node[M]) watchPeers() {
+	for more := true; more; more = sleep(n.ctx, searchInterval) {
+		r := n.running()
+		if r == nil {
+			if n.joining.Load() {
+				n.findCluster()
+			}
+			continue
+		}
+
+		status, err := r.Status(n.ctx)
+		switch {
+		case err != nil: // watchReplica handles that
+		case status.Leader == status.ID:
+			n.recall(&status)
+			n.findMembers(r, &status)
+		case status.Leader == 0 || status.Silence > askTimeout:
+			n.addresses.noteMembers(&status.Configuration)
+			n.findLeader(r, &status)
+		case r.serves.Load(): // a follower that lacks nothing
+		case status.Disk.Full:
+			n.freeSpace(r)
+		default:
+			n.explain(errCatchingUp)
+		}
+	}
+}
+
+// findCluster asks all nodes that this one knows of, and joins their cluster. If it finds none, it founds one if it may.
+func (n *Node[M]) findCluster() {
+	waited := n.hasWaitedForMembers()
+	self := n.describe(kindAsk)
+	round := n.askAll()
+
+	var first *message // the first answer from a cluster that this node could join
+	var admitting []string
+	for _, a := range round.answers {
+		if a.Cluster == 0 || (self.Cluster != 0 && a.Cluster != self.Cluster) {
+			continue
+		}
+		if first == nil {
+			first = a.message
+		}
+		if a.Cluster != first.Cluster { // a random choice could give the wrong cluster a majority
+			n.explain(fmt.Errorf("%q at %q and %q at %q belong to different clusters; stop the wrong one, or give each its "+
+				"own ClusterName", first.Name, peerAddress(first.Address), a.Name, peerAddress(a.Address)))
+			return
+		}
+		if n.mayBeAdmittedBy(a.message) {
+			admitting = append(admitting, a.Address)
+		}
+	}
+
+	switch {
+	case len(admitting) > 0:
+		n.joinAt(admitting[rand.N(len(admitting))])
+	case self.ID != 0: // the end of its replica is a better reason than the next ones
+	case n.knowsCluster():
+		n.explain(round.withFailure(n.awaitingCluster()))
+	case len(n.config.Founders) > 0:
+		n.maybeFound(self, round)
+	case n.config.Bootstrap:
+		n.maybeBootstrap(self, round, waited)
+	case round.failure != nil:
+		n.explain(round.failure)
+	case len(round.answers) > 0:
+		n.explain(errors.New("no node that it has asked has a cluster, and it has no Founders"))
+	}
+}
+
+// mayBeAdmittedBy reports whether the sender can grant this node's join.
+func (n *Node[M]) mayBeAdmittedBy(sender *message) bool {
+	return sender.Serves || (sender.AdmitsFounders && n.config.isFounder(n.config.Name))
+}
+
+// findLeader asks all nodes that this one knows of whether r was removed, and where its peers are. It also brings in the
+// initial voters that have no replica yet, because an election may need them.
+func (n *Node[M]) findLeader(r *running[M], status *server.Status) {
+	round := n.askAll()
+	var inviting sync.WaitGroup
+	defer inviting.Wait()
+
+	var admitting, wiped []string
+	for _, a := range round.answers {
+		switch {
+		case r.record.Founding.reservedFor(a.message) != 0:
+			inviting.Go(func() { _ = n.invite(n.ctx, n.describe(kindInvite), a.Name, a.Address, byLeader) })
+		case a.Cluster == 0:
+			if n.isNeededVoter(status, a.Name) {
+				wiped = append(wiped, a.Name)
+			}
+		case a.Cluster != r.Cluster(): // an address has passed to another deployment
+		case a.Removed:
+			n.giveUp(r, errRemoved)
+			return
+		default:
+			r.Locate(a.ID, peerAddress(a.Address))
+			if n.mayBeAdmittedBy(a.message) {
+				admitting = append(admitting, a.Address)
+			}
+		}
+	}
+
+	switch {
+	case len(admitting) > 0 && !r.record.Voted && n.joining.Load():
+		// A restarted learner may have another address, which maybeRelocate updates.
+		n.joinAt(admitting[rand.N(len(admitting))])
+	case !r.serves.Load() && n.running() == r:
+		n.explain(awaitingLeader(status, wiped))
+	}
+}
+
+// isNeededVoter reports whether an election would ask the node with that name for its vote, as far as status shows.
+func (n *Node[M]) isNeededVoter(status *server.Status, name string) bool {
+	if len(status.Configuration.Members) == 0 { // a new learner knows no member, but only the first founder can start alone
+		return slices.Index(n.config.Founders, name) == 0
+	}
+	member, isMember := findMember(&status.Configuration, name)
+	return isMember && status.Configuration.Votes(member.ID)
+}
+
+// awaitingLeader says which voters a replica without a leader lacks. wiped names those that have answered without a replica.
+func awaitingLeader(status *server.Status, wiped []string) error {
+	if len(wiped) > 0 {
+		return fmt.Errorf("it is waiting for a leader, and the voters %q have lost their directories. %s",
+			slices.Compact(slices.Sorted(slices.Values(wiped))), stallAdvice)
+	}
+
+	var absent []string
+	for _, m := range status.Configuration.Members {
+		if status.Configuration.Votes(m.ID) && !isConnected(status, m.ID) {
+			name, _ := splitMember(m)
+			absent = append(absent, name)
+		}
+	}
+	if len(absent) == 0 {
+		return errCatchingUp
+	}
+	return fmt.Errorf("it is waiting for a leader, and has no connection to the voters %q. If they have moved, Join, Discover "+
+		"or Add must supply their addresses", absent)
+}
+
+const stallAdvice = "If half of the voters or more have lost their directories, stop all nodes, call named.Rescue for the " +
+	"survivor with the most data, and empty the other directories. If the cluster has never served, empty them all instead"
+
+// findMembers has a leader ask all nodes that it knows of, while it lacks a member or a founder. A node that is asked learns
+// where the cluster is; see meet. That brings back the node whose address all nodes have as Join, because its own Join leads
+// nowhere.
+func (n *Node[M]) findMembers(r *running[M], status *server.Status) {
+	if len(n.config.Founders) == 0 { // the other nodes would not remember who has asked
+		return
+	}
+
+	lacking := false
+	for _, m := range status.Configuration.Members {
+		lacking = lacking || !isConnected(status, m.ID)
+	}
+	for _, name := range n.config.Founders {
+		_, isMember := findMember(&status.Configuration, name)
+		lacking = lacking || !isMember
+	}
+	if !lacking {
+		return
+	}
+
+	// With TLS, the replica accepts a member that has moved only once it expects the new address in the certificate.
+	for _, a := range n.askAll().answers {
+		if a.Cluster == r.Cluster() {
+			r.Locate(a.ID, peerAddress(a.Address))
+		}
+	}
+}
+
+// meet notes what a message from a node with the same ClusterName shows.
+func (n *Node[M]) meet(sender *message) {
+	if sender.Cluster != 0 {
+		n.noteCluster(fmt.Sprintf("%q at %q", sender.Name, peerAddress(sender.Address)))
+	}
+
+	// A node without Founders and Join waits until it is added, so it must not follow whoever has asked it.
+	if len(n.config.Founders) > 0 && (sender.Cluster != 0 || n.config.isFounder(sender.Name)) {
+		n.addresses.note(sender.Name, sender.Address)
+	}
+}
+
+// A round is the result of asking all known addresses once.
+type round struct {
+	answers []answerFrom // without the node's own
+	asked   []string
+	failure error // of the first address that has not answered
+}
+
+// An answerFrom is an answer, and the address that was dialed for it.
+type answerFrom struct {
+	*message
+	dialed string
+}
+
+// isDirect reports whether the node has answered at the address that it would have as a member.
+func (a answerFrom) isDirect() bool { return a.dialed == peerAddress(a.Address) }
+
+// withFailure adds the round's failure to a reason, because a refused certificate or ClusterName may be its cause.
+func (r *round) withFailure(reason error) error {
+	if r.failure == nil {
+		return reason
+	}
+	return fmt.Errorf("%w (%w)", reason, r.failure)
+}
+
+// askAll asks the nodes in Config.Join and Config.Discover, and those in the address book.
+func (n *Node[M]) askAll() *round {
+	r := new(round)
+	n.askEach(r, slices.Concat(n.config.Join, n.discover(), n.addresses.all()))
+
+	// A founder may have answered through a load balancer, and a seed knows where the first founder is.
+	var referrals []string
+	for _, a := range r.answers {
+		if n.config.isFounder(a.Name) {
+			referrals = append(referrals, peerAddress(a.Address))
+		}
+		if len(n.config.Founders) > 0 && a.FirstFounder != "" {
+			referrals = append(referrals, a.FirstFounder)
+		}
+	}
+	n.askEach(r, referrals)
+	return r
+}
+
+func (n *Node[M]) discover() []string {
+	if n.config.Discover == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
+	defer cancel()
+	return n.config.Discover(ctx)
+}
+
+// askEach asks those addresses at once that the round has not asked yet, and adds the results to it.
+func (n *Node[M]) askEach(r *round, addresses []string) {
+	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
+	addresses = slices.DeleteFunc(addresses, func(a string) bool {
+		return a == peerAddress(n.config.Server.Address) || slices.Contains(r.asked, a)
+	})
+	r.asked = append(r.asked, addresses...)
+
+	answers := make([]*message, len(addresses))
+	errs := make([]error, len(addresses))
+	var asking sync.WaitGroup
+	for i, address := range addresses {
+		asking.Go(func() { answers[i], errs[i] = n.ask(n.ctx, address) })
+	}
+	asking.Wait()
+
+	for i, address := range addresses {
+		switch {
+		case errs[i] == nil && answers[i].Process != n.process:
+			n.meet(answers[i])
+			r.answers = append(r.answers, answerFrom{answers[i], peerAddress(address)})
+		case errs[i] != nil && r.failure == nil:
+			r.failure = fmt.Errorf("cannot ask %q: %w", address, errs[i])
+		}
+	}
+}
