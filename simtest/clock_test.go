@@ -317,6 +317,14 @@ func TestSecondProcessRunsOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestPassWithoutTheSubtestClockSaysSo(t *testing.T) {
+	t.Parallel()
+	out, passed := user{t, "TestLeases$/^seed=1", "local-asked"}.run()
+	if !passed || !strings.Contains(out, "not tested: dependence on the clock, because the subtest clock has not run") {
+		t.Errorf("want a pass that names the subtest:\n%s", out)
+	}
+}
+
 // The clean-up of the second process may remove what the seeds of the first need, so a kept script waits for them.
 func TestKeptScriptOfTheFakeClockIsReplayedLast(t *testing.T) {
 	t.Parallel()

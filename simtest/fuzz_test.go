@@ -26,6 +26,9 @@ func FuzzOtherSpecs(f *testing.F) {
 		spec.Command = func(*rand.Rand) []byte { return []byte("del a 0") }
 	case "clumsy":
 		spec.Command = func(*rand.Rand) []byte { panic("no idea") }
+	case "no-restart":
+		spec.New = nil
+		spec.Open = func(string) (*table, error) { return newTable(), nil }
 	default:
 		spec.Command = nil
 		spec.Caller = func(_ int, c *sim.Choices) sim.Caller {
@@ -57,5 +60,13 @@ func TestReportsOfFuzzMachine(t *testing.T) {
 		"clumsy":    `the generator panics: no idea\n\s+simtest_test.FuzzOtherSpecs`,
 	} {
 		user{t, "FuzzOtherSpecs", mistake}.fails(nil, pattern)
+	}
+}
+
+func TestFuzzMachineSaysThatNoRestartWasTested(t *testing.T) {
+	t.Parallel()
+	out, passed := user{t, "FuzzOtherSpecs", "no-restart"}.run()
+	if !passed || !strings.Contains(out, "not tested: a restart on the state machine's files") {
+		t.Errorf("want a pass that names the restart:\n%s", out)
 	}
 }

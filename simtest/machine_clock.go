@@ -84,10 +84,12 @@ func (m *machineTest) finish(t *testing.T) {
 	}
 
 	switch {
+	case m.clockRequest == nil: // The user has left the subtest out, with -short, -run or -skip.
+		verified += "\nnot tested: dependence on the clock, because the subtest clock has not run"
 	case !m.fakeClock:
 		verified += "\nnot tested: comparisons with time.Now, as in an expiry; to test them in a second process, set " +
 			"Spec.FakeClock or " + envFakeClock + "=1"
-	case m.clockRequest != nil && !t.Failed() && !m.stalled.Load():
+	case !t.Failed() && !m.stalled.Load():
 		verdict := m.askWorker(t, *m.clockRequest)
 		if verdict.Report != "" {
 			fail(t, verdict.Report+"\n"+m.replayAdvice(verdict.Script, artifacts(t)))
