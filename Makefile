@@ -249,7 +249,7 @@ real-disk-guest:
 
 # Upgrade from earlier releases, and compare goodput with the latest. Commit 3456f39 is v0.2.0.
 old-releases:
-	SEAWORTHY_FULL=1 $(GO) test -timeout 30m -run TestRollingUpgradeOfAService ./internal/verify/compat
+	SEAWORTHY_FULL=1 $(GO) test -timeout 30m -run TestRollingUpgradeOf ./internal/verify/compat
 	$(MAKE) mixed-hunt SEEDS=4
 	$(GO) run ./internal/cmd/goodput -seeds 100
 	$(GO) run ./cmd/nemesis --for 30s --engine bbolt --other 3456f39 --quiet
