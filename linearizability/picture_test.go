@@ -134,3 +134,23 @@ func TestSpansMayBelongToTheModel(t *testing.T) {
 		t.Errorf("the model's spans have become %q: %v", m.a, err)
 	}
 }
+
+// The search compares states as soon as two operations overlap.
+func TestPictureOfOverlappingReadsIsIllegal(t *testing.T) {
+	read := (&RegisterCall{Op: RegisterRead}).Input()
+	var h History
+	a, b := h.Call(0, 1, read), h.Call(1, 2, read)
+	h.Return(a, 3, Found("", false))
+	h.Return(b, 4, Found("", false))
+	h.Return(h.Call(0, 5, read), 6, Found("never written", true))
+
+	checker := NewChecker(Register{})
+	whole, err := checker.Whole(&h, WholeStepsMax)
+	if err != nil {
+		t.Fatal(err)
+	}
+	verdict, err := checker.Picture(new(bytes.Buffer), &h, whole.Violation, PictureStepsMax)
+	if verdict != Illegal || err != nil {
+		t.Errorf("the verdict is %v, with the error %v", verdict, err)
+	}
+}
