@@ -48,6 +48,7 @@ kv < kv/kvtest
 kv, internal/system < kv/bolt < cmd/kvd, internal/verify/serversim/kvload
 core < sim/internal/spec
 replica, sim/internal/spec < sim/check
+internal/exempt < sim/check, sim/internal/simdisk
 core, internal/choice < sim/internal/plan
 sim/internal/plan, netsim < sim/scenario
 sim/internal/plan, replica, vfs, linearizability < sim/workload
@@ -216,7 +217,7 @@ var kvForModels = []string{"command.go", "reply.go"}
 // deterministic lists the packages in which a seed determines the whole run. It includes
 // all packages below them, except for those in notDeterministic.
 var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice",
-	"internal/session", "internal/sticky", "internal/exercised", "internal/shortread", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
+	"internal/session", "internal/sticky", "internal/exempt", "internal/exercised", "internal/shortread", "internal/compressed", "internal/journal/logtail", "internal/journal/tailstore"}
 
 var notDeterministic = []string{"vfs/osfs", "kv/bolt", "kv/kvtest"}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -120,7 +121,7 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 		return v
 	}
 	if st.Role != core.RoleLeader || st.Term != next.id.Term {
-		return nil // seen only after its leader went down or stepped down; it may know less now
+		return c.excuse(exempt.FormerLeaderChange) // seen only after its leader went down or stepped down; it may know less now
 	}
 	opened := min(st.Commit, next.id.Index-1)
 	if term, _, ok := c.replicas[i].core.Position(opened); ok && term != next.id.Term {
@@ -133,21 +134,36 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 			"it appended the configuration %v after %v, which is not committed: its commit index is %d",
 			next.id, before.id, st.Commit)
 	}
-	// In its first catch-up round a learner has received at least the log as of when its promotion was planned. One
-	// that is down may have lost that since.
 	for _, id := range without(next.conf.Voters, before.conf.Voters) {
-		k := c.position(id)
-		if k < 0 || k == i || c.replicas[k].core == nil {
-			continue
-		}
-		if d := c.replicas[k].disk.Durable(); d.Last.Index < c.plannedAt(i, id) &&
-			d.HardState.Missing == (core.EntryID{}) {
-			return c.violation(i, PropertyOneStep,
-				"it makes replica %d a voter, whose log ends at %d on its disk; that was planned at %d",
-				id, d.Last.Index, c.plannedAt(i, id))
+		if v := c.checkCaughtUp(i, id); v != nil {
+			return v
 		}
 	}
 	return nil
+}
+
+// checkCaughtUp checks a learner that leader i makes a voter. In its first catch-up round, the learner has received at
+// least the log as of when its promotion was planned.
+func (c *Checker) checkCaughtUp(i int, id core.ReplicaID) *violation {
+	k := c.position(id)
+	if k < 0 || k == i {
+		return nil
+	}
+	d := c.replicas[k].disk.Durable()
+	if d.Last.Index >= c.plannedAt(i, id) {
+		return nil
+	}
+
+	// The leader may not have heard yet that the learner has lost what it had acknowledged.
+	if c.replicas[k].core == nil {
+		return c.excuse(exempt.PromotedLearnerDown)
+	}
+	if d.HardState.Missing != (core.EntryID{}) {
+		return c.excuse(exempt.PromotedLearnerLostEntries)
+	}
+	return c.violation(i, PropertyOneStep,
+		"it makes replica %d a voter, whose log ends at %d on its disk; that was planned at %d",
+		id, d.Last.Index, c.plannedAt(i, id))
 }
 
 // plannedAt returns the entry since which the log of replica i plans to promote a learner. It returns zero if the

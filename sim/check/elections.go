@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -59,8 +60,12 @@ func (c *Checker) checkPatience(i int) *violation {
 	r := &c.replicas[i]
 	least, _ := c.view.ElectionTicks()
 	quiet := c.view.Ticks(i) - r.stickiness.since
-	if quiet >= uint64(least) || r.stickiness.free || r.reports.asked || len(c.configuration(i).Voters) == 1 {
+	if quiet >= uint64(least) {
 		return nil
+	}
+	// A former leader and a sole voter have promised no leader to wait. A request is the host's decision.
+	if r.stickiness.free || r.reports.asked || len(c.configuration(i).Voters) == 1 {
+		return c.excuse(exempt.EarlyCampaign)
 	}
 	return c.violation(i, PropertyStickiness,
 		"it campaigns, but %d ticks ago it received a message from a leader; want an election timeout of at least %d",
@@ -167,7 +172,8 @@ func (c *Checker) checkRequestVote(i int, m *core.Message) *violation {
 
 // noteVoteRequest records whether replica i may vote for the candidate. It may if it does not lead and has neither
 // received a leader's message nor started within an election timeout, or if the leader is transferring to the
-// candidate. The candidate's log must be at least as up to date as its own. A vote already given may be given again.
+// candidate. The candidate's log must be at least as up to date as its own, and as the last entry that its disk has lost,
+// because that entry may have been committed with its help. A vote already given may be given again.
 func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	if v := c.observe(i); v != nil { // it may have stepped down in this very event
 		return v
@@ -183,18 +189,21 @@ func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	least, most := c.view.ElectionTicks()
 	leads := st.Role == core.RoleLeader
 	again := !v.Pre && st.Term == v.For && st.Vote == m.From
-	worthy := spec.UpToDate(v.Last, st.Last)
+	worthy := spec.UpToDate(v.Last, st.Last) && spec.UpToDate(v.Last, st.Missing)
 	if again || v.Transfer || (!leads && (l.free || quiet >= uint64(least))) {
 		p.free = max(p.free, v.For)
 	}
 	if again || worthy {
 		p.worthy = max(p.worthy, v.For)
 	}
-	// There is no reason to reject the request, however the ticks around a change of role
-	// are counted.
+
 	open := v.For > st.Term || (!v.Pre && v.For == st.Term && st.Vote == 0)
-	if again || (open && worthy && !leads && (v.Transfer || quiet >= 2*uint64(most))) {
+	grantable := open && worthy && !leads
+	switch {
+	case again || (grantable && (v.Transfer || quiet >= 2*uint64(most))):
 		r.mustVote = expectedReply{to: m.From, term: v.For, pre: v.Pre}
+	case grantable && quiet >= uint64(least):
+		c.excuse(exempt.RejectionInMargin) // the replica may count the ticks around a change of role differently
 	}
 	return nil
 }
@@ -266,10 +275,18 @@ func (c *Checker) checkStickiness(i int, m *core.Message) *violation {
 			m.To, v.For, v.Pre, least)
 	case p.worthy < v.For:
 		return c.violation(i, PropertyStickiness,
-			"it gives replica %d its vote for term %d (pre-vote: %t), but its own log, which ends in %v, was more up to date when it was asked",
-			m.To, v.For, v.Pre, c.replicas[i].st.Last)
+			"it gives replica %d its vote for term %d (pre-vote: %t), but its own log, which ends in %v, was more up to date when it was asked%s",
+			m.To, v.For, v.Pre, c.replicas[i].st.Last, missingText(c.replicas[i].st.Missing))
 	}
 	return nil
+}
+
+// missingText mentions the last entry that a disk has lost, if there is one.
+func missingText(missing core.EntryID) string {
+	if missing == (core.EntryID{}) {
+		return ""
+	}
+	return fmt.Sprintf(", with the entries up to %v that it is missing", missing)
 }
 
 // checkRefusal: a replica rejects a vote request only with cause, and never one from the
@@ -278,9 +295,7 @@ func (c *Checker) checkRefusal(i int, m *core.Message) *violation {
 	r, v := &c.replicas[i], &m.RequestVoteResponse
 	switch {
 	case r.core.Status().Lost:
-		// It has been notified that its disk is lost, and does not vote.
-	case r.core.Status().Missing != (core.EntryID{}):
-		// It may have acknowledged entries that the candidate lacks, and that it has lost itself.
+		return c.excuse(exempt.RejectionByLostDisk) // it may have voted in this term already
 	case !v.Pre && m.Term == v.For && v.For < core.Term(len(r.votes)) && r.votes[v.For] != 0 &&
 		int(r.votes[v.For])-1 == c.position(m.To):
 		return c.violation(i, PropertyTrueMessages,

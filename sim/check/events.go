@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -197,7 +198,8 @@ func (c *Checker) handsBack(i int, e core.Event, now, least uint64) string {
 func (c *Checker) notePeerReport(i int, e core.Event) (wrong string) {
 	r, k := &c.replicas[i], c.position(e.Replica)
 	if r.st.Role != core.RoleLeader {
-		return "" // it has stepped down since, in the same event
+		c.excuse(exempt.ReportAfterStepDown) // it has stepped down in this event, and so has forgotten its peers
+		return ""
 	}
 	t := r.reports.of(r.st.Term, len(c.replicas))
 	if spec.Has(c.configuration(i), e.Replica) { // one that was removed may have been dropped since, in the same event

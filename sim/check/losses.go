@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -11,6 +12,7 @@ import (
 // forget releases replica i from the votes and acknowledgements that its disk has lost.
 func (c *Checker) forget(i int, memberless bool) {
 	r := &c.replicas[i]
+	c.excuse(exempt.WipedDisk)
 	r.lost, r.memberless = true, memberless
 	r.sentTerm = 0
 	clear(r.votes)

@@ -2,6 +2,7 @@ package check
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
 // What a message says must be true and durable when it is sent, because the sender may crash a moment later while its
@@ -89,9 +90,12 @@ func (c *Checker) checkReceived(i int, m *core.Message) *violation {
 	if c.replicas[i].core == nil {
 		return nil
 	}
-	if r := &c.replicas[i]; m.Term > r.st.Term && m.Kind != core.KindRequestVote && m.Kind != core.KindTimeoutNow &&
-		m.Term > r.core.Status().Term {
-		r.newer = m.Term
+	if r := &c.replicas[i]; m.Term > r.st.Term && m.Term > r.core.Status().Term {
+		if m.Kind == core.KindRequestVote || m.Kind == core.KindTimeoutNow {
+			c.excuse(exempt.TermOfVoteRequest) // see checkNewerTerm
+		} else {
+			r.newer = m.Term
+		}
 	}
 	switch m.Kind {
 	case core.KindAppendEntries:
@@ -107,7 +111,9 @@ func (c *Checker) checkReceived(i int, m *core.Message) *violation {
 			return v
 		}
 	case core.KindReadIndex:
-		c.noteReadRequest(i, m)
+		if v := c.noteReadRequest(i, m); v != nil {
+			return v
+		}
 	case core.KindReadIndexResponse:
 		c.replicas[i].forwarded.noteResponse(m)
 	}
@@ -146,10 +152,11 @@ func (c *Checker) noteLeader(i int, m *core.Message, sent, round uint64) {
 		r.stickiness.since, r.stickiness.free = c.view.Ticks(i), false
 		c.noteReceived(c.position(m.From), i, term, sent, round)
 	} else if m.Kind != core.KindTimeoutNow {
-		// A response in a new term waits until that term is durable.
-		if st := r.core.Status(); st.DurableTerm == st.Term {
-			r.mustAnswer = expectedReply{to: m.From, term: term}
+		if st := r.core.Status(); st.DurableTerm != st.Term {
+			c.excuse(exempt.TermNotDurable) // a response in a new term waits until that term is durable
+			return
 		}
+		r.mustAnswer = expectedReply{to: m.From, term: term}
 	}
 }
 
@@ -189,7 +196,7 @@ func (c *Checker) checkSent(i int, m *core.Message, sent uint64) *violation {
 func (c *Checker) checkEcho(i int, m *core.Message, sent, round uint64) *violation {
 	h := &c.replicas[i].heard
 	if m.Term < h.term {
-		return nil // the response has waited, and a later leader's message arrived meanwhile
+		return c.excuse(exempt.EchoOfEarlierTerm) // the response has waited, and a later leader's message arrived meanwhile
 	}
 	if (m.Term > h.term && sent|round != 0) || (m.Term == h.term && (sent > h.sent || round > h.round)) {
 		return c.violation(i, PropertyTrueMessages,

@@ -3,6 +3,7 @@ package check
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -42,8 +43,12 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	a := &r.audience
 	least, most := c.view.ElectionTicks()
 	term, _, _ := r.core.Position(r.st.Commit)
-	if a.term != r.st.Term || term != r.st.Term || least != most || c.terms.at(term).asked != 0 {
+	if a.term != r.st.Term || term != r.st.Term {
 		return nil
+	}
+	// A TimeoutNow voids the lease for the rest of the term, and a change of the timeouts suspends it.
+	if least != most || c.terms.at(term).asked != 0 {
+		return c.excuse(exempt.LeaseNotExpected)
 	}
 	r.core.Peers(func(p *progress.Progress) {
 		if k := c.position(p.ID); k >= 0 && (p.Lost || p.Missing || p.MissingBoot != 0) {

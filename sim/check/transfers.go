@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -59,7 +60,7 @@ func (c *Checker) checkTimeoutNow(i int, m *core.Message) *violation {
 		c.terms.record(m.Term).asked |= 1 << to
 	}
 	if r.st.Role != core.RoleLeader || r.st.Term != m.Term {
-		return nil // it led when it made the message, which has waited since
+		return c.excuse(exempt.FormerLeaderMessage) // it led when it made the message, which has waited since
 	}
 	switch last := m.TimeoutNow.Last; {
 	case to < 0 || !slices.Contains(c.configuration(i).Voters, m.To):
@@ -73,9 +74,12 @@ func (c *Checker) checkTimeoutNow(i int, m *core.Message) *violation {
 		return c.violation(i, PropertyTrueMessages,
 			"it asks replica %d to take over with a log that ends in %v, but its own log ends in %v",
 			m.To, last, r.st.Last)
+	case c.holdsDurably(to, last.Index, r.st.LastDigest):
 	case c.replicas[to].st.Term > m.Term:
-		// Another leader may have truncated its log since; the request comes too late.
-	case !c.replicas[to].lost && !c.guards(to, last) && !c.holdsDurably(to, last.Index, r.st.LastDigest):
+		return c.excuse(exempt.TargetInLaterTerm) // another leader may have truncated its log since
+	case c.replicas[to].lost || (spec.UpToDate(c.replicas[to].matched, last) && c.guards(to, last)):
+		return c.excuse(exempt.TargetLostEntries) // the leader may not have heard of the loss yet
+	default:
 		return c.violation(i, PropertyTrueMessages,
 			"it asks replica %d to take over with a log that ends in %v, but the log on that replica's disk ends in %v",
 			m.To, last, c.replicas[to].disk.Durable().Last)

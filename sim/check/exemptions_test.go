@@ -1,0 +1,192 @@
+package check
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// persistent gives replica i a persistent state machine, which takes a marker after each command.
+func (w *fakeWorld) persistent(i int) {
+	snapshots(w)
+	w.c.OnPersistent(i, core.EntryID{})
+}
+
+// beginsMarker has replica i, which has handed over the entries up to handed, begin a marker.
+func (w *fakeWorld) beginsMarker(i int, handed core.Index) {
+	w.c.OnTask(i, &replica.Task{Kind: replica.TaskSnapshot, Snapshot: w.snapshotAt(i, handed-1), Index: handed})
+}
+
+// misses has replica i report that its disk has lost the entries up to id.
+func (w *fakeWorld) misses(i int, id core.EntryID) {
+	w.cores[i].st.Missing = id
+	w.disks[i].hard.Missing = id
+	w.look(i)
+}
+
+// heldAcknowledgement returns the response of replica 1 to the entries 4 and 5, which are not on its disk. It has entered
+// term 2 since.
+func (w *fakeWorld) heldAcknowledgement() *core.Message {
+	w.command(0, "x")
+	w.command(0, "y")
+	held := w.message(core.KindAppendEntriesResponse, 1, 0)
+	held.AppendEntriesResponse.Match = 5
+	w.term(1, 2, nobody)
+	return held
+}
+
+// Each of these lies just outside an exemption.
+var brokenNearExemptions = []breakage{
+	{
+		name: "a persistent state machine takes no marker", property: PropertySnapshotPace, replica: 1, values: []string{"entry 3"},
+		breaks: func(w *fakeWorld) {
+			w.persistent(1)
+			w.hand(1, 3)
+			w.look(1)
+		},
+	},
+	{
+		name: "a persistent state machine takes a marker too soon", property: PropertySnapshotPace, replica: 1, values: []string{"entry 2"},
+		breaks: func(w *fakeWorld) {
+			w.persistent(1)
+			w.snapshotBytes = 1 << 20
+			w.hand(1, 3)
+			w.beginsMarker(1, 3)
+		},
+	},
+	{
+		name: "a failed marker is not tried again", property: PropertySnapshotPace, replica: 1, values: []string{"tick 20"},
+		breaks: func(w *fakeWorld) {
+			w.persistent(1)
+			w.tick = 0
+			w.hand(1, 3)
+			w.beginsMarker(1, 3)
+			w.c.OnSaveFailed(1, 20)
+			w.look(1)
+			w.tick = 20
+			w.look(1)
+		},
+	},
+	{
+		name: "the delay after failed markers does not grow", property: PropertySnapshotPace, replica: 1, values: []string{"2 failed saves"},
+		breaks: func(w *fakeWorld) {
+			w.persistent(1)
+			w.c.OnSaveFailed(1, 20)
+			w.c.OnSaveFailed(1, 20)
+		},
+	},
+	{
+		name: "no first snapshot after a start with evicted entries", property: PropertySnapshotPace, replica: 1, values: []string{"entry 3"},
+		breaks: func(w *fakeWorld) {
+			snapshots(w)
+			w.c.replicas[1].pace.sizeEstimated = true
+			w.hand(1, 3)
+			w.look(1)
+		},
+	},
+	{
+		name: "an acknowledgement leaves at a change of term", property: PropertyDurableSent, replica: 1, values: []string{"up to 5"},
+		breaks: func(w *fakeWorld) { w.send(w.heldAcknowledgement()) },
+	},
+	{
+		name: "an acknowledgement before the replaced entries", property: PropertyDurableSent, replica: 1, values: []string{"up to 5"},
+		breaks: func(w *fakeWorld) {
+			held := w.heldAcknowledgement()
+			w.c.OnSubmit(1, &replica.Write{Seq: 1, Truncate: 6})
+			w.send(held)
+		},
+	},
+	{
+		name: "a former leader answers an unconfirmed read", property: PropertyReadsConfirmed, replica: 0, values: []string{"term 1"},
+		breaks: func(w *fakeWorld) {
+			q := w.c.OnRead(0, false)
+			w.stepDown(0)
+			w.answerRead(0, q)
+		},
+	},
+	{
+		name: "an overtaken read request is granted at once", property: PropertyReadsConfirmed, replica: 0, values: []string{"term 1"},
+		breaks: func(w *fakeWorld) {
+			w.askRead(1, 0, 2)
+			w.grantRead(0, 1, w.askRead(1, 0, 1))
+		},
+	},
+	{
+		name: "a replica that never had an entry counts for it", property: PropertyDurableCommit, replica: 0, values: []string{"4@1"},
+		breaks: func(w *fakeWorld) {
+			w.misses(1, core.EntryID{Term: core.TermUnknown})
+			w.command(0, "x")
+			w.sync(0)
+			w.commit(0, 4)
+		},
+	},
+	{
+		name: "a vote for a candidate behind the missing entry", property: PropertyStickiness, replica: 1, values: []string{"4@1"},
+		breaks: func(w *fakeWorld) {
+			w.misses(1, core.EntryID{Term: 1, Index: 4})
+			w.askVote(2, 1, true)
+			w.grantPreVote(1, 2)
+		},
+	},
+	{
+		name: "no vote for a candidate with the missing entry", property: PropertyTrueMessages, replica: 1, values: []string{"without cause"},
+		breaks: func(w *fakeWorld) {
+			w.misses(1, core.EntryID{Term: 1, Index: 3})
+			w.askVote(2, 1, true)
+			w.refuseVote(1, 2, true, 2)
+		},
+	},
+}
+
+func TestExemptionsApplyAndAreCounted(t *testing.T) {
+	for e, excused := range map[exempt.Exemption]func(w *fakeWorld){
+		exempt.ReplacedAcknowledgement: func(w *fakeWorld) {
+			held := w.heldAcknowledgement()
+			w.c.OnSubmit(1, &replica.Write{Seq: 1, Truncate: 5})
+			w.send(held)
+		},
+		exempt.MissingCopy: func(w *fakeWorld) {
+			w.command(0, "x")
+			w.sync(0)
+			w.replicate(0, 1)
+			w.disks[1].entries = w.disks[1].entries[:3]
+			w.misses(1, core.EntryID{Term: 1, Index: 4})
+			w.commit(0, 4)
+		},
+		exempt.MarkerAfterFailedSave: func(w *fakeWorld) {
+			w.persistent(1)
+			w.hand(1, 3)
+			w.c.OnTask(1, &replica.Task{Kind: replica.TaskSnapshot, Snapshot: w.snapshotAt(1, 3), Index: 3})
+			w.c.OnSaveFailed(1, 20)
+			w.beginsMarker(1, 3)
+		},
+	} {
+		t.Run(e.String(), func(t *testing.T) {
+			w := settled(t, 3)
+			excused(w)
+			w.silent()
+			if n := exempt.Applied(w.c.exemptions, e); n != 1 {
+				t.Errorf("it has applied %d times, want once", n)
+			}
+		})
+	}
+}
+
+// A joining replica can take a snapshot at the entry that adds it, but no marker, which ends one entry earlier.
+func TestMarkerWaitsForTheMembers(t *testing.T) {
+	w := settledWith(t, 3, 1)
+	w.learner()
+	last := w.cores[0].Status().Last.Index
+	w.follow(0, 3)
+	w.commit(3, last)
+
+	w.persistent(3)
+	w.hand(3, last)
+	w.look(3)
+	w.silent()
+	if exempt.Applied(w.c.exemptions, exempt.MembersUnknown) == 0 {
+		t.Error("no marker was due")
+	}
+}
