@@ -18,7 +18,7 @@
 //     drift. Meanwhile an operator changes the membership and transfers leadership.
 //  3. It heals the faults. The cluster must elect a leader, answer clients and converge within a time bound.
 //  4. It may run a drill: one request to the recovered cluster, such as a leadership transfer, that must succeed in
-//     time.
+//     time. If permanent faults prevent that, the drill follows the next step. [Tally] says whether it has completed.
 //  5. It ends in calm: without any fault, whatever adapts to faults must return to normal, and one more procedure must
 //     succeed at the first attempt.
 //  6. It checks that the clients' history is linearizable.

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -20,7 +21,8 @@ import (
 // left out, whenever a permanent fault could explain its failure. So a run ends in calm: the permanent faults end
 // too, everything that adapts to faults must return to normal, and one procedure must then succeed at the first attempt.
 //
-// Clients take no part in the calm. Its writes are updates of the leader's address, which need nothing of the workload.
+// Clients take no part in the calm, except in a drill at its end. Its writes are updates of the leader's address, which
+// need nothing of the workload.
 
 // calmTickParts makes every message, sync and task take at most this fraction of a tick. A whole leadership transfer
 // then takes less than a tick, and the shortest election timeout has three.
@@ -29,18 +31,32 @@ const calmTickParts = 8
 // runCalm is the last part of a run before the final checks.
 func (d *driller) runCalm() {
 	s := d.scenario
-	// A user's layer may drop messages at any time. Clocks with rates of their own never agree.
-	if s.Calm == "" || d.options.Host != nil || len(s.Rates) > 0 || s.DriftPPM > calmDriftPPM {
+	if s.Calm == "" && !d.kind().InCalm() {
 		return
 	}
+	// A user's layer may drop messages at any time. Clocks with rates of their own never agree.
+	if d.options.Host != nil || len(s.Rates) > 0 || s.DriftPPM > calmDriftPPM {
+		d.excuse(exempt.NoCalm)
+		return
+	}
+	// The disks have lost too much for a recovery.
 	if !d.recovery.Done() || !d.quiet() {
-		return // the disks have lost too much for a recovery
+		d.excuse(exempt.NoCalm)
+		return
 	}
 
 	d.probeAnswered = true // clients begin nothing more
 	d.endPermanentFaults()
 	d.recoverAgain()
-	if d.over() || check.MayStall(d.checker.Standings(), d.links) || !d.returnToNormal() {
+	if d.over() {
+		return
+	}
+	// The replicas that were down have not helped, because their disks have lost entries too.
+	if check.MayStall(d.checker.Standings(), d.links) {
+		d.excuse(exempt.NoCalm)
+		return
+	}
+	if !d.awaitRepairs() || !d.returnToNormal() {
 		return
 	}
 
@@ -48,12 +64,31 @@ func (d *driller) runCalm() {
 	if !d.serveReads() || !d.conclude() {
 		return
 	}
-
 	d.recoverAgain() // the final checks compare the replicas
-	if !d.over() {
-		d.checkDiskUse()
-		d.checkLeftovers()
+	if d.over() {
+		return
 	}
+	d.checkDiskUse()
+	d.checkLeftovers()
+
+	d.calm = false // a drill may inject a fault of its own
+	d.runAgain()
+}
+
+// awaitRepairs requires that the members that have lost entries stop reporting that once they have the leader's log, even
+// without further writes. Until then they neither campaign nor count. It reports whether the run may continue.
+func (d *driller) awaitRepairs() bool {
+	return d.require(electTimeouts, "its recovery", func() string {
+		if d.leader() < 0 {
+			return "there is no leader"
+		}
+		for _, h := range d.members(&d.hosts[d.leader()]) {
+			if missing := h.replica.Core().Status().Missing; missing != (core.EntryID{}) {
+				return fmt.Sprintf("replica %d still reports that it is missing the entries up to %v", h.id, missing)
+			}
+		}
+		return ""
+	})
 }
 
 // leftoverTimeouts is how long a replica may take to come to rest, in election timeouts. The retry of a failed save waits
@@ -81,6 +116,7 @@ func (d *driller) awaitRest(h *host) {
 		// A replica.Timed state machine may add entries forever.
 		now := h.replica.Core().Status().Last
 		if waited > 0 && now != last && len(d.ownCommands) > 0 {
+			d.excuse(exempt.GrowingLog)
 			return
 		}
 		last = now
@@ -105,6 +141,7 @@ const calmDriftPPM = 50_000
 // endPermanentFaults makes all links and devices fast, and starts the replicas that have stayed down.
 func (d *driller) endPermanentFaults() {
 	nanos := d.scenario.TickNanos / calmTickParts
+	d.permanentFaultsEnded = true
 	d.steady = steadyLeader{} // a replica may return with a later term
 	d.links = check.AllLinks(len(d.hosts))
 	d.release(d.network.Heal(d.now, nanos, nil))

@@ -5,22 +5,81 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Every kind of drill runs, and a healthy cluster passes it.
-func TestDrills(t *testing.T) {
+// drilling returns a short scenario without faults that has the drill.
+func drilling(kind plan.Drill) Scenario {
 	s := Bench()
-	s.Faults, s.FaultNanos = 0, 2e9
-	drilled := uint32(0)
-	for seed := range uint64(30) {
-		s.Drill = plan.DrillNames[1+seed%uint64(plan.DrillCount-1)]
-		r := Run(&Options{Seed: seed, Scenario: &s})
-		if r.Verdict != Passed {
-			t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
-		}
-		drilled += r.Marks[check.MarkDrilled]
+	s.Faults, s.FaultNanos = 0, 1e9
+	s.Drill = plan.DrillNames[kind]
+	if kind == plan.DrillStream {
+		s = streaming()
 	}
-	if drilled < 25 {
-		t.Errorf("%d drills in 30 runs", drilled)
+	return s
+}
+
+// drillOf runs a scenario, which must pass, and returns what has become of its drill.
+func drillOf(t *testing.T, s *Scenario) DrillResult {
+	t.Helper()
+	r := Run(&Options{Seed: 1, Scenario: s})
+	if r.Verdict != Passed {
+		t.Fatalf("%s: %v: %+v", s.Drill, r.Verdict, *r.Failure)
+	}
+	if marked := r.Marks[check.MarkDrilled] == 1; marked != (r.Drill.Outcome == DrillCompleted) {
+		t.Errorf("%+v has the mark %d times", r.Drill, r.Marks[check.MarkDrilled])
+	}
+	return r.Drill
+}
+
+// A healthy cluster completes every kind of drill. With a slow disk, it does so once the calm has ended that fault.
+func TestDrills(t *testing.T) {
+	for kind := plan.DrillNone + 1; kind < plan.DrillCount; kind++ {
+		if kind.InCalm() {
+			continue
+		}
+		s := drilling(kind)
+		completed := DrillResult{Name: s.Drill, Outcome: DrillCompleted}
+		if got := drillOf(t, &s); got != completed {
+			t.Errorf("a healthy cluster gives %+v", got)
+		}
+
+		s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: electionNanos(&s)}
+		if got := drillOf(t, &s); got != (DrillResult{s.Drill, DrillSkipped, "a disk stays slow"}) {
+			t.Errorf("a slow disk gives %+v", got)
+		}
+		s.Calm = plan.CalmSnapshot
+		if got := drillOf(t, &s); got != completed {
+			t.Errorf("a slow disk and a calm give %+v", got)
+		}
+	}
+}
+
+func TestRemovedReplicaDoesNotPreventADrill(t *testing.T) {
+	s := drilling(plan.DrillTransfer)
+	s.Replicas = 4
+	s.Schedule = []scenario.Step{{AtNanos: 500e6, Do: "remove", Replicas: []string{"leader"}}}
+	if got := drillOf(t, &s); got.Outcome != DrillCompleted {
+		t.Errorf("the drill gives %+v", got)
+	}
+}
+
+func TestDrillWhosePreparationFailsIsCounted(t *testing.T) {
+	s := drilling(plan.DrillStream)
+	s.Limits.TrailingBytes = 1 << 20 // the leader never leaves the replica behind
+	if got := drillOf(t, &s); got.Outcome != DrillAbandoned || got.Reason == "" {
+		t.Errorf("the drill gives %+v", got)
+	}
+}
+
+// A saved scenario may name a drill that is now part of the calm, and have no calm.
+func TestFormerDrillsEndInCalm(t *testing.T) {
+	for _, kind := range []plan.Drill{plan.DrillUpdate, plan.DrillBarrier, plan.DrillFound} {
+		s := drilling(kind)
+		w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
+		w.run()
+		if address := w.hosts[w.leader()].members.Member(w.hosts[w.leader()].id).Address; w.failure != nil || address != "calm.0" {
+			t.Errorf("%s: the leader's address is %q, and the failure is %+v", s.Drill, address, w.failure)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
@@ -21,19 +20,22 @@ const (
 	streamTimeouts = 3
 )
 
-// drillStream reports false if something else intervened.
-func (d *driller) drillStream(leader int) bool {
+// drillStream isolates a voter until the leader has compacted the entries that it lacks, and times its return.
+func (d *driller) drillStream(leader int) drillEnd {
 	h := &d.hosts[leader]
 	c := h.replica.Core().Configuration()
 	other := d.otherVoter(&c, h.id)
-	if other == 0 || d.scenario.SnapshotBytes == 0 {
-		return false
+	if other == 0 {
+		return drillSkipped(reasonNoOtherVoter)
 	}
-	away, standings := &d.hosts[other-1], d.checker.Standings()
-	standings[away.index].Up = false
-	if check.MayStall(standings, d.links) {
-		return false
+	if d.scenario.SnapshotBytes == 0 {
+		return drillSkipped("the replicas take no snapshots")
 	}
+	away := &d.hosts[other-1]
+	if !d.dispensable(away.index) {
+		return drillSkipped(reasonNoSpareVoter)
+	}
+
 	d.steady = steadyLeader{} // the remaining quorum may be slow
 	term, starts := h.role.term, d.starts()
 	undisturbed := func() bool { return !d.over() && d.starts() == starts && d.leader() == leader && h.role.term == term }
@@ -45,8 +47,11 @@ func (d *driller) drillStream(leader int) bool {
 		d.queue.push(d.now, eventWantSnapshot, uint8(leader), h.incarnation)
 	}
 	d.partition(nil)
-	if !undisturbed() || !behind() {
-		return false
+	if !undisturbed() {
+		return drillAbandoned(reasonLeaderChanged)
+	}
+	if !behind() {
+		return drillAbandoned("the leader still has the entries that the replica lacks")
 	}
 
 	// In half of the drills, the replica restarts in the middle of the transfer, which then begins again.
@@ -56,18 +61,21 @@ func (d *driller) drillStream(leader int) bool {
 		stream, alone := d.streamTo(h, other)
 		size = max(size, stream.Size)
 		if !alone {
-			return false // it may have to start over, because a leader keeps only two snapshots
+			// It may have to start over, because a leader keeps only two snapshots.
+			return drillAbandoned("another replica needs a snapshot too")
 		}
 		if restart && stream.Offset > 0 {
 			away.stop(downCrash)
 			d.restart(away.index, away.incarnation)
-			restart, since, starts = false, d.now, starts+2
+			restart = false
+			since = d.now
+			starts = d.starts() // the drill's own restart is no disturbance
 		}
 		// A round trip includes a sync, and one more that was in flight.
 		chunks := size/uint64(d.scenario.Limits.ChunkBytes) + 1
 		trip := heartbeatNanos(d.scenario) + d.scenario.TickNanos
 		if bound := streamTimeouts*electionNanos(d.scenario) + chunks*trip; d.now-since > bound {
-			d.failAt(Liveness, away.index, PropertyCatchUp, fmt.Sprintf(
+			return d.failDrill(away.index, PropertyCatchUp, fmt.Sprintf(
 				"without faults, it has not caught up with entry %d within %s, which is enough for the %d chunks of "+
 					"a snapshot of %d bytes; the leader is at byte %d of the snapshot up to %v",
 				target, show.Seconds(bound), chunks, size, stream.Offset, stream.ID))
@@ -79,7 +87,10 @@ func (d *driller) drillStream(leader int) bool {
 		}
 		d.runUntil(d.now + d.scenario.TickNanos)
 	}
-	return undisturbed()
+	if !undisturbed() {
+		return drillAbandoned(reasonLeaderChanged)
+	}
+	return drillCompleted
 }
 
 // streamTo returns the snapshot transfer from a leader to a peer, and reports whether no other peer has one.

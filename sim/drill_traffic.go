@@ -5,7 +5,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -15,34 +14,31 @@ func (h *host) heartbeats(ticks uint64) uint64 {
 	return ticks/uint64(min(h.configured.own.heartbeat, h.configured.agreed.heartbeat)) + 2
 }
 
-// count runs one of the two drills that count messages, the expiry drill or the stream drill.
-func (d *driller) count(kind plan.Drill) {
-	if d.scenario.Limits.UnappliedBytes < drillBytes {
-		return // a follower at its limit accepts entries later
+// drillClients runs a drill in which clients take part, and repeats it if something else intervenes.
+func (d *driller) drillClients(kind plan.Drill, drill func(leader int) drillEnd) (end drillEnd) {
+	// A follower at its limit accepts entries later. That spoils the counts of messages, and with a slow state machine
+	// also the time bounds.
+	counts := kind == plan.DrillCalm || kind == plan.DrillCatchUp
+	if d.scenario.Limits.UnappliedBytes < plan.DrillBytes && (counts || !d.permanentFaultsEnded) {
+		return drillSkipped("the limit on unapplied entries is low")
 	}
+
 	d.network.Order() // a reordered message may be sent again
 	for range drillTries {
 		if !d.await(electTimeouts, func() bool { return d.stable() && d.settings.round == 0 }) {
-			return // the recovery check reports why
+			return drillAbandoned(reasonUnstable) // the recovery check reports why
 		}
-		done := false
-		switch kind {
-		case plan.DrillCalm:
-			done = d.drillCalm(d.leader())
-		case plan.DrillCatchUp:
-			done = d.drillCatchUp(d.leader())
-		case plan.DrillExpire:
-			done = d.drillExpire(d.leader())
-		case plan.DrillStream:
-			done = d.drillStream(d.leader())
-		}
+		end = drill(d.leader())
 		d.traffic.on = false
-		if done && !d.over() {
-			d.mark(check.MarkDrilled)
-			return
+		if end.outcome != DrillAbandoned || end.reason == reasonNeedsSnapshot {
+			break
 		}
 	}
+	return end
 }
+
+// reasonNeedsSnapshot ends a catch-up drill whose entries the leader has compacted. Another try would meet the same.
+const reasonNeedsSnapshot = "the replica needs a snapshot, so its entries cannot be counted"
 
 // stays runs the cluster for a while, and reports false if the leader changes.
 func (d *driller) stays(leader int, timeouts uint64) bool {
@@ -68,11 +64,8 @@ func (d *driller) operate(client, at int) bool {
 	return d.await(electTimeouts, func() bool { return d.probeAnswered && d.quiet() })
 }
 
-const (
-	calmWrites = 6
-	// drillBytes is more than all clients together write in a drill.
-	drillBytes = 1 << 20
-)
+// steadyWrites is how many writes drillSteadyTraffic counts the messages of.
+const steadyWrites = 6
 
 // starts returns a number that grows whenever a process starts or stops.
 func (d *driller) starts() (n uint64) {
@@ -82,21 +75,25 @@ func (d *driller) starts() (n uint64) {
 	return n
 }
 
-// drillCalm leaves the cluster idle, and then sends one write after another. It reports false if the leader changed.
-func (d *driller) drillCalm(leader int) bool {
-	h, s := &d.hosts[leader], &d.traffic
+// drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. A scenario calls
+// this drill "calm", but it is not the calm at the end of a run.
+func (d *driller) drillSteadyTraffic(leader int) drillEnd {
+	h, traffic := &d.hosts[leader], &d.traffic
 	c := h.replica.Core().Configuration()
 	starts := d.starts()
 	if !d.stays(leader, 2) || d.starts() != starts {
-		return false
+		return drillAbandoned(reasonLeaderChanged)
 	}
 	d.checkDue(leader)
-	s.begin(d.world, h)
+
+	traffic.begin(d.world, h)
 	ticks, last := h.clock.Delivered, h.replica.Core().Status().Last.Index
 	if !d.stays(leader, 2) {
-		return false
+		return drillAbandoned(reasonLeaderChanged)
 	}
 	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
+
+	// traffic.checkTimely times a read at each member.
 	for _, id := range spec.Members(&c) {
 		if at := int(id) - 1; d.hosts[at].replica != nil && !d.over() {
 			d.drilled.passed = false
@@ -104,21 +101,22 @@ func (d *driller) drillCalm(leader int) bool {
 			d.await(drillTimeouts, func() bool { return d.drilled.passed })
 		}
 	}
-	if !d.stays(leader, 1) || !s.on {
-		return false
+	if !d.stays(leader, 1) || !traffic.on {
+		return drillAbandoned(reasonLeaderChanged)
 	}
-	s.begin(d.world, h)
+
+	traffic.begin(d.world, h)
 	ticks, last = h.clock.Delivered, h.replica.Core().Status().Last.Index
-	for i := range calmWrites {
+	for i := range steadyWrites {
 		if d.over() || !d.operate(i%len(d.clients), leader) {
-			return false
+			return drillAbandoned(reasonUnanswered)
 		}
 	}
-	if d.leader() != leader || !s.on {
-		return false
+	if d.leader() != leader || !traffic.on {
+		return drillAbandoned(reasonLeaderChanged)
 	}
 	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
-	return true
+	return drillCompleted
 }
 
 // checkTraffic checks that the leader has sent each member one heartbeat per interval and each entry after last, and
@@ -161,24 +159,22 @@ func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, 
 	}
 }
 
-// drillCatchUp isolates a replica, has the others commit writes, and reconnects it. It reports false if something else
-// intervened.
-func (d *driller) drillCatchUp(leader int) bool {
+// drillCatchUp isolates a replica, has the others commit writes, and reconnects it.
+func (d *driller) drillCatchUp(leader int) drillEnd {
 	st := d.stream("drill/catch-up", 0, 0)
 	c := d.hosts[leader].replica.Core().Configuration()
 	other := d.otherVoter(&c, d.hosts[leader].id)
 	if other == 0 {
-		return true
+		return drillSkipped(reasonNoOtherVoter)
 	}
 	away := int(other) - 1
 	if d.source.Chance(st, 1, 3) {
 		away = leader
 	}
-	standings := d.checker.Standings()
-	standings[away].Up = false
-	if check.MayStall(standings, d.links) {
-		return true
+	if !d.dispensable(away) {
+		return drillSkipped(reasonNoSpareVoter)
 	}
+
 	d.isolate(away)
 	defer func() { d.partition(nil) }()
 	d.steady = steadyLeader{} // the leader may lose its leadership
@@ -190,13 +186,13 @@ func (d *driller) drillCatchUp(leader int) bool {
 			d.clients[i].wake(d.now)
 		}
 		if !d.await(electTimeouts, func() bool { l := d.leader(); return l >= 0 && l != leader && d.probeAnswered && d.quiet() }) {
-			return false
+			return drillAbandoned(reasonUnanswered)
 		}
 	}
 	for i := range 1 + d.source.Choose(st, 32) {
 		l := d.leader()
 		if l < 0 || !d.operate(i%len(d.clients), l) {
-			return false
+			return drillAbandoned(reasonUnanswered)
 		}
 	}
 	return d.checkCatchUp(away)
@@ -212,10 +208,10 @@ func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
 
 // checkCatchUp reconnects a replica, and checks that it is sent little more than it lacks. A snapshot transfer
 // that the leader has not given up may continue.
-func (d *driller) checkCatchUp(away int) bool {
+func (d *driller) checkCatchUp(away int) drillEnd {
 	leader := d.leader()
 	if leader < 0 || leader == away {
-		return false
+		return drillAbandoned(reasonLeaderChanged)
 	}
 	h := &d.hosts[leader]
 	from, to := h.replica.Core(), d.hosts[away].replica.Core()
@@ -226,16 +222,20 @@ func (d *driller) checkCatchUp(away int) bool {
 	d.partition(nil)
 	d.traffic.begin(d.world, h)
 	caught := func() bool { return d.leader() != leader || (to.Status().Last.Index >= last && d.stable()) }
-	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.traffic.on {
-		return false // the recovery check reports a replica that never catches up
+	if !d.await(electTimeouts, caught) {
+		return drillAbandoned(reasonUnstable) // the recovery check reports a replica that never catches up
 	}
+	if d.leader() != leader || h.role.term != term || !d.traffic.on {
+		return drillAbandoned(reasonLeaderChanged)
+	}
+
 	end := from.Status().Last.Index
 	out, back := d.traffic.link(leader, away), d.traffic.link(away, leader)
 	missing := uint64(end - first)
 	page := min(d.scenario.Limits.MessageBytes, d.scenario.Limits.InflightBytes)
 	beats := h.heartbeats(h.clock.Delivered - ticks)
 	if _, _, kept := from.Position(first); !known || !kept {
-		return true // it needs a snapshot
+		return drillAbandoned(reasonNeedsSnapshot)
 	}
 	what := ""
 	switch {
@@ -249,11 +249,11 @@ func (d *driller) checkCatchUp(away int) bool {
 		what = fmt.Sprintf("so many probes that %d were rejected", back.rejections)
 	}
 	if what != "" {
-		d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf(
+		return d.failDrill(leader, PropertyWaste, fmt.Sprintf(
 			"replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s",
 			away+1, missing, first, terms, what))
 	}
-	return true
+	return drillCompleted
 }
 
 // divergence compares the log of to with that of the leader from. It returns the last index at which they agree, the

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"errors"
-
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
@@ -57,9 +57,8 @@ func (m *rareFaults) damage(v int, kind FaultKind) {
 	}
 }
 
-// acceptDamage decides whether h can be given the corrupt files. If so, it installs them, updates the shadow, and
-// returns true. unsynced is the shadow from before the power loss: writes that survived it by chance may be lost
-// silently. A storage that silently loses anything else to a single bad sector fails the run.
+// acceptDamage gives h the corrupt files, updates the shadow, and returns true. It returns false if the damage is too much for
+// this run, or if the storage has failed the run by what it makes of it. unsynced is the shadow from before the power loss.
 func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Memory, kind FaultKind) bool {
 	w, t := m.w, h.disk.shadowedStorage
 	before, err := t.memory.Clone().Open()
@@ -67,65 +66,34 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 		_ = t.fail("no replica can open what was written to the storage: %v", err)
 		return false
 	}
+
+	// Open a copy, because a start repairs the files.
+	damage := simdisk.Damage{Files: files, OneSector: kind == FaultDiskSector, Closed: t.closed, Before: &before.State,
+		Unsynced: unsynced, Exemptions: &w.result.Exemptions}
 	own := t.log.On(files.Clone())
 	found, err := own.Open()
-	_, _, survived := simdisk.Survivors(unsynced, &found.State)
-	told := simdisk.ReportsLoss(&found)
-	switch {
-	case err != nil && kind == FaultDiskSector:
-		_ = t.fail("after damage to one sector the storage does not open: %v", err)
-		return false
-	case errors.Is(err, replica.ErrCorrupt):
-		return false // the replica would need an operator
-	case err != nil:
-		_ = t.fail("after damage the storage does not open, and does not report corruption: %v", err)
-		return false
-	case found.Boot == 1 && simdisk.EndOf(&before.State).Index == 0 && kind != FaultDiskSector && !t.closed:
-		// The power loss and the damage have each destroyed a vote file, and the log was empty. That looks like an
-		// interrupted first start. Only the simulator sets wal.Options.New again; a server would refuse to start.
-		return false
-	case simdisk.SameState(&found.State, &before.State):
-		t.log.Put(files)
-		return true
-	case told && spec.UpToDate(found.State.HardState.Missing, simdisk.EndOf(&before.State)):
-	case survived:
-		t.log.Put(files)
-		return t.adopt(own, &found) == nil
-	case kind == FaultDiskSector:
-		_ = t.fail("after damage to one sector the storage opens with %s%s, and says that up to %v is missing; want %s",
-			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), found.State.HardState.Missing, simdisk.StateText(&before.State))
-		return false
-	case t.closed:
-		_ = t.fail(
-			"after the storage was closed and then damaged, it opens with %s%s, and says that up to %v is missing; want %s",
-			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), found.State.HardState.Missing, simdisk.StateText(&before.State))
-		return false
-	case !told && simdisk.KnownDurable(files):
-		_ = t.fail(
-			"frames of the log cannot be read, and later ones say that they were durable, but the storage opens with %s%s, and says that nothing is missing; want %s",
-			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
-		return false
-	case !told && t.log.JournalLost(files):
-		_ = t.fail("the journal has lost durable data, but the storage opens with %s%s, and says that nothing is missing; want %s",
-			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
-		return false
-	case t.log.LooksTorn(files, &found):
-		return false
-	default:
-		_ = t.fail("after damage that does not look like a torn write, the storage opens with %s%s; want %s, or that reported as missing",
-			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
+	effect, err := t.log.JudgeDamage(&damage, &found, err)
+	if err != nil {
+		_ = t.fail("%v", err)
 		return false
 	}
-	if !w.scenario.Beyond {
-		standings := w.checker.Standings()
-		for i := range standings {
-			o := &w.hosts[i]
-			standings[i].Up = !o.out && !o.lost && !o.retired && i < w.installed
-		}
-		standings[h.index].Last, standings[h.index].Missing = simdisk.EndOf(&found.State), found.State.HardState.Missing
-		if w.options.ChecksOff || check.MayStall(standings, check.AllLinks(len(standings))) {
-			return false
-		}
+
+	switch effect {
+	case simdisk.DamageIntolerable:
+		return false
+	case simdisk.DamageHarmless:
+		t.log.Put(files)
+		return true
+	case simdisk.DamageLosesUnsynced:
+		t.log.Put(files)
+		return t.adopt(own, &found) == nil
+	}
+
+	// JudgeDamage has checked that the storage keeps what the damage has spared, so a storage cannot escape from a fault by
+	// discarding more.
+	if !w.scenario.Beyond && !m.survivable(h, &found.State) {
+		w.excuse(exempt.DamageBeyondQuorum)
+		return false
 	}
 	if err := t.adopt(own, &found); err != nil {
 		_ = t.fail("the storage opens, and its snapshot does not: %v", err)
@@ -137,6 +105,23 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 		h.tornEnd = end
 	}
 	return true
+}
+
+// survivable reports whether a leader could be elected once all replicas are up, if h had only the given state.
+func (m *rareFaults) survivable(h *host, state *core.State) bool {
+	w := m.w
+	if w.options.ChecksOff {
+		return false // only the checker knows the standings
+	}
+
+	standings := w.checker.Standings()
+	for i := range standings {
+		o := &w.hosts[i]
+		standings[i].Up = !o.out && !o.lost && !o.retired && i < w.installed
+	}
+	standings[h.index].Last = simdisk.EndOf(state)
+	standings[h.index].Missing = state.HardState.Missing
+	return !check.MayStall(standings, check.AllLinks(len(standings)))
 }
 
 // sawWrite implements writeObserver. It fills a disk just as a large snapshot begins to arrive, because the two would

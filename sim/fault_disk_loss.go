@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
@@ -283,10 +284,12 @@ func (l *diskLoss) watch() {
 	}
 	leader, h := &w.hosts[l.leader], &w.hosts[l.victim]
 	if leader.replica == nil || leader.role.role != core.RoleLeader || leader.role.term != l.term {
+		w.excuse(exempt.UnnoticedDiskLoss)
 		l.leader = -1 // the next leader does not know what the victim held
 		return
 	}
 	if c := leader.replica.Core().Configuration(); !c.Has(h.id) {
+		w.excuse(exempt.UnnoticedDiskLoss)
 		l.leader = -1 // the victim is no longer a member
 		return
 	}
@@ -296,6 +299,7 @@ func (l *diskLoss) watch() {
 	}
 	l.ticks = leader.clock.Delivered
 	if l.chances > noticedWithin && l.damaged {
+		w.excuse(exempt.UnnoticedDiskLoss)
 		l.leader = -1 // missing entries hide a loss from the leader; see core/lost.go
 	} else if l.chances > noticedWithin {
 		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(

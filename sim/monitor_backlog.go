@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -27,7 +28,7 @@ func (mon *replicaMonitor) passRetention(t replica.Retention) {
 		mon.fail(check.PropertyCompaction, "it holds %d bytes of entries from %d on in memory, although those up to %d are applied and durable; want at most %d",
 			bytes, st.First, min(st.Applied, st.Persisted), t.MemoryBytes)
 	}
-	mon.backlog.limited = mon.backlog.limited || t.BacklogBytes < unlimitedBacklog || (mon.disk.log != nil && mon.disk.log.Files.Room > 0)
+	mon.backlog.noteLimit(t.BacklogBytes < unlimitedBacklog || mon.disk.nearlyFull())
 	mon.checkBacklog(&st)
 }
 
@@ -38,22 +39,42 @@ const unlimitedBacklog = 1 << 30
 type backlog struct {
 	keep      core.Index // of the latest write
 	compacted core.Index // the highest in any write
-	limited   bool       // its storage may have given up some
 	resynced  core.Index // a call of Resync has had to give up the entries before it
-	failed    bool       // a fetch has failed, or was given a fault
+
+	// limited is set while the storage has little space for compacted entries. It may have given up those up to
+	// limitedUpTo, which had been compacted when that was last so.
+	limited     bool
+	limitedUpTo core.Index
+	// unreadable is the highest index at which a fetch has failed, or was given a fault.
+	unreadable core.Index
+}
+
+// noteLimit records whether the storage's space is limited from now on.
+func (b *backlog) noteLimit(limited bool) {
+	if b.limited || limited {
+		b.limitedUpTo = b.compacted
+	}
+	b.limited = limited
 }
 
 // fetched checks the result of a read. Without a fault, only entries that the log had no space to keep may be missing.
 func (mon *replicaMonitor) fetched(f *replica.Fetch, faulty bool) {
+	b := &mon.backlog
 	if faulty || len(f.Entries) == 0 {
-		mon.backlog.failed = true
+		b.unreadable = max(b.unreadable, f.First)
 	}
 	mon.w.checker.OnFetched(mon.index, f, faulty)
-
-	limited := mon.backlog.limited || mon.disk.log == nil || mon.disk.log.Files.Room > 0
-	if len(f.Entries) == 0 && !faulty && !(limited && f.First <= mon.backlog.compacted && f.Err == nil) {
-		mon.fail(PropertyStorage, "the storage cannot read entry %d for replica %d: %v", f.First, f.For, f.Err)
+	if faulty || len(f.Entries) > 0 {
+		return
 	}
+
+	// The simulator does not know how much space a user's storage has.
+	b.noteLimit(b.limited || mon.disk.log == nil || mon.disk.nearlyFull())
+	if f.Err == nil && f.First <= b.limitedUpTo {
+		mon.w.excuse(exempt.BacklogLimited)
+		return
+	}
+	mon.fail(PropertyStorage, "the storage cannot read entry %d for replica %d: %v", f.First, f.For, f.Err)
 }
 
 // checkBacklog checks that a leader keeps the entries after each snapshot that it is sending, however many it has taken
@@ -62,8 +83,13 @@ func (mon *replicaMonitor) checkBacklog(st *core.Status) {
 	c, needed := mon.replica.Core(), false
 	c.Peers(func(p *progress.Progress) {
 		needed = needed || (p.ID != mon.id && p.Match < st.Snapshot.Index)
-		next := p.Stream.ID.Index + 1
-		if p.State == progress.Snapshot && next < c.FirstStored() && next >= mon.backlog.resynced && !mon.backlog.failed {
+
+		switch next := p.Stream.ID.Index + 1; {
+		case p.State != progress.Snapshot || next >= c.FirstStored():
+		case next < mon.backlog.resynced: // the host has asked for a later snapshot
+		case next <= mon.backlog.unreadable:
+			mon.w.excuse(exempt.BacklogUnreadable) // the peer could not get past that entry anyway
+		default:
 			mon.fail(PropertyCatchUp, "it is sending the snapshot up to %v to replica %d, but keeps only the entries from %d on",
 				p.Stream.ID, p.ID, c.FirstStored())
 		}

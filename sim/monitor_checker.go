@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -25,6 +26,8 @@ func (v checkerWorld) Fail(i int, p check.Property, detail string) {
 }
 
 func (v checkerWorld) Mark(m check.Mark) { v.w.mark(m) }
+
+func (v checkerWorld) Exemptions() *exempt.Counts { return &v.w.result.Exemptions }
 
 func (v checkerWorld) Founding() core.Configuration { return v.w.founding() }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -72,6 +73,8 @@ func (cm *clusterMonitor) finish() {
 	if leader, standings := cm.checker.Leader(), cm.checker.Standings(); leader >= 0 &&
 		!check.MayStall(standings, cm.links) {
 		reach = check.WithinReach(standings, cm.links, leader)
+	} else {
+		cm.excuse(exempt.NoConvergence) // entries come only from a leader
 	}
 	cm.checker.AtEnd(reach)
 	cm.checkInvariants(true)

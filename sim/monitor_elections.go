@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -181,7 +182,11 @@ func (mon *replicaMonitor) checkElectionTurn(now role) {
 		e.voteWaits = st.DurableTerm != st.Term || st.DurableVote != st.Vote
 		return
 	}
-	if e.unanswered != 0 && e.heldAtMost < heldSafely {
+	switch {
+	case e.unanswered == 0:
+	case e.heldAtMost >= heldSafely:
+		mon.w.excuse(exempt.ManyHeldResponses) // the replica may have dropped the response
+	default:
 		mon.fail(PropertyElectionProgress, "all its writes are durable, but it has not answered the vote request of %s",
 			setText(e.unanswered))
 	}

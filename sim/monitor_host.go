@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
@@ -70,14 +71,30 @@ func (mon *replicaMonitor) afterStart() {
 	mon.announced = mon.replica.Core().SoftState().Configuration
 	mon.notePlanned(&mon.members)
 	mon.cluster.traffic.on = false
-	// A user's layer may hold back or drop messages, and the checks need the checker's standings.
-	mon.strict = mon.w.scenario.Strict && mon.layer == nil && !mon.w.options.ChecksOff && !mon.w.options.ClientsOnly
+	mon.strict = mon.checksEachStep()
 	mon.elections.quietSince = mon.clock.Delivered
 	mon.w.checker.OnRestart(mon.index)
 	mon.w.checker.OnKept(mon.index, mon.machine.applied)
 	if mon.machineDisk != nil {
 		mon.w.checker.OnPersistent(mon.index, mon.machine.applied)
 	}
+}
+
+// checksEachStep reports whether the checks of Scenario.Strict apply to a process that starts now.
+func (mon *replicaMonitor) checksEachStep() bool {
+	w := mon.w
+	if w.options.ChecksOff || w.options.ClientsOnly {
+		return false // they need the checker's standings
+	}
+	if mon.layer != nil {
+		w.excuse(exempt.Layered) // a user's layer may hold back or drop messages
+		return false
+	}
+	if !w.scenario.Strict {
+		w.excuse(exempt.NotStrict) // a saved failure must not be preempted by a check that is newer
+		return false
+	}
+	return true
 }
 
 func (mon *replicaMonitor) afterStop(lostWrites bool) {

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
@@ -39,9 +40,14 @@ func (cm *clusterMonitor) awaitRecovery() {
 			return
 		}
 	}
-	if cm.over() || (cm.impaired() && cm.mayStall(cm.checker.Standings(), cm.links)) {
+	if cm.over() {
 		return
 	}
+	if cm.impaired() && cm.mayStall(cm.checker.Standings(), cm.links) {
+		cm.excuse(exempt.NoElectableReplica) // no protocol could make progress
+		return
+	}
+
 	missing := cm.recovery.Missing()
 	if cm.recovery.Done() {
 		missing = "a client was not answered"
@@ -51,10 +57,16 @@ func (cm *clusterMonitor) awaitRecovery() {
 }
 
 // impaired reports whether any fault has outlasted the healing. If none has, a cluster in which no replica can be elected has
-// no excuse: the protocol itself has led it there.
+// no excuse: the protocol itself has led it there. A corruption that has been repaired is no such fault. Nor is a machine
+// that was decommissioned, because the operator waits until its removal is committed.
 func (cm *clusterMonitor) impaired() bool {
 	for i := range cm.installed {
-		if h := &cm.hosts[i]; h.replica == nil || h.torn || h.lost {
+		h := &cm.hosts[i]
+		if h.retired {
+			continue
+		}
+		missesEntries := h.torn && h.disk.memory.Durable().HardState.Missing != (core.EntryID{})
+		if h.replica == nil || h.lost || missesEntries {
 			return true
 		}
 	}

@@ -78,3 +78,17 @@ func TestFailedRecoveryNamesWhatIsLacking(t *testing.T) {
 		}
 	}
 }
+
+// Only a fault that lasts can excuse a cluster in which no replica is electable.
+func TestRepairedDisksAndRemovedMachinesImpairNothing(t *testing.T) {
+	w, _ := quietWorld(t, 1, nil)
+	w.hosts[0].torn = true
+	w.hosts[1].stop(downRetired)
+	if !w.cluster().impaired() {
+		t.Error("a replica that is down does not impair the cluster")
+	}
+	w.hosts[1].retired = true
+	if w.cluster().impaired() {
+		t.Error("a decommissioned machine, or a disk that misses nothing any more, impairs the cluster")
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/netsim"
@@ -44,7 +45,8 @@ type Options struct {
 	// Disk returns an empty disk for one replica of a cluster with the given founding members, as replica.NewMemory
 	// does. If it is nil, replicas use package wal on a simulated file system.
 	Disk func(founding core.Configuration) Disk
-	// Host wraps the simulator's replica.Host in your own, once per replica process. It may be nil. See [Layer].
+	// Host wraps the simulator's replica.Host in your own, once per replica process. It may be nil. See [Layer]. Your host
+	// may drop messages at any time, so such a run has neither the checks of Scenario.Strict nor a calm.
 	Host func(id core.ReplicaID, next replica.Host) replica.Host
 	// Trace, if not nil, is called for every trace event. The event is valid only during the call.
 	Trace func(*TraceEvent)
@@ -169,7 +171,29 @@ type Tally struct {
 	// take. Both are zero if the run did not get that far.
 	RecoveryTicks      uint64
 	RecoveryBoundTicks uint64
+
+	// Drill says what has become of Scenario.Drill. It is zero if there is none.
+	Drill DrillResult
+	// Exemptions counts how often each exemption has kept a check from running, or from reporting a violation. Its method
+	// ByName returns the counts, and simrun hunt --marks says what each exemption leaves undetected.
+	Exemptions exempt.Counts
 }
+
+// A DrillResult says whether a run's drill has checked anything.
+type DrillResult struct {
+	Name    string // that of Scenario.Drill
+	Outcome DrillOutcome
+	Reason  string // why it was skipped or abandoned, for people to read
+}
+
+// A DrillOutcome says how far a drill has got.
+type DrillOutcome string
+
+const (
+	DrillSkipped   DrillOutcome = "skipped"   // it did not begin
+	DrillAbandoned DrillOutcome = "abandoned" // it began, but its preparation failed, something intervened, or the run ended
+	DrillCompleted DrillOutcome = "completed" // the cluster did in time what it was asked for
+)
 
 // Run runs one simulation and returns its result, which is never nil. The same options and the same code give the same
 // result on every machine. Runs share no state, so several may execute concurrently.

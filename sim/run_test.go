@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/json"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
@@ -13,10 +14,14 @@ import (
 
 // Runs reach interesting states: leaders change, snapshots are installed, unsynced writes are lost, and clients stay
 // busy.
+//
+// Any change to the simulator makes these seeds another sample, so each limit is one that a sample of this size misses less
+// than once in a thousand. The sizes of runs have a long tail, and are judged by their median.
 func TestRunsGetSomewhere(t *testing.T) {
 	testsize.Slow(t)
 	const seeds uint64 = 40
-	var leaders, installed, lost, nanos, deliveries uint64
+	var leaders, installed, lost, promptly uint64
+	var nanos, deliveries []uint64
 	for seed := range seeds {
 		r := Run(&Options{Seed: seed})
 		if r.Verdict != Passed {
@@ -31,24 +36,28 @@ func TestRunsGetSomewhere(t *testing.T) {
 		if r.UnsyncedLost > 0 {
 			lost++
 		}
-		nanos += r.SimulatedNanos
-		deliveries += r.Deliveries
-		if r.RecoveryBoundTicks == 0 || 3*r.RecoveryTicks > r.RecoveryBoundTicks {
-			t.Errorf("seed %d: recovered after %d ticks, with a bound of %d", seed, r.RecoveryTicks, r.RecoveryBoundTicks)
+		if r.RecoveryTicks > 0 && 3*r.RecoveryTicks <= r.RecoveryBoundTicks {
+			promptly++
 		}
+		nanos = append(nanos, r.SimulatedNanos)
+		deliveries = append(deliveries, r.Deliveries)
 	}
+
+	slices.Sort(nanos)
+	slices.Sort(deliveries)
 	for _, c := range []struct {
-		what     string
-		got, min uint64
+		what            string
+		got, min, usual uint64
 	}{
-		{"percent of runs with a second leader", 100 * leaders / seeds, 60},
-		{"percent of runs that installed a snapshot", 100 * installed / seeds, 20},
-		{"percent of runs that lost unsynced writes", 100 * lost / seeds, 15},
-		{"simulated seconds per run", nanos / 1e9 / seeds, 35},
-		{"deliveries per run", deliveries / seeds, 14_000},
+		{"percent of runs with a second leader", 100 * leaders / seeds, 75, 95},
+		{"percent of runs that installed a snapshot", 100 * installed / seeds, 30, 57},
+		{"percent of runs that lost unsynced writes", 100 * lost / seeds, 10, 35},
+		{"percent of runs that recovered in a third of their bound", 100 * promptly / seeds, 85, 98},
+		{"simulated seconds of the median run", nanos[seeds/2] / 1e9, 14, 28},
+		{"deliveries of the median run", deliveries[seeds/2], 3500, 8000},
 	} {
 		if c.got < c.min {
-			t.Errorf("%s: %d, want %d", c.what, c.got, c.min)
+			t.Errorf("%s: %d, want at least %d; it is usually about %d", c.what, c.got, c.min, c.usual)
 		}
 	}
 }

@@ -67,6 +67,7 @@ func (w *world) wire() {
 	}
 
 	drills := &driller{clusterMonitor: cluster, operator: operator, settings: settings}
+	drills.begin()
 	w.drill = drills.run
 	w.endInCalm = drills.runCalm
 }

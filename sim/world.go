@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/netsim"
@@ -47,6 +48,7 @@ type world struct {
 	padding     []byte                  // the padding of huge snapshots
 	restored    []restored
 	ownCommands map[string]bool // commands that a leader may propose by itself; see replica.Timed
+	catchUps    int             // how often a leader's timer has fired and was still due; see catchUpsMax
 	// upgradeCommand, if not nil, is what the next client submits instead of an operation of its own.
 	upgradeCommand []byte
 
@@ -220,6 +222,10 @@ func (w *world) failAt(v Verdict, replica int, p check.Property, detail string) 
 	w.failure.From, w.failure.To = w.now, w.now
 	w.emitWith(TraceFailure, replica, uint64(v), 0, 0, 0, func() string { return p.Name + ": " + detail })
 }
+
+// excuse counts an exemption that keeps a check from running, or from failing the run. Package exempt says what each
+// exemption leaves undetected.
+func (w *world) excuse(e exempt.Exemption) { exempt.Note(&w.result.Exemptions, e) }
 
 // touched has the monitor check a replica whose state may have changed.
 func (w *world) touched(i int) {

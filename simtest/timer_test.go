@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
@@ -80,6 +81,19 @@ func TestStoppedTimerIsNotOverdue(t *testing.T) {
 	if r.Scenario.Drill != "calm" {
 		t.Fatalf("the seed draws the drill %q; choose one that draws calm", r.Scenario.Drill)
 	}
+	if r.Failure != nil {
+		t.Errorf("the failure is %+v", r.Failure)
+	}
+}
+
+// A timer that makes up for a leap of the clock needs more entries than a run's budget allows, but it is no livelock.
+func TestTimerThatCatchesUpIsNoLivelock(t *testing.T) {
+	next := schedule(func(due, _ uint64) uint64 { return due + 2 })
+	s := sim.Plain()
+	s.Replicas, s.FaultNanos, s.Drill = 1, 2e9, "calm"
+	s.Disk, s.Applier = scenario.DiskScenario{}, scenario.DiskScenario{}
+	s.Schedule = []scenario.Step{{AtNanos: 1e9, Do: "clock-jump", Replicas: []string{"leader"}, JumpNanos: 300_000 * s.TickNanos}}
+	r := sim.Run(&sim.Options{Scenario: &s, Workload: func() sim.Workload { return next }})
 	if r.Failure != nil {
 		t.Errorf("the failure is %+v", r.Failure)
 	}

@@ -54,6 +54,7 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	if !rough {
 		d.boundLength(&s)
 	}
+	d.fitDrill(&s)
 	out.leaveOut(&s)
 	return s
 }

@@ -95,8 +95,9 @@ type Scenario struct {
 	// LeaveCut names the netsim.Shape of a partition that remains after the faults end, if the cluster can make
 	// progress under it. Empty means none.
 	LeaveCut string `json:"leave_cut,omitempty"`
-	// Drill names a check that runs after the cluster has recovered: transfer, update, snapshot, barrier, stop,
-	// isolate, priority, calm, catch-up, expire, resign, remove, stall, found or stream. Empty means none.
+	// Drill names a check that runs after the cluster has recovered: transfer, snapshot, stop, isolate, priority, calm,
+	// catch-up, expire, resign, remove, stall or stream. Empty means none. If permanent faults prevent it, it runs at the
+	// end of the phase that Calm adds. The names update, barrier and found add that phase, which checks what they stand for.
 	Drill string `json:"drill,omitempty"`
 	// Calm, if not empty, adds a last phase in which even the permanent faults end. Everything that adapts to faults must
 	// return to normal, and the procedure that Calm names must then succeed at once: snapshot, transfer, change or resync.

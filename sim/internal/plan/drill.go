@@ -6,9 +6,9 @@ type Drill uint8
 const (
 	DrillNone     Drill = iota
 	DrillTransfer       // leadership is transferred to another voter
-	DrillUpdate         // a member gets a new address, which all members must report
+	DrillUpdate         // see InCalm
 	DrillSnapshot       // a replica must take a snapshot
-	DrillBarrier        // a replica must answer a read
+	DrillBarrier        // see InCalm
 	DrillStop           // the leader crashes, and another voter must take over
 	DrillIsolate        // the leader is cut off; it must step down, and another voter must take over
 	DrillPriority       // a voter of higher priority must take over
@@ -18,7 +18,7 @@ const (
 	DrillResign         // the leader resigns, and must hand over
 	DrillRemove         // a voter is removed, and must learn of it; a leader must hand over
 	DrillStall          // the leader's disk stalls, and it must hand over
-	DrillFound          // replicas that have recovered their missing entries must say so
+	DrillFound          // see InCalm
 	DrillStream         // a replica must catch up from a snapshot in time, under load
 	DrillCount
 )
@@ -26,6 +26,19 @@ const (
 // DrillNames holds the values of scenario.Scenario.Drill.
 var DrillNames = [DrillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority",
 	"calm", "catch-up", "expire", "resign", "remove", "stall", "found", "stream"}
+
+// InCalm reports whether the calm checks what k stands for: that an address can be changed, that reads are answered, and that
+// repaired replicas say so. These drills are not drawn. A saved scenario that names one ends in calm instead.
+func (k Drill) InCalm() bool { return k == DrillUpdate || k == DrillBarrier || k == DrillFound }
+
+// DrillBytes is more than all clients together write in a drill.
+const DrillBytes = 1 << 20
+
+// MayHavePriorities reports whether a member can ever have a priority, given those of the founders and the weights of the
+// operator's requests.
+func MayHavePriorities(founding []uint8, requests []uint32) bool {
+	return len(founding) > 0 || (len(requests) > int(OpUpdate) && requests[OpUpdate] > 0)
+}
 
 // The values of scenario.Scenario.Calm, besides the empty one.
 const (
