@@ -58,6 +58,7 @@ type Checkpoint struct {
 	Runs        []SeedLine        `json:"runs"`         // the line of each failing seed
 	Verdicts    map[string]uint64 `json:"verdicts"`     // the number of seeds with each verdict
 	Totals
+	Checked
 	SimulatedNanos uint64            `json:"simulated_nanos"` // the virtual time of all seeds and their branches
 	RealSeconds    float64           `json:"real_seconds"`    // wall-clock time
 	CPUSeconds     float64           `json:"cpu_seconds"`     // CPU time
@@ -232,6 +233,7 @@ func (k *keeper) save(s *Summary) error {
 func (c *Checkpoint) take(s *Summary) {
 	s.measure()
 	c.Seeds, c.Verdicts, c.Totals, c.Reached = s.Seeds, s.Verdicts, s.Totals, s.Reached
+	c.Checked = s.Checked
 	c.SimulatedNanos, c.RealSeconds, c.CPUSeconds = s.SimulatedNanos, s.Real.Seconds(), s.CPU.Seconds()
 	c.Runs = []SeedLine{}
 	for _, o := range s.Failed {
@@ -273,6 +275,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 		s.Failed = append(s.Failed, o)
 	}
 	s.Totals.add(&c.Totals)
+	s.Checked.add(&c.Checked)
 	s.SimulatedNanos += c.SimulatedNanos
 	s.earlier.real += time.Duration(c.RealSeconds * float64(time.Second))
 	s.earlier.cpu += time.Duration(c.CPUSeconds * float64(time.Second))

@@ -126,10 +126,12 @@ func forkAt(before []sim.Fork, step, seed uint64) []sim.Fork {
 type branchTotals struct {
 	runs uint64
 	sim.Tally
+	checked Checked // counts the drills and the exemptions, instead of Tally
 }
 
 func (b *branchTotals) add(t *sim.Tally) {
 	b.runs++
+	b.checked.addRun(t)
 	b.Steps += t.Steps
 	b.Deliveries += t.Deliveries
 	b.SimulatedNanos += t.SimulatedNanos

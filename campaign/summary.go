@@ -43,6 +43,7 @@ type Summary struct {
 	Failed   []*Outcome
 
 	Totals
+	Checked
 	SimulatedNanos uint64
 	Real, CPU      time.Duration
 
@@ -137,8 +138,10 @@ func (s *Summary) add(o *Outcome) {
 	}
 	s.earlier.cpu += o.CPU
 	s.Branches += o.others.runs
-	all := o.others
+	all := branchTotals{Tally: o.others.Tally}
 	all.add(&o.Tally)
+	s.Checked.add(&all.checked)
+	s.Checked.add(&o.others.checked)
 	s.Steps += all.Steps
 	s.Deliveries += all.Deliveries
 	s.SimulatedNanos += all.SimulatedNanos
@@ -285,6 +288,7 @@ type SummaryLine struct {
 	Jobs        int    `json:"jobs"`            // the number of workers
 	Focus       string `json:"focus,omitempty"` // the features that were given with --focus
 	Totals
+	Checked
 
 	// Shard is the shard's number, and Shards the number of shards. A hunt without shards has neither, and a merge has
 	// only Shards.
@@ -350,8 +354,8 @@ func (s *Summary) Line() SummaryLine {
 		TraceHash: hashText(s.TraceHash()),
 		Verdicts:  s.Verdicts, Interrupted: s.Interrupted, ExitCode: s.ExitCode(), Jobs: s.Jobs, Focus: s.Focus, Totals: s.Totals,
 		Marks: map[string]uint64{}, MarkSeeds: map[string]uint64{}, MarksAtZero: s.MarksAtZero(), Faults: map[string]uint64{},
-		Recovery: s.recoveryLine(),
-		Shard:    s.Shard.Number, Shards: s.Shard.Of, Missing: s.Missing, Unfinished: s.Unfinished, Repeated: s.Repeated,
+		Recovery: s.recoveryLine(), Checked: s.Checked,
+		Shard: s.Shard.Number, Shards: s.Shard.Of, Missing: s.Missing, Unfinished: s.Unfinished, Repeated: s.Repeated,
 	}
 	l.MarkPairs, _ = s.pairs.seen()
 	l.NewMarkPairs = s.newPairs()

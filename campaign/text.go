@@ -361,6 +361,9 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 	}
 	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
 		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
+	if text := s.drillsText(); text != "" {
+		row("drills", "%s", text)
+	}
 	if coverage && s.Branches > 0 {
 		row("branches", "%s from rare situations", counted(s.Branches, "further run"))
 	}
@@ -485,7 +488,8 @@ func reachedText(names []string, hits []uint64) (reached, missing string) {
 	return fmt.Sprintf("%d of %d", nonzero, len(names)), missing
 }
 
-// WriteMarks writes the count for each fault and each coverage mark, in two columns.
+// WriteMarks writes the count for each fault and each coverage mark, in two columns, and then those of each drill and
+// each exemption.
 func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 	var b strings.Builder
 	counts := func(title string, names []string, hits, seeds []uint64) {
@@ -510,6 +514,7 @@ func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 	}
 	counts("faults", sim.FaultNames[:], s.FaultHits[:], s.FaultSeeds[:])
 	counts("coverage marks", check.MarkNames[:], s.MarkHits[:], s.MarkSeeds[:])
+	s.writeDetails(&b)
 	if fields, constants := s.unused(); constants != nil {
 		fmt.Fprintf(&b, "fields that no seed has set\n  %s\n\n", cmp.Or(strings.Join(fields, "\n  "), "none"))
 		fmt.Fprintf(&b, "constants that no seed has lowered\n  %s\n\n", strings.Join(constants, "\n  "))

@@ -135,7 +135,7 @@ func features() string {
 
 // marksFlag adds --marks to a command that runs a campaign.
 func (p *program) marksFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&p.marks, "marks", false, "print the estimates of coverage, and a count for each fault and each mark; see simrun marks")
+	cmd.Flags().BoolVar(&p.marks, "marks", false, "print the estimates of coverage, and a count for each fault, mark, drill and exemption; see simrun marks")
 }
 
 // campaign runs a campaign and prints its results.
