@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // The first level: the store alone, with crashes between any two writes.
@@ -42,7 +44,7 @@ func TestOpenWaitsForThePreviousOwner(t *testing.T) {
 
 // Two processes that both start first must not each get a file of their own.
 func TestOnlyOneFirstStartSucceeds(t *testing.T) {
-	for range 100 {
+	for range 30 {
 		synctest.Test(t, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "data", "raft.db")
 			var errs [2]error
@@ -57,6 +59,25 @@ func TestOnlyOneFirstStartSucceeds(t *testing.T) {
 				t.Fatalf("the starts return %v, want exactly one error", errs)
 			}
 		})
+	}
+}
+
+// The test above meets this moment only by chance: the other process has locked the directory, and is building the file.
+func TestStartLeavesAnotherCreationAlone(t *testing.T) {
+	dir := t.TempDir()
+	other, err := osfs.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+
+	s := &store{path: filepath.Join(dir, "raft.db"), founding: storagetest.Founding}
+	defer s.Close()
+	if _, _, err := s.Open(); !errors.Is(err, osfs.ErrLocked) {
+		t.Errorf("the start returns %v, want %v", err, osfs.ErrLocked)
+	}
+	if names, err := other.Names(); err != nil || len(names) > 0 {
+		t.Errorf("the start has created %v (%v)", names, err)
 	}
 }
 
