@@ -24,7 +24,7 @@ import (
 //
 //	Founding     a cluster is founded only after all founders have run with equal settings, and none holds another
 //	OneCluster   unless half of the founders are wiped, only one cluster of a deployment ever acknowledges a write
-//	Witnesses    a write is acknowledged only when two founders have a replica
+//	Witnesses    a node serves only when two founders have had a replica
 //	Voters       without an import, all founders vote from the start
 //	Recorded     a replica talks only when its node's record names it
 //	IDs          a replica runs on only one disk
@@ -43,8 +43,8 @@ func TestSimulatedProgramDeployment(t *testing.T) {
 
 		names := [][2]string{{"production", "staging"}, {"", "staging"}, {"production", ""}}[rand.N(3)]
 		s.deploy("own", names[0]).drawTroubles()
-		if rand.N(6) == 0 {
-			s.deploy("other", names[1])
+		if rand.N(5) == 0 {
+			s.deploy("other", names[1]).crowd(s.deployments[0])
 		}
 		for _, p := range s.pods {
 			w.Machine(p.machine, p.main)
@@ -90,6 +90,7 @@ type deployment struct {
 	flaw        flaw
 	flawed      *pod
 
+	founded    bool // a node has begun to found a cluster
 	wipesLeft  int
 	manyWipes  bool // half of the founders or more may be wiped
 	wiped      []string
@@ -159,6 +160,20 @@ func (d *deployment) drawTroubles() {
 	fmt.Printf("import %v, up to %d wipes\n", d.importTime, d.wipesLeft)
 }
 
+// crowd has d meet an earlier deployment. It may start when that one already runs, and have its addresses as stale ones.
+func (d *deployment) crowd(earlier *deployment) {
+	delay := rand.N(15 * time.Second)
+	for _, p := range d.pods {
+		p.notBefore = time.Now().Add(rand.N(3*time.Second) + delay)
+	}
+	for _, pair := range [][2]*deployment{{d, earlier}, {earlier, d}} {
+		own, other := pair[0], pair[1]
+		if own.join != nil && rand.N(2) == 0 {
+			own.join = append(own.join, other.pods[rand.N(len(other.pods))].ip+podPort)
+		}
+	}
+}
+
 func (d *deployment) founderPods() []*pod { return d.pods[:len(d.founders)] }
 
 // checkFounding checks the first replica of a new cluster.
@@ -177,6 +192,40 @@ func (d *deployment) checkFounding(founder *pod, cluster core.ClusterID) {
 		if p.disk.cluster != 0 {
 			d.Failf("Founding", "%s founds cluster %v, although %s has %v", founder.machine, cluster, p.name, p.disk.cluster)
 		}
+		if p != founder && p.node != nil && p.starting == p.disk {
+			d.Failf("Founding", "%s founds cluster %v, although %s is starting a replica", founder.machine, cluster, p.name)
+		}
+	}
+	d.founded = true
+}
+
+// disturbFounding strikes the other founders between their answers and their first replicas.
+func (d *deployment) disturbFounding() {
+	if d.calm || rand.N(2) == 0 {
+		return
+	}
+	for _, p := range d.founderPods()[1:] {
+		switch rand.N(4) {
+		case 0:
+			p.disturb()
+		case 1:
+			fmt.Println(p.machine, "is down until the faults end")
+			p.mustDie = true
+			p.notBefore = time.Now().Add(time.Hour)
+		}
+	}
+}
+
+// checkServing checks a cluster in which a node serves.
+func (d *deployment) checkServing(p *pod, cluster core.ClusterID) {
+	witnesses := 0
+	for _, founder := range d.founderPods() {
+		if slices.Contains(founder.clusters, cluster) {
+			witnesses++
+		}
+	}
+	if witnesses < 2 {
+		d.Failf("Witnesses", "%s serves, but only %d founders have had a replica", p.machine, witnesses)
 	}
 }
 
@@ -189,23 +238,16 @@ func (d *deployment) checkAcknowledged(p *pod, cluster core.ClusterID, index, ea
 		d.Failf("Durability", "%s acknowledges entry %d after entry %d", p.machine, index, earlier)
 	}
 
-	witnesses := 0
-	for _, founder := range d.founderPods() {
-		if slices.Contains(founder.clusters, cluster) {
-			witnesses++
-		}
-	}
-	if witnesses < 2 {
-		d.Failf("Witnesses", "%s acknowledges a write, but only %d founders have had a replica", p.machine, witnesses)
-	}
-
 	d.cluster = cluster
 	d.acked[cluster] = max(d.acked[cluster], index)
 }
 
 // disturbAny disturbs one node at a random time. Nodes also disturb each other when they start a replica.
 func (s *site) disturbAny(context.Context) error {
-	if rand.N(2) == 0 {
+	switch rand.N(4) {
+	case 0:
+		s.pods[0].disturb() // the first founder
+	case 1:
 		s.pods[rand.N(len(s.pods))].disturb()
 	}
 	return nil

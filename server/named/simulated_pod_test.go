@@ -28,7 +28,7 @@ const importedIndex = 50
 type pod struct {
 	*deployment
 	machine, name string
-	notBefore     time.Time
+	notBefore     time.Time // until when it stays down, unless the faults end first
 	disk          *podDisk
 
 	ip, boundIP string // the one that it has been given; the one with which its latest node has started
@@ -40,6 +40,7 @@ type pod struct {
 
 	node     *Node[*register] // nil while none runs
 	nodeDisk *podDisk
+	starting *podDisk // the node's, from its call of NewMachine on
 	hasRun   bool
 	clusters []core.ClusterID // of which it has started a replica, on any disk
 
@@ -73,14 +74,15 @@ func (p *pod) main(dir string) error {
 	})
 
 	p.node = nil
+	p.starting = nil
 	p.Repeat(1500*time.Millisecond, p.write)
 	if p.discovery == byAddEvents {
 		go p.addOthers(ctx)
 	}
 
-	pause(ctx, time.Until(p.notBefore))
 	for ; ctx.Err() == nil; pause(ctx, 500*time.Millisecond) {
-		if !p.held && !(p == p.flawed && p.flaw == absent) {
+		isDue := p.calm || !time.Now().Before(p.notBefore)
+		if isDue && !p.held && !(p == p.flawed && p.flaw == absent) {
 			p.runNode(ctx, filepath.Join(dir, fmt.Sprint("disk", p.disk.number)))
 		}
 	}
@@ -111,6 +113,9 @@ func (p *pod) runNode(ctx context.Context, dir string) {
 	for ctx.Err() == nil && !p.held && node.Err() == nil {
 		p.dieIfOrdered()
 		p.observeDisk()
+		if s, _, err := node.Replica(); err == nil {
+			p.checkServing(p, s.Cluster())
+		}
 		if p.calm && !p.wroteWhenCalm {
 			limited, cancel := context.WithTimeout(ctx, time.Second)
 			p.wroteWhenCalm = p.write(limited) == nil
@@ -124,6 +129,7 @@ func (p *pod) runNode(ctx context.Context, dir string) {
 	}
 	_ = node.Close()
 	p.node = nil
+	p.starting = nil
 }
 
 // dieIfOrdered kills the process. Call it on the pod's own machine.
@@ -142,13 +148,16 @@ func (p *pod) observeDisk() {
 	}
 }
 
-// disturb has the pod killed, and perhaps wiped or moved.
+// disturb has the pod killed, and perhaps wiped, moved or kept down. A few wipes are not wasted before the founding.
 func (p *pod) disturb() {
 	if p.calm {
 		return
 	}
 	p.mustDie = true
-	if p.wipesLeft > 0 && rand.N(2) == 0 {
+	if rand.N(4) == 0 && p.notBefore.Before(time.Now()) {
+		p.notBefore = time.Now().Add(rand.N(10 * time.Second))
+	}
+	if p.wipesLeft > 0 && (p.founded || p.manyWipes) && rand.N(2) == 0 {
 		fmt.Println("wiping", p.machine)
 		p.wipesLeft--
 		p.wiped = append(p.wiped, p.name)
@@ -168,7 +177,9 @@ func (p *pod) config(dir string, disk *podDisk) Config[*register] {
 		c.Server.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
 	p.setFounding(&c)
-	if (p == p.pods[0] && p.importTime != 0) || (p == p.flawed && p.flaw == secondImport) {
+	// An operator may take the import out of the settings once it is done.
+	dropsImport := disk.cluster != 0 && rand.N(2) == 0
+	if (p == p.pods[0] && p.importTime != 0 && !dropsImport) || (p == p.flawed && p.flaw == secondImport) {
 		c.Import = p.importState
 	}
 
@@ -246,11 +257,13 @@ func (p *pod) newMachine(dir string, disk *podDisk) *register {
 	if p.owners[cluster] == nil {
 		p.owners[cluster] = p.deployment
 		p.checkFounding(p, cluster)
+		p.disturbFounding()
 	}
 	if p.owners[cluster] != p.deployment {
 		p.Failf("Deployments", "%s joins a cluster of %s", p.machine, p.owners[cluster].domain)
 	}
 	p.clusters = append(p.clusters, cluster)
+	p.starting = disk
 
 	isNew := p.replicaRan[name] == nil
 	if !isNew && p.replicaRan[name] != disk {
@@ -259,6 +272,9 @@ func (p *pod) newMachine(dir string, disk *podDisk) *register {
 	p.replicaRan[name] = disk
 	if isNew && rand.N(3) == 0 {
 		p.disturbSoon([]*pod{p, p.pods[0], p.pods[rand.N(len(p.pods))]}[rand.N(3)])
+	}
+	if isNew && !p.calm && rand.N(5) == 0 { // a state machine that is slow to open widens the time before the record
+		time.Sleep(rand.N(6 * time.Second))
 	}
 	return new(register)
 }

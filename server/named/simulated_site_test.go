@@ -44,11 +44,17 @@ func (s *site) freshIP() string {
 }
 
 // move gives p a fresh address, one that any pod has left, or that of another pod, which takes p's and restarts too.
+// The worst partner for that is p's namesake in another deployment.
 func (s *site) move(p *pod) {
 	other := s.pods[rand.N(len(s.pods))]
+	namesake := slices.IndexFunc(s.pods, func(q *pod) bool { return q != p && q.name == p.name })
+	if namesake >= 0 && rand.N(4) > 0 {
+		other = s.pods[namesake]
+	}
+
 	left := p.ip
 	switch how := rand.N(3); {
-	case how == 0 && other != p:
+	case other != p && (how == 0 || other.name == p.name):
 		p.setIP(other.ip)
 		other.setIP(left)
 		other.mustDie = true
