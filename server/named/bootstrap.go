@@ -17,16 +17,11 @@ import (
 // This file implements Config.Bootstrap, which founds a cluster of one voter when no other cluster shows itself. That is a
 // guess, so the rules here can only make a second cluster less likely, and stop some. founding.go has the safe way.
 
-const (
-	// foundingWait is how long a node waits for the members of an existing cluster, which dial it four times a second.
-	foundingWait = time.Second
-	// rivalsMax bounds the names in bootstrapState. The node waits for any rival beyond them.
-	rivalsMax = 64
-)
+// rivalsMax bounds the names in bootstrapState. The node waits for any rival beyond them.
+const rivalsMax = 64
 
 type bootstrapState struct {
 	quietSince time.Time   // since when members could have contacted the node, and have not; only watchPeers uses it
-	called     atomic.Bool // a replica has dialed the node since quietSince was last checked
 	founded    atomic.Bool // Bootstrap has founded the node's cluster since Start
 
 	mu     sync.Mutex
@@ -56,15 +51,14 @@ func (n *Node[M]) warnOfBootstrap() {
 }
 
 // noteReplicaCall handles a connection from a replica to a node that has none. A replica does not say its ClusterName, so
-// it may belong to another deployment. Founders does not need this evidence, because it asks.
+// it may belong to another deployment. If it is of this one, its node will get in touch too. Only a node with none of the
+// newer settings takes the call for proof.
 func (n *Node[M]) noteReplicaCall() {
-	switch {
-	case !n.config.Bootstrap:
-	case n.config.ClusterName == "":
+	if n.config.Bootstrap && n.config.ClusterName == "" {
 		n.noteCluster("a replica that has dialed it")
-	default: // if the replica is of this deployment, its node will get in touch too
-		n.bootstrap.called.Store(true)
+		return
 	}
+	n.replicaCalled.Store(true)
 }
 
 // hasWaitedForMembers reports whether a node with Bootstrap has been reachable for foundingWait, without a call from a replica.
@@ -74,7 +68,7 @@ func (n *Node[M]) hasWaitedForMembers() bool {
 	}
 
 	b := &n.bootstrap
-	called := b.called.Swap(false)
+	called := n.replicaCalled.Swap(false)
 	if called {
 		n.explain(errors.New("a replica of an existing cluster dials this node's address"))
 		b.quietSince = time.Now()
@@ -110,7 +104,7 @@ func (n *Node[M]) maybeBootstrap(self *message, r *round, waited bool) {
 		n.explain(r.failure)
 		return
 	}
-	if waited && !n.bootstrap.called.Load() {
+	if waited && !n.replicaCalled.Load() {
 		n.found(nil)
 	}
 }

@@ -30,12 +30,15 @@ type Config[M replica.StateMachine] struct {
 	NewMachine func(dir string) (M, error)
 	// ClusterName keeps the node out of other deployments, which reach it when an address is reused: it joins and admits
 	// only nodes with the same ClusterName. It has at most 255 bytes of UTF-8, and the empty name is compared like any
-	// other. Members of one cluster do not compare it, so a rolling restart can set or change it.
+	// other. Members of one cluster do not compare it, so a rolling restart can set it.
+	//
+	// A directory with a replica records the name, and Start refuses it under another one, because it is then probably another
+	// deployment's. The empty name erases the record, so two rolling restarts rename a cluster.
 	ClusterName string
 	// Founders names up to 15 initial voters of a new cluster, in the same order on every node. The first one founds the
 	// cluster once all the others have answered that they have none, so they must all run at the same time. A node that is not
 	// listed only joins. Founders can stay set, and can be set for an existing cluster: it founds nothing while any of
-	// those nodes has its directory.
+	// those nodes has its directory. So keep it equal to the names of current members when you replace them.
 	//
 	// A single name has no witness, and so means Bootstrap at that node, with its risks.
 	Founders []string

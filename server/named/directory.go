@@ -40,9 +40,10 @@ type record struct {
 	ID      core.ReplicaID `json:"id"`
 	Voted   bool           `json:"voted"` // the node has seen the replica become a voter
 
-	// A build that does not know the next two fields drops them when it records a replica, which is safe.
-	Token    uint64    `json:"token,omitempty"`    // random; identifies a founder's directory until it has had a replica
-	Founding *founding `json:"founding,omitempty"` // set if the replica is one of several initial voters
+	// A build that does not know the next fields drops them when it records a replica, which is safe.
+	ClusterName string    `json:"cluster_name,omitempty"` // with which the replica has last run
+	Token       uint64    `json:"token,omitempty"`        // random; identifies a founder's directory until it has had a replica
+	Founding    *founding `json:"founding,omitempty"`     // set if the replica is one of several initial voters
 }
 
 func (r record) dir() string {
@@ -100,6 +101,19 @@ func loadRecord(dir, name string) (record, error) {
 		}
 	}
 	return r, osfs.SyncDir(dir) // the previous process may have ended before its last record was durable
+}
+
+// adoptClusterName returns r with the ClusterName under which its node starts, and saves any change.
+func (r record) adoptClusterName(dir, name string) (record, error) {
+	switch {
+	case name == r.ClusterName:
+		return r, nil
+	case name != "" && r.ClusterName != "": // a swapped or cloned volume would serve, and change, the other deployment's data
+		return r, refuseDir("%s belongs to a node with the ClusterName %q, not %q. Give this node its own directory. To rename "+
+			"the cluster instead, first restart its nodes with an empty ClusterName", dir, r.ClusterName, name)
+	}
+	r.ClusterName = name
+	return r, r.save(dir)
 }
 
 func createRecord(dir, name string) (record, error) {

@@ -67,6 +67,7 @@ func TestGoldenFormats(t *testing.T) {
 		}
 	}
 	initial := r
+	initial.ClusterName = "staging"
 	initial.Founding = sampleFounding
 	for _, r := range []record{{Format: 1, Name: "a", Token: 11}, initial} {
 		check(t, r.save(dir))

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 )
@@ -29,6 +30,20 @@ import (
 // in that founder's record, and every initial voter grants the reserved IDs by itself. An ID can be granted any number of
 // times, because a directory that still shows its token has never let a replica talk. A wiped directory has another
 // token, so it never gets the ID with which it may have voted.
+//
+// The invariant allows a second cluster if all founders are wiped while other members live on. Those members look for the
+// founders, so the first founder also gives them a moment to do so. That is a precaution, and no part of the argument.
+
+const (
+	// foundingWait is how long a node that could found a cluster still waits for the members of an existing one. Their replicas
+	// dial it four times a second, and their nodes contact it twice a second.
+	foundingWait = time.Second
+	// recallWait replaces foundingWait once a replica has dialed the first founder. It outlasts an exchange that keeps
+	// the replica's node busy.
+	recallWait = exchangeTimeout + 2*askTimeout
+	// adviceWait is how long a node waits for its admission before it mentions a rescue. An election takes less.
+	adviceWait = 5 * time.Second
+)
 
 // A founding lists the initial voters of a cluster. The ID of each is its position, counted from 1.
 type founding struct {
@@ -93,6 +108,7 @@ func (n *Node[M]) noteCluster(witness string) {
 	defer n.mu.Unlock()
 	if n.witness == "" {
 		n.witness = witness
+		n.witnessed = time.Now()
 	}
 }
 
@@ -105,9 +121,20 @@ func (n *Node[M]) knowsCluster() bool {
 // awaitingCluster says why a node that knows of a cluster is not in it.
 func (n *Node[M]) awaitingCluster() error {
 	n.mu.Lock()
+	witness := n.witness
+	n.mu.Unlock()
+	return n.withStallAdvice(fmt.Errorf("a cluster exists, but no member has admitted this node yet. It waits for the cluster "+
+		"of %s, which needs a leader for that", witness))
+}
+
+// withStallAdvice adds the remedy for a lost quorum to a reason, unless the node has only just found its cluster.
+func (n *Node[M]) withStallAdvice(reason error) error {
+	n.mu.Lock()
 	defer n.mu.Unlock()
-	return fmt.Errorf("a cluster exists, but no member has admitted this node yet. It waits for the cluster of %s, which "+
-		"needs a leader for that. %s", n.witness, stallAdvice)
+	if time.Since(n.witnessed) < adviceWait {
+		return reason
+	}
+	return fmt.Errorf("%w. %s", reason, stallAdvice)
 }
 
 // maybeFound founds a cluster if this node is the first founder, and a round in which no node had a cluster permits it.
@@ -154,12 +181,30 @@ func (n *Node[M]) maybeFound(self *message, r *round) {
 		return
 	}
 
-	n.awaitFounders(nil, errors.New("it is founding the cluster"))
+	if !n.hasWaitedSinceReady() {
+		return
+	}
+	n.explain(errors.New("it is founding the cluster"))
 	f := new(founding)
 	for _, m := range founders {
 		f.Voters = append(f.Voters, initialVoter{Token: m.Token, Address: memberAddress(m.Name, m.Address)})
 	}
 	n.found(f)
+}
+
+// hasWaitedSinceReady is called in each round that permits a founding. It reports whether the rounds have done so for long
+// enough that the members of an existing cluster would have got in touch.
+func (n *Node[M]) hasWaitedSinceReady() bool {
+	if n.readySince.IsZero() {
+		n.awaitFounders(nil, errors.New("all founders have answered, and it listens for members of an existing cluster"))
+		n.readySince = time.Now()
+	}
+
+	// A replica does not say its ClusterName, so its call must only delay the founding.
+	if n.replicaCalled.Load() {
+		return time.Since(n.readySince) >= recallWait
+	}
+	return time.Since(n.readySince) >= foundingWait
 }
 
 // checkFounder returns the answer that the founder with that name has given at its own address, or nil if there is none. It
@@ -198,6 +243,7 @@ func errOtherFounders(m *message) error {
 
 // awaitFounders explains why the first founder does not serve. The other nodes hear of the names that delay it.
 func (n *Node[M]) awaitFounders(names []string, why error) {
+	n.readySince = time.Time{}
 	n.mu.Lock()
 	n.awaits = names
 	n.mu.Unlock()
@@ -236,7 +282,8 @@ func (n *Node[M]) found(f *founding) {
 			return nil
 		}
 
-		first := record{Name: n.config.Name, Cluster: core.ClusterID(rand.Uint64() | 1), ID: 1, Voted: f == nil}
+		first := record{Name: n.config.Name, ClusterName: n.config.ClusterName, Cluster: core.ClusterID(rand.Uint64() | 1), ID: 1,
+			Voted: f == nil}
 		c := n.config.replica(first)
 		var err error
 		switch {
@@ -257,8 +304,12 @@ func (n *Node[M]) found(f *founding) {
 			return nil
 		}
 
-		n.config.Server.Logger.Warn("this node has found no cluster, and founds a new one", "name", n.config.Name,
-			"voters", max(len(c.Founding), 1))
+		if f == nil {
+			n.config.Server.Logger.Warn("this node has found no cluster, and founds a new one as its only voter", "name", n.config.Name)
+		} else {
+			n.config.Server.Logger.Warn("no founder has a cluster, so this node founds a new one", "name", n.config.Name,
+				"voters", max(len(c.Founding), 1))
+		}
 		n.bootstrap.founded.Store(f == nil)
 		return n.startReplica(first, c)
 	})

@@ -11,7 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -323,7 +325,8 @@ func TestClusterNameKeepsDeploymentsApart(t *testing.T) {
 	w := newNetwork(t)
 	a, b, c := w.cluster("a:1")
 
-	// The first founder of staging gets the address of its namesake, whom the others keep dialing and recalling.
+	// The first founder of staging gets the address of its namesake, whom the others keep dialing and recalling. That only
+	// delays the founding.
 	w.stop(a)
 	var staging []*Node[*register]
 	for _, place := range [][2]string{{"a", "a"}, {"b", "b2"}, {"c", "c2"}} {
@@ -344,6 +347,68 @@ func TestClusterNameKeepsDeploymentsApart(t *testing.T) {
 	// A member keeps its place with a new ClusterName.
 	a.config.ClusterName = "production"
 	wantValue(t, "old", w.restart(a, "a3", a.config.Server.Dir), b, c)
+}
+
+func TestDirectoryOfAnotherDeployment(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	config := func(clusterName string) Config[*register] {
+		c := newConfig("a", dir)
+		c.ClusterName = clusterName
+		return c
+	}
+	check(t, start(t, config("mistyped")).Close()) // a node without a replica is not bound yet
+	n := bootstrap(t, config("staging"))
+	submit(t, n, "kept")
+	check(t, n.Close())
+
+	for _, name := range []string{"production", "staging", "", "production", "staging"} {
+		bound := must(readRecord(dir)).ClusterName
+		refused := name != "" && bound != "" && name != bound
+		n, err := Start(config(name))
+		if refused != errors.Is(err, server.ErrDirectory) {
+			t.Fatalf("%q in the directory of %q: %v", name, bound, err)
+		}
+		if err == nil {
+			wantValue(t, "kept", n)
+			check(t, n.Close())
+		}
+	}
+	if bound := must(readRecord(dir)).ClusterName; bound != "production" {
+		t.Errorf("the renamed directory has %q", bound)
+	}
+}
+
+// The founders have only each other's addresses, but the other member has theirs.
+func TestWipedFoundersHearFromOtherMembers(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	a, b, c := w.cluster("a:1", "b:1", "c:1")
+
+	// The member's node is busy at first, and only its replica dials.
+	var busy atomic.Bool
+	config := w.founder("d", "a:1")
+	config.Discover = func(context.Context) []string {
+		for busy.Load() {
+			time.Sleep(retryMin)
+		}
+		return nil
+	}
+	wantValue(t, "old", start(t, config))
+	busy.Store(true)
+	defer busy.Store(false)
+	w.stop(a, b, c)
+
+	w.restart(b, "b", t.TempDir())
+	w.restart(c, "c", t.TempDir())
+	a = w.restart(a, "a", t.TempDir())
+	for ctx := patience(t); !a.knowsCluster() && !a.replicaCalled.Load(); {
+		if a.running() != nil || !sleep(ctx, retryMin) {
+			t.Fatal("the founders have not waited for the member")
+		}
+	}
+	busy.Store(false)
+	awaitReason(t, a, `cluster of "d"`)
 }
 
 func TestNodeJoinsNeitherOfTwoClusters(t *testing.T) {

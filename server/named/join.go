@@ -28,6 +28,8 @@ func (n *Node[M]) joinAt(address string) {
 	switch {
 	case errors.Is(err, ErrNameTaken): // a node that kept asking would take the name when its holder next restarts
 		n.stop(err)
+	case errors.Is(err, errNoLeader):
+		n.explain(n.withStallAdvice(err))
 	case err != nil:
 		n.explain(err)
 	}
@@ -77,7 +79,7 @@ func (n *Node[M]) requestReplica(c net.Conn) error {
 	if self.ID != 0 {
 		_ = n.stopReplica(errRemoved) // its files no longer matter
 	}
-	next := record{Name: n.config.Name, Cluster: answer.Cluster, ID: answer.Granted, Founding: answer.Founding}
+	next := record{Name: n.config.Name, ClusterName: n.config.ClusterName, Cluster: answer.Cluster, ID: answer.Granted, Founding: answer.Founding}
 	config := n.config.replica(next)
 	if next.Founding != nil {
 		config.Founding = next.Founding.members()

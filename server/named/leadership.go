@@ -1,50 +1,26 @@
 package named
 
-import (
-	"sync"
+import "github.com/seaworthy-raft/seaworthy/core"
 
-	"github.com/seaworthy-raft/seaworthy/server"
-)
-
-// Leadership returns the leader that this node knows now, without blocking. To follow changes, call it again whenever Changed
-// is closed, until [Node.Done] is. Unlike the method of server.Server, it can be called at any time, and follows the node
-// from one replica to the next.
+// Leadership returns a channel that receives true when this node becomes the leader, and false when it ceases to be or stops.
+// It is the counterpart of LeaderCh in hashicorp/raft. A node counts as the leader only while [Node.Replica] succeeds.
 //
-// While [Node.Replica] fails, Leader and Term are zero, and Leads is unset. Two nodes can briefly both report Leads; see
-// server.Server.Leadership.
-func (n *Node[M]) Leadership() server.Leadership {
-	feed := &n.leadership
-	feed.mu.Lock()
-	defer feed.mu.Unlock()
+// Every call returns the same channel, which outlives the node's replicas and is never closed, so give it one receiver. It
+// holds only the latest change: a slow receiver may get true twice in a row, and then has lost leadership in between.
+//
+// Two nodes can briefly both believe that they lead; see server.Server.Leadership.
+func (n *Node[M]) Leadership() <-chan bool { return n.leadership.changes }
 
-	var now server.Leadership
-	r, err := n.serving()
-	if err == nil {
-		now = r.Leadership()
-	}
-
-	now.Changed = nil // the replica's own channel would never be closed after that replica has stopped
-	if now != feed.latest {
-		close(feed.changed)
-		feed.changed = make(chan struct{})
-		feed.latest = now
-	}
-	now.Changed = feed.changed
-	return now
-}
-
-// A leadershipFeed holds the latest result of Node.Leadership, so that the next different one can close its channel.
+// A leadershipFeed is the sending side of Node.Leadership.
 type leadershipFeed struct {
-	woken chan struct{} // has an element if the node has begun or ceased to serve
-
-	mu      sync.Mutex
-	latest  server.Leadership // without Changed
-	changed chan struct{}
+	changes chan bool
+	woken   chan struct{} // has an element if the node has begun or ceased to serve
+	led     core.Term     // the term of the latest true, or zero after a false; only watchLeadership uses it
 }
 
 func (f *leadershipFeed) init() {
+	f.changes = make(chan bool, 1)
 	f.woken = make(chan struct{}, 1)
-	f.changed = make(chan struct{})
 }
 
 func (f *leadershipFeed) wake() {
@@ -54,15 +30,34 @@ func (f *leadershipFeed) wake() {
 	}
 }
 
-// watchLeadership calls Leadership whenever its result may have changed, which closes the channel that callers wait on.
+// report notes the term in which the node leads, or zero, and sends any change.
+func (f *leadershipFeed) report(leads core.Term) {
+	if leads == f.led {
+		return
+	}
+	f.led = leads
+
+	// There is no other sender, so the channel has space once its old value is gone.
+	select {
+	case <-f.changes:
+	default:
+	}
+	f.changes <- leads != 0
+}
+
+// watchLeadership follows the leadership of one replica after another.
 func (n *Node[M]) watchLeadership() {
 	for n.ctx.Err() == nil {
-		// The replica's channel is taken first, so that a change after the next call is not missed.
+		var leads core.Term
 		var changed <-chan struct{}
-		if r := n.running(); r != nil {
-			changed = r.Leadership().Changed
+		if r, err := n.serving(); err == nil {
+			leadership := r.Leadership()
+			changed = leadership.Changed
+			if leadership.Leads {
+				leads = leadership.Term
+			}
 		}
-		n.Leadership()
+		n.leadership.report(leads)
 
 		select {
 		case <-changed:
@@ -70,5 +65,5 @@ func (n *Node[M]) watchLeadership() {
 		case <-n.ctx.Done():
 		}
 	}
-	n.Leadership()
+	n.leadership.report(0)
 }

@@ -75,6 +75,9 @@ func (n *Node[M]) serve(ctx context.Context, c net.Conn) {
 	m, err := receive(c)
 	if err == nil {
 		err = n.checkClusterName(m)
+		if err != nil { // a stranger keeps calling, so only its first call is logged
+			n.warnOfStranger.Do(func() { n.config.Server.Logger.Warn("this node refuses another", "error", err) })
+		}
 	}
 
 	switch {

@@ -46,20 +46,25 @@ type Node[M replica.StateMachine] struct {
 	// described itself. It is a channel because the wait for it can be canceled.
 	turn chan struct{}
 
-	joining atomic.Bool // the node has not been a member since Start, so it asks to become one
+	joining       atomic.Bool // the node has not been a member since Start, so it asks to become one
+	replicaCalled atomic.Bool // a replica has dialed the node while it had none
+
+	readySince     time.Time // since when all rounds have permitted a founding; only watchPeers uses it
+	warnOfStranger sync.Once // see serve
 
 	addresses  addressBook
 	bootstrap  bootstrapState
 	leadership leadershipFeed
 
-	mu      sync.Mutex
-	record  record
-	current *running[M] // nil before the first replica, and after a removal
-	attempt uint64      // see message
-	witness string      // describes a node that has shown a cluster since Start; this node must then found none
-	awaits  []string    // the founders that have delayed this node's latest attempt to found a cluster
-	why     error       // why the node does not serve
-	failure error       // why its latest replica has stopped
+	mu        sync.Mutex
+	record    record
+	current   *running[M] // nil before the first replica, and after a removal
+	attempt   uint64      // see message
+	witness   string      // describes a node that has shown a cluster since Start; this node must then found none
+	witnessed time.Time   // when it has done so
+	awaits    []string    // the founders that have delayed this node's latest attempt to found a cluster
+	why       error       // why the node does not serve
+	failure   error       // why its latest replica has stopped
 }
 
 // Start starts a node, which resumes its replica, joins a cluster or founds one in the background; see [Node.Await].

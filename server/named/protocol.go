@@ -94,6 +94,8 @@ func refuse(format string, args ...any) error { return refusal{fmt.Errorf(format
 
 func isRefusal(err error) bool { return errors.As(err, new(refusal)) }
 
+var errNoLeader = errors.New("has no leader")
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func encode(m *message) []byte {
@@ -150,7 +152,7 @@ func receive(c net.Conn) (*message, error) {
 	case m.Refused:
 		return nil, refuse("named: %q refuses: %q", m.Name, m.Error)
 	case m.NoLeader:
-		return nil, fmt.Errorf("named: the cluster of %q has no leader. %s", m.Name, stallAdvice)
+		return nil, fmt.Errorf("named: the cluster of %q %w", m.Name, errNoLeader)
 	case m.Error != "":
 		return nil, fmt.Errorf("named: %q says %q", m.Name, m.Error)
 	}

@@ -44,6 +44,10 @@ func (n *Node[M]) resume() (err error) {
 	if n.record.ID == 0 {
 		return n.prepareFounder()
 	}
+	n.record, err = n.record.adoptClusterName(n.config.Server.Dir, n.config.ClusterName)
+	if err != nil {
+		return err
+	}
 	n.record, err = n.record.followRescue(n.config.Server.Dir)
 	if err != nil {
 		return err

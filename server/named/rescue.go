@@ -15,8 +15,9 @@ import (
 // stopped node. From its next [Start], that node is the only member, and other nodes can join it.
 //
 // Entries that the node lacks are lost, even if they were acknowledged. Stop all nodes, call Rescue only for the one with the
-// most up-to-date log, which [Node.Status] shows, and empty the directories of all the others before they start again. If
-// the node was still catching up after a removal, Rescue uses its previous replica.
+// most up-to-date log, which [Node.Status] shows, and start that one. Then empty the directories of all the others, and start
+// them. Wiped founders that start before the rescued node cannot know of it, and may found a new cluster. If the node was
+// still catching up after a removal, Rescue uses its previous replica.
 //
 // Rescue fails while the node runs, and for the reasons that server.Rescue gives. For a directory that holds no node, the
 // error matches fs.ErrNotExist.
@@ -92,6 +93,8 @@ func (r record) followRescue(dir string) (record, error) {
 	if at <= 0 {
 		return r, nil
 	}
-	rescued := record{Format: recordFormat, Name: r.Name, Cluster: r.Cluster, ID: candidates[at].ID, Voted: true}
+	rescued := r
+	rescued.ID = candidates[at].ID
+	rescued.Voted = true
 	return rescued, rescued.save(dir)
 }

@@ -177,17 +177,18 @@ func TestReturningNodeFreesSpace(t *testing.T) {
 	wantValue(t, large, b)
 }
 
-// awaitLeadership follows a node's leadership through its channel alone, until the result is as wanted.
-func awaitLeadership(t *testing.T, n *Node[*register], from server.Leadership, want func(server.Leadership) bool) server.Leadership {
+func awaitLeadership(t *testing.T, changes <-chan bool, want bool) {
 	t.Helper()
-	for ctx := patience(t); !want(from); from = n.Leadership() {
+	for ctx := patience(t); ; {
 		select {
-		case <-from.Changed:
+		case leads := <-changes:
+			if leads == want {
+				return
+			}
 		case <-ctx.Done():
-			t.Fatalf("the leadership remains %+v", from)
+			t.Fatalf("the channel has not reported %v", want)
 		}
 	}
-	return from
 }
 
 func TestLeadershipOutlivesAReplica(t *testing.T) {
@@ -195,23 +196,20 @@ func TestLeadershipOutlivesAReplica(t *testing.T) {
 	w := newNetwork(t)
 	ctx := patience(t)
 	a, b := bootstrap(t, w.config("a", "a", t.TempDir())), start(t, w.config("b", "b", t.TempDir()))
-	unknown := func(l server.Leadership) bool { return l.Leader == 0 }
-	leads := func(l server.Leadership) bool { return l.Leads }
-	seen := b.Leadership()
+	changes := b.Leadership()
 
 	for range 2 {
 		check(t, a.Add(ctx, "b", "b:1"))
-		seen = awaitLeadership(t, b, seen, func(l server.Leadership) bool { return l.Leader != 0 })
 		retry(t, a, func(ctx context.Context, s *server.Server) error {
 			members := must(a.Members(ctx))
 			at := slices.IndexFunc(members, func(m Member) bool { return m.Name == "b" })
 			_, err := s.SubmitTransfer(ctx, members[at].ID)
 			return err
 		})
-		seen = awaitLeadership(t, b, seen, leads)
+		awaitLeadership(t, changes, true)
 
 		check(t, a.Remove(ctx, "b"))
-		seen = awaitLeadership(t, b, seen, unknown)
+		awaitLeadership(t, changes, false)
 		awaitReason(t, b, "removed")
 		_, _, served := b.Replica()
 		_, listed := b.Status(ctx)
@@ -220,9 +218,9 @@ func TestLeadershipOutlivesAReplica(t *testing.T) {
 		}
 	}
 
-	seen = awaitLeadership(t, a, a.Leadership(), leads)
+	awaitLeadership(t, a.Leadership(), true) // it has not been read since the first election
 	w.stop(a)
-	awaitLeadership(t, a, seen, unknown)
+	awaitLeadership(t, a.Leadership(), false)
 }
 
 // A program that exits on ErrRemoved would otherwise never return.

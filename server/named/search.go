@@ -158,7 +158,8 @@ func awaitingLeader(status *server.Status, wiped []string) error {
 }
 
 const stallAdvice = "If half of the voters or more have lost their directories, stop all nodes, call named.Rescue for the " +
-	"survivor with the most data, and empty the other directories. If the cluster has never served, empty them all instead"
+	"survivor with the most data, and start it. Then empty the other directories, and start those nodes. If the cluster " +
+	"has never served, empty them all instead"
 
 // findMembers has a leader ask all nodes that it knows of, while it lacks a member or a founder. A node that is asked learns
 // where the cluster is; see meet. That brings back the node whose address all nodes have as Join, because its own Join leads

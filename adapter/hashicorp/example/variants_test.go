@@ -22,7 +22,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/named"
 )
 
-// This file runs what the manual shows besides the program: a StatefulSet, gossip, the leadership loop and an import.
+// This file runs what the manual shows besides the program: a StatefulSet, gossip and an import.
 
 func newConfig(t *testing.T, name, dir, address string) named.Config[*hashicorp.Machine] {
 	listener, err := net.Listen("tcp", address)
@@ -63,10 +63,10 @@ type event struct {
 func follow(node *named.Node[*hashicorp.Machine], events <-chan event) {
 	for e := range events {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		var err error
+		s, _, err := node.Replica()
 		if e.joined {
 			err = node.Add(ctx, e.name, e.address)
-		} else if node.Leadership().Leads { // a node that is cut off suspects all others
+		} else if err == nil && s.Leadership().Leads { // a node that is cut off suspects all others
 			err = node.Remove(ctx, e.name)
 		}
 		cancel()
@@ -134,35 +134,15 @@ func TestGossip(t *testing.T) {
 	awaitValue(t, run(newConfig(t, "c", t.TempDir(), address)), "v")
 }
 
-func watchLeadership(node *named.Node[*hashicorp.Machine], notify func(leads bool)) {
-	for {
-		leadership := node.Leadership()
-		notify(leadership.Leads)
-		select {
-		case <-leadership.Changed:
-		case <-node.Done():
-			notify(false)
-			return
-		}
-	}
-}
-
 // lead makes the node the leader.
 func lead(t *testing.T, node *named.Node[*hashicorp.Machine]) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	leads, notify := context.WithCancel(ctx)
-	go watchLeadership(node, func(leads bool) {
-		if leads {
-			notify()
-		}
-	})
-
 	s, _, err := node.Replica()
 	check(t, err)
 	status, err := node.Status(ctx)
 	check(t, err)
-	for ; leads.Err() == nil; time.Sleep(10 * time.Millisecond) {
+	for ; ctx.Err() == nil && !s.Leadership().Leads; time.Sleep(10 * time.Millisecond) {
 		_, _ = s.SubmitTransfer(ctx, status.Replica.ID) // the loop repeats it
 	}
 	check(t, ctx.Err())
