@@ -85,7 +85,7 @@ type Spec[M any] struct {
 	FakeClock bool
 
 	// Model, if not nil, specifies the correct replies. Without it, replies only have to be the same on all replicas.
-	// It is used by several goroutines at once.
+	// Several goroutines share it, so its methods must not change its own fields.
 	Model linearizability.Model
 	// Invariant, if not nil, returns an error if a state is invalid. It is called after each command and each restore.
 	Invariant func(M) error
