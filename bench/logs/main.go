@@ -76,8 +76,12 @@ func (o *options) run() error {
 	for _, t := range tables(results) {
 		fmt.Println(t.text(o.markdown))
 	}
+	fmt.Println(legend)
 	return nil
 }
+
+const legend = `"Reports the loss" means that the log opens and reports that entries are missing, so that the replica can fetch them from its
+peers. The columns after it count silent failures. "Term or vote lost" counts all such cases, whatever happened to the entries.`
 
 func (o *options) build(programs []string) error {
 	for _, p := range programs {

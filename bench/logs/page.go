@@ -14,7 +14,7 @@ func page(results []result, stride int) string {
 
 A disk may return corrupt data, and a power loss may tear a write. This page shows how the logs of several projects handle
 both when they recover at startup. %[1]smake -C bench damage-page%[1]s generates the page in a few minutes; %[1]smake -C bench damage%[1]s only prints
-the tables.
+the tables, and breaks each count down by outcome.
 
 ## What is compared
 
@@ -53,30 +53,18 @@ how often disks fail in these ways. Logs differ in size and in how much of a fil
 rather than small differences between counts.
 
 `, trial.Saved, trial.FileBytes>>10, strided(stride))
-	for i, t := range tables(results) {
+	for i, t := range tables(results)[:2] { // the summaries
 		switch i {
 		case 0:
 			fmt.Fprintf(&b, "## Corruption\n\n%s.\nRecoveries that were refused, or that reported the loss, are not counted.\n\n", t.title)
 		case 1:
 			fmt.Fprintf(&b, "## Power loss\n\n%s.\n\n", t.title)
-		case 2:
-			b.WriteString(detail)
-			fallthrough
-		default:
-			fmt.Fprintf(&b, "### %s\n\n", strings.ToUpper(t.title[:1])+t.title[1:])
 		}
 		t.title = ""
 		b.WriteString(strings.TrimLeft(t.text(true), "\n") + "\n")
 	}
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }
-
-const detail = `## In detail
-
-"Reports the loss" means that the log opens and reports that entries are missing, so that the replica can fetch them from its
-peers. The columns after it count silent failures. "Term or vote lost" counts all such cases, whatever happened to the entries.
-
-`
 
 func strided(n int) string {
 	if n == 1 {
