@@ -471,12 +471,14 @@ ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P
 CPU ?= 10s
 BUGBANK = $(GO) run ./cmd/bugbank
 
-# Hunt each bug once from seed 1. Write docs/results/bugs.md, and the detection rates that a hunt's summary uses.
+# Hunt each bug once from seed 1. Write the table of all bugs to .cache, its summary by layer to docs/results/bugs.md,
+# and the detection rates that a hunt's summary uses.
 # Example: make bugs HUNTFLAGS='--parallel 1 --jobs 1'
 bugs:
 	@mkdir -p .cache
 	$(BUGBANK) hunt $(ROWS) --json --bases 1 --cpu $(CPU) $(HUNTFLAGS) > .cache/bugs.jsonl
-	$(BUGBANK) table .cache/bugs.jsonl > docs/results/bugs.md
+	$(BUGBANK) table .cache/bugs.jsonl > .cache/bugs.md
+	awk '/^## / && ++sections == 2 { exit } !/^- ("[a-z]|Seeds)/' .cache/bugs.md > docs/results/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
 
 # List the situations that rough runs often reach; a hunt branches at all others. Takes a minute, and is needed when

@@ -1,56 +1,23 @@
 package bugbank
 
 import (
-	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 )
 
-// readTook parses the median hunts from a page that WriteMarkdown wrote.
-func readTook(t *testing.T, page string) []took {
-	t.Helper()
-	var all []took
-	layer := ""
-	median := func(cell string) string { return strings.Split(cell, ", ")[0] }
-	for _, line := range strings.Split(page, "\n") {
-		if title, ok := strings.CutPrefix(line, "## "); ok {
-			layer = title
-		}
-		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		if len(cells) < 7 || cells[0] == "bug" || layer == controls {
-			continue
-		}
-		r := took{layer: layer, row: cells[0]}
-		found, bases, _ := strings.Cut(cells[2], "/")
-		r.always = found == bases
-		seeds, more := strings.CutPrefix(median(cells[3]), ">")
-		r.found = !more
-		var err1, err2 error
-		r.seeds, err1 = strconv.ParseUint(seeds, 10, 64)
-		r.cpuSeconds, err2 = strconv.ParseFloat(strings.TrimPrefix(median(cells[5]), ">"), 64)
-		if err1 != nil || err2 != nil {
-			t.Fatalf("%q: %v, %v", line, err1, err2)
-		}
-		all = append(all, r)
-	}
-	return all
-}
-
-// The layer table in docs/results/bugs.md summarizes the rows on that page.
-func TestLayersAgreeWithRows(t *testing.T) {
-	root := filepath.Join("..", "..")
-	page, err := os.ReadFile(filepath.Join(root, "docs", "results", "bugs.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := readTook(t, string(page))
-	if len(rows) < 50 {
-		t.Fatalf("%d rows", len(rows))
-	}
-	if want := layerTable(rows); !strings.Contains(string(page), want) {
-		t.Errorf("the layer table in docs/results/bugs.md does not match its rows; it should be:\n%s", want)
+// The table of layers has the medians of each layer's bugs, and ranks a bug that was not found as the hardest.
+func TestLayers(t *testing.T) {
+	var table Table
+	add := func(layer string, hunt Detection) { table.Add(&Bug{ID: hunt.Bug, Layer: layer}, []*Detection{&hunt}) }
+	add("election", Detection{Bug: "B1", Found: true, Seeds: 19, CPUSeconds: 0.4})
+	add("election", Detection{Bug: "B2", Found: true, Seeds: 1, CPUSeconds: 0.9})
+	add("election", Detection{Bug: "B3", Found: true, Seeds: 6, CPUSeconds: 0.1})
+	add("lease", Detection{Bug: "B4", Seeds: 2, CPUSeconds: 10.2})
+	add("lease", Detection{Bug: "B5", Found: true, Seeds: 55, CPUSeconds: 5.3})
+	add("lease", Detection{Bug: "B6", Found: true, Seeds: 13, CPUSeconds: 1})
+	const want = "| election | 3 | 3 | 6 | 0.4 | B1: 19, 0.4 |\n| lease | 3 | 2 | 55 | 5.3 | B4: >2, >10.2 |\n"
+	if got := layerTable(table.took()); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
 

@@ -323,7 +323,7 @@ func table() *cobra.Command {
 		Short: "Generate the Markdown table from the output of hunt --json",
 		Example: `  bugbank hunt --both --json > finds.jsonl
   bugbank shrink --json > small.jsonl
-  bugbank table finds.jsonl --shrunk small.jsonl > docs/results/bugs.md
+  bugbank table finds.jsonl --shrunk small.jsonl > bugs.md
   bugbank table finds.jsonl --known > campaign/known.txt`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, names []string) error {
