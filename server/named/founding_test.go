@@ -255,6 +255,48 @@ func TestFounderMovesBeforeItHasAReplica(t *testing.T) {
 	})
 }
 
+// Only b and c are left to elect a leader, and c needs its ID from b for that.
+func TestFounderKeepsTheReservationsAcrossRestarts(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	b, c := start(t, w.founder("b", "a:1")), start(t, w.founder("c", "a:1"))
+	first := w.founder("a")
+	first.NewMachine = func(string) (*register, error) {
+		w.stop(c)
+		return new(register), nil
+	}
+	a := start(t, first)
+	submit(t, b, "old")
+	w.stop(a, b)
+	wantValue(t, "old", w.restart(b, "b", b.config.Server.Dir), w.restart(c, "c", c.config.Server.Dir))
+}
+
+func TestWipedFounderWaitsForAGrantInProgress(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	first, second := w.founder("a"), w.founder("b", "a:1")
+	first.Founders = []string{"a", "b"}
+	second.Founders = first.Founders
+	granted, resume := make(chan struct{}), make(chan struct{})
+	defer close(resume)
+	second.NewMachine = func(string) (*register, error) {
+		close(granted)
+		<-resume
+		return new(register), nil
+	}
+	a := start(t, first)
+	start(t, second)
+	select {
+	case <-granted:
+	case <-patience(t).Done():
+		t.Fatal("b has got no ID")
+	}
+
+	w.stop(a)
+	a.config.Join = []string{"b:1"}
+	awaitReason(t, w.restart(a, "a", t.TempDir()), `"b" is asking to join`)
+}
+
 func TestWipedMajorityWaitsForRescue(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t)

@@ -85,7 +85,7 @@ LOST: all those that only the lost replicas had.
 
 If a majority can still be started with its disks, do that instead.
 
-Otherwise stop all survivors. Choose the one with the newest log (waldump DIR/log: the
+Otherwise stop all survivors. Choose the one with the newest log (waldump log DIR: the
 highest term at its end, then the highest index), and run recover in its directory
 only. --voters must include that replica. Start it, then the others, which discard
 whatever they have beyond its log. Never start a lost replica again. A replica whose
@@ -144,7 +144,7 @@ func reportRecovery(cmd *cobra.Command, at server.Offline, id core.ReplicaID, vo
 	out := cmd.OutOrStdout()
 	voters = slices.Compact(slices.Sorted(slices.Values(voters)))
 	if len(voters) <= 1 {
-		fmt.Fprintf(out, "replica %d is ready for recovery; start it, and never another replica of the old cluster again\n", id)
+		fmt.Fprintf(out, "replica %d is ready for recovery; start it, and never again a replica that is not in --voters\n", id)
 		return
 	}
 
