@@ -21,8 +21,18 @@ func hostZone() string {
 	if name := time.Local.String(); name != unnamedLocal {
 		return name
 	}
-	abbreviation, _ := time.Now().Zone()
-	return abbreviation
+	return describeUnnamedZone("/etc/localtime", time.Now())
+}
+
+// describeUnnamedZone returns the name of the zone file to which a link leads, or else the offset that now has. It never returns
+// the abbreviation: time.LoadLocation accepts EST, for example, but that zone lacks New York's daylight saving time.
+func describeUnnamedZone(link string, now time.Time) string {
+	target, _ := os.Readlink(link) // it may be a copy, or absent
+	_, name, found := strings.Cut(target, "zoneinfo/")
+	if found && name != "" {
+		return name
+	}
+	return now.Format("with the offset -07:00")
 }
 
 // unnamedLocal is what package time calls the host's zone, unless the variable TZ names it.

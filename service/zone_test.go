@@ -1,6 +1,8 @@
 package service
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 	_ "time/tzdata"
@@ -43,5 +45,22 @@ func TestOnlyAConstantOffsetOfZeroIsUTC(t *testing.T) {
 		if got := isUTC(loadZone(t, name)); got != want {
 			t.Errorf("%s: got %t", name, got)
 		}
+	}
+}
+
+// An operator copies the name into the program, so it must be the host's zone or no zone at all.
+func TestNameOfAnUnnamedZone(t *testing.T) {
+	winter := time.Date(2027, time.January, 4, 0, 0, 0, 0, loadZone(t, "America/New_York"))
+	link := filepath.Join(t.TempDir(), "localtime")
+	if got := describeUnnamedZone(link, winter); got != "with the offset -05:00" {
+		t.Errorf("without a link: %q", got)
+	}
+
+	err := os.Symlink("../usr/share/zoneinfo/America/New_York", link)
+	if err != nil {
+		t.Skip(err) // Windows needs a privilege
+	}
+	if got := describeUnnamedZone(link, winter); got != "America/New_York" && filepath.Separator == '/' {
+		t.Errorf("with a link: %q", got)
 	}
 }

@@ -89,7 +89,8 @@ type Status struct {
 
 // ZoneAdvice is the remedy for a Status.HostZone, in the log and on the status page.
 const ZoneAdvice = "On a host in another zone, commands can give other results, also in a replay. Set the zone in the program. " +
-	"A cluster that has data needs the zone in which it has run, from time.LoadLocation. For a new one, add: " +
+	"A cluster that has data needs the zone in which it has run, such as America/New_York, from a call of time.LoadLocation " +
+	"whose result nothing else uses. For a new one, add: " +
 	`func init() { time.Local = time.FixedZone("UTC", 0) }`
 
 // Disk describes a replica's data directory and snapshots.
