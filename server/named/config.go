@@ -32,8 +32,8 @@ type Config[M replica.StateMachine] struct {
 	// only nodes with the same ClusterName. It has at most 255 bytes of UTF-8, and the empty name is compared like any
 	// other. Members of one cluster do not compare it, so a rolling restart can set it.
 	//
-	// A directory with a replica records the name, and Start refuses it under another one, because it is then probably another
-	// deployment's. The empty name erases the record, so two rolling restarts rename a cluster.
+	// Once a replica has run under a name that is not empty, that name is permanent for its directory, and Start refuses any
+	// other one that is not empty.
 	ClusterName string
 	// Founders names up to 15 initial voters of a new cluster, in the same order on every node. The first one founds the
 	// cluster once all the others have answered that they have none, so they must all run at the same time. A node that is not

@@ -41,7 +41,7 @@ type record struct {
 	Voted   bool           `json:"voted"` // the node has seen the replica become a voter
 
 	// A build that does not know the next fields drops them when it records a replica, which is safe.
-	ClusterName string    `json:"cluster_name,omitempty"` // with which the replica has last run
+	ClusterName string    `json:"cluster_name,omitempty"` // see bindClusterName
 	Token       uint64    `json:"token,omitempty"`        // random; identifies a founder's directory until it has had a replica
 	Founding    *founding `json:"founding,omitempty"`     // set if the replica is one of several initial voters
 }
@@ -103,14 +103,15 @@ func loadRecord(dir, name string) (record, error) {
 	return r, osfs.SyncDir(dir) // the previous process may have ended before its last record was durable
 }
 
-// adoptClusterName returns r with the ClusterName under which its node starts, and saves any change.
-func (r record) adoptClusterName(dir, name string) (record, error) {
+// bindClusterName records the first ClusterName under which a replica runs, and refuses any other afterwards. A swapped or
+// copied volume would otherwise take its original's place in the other deployment, whose members compare no names.
+func (r record) bindClusterName(dir, name string) (record, error) {
 	switch {
-	case name == r.ClusterName:
+	case name == r.ClusterName || name == "": // the settings from before an upgrade must keep working
 		return r, nil
-	case name != "" && r.ClusterName != "": // a swapped or cloned volume would serve, and change, the other deployment's data
-		return r, refuseDir("%s belongs to a node with the ClusterName %q, not %q. Give this node its own directory. To rename "+
-			"the cluster instead, first restart its nodes with an empty ClusterName", dir, r.ClusterName, name)
+	case r.ClusterName != "":
+		return r, refuseDir("%s belongs to a node with the ClusterName %q, not %q. Set that name, or give this node its own "+
+			"directory. To copy or rename a cluster, restore a backup in Config.Import of a new one", dir, r.ClusterName, name)
 	}
 	r.ClusterName = name
 	return r, r.save(dir)

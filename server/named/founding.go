@@ -202,6 +202,7 @@ func (n *Node[M]) hasWaitedSinceReady() bool {
 
 	// A replica does not say its ClusterName, so its call must only delay the founding.
 	if n.replicaCalled.Load() {
+		n.explain(fmt.Errorf("all founders have answered, but a replica has dialed it, so it listens for that cluster for %v", recallWait))
 		return time.Since(n.readySince) >= recallWait
 	}
 	return time.Since(n.readySince) >= foundingWait

@@ -389,6 +389,9 @@ func TestClusterNameKeepsDeploymentsApart(t *testing.T) {
 	// A member keeps its place with a new ClusterName.
 	a.config.ClusterName = "production"
 	wantValue(t, "old", w.restart(a, "a3", a.config.Server.Dir), b, c)
+	if bound := must(readRecord(a.config.Server.Dir)).ClusterName; bound != "production" {
+		t.Errorf("the directory has the ClusterName %q", bound)
+	}
 }
 
 func TestDirectoryOfAnotherDeployment(t *testing.T) {
@@ -404,21 +407,12 @@ func TestDirectoryOfAnotherDeployment(t *testing.T) {
 	submit(t, n, "kept")
 	check(t, n.Close())
 
-	for _, name := range []string{"production", "staging", "", "production", "staging"} {
-		bound := must(readRecord(dir)).ClusterName
-		refused := name != "" && bound != "" && name != bound
-		n, err := Start(config(name))
-		if refused != errors.Is(err, server.ErrDirectory) {
-			t.Fatalf("%q in the directory of %q: %v", name, bound, err)
-		}
-		if err == nil {
-			wantValue(t, "kept", n)
-			check(t, n.Close())
-		}
+	check(t, start(t, config("")).Close()) // this must not erase the name
+	_, err := Start(config("production"))
+	if !errors.Is(err, server.ErrDirectory) || !strings.Contains(err.Error(), `"staging"`) {
+		t.Fatalf("production in the directory of staging: %v", err)
 	}
-	if bound := must(readRecord(dir)).ClusterName; bound != "production" {
-		t.Errorf("the renamed directory has %q", bound)
-	}
+	wantValue(t, "kept", start(t, config("staging")))
 }
 
 // The founders have only each other's addresses, but the other member has theirs.

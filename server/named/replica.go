@@ -44,7 +44,7 @@ func (n *Node[M]) resume() (err error) {
 	if n.record.ID == 0 {
 		return n.prepareFounder()
 	}
-	n.record, err = n.record.adoptClusterName(n.config.Server.Dir, n.config.ClusterName)
+	n.record, err = n.record.bindClusterName(n.config.Server.Dir, n.config.ClusterName)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,11 @@ const resignTimeout = time.Second
 
 // stopReplica stops the node's replica, if it has one. The caller has the turn.
 func (n *Node[M]) stopReplica(why error) error {
-	n.explain(why)
+	if why == errRemoved && n.joining.Load() {
+		n.explain(errors.New("it was removed before this start, and waits for a leader to admit it again"))
+	} else {
+		n.explain(why)
+	}
 	n.mu.Lock()
 	r := n.current
 	n.current = nil

@@ -54,7 +54,7 @@ func awaitValue(t *testing.T, node *named.Node[*hashicorp.Machine], want string)
 	}
 }
 
-// An event is what a gossip library reports.
+// An event is what a gossip library reports. The recipe needs none, but a program may remove nodes by itself.
 type event struct {
 	joined        bool
 	name, address string
