@@ -164,7 +164,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 // extendResponse sets the flags of Config.ExtendedResponses.
 func (r *Raft) extendResponse(a *AppendEntriesResponse) {
 	a.Blocked = r.blocked()
-	a.Unfit = a.Unfit || r.unfitToApply()
+	a.Unfit = r.saysUnfit(a.Unfit)
 	a.WantsEntry = r.cfg.ExtendedResponses && r.wantsEntry()
 }
 

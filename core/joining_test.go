@@ -139,7 +139,7 @@ func TestLearnerThatNeverCatchesUpIsPromotedIfOthersCanAnswer(t *testing.T) {
 		ticks        int
 	}{
 		{"in place of a dead voter", 3, 3, 3, steadyLoad - 1, lags},
-		{"in place of a healthy voter", 3, 0, 3, steadyLoad, lags},
+		{"in place of a healthy voter", 3, 0, 3, steadyLoad, notGaining},
 		{"beside a dead voter", 3, 3, 0, steadyLoad, notGaining},
 		{"as the third voter", 2, 0, 0, steadyLoad, lags},
 		{"as the second voter", 1, 0, 0, steadyLoad, notGaining},
@@ -159,6 +159,9 @@ func TestLearnerWaitsOnlyIfTheQuorumWouldNeedIt(t *testing.T) {
 		for _, remove := range []ReplicaID{0, ReplicaID(voters)} {
 			needed := (remove == 0 && voters%2 == 1) || (remove != 0 && voters <= 2)
 			c := newLoadedCluster(t, voters, 1000)
+			if !needed {
+				c.crash(remove)
+			}
 			id := c.replace(remove, 2*steadyLoad)
 			if promoted := c.promotes(id, 20); promoted == needed {
 				t.Errorf("%d voters, removing %d: promoted is %t, and needed is %t", voters, remove, promoted, needed)
@@ -169,6 +172,69 @@ func TestLearnerWaitsOnlyIfTheQuorumWouldNeedIt(t *testing.T) {
 				t.Errorf("%d voters, removing %d: joining is %t, with the status %+v", voters, remove, r.Joining(), r.Status())
 			}
 		}
+	}
+}
+
+// A learner that lags displaces a voter only if that voter is dead, and the lag is all that is wrong with the learner.
+func TestLaggingLearnerReplacesOnlyDeadVoters(t *testing.T) {
+	for _, learner := range []string{"is slow", "hangs", "fails", "has a full disk"} {
+		for _, old := range []string{"healthy", "the leader", "dead", "back"} {
+			t.Run(fmt.Sprintf("the learner %s, the voter is %s", learner, old), func(t *testing.T) {
+				c := newLoadedCluster(t, 3, 1000)
+				remove, speed := ReplicaID(3), Index(2*steadyLoad)
+				switch old {
+				case "the leader":
+					remove = 1
+				case "dead", "back":
+					c.cut = func(m *Message) bool { return m.From == remove || m.To == remove }
+					c.run(12)
+				}
+				if learner == "hangs" {
+					speed = 0
+				}
+				id := c.replace(remove, speed)
+				if learner == "has a full disk" {
+					c.setDiskFull(true, id)
+				}
+				if old == "back" {
+					c.cut = func(*Message) bool { return false }
+				}
+
+				want := old == "dead" && learner != "has a full disk"
+				if got := c.promotes(id, 60); got != want {
+					t.Fatalf("promoted during the replay: %t, want %t", got, want)
+				}
+				if want {
+					return
+				}
+
+				if learner == "fails" {
+					c.crash(id)
+				}
+				want = learner == "is slow"
+				if got := c.promotes(id, 300); got != want || (got && !c.canAnswer(id)) {
+					t.Errorf("promoted in the end: %t, want %t, and only once it can answer", got, want)
+				}
+			})
+		}
+	}
+}
+
+func TestLaggingLearnerWaitsIfAnyDroppedVoterIsHealthy(t *testing.T) {
+	c := newLoadedCluster(t, 5, 1000)
+	c.crash(5)
+	const id = 6
+	c.join(id)
+	c.join(id + 1)
+	c.replicas[id].noApply = true
+	c.speeds[id] = 2 * steadyLoad
+	why := c.change(1, 1, Operation{Kind: confchange.AddVoter, ID: id}, Operation{Kind: confchange.AddVoter, ID: id + 1},
+		Operation{Kind: confchange.Remove, ID: 4}, Operation{Kind: confchange.Remove, ID: 5})
+	if why != RefusedNone {
+		t.Fatal(why)
+	}
+	if c.promotes(id, 60) || !c.promotes(id, 300) {
+		t.Error("the learner is promoted during its replay, or not after it")
 	}
 }
 
@@ -191,6 +257,7 @@ func TestReplacementToleratesASecondFailureDuringItsReplay(t *testing.T) {
 // A voter that lags would answer nothing as the leader, whatever its priority.
 func TestNewVoterLeadsOnlyOnceItHasCaughtUp(t *testing.T) {
 	c := newLoadedCluster(t, 3, 1000)
+	c.crash(3)
 	id := c.replace(3, 2*steadyLoad)
 	if !c.promotes(id, 20) {
 		t.Fatal("the learner is not promoted")
@@ -204,6 +271,7 @@ func TestNewVoterLeadsOnlyOnceItHasCaughtUp(t *testing.T) {
 // A host waits for the end of Joining to finish a move, which a saturating load must not prevent.
 func TestVoterThatDoesNotGainIsNoLongerJoining(t *testing.T) {
 	c := newLoadedCluster(t, 3, 200)
+	c.crash(3)
 	id := c.replace(3, steadyLoad)
 	r := c.replicas[id]
 	if !c.promotes(id, 18) || !r.Joining() {

@@ -265,7 +265,8 @@ func (r *Raft) PeerStuck(id ReplicaID) bool {
 		return false
 	}
 	p := r.peer(id)
-	return p.Unfit && p.Match < r.log.commitIndex && r.lead.ticks-p.MatchSince >= uint64(r.cfg.ElectionTicks)
+	unfit := p.Unfit || (p.Blocked && r.latestConfiguration().Promotes(id) && r.plansReplacement()) // see saysUnfit
+	return unfit && p.Match < r.log.commitIndex && r.lead.ticks-p.MatchSince >= uint64(r.cfg.ElectionTicks)
 }
 
 func (r *Raft) allCaughtUp(c *Configuration) bool {
@@ -273,8 +274,12 @@ func (r *Raft) allCaughtUp(c *Configuration) bool {
 		if op.Kind != confchange.Promote || op.ID == r.cfg.ID {
 			continue // its own log is what the others catch up with
 		}
-		if !r.peer(op.ID).CatchUp.Done {
+		p := r.peer(op.ID)
+		if !p.CatchUp.Done {
 			return false
+		}
+		if p.Blocked && !r.replacesOnlySilentVoters() {
+			return false // a voter has returned, or the plan has changed, since p's last response
 		}
 	}
 	return true

@@ -119,7 +119,8 @@ type AppendEntriesResponse struct {
 	Reject bool
 	// Unfit means that the sender cannot take over leadership, because it may not campaign now, its disk is too slow
 	// to win an election in time, or it is a new member that is far behind in applying. A learner says the latter only once
-	// it may be promoted anyway. A response with Unfit also rejects a TimeoutNow.
+	// it may be promoted anyway or, together with Blocked, in place of silent voters. A response with Unfit also rejects a
+	// TimeoutNow.
 	Unfit bool
 	// Lost means that a leader has notified the sender that its disk was wiped or rolled back; see EventDiskLost.
 	Lost bool

@@ -109,8 +109,8 @@ type Config struct {
 	// between snapshots.
 	Fetches bool `json:",omitempty"`
 	// ExtendedResponses lets the replica use AppendEntriesResponse.Blocked and WantsEntry. A promotion then waits for the
-	// learner's state machine if the quorum would need that replica, and a leader does not rely on full disks. Without it, a
-	// promotion looks only at the learner's log.
+	// learner's state machine if the quorum would need that replica or it replaces a healthy voter, and a leader does not
+	// rely on full disks. Without it, a promotion looks only at the learner's log.
 	//
 	// Set it, unless a peer may decode messages with package wire of v0.4.0 or earlier, which rejects those flags. A host that
 	// knows which peers do so can set it anyway, and call AppendEntriesResponse.StripExtensions on what it sends to them.

@@ -45,8 +45,9 @@ func (c *Config) follows(rules uint32) bool {
 // looks only at the learner's log.
 func (c *Config) hasApplyRounds() bool { return c.follows(rulesOfV09) }
 
-// promotesLaggingLearners reports whether a learner whose state machine lags is promoted if the quorum does not need it. Such
-// a voter then declines leadership, and is still joining. Under earlier rules, every learner waits for as long as it gains.
+// promotesLaggingLearners reports whether a learner whose state machine lags is promoted if the quorum does not need it and
+// it replaces no healthy voter. Such a voter then declines leadership, and is still joining. Under earlier rules, every learner
+// waits for as long as it gains.
 func (c *Config) promotesLaggingLearners() bool { return c.follows(rulesOfV010) }
 
 // timesEachWriteOnce reports whether only a new term or vote counts as a write of the hard state. Under earlier rules, a

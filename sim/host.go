@@ -61,7 +61,8 @@ type host struct {
 	// appliedUpTo is the highest index that a process had applied when it answered an append. plannedAt is the lowest index
 	// at which any replica has seen a plan for this one, or zero.
 	appliedUpTo, plannedAt core.Index
-	// outpaced is set once a process has called itself unfit but not blocked, while its promotion was planned.
+	// outpaced is set once a process has called itself unfit but not blocked, while its promotion was planned. If that
+	// plan drops a voter, the process must also have applied something since, and have measured for two election timeouts.
 	outpaced bool
 
 	process

@@ -20,6 +20,9 @@ type blockage struct {
 	term     core.Term
 	// plannedAt holds, by position, the lowest index of a configuration that plans the peer's promotion, or zero.
 	plannedAt [64]core.Index
+	// These are the replica's applied index and its ticks when it received the plan of its own promotion, or lower.
+	appliedBeforePlan core.Index
+	ticksBeforePlan   uint64
 }
 
 // blocked reports whether the replica is blocked, as its host sees it. Without core.Config.ExtendedResponses, none ever is.
@@ -50,6 +53,10 @@ func (mon *replicaMonitor) passBlocked(m *core.Message) error {
 		return mon.replica.Receive(m)
 	}
 
+	if !spec.Promotes(new(raft.Configuration()), mon.id) {
+		b.appliedBeforePlan = raft.Status().Applied
+		b.ticksBeforePlan = mon.clock.Delivered
+	}
 	blocked := mon.blocked()
 	b.answering = blocked
 	err := mon.replica.Receive(m)
@@ -68,8 +75,31 @@ func (mon *replicaMonitor) checkBlockedSent(m *core.Message) {
 		mon.fail(PropertyAbleQuorum, "its disk is full or it has a snapshot to restore, but it sends %v", m)
 	}
 	if a.Unfit && !a.Blocked && !mon.outpaced {
-		mon.outpaced = spec.Promotes(new(mon.replica.Core().Configuration()), mon.id)
+		c := new(mon.replica.Core().Configuration())
+		applies := mon.replica.Core().Status().Applied > mon.blockage.appliedBeforePlan
+		waited := mon.clock.Delivered-mon.blockage.ticksBeforePlan >= 2*mon.electionTicksMin()
+		mon.outpaced = spec.Promotes(c, mon.id) && ((applies && waited) || len(droppedVoters(c)) == 0)
 	}
+}
+
+// droppedVoters returns the voters whose removal or demotion c plans.
+func droppedVoters(c *core.Configuration) (ids []core.ReplicaID) {
+	for _, op := range c.Planned {
+		if op.Kind != confchange.Promote && spec.Votes(c, op.ID) {
+			ids = append(ids, op.ID)
+		}
+	}
+	return ids
+}
+
+// replacesOnlySilent reports whether c plans to drop voters, and this leader may take all of them for dead.
+func (mon *replicaMonitor) replacesOnlySilent(c *core.Configuration) bool {
+	responds := func(id core.ReplicaID) bool {
+		p := mon.peer(id)
+		return id == mon.id || (p.ID == id && !p.Lost && uint64(p.QuietTicks) < mon.electionTicksMin())
+	}
+	dropped := droppedVoters(c)
+	return len(dropped) > 0 && !slices.ContainsFunc(dropped, responds)
 }
 
 // notePlanned records the promotions that c plans.
@@ -99,6 +129,7 @@ func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
 			mon.fail(PropertyAbleQuorum,
 				"it promotes replica %d, which has had a full disk or a snapshot to restore ever since that was planned", id)
 		case mon.w.scenario.Host.PlainResponses: // such a promotion looks only at the log
+		case mon.replacesOnlySilent(before): // the learner votes during its replay
 		case learner.appliedUpTo < learner.plannedAt && !learner.outpaced:
 			mon.fail(PropertyAbleQuorum, "it promotes replica %d, which has applied only %d of the %d entries up to that plan",
 				id, learner.appliedUpTo, learner.plannedAt)

@@ -58,6 +58,101 @@ func TestReadersGoToANewReplicaOnlyOnceItCanAnswer(t *testing.T) {
 	})
 }
 
+// failingCounter is a slowCounter that fails in the middle of a replay of 800 commands.
+type failingCounter struct{ *counter }
+
+func (c failingCounter) Apply(index, now uint64, command, reply []byte) []byte {
+	if c.count == 500 {
+		c.broken.Store(true)
+	}
+	return slowCounter(c).Apply(index, now, command, reply)
+}
+
+func TestMoveToATargetThatStopsDuringItsReplay(t *testing.T) {
+	for _, test := range []struct {
+		name                       string
+		sourceDead, crashes, drain bool
+	}{
+		{name: "its state machine fails"},
+		{name: "its host crashes", crashes: true},
+		{name: "its state machine fails in a drain", drain: true},
+		{name: "its state machine fails, and the source is dead", sourceDead: true},
+		{name: "its host crashes, and the source is dead", sourceDead: true, crashes: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			simulate(t, 4, func(w *world) {
+				source, voter, target := w.nodes[0], w.nodes[1], w.nodes[3]
+				w.configure = func(n *node, _ string, c *server.Config) error {
+					if n == target {
+						c.Machine = failingCounter{c.Machine.(*counter)}
+					}
+					return nil
+				}
+				w.introduce()
+				name := w.create(1, 0, 1, 2)[0]
+				w.counts(voter, name, 1)
+				w.lead(voter, name)
+				for range 800 {
+					w.add(voter, name)
+				}
+				if test.sourceDead {
+					source.crash()
+				}
+
+				ctx, moved := w.within(40*time.Second), make(chan error, 1)
+				go func() {
+					if test.drain {
+						moved <- voter.Drain(ctx, source.address, target.address)
+					} else {
+						moved <- voter.Move(ctx, name, source.address, target.address)
+					}
+				}()
+				if test.crashes {
+					w.await("the target has a replica", func() bool { return slices.Contains(target.Groups(), name) })
+					time.Sleep(3 * time.Second)
+					target.crash()
+				}
+				if err := <-moved; err == nil {
+					w.Error("the move succeeds")
+				}
+
+				voters := w.status(voter, name).Configuration.Voters
+				if replaced := !slices.Contains(voters, 1); replaced != test.sourceDead {
+					w.Errorf("the voters are %v", voters)
+				}
+				if !test.sourceDead && !source.hasData(name) {
+					w.Error("the healthy source has lost its replica")
+				}
+			})
+		})
+	}
+}
+
+// The replacement of a failed voter is promoted during its replay.
+func TestRebuiltReplicaIsOfferedWhenMoveReturns(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		voter, wiped := w.nodes[0], w.nodes[2]
+		w.introduce()
+		name := w.create(1, 0, 1, 2)[0]
+		w.counts(voter, name, 1)
+		w.lead(voter, name)
+		for range 800 {
+			w.add(voter, name)
+		}
+		wiped.crash()
+		wiped.wipe()
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			c.Machine = slowCounter{c.Machine.(*counter)}
+			return nil
+		}
+		wiped.start()
+
+		w.must(voter.Move(w.ctx(), name, wiped.address, wiped.address))
+		_, err := wiped.Group(name)
+		w.must(err)
+	})
+}
+
 // The target, and the catalog of any host, may learn of the promotion only after the move.
 func TestTargetIsOfferedWhenMoveReturns(t *testing.T) {
 	simulate(t, 5, func(w *world) {

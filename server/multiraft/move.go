@@ -17,7 +17,7 @@ import (
 //
 // If from and to are the same, Move rebuilds a replica that has failed or whose data is lost or rolled back. It leaves
 // any other alone, but waits until a running one has caught up, and cancels a rebuild that has become unnecessary.
-// If to is a member and from is not, the move counts as complete.
+// If to is a member and from is not, the move counts as complete, for a voter once that runs.
 //
 // A move continues when its caller gives up. Repeat the call to wait for it, give another target to redirect it, or
 // swap from and to to cancel it. Another move of the group cancels it if its target has been down for ten seconds, or

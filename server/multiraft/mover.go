@@ -118,8 +118,10 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	case len(slices.DeleteFunc(slices.Clone(sources), c.Promotes)) > 1: // one new replica would replace them all
 		return mv.errSharedAddress(r, c, sources, from)
 	case len(sources) == 0 && !c.Promotes(targets[len(targets)-1]):
-		if target := targets[len(targets)-1]; c.Votes(target) && mv.isJoining(ctx, r, target, to) {
-			return errMoving
+		if target := targets[len(targets)-1]; c.Votes(target) {
+			if err := mv.checkNewVoter(ctx, r, target, to); err != nil {
+				return err
+			}
 		}
 		// The source would also find out by itself, but later.
 		tell, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout)
@@ -154,8 +156,7 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 			return fmt.Errorf("the host at %s has replica %d of group %q, and has yet to announce its address", to, d.ID, r.name)
 		}
 		if d.Failed && d.HasReplica() {
-			failure = fmt.Errorf("the replica of group %q at %s has failed: %s",
-				r.name, to, cmp.Or(d.Cause, "see its Status"))
+			failure = errReplicaFailed(r.name, to, d.Cause)
 		}
 	}
 
@@ -219,15 +220,32 @@ func (mv *mover) stepMove(ctx context.Context, r *run, request *exchange.Request
 	return err
 }
 
-// isJoining reports whether the host at an address says that its replica is joining. A new voter does so while its state
-// machine is catching up, and Host.Group does not return it meanwhile.
-func (mv *mover) isJoining(ctx context.Context, r *run, id core.ReplicaID, address string) bool {
+// checkNewVoter returns nil if a voter runs on the host at an address, and Host.Group returns it there. It returns errMoving
+// while the voter's state machine is catching up. A host of v0.8.0 or earlier never reports that.
+func (mv *mover) checkNewVoter(ctx context.Context, r *run, id core.ReplicaID, address string) error {
 	ask, cancel := context.WithTimeout(ctx, exchange.SurveyTimeout)
 	defer cancel()
 	a, err := mv.peers.Call(ask, address, &exchange.Request{Kind: exchange.List, Groups: []string{r.name}})
-	return err == nil && slices.ContainsFunc(a.Groups, func(d exchange.Description) bool {
-		return d.Cluster == r.Cluster() && d.ID == id && d.Joining
-	})
+	if err != nil {
+		return fmt.Errorf("group %q has moved to %s, which does not answer: %v", r.name, address, err)
+	}
+
+	for _, d := range a.Groups {
+		switch {
+		case d.Cluster != r.Cluster() || d.ID != id:
+		case d.Failed:
+			return errReplicaFailed(r.name, address, d.Cause)
+		case d.Joining:
+			return errMoving
+		case d.Runs:
+			return nil
+		}
+	}
+	return fmt.Errorf("group %q has moved to %s, where its replica does not run; see that host's Status", r.name, address)
+}
+
+func errReplicaFailed(name, address, cause string) error {
+	return fmt.Errorf("the replica of group %q at %s has failed: %s", name, address, cmp.Or(cause, "see its Status"))
 }
 
 // isPlanned reports whether a change that is in progress concerns one of the members.
