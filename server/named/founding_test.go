@@ -388,7 +388,15 @@ func TestClusterNameKeepsDeploymentsApart(t *testing.T) {
 
 	// A member keeps its place with a new ClusterName.
 	a.config.ClusterName = "production"
-	wantValue(t, "old", w.restart(a, "a3", a.config.Server.Dir), b, c)
+	a = w.restart(a, "a3", a.config.Server.Dir)
+	wantValue(t, "old", a, b, c)
+
+	// Its directory keeps that name, even for a later replica that runs without one.
+	w.stop(a)
+	check(t, b.Remove(patience(t), "a"))
+	a.config.ClusterName = ""
+	a.config.Join = []string{"b:1"}
+	wantValue(t, "old", w.restart(a, "a3", a.config.Server.Dir))
 	if bound := must(readRecord(a.config.Server.Dir)).ClusterName; bound != "production" {
 		t.Errorf("the directory has the ClusterName %q", bound)
 	}

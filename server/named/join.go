@@ -1,6 +1,7 @@
 package named
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +80,8 @@ func (n *Node[M]) requestReplica(c net.Conn) error {
 	if self.ID != 0 {
 		_ = n.stopReplica(errRemoved) // its files no longer matter
 	}
-	next := record{Name: n.config.Name, ClusterName: n.config.ClusterName, Cluster: answer.Cluster, ID: answer.Granted, Founding: answer.Founding}
+	clusterName := cmp.Or(n.config.ClusterName, n.record.ClusterName) // the directory keeps it from one replica to the next
+	next := record{Name: n.config.Name, ClusterName: clusterName, Cluster: answer.Cluster, ID: answer.Granted, Founding: answer.Founding}
 	config := n.config.replica(next)
 	if next.Founding != nil {
 		config.Founding = next.Founding.members()
