@@ -191,7 +191,8 @@ var pages = []struct {
 		[]string{"The cluster got stuck", "Timeline: what led to the violation", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The recovery phase begins",
 			"leads, and has sent replica 3 neither entries nor heartbeats.", "r3 has acknowledged 0 of them, and ", "has not responded for at least an election timeout"}},
 	{"a follower gets only heartbeats", func() *sim.Options {
-		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
+		s := sim.Plain() // in a random scenario, replica 3 may be no voter
+		return &sim.Options{Scenario: &s, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
 	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica", "in this term: by r", "r3 (a voter) nothing"}},
 	{"a follower is forgotten", func() *sim.Options {
 		s := sim.Plain()
