@@ -125,10 +125,10 @@ func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
 		promoted := id != mon.id && !spec.Votes(before, id) && spec.Promotes(before, id)
 		switch learner := &mon.w.hosts[id-1]; {
 		case !promoted:
+		case mon.w.scenario.Host.PlainResponses: // such a promotion looks only at the log, which check.PropertyOneStep judges
 		case learner.ableUpTo < planned[id-1]:
 			mon.fail(PropertyAbleQuorum,
 				"it promotes replica %d, which has had a full disk or a snapshot to restore ever since that was planned", id)
-		case mon.w.scenario.Host.PlainResponses: // such a promotion looks only at the log
 		case mon.replacesOnlySilent(before): // the learner votes during its replay
 		case learner.appliedUpTo < learner.plannedAt && !learner.outpaced:
 			mon.fail(PropertyAbleQuorum, "it promotes replica %d, which has applied only %d of the %d entries up to that plan",
