@@ -14,6 +14,8 @@ var Marks = []runner.Mark{
 	{Name: "foreign-state", Text: "belong to different histories"},
 	{Name: "state-lost", Text: "has lost state that the log no longer holds"},
 	{Name: "entries-lost", Text: "this replica has lost entries, and does not vote"},
+	{Name: "entries-lost-alone", Text: "has lost entries, and knows no other voter"},
+	{Name: "replica-excluded", Text: "a replica is excluded"},
 	{Name: "log-disk-full", Text: "the disk is full; writes wait"},
 	{Name: "segment-disk-full", Text: "the disk is too full for the log's next segment"},
 	{Name: "obsolete-not-removed", Text: "cannot remove an obsolete file of the log"},
