@@ -80,6 +80,12 @@ func Open(path string) (*Dir, error) {
 			_ = d.removeAt(e.Name())
 		}
 	}
+
+	// The lock file is what shows that a partly created log is no other program's. A power loss must not undo its creation and
+	// keep that of a later file, or the next start would refuse the directory.
+	if len(entries) == 1 {
+		_ = d.Sync() // the next Sync repeats any error
+	}
 	return d, nil
 }
 

@@ -19,7 +19,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -366,27 +365,20 @@ func adviseOnFullDisk(err error) error {
 	return fmt.Errorf("%w. Free some space, without deleting any file of the log, and try again", err)
 }
 
-// segmentName matches the files that hold a log's entries.
-var segmentName = regexp.MustCompile(`^log-[0-9a-f]{16}$`)
-
-// isForeignLog reports whether dir holds anything other than a write-ahead log. A partly created log consists of the lock
-// file and log files. The lock file is created first, but a power loss can undo that and keep the later ones. So it is
-// needed only as evidence for names that another program might use too.
+// isForeignLog reports whether dir holds anything other than a write-ahead log. A partly created log consists of the
+// lock file, which is created first, and log files.
 func isForeignLog(dir string) bool {
 	files, _ := system.At(dir).ReadDir(dir) // opening the log reports what else is wrong
-	locked, ambiguous, others := false, false, false
+	locked, others := false, false
 	for _, f := range files {
 		switch name := f.Name; {
 		case name == "vote-0" || name == "vote-1":
 			return false
 		case name == "LOCK":
 			locked = true
-		case name == "founding" || name == "log-new" || segmentName.MatchString(name):
-		case strings.HasPrefix(name, "log-0") || strings.HasPrefix(name, "snapshot-"):
-			ambiguous = true
-		default:
+		case name != "founding" && name != "log-new" && !strings.HasPrefix(name, "log-0") && !strings.HasPrefix(name, "snapshot-"):
 			others = true
 		}
 	}
-	return others || (ambiguous && !locked)
+	return others || (len(files) > 0 && !locked)
 }
