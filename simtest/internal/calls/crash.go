@@ -28,6 +28,8 @@ type durability struct {
 	// commits lists where it may resume. The first is the position of its last Sync.
 	commits   []int
 	restoring bool // a restore is not synced yet, so it may also resume empty
+	// committedEmpty is set once it has restored a snapshot from before the first entry, and so has had Commit(0, 0).
+	committedEmpty bool
 }
 
 // noteDisk finds out whether a state machine that has just been opened is persistent, and where it resumes.
@@ -55,10 +57,24 @@ func (r *Run) commit(c *replica) bool {
 		at := r.calledAt(c)
 		c.commits = append(c.commits, at)
 		if at == 0 {
+			c.committedEmpty = true
 			return c.disk.Commit(0, 0)
 		}
 		return c.disk.Commit(uint64(r.log[at-1].Index), uint64(r.log[at-1].Term))
 	})
+}
+
+// stateAfterEmptyCommit returns the state of a new state machine after Commit(0, 0). The reference does not get that call,
+// because a real replica never begins with it.
+func (r *Run) stateAfterEmptyCommit() state {
+	if r.emptyCommit == nil {
+		c := r.replica(r.Next())
+		defer r.Retire(c.id)
+		r.commit(c)
+		s := r.observe(c)
+		r.emptyCommit = &s
+	}
+	return *r.emptyCommit
 }
 
 func (r *Run) calledAt(c *replica) int {
@@ -83,7 +99,7 @@ func (r *Run) crash(old *replica) {
 		return
 	}
 	r.note(event{op: OpCrash, replica: old.id})
-	c := &replica{id: old.id, at: old.at}
+	c := &replica{id: old.id, at: old.at, durability: durability{committedEmpty: old.committedEmpty}}
 	image := r.image(old)
 	var err error
 	c.dir, err = os.MkdirTemp("", "simtest-machine-")

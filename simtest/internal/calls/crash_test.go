@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -124,5 +125,73 @@ func TestCrashDuringACompaction(t *testing.T) {
 	script := Script{Steps: []Step{{Op: OpSync, Replica: 1}, {Op: OpCrash, Replica: 1}}}
 	if failed := Play(s, nil, script, 100); failed != nil {
 		t.Error(failed.Failure())
+	}
+}
+
+// A keyedLedger is like a database: it has no key for its position until the first Commit, and shows a restore only once
+// that is committed.
+type keyedLedger struct {
+	*ledger
+	keys     map[string]uint64
+	restored map[string]uint64
+}
+
+func openKeyedLedger(dir, bug string) (Instance, error) {
+	l := &keyedLedger{ledger: &ledger{file: filepath.Join(dir, "ledger"), bug: bug}, keys: map[string]uint64{}}
+	text, err := os.ReadFile(l.file)
+	if err == nil {
+		err = json.Unmarshal(text, &l.keys)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return Instance{Machine: l, State: func() any { return l.keys }}, err
+}
+
+func (l *keyedLedger) Restore(r io.Reader) error {
+	l.restored = map[string]uint64{}
+	if l.bug == "invents a key" {
+		l.restored["invented"] = 1
+	}
+	return l.ledger.Restore(r)
+}
+
+func (l *keyedLedger) Commit(index, _ uint64) error {
+	if l.restored != nil {
+		l.keys = l.restored
+		l.restored = nil
+	}
+	l.keys["applied"] = index
+	return nil
+}
+
+func (l *keyedLedger) Sync() error {
+	text, _ := json.Marshal(l.keys)
+	return os.WriteFile(l.file, text, 0o600)
+}
+
+func TestRestoreOfTheEmptyStateIsComparedAfterTheSameCommit(t *testing.T) {
+	subject := func(bug string) *Subject {
+		return &Subject{Files: true, Names: Names{"Apply", "Query", "Snapshot", "WriteTo", "Restore"},
+			Open: func(dir string) (Instance, error) { return openKeyedLedger(dir, bug) }}
+	}
+	restore := []Step{{Op: OpSnapshot, Replica: 1, Snapshot: 3}, {Op: OpWrite, Replica: 1, Snapshot: 3},
+		{Op: OpRestore, Replica: 2, Snapshot: 3}}
+
+	for name, then := range map[string][]Step{
+		"a query":                       {{Op: OpQuery, Replica: 2}},
+		"a crash that loses the Commit": {{Op: OpCrash, Replica: 2}},
+		"a crash that keeps the Commit": {{Op: OpSync, Replica: 2}, {Op: OpCrash, Replica: 2}},
+	} {
+		if failed := Play(subject(""), nil, Script{Steps: slices.Concat(restore, then)}, 1); failed != nil {
+			t.Errorf("a restore and %s: %v", name, failed.Failure())
+		}
+	}
+
+	failed := Play(subject("invents a key"), nil, Script{Steps: restore}, 1)
+	if failed == nil {
+		t.Fatal("a Restore that invents a key passes")
+	}
+	if _, report := Report(failed); !strings.Contains(report, `["invented"]`) || strings.Contains(report, `["applied"]`) {
+		t.Errorf("the report must name the invented key, and not the position:\n%s", report)
 	}
 }

@@ -35,6 +35,7 @@ type Run struct {
 
 	log          []core.Entry
 	results      []result   // results[n] is the reference after n entries
+	emptyCommit  *state     // the result of stateAfterEmptyCommit, once it is needed
 	past         []Exchange // the commands among those entries
 	finished     time.Time
 	replicas     map[int]*replica
@@ -598,6 +599,11 @@ func (r *Run) compare(c *replica, method string, input []byte) {
 	}
 	r.subject.coverage.count(method == r.subject.Names.Restore)
 	got, want := r.observe(c), r.results[c.at].state
+
+	// Commit(0, 0) may store a position where a new state machine has none. A crash may undo that, so both states are right.
+	if c.committedEmpty && r.calledAt(c) == 0 && (got.sum != want.sum || got.digest != want.digest) {
+		want = r.stateAfterEmptyCommit()
+	}
 
 	// A state machine must remember the result of Repeated somewhere, but only until the next call, and no snapshot needs
 	// to have it. While that differs, the comparison of fields waits for the next command.
