@@ -112,10 +112,11 @@ type Exchange = struct{ Command, Reply []byte }
 // reduces it to a few commands, and reports the kind of bug, the field that differs, and both values. A test that
 // passes logs how much state it has compared, and each field that it has not.
 //
-// Seeds are parallel subtests, as in [Seeds], so they run after Machine has returned. Unless their number is set, the
-// first eight always run, and no others are started after six seconds. There are three more kinds of subtest: "clock"
-// applies commands at two different times, "script=NAME" replays each failure that has been copied to
-// testdata/simtest/TESTNAME/NAME.json, and "short-logs" tries more short logs for up to six seconds if the Spec has Open.
+// Seeds are parallel subtests, as in [Seeds], so they run after the test function has returned: release what they need
+// with t.Cleanup, not defer. Unless their number is set, the first eight always run, and no others are started after six
+// seconds. There are three more kinds of subtest: "clock" applies commands at two different times, "script=NAME" replays
+// each failure that has been copied to testdata/simtest/TESTNAME/NAME.json, and "short-logs" tries more short logs for up
+// to six seconds if the Spec has Open.
 //
 // The subtest "clock" finds a reading of time.Now that is stored or returned. A reading that is only compared is found only
 // with Spec.FakeClock, after all subtests have passed.

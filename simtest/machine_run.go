@@ -56,7 +56,8 @@ type machineTest struct {
 	operations int
 	times      timeLimits
 
-	failed atomic.Bool
+	failed   atomic.Bool
+	returned atomic.Bool // Machine has returned, so what runs now comes after the test function's deferred calls
 
 	call         int           // 1 for the test's first call of Machine, 2 for the second, and so on
 	fakeClock    bool          // the user has asked for the fake clock
@@ -66,6 +67,7 @@ type machineTest struct {
 
 func (m *machineTest) run(t *testing.T) {
 	t.Helper()
+	defer m.returned.Store(true)
 	m.call = countCall(t)
 	if dir := os.Getenv(envClockWorker); dir != "" {
 		m.work(t, dir)
@@ -272,14 +274,24 @@ func (m *machineTest) clock(t *testing.T) {
 	}
 }
 
+// cleanupAdvice is for a constructor that fails only after Machine has returned. newMachineTest has seen it work.
+const cleanupAdvice = `the constructor worked before the test function returned:
+  Seeds run after that function's deferred calls. If one of those removes or closes something that
+  the constructor needs, use t.Cleanup instead of defer. A replay runs before them, and so may pass.
+`
+
 // report shrinks and explains a failure, and writes its script below dir or, if that is "", in a temporary directory.
 func (m *machineTest) report(failed *calls.Run, dir string) string {
-	if f := failed.Failure(); f.Misuse() {
-		return f.Error() + "\n"
+	f, advice := failed.Failure(), ""
+	if f.InConstructor() && m.returned.Load() {
+		advice = cleanupAdvice
+	}
+	if f.Misuse() {
+		return f.Error() + "\n" + advice
 	}
 	defer m.shrinks()()
 	small, text := calls.Report(failed)
-	return text + "\n" + m.replayAdvice(small, dir)
+	return text + "\n" + advice + m.replayAdvice(small, dir)
 }
 
 // replayAdvice writes the script of a report, and says how to repeat it.

@@ -65,6 +65,9 @@ func (f *Failure) crashText() string {
 // Misuse reports whether the failure is a mistake in the test, which no shrinking will explain better.
 func (f *Failure) Misuse() bool { return f.symptom == misuse }
 
+// InConstructor reports whether a new state machine could not be made.
+func (f *Failure) InConstructor() bool { return f.method == methodNew && (f.crashed() || f.Misuse()) }
+
 // Error describes the symptom in one line.
 func (f *Failure) Error() string {
 	call := f.method

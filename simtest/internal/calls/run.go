@@ -284,7 +284,7 @@ func (r *Run) replica(id int) *replica {
 		}
 	}
 	if r.call(c, methodNew, nil, func() { c.Instance, err = r.subject.Open(c.dir) }) && err != nil {
-		r.fail(c, &Failure{symptom: misuse, text: "cannot create the state machine: " + err.Error()})
+		r.fail(c, &Failure{symptom: misuse, method: methodNew, text: "cannot create the state machine: " + err.Error()})
 	}
 	r.noteDisk(c)
 	if id != reference {
