@@ -17,6 +17,7 @@ type addressBook struct {
 	mu      sync.Mutex
 	members []string // from the latest membership that the node has seen
 	hints   []hint   // one for each name, the oldest first
+	latest  string   // where the node has last met one with a cluster
 }
 
 // A hint is where a node was last met, or where a caller of Add expects it.
@@ -49,6 +50,23 @@ func (b *addressBook) note(name, address string) {
 		b.hints = slices.Delete(b.hints, 0, 1)
 	}
 	b.hints = append(b.hints, hint{name, address})
+}
+
+// noteMember is note for a node that has a cluster.
+func (b *addressBook) noteMember(name, address string) {
+	b.note(name, address)
+	address = b.of(name) // which is empty if note has refused it
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.latest = address
+}
+
+// latestMember returns the address of the latest noteMember, or "".
+func (b *addressBook) latestMember() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.latest
 }
 
 // of returns the hint for a name, or "".

@@ -32,6 +32,7 @@ var foundingMessages = []message{
 	{Kind: kindAnswer, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, Granted: 2, Founding: sampleFounding},
 	{Kind: kindInvite, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, AdmitsFounders: true, Recalls: "b"},
 	{Kind: kindAnswer, Name: "a", Address: "a:7000", Cluster: 0x5ea, ID: 1, Process: 7, Error: "why", NoLeader: true},
+	{Kind: kindAnswer, Name: "a", Address: "a:7000", Process: 7, Member: "b:7000"},
 }
 
 // No line of the golden file may change: nodes of earlier releases have stored and send these bytes.

@@ -271,6 +271,22 @@ func TestFounderKeepsTheReservationsAcrossRestarts(t *testing.T) {
 	wantValue(t, "old", w.restart(b, "b", b.config.Server.Dir), w.restart(c, "c", c.config.Server.Dir))
 }
 
+// b has only an old address of c, and c has only that of a, which cannot admit it.
+func TestWipedSeedRefersToAMember(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t)
+	b, c := start(t, w.founder("b", "a:1")), start(t, w.founder("c", "a:1"))
+	first := w.founder("a")
+	first.NewMachine = func(string) (*register, error) {
+		w.stop(c)
+		return new(register), nil
+	}
+	a := start(t, first)
+	submit(t, b, "old")
+	w.stop(a)
+	wantValue(t, "old", start(t, w.founder("a")), w.restart(c, "moved", c.config.Server.Dir))
+}
+
 func TestWipedFounderWaitsForAGrantInProgress(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t)

@@ -107,6 +107,9 @@ func (n *Node[M]) answerAsk(ctx context.Context, asker *message) *message {
 	if len(n.config.Founders) > 0 && n.config.Founders[0] != n.config.Name {
 		answer.FirstFounder = n.addresses.of(n.config.Founders[0])
 	}
+	if answer.Cluster == 0 { // a wiped seed may be the only node that both the asker and the members can find
+		answer.Member = n.addresses.latestMember()
+	}
 	answer.Awaits = n.awaitedFounders()
 	n.meet(asker)
 	n.bootstrap.noteAsker(asker)

@@ -82,6 +82,7 @@ type message struct {
 	NoLeader     bool      `json:"no_leader,omitempty"`     // the error is for lack of a leader
 	Founding     *founding `json:"founding,omitempty"`      // set if Granted is one of the initial voters
 	FirstFounder string    `json:"first_founder,omitempty"` // the peer address at which the sender has last met that node
+	Member       string    `json:"member,omitempty"`        // the one at which it has last met a node with a cluster
 	Awaits       string    `json:"awaits,omitempty"`        // the names that delay the sender's founding, separated by spaces
 }
 

@@ -196,7 +196,11 @@ func (n *Node[M]) meet(sender *message) {
 	}
 
 	// A node without Founders and Join waits until it is added, so it must not follow whoever has asked it.
-	if len(n.config.Founders) > 0 && (sender.Cluster != 0 || n.config.isFounder(sender.Name)) {
+	switch {
+	case len(n.config.Founders) == 0:
+	case sender.Cluster != 0:
+		n.addresses.noteMember(sender.Name, sender.Address)
+	case n.config.isFounder(sender.Name):
 		n.addresses.note(sender.Name, sender.Address)
 	}
 }
@@ -230,17 +234,17 @@ func (n *Node[M]) askAll() *round {
 	r := new(round)
 	n.askEach(r, slices.Concat(n.config.Join, n.discover(), n.addresses.all()))
 
-	// A founder may have answered through a load balancer, and a seed knows where the first founder is.
+	// A founder may have answered through a load balancer, and a seed knows where the first founder or a member is.
 	var referrals []string
 	for _, a := range r.answers {
 		if n.config.isFounder(a.Name) {
 			referrals = append(referrals, peerAddress(a.Address))
 		}
-		if len(n.config.Founders) > 0 && a.FirstFounder != "" {
-			referrals = append(referrals, a.FirstFounder)
+		if len(n.config.Founders) > 0 {
+			referrals = append(referrals, a.FirstFounder, a.Member)
 		}
 	}
-	n.askEach(r, referrals)
+	n.askEach(r, slices.DeleteFunc(referrals, func(address string) bool { return address == "" }))
 	return r
 }
 
