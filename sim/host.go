@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -212,6 +213,7 @@ func (h *host) start() {
 	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.outermost())
 	h.disk.lender.endOpen()
 	if errors.Is(err, replica.ErrFull) {
+		w.excuse(exempt.StartOnFullDisk) // a start needs space, so it is tried again
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
 		return
 	}

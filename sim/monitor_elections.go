@@ -151,7 +151,11 @@ func (mon *replicaMonitor) checkElectionTimer(diskWasIdle bool) {
 	if busy := min(mon.writes.busyTicksMax, 1<<32); busy > mon.electionTicksMin()/2 {
 		spread += 4 * busy
 	}
-	if now-e.quietSince < timeout+2*spread || !diskWasIdle {
+	if now-e.quietSince < timeout+2*spread {
+		return
+	}
+	if !diskWasIdle {
+		mon.w.excuse(exempt.CampaignBehindDisk) // the disk may count as stalled, or be installing a snapshot
 		return
 	}
 	if st := raft.Status(); !mon.resigned && !st.Lost && st.Missing == (core.EntryID{}) &&

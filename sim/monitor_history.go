@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -91,6 +92,7 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 	}
 	cm.applied = append(cm.applied, c)
 	if cm.sessions != nil && cm.sessions.Repeated(h.machine.machine) {
+		cm.excuse(exempt.RepeatedCommand) // it has no effect, so it has no place in the history
 		cm.repeats++
 		return
 	}

@@ -133,6 +133,8 @@ func (mon *replicaMonitor) passTicks(n uint64, jitter uint32, withJitter bool) {
 func (mon *replicaMonitor) passMessage(m *core.Message) {
 	if mon.cluster.trials.due(m.Kind) {
 		mon.maybeTryCore(m)
+	} else {
+		mon.w.excuse(exempt.SampledTrials) // a trial costs as much as many steps
 	}
 	mon.w.checker.OnReceive(mon.index, m)
 	if !mon.strict {

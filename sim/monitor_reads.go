@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -41,7 +42,11 @@ type readWaits struct {
 // timedOut reports whether a read has waited for the maximum time. The reads queued behind it are refused with it.
 func (mon *replicaMonitor) timedOut() bool {
 	now, least := mon.clock.Delivered, 2*uint64(min(mon.configured.own.election, mon.configured.agreed.election))
-	if mon.layer != nil || mon.reads.refused == now {
+	if mon.layer != nil {
+		mon.w.excuse(exempt.Layered) // the layer may be holding the answer to the read that has waited
+		return true
+	}
+	if mon.reads.refused == now {
 		return true
 	}
 	for i := range mon.w.requests.slots {
@@ -130,9 +135,15 @@ func (r *readWaits) check(h *host) {
 	if s.ReadsWaiting == 0 {
 		r.asked = now
 	}
+
+	overdue := r.stuck && now-r.since >= 2*told && r.out-r.queried > s.ReadsWaiting
+	if overdue && r.fit {
+		h.w.excuse(exempt.ReadBehindFitMachine) // the host has said that the state machine makes progress
+		overdue = false
+	}
 	switch {
 	case h.replica.Halted() != nil:
-	case r.stuck && !r.fit && now-r.since >= 2*told && r.out-r.queried > s.ReadsWaiting:
+	case overdue:
 		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf(
 			"a read has waited for the state machine for %d ticks, and the election timeout is %d", now-r.since, told))
 	case s.Role == core.RoleFollower && s.ReadsWaiting > 0 && now-r.asked >= 2*max(told, agreed):

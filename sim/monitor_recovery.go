@@ -27,6 +27,7 @@ func (cm *clusterMonitor) awaitRecovery() {
 
 		// A state that only markers have covered shows its size when the first snapshot with data is taken.
 		if cm.now >= deadline && cm.largestSnapshot() > p.OwedBytes {
+			cm.excuse(exempt.RecoveryExtended)
 			p.OwedBytes += cm.largestSnapshot()
 			bound = min(p.BoundNanos(), never/4) + cm.backlogNanos(p)
 			cm.result.RecoveryBoundTicks = p.Ticks(bound)
@@ -89,7 +90,8 @@ func (cm *clusterMonitor) settled() bool {
 	for _, op := range c.Planned {
 		if op.Kind == confchange.Promote {
 			if !cm.inTouch(l, op.ID) {
-				return true // the whole plan waits for this replica forever
+				cm.excuse(exempt.PromotionWaits) // the whole plan waits for this replica forever
+				return true
 			}
 			promotes = true
 		}
@@ -104,8 +106,11 @@ func (cm *clusterMonitor) settled() bool {
 			silent++
 		}
 	}
-	// The leader does not enter a configuration in which nothing could be committed.
-	return 2*silent >= len(next)
+	if 2*silent >= len(next) {
+		cm.excuse(exempt.PromotionWaits) // the leader does not enter a configuration in which nothing could be committed
+		return true
+	}
+	return false
 }
 
 // inTouch reports whether a replica can exchange messages with the leader, and has not been excluded by it. A lost disk

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
@@ -23,10 +24,14 @@ import (
 // that does not hold.
 func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	ask := q.admin.kind
-	if (a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier)) ||
-		mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
+	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) {
+		return // such an answer has neither a leader nor a reason
+	}
+	if mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
+		mon.w.excuse(exempt.AnswerAfterHalt) // a replica that halts answers all its requests, whatever its state
 		return
 	}
+
 	raft := mon.replica.Core()
 	s := raft.SoftState()
 	want := s.Leader
@@ -43,7 +48,9 @@ func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	}
 	switch leads := s.Role == core.RoleLeader && mon.role.role == core.RoleLeader &&
 		raft.Status().Term == mon.role.term; {
-	case a.Kind == replica.AnswerUnknown && leads && !mon.machine.broken:
+	case a.Kind == replica.AnswerUnknown && leads && mon.machine.broken:
+		mon.w.excuse(exempt.AnswerAfterHalt) // its state machine has failed, so it is about to halt
+	case a.Kind == replica.AnswerUnknown && leads:
 		wrong = "the outcome is unknown, although it has led all the time"
 	case a.Kind == replica.AnswerApplied && ask == plan.OpCampaign && s.Role == core.RoleFollower:
 		wrong = "it says that it campaigns, but it follows"
@@ -71,7 +78,11 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedTimeout:
 		return says(!mon.timedOut(), "no read has waited for two election timeouts")
 	case core.RefusedNotLeader:
-		return says(leads && !q.read, "it leads") // a forwarded read may have been refused by the previous leader
+		if leads && q.read {
+			mon.w.excuse(exempt.ReadRefusedByLeader) // a forwarded read may have been refused by the previous leader
+			return ""
+		}
+		return says(leads, "it leads")
 	case core.RefusedNoLeader:
 		return says(st.Leader != 0, "it knows one")
 	case core.RefusedDiskStalled:
@@ -84,10 +95,12 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 		return mon.fitVoter(q.admin.target)
 	case core.RefusedNotVoter:
 		c := raft.Configuration()
-		// The replica may be installing a snapshot, or may still remember a slow write.
-		return says(spec.Votes(&c, mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost &&
-			st.Missing == (core.EntryID{}) &&
-			mon.writes.reported == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
+		able := spec.Votes(&c, mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost && st.Missing == (core.EntryID{})
+		if able && (!mon.diskIdle() || mon.diskStalled()) {
+			mon.w.excuse(exempt.CampaignBehindDisk) // it may be installing a snapshot, or may still remember a slow write
+			return ""
+		}
+		return says(able, "it is a voter with all its data")
 	}
 	return mon.unfoundedChange(&q.admin.change, reason)
 }
@@ -126,6 +139,11 @@ func (mon *replicaMonitor) fitVoter(only core.ReplicaID) (why string) {
 		}
 	})
 	return why
+}
+
+// roughlyChecked lists the reasons to refuse a change for which the monitor checks at most a necessary condition.
+var roughlyChecked = []core.RefusalReason{
+	core.RefusedNoChange, core.RefusedNoVoters, core.RefusedTooManyMembers, core.RefusedQuorumSilent,
 }
 
 // unfoundedChange is like unfounded, for the reasons that apply only to membership changes.
@@ -168,6 +186,9 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || (p.Unfit && p.Match < st.Commit)
 		})
 		holds = silent || some(adds) || mon.needsBlocked(&c, change)
+	}
+	if holds && slices.Contains(roughlyChecked, reason) {
+		mon.w.excuse(exempt.ChangeRefusal) // an exact check would repeat package confchange
 	}
 	if holds {
 		return ""

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
 // A snapshot transfer that stalls or starts over is hidden by the next retransmission, restart or election, as long as
@@ -90,6 +91,7 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 // peer's log ends.
 func (mon *replicaMonitor) checkSnapshotNeeded(peer *host) {
 	if peer.replica == nil || peer.lost {
+		mon.w.excuse(exempt.SnapshotForAbsentPeer) // its log may not end where the leader has last seen it end
 		return
 	}
 	if last, first := peer.replica.Core().Status().Last.Index, mon.replica.Core().FirstStored(); last+1 >= first {
@@ -105,9 +107,12 @@ func (mon *replicaMonitor) streamAnswered(m *core.Message, s *core.SoftState) (p
 		return p
 	}
 	o, from := mon.sender(s.Term, m.From), &mon.w.hosts[m.From-1]
-	// Append responses from a replica whose disk has lost data may be ignored.
-	if m.Kind == core.KindInstallSnapshotResponse ||
-		(m.Kind == core.KindAppendEntriesResponse && o.streams && !m.AppendEntriesResponse.Reject && !from.torn && !from.lost) {
+	acknowledges := m.Kind == core.KindAppendEntriesResponse && o.streams && !m.AppendEntriesResponse.Reject
+	if acknowledges && (from.torn || from.lost) {
+		mon.w.excuse(exempt.ResponseFromDamagedDisk) // it may precede the loss
+		return p
+	}
+	if acknowledges || m.Kind == core.KindInstallSnapshotResponse {
 		o.fresh, p = false, mon.peer(m.From)
 	}
 	return p
@@ -116,9 +121,14 @@ func (mon *replicaMonitor) streamAnswered(m *core.Message, s *core.SoftState) (p
 // checkStreamResponse checks that a leader acts on a response at once. before is the result of streamAnswered.
 func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress.Progress) {
 	p, a := mon.peer(m.From), &m.InstallSnapshotResponse
-	if p.ID == 0 || p.Lost || m.Boot < p.MissingBoot {
+	if p.ID == 0 {
 		return
 	}
+	if p.Lost || m.Boot < p.MissingBoot {
+		mon.w.excuse(exempt.ResponseFromDamagedDisk) // what it acknowledges may be gone
+		return
+	}
+
 	forChunk := m.Kind == core.KindInstallSnapshotResponse
 	if forChunk && (p.QuietTicks != 0 || p.Match < a.Match || p.Round < a.Round || p.LeaseFrom < a.Sent) {
 		mon.fail(PropertySnapshotProgress, "it has got %v from replica %d, and does not count it as a response", m, m.From)
@@ -145,6 +155,7 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 		}
 	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
 	case s.ID.Index <= mon.unreadable:
+		mon.w.excuse(exempt.SnapshotUnreadable) // the leader may be unable to read the next chunk
 	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
 	case same && a.Received == 0 && a.Sent == 0 && s.RewoundAt != 0 && !o.fresh && o.sentAt == mon.clock.Delivered:
 		// A snapshot that has failed begins again only once in a tick.
@@ -184,11 +195,10 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 		if o.streams && (!streams || p.Stream.ID != o.stream) {
 			// The peer may have reached stored entries that then proved unreadable in the same turn.
 			done := p.Match >= min(o.stream.Index, first-1, s.first-1)
-			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin() || useless || o.stream.Index <= mon.unreadable
-			marker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
-			if !done && !gone && !(streams && (marker || (crowded && o.stream.Index == s.latest))) {
-				mon.fail(PropertySnapshotProgress,
-					"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", o.stream, p.ID)
+			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin()
+			givesWay := streams && crowded && o.stream.Index == s.latest
+			if !done && !gone && !useless && !givesWay {
+				mon.checkStreamGivenUp(o, p)
 			}
 		}
 		if streams && uint64(p.QuietTicks) >= 2*uint64(scenario.ElectionTicks) {
@@ -213,4 +223,24 @@ func (mon *replicaMonitor) checkStreams(term core.Term) {
 	if older {
 		s.olderAt = now + 1
 	}
+}
+
+// checkStreamGivenUp is called when a leader has ended the transfer o, although the peer p responds and still needs a
+// snapshot.
+func (mon *replicaMonitor) checkStreamGivenUp(o *outgoing, p *progress.Progress) {
+	if o.stream.Index <= mon.unreadable {
+		mon.w.excuse(exempt.SnapshotUnreadable)
+		return
+	}
+
+	// A marker has no chunks, and is replaced by a snapshot with data. The monitor cannot tell it from a transfer that has
+	// not got past its first chunk.
+	mayBeMarker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
+	if mayBeMarker && p.State == progress.Snapshot {
+		mon.w.excuse(exempt.MarkerReplaced)
+		return
+	}
+
+	mon.fail(PropertySnapshotProgress,
+		"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", o.stream, p.ID)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
@@ -128,7 +129,10 @@ func (mon *replicaMonitor) checkChunksAnswered() {
 	if len(in.owed) == 0 || !mon.diskIdle() {
 		return
 	}
-	if o := &in.owed[0]; mon.elections.heldAtMost < heldSafely {
+	if mon.elections.heldAtMost >= heldSafely {
+		mon.w.excuse(exempt.ManyHeldResponses) // the replica may have dropped the response
+	} else {
+		o := &in.owed[0]
 		mon.fail(PropertySnapshotProgress,
 			"all its writes are durable, but it has not sent replica %d, the leader of term %d, the response %+v",
 			o.to, o.term, o.InstallSnapshotResponse)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -36,12 +37,14 @@ func (mon *replicaMonitor) checkTransferMessage(m *core.Message, before *core.So
 		if a := &m.AppendEntriesResponse; !a.Reject {
 			mon.tenure.stored[m.From-1] = max(mon.tenure.stored[m.From-1], a.Match)
 		}
-		// Responses from a replica whose disk has lost data may be ignored.
-		if from := &mon.w.hosts[m.From-1]; !from.torn && !from.lost {
-			mon.tenure.heard[from.index] = 1 + mon.clock.Delivered
-			if m.From == before.Successor && !m.AppendEntriesResponse.Reject {
-				mon.checkTargetAsked()
-			}
+		from := &mon.w.hosts[m.From-1]
+		if from.torn || from.lost {
+			mon.w.excuse(exempt.ResponseFromDamagedDisk) // it may precede the loss
+			return
+		}
+		mon.tenure.heard[from.index] = 1 + mon.clock.Delivered
+		if m.From == before.Successor && !m.AppendEntriesResponse.Reject {
+			mon.checkTargetAsked()
 		}
 	}
 }
@@ -117,8 +120,12 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 		return id != mon.id && (!heard(id) || stored > t.commit || (stored < t.commit && mon.mayLackSnapshot()))
 	}
 	stuck := now-t.committedAt >= stuckTimeouts*mon.electionTicksMin() || t.snapshotFailedAt == 1+now
-	makesWay := stuck && spec.Quorum(&c, others)
-	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, heard) && !makesWay {
+	switch {
+	case s.Term != mon.role.term || mon.resigned || !spec.Votes(&c, mon.id) || !spec.Quorum(&c, heard):
+		// It must step down.
+	case stuck && spec.Quorum(&c, others):
+		mon.w.excuse(exempt.StuckLeader) // the monitor does not know whether another leader would do better
+	default:
 		mon.fail(PropertyLeaderKept,
 			"it stops leading term %d, although a quorum of %s has responded within its election timeout", s.Term,
 			votersText(&c))

@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
 )
@@ -106,6 +107,7 @@ func (mon *replicaMonitor) maybeTryDisk() {
 	t.starts++
 	d := t.dice("disk", t.starts)
 	if !d.OneIn(32) && !mon.disk.corrupt && !(mon.torn && d.OneIn(2)) {
+		mon.w.excuse(exempt.SampledTrials) // each trial copies the disk
 		return
 	}
 	t.disks++

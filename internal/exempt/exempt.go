@@ -23,6 +23,7 @@ const (
 	EchoOfEarlierTerm
 	StateNotResumed
 	WipedDisk
+	RepeatedCommand
 
 	// Elections, transfers and membership.
 	EarlyCampaign
@@ -38,17 +39,29 @@ const (
 	PromotedLearnerLostEntries
 	ReportAfterStepDown
 	UnnoticedDiskLoss
+	CampaignBehindDisk
+	ContactAfterChange
+	StuckLeader
+	PromotionWaits
+	ReportDuringStart
+	ReportOfRequestedTransfer
+	RepeatedStallReport
+	ReportAboutRemovedPeer
+	ChangeRefusal
 
 	// Reads.
 	ReadOfEarlierTerm
 	ReadRequestForgotten
 	LeaseWithoutDriftBound
 	LeaseNotExpected
+	ReadBehindFitMachine
+	ReadRefusedByLeader
 
 	// Retransmissions.
 	RejectionAfterRestart
 	RejectionAfterFailedRead
 	ResendAfterRestart
+	ResponseFromDamagedDisk
 
 	// Snapshots and the log's size.
 	EarlyFirstSnapshot
@@ -65,6 +78,9 @@ const (
 	RemovedReplicaWrite
 	BacklogUnreadable
 	BacklogLimited
+	SnapshotForAbsentPeer
+	SnapshotUnreadable
+	MarkerReplaced
 
 	// Corruption. These exemptions replace the damage by that of a single sector.
 	DamageRefused
@@ -86,6 +102,10 @@ const (
 	GrowingLog
 	TimerCatchingUp
 	TimerStopped
+	SampledTrials
+	AnswerAfterHalt
+	StartOnFullDisk
+	RecoveryExtended
 
 	// Count is the number of exemptions.
 	Count
@@ -112,6 +132,8 @@ var table = [Count]struct{ name, undetected string }{
 		"A replica that applies its log again although its state machine could have resumed."},
 	WipedDisk: {"wiped-disk",
 		"A second vote in a term, or a forgotten term, after a disk was wiped or rolled back."},
+	RepeatedCommand: {"repeated-command",
+		"A command that a state machine of the user's wrongly calls a repeat, unless its client is told that it took effect."},
 
 	EarlyCampaign: {"early-campaign",
 		"A campaign before the election timeout by a former leader, by a sole voter, or on request."},
@@ -124,7 +146,7 @@ var table = [Count]struct{ name, undetected string }{
 	TermNotDurable: {"term-not-durable",
 		"A stale leader that is never answered by a replica whose term was not yet durable."},
 	ManyHeldResponses: {"many-held-responses",
-		"A vote request that stays unanswered behind hundreds of responses that wait for the disk."},
+		"A vote request or a chunk that stays unanswered behind hundreds of responses that wait for the disk."},
 	TargetInLaterTerm: {"target-in-later-term",
 		"A TimeoutNow for a target that lacks entries, if that is in a later term."},
 	TargetLostEntries: {"target-lost-entries",
@@ -139,6 +161,24 @@ var table = [Count]struct{ name, undetected string }{
 		"A false report about a peer's disk by a leader that steps down in the same event."},
 	UnnoticedDiskLoss: {"unnoticed-disk-loss",
 		"A lost disk that goes unnoticed after a change of leader, a removal, or a report of missing entries."},
+	CampaignBehindDisk: {"campaign-behind-disk",
+		"A voter that does not campaign, on its timer or on request, while its disk is busy or has just been slow."},
+	ContactAfterChange: {"contact-after-change",
+		"A leader without a quorum that steps down up to one election timeout late, after a membership change."},
+	StuckLeader: {"stuck-leader",
+		"A leader that steps down needlessly while its commits or a snapshot are stuck, if the others could form a quorum."},
+	PromotionWaits: {"promotion-waits",
+		"A planned promotion that never happens, if one of its learners, or half of the planned voters, are out of reach."},
+	ReportDuringStart: {"report-during-start",
+		"A false report by a replica that is still starting."},
+	ReportOfRequestedTransfer: {"report-of-requested-transfer",
+		"A needless or repeated report of a transfer, during a request or a resignation."},
+	RepeatedStallReport: {"repeated-stall-report",
+		"A repeated report of a stalled disk, in a run that changes the timeouts."},
+	ReportAboutRemovedPeer: {"report-about-removed-peer",
+		"A report about a removed replica's disk that the leader has not acted on."},
+	ChangeRefusal: {"change-refusal",
+		"A valid membership change that is refused as empty, as too large, or for a lack of voters or of their responses."},
 
 	ReadOfEarlierTerm: {"read-of-earlier-term",
 		"An unconfirmed read that is answered after its replica has led again, unless the answer is stale."},
@@ -148,6 +188,10 @@ var table = [Count]struct{ name, undetected string }{
 		"An expired lease while clocks are faulty, unless a read relies on it."},
 	LeaseNotExpected: {"lease-not-expected",
 		"A leader that has no lease although it could, after a TimeoutNow or in a run that changes the timeouts."},
+	ReadBehindFitMachine: {"read-behind-fit-machine",
+		"A read that waits too long for a state machine that its host has declared fit."},
+	ReadRefusedByLeader: {"read-refused-by-leader",
+		"A leader that refuses a read because it does not lead."},
 
 	RejectionAfterRestart: {"rejection-after-restart",
 		"A leader that acts on a late rejection from a peer that has restarted or lost data."},
@@ -155,6 +199,8 @@ var table = [Count]struct{ name, undetected string }{
 		"A leader that returns to probing at a late rejection, after it could not read entries back."},
 	ResendAfterRestart: {"resend-after-restart",
 		"Entries or chunks that are needlessly sent again just after their receiver has restarted."},
+	ResponseFromDamagedDisk: {"response-from-damaged-disk",
+		"A leader that ignores a valid response from a peer whose disk has lost data, and so resends, stalls or steps down."},
 
 	EarlyFirstSnapshot: {"early-first-snapshot",
 		"A first snapshot that comes too early, after a start with evicted entries."},
@@ -184,6 +230,12 @@ var table = [Count]struct{ name, undetected string }{
 		"A leader that gives up entries that a peer needs, up to one that it could not read."},
 	BacklogLimited: {"backlog-limited",
 		"A storage that gives up entries that were compacted by the time that its space was limited."},
+	SnapshotForAbsentPeer: {"snapshot-for-absent-peer",
+		"A needless snapshot transfer in the calm, to a peer that is down or has lost its disk."},
+	SnapshotUnreadable: {"snapshot-unreadable",
+		"A transfer that stalls or is given up, once a chunk of that snapshot or a later one could not be read."},
+	MarkerReplaced: {"marker-replaced",
+		"A transfer of a persistent state machine's snapshot that gives way to another before its second chunk."},
 
 	DamageRefused: {"damage-refused",
 		"A storage that needlessly refuses to open, if more than its log and its snapshots are damaged."},
@@ -200,7 +252,7 @@ var table = [Count]struct{ name, undetected string }{
 	NotStrict: {"not-strict",
 		"What only Scenario.Strict checks, in a scenario without it."},
 	Layered: {"layered",
-		"What only Scenario.Strict checks, and reads that wait too long, behind a host of the user's."},
+		"What only Scenario.Strict checks, and reads that wait too long or time out early, behind a host of the user's."},
 	NoElectableReplica: {"no-electable-replica",
 		"A cluster that does not recover, if permanent faults leave no replica electable."},
 	NoConvergence: {"no-convergence",
@@ -217,6 +269,14 @@ var table = [Count]struct{ name, undetected string }{
 		"A leader that stops firing a timer of the user's state machine while that makes up for a leap of the clock."},
 	TimerStopped: {"timer-stopped",
 		"A timer of the user's state machine that would fail later than ten election timeouts after the faults."},
+	SampledTrials: {"sampled-trials",
+		"A wrong reaction to a forged message, a misuse or a file error, in a state that no trial has copied."},
+	AnswerAfterHalt: {"answer-after-halt",
+		"A wrong leader or reason in an answer of a replica that halts, or says so."},
+	StartOnFullDisk: {"start-on-full-disk",
+		"A replica that needlessly refuses to start for lack of space."},
+	RecoveryExtended: {"recovery-extended",
+		"A recovery that is late by the time to send a snapshot that is larger than expected."},
 }
 
 // String returns the name under which a hunt reports the exemption.

@@ -127,7 +127,7 @@ func (c *Checker) observeReports(i int, st *core.Status) {
 func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 	if r.core == nil {
-		return nil
+		return c.excuse(exempt.ReportDuringStart) // the checker sees a replica only once it has started
 	}
 	if v := c.observe(i); v != nil { // it has happened in this very event
 		return v
@@ -138,12 +138,17 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	switch own := e.Replica == r.id; {
 	case t.settle(e):
 	case e.Kind == core.EventTransfer && (t.asked || r.resigning) && r.st.Successor == e.Replica:
+		c.excuse(exempt.ReportOfRequestedTransfer) // the checker does not know whether the request has begun this transfer
 	case e.Kind == core.EventTransferAborted && (t.ended == e.Replica || (r.st.Successor == e.Replica && !r.aborted)):
+		// The transfer has ended, or has given way to another one to the same replica.
 	case e.Kind == core.EventDiskStalled && own:
-		// After a change of timeouts it may have to wait again.
-		if now-t.movedAt < uint64(least) {
+		repeated := t.stalled && now-t.stalledAt < uint64(least)
+		switch {
+		case now-t.movedAt < uint64(least):
 			wrong = "something has become durable less than an election timeout ago"
-		} else if least == most && t.stalled && now-t.stalledAt < uint64(least) {
+		case repeated && least != most:
+			c.excuse(exempt.RepeatedStallReport) // after a change of timeouts it may have to wait again
+		case repeated:
 			wrong = "it has reported that before, and nothing has become durable since"
 		}
 		t.stalled, t.stalledAt = true, now
@@ -202,9 +207,8 @@ func (c *Checker) notePeerReport(i int, e core.Event) (wrong string) {
 		return ""
 	}
 	t := r.reports.of(r.st.Term, len(c.replicas))
-	if spec.Has(c.configuration(i), e.Replica) { // one that was removed may have been dropped since, in the same event
-		wrong = "it does not treat that replica so"
-	}
+	const untreated = "it does not treat that replica so"
+	wrong = untreated
 	r.core.Peers(func(p *progress.Progress) {
 		switch {
 		case p.ID != e.Replica || k < 0:
@@ -222,6 +226,10 @@ func (c *Checker) notePeerReport(i int, e core.Event) (wrong string) {
 			t.missing[k] = p.MissingBoot
 		}
 	})
+	if wrong == untreated && !spec.Has(c.configuration(i), e.Replica) {
+		c.excuse(exempt.ReportAboutRemovedPeer) // the leader may have dropped it since, in the same event
+		return ""
+	}
 	return wrong
 }
 

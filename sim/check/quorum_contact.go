@@ -17,7 +17,8 @@ import (
 type audience struct {
 	term    core.Term
 	members core.EntryID
-	since   uint64
+	elected uint64   // the tick of the first check in that term
+	since   uint64   // the tick of the first check with those members
 	heard   []uint64 // by position
 	sent    []uint64 // by position: when the latest message that it has answered was sent, in ticks since the election
 	looked  uint64   // the tick of the last check
@@ -74,15 +75,27 @@ func (c *Checker) checkAudience(i int, now uint64) *violation {
 	a := &r.audience
 	a.looked = now
 	_, most := c.view.ElectionTicks()
-	heard := a.term != r.st.Term || spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
-		k := c.position(id)
-		return k == i || (k >= 0 && now-max(a.heard[k], a.since) <= uint64(most))
-	})
-	if a.term != r.st.Term || a.members != r.st.Configuration {
-		if a.term != r.st.Term {
-			clear(a.sent)
-		}
-		a.term, a.members, a.since = r.st.Term, r.st.Configuration, now
+	if a.term != r.st.Term {
+		clear(a.sent)
+		a.term, a.members = r.st.Term, r.st.Configuration
+		a.elected, a.since = now, now
+		return nil
+	}
+
+	// inContact reports whether a quorum is in contact, if each replica counts as heard at the tick assumed.
+	inContact := func(assumed uint64) bool {
+		return spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
+			k := c.position(id)
+			return k == i || (k >= 0 && now-max(a.heard[k], assumed) <= uint64(most))
+		})
+	}
+	heard := inContact(a.elected)
+	if !heard && inContact(a.since) {
+		c.excuse(exempt.ContactAfterChange) // a new member gets a full timeout to respond
+		heard = true
+	}
+	if a.members != r.st.Configuration {
+		a.members, a.since = r.st.Configuration, now
 	}
 	if !heard {
 		return c.violation(i, PropertyAudience,
