@@ -212,7 +212,7 @@ func (h *host) start() {
 
 	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.outermost())
 	h.disk.lender.endOpen()
-	if errors.Is(err, replica.ErrFull) {
+	if errors.Is(err, replica.ErrFull) && h.disk.nearlyFull() {
 		w.excuse(exempt.StartOnFullDisk) // a start needs space, so it is tried again
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
 		return

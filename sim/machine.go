@@ -20,9 +20,10 @@ type tracedMachine struct {
 	task      *replica.Task // the task in progress, or nil
 	at        int           // the position in task.Entries of the next entry to apply
 	timer     machineTimer
-	snapshots int  // counts the snapshots that have not been closed
-	failing   bool // the next apply or query task will fail
-	broken    bool // a task has failed
+	snapshots int   // counts the snapshots that have not been closed
+	failing   bool  // the next apply or query task will fail
+	broken    bool  // a task has failed
+	lastErr   error // of the last task, whether injected or the state machine's own
 }
 
 // failingMachine is a state machine that has just failed.
@@ -125,6 +126,7 @@ func (h *host) runTask() {
 		h.monitor.ranTask(t)
 	}
 	err := t.Err()
+	h.machine.lastErr = err
 	h.replica.Applied(t)
 	switch {
 	case err == nil || h.lingers:

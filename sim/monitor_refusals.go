@@ -27,7 +27,7 @@ func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) {
 		return // such an answer has neither a leader nor a reason
 	}
-	if mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
+	if mon.halts(q, a) {
 		mon.w.excuse(exempt.AnswerAfterHalt) // a replica that halts answers all its requests, whatever its state
 		return
 	}
@@ -60,6 +60,17 @@ func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	}
 }
 
+// halts reports whether the replica has halted, or is about to after it has given the answer a.
+func (mon *replicaMonitor) halts(q *request, a *replica.Answer) bool {
+	if mon.replica.Halted() != nil {
+		return true
+	}
+
+	// The reads of a failed task are refused first, and so are the requests that wait in a core that has halted.
+	taskFailed := q.read && mon.machine.lastErr != nil
+	return a.Reason == core.RefusedHalted && (taskFailed || mon.replica.Core().Status().Halted != core.HaltNone)
+}
+
 // unfounded returns why a reason does not hold, or "".
 func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) string {
 	raft := mon.replica.Core()
@@ -71,6 +82,9 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 		}
 		return ""
 	}
+	if reason == core.RefusedHalted {
+		return "it has not halted"
+	}
 	if !q.mayGet(reason) {
 		return "such a request is never refused for that"
 	}
@@ -78,10 +92,6 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedTimeout:
 		return says(!mon.timedOut(), "no read has waited for two election timeouts")
 	case core.RefusedNotLeader:
-		if leads && q.read {
-			mon.w.excuse(exempt.ReadRefusedByLeader) // a forwarded read may have been refused by the previous leader
-			return ""
-		}
 		return says(leads, "it leads")
 	case core.RefusedNoLeader:
 		return says(st.Leader != 0, "it knows one")

@@ -29,6 +29,11 @@ func TestUntrueAnswers(t *testing.T) {
 		{"nobody to transfer to", PropertyOutcome, refuse(core.RefusedNoTarget, leader)},
 		{"no member to remove", PropertyOutcome, refuse(core.RefusedNoMember, leader)},
 		{"a reason that is never one for a command", PropertyOutcome, refuse(core.RefusedLeaderHeard, leader)},
+		{"a halt that has not happened", PropertyOutcome, refuse(core.RefusedHalted, leader)},
+		{"a read, because the leader does not lead", PropertyOutcome, func(h *host) {
+			a := replica.Answer{Kind: replica.AnswerRefused, Reason: core.RefusedNotLeader, Leader: leader}
+			h.checks().checkOutcome(&request{read: true}, &a)
+		}},
 		{"a reason that holds", check.Property{}, refuse(core.RefusedReadsFull, leader)},
 		{"members that it has told", check.PropertyTrueEvents, func(h *host) { h.monitor.Members(&h.members) }},
 	} {

@@ -50,12 +50,10 @@ const (
 	ChangeRefusal
 
 	// Reads.
-	ReadOfEarlierTerm
 	ReadRequestForgotten
 	LeaseWithoutDriftBound
 	LeaseNotExpected
 	ReadBehindFitMachine
-	ReadRefusedByLeader
 
 	// Retransmissions.
 	RejectionAfterRestart
@@ -123,7 +121,7 @@ var table = [Count]struct{ name, undetected string }{
 	ReplacedAcknowledgement: {"replaced-acknowledgement",
 		"A false acknowledgement of entries that a later leader has replaced at its sender."},
 	AcknowledgementToFormerLeader: {"acknowledgement-to-former-leader",
-		"An acknowledgement of other entries than those of the leader, if that no longer leads."},
+		"An acknowledgement of entries from earlier terms that the leader never had, if that no longer leads."},
 	FormerLeaderMessage: {"former-leader-message",
 		"Wrong content in a message that leaves after its sender has stopped leading, unless the receiver acts on it."},
 	EchoOfEarlierTerm: {"echo-of-earlier-term",
@@ -152,7 +150,7 @@ var table = [Count]struct{ name, undetected string }{
 	TargetLostEntries: {"target-lost-entries",
 		"A TimeoutNow for a target that lacks entries, if its disk has lost some."},
 	FormerLeaderChange: {"former-leader-change",
-		"A premature membership change by a leader that steps down in the same event."},
+		"A premature membership change by a leader that goes down in the same event."},
 	PromotedLearnerDown: {"promoted-learner-down",
 		"The promotion of a learner that has not caught up, if it is down."},
 	PromotedLearnerLostEntries: {"promoted-learner-lost-entries",
@@ -180,18 +178,14 @@ var table = [Count]struct{ name, undetected string }{
 	ChangeRefusal: {"change-refusal",
 		"A valid membership change that is refused as empty, as too large, or for a lack of voters or of their responses."},
 
-	ReadOfEarlierTerm: {"read-of-earlier-term",
-		"An unconfirmed read that is answered after its replica has led again, unless the answer is stale."},
 	ReadRequestForgotten: {"read-request-forgotten",
 		"An unconfirmed read index for a request that the checker no longer remembers, unless the answer is stale."},
 	LeaseWithoutDriftBound: {"lease-without-drift-bound",
-		"An expired lease while clocks are faulty, unless a read relies on it."},
+		"A lease that is missing, or that outlasts the election of another leader, while clocks are faulty."},
 	LeaseNotExpected: {"lease-not-expected",
 		"A leader that has no lease although it could, after a TimeoutNow or in a run that changes the timeouts."},
 	ReadBehindFitMachine: {"read-behind-fit-machine",
 		"A read that waits too long for a state machine that its host has declared fit."},
-	ReadRefusedByLeader: {"read-refused-by-leader",
-		"A leader that refuses a read because it does not lead."},
 
 	RejectionAfterRestart: {"rejection-after-restart",
 		"A leader that acts on a late rejection from a peer that has restarted or lost data."},
@@ -272,9 +266,9 @@ var table = [Count]struct{ name, undetected string }{
 	SampledTrials: {"sampled-trials",
 		"A wrong reaction to a forged message, a misuse or a file error, in a state that no trial has copied."},
 	AnswerAfterHalt: {"answer-after-halt",
-		"A wrong leader or reason in an answer of a replica that halts, or says so."},
+		"A wrong leader or reason in an answer of a replica that halts."},
 	StartOnFullDisk: {"start-on-full-disk",
-		"A replica that needlessly refuses to start for lack of space."},
+		"A replica that needlessly refuses to start for lack of space, while its disk is nearly full."},
 	RecoveryExtended: {"recovery-extended",
 		"A recovery that is late by the time to send a snapshot that is larger than expected."},
 }

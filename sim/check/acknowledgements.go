@@ -82,6 +82,11 @@ func (c *Checker) checkMatchTrue(i int, m *core.Message, match core.Index) *viol
 		return c.violation(i, PropertyTrueMessages, "it acknowledges entries to replica %d, which did not lead term %d",
 			m.To, m.Term)
 	}
+	if id.Term > m.Term {
+		return c.violation(i, PropertyTrueMessages,
+			"it acknowledges entries up to %d to the leader of term %d, but its disk has %v there, which is of a later term",
+			match, m.Term, id)
+	}
 	leader := &c.replicas[k]
 	if leader.core == nil || leader.st.Role != core.RoleLeader || leader.st.Term != m.Term {
 		// Its log may have changed since, and it ignores the response.

@@ -120,8 +120,10 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 	if v := c.checkIDsNeverReused(i, before, next); v != nil {
 		return v
 	}
-	if st.Role != core.RoleLeader || st.Term != next.id.Term {
-		return c.excuse(exempt.FormerLeaderChange) // seen only after its leader went down or stepped down; it may know less now
+
+	// A leader that has stepped down in this event still knows what it had committed. One that has restarted may not.
+	if c.replicas[i].starting {
+		return c.excuse(exempt.FormerLeaderChange)
 	}
 	opened := min(st.Commit, next.id.Index-1)
 	if term, _, ok := c.replicas[i].core.Position(opened); ok && term != next.id.Term {

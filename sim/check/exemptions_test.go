@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -104,6 +105,47 @@ var brokenNearExemptions = []breakage{
 			q := w.c.OnRead(0, false)
 			w.stepDown(0)
 			w.answerRead(0, q)
+		},
+	},
+	{
+		name: "a leader answers an unconfirmed read of an earlier term", property: PropertyReadsConfirmed, replica: 0,
+		values: []string{"term 1"},
+		breaks: func(w *fakeWorld) {
+			q := w.c.OnRead(0, false)
+			w.stepDown(0)
+			w.elect(0, 2, 1, 2)
+			w.round(0, 9, 1, 2)
+			w.answerRead(0, q)
+		},
+	},
+	{
+		name: "a former leader is acknowledged a later leader's entry", property: PropertyTrueMessages, replica: 2,
+		values: []string{"4@2", "later term"},
+		breaks: func(w *fakeWorld) {
+			held := w.message(core.KindAppendEntriesResponse, 2, 0)
+			held.AppendEntriesResponse.Match = 4
+			w.elect(1, 2, 0, 2)
+			w.replicate(1, 2)
+			w.send(held)
+		},
+	},
+	{
+		name: "a leader makes a second change as it steps down", property: PropertyOneStep, replica: 0, spares: 2,
+		values: []string{"5@1", "not committed"},
+		breaks: func(w *fakeWorld) {
+			w.change(0, confchange.AddLearner, 4)
+			w.cores[0].st.Role, w.cores[0].st.Leader = core.RoleFollower, 0
+			w.change(0, confchange.AddLearner, 5)
+		},
+	},
+	{
+		name: "a lease outlasts the leader's own ticks while clocks are faulty", property: PropertyLeaseValidity, replica: 0,
+		values: []string{"has expired"},
+		breaks: func(w *fakeWorld) {
+			w.round(0, 1, 1, 2)
+			w.cores[0].leased = true
+			w.tick += 9
+			w.look(0)
 		},
 	},
 	{
