@@ -65,7 +65,7 @@ func (r *Raft) NextDeadline() uint32 {
 	case RoleLeader:
 		d.at(r.lead.heartbeatElapsed, r.cfg.HeartbeatTicks)
 		d.at(r.lead.preferredTicks, r.preferredAfter())
-		if r.cfg.follows(rulesOfV06) && l.commitIndex < l.lastIndex() {
+		if r.cfg.yieldsWithoutCommits() && l.commitIndex < l.lastIndex() {
 			d.at(r.lead.stuckTicks, r.stuckTicksMax())
 		}
 		if ticks, ok := r.unprovenTicks(); ok {

@@ -131,7 +131,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		// A power loss may keep a truncation and lose the new term. Unless an entry restores that term, the previous leader
 		// would take the disk for wiped.
 		keepsTerm := len(rest) > 0 || r.durableTerm == r.term
-		if e.Index <= r.log.lastIndex() && (keepsTerm || !r.cfg.follows(rulesOfV08)) {
+		if e.Index <= r.log.lastIndex() && (keepsTerm || !r.cfg.truncationAwaitsTerm()) {
 			r.log.truncate(e.Index, r.term)
 			out.Truncate = e.Index
 			r.truncateConfigurations(e.Index)

@@ -173,7 +173,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 		h.word(uint64(u.sample.commit))
 		h.timer(u.sample.ticks, r.gainTicks())
 	}
-	if r.ahead != 0 && r.cfg.follows(rulesOfV08) {
+	if r.ahead != 0 && r.cfg.yieldsIfSnapshotCannotHelp() {
 		h.word(uint64(r.ahead))
 	}
 	h.word(uint64(r.role))

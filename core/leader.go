@@ -58,7 +58,7 @@ func (r *Raft) becomeLeader(out *Ready) {
 // and its first tick may have come an instant after that entry. If that counted as a whole tick, log time could gain one
 // with every change of leader, and keys would expire early.
 func (r *Raft) discountPartialTick() {
-	if r.log.lastIndex() > 0 && r.cfg.follows(rulesOfV04) {
+	if r.log.lastIndex() > 0 && r.cfg.discountsPartialTick() {
 		r.clock = max(r.clock, r.log.lastTime(), 1) - 1
 	}
 }

@@ -218,14 +218,11 @@ func (r *Raft) advanceChange(out *Ready) {
 	}
 }
 
-// replaysV04 reports whether membership changes follow the rules of v0.4.0 or an earlier release.
-func (r *Raft) replaysV04() bool { return !r.cfg.follows(rulesOfV05) }
-
 // respondedBallot is activeBallot without a new leader's assumption that every peer is there. A plan may have been waiting
 // for that very peer under the previous leader.
 func (r *Raft) respondedBallot(id ReplicaID) quorum.Ballot {
 	assumed := id != r.cfg.ID && r.peer(id).Boot == 0
-	if assumed && !r.replaysV04() {
+	if assumed && r.cfg.plansAwaitResponses() {
 		return quorum.BallotNo
 	}
 	return r.activeBallot(id)
@@ -242,14 +239,14 @@ func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ball
 
 	// A new leader assumes for one timeout that every peer is there. If that is wrong it steps down, unless a replica
 	// with missing entries completes its quorum. Beside such a replica, only peers that have responded may count.
-	needsProof := r.cfg.follows(rulesOfV04) &&
+	needsProof := r.cfg.changesNeedProvenQuorum() &&
 		slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && c.Votes(p.ID) })
 
 	return c.Joint().Tally(func(id ReplicaID) quorum.Ballot {
 		if p := r.peer(id); p.Missing || (needsProof && p.Boot == 0 && id != r.cfg.ID) {
 			return quorum.BallotNo
 		}
-		if r.PeerStuck(id) && r.cfg.follows(rulesOfV04) {
+		if r.PeerStuck(id) && r.cfg.changesNeedProvenQuorum() {
 			return quorum.BallotNo
 		}
 		return active(id)

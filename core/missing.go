@@ -53,7 +53,7 @@ func (r *Raft) awaitsRepair() bool {
 	if r.missing == (EntryID{}) {
 		return false
 	}
-	return !r.coversMissing() || r.decidesAlone() || !r.cfg.follows(rulesOfV08)
+	return !r.coversMissing() || r.decidesAlone() || !r.cfg.campaignsWithSurvivingLog()
 }
 
 // maybeTrustSurvivingLog ends recovery if no entry was lost after all. A log that ends in the leader's term matches the
@@ -62,7 +62,7 @@ func (r *Raft) maybeTrustSurvivingLog(out *Ready) {
 	if r.missing == (EntryID{}) {
 		return
 	}
-	if term, _, _ := r.log.position(r.log.persistedIndex); term == r.term || !r.cfg.follows(rulesOfV08) {
+	if term, _, _ := r.log.position(r.log.persistedIndex); term == r.term || !r.cfg.distrustsSurvivingLog() {
 		r.maybeClearMissing(out)
 	}
 }
@@ -87,7 +87,7 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	case a.Missing && m.Boot > p.MissingBoot:
 		r.noteContact(m)
 		p.BecomeMissing(r.nextAfter(a.Hint), r.log.lastIndex())
-		if r.cfg.follows(rulesOfV08) {
+		if r.cfg.tiesMissingReportToBoot() {
 			p.MissingBoot = m.Boot // the report may be late, and a later boot may have lost more
 		}
 		r.releaseSending(out)
@@ -106,7 +106,7 @@ func (r *Raft) recoveredBoot(p *progress.Progress) Boot {
 	if !p.Missing || p.Match < p.MissingAfter {
 		return 0
 	}
-	if !r.cfg.follows(rulesOfV08) && Index(r.voters().Reached(r.matchOf)) < p.MissingAfter {
+	if !r.cfg.confirmsRepairBeforeCommit() && Index(r.voters().Reached(r.matchOf)) < p.MissingAfter {
 		return 0
 	}
 	return p.MissingBoot

@@ -558,7 +558,7 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 	if r.role == RoleLeader {
 		r.advanceChange(out)
 	}
-	if len(out.Released) > 0 && r.cfg.follows(rulesOfV08) {
+	if len(out.Released) > 0 && r.cfg.dropsChunksOfReleasedSnapshot() {
 		dropReleasedChunks(out)
 	}
 	for i := range out.Refusals {

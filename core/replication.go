@@ -81,7 +81,7 @@ func (r *Raft) sendAppend(p *progress.Progress, entries []Entry, out *Ready) {
 	a.Commit, a.Round, a.Sent = r.log.commitIndex, r.lead.reads.round, r.lead.ticks
 	a.Entries, a.Found = entries, r.recoveredBoot(p)
 	p.ToldCommit = a.Commit
-	if p.Leaving && !r.replaysV04() { // it commits only what this append verifies
+	if p.Leaving && r.cfg.keepsRemovedPeerUntilVerified() { // it commits only what this append verifies
 		p.ToldCommit = min(a.Commit, prev+Index(len(entries)))
 	}
 }
@@ -182,10 +182,10 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		switch {
 		case p.Agreed(a.Prev):
 			p.StreamOn()
-		case p.Next <= r.reach() && r.nextAfter(a.Hint) > r.reach() && r.cfg.follows(rulesOfV08):
+		case p.Next <= r.reach() && r.nextAfter(a.Hint) > r.reach() && r.cfg.heartbeatSparesSnapshot():
 			// Acknowledgements were lost, and the peer's log is long enough to do without a snapshot.
 			p.BecomeProbe(r.nextAfter(a.Hint))
-		case a.Match < p.Next-1 && r.cfg.follows(rulesOfV04):
+		case a.Match < p.Next-1 && r.cfg.limitsRetransmission():
 			// This acknowledges an append from before the probe, and must not reopen the window.
 		case p.Probed(a.Match, news):
 			p.BecomeReplicate()
@@ -207,7 +207,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 
 // noteRejection goes back to probing p, unless the rejection is stale.
 func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
-	if p.State == progress.Replicate && a.Prev > p.Match && r.cfg.follows(rulesOfV04) {
+	if p.State == progress.Replicate && a.Prev > p.Match && r.cfg.limitsRetransmission() {
 		if a.Prev >= p.Next {
 			return // the append was sent before the leader last went back
 		}

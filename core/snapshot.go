@@ -85,7 +85,7 @@ func (r *Raft) releaseIfObsolete(s *Snapshot, out *Ready) bool {
 // receiving it, unless an even older one is still kept for that reason: at most two are
 // kept.
 func (r *Raft) adoptSnapshot(s *Snapshot, out *Ready) {
-	if r.cfg.follows(rulesOfV04) {
+	if r.cfg.releasesSnapshotBeforeAdopting() {
 		// The receiver of the older snapshot may have restarted or left since the last tick, which frees its place.
 		r.releaseSending(out)
 	}
@@ -334,7 +334,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.noteRestore(s.Index)
 		r.stopApplyRounds()
 	}
-	if s.EntryID.UpToDate(r.missing) || !r.cfg.follows(rulesOfV08) {
+	if s.EntryID.UpToDate(r.missing) || !r.cfg.distrustsSurvivingLog() {
 		r.maybeClearMissing(out)
 	}
 	if r.leader != 0 {

@@ -73,7 +73,7 @@ func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, ou
 	case a.Received > s.Offset:
 		r.noteCatchUp(p.ID)
 		r.advanceStream(p, a, out)
-	case a.Received == 0 && a.Sent == 0 && s.Offset > 0 && r.cfg.follows(rulesOfV08):
+	case a.Received == 0 && a.Sent == 0 && s.Offset > 0 && r.cfg.pacesSnapshotRestarts():
 		r.restartFailedStream(p, out)
 	case a.Received < s.Offset && (a.Received == 0 || (s.Repeats > 0 && a.Sent >= s.RewoundAt)):
 		// The follower has lost its partial snapshot, and a late first chunk may have restarted the transfer since. A

@@ -12,7 +12,7 @@ import "github.com/seaworthy-raft/seaworthy/core/quorum"
 
 // tickStuck counts the time for which entries have been pending, without a commit or any step towards one.
 func (r *Raft) tickStuck(n uint32) {
-	if r.cfg.follows(rulesOfV06) && r.log.commitIndex < r.log.lastIndex() {
+	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
 		r.lead.stuckTicks = saturatingAdd(r.lead.stuckTicks, n)
 	}
 }
@@ -29,7 +29,7 @@ func (r *Raft) blocksQuorum() bool {
 // as progress, so the age of the pending entry takes the place of stuckTicks. The transfer starts over under any leader.
 func (r *Raft) noteFailedSnapshot(id ReplicaID, out *Ready) {
 	pending := r.log.at(max(r.log.commitIndex+1, r.lead.termStart))
-	if pending == nil || !r.cfg.follows(rulesOfV08) {
+	if pending == nil || !r.cfg.yieldsIfSnapshotCannotHelp() {
 		return
 	}
 	// A learner holds up no commit. A voter with missing entries may be unable to elect another leader to repair it.
@@ -65,7 +65,7 @@ func (r *Raft) onlyOthersCanCommit(failed ReplicaID) bool {
 // lacksSnapshotFor reports whether a peer needs a snapshot, and this leader can neither send its latest one nor take another
 // without a further commit.
 func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
-	if r.peer(id).Next > r.reach() || !r.cfg.follows(rulesOfV08) {
+	if r.peer(id).Next > r.reach() || !r.cfg.yieldsIfSnapshotCannotHelp() {
 		return false
 	}
 	if s := &r.peer(id).Stream; s.Size > 0 && s.Offset == s.Size {

@@ -254,7 +254,7 @@ func (r *Raft) handleTimeoutNow(m *Message, out *Ready) {
 // up the transfer, and would depose that leader although its own log is out of date by
 // then.
 func (r *Raft) mayTakeOver() bool {
-	if !r.cfg.follows(rulesOfV06) {
+	if !r.cfg.takesOverWithPatience() {
 		return r.mayCampaign() && !r.diskSlow()
 	}
 	return r.mayCampaign() && r.missing == (EntryID{}) && r.diskPace() <= r.failureTicks()/2
@@ -305,7 +305,7 @@ func (r *Raft) reportStall(before bool, out *Ready) {
 // outpacedTicks returns for how much longer another voter's disk is known to do better than this leader's: it is
 // ahead, and has either the whole log or recent progress. A replica that does not lead cannot compare, and assumes so.
 func (r *Raft) outpacedTicks() (ticks uint32) {
-	if r.role != RoleLeader || !r.cfg.follows(rulesPeerDisks) {
+	if r.role != RoleLeader || !r.cfg.comparesPeerDisks() {
 		return ^uint32(0)
 	}
 	for _, id := range r.latestConfiguration().Voters {
@@ -327,7 +327,7 @@ func (r *Raft) outpacedTicks() (ticks uint32) {
 // unprovenTicks returns for how long this leader's disk has made no progress while some voter had the whole log. ok is
 // false if there is no such voter, or if a no-op could not change the leader's verdict.
 func (r *Raft) unprovenTicks() (ticks uint32, ok bool) {
-	if r.log.persistedIndex == r.log.lastIndex() || !r.cfg.follows(rulesOfV06) || r.diskStalledAlone() || r.transfer.active() {
+	if r.log.persistedIndex == r.log.lastIndex() || !r.cfg.testsIdleDisks() || r.diskStalledAlone() || r.transfer.active() {
 		return 0, false
 	}
 	for _, id := range r.latestConfiguration().Voters {
@@ -365,7 +365,7 @@ func (r *Raft) diskMoved() {
 // noteCovered is called before a durable snapshot replaces the log up to an index. If that overtakes the log's own writes,
 // the disk has made progress, although it does not tell how long a write takes.
 func (r *Raft) noteCovered(to Index) {
-	if to > r.log.persistedIndex && r.cfg.follows(rulesOfV06) {
+	if to > r.log.persistedIndex && r.cfg.snapshotEndsStall() {
 		r.stalledTicks = 0
 		r.sharedTicks = 0
 	}
