@@ -121,7 +121,7 @@ func (r *Raft) handleFetched(f *Fetched, out *Ready) {
 	case f.For == r.cfg.ID:
 		r.halt(HaltFetch)
 	case r.role == RoleLeader:
-		r.lead.withheld = max(r.lead.withheld, f.First)
+		r.lead.unsendable = max(r.lead.unsendable, f.First)
 	}
 
 	if p := r.peer(f.For); p != nil && p.ID != r.cfg.ID {
@@ -173,7 +173,7 @@ func (r *Raft) dropPages() {
 		case g.id == r.cfg.ID:
 			return r.log.applyingIndex >= r.log.base.Index
 		default:
-			return p == nil || p.Lost || r.quiet(p) || p.Next <= r.reach() || p.Match >= r.log.base.Index
+			return p == nil || p.Lost || r.quiet(p) || p.Next <= r.sendableBase() || p.Match >= r.log.base.Index
 		}
 	})
 }

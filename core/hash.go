@@ -269,8 +269,8 @@ func (h *hasher) log(l *raftLog) {
 func (h *hasher) stored(r *Raft) {
 	s := &r.stored
 	h.word(uint64(s.compacted))
-	h.word(uint64(s.keep))
-	h.word(uint64(r.lead.withheld))
+	h.word(uint64(s.reportedKeep))
+	h.word(uint64(r.lead.unsendable))
 	h.word(uint64(len(s.runs)))
 	if len(s.runs) > 0 {
 		h.entryID(s.base.EntryID)

@@ -30,9 +30,9 @@ type leaderState struct {
 	// sending is a snapshot older than the latest one that a peer is still receiving; zero:
 	// none.
 	sending Snapshot
-	// withheld is the last stored entry that peers do not get, because it could not be read or because of an
+	// unsendable is the last stored entry that peers do not get, because it could not be read or because of an
 	// InputResync. They get no earlier one either. It never exceeds the base of the log.
-	withheld Index
+	unsendable Index
 }
 
 // becomeLeader opens the term with a no-op: by committing it the leader

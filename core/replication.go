@@ -32,7 +32,7 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 		if p.Next <= r.log.base.Index && r.quiet(p) {
 			return
 		}
-		if p.Next <= r.reach() {
+		if p.Next <= r.sendableBase() {
 			r.startStream(p, out)
 			return
 		}
@@ -99,7 +99,7 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 		case p.State == progress.Snapshot, p.Next <= r.log.base.Index && r.quiet(p):
 			// A quiet peer gets neither a snapshot nor stored entries until it has answered this.
 			r.sendBareHeartbeat(p, out)
-		case p.Next <= r.reach():
+		case p.Next <= r.sendableBase():
 			r.startStream(p, out)
 			if p.State != progress.Snapshot {
 				r.sendBareHeartbeat(p, out)
@@ -182,7 +182,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		switch {
 		case p.Agreed(a.Prev):
 			p.StreamOn()
-		case p.Next <= r.reach() && r.nextAfter(a.Hint) > r.reach() && r.cfg.heartbeatSparesSnapshot():
+		case p.Next <= r.sendableBase() && r.nextAfter(a.Hint) > r.sendableBase() && r.cfg.heartbeatSparesSnapshot():
 			// Acknowledgements were lost, and the peer's log is long enough to do without a snapshot.
 			p.BecomeProbe(r.nextAfter(a.Hint))
 		case a.Match < p.Next-1 && r.cfg.limitsRetransmission():
@@ -192,7 +192,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		}
 	case progress.Replicate:
 	case progress.Snapshot:
-		if p.Match >= r.reach() {
+		if p.Match >= r.sendableBase() {
 			p.BecomeReplicate() // caught up by other means
 		} else {
 			r.repeatChunk(p, out)

@@ -6,11 +6,11 @@ package core
 func (r *Raft) handleResync(target ReplicaID, out *Ready) {
 	p := r.peer(target)
 	switch {
-	case p == nil || target == r.cfg.ID || p.Match < r.reach():
+	case p == nil || target == r.cfg.ID || p.Match < r.sendableBase():
 	case p.Match < min(r.snapshot.Index, r.log.appliedIndex):
 		r.compactTo(p.Match+1, out)
 		if r.cfg.Fetches {
-			r.lead.withheld = p.Match + 1
+			r.lead.unsendable = p.Match + 1
 		}
 	default:
 		r.appendAfter(p.Match, out)

@@ -155,9 +155,9 @@ func (r *Raft) startStream(p *progress.Progress, out *Ready) { r.streamFrom(p, 0
 
 // streamFrom sends the latest snapshot to a peer that already holds its first offset bytes.
 func (r *Raft) streamFrom(p *progress.Progress, offset uint64, out *Ready) {
-	if r.snapshot.Index < r.reach() { // the peer could not continue after it
-		p.BecomeProbe(min(p.Next, r.reach()))
-		out.WantSnapshot = r.reach()
+	if r.snapshot.Index < r.sendableBase() { // the peer could not continue after it
+		p.BecomeProbe(min(p.Next, r.sendableBase()))
+		out.WantSnapshot = r.sendableBase()
 		return
 	}
 	s := progress.Stream{ID: r.snapshot.EntryID, Size: r.snapshot.Size, Checksum: r.snapshot.Checksum}
@@ -191,7 +191,7 @@ func (r *Raft) continueStream(p *progress.Progress, a *InstallSnapshotResponse, 
 		r.leaderCommit(out)
 	}
 	if p.State != progress.Snapshot {
-		if p.Next <= r.reach() && a.Snapshot == r.snapshot.EntryID && a.Checksum == r.snapshot.Checksum {
+		if p.Next <= r.sendableBase() && a.Snapshot == r.snapshot.EntryID && a.Checksum == r.snapshot.Checksum {
 			// The peer was quiet for so long that its stream was given up. On a slow link
 			// that may happen with every chunk, and starting over each time would never
 			// end.
@@ -319,7 +319,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		// gone.
 		r.log.reset(s, r.term)
 		if r.cfg.Fetches {
-			r.stored = storedLog{compacted: s.Index, keep: r.stored.keep}
+			r.stored = storedLog{compacted: s.Index, reportedKeep: r.stored.reportedKeep}
 		}
 		if r.latestConfiguration().Has(r.cfg.ID) && s.Configuration.Retired(r.cfg.ID) {
 			out.Events = append(out.Events, Event{EventRemoved, r.cfg.ID})

@@ -62,7 +62,7 @@ func (r *Raft) UnappliedBytes() uint64 { return r.log.unappliedBytes() }
 
 // FirstStored returns the first entry that this replica could send to a peer. It is Status.First, unless earlier ones can
 // be fetched from storage.
-func (r *Raft) FirstStored() Index { return r.reach() + 1 }
+func (r *Raft) FirstStored() Index { return r.sendableBase() + 1 }
 
 // BytesAfter returns the size of the entries after index i that the log still holds in memory.
 func (r *Raft) BytesAfter(i Index) uint64 { return r.log.bytesAfter(i) }

@@ -116,8 +116,8 @@ func (w *walk) checkStorage() {
 		base = max(base, onlyIf(passes, match+1))
 	}
 	w.must(l.base.Index == base, "entries leave memory only by eviction or compaction, as far as those allow")
-	w.must((out.Compact == 0 || out.Compact > compacted) && out.Compact <= a.snapshot.Index && out.KeepSet == (a.stored.keep != b.stored.keep) &&
-		(!out.KeepSet || out.Keep == a.stored.keep), "Compact and Keep are reported when they change")
+	w.must((out.Compact == 0 || out.Compact > compacted) && out.Compact <= a.snapshot.Index && out.KeepSet == (a.stored.reportedKeep != b.stored.reportedKeep) &&
+		(!out.KeepSet || out.Keep == a.stored.reportedKeep), "Compact and Keep are reported when they change")
 	if !a.cfg.Fetches || out.Reset {
 		w.must(len(a.stored.runs) == 0 && a.stored.compacted == onlyIf(a.cfg.Fetches, base), "no earlier entry is stored without Fetches, or after a reset")
 		return
@@ -127,10 +127,10 @@ func (w *walk) checkStorage() {
 	if len(a.stored.runs) > 0 {
 		first = a.stored.base.Index
 	}
-	w.must(a.stored.compacted == needed && a.stored.keep == onlyIf(first < needed, first+1), "Keep is the first compacted entry that is still stored")
+	w.must(a.stored.compacted == needed && a.stored.reportedKeep == onlyIf(first < needed, first+1), "Keep is the first compacted entry that is still stored")
 	for _, p := range a.lead.peers {
 		next := either(p.State == progress.Snapshot, p.Stream.ID.Index, p.Next-1)
-		if reach := max(b.FirstStored()-1, a.lead.withheld); p.ID != a.cfg.ID && !p.Lost && next >= reach && (out.Compact == 0 || p.QuietTicks < 2*w.T) {
+		if reach := max(b.FirstStored()-1, a.lead.unsendable); p.ID != a.cfg.ID && !p.Lost && next >= reach && (out.Compact == 0 || p.QuietTicks < 2*w.T) {
 			mayBeLost := p.State == progress.Replicate || (p.State == progress.Probe && p.Match > 0)
 			needed = min(needed, max(reach, either(mayBeLost, p.Match, next)))
 		}
@@ -300,7 +300,7 @@ func (w *walk) checkHashes() {
 			v.SetUint(v.Uint() + 1)
 		}
 		if !v.Equal(old) {
-			w.must(y.Hash() != hash || (!complete && among(".stored", ".pages", ".restoring", ".ahead", ".lead.withheld", ".lead.peers[].Stream", ".lead.peers[].Blocked")),
+			w.must(y.Hash() != hash || (!complete && among(".stored", ".pages", ".restoring", ".ahead", ".lead.unsendable", ".lead.peers[].Stream", ".lead.peers[].Blocked")),
 				"the hash covers "+path)
 			same := canonical(y) == loose
 			w.must(same || !among(".clock", ".jitter"), "the canonical hash omits "+path)

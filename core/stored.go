@@ -38,8 +38,8 @@ type storedLog struct {
 	// runs end at log.base, and begin after base. If there are none, base has no meaning.
 	base storedRun
 	runs []storedRun
-	// compacted and keep are the latest values of Ready.Compact and Ready.Keep.
-	compacted, keep Index
+	// compacted and reportedKeep are the latest values of Ready.Compact and Ready.Keep.
+	compacted, reportedKeep Index
 }
 
 // storedRun is the end of a Run.
@@ -106,12 +106,12 @@ func (r *Raft) LogBytesAfter(i Index) uint64 {
 	return r.log.end.bytes - s.base.bytes
 }
 
-// reach returns the position after which this replica can send entries. A peer whose log ends earlier needs a snapshot.
-func (r *Raft) reach() Index {
+// sendableBase returns the position after which this replica can send entries. A peer whose log ends earlier needs a snapshot.
+func (r *Raft) sendableBase() Index {
 	if len(r.stored.runs) == 0 {
 		return r.log.base.Index
 	}
-	return max(r.stored.base.Index, r.lead.withheld)
+	return max(r.stored.base.Index, r.lead.unsendable)
 }
 
 // handleEvict drops old entries from memory, until at most bytes remain. It keeps those that are not applied or not
@@ -186,8 +186,8 @@ func (r *Raft) trimBacklog(out *Ready) {
 		}
 	}
 
-	if keep != s.keep {
-		s.keep = keep
+	if keep != s.reportedKeep {
+		s.reportedKeep = keep
 		out.KeepSet, out.Keep = true, keep
 	}
 }
@@ -199,14 +199,14 @@ func (r *Raft) backlogOf(p *progress.Progress) (has Index, needs bool) {
 	if p.State == progress.Snapshot {
 		has = p.Stream.ID.Index
 	}
-	if p.ID == r.cfg.ID || p.Lost || has < r.reach() {
+	if p.ID == r.cfg.ID || p.Lost || has < r.sendableBase() {
 		return 0, false
 	}
 
 	if p.State == progress.Replicate || (p.State == progress.Probe && p.Match > 0) { // what is in flight may be lost
 		has = p.Match
 	}
-	return max(has, r.reach()), true
+	return max(has, r.sendableBase()), true
 }
 
 // resumeStored sets up the stored part of the log at startup, when the log in memory is still empty.

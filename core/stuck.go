@@ -65,13 +65,13 @@ func (r *Raft) onlyOthersCanCommit(failed ReplicaID) bool {
 // lacksSnapshotFor reports whether a peer needs a snapshot, and this leader can neither send its latest one nor take another
 // without a further commit.
 func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
-	if r.peer(id).Next > r.reach() || !r.cfg.yieldsIfSnapshotCannotHelp() {
+	if r.peer(id).Next > r.sendableBase() || !r.cfg.yieldsIfSnapshotCannotHelp() {
 		return false
 	}
 	if s := &r.peer(id).Stream; s.Size > 0 && s.Offset == s.Size {
 		return false // the peer has all of a snapshot, and is installing it
 	}
-	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= r.reach()
+	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= r.sendableBase()
 	replaceable := r.log.commitIndex > r.snapshot.Index && r.log.commitIndex >= r.ahead
 	return !usable && !replaceable
 }
