@@ -14,9 +14,10 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -159,7 +160,12 @@ func (l *lab) restartWithEvictedLog(storage func(*Config)) (leader, follower *Se
 }
 
 // evictingLog is an application's storage that loads none of the committed entries.
-type evictingLog struct{ *wal.Log }
+type evictingLog struct {
+	*wal.Log
+	files *osfs.Dir
+}
+
+func (l evictingLog) Close() error { return errors.Join(l.Log.Close(), l.files.Close()) }
 
 func (l evictingLog) Open() (replica.Opened, error) {
 	o, err := l.Log.Open()
@@ -176,12 +182,17 @@ func (l evictingLog) Open() (replica.Opened, error) {
 // A marker needs the last committed entry. If a start has not loaded that, only a further entry can lead to a marker.
 func TestFullLogTakesTheEntryThatAMarkerNeeds(t *testing.T) {
 	inLab(t, func(l *lab) {
-		files := [4]vfs.Dir{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+		root := testsize.TempDir(l.t)
 		leader, follower, before := l.restartWithEvictedLog(func(c *Config) {
 			c.SegmentBytes = 0
 			c.Storage = func(founding core.Configuration) (replica.Storage, error) {
+				// The server saves snapshots while it writes the log, which a vfs.Mem does not allow.
+				files, err := osfs.Open(filepath.Join(root, filepath.Base(c.Dir)))
+				if err != nil {
+					return nil, err
+				}
 				options := wal.Options{New: true, Founding: founding, SegmentBytes: 1 << 20, LoadBytes: 1, Lock: new(sync.Mutex)}
-				return evictingLog{wal.New(files[c.ID], options)}, nil
+				return evictingLog{wal.New(files, options), files}, nil
 			}
 		})
 		l.wantCount(follower, l.count(leader, 1))

@@ -9,7 +9,8 @@ import (
 	"slices"
 )
 
-// Mem is an in-memory Dir with fault injection. The zero Mem is not usable; call NewMem.
+// Mem is an in-memory Dir with fault injection. The zero Mem is not usable; call NewMem. A Mem and its files are not safe
+// for concurrent use, even if each goroutine has its own file.
 //
 // For each file it tracks both what a process reads and what has been synced. Crash decides the fate of the sectors,
 // sizes and names that differ between the two.
