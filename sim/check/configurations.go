@@ -54,7 +54,7 @@ func (c *Checker) truncateConfigurations(i int, base, kept core.Index) {
 	n := len(r.configurations)
 	if kept < base {
 		c.coverage.configurationsReplaced(c, i, base)
-		c.expectOwnRemoval(i, base)
+		c.requireOwnRemoval(i, base)
 		r.configurations = append(r.configurations[:0], c.firstConfiguration(i, base))
 	} else {
 		for n > 1 && c.configurations[r.configurations[n-1]].id.Index > kept {
@@ -86,8 +86,8 @@ func (c *Checker) readConfiguration(i int, st *core.Status, id core.EntryID) *vi
 		if v := c.checkOneStep(i, st, before, &next); v != nil {
 			return v
 		}
-		next.outcome = c.after(before, r.reports.operations)
-		r.reports.operations = nil // further configurations follow from this one
+		next.outcome = c.after(before, r.request.operations)
+		r.request.operations = nil // further configurations follow from this one
 		if v := c.checkOutcome(i, &next); v != nil {
 			return v
 		}
@@ -96,7 +96,7 @@ func (c *Checker) readConfiguration(i int, st *core.Status, id core.EntryID) *vi
 		c.configurations = append(c.configurations, next)
 	}
 	r.configurations = append(r.configurations, p)
-	r.following |= c.configurations[p].members
+	r.peers.members |= c.configurations[p].members
 	r.reconfigured = true
 	c.coverage.configurationHeld(c, i, st)
 	return nil
@@ -231,17 +231,33 @@ func (c *Checker) checkConfiguration(i int) *violation {
 	return nil
 }
 
+// allowedPeers is what the checker needs to tell to which replicas a leader may replicate.
+type allowedPeers struct {
+	// members is the bit set, by position, of all replicas that have been members since its election.
+	members uint64
+	// nonMemberHeard is set if a non-member has sent it a message since the last call of checkPeers.
+	nonMemberHeard bool
+}
+
+// peerScan is the state of one call of checkPeers. The Checker keeps it, so that the call does not allocate.
+type peerScan struct {
+	leader    int                      // the position of the leader that is being checked
+	nonMember core.ReplicaID           // a peer that it must not have, or zero
+	visit     func(*progress.Progress) // Checker.observePeer
+}
+
 // checkPeers: a leader replicates only to replicas that were members at some time since
 // it was elected; no replica becomes a peer by sending a message.
 func (c *Checker) checkPeers(i int) *violation {
 	r := &c.replicas[i]
-	r.suspect = false
-	c.peersOf, c.nonMember = i, 0
-	r.core.Peers(c.peerLook)
-	if c.nonMember != 0 {
+	r.peers.nonMemberHeard = false
+	c.peerScan.leader = i
+	c.peerScan.nonMember = 0
+	r.core.Peers(c.peerScan.visit)
+	if c.peerScan.nonMember != 0 {
 		return c.violation(i, PropertyMembersOnly,
 			"it replicates to replica %d, which has not been a member at any time since this leader was elected in term %d: %s",
-			c.nonMember, r.st.Term, members(c.configuration(i)))
+			c.peerScan.nonMember, r.st.Term, members(c.configuration(i)))
 	}
 	return nil
 }
@@ -268,20 +284,21 @@ func (c *Checker) checkFarewells(i int) *violation {
 	return nil
 }
 
-// observePeer examines one peer for checkPeers and checkReported.
+// observePeer examines one peer for checkPeers and checkPeerDisksReported.
 func (c *Checker) observePeer(p *progress.Progress) {
-	if k := c.position(p.ID); k != c.peersOf && (k < 0 || c.replicas[c.peersOf].following>>k&1 == 0) {
-		c.nonMember = p.ID
+	leader := &c.replicas[c.peerScan.leader]
+	if k := c.position(p.ID); k != c.peerScan.leader && (k < 0 || leader.peers.members>>k&1 == 0) {
+		c.peerScan.nonMember = p.ID
 	}
 	if p.Lost || p.Missing {
-		c.replicas[c.peersOf].reports.damaged = true
+		leader.reports.peerDisks.checkDue = true
 	}
 }
 
 // checkMember: a leader sends appends and snapshots only to replicas that were members at
 // some time since it was elected.
 func (c *Checker) checkMember(i int, m *core.Message) *violation {
-	if k := c.position(m.To); k >= 0 && c.replicas[i].following>>k&1 != 0 {
+	if k := c.position(m.To); k >= 0 && c.replicas[i].peers.members>>k&1 != 0 {
 		return nil
 	}
 	return c.violation(i, PropertyMembersOnly,

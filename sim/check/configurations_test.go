@@ -614,7 +614,7 @@ var brokenConfigurations = []breakage{
 		},
 	},
 	{
-		name: "leadership goes back and forth", property: PropertyTrueEvents, replica: 0,
+		name: "leadership goes back and forth", property: PropertyTransfer, replica: 0,
 		values: []string{"replica 2", "higher priority", "159 ticks", "160"},
 		breaks: func(w *fakeWorld) {
 			w.atOnce = true

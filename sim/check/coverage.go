@@ -170,7 +170,7 @@ func (l *coverage) elected(c *Checker, i int, st *core.Status) {
 func (l *coverage) deposed(c *Checker, i int, st *core.Status) {
 	r := &c.replicas[i]
 	old := &r.st
-	if st.Term == old.Term && old.Successor == 0 && !r.resigning && spec.Votes(c.configuration(i), st.ID) {
+	if st.Term == old.Term && old.Successor == 0 && !r.resignation.requested && spec.Votes(c.configuration(i), st.ID) {
 		l.mark(MarkStepDownNoQuorum)
 		for k := range c.replicas {
 			o := &c.replicas[k]
@@ -522,7 +522,7 @@ func (l *coverage) restarted(c *Checker, i int, st *core.Status) {
 	again := l.started>>i&1 != 0
 	*s = replicaCoverage{matched: s.matched, targets: s.targets, before: s.before, again: again, fresh: again}
 	l.started |= 1 << i
-	l.markIf(st.Last.Index > c.top() && c.looks > 0, MarkRestartUncommitted)
+	l.markIf(st.Last.Index > c.top() && c.observations > 0, MarkRestartUncommitted)
 	l.up |= 1 << i
 	if all := c.configurations[c.committedConfiguration(c.top())].members; l.allDown && l.up&all == all {
 		l.mark(MarkAllRestarted)

@@ -64,7 +64,7 @@ func (c *Checker) checkPatience(i int) *violation {
 		return nil
 	}
 	// A former leader and a sole voter have promised no leader to wait. A request is the host's decision.
-	if r.stickiness.free || r.reports.asked || len(c.configuration(i).Voters) == 1 {
+	if r.stickiness.free || r.request.active || len(c.configuration(i).Voters) == 1 {
 		return c.excuse(exempt.EarlyCampaign)
 	}
 	return c.violation(i, PropertyStickiness,
@@ -108,10 +108,10 @@ func (c *Checker) leaderName(p termRecord) string {
 func (c *Checker) startedLeading(i int, st *core.Status) {
 	r := &c.replicas[i]
 	r.electedAt, r.sentTick = st.Clock, 0
-	r.following = c.record(i).members
+	r.peers.members = c.record(i).members
 	c.led = max(c.led, st.Term)
-	for k := range r.sendings.to {
-		r.sendings.to[k].retransmissions = retransmissions{}
+	for k := range r.resends.peers {
+		r.resends.peers[k].retransmissions = retransmissions{}
 	}
 }
 

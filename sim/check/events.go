@@ -1,279 +1,235 @@
 package check
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// A replica reports to its host what an operator would like to know (core.Event). It must report each thing once, by
-// the end of the event in which it happened, and must report only what is true. Most reports follow from what the
-// checker sees anyway: what a replica knows to be committed, its transfer target, and what its disk has lost. These are
-// required. The others, such as a stalled disk, depend on timers and only have to be true.
+// This file checks PropertyTrueEvents. A replica gives its host a core.Event for what an operator should know, such as a
+// removed member or a failing disk. The protocol does not depend on those, so no other check would notice a false or a
+// missing one. Here a core.Event is called a report, because an event is one step of the cluster, which ends with AfterEvent.
+//
+// The invariant is that every report is true and is no repetition. Besides, if the checker can see the cause of a report in
+// the replica's state, the report is required: the replica must make it before the event ends. Each kind has this rule:
+//
+//	kind             about    required when                            otherwise allowed when
+//	Promoted         member   its promotion is known to be committed   never
+//	Removed          member   its removal is known to be committed     never
+//	Transfer         target   the leader begins one by itself          the host may have requested this one
+//	TransferAborted  target   the leader gives one up and still leads  one has ended in this event, or begins again
+//	DiskStalled      itself   never                                    nothing has become durable for an election timeout
+//	MembersUnknown   itself   never                                    it knows no voter, once
+//	EntriesMissing   itself   never                                    it is missing entries, once
+//	EntriesFound     itself   Status.Missing is cleared                never
+//	DiskLost         itself   Status.Lost is set                       never
+//	DiskLost         peer     the leader is seen to treat it so        the leader treats it so, once in a term
+//	EntriesMissing   peer     the leader is seen to treat it so        the leader treats it so, once for each boot
+//	JitterMissing    itself   never                                    never: the host must supply jitter
+//
+// This file has the list of required reports, and the rules for members. Those for transfers are in events_transfers.go,
+// and those for disks in events_disks.go.
+//
+// For example, entry 12 removes replica 3, and the commit index of replica 1 moves from 10 to 12. The checker sees that,
+// and adds "Removed 3" to the list of replica 1. The replica's report takes it off the list. If it is still there when the
+// event ends, the report is missing. A second "Removed 3" is not on the list and no rule allows it, so it is false.
 
-// reports tracks what a replica has reported since it started, and what it must still report in the current event.
+// reports is what the checker needs to judge the reports of one process of a replica.
 type reports struct {
-	expected []core.Event
-	// asked is set while the replica receives a request about membership or leadership, with these operations. A
-	// transfer that begins now may have been requested.
-	asked      bool
-	operations []core.Operation
-	// ended is the target of a transfer that has ended in this event.
-	ended core.ReplicaID
+	// required lists the reports that the replica has yet to make in the current event.
+	required []core.Event
 
-	// seen is its clock at the end of the previous event. Whatever has become durable since may have done so
-	// immediately.
-	seen uint64
-	// movedAt is the earliest tick at which something can last have become durable, and stalledAt the tick at which it
-	// reported its disk as stalled. stalled is set if nothing has become durable since that report.
-	movedAt, stalledAt uint64
-	stalled            bool
+	// waitReported is set once the replica has reported why it cannot start an election: MembersUnknown, or EntriesMissing
+	// about itself. A process makes at most one of these two reports.
+	waitReported bool
 
-	// preferredAt is when it last transferred leadership to preferred, which has a higher priority.
-	preferredAt uint64
-	preferred   core.ReplicaID
-
-	waits bool // it has reported why it waits
-
-	// As leader of term: the bit set of replicas whose disks it has reported as lost, and by position the boots that it
-	// has reported as missing entries. damaged is set once it is seen to treat a peer as either.
-	damaged bool
-	term    core.Term
-	lost    uint64
-	missing []core.Boot
+	transfers transferReports
+	stall     stallReports
+	peerDisks peerDiskReports
 }
 
-// expect records that the replica must report this before the event ends.
-func (t *reports) expect(kind core.EventKind, about core.ReplicaID) {
-	t.expected = append(t.expected, core.Event{Kind: kind, Replica: about})
-}
-
-// settle reports whether e was expected, and removes it from the list.
-func (t *reports) settle(e core.Event) bool {
-	n := slices.Index(t.expected, e)
-	if n >= 0 {
-		t.expected = slices.Delete(t.expected, n, n+1)
+// newReports returns the state of a process that starts at the tick now. It reuses the memory of old.
+func newReports(old *reports, now uint64) reports {
+	return reports{
+		required: old.required[:0],
+		stall:    stallReports{previousEventAt: now, progressAt: now},
 	}
-	return n >= 0
 }
 
-// expectMembers is called when replica i has learned that more of its log is committed. It must report which learners
-// have thereby become voters, and which members were removed.
-func (c *Checker) expectMembers(i int, st *core.Status) {
+// require records that the replica must make this report before the event ends.
+func (t *reports) require(kind core.EventKind, about core.ReplicaID) {
+	t.required = append(t.required, core.Event{Kind: kind, Replica: about})
+}
+
+// requireReports records the reports that follow from a change of replica i, from its previous status to st.
+func (c *Checker) requireReports(i int, st *core.Status) {
 	r := &c.replicas[i]
+	old := &r.st
+
+	if st.Commit != old.Commit {
+		c.requireMemberReports(i, old.Commit, st.Commit)
+	}
+	if st.Successor != 0 || old.Successor != 0 {
+		c.requireTransferReports(i, st)
+	}
+
+	// Status.Missing is the last entry that corruption has destroyed. It is cleared when the replica has recovered.
+	if st.Missing != old.Missing && st.Missing == (core.EntryID{}) {
+		r.reports.require(core.EventEntriesFound, r.id)
+	}
+	// Status.Lost is set when a leader has proved that the replica's disk was wiped or rolled back.
+	if st.Lost && !old.Lost {
+		r.reports.require(core.EventDiskLost, r.id)
+	}
+}
+
+// requireMemberReports is called when the commit index of replica i has moved. For each configuration in its log that is
+// after oldCommit and not after commit, it must report the learners that have become voters, and the removed members.
+func (c *Checker) requireMemberReports(i int, oldCommit, commit core.Index) {
+	r := &c.replicas[i]
+
+	// The first configuration in the list is the one in effect where the log begins, so it has no entry.
 	for n := len(r.configurations) - 1; n > 0; n-- {
 		next := &c.configurations[r.configurations[n]]
-		if next.id.Index <= r.st.Commit {
-			return
+		if next.id.Index <= oldCommit {
+			return // this one and all earlier ones were committed before
 		}
-		if next.id.Index > st.Commit {
+		if next.id.Index > commit {
 			continue
 		}
+
 		before := &c.configurations[r.configurations[n-1]]
 		for _, id := range shared(next.conf.Voters, before.conf.Learners) {
-			r.reports.expect(core.EventPromoted, id)
+			r.reports.require(core.EventPromoted, id)
 		}
+
+		removed := before.members &^ next.members // a bit set, by position
 		for k := range c.replicas {
-			if before.members&^next.members>>k&1 != 0 {
-				r.reports.expect(core.EventRemoved, c.replicas[k].id)
+			if removed>>k&1 != 0 {
+				r.reports.require(core.EventRemoved, c.replicas[k].id)
 			}
 		}
 	}
 }
 
-// expectOwnRemoval is called when a snapshot is about to replace the whole log of replica i, up to base. If the replica
-// considered itself a member and can never be one again, it must report its own removal. If only its addition was lost, it
-// may still be added. It cannot report other removals, because those entries are gone.
-func (c *Checker) expectOwnRemoval(i int, base core.Index) {
+// requireOwnRemoval is called when a snapshot up to base replaces the whole log of replica i. The replica never sees the
+// entries in between, so it cannot report the changes of other members. But it must report its own removal, if it took
+// itself for a member and the snapshot shows that it can never be one again.
+func (c *Checker) requireOwnRemoval(i int, base core.Index) {
 	r := &c.replicas[i]
+
+	// It took itself for a member if it is in its latest configuration, or in the last one that it knew to be committed.
 	n := len(r.configurations) - 1
 	for n > 0 && c.configurations[r.configurations[n]].id.Index > r.st.Commit {
 		n--
 	}
 	known := c.configurations[r.configurations[n]].members | c.record(i).members
-	committed := &c.configurations[c.committedConfiguration(base)].conf
-	if known>>i&1 != 0 && spec.Retired(committed, r.id) {
-		r.reports.expect(core.EventRemoved, r.id)
+	wasMember := known>>i&1 != 0
+
+	// Absence from the snapshot is not enough. If the entry that added the replica was never committed, its ID may still be
+	// unused, and a later request may add it.
+	inSnapshot := &c.configurations[c.committedConfiguration(base)].conf
+	if wasMember && spec.Retired(inSnapshot, r.id) {
+		r.reports.require(core.EventRemoved, r.id)
 	}
 }
 
-// observeReports records what replica i must report about its transfers and its disk.
-func (c *Checker) observeReports(i int, st *core.Status) {
-	r := &c.replicas[i]
-	t, old := &r.reports, &r.st
-	if to := old.Successor; to != 0 && st.Successor != to {
-		t.ended = to
-		if old.Role == core.RoleLeader && st.Role == core.RoleLeader && st.Term == old.Term && !t.asked {
-			t.expect(core.EventTransferAborted, to)
-		}
-	}
-	// It may have given up one transfer and begun another to the same replica, or stepped down since.
-	if to := st.Successor; to != 0 && (to != old.Successor || r.aborted) && !t.asked && !r.resigning {
-		t.expect(core.EventTransfer, to)
-	}
-	if st.Missing != old.Missing && st.Missing == (core.EntryID{}) {
-		t.expect(core.EventEntriesFound, r.id)
-	}
-	if st.Lost && !old.Lost {
-		t.expect(core.EventDiskLost, r.id)
-	}
-}
-
-// checkEvent checks that a report is true, and not a repetition.
+// checkEvent checks that the report e of replica i is required or allowed.
 func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 	if r.core == nil {
 		return c.excuse(exempt.ReportDuringStart) // the checker sees a replica only once it has started
 	}
-	if v := c.observe(i); v != nil { // it has happened in this very event
+
+	// The cause of the report lies in the current event, so the checker may not have seen it yet.
+	if v := c.observe(i); v != nil {
 		return v
 	}
-	t, now := &r.reports, c.view.Ticks(i)
-	least, most := c.view.ElectionTicks()
-	wrong := ""
-	switch own := e.Replica == r.id; {
-	case t.settle(e):
-	case e.Kind == core.EventTransfer && (t.asked || r.resigning) && r.st.Successor == e.Replica:
-		c.excuse(exempt.ReportOfRequestedTransfer) // the checker does not know whether the request has begun this transfer
-	case e.Kind == core.EventTransferAborted && (t.ended == e.Replica || (r.st.Successor == e.Replica && !r.aborted)):
-		// The transfer has ended, or has given way to another one to the same replica.
-	case e.Kind == core.EventDiskStalled && own:
-		repeated := t.stalled && now-t.stalledAt < uint64(least)
-		switch {
-		case now-t.movedAt < uint64(least):
-			wrong = "something has become durable less than an election timeout ago"
-		case repeated && least != most:
-			c.excuse(exempt.RepeatedStallReport) // after a change of timeouts it may have to wait again
-		case repeated:
-			wrong = "it has reported that before, and nothing has become durable since"
+
+	if n := slices.Index(r.reports.required, e); n >= 0 {
+		r.reports.required = slices.Delete(r.reports.required, n, n+1)
+	} else if v := c.checkReportAllowed(i, e); v != nil {
+		return v
+	}
+
+	// The report is true. Those about transfers also tell the checker what the status does not show.
+	switch e.Kind {
+	case core.EventTransferAborted:
+		c.noteAbortReport(i, e.Replica)
+	case core.EventTransfer:
+		if v := c.checkPriorityBackoff(i, e.Replica); v != nil {
+			return v
 		}
-		t.stalled, t.stalledAt = true, now
-	case e.Kind == core.EventMembersUnknown && own:
-		if t.waits || len(c.configuration(i).Voters) > 0 {
-			wrong = "it has reported that before, or knows them: " + members(c.configuration(i))
-		}
-		t.waits = true
-	case e.Kind == core.EventEntriesMissing && own:
-		if t.waits || r.st.Missing == (core.EntryID{}) {
-			wrong = "it has reported that before, or is missing none"
-		}
-		t.waits = true
-	case (e.Kind == core.EventDiskLost || e.Kind == core.EventEntriesMissing) &&
-		int(c.terms.at(r.st.Term).leader) == i+1:
-		wrong = c.notePeerReport(i, e)
-	default:
-		wrong = "that has not happened since it last reported it"
 	}
-	if wrong != "" {
-		return c.violation(i, PropertyTrueEvents, "it reports %q about replica %d, but %s", e.Kind, e.Replica, wrong)
-	}
-	if e.Kind == core.EventTransferAborted {
-		r.aborted, t.ended = r.st.Successor == e.Replica, 0 // then it has begun another one to the same replica
-	}
-	if wrong := c.handsBack(i, e, now, uint64(least)); wrong != "" {
-		return c.violation(i, PropertyTrueEvents, "it hands over leadership to replica %d, %s", e.Replica, wrong)
-	}
+
 	c.coverage.event(c, i, e)
 	return nil
 }
 
-// handsBack records that leader i transfers leadership, unasked, to a voter of higher priority. If that voter keeps
-// losing it, the leader must back off: first for 8 election timeouts, then for 16. It returns what is wrong, or "".
-func (c *Checker) handsBack(i int, e core.Event, now, least uint64) string {
-	t, conf := &c.replicas[i].reports, c.configuration(i)
-	id := c.replicas[i].id
-	if e.Kind != core.EventTransfer || t.stalled || !spec.Votes(conf, id) ||
-		spec.Member(conf, e.Replica).Priority <= spec.Member(conf, id).Priority {
-		return ""
-	}
-	last, soon := t.preferredAt, t.preferred == e.Replica && now-t.preferredAt < 16*least
-	t.preferred, t.preferredAt = e.Replica, now
-	if soon {
-		return fmt.Sprintf("which has a higher priority, %d ticks after it has last done so; want at least %d",
-			now-last, 16*least)
-	}
-	return ""
-}
-
-// notePeerReport records a leader's report about the disk of a peer, and returns what is wrong with it, or "".
-func (c *Checker) notePeerReport(i int, e core.Event) (wrong string) {
-	r, k := &c.replicas[i], c.position(e.Replica)
-	if r.st.Role != core.RoleLeader {
-		c.excuse(exempt.ReportAfterStepDown) // it has stepped down in this event, and so has forgotten its peers
-		return ""
-	}
-	t := r.reports.of(r.st.Term, len(c.replicas))
-	const untreated = "it does not treat that replica so"
-	wrong = untreated
-	r.core.Peers(func(p *progress.Progress) {
-		switch {
-		case p.ID != e.Replica || k < 0:
-		case e.Kind == core.EventDiskLost && p.Lost:
-			wrong = ""
-			if t.lost>>k&1 != 0 {
-				wrong = "it has reported that before, in this term"
-			}
-			t.lost |= 1 << k
-		case e.Kind == core.EventEntriesMissing && p.Missing:
-			wrong = ""
-			if t.missing[k] == p.MissingBoot {
-				wrong = "it has reported that before, and that replica has not started again since"
-			}
-			t.missing[k] = p.MissingBoot
-		}
-	})
-	if wrong == untreated && !spec.Has(c.configuration(i), e.Replica) {
-		c.excuse(exempt.ReportAboutRemovedPeer) // the leader may have dropped it since, in the same event
-		return ""
-	}
-	return wrong
-}
-
-// of returns t for the leader of a term, reset if the term is new.
-func (t *reports) of(term core.Term, replicas int) *reports {
-	if t.term != term {
-		t.term, t.lost = term, 0
-		t.missing = append(t.missing[:0], make([]core.Boot, replicas)...)
-	}
-	return t
-}
-
-// checkPeersReported checks that leader i has reported each peer that it treats as having lost data.
-func (c *Checker) checkPeersReported(i int) *violation {
-	r, untold := &c.replicas[i], core.ReplicaID(0)
-	if r.st.Role != core.RoleLeader {
-		return nil
-	}
-	t := r.reports.of(r.st.Term, len(c.replicas))
-	r.core.Peers(func(p *progress.Progress) {
-		if k := c.position(p.ID); (p.Lost && t.lost>>k&1 == 0) || (p.Missing && t.missing[k] != p.MissingBoot) {
-			untold = p.ID
-		}
-	})
-	if untold != 0 {
-		return c.violation(i, PropertyTrueEvents,
-			"it knows that the disk of replica %d has lost something, but has not reported it", untold)
-	}
-	return nil
-}
-
-// checkReported checks that replica i has made all the reports that this event required.
-func (c *Checker) checkReported(i int) *violation {
+// checkReportAllowed checks a report that is not on the list of required ones, by the last column of the table above.
+func (c *Checker) checkReportAllowed(i int, e core.Event) *violation {
 	r := &c.replicas[i]
-	t := &r.reports
-	if len(t.expected) > 0 {
-		return c.violation(i, PropertyTrueEvents, "it has not told its host %q about replica %d",
-			t.expected[0].Kind, t.expected[0].Replica)
+	aboutItself := e.Replica == r.id
+	hasLedTerm := int(c.terms.at(r.st.Term).leader) == i+1
+
+	switch {
+	case e.Kind == core.EventTransfer:
+		return c.checkTransferReport(i, e)
+	case e.Kind == core.EventTransferAborted:
+		return c.checkAbortReport(i, e)
+	case e.Kind == core.EventDiskStalled && aboutItself:
+		return c.checkStallReport(i, e)
+	case e.Kind == core.EventMembersUnknown && aboutItself:
+		return c.checkMembersUnknownReport(i, e)
+	case e.Kind == core.EventEntriesMissing && aboutItself:
+		return c.checkEntriesMissingReport(i, e)
+	case (e.Kind == core.EventDiskLost || e.Kind == core.EventEntriesMissing) && hasLedTerm:
+		return c.checkPeerDiskReport(i, e)
+	default:
+		return c.reportWithoutCause(i, e)
 	}
-	if t.damaged {
-		t.damaged = false
-		if v := c.checkPeersReported(i); v != nil {
-			return v
-		}
+}
+
+// checkMembersUnknownReport checks that replica i knows no voter, and has not reported a reason for waiting before.
+func (c *Checker) checkMembersUnknownReport(i int, e core.Event) *violation {
+	t, conf := &c.replicas[i].reports, c.configuration(i)
+	if t.waitReported || len(conf.Voters) > 0 {
+		return c.falseReport(i, e, "it has reported that before, or knows them: "+members(conf))
 	}
+	t.waitReported = true
 	return nil
+}
+
+// checkEntriesMissingReport checks that replica i is missing entries, and has not reported a reason for waiting before.
+func (c *Checker) checkEntriesMissingReport(i int, e core.Event) *violation {
+	r := &c.replicas[i]
+	if r.reports.waitReported || r.st.Missing == (core.EntryID{}) {
+		return c.falseReport(i, e, "it has reported that before, or is missing none")
+	}
+	r.reports.waitReported = true
+	return nil
+}
+
+// hasDuties reports whether checkRequiredReports has anything to check. In most events it has not.
+func (t *reports) hasDuties() bool { return len(t.required) > 0 || t.peerDisks.checkDue }
+
+// checkRequiredReports checks, at the end of an event, that replica i has made every report that was required.
+func (c *Checker) checkRequiredReports(i int) *violation {
+	if required := c.replicas[i].reports.required; len(required) > 0 {
+		return c.violation(i, PropertyTrueEvents, "it has not told its host %q about replica %d",
+			required[0].Kind, required[0].Replica)
+	}
+	return c.checkPeerDisksReported(i)
+}
+
+// falseReport returns the violation for the report e of replica i. why says what contradicts it.
+func (c *Checker) falseReport(i int, e core.Event, why string) *violation {
+	return c.violation(i, PropertyTrueEvents, "it reports %q about replica %d, but %s", e.Kind, e.Replica, why)
+}
+
+// reportWithoutCause returns the violation for a report that no rule allows.
+func (c *Checker) reportWithoutCause(i int, e core.Event) *violation {
+	return c.falseReport(i, e, "that has not happened since it last reported it")
 }

@@ -468,8 +468,8 @@ func (w *fakeWorld) receive(m *core.Message) { w.c.OnReceive(int(m.To)-1, m) }
 func (w *fakeWorld) look(i int) {
 	if r := &w.c.replicas[i]; r.core != nil && !w.mute && !w.c.off {
 		w.c.report(w.c.observe(i))
-		for len(r.reports.expected) > 0 && !w.c.off {
-			w.c.OnEvent(i, r.reports.expected[0])
+		for len(r.reports.required) > 0 && !w.c.off {
+			w.c.OnEvent(i, r.reports.required[0])
 		}
 	}
 	w.c.AfterEvent(i)

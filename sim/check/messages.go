@@ -119,8 +119,10 @@ func (c *Checker) checkReceived(i int, m *core.Message) *violation {
 	}
 	if r := &c.replicas[i]; r.st.Role == core.RoleLeader {
 		k := c.position(m.From)
-		r.suspect = r.suspect || k < 0 || c.record(i).members>>k&1 == 0
-		c.noteHolds(i, m)
+		if k < 0 || c.record(i).members>>k&1 == 0 {
+			r.peers.nonMemberHeard = true
+		}
+		c.noteResponse(i, m)
 		c.noteHeard(i, k, m)
 	}
 	c.coverage.receive(c, i, m)

@@ -79,7 +79,7 @@ var brokenRepeats = []breakage{
 			for i := core.Index(1); i <= 3; i++ {
 				w.send(w.one(0, 1, i))
 			}
-			for range repeatsFree + 3 + 1 {
+			for range resentEntriesFree + 3 + 1 {
 				w.sendKnown()
 			}
 		},
@@ -90,7 +90,7 @@ var brokenRepeats = []breakage{
 // and everything to a peer that has started again or was silent for long.
 func TestWhatMayBeSentAgain(t *testing.T) {
 	w := settled(t, 3)
-	for range repeatsFree {
+	for range resentEntriesFree {
 		w.sendKnown()
 	}
 	w.silent()

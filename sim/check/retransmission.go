@@ -53,7 +53,7 @@ func (r *retransmissions) noteResponse(boot core.Boot, match core.Index) {
 
 // checkRetransmission counts an append that leader i sends.
 func (c *Checker) checkRetransmission(i int, m *core.Message) *violation {
-	r := &c.replicas[i].sendings.to[c.position(m.To)].retransmissions
+	r := &c.replicas[i].resends.peers[c.position(m.To)].retransmissions
 	r.noteWindow(uint64(c.replicas[i].core.Settings().Limits.InflightMessages))
 
 	a := &m.AppendEntries

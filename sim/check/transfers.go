@@ -8,17 +8,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
+// transferState follows the transfer of leadership that one process has in progress.
+type transferState struct {
+	beganAt uint64 // by Status.Clock
+	// restarted is set if the leader has reported the transfer as aborted, but its status still names the same target. So
+	// it has begun another, which the next observation records.
+	restarted bool
+}
+
+// resignation records whether a process was asked to resign, and whether it has reported that it has.
+type resignation struct {
+	requested, done bool
+}
+
 // observeTransfer: a leader that transfers its leadership takes no proposals until
 // the transfer has ended (dissertation §3.10).
 func (c *Checker) observeTransfer(i int, st *core.Status) *violation {
 	r := &c.replicas[i]
 	if st.Role != core.RoleLeader || st.Successor == 0 {
-		r.aborted = false
+		r.transfer.restarted = false
 		return nil
 	}
-	if r.aborted || r.st.Successor != st.Successor || r.st.Role != core.RoleLeader || r.st.Term != st.Term {
-		r.aborted = false
-		r.transferFrom = st.Clock
+	if r.transfer.restarted || r.st.Successor != st.Successor || r.st.Role != core.RoleLeader || r.st.Term != st.Term {
+		r.transfer.restarted = false
+		r.transfer.beganAt = st.Clock
 		c.coverage.transfer(c, i, st)
 		return nil
 	}
@@ -38,7 +51,7 @@ func (c *Checker) observeTransfer(i int, st *core.Status) *violation {
 func (c *Checker) checkTransferEnds(i int) *violation {
 	r := &c.replicas[i]
 	_, most := c.view.ElectionTicks()
-	if ticks := r.st.Clock - r.transferFrom; ticks >= uint64(most) {
+	if ticks := r.st.Clock - r.transfer.beganAt; ticks >= uint64(most) {
 		return c.violation(i, PropertyTransfer,
 			"it has been transferring its leadership to replica %d for %d ticks, but a transfer must end within the election timeout of %d",
 			r.st.Successor, ticks, most)
@@ -109,12 +122,12 @@ func (c *Checker) checkTransferred(i int, leader core.ReplicaID, since core.Term
 // checkResigned: a replica that has resigned does not lead, and does not campaign from
 // now on (see observe).
 func (c *Checker) checkResigned(i int) *violation {
-	c.replicas[i].resigned = true
+	c.replicas[i].resignation.done = true
 	return c.observe(i)
 }
 
 // MayResign reports whether replica i may stop leading although all replicas follow it, because it was asked to resign
 // or is not a voter.
 func (c *Checker) MayResign(i int) bool {
-	return c.replicas[i].resigning || !spec.Votes(c.configuration(i), c.replicas[i].id)
+	return c.replicas[i].resignation.requested || !spec.Votes(c.configuration(i), c.replicas[i].id)
 }

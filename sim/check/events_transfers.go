@@ -1,0 +1,151 @@
+package check
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+)
+
+// This file checks a replica's reports (core.Event) about transfers of leadership, as part of PropertyTrueEvents. An
+// operator must be able to tell from them why leadership has moved, or has failed to move:
+//
+//   - EventTransfer says that the leader has begun a transfer that its host did not request.
+//   - EventTransferAborted says that a transfer, requested or not, was given up.
+//
+// The checker sees transfers in Status.Successor, which is the target of the current one, or zero. A report is required
+// if that field proves its cause, and allowed if the field is consistent with it. For example, without any request:
+//
+//	Successor  the replica          required                     also allowed
+//	0 → 2      leads                Transfer 2
+//	2 → 3      leads the same term  TransferAborted 2, Transfer 3
+//	3 → 0      has stepped down                                  TransferAborted 3
+//	3 → 3      leads the same term                               TransferAborted 3, which then requires Transfer 3
+//
+// In the third row, the transfer may have succeeded or failed. In the last row, the leader may have given up a transfer and
+// begun another to the same target between two observations. Only its report reveals that.
+//
+// The reports also show how often a leader begins a transfer, so checkPriorityBackoff is here too.
+
+// operatorRequest is the request about membership or leadership that a replica is receiving, from OnRequest to OnRequested.
+// What the replica does in that time may be the request's effect. At other times it is zero.
+type operatorRequest struct {
+	active     bool
+	operations []core.Operation // of a membership change
+}
+
+// transferReports is what the checker remembers of the transfers of one process, to judge its reports.
+type transferReports struct {
+	// endedTarget is the target of a transfer that has ended in the current event, until an abort is reported. Otherwise it
+	// is zero.
+	endedTarget core.ReplicaID
+
+	// priorityTarget is the target of the last transfer that counts for checkPriorityBackoff, and priorityAt is its tick.
+	priorityTarget core.ReplicaID
+	priorityAt     uint64
+}
+
+// requireTransferReports records the reports that follow from a change of replica i, from its previous status to st.
+func (c *Checker) requireTransferReports(i int, st *core.Status) {
+	r := &c.replicas[i]
+	old := &r.st
+
+	ended := old.Successor != 0 && st.Successor != old.Successor
+	if ended {
+		r.reports.transfers.endedTarget = old.Successor
+
+		// A transfer that succeeds deposes the leader. So if it still leads the same term, it has given up, unless the
+		// host's request has replaced the transfer.
+		stillLeads := old.Role == core.RoleLeader && st.Role == core.RoleLeader && st.Term == old.Term
+		if stillLeads && !r.request.active {
+			r.reports.require(core.EventTransferAborted, old.Successor)
+		}
+	}
+
+	// The role does not matter here: a replica that has stepped down since it began the transfer must report it too.
+	begun := st.Successor != 0 && (st.Successor != old.Successor || r.transfer.restarted)
+	if begun && !c.mayTransferForHost(i) {
+		r.reports.require(core.EventTransfer, st.Successor)
+	}
+}
+
+// mayTransferForHost reports whether a transfer that replica i begins now may be its host's wish: the replica is receiving
+// a request, or was asked to resign at any time since it started.
+func (c *Checker) mayTransferForHost(i int) bool {
+	r := &c.replicas[i]
+	return r.request.active || r.resignation.requested
+}
+
+// checkTransferReport checks an EventTransfer that was not required.
+func (c *Checker) checkTransferReport(i int, e core.Event) *violation {
+	// The checker cannot tell whether the host or the leader itself has caused the current transfer.
+	if c.mayTransferForHost(i) && c.replicas[i].st.Successor == e.Replica {
+		return c.excuse(exempt.ReportOfRequestedTransfer)
+	}
+	return c.reportWithoutCause(i, e)
+}
+
+// checkAbortReport checks an EventTransferAborted that was not required.
+func (c *Checker) checkAbortReport(i int, e core.Event) *violation {
+	r := &c.replicas[i]
+
+	// The transfer has ended in this event, with a step-down or during a request.
+	if r.reports.transfers.endedTarget == e.Replica {
+		return nil
+	}
+	// The status still names that target, so the leader claims to have begun another transfer to it.
+	if r.st.Successor == e.Replica && !r.transfer.restarted {
+		return nil
+	}
+	return c.reportWithoutCause(i, e)
+}
+
+// noteAbortReport records that replica i has rightly reported the abort of its transfer to target. If the status still names
+// that target, the next observation takes it for a new transfer.
+func (c *Checker) noteAbortReport(i int, target core.ReplicaID) {
+	r := &c.replicas[i]
+	r.reports.transfers.endedTarget = 0
+	r.transfer.restarted = r.st.Successor == target
+}
+
+// A leader transfers leadership to a voter of higher priority by itself. It refuses proposals during each attempt, so it
+// must back off if that voter cannot win, or does not stay leader. The documented wait is 8 election timeouts before the
+// first attempt, and doubles with each attempt.
+//
+// Two attempts at the same target are therefore at least 2 * 8 timeouts apart. That also holds if the wait is reset in
+// between, because the target must first lead for as long as the doubled wait. The checker verifies only this least
+// distance, and neither the wait before the first attempt nor the further doublings.
+const (
+	priorityWaitTimeouts = 8
+	priorityGapTimeouts  = 2 * priorityWaitTimeouts
+)
+
+// checkPriorityBackoff is called when replica i reports a transfer to target. It checks that two successive transfers for the
+// sake of priority, to the same target, are at least priorityGapTimeouts apart. With an election timeout of 10 ticks, one at
+// tick 100 permits the next at tick 260.
+//
+// No property states this rule, and the set of properties is released. So it is reported under the one about transfers.
+func (c *Checker) checkPriorityBackoff(i int, target core.ReplicaID) *violation {
+	r, conf := &c.replicas[i], c.configuration(i)
+
+	// A leader whose disk has stalled, or that is no longer a voter, must give up leadership without any wait.
+	if r.reports.stall.reported || !spec.Votes(conf, r.id) {
+		return nil
+	}
+	// Priority is not the reason for this transfer.
+	if spec.Member(conf, target).Priority <= spec.Member(conf, r.id).Priority {
+		return nil
+	}
+
+	t, now := &r.reports.transfers, c.view.Ticks(i)
+	timeout, _ := c.view.ElectionTicks() // the shortest in this run
+	gap, gapMin := now-t.priorityAt, priorityGapTimeouts*uint64(timeout)
+	if t.priorityTarget == target && gap < gapMin {
+		return c.violation(i, PropertyTransfer,
+			"it hands over leadership to replica %d, which has a higher priority, %d ticks after it has last done so; want at least %d",
+			target, gap, gapMin)
+	}
+
+	t.priorityTarget = target
+	t.priorityAt = now
+	return nil
+}
