@@ -40,21 +40,37 @@
 //
 // # Source files
 //
-//	replica.go                  the Replica and its methods
+// In an order for reading, first the interfaces:
+//
 //	host.go task.go             the Host interface, and tasks for the state machine
-//	statemachine.go version.go  the StateMachine interface and its optional extensions
+//	statemachine.go entries.go  the StateMachine interface, and its optional extensions
 //	storage.go                  the Storage interface, and recovery at startup
-//	order.go sum.go             helpers for Storage implementations
+//
+// The path of a request:
+//
+//	replica.go                  the Replica and its methods
 //	perform.go                  handling a core.Ready in the right order
 //	pending.go                  pending proposals
 //	reads.go                    pending reads
-//	time.go                     entries that a leader proposes to advance log time
-//	fetch.go                    evicting entries from memory, and reading them back
-//	planner.go                  when to take a snapshot, and whether it has data
+//
+// Snapshots, and the size of the log:
+//
 //	snapshot.go                 taking, restoring and releasing snapshots
+//	planner.go                  when to take a snapshot, and whether it has data
+//	backoff.go                  the delays after a failed save and after an unreadable snapshot
 //	persistent.go anchor.go     state machines with their own disk, and the history that they belong to
+//	fetch.go                    evicting entries from memory, and reading them back
+//
+// Features that can be read separately:
+//
+//	time.go                     entries that a leader proposes to advance log time
+//	version.go                  cluster versions, which select how commands behave
 //	resync.go panic.go          finding and replacing a wrong state, and naming the entry of a panic
 //	rescue.go                   recovering from permanent loss of quorum
+//
+// Support:
+//
+//	order.go sum.go             helpers for Storage implementations
 //	memory.go memory_clone.go   an in-memory Storage that simulates power loss
 //	invariants.go               consistency checks for tests
 //	ring.go                     a queue that reuses its memory

@@ -175,9 +175,13 @@ func (t *Task) commit(sm StateMachine, last core.EntryID, digest uint64) error {
 	return Commit(sm.(Persistent), last, Anchor{t.persistence.cluster, digest})
 }
 
+// takesMarker reports whether a TaskSnapshot takes a marker. A snapshot with data is at the last applied entry, t.Index. A marker
+// is one entry earlier, so that a snapshot with data can replace it without waiting for another entry.
+func (t *Task) takesMarker() bool { return isMarkerIndex(t.Snapshot.Index, t.Index) }
+
 // snapshot runs a TaskSnapshot.
 func (t *Task) snapshot(sm StateMachine) error {
-	marker := t.Snapshot.Index < t.Index
+	marker := t.takesMarker()
 	if syncer, ok := sm.(backgroundSyncer); ok && t.persistence.on && marker {
 		if wait := syncer.StartSync(); wait != nil {
 			t.source = markerSource{wait}

@@ -94,8 +94,8 @@ func TestPlannerSettlesWithoutWrites(t *testing.T) {
 				begun++
 			}
 		}
-		if _, waits := quiet.deadline(); begun > 2 || quiet.taking || waits || quiet.usual.err != nil || quiet.data.err != nil ||
-			quiet.open != [2]SnapshotRequest{} {
+		if _, waits := quiet.deadline(); begun > 2 || quiet.taking || waits || quiet.compactRetry.err != nil ||
+			quiet.dataRetry.err != nil || quiet.open != [2]SnapshotRequest{} {
 			t.Fatalf("after %v and %d more snapshots: %+v", path, begun, quiet)
 		}
 		if len(path) == 7 {
@@ -131,11 +131,44 @@ func TestMarkersCompactTheLogWhileDataFails(t *testing.T) {
 			delays = append(delays, w.failed(errNoSpace, 1))
 		}
 		w.finish()
-		if w.handed-w.latest > 5 || w.usual.err != nil {
+		if w.handed-w.latest > 5 || w.compactRetry.err != nil {
 			t.Fatalf("the log is not compacted: %+v", w)
 		}
 	}
 	if got := fmt.Sprint(delays); got != "[2 4 8 16 32 64 64 64]" {
 		t.Errorf("the attempts are delayed by %s ticks", got)
+	}
+}
+
+// The example at the top of planner.go, row by row.
+func TestPlannerExample(t *testing.T) {
+	w := plannerWorld{planner: planner{markers: true, everyBytes: 3, latest: 50, latestMarker: true}, handed: 100}
+	backup := func() { w.request(SnapshotRequest{Index: 100, Data: true}) }
+	write := func() {
+		w.handed++
+		w.noteHanded(1, w.handed)
+	}
+	rows := []struct {
+		event  func()
+		wanted openRequests
+		begins core.Index
+	}{
+		{func() { w.noteHanded(4, w.handed) }, openRequests{any: 51}, 99},
+		{backup, openRequests{any: 51, data: 100}, 0},
+		{w.finish, openRequests{data: 100}, 100},
+		{func() { w.failed(errNoSpace, 10) }, openRequests{any: 100}, 0},
+		{write, openRequests{any: 100}, 100},
+		{w.finish, openRequests{}, 0},
+		{backup, openRequests{data: 100}, 0},
+		{func() { w.tick(19, w.handed) }, openRequests{data: 100}, 0},
+		{func() { w.tick(1, w.handed) }, openRequests{data: 100}, 101},
+		{w.finish, openRequests{}, 0},
+	}
+	for i, row := range rows {
+		row.event()
+		if at := w.next(w.handed); w.wanted != row.wanted || at != row.begins {
+			t.Fatalf("row %d: requests %+v and next snapshot %d, want %+v and %d", i, w.wanted, at, row.wanted, row.begins)
+		}
+		w.step()
 	}
 }

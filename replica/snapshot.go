@@ -43,7 +43,7 @@ func (r *Replica) RequestSnapshot(q SnapshotRequest) SnapshotRequest {
 
 // SnapshotErr returns the error of the latest save if that has failed and is to be retried, and otherwise nil. For a
 // Persistent state machine, data selects the snapshots with data instead of the markers, which compact the log.
-func (r *Replica) SnapshotErr(data bool) error { return r.snapshots.backoffOf(data).err }
+func (r *Replica) SnapshotErr(data bool) error { return r.snapshots.retryOf(data).err }
 
 // TakeSnapshot starts a snapshot at NextSnapshot, without waiting for Options.SnapshotBytes or for the retry after a
 // failed save. It returns false if nothing has changed since the latest snapshot, a snapshot is already in progress, the
@@ -53,7 +53,7 @@ func (r *Replica) TakeSnapshot() bool { return r.beginSnapshot(r.NextSnapshot())
 // NextSnapshot returns the index at which TakeSnapshot would take a snapshot now: that of the last entry passed to the
 // state machine, or one less for a marker.
 func (r *Replica) NextSnapshot() core.Index {
-	return r.snapshots.reach(r.handed, r.snapshots.wantData != 0)
+	return r.snapshots.reach(r.handed, r.snapshots.wanted.has(true))
 }
 
 // WantSnapshotData makes the next snapshot of a Persistent state machine one with data, and takes it soon.
@@ -73,7 +73,9 @@ func (r *Replica) snapshotAt(at core.Index) (snapshot core.Snapshot, ok bool) {
 	if s := &r.snapshots; at <= s.latest || s.taking || r.halted != nil || r.handed < r.Ahead() {
 		return snapshot, false
 	}
-	// The entry is still in the core's log: only a snapshot at or beyond it could have compacted it away.
+	// The core needs the entry's position in memory. Compaction has not removed it, because at is after the latest snapshot,
+	// and a running core evicts no position from handed-1 on. But after a restart, the state machine may be replaying evicted
+	// entries that the storage did not load. SnapshotAt then fails, and open requests wait until the replay reaches memory.
 	return r.core.SnapshotAt(at)
 }
 
@@ -82,7 +84,8 @@ func (r *Replica) beginSnapshot(at core.Index) bool {
 	if !ok {
 		return false
 	}
-	r.snapshots.began(at == r.handed)
+	withData := !isMarkerIndex(at, r.handed)
+	r.snapshots.began(withData)
 	t := r.takeTask(TaskSnapshot)
 	t.Snapshot = snapshot
 	r.hand(t)
@@ -94,7 +97,7 @@ func (r *Replica) beginSnapshot(at core.Index) bool {
 // one is delayed like the retry of a failed save. A snapshot that the replica has released is ignored.
 func (r *Replica) ChunkFailed(s *core.Snapshot, err error) {
 	if latest := r.core.Snapshot(); !s.IsZero() && latest.Same(s) {
-		r.snapshots.noteUnreadable(err, r.electionTicks)
+		r.snapshots.unreadable.schedule(err, r.electionTicks)
 	}
 	r.in.Kind = core.InputSnapshotUnreadable
 	r.in.Snapshot = *s
@@ -107,7 +110,7 @@ func (r *Replica) ChunkFailed(s *core.Snapshot, err error) {
 // entry. If the error lasts at a leader, the host should transfer leadership, because another voter may have a snapshot.
 func (r *Replica) UnreadableSnapshots() (count int, err error) {
 	if b := &r.snapshots.unreadable; b.err != nil {
-		return int(b.failures), b.err
+		return int(b.inARow), b.err
 	}
 	return 0, nil
 }

@@ -42,11 +42,11 @@ func TestReplacementsBackOff(t *testing.T) {
 	const electionTicks = 10
 	p := planner{latest: 1}
 	replace := func() (timeouts uint64) {
-		p.noteUnreadable(errors.ErrUnsupported, electionTicks)
+		p.unreadable.schedule(errors.ErrUnsupported, electionTicks)
 		ticks, _ := p.deadline()
 		if ticks > 0 {
 			p.tick(uint32(ticks-1), p.latest+1)
-			p.noteUnreadable(errors.ErrUnsupported, electionTicks) // as every retry of a chunk does
+			p.unreadable.schedule(errors.ErrUnsupported, electionTicks) // as every retry of a chunk does
 			if p.next(p.latest+1) != 0 {
 				t.Fatal("the replacement begins before its deadline")
 			}
