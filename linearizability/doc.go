@@ -16,4 +16,32 @@
 // Every verdict rests on the model or on porcupine. A faster search for registers only proposes verdicts, which they
 // then confirm. There is no wall-clock timeout: the cost of a check is bounded in steps, so the verdict is the same on
 // every machine.
+//
+// # Source files
+//
+// In an order for reading, first the histories and the checks:
+//
+//	history.go          History, its operations and their points in the log
+//	model.go            Model, its optional extensions, and Verdict
+//	check.go            Checker, violations, and Points with its proof
+//	whole.go            Whole and Check: the search for an order, within a budget
+//
+// The models, and what makes their searches fast:
+//
+//	register.go         the model of a single key
+//	register_search.go  the faster search for registers, whose parts are in the packages under internal
+//	kv.go               the model of package kv
+//	kv_store.go         its states, which are versions of one shared store
+//	kv_input.go         the inputs that the store must refuse
+//	pruner.go           the orders of a KV history that Whole need not try, and why
+//	pruner_commands.go  what the pruner knows about each kind of command
+//	sessions.go         the model of the store's session table
+//
+// Explaining a violation:
+//
+//	contradiction.go    a small set of answers that no order explains
+//	excerpt.go          the related operations, in log order
+//	picture.go          an HTML page of the operations around it
+//	kv_text.go          descriptions of the KV model's operations and states
+//	history_file.go     writing a history as JSON, and reading it back
 package linearizability

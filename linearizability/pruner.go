@@ -1,190 +1,249 @@
 package linearizability
 
 import (
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// pruner holds what the known replies of a history say, before any search, about the order
-// of its operations. It keeps Whole from trying orders that they rule out, and changes no
-// verdict: what it rules out could not be part of an order that explains all replies.
+// Which orders of a KV history Whole need not try.
 //
-// Every known command that changed something received its revision in the reply, so no other command can have made that
-// revision. Each revision without such a command, up to the last that any reply shows, is a hole: it was made by an
-// operation of unknown outcome. The candidates for a hole are the operations that
+// An operation of unknown outcome may take effect at any time after its call, so each one multiplies the orders to search. But
+// the known replies say much about the order. The pruner reads them before the search, and rejects a step that must contradict
+// a reply later on. The invariant is that it rejects no step of an order that explains all replies, and in which log time does
+// not decrease. It only rejects, so a mistake here can cause a wrong Illegal, but never a wrong Ok.
 //
-//   - were called before any reply showed that revision or a later one;
-//   - can have written what was seen, if a reply shows a key with this version;
-//   - do not write to a key that was still unchanged later on;
-//   - are not the only candidate for another hole.
+// # Facts and terms
 //
-// Two dead ends of a search are noticed at once: what a revision wrote must be what was
-// later seen of it, and an operation that saw a key with some version must come before the
-// operation that changes the key next.
+// The store's revision begins at 0. A command that changes any keys makes the next revision, and returns it in its reply. Each
+// key that it leaves written has that revision as its version, so a key never regains a version that it has lost.
+//
+// A reply shows a revision if it contains it, as its own or as a key's version. An observation is a key that a reply shows with
+// a certain version. A hole is a revision, up to the greatest that is shown, which no known command reports as its own. An
+// operation of unknown outcome must have made it.
+//
+// # Rules
+//
+// Up to the greatest revision that is shown, an operation of unknown outcome makes revision v only if
+//
+//	rule 1  v is a hole. Otherwise, the known command that reports v could not make it.
+//	rule 2  it was called before any reply showed v or a later revision, because v existed by then.
+//	rule 3  it can write each key and value that was observed with version v.
+//	rule 4  it can spare each key that outlived v: one observed with a version below v, while the revision was v or later.
+//	rule 5  it is not the sole candidate of another hole, because it takes effect only once.
+//
+// The operations that pass are the candidates of v. Two further rules hold for the step of any operation, known or not:
+//
+//	rule 6  The state at revision v has each key that was observed with version v, with that version and the observed value.
+//	rule 7  A key loses version v only after all other operations that observed it with version v.
+//
+// The last rule applies before the search:
+//
+//	rule 8  An operation of unknown outcome that can have no visible effect is left out.
+//
+// # Example
+//
+// A, B and C are called at the start, and never answered. The other operations follow one another.
+//
+//	A  put x=a     B  put x=b     C  put y=c
+//
+//	D  put y=d  → revision 1
+//	E  get x    → b, version 3
+//	F  get y    → d, version 1
+//
+// Revisions 2 and 3 are holes, and D has made 1 (rule 1). Only B can write what E saw, so it is the sole candidate of 3 (rule 3)
+// and no candidate of 2 (rule 5). F was called after E had shown 3, so y outlived 2 and 3, and C made neither (rule 4). That
+// leaves A for 2, and the search tries only the writes D, A, B.
+//
+// # Keys that expire
+//
+// In the model, expiry is no change: it makes no revision, and the key keeps its value and version. The key is merely invisible
+// to each operation whose log time has reached its deadline. Setting a deadline is a write like any other. So the facts above
+// still hold, and an observation is always of a stored key. That is all that the rules need, except for rule 4.
+//
+// Rule 4 also assumes that a command which names an outliving key would have changed it. But a range deletion, and a deletion
+// or expire in a transaction, pass over an expired key and may change others. Let y above have the deadline 10, and let an
+// unanswered transaction at log time 20 delete y and put z. It could make revision 2 and spare y, although rule 4 excludes it. But
+// F comes later and sees y, so its log time is below 10. In general, a key that a later operation sees has not expired for an
+// earlier one, unless log time decreases between them. In the store, it never does.
+//
+// The model accepts an order in which it does. If only such an order explains a history, as with that stale read F,
+// the verdict can be Illegal with the pruner and Ok without it. In all other cases, two searches that finish have one verdict.
+
+// pruner holds what the known replies of a history say about the order of its operations. It does not change during the search.
+// It assumes that the history has all operations of the store, and that the model counts every revision.
 type pruner struct {
 	ops       []Operation
 	last      uint64     // the greatest revision that a reply shows
 	revisions []revision // from 0 to last
-	only      []bool     // by OpID: only this operation can fill some hole
+	reserved  []bool     // by OpID: the operation is the sole candidate of some hole (rule 5)
 }
 
-// revision is one state of the store, and the change that led to it.
+// revision is what the replies say about one revision of the store.
 type revision struct {
-	taken      bool   // a known command made it
-	shown      uint64 // the first event by which a reply had shown it or a later one
-	seen       []observation
-	unchanged  []string // keys seen with an earlier version at this revision or later
-	candidates []OpID   // if not taken: the operations that can have made it
-}
-
-// observation is a key that a reply shows with a certain version.
-type observation struct {
-	by         OpID
-	key, value string
-	hasValue   bool
+	reported   bool          // a known command reports it as its own, so it is no hole (rule 1)
+	shownAt    uint64        // the first event at which a reply showed it or a later one (rule 2)
+	seen       []observation // those with this version (rules 3, 6 and 7)
+	outlivedBy []string      // the keys observed with an earlier version, at this revision or later (rule 4)
+	candidates []OpID        // the operations that can have made it; none unless it is a hole
 }
 
 // newPruner reads the history.
 func (m KV) newPruner(ops []Operation) *pruner {
-	f := &pruner{ops: ops, only: make([]bool, len(ops))}
-	f.collect()
-	f.fill()
-	return f
+	p := &pruner{ops: ops, reserved: make([]bool, len(ops))}
+
+	shownBy := p.greatestShownByEvent()
+	p.makeRevisions(shownBy)
+	p.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
+		p.collect(id, c, r, shownBy[ops[id].Call.Event])
+	})
+
+	holes := p.holes()
+	p.findCandidates(holes)
+	p.reserveSoleCandidates(holes)
+	return p
 }
 
-// eachKnown calls use for every operation with a readable reply.
-func (f *pruner) eachKnown(use func(id OpID, c *kv.Command, r *kv.Reply)) {
+// eachKnown calls use for every operation with a readable command and reply.
+func (p *pruner) eachKnown(use func(id OpID, c *kv.Command, r *kv.Reply)) {
 	var c kv.Command
 	var r kv.Reply
-	for i := range f.ops {
-		op := &f.ops[i]
+	for i := range p.ops {
+		op := &p.ops[i]
 		if op.Outcome == OutcomeKnown && kv.DecodeCommand(op.Input, &c) == nil && kv.DecodeReply(op.Output, &r) == nil {
 			use(OpID(i), &c, &r)
 		}
 	}
 }
 
-// changed reports whether the reply contains the revision of the command's own writes.
-func changed(c *kv.Command, r *kv.Reply) bool {
-	return r.Status == kv.StatusOK && !c.ReadOnly() && r.Version != 0
-}
+// possible reports whether the history has enough operations to reach revision v. The pruner ignores a greater number, so that
+// a corrupt reply cannot determine the size of its tables. The model rejects that reply anyway.
+func (p *pruner) possible(v uint64) bool { return v <= uint64(len(p.ops)) }
 
-// versions calls use for each key and version, except for 0, that the reply shows to have
-// existed before the command.
-func versions(id OpID, c *kv.Command, r *kv.Reply, use func(s observation, version uint64)) {
-	see := func(key, value []byte, hasValue bool, version uint64) {
-		if version != 0 {
-			use(observation{id, string(key), string(value), hasValue}, version)
-		}
-	}
-	for i := range r.Items {
-		see(r.Items[i].Key, r.Items[i].Value, true, r.Items[i].Version)
-	}
-	switch {
-	case r.Status == kv.StatusOK && c.Op == kv.OpGet:
-		see(c.Key, r.Value, true, r.Version)
-	case r.Status == kv.StatusOK && c.Op == kv.OpCompareAndSet:
-		see(c.Key, nil, false, c.Version)
-	case r.Status == kv.StatusConflict && c.Op != kv.OpTxn:
-		see(c.Key, r.Value, c.Op != kv.OpExpire, r.Version)
-	case r.Status == kv.StatusConflict && int(r.Failed) < len(c.Conditions):
-		see(c.Conditions[r.Failed].Key, r.Value, true, r.Version)
-	case r.Status == kv.StatusOK && c.Op == kv.OpTxn:
-		for i := range c.Conditions {
-			if cond := &c.Conditions[i]; cond.Kind == kv.ConditionVersion {
-				see(cond.Key, nil, false, cond.Version)
+// greatestShownByEvent returns, for each event, the greatest revision that a reply has shown up to and including it. The events
+// are the calls and returns of the history, numbered from 1.
+func (p *pruner) greatestShownByEvent() []uint64 {
+	shownBy := make([]uint64, 2*len(p.ops)+1)
+	p.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
+		event := p.ops[id].Return.Event
+		show := func(v uint64) {
+			if p.possible(v) {
+				shownBy[event] = max(shownBy[event], v)
 			}
 		}
-	}
-}
-
-// collect gathers what the replies say about revisions.
-func (f *pruner) collect() {
-	honest := func(version uint64) bool { return version <= uint64(len(f.ops)) }
-	shown := make([]uint64, 2*len(f.ops)+1) // by event: the greatest revision that a reply has shown so far
-	f.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
-		at := &shown[f.ops[id].Return.Event]
-		versions(id, c, r, func(_ observation, version uint64) {
-			if honest(version) {
-				*at = max(*at, version)
-			}
-		})
-		if changed(c, r) && honest(r.Version) {
-			*at = max(*at, r.Version)
+		eachObservation(id, c, r, func(o observation) { show(o.version) })
+		if madeRevision(c, r) {
+			show(r.Version)
 		}
-		f.last = max(f.last, *at)
 	})
-	f.revisions = make([]revision, f.last+1)
-	for i := range f.revisions {
-		f.revisions[i].shown = math.MaxUint64
+
+	for event := 1; event < len(shownBy); event++ {
+		shownBy[event] = max(shownBy[event], shownBy[event-1])
 	}
-	for event := 1; event < len(shown); event++ {
-		if v := shown[event]; v > shown[event-1] {
-			for ; v > 0 && f.revisions[v].shown == math.MaxUint64; v-- {
-				f.revisions[v].shown = uint64(event)
-			}
-		} else {
-			shown[event] = shown[event-1]
+	return shownBy
+}
+
+// makeRevisions makes the table of revisions, and notes when each was first shown (rule 2).
+func (p *pruner) makeRevisions(shownBy []uint64) {
+	p.last = shownBy[len(shownBy)-1]
+	p.revisions = make([]revision, p.last+1)
+	for event := 1; event < len(shownBy); event++ {
+		for v := shownBy[event-1] + 1; v <= shownBy[event]; v++ {
+			p.revisions[v].shownAt = uint64(event)
 		}
 	}
-	f.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
-		known := shown[f.ops[id].Call.Event] // a lower bound on the revision that it saw
-		if changed(c, r) && honest(r.Version) {
-			f.revisions[r.Version].taken = true
-			known = r.Version - 1
+}
+
+// collect notes what one known reply says. shownBeforeCall is the greatest revision that was shown when its operation was called.
+func (p *pruner) collect(id OpID, c *kv.Command, r *kv.Reply, shownBeforeCall uint64) {
+	// The operation found the store at revision ranAt or later. Too high a bound would make rule 4 reject a correct order.
+	ranAt := shownBeforeCall
+	if madeRevision(c, r) && p.possible(r.Version) {
+		p.revisions[r.Version].reported = true // rule 1
+		ranAt = r.Version - 1                  // its observations precede its own writes
+	}
+	eachObservation(id, c, r, func(o observation) {
+		if p.possible(o.version) {
+			ranAt = max(ranAt, o.version)
 		}
-		versions(id, c, r, func(_ observation, version uint64) {
-			if honest(version) {
-				known = max(known, version)
-			}
-		})
-		versions(id, c, r, func(s observation, version uint64) {
-			if !honest(version) {
-				return
-			}
-			f.revisions[version].seen = append(f.revisions[version].seen, s)
-			for v := version + 1; v <= known; v++ {
-				f.revisions[v].unchanged = append(f.revisions[v].unchanged, s.key)
-			}
-		})
+	})
+
+	eachObservation(id, c, r, func(o observation) {
+		if !p.possible(o.version) {
+			return
+		}
+		p.revisions[o.version].seen = append(p.revisions[o.version].seen, o) // rules 3, 6 and 7
+
+		// Rule 4: the key still had its version at ranAt, so no revision after that version and up to ranAt has changed it.
+		for v := o.version + 1; v <= ranAt; v++ {
+			p.revisions[v].outlivedBy = append(p.revisions[v].outlivedBy, o.key)
+		}
 	})
 }
 
-// fill finds the candidates for each hole.
-func (f *pruner) fill() {
+// holes returns the revisions that operations of unknown outcome must have made (rule 1). Revision 0 is the empty store.
+func (p *pruner) holes() []*revision {
 	var holes []*revision
-	for v := range f.revisions {
-		if r := &f.revisions[v]; v > 0 && !r.taken {
-			holes = append(holes, r)
+	for v := 1; v < len(p.revisions); v++ {
+		if !p.revisions[v].reported {
+			holes = append(holes, &p.revisions[v])
 		}
 	}
+	return holes
+}
+
+// findCandidates gives each hole the operations of unknown outcome that pass rules 2 to 4.
+func (p *pruner) findCandidates(holes []*revision) {
 	var c kv.Command
-	for i := range f.ops {
-		op := &f.ops[i]
-		if op.Outcome != OutcomeUnknown || f.never(op) || kv.DecodeCommand(op.Input, &c) != nil {
+	for i := range p.ops {
+		op := &p.ops[i]
+		if op.Outcome != OutcomeUnknown || p.leavesOut(op) || kv.DecodeCommand(op.Input, &c) != nil {
 			continue
 		}
-		for _, h := range holes {
-			if op.Call.Event < h.shown && h.fits(&c) {
-				h.candidates = append(h.candidates, OpID(i))
+		for _, hole := range holes {
+			calledInTime := op.Call.Event < hole.shownAt // rule 2
+			if calledInTime && hole.mayBeWrittenBy(&c) && hole.keysSparedBy(&c) {
+				hole.candidates = append(hole.candidates, OpID(i))
 			}
 		}
 	}
+}
+
+// mayBeWrittenBy reports whether c can write everything that was observed with this revision as its version (rule 3).
+func (r *revision) mayBeWrittenBy(c *kv.Command) bool {
+	for _, o := range r.seen {
+		if !mayWrite(c, o) {
+			return false
+		}
+	}
+	return true
+}
+
+// keysSparedBy reports whether c can make this revision without changing any key that outlived it (rule 4).
+func (r *revision) keysSparedBy(c *kv.Command) bool {
+	for _, key := range r.outlivedBy {
+		if mustChange(c, key) {
+			return false
+		}
+	}
+	return true
+}
+
+// reserveSoleCandidates removes the sole candidate of a hole from all other holes (rule 5). That may leave another hole with a
+// sole candidate, so it repeats until nothing changes.
+func (p *pruner) reserveSoleCandidates(holes []*revision) {
 	for again := true; again; {
 		again = false
-		for _, h := range holes {
-			if len(h.candidates) != 1 || f.only[h.candidates[0]] {
+		for _, hole := range holes {
+			if len(hole.candidates) != 1 || p.reserved[hole.candidates[0]] {
 				continue
 			}
-			id := h.candidates[0]
-			f.only[id] = true
+
+			id := hole.candidates[0]
+			p.reserved[id] = true
 			again = true
 			for _, other := range holes {
-				if i := slices.Index(other.candidates, id); i >= 0 && other != h {
+				if i := slices.Index(other.candidates, id); i >= 0 && other != hole {
 					other.candidates = slices.Delete(other.candidates, i, i+1)
 				}
 			}
@@ -192,106 +251,81 @@ func (f *pruner) fill() {
 	}
 }
 
-// fits reports whether c may have made this revision.
-func (r *revision) fits(c *kv.Command) bool {
-	for _, s := range r.seen {
-		if !mayLeave(c, s) {
-			return false
-		}
-	}
-	for _, key := range r.unchanged {
-		if touches(c, key) {
-			return false
-		}
-	}
-	return true
-}
-
-// mayLeave reports whether c, in some state, writes what was seen.
-func mayLeave(c *kv.Command, s observation) bool {
-	may := func(op kv.Op, v []byte) bool {
-		switch op {
-		case kv.OpPut, kv.OpCompareAndSet, kv.OpPutIfAbsent:
-			return !s.hasValue || string(v) == s.value
-		case kv.OpAppend:
-			return !s.hasValue || strings.HasSuffix(s.value, string(v))
-		case kv.OpIncrement:
-			_, err := strconv.ParseInt(s.value, 10, 64)
-			return !s.hasValue || err == nil
-		case kv.OpExpire:
-			return true // It keeps the existing value.
-		}
+// leavesOut reports whether the search can do without op, whose outcome is unknown (rule 8). A read changes nothing. No client
+// knows the session of an unanswered registration, and the model lets a session expire at any time, closed or not.
+func (p *pruner) leavesOut(op *Operation) bool {
+	var c kv.Command
+	if kv.DecodeCommand(op.Input, &c) != nil {
 		return false
 	}
-	if c.Op != kv.OpTxn {
-		return string(c.Key) == s.key && may(c.Op, c.Value)
+	return c.ReadOnly() || c.Op == kv.OpRegister || c.Op == kv.OpCloseSession
+}
+
+// allows reports whether the search may take a step that the model has accepted: operation id, which follows those for which
+// done is true, and leads to the state after.
+//
+// The search tries an operation of unknown outcome only where it changes the state. A known operation that changes nothing
+// arrives with the previous step's state and changes, which pass again.
+func (p *pruner) allows(id OpID, done func(OpID) bool, after *kvState) bool {
+	if len(after.changes) == 0 {
+		// No key has changed, so the step has made no revision.
+		return true
 	}
-	for i := len(c.Writes) - 1; i >= 0; i-- {
-		if w := &c.Writes[i]; string(w.Key) == s.key {
-			return may(w.Op, w.Value)
+	if p.overtakesObserver(id, done, after) {
+		return false // rule 7
+	}
+
+	unknown := p.ops[id].Outcome == OutcomeUnknown
+	if after.revision > p.last {
+		// No reply shows this revision, so only rule 5 says anything about it.
+		return !(unknown && p.reserved[id])
+	}
+
+	made := &p.revisions[after.revision]
+	if unknown && !slices.Contains(made.candidates, id) {
+		return false // rules 1 to 5
+	}
+	return made.agreesWith(after) // rule 6
+}
+
+// overtakesObserver reports whether the step of id takes a version from a key before another operation that observed that
+// version is done. That operation could then be placed nowhere (rule 7).
+func (p *pruner) overtakesObserver(id OpID, done func(OpID) bool, after *kvState) bool {
+	for i := range after.changes {
+		change := &after.changes[i]
+		version := change.before.version
+		if version == 0 || version > p.last {
+			// The key did not exist, or no reply shows that version.
+			continue
+		}
+		if version == after.revision {
+			// A transaction writes the key a second time. The key had its earlier version before the first write.
+			continue
+		}
+
+		key := after.store.keys[change.slot]
+		for j := range p.revisions[version].seen {
+			o := &p.revisions[version].seen[j]
+			if o.key == key && o.by != id && !done(o.by) {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// touches reports whether c, if it changes anything and key exists, changes key.
-func touches(c *kv.Command, key string) bool {
-	switch c.Op {
-	case kv.OpTxn:
-		for i := range c.Writes {
-			if w := &c.Writes[i]; string(w.Key) == key && (w.Op != kv.OpExpire || w.When == kv.ExpireAlways) {
-				return true
-			}
-		}
-		return false
-	case kv.OpDeleteRange:
-		return key >= string(c.Key) && (len(c.End) == 0 || key < string(c.End))
-	}
-	return string(c.Key) == key
-}
-
-// never reports whether an unknown operation has no effect that a client could notice.
-func (f *pruner) never(op *Operation) bool {
-	var c kv.Command
-	return kv.DecodeCommand(op.Input, &c) == nil &&
-		(c.ReadOnly() || c.Op == kv.OpRegister || c.Op == kv.OpCloseSession)
-}
-
-// allows reports whether id, after the operations for which done is true, may lead to
-// the state after.
-func (f *pruner) allows(id OpID, done func(OpID) bool, after *kvState) bool {
-	if len(after.changes) == 0 {
-		return true
-	}
-	unknown := f.ops[id].Outcome == OutcomeUnknown
-	for i := range after.changes {
-		ch := &after.changes[i]
-		was := ch.before.version
-		if was == 0 || was == after.revision || was > f.last {
-			continue
-		}
-		key := after.store.keys[ch.slot]
-		for j := range f.revisions[was].seen {
-			if s := &f.revisions[was].seen[j]; s.key == key && s.by != id && !done(s.by) {
-				return false
-			}
-		}
-	}
-	if after.revision > f.last {
-		return !unknown || !f.only[id]
-	}
-	r := &f.revisions[after.revision]
-	return (!unknown || slices.Contains(r.candidates, id)) && r.agrees(after)
-}
-
-// agrees reports whether a state matches what was seen of its last change.
-func (r *revision) agrees(state *kvState) bool {
-	s := state.store
-	s.goTo(state)
+// agreesWith reports whether state, which is at this revision, has all that was observed with this version (rule 6). It reads
+// the stored keys whatever their deadlines, because each observer has its own log time.
+func (r *revision) agreesWith(state *kvState) bool {
+	store := state.store
+	store.goTo(state)
 	for i := range r.seen {
-		see := &r.seen[i]
-		slot, ok := s.slots[see.key]
-		if !ok || s.cells[slot].version != state.revision || (see.hasValue && string(s.cells[slot].value) != see.value) {
+		o := &r.seen[i]
+		slot, exists := store.slots[o.key]
+		if !exists || store.cells[slot].version != state.revision {
+			return false
+		}
+		if o.hasValue && string(store.cells[slot].value) != o.value {
 			return false
 		}
 	}

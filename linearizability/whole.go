@@ -122,7 +122,7 @@ func (c *Checker) searchAllOrders(h *History, stepsMax uint64) (Report, error) {
 		case OutcomeRefused:
 			continue
 		case OutcomeUnknown:
-			if s.pruner != nil && s.pruner.never(op) {
+			if s.pruner != nil && s.pruner.leavesOut(op) {
 				continue
 			}
 			end = last + 3 + int64(i)

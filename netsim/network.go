@@ -8,6 +8,20 @@
 // The package has no clock and no event queue. Each call takes the current virtual time, in nanoseconds, and returns
 // the time at which a packet arrives; the caller schedules that arrival. All random decisions come from a [Source].
 // Each link has its own decision streams, so what happens on one link does not change the decisions on another.
+//
+// # Source files
+//
+// In an order for reading:
+//
+//	network.go    Network, and the path of a packet through it
+//	link.go       the latency, bandwidth and queue of one link
+//	rule.go       the faults of single packets
+//	partition.go  Matrix, and the shapes of partitions
+//	graphs.go     all partitions of up to five ends, and what each still allows
+//	clog.go       holding packets back, and releasing them
+//	conn.go       a client's connection
+//	fault.go      the kinds of faults, and their counts
+//	source.go     the source of random decisions
 package netsim
 
 import (
