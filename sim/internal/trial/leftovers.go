@@ -34,7 +34,7 @@ var exemptions = []exemption{
 	{"a change of the timeouts may be between its rounds", `Replica.electionTicks Raft.requested Raft.agreed Raft.leaseTicks
 		Config.ElectionTicks Config.HeartbeatTicks`},
 	{"a restart also counts the entry that a marker has left out", "planner.bytes"},
-	{"a replacement counts as readable once it has been replaced itself", "unreadable.failures"},
+	{"a replacement counts as readable once it has been replaced itself", "unreadable.inARow"},
 	{"the state machine reports them with its next task", "dueTimer.due dueTimer.command dueTimer.stamper"},
 	{"they depend on how much of the log is in memory, and the copy of the disk cannot read entries back", `Replica.fetches
 		Replica.keep Replica.keepBytes Config.Fetches Raft.stored Raft.configurations raftLog.base raftLog.baseDigest
