@@ -69,7 +69,7 @@ func TestSlowLearnerIsPromoted(t *testing.T) {
 	c := newExtendedCluster(t, 1)
 	c.join(2)
 	slow := c.replicas[2]
-	slow.diskTicks = 100 * slow.cfg.ElectionTicks
+	slow.Raft.disk.latencyTicks = 100 * slow.cfg.ElectionTicks
 	c.change(1, 1, Operation{Kind: confchange.AddVoter, ID: 2})
 	c.wantVoters(1, 2)
 	if !c.replicas[1].peer(2).Unfit {

@@ -23,6 +23,26 @@ type ballot struct {
 	say quorum.Ballot
 }
 
+// handleCampaign campaigns now, unless this replica was in contact with a leader within the minimum election timeout.
+// In that case the host can ask that leader for a transfer.
+func (r *Raft) handleCampaign(tag uint64, out *Ready) {
+	switch {
+	case r.role == RoleLeader:
+		out.Done = append(out.Done, Done{tag, r.cfg.ID})
+	case !r.mayCampaign():
+		r.refuse(out, tag, RefusedNotVoter)
+	case r.hasRecentLeader() && !r.canElectItself():
+		// The leader's lease may rest on this replica's promise. Voters that have lost contact with the leader would
+		// not protect it.
+		r.refuse(out, tag, RefusedLeaderHeard)
+	default:
+		out.Done = append(out.Done, Done{tag, 0})
+		if r.role == RoleFollower {
+			r.becomePreCandidate(out)
+		}
+	}
+}
+
 // becomePreCandidate asks whether this replica could win an election, before it disturbs
 // the others with a new term (dissertation §9.6).
 func (r *Raft) becomePreCandidate(out *Ready) {

@@ -9,7 +9,7 @@ func (r *Raft) leaderCommit(out *Ready) {
 	if term, _, _ := r.log.position(i); i <= r.log.commitIndex || term != r.term {
 		return
 	}
-	r.lead.stuckTicks = 0
+	r.lead.noCommitTicks = 0
 	r.commitTo(i, out)
 	r.startRound(out)
 }

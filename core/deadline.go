@@ -1,9 +1,6 @@
 package core
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
-)
+import "github.com/seaworthy-raft/seaworthy/core/progress"
 
 // NextDeadline returns the number of ticks, at least 1, until this replica's next timer may fire. An idle host may
 // sleep for that long and then deliver the ticks in a single input. If another input arrives sooner, the host must
@@ -16,15 +13,15 @@ func (r *Raft) NextDeadline() uint32 {
 	}
 	d := deadline{next: ^uint32(0)}
 	timeout := r.cfg.ElectionTicks
-	if r.diskBehind() && !r.diskStalledAlone() {
-		d.at(r.stalledTicks, r.stallTicksMax())
-		if left := r.stallTicks() - (r.stalledTicks - r.sharedTicks); left <= r.outpacedTicks() {
+	if r.writePending() && !r.diskStalledAlone() {
+		d.at(r.disk.waitTicks, r.stallTicksMax())
+		if left := r.stallTicks() - r.disk.aloneTicks(); left <= r.peerAheadTicks() {
 			d.at(0, left)
 		}
-		if r.diskPace() != 0 {
+		if r.writeLatency() != 0 {
 			// The estimate of the disk's latency halves at the end of each period, and the threshold of a stall falls with it.
-			period := diskPaceTimeouts * timeout
-			d.at(uint32((r.ticks-r.diskMeasured)%uint64(period)), period)
+			period := latencyHalfLifeTimeouts * timeout
+			d.at(uint32((r.ticks-r.disk.measuredAt)%uint64(period)), period)
 		}
 	}
 	if r.jitterWanted {
@@ -32,8 +29,8 @@ func (r *Raft) NextDeadline() uint32 {
 	}
 	if h := &r.transfer; h.active() {
 		d.at(h.elapsedTicks, r.failureTicks())
-		if h.asked {
-			d.at(h.askedTicks, r.cfg.HeartbeatTicks)
+		if h.timeoutNowSent {
+			d.at(h.timeoutNowTicks, r.cfg.HeartbeatTicks)
 		}
 	}
 	switch r.role {
@@ -64,14 +61,14 @@ func (r *Raft) NextDeadline() uint32 {
 		d.at(r.candidate.elapsedTicks, r.cfg.HeartbeatTicks)
 	case RoleLeader:
 		d.at(r.lead.heartbeatElapsed, r.cfg.HeartbeatTicks)
-		d.at(r.lead.preferredTicks, r.preferredAfter())
+		d.at(r.lead.preferredTicks, r.preferredWaitTicks())
 		if r.cfg.yieldsWithoutCommits() && l.commitIndex < l.lastIndex() {
-			d.at(r.lead.stuckTicks, r.stuckTicksMax())
+			d.at(r.lead.noCommitTicks, r.noCommitTicksMax())
 		}
-		if ticks, ok := r.unprovenTicks(); ok {
-			d.at(min(ticks, r.unprovenTicksMax()-1), r.unprovenTicksMax())
+		if ticks, ok := r.untestedTicks(); ok {
+			d.at(min(ticks, r.untestedTicksMax()-1), r.untestedTicksMax())
 		}
-		if r.blocksQuorum() {
+		if r.shouldYield() {
 			d.next = 1 // another voter has stored the pending entries
 		}
 		lost := false
@@ -84,10 +81,10 @@ func (r *Raft) NextDeadline() uint32 {
 				d.at(p.QuietTicks, 2*timeout)
 			}
 		}
-		if lost && r.voters().Tally(r.activeBallot) != quorum.Won {
+		if lost && !r.hasActiveQuorum() {
 			d.next = 1 // its quorum depended on a replica whose disk is now known to be lost
 		}
-		if !r.transfer.active() && ((r.diskStalledAlone() && r.bestVoter(0) != nil) || r.preferred() != 0) {
+		if !r.transfer.active() && ((r.diskStalledAlone() && r.bestVoter(0) != nil) || r.preferredVoter() != 0) {
 			d.next = 1 // a transfer target may be available
 		}
 	}

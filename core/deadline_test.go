@@ -241,7 +241,7 @@ func TestDeadlineCoversTheDecayOfTheDiskLatency(t *testing.T) {
 			c.run(1)
 		}
 		f := c.replicas[2]
-		f.diskTicks = 10 // a stall takes 88 ticks, and 48 once that has halved after 200
+		f.Raft.disk.latencyTicks = 10 // a stall takes 88 ticks, and 48 once that has halved after 200
 		c.step(2, Input{Kind: InputResign})
 		c.run(idle)
 

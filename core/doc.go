@@ -68,7 +68,10 @@
 //	membership.go                           membership changes and joint consensus
 //	blocked.go                              replicas that a quorum must not come to depend on
 //	joining.go                              when a promotion waits for the learner's state machine
-//	transfer.go                             leadership transfer; detecting a stalled disk
+//	transfer.go                             leadership transfer
+//	priority.go                             moving leadership to a voter of higher priority
+//	disk.go                                 judging the local disk: slow, stalled, or stalled alone
+//	health.go                               the facts about each peer, and which decision uses which
 //	snapshot.go                             snapshot transfer and log compaction
 //	stream.go                               flow control of snapshot chunks
 //	unreadable.go                           replacing a snapshot that cannot be read

@@ -18,7 +18,7 @@ func (r *Raft) restartElectionTimer() {
 	}
 	spread := r.cfg.ElectionTicks
 	if r.diskSlow() {
-		spread += 4 * r.diskPace()
+		spread += 4 * r.writeLatency()
 	}
 	r.electionElapsed = 0
 	r.electionTimeout = r.cfg.ElectionTicks + r.jitter%spread

@@ -71,7 +71,7 @@ func TestNextTargetOfATransferIsTold(t *testing.T) {
 	r.beginTransfer(transferStalled, 0, out)
 	first := r.transfer.target
 	r.peer(first).Unfit = true
-	r.targetUnfit(out)
+	r.abandonTarget(out)
 	if want := []Event{{EventTransfer, first}, {EventTransferAborted, first}, {EventTransfer, r.transfer.target}}; !slices.Equal(out.Events, want) || r.transfer.target == first {
 		t.Errorf("told %v, want %v", out.Events, want)
 	}

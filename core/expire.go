@@ -44,7 +44,7 @@ func (r *Raft) Expire(t Timer, peer ReplicaID) {
 		raise(&r.lead.heartbeatElapsed, interval, r.role == RoleLeader)
 		raise(&r.candidate.elapsedTicks, interval, r.role == RolePreCandidate || r.role == RoleCandidate)
 		raise(&r.follower.reads.elapsedTicks, interval, r.follower.reads.counter != 0)
-		raise(&r.transfer.askedTicks, interval, r.transfer.asked)
+		raise(&r.transfer.timeoutNowTicks, interval, r.transfer.timeoutNowSent)
 		for i := range r.lead.peers {
 			p := &r.lead.peers[i]
 			raise(&p.Stream.AgeTicks, 2*interval<<chunkDoublings+2*p.Stream.TripTicks, p.State == progress.Snapshot)

@@ -196,18 +196,18 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.flag(r.waitReported)
 	h.free(uint64(r.contactTicks))
 	h.flag(r.contactTicks < r.cfg.ElectionTicks)
-	h.word(uint64(r.stalledTicks))
-	if r.sharedTicks != 0 || r.patience != 0 { // both are zero in the recordings from before them
-		h.word(uint64(r.sharedTicks)<<32 | uint64(r.patience))
+	h.word(uint64(r.disk.waitTicks))
+	if r.disk.sharedTicks != 0 || r.patience != 0 { // both are zero in the recordings from before them
+		h.word(uint64(r.disk.sharedTicks)<<32 | uint64(r.patience))
 	}
-	h.word(uint64(r.diskTicks))
-	if h.exact || r.stalledTicks > 0 {
-		h.word(uint64(r.diskWrites))
+	h.word(uint64(r.disk.latencyTicks))
+	if h.exact || r.disk.waitTicks > 0 {
+		h.word(uint64(r.disk.writes))
 	}
 	if h.exact {
-		h.word(r.diskMeasured)
+		h.word(r.disk.measuredAt)
 	} else {
-		h.word(uint64(r.diskPace()))
+		h.word(uint64(r.writeLatency()))
 	}
 	h.flag(r.diskStalled())
 	h.flag(r.resigned)
@@ -218,7 +218,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.word(r.candidate.round)
 	h.id(r.preference.target)
 	h.word(uint64(r.preference.attempts))
-	h.timer(r.preference.ledTicks, r.preferredAfter())
+	h.timer(r.preference.ledTicks, r.preferredWaitTicks())
 	h.followerPart(&r.follower, &r.cfg)
 	h.set(len(r.candidate.ballots), func(h *hasher, i int) {
 		h.id(r.candidate.ballots[i].id)
@@ -329,8 +329,8 @@ func (h *hasher) transfer(r *Raft) {
 	h.word(o.tag)
 	h.id(o.target)
 	h.timer(o.elapsedTicks, r.failureTicks())
-	h.timer(o.askedTicks, cfg.HeartbeatTicks)
-	h.flag(o.asked)
+	h.timer(o.timeoutNowTicks, cfg.HeartbeatTicks)
+	h.flag(o.timeoutNowSent)
 }
 
 func (h *hasher) leaderPart(r *Raft) {
@@ -386,9 +386,9 @@ func (h *hasher) leaderPart(r *Raft) {
 	})
 	h.word(uint64(l.termStart))
 	h.word(l.ticks)
-	h.timer(l.preferredTicks, r.preferredAfter())
-	if (h.exact && l.stuckTicks != 0) || l.stuckTicks >= r.stuckTicksMax() { // earlier rules keep their hashes
-		h.timer(l.stuckTicks, r.stuckTicksMax())
+	h.timer(l.preferredTicks, r.preferredWaitTicks())
+	if (h.exact && l.noCommitTicks != 0) || l.noCommitTicks >= r.noCommitTicksMax() { // earlier rules keep their hashes
+		h.timer(l.noCommitTicks, r.noCommitTicksMax())
 	}
 	h.flag(l.leaseVoid)
 	h.word(l.leaseAfter)

@@ -25,10 +25,10 @@ var follows = []string{
 
 // timeOnly are the parts of a state that matter only when time passes, or only once they reach a threshold.
 var timeOnly = []string{
-	".clock", ".ticks", ".jitter", ".election", ".contactTicks", ".diskMeasured", ".diskWrites", ".preference.ledTicks",
+	".clock", ".ticks", ".jitter", ".election", ".contactTicks", ".disk.measuredAt", ".disk.writes", ".preference.ledTicks",
 	".candidate.elapsedTicks", ".follower.reads.elapsedTicks", ".follower.reads.ageTicks", ".transfer.elapsedTicks",
 	".follower.reads.earlier[].ageTicks", ".applyRounds.ticks", ".applyRounds.sample.ticks",
-	".transfer.askedTicks", ".lead.heartbeatElapsed", ".lead.preferredTicks", ".lead.stuckTicks",
+	".transfer.timeoutNowTicks", ".lead.heartbeatElapsed", ".lead.preferredTicks", ".lead.noCommitTicks",
 	".lead.peers[].QuietTicks",
 	".lead.peers[].Stream.AgeTicks", ".lead.peers[].CatchUp.Ticks", ".writtenCommit",
 }

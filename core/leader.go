@@ -1,9 +1,6 @@
 package core
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
-)
+import "github.com/seaworthy-raft/seaworthy/core/progress"
 
 // leaderState is the state of a leader. It is emptied when the role changes.
 type leaderState struct {
@@ -20,8 +17,8 @@ type leaderState struct {
 	// preferredTicks is the time since this replica became leader, or since it last tried to transfer leadership to a
 	// voter with a higher priority.
 	preferredTicks uint32
-	// stuckTicks is the time for which entries have been pending since the last commit; see stuck.go.
-	stuckTicks uint32
+	// noCommitTicks is the time for which entries have been pending without a commit or a step towards one; see stuck.go.
+	noCommitTicks uint32
 	// leaseVoid is set once this leader has sent a TimeoutNow in this term.
 	leaseVoid bool
 	// leaseAfter is a tick: messages sent at or before it do not establish a lease.
@@ -113,8 +110,8 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	}
 	r.dropLeaving()
 	r.releaseSending(out)
-	r.tickStuck(n)
-	if r.voters().Tally(r.activeBallot) != quorum.Won || r.blocksQuorum() {
+	r.tickNoCommit(n)
+	if !r.hasActiveQuorum() || r.shouldYield() {
 		r.becomeFollower(out)
 		return
 	}
@@ -122,15 +119,8 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	if r.lead.heartbeatElapsed >= r.cfg.HeartbeatTicks {
 		r.sendHeartbeats(out)
 	}
-	r.tickPreferred(out)
-	r.probeDisks(out)
-}
-
-func (r *Raft) activeBallot(id ReplicaID) quorum.Ballot {
-	if p := r.peer(id); id == r.cfg.ID || (!p.Lost && p.QuietTicks < r.failureTicks()) {
-		return quorum.BallotYes
-	}
-	return quorum.BallotNo
+	r.maybeTransferToPreferred(out)
+	r.testPeerDisks(out)
 }
 
 // handlePropose appends the proposals that fit, in order, and replicates them while this

@@ -57,7 +57,7 @@ func (r *Raft) detectDiskLoss(m *Message, out *Ready) bool {
 			r.sendDiskLost(p, out)
 		}
 		if p.ID == r.transfer.target {
-			r.targetUnfit(out)
+			r.abandonTarget(out)
 		}
 		return true
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
 // Membership changes (dissertation §4). Every configuration is a log entry. It takes effect on each replica as soon as
@@ -159,7 +158,7 @@ func (r *Raft) handleChange(tag uint64, change *Change, out *Ready) {
 	case err != nil:
 		r.refuse(out, tag, refusalOf(err))
 		return
-	case !r.quorumActive(&next, r.activeBallot):
+	case !r.mayBeginChange(&next):
 		r.refuse(out, tag, RefusedQuorumSilent)
 		return
 	}
@@ -212,58 +211,10 @@ func (r *Raft) advanceChange(out *Ready) {
 		}
 	case len(c.Planned) > 0 && r.allCaughtUp(c):
 		next := c.Enter()
-		if r.quorumActive(&next, r.respondedBallot) {
+		if r.mayContinuePlan(&next) {
 			r.appendConfiguration(next, out)
 		}
 	}
-}
-
-// respondedBallot is activeBallot without a new leader's assumption that every peer is there. A plan may have been waiting
-// for that very peer under the previous leader.
-func (r *Raft) respondedBallot(id ReplicaID) quorum.Ballot {
-	assumed := id != r.cfg.ID && r.peer(id).Boot == 0
-	if assumed && r.cfg.plansAwaitResponses() {
-		return quorum.BallotNo
-	}
-	return r.activeBallot(id)
-}
-
-// quorumActive reports whether a quorum of c is responding and able to commit. A configuration takes effect
-// immediately, so without such a quorum the leader could commit nothing more, and no replica that has the entry could
-// be elected. A replica with missing entries does not count, because it may be unable to vote if this leader
-// fails during the repair. Neither does one that responds but stores nothing, or soon will; see blocked.go.
-func (r *Raft) quorumActive(c *Configuration, active func(ReplicaID) quorum.Ballot) bool {
-	if r.reliesMoreOnBlocked(c, active) {
-		return false
-	}
-
-	// A new leader assumes for one timeout that every peer is there. If that is wrong it steps down, unless a replica
-	// with missing entries completes its quorum. Beside such a replica, only peers that have responded may count.
-	needsProof := r.cfg.changesNeedProvenQuorum() &&
-		slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && c.Votes(p.ID) })
-
-	return c.Joint().Tally(func(id ReplicaID) quorum.Ballot {
-		if p := r.peer(id); p.Missing || (needsProof && p.Boot == 0 && id != r.cfg.ID) {
-			return quorum.BallotNo
-		}
-		if r.PeerStuck(id) && r.cfg.changesNeedProvenQuorum() {
-			return quorum.BallotNo
-		}
-		return active(id)
-	}) == quorum.Won
-}
-
-// PeerStuck reports whether this replica leads, and a present or planned voter has stopped storing entries, as it does on a
-// full or hung disk. Such a peer may still answer heartbeats. It says that it is unfit, lacks committed entries, and has
-// stored none for an election timeout.
-func (r *Raft) PeerStuck(id ReplicaID) bool {
-	// Other learners always say that they are unfit.
-	if c := r.latestConfiguration(); r.role != RoleLeader || (!c.Votes(id) && !c.Promotes(id)) {
-		return false
-	}
-	p := r.peer(id)
-	unfit := p.Unfit || (p.Blocked && r.latestConfiguration().Promotes(id) && r.plansReplacement()) // see saysUnfit
-	return unfit && p.Match < r.log.commitIndex && r.lead.ticks-p.MatchSince >= uint64(r.cfg.ElectionTicks)
 }
 
 func (r *Raft) allCaughtUp(c *Configuration) bool {
@@ -275,7 +226,7 @@ func (r *Raft) allCaughtUp(c *Configuration) bool {
 		if !p.CatchUp.Done {
 			return false
 		}
-		if p.Blocked && !r.replacesOnlySilentVoters() {
+		if p.Blocked && !r.replacesOnlyInactiveVoters() {
 			return false // a voter has returned, or the plan has changed, since p's last response
 		}
 	}

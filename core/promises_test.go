@@ -800,7 +800,7 @@ func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 				}
 			}
 		}
-		if got := r.stalledTicks; got != 100 {
+		if got := r.Raft.disk.waitTicks; got != 100 {
 			t.Errorf("noticed after %d ticks", got)
 		}
 		for ticks := 0; c.leader() == l || c.leader() == 0; ticks++ {
@@ -1422,7 +1422,7 @@ func TestNoAllocationInSteadyState(t *testing.T) {
 		for i := range leader.lead.peers {
 			leader.lead.peers[i].QuietTicks = 0
 		}
-		leader.lead.preferredTicks = leader.preferredAfter()
+		leader.lead.preferredTicks = leader.preferredWaitTicks()
 		step(leader, &tick, &lout)
 		message.Message.AppendEntriesResponse.Match = leader.peer(4).Match
 		step(leader, &message, &lout)
@@ -1430,7 +1430,7 @@ func TestNoAllocationInSteadyState(t *testing.T) {
 			t.Fatalf("%+v", leader.Status())
 		}
 	})
-	leader.transfer = transfer{cause: transferAsked, target: other}
+	leader.transfer = transfer{cause: transferRequested, target: other}
 	check("leader tick and refused proposals during a transfer", func() {
 		for i := range leader.lead.peers {
 			leader.lead.peers[i].QuietTicks = 0

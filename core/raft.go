@@ -242,18 +242,10 @@ type Raft struct {
 	waitReported bool
 	// contactTicks is the time since the last message from a leader, capped at ElectionTicks.
 	contactTicks uint32
-	// stalledTicks is how long a write has been pending without anything becoming durable.
-	stalledTicks uint32
-	// sharedTicks is the part of stalledTicks in which this replica led, and no other voter's disk did better.
-	sharedTicks uint32
+	// disk measures the writes of the local disk; see disk.go.
+	disk diskMonitor
 	// patience is the latest InputPatience.
 	patience uint32
-	// diskTicks is the estimated write latency of the local disk, last measured at tick diskMeasured; see diskPace. An
-	// election takes at least that long.
-	diskTicks    uint32
-	diskMeasured uint64
-	// diskWrites counts the writes since startup, up to stallWrites.
-	diskWrites uint32
 	// resigned is set if this replica must not campaign until it is restarted.
 	resigned bool
 	// lost is set if a leader has proved that this replica lost acknowledged data. The replica then stops participating
@@ -474,11 +466,12 @@ func (r *Raft) handleTick(in *Input, out *Ready) {
 			out.Events = append(out.Events, Event{EventJitterMissing, r.cfg.ID})
 		}
 	}
-	wasStalled := r.diskStalled() // now, because the threshold of a stall falls as time passes; see diskPace
+	wasStalled := r.diskStalled() // now, because the threshold of a stall falls as time passes; see writeLatency
 	r.clock += uint64(in.Ticks)
 	r.ticks += uint64(in.Ticks)
 	// A role that begins in this step is not charged with the ticks that passed before it.
 	role := r.role
+	r.tickPreferredWait(in.Ticks)
 	r.tickTransfer(in.Ticks, out)
 	r.tickDisk(in.Ticks, wasStalled, out)
 	if r.role != role {
@@ -520,14 +513,14 @@ func (r *Raft) handlePersisted(p Persisted, out *Ready) {
 	// seem to have taken no time.
 	newVote := p.Term == r.durableTerm && r.durableVote == 0 && (p.Vote != 0 || !r.cfg.timesEachWriteOnce())
 	if p.Term > r.durableTerm || newVote {
-		r.diskMoved()
+		r.noteDurableWrite()
 		r.durableTerm, r.durableVote = p.Term, p.Vote
 		if r.role == RoleCandidate && r.durableTerm == r.term && r.durableVote == r.cfg.ID {
 			r.countBallot(r.cfg.ID, quorum.BallotYes, out)
 		}
 	}
 	if p.Log.Term == r.log.acceptTerm && p.Log.Index > r.log.persistedIndex {
-		r.diskMoved()
+		r.noteDurableWrite()
 		r.log.persistedIndex = p.Log.Index
 		r.maybeClearMissing(out)
 		if r.role == RoleLeader {

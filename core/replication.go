@@ -132,9 +132,6 @@ func (r *Raft) knowsPosition(p *progress.Progress) bool {
 	return ok
 }
 
-// quiet reports whether p has been silent for so long that it may be gone.
-func (r *Raft) quiet(p *progress.Progress) bool { return p.QuietTicks >= r.cfg.ElectionTicks }
-
 // handleAppendEntriesResponse learns how far a follower's log matches.
 func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	if r.noteMissing(m, out) || r.detectDiskLoss(m, out) {
@@ -154,7 +151,7 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	r.noteAnswer(p, a.Round, a.Sent, out)
 	p.Unfit = a.Unfit
 	if p.Unfit && p.ID == r.transfer.target {
-		r.targetUnfit(out)
+		r.abandonTarget(out)
 		if r.role != RoleLeader {
 			return
 		}
@@ -220,7 +217,7 @@ func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
 // promotion, or its removal, which it learns from the log. It may drop p from the peers: the
 // caller must not use p afterwards.
 func (r *Raft) resumeWaiters(p *progress.Progress, a *AppendEntriesResponse, out *Ready) {
-	if p.ID == r.transfer.target && !r.transfer.asked {
+	if p.ID == r.transfer.target && !r.transfer.timeoutNowSent {
 		r.sendTimeoutNow(out)
 	}
 	r.catchUp(p, a)

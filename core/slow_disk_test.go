@@ -377,15 +377,15 @@ func TestInstalledSnapshotEndsAStall(t *testing.T) {
 		t.Fatal("the stall has ended before the snapshot is durable")
 	}
 
-	s, pace := c.replicas[l].snapshot, f.diskPace()
+	s, pace := c.replicas[l].snapshot, f.writeLatency()
 	c.step(x, Input{Kind: InputSnapshotInstalled, Snapshot: s})
 	if len(f.restored) != 1 || f.log.persistedIndex != s.Index {
 		t.Fatalf("snapshot %v has not replaced the log: %+v", s.EntryID, f.Status())
 	}
-	if f.diskStalled() || f.stalledTicks != 0 {
-		t.Errorf("a stall of %d ticks outlasts the snapshot", f.stalledTicks)
+	if f.diskStalled() || f.Raft.disk.waitTicks != 0 {
+		t.Errorf("a stall of %d ticks outlasts the snapshot", f.Raft.disk.waitTicks)
 	}
-	if got := f.diskPace(); got != pace {
+	if got := f.writeLatency(); got != pace {
 		t.Errorf("the snapshot has changed the time of a write from %d ticks to %d", pace, got)
 	}
 }
@@ -410,8 +410,8 @@ func TestDiskLatencyDoesNotDependOnTheVote(t *testing.T) {
 			c.deliver()
 			c.run(int(delay))
 			c.resume(id)
-			if f.diskPace() != delay {
-				t.Errorf("a write takes %d ticks, and a follower with the vote %d measures %d", delay, f.vote, f.diskPace())
+			if f.writeLatency() != delay {
+				t.Errorf("a write takes %d ticks, and a follower with the vote %d measures %d", delay, f.vote, f.writeLatency())
 			}
 		}
 	}

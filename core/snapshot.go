@@ -298,7 +298,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 	}
 	own := in.snapshot // s is borrowed from the host
 	s, *in = &own, incomingSnapshot{}
-	r.stalledTicks, r.sharedTicks = 0, 0 // the disk is making progress, but this says nothing about its write latency
+	r.disk.endWait() // the disk is making progress, but this says nothing about its write latency
 	if r.releaseIfObsolete(s, out) {
 		return
 	}

@@ -223,14 +223,14 @@ func (w *walk) checkDisk() {
 	b, a, p, n := w.b, w.a, w.in.Persisted, w.in.Ticks
 	persisted := max(b.log.persistedIndex, a.log.base.Index, onlyIf(p.Log.Term == b.log.acceptTerm && a.role == b.role, p.Log.Index))
 	moved := a.log.persistedIndex > b.log.persistedIndex && (w.in.Kind == InputPersisted || w.rules(rulesOfV06))
-	w.when(moved || a.durableTerm > b.durableTerm, a.stalledTicks+a.sharedTicks == 0, "any progress of the disk ends a stall")
-	w.when(moved && w.in.Kind == InputPersisted && p.Term == b.durableTerm && b.durableVote != 0, a.diskPace() ==
-		max(b.diskPace()*3/4, min(b.stalledTicks, either(b.stalledTicks >= b.stallTicks(), w.T, math.MaxUint32))), "the pace is the last write's, or decays by a quarter")
+	w.when(moved || a.durableTerm > b.durableTerm, a.disk.waitTicks+a.disk.sharedTicks == 0, "any progress of the disk ends a stall")
+	w.when(moved && w.in.Kind == InputPersisted && p.Term == b.durableTerm && b.durableVote != 0, a.writeLatency() ==
+		max(b.writeLatency()*3/4, min(b.disk.waitTicks, either(b.disk.waitTicks >= b.stallTicks(), w.T, math.MaxUint32))), "the pace is the last write's, or decays by a quarter")
 
-	limit := either(a.diskWrites >= 8, min(10*w.T, max(8*(a.diskPace()+1), 30, w.T)+a.patience), 10*w.T)
-	w.iff(a.stalledTicks-a.sharedTicks >= limit || a.stalledTicks >= 10*w.T, a.diskStalled(), "a disk has stalled after 8 times its latency, within bounds")
+	limit := either(a.disk.writes >= 8, min(10*w.T, max(8*(a.writeLatency()+1), 30, w.T)+a.patience), 10*w.T)
+	w.iff(a.disk.waitTicks-a.disk.sharedTicks >= limit || a.disk.waitTicks >= 10*w.T, a.diskStalled(), "a disk has stalled after 8 times its latency, within bounds")
 	if w.in.Kind == InputTick && a.role == b.role {
-		shared := b.sharedTicks
+		shared := b.disk.sharedTicks
 		for tick := b.lead.ticks + 1; tick <= b.lead.ticks+uint64(n) && b.role == RoleLeader && w.rules(rulesPeerDisks); tick++ {
 			shared += uint32(count(!slices.ContainsFunc(b.latestConfiguration().Voters, func(id ReplicaID) bool {
 				p := b.peer(id)
@@ -238,7 +238,7 @@ func (w *walk) checkDisk() {
 			})))
 		}
 		behind := !durable(b) || persisted < b.log.lastIndex()
-		w.must(a.stalledTicks == onlyIf(behind, b.stalledTicks+n) && a.sharedTicks == onlyIf(behind, shared), "a stall is shared while no other voter's disk does better")
+		w.must(a.disk.waitTicks == onlyIf(behind, b.disk.waitTicks+n) && a.disk.sharedTicks == onlyIf(behind, shared), "a stall is shared while no other voter's disk does better")
 	}
 }
 
@@ -294,7 +294,7 @@ func (w *walk) checkHashes() {
 			v.SetBool(!v.Bool())
 		case v.Kind() == reflect.String:
 			v.SetString(v.String() + "x")
-		case among(timeOnly...) && !among(".clock", ".ticks", ".diskMeasured", ".electionTimeout"):
+		case among(timeOnly...) && !among(".clock", ".ticks", ".disk.measuredAt", ".electionTimeout"):
 			v.SetUint(uint64(pick(w, 0, w.H, w.T/2, w.T, w.T+x.patience, 2*w.T, 10*w.T, 19*w.T)))
 		default:
 			v.SetUint(v.Uint() + 1)
@@ -401,7 +401,7 @@ func (w *walk) mustStepDown() bool {
 		p := r.peer(id)
 		return id != r.cfg.ID && !p.Lost && (!heard(id) || (stranded(p) && !p.Missing) || (stored(p) && (!p.Unfit || p.Match == r.log.lastIndex())))
 	})
-	stuck := w.rules(rulesOfV06) && r.log.commitIndex < r.log.lastIndex() && r.lead.stuckTicks+n >= 10*w.T+r.patience
+	stuck := w.rules(rulesOfV06) && r.log.commitIndex < r.log.lastIndex() && r.lead.noCommitTicks+n >= 10*w.T+r.patience
 	return !majority(c, heard) || (stuck && !commits && others)
 }
 

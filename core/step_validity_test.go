@@ -220,7 +220,7 @@ func (w *walk) restart(r *Raft) *Raft {
 	got, want, commit := again.Status(), r.Status(), max(st.HardState.Commit, st.Applied.Index, s.Index, base.Index)
 	w.must(got.Term == want.Term && got.Vote == want.Vote && got.Last == want.Last && got.Missing == want.Missing && got.Persisted == got.Last.Index &&
 		got.Commit == commit && got.Applied == max(s.Index, st.Applied.Index) && again.latestConfiguration().Equal(r.latestConfiguration()) &&
-		!again.diskBehind() && got.Clock == l.lastTime(), "a replica resumes from what it has stored")
+		!again.writePending() && got.Clock == l.lastTime(), "a replica resumes from what it has stored")
 	if c := r.latestConfiguration(); st.Evicted == nil && len(c.Voters) > 0 {
 		st.HardState.Commit += Index(9 * count(r.missing != EntryID{})) // it may be among the missing entries
 		e, hard, err := Rescue(st, c.Voters[:1])

@@ -1,103 +1,167 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/quorum"
-
-// A voter whose disk hangs still answers heartbeats, so CheckQuorum counts it. A leader that needs that voter commits
-// nothing, and the healthy voters that hear the leader deny their votes to all others. Such a leader steps down if the
-// others could form a quorum without it: those that have stored its pending entries, and those that it cannot reach.
+// A leader that is stuck yields to the other voters.
 //
-// If they could not, as when all disks stall, it keeps leading, because it can still serve reads. It also does while the voters
-// that it needs only catch up, however long that takes: the ones that it cannot reach may be dead, and the next leader would
-// begin a snapshot anew. A voter does not catch up if it has just failed to store a snapshot, or if the leader has none for it.
+// A voter whose disk hangs still answers heartbeats, so CheckQuorum counts it. A leader whose quorum needs that voter commits
+// nothing, yet keeps leading. Meanwhile the healthy voters that hear the leader deny their votes to all other candidates
+// (dissertation §4.2.3), even if those could form a working quorum with them.
+//
+// Stepping down has a price: the leader can still serve reads, and its successor would begin each snapshot transfer anew. The
+// invariant is therefore that a leader yields only if all of the following hold. None of this affects safety.
+//
+//  1. An entry has waited for its commit for ten election timeouts, longer than any working disk takes for a write.
+//  2. The leader has no working quorum, however long it waits (leaderCanCommit).
+//  3. The other voters may have one without it (othersCanCommit).
+//
+// The last two are hypothetical tallies, and each gives its own side the benefit of the doubt. Both speak of the next entry,
+// which is the first uncommitted entry of the leader's term. A voter declines if its responses say Unfit, as they do once its
+// disk has stalled. It is inactive if CheckQuorum does not count it.
+//
+// # Example
+//
+// The election timeout is 30 ticks. Replica 1 leads five voters, and appends entry 10 at tick 0. At tick 300 it tallies:
+//
+//	voter   situation                                  leaderCanCommit   othersCanCommit
+//	1       leads, and its disk works                  yes               no
+//	2       has stored entry 10, and all later ones    yes               yes
+//	3       responds, but declines: its disk hangs     no                no
+//	4, 5    inactive: cut off from the leader          no                yes
+//	                                                   2 of 5            3 of 5
+//
+// The leader yields, and the voters 2, 4 and 5 can elect one of them. It cannot tell whether 4 and 5 are cut off or down. If
+// they are down, the cluster loses its reads too.
+//
+// If instead 4 and 5 responded and all five disks hung, both tallies would fail, and the leader would stay. It would also stay
+// if voter 3 were only catching up, however long that took.
 
-// tickStuck counts the time for which entries have been pending, without a commit or any step towards one.
-func (r *Raft) tickStuck(n uint32) {
+// tickNoCommit advances leaderState.noCommitTicks while an entry is uncommitted. Every commit resets it, and so does noteCatchUp.
+func (r *Raft) tickNoCommit(n uint32) {
 	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
-		r.lead.stuckTicks = saturatingAdd(r.lead.stuckTicks, n)
+		r.lead.noCommitTicks = saturatingAdd(r.lead.noCommitTicks, n)
 	}
 }
 
-// stuckTicksMax returns how long a leader waits for a commit. No disk that works takes longer for a write.
-func (r *Raft) stuckTicksMax() uint32 { return r.stallTicksMax() + r.patience }
+// noCommitTicksMax returns how long a leader waits for a commit: ten election timeouts, plus the patience that the host has
+// asked for.
+func (r *Raft) noCommitTicksMax() uint32 { return r.stallTicksMax() + r.patience }
 
-// blocksQuorum reports whether this leader must step down for the sake of the others.
-func (r *Raft) blocksQuorum() bool {
-	return r.lead.stuckTicks >= r.stuckTicksMax() && r.onlyOthersCanCommit(0)
+// noteCatchUp is called when a peer has stored more entries, or more of a snapshot. That is a step towards a commit only if the
+// peer is a voter and still lacks the next entry. In the example, voter 2 stores every new proposal, and if that counted, the
+// leader would never yield under load.
+func (r *Raft) noteCatchUp(id ReplicaID) {
+	if r.lead.noCommitTicks == 0 {
+		return
+	}
+	if r.voters().Has(id) && !r.hasNextEntry(id) {
+		r.lead.noCommitTicks = 0
+	}
 }
 
-// noteFailedSnapshot is called when a peer has received a whole snapshot, and could not store it. Its chunks have counted
-// as progress, so the age of the pending entry takes the place of stuckTicks. The transfer starts over under any leader.
+// shouldYield reports whether the three conditions hold. The leader asks with every tick.
+func (r *Raft) shouldYield() bool {
+	if r.lead.noCommitTicks < r.noCommitTicksMax() {
+		return false
+	}
+	return !r.leaderCanCommit(0) && r.othersCanCommit()
+}
+
+// noteFailedSnapshot is called when a peer has received a whole snapshot, and could not store it.
+//
+// A voter that fails in this way every time would escape shouldYield, because each chunk resets noCommitTicks. So the leader
+// checks the three conditions here, with the age of the next entry in place of that timer. Yielding now wastes no transfer,
+// because the snapshot starts over under any leader.
 func (r *Raft) noteFailedSnapshot(id ReplicaID, out *Ready) {
-	pending := r.log.at(max(r.log.commitIndex+1, r.lead.termStart))
-	if pending == nil || !r.cfg.yieldsIfSnapshotCannotHelp() {
+	next := r.log.at(r.nextToCommit())
+	if next == nil || !r.cfg.yieldsIfSnapshotCannotHelp() {
+		return // everything is committed
+	}
+	if !r.voters().Has(id) {
+		return // a learner holds up no commit
+	}
+	if r.healthOf(id).missing {
+		// The voter has lost entries to corruption, and may be unable to vote until a leader has repaired it. If the inactive
+		// voters are down, no other leader could be elected to do that.
 		return
 	}
-	// A learner holds up no commit. A voter with missing entries may be unable to elect another leader to repair it.
-	if !r.voters().Has(id) || r.peer(id).Missing {
-		return
-	}
-	if r.clock >= pending.Time+uint64(r.stuckTicksMax()) && r.onlyOthersCanCommit(id) {
+
+	overdue := r.clock >= next.Time+uint64(r.noCommitTicksMax()) // both are log times, in ticks
+	if overdue && !r.leaderCanCommit(id) && r.othersCanCommit() {
 		r.becomeFollower(out)
 	}
 }
 
-// onlyOthersCanCommit reports whether this leader has no working quorum, while the other voters may have one. failed, unless
-// it is zero, is a peer that counts as unfit whatever it reports.
-func (r *Raft) onlyOthersCanCommit(failed ReplicaID) bool {
-	commits := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
+// leaderCanCommit reports whether a quorum has stored the next entry, or can be expected to under this leader. failedSnapshot,
+// unless it is zero, is a voter that has just failed to store a snapshot.
+func (r *Raft) leaderCanCommit(failedSnapshot ReplicaID) bool {
+	return isQuorum(r.voters(), func(id ReplicaID) bool {
 		if id == r.cfg.ID {
-			return ballotOf(!r.diskStalled())
+			return !r.diskStalled()
 		}
-		catchesUp := id != failed && !r.peer(id).Unfit && !r.lacksSnapshotFor(id)
-		return ballotOf(r.hasPending(id) || (r.activeBallot(id) == quorum.BallotYes && catchesUp))
-	})
-	others := r.voters().Tally(func(id ReplicaID) quorum.Ballot {
-		if id == r.cfg.ID || r.peer(id).Lost {
-			return quorum.BallotNo
+
+		h := r.healthOf(id)
+		switch {
+		case h.hasNextEntry:
+			// Its acknowledgement counts, whatever has happened to it since.
+			return true
+		case !h.active || h.declines:
+			// The entry does not reach it, or its disk may have stalled.
+			return false
+		case id == failedSnapshot || r.lacksSnapshotFor(id):
+			// It needs a snapshot first, and gets none from this leader.
+			return false
+		default:
+			// It is catching up.
+			return true
 		}
-		// A voter with missing entries may be unable to elect the leader that has a snapshot for it.
-		needsOtherLeader := r.lacksSnapshotFor(id) && !r.peer(id).Missing
-		return ballotOf(r.keepsStoring(id) || needsOtherLeader || r.activeBallot(id) == quorum.BallotNo)
 	})
-	return commits != quorum.Won && others == quorum.Won
 }
 
-// lacksSnapshotFor reports whether a peer needs a snapshot, and this leader can neither send its latest one nor take another
-// without a further commit.
+// othersCanCommit reports whether the other voters might elect a leader and commit without this replica.
+func (r *Raft) othersCanCommit() bool {
+	return isQuorum(r.voters(), func(id ReplicaID) bool {
+		if id == r.cfg.ID {
+			return false
+		}
+
+		h := r.healthOf(id)
+		switch {
+		case h.wiped:
+			// It is inactive too, but is known never to vote again.
+			return false
+		case !h.active:
+			// It may be healthy, and cut off only from this leader.
+			return true
+		case h.hasNextEntry && (!h.declines || h.hasWholeLog):
+			// Its disk works. One that declines while it has entries left to store may have hung just after the next entry.
+			// Counting it would give up the reads for a quorum that does not exist.
+			return true
+		case r.lacksSnapshotFor(id):
+			// Another leader may have a snapshot for it. But with missing entries, it may be unable to elect that leader.
+			return !h.missing
+		default:
+			// It responds, and has not shown that it can store entries.
+			return false
+		}
+	})
+}
+
+// lacksSnapshotFor reports whether a peer needs a snapshot that this leader cannot provide without a further commit. If that
+// commit needs the peer, each would wait for the other forever.
 func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
-	if r.peer(id).Next > r.sendableBase() || !r.cfg.yieldsIfSnapshotCannotHelp() {
-		return false
+	p := r.peer(id)
+	base := r.sendableBase() // the leader can send only the entries after this index
+	if p.Next > base || !r.cfg.yieldsIfSnapshotCannotHelp() {
+		return false // entries are enough for the peer
 	}
-	if s := &r.peer(id).Stream; s.Size > 0 && s.Offset == s.Size {
-		return false // the peer has all of a snapshot, and is installing it
+	if p.Stream.Size > 0 && p.Stream.Offset == p.Stream.Size {
+		return false // the peer has received a whole snapshot, and is installing it
 	}
-	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= r.sendableBase()
+
+	// The latest snapshot helps if it can be read, has data (a marker has none), and leaves no gap before those entries.
+	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= base
+
+	// A new snapshot must be at a later committed entry. A state machine that started ahead of the log, at the index r.ahead,
+	// can take none before that index is committed.
 	replaceable := r.log.commitIndex > r.snapshot.Index && r.log.commitIndex >= r.ahead
 	return !usable && !replaceable
-}
-
-// hasPending reports whether a peer has stored the next entry that this leader can commit. An entry of an earlier term may
-// have been stored before its disk hung.
-func (r *Raft) hasPending(id ReplicaID) bool {
-	return r.matchOf(id) > uint64(r.log.commitIndex) && r.matchOf(id) >= uint64(r.lead.termStart)
-}
-
-// keepsStoring is like hasPending, but leaves out a peer whose disk may have stalled since.
-func (r *Raft) keepsStoring(id ReplicaID) bool {
-	p := r.peer(id)
-	return r.hasPending(id) && (!p.Unfit || p.Match == r.log.lastIndex())
-}
-
-// noteCatchUp is called when a peer has stored more entries, or more of a snapshot.
-func (r *Raft) noteCatchUp(id ReplicaID) {
-	if r.lead.stuckTicks != 0 && r.voters().Has(id) && !r.hasPending(id) {
-		r.lead.stuckTicks = 0
-	}
-}
-
-func ballotOf(yes bool) quorum.Ballot {
-	if yes {
-		return quorum.BallotYes
-	}
-	return quorum.BallotNo
 }

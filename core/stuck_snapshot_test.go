@@ -28,7 +28,7 @@ func between(m *Message, id ReplicaID, others ...ReplicaID) bool {
 func (c *testCluster) commitsSoon(each func()) bool {
 	r := c.replicas[3]
 	last := r.log.lastIndex()
-	for range 10 * r.stuckTicksMax() {
+	for range 10 * r.noCommitTicksMax() {
 		c.run(1)
 		each()
 	}
@@ -49,7 +49,7 @@ func TestLeaderNeedsAVoterThatCannotStoreItsSnapshot(t *testing.T) {
 		c.installs = false
 		c.cut = func(m *Message) bool { return between(m, 1, tt.unreached...) }
 		leader := c.replicas[1]
-		term, patientUntil := leader.term, leader.ticks+uint64(leader.stuckTicksMax())
+		term, patientUntil := leader.term, leader.ticks+uint64(leader.noCommitTicksMax())
 		c.propose(1, 3)
 
 		commits := c.commitsSoon(func() {
@@ -137,7 +137,7 @@ func TestFailedSnapshotDoesNotEndARepair(t *testing.T) {
 	c.propose(1, 3)
 
 	leader := c.replicas[1]
-	failsUntil := leader.ticks + 2*uint64(leader.stuckTicksMax())
+	failsUntil := leader.ticks + 2*uint64(leader.noCommitTicksMax())
 	commits := c.commitsSoon(func() {
 		c.installs = leader.ticks > failsUntil
 		if in := c.replicas[2].follower.incoming; in.installing {
@@ -160,7 +160,7 @@ func TestLeaderAwaitsADeliveredSnapshot(t *testing.T) {
 	c.runWhile(func() bool { return !c.replicas[2].follower.incoming.installing })
 	c.step(1, Input{Kind: InputSnapshotUnreadable, Snapshot: leader.snapshot})
 
-	c.run(3 * int(leader.stuckTicksMax()))
+	c.run(3 * int(leader.noCommitTicksMax()))
 	if leader.role != RoleLeader || leader.term != term {
 		t.Errorf("the old leader has %+v", leader.Status())
 	}

@@ -32,7 +32,7 @@ func hungVoter(t *testing.T, rules uint32, othersHang bool) (d *slowDisks, leade
 
 func TestLeaderThatCommitsNothingStepsDown(t *testing.T) {
 	d, old := hungVoter(t, 0, false)
-	limit := int(d.replicas[old].stuckTicksMax())
+	limit := int(d.replicas[old].noCommitTicksMax())
 	d.pass(limit - 1)
 	if d.leader() != old {
 		t.Fatalf("replica %d has stepped down early", old)
@@ -58,7 +58,7 @@ func TestLeaderThatCommitsNothingStepsDown(t *testing.T) {
 func TestProposalsDoNotKeepAStuckLeader(t *testing.T) {
 	d, old := hungVoter(t, 0, false)
 	r := d.replicas[old]
-	for tag := range uint64(2 * r.stuckTicksMax()) {
+	for tag := range uint64(2 * r.noCommitTicksMax()) {
 		if r.role != RoleLeader {
 			return
 		}
@@ -77,7 +77,7 @@ func TestLeaderThatCommitsNothingStays(t *testing.T) {
 		"in a recording of v0.5.0":     {rules: rulesOfV05},
 	} {
 		d, old := hungVoter(t, c.rules, c.othersHang)
-		d.pass(3 * int(d.replicas[old].stuckTicksMax()))
+		d.pass(3 * int(d.replicas[old].noCommitTicksMax()))
 		if d.leader() != old || len(d.terms) != 1 {
 			t.Errorf("%s: replica %d leads after %d, in terms %v", name, d.leader(), old, d.terms)
 		}
@@ -107,7 +107,7 @@ func TestLeaderStaysIfTheLastFollowerStallsLater(t *testing.T) {
 	d.pass(1)
 	stalled[follower] = true
 	d.propose(leader, 2)
-	d.pass(3 * int(d.replicas[leader].stuckTicksMax()))
+	d.pass(3 * int(d.replicas[leader].noCommitTicksMax()))
 	if d.leader() != leader || len(d.terms) != 1 {
 		t.Errorf("replica %d leads after %d, in terms %v", d.leader(), leader, d.terms)
 	}
@@ -134,7 +134,7 @@ func TestLeaderWaitsForAVoterThatCatchesUp(t *testing.T) {
 			d.settle()
 		}
 
-		limit := int(d.replicas[leader].stuckTicksMax())
+		limit := int(d.replicas[leader].noCommitTicksMax())
 		opens, dead := d.now+2*limit, map[ReplicaID]bool{behind%5 + 1: true, (behind+1)%5 + 1: true}
 		d.cut = func(m *Message) bool {
 			delayed := !slowDisk && d.now < opens && m.To == behind && len(m.AppendEntries.Entries) > 0

@@ -11,12 +11,12 @@ func TestTransferIsNotAsOldAsTheStepItBeginsIn(t *testing.T) {
 	r.auto = false
 	c.propose(l, 1)
 	c.deliver()
-	r.stalledTicks = r.stallTicks() - 8
+	r.Raft.disk.waitTicks = r.stallTicks() - 8
 	c.tick(l, 6)
 	c.deliver()
 	c.tick(l, 6)
-	if !r.transfer.active() || r.stalledTicks != r.stallTicks()+4 || r.transfer.elapsedTicks != 0 {
-		t.Errorf("after %d ticks without a disk, %d of the transfer have passed: %+v", r.stalledTicks, r.transfer.elapsedTicks, r.Status())
+	if !r.transfer.active() || r.Raft.disk.waitTicks != r.stallTicks()+4 || r.transfer.elapsedTicks != 0 {
+		t.Errorf("after %d ticks without a disk, %d of the transfer have passed: %+v", r.Raft.disk.waitTicks, r.transfer.elapsedTicks, r.Status())
 	}
 }
 
@@ -32,9 +32,9 @@ func TestDiskMovesWithASnapshot(t *testing.T) {
 	c.snapshot(l)
 	c.cut = nil
 	c.runWhile(func() bool { return len(r.chunks) == 0 })
-	r.stalledTicks = 7
+	r.Raft.disk.waitTicks = 7
 	c.step(x, Input{Kind: InputSnapshotInstalled, Snapshot: r.chunks[0].Snapshot})
-	if r.stalledTicks != 0 {
-		t.Errorf("it stalls for %d ticks", r.stalledTicks)
+	if r.Raft.disk.waitTicks != 0 {
+		t.Errorf("it stalls for %d ticks", r.Raft.disk.waitTicks)
 	}
 }

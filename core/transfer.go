@@ -2,456 +2,319 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
-// Leadership transfer (dissertation §3.10): the leader refuses proposals, brings the
-// target's log up to its own, and asks the target to campaign at once. The request is valid
-// only in the leader's term, and is repeated because messages get lost. A transfer that has
-// not succeeded within ElectionTicks is aborted.
+// Leadership transfer (dissertation §3.10).
+//
+// A leader that simply stepped down would leave the cluster without one for an election timeout. Instead it picks a voter, the
+// target, and refuses proposals and membership changes until the transfer ends. Once the target has stored the whole log, the
+// leader sends it a TimeoutNow. The target campaigns at once, and the voters consider its request although they are in contact
+// with a leader.
+//
+// That election is an ordinary one in every other respect, so a transfer cannot lose a committed entry. This file keeps three
+// invariants of its own:
+//
+//   - A leader that has sent a TimeoutNow serves no read from its lease for the rest of its term.
+//   - A transfer ends within failureTicks, which is an election timeout plus the patience that the host has asked for.
+//   - Each request of the host gets exactly one answer, under its tag. A transfer has at most one such caller.
+//
+// # Example
+//
+// The election timeout is 30 ticks, and the heartbeat interval 5. Replica 1 leads in term 4, and its log ends at index 10.
+//
+//	tick 0   The host asks for a transfer to voter 2, which has stored the log up to index 8.
+//	tick 2   Voter 2 acknowledges index 10. The leader gives up its lease and sends a TimeoutNow, which the network drops.
+//	tick 7   The leader repeats the TimeoutNow. Voter 2 campaigns in term 5, and its request makes replica 1 a follower.
+//	tick 9   The first append of leader 2 arrives. Replica 1 ends the transfer, and answers the host.
+//
+// Had no leader been heard from by tick 30, replica 1 would have aborted the transfer.
 
-// transfer is the leadership transfer in progress. It outlives the leader role, because its outcome is known only when
-// a message from the next leader arrives.
-type transfer struct {
-	cause  transferCause
-	tagged bool
-	tag    uint64
-	target ReplicaID
-	// elapsedTicks is the time since the transfer started, and askedTicks is the time since the last TimeoutNow. asked
-	// is set once a TimeoutNow has been sent.
-	elapsedTicks uint32
-	askedTicks   uint32
-	asked        bool
-}
-
-// transferCause is why leadership is transferred.
+// transferCause is why leadership is transferred. It decides what the leader does if the transfer fails:
+//
+//	cause               if the target cannot take over   if the transfer is aborted
+//	transferRequested   abort                            keep leading
+//	transferPreferred   abort                            keep leading
+//	transferStalled     try the next best voter          keep leading
+//	transferResigned    try the next best voter          step down
+//	transferRemoved     try the next best voter          step down
 type transferCause uint8
 
 const (
 	transferNone      transferCause = iota
-	transferAsked                   // the host, by InputTransfer
-	transferResigned                // the host, by InputResign
+	transferRequested               // the host has sent InputTransfer
+	transferResigned                // the host has sent InputResign
 	transferRemoved                 // this leader is no longer a voter
-	transferStalled                 // this leader's disk has stalled
-	transferPreferred               // a voter of higher priority has caught up
+	transferStalled                 // this leader's disk has stalled; see disk.go
+	transferPreferred               // a voter of higher priority has caught up; see priority.go
 )
 
-func (h *transfer) active() bool { return h.cause != transferNone }
+// transfer is the leadership transfer in progress, or zero. It outlives the leader role, because its outcome is known only when
+// a message from the next leader arrives.
+type transfer struct {
+	cause  transferCause
+	target ReplicaID
 
-// preferredTimeouts is how many upper election timeouts (twice ElectionTicks) a leader
-// waits before it transfers leadership to a voter of higher priority. Each attempt doubles
-// the wait before the next, up to preferredDoublings times.
-const (
-	preferredTimeouts  = 4
-	preferredDoublings = 6
-)
+	// tagged is set if the host waits for the outcome, under tag.
+	tagged bool
+	tag    uint64
 
-// preference records this replica's transfers to a higher-priority voter, even after it has stopped leading. These
-// transfers are automatic, so they back off exponentially if they fail or do not last.
-type preference struct {
-	target   ReplicaID
-	attempts uint32 // transfers to it that have not yet proved to last
-	// ledTicks is how long the target has been the leader without interruption.
-	ledTicks uint32
+	elapsedTicks uint32 // since the transfer began
+	// timeoutNowSent is set once the target has been sent a TimeoutNow, most recently timeoutNowTicks ago.
+	timeoutNowSent  bool
+	timeoutNowTicks uint32
 }
 
-// tickPreference forgets the earlier transfers once the target has led for as long as the
-// next attempt would have had to wait.
-func (r *Raft) tickPreference(n uint32) {
-	p := &r.preference
-	switch {
-	case p.attempts == 0:
-	case r.leader != p.target:
-		p.ledTicks = 0
-	default:
-		p.ledTicks = saturatingAdd(p.ledTicks, n)
-		if p.ledTicks >= r.preferredAfter() {
-			*p = preference{}
-		}
-	}
+func (t *transfer) active() bool { return t.cause != transferNone }
+
+// stepsDown reports whether the leader steps down even if no voter takes over.
+func (t *transfer) stepsDown() bool {
+	return t.cause == transferResigned || t.cause == transferRemoved
 }
 
-// handleTransfer starts a transfer that the host requested. It takes precedence over an automatic transfer to a
-// higher-priority voter.
+// setCaller records that the host waits for the outcome under tag. The transfer must have no caller yet.
+func (t *transfer) setCaller(tag uint64) {
+	t.tagged = true
+	t.tag = tag
+}
+
+// Beginning a transfer.
+
+// handleTransfer begins the transfer that the host has requested. A target of zero leaves the choice to the leader.
 func (r *Raft) handleTransfer(tag uint64, target ReplicaID, out *Ready) {
+	t := &r.transfer
 	switch {
 	case r.role != RoleLeader:
 		r.refuse(out, tag, RefusedNotLeader)
-	case r.transfer.active() && (target == r.cfg.ID || r.transfer.cause != transferPreferred):
+	case t.active() && t.cause != transferPreferred:
+		// A request overrides only a transfer by priority. Any other has a caller, or a reason that cannot wait.
+		r.refuse(out, tag, RefusedTransferring)
+	case t.active() && target == r.cfg.ID:
+		// The leader cannot promise to stay, because a TimeoutNow may be in flight.
 		r.refuse(out, tag, RefusedTransferring)
 	case target == r.cfg.ID:
 		out.Done = append(out.Done, Done{tag, target})
-	case r.transfer.active() && (target == 0 || target == r.transfer.target):
-		r.transfer.cause = transferAsked // already in progress
-		r.transfer.tagged, r.transfer.tag = true, tag
-	case !r.beginTransfer(transferAsked, target, out):
-		r.refuse(out, tag, RefusedNoTarget)
+	case t.active() && (target == 0 || target == t.target):
+		// The transfer by priority does what the host wants. Beginning anew would only prolong the refusal of proposals.
+		t.cause = transferRequested
+		t.setCaller(tag)
 	default:
-		r.transfer.tagged, r.transfer.tag = true, tag
-	}
-}
-
-// handleCampaign campaigns now, unless this replica was in contact with a leader within the minimum election timeout.
-// In that case the host can ask that leader for a transfer.
-func (r *Raft) handleCampaign(tag uint64, out *Ready) {
-	switch {
-	case r.role == RoleLeader:
-		out.Done = append(out.Done, Done{tag, r.cfg.ID})
-	case !r.mayCampaign():
-		r.refuse(out, tag, RefusedNotVoter)
-	case r.hasRecentLeader() && !r.canElectItself():
-		// The leader's lease may rest on this replica's promise. Voters that have lost contact with the leader would
-		// not protect it.
-		r.refuse(out, tag, RefusedLeaderHeard)
-	default:
-		out.Done = append(out.Done, Done{tag, 0})
-		if r.role == RoleFollower {
-			r.becomePreCandidate(out)
+		began := r.beginTransfer(transferRequested, target, out)
+		if !began {
+			r.refuse(out, tag, RefusedNoTarget)
+			return
 		}
+		t.setCaller(tag)
 	}
 }
 
-// handleResign makes sure that this replica does not lead, and does not campaign until it
-// is restarted.
+// handleResign makes sure that this replica does not lead, and does not campaign until it is restarted.
 func (r *Raft) handleResign(tag uint64, out *Ready) {
-	if r.role == RoleLeader && r.transfer.tagged {
+	t := &r.transfer
+	if r.role == RoleLeader && t.tagged {
+		// Taking over that transfer would leave its caller without an answer.
 		r.refuse(out, tag, RefusedTransferring)
 		return
 	}
+
 	r.resigned = true
-	switch {
-	case r.role != RoleLeader:
+	if r.role != RoleLeader {
 		if r.role != RoleFollower {
-			r.becomeFollower(out)
+			r.becomeFollower(out) // abandons the campaign
 		}
 		out.Done = append(out.Done, Done{tag, r.leader})
-	case r.transfer.active() || r.beginTransfer(transferResigned, 0, out):
-		r.transfer.cause = transferResigned
-		r.transfer.tagged, r.transfer.tag = true, tag
-	default:
-		r.becomeFollower(out)
-		out.Done = append(out.Done, Done{tag, 0})
+		return
 	}
+
+	if !t.active() {
+		began := r.beginTransfer(transferResigned, 0, out)
+		if !began {
+			// No voter can take over now, so an ordinary election must follow.
+			r.becomeFollower(out)
+			out.Done = append(out.Done, Done{tag, 0})
+			return
+		}
+	}
+	t.cause = transferResigned // an automatic transfer becomes the resignation
+	t.setCaller(tag)
 }
 
-// beginTransfer begins a transfer to target or, if that is zero, to the best voter. It
-// returns false if there is no voter to transfer to.
+// beginTransfer begins a transfer to target or, if that is zero, to the best voter. If there is no voter to transfer to, it
+// changes nothing and returns false.
 func (r *Raft) beginTransfer(cause transferCause, target ReplicaID, out *Ready) bool {
 	best := r.bestVoter(target)
 	if best == nil {
 		return false
 	}
+
 	r.transfer = transfer{cause: cause, target: best.ID}
-	if cause != transferAsked && cause != transferResigned {
+	automatic := cause != transferRequested && cause != transferResigned
+	if automatic {
 		out.Events = append(out.Events, Event{EventTransfer, best.ID})
 	}
 	r.sendTimeoutNow(out)
 	return true
 }
 
-// bestVoter returns the voter to transfer leadership to, or nil if there is none. Among the voters that are responding
-// and able to campaign, it picks the longest log and then the highest priority. If only is not zero, no other voter is
-// considered.
+// bestVoter returns the voter to transfer leadership to, or nil if there is none. Among the possible targets, it picks the one
+// that has stored the most, and then the highest priority. If only is not zero, no other voter is considered.
 func (r *Raft) bestVoter(only ReplicaID) *progress.Progress {
+	c := r.latestConfiguration()
 	var best *progress.Progress
-	for _, id := range r.latestConfiguration().Voters {
-		p := r.peer(id)
-		if id == r.cfg.ID || (only != 0 && id != only) || r.quiet(p) || p.Unfit || p.Lost || p.State == progress.Snapshot {
+	for _, id := range c.Voters {
+		if (only != 0 && id != only) || !r.possibleTarget(id) {
 			continue
 		}
-		if best == nil || p.Match > best.Match ||
-			(p.Match == best.Match && r.latestConfiguration().Member(id).Priority > r.latestConfiguration().Member(best.ID).Priority) {
+
+		p := r.peer(id)
+		switch {
+		case best == nil || p.Match > best.Match:
+			best = p
+		case p.Match == best.Match && c.Member(id).Priority > c.Member(best.ID).Priority:
 			best = p
 		}
 	}
 	return best
 }
 
-// sendTimeoutNow asks the target to campaign, if it has the whole log.
+// possibleTarget reports whether the voter id has a chance to take over before a transfer is aborted. It must have responded
+// within an election timeout, must not have declined, and must neither have a wiped disk nor be receiving a snapshot.
+func (r *Raft) possibleTarget(id ReplicaID) bool {
+	if id == r.cfg.ID {
+		return false
+	}
+	h := r.healthOf(id)
+	return !h.quiet && !h.declines && !h.wiped && !h.receivesSnapshot
+}
+
+// sendTimeoutNow asks the target to campaign, if it has stored the whole log. Until it has, each of its acknowledgements leads
+// here again.
 func (r *Raft) sendTimeoutNow(out *Ready) {
-	h := &r.transfer
-	if r.role != RoleLeader || r.peer(h.target).Match != r.log.lastIndex() {
-		return
+	t := &r.transfer
+	if r.role != RoleLeader {
+		return // the transfer only waits for its outcome
 	}
-	h.asked, h.askedTicks = true, 0
-	// The message may arrive at any time from now on, and the target may then win an election even though the followers
-	// are in contact with this leader.
+	if r.peer(t.target).Match != r.log.lastIndex() {
+		return // voters with a longer log would reject the target, after its new term has deposed this leader
+	}
+
+	// A lease rests on the followers' promise to ignore candidates for an election timeout, and the target is exempt from it.
+	// The message may arrive at any time from now on, even after the transfer is aborted. The target could then be elected
+	// and commit a write, which a read from this leader's lease would miss.
 	r.lead.leaseVoid = true
-	r.message(out, KindTimeoutNow, h.target, false).TimeoutNow.Last = r.log.last()
+
+	t.timeoutNowSent = true
+	t.timeoutNowTicks = 0
+	r.message(out, KindTimeoutNow, t.target, false).TimeoutNow.Last = r.log.last()
 }
 
-// tickTransfer repeats the request to the target, and aborts the transfer after
-// ElectionTicks.
-func (r *Raft) tickTransfer(n uint32, out *Ready) {
-	h := &r.transfer
-	if r.role == RoleLeader {
-		r.lead.preferredTicks = saturatingAdd(r.lead.preferredTicks, n)
-	}
-	if !h.active() {
-		return
-	}
-	h.elapsedTicks = saturatingAdd(h.elapsedTicks, n)
-	h.askedTicks = saturatingAdd(h.askedTicks, n)
-	switch {
-	case h.elapsedTicks >= r.failureTicks():
-		r.abortTransfer(out)
-	case h.asked && h.askedTicks >= r.cfg.HeartbeatTicks:
-		r.sendTimeoutNow(out)
-	}
-}
+// The target's side.
 
-// abortTransfer aborts the transfer. The leader remains leader unless it has resigned or was removed. It reports
-// EventTransferAborted. A replica that is no longer the leader cannot know whether the target won, so it reports the
-// event only if the host requested the transfer.
-func (r *Raft) abortTransfer(out *Ready) {
-	h := r.transfer
-	r.transfer = transfer{}
-	if r.role == RoleLeader || h.tagged {
-		out.Events = append(out.Events, Event{EventTransferAborted, h.target})
-	}
-	if r.role == RoleLeader && h.stepsDown() {
-		r.becomeFollower(out)
-	}
-	switch {
-	case !h.tagged:
-	case h.cause == transferResigned:
-		out.Done = append(out.Done, Done{h.tag, r.leader})
-	default:
-		r.refuse(out, h.tag, RefusedTransferAborted)
-	}
-	if r.role == RoleLeader {
-		r.lead.preferredTicks = 0
-	}
-}
-
-// endTransfer answers the caller that asked for the transfer, if any, now that the leader
-// is known.
-func (r *Raft) endTransfer(leader ReplicaID, out *Ready) {
-	h := r.transfer
-	r.transfer = transfer{}
-	switch {
-	case !h.tagged:
-	case leader == h.target || h.cause == transferResigned:
-		out.Done = append(out.Done, Done{h.tag, leader})
-	default:
-		r.refuse(out, h.tag, RefusedLeadershipLost)
-	}
-}
-
-// handleTimeoutNow campaigns at once, at the leader's request.
+// handleTimeoutNow campaigns at once at the leader's request, without a pre-vote.
 func (r *Raft) handleTimeoutNow(m *Message, out *Ready) {
 	if m.Term < r.term {
-		return // the transfer is over; its leader knows of the newer term, or will
+		// The request is from an earlier leader. Obeying it would depose the present one, and break that leader's lease.
+		return
 	}
+
 	r.followLeader(m.From, out)
 	switch {
 	case !r.mayTakeOver():
+		// Declining spares the leader the wait for its timeout.
 		r.message(out, KindAppendEntriesResponse, m.From, false).AppendEntriesResponse.Unfit = true
-	case r.log.matches(m.TimeoutNow.Last):
+	case !r.log.matches(m.TimeoutNow.Last):
+		// This log does not hold the leader's last entry, so the campaign might only depose the leader.
+	default:
 		r.becomeCandidate(true, out)
 	}
 }
 
-// mayTakeOver reports whether this replica could win an election in the time that a leader
-// allows for a transfer. With a slow disk it would campaign only after the leader has given
-// up the transfer, and would depose that leader although its own log is out of date by
-// then.
+// mayTakeOver reports whether this replica could win an election in the time that a leader allows for a transfer. It must be
+// allowed to campaign, and must not have lost entries to corruption. Its disk must be fast enough for two writes in that time:
+// its own vote, and then a voter's. Otherwise its requests would arrive after the leader has aborted the transfer and appended
+// more entries, and would depose that leader without electing this replica.
 func (r *Raft) mayTakeOver() bool {
 	if !r.cfg.takesOverWithPatience() {
 		return r.mayCampaign() && !r.diskSlow()
 	}
-	return r.mayCampaign() && r.missing == (EntryID{}) && r.diskPace() <= r.failureTicks()/2
+	return r.mayCampaign() && r.missing == (EntryID{}) && r.writeLatency() <= r.failureTicks()/2
 }
 
-// targetUnfit ends a transfer to a voter that cannot take over. A leader that must step
-// down, or whose disk has stalled, tries the next best voter, in the time that is left.
-func (r *Raft) targetUnfit(out *Ready) {
-	h := &r.transfer
-	if best := r.bestVoter(0); (h.stepsDown() || h.cause == transferStalled) && best != nil {
-		out.Events = append(out.Events, Event{EventTransferAborted, h.target})
-		if h.cause != transferResigned {
-			out.Events = append(out.Events, Event{EventTransfer, best.ID})
-		}
-		h.target, h.asked = best.ID, false
+// Ending a transfer.
+
+// tickTransfer aborts a transfer whose time is up. Until then it repeats the TimeoutNow after each heartbeat interval, because
+// the network may drop it.
+func (r *Raft) tickTransfer(n uint32, out *Ready) {
+	t := &r.transfer
+	if !t.active() {
+		return
+	}
+
+	t.elapsedTicks = saturatingAdd(t.elapsedTicks, n)
+	t.timeoutNowTicks = saturatingAdd(t.timeoutNowTicks, n)
+	switch {
+	case t.elapsedTicks >= r.failureTicks():
+		r.abortTransfer(out)
+	case t.timeoutNowSent && t.timeoutNowTicks >= r.cfg.HeartbeatTicks:
 		r.sendTimeoutNow(out)
+	}
+}
+
+// abandonTarget is called on the leader when the target has declined, or its disk has proved wiped. Either fact keeps bestVoter
+// from choosing it again. A leader that needs any successor tries the next best voter, in the time that is left.
+func (r *Raft) abandonTarget(out *Ready) {
+	t := &r.transfer
+	needsSuccessor := t.stepsDown() || t.cause == transferStalled
+	next := r.bestVoter(0)
+	if !needsSuccessor || next == nil {
+		r.abortTransfer(out)
 		return
 	}
-	r.abortTransfer(out)
-}
 
-// stepsDown reports whether the leader steps down even if no voter takes over.
-func (h *transfer) stepsDown() bool {
-	return h.cause == transferResigned || h.cause == transferRemoved
-}
-
-// tickDisk detects a stalled disk. A leader then transfers leadership, because it cannot make its own log durable. If
-// no other voter can take over, or their disks are no better, it remains leader, since it can still serve reads.
-func (r *Raft) tickDisk(n uint32, wasStalled bool, out *Ready) {
-	if !r.diskBehind() {
-		r.stalledTicks, r.sharedTicks = 0, 0
-		return
+	out.Events = append(out.Events, Event{EventTransferAborted, t.target})
+	if t.cause != transferResigned { // as in beginTransfer, only an automatic transfer is announced
+		out.Events = append(out.Events, Event{EventTransfer, next.ID})
 	}
-	n = saturatingAdd(r.stalledTicks, n) - r.stalledTicks
-	r.stalledTicks, r.sharedTicks = r.stalledTicks+n, r.sharedTicks+n-min(n, r.outpacedTicks())
-	r.reportStall(wasStalled, out)
-	if r.diskStalledAlone() && r.role == RoleLeader && !r.transfer.active() {
-		r.beginTransfer(transferStalled, 0, out)
-	}
+	t.target = next.ID
+	t.timeoutNowSent = false
+	r.sendTimeoutNow(out)
 }
 
-func (r *Raft) reportStall(before bool, out *Ready) {
-	if r.diskStalled() && !before {
-		out.Events = append(out.Events, Event{EventDiskStalled, r.cfg.ID})
+// abortTransfer gives up the transfer without knowing of a new leader, and answers its caller, if any.
+func (r *Raft) abortTransfer(out *Ready) {
+	t := r.transfer
+	r.transfer = transfer{}
+
+	// A replica that no longer leads cannot know whether the target has won, so it reports a failure only to a waiting host.
+	if r.role == RoleLeader || t.tagged {
+		out.Events = append(out.Events, Event{EventTransferAborted, t.target})
 	}
-}
-
-// outpacedTicks returns for how much longer another voter's disk is known to do better than this leader's: it is
-// ahead, and has either the whole log or recent progress. A replica that does not lead cannot compare, and assumes so.
-func (r *Raft) outpacedTicks() (ticks uint32) {
-	if r.role != RoleLeader || !r.cfg.comparesPeerDisks() {
-		return ^uint32(0)
+	if r.role == RoleLeader && t.stepsDown() {
+		r.becomeFollower(out)
 	}
-	for _, id := range r.latestConfiguration().Voters {
-		switch p := r.peer(id); {
-		case p.Match <= r.log.persistedIndex:
-		case p.Match == r.log.lastIndex():
-			return ^uint32(0)
-		default:
-			until := p.MatchSince + uint64(r.cfg.ElectionTicks/2)
-			ticks = max(ticks, uint32(until-min(until, r.lead.ticks)))
-		}
+
+	switch {
+	case !t.tagged:
+	case t.cause == transferResigned:
+		// This replica does not lead, which is all that a resignation promises.
+		out.Done = append(out.Done, Done{t.tag, r.leader})
+	default:
+		r.refuse(out, t.tag, RefusedTransferAborted)
 	}
-	return ticks
-}
 
-// A voter that has the whole log has nothing to write, so its disk may have stalled too without a sign. Halfway to a
-// stall, the leader therefore appends a no-op. A voter that does not store it no longer counts as doing better.
-
-// unprovenTicks returns for how long this leader's disk has made no progress while some voter had the whole log. ok is
-// false if there is no such voter, or if a no-op could not change the leader's verdict.
-func (r *Raft) unprovenTicks() (ticks uint32, ok bool) {
-	if r.log.persistedIndex == r.log.lastIndex() || !r.cfg.testsIdleDisks() || r.diskStalledAlone() || r.transfer.active() {
-		return 0, false
-	}
-	for _, id := range r.latestConfiguration().Voters {
-		if p := r.peer(id); p.Match == r.log.lastIndex() {
-			ticks = max(ticks, uint32(min(r.lead.ticks-p.MatchSince, uint64(r.stalledTicks))))
-			ok = true
-		}
-	}
-	return ticks, ok
-}
-
-// unprovenTicksMax is rounded up, so that a second no-op is not due before the verdict.
-func (r *Raft) unprovenTicksMax() uint32 { return (r.stallTicks() + 1) / 2 }
-
-// probeDisks appends the no-op when it is due.
-func (r *Raft) probeDisks(out *Ready) {
-	if ticks, ok := r.unprovenTicks(); ok && ticks >= r.unprovenTicksMax() {
-		r.appendAfter(r.log.lastIndex(), out)
-	}
-}
-
-// diskMoved records that a write became durable and how long it took. Earlier measurements decay by a quarter each
-// time. A stall counts as one election timeout, however long it was: enough to keep this replica from taking over for a
-// while, but not enough to delay the detection of the next stall.
-func (r *Raft) diskMoved() {
-	before, took := r.diskPace(), r.stalledTicks
-	if took >= r.stallTicks() {
-		took = min(took, r.cfg.ElectionTicks)
-	}
-	r.diskTicks, r.diskMeasured = max(before-(before+3)/4, took), r.ticks
-	r.diskWrites = min(r.diskWrites+1, stallWrites)
-	r.stalledTicks, r.sharedTicks = 0, 0
-}
-
-// noteCovered is called before a durable snapshot replaces the log up to an index. If that overtakes the log's own writes,
-// the disk has made progress, although it does not tell how long a write takes.
-func (r *Raft) noteCovered(to Index) {
-	if to > r.log.persistedIndex && r.cfg.snapshotEndsStall() {
-		r.stalledTicks = 0
-		r.sharedTicks = 0
-	}
-}
-
-// diskPaceTimeouts is the number of election timeouts without a write after which diskPace
-// is halved: one slow write must not count forever.
-const diskPaceTimeouts = 20
-
-// diskPace estimates how long a write takes on this replica's disk, in ticks.
-func (r *Raft) diskPace() uint32 {
-	if r.diskTicks == 0 {
-		return 0
-	}
-	return r.diskTicks >> min((r.ticks-r.diskMeasured)/(diskPaceTimeouts*uint64(r.cfg.ElectionTicks)), 31)
-}
-
-// diskSlow reports whether two writes, a candidate's vote and then a voter's, may take
-// longer than an election timeout.
-func (r *Raft) diskSlow() bool { return r.diskPace() > r.cfg.ElectionTicks/2 }
-
-// diskBehind reports whether anything is waiting to become durable.
-func (r *Raft) diskBehind() bool {
-	return r.durableTerm != r.term || r.durableVote != r.vote || r.log.persistedIndex != r.log.lastIndex()
-}
-
-// A disk counts as stalled when nothing has become durable for stallFactor times its usual write latency. The threshold
-// is at least stallTicksMin and one election timeout, and at most stallTimeouts election timeouts. The usual latency is
-// known after stallWrites writes. A disk that is slow but makes progress is no reason to give up or avoid leadership,
-// because the other replicas can commit without it.
-const (
-	stallFactor   = 8
-	stallTicksMin = 30
-	stallTimeouts = 10
-	stallWrites   = 8
-)
-
-// stallTicks returns after how many ticks without progress this replica's disk is stalled.
-func (r *Raft) stallTicks() uint32 {
-	if r.diskWrites < stallWrites {
-		return r.stallTicksMax()
-	}
-	return min(max(stallFactor*(r.diskPace()+1), stallTicksMin, r.cfg.ElectionTicks)+r.patience, r.stallTicksMax())
-}
-
-// stallTicksMax returns the upper bound on stallTicks.
-func (r *Raft) stallTicksMax() uint32 { return stallTimeouts * r.cfg.ElectionTicks }
-
-// diskStalledAlone reports whether this replica's disk has stalled while others may have worked.
-func (r *Raft) diskStalledAlone() bool { return r.stalledTicks-r.sharedTicks >= r.stallTicks() }
-
-// diskStalled also covers a stall that all disks share. Proposals wait for that as long as a stall can go undetected.
-func (r *Raft) diskStalled() bool { return r.diskStalledAlone() || r.stalledTicks >= r.stallTicksMax() }
-
-func (r *Raft) preferredAfter() uint32 {
-	return preferredTimeouts * 2 * r.cfg.ElectionTicks << min(r.preference.attempts, preferredDoublings)
-}
-
-// tickPreferred transfers leadership to a voter of higher priority that has everything
-// committed (under load no follower ever has the whole log). The leader first waits for a
-// while, so that leadership does not move back and forth.
-func (r *Raft) tickPreferred(out *Ready) {
-	if best := r.preferred(); best != 0 && !r.transfer.active() {
+	if r.role == RoleLeader {
+		// Proposals have just been refused in vain, so no transfer by priority may follow at once.
 		r.lead.preferredTicks = 0
-		if best != r.preference.target {
-			r.preference = preference{target: best}
-		}
-		r.preference.attempts++
-		r.beginTransfer(transferPreferred, best, out)
 	}
 }
 
-// preferred returns the voter that leadership should be transferred to now, or zero. A
-// voter that has restarted must first write something: until then it does not know how slow
-// its disk is.
-func (r *Raft) preferred() (best ReplicaID) {
-	c := r.latestConfiguration()
-	if len(c.Members) == 0 || r.lead.preferredTicks < r.preferredAfter() {
-		return 0
+// endTransfer ends the transfer because the next leader is known, and answers its caller, if any. A resignation has succeeded
+// whichever replica leads, and a requested transfer only if the target does.
+func (r *Raft) endTransfer(leader ReplicaID, out *Ready) {
+	t := r.transfer
+	r.transfer = transfer{}
+	switch {
+	case !t.tagged:
+	case leader == t.target || t.cause == transferResigned:
+		out.Done = append(out.Done, Done{t.tag, leader})
+	default:
+		r.refuse(out, t.tag, RefusedLeadershipLost)
 	}
-	own := c.Member(r.cfg.ID).Priority
-	for _, id := range c.Voters {
-		p, priority := r.peer(id), c.Member(id).Priority
-		if priority > own && !r.quiet(p) && !p.Unfit && p.Match >= r.log.commitIndex && p.Match > p.BootLast {
-			best, own = id, priority
-		}
-	}
-	return best
 }

@@ -601,7 +601,7 @@ func TestTransferAskedForGoesBeforeAPreference(t *testing.T) {
 func TestPreferenceIsForgottenInTime(t *testing.T) {
 	r := newTestCluster(t, 3).replicas[1]
 	r.leader, r.preference = 2, preference{target: 2, attempts: 2}
-	r.tickPreference(r.preferredAfter() - 1)
+	r.tickPreference(r.preferredWaitTicks() - 1)
 	if r.preference.attempts != 2 {
 		t.Error("forgotten too early")
 	}

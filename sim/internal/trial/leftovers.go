@@ -22,11 +22,11 @@ var exemptions = []exemption{
 	{"they are memory that awaits its reuse", `Replica.in Replica.out Replica.chunk Replica.answer Replica.freeWrites
 		Replica.freeTasks ring.items ring.head reads.slots reads.free`},
 	{"they count from the start", `Replica.submitted Replica.completed reads.ticks Raft.ticks Raft.readCounter Raft.voteRounds
-		Raft.diskWrites raftLog.baseBytes logEnd.bytes`},
+		diskMonitor.writes raftLog.baseBytes logEnd.bytes`},
 	{"they describe the start", "Replica.dropped Replica.droppedEntries Replica.persistence Replica.confirmed"},
 	{"they are timers that always run, with their random numbers", `Raft.clock Raft.electionElapsed Raft.electionTimeout
 		Raft.contactTicks Raft.jitter Raft.jitterUsed Config.Jitter`},
-	{"they are measurements", "Raft.diskTicks Raft.diskMeasured Raft.applyRounds"},
+	{"they are measurements", "diskMonitor.latencyTicks diskMonitor.measuredAt Raft.applyRounds"},
 	{"a replica waits for its members or for lost entries only after a start", "Raft.waitReported"},
 	{"failed transfers are remembered until one lasts", "Raft.preference"},
 	{"a restarted replica has not heard of the leader", "Replica.leader Raft.leader"},

@@ -1,0 +1,215 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/quorum"
+)
+
+// The health of peers.
+//
+// Several decisions of a leader ask whether it can rely on a peer. That the peer responds is not always enough: a voter whose
+// disk hangs still answers heartbeats. This file turns what the leader knows of a peer into one set of facts, peerHealth, and
+// each decision names the facts that it needs.
+//
+// The invariant is that these decisions affect only liveness. They say whether a leader stays, to whom it hands over, and when
+// it changes the membership. Commits and reads count real acknowledgements, and never consult a peerHealth.
+//
+// # Which decision uses which fact
+//
+//	decision                         made by              a voter counts if it is, or has
+//	keep leading (CheckQuorum)       hasActiveQuorum      active
+//	begin a membership change        mayBeginChange       active, not missing, not stalled; heard too, if a voter is missing
+//	continue a planned change        mayContinuePlan      active, not missing, not stalled, heard
+//	both: rely on no blocked voter   blocked.go           active, not missing, not stalled, not blocked; heard too, for a plan
+//	replace it without waiting       joining.go           not active
+//	transfer leadership to it        transfer.go          not quiet, not declines, not wiped, not receivesSnapshot
+//	transfer to it by priority       priority.go          the same, and hasCommitted, wroteSinceRestart
+//	yield: could this leader commit  stuck.go             hasNextEntry; or active, not declines, and a snapshot if it needs one
+//	yield: could the others commit   stuck.go             not wiped, and: hasNextEntry and a working disk; or not active; or
+//	                                                      not missing and without the snapshot that it needs
+//
+// The rows differ because their mistakes cost differently. A leader that steps down in error interrupts every client, so
+// CheckQuorum gives a peer every benefit of the doubt. A configuration without a working quorum can stop the cluster until a
+// replica returns, so a change gives almost none.
+//
+// # Example
+//
+// The election timeout is 30 ticks, and replica 1 leads the voters {1, 2, 3}. Voter 2 is healthy. The disk of voter 3 has hung
+// at index 10, and the commit index is 15. Once voter 3 has noticed that, its responses say Unfit. It is then active and
+// declines, and if it has stored nothing for 30 ticks, it is also stalled. So it counts for CheckQuorum, and the leader would
+// still serve reads if voter 2 failed. But it is no target for a transfer, and the removal of voter 2 is refused, because the
+// voters {1, 3} could commit nothing.
+
+// peerHealth is what a leader knows about one member at one moment. It is computed on demand and never stored. The leader
+// itself is always active and heard, and has none of the facts that a peer reports.
+type peerHealth struct {
+	// Contact. The two timeouts cannot be one. A host under load adds patience so that a late response does not depose the
+	// leader, but that is no reason to choose the late peer as a successor.
+
+	// active means that the peer is not wiped, and has responded within an election timeout plus the patience. A new leader
+	// starts that timer at its election, so at first it assumes that every peer is active.
+	active bool
+	// quiet means that the peer has not responded for an election timeout, whatever the patience.
+	quiet bool
+	// heard means that the peer has responded to this leader at least once, so active is no mere assumption.
+	heard bool
+
+	// What the peer has reported, or the leader has proved.
+
+	// wiped means that the peer's disk was wiped or rolled back (Progress.Lost). The peer never votes or stores entries again.
+	wiped bool
+	// missing means that corruption has cost the peer entries that it had acknowledged. Until it has them again, it counts
+	// for no commit, and may be unable to vote.
+	missing bool
+	// declines means that the peer's latest response says Unfit: it cannot take over leadership. A stalled disk is one reason.
+	declines bool
+	// blocked means that the peer has said that it may soon stop taking entries, for example because its disk is full.
+	blocked bool
+
+	// The peer's durable log.
+
+	// stalled means that the peer has stopped storing entries; see PeerStuck.
+	stalled bool
+	// hasCommitted means that the peer has stored all committed entries, and hasWholeLog that it has stored all entries.
+	hasCommitted bool
+	hasWholeLog  bool
+	// hasNextEntry means that the peer has done its part for the next commit; see Raft.hasNextEntry.
+	hasNextEntry bool
+	// wroteSinceRestart means that the peer has stored an entry that was appended after its latest restart. If this leader
+	// has seen no restart, any entry will do.
+	wroteSinceRestart bool
+	// receivesSnapshot means that the leader is sending the peer a snapshot instead of entries.
+	receivesSnapshot bool
+}
+
+// healthOf returns the facts about id, which must be a member of this leader's latest configuration.
+//
+// It serves the rare decisions. Code that runs for every message or tick calls the function of the one fact that it needs.
+func (r *Raft) healthOf(id ReplicaID) peerHealth {
+	p := r.peer(id)
+	self := id == r.cfg.ID
+	return peerHealth{
+		active: r.active(id),
+		quiet:  !self && r.quiet(p),
+		heard:  self || p.Boot != 0, // every message carries a boot number, and those start at 1
+
+		wiped:    p.Lost,
+		missing:  p.Missing,
+		declines: p.Unfit,
+		blocked:  p.Blocked,
+
+		stalled:           r.PeerStuck(id),
+		hasCommitted:      p.Match >= r.log.commitIndex,
+		hasWholeLog:       p.Match == r.log.lastIndex(),
+		hasNextEntry:      r.hasNextEntry(id),
+		wroteSinceRestart: p.Match > p.BootLast,
+		receivesSnapshot:  p.State == progress.Snapshot,
+	}
+}
+
+// responds reports whether the peer is active and, if mustBeHeard is set, has proved it with a response.
+func (h peerHealth) responds(mustBeHeard bool) bool { return h.active && (h.heard || !mustBeHeard) }
+
+// active returns the fact peerHealth.active.
+func (r *Raft) active(id ReplicaID) bool {
+	if id == r.cfg.ID {
+		return true
+	}
+	p := r.peer(id)
+	return !p.Lost && p.QuietTicks < r.failureTicks()
+}
+
+// quiet returns the fact peerHealth.quiet. Replication also uses it, to spend no snapshot or read from storage on a peer that
+// may be down.
+func (r *Raft) quiet(p *progress.Progress) bool { return p.QuietTicks >= r.cfg.ElectionTicks }
+
+// hasNextEntry reports whether a peer that is not missing entries has stored the next entry that this leader can commit. That
+// is the first entry that is both uncommitted and of the leader's own term (dissertation §3.6.2). An entry of an earlier term
+// would prove nothing, because the peer may have stored it long before its disk hung.
+func (r *Raft) hasNextEntry(id ReplicaID) bool {
+	return Index(r.matchOf(id)) >= r.nextToCommit() // matchOf is zero while the peer is missing entries
+}
+
+// nextToCommit returns the index of the next entry that this leader can commit. The log may not have that entry yet.
+func (r *Raft) nextToCommit() Index { return max(r.log.commitIndex+1, r.lead.termStart) }
+
+// PeerStuck reports whether this replica leads, and a present or planned voter has stopped storing entries, as it does on a
+// full or hung disk. Such a peer may still answer heartbeats. It says that it is unfit, lacks committed entries, and has
+// stored none for an election timeout.
+func (r *Raft) PeerStuck(id ReplicaID) bool {
+	c := r.latestConfiguration()
+	if r.role != RoleLeader {
+		return false
+	}
+	if !c.Votes(id) && !c.Promotes(id) {
+		return false // any other learner always says Unfit, because it may not campaign
+	}
+
+	// A blocked learner that is to replace a voter uses Unfit for another purpose, and leaves it clear if its disk is full
+	// (see saysUnfit in joining.go). Blocked stands in for it.
+	p := r.peer(id)
+	blockedReplacement := p.Blocked && c.Promotes(id) && r.plansReplacement()
+	reportsTrouble := p.Unfit || blockedReplacement
+
+	// The report alone is not enough: a peer whose disk is only slow says Unfit too, but its Match keeps rising.
+	lacksCommitted := p.Match < r.log.commitIndex
+	storesNothing := r.lead.ticks-p.MatchSince >= uint64(r.cfg.ElectionTicks)
+	return reportsTrouble && lacksCommitted && storesNothing
+}
+
+// isQuorum reports whether the voters that count are a majority, in both halves if the configuration is joint.
+func isQuorum(voters quorum.Joint, counts func(ReplicaID) bool) bool {
+	outcome := voters.Tally(func(id ReplicaID) quorum.Ballot {
+		if counts(id) {
+			return quorum.BallotYes
+		}
+		return quorum.BallotNo
+	})
+	return outcome == quorum.Won
+}
+
+// hasActiveQuorum reports whether this leader passes CheckQuorum (dissertation §6.2).
+func (r *Raft) hasActiveQuorum() bool { return isQuorum(r.voters(), r.active) }
+
+// mayBeginChange reports whether this leader may append next, the first configuration of a change that the host requests. A
+// peer need not be heard, or a change just after an election could be refused only because one response is still in flight.
+func (r *Raft) mayBeginChange(next *Configuration) bool { return r.hasWorkingQuorum(next, false) }
+
+// mayContinuePlan reports whether this leader may append next, the configuration that promotes the learners of an accepted
+// change. Only a peer that is heard counts. The previous leader may have held this step back because a voter is down, and a
+// new leader would otherwise take it at once, on the assumption that every peer is active.
+func (r *Raft) mayContinuePlan(next *Configuration) bool {
+	return r.hasWorkingQuorum(next, r.cfg.plansAwaitResponses())
+}
+
+// hasWorkingQuorum reports whether a quorum of next responds and is able to commit. A configuration takes effect as soon as it
+// is appended. Without such a quorum the leader could commit nothing more, and no replica that has the entry could be elected.
+func (r *Raft) hasWorkingQuorum(next *Configuration, mustBeHeard bool) bool {
+	if r.reliesMoreOnBlocked(next, mustBeHeard) {
+		// Blocked voters can still commit, so they have a weaker rule of their own; see blocked.go.
+		return false
+	}
+
+	// A leader that has wrongly assumed a peer active normally fails CheckQuorum soon. But a voter with missing entries counts
+	// for CheckQuorum and for no commit, so it could keep that leader in place with nothing committing.
+	hasMissingVoter := slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && next.Votes(p.ID) })
+	if hasMissingVoter && r.cfg.changesNeedProvenQuorum() {
+		mustBeHeard = true
+	}
+
+	return isQuorum(next.Joint(), func(id ReplicaID) bool {
+		h := r.healthOf(id)
+		switch {
+		case h.missing:
+			// If this leader failed during the repair, the voter might be unable to elect another.
+			return false
+		case h.stalled && r.cfg.changesNeedProvenQuorum():
+			// The voter responds, but would not store the configuration.
+			return false
+		default:
+			return h.responds(mustBeHeard)
+		}
+	})
+}
