@@ -18,9 +18,9 @@ import (
 // The store's revision begins at 0. A command that changes any keys makes the next revision, and returns it in its reply. Each
 // key that it leaves written has that revision as its version, so a key never regains a version that it has lost.
 //
-// A reply shows a revision if it contains it, as its own or as a key's version. An observation is a key that a reply shows with
-// a certain version. A hole is a revision, up to the greatest that is shown, which no known command reports as its own. An
-// operation of unknown outcome must have made it.
+// An observation is a key and the version that a reply proves it to have had, as with a read or a successful comparison. A reply
+// shows the revision that its command made, and the versions that it observed. A hole is a revision, up to the greatest that is
+// shown, which no known command reports as its own. An operation of unknown outcome must have made it.
 //
 // # Rules
 //
@@ -53,7 +53,7 @@ import (
 //
 // Revisions 2 and 3 are holes, and D has made 1 (rule 1). Only B can write what E saw, so it is the sole candidate of 3 (rule 3)
 // and no candidate of 2 (rule 5). F was called after E had shown 3, so y outlived 2 and 3, and C made neither (rule 4). That
-// leaves A for 2, and the search tries only the writes D, A, B.
+// leaves A for 2, so the first three writes can only be D, A and B, in this order.
 //
 // # Keys that expire
 //
@@ -63,12 +63,13 @@ import (
 //
 // Rule 4 also assumes that a command which names an outliving key would have changed it. But a range deletion, and a deletion
 // or expire in a transaction, pass over an expired key and may change others. Let y above have the deadline 10, and let an
-// unanswered transaction at log time 20 delete y and put z. It could make revision 2 and spare y, although rule 4 excludes it. But
-// F comes later and sees y, so its log time is below 10. In general, a key that a later operation sees has not expired for an
-// earlier one, unless log time decreases between them. In the store, it never does.
+// unanswered transaction at log time 20 delete y and put z. It could make revision 2 and spare y, although rule 4 excludes it.
+// But F comes later and sees y, so F has a log time below 10. In general, a key that a later operation sees has not expired for
+// an earlier one, unless log time decreases between them. In the real store, log time never decreases.
 //
-// The model accepts an order in which it does. If only such an order explains a history, as with that stale read F,
-// the verdict can be Illegal with the pruner and Ok without it. In all other cases, two searches that finish have one verdict.
+// The model does not check that, however. If a history is explained only by an order in which log time decreases, as with that
+// stale read F, the verdict can be Illegal with the pruner and Ok without it. For every other history, the pruner changes only
+// the cost of the search.
 
 // pruner holds what the known replies of a history say about the order of its operations. It does not change during the search.
 // It assumes that the history has all operations of the store, and that the model counts every revision.
