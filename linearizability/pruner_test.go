@@ -214,3 +214,19 @@ func TestPrunerRejectsStaleReadOfExpiredKey(t *testing.T) {
 		}
 	}
 }
+
+// An unanswered transaction makes revision 2 and names y, which outlives that revision, because its expire is skipped.
+func TestPrunerAllowsSkippedExpire(t *testing.T) {
+	x, y := []byte("x"), []byte("y")
+	writes := []kv.TxnWrite{{Op: kv.OpPut, Key: x}, {Op: kv.OpExpire, Key: y, TTL: 5, When: kv.ExpireIfAny}}
+	h := sequentialHistory(
+		sequentialOp{1, kv.Command{Op: kv.OpPut, Key: y}, &kv.Reply{Status: kv.StatusOK, Version: 1}},
+		sequentialOp{2, kv.Command{Op: kv.OpTxn, Writes: writes}, nil},
+		sequentialOp{2, kv.Command{Op: kv.OpGet, Key: x}, &kv.Reply{Status: kv.StatusOK, Version: 2}},
+		sequentialOp{2, kv.Command{Op: kv.OpGet, Key: y}, &kv.Reply{Status: kv.StatusOK, Version: 1}},
+	)
+
+	if v := whole(t, KV{}, h).Verdict; v != Ok {
+		t.Errorf("the verdict is %s", v)
+	}
+}
