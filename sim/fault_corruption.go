@@ -11,139 +11,224 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// Corruption of durable data hits a replica that is down, and shows when it restarts:
+// This file injects corruption of durable data. It strikes a replica that is down, and shows when that replica restarts:
 //
-//	disk-sector   One sector is zeroed, overwritten, or has a bit flipped. Every storage must detect
-//	              that; package wal rebuilds the sector, or does without it.
+//	disk-sector   One sector is zeroed, overwritten, or has a bit flipped.
 //	disk-sectors  Several consecutive sectors of the log are corrupt.
 //	disk-tail     The log is corrupt from some point on.
 //
 // The last two may instead remove or truncate a whole file, as fsck does.
 //
-// The damage is limited: the peers must still have what is lost, and a leader must still be electable (see
-// check.MayStall). Damage beyond that is replaced by a single sector, unless Scenario.Beyond is set. The cluster may
-// then stall permanently, but must not give wrong answers.
+// Arbitrary corruption can stop any cluster, and a run that then fails has found no bug. So the injector keeps this
+// invariant: after a corruption, a correct log can still open and tell what it has lost, and a leader can still be elected
+// once all replicas are up. Scenario.Beyond lifts the second condition. The cluster may then stall permanently, but must
+// not give wrong answers.
 //
-// The last two kinds spare the final frames of a log if the storage cannot know that they were durable. Package wal
-// documents and tests how many bytes that is; after a clean shutdown there are none.
+// The injector therefore corrupts a copy of the files first. A corruptionOracle opens the log on that copy, checks it, and
+// names the effect. The injector only acts on that finding:
+//
+//	the oracle finds        which means                                      the injector
+//	a violation             the log has broken a rule                        fails the run
+//	DamageIntolerable       no log could open, or notice the loss            withholds the corruption
+//	DamageHarmless          the log recovers the same state                  injects it
+//	DamageLosesUnsynced     only writes that were never synced are gone      injects it, and updates the shadow
+//	DamageLosesEntries      durable entries are gone, and reported missing   the same, if a leader can still be elected
+//
+// The shadow is a replica.Memory that receives the same writes as the log. Each start of the replica is compared with it, so
+// it must lose whatever the log may lose. A corruption that is withheld is replaced by one of a single sector.
+//
+// For example, the logs of three voters end at entry 9. A corruption leaves replica 1 with the entries up to 5, and it reports
+// those up to 9 as missing. It cannot campaign until it has them again, but replicas 2 and 3 can, so that is injected. If
+// both of them were missing entry 9 already, no replica could be elected any more, and the corruption would be withheld.
 
-// damage stops a replica's process and corrupts its disk.
-func (m *rareFaults) damage(v int, kind FaultKind) {
+// corrupt stops the process of the replica at position v, corrupts its disk, and schedules its restart. kind is one of the
+// three faults above.
+func (m *rareFaults) corrupt(v int, kind FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
-	if h.replica == nil || h.disk.log == nil || h.disk.log.Files.Room > 0 ||
-		(m.loss.stage != lossOver && v == m.loss.victim) {
+	if !m.mayCorrupt(h) {
 		return
 	}
-	unsynced := h.disk.memory.Clone()
-	if w.source.Chance(w.stream("damage/closed", 0, 0), 1, 4) {
-		h.stop(downOrderly)
-		unsynced = h.disk.memory.Clone() // everything is synced now
-	} else {
-		h.stop(downPower)
-	}
+
+	injector := newCorruptionInjector(h, m.stopForCorruption(h))
 	w.queue.push(w.now+m.duration(), eventStart, uint8(v), h.incarnation)
 	if w.failure != nil {
-		return
+		return // the stop itself has revealed a violation
 	}
-	for _, k := range []FaultKind{kind, FaultDiskSector} {
-		files := h.disk.log.Files.Clone()
-		simdisk.Corrupt(w.source, files, simdisk.Corruption(k-FaultDiskSector), m.victims)
-		if m.acceptDamage(h, files, unsynced, k) {
-			w.fault(kind)
-			w.emitFault(v, uint64(kind), 0, 1<<v, 0, show.Replica(uint64(v)+1))
-			return
-		}
+
+	// The single sector follows every other result. After a violation it cannot change the verdict, because only the first
+	// violation counts. It is still part of that run's trace, and so of its hash.
+	result := injector.offer(m.corruptCopy(h, kind), kind)
+	if result != corruptionInjected {
+		result = injector.offer(m.corruptCopy(h, FaultDiskSector), FaultDiskSector)
+	}
+
+	// The fault counts under the kind that was drawn, even if a single sector has replaced it.
+	if result == corruptionInjected {
+		w.fault(kind)
+		w.emitFault(v, uint64(kind), 0, 1<<v, 0, show.Replica(uint64(v)+1))
 	}
 }
 
-// acceptDamage gives h the corrupt files, updates the shadow, and returns true. It returns false if the damage is too much for
-// this run, or if the storage has failed the run by what it makes of it. unsynced is the shadow from before the power loss.
-func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Memory, kind FaultKind) bool {
-	w, t := m.w, h.disk.shadowedStorage
-	before, err := t.memory.Clone().Open()
-	if err != nil {
-		_ = t.fail("no replica can open what was written to the storage: %v", err)
-		return false
-	}
-
-	// Open a copy, because a start repairs the files.
-	damage := simdisk.Damage{Files: files, OneSector: kind == FaultDiskSector, Closed: t.closed, Before: &before.State,
-		Unsynced: unsynced, Exemptions: &w.result.Exemptions}
-	own := t.log.On(files.Clone())
-	found, err := own.Open()
-	effect, err := t.log.JudgeDamage(&damage, &found, err)
-	if err != nil {
-		_ = t.fail("%v", err)
-		return false
-	}
-
-	switch effect {
-	case simdisk.DamageIntolerable:
-		return false
-	case simdisk.DamageHarmless:
-		t.log.Put(files)
-		return true
-	case simdisk.DamageLosesUnsynced:
-		t.log.Put(files)
-		return t.adopt(own, &found) == nil
-	}
-
-	// JudgeDamage has checked that the storage keeps what the damage has spared, so a storage cannot escape from a fault by
-	// discarding more.
-	if !w.scenario.Beyond && !m.survivable(h, &found.State) {
-		w.excuse(exempt.DamageBeyondQuorum)
-		return false
-	}
-	if err := t.adopt(own, &found); err != nil {
-		_ = t.fail("the storage opens, and its snapshot does not: %v", err)
-		return false
-	}
-	t.log.Put(files)
-	h.torn = true
-	if end := simdisk.EndOf(&before.State); spec.UpToDate(end, h.tornEnd) {
-		h.tornEnd = end
+// mayCorrupt reports whether h can be the victim of a corruption now.
+func (m *rareFaults) mayCorrupt(h *host) bool {
+	switch {
+	case h.replica == nil:
+		return false // it is down already, and whatever has stopped it decides when it restarts
+	case h.disk.log == nil:
+		return false // the simulator cannot reach the files of a user's Disk
+	case h.disk.log.Files.Room > 0:
+		return false // its disk is nearly full, and the oracle would judge a start on one that is not
+	case m.loss.stage != lossOver && h.index == m.loss.victim:
+		return false // the driver of disk losses is about to replace its files, or has done so
 	}
 	return true
 }
 
-// survivable reports whether a leader could be elected once all replicas are up, if h had only the given state.
-func (m *rareFaults) survivable(h *host, state *core.State) bool {
-	w := m.w
-	if w.options.ChecksOff {
-		return false // only the checker knows the standings
+// stopForCorruption ends the process of h: one time in four by a clean shutdown, and otherwise by a power loss. It returns a
+// copy of the shadow that tells which writes were not synced when the process ended.
+func (m *rareFaults) stopForCorruption(h *host) (unsynced *replica.Memory) {
+	if m.w.source.Chance(m.w.stream("damage/closed", 0, 0), 1, 4) {
+		h.stop(downOrderly)
+		return h.disk.memory.Clone() // the shutdown has synced the log
 	}
 
+	unsynced = h.disk.memory.Clone() // after the power loss, the writes that survive look like synced ones
+	h.stop(downPower)
+	return unsynced
+}
+
+// corruptCopy returns a copy of the files of h, with a random corruption of that kind.
+func (m *rareFaults) corruptCopy(h *host, kind FaultKind) *vfs.Mem {
+	corruption := simdisk.Sector
+	switch kind {
+	case FaultDiskSectors:
+		corruption = simdisk.Sectors
+	case FaultDiskTail:
+		corruption = simdisk.Tail
+	}
+
+	files := h.disk.log.Files.Clone()
+	simdisk.Corrupt(m.w.source, files, corruption, m.victims)
+	return files
+}
+
+// A corruptionResult says what has become of corrupt files that were offered to a replica's disk.
+type corruptionResult uint8
+
+const (
+	// corruptionInjected means that the disk has the corrupt files, and that the shadow agrees with them.
+	corruptionInjected corruptionResult = iota
+	// corruptionWithheld means that the files would break the injector's invariant. The disk and the shadow are unchanged.
+	corruptionWithheld
+	// corruptionFailedRun means that the log has violated PropertyStorage. The disk and the shadow are unchanged.
+	corruptionFailedRun
+	// corruptionNotShadowed means that the disk has the corrupt files, but the shadow is unchanged, because the log cannot
+	// read the snapshot with which it has opened. The next start of the replica compares the two.
+	corruptionNotShadowed
+)
+
+// A corruptionInjector decides whether the disk of one stopped replica gets corrupt files. It does not judge the log.
+type corruptionInjector struct {
+	victim *host
+	oracle corruptionOracle
+}
+
+// newCorruptionInjector returns the injector for a replica that has just stopped. unsynced is the result of
+// stopForCorruption.
+func newCorruptionInjector(victim *host, unsynced *replica.Memory) *corruptionInjector {
+	return &corruptionInjector{
+		victim: victim,
+		oracle: corruptionOracle{
+			storage:    victim.disk.shadowedStorage,
+			unsynced:   unsynced,
+			exemptions: &victim.w.result.Exemptions,
+		},
+	}
+}
+
+// offer has the oracle judge files, which have a corruption of the given kind, and acts as the table above says.
+func (c *corruptionInjector) offer(files *vfs.Mem, kind FaultKind) corruptionResult {
+	storage := c.victim.disk.shadowedStorage
+	finding, err := c.oracle.judge(files, kind)
+	if err != nil {
+		_ = storage.fail("%v", err)
+		return corruptionFailedRun
+	}
+
+	switch finding.effect {
+	case simdisk.DamageIntolerable:
+		return corruptionWithheld
+	case simdisk.DamageHarmless:
+		storage.log.Put(files)
+		return corruptionInjected
+	case simdisk.DamageLosesUnsynced:
+		return c.injectUnsyncedLoss(files, finding)
+	case simdisk.DamageLosesEntries:
+		return c.maybeInjectDurableLoss(files, finding)
+	}
+	panic("sim: a corruption has an unknown effect")
+}
+
+// injectUnsyncedLoss injects a corruption that destroys only writes that were never synced. The power loss might have
+// destroyed them too, and the replica has acknowledged none of them, so the cluster always survives that.
+func (c *corruptionInjector) injectUnsyncedLoss(files *vfs.Mem, finding *corruptionFinding) corruptionResult {
+	storage := c.victim.disk.shadowedStorage
+	storage.log.Put(files)
+	if err := storage.adopt(finding.reopened, &finding.found); err != nil {
+		return corruptionNotShadowed
+	}
+	return corruptionInjected
+}
+
+// maybeInjectDurableLoss injects a corruption that destroys durable entries, if the cluster can survive that or the
+// scenario has Beyond.
+func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *corruptionFinding) corruptionResult {
+	h, w := c.victim, c.victim.w
+
+	// The extent of the loss is the log's own report. A log cannot escape from the fault by discarding more than is corrupt,
+	// because the oracle has checked that it keeps the entries before the corruption.
+	if !w.scenario.Beyond && !c.leavesElectableReplica(&finding.found.State) {
+		w.excuse(exempt.DamageBeyondQuorum)
+		return corruptionWithheld
+	}
+
+	storage := h.disk.shadowedStorage
+	if err := storage.adopt(finding.reopened, &finding.found); err != nil {
+		_ = storage.fail("the storage opens, and its snapshot does not: %v", err)
+		return corruptionFailedRun
+	}
+	storage.log.Put(files)
+
+	// The monitors must know that this replica may lack entries that it has acknowledged. They also check that a repair
+	// makes up for all that was lost. A second corruption may strike before the first is repaired, when the log is shorter,
+	// so the host keeps the most up-to-date of the ends.
+	h.torn = true
+	if spec.UpToDate(finding.intactEnd, h.tornEnd) {
+		h.tornEnd = finding.intactEnd
+	}
+	return corruptionInjected
+}
+
+// leavesElectableReplica reports whether some replica could still be elected after the faults, if the victim's disk had only
+// the state remaining. It assumes that all links work, and that all replicas that can return are up.
+func (c *corruptionInjector) leavesElectableReplica(remaining *core.State) bool {
+	w := c.victim.w
+	if w.options.ChecksOff {
+		return false // only the checker knows what the other disks hold
+	}
+
+	// A standing says what a replica's disk holds, and whether the replica is up.
 	standings := w.checker.Standings()
 	for i := range standings {
-		o := &w.hosts[i]
-		standings[i].Up = !o.out && !o.lost && !o.retired && i < w.installed
+		h := &w.hosts[i]
+		inService := i < w.installed && !h.retired // it is neither an unused spare nor decommissioned
+		hasItsDisk := !h.out && !h.lost            // a replica whose disk was wiped or rolled back must be removed
+		standings[i].Up = inService && hasItsDisk
 	}
-	standings[h.index].Last = simdisk.EndOf(state)
-	standings[h.index].Missing = state.HardState.Missing
+
+	victim := &standings[c.victim.index]
+	victim.Last = simdisk.EndOf(remaining)
+	victim.Missing = remaining.HardState.Missing
 	return !check.MayStall(standings, check.AllLinks(len(standings)))
-}
-
-// sawWrite implements writeObserver. It fills a disk just as a large snapshot begins to arrive, because the two would
-// hardly ever coincide by chance.
-func (m *rareFaults) sawWrite(h *host, wr *replica.Write) {
-	if wr.ChunkSet && wr.Chunk.Offset == 0 && wr.Chunk.Snapshot.Size >= hugeBytes && !m.stopped &&
-		m.w.scenario.Faults.Has(FaultDiskFull) && m.w.source.Chance(m.victims, 1, 2) {
-		m.fill(h.index)
-	}
-}
-
-// fill makes a disk nearly full for a while. Log writes then wait, and snapshot writes fail.
-func (m *rareFaults) fill(v int) {
-	w := m.w
-	d := &w.hosts[v].disk
-	if d.log == nil || d.log.Files.Room > 0 {
-		return
-	}
-	nanos := m.duration()
-	d.fullUntil = w.now + nanos
-	d.log.Files.Room = d.log.Files.Used() + int64(w.source.ChooseLog(m.victims, 1, 64<<10))
-	w.fault(FaultDiskFull)
-	w.emitLasting(lastingFault{kind: FaultDiskFull, replica: v, what: show.Replica(uint64(v) + 1), until: never,
-		inEffect: d.nearlyFull}, [2]uint64{1 << v, nanos})
 }

@@ -18,7 +18,7 @@ import (
 //	clock-leap    A clock jumps ahead by hours, as when a machine was suspended.
 //	disk-full     The disk of one replica is nearly full.
 //
-// fault_corruption.go describes disk-sector, disk-sectors and disk-tail.
+// fault_disk_full.go injects disk-full, and fault_corruption.go describes disk-sector, disk-sectors and disk-tail.
 
 // rareFaults is the driver of scenario.RareFaults.
 type rareFaults struct {
@@ -76,7 +76,7 @@ func (m *rareFaults) start(kind FaultKind, v int) {
 	case FaultDiskFull:
 		m.fill(v)
 	case FaultDiskSector, FaultDiskSectors, FaultDiskTail:
-		m.damage(v, kind)
+		m.corrupt(v, kind)
 	}
 }
 

@@ -214,7 +214,7 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		h.disk.fuse = 1 + w.source.Choose(r.details, 12)
 	case do == plan.ReactDamage:
 		if kind := FaultDiskSector + FaultKind(w.source.Choose(r.details, 3)); has(kind) {
-			r.rare.damage(h.index, kind)
+			r.rare.corrupt(h.index, kind)
 		}
 	case do == plan.ReactRelapse && h.replica != nil:
 		r.strike(plan.ReactDamage, h)

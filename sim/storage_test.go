@@ -64,8 +64,8 @@ func TestLostJournalIsRepaired(t *testing.T) {
 			_ = files.Remove(name)
 		}
 	}
-	if !(&rareFaults{w: w}).acceptDamage(h, files, h.disk.memory.Clone(), FaultDiskTail) {
-		t.Fatalf("the damage is not accepted: %+v", w.failure)
+	if result := newCorruptionInjector(h, h.disk.memory.Clone()).offer(files, FaultDiskTail); result != corruptionInjected {
+		t.Fatalf("the corruption is not injected, with the result %d: %+v", result, w.failure)
 	}
 	h.start()
 	if missing := h.replica.Core().Status().Missing; missing.Term != core.TermUnknown {

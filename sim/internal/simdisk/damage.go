@@ -15,28 +15,37 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// This file judges what a log makes of corrupt files. There are three rules:
+// This file judges what a log makes of corrupt files. Corrupt, in corrupt.go, produces such files and judges nothing.
 //
-//   - It opens, unless the damage has struck more than its segments and snapshots. One bad sector never keeps it from opening.
-//   - It has everything that was durable, or reports the rest as missing.
-//   - It keeps the entries before the damage.
+// A log of package wal keeps its entries in segments, the files log-*, as a sequence of checksummed frames. Snapshots are the
+// files snapshot-*. Peers can replace both, but not the other files, such as the two copies of the term and the vote. There
+// are three rules:
 //
-// The simulator withholds damage that the cluster could not survive, and learns the extent of a loss from the log. Without the
-// first and the last rule, a log that gives up too much would only get milder faults. So those rules rest on a comparison
+//	checkRefusal          The log opens, unless more than its segments and snapshots is corrupt. One corrupt sector never
+//	                      keeps it from opening.
+//	checkUnreportedLoss   It has everything that was durable, or reports the rest in HardState.Missing. Otherwise its
+//	                      replica could vote for a candidate that lacks a committed entry.
+//	checkPrefixKept       It keeps the entries before the corruption.
+//
+// The simulator withholds corruption that the cluster could not survive, and learns the extent of a loss from the log. Without
+// the first and the last rule, a log that gives up too much would only get milder faults. So those rules rest on a comparison
 // of the files, and not on the log's report. The trials in package trial check that it reports no more than it has lost.
 //
 // For example, frames 1 to 6 hold the entries 1 to 6, and frame 4 is zeroed. The log must open with the entries 1 to 3,
-// and report that those up to 6 are missing.
+// and report that those up to 6 are missing. If frame 6 is zeroed instead, after a power loss, and nothing records it as
+// durable, it looks like a torn write: one that the power loss has cut short. No log can report that loss, so it is excused.
 
-// A Damage is a corruption of a disk's files.
+// A Damage is a corruption of a disk's files. The disk itself still has the intact ones.
 type Damage struct {
 	Files     *vfs.Mem // a corrupt copy of the disk's files
-	OneSector bool
-	Closed    bool // the log was closed cleanly, so that no write can be torn
-	// Before is the state in the intact files. Unsynced is the shadow from before the power loss that has left them.
-	Before   *core.State
+	OneSector bool     // no more than one sector is corrupt
+	Closed    bool     // the log was closed cleanly, so that no write can be torn
+	// Before is the state in the intact files.
+	Before *core.State
+	// Unsynced has received the same writes as the log, and tells which of them were not synced when the process ended.
 	Unsynced *replica.Memory
 
+	// Exemptions counts the cases in which a rule is not applied.
 	Exemptions *exempt.Counts
 }
 
@@ -54,8 +63,8 @@ const (
 	DamageLosesEntries
 )
 
-// JudgeDamage returns the effect of damage, given the results of Open on its files. The error says which rule the log
-// has broken.
+// JudgeDamage returns the effect of a corruption. found and openErr are the results of Open on a copy of damage.Files. If the
+// log has broken a rule, the error says which, and the effect means nothing.
 func (d *Disk) JudgeDamage(damage *Damage, found *replica.Opened, openErr error) (DamageEffect, error) {
 	if openErr != nil {
 		return DamageIntolerable, d.checkRefusal(damage, openErr)
@@ -63,24 +72,34 @@ func (d *Disk) JudgeDamage(damage *Damage, found *replica.Opened, openErr error)
 
 	// The power loss and the damage have each destroyed a vote file, and the log was empty. That looks like an interrupted
 	// first start. Only the simulator sets wal.Options.New again; a server would refuse to start.
-	if found.Boot == 1 && EndOf(damage.Before).Index == 0 && !damage.OneSector && !damage.Closed {
+	startsAfresh := found.Boot == 1 && EndOf(damage.Before).Index == 0
+	mayLoseBothVotes := !damage.OneSector && !damage.Closed
+	if startsAfresh && mayLoseBothVotes {
 		exempt.Note(damage.Exemptions, exempt.DamageLikeFirstStart)
 		return DamageIntolerable, nil
 	}
 
+	// The log has rebuilt what was corrupt, or did not need it.
 	if SameState(&found.State, damage.Before) {
 		return DamageHarmless, nil
 	}
+
+	// The log reports a loss, and the report covers all of it: Missing is at least as up to date as the intact log's end.
 	if ReportsLoss(found) && spec.UpToDate(found.State.HardState.Missing, EndOf(damage.Before)) {
 		return DamageLosesEntries, d.checkPrefixKept(damage, found)
 	}
-	if _, _, survived := Survivors(damage.Unsynced, &found.State); survived {
+
+	// The power loss alone could have left this state, so everything that was synced is there.
+	if _, _, possible := Survivors(damage.Unsynced, &found.State); possible {
 		return DamageLosesUnsynced, nil
 	}
+
+	// Durable data is gone, and the log does not report all of it.
 	return DamageIntolerable, d.checkUnreportedLoss(damage, found)
 }
 
-// checkRefusal checks that a log has a reason not to open.
+// checkRefusal checks that a log has a reason not to open. All of this must hold: more than one sector may be corrupt, the
+// error is replica.ErrCorrupt, and a file that peers cannot replace differs from the intact one.
 func (d *Disk) checkRefusal(damage *Damage, openErr error) error {
 	if damage.OneSector {
 		return fmt.Errorf("after damage to one sector the storage does not open: %w", openErr)
@@ -101,21 +120,26 @@ func (d *Disk) checkRefusal(damage *Damage, openErr error) error {
 	return fmt.Errorf("after damage to only its log and its snapshots, the storage does not open: %w", openErr)
 }
 
-// checkUnreportedLoss judges a log that has lost durable entries, and does not report all of them.
+// checkUnreportedLoss judges a log that has lost durable entries, and does not report all of them. Its only excuse is that
+// the corruption looks like a torn write. Each case of the switch is a reason why the log could have known better.
 func (d *Disk) checkUnreportedLoss(damage *Damage, found *replica.Opened) error {
 	opens := StateText(&found.State) + RepairsText(found.Repairs)
 	missing, want := found.State.HardState.Missing, StateText(damage.Before)
 	switch {
 	case damage.OneSector:
+		// A log must rebuild a single sector, or report what it held, wherever that sector is.
 		return fmt.Errorf("after damage to one sector the storage opens with %s, and says that up to %v is missing; want %s",
 			opens, missing, want)
 	case damage.Closed:
+		// A clean shutdown tears no write.
 		return fmt.Errorf("after the storage was closed and then damaged, it opens with %s, and says that up to %v is missing; want %s",
 			opens, missing, want)
 	case !ReportsLoss(found) && KnownDurable(damage.Files):
+		// A readable frame records that an unreadable one had been synced, so that one was not torn.
 		return fmt.Errorf("frames of the log cannot be read, and later ones say that they were durable, but the storage opens "+
 			"with %s, and says that nothing is missing; want %s", opens, want)
 	case !ReportsLoss(found) && d.JournalLost(damage.Files):
+		// The journal, through which the logs of one host share their fsyncs, is gone or provably incomplete.
 		return fmt.Errorf("the journal has lost durable data, but the storage opens with %s, and says that nothing is missing; want %s",
 			opens, want)
 	}
@@ -129,24 +153,29 @@ func (d *Disk) checkUnreportedLoss(damage *Damage, found *replica.Opened) error 
 		opens, want)
 }
 
-// checkPrefixKept checks that a log that has lost entries still has those of the frames before the damage.
+// checkPrefixKept checks that a log that has lost entries still has those of the frames before the corruption.
 func (d *Disk) checkPrefixKept(damage *Damage, found *replica.Opened) error {
+	// These are the frames that were readable before the corruption. The first intact of them are unchanged by it.
 	frames, _ := splitAtTorn(Frames(d.Files))
 	intact := d.framesBeforeDamage(damage.Files, frames)
 	if intact == 0 {
-		return nil
+		return nil // there is no prefix to keep
 	}
 
-	// The log may end later, because a frame can be rebuilt. That frame may truncate it.
+	// The log must be at least as up to date as the last intact frame has left it, or as any later frame has. A later one
+	// counts because the log may have rebuilt it, and it may truncate entries of the intact frames.
 	end := EndOf(&found.State)
 	if slices.ContainsFunc(frames[intact-1:], func(f wal.Frame) bool { return spec.UpToDate(end, lastOf(&f)) }) {
 		return nil
 	}
 
-	// Entries are useless unless they continue a snapshot, or the beginning of the log. The snapshot may be lost or
-	// contradict them, and the frames that link them to it may have been in a segment that was removed.
+	// Entries are useless unless they continue a snapshot, or the beginning of the log. So the log may discard intact ones if
+	// its snapshot is lost, if the snapshot replaces them, or if the frames that link them to it may have been in a segment
+	// that was removed. In those cases, a log that discards them needlessly goes unnoticed.
 	snapshotLost := slices.ContainsFunc(found.Repairs, func(r replica.Repair) bool { return r.Kind == replica.RepairSnapshot })
-	if snapshotLost || found.Dropped != replica.DropNone || frames[0].Number != 1 {
+	replacedBySnapshot := found.Dropped != replica.DropNone
+	segmentRemoved := frames[0].Number != 1
+	if snapshotLost || replacedBySnapshot || segmentRemoved {
 		exempt.Note(damage.Exemptions, exempt.EntriesDiscarded)
 		return nil
 	}
@@ -156,12 +185,13 @@ func (d *Disk) checkPrefixKept(damage *Damage, found *replica.Opened) error {
 
 // framesBeforeDamage returns how many of the disk's frames precede the first one that differs in damaged.
 func (d *Disk) framesBeforeDamage(damaged *vfs.Mem, frames []wal.Frame) int {
-	file, difference := "", int64(-1)
+	file := ""              // the segment of the previous frame
+	difference := int64(-1) // the first corrupt offset in that segment, or -1
 	for i := range frames {
 		f := &frames[i]
 		if f.File != file {
 			if difference >= 0 {
-				return i // the previous segment is damaged after its last frame
+				return i // the previous segment is corrupt after its last frame
 			}
 			file = f.File
 			difference = d.firstDifference(damaged, file)
@@ -174,7 +204,7 @@ func (d *Disk) framesBeforeDamage(damaged *vfs.Mem, frames []wal.Frame) int {
 }
 
 // firstDifference returns the offset at which a file of the disk first differs from the one in damaged, or -1. A file
-// that is gone or has another size is damaged from its beginning, where a segment records its size.
+// that is gone or has another size is corrupt from its beginning, where a segment records its size.
 func (d *Disk) firstDifference(damaged *vfs.Mem, name string) int64 {
 	want, _ := d.Files.Read(name)
 	got, _ := damaged.Read(name)
