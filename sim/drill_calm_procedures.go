@@ -64,7 +64,7 @@ func (d *driller) conclude() bool {
 
 // succeeds sends a request, and fails the run unless it is applied.
 func (d *driller) succeeds(kind plan.Request, h *host, target core.ReplicaID, operations ...core.Operation) bool {
-	a := d.ask(kind, h, target, operations...)
+	a := d.sendAndAwait(kind, h, target, operations...)
 	if a.Kind != replica.AnswerApplied && !d.over() {
 		d.failCalm(h.index, "a request (%v) was answered: %v, %v", kind, a.Kind, a.Reason)
 	}
@@ -94,7 +94,7 @@ func (d *driller) call(h *host, f func()) {
 
 func (d *driller) concludeTransfer(leader, target *host) bool {
 	term := leader.role.term
-	d.steady = steadyLeader{}
+	d.allowLeaderChange()
 	if !d.succeeds(plan.OpTransfer, leader, target.id) || !d.staysNormal("a transfer", target, term+1) {
 		return false
 	}

@@ -6,126 +6,138 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// The drills of this file make one request, or inject one fault, and wait for its effect.
+// A leader that ignores a request for a snapshot or a transfer violates no safety property, and clients do not notice. So the
+// drills of this file make one request to the leader of a stable cluster, in which all running members follow it, and check
+// PropertyPromises: the request takes effect within drillTimeouts, which is 2 election timeouts.
+//
+// A correct cluster may miss that deadline once, because something else intervenes. So the run fails only if every attempt
+// misses it. For example, with 3 tries and an election timeout of 10 ticks:
+//
+//	tick  0    attempt 1 asks replica 1 to transfer leadership to replica 2; a transfer to replica 3 intervenes
+//	tick 20    replica 2 does not lead. The cluster is stable, so attempt 2 asks replica 3, for a newly drawn target
+//	tick 25    that target leads, and the drill is completed
+//
+// If the cluster is not stable when an attempt is due, the drill is abandoned. That leaves undetected a request that always
+// unsettles the cluster for longer than its deadline, but the recovery after the drill must still succeed.
+//
+// drill_priority.go and drill_failover.go use the same loop of attempts.
 
-// A drillTask is what a drill waits for.
-type drillTask struct {
-	what string      // the request, for the text of a failure
-	done func() bool // is polled once in each tick
-	// undo, if not nil, ends the drill's fault. obsolete, if not nil, returns why the task no longer applies, or "".
-	undo     func()
-	obsolete func() string
+// An attempt is one try of a drill.
+type attempt struct {
+	leader *host // the leader when the attempt begins
+	number int   // counts from 1
+	tries  int   // the number of the last attempt
 }
 
-// A taskStarter begins the task of a drill at the leader. try counts from 1. It returns nil, and how the drill ends, if it
-// cannot.
-type taskStarter func(leader *host, try int) (*drillTask, drillEnd)
+// drillRetry is what an attempt returns if it has missed its deadline and is not the last. No drill ends with it.
+var drillRetry = drillAbandoned("an attempt has missed its deadline")
 
-// drillRequest gives a task that many election timeouts, and fails the run if it is not done in any of the tries.
-func (d *driller) drillRequest(timeouts uint64, tries int, start taskStarter) drillEnd {
-	d.steady = steadyLeader{} // the leader is about to lose its leadership
-	for try := 1; d.stable(); try++ {
-		leader := &d.hosts[d.leader()]
-		task, end := start(leader, try)
-		if task == nil {
+// drillRequest calls try until that returns anything but drillRetry, which it must do by the last of the tries.
+func (d *driller) drillRequest(tries int, try func(attempt) drillEnd) drillEnd {
+	d.allowLeaderChange()
+	for number := 1; ; number++ {
+		if !d.stable() {
+			return drillAbandoned(reasonUnstable)
+		}
+		end := try(attempt{leader: &d.hosts[d.leader()], number: number, tries: tries})
+		if end != drillRetry {
 			return end
 		}
-
-		done := d.await(timeouts, task.done)
-		if task.undo != nil && !d.over() {
-			task.undo()
-		}
-		if done {
-			return drillCompleted
-		}
-		if task.obsolete != nil && task.obsolete() != "" {
-			return drillAbandoned(task.obsolete())
-		}
-		if try == tries {
-			return d.failDrill(leader.index, PropertyPromises, fmt.Sprintf(
-				"%s; it was not so within %d election timeouts, %d times in a row", task.what, timeouts, tries))
-		}
 	}
-	return drillAbandoned(reasonUnstable)
 }
 
-// requestSnapshot calls the leader's TakeSnapshot.
-func (d *driller) requestSnapshot(leader *host, _ int) (*drillTask, drillEnd) {
-	upto := leader.replica.Core().Status().Applied
-	if leader.machineDisk != nil { // a marker leaves out the last entry
-		upto = max(upto, 1) - 1
+// retryOrFail ends an attempt that has missed its deadline of that many election timeouts. It fails the run with the property
+// p if the attempt was the last. what describes the request.
+func (d *driller) retryOrFail(a attempt, p check.Property, timeouts uint64, what string) drillEnd {
+	if a.number < a.tries {
+		return drillRetry
 	}
+	return d.failDrill(a.leader.index, p, fmt.Sprintf(
+		"%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, a.tries))
+}
+
+// attemptSnapshot calls the leader's TakeSnapshot. Its latest snapshot must then cover what it has applied.
+func (d *driller) attemptSnapshot(a attempt) drillEnd {
+	leader := a.leader
+	wanted := leader.replica.Core().Status().Applied
+	if leader.machineDisk != nil {
+		// A state machine with its own disk takes a marker: a snapshot without data, which leaves out the last entry.
+		wanted = max(wanted, 1) - 1
+	}
+
 	d.queue.push(d.now, eventSnapshot, uint8(leader.index), leader.incarnation)
-	return &drillTask{
-		what: fmt.Sprintf("it was asked for a snapshot up to entry %d", upto),
-		done: func() bool { return leader.replica == nil || leader.replica.Core().Status().Snapshot.Index >= upto },
-	}, drillEnd{}
+	taken := func() bool {
+		if leader.replica == nil {
+			return true // the request has ended with the process
+		}
+		return leader.replica.Core().Status().Snapshot.Index >= wanted
+	}
+	if d.await(drillTimeouts, taken) {
+		return drillCompleted
+	}
+	return d.retryOrFail(a, PropertyPromises, drillTimeouts, fmt.Sprintf("it was asked for a snapshot up to entry %d", wanted))
 }
 
-// requestTransfer asks the leader to transfer leadership to another voter.
-func (d *driller) requestTransfer(leader *host, try int) (*drillTask, drillEnd) {
+// attemptTransfer asks the leader to transfer leadership to another voter, which must then lead.
+func (d *driller) attemptTransfer(a attempt) drillEnd {
+	leader := a.leader
 	c := leader.replica.Core().Configuration()
-	target, address := d.otherVoter(&c, leader.id), fmt.Sprint("drill.", try)
+	target := d.otherVoter(&c, leader.id)
 	if target == 0 {
-		return nil, drillSkipped(reasonNoOtherVoter)
+		return drillSkipped(reasonNoOtherVoter)
 	}
+	address := fmt.Sprint("drill.", a.number)
 	if !d.warmUp(leader, address) {
-		return nil, drillAbandoned(reasonWarmUpFailed)
+		return drillAbandoned(reasonWarmUpFailed)
 	}
 
+	// In half of the attempts, the transfer follows one that was aborted, which must leave nothing in its way.
 	if d.source.Chance(d.stream("drill/in-vain", 0, 0), 1, 2) {
-		d.failTransfer(leader, target)
+		d.provokeAbortedTransfer(leader, target)
 	}
+	// In about half of the scenarios, the target lacks an entry when the request arrives, and must get it first. The parity of
+	// the timeout serves as a coin.
 	if d.scenario.ElectionTicks%2 == 0 {
-		d.changeAddress(leader, address) // the target then lacks an entry, and must get it first
+		d.changeAddress(leader, address)
 	}
+
 	d.operator.send(plan.OpTransfer, leader.index, core.Change{}, target)
-	return &drillTask{
-		what: fmt.Sprintf("it was asked to transfer leadership to replica %d", target),
-		done: func() bool { return d.hosts[target-1].role.role == core.RoleLeader },
-	}, drillEnd{}
+	targetLeads := func() bool { return d.hosts[target-1].role.role == core.RoleLeader }
+	if d.await(drillTimeouts, targetLeads) {
+		return drillCompleted
+	}
+	return d.retryOrFail(a, PropertyPromises, drillTimeouts,
+		fmt.Sprintf("it was asked to transfer leadership to replica %d", target))
 }
 
-// failTransfer makes a leader transfer to an unreachable replica. The leader must abort the transfer and continue, but
-// its lease is void, because the target may have received TimeoutNow.
-func (d *driller) failTransfer(leader *host, to core.ReplicaID) {
-	if !d.dispensable(int(to) - 1) {
-		return
+// provokeAbortedTransfer asks a leader for a transfer to a voter that is cut off. The leader must abort the transfer and
+// continue, but its lease is void, because the target may have received TimeoutNow. The usual checks judge that.
+func (d *driller) provokeAbortedTransfer(leader *host, target core.ReplicaID) {
+	position := int(target) - 1
+	if !d.dispensable(position) {
+		return // the leader would lose its quorum
 	}
-	d.isolate(int(to) - 1)
-	d.operator.send(plan.OpTransfer, leader.index, core.Change{}, to)
-	d.await(drillTimeouts, func() bool { return false })
+
+	d.isolate(position)
+	d.operator.send(plan.OpTransfer, leader.index, core.Change{}, target)
+	d.idle(drillTimeouts) // a leader aborts a transfer after one election timeout
+
 	d.partition(nil)
-	d.await(1, func() bool { return false }) // until the leader is in contact with it again
+	d.idle(1) // a leader refuses a transfer to a voter that is silent
 	d.await(electTimeouts, d.stable)
 }
 
-// changeAddress has the leader append an entry, without a client: it changes its own address. The result reports whether
-// all running members have told their hosts the new one.
-func (d *driller) changeAddress(leader *host, address string) (announced func() bool) {
-	c := leader.replica.Core().Configuration()
-	d.drilled = drilled{id: leader.id, address: address}
-	update := core.Operation{Kind: confchange.Update, ID: leader.id, Address: address}
-	d.operator.send(plan.OpUpdate, leader.index, core.Change{Operations: []core.Operation{update}}, 0)
-
-	return func() bool {
-		return !slices.ContainsFunc(spec.Members(&c), func(id core.ReplicaID) bool {
-			return d.hosts[id-1].replica != nil && d.drilled.announcedTo&bitOf(id) == 0
-		})
-	}
-}
-
-// warmUpWrites is how many fast writes precede a transfer. The estimate of a disk's latency loses a quarter with each, so
-// they bring it down to a tenth.
+// warmUpWrites is how many fast writes precede a transfer. A replica's estimate of its disk's latency loses a quarter with
+// each, so they bring it down to (3/4)^8, which is a tenth.
 const warmUpWrites = 8
 
-// warmUp commits a few changes, because a replica whose disk was slow does not take over until some writes have been
-// fast. It reports whether the cluster is stable afterwards, with the same leader.
+// warmUp commits warmUpWrites entries, because a replica whose disk was slow declines to take over until some writes have
+// been fast. It reports whether each took at most drillTimeouts and left the cluster stable, and leader still leads.
 func (d *driller) warmUp(leader *host, address string) bool {
 	for k := range warmUpWrites {
 		// All members may report a change before it is committed, and the next change must wait for the commit.
@@ -137,131 +149,16 @@ func (d *driller) warmUp(leader *host, address string) bool {
 	return leader.role.role == core.RoleLeader
 }
 
-// crashLeader ends the leader's process.
-func (d *driller) crashLeader(leader *host, _ int) (*drillTask, drillEnd) {
-	if reason := d.irreplaceable(leader); reason != "" {
-		return nil, drillSkipped(reason)
-	}
-	leader.stop(downCrash)
-	return &drillTask{
-		what: "its process ended, and another replica was to lead",
-		done: func() bool { return d.replaced(leader) },
-		undo: func() { d.restart(leader.index, leader.incarnation) },
-	}, drillEnd{}
-}
-
-// isolateLeader cuts all links of the leader.
-func (d *driller) isolateLeader(leader *host, _ int) (*drillTask, drillEnd) {
-	if reason := d.irreplaceable(leader); reason != "" {
-		return nil, drillSkipped(reason)
-	}
-	d.isolate(leader.index)
-	return &drillTask{
-		what: "it was cut off, another replica was to lead, and it was to notice",
-		done: func() bool { return d.replaced(leader) && leader.role.role != core.RoleLeader },
-		undo: func() { d.partition(nil) },
-	}, drillEnd{}
-}
-
-// irreplaceable returns why no other replica could follow the leader in its office, or "".
-func (d *driller) irreplaceable(leader *host) string {
+// changeAddress has the leader append an entry without a client: it is asked to change its own address. changeAddress does
+// not wait. Its result reports whether all running members have passed the new address to their hosts.
+func (d *driller) changeAddress(leader *host, address string) (announced func() bool) {
 	c := leader.replica.Core().Configuration()
-	if d.otherVoter(&c, leader.id) == 0 {
-		return reasonNoOtherVoter
+	d.drilled = drilled{id: leader.id, address: address} // the monitors add each replica that reports this to announcedTo
+	update := core.Operation{Kind: confchange.Update, ID: leader.id, Address: address}
+	d.operator.send(plan.OpUpdate, leader.index, core.Change{Operations: []core.Operation{update}}, 0)
+
+	unaware := func(id core.ReplicaID) bool {
+		return d.hosts[id-1].replica != nil && d.drilled.announcedTo&bitOf(id) == 0
 	}
-	if !d.dispensable(leader.index) {
-		return reasonNoSpareVoter
-	}
-	return ""
-}
-
-// replaced reports whether another replica leads a later term than that of the former leader.
-func (d *driller) replaced(former *host) bool {
-	l := d.leader()
-	return l >= 0 && l != former.index && d.hosts[l].role.term > former.role.term
-}
-
-// Leadership must move to a voter of higher priority once that voter has all committed entries, even under load, when
-// it never has the whole log. No client requests that, and the cluster works without it. So a drill gives one voter the
-// highest priority, and gives the leader another entry just before each tick at which that voter would have the whole
-// log.
-
-// preferTimeouts is how many election timeouts that may take: 8 after the election, plus a transfer. After a
-// failed attempt, the leader waits for preferAgainTimeouts.
-const (
-	preferTimeouts      = 12
-	preferAgainTimeouts = 16
-)
-
-// requestPriority gives a voter the highest priority.
-func (d *driller) requestPriority(leader *host, try int) (*drillTask, drillEnd) {
-	before := leader.replica.Core().Configuration()
-	target := d.otherVoter(&before, leader.id)
-	if target == 0 {
-		return nil, drillSkipped(reasonNoOtherVoter)
-	}
-	// After a failed attempt a leader waits long before the next, even if the priorities have changed since.
-	if mayHavePriorities(d.scenario) || (try == 1 && d.gavePriority) {
-		return nil, drillSkipped(reasonPriorities)
-	}
-	if !d.warmUp(leader, fmt.Sprint("drill.", try)) {
-		return nil, drillAbandoned(reasonWarmUpFailed)
-	}
-
-	d.gavePriority = true
-	return &drillTask{
-		what: fmt.Sprintf("replica %d has a higher priority", target),
-		done: d.prefer(leader.index, target),
-		obsolete: func() string {
-			if d.promotedSince(&before) { // the priority was meant for the earlier voters
-				return "a planned promotion has changed the voters"
-			}
-			return ""
-		},
-	}, drillEnd{}
-}
-
-// prefer gives a voter the highest priority, and returns a function that reports whether it leads.
-func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
-	l, updates := &d.hosts[leader], 0
-	target := &d.hosts[id-1]
-	installs, aborts := target.installs, l.aborts
-	leads := func() bool { return target.role.role == core.RoleLeader }
-	return func() bool {
-		if leads() {
-			return true
-		}
-		if target.installs > installs && l.aborts > aborts {
-			// The leader compacts the drill's entries at once, and a voter declines a transfer while it installs a
-			// snapshot. Without more entries, the second attempt must succeed.
-			return d.await(preferTimeouts+preferAgainTimeouts, leads)
-		}
-		d.runUntil(max(d.now, l.clock.Next-1))
-		whole := updates == 0
-		l.replica.Core().Peers(func(p *progress.Progress) {
-			whole = whole || (p.ID == id && p.Match == l.replica.Core().Status().Last.Index)
-		})
-		if whole {
-			updates++
-			member := core.Operation{Kind: confchange.Update, ID: id, Priority: 1,
-				Address: fmt.Sprint("preferred.", updates)}
-			d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{member}}, 0)
-		}
-		return false
-	}
-}
-
-// promotedSince reports whether the leader has carried out a promotion that an earlier configuration had only planned.
-func (d *driller) promotedSince(before *core.Configuration) bool {
-	l := d.leader()
-	if l < 0 {
-		return false
-	}
-	voters := d.hosts[l].replica.Core().Configuration().Voters
-	return slices.ContainsFunc(voters, func(id core.ReplicaID) bool { return spec.Promotes(before, id) && !spec.Votes(before, id) })
-}
-
-// mayHavePriorities reports whether a leader in this scenario can have had a voter to prefer.
-func mayHavePriorities(s *Scenario) bool {
-	return plan.MayHavePriorities(s.Priorities, s.Operator.Requests)
+	return func() bool { return !slices.ContainsFunc(spec.Members(&c), unaware) }
 }

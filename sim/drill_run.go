@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math/bits"
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -12,20 +11,31 @@ import (
 )
 
 // While faults are active, any request may be refused or take long, so no check notices a replica that never complies.
-// A drill asks the recovered cluster for one thing, such as a leadership transfer, which must then happen in time.
+// A drill asks the recovered cluster for one thing, such as a leadership transfer, which must then happen in time. This file
+// decides when the scenario's drill runs, and records how it has ended. The drills themselves are in the other drill_*.go.
 //
-// A drill is first tried right after the recovery, when some replicas may stay down and links may be slow. If those
-// permanent faults keep it from completing, it is tried again at the end of the calm, which has none. Each try ends in
-// one of four ways, and the function of a drill says which at each return:
+// A drill has two opportunities:
 //
-//	drillCompleted     The cluster did it in time.
-//	drillSkipped       The drill did not begin, because this cluster cannot do it, or no time bound applies.
-//	drillAbandoned     It began, but has no verdict: its preparation failed, or something else intervened.
-//	failDrill          The cluster did not do it in time, and the run fails.
+//	faults ──▶ healing ──▶ recovery ──▶ first opportunity ──▶ calm ──▶ second opportunity ──▶ final checks
 //
-// Only a completed drill has checked anything, so Tally.Drill reports the outcome, and a hunt counts them.
+// Some faults are permanent, and outlast the healing: replicas stay down, links stay cut, or a disk stays slow. The calm is the
+// last phase of a run, in which those end too. The second opportunity is taken only if the first has not completed the drill.
+//
+// Every function that returns a drillEnd names one of four ends at each return:
+//
+//	drillCompleted    passes      The cluster did it in time.
+//	drillSkipped      skips       The drill did not begin, because this cluster cannot do it, or no time bound applies.
+//	drillAbandoned    gives up    It began, but has no verdict: its preparation failed, or something else intervened.
+//	failDrill         fails       The cluster did not do it in time, and the run fails.
+//
+// The invariant is that a drill is recorded as completed only if it has passed and the run has not failed meanwhile. A drill
+// that is skipped or abandoned does not fail the run, so Tally.Drill reports the outcome, and a hunt counts them.
+//
+// For example, a scenario has the drill "transfer", and the disk of replica 2 stays slow. The first opportunity is skipped with
+// the reason "a disk stays slow", because a transfer to replica 2 may rightly take longer than its 2 election timeouts. The calm
+// makes that disk fast. At the second opportunity the transfer must succeed, and "completed" replaces "skipped".
 
-// A driller runs the drill of a scenario, and its calm.
+// A driller runs the drill of a scenario, and the calm.
 type driller struct {
 	*clusterMonitor
 	operator *operator
@@ -37,19 +47,6 @@ type driller struct {
 	gavePriority bool
 }
 
-// These are in election timeouts, except drillTries.
-const (
-	// drillTimeouts is how long a request may take.
-	drillTimeouts = 2
-	// electTimeouts is how long an election may take, because votes may split.
-	electTimeouts = 20
-	// stableTimeouts is how long a drill waits for all members to follow the leader of a recovered cluster.
-	stableTimeouts = 6
-	// drillTries is how often a request is repeated, because something else may intervene, such as a transfer to a voter
-	// of higher priority.
-	drillTries = 3
-)
-
 // A drillEnd is how a drill has ended. It is a DrillResult without the name.
 type drillEnd struct {
 	outcome DrillOutcome
@@ -60,6 +57,15 @@ var drillCompleted = drillEnd{outcome: DrillCompleted}
 
 func drillSkipped(reason string) drillEnd   { return drillEnd{DrillSkipped, reason} }
 func drillAbandoned(reason string) drillEnd { return drillEnd{DrillAbandoned, reason} }
+
+// failDrill fails the run, because the replica at that position has not done in time what a drill has asked for. The failure
+// is in the run's verdict. The drill itself is recorded as abandoned, like any drill during which the run ends.
+func (d *driller) failDrill(replica int, p check.Property, detail string) drillEnd {
+	if !d.over() { // a run that was stopped has not given the replica its time
+		d.failAt(Liveness, replica, p, detail)
+	}
+	return drillAbandoned(reasonRunEnded)
+}
 
 // The reasons that several drills share.
 const (
@@ -73,98 +79,126 @@ const (
 	reasonUnanswered    = "a client's command was not answered"
 )
 
-// failDrill fails the run, because the replica at that position has not done in time what a drill has asked for.
-func (d *driller) failDrill(replica int, p check.Property, detail string) drillEnd {
-	if !d.over() { // a run that was stopped has had no time for it
-		d.failAt(Liveness, replica, p, detail)
-	}
-	return drillAbandoned(reasonRunEnded)
-}
-
+// kind returns the scenario's drill.
 func (d *driller) kind() plan.Drill {
 	return plan.Drill(slices.Index(plan.DrillNames[:], d.scenario.Drill))
 }
 
-// begin records the scenario's drill as skipped, which it remains unless the run gets that far.
-func (d *driller) begin() {
-	switch kind := d.kind(); {
-	case kind == plan.DrillNone:
-	case kind.InCalm():
-		d.record(drillSkipped("it is part of the calm"))
-	default:
-		d.record(drillSkipped(reasonRunEnded))
-	}
-}
-
+// record sets the drill's result. A later call replaces an earlier one.
 func (d *driller) record(end drillEnd) {
 	d.result.Drill = DrillResult{Name: d.scenario.Drill, Outcome: end.outcome, Reason: end.reason}
 }
 
-// pending reports whether the run has a drill that is still to be completed.
-func (d *driller) pending() bool {
+// begin records the scenario's drill as skipped, which it remains unless the run gets as far as an opportunity.
+func (d *driller) begin() {
 	kind := d.kind()
-	return kind != plan.DrillNone && !kind.InCalm() && d.result.Drill.Outcome != DrillCompleted && !d.over()
+	if kind == plan.DrillNone {
+		return
+	}
+
+	// A saved scenario may name a drill that has no function, because the calm checks the same thing.
+	if kind.InCalm() {
+		d.record(drillSkipped("it is part of the calm"))
+		return
+	}
+	d.record(drillSkipped(reasonRunEnded))
 }
 
-// run tries the scenario's drill, and lets the cluster recover from it.
-func (d *driller) run() {
+// pending reports whether the run continues, and has a drill that is still to be completed.
+func (d *driller) pending() bool {
+	kind := d.kind()
+	hasDrill := kind != plan.DrillNone && !kind.InCalm()
+	return hasDrill && d.result.Drill.Outcome != DrillCompleted && !d.over()
+}
+
+// takeFirstOpportunity runs the drill after the cluster has recovered from the faults.
+func (d *driller) takeFirstOpportunity() {
+	if d.pending() {
+		d.runAndRecord()
+	}
+}
+
+// takeSecondOpportunity runs a drill that has not completed, at the end of the calm.
+func (d *driller) takeSecondOpportunity() {
 	if !d.pending() {
 		return
 	}
-	kind := d.kind()
-	if reason := d.unbounded(kind); reason != "" {
-		d.record(drillSkipped(reason))
-		return
-	}
 
-	end := d.try(kind)
-	if d.over() {
-		d.record(drillAbandoned(reasonRunEnded))
-		return
-	}
-	d.record(end)
-	if end == drillCompleted {
-		d.mark(check.MarkDrilled)
-	}
+	// A promotion appends entries. The final checks compare the replicas, so all must have those even if the drill is skipped.
+	d.promoteLearners()
 	d.recoverAgain()
-}
-
-// runAgain gives a drill that has not completed its second try, at the end of the calm.
-func (d *driller) runAgain() {
-	if d.pending() {
-		d.promoteLearners()
-		d.recoverAgain() // the final checks compare the replicas, even if the drill is skipped
-		d.run()
+	if !d.over() {
+		d.runAndRecord()
 	}
 }
 
-// promoteLearners brings the cluster back to three voters, as far as it has learners. Most drills need that many, and the
-// operator often leaves fewer. The drill notices if that fails.
+// drillVoters is how many voters most drills need: a quorum must remain when one is stopped or isolated.
+const drillVoters = 3
+
+// promoteLearners brings the cluster back to drillVoters voters, because the operator often leaves fewer. It checks nothing:
+// if it gives up, a drill that lacks voters is skipped.
 func (d *driller) promoteLearners() {
-	const votersWanted = 3
-	for range votersWanted {
+	for range drillVoters {
 		if !d.await(stableTimeouts, d.stable) {
 			return
 		}
 		leader := &d.hosts[d.leader()]
-		c, members := leader.replica.Core().Configuration(), d.members(leader)
-		learner := slices.IndexFunc(members, func(h *host) bool { return !spec.Votes(&c, h.id) })
-		if len(c.Voters) >= votersWanted || len(c.Planned) > 0 || learner < 0 {
+		c := leader.replica.Core().Configuration()
+		if len(c.Voters) >= drillVoters {
 			return
 		}
-		d.ask(plan.OpPromote, leader, 0, core.Operation{Kind: confchange.Promote, ID: members[learner].id})
+		if len(c.Planned) > 0 {
+			return // an earlier change still waits, and this one would wait behind it
+		}
+
+		members := d.members(leader)
+		learner := slices.IndexFunc(members, func(h *host) bool { return !spec.Votes(&c, h.id) })
+		if learner < 0 {
+			return
+		}
+		d.sendAndAwait(plan.OpPromote, leader, 0, core.Operation{Kind: confchange.Promote, ID: members[learner].id})
 	}
 }
 
-// unbounded returns why messages or disks may now take too long for the time bounds of a drill, or "".
-func (d *driller) unbounded(kind plan.Drill) string {
-	switch s := d.scenario; {
-	case s.HugeBytes != 0 && kind != plan.DrillStream:
+// runAndRecord runs the scenario's drill if its time bounds apply, records its end, and lets the cluster recover from it.
+func (d *driller) runAndRecord() {
+	kind := d.kind()
+	if reason := d.whyUnbounded(kind); reason != "" {
+		d.record(drillSkipped(reason))
+		return
+	}
+
+	end := d.runWhenStable(kind)
+	if d.over() {
+		d.record(drillAbandoned(reasonRunEnded)) // whatever the drill has returned, because any check may have failed meanwhile
+		return
+	}
+	d.record(end)
+	if end == drillCompleted {
+		d.mark(check.MarkDrilled) // a coverage mark
+	}
+
+	// The drill may have stopped or isolated a replica.
+	d.recoverAgain()
+}
+
+// whyUnbounded returns why a correct cluster might now exceed the time bounds of a drill, or "" if they apply.
+func (d *driller) whyUnbounded(kind plan.Drill) string {
+	s := d.scenario
+
+	// These hold for the whole run, so they rule out both opportunities.
+	if s.HugeBytes != 0 && kind != plan.DrillStream { // only that drill's bound grows with the size of a snapshot
 		return "snapshots are huge"
-	case rareHeartbeats(s):
+	}
+	if rareHeartbeats(s) { // one late heartbeat may cause an election
 		return "heartbeats are rare"
-	case d.permanentFaultsEnded:
+	}
+	if d.permanentFaultsEnded {
 		return ""
+	}
+
+	// These rule out only the first opportunity.
+	switch {
 	case s.SlowDisk.Replica != 0:
 		return "a disk stays slow"
 	case s.Beyond:
@@ -177,88 +211,43 @@ func (d *driller) unbounded(kind plan.Drill) string {
 	return ""
 }
 
-// try runs a drill, once the cluster is stable.
-func (d *driller) try(kind plan.Drill) drillEnd {
+// runWhenStable waits until all running members follow a leader that has nothing to finish, and then runs a drill.
+func (d *driller) runWhenStable(kind plan.Drill) drillEnd {
 	if !d.await(stableTimeouts, d.stable) {
 		return drillSkipped(reasonUnstable)
 	}
-	// A cluster can look stable and still be unable to commit, if it has not been asked to.
+	// A leader may remain from before a corruption, although no replica could be elected now. Such a cluster need not make
+	// progress.
 	if check.MayStall(d.checker.Standings(), d.links) {
 		return drillSkipped("no replica is electable")
 	}
 
 	switch kind {
+	// One request or one fault, whose effect must follow in time.
 	case plan.DrillSnapshot:
-		return d.drillRequest(drillTimeouts, drillTries, d.requestSnapshot)
+		return d.drillRequest(drillTries, d.attemptSnapshot)
 	case plan.DrillTransfer:
-		return d.drillRequest(drillTimeouts, drillTries, d.requestTransfer)
+		return d.drillRequest(drillTries, d.attemptTransfer)
 	case plan.DrillPriority:
-		return d.drillRequest(preferTimeouts, drillTries, d.requestPriority)
+		return d.drillRequest(drillTries, d.attemptPriority)
 	case plan.DrillStop:
-		return d.drillRequest(electTimeouts, 1, d.crashLeader)
+		return d.drillRequest(failoverTries, d.attemptCrash)
 	case plan.DrillIsolate:
-		return d.drillRequest(electTimeouts, 1, d.isolateLeader)
+		return d.drillRequest(failoverTries, d.attemptIsolation)
+
+	// A leader that must pass on its leadership without an election timeout, or a voter that must learn of its removal.
 	case plan.DrillResign, plan.DrillRemove, plan.DrillStall:
 		return d.drillSuccession(kind)
-	case plan.DrillCalm:
-		return d.drillClients(kind, d.drillSteadyTraffic)
+
+	// Drills in which clients write.
+	case steadyTrafficDrill:
+		return d.drillWithClients(kind, d.drillSteadyTraffic)
 	case plan.DrillCatchUp:
-		return d.drillClients(kind, d.drillCatchUp)
+		return d.drillWithClients(kind, d.drillCatchUp)
 	case plan.DrillExpire:
-		return d.drillClients(kind, d.drillExpire)
+		return d.drillWithClients(kind, d.drillExpire)
 	case plan.DrillStream:
-		return d.drillClients(kind, d.drillStream)
+		return d.drillWithClients(kind, d.drillStream)
 	}
 	panic("sim: the drill " + d.scenario.Drill + " has no function")
-}
-
-// recoverAgain waits for another recovery. The result of the run keeps the times of the first.
-func (d *driller) recoverAgain() {
-	took, bound := d.result.RecoveryTicks, d.result.RecoveryBoundTicks
-	d.recovery = check.Recovery{HealedAt: d.now}
-	d.awaitRecovery()
-	d.result.RecoveryTicks, d.result.RecoveryBoundTicks = took, bound
-}
-
-// stable reports whether all members follow a leader that has nothing left to finish.
-func (d *driller) stable() bool {
-	l := d.leader()
-	return l >= 0 && d.followedByMembers(l) && d.settled()
-}
-
-// await runs the world until done returns true. It reports false if that takes more than the given number of election
-// timeouts, or if the run is over.
-func (d *driller) await(timeouts uint64, done func() bool) bool {
-	deadline := d.now + timeouts*electionNanos(d.scenario)
-	for !d.over() {
-		if done() {
-			return true
-		}
-		if d.now >= deadline {
-			return false
-		}
-		d.runUntil(d.now + d.scenario.TickNanos)
-	}
-	return false
-}
-
-// dispensable reports whether the others could elect a leader and commit without the replica at that position.
-func (d *driller) dispensable(replica int) bool {
-	standings := d.checker.Standings()
-	standings[replica].Up = false
-	return !check.MayStall(standings, d.links)
-}
-
-// otherVoter draws a running voter other than id. It returns zero if there is none.
-func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.ReplicaID {
-	var set uint64
-	for _, v := range c.Voters {
-		if v != id && d.hosts[v-1].replica != nil {
-			set |= 1 << v
-		}
-	}
-	if set == 0 {
-		return 0
-	}
-	return core.ReplicaID(nth(set, d.source.Choose(d.stream("drill/target", 0, 0), bits.OnesCount64(set))))
 }

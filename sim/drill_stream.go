@@ -36,7 +36,7 @@ func (d *driller) drillStream(leader int) drillEnd {
 		return drillSkipped(reasonNoSpareVoter)
 	}
 
-	d.steady = steadyLeader{} // the remaining quorum may be slow
+	d.allowLeaderChange() // the remaining quorum may be slow
 	term, starts := h.role.term, d.starts()
 	undisturbed := func() bool { return !d.over() && d.starts() == starts && d.leader() == leader && h.role.term == term }
 	behind := func() bool { return away.replica.Core().Status().Last.Index+1 < h.replica.Core().FirstStored() }

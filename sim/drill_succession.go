@@ -20,7 +20,7 @@ const stallTimeouts = 10
 
 // drillSuccession prepares and runs one of the drills of this file.
 func (d *driller) drillSuccession(kind plan.Drill) drillEnd {
-	d.steady = steadyLeader{} // the leader is about to lose its leadership
+	d.allowLeaderChange() // the leader is about to lose its leadership
 	leader := &d.hosts[d.leader()]
 
 	// The writes of the calm have taken all priorities away.

@@ -4,274 +4,192 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// heartbeats returns the most heartbeats that a leader can have sent to each replica in the given number of ticks.
-func (h *host) heartbeats(ticks uint64) uint64 {
-	return ticks/uint64(min(h.configured.own.heartbeat, h.configured.agreed.heartbeat)) + 2
-}
+// A leader that sends every entry five times is still correct, so no other check notices it. This drill checks PropertyWaste
+// in a cluster without faults, whose links keep the order of messages. It counts the messages between the leader and each
+// member in two periods: while the cluster is idle, and while clients make one write after another.
+//
+// In a period with n new entries and at most b heartbeat intervals, the work needs one append for each entry, one heartbeat
+// for each interval, and one response to each of those. A heartbeat is an append without entries. The budget bounds the totals,
+// and says nothing about single steps, so that another correct implementation fits too. It allows twice the need:
+//
+//	count                 budget              why
+//	entries sent          2n + b              each twice, and the last one again with each heartbeat, to check that logs match
+//	appends sent          2(n + b)            each twice
+//	other messages        0                   without faults there are no elections, reads or snapshots in a period
+//	responses             2·appends + early   each twice; early appends were sent before the period, and are answered in it
+//
+// For example, 6 writes take 20 ticks, and the heartbeat interval is 5 ticks. Then n is 6, and b is 20/5 + 2 = 6; see
+// heartbeatsMax. The leader may send each member 18 entries in 24 appends. One that repeats all 6 entries with each of its 4
+// heartbeats sends up to 30, and fails the run.
 
-// drillClients runs a drill in which clients take part, and repeats it if something else intervenes.
-func (d *driller) drillClients(kind plan.Drill, drill func(leader int) drillEnd) (end drillEnd) {
-	// A follower at its limit accepts entries later. That spoils the counts of messages, and with a slow state machine
-	// also the time bounds.
-	counts := kind == plan.DrillCalm || kind == plan.DrillCatchUp
-	if d.scenario.Limits.UnappliedBytes < plan.DrillBytes && (counts || !d.permanentFaultsEnded) {
-		return drillSkipped("the limit on unapplied entries is low")
-	}
+const (
+	// wasteFactor is by how much the messages may exceed the need, here and in drill_catch_up.go.
+	wasteFactor = 2
+	// steadyWrites is how many writes the second period has.
+	steadyWrites = 6
 
-	d.network.Order() // a reordered message may be sent again
-	for range drillTries {
-		if !d.await(electTimeouts, func() bool { return d.stable() && d.settings.round == 0 }) {
-			return drillAbandoned(reasonUnstable) // the recovery check reports why
-		}
-		end = drill(d.leader())
-		d.traffic.on = false
-		if end.outcome != DrillAbandoned || end.reason == reasonNeedsSnapshot {
-			break
-		}
-	}
-	return end
-}
+	// The rest are in election timeouts. quiesceTimeouts lets the messages of the recovery die down. It exceeds lateTimeouts,
+	// as checkDue requires.
+	quiesceTimeouts = 2
+	// idlePeriodTimeouts is the length of the first period.
+	idlePeriodTimeouts = 2
+	// afterReadsTimeouts keeps the messages of the reads out of the second period.
+	afterReadsTimeouts = 1
+)
 
-// reasonNeedsSnapshot ends a catch-up drill whose entries the leader has compacted. Another try would meet the same.
-const reasonNeedsSnapshot = "the replica needs a snapshot, so its entries cannot be counted"
-
-// stays runs the cluster for a while, and reports false if the leader changes.
-func (d *driller) stays(leader int, timeouts uint64) bool {
-	term := d.hosts[leader].role.term
-	return !d.await(timeouts, func() bool { return d.leader() != leader || d.hosts[leader].role.term != term }) && !d.over()
-}
-
-// operate has a client send one command to the replica at position at, or to any replica if at is negative. It reports
-// whether the command was answered.
-func (d *driller) operate(client, at int) bool {
-	c := &d.clients[client]
-	if c.state != clientIdle {
-		return false
-	}
-	for i := range d.clients {
-		d.clients[i].wakeAt++ // cancel the other clients' next operations
-	}
-	if at >= 0 {
-		c.target = at
-	}
-	d.probeAnswered = false
-	c.wake(d.now)
-	return d.await(electTimeouts, func() bool { return d.probeAnswered && d.quiet() })
-}
-
-// steadyWrites is how many writes drillSteadyTraffic counts the messages of.
-const steadyWrites = 6
-
-// starts returns a number that grows whenever a process starts or stops.
-func (d *driller) starts() (n uint64) {
-	for i := range d.hosts {
-		n += uint64(d.hosts[i].incarnation)
-	}
-	return n
-}
-
-// drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. A scenario calls
-// this drill "calm", but it is not the calm at the end of a run.
+// drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. While messages are
+// counted, the monitors also time each request; see traffic.checkTimely. A check that fails ends the run, which overrides the
+// result of this function.
 func (d *driller) drillSteadyTraffic(leader int) drillEnd {
-	h, traffic := &d.hosts[leader], &d.traffic
-	c := h.replica.Core().Configuration()
+	c := d.hosts[leader].replica.Core().Configuration()
 	starts := d.starts()
-	if !d.stays(leader, 2) || d.starts() != starts {
+	if !d.stays(leader, quiesceTimeouts) || d.starts() != starts {
 		return drillAbandoned(reasonLeaderChanged)
 	}
-	d.checkDue(leader)
+	d.checkDue(leader) // an idle cluster is also the place to check that keys have expired
 
-	traffic.begin(d.world, h)
-	ticks, last := h.clock.Delivered, h.replica.Core().Status().Last.Index
-	if !d.stays(leader, 2) {
+	idle := d.beginTrafficPeriod(leader)
+	if !d.stays(leader, idlePeriodTimeouts) {
 		return drillAbandoned(reasonLeaderChanged)
 	}
-	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
+	idle.check(&c)
 
-	// traffic.checkTimely times a read at each member.
-	for _, id := range spec.Members(&c) {
-		if at := int(id) - 1; d.hosts[at].replica != nil && !d.over() {
-			d.drilled.passed = false
-			d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
-			d.await(drillTimeouts, func() bool { return d.drilled.passed })
-		}
-	}
-	if !d.stays(leader, 1) || !traffic.on {
+	// Reads are timed, but belong to neither period. The start of any process clears traffic.on.
+	d.readAtEachMember(&c)
+	if !d.stays(leader, afterReadsTimeouts) || !d.traffic.on {
 		return drillAbandoned(reasonLeaderChanged)
 	}
 
-	traffic.begin(d.world, h)
-	ticks, last = h.clock.Delivered, h.replica.Core().Status().Last.Index
+	writing := d.beginTrafficPeriod(leader)
 	for i := range steadyWrites {
 		if d.over() || !d.operate(i%len(d.clients), leader) {
 			return drillAbandoned(reasonUnanswered)
 		}
 	}
-	if d.leader() != leader || !traffic.on {
+	if d.leader() != leader || !d.traffic.on {
 		return drillAbandoned(reasonLeaderChanged)
 	}
-	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
+	writing.check(&c)
 	return drillCompleted
 }
 
-// checkTraffic checks that the leader has sent each member one heartbeat per interval and each entry after last, and
-// has received one response to each. Twice as much is accepted, because an implementation may repeat the last entry to
-// check that the logs match.
-func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, last core.Index) {
-	h := &d.hosts[leader]
-	if !d.traffic.on || h.replica.Core().Status().Successor != 0 { // a voter of higher priority is taking over
-		return
-	}
-	entries := 2 * uint64(h.replica.Core().Status().Last.Index-last)
-	beats := 2 * h.heartbeats(ticks)
-	// One entry and some heartbeats may have been unanswered when counting began.
-	early := 2 + 2*d.traffic.wayNanos/(d.scenario.TickNanos*uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks()))
+// readAtEachMember sends a barrier, which is a read without a query, to one running member after another.
+func (d *driller) readAtEachMember(c *core.Configuration) {
 	for _, id := range spec.Members(c) {
-		to := int(id) - 1
-		if to == leader || d.hosts[to].replica == nil || d.over() {
+		at := int(id) - 1
+		if d.hosts[at].replica == nil || d.over() {
 			continue
 		}
-		out, back := d.traffic.link(leader, to), d.traffic.link(to, leader)
-		if _, _, kept := h.replica.Core().Position(last); !kept && out.chunks > 0 {
-			continue // a snapshot was taken before the entries reached this replica, and the log keeps no tail
-		}
-		what := ""
-		switch {
-		case out.entries > entries+beats/2:
-			what = fmt.Sprintf("%d entries", out.entries)
-		case out.appends > beats+entries:
-			what = fmt.Sprintf("%d appends", out.appends)
-		case out.others+out.chunks > 0:
-			what = fmt.Sprintf("%d messages of other kinds", out.others+out.chunks)
-		case back.appends > 2*out.appends+early || back.others > 0:
-			what = fmt.Sprintf("%d appends, and was answered %d times", out.appends, back.appends+back.others)
-		}
-		if what != "" {
-			d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf(
-				"without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough",
-				id, what, entries, beats))
-		}
+		d.drilled.passed = false // the member's monitor sets it
+		d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
+		d.await(drillTimeouts, func() bool { return d.drilled.passed })
 	}
 }
 
-// drillCatchUp isolates a replica, has the others commit writes, and reconnects it.
-func (d *driller) drillCatchUp(leader int) drillEnd {
-	st := d.stream("drill/catch-up", 0, 0)
-	c := d.hosts[leader].replica.Core().Configuration()
-	other := d.otherVoter(&c, d.hosts[leader].id)
-	if other == 0 {
-		return drillSkipped(reasonNoOtherVoter)
-	}
-	away := int(other) - 1
-	if d.source.Chance(st, 1, 3) {
-		away = leader
-	}
-	if !d.dispensable(away) {
-		return drillSkipped(reasonNoSpareVoter)
-	}
-
-	d.isolate(away)
-	defer func() { d.partition(nil) }()
-	d.steady = steadyLeader{} // the leader may lose its leadership
-	if away == leader {
-		// These commands stay in the old leader's log, and conflict with later entries.
-		for i := range d.clients {
-			d.probeAnswered = false
-			d.clients[i].target = leader
-			d.clients[i].wake(d.now)
-		}
-		if !d.await(electTimeouts, func() bool { l := d.leader(); return l >= 0 && l != leader && d.probeAnswered && d.quiet() }) {
-			return drillAbandoned(reasonUnanswered)
-		}
-	}
-	for i := range 1 + d.source.Choose(st, 32) {
-		l := d.leader()
-		if l < 0 || !d.operate(i%len(d.clients), l) {
-			return drillAbandoned(reasonUnanswered)
-		}
-	}
-	return d.checkCatchUp(away)
+// A trafficPeriod is a period in which the messages between a leader and its members are counted.
+type trafficPeriod struct {
+	d      *driller
+	leader *host
+	// These are the leader's clock and the end of its log when the period began.
+	beganAtTick uint64
+	lastBefore  core.Index
 }
 
-// sendsSnapshot reports whether a leader is sending a snapshot to a replica.
-func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
-	d.hosts[leader].replica.Core().Peers(func(p *progress.Progress) {
-		sends = sends || (p.ID == d.hosts[to].id && p.State == progress.Snapshot)
-	})
-	return sends
-}
-
-// checkCatchUp reconnects a replica, and checks that it is sent little more than it lacks. A snapshot transfer
-// that the leader has not given up may continue.
-func (d *driller) checkCatchUp(away int) drillEnd {
-	leader := d.leader()
-	if leader < 0 || leader == away {
-		return drillAbandoned(reasonLeaderChanged)
-	}
+// beginTrafficPeriod resets the counts of all links, and begins to count.
+func (d *driller) beginTrafficPeriod(leader int) *trafficPeriod {
 	h := &d.hosts[leader]
-	from, to := h.replica.Core(), d.hosts[away].replica.Core()
-	first, terms, last, known := divergence(from, to)
-	known = known && !d.sendsSnapshot(leader, away)
-	ticks := h.clock.Delivered
-	term := h.role.term
-	d.partition(nil)
 	d.traffic.begin(d.world, h)
-	caught := func() bool { return d.leader() != leader || (to.Status().Last.Index >= last && d.stable()) }
-	if !d.await(electTimeouts, caught) {
-		return drillAbandoned(reasonUnstable) // the recovery check reports a replica that never catches up
-	}
-	if d.leader() != leader || h.role.term != term || !d.traffic.on {
-		return drillAbandoned(reasonLeaderChanged)
-	}
-
-	end := from.Status().Last.Index
-	out, back := d.traffic.link(leader, away), d.traffic.link(away, leader)
-	missing := uint64(end - first)
-	page := min(d.scenario.Limits.MessageBytes, d.scenario.Limits.InflightBytes)
-	beats := h.heartbeats(h.clock.Delivered - ticks)
-	if _, _, kept := from.Position(first); !known || !kept {
-		return drillAbandoned(reasonNeedsSnapshot)
-	}
-	what := ""
-	switch {
-	case out.chunks > 0:
-		what = fmt.Sprintf("%d chunks of a snapshot", out.chunks)
-	case out.entries > 2*missing+out.entries/max(out.pages, 1)*2+2: // twice the minimum, as in checkTraffic
-		what = fmt.Sprintf("%d entries", out.entries)
-	case out.pages > 3*out.bytes/max(page, 1)+4:
-		what = fmt.Sprintf("%d appends with %d entries of %d bytes in all", out.pages, out.entries, out.bytes)
-	case back.rejections > terms+2+beats:
-		what = fmt.Sprintf("so many probes that %d were rejected", back.rejections)
-	}
-	if what != "" {
-		return d.failDrill(leader, PropertyWaste, fmt.Sprintf(
-			"replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s",
-			away+1, missing, first, terms, what))
-	}
-	return drillCompleted
+	return &trafficPeriod{d: d, leader: h, beganAtTick: h.clock.Delivered, lastBefore: h.replica.Core().Status().Last.Index}
 }
 
-// divergence compares the log of to with that of the leader from. It returns the last index at which they agree, the
-// number of conflicting terms in to after that, and the leader's last index. known is false if a log does not reach
-// back that far.
-func divergence(from, to *core.Raft) (at core.Index, terms uint64, last core.Index, known bool) {
-	st := to.Status()
-	last = from.Status().Last.Index
-	previous := core.Term(0)
-	for at = min(st.Last.Index, last); at > 0; at-- {
-		term, chain, ok := to.Position(at)
-		own, same, kept := from.Position(at)
-		if !ok || !kept || (term == own && chain == same) {
-			return at, terms, last, ok && kept
+// heartbeatsSlack is added to the whole heartbeat intervals of a period: one heartbeat for the remainder, because a period
+// may begin just before a heartbeat is due, and one as a margin.
+const heartbeatsSlack = 2
+
+// heartbeatsMax returns the most heartbeats that the leader can have sent to each replica since the period began.
+func (p *trafficPeriod) heartbeatsMax() uint64 {
+	// During a change of timeouts, a replica knows two intervals.
+	configured := &p.leader.configured
+	intervalTicks := uint64(min(configured.own.heartbeat, configured.agreed.heartbeat))
+	return (p.leader.clock.Delivered-p.beganAtTick)/intervalTicks + heartbeatsSlack
+}
+
+// earlyAppendsMax returns the most appends that were sent to a replica before the period, and unanswered when it began.
+func (p *trafficPeriod) earlyAppendsMax() uint64 {
+	// One append with an entry and one heartbeat may have been sent just before. So may a further heartbeat for each
+	// interval that fits into a round trip. wayNanos is the longest time that a message of this period was in flight.
+	const sentJustBefore = 2
+	d := p.d
+	roundTripNanos := 2 * d.traffic.wayNanos
+	intervalNanos := d.scenario.TickNanos * uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks())
+	return sentJustBefore + roundTripNanos/intervalNanos
+}
+
+// check fails the run if the messages between the leader and any running member of c have exceeded the budget.
+func (p *trafficPeriod) check(c *core.Configuration) {
+	d, raft := p.d, p.leader.replica.Core()
+	if !d.traffic.on {
+		return // a process has started, and needs more messages than the others
+	}
+	if raft.Status().Successor != 0 {
+		return // a voter of higher priority is taking over, and its election takes messages
+	}
+
+	budget := steadyBudget{
+		newEntries:   uint64(raft.Status().Last.Index - p.lastBefore),
+		heartbeats:   p.heartbeatsMax(),
+		earlyAppends: p.earlyAppendsMax(),
+	}
+	for _, id := range spec.Members(c) {
+		member := &d.hosts[id-1]
+		if member == p.leader || member.replica == nil || d.over() {
+			continue
 		}
-		if term != previous {
-			terms, previous = terms+1, term
+		sent := d.traffic.link(p.leader.index, member.index)
+		received := d.traffic.link(member.index, p.leader.index)
+
+		// A leader that keeps no entries before its snapshot may have compacted the new ones before they reached this member,
+		// which then needs the snapshot. Any waste on this link goes unnoticed in that case.
+		_, _, stillInLog := raft.Position(p.lastBefore)
+		if !stillInLog && sent.chunks > 0 {
+			continue
+		}
+
+		if excess := budget.excess(sent, received); excess != "" {
+			d.failAt(Liveness, p.leader.index, PropertyWaste, fmt.Sprintf(
+				"without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough",
+				id, excess, wasteFactor*budget.newEntries, wasteFactor*budget.heartbeats))
 		}
 	}
-	return at, terms, last, false
+}
+
+// A steadyBudget bounds the messages between a leader and one member in a period, as the table above says.
+type steadyBudget struct {
+	newEntries   uint64 // n
+	heartbeats   uint64 // b
+	earlyAppends uint64 // early
+}
+
+// excess describes the first count that exceeds the budget, or returns "". sent has the leader's messages, and received the
+// member's, whose field appends counts the responses to appends.
+func (b *steadyBudget) excess(sent, received *linkTraffic) string {
+	entriesMax := wasteFactor*b.newEntries + b.heartbeats
+	appendsMax := wasteFactor * (b.newEntries + b.heartbeats)
+	responsesMax := wasteFactor*sent.appends + b.earlyAppends
+
+	switch {
+	case sent.entries > entriesMax:
+		return fmt.Sprintf("%d entries", sent.entries)
+	case sent.appends > appendsMax:
+		return fmt.Sprintf("%d appends", sent.appends)
+	case sent.others+sent.chunks > 0:
+		return fmt.Sprintf("%d messages of other kinds", sent.others+sent.chunks)
+	case received.appends > responsesMax || received.others > 0:
+		return fmt.Sprintf("%d appends, and was answered %d times", sent.appends, received.appends+received.others)
+	}
+	return ""
 }

@@ -24,7 +24,8 @@ type clusterMonitor struct {
 	steady     steadyLeader
 	traffic    traffic
 	drilled    drilled
-	calm       bool // the cluster has returned to normal, so no fault explains a fallback
+	// backToNormal is set in the calm, once the cluster has returned to normal, so that no fault explains a fallback.
+	backToNormal bool
 
 	trials     trials
 	frames     trial.Connection

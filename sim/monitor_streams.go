@@ -75,7 +75,7 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 	if uint64(len(c.Data)) != want {
 		mon.fail(PropertySnapshotProgress, "it sends %v with %d bytes, want %d", m, len(c.Data), want)
 	}
-	if mon.cluster.calm && !o.streams {
+	if mon.cluster.backToNormal && !o.streams {
 		mon.checkSnapshotNeeded(&mon.w.hosts[m.To-1])
 	}
 	o.repeats++

@@ -68,6 +68,6 @@ func (w *world) wire() {
 
 	drills := &driller{clusterMonitor: cluster, operator: operator, settings: settings}
 	drills.begin()
-	w.drill = drills.run
+	w.drill = drills.takeFirstOpportunity
 	w.endInCalm = drills.runCalm
 }

@@ -1,0 +1,248 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+)
+
+// In the calm, the last phase of a run, no fault is left and every disk is fast. This file checks the first half of PropertyCalm:
+// after a bounded number of writes, the cluster is normal, which means that no member shows an effect of the faults.
+//
+// The bound is in writes, not in time, because the slowest effect fades with writes. Each replica estimates how long its disk
+// takes for a write. While that estimate is above half an election timeout, the replica says Unfit in its responses, and
+// declines to take over leadership. Each fast write takes a quarter off the estimate. So for each member:
+//
+//	first estimate    at most its longest wait for its disk, and at most 10 election timeouts, which count as a stall
+//	writesToFast      how often a quarter must come off that, rounding down, until it is at most half an election timeout
+//
+// and for the cluster:
+//
+//	most     the largest writesToFast, plus 3 until the leader has the news. A cluster that is not normal by then fails the run.
+//	least    the largest writesToFast of a member whose estimate does not show in its responses, and at least 1. The writes
+//	         continue until then even if all looks normal, because the rest of the calm may need that member to be fit.
+//
+// For example, let the election timeout be 10 ticks, so that an estimate above 5 ticks is slow:
+//
+//	member      longest wait    estimate after each write      writesToFast
+//	leader       8 ticks        6, 4                           2
+//	follower    40 ticks        30, 22, 16, 12, 9, 6, 4        7
+//
+// The leader sends no responses, so least is 2, and most is 7 + 3 = 10. The writes end at the first one from the 2nd on after
+// which the cluster is normal, and the run fails if it is not after the 10th.
+
+// returnToNormal commits one write after another until the cluster is normal, and then returns true. Otherwise the run is over.
+func (d *driller) returnToNormal() bool {
+	var (
+		writes        int        // those that were applied
+		lastWrite     core.Index // the index of the last of them
+		interruptions int
+	)
+	for {
+		// The bound is that of an election, because the last attempt may have been interrupted by one.
+		if !d.require(electTimeouts, "the last write", func() string { return d.lagging(lastWrite) }) {
+			return false
+		}
+
+		leader := &d.hosts[d.leader()]
+		bounds := d.writesToNormal(leader)
+		effect := d.abnormal(leader, lastWrite)
+		if writes >= bounds.least && effect == "" {
+			return true
+		}
+		if writes >= bounds.most {
+			d.failCalm(leader.index, "after %d writes, %s", writes, effect)
+			return false
+		}
+
+		term := leader.role.term
+		answer := d.writeInCalm(leader, writes)
+		if answer.Kind == replica.AnswerApplied {
+			lastWrite = answer.Index
+			writes++
+			continue
+		}
+		if d.over() {
+			return false
+		}
+
+		// A write may fail because leadership moves: to a voter of higher priority, until the first write has taken the
+		// priorities away, or because a removed replica has returned with a later term. That is excused drillTries times.
+		leadershipMoved := leader.role.term != term || answer.Reason == core.RefusedTransferring
+		if !leadershipMoved || interruptions >= drillTries {
+			d.failCalm(leader.index, "an update of its address was answered: %v, %v", answer.Kind, answer.Reason)
+			return false
+		}
+		interruptions++
+	}
+}
+
+// writeBounds are the bounds on the writes of returnToNormal, as derived above.
+type writeBounds struct {
+	least, most int
+}
+
+// reportWrites is how many writes the leader's view may lag behind a member's recovery. The longest case is a member whose disk
+// has lost entries: with the first append it stores the leader's log, with the second it gets the leader's confirmation of the
+// repair, and its response to the third shows it to be fit.
+const reportWrites = 3
+
+// writesToNormal returns the bounds for the leader's running members.
+func (d *driller) writesToNormal(leader *host) writeBounds {
+	c := leader.replica.Core().Configuration()
+	timeoutsChange := d.scenario.Settings.ElectionTicks != 0
+
+	slowest := 0       // the largest writesToFast of all members
+	slowestHidden := 0 // that of the members whose estimate does not show
+	for _, h := range d.members(leader) {
+		writes := d.writesToFast(h)
+		slowest = max(slowest, writes)
+
+		// The leader sends no responses. A learner says Unfit for other reasons too, so abnormal ignores that. And if the
+		// election timeout may still be lowered, a voter that is fit now may become unfit again with the same estimate.
+		hidden := h == leader || !spec.Votes(&c, h.id) || timeoutsChange
+		if hidden {
+			slowestHidden = max(slowestHidden, writes)
+		}
+	}
+
+	// One write is needed in any case, to take the priorities away.
+	return writeBounds{least: max(slowestHidden, 1), most: slowest + reportWrites}
+}
+
+// writesToFast returns after how many fast writes a replica must no longer take its disk for slow.
+func (d *driller) writesToFast(h *host) (writes int) {
+	// A scenario may switch between its own election timeout and a shorter one in Settings. The bound takes the worse of the two
+	// at each end: the longer one for the first estimate, and the shorter one for the threshold.
+	s := d.scenario
+	longerTimeout := uint64(s.ElectionTicks)
+	shorterTimeout := uint64(cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks))
+
+	estimateTicks := min(h.writes.busyTicksMax, stallTimeouts*longerTimeout)
+	for estimateTicks > shorterTimeout/2 {
+		estimateTicks = estimateTicks * 3 / 4
+		writes++
+	}
+	return writes
+}
+
+// writeInCalm has the leader append one entry, and returns its answer. The entry changes the leader's address to one that
+// contains n. It also takes all priorities away, so that no transfer begins by itself afterwards.
+func (d *driller) writeInCalm(leader *host, n int) replica.Answer {
+	// An update replaces a member's address and priority, and these leave the priority at zero.
+	operations := []core.Operation{{Kind: confchange.Update, ID: leader.id, Address: fmt.Sprint("calm.", n)}}
+	for _, m := range leader.replica.Core().Configuration().Members {
+		if m.ID != leader.id && m.Priority != 0 {
+			operations = append(operations, core.Operation{Kind: confchange.Update, ID: m.ID, Address: m.Address})
+		}
+	}
+
+	windows := d.observeWindows(leader) // see drill_calm_reopening.go
+	answer := d.sendAndAwait(plan.OpUpdate, leader, 0, operations...)
+	if answer.Kind == replica.AnswerApplied {
+		windows.checkReopening()
+	}
+	return answer
+}
+
+// lagging describes what must still happen before the cluster is judged, or returns "". There must be a leader with no request,
+// change or transfer in progress, and each running member must follow it in its term and have applied the entry at index.
+func (d *driller) lagging(index core.Index) string {
+	l := d.leader()
+	if l < 0 {
+		return "there is no leader"
+	}
+	if !d.settled() || !d.quiet() {
+		return "a request, a change of members or a transfer is not finished"
+	}
+
+	leader := &d.hosts[l]
+	for _, h := range d.members(leader) {
+		st := h.replica.Core().Status()
+		follows := st.Term == leader.role.term && st.Leader == leader.id
+		if !follows || st.Applied < index {
+			return fmt.Sprintf("replica %d follows replica %d in term %d, and has applied %d of %d entries",
+				h.id, st.Leader, st.Term, st.Applied, index)
+		}
+	}
+	return ""
+}
+
+// abnormal describes an effect of the faults that remains, or returns "" if the cluster is normal. All running members must have
+// applied the entry at index. Later entries may be in flight, because a state machine's timer can make the leader append some.
+func (d *driller) abnormal(leader *host, index core.Index) string {
+	peers := d.peersOf(leader)
+	for _, h := range d.members(leader) {
+		if effect := abnormalReplica(h, index); effect != "" {
+			return effect
+		}
+		if h == leader {
+			continue
+		}
+		if effect := abnormalProgress(leader, h.id, &peers[h.index], index); effect != "" {
+			return effect
+		}
+	}
+	return ""
+}
+
+// abnormalReplica describes an effect in a member's own state, or returns "".
+func abnormalReplica(h *host, index core.Index) string {
+	raft := h.replica.Core()
+	st := raft.Status()
+
+	// Its disk has the entry and its term, and it misses no entries from a corruption.
+	if st.Persisted < index || st.DurableTerm != st.Term || st.Missing != (core.EntryID{}) {
+		return fmt.Sprintf("replica %d still waits for its disk or for lost entries: %+v", h.id, st)
+	}
+	// No read or leadership transfer has outlived its request.
+	if st.ReadsWaiting != 0 || st.Successor != 0 {
+		return fmt.Sprintf("replica %d still has reads or a transfer pending: %+v", h.id, st)
+	}
+	// Its count of unapplied bytes has not leaked. Such a leak would make it refuse entries one day.
+	if st.Applied == st.Last.Index && raft.UnappliedBytes() != 0 {
+		return fmt.Sprintf("replica %d has applied its whole log, but counts %d bytes as waiting", h.id, raft.UnappliedBytes())
+	}
+	return ""
+}
+
+// abnormalProgress describes an effect in p, which is the leader's view of the member id, or returns "".
+func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, index core.Index) string {
+	raft := leader.replica.Core()
+
+	// The leader knows that the member has the entry, and sends it further ones without waiting for each response.
+	if p.State != progress.Replicate || p.Match < index || p.Busy {
+		return fmt.Sprintf("the leader does not pipeline entries to replica %d: state %v, match %d of %d, busy %t",
+			id, p.State, p.Match, index, p.Busy)
+	}
+
+	// The window holds the appends in flight. Once all entries are acknowledged, it is empty and admits another.
+	acknowledgedAll := p.Match == raft.Status().Last.Index
+	if acknowledgedAll && (p.Window.Len() != 0 || p.Window.Bytes() != 0 || p.Window.Full()) {
+		return fmt.Sprintf("replica %d has the whole log, but its window holds %d appends of %d bytes, or is full",
+			id, p.Window.Len(), p.Window.Bytes())
+	}
+
+	// The leader does not believe that the member cannot take entries (Blocked), has lost some to a corruption (Missing), or has
+	// a wiped disk (Lost). Unfit counts only for a voter, because a learner cannot lead anyway.
+	c := raft.Configuration()
+	unfitVoter := p.Unfit && spec.Votes(&c, id)
+	if p.Blocked || p.Missing || p.Lost || unfitVoter {
+		return fmt.Sprintf("the leader still cannot rely on replica %d: blocked %t, missing entries %t, lost %t, unfit to lead %t",
+			id, p.Blocked, p.Missing, p.Lost, p.Unfit)
+	}
+	return ""
+}
+
+// peersOf returns a leader's view of the replicas, by position. It is zero for a replica of which the leader has none.
+func (d *driller) peersOf(leader *host) []progress.Progress {
+	peers := make([]progress.Progress, len(d.hosts))
+	leader.replica.Core().Peers(func(p *progress.Progress) { peers[p.ID-1] = *p })
+	return peers
+}
