@@ -18,21 +18,29 @@ import (
 //
 // # Which decision uses which fact
 //
-//	decision                         made by              a voter counts if it is, or has
-//	keep leading (CheckQuorum)       hasActiveQuorum      active
-//	begin a membership change        mayBeginChange       active, not missing, not stalled; heard too, if a voter is missing
-//	continue a planned change        mayContinuePlan      active, not missing, not stalled, heard
-//	both: rely on no blocked voter   blocked.go           active, not missing, not stalled, not blocked; heard too, for a plan
-//	replace it without waiting       joining.go           not active
-//	transfer leadership to it        transfer.go          not quiet, not declines, not wiped, not receivesSnapshot
-//	transfer to it by priority       priority.go          the same, and hasCommitted, wroteSinceRestart
-//	yield: could this leader commit  stuck.go             hasNextEntry; or active, not declines, and a snapshot if it needs one
-//	yield: could the others commit   stuck.go             not wiped, and: hasNextEntry and a working disk; or not active; or
-//	                                                      not missing and without the snapshot that it needs
+// The facts are the fields of peerHealth, below. A voter counts for a decision if it has all the facts in the third column, and
+// none in the fourth. Of several rows for one decision, any one is enough.
 //
-// The rows differ because their mistakes cost differently. A leader that steps down in error interrupts every client, so
-// CheckQuorum gives a peer every benefit of the doubt. A configuration without a working quorum can stop the cluster until a
-// replica returns, so a change gives almost none.
+//	decision                          file          needs                            is ruled out by
+//	keep leading (CheckQuorum)        here          active
+//	begin a membership change         here          active, heard (1)                missing, stalled, blocked (2)
+//	continue a planned change         here          active, heard                    missing, stalled, blocked (2)
+//	delay its replacement             joining.go    active
+//	transfer leadership to it         transfer.go                                    quiet, declines, wiped, receivesSnapshot
+//	transfer to it by priority        priority.go   hasCommitted, wroteSinceRestart  the same
+//	could this leader still commit?   stuck.go      hasNextEntry
+//	                                                active                           declines, a snapshot that cannot be had
+//	could the others commit instead?  stuck.go                                       active, wiped
+//	                                                hasNextEntry                     declines without hasWholeLog
+//	                                                a snapshot that cannot be had    missing, wiped
+//
+//	(1) Only if some voter is missing entries.
+//	(2) Only if the change makes a majority need more blocked voters than it does already; see blocked.go.
+//
+// The rows cannot be merged, because their mistakes have different costs. A leader that steps down in error interrupts every
+// client, so CheckQuorum gives a peer the benefit of every doubt. A configuration without a working quorum can stop the cluster
+// until a replica returns, so a change gives almost none. A transfer by priority can wait, so it demands more than one that
+// replaces a failing leader.
 //
 // # Example
 //

@@ -117,10 +117,19 @@ type AppendEntries struct {
 // that the logs do not match at Prev.
 type AppendEntriesResponse struct {
 	Reject bool
-	// Unfit means that the sender cannot take over leadership, because it may not campaign now, its disk is too slow
-	// to win an election in time, or it is a new member that is far behind in applying. A learner says the latter only once
-	// it may be promoted anyway or, together with Blocked, in place of silent voters. A response with Unfit also rejects a
-	// TimeoutNow.
+	// Unfit means that the sender cannot take over leadership now. It may not campaign (it is a learner whose promotion is
+	// not planned, has resigned, is installing a snapshot, or its disk has stalled), it is missing entries, its disk is too
+	// slow to win an election in time, or it is a new member that is far behind in applying. The leader reads the flag in
+	// five ways:
+	//
+	//   - From any voter: the voter is no target for a leadership transfer.
+	//   - From the target of a transfer: the target declines. This is also how it rejects a TimeoutNow.
+	//   - From a present or planned voter that has stopped storing entries: its disk is full or hangs; see Raft.PeerStuck.
+	//     No membership change relies on it, and a leader that cannot commit without it may step down.
+	//   - From a planned voter, without Blocked: it may be promoted, but may still be far behind in applying.
+	//   - From a learner that is to replace a voter, with Blocked: nothing but its lag in applying blocks it, so it may be
+	//     promoted in place of voters that have stopped responding. While such a learner is blocked, it sets the flag for
+	//     no other reason.
 	Unfit bool
 	// Lost means that a leader has notified the sender that its disk was wiped or rolled back; see EventDiskLost.
 	Lost bool
