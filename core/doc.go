@@ -61,6 +61,7 @@
 //	election.go                             the election timer; granting votes
 //	patience.go                             longer timeouts for the failure detectors, on request
 //	replication.go                          sending entries and handling responses
+//	probe.go                                finding where a peer's log matches
 //	commit.go                               advancing the commit index
 //	stuck.go                                a leader that commits nothing steps down
 //	read.go                                 linearizable reads: ReadIndex and leases
@@ -73,7 +74,8 @@
 //	disk.go                                 judging the local disk: slow, stalled, or stalled alone
 //	health.go                               the facts about each peer, and which decision uses which
 //	snapshot.go                             snapshot transfer and log compaction
-//	stream.go                               flow control of snapshot chunks
+//	stream.go                               retransmitting snapshot chunks; why a transfer ends
+//	stream_window.go                        how many snapshot chunks may be in flight
 //	unreadable.go                           replacing a snapshot that cannot be read
 //	resync.go                               replacing a follower's state with a snapshot
 //	missing.go                              recovering entries lost to disk corruption
@@ -81,6 +83,7 @@
 //	rescue.go                               recovering from permanent loss of quorum
 //	log.go pages.go                         the in-memory log
 //	stored.go fetch.go                      the log that is only in storage; reading it back
+//	backlog.go                              the compacted entries that a leader keeps for lagging peers
 //	invariants.go                           what must hold after every step
 //	status.go                               what a host can read: Status, entries and snapshots
 //	clone.go hash.go                        copies and hashes of the whole state

@@ -121,6 +121,7 @@ func (r *Raft) handleFetched(f *Fetched, out *Ready) {
 	case f.For == r.cfg.ID:
 		r.halt(HaltFetch)
 	case r.role == RoleLeader:
+		// The entry cannot be read. Peers that need it, or an earlier one, get a snapshot instead of another failing fetch.
 		r.lead.unsendable = max(r.lead.unsendable, f.First)
 	}
 
@@ -169,11 +170,15 @@ func (r *Raft) dropPages() {
 	r.pages = slices.DeleteFunc(r.pages, func(g page) bool {
 		switch p := r.peer(g.id); {
 		case g.pending != 0:
-			return false
+			return false // the page records the fetch in flight, so that no second one is requested
 		case g.id == r.cfg.ID:
-			return r.log.applyingIndex >= r.log.base.Index
+			return r.log.applyingIndex >= r.log.base.Index // the state machine continues from memory
+		case p == nil || p.Lost || r.quiet(p):
+			return true // the replica gets no stored entries: it is no peer, its disk was wiped, or it may be down
 		default:
-			return p == nil || p.Lost || r.quiet(p) || p.Next <= r.sendableBase() || p.Match >= r.log.base.Index
+			needsSnapshot := p.Next <= r.sendableBase()
+			hasAllStored := p.Match >= r.log.base.Index
+			return needsSnapshot || hasAllStored
 		}
 	})
 }

@@ -2,6 +2,36 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
+// Log replication on the leader (dissertation §3.5): what it sends to each peer, and what it learns from the responses.
+//
+// Messages may be dropped, duplicated or reordered, and a peer acknowledges entries only once its disk has them. The leader
+// tracks each peer as etcd does, and the invariant is that Match < Next, and that the peer's durable log matches the
+// leader's up to Match. Only an acknowledgement raises Match, and only Match counts towards a commit. Next is a guess.
+//
+//	state       the leader sends                                         see
+//	Probe       one append at a time, to find where the logs match       probe.go
+//	Replicate   appends without waiting, until the peer's Window is full
+//	Snapshot    chunks of a snapshot, and no entries                     stream.go
+//
+// What the leader can send also depends on where Next is. Old entries are only in storage, and older ones are gone; see
+// stored.go. Without Config.Fetches, the two bases are equal.
+//
+//	              sendableBase()                   log.base                  last index
+//	── send a snapshot ──┤── fetch from storage first ──┤── send from memory ──┤
+//
+// # Example
+//
+// Appends have no retransmission timer. A heartbeat is an empty append after entry Next-1, so its response reveals any loss.
+// A peer is in Replicate, with Match 10 and Next 11.
+//
+//	the leader sends           the peer                         afterwards
+//	entries 11-12              acknowledges 12                  Match 12, Next 13
+//	entries 13-14              never receives them              Match 12, Next 15
+//	a heartbeat after 14       rejects it, with the hint 12     Probe, Next 13
+//	entries 13-14, as a probe  acknowledges 14                  Replicate, Match 14, Next 15
+//
+// If only the acknowledgement of 14 had been dropped, the response to the heartbeat would have repeated it.
+
 // replicate sends every peer what it lacks, as far as its window allows.
 func (r *Raft) replicate(out *Ready) {
 	for i := range r.lead.peers {
@@ -11,11 +41,13 @@ func (r *Raft) replicate(out *Ready) {
 	}
 }
 
-// sendEntries sends one probe, or streams until the window is full.
+// sendEntries sends p one probe, or appends until its window is full. It begins a snapshot transfer if p needs one. It may be
+// called at any time, and does nothing if p must wait.
 func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 	if p.Lost {
-		return
+		return // its disk was wiped, so it accepts no entries; see lost.go
 	}
+
 	for {
 		switch p.State {
 		case progress.Probe:
@@ -29,28 +61,38 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 		case progress.Snapshot:
 			return
 		}
+
 		if p.Next <= r.log.base.Index && r.quiet(p) {
+			// The peer has been silent for an election timeout. It is not worth a fetch or a snapshot until it responds.
 			return
 		}
 		if p.Next <= r.sendableBase() {
 			r.startStream(p, out)
 			return
 		}
+
 		bytesMax := r.cfg.Limits.MessageBytes
 		if p.State == progress.Replicate {
-			room := p.Window.Room()
-			if p.Window.Len() > 0 && room < min(bytesMax, r.cfg.Limits.InflightBytes/2) && r.log.bytesAfter(p.Next-1) > room {
-				return // avoid silly window syndrome (RFC 813): each small message would free space only for another small one
+			free := p.Window.Room()
+			nearlyFull := p.Window.Len() > 0 && free < min(bytesMax, r.cfg.Limits.InflightBytes/2)
+			if nearlyFull && r.log.bytesAfter(p.Next-1) > free {
+				// Avoid the silly window syndrome (RFC 813): each small append would free space only for another small one.
+				// The acknowledgement of an append in flight will free more.
+				return
 			}
-			bytesMax = min(bytesMax, room)
+			bytesMax = min(bytesMax, free)
 		}
+
 		entries, bytes, ok := r.nextEntries(p, bytesMax, out)
 		if !ok {
-			return
+			return // handleFetched calls sendEntries again
 		}
 		r.sendAppend(p, entries, out)
+
 		if p.State == progress.Probe {
-			p.ProbeSent, p.ProbeLast = true, p.Next-1+Index(len(entries))
+			// Next stays, because it identifies the response to this probe.
+			p.ProbeSent = true
+			p.ProbeLast = p.Next - 1 + Index(len(entries))
 			return
 		}
 		p.Next += Index(len(entries))
@@ -58,99 +100,143 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 	}
 }
 
-// nextEntries returns the entries from p.Next on that fit into bytesMax. ok is false if they must be fetched first.
+// nextEntries returns the entries from p.Next on that fit into bytesMax, but at least one if there is any. If they must be
+// fetched from storage first, it requests them, and ok is false.
 func (r *Raft) nextEntries(p *progress.Progress, bytesMax uint64, out *Ready) (entries []Entry, bytes uint64, ok bool) {
 	if p.Next > r.log.base.Index {
 		entries, bytes = r.log.page(p.Next, r.log.lastIndex(), bytesMax)
 		return entries, bytes, true
 	}
-	g := r.fetch(p.ID, p.Next, out)
-	if g == nil {
+
+	fetched := r.fetch(p.ID, p.Next, out)
+	if fetched == nil {
 		return nil, 0, false
 	}
-	entries, bytes = g.from(p.Next, bytesMax)
+	entries, bytes = fetched.from(p.Next, bytesMax)
 	return entries, bytes, true
 }
 
-// sendAppend sends the entries after p.Next-1, a position that must be in memory.
+// sendAppend sends p an AppendEntries with the given entries, which follow entry p.Next-1. The term and digest of that entry
+// must be in memory; see knowsPosition.
 func (r *Raft) sendAppend(p *progress.Progress, entries []Entry, out *Ready) {
 	prev := p.Next - 1
-	term, chain, _ := r.positionBefore(p)
+	term, digest, _ := r.positionBefore(p)
+
 	a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
-	a.Prev, a.PrevDigest = EntryID{Term: term, Index: prev}, chain
-	a.Commit, a.Round, a.Sent = r.log.commitIndex, r.lead.reads.round, r.lead.ticks
-	a.Entries, a.Found = entries, r.recoveredBoot(p)
+	a.Prev = EntryID{Term: term, Index: prev}
+	a.PrevDigest = digest
+	a.Commit = r.log.commitIndex
+	a.Round = r.lead.reads.round
+	a.Sent = r.lead.ticks
+	a.Entries = entries
+	a.Found = r.recoveredBoot(p) // confirms the repair of missing entries, if that is complete; see missing.go
+
 	p.ToldCommit = a.Commit
-	if p.Leaving && r.cfg.keepsRemovedPeerUntilVerified() { // it commits only what this append verifies
+	if p.Leaving && r.cfg.keepsRemovedPeerUntilVerified() {
+		// The leader drops a removed peer once ToldCommit covers the removal. But a follower commits only up to the end of the
+		// append: after a heartbeat that follows entry 7 and carries Commit 9, it does not know that its removal at 9 is final.
 		p.ToldCommit = min(a.Commit, prev+Index(len(entries)))
 	}
 }
 
-// sendHeartbeats sends every peer the commit index and the current ReadIndex round. A heartbeat follows everything sent
-// before it, so its rejection shows that an append was lost.
+// sendHeartbeats sends every peer a message that it will answer, whatever is in flight to it. Each carries the current
+// ReadIndex round.
 func (r *Raft) sendHeartbeats(out *Ready) {
 	r.lead.heartbeatElapsed = 0
 	for i := range r.lead.peers {
 		p := &r.lead.peers[i]
 		switch {
 		case p.ID == r.cfg.ID:
+			// The leader is among its own peers.
+
 		case p.Lost:
 			r.sendDiskLost(p, out)
-		case p.State == progress.Snapshot, p.Next <= r.log.base.Index && r.quiet(p):
-			// A quiet peer gets neither a snapshot nor stored entries until it has answered this.
+
+		case p.State == progress.Snapshot:
+			// The response makes the leader repeat a chunk that is overdue; see noteMatch.
 			r.sendBareHeartbeat(p, out)
+
+		case p.Next <= r.log.base.Index && r.quiet(p):
+			// The peer may be down. It gets neither a snapshot nor stored entries until it has answered this.
+			r.sendBareHeartbeat(p, out)
+
 		case p.Next <= r.sendableBase():
+			// The first chunk serves as the heartbeat. There is none if the host must take a newer snapshot first.
 			r.startStream(p, out)
 			if p.State != progress.Snapshot {
 				r.sendBareHeartbeat(p, out)
 			}
+
 		case !r.knowsPosition(p):
+			// Entry Next-1 is only in storage, and the heartbeat must not wait for the read.
 			r.sendBareHeartbeat(p, out)
 			r.fetch(p.ID, p.Next, out)
+
 		case p.Busy:
-			// The response to entries waits for the follower's disk, but the response to a heartbeat does not.
+			// The peer's state machine lags, so it gets one probe with each heartbeat; see probe.go. The response to entries
+			// waits for the peer's disk. Without the empty append, a slow disk could cost the leader its CheckQuorum.
 			r.sendAppend(p, nil, out)
 			p.ProbeSent = false
 			r.sendEntries(p, out)
+
 		default:
 			r.sendAppend(p, nil, out)
 			if p.State == progress.Probe {
-				p.ProbeSent, p.ProbeLast = true, p.Next-1
+				// The heartbeat takes the place of the probe, which may have been dropped.
+				p.ProbeSent = true
+				p.ProbeLast = p.Next - 1
 			}
 		}
 	}
 }
 
-// sendBareHeartbeat sends a heartbeat after the start of the log, which matches every log.
+// sendBareHeartbeat sends an empty append after index zero, which matches every log. It keeps up the contact and confirms
+// reads, but carries no commit index and acknowledges no entry.
 func (r *Raft) sendBareHeartbeat(p *progress.Progress, out *Ready) {
 	a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
-	a.Round, a.Sent = r.lead.reads.round, r.lead.ticks
+	a.Round = r.lead.reads.round
+	a.Sent = r.lead.ticks
 }
 
+// knowsPosition reports whether the term and digest of entry p.Next-1 are in memory: in the log, or among fetched entries.
 func (r *Raft) knowsPosition(p *progress.Progress) bool {
 	_, _, ok := r.positionBefore(p)
 	return ok
 }
 
-// handleAppendEntriesResponse learns how far a follower's log matches.
+// handleAppendEntriesResponse handles a peer's response to an append or a heartbeat. A response of an older term counts for
+// nothing: not as an acknowledgement, not as contact, and not for a ReadIndex round.
 func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
-	if r.noteMissing(m, out) || r.detectDiskLoss(m, out) {
+	// Two kinds of response may acknowledge entries that the peer no longer has, and must not count: one from before the peer
+	// lost entries to corruption (missing.go), and any from a peer whose disk was wiped (lost.go).
+	outdated := r.noteMissing(m, out)
+	if outdated {
 		return
 	}
+	wiped := r.detectDiskLoss(m, out)
+	if wiped {
+		return
+	}
+
 	p := r.noteContact(m)
 	if p == nil {
-		return
+		return // this replica is not the leader of m's term, or the sender is not its peer
 	}
+
 	a := &m.AppendEntriesResponse
-	r.noteBlocked(p, a)
+	r.noteBlocked(p, a) // the peer may soon stop accepting entries; see blocked.go
 	if a.WantsEntry {
-		r.appendAfter(a.Hint.Index, out)
+		r.appendAfter(a.Hint.Index, out) // a no-op lets the peer replace a snapshot that it cannot read; see unreadable.go
 	}
 	r.noteMatch(p, a, out)
-	// This may send heartbeats, which start a snapshot transfer to any peer that is known to need one.
+
+	// Even a rejection confirms leadership for reads and leases. This comes after noteMatch because it may send heartbeats,
+	// which would begin a snapshot transfer that this response has just made needless.
 	r.noteAnswer(p, a.Round, a.Sent, out)
+
 	p.Unfit = a.Unfit
 	if p.Unfit && p.ID == r.transfer.target {
+		// The target of a leadership transfer cannot take over. A leader that has resigned or was removed may step down here.
 		r.abandonTarget(out)
 		if r.role != RoleLeader {
 			return
@@ -161,61 +247,47 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	}
 }
 
-// noteMatch learns how far p's log matches, and sends it what comes next.
+// noteMatch learns how far p's log matches, commits what a quorum now holds, and sends p what comes next.
 func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Ready) {
 	if a.Reject {
-		// Send even if the rejection is stale: it may be the peer's first message since a restart, and then nothing is
-		// in flight to it.
+		// A rejection acknowledges nothing. Send even if it is stale: it may be the peer's first message since a restart, and
+		// then nothing is in flight to it.
 		r.noteRejection(p, a)
 		r.sendEntries(p, out)
 		return
 	}
-	news := p.Accepted(a.Match, r.lead.ticks)
-	if news {
-		r.noteCatchUp(p.ID)
+
+	// An acknowledgement holds however late it is, because this leader never replaces its own entries. Accepted raises Match
+	// to a.Match and Next past it, unless they are higher already, and frees the acknowledged appends in the window.
+	advanced := p.Accepted(a.Match, r.lead.ticks)
+	if advanced {
+		r.noteCatchUp(p.ID) // a leader keeps leading while the voters that it needs catch up
 	}
+
 	switch p.State {
 	case progress.Probe:
-		switch {
-		case p.Agreed(a.Prev):
-			p.StreamOn()
-		case p.Next <= r.sendableBase() && r.nextAfter(a.Hint) > r.sendableBase() && r.cfg.heartbeatSparesSnapshot():
-			// Acknowledgements were lost, and the peer's log is long enough to do without a snapshot.
-			p.BecomeProbe(r.nextAfter(a.Hint))
-		case a.Match < p.Next-1 && r.cfg.limitsRetransmission():
-			// This acknowledges an append from before the probe, and must not reopen the window.
-		case p.Probed(a.Match, news):
-			p.BecomeReplicate()
-		}
+		r.noteProbeAccepted(p, a, advanced)
 	case progress.Replicate:
+		// Accepted has done everything.
 	case progress.Snapshot:
 		if p.Match >= r.sendableBase() {
-			p.BecomeReplicate() // caught up by other means
+			// The peer can continue with entries after all, for example because an acknowledgement was only late.
+			p.BecomeReplicate()
 		} else {
 			r.repeatChunk(p, out)
 		}
 	}
-	if news && p.Match > r.log.commitIndex {
+
+	// One acknowledgement commits nothing by itself: leaderCommit counts the Match of every voter.
+	if advanced && p.Match > r.log.commitIndex {
 		r.leaderCommit(out)
 	}
-	r.releaseSending(out)
+	r.releaseSending(out) // p may have been the last receiver of an older snapshot
 	r.sendEntries(p, out)
 }
 
-// noteRejection goes back to probing p, unless the rejection is stale.
-func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
-	if p.State == progress.Replicate && a.Prev > p.Match && r.cfg.limitsRetransmission() {
-		if a.Prev >= p.Next {
-			return // the append was sent before the leader last went back
-		}
-		p.Window.BackOff()
-	}
-	p.Refused(a.Prev, r.nextAfter(a.Hint))
-}
-
-// resumeWaiters continues what has waited for p's log to catch up: a transfer to p, its
-// promotion, or its removal, which it learns from the log. It may drop p from the peers: the
-// caller must not use p afterwards.
+// resumeWaiters continues what has waited for p's log to catch up: a leadership transfer to p, its promotion, or its removal,
+// which it learns from the log. It may drop p from the peers, so the caller must not use p afterwards.
 func (r *Raft) resumeWaiters(p *progress.Progress, a *AppendEntriesResponse, out *Ready) {
 	if p.ID == r.transfer.target && !r.transfer.timeoutNowSent {
 		r.sendTimeoutNow(out)
@@ -224,18 +296,4 @@ func (r *Raft) resumeWaiters(p *progress.Progress, a *AppendEntriesResponse, out
 	if p.Leaving {
 		r.dropLeaving()
 	}
-}
-
-// nextAfter returns where to probe a follower whose log may match up to hint: just after
-// the last entry of this log that may match it. If this log no longer holds that position,
-// the follower needs a snapshot.
-func (r *Raft) nextAfter(hint EntryID) Index {
-	may := r.log.conflict(hint)
-	if len(r.stored.runs) > 0 && (hint.Index < r.log.base.Index || may.Term > hint.Term) {
-		may = r.stored.conflict(hint)
-	}
-	if may.Term > hint.Term {
-		return may.Index
-	}
-	return may.Index + 1
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Snapshots (dissertation §5). The host takes local snapshots and reports them to the core. A follower that lags too
-// far behind receives the leader's latest snapshot in chunks; stream.go has their flow control. Each response reports how
+// far behind receives the leader's latest snapshot in chunks; stream.go has their retransmission. Each response reports how
 // many contiguous bytes the follower has, and a lost chunk is retransmitted. The core never reads snapshot data: the
 // host adds it to messages and stores it.
 
@@ -163,7 +163,7 @@ func (r *Raft) streamFrom(p *progress.Progress, offset uint64, out *Ready) {
 	s := progress.Stream{ID: r.snapshot.EntryID, Size: r.snapshot.Size, Checksum: r.snapshot.Checksum}
 	s.Offset = min(offset, s.Size)
 	p.BecomeSnapshot(s)
-	r.sendFirstChunk(p, out)
+	r.sendOnlyChunk(p, out)
 }
 
 // handleInstallSnapshotResponse learns how much of a snapshot a peer holds.
@@ -334,9 +334,19 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.noteRestore(s.Index)
 		r.stopApplyRounds()
 	}
+
+	// This replica may have lost acknowledged entries up to r.missing to corruption; see missing.go. maybeClearMissing ends that
+	// repair, and with it the restriction on votes, if the durable log is as up to date as r.missing. It needs a log that is known
+	// to match the leader's, and a snapshot proves that only up to its own index. So the snapshot itself must cover r.missing.
+	//
+	// For example, the leader of term 4 has replaced this replica's entry 11@3 by 11@2, which the replica has acknowledged.
+	// Corruption undoes that write, so r.missing is 11@2, and 11@3 is back. A late snapshot at 10 keeps that log, which looks up
+	// to date. If the repair ended now, the replica would stop reporting its loss. A leader that had not received the report would
+	// find an acknowledged entry gone, take the disk for wiped, and bar the replica from voting (lost.go).
 	if s.EntryID.UpToDate(r.missing) || !r.cfg.distrustsSurvivingLog() {
 		r.maybeClearMissing(out)
 	}
+
 	if r.leader != 0 {
 		r.answerInstall(r.leader, &InstallSnapshot{Snapshot: *s}, s.Size, s.Index, out)
 	}

@@ -3,21 +3,39 @@ package core
 import (
 	"fmt"
 	"sort"
-
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// With Config.Fetches, the log continues in storage before the part that is in memory:
+// The part of the log that is only in storage.
 //
-//	stored.base      compacted   snapshot              log.base            last
-//	     ├─ backlog ─────┼──────────┼──── evicted ─────────┼─── in memory ───┤
+// A log that must fit into memory is short, and a follower that falls further behind during each snapshot transfer never
+// catches up. So with Config.Fetches, the log continues in storage before the part that is in memory, and the core reads
+// entries back when it needs them; see fetch.go. Without Config.Fetches, the log begins after log.base.
 //
-// InputEvict moves log.base forward, even past the snapshot. The backlog is the part of the compacted log that a leader's
-// peers still need. Storage need not recover it, and may give it up at any time. The core reads both parts through
-// Ready.Fetches; see fetch.go.
+//	stored.base      stored.compacted   snapshot           log.base           last index
+//	    500                800            900                1000                1200
+//	     ├──── backlog ─────┼───────────── evicted ───────────┼──── in memory ────┤
+//	      ▲        ▲
+//	      │        lead.unsendable = sendableBase() = 650
+//	      stored.reportedKeep = 501
 //
-// All these entries are committed, and the core keeps only their terms. A term and an index identify an entry (Log
-// Matching), so it can verify whatever storage returns.
+//	position       meaning                                                              raised by
+//	log.base       Later entries are in memory.                                         handleEvict, compactTo
+//	snapshot       The latest snapshot ends here, which may also be after log.base.     a new snapshot
+//	compacted      Storage must recover the later entries after a restart.              compactTo
+//	stored.base    The core knows nothing of earlier entries.                           trimBacklog
+//	reportedKeep   The backlog's first entry, stored.base+1, or zero if it is empty.    trimBacklog
+//	unsendable     A leader sends no entry up to here. It is usually zero.              a failed fetch, InputResync
+//	sendableBase   The greater of stored.base and unsendable.
+//
+// The backlog is the part of the compacted log that a leader keeps for lagging peers; see backlog.go. Storage may give it up at
+// any time. In the picture, a fetch of entry 650 has failed. A peer that needs entry 650 therefore gets the snapshot, one that
+// needs 651 gets fetched entries, and one that needs 1001 gets entries from memory.
+//
+// While any entry is only in storage, the invariants are:
+//
+//   - stored.base <= compacted <= snapshot, so every entry is either in the snapshot or in the log.
+//   - Every entry up to log.base is committed and durable, so it never changes. The core keeps only the terms of these entries.
+//     A term and an index identify an entry (Log Matching), so it can verify whatever storage returns.
 
 // Evicted describes entries after the snapshot that storage has not loaded at startup; see State.Evicted.
 type Evicted struct {
@@ -33,27 +51,33 @@ type Run struct {
 	Bytes uint64 // the sum of Entry.Bytes
 }
 
-// storedLog is what the core knows of the entries before log.base. It is zero without Config.Fetches.
+// storedLog is what the core knows of the entries up to log.base. It is zero without Config.Fetches.
 type storedLog struct {
-	// runs end at log.base, and begin after base. If there are none, base has no meaning.
+	// runs divide the entries after base and up to log.base, in order. A run ends where the term changes, and where an eviction
+	// ended. For example, with base 500@2 and the runs 600@2 and 1000@3, entries 501-600 have term 2, and 601-1000 have term 3.
+	// If there are no runs, no entry is only in storage, and base has no meaning.
 	base storedRun
 	runs []storedRun
-	// compacted and reportedKeep are the latest values of Ready.Compact and Ready.Keep.
-	compacted, reportedKeep Index
+	// compacted is the latest value of Ready.Compact, or the index of a snapshot that has since replaced the log.
+	compacted Index
+	// reportedKeep is the latest value of Ready.Keep.
+	reportedKeep Index
 }
 
-// storedRun is the end of a Run.
+// storedRun is the last entry of a Run.
 type storedRun struct {
 	EntryID
-	bytes uint64 // of all entries up to here, counted like raftLog.baseBytes
+	// bytes is a running total of the sizes of all entries up to here, on the scale of raftLog.baseBytes. Only differences
+	// between totals have a meaning.
+	bytes uint64
 }
 
-// find returns the position of the run that holds i, or of the first one if i precedes it.
+// find returns the number of the first run that ends at or after i, or len(s.runs) if there is none.
 func (s *storedLog) find(i Index) int {
 	return sort.Search(len(s.runs), func(n int) bool { return s.runs[n].Index >= i })
 }
 
-// term returns the term at i. ok is true from the base to the end of the last run.
+// term returns the term of entry i. ok is true from the base to the end of the last run.
 func (s *storedLog) term(i Index) (term Term, ok bool) {
 	n := s.find(i)
 	switch {
@@ -65,27 +89,32 @@ func (s *storedLog) term(i Index) (term Term, ok bool) {
 	return s.runs[n].Term, true
 }
 
-// conflict is like raftLog.conflict. There must be runs.
+// conflict returns the last stored entry that may match a log that ends at id: the last whose index and term are both at most
+// those of id. It returns id if that precedes the base, and the base if every run's term is too high. There must be runs.
 func (s *storedLog) conflict(id EntryID) EntryID {
 	if id.Index < s.base.Index {
 		return id
 	}
-	n := sort.Search(len(s.runs), func(n int) bool { return s.runs[n].Term > id.Term })
-	if n == 0 {
+
+	firstTooHigh := sort.Search(len(s.runs), func(n int) bool { return s.runs[n].Term > id.Term })
+	if firstTooHigh == 0 {
 		return s.base.EntryID
 	}
-	i := min(s.runs[n-1].Index, id.Index)
+	i := min(s.runs[firstTooHigh-1].Index, id.Index)
 	term, _ := s.term(i)
 	return EntryID{Term: term, Index: i}
 }
 
-// trim forgets the entries up to i, which must be in a run.
+// trim forgets the entries up to i, which must be in a run, and makes i the base.
 func (s *storedLog) trim(i Index) {
 	n := s.find(i)
 	if s.runs[n].Index == i {
-		s.base, s.runs = s.runs[n], s.runs[n+1:]
+		s.base = s.runs[n]
+		s.runs = s.runs[n+1:]
 		return
 	}
+
+	// The new base is inside run n. The sizes of single entries are unknown, so it gets the total from the start of that run.
 	if n > 0 {
 		s.base = s.runs[n-1]
 	}
@@ -100,13 +129,15 @@ func (r *Raft) LogBytesAfter(i Index) uint64 {
 	if len(s.runs) == 0 || i >= r.log.base.Index {
 		return r.log.bytesAfter(i)
 	}
+
+	// Count from the start of the run that holds entry i+1.
 	if n := s.find(i + 1); n > 0 {
 		return r.log.end.bytes - s.runs[n-1].bytes
 	}
 	return r.log.end.bytes - s.base.bytes
 }
 
-// sendableBase returns the position after which this replica can send entries. A peer whose log ends earlier needs a snapshot.
+// sendableBase returns the index after which this replica can send entries. A peer whose log ends earlier needs a snapshot.
 func (r *Raft) sendableBase() Index {
 	if len(r.stored.runs) == 0 {
 		return r.log.base.Index
@@ -114,30 +145,43 @@ func (r *Raft) sendableBase() Index {
 	return max(r.stored.base.Index, r.lead.unsendable)
 }
 
-// handleEvict drops old entries from memory, until at most bytes remain. It keeps those that are not applied or not
-// durable, and one more, because a marker is taken one entry before the last applied one.
+// handleEvict drops old entries from memory, until at most the given number of bytes remain or no more may be dropped.
 func (r *Raft) handleEvict(bytes uint64, out *Ready) {
+	if !r.cfg.Fetches {
+		return // nothing could read the entries back
+	}
+	if len(out.Messages) > 0 {
+		return // a report in the same input has caused messages, which may point into the log
+	}
+
+	// An entry must be applied, or the state machine still needs it. It must also be durable, or storage cannot return it.
 	l := &r.log
-	end := min(l.appliedIndex, l.persistedIndex)
-	if !r.cfg.Fetches || end <= l.base.Index || len(out.Messages) > 0 { // a message may point into the log
+	appliedAndDurable := min(l.appliedIndex, l.persistedIndex)
+	if appliedAndDurable <= l.base.Index {
 		return
 	}
-	r.dropFromMemory(min(end-1, l.tail(l.lastIndex(), bytes)))
+
+	// The last such entry stays too. A marker, which is a snapshot without data, is taken one entry before the last applied one,
+	// and needs that position in memory.
+	r.dropFromMemory(min(appliedAndDurable-1, l.tail(l.lastIndex(), bytes)))
 }
 
-// dropFromMemory moves the base of the log forward to an applied entry.
+// dropFromMemory moves log.base forward to an entry that is applied, and is durable in the log or in a snapshot. With
+// Config.Fetches, the dropped entries become runs.
 func (r *Raft) dropFromMemory(to Index) {
-	l, s := &r.log, &r.stored
+	l := &r.log
+	s := &r.stored
 	if to <= l.base.Index {
 		return
 	}
 
-	r.noteCovered(to)
+	r.noteCovered(to) // if a snapshot has overtaken the log's writes, the disk is not stalled
 	if r.cfg.Fetches {
 		if len(s.runs) == 0 {
 			s.base = storedRun{l.base, l.baseBytes}
 		}
 		for last := l.base.Index; last < to; {
+			// The run ends with the last entry that has the term of its first one, or at to.
 			end := l.conflict(EntryID{Term: l.at(last + 1).Term, Index: to})
 			s.runs = append(s.runs, storedRun{end, l.bytesTo(end.Index)})
 			last = end.Index
@@ -147,69 +191,26 @@ func (r *Raft) dropFromMemory(to Index) {
 	r.compactConfigurations(to)
 }
 
-// compactTo drops the entries up to an applied one from memory, and from storage as far as the snapshot covers them.
+// compactTo drops the entries up to an applied one from memory, and lets storage drop those that the snapshot covers.
 func (r *Raft) compactTo(to Index, out *Ready) {
-	compacted := r.log.base.Index
+	compacted := r.log.base.Index // without Config.Fetches, storage and memory begin at the same entry
 	if r.cfg.Fetches {
 		compacted = r.stored.compacted
 	}
 	r.dropFromMemory(to)
 
-	if to = min(to, r.snapshot.Index); to > compacted {
-		out.Compact = to
+	// After an eviction, the index to may be past the snapshot. Storage must keep the entries that the snapshot does not cover.
+	covered := min(to, r.snapshot.Index)
+	if covered > compacted {
+		out.Compact = covered
 		if r.cfg.Fetches {
-			r.stored.compacted = to
+			r.stored.compacted = covered
 		}
 	}
 }
 
-// trimBacklog forgets the compacted entries that no peer needs, and tells storage what remains. A peer that has long
-// been silent loses its backlog at the next compaction.
-func (r *Raft) trimBacklog(out *Ready) {
-	s, keep := &r.stored, Index(0)
-	if len(s.runs) > 0 && s.base.Index < s.compacted {
-		to := s.compacted
-		for i := range r.lead.peers {
-			p := &r.lead.peers[i]
-			gone := out.Compact != 0 && p.QuietTicks >= 2*r.cfg.ElectionTicks
-			if has, needs := r.backlogOf(p); needs && !gone {
-				to = min(to, has)
-			}
-		}
-
-		// Each change is a write, so in between compactions only whole runs go.
-		if to > s.base.Index && (out.Compact != 0 || to == s.compacted || to >= s.runs[0].Index) {
-			s.trim(to)
-		}
-		if s.base.Index < s.compacted {
-			keep = s.base.Index + 1
-		}
-	}
-
-	if keep != s.reportedKeep {
-		s.reportedKeep = keep
-		out.KeepSet, out.Keep = true, keep
-	}
-}
-
-// backlogOf returns the position after which p will need entries. needs is false if it gets none, or needs a snapshot
-// that has not begun.
-func (r *Raft) backlogOf(p *progress.Progress) (has Index, needs bool) {
-	has = p.Next - 1
-	if p.State == progress.Snapshot {
-		has = p.Stream.ID.Index
-	}
-	if p.ID == r.cfg.ID || p.Lost || has < r.sendableBase() {
-		return 0, false
-	}
-
-	if p.State == progress.Replicate || (p.State == progress.Probe && p.Match > 0) { // what is in flight may be lost
-		has = p.Match
-	}
-	return max(has, r.sendableBase()), true
-}
-
-// resumeStored sets up the stored part of the log at startup, when the log in memory is still empty.
+// resumeStored sets up the stored part of the log at startup, when the log in memory is still empty. No backlog survives a
+// restart, so the runs begin at the snapshot.
 func (r *Raft) resumeStored(st *State) {
 	s := &r.stored
 	if r.cfg.Fetches {
@@ -224,13 +225,16 @@ func (r *Raft) resumeStored(st *State) {
 		r.log.baseBytes += run.Bytes
 		s.runs = append(s.runs, storedRun{run.Last, r.log.baseBytes})
 	}
-	r.log.findEnd()
+	r.log.findEnd() // its total of bytes depends on baseBytes
+
+	// An evicted configuration is later than the snapshot's, so it is the one in effect at log.base.
 	if e := &st.Evicted.Configuration; e.Index != 0 {
 		r.configurations[0] = mustDecode(e)
 	}
 }
 
-// checkEvicted verifies that st.Evicted leads from the snapshot to the base.
+// checkEvicted verifies that the runs of st.Evicted lead from the snapshot to st.Base, with rising indexes and without a falling
+// term, and that its configuration, if any, is a valid entry among them.
 func checkEvicted(st *State) error {
 	prev := st.Snapshot.EntryID
 	for _, run := range st.Evicted.Runs {

@@ -2,143 +2,191 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
-// Flow control for the chunks of a snapshot.
+// The leader's side of a snapshot transfer: which chunk it sends next, and when it sends one again. A progress.Stream holds the
+// state of one transfer. snapshot.go begins and ends transfers, and stream_window.go decides how many chunks may be in flight.
 //
-//	0           Offset          Next      Offset+Window          Size
-//	├ received ─┼─── in flight ──┼─ may be sent ─┼───── waiting ────┤
+//	0              Offset            Next                  Size
+//	├─ acknowledged ─┼─── in flight ───┼──── not yet sent ────┤
 //
-// A follower accepts only the next chunk, so after a loss the leader goes back to Offset (go-back-N). The window starts
-// at one chunk. Once in each round trip it is set to what the follower receives in two round trips and a heartbeat
-// interval, at the rate just measured. On a fast link it therefore more than doubles each time, up to
-// Limits.SnapshotWindowBytes. On a slow link or disk it stays small, and other messages wait behind little of it.
+// The invariant is Offset <= Next <= Size, and that a chunk is in flight (Offset < Next) until the follower has every byte.
+//
+// A follower stores only the chunk that continues what it has, and discards any other. It answers every chunk with Received, the
+// number of bytes that it has, and echoes Sent, the leader's tick when it sent the chunk. So after a loss the leader rewinds: it
+// sets Next back to Offset and sends from there (go-back-N). Offset is only the leader's belief, because a follower can lose a
+// partial snapshot. A wrong Offset costs time, but cannot corrupt the follower's copy.
+//
+// # Example
+//
+// Chunks have 100 bytes, and a round trip takes 4 ticks. Offset is 300.
+//
+//	tick 20   The leader sends the chunks at 300, 400 and 500. The first is dropped.
+//	tick 24   The response to chunk 400 has Received 300. The leader rewinds, and sends only chunk 300. RewoundAt is 24.
+//	          The response to chunk 500 has Received 300 too, but Sent 20 is from before the rewind, so it changes nothing.
+//	tick 28   A response has Received 400. That becomes Offset, and the leader sends chunk 400.
+//
+// # Why a transfer ends
+//
+// A follower that stays silent for two election timeouts has its transfer abandoned (tickLeader), and so has one that restarts
+// (noteContact). Any other follower answers heartbeats. Each such response calls repeatChunk, which sends the chunk at Offset
+// again once it is overdue, after a bounded wait. So eventually the follower answers a repeated chunk, and its response is one
+// of these, whatever the leader believed:
+//
+//	the follower had          it reports          the leader
+//	Offset bytes or more      Received > Offset   raises Offset (case 1 of noteReceived)
+//	fewer bytes               Received < Offset   lowers Offset to what the follower has (case 3), so the next chunk fits
+//	every byte, installing    Received = Size     keeps asking with empty chunks (case 1 or 5)
+//	the snapshot installed    Match               ends the transfer (continueStream)
+//
+// Each round therefore adds a chunk, or corrects Offset so that the next round does. A follower that is still installing another
+// snapshot reports zero bytes until its disk has finished. The follower's bytes are lost only if a later snapshot or leader
+// replaces the transfer, if it restarts, or if it fails to store the snapshot (case 2).
+//
+// Two faults can make a transfer repeat for as long as they last: a follower that cannot store the snapshot, and a leader that
+// cannot read it. A leader that needs such a follower steps down if the others could commit without it (noteFailedSnapshot),
+// and an unreadable snapshot is replaced (unreadable.go).
 
-// pipelinesChunks reports whether more than one chunk may be in flight to a peer.
-func (r *Raft) pipelinesChunks() bool {
-	return r.cfg.Limits.SnapshotWindowBytes >= 2*uint64(r.cfg.Limits.ChunkBytes)
-}
-
-// sendChunk sends the stream's next chunk. After the last byte the chunk is empty, and only asks how far the follower
-// is.
-func (r *Raft) sendChunk(p *progress.Progress, out *Ready) {
-	s, c := &p.Stream, new(InstallSnapshot)
-	r.message(out, KindInstallSnapshot, p.ID, false).InstallSnapshot = c
-	c.Snapshot = r.snapshot
-	if s.ID != r.snapshot.EntryID {
-		c.Snapshot = r.lead.sending
-	}
-	c.Offset = s.Next
-	c.Length = uint32(min(uint64(r.cfg.Limits.ChunkBytes), s.Size-s.Next))
-	c.Round, c.Sent = r.lead.reads.round, r.lead.ticks
-	s.Next += uint64(c.Length)
-}
-
-// sendFirstChunk forgets what is in flight, and sends only the chunk at the stream's offset.
-func (r *Raft) sendFirstChunk(p *progress.Progress, out *Ready) {
-	s := &p.Stream
-	s.AgeTicks, s.Repeats, s.Next, s.Window = 0, 0, s.Offset, 0
-	r.sendChunk(p, out)
-	s.SampleEnd, s.SampleBytes = s.Next, s.Next-s.Offset
-}
-
-// rewindStream sends the chunk at the stream's offset again, because it seems to be lost.
-func (r *Raft) rewindStream(p *progress.Progress, out *Ready) {
-	if r.pipelinesChunks() {
-		p.Stream.RewoundAt = r.lead.ticks
-	}
-	r.sendFirstChunk(p, out)
-}
-
-// chunkDoublings is how many times the wait for the answer to a chunk may double.
-const chunkDoublings = 5
-
-// chunkTicks returns how long the leader waits for a follower to acknowledge more of a stream.
-func (r *Raft) chunkTicks(s *progress.Stream) uint32 {
-	return 2*r.cfg.HeartbeatTicks<<min(s.Repeats, chunkDoublings) + 2*s.TripTicks
-}
-
-// repeatChunk goes back to the first unacknowledged chunk when its answer is overdue, and doubles the wait for the next.
-// The follower answers only when its disk has the chunk, and a slow disk is no reason to send the same bytes again and
-// again.
-func (r *Raft) repeatChunk(p *progress.Progress, out *Ready) {
-	if n := p.Stream.Repeats; p.Stream.AgeTicks >= r.chunkTicks(&p.Stream) {
-		r.rewindStream(p, out)
-		p.Stream.Repeats = n + 1
-	}
-}
-
-// noteReceived acts on how much of its stream a follower holds.
+// noteReceived acts on a response in which a follower reports how much of the current snapshot it has.
 func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, out *Ready) {
 	s := &p.Stream
 	switch {
 	case a.Received > s.Offset:
-		r.noteCatchUp(p.ID)
+		// Case 1: the follower has more than the leader knew.
+		r.noteCatchUp(p.ID) // a leader keeps leading while the voters that it needs catch up
 		r.advanceStream(p, a, out)
-	case a.Received == 0 && a.Sent == 0 && s.Offset > 0 && r.cfg.pacesSnapshotRestarts():
+
+	case reportsFailedInstall(s, a) && r.cfg.pacesSnapshotRestarts():
+		// Case 2: the follower had every byte, could not store the snapshot, and has dropped it.
 		r.restartFailedStream(p, out)
-	case a.Received < s.Offset && (a.Received == 0 || (s.Repeats > 0 && a.Sent >= s.RewoundAt)):
-		// The follower has lost its partial snapshot, and a late first chunk may have restarted the transfer since. A
-		// response that is merely late must not move the offset back, so that happens only if the follower has nothing
-		// or the chunk was overdue.
+
+	case reportsLostBytes(s, a):
+		// Case 3: the follower has less than it acknowledged, and would discard every chunk from Offset on.
 		s.Offset = a.Received
 		r.rewindStream(p, out)
-	case a.Received == s.Offset && s.Window > 0 && s.Next-s.Offset > uint64(r.cfg.Limits.ChunkBytes) && a.Sent > s.RewoundAt:
-		// A chunk has arrived out of order, and the follower has discarded it.
+
+	case r.reportsGap(s, a):
+		// Case 4: the chunk at Offset was dropped or overtaken. Rewinding now saves the wait until it is overdue.
 		r.rewindStream(p, out)
+
 	default:
+		// Case 5: the response is late, is a duplicate, or has no news.
 		r.repeatChunk(p, out)
 	}
 }
 
-// restartFailedStream begins a snapshot again that the follower could not store, at most once in a tick. Each copy of a
-// single chunk fails by itself, so duplicates would otherwise multiply for as long as the follower's disk is full.
+// reportsFailedInstall reports whether a says that the follower has failed to store the snapshot, of which it had acknowledged
+// bytes. Such a response answers no chunk, so its Sent is zero; the leader's ticks start at 1.
+func reportsFailedInstall(s *progress.Stream, a *InstallSnapshotResponse) bool {
+	return a.Received == 0 && a.Sent == 0 && s.Offset > 0
+}
+
+// reportsLostBytes reports whether the leader should believe that the follower has fewer than Offset bytes. A response that is
+// merely late says so too, and believing each of those would resend bytes whenever responses are reordered.
+func reportsLostBytes(s *progress.Stream, a *InstallSnapshotResponse) bool {
+	if a.Received >= s.Offset {
+		return false
+	}
+	if a.Received == 0 {
+		// This is the usual sign of a lost partial snapshot. If the response is only late, the mistake costs one chunk, whose
+		// response raises Offset again.
+		return true
+	}
+
+	// The follower may have lost 500 bytes, and then have begun again with a late copy of the first chunk, so that it reports 100.
+	// The leader believes that only if the chunk at Offset was overdue, and the response answers its repetition or a later chunk.
+	// The repetition was sent in tick RewoundAt, so that tick counts.
+	return s.Repeats > 0 && a.Sent >= s.RewoundAt
+}
+
+// reportsGap reports whether a shows that the follower has discarded a chunk because the one at Offset has not arrived.
+func (r *Raft) reportsGap(s *progress.Stream, a *InstallSnapshotResponse) bool {
+	// With only one chunk in flight, no later chunk can have caused the response. A rewind sets Window to zero.
+	severalInFlight := s.Window > 0 && s.Next-s.Offset > uint64(r.cfg.Limits.ChunkBytes)
+
+	// All the chunks after a dropped one report the same gap, and the leader must rewind only once for them.
+	return a.Received == s.Offset && severalInFlight && sentAfterRewind(s, a.Sent)
+}
+
+// Stream.RewoundAt is the tick of the latest rewind, and serves two purposes. It tells the responses to chunks from before the
+// rewind from later ones (sentAfterRewind, reportsLostBytes), and it limits restarts to one in a tick (restartFailedStream). They
+// share one field because it is part of the state's hash, which recordings fix.
+
+// sentAfterRewind reports whether a chunk that was sent in the given tick is certain to have followed the latest rewind. One
+// from the tick of the rewind may have preceded it.
+func sentAfterRewind(s *progress.Stream, sent uint64) bool { return sent > s.RewoundAt }
+
+// restartFailedStream begins a snapshot again that the follower could not store, unless the stream was already rewound in this
+// tick. If a snapshot has a single chunk, each copy of that chunk fails by itself and causes another. On a network that duplicates
+// messages, the copies would multiply for as long as the follower's disk is full.
 func (r *Raft) restartFailedStream(p *progress.Progress, out *Ready) {
 	s := &p.Stream
 	if s.RewoundAt == r.lead.ticks {
-		return // repeatChunk resumes the stream if no other copy is in flight
+		return // if no other copy is in flight, repeatChunk sends one, and its response leads to case 3
 	}
+
 	s.Offset = 0
 	s.RewoundAt = r.lead.ticks
-	r.sendFirstChunk(p, out)
+	r.sendOnlyChunk(p, out)
 }
 
-// advanceStream moves the window forward, and fills it.
-func (r *Raft) advanceStream(p *progress.Progress, a *InstallSnapshotResponse, out *Ready) {
-	s, limits := &p.Stream, &r.cfg.Limits
-	s.Offset = min(a.Received, s.Size)
-	s.Next = max(s.Next, s.Offset)
-	if s.Offset == s.Size {
-		return // the follower is installing the snapshot
-	}
-	if !r.pipelinesChunks() && (s.Window == 0 || s.Next == s.Offset) { // a window from earlier limits drains first
-		r.sendFirstChunk(p, out)
+// repeatChunk rewinds the stream if the chunk at Offset is overdue, and otherwise does nothing. No tick calls it, only responses
+// do, so a follower that is down gets no repetitions.
+func (r *Raft) repeatChunk(p *progress.Progress, out *Ready) {
+	s := &p.Stream
+	if s.AgeTicks < r.chunkTicks(s) {
 		return
 	}
-	s.AgeTicks, s.Repeats = 0, 0
-	sampled := s.Offset >= s.SampleEnd
-	if sampled {
-		r.resizeWindow(s, a.Sent)
-	}
-	window := max(min(s.Window, limits.SnapshotWindowBytes), uint64(limits.ChunkBytes))
-	for s.Next < s.Size && s.Next-s.Offset+uint64(limits.ChunkBytes) <= window {
-		r.sendChunk(p, out)
-	}
-	if sampled {
-		s.SampleEnd, s.SampleBytes = s.Next, s.Next-s.Offset
-	}
+
+	repeats := s.Repeats + 1
+	r.rewindStream(p, out) // resets s.Repeats
+	s.Repeats = repeats
 }
 
-// resizeWindow ends a sample, whose last chunk was sent at the given tick.
-func (r *Raft) resizeWindow(s *progress.Stream, sent uint64) {
-	took, alone := r.lead.ticks-sent+1, s.SampleBytes <= uint64(r.cfg.Limits.ChunkBytes)
-	// A chunk that was alone in flight has waited behind no other, so it also shows a round trip that has grown.
-	if alone || took < uint64(s.TripTicks) {
-		s.TripTicks = uint32(min(took, uint64(r.cfg.ElectionTicks)))
+// chunkDoublings is how many times the wait for the response to a chunk may double.
+const chunkDoublings = 5
+
+// chunkTicks returns the age at which the chunk at Offset is overdue: two round trips, plus two heartbeat intervals that double
+// with each repetition, up to 64. The follower responds only when its disk has the chunk, and a slow disk is no reason to send
+// the same bytes again and again.
+func (r *Raft) chunkTicks(s *progress.Stream) uint32 {
+	backoff := (2 * r.cfg.HeartbeatTicks) << min(s.Repeats, chunkDoublings)
+	return backoff + 2*s.TripTicks
+}
+
+// rewindStream gives up the chunks in flight, and sends the one at Offset again.
+func (r *Raft) rewindStream(p *progress.Progress, out *Ready) {
+	// If the limits allow only one chunk in flight, no later chunks can report the same loss, and the tick is not recorded.
+	if r.pipelinesChunks() {
+		p.Stream.RewoundAt = r.lead.ticks
 	}
-	if sent <= s.RewoundAt { // the chunks from before the rewind may still be in flight
-		return
+	r.sendOnlyChunk(p, out)
+}
+
+// sendOnlyChunk makes the chunk at Offset the only one in flight: it closes the window, restarts the wait and sends that chunk.
+func (r *Raft) sendOnlyChunk(p *progress.Progress, out *Ready) {
+	s := &p.Stream
+	s.AgeTicks = 0
+	s.Repeats = 0
+	s.Next = s.Offset
+	s.Window = 0
+	r.sendChunk(p, out)
+	beginSample(s) // the time until its response sizes the next window
+}
+
+// sendChunk sends the chunk at Next, and advances Next. After the last byte the chunk is empty, and only asks how far the follower
+// is. The host fills in the data.
+func (r *Raft) sendChunk(p *progress.Progress, out *Ready) {
+	s := &p.Stream
+	c := new(InstallSnapshot)
+	r.message(out, KindInstallSnapshot, p.ID, false).InstallSnapshot = c
+
+	c.Snapshot = r.snapshot
+	if s.ID != r.snapshot.EntryID {
+		// The leader has taken a newer snapshot since the transfer began, and keeps the older one for it; see adoptSnapshot.
+		c.Snapshot = r.lead.sending
 	}
-	s.Window = s.SampleBytes * uint64(2*s.TripTicks+r.cfg.HeartbeatTicks) / took
-	if !alone && took <= uint64(s.TripTicks) { // a burst of chunks has not waited even for a tick
-		s.Window *= 2
-	}
+	c.Offset = s.Next
+	c.Length = uint32(min(uint64(r.cfg.Limits.ChunkBytes), s.Size-s.Next))
+	c.Round = r.lead.reads.round
+	c.Sent = r.lead.ticks
+	s.Next += uint64(c.Length)
 }

@@ -7,6 +7,11 @@
 //
 // In Probe the leader does not know where the logs diverge, so it has one append in flight at a time. In Replicate it
 // pipelines appends, bounded by a Window. In Snapshot it sends snapshot chunks and no entries.
+//
+// A follower leaves Probe for Replicate in one of two ways. If it has acknowledged the whole probe ([Progress.Probed]),
+// pipelining starts after Match. If its log matches at the probed index but is not yet durable there ([Progress.Agreed]),
+// pipelining starts after that index ([Progress.StreamOn]). A follower that accepts only part of a probe stays in Probe, and
+// is Busy.
 package progress
 
 import "github.com/seaworthy-raft/seaworthy/core/ids"
@@ -109,7 +114,8 @@ type Stream struct {
 	// other, or zero if it is unknown.
 	Window, SampleEnd, SampleBytes uint64
 	TripTicks                      uint32
-	// RewoundAt is when Next last went back to Offset, in ticks since this replica became leader.
+	// RewoundAt is when the leader last went back to Offset, in ticks since it became leader, or zero if it has not. If the
+	// limits allow only one chunk in flight, it records only the restarts after the follower has failed to store the snapshot.
 	RewoundAt uint64
 }
 
@@ -152,8 +158,9 @@ func (p *Progress) BecomeSnapshot(s Stream) {
 	p.Stream = s
 }
 
-// Probed handles the response to a probe and reports whether pipelining may start. news is the result of Accepted. A
-// probe that was accepted only in part shows that the follower cannot keep up.
+// Probed handles the response to a probe and reports whether pipelining may start. The caller must first pass match to
+// Accepted, whose result is news. A probe that was accepted only in part shows that the follower cannot keep up, so Probed
+// then sets Busy and returns false.
 func (p *Progress) Probed(match ids.Index, news bool) bool {
 	if p.ProbeSent && match < p.ProbeLast && match >= p.Next-1 {
 		p.Next, p.Busy = match+1, true

@@ -1,0 +1,127 @@
+package core
+
+import "github.com/seaworthy-raft/seaworthy/core/progress"
+
+// Probing: how a leader finds where a peer's log matches its own (dissertation §3.5).
+//
+// A peer is in state Probe under a new leader, and after a rejection, a restart or a snapshot. The leader then sends one append
+// at a time, the probe, which follows entry Next-1 and ends at ProbeLast. It waits for the response before it pipelines
+// (state Replicate), because after a wrong guess the peer would reject a whole window of appends.
+//
+// The invariant is Match < Next: the leader never goes back to entries that the peer has acknowledged. Nothing in this file
+// changes Match, so a wrong decision here costs time or bandwidth, but cannot commit an entry.
+//
+// A response has three positions:
+//
+//	Prev    The index that the append followed. Unless the append is rejected, the logs match there, durably or not.
+//	Match   How far the peer's log is both verified by this append and durable. The response to entries waits for the peer's
+//	        disk. The response to a heartbeat does not, so its Match may be less than its Prev.
+//	Hint    In a rejection, the peer's last entry that may match. Otherwise, the peer's last entry.
+//
+// # Example
+//
+// Entries are written index@term. A new leader has just appended its no-op at 9.
+//
+//	index    1 2 3 4 5 6 7 8 9
+//	leader   1 1 1 1 3 3 3 3 4
+//	peer     1 1 1 1 2 2
+//
+//	probe                       response              afterwards
+//	entry 9 after 8@3           rejected, Hint 6@2    Next 5, because 4@1 is the leader's last entry of term 2 or earlier
+//	entries 5-9 after 4@1       Match 9               Replicate, Match 9, Next 10
+//
+// # Why probing cannot stall
+//
+// A probe or its response may be dropped. But every heartbeat to a probing peer is another probe after entry Next-1, whether or
+// not one is in flight (sendHeartbeats). So a peer that can be reached eventually answers a probe for the current Next, and
+// each possible answer is progress:
+//
+//	the peer                           result
+//	rejects it, and Next-1 > Match     Next falls, which it can do only down to Match+1
+//	rejects it, and Next-1 = Match     the peer has lost acknowledged entries; missing.go or lost.go takes over
+//	accepts all of it                  Replicate (case 1 or 5 below)
+//	accepts only a part                Busy (case 4): each heartbeat brings a probe with entries, so Match rises whenever the
+//	                                   peer accepts more
+//
+// There are two situations in which a heartbeat cannot be a probe, because entry Next-1 is not in the leader's memory. The
+// leader then sends a bare heartbeat, which every log accepts, and acts as soon as the peer responds at all. If the entry is
+// in storage, the leader fetches it and probes. If it is not (Next <= sendableBase), the leader sends a snapshot.
+
+// noteProbeAccepted decides whether the probing of p ends with a response that is not a rejection. The caller has already
+// raised p.Match to a.Match, and p.Next past it, if they were lower. advanced is whether p.Match rose.
+func (r *Raft) noteProbeAccepted(p *progress.Progress, a *AppendEntriesResponse, advanced bool) {
+	// Case 1: the logs match at the probed index, which is not durable on the peer yet: a.Prev = Next-1 > Match. For example,
+	// the peer has entries up to 8, of which 5 are durable, and answers a heartbeat after 8 with Match 5. The leader pipelines
+	// from 9. Waiting for Match 8 would tie replication to a slow disk, and pipelining from 6 would send 6-8 again.
+	if p.Agreed(a.Prev) {
+		p.StreamOn()
+		return
+	}
+
+	// Case 2: Next calls for a snapshot, but the hint shows a log that may be long enough to do without. For example, Next is
+	// 41, and the leader has compacted up to 60. The peer has stored entries up to 90, but those acknowledgements were dropped. Its
+	// response to a bare heartbeat has Hint 90, so the leader probes at 91. If that fails, the peer can still get the snapshot.
+	needsSnapshot := p.Next <= r.sendableBase()
+	if needsSnapshot && r.nextAfter(a.Hint) > r.sendableBase() && r.cfg.heartbeatSparesSnapshot() {
+		p.BecomeProbe(r.nextAfter(a.Hint))
+		return
+	}
+
+	// Case 3: the response says nothing about the probed index. It answers a bare heartbeat, or an append from before the probe.
+	// For example, the leader probes after 8, and a late response acknowledges 4-5. Pipelining from 6 would resend a whole
+	// window for each such response, so the leader keeps waiting.
+	if a.Match < p.Next-1 && r.cfg.limitsRetransmission() {
+		return
+	}
+
+	// From here on, a.Match = Match = Next-1.
+	//
+	// Case 4: a probe is in flight, and the acknowledgement ends before ProbeLast. For example, the probe has entries 5-9, and
+	// the peer accepts only 5-6, because too many of its entries wait for its state machine. It would reject a window of further
+	// appends. So Probed sets Busy and returns false, and the next heartbeat brings a probe from 7. A response to an earlier
+	// append can look the same. Either way, Busy ends when the peer acknowledges all of the latest probe.
+	//
+	// Case 5: otherwise the peer has acknowledged the whole probe, and the leader pipelines from Match+1.
+	complete := p.Probed(a.Match, advanced)
+	if complete {
+		p.BecomeReplicate()
+	}
+}
+
+// noteRejection goes back to probing p at an earlier index, unless the rejection is stale. After one dropped append, the peer
+// rejects all that follow it, and the leader must go back only once. A rejection counts only in these cases:
+//
+//	Replicate   Match < a.Prev < Next
+//	Probe       Match < a.Prev = Next-1, which is the current probe
+//	Snapshot    never
+func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
+	if p.State == progress.Replicate && a.Prev > p.Match && r.cfg.limitsRetransmission() {
+		if a.Prev >= p.Next {
+			return // the append was sent before the leader last went back
+		}
+		// Everything in flight must be sent again. A smaller window limits what the next loss can waste.
+		p.Window.BackOff()
+	}
+
+	// Refused checks the rest of the table. It then probes where the hint suggests, but at most at a.Prev, so that Next falls,
+	// and at least at Match+1.
+	p.Refused(a.Prev, r.nextAfter(a.Hint))
+}
+
+// nextAfter returns where to probe a peer whose log may match up to hint: just after the last entry of this log whose index and
+// term are both at most those of hint. Terms never fall along a log, so no later entry can match. If this log no longer
+// has such an entry, the result is at most sendableBase, and the peer needs a snapshot.
+func (r *Raft) nextAfter(hint EntryID) Index {
+	// Each conflict method looks for that entry in one part of the log: in memory, or in storage. If hint precedes the part,
+	// it returns hint. If every term in the part is too high, it returns the base of the part.
+	candidate := r.log.conflict(hint)
+	precedesMemory := hint.Index < r.log.base.Index || candidate.Term > hint.Term
+	if precedesMemory && len(r.stored.runs) > 0 {
+		candidate = r.stored.conflict(hint)
+	}
+
+	if candidate.Term > hint.Term {
+		return candidate.Index // not even the oldest known entry can match
+	}
+	return candidate.Index + 1
+}
