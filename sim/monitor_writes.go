@@ -4,6 +4,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // A host owns a write until it completes it, and a real one appends it some time after Submit. The simulator appends at
@@ -32,7 +33,7 @@ func (mon *replicaMonitor) checkWritesUnchanged(seq uint64) {
 	n := 0
 	for ; n < len(mon.owned) && mon.owned[n].write.Seq <= seq; n++ {
 		if o := mon.owned[n]; borrowedDigest(o.write) != o.digest {
-			mon.fail(PropertyPromises, "write %d has changed while its host owned it", o.write.Seq)
+			mon.fail(PropertyWriteOrder, "write %d has changed while its host owned it", o.write.Seq)
 		}
 	}
 	mon.owned = append(mon.owned[:0], mon.owned[n:]...)
@@ -44,7 +45,7 @@ func (mon *replicaMonitor) chunkRead(s *core.Snapshot) {
 	for _, o := range mon.owned {
 		for i := range o.write.Released {
 			if r := &o.write.Released[i]; r.EntryID == s.EntryID && r.Size == s.Size && r.Checksum == s.Checksum {
-				mon.fail(PropertyPromises, "it sends the snapshot up to %v, which write %d has released", s.EntryID, o.write.Seq)
+				mon.fail(check.PropertyReleased, "it sends the snapshot up to %v, which write %d has released", s.EntryID, o.write.Seq)
 			}
 		}
 	}

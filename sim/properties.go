@@ -24,6 +24,7 @@ var (
 		Meaning: "The entries, the term and the vote that a replica takes to be durable are on its disk."}
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",
 		Meaning: "Each election timeout is based on a new random number."}
+	// PropertyPromises covers the promises in docs/reference/promises.md that have no more specific property.
 	PropertyPromises = check.Property{Name: "Promises Kept",
 		Meaning: "Replicas do what they are asked to, within the documented time."}
 	PropertyCalm = check.Property{Name: "Calm",

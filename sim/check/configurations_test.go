@@ -813,6 +813,18 @@ var brokenConfigurations = []breakage{
 		},
 	},
 	{
+		name: "a vote for a log that is less up to date", property: PropertyLeaderCompleteness, replica: 1,
+		values: []string{"replica 3 its vote for term 2 (pre-vote: false)", "its own log, which ends in 4@1, was more up to date"},
+		breaks: func(w *fakeWorld) {
+			w.command(0, "c")
+			w.follow(0, 1)
+			w.candidate(2, 2)
+			w.requestVote(2, 1)
+			w.term(1, 2, 2)
+			w.grantVote(1, 2)
+		},
+	},
+	{
 		name: "a vote that nobody asked for", property: PropertyStickiness, replica: 1,
 		values: []string{"gives replica 3 its vote for term 1", "not asked"},
 		breaks: func(w *fakeWorld) {

@@ -258,6 +258,10 @@ func (c *Checker) checkAsked(i int, st *core.Status) *violation {
 // started and may have received one, votes only for that leader's transfer target (dissertation §4.2.3). Leases rely on
 // this (§6.4.1). The same holds for a leader. No replica may give a vote (§3.6.1) or a pre-vote (§9.6) to a candidate
 // whose log is less up to date than its own.
+//
+// A vote for such a log could elect a leader that lacks committed entries, so it is reported as a violation of Leader
+// Completeness. A pre-vote elects no leader. That case, and a vote that was not requested, have no property of their own, and
+// the released meaning of Leader Stickiness includes both.
 func (c *Checker) checkStickiness(i int, m *core.Message) *violation {
 	v, k := &m.RequestVoteResponse, c.position(m.To)
 	least, _ := c.view.ElectionTicks()
@@ -274,7 +278,11 @@ func (c *Checker) checkStickiness(i int, m *core.Message) *violation {
 			"it gives replica %d its vote for term %d (pre-vote: %t), but when it was asked, it led, or had received a leader's message or started less than %d ticks before",
 			m.To, v.For, v.Pre, least)
 	case p.worthy < v.For:
-		return c.violation(i, PropertyStickiness,
+		property := PropertyLeaderCompleteness
+		if v.Pre {
+			property = PropertyStickiness
+		}
+		return c.violation(i, property,
 			"it gives replica %d its vote for term %d (pre-vote: %t), but its own log, which ends in %v, was more up to date when it was asked%s",
 			m.To, v.For, v.Pre, c.replicas[i].st.Last, missingText(c.replicas[i].st.Missing))
 	}

@@ -13,7 +13,8 @@ import (
 // missing one. Here a core.Event is called a report, because an event is one step of the cluster, which ends with AfterEvent.
 //
 // The invariant is that every report is true and is no repetition. Besides, if the checker can see the cause of a report in
-// the replica's state, the report is required: the replica must make it before the event ends. Each kind has this rule:
+// the replica's state, the report is required: the replica must make it before the event ends. Apart from the exemptions, which
+// are each marked in the code, these are the rules:
 //
 //	kind             about    required when                            otherwise allowed when
 //	Promoted         member   its promotion is known to be committed   never

@@ -52,8 +52,8 @@ func (c *Checker) checkStallReport(i int, e core.Event) *violation {
 		return c.falseReport(i, e, "something has become durable less than an election timeout ago")
 	}
 
-	// A report after a whole timeout is no repetition: a write may have completed that the status does not show, such as
-	// one of a snapshot, and the next one may have stalled.
+	// A report after a whole timeout is no repetition: the disk may have made progress that observe does not count, such
+	// as the installation of a snapshot, and then stalled again.
 	if s.reported && now-s.reportedAt < uint64(shortest) {
 		if shortest == longest {
 			return c.falseReport(i, e, "it has reported that before, and nothing has become durable since")
