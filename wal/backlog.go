@@ -3,7 +3,7 @@ package wal
 import "github.com/seaworthy-raft/seaworthy/core"
 
 // backlog holds segments that are compacted, but whose entries a leader's peers still need; see replica.Write.Keep. They
-// precede the first segment in the state, so they are not part of the log: recovery neither reads nor keeps them, and
+// precede the first segment in the meta, so they are not part of the log: recovery neither reads nor keeps them, and
 // their corruption costs a peer only a snapshot.
 type backlog struct {
 	first    core.Index // zero: nothing is needed
@@ -26,7 +26,7 @@ func (b *backlog) add(number uint64, last core.Index, bytes int64) {
 // needs reports whether a segment that holds no entry after last is needed.
 func (b *backlog) needs(last core.Index) bool { return b.first != 0 && last >= b.first }
 
-// trimBacklog frees the oldest segments of the backlog while they are not needed or exceed its limit. The state that
+// trimBacklog frees the oldest segments of the backlog while they are not needed or exceed its limit. The meta that
 // excludes them must be durable.
 func (l *Log) trimBacklog() {
 	b := &l.backlog

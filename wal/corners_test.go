@@ -80,8 +80,8 @@ func TestSegmentThatCutsTheLogBeforeItself(t *testing.T) {
 	all(t, w.grow(3000), w.sync, w.grow(3000), w.sync, w.log.Close)
 	names, _ := w.files.Names()
 	segments := slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "log-") })
-	if w.log.state.firstSegment != 5 {
-		t.Fatalf("the log begins with segment %d of %v", w.log.state.firstSegment, segments)
+	if w.log.meta.firstSegment != 5 {
+		t.Fatalf("the log begins with segment %d of %v", w.log.meta.firstSegment, segments)
 	}
 	last := w.tail
 	damaged := &workload{files: w.files.Clone(), options: w.options, history: w.history}
@@ -106,14 +106,14 @@ func TestLogWithoutABeginningBeginsAnew(t *testing.T) {
 	all(t, w.grow(3000), w.sync, w.grow(3000), w.sync, w.grow(100), w.sync)
 	w.tail, w.term = first, 2
 	all(t, func() error { return w.write(replica.Write{Truncate: 2, Entries: w.entries(5, 100)}) }, w.sync)
-	n, end := w.log.state.segments, first
-	for w.log.state.segments == n {
+	n, end := w.log.meta.lastSegment, first
+	for w.log.meta.lastSegment == n {
 		end = w.tail
 		all(t, w.grow(100), w.sync)
 	}
 	all(t, w.publish(end, 5), w.sync, w.grow(3000), w.sync, w.grow(3000), w.sync, w.log.Close)
-	if w.log.state.firstSegment != n {
-		t.Fatalf("the log begins with segment %d, want %d", w.log.state.firstSegment, n)
+	if w.log.meta.firstSegment != n {
+		t.Fatalf("the log begins with segment %d, want %d", w.log.meta.firstSegment, n)
 	}
 	if err := w.files.Remove(segmentName(n + 1)); err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestNextStartKnowsWhatIsMissing(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(3000), w.sync)
 	all(t, w.publish(w.tail, w.tail.Index), w.sync, w.grow(3000), w.sync, w.grow(3000), w.sync, w.log.Close)
-	last, snapshot, segment := w.tail.EntryID, snapshotName(w.log.image.latest.file), segmentName(w.log.state.segments)
+	last, snapshot, segment := w.tail.EntryID, snapshotName(w.log.image.latest.file), segmentName(w.log.meta.lastSegment)
 	for _, gone := range [][]string{{snapshot}, {segment}, {snapshot, segment}} {
 		for n, failed := 0, true; failed; n++ {
 			next, done := &workload{files: w.files.Clone(), options: w.options, history: w.history}, 0
@@ -226,7 +226,7 @@ func TestLittleIsLostWithoutAWord(t *testing.T) {
 	all(t, w.sync)
 	long := w.log.offset
 	all(t, w.grow(5<<20), w.sync)
-	if kept := max(cap(w.log.content), cap(w.log.bytes)); kept > 4*gatherMax {
+	if kept := max(cap(w.log.content), cap(w.log.frameBuffer)); kept > 4*gatherMax {
 		t.Errorf("a large write leaves %d bytes of memory in use", kept)
 	}
 	last := w.tail.EntryID
@@ -493,7 +493,7 @@ func TestSnapshotSizesThatContradict(t *testing.T) {
 		spoil(&w, &s)
 		all(t, func() error { return w.finish(&s) })
 		l := New(files, Options{})
-		l.state.life = Life{1}
+		l.meta.life = Life{1}
 		if _, err := l.verify(1); (err != nil) != (name != "nothing is wrong") {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -506,16 +506,16 @@ func TestSegmentsOfACutLogAreUsedAgain(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(100), w.sync)
 	first := w.tail
-	for w.log.state.segments < 10 {
+	for w.log.meta.lastSegment < 10 {
 		all(t, w.grow(100), w.sync)
 	}
 	long := w.tail
 	all(t, func() error { return w.write(replica.Write{Truncate: first.Index + 1}) }, w.sync)
 	w.tail, w.term = first, 2
-	for w.log.state.segments < 15 {
+	for w.log.meta.lastSegment < 15 {
 		all(t, w.grow(3000), w.sync, w.publish(w.tail, w.tail.Index), w.sync)
 	}
-	if begin, end := w.log.state.firstSegment, w.log.state.segments; end-begin > 2 || w.tail.Index >= long.Index {
+	if begin, end := w.log.meta.firstSegment, w.log.meta.lastSegment; end-begin > 2 || w.tail.Index >= long.Index {
 		t.Errorf("the log has segments %d to %d, with a snapshot up to entry %d; before it was cut it went to %d", begin, end, w.tail.Index, long.Index)
 	}
 }
@@ -547,7 +547,7 @@ func TestCommittedLastFrame(t *testing.T) {
 	all(t, func() error {
 		return w.write(replica.Write{HardStateSet: true, HardState: core.HardState{Term: w.tail.Term + 1, Vote: 2, Commit: w.tail.Index}})
 	}, w.sync)
-	name := segmentName(w.log.state.segments)
+	name := segmentName(w.log.meta.lastSegment)
 	data, _ := w.files.Read(name)
 	copy(data[end-4*block:], bytes.Repeat([]byte{0xa5}, 2*block))
 	w.files.Put(name, data)

@@ -46,7 +46,7 @@ func newWorkload() *workload {
 func (w *workload) begin() error {
 	w.files.Restart()
 	w.log = New(w.files, w.options)
-	w.log.markBytes = cmp.Or(w.markBytes, markEvery)
+	w.log.marks.everyBytes = cmp.Or(w.markBytes, markEvery)
 	_, err := w.log.Open()
 	return err
 }
@@ -340,7 +340,7 @@ func end(t *testing.T, how ending, seed uint64) (w *workload, want, before *core
 			t.Fatal(err)
 		}
 	}
-	if n := w.log.next.number - 1 - w.log.state.durable; n < 3 {
+	if n := w.log.next.number - 1 - w.log.meta.durable; n < 3 {
 		t.Fatalf("the state says of all but %d frames that they were durable", n)
 	}
 	switch how {

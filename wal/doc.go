@@ -4,7 +4,7 @@
 //
 // # Files
 //
-//	vote-0, vote-1         term, vote, boot number and the range of segments, stored redundantly
+//	vote-0, vote-1         the meta: term, vote, boot number and the range of segments, stored redundantly
 //	founding               the cluster's initial configuration
 //	log-0000000000000001   a preallocated log segment: a sequence of frames
 //	snapshot-1             a snapshot, in checksummed and optionally compressed blocks
@@ -35,20 +35,50 @@
 //
 // # Source files
 //
-//	wal.go                     Log: Append, Sync, Close
-//	segment.go spare.go        allocating, rotating and recycling segments
-//	mark.go                    recording in the state files what is durable
-//	snapshot.go                saving, receiving, reading and releasing snapshots
-//	transfer.go                sending and receiving snapshots in compressed form
-//	format.go record.go        the formats of frames, state files and records
-//	blocks.go founding.go      the formats of snapshot files and of the initial configuration
-//	recover.go read.go         Open, and the rules of recovery
-//	read_errors.go             reading files that have bad sectors
-//	unclaimed.go               which files recovery may remove
-//	repair.go headers.go       rebuilding blocks; finding frames after corruption
-//	journal.go                 sharing fsyncs with the other logs of a host
-//	fetch.go backlog.go        reading entries back; keeping compacted segments for that
-//	evict.go                   bounding the entries that recovery holds in memory
-//	trail.go                   the positions of entries, in memory
-//	verify.go explain.go       read-only inspection
+// In an order for reading. First, what a log is and how it is written:
+//
+//	wal.go                Log and its fields; New and Close
+//	format.go             the formats of frames and of the meta
+//	record.go             the records in a frame, and the image of the log that they produce
+//	trail.go              the positions of entries, in memory
+//	append.go             Append and Sync
+//	meta.go               overwriting the meta safely
+//	hard_state.go         where the term, the vote and the commit index go
+//	mark.go               durable marks: recording in the meta which frames are durable
+//	segment.go            rotating and recycling segments
+//	next_segment.go       preallocating the next segment in the background
+//	obsolete.go           removing files that the log no longer needs
+//	usage.go              Usage
+//
+// Snapshots:
+//
+//	blocks.go             the format of snapshot files
+//	snapshot.go           saving, receiving, reading and releasing snapshots
+//	transfer.go           sending and receiving them in compressed form
+//
+// Recovery:
+//
+//	recover.go            Open: the rules, the steps, and what a crash after each leaves
+//	recover_meta.go       choosing the meta, and finishing an interrupted write of it
+//	initialize.go         telling a new directory from one that has lost its vote, and setting it up
+//	founding.go           the initial configuration and its file
+//	read.go               reading the log; telling a torn write from corruption; what is missing
+//	frame_reader.go       verifying one frame
+//	repair.go             rebuilding a block from the parity
+//	headers.go            finding frames after corruption
+//	read_errors.go        reading files that have bad sectors
+//	evict.go              bounding the entries that recovery holds in memory
+//	recover_snapshot.go   choosing the snapshot, and the commit index that is valid with it
+//	recover_segments.go   making what was read durable
+//	quarantine.go         keeping corrupt files until their entries are replaced
+//	unclaimed.go          which other files recovery may remove
+//
+// Features that a host may use:
+//
+//	fetch.go              reading entries back
+//	backlog.go            keeping compacted segments for that
+//	journal.go            sharing fsyncs with the other logs of a host
+//	lean.go               the sizes of segments and buffers of such a log
+//	verify.go             Verify: what recovery would do
+//	explain.go            listing frames and snapshots
 package wal

@@ -77,9 +77,9 @@ func (m *image) truncate(n int) {
 	v.runs = append(slices.DeleteFunc(v.runs, func(r core.Run) bool { return r.Last.Index >= last.Index }), core.Run{Last: last})
 }
 
-// recover is replica.Recover for a log whose first entries may be evicted.
-func (m *image) recover(boot core.Boot, hard core.HardState) (replica.Opened, error) {
-	base, latest := m.base, &m.latest.Snapshot
+// recover is replica.Recover for a log whose first entries may be evicted. latest is the snapshot that recovery has chosen.
+func (m *image) recover(boot core.Boot, hard core.HardState, latest *core.Snapshot) (replica.Opened, error) {
+	base := m.base
 	if n := m.evicted.count; n > 0 {
 		base = m.trail.at(n - 1)
 	}

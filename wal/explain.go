@@ -48,13 +48,13 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	if err != nil {
 		return err
 	}
-	s, err := readStates(dir)
+	s, err := readLatestMeta(dir)
 	if err != nil {
 		return err
 	}
 	votesLost := s.number == 0
 	if votesLost {
-		s, err = stateFromSegments(dir, names)
+		s, err = metaFromSegments(dir, names)
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	for _, aside := range []bool{false, true} {
 		for _, name := range names {
 			n, ok := segmentNumber(strings.TrimPrefix(name, damagedPrefix))
-			if !ok || isDamaged(name) != aside || (!aside && n < s.firstSegment) {
+			if !ok || isQuarantined(name) != aside || (!aside && n < s.firstSegment) {
 				continue
 			}
 			data, err := readAll(dir, name)
@@ -71,7 +71,7 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 				return err
 			}
 			if votesLost {
-				s = stateFromFrames(n, data, s)
+				s = metaFromFrames(n, data, s)
 			}
 			if err := explainSegment(s, name, n, data, each); err != nil {
 				return err
@@ -84,9 +84,9 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	return nil
 }
 
-// stateFromSegments returns the directory ID and the block size of the first segment that has an intact frame header, or
+// metaFromSegments returns the directory ID and the block size of the first segment that has an intact frame header, or
 // zero if none has. They are needed to rebuild the headers of the other segments.
-func stateFromSegments(dir vfs.Dir, names []string) (state, error) {
+func metaFromSegments(dir vfs.Dir, names []string) (meta, error) {
 	for _, name := range names {
 		n, ok := segmentNumber(strings.TrimPrefix(name, damagedPrefix))
 		if !ok {
@@ -94,43 +94,44 @@ func stateFromSegments(dir vfs.Dir, names []string) (state, error) {
 		}
 		data, err := readAll(dir, name)
 		if err != nil {
-			return state{}, err
+			return meta{}, err
 		}
-		if s := stateFromFrames(n, data, state{}); s.number != 0 {
+		if s := metaFromFrames(n, data, meta{}); s.number != 0 {
 			return s, nil
 		}
 	}
-	return state{}, nil
+	return meta{}, nil
 }
 
-// stateFromFrames returns the directory ID and the block size in the first intact frame header of segment n, or fallback
+// metaFromFrames returns the directory ID and the block size in the first intact frame header of segment n, or fallback
 // if there is none.
-func stateFromFrames(n uint64, data []byte, fallback state) state {
+func metaFromFrames(n uint64, data []byte, fallback meta) meta {
 	for at := 0; at < len(data); at += vfs.SectorBytes {
 		life := lifeOf(data[at:])
 		if f, ok := readFrame(data[at:], life, n, uint64(at)); ok && isBlock(f.block) {
-			return state{number: 1, life: life, block: f.block}
+			return meta{number: 1, life: life, block: f.block}
 		}
 	}
 	return fallback
 }
 
 // explainSegment calls each for the frames in a segment. It finds none if s is zero.
-func explainSegment(s state, name string, n uint64, data []byte, each func(*Frame) error) error {
+func explainSegment(s meta, name string, n uint64, data []byte, each func(*Frame) error) error {
 	if s.number == 0 {
 		return nil
 	}
-	l, own := &Log{state: s, block: int(s.block)}, false
+	frames := newFrameReader(&s, &frame{})
+	own := false
 	for at := 0; at < len(data); {
 		x := Frame{File: name, Offset: int64(at), Changes: []string{}}
-		content, rebuilt := l.frameAt(n, data, at)
-		if (content == nil || rebuilt) && !l.nothingAt(data, at) {
+		content, rebuilt := frames.frameAt(n, data, at)
+		if (content == nil || rebuilt) && !frames.nothingAt(data, at) {
 			if !own {
 				data, own = bytes.Clone(data), true
 			}
-			content, rebuilt = l.rebuildFrame(n, data, at)
+			content, rebuilt = frames.rebuildFrame(n, data, at)
 		}
-		f, found := l.nextHeader(n, data, at)
+		f, found := frames.nextHeader(n, data, at)
 		if !found {
 			return nil // the bytes after the last frame are arbitrary
 		}
@@ -139,12 +140,12 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 		var next int
 		switch {
 		case content != nil:
-			next = at + frameBytes(len(content), l.block)
+			next = at + frameBytes(len(content), frames.block)
 			if rebuilt {
 				x.Damage = DamageRebuilt
 			}
 		case ok:
-			next, x.Damage = min(at+frameBytes(int(f.length), l.block), len(data)), DamageLost
+			next, x.Damage = min(at+frameBytes(int(f.length), frames.block), len(data)), DamageLost
 		default:
 			next, x.Damage = int(f.offset), DamageLost
 		}
@@ -298,18 +299,18 @@ func ExplainSnapshots(dir vfs.Dir, each func(*SnapshotFile) error) error {
 		return err
 	}
 	l := New(dir, Options{})
-	l.state, err = readStates(dir)
+	l.meta, err = readLatestMeta(dir)
 	if err != nil {
 		return err
 	}
-	known := l.state.number > 0
+	known := l.meta.number > 0
 	for _, name := range names {
 		n, ok := snapshotNumber(name)
 		if !ok {
 			continue
 		}
 		if !known {
-			l.state.life, err = lifeOfSnapshot(dir, name)
+			l.meta.life, err = lifeOfSnapshot(dir, name)
 			if err != nil {
 				return err
 			}

@@ -203,7 +203,7 @@ func runFaults(t *testing.T, number, target int, fault vfs.Fault) []string {
 			return vfs.FaultFull // this disk has no space until the log gives up its compacted segments
 		case allocates:
 			return r.ask("allocate", op.Name)
-		case op.Name == stateNames[0] && op.Kind == vfs.OpWrite && op.Bytes == testOptions.BlockBytes:
+		case op.Name == metaNames[0] && op.Kind == vfs.OpWrite && op.Bytes == testOptions.BlockBytes:
 			return r.ask("mark", op.Name)
 		}
 		return r.ask(op.Kind.String(), op.Name)
@@ -249,7 +249,7 @@ func runFaults(t *testing.T, number, target int, fault vfs.Fault) []string {
 func (r *faultRun) start() (replica.Opened, error) {
 	r.Restart()
 	r.log = New([]vfs.Dir{r, logtail.Dir{Dir: r, Journal: r}}[r.number/2%2], r.options)
-	r.log.markBytes = 4 << 10
+	r.log.marks.everyBytes = 4 << 10
 	return r.log.Open()
 }
 
@@ -440,7 +440,7 @@ func (r *faultRun) reopen() {
 		if r.rng.IntN(3) == 0 {
 			r.close()
 		}
-		name := []string{stateNames[0], stateNames[1], foundingName, segmentName(r.log.state.segments)}[r.rng.IntN(4)]
+		name := []string{metaNames[0], metaNames[1], foundingName, segmentName(r.log.meta.lastSegment)}[r.rng.IntN(4)]
 		if data, _ := r.Read(name); !r.stopped {
 			clear(data[:vfs.SectorBytes])
 			r.Put(name, data)
@@ -469,7 +469,7 @@ func (r *faultRun) checkLossIsNoticed() {
 	r.check(errors.Is(err, logtail.ErrJournaled), "a start without a journal returns %v", err)
 	r.check(open(r.Durable(), r.number+1).Term == core.TermUnknown, "a start with another journal misses nothing")
 
-	files, name := r.Durable(), segmentName(r.log.state.segments)
+	files, name := r.Durable(), segmentName(r.log.meta.lastSegment)
 	data, _ := files.Read(name)
 	clear(data[r.log.offset-2*vfs.SectorBytes:])
 	files.Put(name, data)

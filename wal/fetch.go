@@ -77,7 +77,7 @@ func (l *Log) PrepareFetch(f *replica.Fetch) (read func()) {
 	r := &fetcher{
 		Fetch:    f,
 		dir:      l.dir,
-		life:     l.state.life,
+		life:     l.meta.life,
 		block:    l.block,
 		end:      location{l.next.segment, l.offset},
 		buffered: bytes.Clone(l.content),
@@ -89,7 +89,7 @@ func (l *Log) PrepareFetch(f *replica.Fetch) (read func()) {
 	return func() {
 		err := r.read(landmarks)
 		defer l.guard()()
-		if len(f.Entries) == 0 && landmarks[0].segment >= l.keptFrom { // otherwise the file may have been recycled
+		if len(f.Entries) == 0 && landmarks[0].segment >= l.shared.keptFrom { // otherwise the file may have been recycled
 			f.Err = err
 		}
 	}

@@ -195,7 +195,7 @@ func TestBacklogGivesWayToTheRepairOfASegment(t *testing.T) {
 	l.fill(20)
 	l.compact()
 	all(t, l.log.Close)
-	l.files.Put(segmentName(l.log.state.segments), make([]byte, l.log.size))
+	l.files.Put(segmentName(l.log.meta.lastSegment), make([]byte, l.log.size))
 
 	l.files.Room = l.files.Used() + 100
 	if o := l.open(t); len(o.Repairs) == 0 {

@@ -16,7 +16,7 @@ import (
 //
 //	 0       4        8      24        32       40       48     56       64        72       80       88     104     112       120     128
 //	┌───────┬────────┬──────┬─────────┬────────┬────────┬──────┬────────┬─────────┬────────┬────────┬──────┬───────┬─────────┬───────┬─────────┬──────┬────────┐
-//	│ magic │ length │ life │ segment │ offset │ number │ boot │ before │ durable │ ballot │ commit │ last │ block │ content │ check │ content │ zero │ parity │
+//	│ magic │ length │ life │ segment │ offset │ number │ boot │ before │ durable │  seq   │ commit │ last │ block │ content │ check │ content │ zero │ parity │
 //	└───────┴────────┴──────┴─────────┴────────┴────────┴──────┴────────┴─────────┴────────┴────────┴──────┴───────┴─────────┴───────┴─────────┴──────┴────────┘
 //
 //	life      the directory ID, so that the frame is invalid in any other directory
@@ -24,7 +24,7 @@ import (
 //	number    the frame's sequence number in the whole log, starting at 1
 //	before    the check of the previous frame, so that frames of two histories cannot mix
 //	durable   the number of the last frame that was durable when this one was written
-//	ballot    identifies the term and vote at that time, which are stored in the state files
+//	seq       hardStateSeq: identifies the term and vote at that time, which are stored in the meta files
 //	commit    the commit index of the latest hard state
 //	last      the term and index of the last entry after this frame
 //	block     the block size
@@ -45,7 +45,7 @@ type frame struct {
 	number, boot    uint64
 	before          uint64
 	durable         uint64
-	ballot          uint64
+	hardStateSeq    uint64
 	commit          core.Index
 	last            core.EntryID
 	block           uint64
@@ -54,7 +54,7 @@ type frame struct {
 }
 
 // Life is the ID of a data directory, chosen at random when the directory is initialized. It is stored in the
-// directory's log, state and snapshot files, so that data written in another directory is rejected.
+// directory's log, meta and snapshot files, so that data written in another directory is rejected.
 type Life [16]byte
 
 // appendFrame appends f with its content and its parity. It sets length, content and check.
@@ -66,7 +66,7 @@ func appendFrame(dst []byte, f *frame, content []byte) []byte {
 	dst = le.AppendUint32(dst, frameMagic)
 	dst = le.AppendUint32(dst, f.length)
 	dst = append(dst, f.life[:]...)
-	for _, v := range [...]uint64{f.segment, f.offset, f.number, f.boot, f.before, f.durable, f.ballot, uint64(f.commit),
+	for _, v := range [...]uint64{f.segment, f.offset, f.number, f.boot, f.before, f.durable, f.hardStateSeq, uint64(f.commit),
 		uint64(f.last.Term), uint64(f.last.Index), f.block, f.content} {
 		dst = le.AppendUint64(dst, v)
 	}
@@ -107,7 +107,7 @@ func readFrame(b []byte, life Life, segment, offset uint64) (f frame, ok bool) {
 	f.length = le.Uint32(b[4:])
 	copy(f.life[:], b[8:])
 	v := func(i int) uint64 { return le.Uint64(b[24+8*i:]) }
-	f.segment, f.offset, f.number, f.boot, f.before, f.durable, f.ballot = v(0), v(1), v(2), v(3), v(4), v(5), v(6)
+	f.segment, f.offset, f.number, f.boot, f.before, f.durable, f.hardStateSeq = v(0), v(1), v(2), v(3), v(4), v(5), v(6)
 	f.commit, f.last = core.Index(v(7)), core.EntryID{Term: core.Term(v(8)), Index: core.Index(v(9))}
 	f.block, f.content, f.check = v(10), v(11), v(12)
 	return f, f.life == life && f.check == digest.Finish(digest.Bytes(frameMagic, b[:frameHeaderBytes-8]))
@@ -118,77 +118,79 @@ func frameContent(b []byte) (length int, content uint64) {
 	return int(binary.LittleEndian.Uint32(b[4:])), binary.LittleEndian.Uint64(b[112:])
 }
 
-// The state occupies one sector. It is stored in two files, and twice in each file, in different blocks. The files are
+// The meta occupies one sector. It is stored in two files, and twice in each file, in different blocks. The files are
 // written one after the other with a sync in between, so a power loss corrupts at most one of them, and the other
 // survives even a bad sector. The first copy with the highest number is current; it may differ from the others in durable and
-// last, which an unsynced mark updates (see mark.go).
+// lastEntry, which an unsynced mark updates (see mark.go).
 //
-//	magic life number boot ballot term vote commit missing durable last phase first last block [journal] check
+//	magic life number boot seq term vote commit missing durable lastEntry phase firstSegment lastSegment block [journal] check
 //
-//	ballot         uniquely identifies this combination of term, vote and missing
-//	commit         the commit index as of this term and vote; a frame with the same ballot has a later one
+//	seq            hardStateSeq: uniquely identifies this write of the hard state; see hard_state.go
+//	commit         the commit index as of this term and vote; a frame with the same seq has a later one
 //	missing        core.HardState.Missing, as term and index
 //	durable        the number of a frame that is known to be durable
-//	last           the term and index of the last entry after that frame
+//	lastEntry      the term and index of the last entry after that frame
 //	phase          1: no frame was written after that one; 2: the log was truncated there and has not resumed yet
-//	first, last    the range of segments that must exist
+//	firstSegment   with lastSegment, the range of segments that must exist
 //	block          the block size
 //	journal        the ID of the journal that may hold the end of the log; see journal.go
 //
-// Only a state with a journal has that field and the later magic, so that builds that know no journal refuse just those.
+// Only a meta with a journal has that field and the later magic, so that builds that know no journal refuse just those.
 const (
-	stateMagic        = 0x32657461747377 // "wstate2"
-	stateMagicJournal = 0x33657461747377 // "wstate3"
+	metaMagic        = 0x32657461747377 // "wstate2"
+	metaMagicJournal = 0x33657461747377 // "wstate3"
 )
 
-type state struct {
-	life                   Life
-	number                 uint64
-	boot                   core.Boot
-	ballot                 uint64
-	hard                   core.HardState
-	durable                uint64
-	last                   core.EntryID
-	phase                  phase
-	firstSegment, segments uint64 // the first one and the last one
-	block                  uint64
-	journal                uint64 // zero: none
+// meta is the record in the files vote-0 and vote-1. meta.go explains how it is written.
+type meta struct {
+	life         Life
+	number       uint64
+	boot         core.Boot
+	hardStateSeq uint64
+	hard         core.HardState
+	durable      uint64
+	lastEntry    core.EntryID
+	phase        phase
+	firstSegment uint64
+	lastSegment  uint64
+	block        uint64
+	journal      uint64 // zero: none
 }
 
-// phase describes the log after the frame that the state records as durable.
+// phase describes the log after the frame that the meta records as durable.
 type phase uint64
 
 const (
-	phaseOpen phase = iota // more frames may follow
-	phaseClosed
-	phaseCut
+	phaseOpen   phase = iota // more frames may follow
+	phaseClosed              // the log was closed cleanly after that frame
+	phaseCut                 // a recovery has recorded what is missing, and has not finished
 )
 
-// encode returns the contents of a state file, which are two whole blocks: to write a part of a block, the operating system
+// encode returns the contents of a meta file, which are two whole blocks: to write a part of a block, the operating system
 // must read the rest, and fails if that has a bad sector. encode reuses b if that is large enough.
-func (s *state) encode(b []byte) []byte {
+func (s *meta) encode(b []byte) []byte {
 	le := binary.LittleEndian
-	b = le.AppendUint64(slices.Grow(b[:0], 2*int(s.block)), stateMagic)
+	b = le.AppendUint64(slices.Grow(b[:0], 2*int(s.block)), metaMagic)
 	b = append(b, s.life[:]...)
 	h := &s.hard
-	for _, v := range [...]uint64{s.number, uint64(s.boot), s.ballot, uint64(h.Term), uint64(h.Vote), uint64(h.Commit),
-		uint64(h.Missing.Term), uint64(h.Missing.Index), s.durable, uint64(s.last.Term), uint64(s.last.Index), uint64(s.phase), s.firstSegment, s.segments, s.block} {
+	for _, v := range [...]uint64{s.number, uint64(s.boot), s.hardStateSeq, uint64(h.Term), uint64(h.Vote), uint64(h.Commit),
+		uint64(h.Missing.Term), uint64(h.Missing.Index), s.durable, uint64(s.lastEntry.Term), uint64(s.lastEntry.Index), uint64(s.phase), s.firstSegment, s.lastSegment, s.block} {
 		b = le.AppendUint64(b, v)
 	}
 	if s.journal != 0 {
-		le.PutUint64(b, stateMagicJournal)
+		le.PutUint64(b, metaMagicJournal)
 		b = le.AppendUint64(b, s.journal)
 	}
-	b = le.AppendUint64(b, digest.Finish(digest.Bytes(stateMagic, b)))
+	b = le.AppendUint64(b, digest.Finish(digest.Bytes(metaMagic, b)))
 	clear(b[len(b):s.block])
 	return append(b[:s.block], b[:s.block]...)
 }
 
-// latestState returns the newest of latest and the copies of the state in data, and the number of readable copies in
+// latestMeta returns the newest of latest and the copies of the meta in data, and the number of readable copies in
 // data.
-func latestState(data []byte, latest state) (_ state, good int) {
+func latestMeta(data []byte, latest meta) (_ meta, good int) {
 	for ; len(data) > 0; data = data[min(vfs.SectorBytes, len(data)):] {
-		if s, ok := decodeState(data); ok {
+		if s, ok := decodeMeta(data); ok {
 			good++
 			if s.number > latest.number {
 				latest = s
@@ -206,27 +208,27 @@ func isBlock(bytes uint64) bool {
 	return bytes >= vfs.SectorBytes && bytes <= blockBytesMax && bytes%vfs.SectorBytes == 0
 }
 
-// stateBytes is the part of the sector that a state without a journal uses.
-const stateBytes = 8 + 16 + 15*8 + 8
+// metaBytes is the part of the sector that a meta without a journal uses.
+const metaBytes = 8 + 16 + 15*8 + 8
 
-func decodeState(b []byte) (s state, ok bool) {
+func decodeMeta(b []byte) (s meta, ok bool) {
 	le := binary.LittleEndian
-	end := stateBytes - 8
+	end := metaBytes - 8
 	switch {
-	case len(b) >= stateBytes+8 && le.Uint64(b) == stateMagicJournal:
+	case len(b) >= metaBytes+8 && le.Uint64(b) == metaMagicJournal:
 		s.journal, end = le.Uint64(b[end:]), end+8
-	case len(b) < stateBytes || le.Uint64(b) != stateMagic:
-		return state{}, false
+	case len(b) < metaBytes || le.Uint64(b) != metaMagic:
+		return meta{}, false
 	}
-	if le.Uint64(b[end:]) != digest.Finish(digest.Bytes(stateMagic, b[:end])) {
-		return state{}, false
+	if le.Uint64(b[end:]) != digest.Finish(digest.Bytes(metaMagic, b[:end])) {
+		return meta{}, false
 	}
 	copy(s.life[:], b[8:])
 	v := func(i int) uint64 { return le.Uint64(b[24+8*i:]) }
-	s.number, s.boot, s.ballot = v(0), core.Boot(v(1)), v(2)
+	s.number, s.boot, s.hardStateSeq = v(0), core.Boot(v(1)), v(2)
 	s.hard = core.HardState{Term: core.Term(v(3)), Vote: core.ReplicaID(v(4)), Commit: core.Index(v(5)),
 		Missing: core.EntryID{Term: core.Term(v(6)), Index: core.Index(v(7))}}
-	s.durable, s.last, s.phase = v(8), core.EntryID{Term: core.Term(v(9)), Index: core.Index(v(10))}, phase(v(11))
-	s.firstSegment, s.segments, s.block = v(12), v(13), v(14)
-	return s, s.number > 0 && isBlock(s.block) && s.firstSegment > 0 && s.firstSegment <= s.segments && s.segments < 1<<63
+	s.durable, s.lastEntry, s.phase = v(8), core.EntryID{Term: core.Term(v(9)), Index: core.Index(v(10))}, phase(v(11))
+	s.firstSegment, s.lastSegment, s.block = v(12), v(13), v(14)
+	return s, s.number > 0 && isBlock(s.block) && s.firstSegment > 0 && s.firstSegment <= s.lastSegment && s.lastSegment < 1<<63
 }

@@ -43,7 +43,8 @@ func decodeFounding(b []byte) (core.Configuration, bool) {
 
 // readFounding reads the initial configuration, and rewrites the file if a copy is corrupt. Until the first snapshot, the log
 // has a third copy. Without any, the replica learns the membership with the next snapshot or change that a leader sends.
-func (l *Log) readFounding() error {
+func (r *recovery) readFounding() error {
+	l := r.log
 	data, err := readAll(l.dir, foundingName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -59,17 +60,17 @@ func (l *Log) readFounding() error {
 		return nil
 	case !ok && !too && logged.IsZero() && len(logged.Configuration.Voters) > 0:
 		l.founding = logged.Configuration
-		l.noteRepair(replica.RepairCopy, foundingName, 0, "the founding members can be read only from the log")
+		r.noteRepair(replica.RepairCopy, foundingName, 0, "the founding members can be read only from the log")
 	case !ok && !too:
-		l.noteRepair(replica.RepairFounding, foundingName, 0, "the founding members cannot be read")
+		r.noteRepair(replica.RepairFounding, foundingName, 0, "the founding members cannot be read")
 		return nil
 	case !ok:
-		l.noteRepair(replica.RepairCopy, foundingName, 0, "a copy of the founding members cannot be read")
+		r.noteRepair(replica.RepairCopy, foundingName, 0, "a copy of the founding members cannot be read")
 	default:
-		l.noteRepair(replica.RepairCopy, foundingName, len(data)/2, "a copy of the founding members cannot be read")
+		r.noteRepair(replica.RepairCopy, foundingName, len(data)/2, "a copy of the founding members cannot be read")
 	}
 
-	err = l.write(newName, encodeFounding(&l.founding, l.block))
+	err = writeFile(l.dir, newName, encodeFounding(&l.founding, l.block))
 	if errors.Is(err, vfs.ErrFull) {
 		return nil // the replica can run without the file, and the next start tries again
 	}

@@ -51,27 +51,28 @@ func FuzzSegment(f *testing.F) {
 			copy(b[8:24], []byte{1, 15: 0})
 			binary.LittleEndian.PutUint64(b[frameHeaderBytes-8:], digest.Finish(digest.Bytes(frameMagic, b[:frameHeaderBytes-8])))
 		}
-		l := Log{block: vfs.SectorBytes, state: state{life: Life{1}, firstSegment: 1, segments: 1}}
-		if _, what := l.readSegment(1, data); what == "" && l.offset > int64(len(data)) {
+		l := Log{block: vfs.SectorBytes, meta: meta{life: Life{1}, firstSegment: 1, lastSegment: 1, block: vfs.SectorBytes}}
+		r := recovery{log: &l}
+		if _, what := r.readSegment(1, data); what == "" && l.offset > int64(len(data)) {
 			t.Fatalf("the log ends at %d of %d bytes", l.offset, len(data))
 		}
-		_, _ = l.lastAcknowledged(1, data, 0, nil)
+		_, _ = r.lastAcknowledged(&corruptTail{segment: 1}, data)
 	})
 }
 
 // No bytes pass for a state, or for founding members, that would be written otherwise.
 func FuzzState(f *testing.F) {
-	s := state{life: Life{1}, number: 3, boot: 2, block: vfs.SectorBytes, hard: core.HardState{Term: 4, Vote: 1}}
+	s := meta{life: Life{1}, number: 3, boot: 2, block: vfs.SectorBytes, hard: core.HardState{Term: 4, Vote: 1}}
 	f.Add(s.encode(nil))
 	f.Add(encodeFounding(&storagetest.Founding, vfs.SectorBytes))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if len(b) >= stateBytes {
+		if len(b) >= metaBytes {
 			c := bytes.Clone(b)
-			binary.LittleEndian.PutUint64(c, stateMagic)
-			binary.LittleEndian.PutUint64(c[stateBytes-8:], digest.Finish(digest.Bytes(stateMagic, c[:stateBytes-8])))
-			if s, ok := decodeState(c); ok && s.block == vfs.SectorBytes && s.phase <= phaseCut {
-				if again := s.encode(nil); !bytes.Equal(again[:stateBytes], c[:stateBytes]) {
-					t.Fatalf("%x decodes as %+v, which is %x", c[:stateBytes], s, again[:stateBytes])
+			binary.LittleEndian.PutUint64(c, metaMagic)
+			binary.LittleEndian.PutUint64(c[metaBytes-8:], digest.Finish(digest.Bytes(metaMagic, c[:metaBytes-8])))
+			if s, ok := decodeMeta(c); ok && s.block == vfs.SectorBytes && s.phase <= phaseCut {
+				if again := s.encode(nil); !bytes.Equal(again[:metaBytes], c[:metaBytes]) {
+					t.Fatalf("%x decodes as %+v, which is %x", c[:metaBytes], s, again[:metaBytes])
 				}
 			}
 		}

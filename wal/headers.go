@@ -12,26 +12,26 @@ import (
 
 // headersFrom yields the readable or rebuildable headers in segment n from offset from on, skipping any corruption
 // between them.
-func (l *Log) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
+func (r *frameReader) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
 	return func(yield func(frame) bool) {
 		if from >= len(data) || isZero(data[from:]) {
 			return
 		}
 		// The sums at which a frame would end. Those of blocks too far back for a repair are forgotten.
 		sum, ends, older := uint64(0), map[uint64]bool{}, map[uint64]bool(nil)
-		for at := from; at+frameHeaderBytes <= len(data); at += l.block {
+		for at := from; at+frameHeaderBytes <= len(data); at += r.block {
 			sum ^= addressIn(data[at:])
-			f, ok := readFrame(data[at:], l.state.life, n, uint64(at))
+			f, ok := readFrame(data[at:], r.life, n, uint64(at))
 			if !ok && (ends[sum] || older[sum]) {
 				delete(ends, sum) // zeros that follow have the same sum
 				delete(older, sum)
-				f, ok = l.headerBefore(n, data, from, at)
+				f, ok = r.headerBefore(n, data, from, at)
 			}
 			if len(ends) == repairBlocksMax {
 				ends, older = map[uint64]bool{}, ends
 			}
 			if !ok {
-				ends[sum^address(l.state.life, n, uint64(at))] = true
+				ends[sum^address(r.life, n, uint64(at))] = true
 			} else if !yield(f) {
 				return
 			}
@@ -40,19 +40,19 @@ func (l *Log) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
 }
 
 // nextHeader returns the first result of headersFrom. The rest of that frame may be lost.
-func (l *Log) nextHeader(n uint64, data []byte, from int) (frame, bool) {
-	for f := range l.headersFrom(n, data, from) {
+func (r *frameReader) nextHeader(n uint64, data []byte, from int) (frame, bool) {
+	for f := range r.headersFrom(n, data, from) {
 		return f, true
 	}
 	return frame{}, false
 }
 
 // headerBefore rebuilds the header of the frame whose parity is at an offset, if it begins at from or later.
-func (l *Log) headerBefore(n uint64, data []byte, from, parity int) (frame, bool) {
+func (r *frameReader) headerBefore(n uint64, data []byte, from, parity int) (frame, bool) {
 	var sum [frameHeaderBytes]byte
-	for at := parity - l.block; at >= from && (parity-at)/l.block <= repairBlocksMax; at -= l.block {
-		subtle.XORBytes(sum[:], sum[:], data[at+l.block:])
-		if f, ok := readFrame(sum[:], l.state.life, n, uint64(at)); ok {
+	for at := parity - r.block; at >= from && (parity-at)/r.block <= repairBlocksMax; at -= r.block {
+		subtle.XORBytes(sum[:], sum[:], data[at+r.block:])
+		if f, ok := readFrame(sum[:], r.life, n, uint64(at)); ok {
 			return f, true
 		}
 	}

@@ -82,9 +82,9 @@ func hostile(name string, data []byte, life Life, draw func(n int) int) []byte {
 	}
 	at := 0
 	for at < len(data) { // both copies
-		if _, ok := decodeState(data[at:]); ok {
-			word(data[at:at+stateBytes-8], 24)
-			le.PutUint64(data[at+stateBytes-8:], digest.Finish(digest.Bytes(stateMagic, data[at:at+stateBytes-8])))
+		if _, ok := decodeMeta(data[at:]); ok {
+			word(data[at:at+metaBytes-8], 24)
+			le.PutUint64(data[at+metaBytes-8:], digest.Finish(digest.Bytes(metaMagic, data[at:at+metaBytes-8])))
 		}
 		at += vfs.SectorBytes
 	}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -51,6 +52,35 @@ func loseFrames(t *testing.T, how ending) {
 		if got, text := w.judge(files, want, want); got != outcomeWhole && got != outcomeMissing {
 			t.Fatalf("seed %d: the blocks %v are lost (zeroed: %t), and recovery does not report that: %s", seed, bad, zeroes, text)
 		}
+	}
+}
+
+// Release v0.4.0 stored a commit index in the meta without recording which frames were durable. If the last frame is then
+// destroyed, that index is the only evidence that this was no torn write.
+func TestCommitIndexAloneShowsALostFrame(t *testing.T) {
+	w := newWorkload()
+	w.options.DefersMark = true
+	all(t, w.begin, func() error { return w.write(replica.Write{Entries: w.entries(3, 10)}) }, w.sync)
+	lastFrame := w.log.offset
+	all(t, func() error { return w.write(replica.Write{Entries: w.entries(2, 10)}) }, w.sync)
+
+	// This is writeHardState without the durable frames.
+	w.log.meta.number++
+	w.log.meta.hardStateSeq++
+	w.log.meta.hard = core.HardState{Term: 2, Commit: 5}
+	must(nil, w.log.writeMetaFile(0))
+	must(nil, w.log.syncMeta())
+
+	must(w.log.segment.WriteAt(make([]byte, w.log.offset-lastFrame), lastFrame))
+	must(nil, w.log.segment.Sync())
+
+	got := w.open(t)
+	if h := got.State.HardState; len(got.State.Entries) != 3 || h.Commit > 3 || h.Missing != unknownEntry {
+		t.Errorf("%d entries and %+v, want 3, no later one committed, and unknown ones missing", len(got.State.Entries), h)
+	}
+	const want = "the log ends at 3, but 5 was durable"
+	if len(got.Repairs) != 1 || got.Repairs[0].What != want {
+		t.Errorf("recovery reports %+v, want %q", got.Repairs, want)
 	}
 }
 

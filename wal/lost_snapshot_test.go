@@ -21,9 +21,9 @@ func TestCommitIndexOfALostSnapshot(t *testing.T) {
 			func() error { return w.log.SaveSnapshot(&s, strings.NewReader("state")) },
 			func() error { return w.write(replica.Write{PublishSet: true, Publish: s}) },
 			w.sync,
-			func() error { return w.log.vote(&core.HardState{Term: 5, Commit: s.Index}) },
-			func() error { return w.log.syncState() },
-			func() error { return w.log.write(snapshotName(w.log.image.latest.file), []byte("corrupt")) })
+			func() error { return w.log.writeHardState(&core.HardState{Term: 5, Commit: s.Index}) },
+			func() error { return w.log.syncMeta() },
+			func() error { return writeFile(w.files, snapshotName(w.log.image.latest.file), []byte("corrupt")) })
 
 		for start := range 2 {
 			if got := w.open(t).State.HardState; got.Commit != 0 || got.Missing != s.EntryID {
@@ -44,9 +44,10 @@ func TestLostFrameReplacedTheBase(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	w.log.here = image{begun: true, base: position{EntryID: core.EntryID{Term: 1, Index: 2}}}
-	if err := w.log.findSnapshot(names, true); err != nil || w.log.here.base != atSnapshot(&s) {
-		t.Errorf("the log begins after %v (%v), want %v", w.log.here.base.EntryID, err, s.EntryID)
+	w.log.image = image{begun: true, base: position{EntryID: core.EntryID{Term: 1, Index: 2}}}
+	r := recovery{log: w.log, names: names}
+	if err := r.findSnapshot(true); err != nil || r.usableLog().base != atSnapshot(&s) {
+		t.Errorf("the log begins after %v (%v), want %v", r.usableLog().base.EntryID, err, s.EntryID)
 	}
 }
 
@@ -72,7 +73,7 @@ func TestCommitIndexOfALostFrame(t *testing.T) {
 		func() error {
 			return w.write(replica.Write{HardStateSet: true, HardState: core.HardState{Term: 3, Commit: 3}})
 		},
-		func() error { return w.log.syncState() }, // the power fails before the next frame is written
+		func() error { return w.log.syncMeta() }, // the power fails before the next frame is written
 		func() error {
 			_, err := w.log.segment.WriteAt(make([]byte, w.log.offset-lastFrame), lastFrame)
 			return err
@@ -122,7 +123,7 @@ func TestCheckDiscardGetsTheMembers(t *testing.T) {
 	all(t, plain.begin, plain.grow(10), plain.sync)
 	for name, w := range map[string]*workload{
 		segmentName(1): plain, snapshotName(1): cut,
-		segmentName(cut.log.state.firstSegment): cut, segmentName(cut.log.state.segments): cut,
+		segmentName(cut.log.meta.firstSegment): cut, segmentName(cut.log.meta.lastSegment): cut,
 	} {
 		var got core.Configuration
 		next := &workload{files: w.files.Clone(), options: w.options}

@@ -86,7 +86,7 @@ func everyCrashPointOfAMark(t *testing.T, unsynced bool) {
 		var acknowledged []int64 // the ends of the frames
 		points := uint64(0)
 		w, s := markingWorkload(every, markBytes, func(op vfs.Op) vfs.Fault {
-			if len(acknowledged) == 0 || (w.log.marking == nil && !slices.Contains(stateNames[:], op.Name)) {
+			if len(acknowledged) == 0 || (w.log.marks.pending == nil && !slices.Contains(metaNames[:], op.Name)) {
 				return vfs.FaultNone
 			}
 			now, allowed := w.files.Clone(), w.allowed()
@@ -134,10 +134,10 @@ func everyCrashPointOfAMark(t *testing.T, unsynced bool) {
 // wantVoteInBothFiles fails if a late mark has overwritten a vote.
 func wantVoteInBothFiles(t *testing.T, w *workload) {
 	t.Helper()
-	for _, name := range stateNames {
+	for _, name := range metaNames {
 		data, _ := w.files.Read(name)
-		if s, _ := latestState(data, state{}); s.ballot != w.log.state.ballot {
-			t.Errorf("%s has ballot %d, want %d", name, s.ballot, w.log.state.ballot)
+		if s, _ := latestMeta(data, meta{}); s.hardStateSeq != w.log.meta.hardStateSeq {
+			t.Errorf("%s has hardStateSeq %d, want %d", name, s.hardStateSeq, w.log.meta.hardStateSeq)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func wantLossDetected(t *testing.T, files *vfs.Mem, acknowledged []int64, markBy
 	clear(data[acknowledged[n-1]:])
 	files.Put(segmentName(1), data)
 
-	for _, lost := range stateNames {
+	for _, lost := range metaNames {
 		damaged := files.Clone()
 		must(nil, damaged.Remove(lost))
 		if o, err := New(damaged, testOptions).Open(); err == nil && o.State.HardState.Missing == (core.EntryID{}) {
@@ -166,7 +166,7 @@ func TestSmallWritesDoNotWaitForMarks(t *testing.T) {
 	var s *interleaver
 	stateOps := 0 // of the owner
 	w, s := markingWorkload(2, 48<<10, func(op vfs.Op) vfs.Fault {
-		if s.pause == nil && slices.Contains(stateNames[:], op.Name) {
+		if s.pause == nil && slices.Contains(metaNames[:], op.Name) {
 			stateOps++
 		}
 		return vfs.FaultNone
@@ -187,7 +187,7 @@ func TestFailedMarkFailsTheLog(t *testing.T) {
 	for failing := range 4 {
 		stateOps, armed := 0, false
 		w, _ := markingWorkload(1, 16<<10, func(op vfs.Op) vfs.Fault {
-			if !armed || !slices.Contains(stateNames[:], op.Name) {
+			if !armed || !slices.Contains(metaNames[:], op.Name) {
 				return vfs.FaultNone
 			}
 			stateOps++

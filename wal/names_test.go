@@ -107,7 +107,7 @@ func TestDamagedSnapshotIsPutAside(t *testing.T) {
 
 // Corruption of one of several copies is reported too, because the disk may be about to fail.
 func TestDamagedCopiesAreToldOf(t *testing.T) {
-	for _, name := range []string{stateNames[0], stateNames[1], foundingName} {
+	for _, name := range []string{metaNames[0], metaNames[1], foundingName} {
 		w := compacted(t)
 		data, _ := w.files.Read(name)
 		data[8] ^= 1

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// A file is obsolete once the durable state of the log no longer names it. Its name is never used again, and recovery
+// A file is obsolete once the durable meta of the log no longer names it. Its name is never used again, and recovery
 // removes it too. Its removal may therefore happen at any time, and a failure does not concern the log.
 
 // discard notes that a file is obsolete.
 func (l *Log) discard(name string) {
 	defer l.guard()()
-	l.obsolete = append(l.obsolete, name)
+	l.shared.obsolete = append(l.shared.obsolete, name)
 	l.discarded++
 }
 
@@ -30,7 +30,7 @@ func (l *Log) removeDiscarded() {
 // tries those files again.
 func (l *Log) RemoveObsolete() (failed error) {
 	release := l.guard()
-	names := slices.Clone(l.obsolete)
+	names := slices.Clone(l.shared.obsolete)
 	release()
 
 	for _, name := range names {
@@ -41,7 +41,7 @@ func (l *Log) RemoveObsolete() (failed error) {
 		}
 
 		release := l.guard()
-		l.obsolete = slices.DeleteFunc(l.obsolete, func(other string) bool { return other == name })
+		l.shared.obsolete = slices.DeleteFunc(l.shared.obsolete, func(other string) bool { return other == name })
 		release()
 	}
 	return failed

@@ -6,266 +6,374 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// lostPart is the point from which durable parts of the log are unreadable.
-type lostPart struct {
-	segment uint64
-	at      int      // zero: nothing of the segment is left
+// This file reads the log at startup. The log is a sequence of numbered frames, in the segment files that the meta names. The
+// meta is the record in the vote files; it also has the hard state, and the number of a frame that is known to be durable.
+// Recovery finds the first frame that can be neither read nor rebuilt from its parity, and answers two questions about it.
+//
+//	frame      1     2     3     4     5     6
+//	         [ok]  [ok]  [ok]  [XX]  [ok]  [ok]  zeros ...
+//	                            ▲           ▲
+//	                    l.next.number    the newest readable header
+//
+// Was the frame durable? If not, it is a torn write. Nothing in it or after it was acknowledged, so the log may simply
+// end before it. readSegment decides this. (A journal can acknowledge such a frame, and then restores it; see journal.go.)
+//
+// If it was durable, what may this replica have acknowledged? The log still ends before the frame, but
+// core.HardState.Missing must then name the last such entry. lastAcknowledged decides this.
+//
+// Every header records the last frame that was durable when it was written, and the last entry of the log after its own frame.
+// If header 6 says "frame 5 was durable, and the log ends at entry 90", then frame 4 is corrupt, and Missing is entry 90. If
+// headers 5 and 6 and the meta all say "frame 3 was durable", then frame 4 is a torn write.
+//
+// The two possible errors are not equally bad:
+//
+//   - If recovery reports too little, the replica may vote for a candidate that lacks a committed entry. That loses data.
+//   - If it reports too much, the replica withholds its vote until a leader has repaired it. That costs availability.
+//
+// So any evidence that a frame was durable is believed, and an uncertain last entry is reported as unknownEntry.
+// The mere possibility that a frame was durable is not enough, because it exists after every power loss.
+//
+// Nothing in this file writes to the disk. prepareToAppend acts on the results, which are in the recovery and in the Log:
+//
+//	l.image       the log up to the last frame that was accepted
+//	l.next        that frame's header, but with the number and the predecessor that the next frame must have
+//	l.offset      where the next frame begins in the last segment that was read
+//	l.meta.hard   the commit index that is valid for l.image, and Missing
+
+// corruptTail is the part of the log that recovery must give up although some of it was durable. It begins at the first
+// unusable frame and includes everything after it, even frames that are intact, because a log cannot have a gap.
+type corruptTail struct {
+	segment uint64   // the segment that holds the first unusable frame
+	at      int      // the offset of that frame; if it is zero, nothing of the segment is left
 	later   []uint64 // the segments after it
 }
 
-// rewrite is a segment with rebuilt blocks, and its repaired contents.
-type rewrite struct {
+// rebuiltSegment is a segment with rebuilt blocks, and its repaired contents.
+type rebuiltSegment struct {
 	segment uint64
 	data    []byte
 }
 
-// readLog reads the segments up to the first corruption that cannot be repaired.
-func (l *Log) readLog(names []string) (*lostPart, error) {
-	for n := l.state.firstSegment; n <= l.state.segments; n++ {
-		data, bad, err := readBlocks(l.dir, segmentName(n), l.block)
+// frames returns a reader that expects the frame after the last accepted one.
+func (r *recovery) frames() *frameReader { return newFrameReader(&r.log.meta, &r.log.next) }
+
+// readLog reads the segments that the meta names, in order, into l.image. Unless the log is intact or ends in a torn write, it
+// sets r.corrupt and reports the missing entries.
+//
+// An error means that a file could not be accessed, or is too large to be a segment. Corrupt contents are not an error.
+func (r *recovery) readLog() error {
+	l := r.log
+	for n := l.meta.firstSegment; n <= l.meta.lastSegment; n++ {
+		data, badBlocks, err := readBlocks(l.dir, segmentName(n), l.block)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
+			return err
 		}
-		what := "the segment is missing"
+
+		// The meta names this segment, so a file that does not exist is treated like one whose first frame is corrupt.
+		corruption := "the segment is missing"
 		l.offset = 0
-		l.badBlocks = bad
+		r.badBlocks = badBlocks
 		if err == nil {
-			data, what = l.readSegment(n, data)
+			data, corruption = r.readSegment(n, data)
 			l.written += l.offset
 		}
-		l.size, l.lastData = int64(len(data)), data
-		if what == "" {
-			continue
+		l.size = int64(len(data))
+		r.lastData = data
+
+		if corruption != "" {
+			return r.giveUpTail(n, corruption)
 		}
-		at := int(l.offset)
-		later := l.segmentsAfter(n, names)
-		missing, err := l.lastAcknowledged(n, data, at, later)
-		if err != nil {
-			return nil, err
-		}
-		kind := replica.RepairMissing
-		if missing.Term == core.TermUnknown {
-			kind = replica.RepairTail
-		}
-		l.markMissing(missing, replica.Repair{Kind: kind, File: segmentName(n), Offset: int64(at), What: what})
-		// Entries that were committed later may have replaced the current end of the log.
-		l.state.hard.Commit = min(l.state.hard.Commit, l.next.commit)
-		return &lostPart{n, at, later}, nil
 	}
-	return nil, nil
+	return nil
 }
 
-// readSegment reads the frames of a segment up to the first one that can be neither read nor rebuilt. It returns the
-// repaired contents and, if that frame counts as durable, a description of the problem.
-func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
-	at, rebuilt := 0, false
+// giveUpTail ends the log at l.offset of segment n, and reports what may have been acknowledged beyond that point.
+func (r *recovery) giveUpTail(n uint64, corruption string) error {
+	l := r.log
+	r.corrupt = &corruptTail{segment: n, at: int(l.offset), later: r.segmentsAfter(n)}
+	missing, err := r.lastAcknowledged(r.corrupt, r.lastData)
+	if err != nil {
+		return err
+	}
+
+	kind := replica.RepairMissing
+	if missing.Term == core.TermUnknown {
+		kind = replica.RepairTail
+	}
+	r.reportMissing(missing, replica.Repair{Kind: kind, File: segmentName(n), Offset: l.offset, What: corruption})
+
+	// The commit index in the meta may be newer than the last frame that was read, and then it may describe other
+	// entries than those in l.image. For example (entries are index@term):
+	//
+	//	frame 3   appends 8@2 and 9@2                commit 7   read
+	//	frame 4   truncates from 8, appends 8@3      commit 7   corrupt
+	//	meta      the vote in term 4                 commit 8
+	//
+	// The log that was read has 8@2, which was never committed. With a commit index of 8, the replica would apply it.
+	// The commit index in the last frame that was read is safe, because it covers only entries that were durable by then.
+	l.meta.hard.Commit = min(l.meta.hard.Commit, l.next.commit)
+	return nil
+}
+
+// readSegment applies the frames of segment n to l.image, up to the first one that can be neither read nor rebuilt. It
+// advances l.offset from zero to that frame.
+//
+// The first result is data, or a repaired copy of it. corruption is empty if the segment is complete, or if the log ends in
+// it with at most a torn write. Otherwise durable data is unusable, and corruption describes why for the operator.
+func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption string) {
+	l := r.log
+	frames := r.frames()
+	at := 0
+	rebuiltAny := false
+
+	// l.image.ended says that the closing frame of a segment was read. At offset zero it still describes the previous segment.
 	for !l.image.ended || at == 0 {
-		content, changed := l.frameAt(n, data, at)
-		if content == nil && l.nothingAt(data, at) {
+		content, badParity := frames.frameAt(n, data, at)
+		if content == nil && frames.nothingAt(data, at) {
 			break
 		}
-		if content == nil || changed {
+
+		// A single corrupt block is rebuilt, whether or not the frame was durable. Keeping a frame is always safe.
+		if content == nil || badParity {
 			// Copy before repairing: data aliases the file and the entries read so far.
-			if !rebuilt {
+			if !rebuiltAny {
 				data = bytes.Clone(data)
 			}
-			if content, changed = l.rebuildFrame(n, data, at); content == nil {
+			content, _ = frames.rebuildFrame(n, data, at)
+			if content == nil {
 				break
 			}
+			rebuiltAny = true
+			r.noteRepair(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
 		}
-		if changed {
-			rebuilt = true
-			l.noteRepair(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
+
+		corruption = r.acceptFrame(n, data, at, content)
+		if corruption != "" {
+			return data, corruption
 		}
-		f, _ := readFrame(data[at:], l.state.life, n, uint64(at))
-		l.image.index.at = location{n, int64(at)}
-		if l.options.LoadBytes != 0 { // the entries would keep the segment in memory, which may be mostly padding
-			content = bytes.Clone(content)
-		}
-		if what := l.image.replay(content, at == 0); what != "" {
-			l.offset = int64(at)
-			return data, what
-		}
-		if int64(len(data)) != l.image.size {
-			return data, fmt.Sprintf("it has %d bytes, and had %d", len(data), l.image.size)
-		}
-		if at == 0 {
-			l.noteStart(n, l.image.size)
-		}
-		l.image.evict(cmp.Or(l.options.LoadBytes, ^uint64(0)), f.commit)
-		if f.ballot == l.state.ballot {
-			l.state.hard.Commit = f.commit
-		}
-		l.next = f
-		l.next.number++
-		l.next.before = f.check
 		at += frameBytes(len(content), l.block)
 		l.offset = int64(at)
 	}
-	if rebuilt {
-		l.rewrite = append(l.rewrite, rewrite{n, data})
+	if rebuiltAny {
+		r.rebuilt = append(r.rebuilt, rebuiltSegment{n, data})
 	}
+
 	switch {
 	case at == 0:
+		// A segment gets its name only after its first frame is durable, so that frame cannot be torn.
 		return data, "the first frame of the segment cannot be read"
 	case l.image.ended:
+		// The segment has its closing frame, so no further frame is expected in it.
 		return data, ""
-	case n < l.state.segments:
-		return data, "a frame cannot be read, and later segments follow"
-	case l.state.durable >= l.next.number:
-		return data, fmt.Sprintf("frame %d cannot be read, but %d was durable", l.next.number, l.state.durable)
-	case l.lacksCommitted():
-		return data, fmt.Sprintf("the log ends at %d, but %d was durable", l.image.last().Index, l.state.hard.Commit)
 	}
-	for f := range l.headersFrom(n, data, at+l.block) {
-		if f.durable >= l.next.number {
-			return data, fmt.Sprintf("frame %d cannot be read, but a later one says that %d was durable", l.next.number, f.durable)
-		}
-		l.leftOver = true
+
+	corruption = r.evidenceOfDurableFrame(n, data, at)
+	if corruption == "" {
+		r.noteEndOfLog(n, data, at)
 	}
-	if l.hidesFrame(n, data, l.badBlocks, at) {
-		return data, fmt.Sprintf("the disk fails to read several blocks where frame %d may have been durable", l.next.number)
-	}
-	if len(l.badBlocks) > 0 && l.state.phase != phaseClosed {
-		l.leftOver = true // they may hold frames, and become readable again
-	}
-	// The remains of an older segment in a recycled file are not a torn write.
-	remains, _ := readFrame(data[at:], l.state.life, n, uint64(at))
-	if f, found := l.nextHeader(n, data, at); found && int(f.offset) == at {
-		remains = f
-	}
-	if remains.segment == n && remains.life == l.state.life {
-		l.noteRepair(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
-	}
-	return data, ""
+	return data, corruption
 }
 
-// nothingAt reports whether there is certainly no frame at an offset. A single corrupt block would leave either the
-// header or the parity block, but everything between them may be zeros.
-func (l *Log) nothingAt(data []byte, at int) bool {
-	return at+2*l.block > len(data) || isZero(data[at:])
+// acceptFrame applies the frame at an offset of segment n, whose checksums are valid. If the frame is unusable all the same, it
+// describes why.
+func (r *recovery) acceptFrame(n uint64, data []byte, at int, content []byte) (corruption string) {
+	l := r.log
+	header, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
+	if l.options.LoadBytes != 0 {
+		// Entries point into content. Without a copy they would keep the whole segment in memory, which may be mostly padding.
+		content = bytes.Clone(content)
+	}
+
+	// A torn write cannot produce invalid records under a valid checksum, so they always count as corruption.
+	l.image.index.at = location{n, int64(at)}
+	corruption = l.image.replay(content, at == 0)
+	if corruption != "" {
+		return corruption
+	}
+
+	// A segment is preallocated, and its first frame records its size. A file of another size has been truncated or
+	// extended since, so its end proves nothing. This fails at the first frame, and gives up the whole segment.
+	if int64(len(data)) != l.image.size {
+		return fmt.Sprintf("it has %d bytes, and had %d", len(data), l.image.size)
+	}
+
+	if at == 0 {
+		l.noteStart(n, l.image.size)
+	}
+	l.image.evict(cmp.Or(l.options.LoadBytes, math.MaxUint64), header.commit)
+
+	// The commit index is stored in the meta with each new term or vote, and in every frame. A frame with the meta's
+	// hardStateSeq was written after that term and vote, so its commit index is the newer one.
+	if header.hardStateSeq == l.meta.hardStateSeq {
+		l.meta.hard.Commit = header.commit
+	}
+
+	// The next frame must have the next number, and must repeat the checksum of this header.
+	l.next = header
+	l.next.number++
+	l.next.before = header.check
+	return ""
 }
 
-// frameAt returns the content of the next frame, and whether its parity block is corrupt. It returns nil if there is no
-// such frame or it cannot be read without repair.
-func (l *Log) frameAt(n uint64, data []byte, at int) (content []byte, damaged bool) {
-	if _, ok := l.headerAt(n, data, at); !ok {
-		return nil, false
-	}
-	if content = l.contentAt(data, at); content == nil {
-		return nil, false
-	}
-	whole := frameBytes(len(content), l.block)
-	if whole > len(data)-at {
-		return nil, false
-	}
-	sum := data[at : at+l.block]
-	if whole > 2*l.block {
-		l.bytes = appendParity(l.bytes[:0], data[at:at+whole-l.block], l.block)
-		sum = l.bytes
-	}
-	return content, !bytes.Equal(sum, data[at+whole-l.block:at+whole])
-}
+// evidenceOfDurableFrame looks for evidence that a durable frame was at an offset of segment n, where no usable one is now. It
+// describes the first that it finds, or returns "". It also notes in r.staleFrames any later frames that are no evidence.
+func (r *recovery) evidenceOfDurableFrame(n uint64, data []byte, at int) string {
+	l := r.log
+	number := l.next.number
 
-// rebuildFrame is like frameAt, but repairs the frame in data if one of its blocks is corrupt.
-func (l *Log) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebuilt bool) {
-	content, damaged := l.frameAt(n, data, at)
 	switch {
-	case damaged:
-		end := at + frameBytes(len(content), l.block) - l.block
-		copy(data[end:], appendParity(nil, data[at:end], l.block))
-	case at >= len(data) || !l.repair(n, data, at):
-		return nil, false
+	case n < l.meta.lastSegment:
+		// The closing frame of a segment is durable before the next segment begins.
+		return "a frame cannot be read, and later segments follow"
+
+	case l.meta.durable >= number:
+		// The meta records the frame as durable; see mark.go.
+		return fmt.Sprintf("frame %d cannot be read, but %d was durable", number, l.meta.durable)
+
+	case r.endsBeforeCommit():
+		// A frame that held committed entries is gone. writeHardState records the durable frames with each commit index, so
+		// the previous case covers the metas that it writes. This one is for a meta from v0.4.0 or earlier, which did not.
+		return fmt.Sprintf("the log ends at %d, but %d was durable", l.image.last().Index, l.meta.hard.Commit)
 	}
-	content, _ = l.frameAt(n, data, at)
-	return content, content != nil
+
+	// The mere existence of a later frame is no evidence: one fsync may cover several frames, and a power loss may keep any of
+	// them. Its header must say that this frame was durable.
+	for later := range r.frames().headersFrom(n, data, at+l.block) {
+		if later.durable >= number {
+			return fmt.Sprintf("frame %d cannot be read, but a later one says that %d was durable", number, later.durable)
+		}
+		r.staleFrames = true
+	}
+
+	// Zeros or garbage look like an incomplete write. Read errors in several blocks do not: the frame may be complete.
+	if r.hidesFrame(n, data, r.badBlocks, at) {
+		return fmt.Sprintf("the disk fails to read several blocks where frame %d may have been durable", number)
+	}
+	return ""
 }
 
-// lastAcknowledged returns the last entry that may have been acknowledged, given that the frame at an offset of segment
-// n is unreadable. The term is core.TermUnknown if the entry cannot be determined. The result is zero if nothing
-// durable is missing.
-func (l *Log) lastAcknowledged(n uint64, data []byte, at int, later []uint64) (core.EntryID, error) {
-	s := &l.state
-	latest, seen := frame{}, false // seen: the last segment exists and has its full size
-	hidden := false                // read errors may hide a frame after the latest one
-	look := func(k uint64, data []byte, bad []int, at int) {
-		end := at
-		seen = k == s.segments && hasItsSize(data, s.life, k)
-		for f := range l.headersFrom(k, data, at) {
-			if f.number > latest.number {
-				latest = f
-				end = int(f.offset) + frameBytes(int(f.length), l.block)
+// endsBeforeCommit reports whether neither the log read so far nor its latest snapshot reaches the commit index. The
+// stored commit index never exceeds what is durable (see core.HardState), so this proves that durable entries are gone.
+func (r *recovery) endsBeforeCommit() bool {
+	l := r.log
+	return l.meta.hard.Commit > max(l.image.last().Index, l.image.latest.Index)
+}
+
+// noteEndOfLog notes what follows the offset of segment n at which the log ends without corruption.
+func (r *recovery) noteEndOfLog(n uint64, data []byte, at int) {
+	l := r.log
+
+	// Unreadable blocks may hold frames that were never durable, and may become readable again. After a clean shutdown
+	// there are no such frames.
+	if len(r.badBlocks) > 0 && l.meta.phase != phaseClosed {
+		r.staleFrames = true
+	}
+
+	// The rest only decides whether to report a torn write to the operator. That takes a trace of a header that was written
+	// here: one with a wrong checksum, or one that can be rebuilt. The remains of an older segment in a recycled file have
+	// another segment number, and are not reported.
+	torn, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
+	header, found := r.frames().nextHeader(n, data, at)
+	if found && int(header.offset) == at {
+		torn = header
+	}
+	if torn.segment == n && torn.life == l.meta.life {
+		r.noteRepair(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
+	}
+}
+
+// lastAcknowledged returns the value for core.HardState.Missing. data is the segment in which corrupt begins. The result is:
+//
+//   - the last entry that this replica may have acknowledged; or
+//   - unknownEntry, if that entry cannot be determined; or
+//   - zero, if there is no evidence of any durable frame in corrupt.
+//
+// Every header records the last entry of the log after its frame, so the newest header suffices even if all contents are
+// gone. The difficulty is to know whether the newest readable header is the newest that was written.
+func (r *recovery) lastAcknowledged(corrupt *corruptTail, data []byte) (core.EntryID, error) {
+	l := r.log
+
+	// newest is the readable header with the highest number. Its number is zero if there is none.
+	newest := frame{}
+	// sawLastSegment is set if the last segment that the meta names exists and has its full size.
+	sawLastSegment := false
+	// mayHideNewer is set if read errors may hide a frame after newest.
+	mayHideNewer := false
+
+	// scan overwrites both flags, because only the last segment matters for them: a frame that is hidden in an earlier
+	// one is older than the first header of the next.
+	scan := func(segment uint64, data []byte, badBlocks []int, from int) {
+		end := from
+		sawLastSegment = segment == l.meta.lastSegment && hasRecordedSize(data, l.meta.life, segment)
+		for header := range r.frames().headersFrom(segment, data, from) {
+			if header.number > newest.number {
+				newest = header
+				end = int(header.offset) + frameBytes(int(header.length), l.block)
 			}
 		}
-		hidden = l.hidesFrame(k, data, bad, end)
+		mayHideNewer = r.hidesFrame(segment, data, badBlocks, end)
 	}
-	look(n, data, l.badBlocks, at)
-	for _, k := range later {
-		data, bad, err := readBlocks(l.dir, segmentName(k), l.block)
+
+	scan(corrupt.segment, data, r.badBlocks, corrupt.at)
+	for _, segment := range corrupt.later {
+		data, badBlocks, err := readBlocks(l.dir, segmentName(segment), l.block)
 		if inaccessible(err) {
 			return core.EntryID{}, err
 		}
-		look(k, data, bad, 0)
+		scan(segment, data, badBlocks, 0)
 	}
+
+	// l.next.number is zero if no frame was accepted.
+	firstUnusable := max(l.next.number, 1)
+
 	switch {
-	case hidden:
-		return core.EntryID{Term: core.TermUnknown}, nil
-	case s.durable < max(l.next.number, 1) && latest.number == 0 && !l.lacksCommitted():
+	case mayHideNewer:
+		// The disk cannot read the place where the next frame would be.
+		return unknownEntry, nil
+
+	case l.meta.durable < firstUnusable && newest.number == 0 && !r.endsBeforeCommit():
+		// Neither the meta nor any header knows of a frame beyond those that were accepted. This happens if an earlier recovery
+		// gave up this whole segment, and stopped before it had created the replacement. That recovery has stored what is
+		// missing, and reportMissing keeps it.
 		return core.EntryID{}, nil
-	case s.phase == phaseClosed && s.durable >= latest.number:
-		return s.last, nil
-	case s.durable > latest.number || latest.number == 0 || !seen:
-		return core.EntryID{Term: core.TermUnknown}, nil
+
+	case l.meta.phase == phaseClosed && l.meta.durable >= newest.number:
+		// The log was closed cleanly and no frame was written since, so the meta has its exact end. In the other phases,
+		// acknowledged frames may follow the last one that the meta knows.
+		return l.meta.lastEntry, nil
+
+	case l.meta.durable > newest.number || newest.number == 0 || !sawLastSegment:
+		// The newest frame is out of sight: the meta knows of a later one than any header, or there is no header, or
+		// the end of the last segment is gone.
+		return unknownEntry, nil
 	}
-	return latest.last, nil
+
+	// Nothing suggests a frame after newest. One may still have been acknowledged, if its header is destroyed and a power
+	// loss has also discarded the meta's record of it. That cannot be distinguished from a torn write.
+	return newest.last, nil
 }
 
-// lacksCommitted reports whether neither the log read so far nor the latest snapshot reaches the commit index. The
-// stored commit index never exceeds what is durable; see core.HardState.
-func (l *Log) lacksCommitted() bool {
-	return l.state.hard.Commit > max(l.image.last().Index, l.image.latest.Index)
-}
-
-// segmentsAfter returns the segments after n that both exist and belong to the log.
-func (l *Log) segmentsAfter(n uint64, names []string) (list []uint64) {
-	for _, name := range names {
-		if k, ok := segmentNumber(name); ok && k > n && k <= l.state.segments {
+// segmentsAfter returns the segments after n that both exist and belong to the log. They are in ascending order, because
+// the names are sorted and the numbers in them have a fixed width.
+func (r *recovery) segmentsAfter(n uint64) (list []uint64) {
+	for _, name := range r.names {
+		if k, ok := segmentNumber(name); ok && k > n && k <= r.log.meta.lastSegment {
 			list = append(list, k)
 		}
 	}
 	return list
 }
 
-// hasItsSize reports whether segment n has the size stored in its first record.
-func hasItsSize(data []byte, life Life, n uint64) bool {
+// hasRecordedSize reports whether segment n has the size stored in its first record. It returns false if the first
+// header is unreadable.
+func hasRecordedSize(data []byte, life Life, n uint64) bool {
 	_, ok := readFrame(data, life, n, 0)
 	return ok && len(data) >= vfs.SectorBytes && sizeIn(data[frameHeaderBytes:]) == int64(len(data))
-}
-
-// readAll returns the contents of a file, with zeros for what cannot be read. The caller must not modify them.
-func readAll(dir vfs.Dir, name string) ([]byte, error) {
-	data, _, err := readBlocks(dir, name, pageBytes)
-	return data, err
-}
-
-// readBlocks is like readAll, but also returns the offsets of the blocks with read errors.
-func readBlocks(dir vfs.Dir, name string, block int) (data []byte, bad []int, err error) {
-	f, err := dir.Open(name)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer f.Close()
-	return salvage(f, name, block)
-}
-
-// contents is readAll for an open file.
-func contents(f vfs.File, name string) ([]byte, error) {
-	data, _, err := salvage(f, name, pageBytes)
-	return data, err
 }

@@ -69,9 +69,11 @@ func salvage(f vfs.File, name string, block int) (data []byte, bad []int, err er
 
 // hidesFrame reports whether read errors in the blocks bad may be all that keeps recovery from finding a complete frame
 // at an offset of segment n.
-func (l *Log) hidesFrame(n uint64, data []byte, bad []int, at int) bool {
-	// Unless the log was open, the state accounts for everything that was acknowledged.
-	if l.state.phase != phaseOpen {
+func (r *recovery) hidesFrame(n uint64, data []byte, bad []int, at int) bool {
+	l := r.log
+
+	// Unless the log was open, the meta accounts for everything that was acknowledged.
+	if l.meta.phase != phaseOpen {
 		return false
 	}
 
@@ -82,9 +84,32 @@ func (l *Log) hidesFrame(n uint64, data []byte, bad []int, at int) bool {
 	}
 
 	second := bad[i+1]
-	if f, ok := readFrame(data[at:], l.state.life, n, uint64(at)); ok {
+	if f, ok := readFrame(data[at:], l.meta.life, n, uint64(at)); ok {
 		return second < at+frameBytes(int(f.length), l.block)
 	}
-	// The state records a longer frame before that is acknowledged.
+	// The frame's length is unknown. But one of more than markEvery bytes is recorded in the meta before it is acknowledged
+	// (see mark.go), and then needs no evidence from read errors.
 	return headerIsBad && int64(second-at) < markEvery
+}
+
+// readAll returns the contents of a file, with zeros for what cannot be read. The caller must not modify them.
+func readAll(dir vfs.Dir, name string) ([]byte, error) {
+	data, _, err := readBlocks(dir, name, pageBytes)
+	return data, err
+}
+
+// readBlocks is like readAll, but also returns the offsets of the blocks with read errors.
+func readBlocks(dir vfs.Dir, name string, block int) (data []byte, bad []int, err error) {
+	f, err := dir.Open(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer f.Close()
+	return salvage(f, name, block)
+}
+
+// contents is readAll for an open file.
+func contents(f vfs.File, name string) ([]byte, error) {
+	data, _, err := salvage(f, name, pageBytes)
+	return data, err
 }

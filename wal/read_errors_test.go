@@ -86,7 +86,7 @@ func TestHarmlessReadErrors(t *testing.T) {
 			check("one block", w.files, segment, at, at+block-vfs.SectorBytes)
 		}
 		check("unused blocks", w.files, segment, end+block, end+2*block, end+3*block)
-		for _, name := range stateNames {
+		for _, name := range metaNames {
 			check("a vote file", w.files, name, 0, block)
 		}
 
@@ -130,7 +130,7 @@ func TestReadErrorsReachCheckDiscard(t *testing.T) {
 func TestUnreadableLogIsNotNew(t *testing.T) {
 	w := newWorkload()
 	all(t, w.steps()[:3]...)
-	must(nil, w.files.Remove(stateNames[1]))
+	must(nil, w.files.Remove(metaNames[1]))
 	w.files.Fault = func(o vfs.Op) vfs.Fault {
 		if o.Kind == vfs.OpRead {
 			return vfs.FaultError

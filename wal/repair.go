@@ -15,34 +15,34 @@ const repairBlocksMax = 4096
 
 // repair rebuilds, in data, the corrupt block of the frame expected at an offset of segment n. It returns false if
 // there is no such frame or more than one block is corrupt.
-func (l *Log) repair(n uint64, data []byte, at int) bool {
-	f, ok := l.headerAt(n, data, at)
+func (r *frameReader) repair(n uint64, data []byte, at int) bool {
+	f, ok := r.headerAt(n, data, at)
 	if !ok {
-		first := l.rebuildHeader(n, data, at)
+		first := r.rebuildHeader(n, data, at)
 		if first == nil {
 			return false
 		}
-		before := bytes.Clone(data[at : at+l.block])
+		before := bytes.Clone(data[at : at+r.block])
 		copy(data[at:], first)
-		if l.contentAt(data, at) != nil {
+		if r.contentAt(data, at) != nil {
 			return true
 		}
 		copy(data[at:], before)
 		return false
 	}
-	whole := frameBytes(int(f.length), l.block)
-	if whole > len(data)-at || whole > repairBlocksMax*l.block {
+	whole := frameBytes(int(f.length), r.block)
+	if whole > len(data)-at || whole > repairBlocksMax*r.block {
 		return false
 	}
 	// The XOR of all blocks, including the parity, is zero for an intact frame and otherwise the bits that changed.
-	change := appendParity(nil, data[at:at+whole], l.block)
+	change := appendParity(nil, data[at:at+whole], r.block)
 	if isZero(change) {
 		return false
 	}
-	for i := at; i < at+whole-l.block; i += l.block {
-		b := data[i : i+l.block]
+	for i := at; i < at+whole-r.block; i += r.block {
+		b := data[i : i+r.block]
 		subtle.XORBytes(b, b, change)
-		if _, ok := l.headerAt(n, data, at); ok && l.contentAt(data, at) != nil {
+		if _, ok := r.headerAt(n, data, at); ok && r.contentAt(data, at) != nil {
 			return true
 		}
 		subtle.XORBytes(b, b, change)
@@ -51,11 +51,11 @@ func (l *Log) repair(n uint64, data []byte, at int) bool {
 }
 
 // rebuildHeader returns the first block of a frame as the XOR of its other blocks, or nil if there is no frame.
-func (l *Log) rebuildHeader(n uint64, data []byte, at int) []byte {
-	sum := make([]byte, l.block)
-	for k := 1; k <= repairBlocksMax && at+(k+1)*l.block <= len(data); k++ {
-		subtle.XORBytes(sum, sum, data[at+k*l.block:at+(k+1)*l.block])
-		if f, ok := readFrame(sum, l.state.life, n, uint64(at)); ok && l.follows(&f) && frameBytes(int(f.length), l.block) == (k+1)*l.block {
+func (r *frameReader) rebuildHeader(n uint64, data []byte, at int) []byte {
+	sum := make([]byte, r.block)
+	for k := 1; k <= repairBlocksMax && at+(k+1)*r.block <= len(data); k++ {
+		subtle.XORBytes(sum, sum, data[at+k*r.block:at+(k+1)*r.block])
+		if f, ok := readFrame(sum, r.life, n, uint64(at)); ok && r.follows(&f) && frameBytes(int(f.length), r.block) == (k+1)*r.block {
 			return sum
 		}
 	}
@@ -67,21 +67,21 @@ func isZero(b []byte) bool {
 }
 
 // headerAt returns the header of the frame that follows those read so far, if it is there.
-func (l *Log) headerAt(n uint64, data []byte, at int) (frame, bool) {
+func (r *frameReader) headerAt(n uint64, data []byte, at int) (frame, bool) {
 	if at >= len(data) {
 		return frame{}, false
 	}
-	f, ok := readFrame(data[at:], l.state.life, n, uint64(at))
-	return f, ok && l.follows(&f)
+	f, ok := readFrame(data[at:], r.life, n, uint64(at))
+	return f, ok && r.follows(&f)
 }
 
-func (l *Log) follows(f *frame) bool {
-	return l.next.number == 0 || (f.number == l.next.number && f.before == l.next.before)
+func (r *frameReader) follows(f *frame) bool {
+	return r.expected.number == 0 || (f.number == r.expected.number && f.before == r.expected.before)
 }
 
 // contentAt returns the content of the frame whose header is at an offset, or nil if the content is incomplete or
 // corrupt.
-func (l *Log) contentAt(data []byte, at int) []byte {
+func (r *frameReader) contentAt(data []byte, at int) []byte {
 	length, content := frameContent(data[at:])
 	if length > len(data)-at-frameHeaderBytes {
 		return nil

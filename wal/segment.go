@@ -58,15 +58,21 @@ func (l *Log) reserve(content int) error {
 	if l.fits(content) {
 		return nil
 	}
-	need := frameBytes(content, l.block) + frameBytes(1, l.block) + frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block)
+	return l.rotate(content, l.prepare)
+}
+
+// rotate is reserve for content that does not fit. prepare provides the file: it is Log.prepare, or during Open
+// recovery.prepareSegment.
+func (l *Log) rotate(content int, prepare func(size int64) (vfs.File, string, error)) error {
+	need := l.firstFrameBytes() + frameBytes(content, l.block) + frameBytes(1, l.block)
 	size := l.segmentBytes(need)
-	f, name, err := l.prepare(size)
+	f, name, err := prepare(size)
 	if errors.Is(err, vfs.ErrFull) && l.opened && l.holdsSpace() {
 		err = l.giveUpSpace()
 		if err != nil {
 			return l.fail(err)
 		}
-		f, name, err = l.prepare(size)
+		f, name, err = prepare(size)
 	}
 	if errors.Is(err, vfs.ErrFull) {
 		return fmt.Errorf("%w: no space for another segment of the log: %w", replica.ErrFull, err)
@@ -83,10 +89,15 @@ func (l *Log) reserve(content int) error {
 	return l.fail(err)
 }
 
+// firstFrameBytes returns the size of the frame with which a new segment would begin.
+func (l *Log) firstFrameBytes() int {
+	return frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block)
+}
+
 // holdsSpace reports whether giveUpSpace can free any.
 func (l *Log) holdsSpace() bool {
 	defer l.guard()()
-	return len(l.obsolete) > 0 || len(l.backlog.segments) > 0 || l.beginsCompacted()
+	return len(l.shared.obsolete) > 0 || len(l.backlog.segments) > 0 || l.beginsCompacted()
 }
 
 // beginsCompacted reports whether all entries of the first segment are compacted.
@@ -115,13 +126,13 @@ func (l *Log) giveUpSpace() error {
 // segmentBytes returns the size of a segment that can hold need bytes, in whole blocks.
 func (l *Log) segmentBytes(need int) int64 {
 	block := int64(l.block)
-	return (max(l.nextSegmentBytes(), int64(need)) + block - 1) / block * block
+	return (max(l.usualSegmentBytes(), int64(need)) + block - 1) / block * block
 }
 
 // prepare returns a recycled or new file for the next segment, and its current name. The file is preallocated, so later
 // syncs are cheaper and cannot run out of space.
 func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
-	if f, err = l.takeSpare(size); f != nil || err != nil {
+	if f, err = l.takeNextSegment(size); f != nil || err != nil {
 		return f, newName, err
 	}
 	for len(l.free) > 0 {
@@ -135,10 +146,7 @@ func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
 	}
 
 	l.removeDiscarded()
-	err = l.withRoom(func() (err error) {
-		f, err = preallocate(l.dir, nil, 0, size)
-		return err
-	})
+	f, err = preallocate(l.dir, nil, 0, size)
 	return f, newName, err
 }
 
@@ -171,25 +179,25 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 		return err
 	}
 	l.skipped += l.size - l.offset
-	if err := l.begin(f, name, size, l.state.segments+1); err != nil {
+	if err := l.begin(f, name, size, l.meta.lastSegment+1); err != nil {
 		return err
 	}
 	return l.dropCompacted()
 }
 
-// dropCompacted records the current segment in the state, and removes the segments whose entries are all compacted away
+// dropCompacted records the current segment in the meta, and removes the segments whose entries are all compacted away
 // from the log.
 func (l *Log) dropCompacted() error {
 	for l.beginsCompacted() {
 		l.backlog.add(l.starts[0].segment, l.starts[1].last.Index, l.starts[0].bytes)
 		l.starts = l.starts[1:]
 	}
-	old := l.state.firstSegment
-	l.state.firstSegment, l.state.segments = l.starts[0].segment, l.next.segment
-	if err := l.writeState(); err != nil {
+	old := l.meta.firstSegment
+	l.meta.firstSegment, l.meta.lastSegment = l.starts[0].segment, l.next.segment
+	if err := l.writeMeta(); err != nil {
 		return err
 	}
-	l.peak = max(l.peak, int(l.state.segments-old))
+	l.peak = max(l.peak, int(l.meta.lastSegment-old))
 	l.trimBacklog()
 	return nil
 }
@@ -201,7 +209,7 @@ func (l *Log) Trim() error {
 	if err := l.syncFiles(); err != nil {
 		return err
 	}
-	err := errors.Join(l.dropCompacted(), l.dropSpare())
+	err := errors.Join(l.dropCompacted(), l.dropNextSegment())
 	if err != nil {
 		return l.fail(err)
 	}
@@ -231,7 +239,7 @@ type freeSegment struct {
 // because they carry another segment number. The free list holds at most one more file than the peak number in use.
 func (l *Log) setFree(n uint64, bytes int64) {
 	release := l.guard()
-	l.keptFrom = max(l.keptFrom, n+1)
+	l.shared.keptFrom = max(l.shared.keptFrom, n+1)
 	release()
 
 	if len(l.free) > l.peak {
@@ -260,7 +268,7 @@ func (l *Log) sizeOfFree(name string) int64 {
 // begin writes the first frame of a prepared file and renames it to segment n.
 func (l *Log) begin(f vfs.File, name string, size int64, n uint64) error {
 	l.segment, l.size, l.offset, l.next.segment, l.image.ended = f, size, 0, n, false
-	l.spareErr = nil
+	l.prealloc.err = nil
 	l.noteStart(n, size)
 	if err := l.writeFrame(appendBegin(nil, size, l.image.last(), &l.image.latest)); err != nil {
 		return err

@@ -39,7 +39,7 @@ type Locker interface {
 	Unlock()
 }
 
-// guard locks the fields that the snapshot methods share with the other methods, and returns the unlock function.
+// guard takes Options.Lock, if there is one, and returns the unlock function. sharedFiles says what it guards.
 func (l *Log) guard() func() {
 	if l.options.Lock == nil {
 		return func() {}
@@ -51,14 +51,14 @@ func (l *Log) guard() func() {
 // create makes the next snapshot file, for s. It keeps none of the slices of s.
 func (l *Log) create(s *core.Snapshot, c *codec) (stored, writer, error) {
 	release := l.guard()
-	l.files++
-	k := stored{Snapshot: *s, file: l.files}
+	l.shared.lastFile++
+	k := stored{Snapshot: *s, file: l.shared.lastFile}
 	release()
 	k.Configuration = s.Configuration.Clone()
 	f, err := l.dir.Create(snapshotName(k.file))
 	block := c.gather[:0]
 	c.gather = nil // until it is given back
-	return k, writer{codec: c, file: f, life: l.state.life, number: k.file, block: block}, err
+	return k, writer{codec: c, file: f, life: l.meta.life, number: k.file, block: block}, err
 }
 
 // drop removes an incomplete snapshot file. If that fails, it is removed later.
@@ -82,8 +82,8 @@ func (l *Log) finish(w *writer, s *core.Snapshot) error {
 // SaveSnapshot implements replica.Storage.
 func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	release := l.guard()
-	failed, old := l.failed, l.saved
-	l.saved = nil
+	failed, old := l.failed, l.shared.saved
+	l.shared.saved = nil
 	release()
 	if failed != nil {
 		return failed
@@ -113,7 +113,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	s.Size, s.Checksum = k.Size, k.Checksum
 	k.fileBytes = to.at
 	defer l.guard()()
-	l.saved = &k
+	l.shared.saved = &k
 	return nil
 }
 
@@ -122,7 +122,7 @@ func (l *Log) appendSnapshot(w *replica.Write) (*stored, error) {
 	var s *stored
 	if w.PublishSet {
 		release := l.guard()
-		s, l.saved = l.saved, nil
+		s, l.shared.saved = l.shared.saved, nil
 		release()
 		if s == nil || !s.Same(&w.Publish) {
 			return nil, fmt.Errorf("%w: publication of %v, which was not saved", replica.ErrNoSnapshot, w.Publish.EntryID)
@@ -140,9 +140,9 @@ func (l *Log) appendSnapshot(w *replica.Write) (*stored, error) {
 		return nil, nil
 	}
 	l.order.TakeSnapshot(s.Index)
-	l.latestBytes = s.fileBytes
+	l.snapshotBytes = s.fileBytes
 	defer l.guard()()
-	l.snapshots = append(l.snapshots, *s)
+	l.shared.snapshots = append(l.shared.snapshots, *s)
 	return s, nil
 }
 
@@ -153,8 +153,8 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 		if l.incoming != nil {
 			l.drop(&l.incoming.to)
 		}
-		if l.damaged {
-			if err := l.removeDamaged(); err != nil {
+		if l.hasQuarantined {
+			if err := l.removeQuarantined(); err != nil {
 				return nil, l.fail(err)
 			}
 		}
@@ -204,10 +204,10 @@ func (l *Log) DiscardSnapshot() error {
 // release forgets a snapshot. The next sync removes its file.
 func (l *Log) release(s *core.Snapshot) {
 	defer l.guard()()
-	for i := range l.snapshots[:len(l.snapshots)-1] {
-		if k := &l.snapshots[i]; k.Same(s) {
+	for i := range l.shared.snapshots[:len(l.shared.snapshots)-1] {
+		if k := &l.shared.snapshots[i]; k.Same(s) {
 			l.released = append(l.released, k.file)
-			l.snapshots = slices.Delete(l.snapshots, i, i+1)
+			l.shared.snapshots = slices.Delete(l.shared.snapshots, i, i+1)
 			return
 		}
 	}
@@ -238,8 +238,8 @@ func (l *Log) source(s *core.Snapshot) (*source, error) {
 // fileOf returns the number of the file of a snapshot; zero: there is none.
 func (l *Log) fileOf(s *core.Snapshot) uint64 {
 	defer l.guard()()
-	for i := range l.snapshots {
-		if k := &l.snapshots[i]; k.Same(s) {
+	for i := range l.shared.snapshots {
+		if k := &l.shared.snapshots[i]; k.Same(s) {
 			return k.file
 		}
 	}
@@ -251,7 +251,7 @@ func (l *Log) openSnapshot(n uint64) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := openSource(f, new(codec), l.state.life, n)
+	s, err := openSource(f, new(codec), l.meta.life, n)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -292,7 +292,7 @@ func (l *Log) endSending(from *source, end uint64) {
 // takeSending returns the most recently read snapshot, or nil, and passes its ownership to the caller.
 func (l *Log) takeSending() (s *source) {
 	defer l.guard()()
-	s, l.sending = l.sending, nil
+	s, l.shared.sending = l.shared.sending, nil
 	return s
 }
 
@@ -303,9 +303,9 @@ func (l *Log) keepSending(s *source) {
 		return
 	}
 	release := l.guard()
-	keep := l.sending == nil && slices.ContainsFunc(l.snapshots, func(k stored) bool { return k.file == s.number })
+	keep := l.shared.sending == nil && slices.ContainsFunc(l.shared.snapshots, func(k stored) bool { return k.file == s.number })
 	if keep {
-		l.sending = s
+		l.shared.sending = s
 	}
 	release()
 	if !keep {

@@ -15,7 +15,7 @@ import (
 // endAtSync lets the nth sync of a file of the state fail, which ends the process.
 func endAtSync(files *vfs.Mem, n int) {
 	files.Fault = func(o vfs.Op) vfs.Fault {
-		if o.Kind == vfs.OpSync && (o.Name == stateNames[0] || o.Name == stateNames[1]) {
+		if o.Kind == vfs.OpSync && (o.Name == metaNames[0] || o.Name == metaNames[1]) {
 			n--
 			if n == 0 {
 				return vfs.FaultError
@@ -158,8 +158,8 @@ func TestStartMakesNamesDurable(t *testing.T) {
 
 // No log writes the number zero, which stands for no state at all.
 func TestStateWithoutANumberIsDamaged(t *testing.T) {
-	files, s := vfs.NewMem(), state{firstSegment: 1, segments: 1, block: vfs.SectorBytes}
-	for _, name := range stateNames {
+	files, s := vfs.NewMem(), meta{firstSegment: 1, lastSegment: 1, block: vfs.SectorBytes}
+	for _, name := range metaNames {
 		files.Put(name, s.encode(nil))
 	}
 	if _, err := New(files, Options{}).Open(); !errors.Is(err, replica.ErrCorrupt) {
@@ -218,13 +218,13 @@ func TestRebuiltHeaderIsEvidence(t *testing.T) {
 // No small number in the content of a frame hides its header.
 func TestHeaderIsRebuiltWhateverTheContent(t *testing.T) {
 	const block = vfs.SectorBytes
-	l := &Log{block: block, state: state{life: Life{1, 2, 3, 4, 5, 6, 7, 8}}}
+	frames := newFrameReader(&meta{life: Life{1, 2, 3, 4, 5, 6, 7, 8}, block: block}, &frame{})
 	for _, at := range []int{0, 4 * block, (repairBlocksMax - 1) * block} {
 		content := make([]byte, 2*block)
 		binary.LittleEndian.PutUint64(content[block-frameHeaderBytes+32:], uint64(at^(at+block)))
-		data := appendFrame(make([]byte, at), &frame{life: l.state.life, segment: 1, offset: uint64(at), number: 3, block: block}, content)
+		data := appendFrame(make([]byte, at), &frame{life: frames.life, segment: 1, offset: uint64(at), number: 3, block: block}, content)
 		clear(data[at:][:block])
-		if got := slices.Collect(l.headersFrom(1, data, 0)); len(got) != 1 || got[0].number != 3 {
+		if got := slices.Collect(frames.headersFrom(1, data, 0)); len(got) != 1 || got[0].number != 3 {
 			t.Errorf("at %d the headers are %+v", at, got)
 		}
 	}
@@ -276,7 +276,7 @@ func TestUsedLogIsNotNew(t *testing.T) {
 // Any segment or snapshot shows that the replica may have voted, so it does not start as a new one, and keeps the file.
 func TestRemainsOfALogAreNotNew(t *testing.T) {
 	w := compacted(t)
-	for _, name := range []string{snapshotName(1), segmentName(w.log.state.segments)} {
+	for _, name := range []string{snapshotName(1), segmentName(w.log.meta.lastSegment)} {
 		data, err := w.files.Read(name)
 		must(nil, err)
 		files := vfs.NewMem()

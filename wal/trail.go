@@ -11,11 +11,11 @@ import (
 // are paged, so they grow without copying and compaction frees memory. The other fields are run-length encoded, because
 // a busy log has thousands of entries per tick.
 type trail struct {
-	pages [][]uint64 // each has trailPage digests; the last may have fewer
-	gone  int        // number of compacted digests in the first page
-	count int
-	spare []uint64
-	runs  []trailRun
+	pages    [][]uint64 // each has trailPage digests; the last may have fewer
+	gone     int        // number of compacted digests in the first page
+	count    int
+	freePage []uint64
+	runs     []trailRun
 }
 
 // trailRun begins a sequence of positions with one term, one time and consecutive indexes.
@@ -50,10 +50,10 @@ func (t *trail) add(p position) {
 	}
 	last := len(t.pages) - 1
 	if last < 0 || len(t.pages[last]) == trailPage {
-		if t.spare == nil {
-			t.spare = make([]uint64, 0, trailPage)
+		if t.freePage == nil {
+			t.freePage = make([]uint64, 0, trailPage)
 		}
-		t.pages, t.spare = append(t.pages, t.spare), nil
+		t.pages, t.freePage = append(t.pages, t.freePage), nil
 		last++
 	}
 	t.pages[last] = append(t.pages[last], p.digest)
@@ -65,7 +65,7 @@ func (t *trail) keep(n int) {
 	t.count, t.runs = n, t.runs[:t.runsBefore(n)]
 	n += t.gone
 	for last := len(t.pages) - 1; last >= 0 && n <= last*trailPage; last-- {
-		t.spare, t.pages = t.pages[last][:0], t.pages[:last]
+		t.freePage, t.pages = t.pages[last][:0], t.pages[:last]
 	}
 	if last := len(t.pages) - 1; last >= 0 {
 		t.pages[last] = t.pages[last][:n-last*trailPage]
@@ -84,7 +84,7 @@ func (t *trail) drop(n int) {
 	if whole == 0 {
 		return
 	}
-	t.spare = t.pages[0][:0]
+	t.freePage = t.pages[0][:0]
 	rest := copy(t.pages, t.pages[whole:])
 	clear(t.pages[rest:])
 	t.pages, t.gone = t.pages[:rest], t.gone%trailPage

@@ -83,7 +83,7 @@ func TestSnapshotTravelsAsItIsStored(t *testing.T) {
 		if !c.asStored {
 			continue
 		}
-		if from.log.sending.codec.Codec != (compressed.Codec{}) {
+		if from.log.shared.sending.codec.Codec != (compressed.Codec{}) {
 			t.Errorf("%+v: the sender has expanded or compressed a block", c)
 		}
 		if packed := to.log.receiving.packed; len(packed) < blockBytes { // otherwise the latest attempt was at the noise

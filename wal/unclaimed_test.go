@@ -51,7 +51,7 @@ func TestEarlierCopyOverALongerLogIsRefused(t *testing.T) {
 	}
 	must(nil, w.log.Close())
 
-	for _, name := range stateNames {
+	for _, name := range metaNames {
 		content, err := earlier.Read(name)
 		must(nil, err)
 		w.files.Put(name, content)

@@ -23,7 +23,7 @@ func TestEveryTornMark(t *testing.T) {
 		if seed%2 == 1 {
 			w.options.Background = atOnce
 		}
-		var unsynced [len(stateNames)]int // bytes at the beginning of each file
+		var unsynced [len(metaNames)]int // bytes at the beginning of each file
 		marks := 0
 		w.files.Fault = func(op vfs.Op) vfs.Fault {
 			if op.Kind == vfs.OpRead {
@@ -37,7 +37,7 @@ func TestEveryTornMark(t *testing.T) {
 				wantVoteDespiteTornMark(t, w)
 			}
 
-			i := slices.Index(stateNames[:], op.Name)
+			i := slices.Index(metaNames[:], op.Name)
 			if i >= 0 && op.Kind == vfs.OpWrite {
 				unsynced[i] = max(unsynced[i], int(op.Offset)+op.Bytes)
 			} else if i >= 0 && op.Kind == vfs.OpSync {
@@ -55,11 +55,11 @@ func TestEveryTornMark(t *testing.T) {
 func wantVoteDespiteTornMark(t *testing.T, w *workload) {
 	t.Helper()
 	files := w.files.Crash(func(int) int { return 0 })
-	data, err := files.Read(stateNames[0])
+	data, err := files.Read(metaNames[0])
 	must(nil, err)
 	copy(data, bytes.Repeat([]byte{0xa5}, w.log.block))
-	files.Put(stateNames[0], data)
-	must(nil, files.Remove(stateNames[1]))
+	files.Put(metaNames[0], data)
+	must(nil, files.Remove(metaNames[1]))
 
 	o, err := New(files, testOptions).Open()
 	if err != nil || !w.allowed()[line(&o.State)] || o.State.HardState.Missing != (core.EntryID{}) {
@@ -80,7 +80,7 @@ func TestLastWriteIsMarked(t *testing.T) {
 			at := w.log.offset
 			must(nil, w.write(replica.Write{Entries: w.entries(1, 10)}))
 			all(t, w.sync)
-			if m := w.log.marking; m != nil && m.offset == w.log.offset {
+			if m := w.log.marks.pending; m != nil && m.offset == w.log.offset {
 				continue // the mark has only begun, and the next write overlaps it
 			} else if m != nil {
 				m.wait()
@@ -115,7 +115,7 @@ func TestBackgroundOnOneWaitGroup(t *testing.T) {
 				return tasks.Wait
 			}
 			w.log = New(dir, w.options)
-			w.log.markBytes = 32 << 10
+			w.log.marks.everyBytes = 32 << 10
 			must(w.log.Open())
 			for range 70 {
 				must(nil, w.write(replica.Write{Entries: w.entries(1, 10)}))
@@ -143,8 +143,8 @@ func TestMarkCoversOnlyWhatIsDurable(t *testing.T) {
 		t.Error("a write needs a mark before its sync")
 	}
 	files := w.files.Durable()
-	mark, _ := w.files.Read(stateNames[0])
-	files.Put(stateNames[0], mark)
+	mark, _ := w.files.Read(metaNames[0])
+	files.Put(metaNames[0], mark)
 	if o, err := New(files, testOptions).Open(); err != nil || len(o.State.Entries) != 1 || len(o.Repairs) > 0 {
 		t.Errorf("found %s with the repairs %v: %v", line(&o.State), o.Repairs, err)
 	}
@@ -155,7 +155,7 @@ func TestFailedUnsyncedMark(t *testing.T) {
 		w := newWorkload()
 		all(t, w.begin)
 		w.files.Fault = func(op vfs.Op) vfs.Fault {
-			if op.Name == stateNames[0] {
+			if op.Name == metaNames[0] {
 				return fault
 			}
 			return vfs.FaultNone
@@ -175,7 +175,7 @@ func TestOverwritesCoverWholeBlocks(t *testing.T) {
 	w.options.BlockBytes, w.options.SegmentBytes = 4<<10, 64<<10
 	w.files.Fault = func(op vfs.Op) vfs.Fault {
 		_, segment := segmentNumber(op.Name)
-		overwrites := op.Kind == vfs.OpWrite && (segment || op.Name == newName || slices.Contains(stateNames[:], op.Name))
+		overwrites := op.Kind == vfs.OpWrite && (segment || op.Name == newName || slices.Contains(metaNames[:], op.Name))
 		if overwrites && (int(op.Offset)%w.options.BlockBytes != 0 || op.Bytes%w.options.BlockBytes != 0) {
 			t.Fatalf("%v covers a part of a block", op)
 		}

@@ -34,7 +34,7 @@ func (l *Log) Usage() Usage {
 		Written:       l.written + l.skipped,
 		Skipped:       l.skipped,
 		BacklogBytes:  int64(l.backlog.bytes),
-		SnapshotBytes: l.latestBytes,
+		SnapshotBytes: l.snapshotBytes,
 		NextBytes:     l.segmentBytes(0),
 		Discarded:     l.discarded,
 		Unmarked:      l.isUnmarked(),
@@ -57,14 +57,14 @@ func (l *Log) Usage() Usage {
 		}
 	}
 
-	if l.spare != nil {
-		u.SegmentsBytes += l.spare.filled
-		u.UnallocatedBytes = l.spare.size - l.spare.filled
-		u.Preallocating = l.spare.piece != nil
-		u.Full = errors.Is(l.spareErr, vfs.ErrFull)
+	if l.prealloc.nextSegment != nil {
+		u.SegmentsBytes += l.prealloc.nextSegment.filled
+		u.UnallocatedBytes = l.prealloc.nextSegment.size - l.prealloc.nextSegment.filled
+		u.Preallocating = l.prealloc.nextSegment.piece != nil
+		u.Full = errors.Is(l.prealloc.err, vfs.ErrFull)
 	} else if len(l.free) == 0 {
 		u.UnallocatedBytes = u.NextBytes
-		u.Full = errors.Is(l.spareErr, vfs.ErrFull)
+		u.Full = errors.Is(l.prealloc.err, vfs.ErrFull)
 	}
 	return u
 }

@@ -85,7 +85,7 @@ func Verify(dir vfs.Dir) (*Verdict, error) {
 		return nil, err
 	}
 	v := &Verdict{Start: StartFine}
-	s, err := v.state(over)
+	s, err := v.meta(over)
 	if err != nil {
 		return v, v.refuse(err)
 	}
@@ -93,47 +93,48 @@ func Verify(dir vfs.Dir) (*Verdict, error) {
 		return nil, err
 	}
 	l := New(over, Options{LoadBytes: verifyLoadBytes})
-	o, err := l.Open()
+	run := recovery{log: l}
+	o, err := run.open()
 	if err != nil {
 		return v, v.refuse(err)
 	}
 	defer l.Close()
-	return v, v.found(l, &o)
+	return v, v.found(&run, &o)
 }
 
-// state reads the state files and copies their fields to v.
-func (v *Verdict) state(dir vfs.Dir) (state, error) {
-	s, err := readStates(dir)
+// meta reads the meta files and copies their fields to v.
+func (v *Verdict) meta(dir vfs.Dir) (meta, error) {
+	s, err := readLatestMeta(dir)
 	if err != nil || s.number <= 1 { // no replica has started here
 		return s, err
 	}
-	v.Term, v.Vote, v.Commit, v.Boot, v.Segments = s.hard.Term, s.hard.Vote, s.hard.Commit, s.boot, s.segments-s.firstSegment+1
+	v.Term, v.Vote, v.Commit, v.Boot, v.Segments = s.hard.Term, s.hard.Vote, s.hard.Commit, s.boot, s.lastSegment-s.firstSegment+1
 	return s, nil
 }
 
-// readStates returns the current copy of the state. Its number is zero if there is none.
-func readStates(dir vfs.Dir) (latest state, err error) {
-	for _, name := range stateNames {
+// readLatestMeta returns the current copy of the meta. Its number is zero if there is none.
+func readLatestMeta(dir vfs.Dir) (latest meta, err error) {
+	for _, name := range metaNames {
 		data, err := readAll(dir, name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return state{}, err
+			return meta{}, err
 		}
-		latest, _ = latestState(data, latest)
+		latest, _ = latestMeta(data, latest)
 	}
 	return latest, nil
 }
 
 // files adds up the size of the log and lists the quarantined files.
-func (v *Verdict) files(dir vfs.Dir, s *state) error {
+func (v *Verdict) files(dir vfs.Dir, s *meta) error {
 	names, err := dir.Names()
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if isDamaged(name) {
+		if isQuarantined(name) {
 			v.Kept = append(v.Kept, name)
 		}
-		if n, ok := segmentNumber(name); ok && n >= s.firstSegment && n <= s.segments {
+		if n, ok := segmentNumber(name); ok && n >= s.firstSegment && n <= s.lastSegment {
 			size, err := sizeOf(dir, name)
 			if err != nil {
 				return err
@@ -181,7 +182,8 @@ func (v *Verdict) refuse(err error) error {
 }
 
 // found records the result of a successful recovery.
-func (v *Verdict) found(l *Log, o *replica.Opened) error {
+func (v *Verdict) found(run *recovery, o *replica.Opened) error {
+	l := run.log
 	for _, r := range o.Repairs {
 		what, remedy := r.What, remedyMissing
 		switch _, snapshot := snapshotNumber(r.File); {
@@ -198,9 +200,9 @@ func (v *Verdict) found(l *Log, o *replica.Opened) error {
 		}
 		v.damage(r.File, r.Offset, what, remedy)
 	}
-	v.Unclaimed = l.unclaimed
-	v.Unpublished = l.unpublished
-	for _, name := range l.unclaimed {
+	v.Unclaimed = run.unclaimed
+	v.Unpublished = run.unpublished
+	for _, name := range run.unclaimed {
 		v.damage(name, 0, "the snapshot does not belong to this log", remedyAside)
 	}
 
@@ -219,7 +221,7 @@ func (v *Verdict) found(l *Log, o *replica.Opened) error {
 		v.FirstIndex = l.image.base.Index + 1
 		v.LastIndex = l.image.last().Index
 	}
-	if n := l.snapshots[0].file; n != 0 {
+	if n := l.shared.snapshots[0].file; n != 0 {
 		f, err := explainSnapshot(l, n)
 		v.Snapshot = &f
 		return err

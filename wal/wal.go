@@ -3,13 +3,33 @@ package wal
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
+
+// This file has the Log, its fields, and the beginning and end of its life. A log keeps three things on the disk:
+//
+//	segments    preallocated files that hold the entries, in numbered frames. A frame is what one write to a segment adds: a
+//	            header, and records such as "append these entries" or "truncate from here".
+//	the meta    one small record, stored in both files vote-0 and vote-1: the hard state, the range of segments, and the
+//	            number of a frame that is known to be durable.
+//	snapshots   one file each. A record in a frame says which one is the latest.
+//
+// The invariant is that, once Sync has returned, the next Open either returns every write that was appended before, or reports
+// what corruption has destroyed. (recover.go names the one exception.) For example, with blocks of 4 KiB:
+//
+//	                     content    next.number   synced   offset   on the disk
+//	Open                 empty      2             1        8 KiB    frame 1 begins the segment
+//	Append entries 1-3   1 record   2             1        8 KiB    no change
+//	Append entry 4       2 records  2             1        8 KiB    no change
+//	Sync                 empty      3             2        16 KiB   frame 2 is durable, and the meta says so
+//	Close                empty      3             2        16 KiB   the meta says that frame 2 is the last
+//
+// append.go has Append and Sync, and hard_state.go explains where the term, the vote and the commit index go. What only
+// Open needs is in a recovery, which Open discards.
 
 // Options configures a Log. Life, Founding and BlockBytes are used only to initialize a new directory.
 type Options struct {
@@ -54,82 +74,83 @@ type Options struct {
 // Log is a write-ahead log in a directory. It implements replica.Storage. A single owner must call its methods one at a
 // time; with Options.Lock, other goroutines may save, read and open snapshots concurrently.
 type Log struct {
-	dir     vfs.Dir
-	options Options
-	opened  bool
-	failed  error // once set, nothing more is written
-	order   replica.Order
+	// These fields, and meta.life, do not change after Open, so any goroutine may read them.
+	dir      vfs.Dir
+	options  Options
+	block    int                // the unit that the disk may corrupt at once, in bytes
+	founding core.Configuration // see Founding
+	journal  logtail.Journal    // shares fsyncs with other logs, or is nil
 
-	state  state // as last written
-	copies [2]vfs.File
-	voted  bool // copy 0 is written but not synced; copy 1 has the previous state
+	// Options.Lock guards shared.
+	shared sharedFiles
+	// failed is the first error of a write or sync of the log. Nothing more is written once it is set: after a failed fsync,
+	// the next one may succeed although the data is gone. Only the owner sets it, under Options.Lock, and so only other
+	// goroutines need the lock to read it.
+	failed error
+	// saving belongs to the one SaveSnapshot that may run at a time.
+	saving codec
 
-	segment       vfs.File
-	offset        int64 // of the next frame
-	written       int64 // in this process, bytes
-	skipped       int64 // see Usage
-	size          int64 // of the segment
-	next          frame // the header of the next frame
-	synced        uint64
-	starts        []start // of the segments, from state.firstSegment on
-	backlog       backlog
-	free          []freeSegment
-	peak          int    // the most segments in use at once in this process
-	spare         *spare // or nil
-	spareErr      error  // of the latest piece
-	spareAfter    int64  // the value of written from which another spare may begin
-	image         image
-	block         int    // of the disk, bytes
-	content       []byte // of the next frame: the records appended since the last one
-	commitChanged bool   // the commit index has changed since the last frame
-	bytes         []byte // for the next frame; content may lie within it, so no other frame may be written first
+	// All remaining fields belong to the owner, and need no lock.
 
-	markBytes int64        // markEvery, except in tests
-	marked    int64        // the offset at which the state last recorded what is durable
-	marking   *pendingMark // or nil
-	markData  []byte       // the buffer of Mark
+	opened bool          // Open has succeeded, and Close has not been called
+	order  replica.Order // rejects a write that does not continue the earlier ones
 
-	// Options.Lock guards obsolete and keptFrom.
-	obsolete               []string // see obsolete.go
-	keptFrom               uint64   // earlier segments have been given up
-	discarded, removedUpTo uint64   // counts of obsolete files
+	// The meta (meta.go, hard_state.go, mark.go).
+	meta         meta        // as last written; its commit index may be older than next.commit
+	metaFiles    [2]vfs.File // vote-0 and vote-1
+	metaUnsynced bool        // vote-0 has a write that a sync must still make durable, and copy to vote-1
+	marks        durableMarks
 
-	journal  logtail.Journal // or nil; see journal.go
-	deferred bool            // the journal may hold a tail of this log
-	tail     logtail.Tail    // the argument of Store, which would otherwise be allocated
+	// The frames (append.go). Between calls, meta.durable <= synced < next.number, and whatever is buffered fits into the
+	// current segment, so that writing it cannot run out of space.
+	image         image  // the log after all appended writes, including the buffered ones
+	next          frame  // the header of the next frame, with the latest commit index
+	synced        uint64 // the number of the last durable frame
+	content       []byte // the buffered records, which become the next frame
+	commitChanged bool   // next.commit is in no frame or meta yet, so a frame is due even without records
+	frameBuffer   []byte // for encoding a frame; content may lie within it, so no other frame may be written first
 
-	repairs         []replica.Repair // made by this recovery
-	rewrite         []rewrite        // segments in which a sector was rebuilt
-	damaged         bool             // the directory has quarantined files
-	corruptSnapshot uint64           // the snapshot file that this recovery found corrupt
-	missed          bool             // this recovery found that entries are missing
-	unfinished      stateWrite       // what recovery must write before anything else
-	wasClosed       bool             // this recovery follows a clean shutdown
-	unclaimed       []string         // see Verdict
-	unpublished     []string         // likewise
-	founding        core.Configuration
-	// here is the part of the log and snapshots that survived. image is what the files record, including references to
-	// data that is now unreadable.
-	here image
-	// lastData holds the last segment that was read. It is used only during recovery.
-	lastData []byte
-	// badBlocks has the offsets of the blocks with read errors in that segment.
-	badBlocks []int
-	// expendable names the files that recovery tries to remove first if the disk is full.
-	expendable []string
-	// leftOver is set if frames that were never durable may follow the end of the log. They must be erased, or they could
-	// be mistaken for later frames.
-	leftOver bool
+	// The segments (segment.go). The log consists of those from meta.firstSegment to meta.lastSegment.
+	segment  vfs.File      // the last one, which takes the next frame
+	size     int64         // of that file
+	offset   int64         // of the next frame in it
+	starts   []start       // one for each segment of the log
+	backlog  backlog       // earlier segments that a peer still needs
+	free     []freeSegment // earlier segments that can be recycled
+	peak     int           // the most segments in use at once since Open or Trim; it bounds free
+	prealloc preallocator
 
-	snapshots         []stored // the readable snapshots; the last one is the latest
-	latestBytes       int64    // the size of its file
-	files             uint64   // the number of the last snapshot file
-	saved             *stored  // waits for its publication
-	leftovers         []uint64 // unpublished snapshot files that could not be removed
-	incoming          *incoming
-	released          []uint64 // snapshot files that the next sync removes
-	sending           *source  // the one that ReadSnapshot reads from
-	saving, receiving codec
+	// The journal (journal.go).
+	tailInJournal bool         // the journal may hold a copy of buffered records
+	journalTail   logtail.Tail // the argument of Store, which would otherwise be allocated
+
+	// The snapshots (snapshot.go).
+	incoming  *incoming // the one that is being received, or nil
+	receiving codec
+	released  []uint64 // files that become obsolete once a sync has made the record of a later snapshot durable
+
+	// The files that await removal (obsolete.go, quarantine.go).
+	discarded      uint64 // how many have become obsolete since Open
+	removedUpTo    uint64 // the value of discarded at the last attempt to remove them
+	hasQuarantined bool   // the directory has corrupt files that a recovery has kept
+
+	// The figures for Usage, in bytes (usage.go).
+	written       int64 // see Written
+	skipped       int64 // the unused ends of the segments that were closed since Open
+	snapshotBytes int64 // the size of the latest snapshot's data in its file
+}
+
+// sharedFiles is what the owner shares with the goroutines that save or read snapshots, fetch entries, or remove obsolete
+// files. After Open, every access holds Options.Lock; see guard. The lock also guards the fields through which a background
+// task reports, in pendingMark and piece. It is never held during I/O.
+type sharedFiles struct {
+	snapshots []stored // the readable snapshots; the last one is the latest
+	lastFile  uint64   // the highest number that a snapshot file has had
+	saved     *stored  // a snapshot that SaveSnapshot has finished and no write has published yet, or nil
+	sending   *source  // the open file that ReadSnapshot last read from, or nil
+	leftovers []uint64 // unpublished snapshot files that could not be removed
+	obsolete  []string // files that may be removed at any time
+	keptFrom  uint64   // earlier segments may have been recycled, so a failed fetch from them is no error
 }
 
 // New returns a Log for dir. It does no I/O: call Open first, or pass the Log to replica.New, which does. New panics if
@@ -145,13 +166,16 @@ func New(dir vfs.Dir, o Options) *Log {
 	if !isBlock(uint64(o.BlockBytes)) {
 		panic(fmt.Sprintf("wal: BlockBytes is %d, want a multiple of %d up to %d", o.BlockBytes, vfs.SectorBytes, blockBytesMax))
 	}
+
+	l := &Log{dir: dir, options: o, marks: durableMarks{everyBytes: markEvery}}
 	if d, ok := dir.(logtail.Dir); ok {
-		return &Log{dir: d.Dir, journal: d.Journal, options: o, markBytes: markEvery}
+		l.dir = d.Dir
+		l.journal = d.Journal
 	}
-	return &Log{dir: dir, options: o, markBytes: markEvery}
+	return l
 }
 
-// fail makes err the error of this write and of all later ones.
+// fail returns err. Unless that is nil or the log has already failed, it also becomes the error of all later writes.
 func (l *Log) fail(err error) error {
 	if err != nil && l.failed == nil {
 		defer l.guard()()
@@ -160,267 +184,55 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
-// Append implements replica.Storage. It buffers the write; see Sync.
-func (l *Log) Append(w *replica.Write) error {
-	if !l.opened {
-		return fmt.Errorf("%w: the storage has not been opened", replica.ErrWriteOrder)
-	}
-	if l.failed != nil {
-		return l.failed
-	}
-	if err := l.fail(l.checkpointBefore(w)); err != nil {
-		return err
-	}
-	l.backlog.first, l.backlog.bytesMax = w.Keep, w.KeepBytes
-	l.trimBacklog()
-	n := writeBytes(w) + latestBytes(w)
-	if n > 0 {
-		if err := l.reserve(len(l.content) + n); err != nil {
-			return err
-		}
-	}
-	latest, err := l.appendSnapshot(w)
-	if err != nil {
-		return err
-	}
-	if err := l.order.Take(w); err != nil {
-		return err
-	}
-	if latest != nil {
-		l.content = appendLatest(l.content, latest)
-	}
-	l.content = appendWrite(slices.Grow(l.content, n), w)
-	if err := l.fail(l.append(w, latest)); err != nil {
-		return err
-	}
-
-	if w.Fetch != nil && !w.Fetch.Deferred {
-		l.PrepareFetch(w.Fetch)()
-	}
-	l.removeDiscarded()
-	return nil
-}
-
-// gatherMax is the number of buffered bytes at which a frame is written without waiting for Sync. A single write may be
-// larger.
-const gatherMax = 1 << 20
-
-func (l *Log) append(w *replica.Write, latest *stored) error {
-	if h := &w.HardState; w.HardStateSet {
-		commitChanged := h.Commit != l.next.commit
-		// If there is no frame to carry the new commit index, and no space for one, store it in the state.
-		full := commitChanged && len(l.content) == 0 && !l.fits(0)
-		if full || l.changesBallot(h) {
-			if err := l.vote(h); err != nil {
-				return err
-			}
-			commitChanged = false
-		}
-		l.commitChanged = l.commitChanged || commitChanged
-		l.next.commit = h.Commit
-	}
-	l.image.index.at = location{l.next.segment, l.offset}
-	l.image.apply(w, latest)
-	if len(l.content) >= gatherMax {
-		if err := l.flush(); err != nil {
-			return err
-		}
-	}
-	for i := range w.Released {
-		l.release(&w.Released[i])
-	}
-	return nil
-}
-
-func (l *Log) changesBallot(h *core.HardState) bool {
-	old := &l.state.hard
-	return h.Term != old.Term || h.Vote != old.Vote || h.Missing != old.Missing
-}
-
-// vote writes a new term, vote or missing entry to the first state file. The next sync writes the second, so one of
-// them is always intact.
-func (l *Log) vote(h *core.HardState) error {
-	// The commit index describes the frames that are durable now. If recovery took the loss of one for a torn write, it
-	// would apply that index to the entries that the frame has replaced.
-	l.advanceState()
-	// Including the boot number keeps the ballot unique even if a power loss discarded the latest one.
-	l.state.ballot = max(l.state.ballot, uint64(l.state.boot)<<32) + 1
-	l.state.hard, l.next.ballot = *h, l.state.ballot
-	l.voted = true
-	return l.writeCopy(0)
-}
-
-// writeCopy writes the state to one of its files, without a sync.
-func (l *Log) writeCopy(i int) error {
-	if err := l.awaitMark(); err != nil {
-		return err
-	}
-	_, err := l.copies[i].WriteAt(l.state.encode(nil), 0)
-	return err
-}
-
-// writeState records how much of the log is durable, and syncs both state files.
-func (l *Log) writeState() error {
-	l.advanceState()
-	l.voted = true
-	if err := l.writeCopy(0); err != nil {
-		return err
-	}
-	l.marked = l.offset
-	return l.syncState()
-}
-
-// advanceState notes in l.state how much of the log is durable.
-func (l *Log) advanceState() {
-	l.state.number++
-	l.state.durable, l.state.last = l.synced, l.image.end()
-}
-
-func (l *Log) syncState() error {
-	if err := l.copies[0].Sync(); err != nil {
-		return err
-	}
-	if err := l.writeCopy(1); err != nil {
-		return err
-	}
-	l.voted = false
-	return l.copies[1].Sync()
-}
-
-// flush writes the buffered records as one frame.
-func (l *Log) flush() error {
-	if len(l.content) == 0 && !l.commitChanged {
-		return nil
-	}
-	err := l.writeFrame(l.content)
-	l.content, l.commitChanged = nil, false
-	if cap(l.bytes) > frameHeaderBytes { // the next records are gathered where their frame needs them, which saves a copy
-		l.content = l.bytes[frameHeaderBytes:frameHeaderBytes]
-	}
-	return err
-}
-
-// keepSmall returns b, empty, unless it is so large that its memory should not be kept.
-func keepSmall(b []byte) []byte {
-	if cap(b) > 4*gatherMax {
-		return nil
-	}
-	return b[:0]
-}
-
-// writeFrame appends a frame. The caller has reserved the space and applied the changes to the image.
-func (l *Log) writeFrame(content []byte) error {
-	f := &l.next
-	f.offset, f.durable, f.last = uint64(l.offset), l.synced, l.image.end()
-	l.bytes = appendFrame(l.bytes[:0], f, content)
-	if _, err := l.segment.WriteAt(l.bytes, l.offset); err != nil {
-		return err
-	}
-	l.offset += int64(len(l.bytes))
-	l.written += int64(len(l.bytes))
-	l.bytes = keepSmall(l.bytes)
-	f.number++
-	f.before = f.check
-	return nil
-}
-
-func (l *Log) syncLog() error {
-	if l.synced == l.next.number-1 {
-		return nil
-	}
-	if err := l.segment.Sync(); err != nil {
-		return err
-	}
-	l.synced = l.next.number - 1
-	l.releaseTail()
-	return nil
-}
-
-// Sync implements replica.Storage. It ignores its argument and makes all appended writes durable.
-func (l *Log) Sync(uint64) error {
-	if l.failed != nil || !l.syncJournal() {
-		if err := l.syncFiles(); err != nil {
-			return err
-		}
-	}
-	if l.options.DefersMark {
-		return nil
-	}
-	return l.Mark()
-}
-
-// syncFiles is Sync without a journal.
-func (l *Log) syncFiles() error {
-	if l.failed != nil {
-		return l.failed
-	}
-	idle := len(l.content) == 0 && !l.commitChanged && l.synced == l.next.number-1
-	if err := l.fail(l.sync()); err != nil {
-		return err
-	}
-	l.removeDiscarded()
-	l.advanceSpare(idle)
-	l.shed()
-	return nil
-}
-
-func (l *Log) sync() error {
-	if err := l.flush(); err != nil {
-		return err
-	}
-	if err := l.syncLog(); err != nil {
-		return err
-	}
-	if err := l.maybeMark(); err != nil {
-		return err
-	}
-	if l.voted {
-		if err := l.syncState(); err != nil {
-			return err
-		}
-	}
-	if l.damaged && l.state.hard.Missing == (core.EntryID{}) {
-		if err := l.removeDamaged(); err != nil {
-			return err
-		}
-	}
-	l.discardReleased()
-	return nil
-}
-
 // Close syncs the log and closes its files, but not the directory. It records a clean shutdown, so that the next
 // recovery cannot mistake corruption for a torn write.
 func (l *Log) Close() error {
 	if !l.opened {
 		return nil
 	}
-	err := l.failed
-	if err == nil {
-		err = l.sync()
-	}
-	if err == nil {
-		err = l.dropUnpublished()
-	}
-	if err == nil {
-		l.state.phase, l.state.journal = phaseClosed, 0
-		err = l.writeState()
-	}
+
+	err := l.recordShutdown()
 	l.opened = false
 	_ = l.RemoveObsolete() // otherwise the next recovery does
-	return errors.Join(err, l.dropSpare(), l.closeFiles())
+	return errors.Join(err, l.dropNextSegment(), l.closeFiles())
+}
+
+// recordShutdown writes phaseClosed to the meta. The next recovery concludes three things from that, which must be true first:
+// the meta names the log's last frame, no snapshot of this log lies beyond that frame, and no journal is needed.
+func (l *Log) recordShutdown() error {
+	if l.failed != nil {
+		// What is durable is unknown, so the next recovery must treat this as a crash.
+		return l.failed
+	}
+	if err := l.sync(); err != nil {
+		return err
+	}
+	if err := l.dropUnpublished(); err != nil {
+		return err
+	}
+
+	l.meta.phase = phaseClosed
+	l.meta.journal = 0
+	return l.writeMeta()
 }
 
 // closeFiles closes all open files.
 func (l *Log) closeFiles() error {
+	// A background task may still be writing the meta files.
 	err := l.awaitMark()
-	files := []vfs.File{l.segment, l.copies[0], l.copies[1]}
-	if s := l.takeSending(); s != nil {
-		files = append(files, s.file)
+
+	files := []vfs.File{l.segment, l.metaFiles[0], l.metaFiles[1]}
+	sending := l.takeSending()
+	if sending != nil {
+		files = append(files, sending.file)
 	}
 	if l.incoming != nil {
 		files = append(files, l.incoming.to.file)
 	}
-	l.segment, l.copies, l.incoming = nil, [2]vfs.File{}, nil
+	l.segment = nil
+	l.metaFiles = [2]vfs.File{}
+	l.incoming = nil
+
 	for _, f := range files {
 		if f != nil {
 			err = errors.Join(err, f.Close())
@@ -438,4 +250,4 @@ func (l *Log) Written() int64 { return l.written }
 func (l *Log) Founding() core.Configuration { return l.founding }
 
 // Identity returns the directory's ID and the current boot number. It is valid after Open.
-func (l *Log) Identity() (Life, core.Boot) { return l.state.life, l.state.boot }
+func (l *Log) Identity() (Life, core.Boot) { return l.meta.life, l.meta.boot }

@@ -13,13 +13,21 @@ import (
 
 const (
 	// sparePieceBytes is the least that is preallocated at once. A disk writes it in about the time of one sync.
+	// The saved plans of the server simulation refer to it by this name.
 	sparePieceBytes = 512 << 10
-	// spareRetries is how many times in a segment the preallocation may begin again, after a failure or a Trim.
-	spareRetries = 16
+	// preallocationRetries is how many times in a segment the preallocation may begin again, after a failure or a Trim.
+	preallocationRetries = 16
 )
 
-// spare is the file for the next segment. Recovery removes it.
-type spare struct {
+// preallocator is a log's progress in preallocating its next segment.
+type preallocator struct {
+	nextSegment *nextSegment // or nil
+	err         error        // of the latest piece
+	pausedUntil int64        // the value of Log.written from which the preallocation may begin again
+}
+
+// nextSegment is the file for the next segment. Recovery removes it.
+type nextSegment struct {
 	file   vfs.File // nil before the first piece
 	size   int64
 	filled int64
@@ -35,19 +43,19 @@ type piece struct {
 	err  error
 }
 
-// advanceSpare begins the next piece if one is due. idle says that the latest Sync had nothing to write.
-func (l *Log) advanceSpare(idle bool) {
+// advancePreallocation begins the next piece if one is due. idle says that the latest Sync had nothing to write.
+func (l *Log) advancePreallocation(idle bool) {
 	l.pollPiece()
-	due := l.spareDue()
-	if l.spare == nil {
-		pauses := l.written < l.spareAfter && !(idle && l.spareErr != nil)
+	due := l.preallocationDue()
+	if l.prealloc.nextSegment == nil {
+		pauses := l.written < l.prealloc.pausedUntil && !(idle && l.prealloc.err != nil)
 		if l.options.Background == nil || due <= 0 || pauses || len(l.free) > 0 || l.isLean() {
 			return
 		}
-		l.spare = &spare{size: l.segmentBytes(0)}
+		l.prealloc.nextSegment = &nextSegment{size: l.segmentBytes(0)}
 	}
 
-	s := l.spare
+	s := l.prealloc.nextSegment
 	if s.piece != nil || s.filled >= min(due, s.size) {
 		return
 	}
@@ -65,8 +73,8 @@ func (l *Log) advanceSpare(idle bool) {
 	})
 }
 
-// spareDue returns how much of the next segment should be preallocated by now, on the scale of the current one.
-func (l *Log) spareDue() int64 {
+// preallocationDue returns how much of the next segment should be preallocated by now, on the scale of the current one.
+func (l *Log) preallocationDue() int64 {
 	switch {
 	case l.options.Lock != nil:
 		return min(2*(l.offset-l.size/4), l.size)
@@ -78,21 +86,21 @@ func (l *Log) spareDue() int64 {
 
 // pollPiece takes the result of the piece in progress, if that has ended.
 func (l *Log) pollPiece() {
-	if l.spare == nil || l.spare.piece == nil || l.options.Lock == nil {
+	if l.prealloc.nextSegment == nil || l.prealloc.nextSegment.piece == nil || l.options.Lock == nil {
 		return
 	}
 
 	release := l.guard()
-	done := l.spare.piece.done
+	done := l.prealloc.nextSegment.piece.done
 	release()
 	if done {
 		l.awaitPiece()
 	}
 }
 
-// awaitPiece takes the result of the piece in progress, if there is one. After a failure there is no spare.
+// awaitPiece takes the result of the piece in progress, if there is one. After a failure there is no file.
 func (l *Log) awaitPiece() {
-	s := l.spare
+	s := l.prealloc.nextSegment
 	if s == nil || s.piece == nil {
 		return
 	}
@@ -102,20 +110,20 @@ func (l *Log) awaitPiece() {
 	s.piece = nil
 	s.file = p.file
 	s.filled = p.end
-	l.spareErr = p.err
+	l.prealloc.err = p.err
 	if p.err != nil {
-		l.spare = nil
-		l.pauseSpare()
+		l.prealloc.nextSegment = nil
+		l.pausePreallocation()
 	}
 }
 
-func (l *Log) pauseSpare() { l.spareAfter = l.written + l.size/spareRetries }
+func (l *Log) pausePreallocation() { l.prealloc.pausedUntil = l.written + l.size/preallocationRetries }
 
-// takeSpare completes the spare file, and returns it if it has that size. Otherwise it removes the file.
-func (l *Log) takeSpare(size int64) (vfs.File, error) {
+// takeNextSegment completes the next segment's file, and returns it if it has that size. Otherwise it removes the file.
+func (l *Log) takeNextSegment(size int64) (vfs.File, error) {
 	l.awaitPiece()
-	s := l.spare
-	l.spare = nil
+	s := l.prealloc.nextSegment
+	l.prealloc.nextSegment = nil
 	switch {
 	case s == nil || s.file == nil:
 		return nil, nil
@@ -129,9 +137,9 @@ func (l *Log) takeSpare(size int64) (vfs.File, error) {
 	return f, nil
 }
 
-func (l *Log) dropSpare() error {
-	_, err := l.takeSpare(0)
-	l.pauseSpare()
+func (l *Log) dropNextSegment() error {
+	_, err := l.takeNextSegment(0)
+	l.pausePreallocation()
 	return err
 }
 

@@ -45,7 +45,7 @@ func TestSegmentsArePreallocatedInTheBackground(t *testing.T) {
 		w.log = New(dir, w.options)
 		must(w.log.Open())
 		dir.fills = 0
-		for w.log.next.segment < 4 || w.log.spare == nil {
+		for w.log.next.segment < 4 || w.log.prealloc.nextSegment == nil {
 			must(nil, w.write(replica.Write{Entries: w.entries(1, 100)}))
 			must(nil, w.sync())
 		}
@@ -70,7 +70,7 @@ func TestALargeWriteDoesNotUseTheSpare(t *testing.T) {
 	w := newWorkload()
 	w.options.Background = atOnce
 	must(nil, w.begin())
-	for w.log.spare == nil {
+	for w.log.prealloc.nextSegment == nil {
 		must(nil, w.write(replica.Write{Entries: w.entries(1, 100)}))
 		must(nil, w.sync())
 	}

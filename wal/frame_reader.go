@@ -1,0 +1,99 @@
+package wal
+
+import "bytes"
+
+// A frameReader finds frames in the contents of a segment, which may be torn or corrupt. A frame takes whole blocks, and the
+// last one is the parity: the XOR of the others. With blocks of 4 KiB, a frame with 5,000 bytes of content takes three:
+//
+//	| header, content ... | ... content, zeros | parity |
+//
+// The header has a checksum of its own, and one of the content. It also names the directory, the segment and the offset at
+// which it was written, so that the remains of a recycled file never pass for a frame.
+//
+// A frameReader does no I/O, and changes the contents only in rebuildFrame and repair. repair.go rebuilds a corrupt block, and
+// headers.go finds the headers beyond a corrupt frame.
+type frameReader struct {
+	life  Life // the directory's ID
+	block int  // in bytes
+
+	// expected has the number that the next frame must have, and in before the checksum of its predecessor's header. If the
+	// number is zero, any frame will do.
+	expected *frame
+
+	parity []byte // a buffer for frameAt
+}
+
+// newFrameReader returns a reader for the directory that m describes. The caller may advance expected between calls.
+func newFrameReader(m *meta, expected *frame) *frameReader {
+	return &frameReader{life: m.life, block: int(m.block), expected: expected}
+}
+
+// nothingAt reports whether no repair could find a frame at an offset: either the smallest frame does not fit, or the rest
+// of the segment is zeros.
+//
+// It is not enough that the first blocks are zeros. The header's block may be the one that is corrupt, and the content may
+// consist of zeros, so that the parity block at the frame's end is the first that is not.
+func (r *frameReader) nothingAt(data []byte, at int) bool {
+	return at+2*r.block > len(data) || isZero(data[at:])
+}
+
+// frameAt returns the content of the frame at an offset of segment n. The content is nil unless that is the expected frame,
+// and its header and content are intact.
+//
+// badParity reports that the content is usable but the parity block does not match, so that the frame could not survive
+// the corruption of another block.
+func (r *frameReader) frameAt(n uint64, data []byte, at int) (content []byte, badParity bool) {
+	if _, ok := r.headerAt(n, data, at); !ok {
+		return nil, false
+	}
+	content = r.contentAt(data, at)
+	if content == nil {
+		return nil, false
+	}
+	size := frameBytes(len(content), r.block)
+	if size > len(data)-at {
+		// The file ends before the end of the parity block.
+		return nil, false
+	}
+
+	// The parity of a single block is that block.
+	parityAt := at + size - r.block
+	want := data[at:parityAt]
+	if len(want) > r.block {
+		r.parity = appendParity(r.parity[:0], want, r.block)
+		want = r.parity
+	}
+	return content, !bytes.Equal(want, data[parityAt:at+size])
+}
+
+// rebuildFrame repairs, in data, a frame for which frameAt has returned no content or a bad parity. It returns the content
+// and true, or nil and false if there is no frame or more than one of its blocks is corrupt.
+func (r *frameReader) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebuilt bool) {
+	content, badParity := r.frameAt(n, data, at)
+	if badParity {
+		// The header and the content are intact, so compute the parity from them.
+		parityAt := at + frameBytes(len(content), r.block) - r.block
+		copy(data[parityAt:], appendParity(nil, data[at:parityAt], r.block))
+	} else {
+		// The header or the content is corrupt, so restore that block from the parity.
+		if at >= len(data) {
+			return nil, false
+		}
+		repaired := r.repair(n, data, at)
+		if !repaired {
+			return nil, false
+		}
+	}
+
+	// The repaired frame must pass the same checks as any other.
+	content, _ = r.frameAt(n, data, at)
+	return content, content != nil
+}
+
+// lifeOf returns the directory ID in the header at the start of data.
+func lifeOf(data []byte) (life Life) {
+	if len(data) >= frameHeaderBytes {
+		copy(life[:], data[8:])
+	}
+	return life
+}

@@ -1,0 +1,141 @@
+package wal
+
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// This file recovers the meta: the record with the term, the vote and the range of segments. Each of the files vote-0 and
+// vote-1 has two copies of it. A new meta has a higher number, and is stored in four steps: write vote-0, sync it, write
+// vote-1, sync it. Only then may a message mention its term or vote.
+//
+// The readable copy with the highest number wins. It is either the latest one that any message has mentioned, or a later one
+// that none has, and both are safe. A power loss tears at most one file, so two unreadable files mean corruption. The replica
+// then refuses to start, because it could vote twice.
+//
+// The invariant is that a file is written only while the other one is durable, and it must hold across crashes too. So recovery
+// first completes the four steps for the meta that it has read. Without that:
+//
+//  1. Meta 8 adds segment 3. The power fails when vote-0 has meta 8, and vote-1 still has meta 7.
+//  2. Recovery reads meta 8, and writes a frame to segment 3.
+//  3. It writes meta 9 to vote-0, and a second power loss tears that file.
+//  4. The next recovery reads meta 7, finds frames in a segment that this does not name, and refuses to start.
+
+// metaWrite is a write of the meta that an earlier process may not have finished.
+type metaWrite struct {
+	data []byte // the contents of a meta file; nil: there is nothing to finish
+	from int    // the first file that must be written again
+}
+
+// readMeta opens the meta files that exist, and reads the newest meta into the log. It leaves the meta's number zero if the
+// directory is new. It writes nothing.
+func (r *recovery) readMeta() error {
+	l := r.log
+
+	var files [len(metaNames)][]byte
+	existingFiles := 0
+	readableCopies := 0
+	for i, name := range metaNames {
+		if !slices.Contains(r.names, name) {
+			continue
+		}
+		existingFiles++
+
+		f, err := l.dir.Open(name)
+		if err != nil {
+			return err
+		}
+		l.metaFiles[i] = f
+		files[i], err = contents(f, name)
+		if err != nil {
+			return err
+		}
+
+		newest, readable := latestMeta(files[i], l.meta)
+		l.meta = newest
+		readableCopies += readable
+	}
+	l.block = int(l.meta.block)
+	r.wasClosed = l.meta.phase == phaseClosed
+
+	if readableCopies == 0 {
+		// initialize creates the second file only after the first is durable, so no crash leaves two unreadable ones.
+		if existingFiles == len(metaNames) {
+			return &DamageError{metaNames[0], 0, "neither copy of term and vote can be read", nextReplace}
+		}
+		return r.checkNeverOpened()
+	}
+
+	// With number 1, the initialization was interrupted, and an absent or torn file is no corruption.
+	if l.meta.number > 1 {
+		for i, data := range files {
+			r.noteCorruptCopies(metaNames[i], data)
+		}
+	}
+	r.unfinished = unfinishedWrite(files)
+	return nil
+}
+
+// noteCorruptCopies reports the unreadable copies in a meta file, which has one in each of its first two blocks. The next
+// write of the meta repairs them.
+func (r *recovery) noteCorruptCopies(name string, data []byte) {
+	if data == nil {
+		r.noteRepair(replica.RepairCopy, name, 0, "the file is missing")
+		return
+	}
+
+	for _, at := range []int{0, r.log.block} {
+		m, ok := decodeMeta(data[min(at, len(data)):])
+		if !ok || m.life != r.log.meta.life {
+			r.noteRepair(replica.RepairCopy, name, at, "a copy of term and vote cannot be read")
+		}
+	}
+}
+
+// unfinishedWrite infers from the contents of the two files which of the four steps may remain. What was read may be only in the
+// page cache, if the process crashed and the machine did not. A file that is absent or unreadable has number zero.
+func unfinishedWrite(files [len(metaNames)][]byte) metaWrite {
+	first, _ := latestMeta(files[0], meta{})
+	second, _ := latestMeta(files[1], meta{})
+
+	switch {
+	case second.number == 0:
+		// The first file has the only copies, so it must not be overwritten.
+		return metaWrite{data: first.encode(nil), from: 1}
+
+	case second.number == first.number:
+		// The first file was synced before the second was written, but the second may not be durable.
+		return metaWrite{data: first.encode(nil), from: 1}
+
+	case second.number < first.number:
+		// The second file is durable, but the first may not be. A sync alone would not do: if its fsync has failed, another
+		// one succeeds without writing anything.
+		return metaWrite{data: first.encode(nil), from: 0}
+	}
+
+	// The first file is unreadable or older. The second is the one in use, and the next meta overwrites the first anyway.
+	return metaWrite{}
+}
+
+// finishMetaWrite takes the steps that unfinishedWrite has found. It writes the meta as it was read, without the changes that
+// this recovery has made in memory. Both files must exist.
+func (r *recovery) finishMetaWrite() error {
+	if r.unfinished.data == nil {
+		return nil
+	}
+
+	for i, f := range r.log.metaFiles {
+		if i >= r.unfinished.from {
+			if _, err := f.WriteAt(r.unfinished.data, 0); err != nil {
+				return err
+			}
+		}
+
+		// A first file that needs no write is still synced, because Log.Mark overwrites one of its blocks without a sync.
+		if err := f.Sync(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
