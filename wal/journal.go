@@ -130,13 +130,13 @@ func (r *recovery) askJournal() error {
 
 	case l.meta.phase == phaseCut:
 		// A recovery crashed after it had written the tail or recorded it as missing. Say that the tail follows frame 9 and
-		// ends at entry 40, and that frame 8 was corrupt. That recovery has recorded 40 as missing, and cut the log after frame 7.
-		// This one would find an intact log that ends too early for the tail, and replace 40 by "unknown".
+		// ends at entry 40, and that frame 8 was corrupt. That recovery has recorded 40 as missing, and cut the log after
+		// frame 7. This one would find an intact log that ends too early for the tail, and replace 40 by "unknown".
 
 	case tail.Boot < l.meta.boot:
 		// A recovery has dealt with the tail and finished, but a crash has undone the release. Say that it cut the log as above,
-		// and that a leader has since replaced all missing entries, in a new frame 8. The old tail would suggest that a frame 9 is
-		// gone, and the repaired replica would report missing entries again.
+		// and that a leader has since replaced all missing entries, in a new frame 8. The old tail would suggest that a
+		// frame 9 is gone, and the repaired replica would report missing entries again.
 
 	default:
 		r.journalTail = tail

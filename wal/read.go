@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -207,7 +206,7 @@ func (r *recovery) acceptFrame(n uint64, data []byte, at int, content []byte) (c
 	if at == 0 {
 		l.noteStart(n, l.image.size)
 	}
-	l.image.evict(cmp.Or(l.options.LoadBytes, math.MaxUint64), header.commit)
+	l.image.evict(cmp.Or(l.options.LoadBytes, ^uint64(0)), header.commit)
 
 	// The commit index is stored in the meta with each new term or vote, and in every frame. A frame with the meta's
 	// hardStateSeq was written after that term and vote, so its commit index is the newer one.

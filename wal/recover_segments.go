@@ -80,8 +80,8 @@ func (r *recovery) prepareToAppend() error {
 	return err
 }
 
-// syncWhatWasRead makes the file names, the meta (the record in the vote files) and the chosen snapshot durable, because all later
-// steps rely on them.
+// syncWhatWasRead makes the file names, the meta (the record in the vote files) and the chosen snapshot durable, because
+// all later steps rely on them.
 func (r *recovery) syncWhatWasRead() error {
 	l := r.log
 	for i, name := range metaNames {

@@ -206,7 +206,8 @@ func (r *recovery) logNamesSnapshot() bool {
 }
 
 // syncAdoptedSnapshot makes the chosen snapshot durable, unless it has no file or the log already names it. The previous process
-// may have crashed before it synced that file. Recovery is about to remove the earlier snapshots, so a power loss would leave none.
+// may have crashed before it synced that file. Recovery is about to remove the earlier snapshots, so a power loss would
+// leave none.
 func (r *recovery) syncAdoptedSnapshot() error {
 	if r.snapshot.file == 0 || r.logNamesSnapshot() {
 		return nil
