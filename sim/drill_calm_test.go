@@ -78,7 +78,7 @@ func TestCalmNoticesAnEffectThatStays(t *testing.T) {
 func TestSnapshotInCalmNeedsACause(t *testing.T) {
 	w, _ := quietWorld(t, 1, nil)
 	leader := w.leader()
-	w.hosts[leader].checks().checkSnapshotNeeded(&w.hosts[(leader+1)%len(w.hosts)])
+	w.hosts[leader].checks().snapshotTransfers.checkSnapshotNeeded(&w.hosts[(leader+1)%len(w.hosts)])
 	if f := w.failure; f == nil || f.Property != PropertyCalm.Name {
 		t.Errorf("a snapshot for a follower that does not lag gives %+v", f)
 	}

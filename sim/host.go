@@ -57,14 +57,6 @@ type host struct {
 	withheld withheld     // the messages that a reflex holds back
 	tornEnd  core.EntryID // the most up-to-date end that the durable log had before a corruption
 	monitor  hostMonitor
-	// ableUpTo is the highest index up to which a process has been asked to acknowledge entries while it was not blocked.
-	ableUpTo core.Index
-	// appliedUpTo is the highest index that a process had applied when it answered an append. plannedAt is the lowest index
-	// at which any replica has seen a plan for this one, or zero.
-	appliedUpTo, plannedAt core.Index
-	// outpaced is set once a process has called itself unfit but not blocked, while its promotion was planned. If that
-	// plan drops a voter, the process must also have applied something since, and have measured for two election timeouts.
-	outpaced bool
 
 	process
 }

@@ -6,168 +6,148 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// A replica is blocked while its disk is full or its state machine waits for a snapshot. A quorum that depends on it
-// recovers when the fault ends, so only these checks notice it; see PropertyAbleQuorum.
+// This file checks that a membership change does not make a working quorum depend on a blocked replica. That is one half
+// of PropertyAbleQuorum, and monitor_promotions.go has the other.
+//
+// A replica is blocked while it may soon stop taking entries, for example because its disk is full. It reports that with
+// the flag Blocked in its responses to appends. If a quorum needs such a replica, commits stall. They resume when the fault
+// ends, so the check of recovery would not notice.
+//
+// There are two rules:
+//
+//	checkResponseSent   A replica whose disk is full, or that has a snapshot to restore, reports that it is blocked.
+//	checkChange         A leader that has a quorum of healthy voters appends no configuration in which every quorum
+//	                    includes a voter that it knows to be blocked.
+//
+// For example, replica 1 leads {1, 2, 3}, and 3 has reported a full disk. Voters 1 and 2 are a healthy quorum. The leader
+// must refuse to remove 2, because a majority of {1, 3} needs 3. It may remove 3. If 2 is blocked too, there is no healthy
+// quorum to lose, and the rule allows any change, so that voters with full disks can be replaced.
+//
+// The leader may have more reasons to doubt a voter than the monitor can see. So a voter is in one of three classes, and
+// one that is doubtful counts in the leader's favor both times: not towards the old quorum, but towards the new one.
+//
+//	knownHealthy   The leader has no reason to doubt the voter.
+//	doubtful       Neither of the other two, such as a voter that is silent.
+//	knownBlocked   The leader must know that the voter is blocked.
 
-// blockage is what a monitor knows about blocked replicas.
-type blockage struct {
-	answering bool // the replica is blocked, and is handling an append
-	// reported holds the peers whose latest response in the term says that they are blocked, as a bit set.
-	reported uint64
-	term     core.Term
-	// plannedAt holds, by position, the lowest index of a configuration that plans the peer's promotion, or zero.
-	plannedAt [64]core.Index
-	// These are the replica's applied index and its ticks when it received the plan of its own promotion, or lower.
-	appliedBeforePlan core.Index
-	ticksBeforePlan   uint64
+// blockedCheck checks those rules for one process.
+type blockedCheck struct {
+	host *host
+
+	// mustReport is set while the replica handles an append that has arrived when it was blocked by its storage.
+	mustReport bool
+
+	// blockedPeers is the bit set of the peers whose latest response to an append, in reportsTerm, had the flag Blocked.
+	blockedPeers uint64
+	reportsTerm  core.Term
 }
 
-// blocked reports whether the replica is blocked, as its host sees it. Without core.Config.ExtendedResponses, none ever is.
-func (h *host) blocked() bool {
+// blockedByStorage reports whether the host knows that its replica is blocked: the replica has been notified of a full disk,
+// or its state machine has a snapshot to restore. The core has further reasons, so false proves nothing.
+func blockedByStorage(h *host) bool {
 	if h.w.scenario.Host.PlainResponses {
-		return false
+		return false // without core.Config.ExtendedResponses, no replica is ever blocked
 	}
 
-	// A restore with index zero only empties the state machine.
-	restores := func(t *replica.Task) bool { return t.Kind == replica.TaskRestore && t.Snapshot.Index != 0 }
-	return h.diskFull || slices.ContainsFunc(h.work.tasks, restores)
+	restoresSnapshot := func(t *replica.Task) bool {
+		return t.Kind == replica.TaskRestore && t.Snapshot.Index != 0 // index zero only empties the state machine
+	}
+	return h.diskFull || slices.ContainsFunc(h.work.tasks, restoresSnapshot)
 }
 
-// passBlocked passes a message to the replica, and records what it shows about blocked replicas.
-func (mon *replicaMonitor) passBlocked(m *core.Message) error {
-	b, raft := &mon.blockage, mon.replica.Core()
-	if a := &m.AppendEntriesResponse; a.Sent != 0 && m.Term == raft.SoftState().Term {
-		if b.term != m.Term {
-			b.term = m.Term
-			b.reported = 0
-		}
-		b.reported &^= bitOf(m.From)
-		if a.Blocked {
-			b.reported |= bitOf(m.From)
-		}
-	}
-	if m.Kind != core.KindAppendEntries {
-		return mon.replica.Receive(m)
-	}
+// answersAppend reports whether m is the response to an append of the current term, which echoes that append's send time.
+// The responses to a TimeoutNow and to an earlier term's append echo no time, and never have the flag Blocked.
+func answersAppend(m *core.Message) bool { return m.AppendEntriesResponse.Sent != 0 }
 
-	if !spec.Promotes(new(raft.Configuration()), mon.id) {
-		b.appliedBeforePlan = raft.Status().Applied
-		b.ticksBeforePlan = mon.clock.Delivered
-	}
-	blocked := mon.blocked()
-	b.answering = blocked
-	err := mon.replica.Receive(m)
-	b.answering = false
-	mon.appliedUpTo = max(mon.appliedUpTo, raft.Status().Applied)
-	if !blocked {
-		mon.ableUpTo = max(mon.ableUpTo, m.AppendEntries.Prev.Index+core.Index(len(m.AppendEntries.Entries)))
-	}
-	return err
-}
+// beforeAppend is called before the replica receives an append.
+func (b *blockedCheck) beforeAppend() { b.mustReport = blockedByStorage(b.host) }
 
-// checkBlockedSent checks that a blocked replica says so.
-func (mon *replicaMonitor) checkBlockedSent(m *core.Message) {
-	a := &m.AppendEntriesResponse
-	if mon.blockage.answering && a.Sent != 0 && !a.Blocked {
-		mon.fail(PropertyAbleQuorum, "its disk is full or it has a snapshot to restore, but it sends %v", m)
-	}
-	if a.Unfit && !a.Blocked && !mon.outpaced {
-		c := new(mon.replica.Core().Configuration())
-		applies := mon.replica.Core().Status().Applied > mon.blockage.appliedBeforePlan
-		waited := mon.clock.Delivered-mon.blockage.ticksBeforePlan >= 2*mon.electionTicksMin()
-		mon.outpaced = spec.Promotes(c, mon.id) && ((applies && waited) || len(droppedVoters(c)) == 0)
+// afterAppend is called when the replica has handled it. A response that leaves later has waited for the disk, and cannot
+// be matched with the state in which it was made.
+func (b *blockedCheck) afterAppend() { b.mustReport = false }
+
+// checkResponseSent is called for each message that the replica sends.
+func (b *blockedCheck) checkResponseSent(m *core.Message) {
+	if b.mustReport && answersAppend(m) && !m.AppendEntriesResponse.Blocked {
+		b.host.fail(check.PropertyTrueMessages, "its disk is full or it has a snapshot to restore, but it sends %v", m)
 	}
 }
 
-// droppedVoters returns the voters whose removal or demotion c plans.
-func droppedVoters(c *core.Configuration) (ids []core.ReplicaID) {
-	for _, op := range c.Planned {
-		if op.Kind != confchange.Promote && spec.Votes(c, op.ID) {
-			ids = append(ids, op.ID)
-		}
-	}
-	return ids
-}
-
-// replacesOnlySilent reports whether c plans to drop voters, and this leader may take all of them for dead.
-func (mon *replicaMonitor) replacesOnlySilent(c *core.Configuration) bool {
-	responds := func(id core.ReplicaID) bool {
-		p := mon.peer(id)
-		return id == mon.id || (p.ID == id && !p.Lost && uint64(p.QuietTicks) < mon.electionTicksMin())
-	}
-	dropped := droppedVoters(c)
-	return len(dropped) > 0 && !slices.ContainsFunc(dropped, responds)
-}
-
-// notePlanned records the promotions that c plans.
-func (mon *replicaMonitor) notePlanned(c *core.Configuration) {
-	for _, op := range c.Planned {
-		for _, at := range []*core.Index{&mon.blockage.plannedAt[op.ID-1], &mon.w.hosts[op.ID-1].plannedAt} {
-			if *at == 0 || c.Index < *at {
-				*at = c.Index
-			}
-		}
-	}
-}
-
-// checkAbleQuorum checks the step from the replica's previous configuration to c, if it has appended c as the leader.
-func (mon *replicaMonitor) checkAbleQuorum(c *core.Configuration) {
-	before, planned, s := &mon.members, &mon.blockage.plannedAt, mon.replica.Core().SoftState()
-	mon.notePlanned(c)
-	if s.Role != core.RoleLeader || c.Term != s.Term || spec.Joint(before) {
+// noteReceived is called before the replica receives any message. It records what a peer reports about itself.
+func (b *blockedCheck) noteReceived(m *core.Message) {
+	if !answersAppend(m) || m.Term != b.host.replica.Core().SoftState().Term {
 		return
 	}
 
-	for _, id := range c.Voters {
-		promoted := id != mon.id && !spec.Votes(before, id) && spec.Promotes(before, id)
-		switch learner := &mon.w.hosts[id-1]; {
-		case !promoted:
-		case mon.w.scenario.Host.PlainResponses: // such a promotion looks only at the log, which check.PropertyOneStep judges
-		case learner.ableUpTo < planned[id-1]:
-			mon.fail(PropertyAbleQuorum,
-				"it promotes replica %d, which has had a full disk or a snapshot to restore ever since that was planned", id)
-		case mon.replacesOnlySilent(before): // the learner votes during its replay
-		case learner.appliedUpTo < learner.plannedAt && !learner.outpaced:
-			mon.fail(PropertyAbleQuorum, "it promotes replica %d, which has applied only %d of the %d entries up to that plan",
-				id, learner.appliedUpTo, learner.plannedAt)
-		}
+	// A leader begins each term without any knowledge of its peers.
+	if b.reportsTerm != m.Term {
+		b.reportsTerm = m.Term
+		b.blockedPeers = 0
 	}
-
-	unblocked := func(id core.ReplicaID) bool { return !mon.knowsBlocked(id) }
-	if spec.Quorum(before, mon.knowsAble) && !spec.Quorum(c, unblocked) {
-		mon.fail(PropertyAbleQuorum, "it changes to %s, whose quorum needs a replica that it knows to be blocked", votersText(c))
+	if m.AppendEntriesResponse.Blocked {
+		b.blockedPeers |= bitOf(m.From)
+	} else {
+		b.blockedPeers &^= bitOf(m.From)
 	}
 }
 
-// knowsBlocked reports whether this leader must know that a member is blocked.
-func (mon *replicaMonitor) knowsBlocked(id core.ReplicaID) bool {
-	if id == mon.id {
-		return mon.blocked()
+// checkChange is called when the replica, as the leader, has appended the configuration next after previous, which is not
+// joint.
+func (b *blockedCheck) checkChange(previous, next *core.Configuration) {
+	notKnownBlocked := func(id core.ReplicaID) bool { return !b.knownBlocked(id) }
+	if spec.Quorum(previous, b.knownHealthy) && !spec.Quorum(next, notKnownBlocked) {
+		b.host.fail(PropertyAbleQuorum,
+			"it changes to %s, whose quorum needs a replica that it knows to be blocked", votersText(next))
 	}
-	// Responses from a replica whose disk has lost data may be ignored.
-	peer, b := &mon.w.hosts[id-1], &mon.blockage
-	return b.term == mon.replica.Core().SoftState().Term && b.reported&bitOf(id) != 0 && !peer.torn && !peer.lost
 }
 
-// knowsAble reports whether this leader has no reason to doubt that a member can take more entries.
-func (mon *replicaMonitor) knowsAble(id core.ReplicaID) bool {
-	if id == mon.id {
-		st := mon.replica.Core().Status()
-		return !mon.blocked() && st.Applied+1 >= st.First
+// knownBlocked reports whether this leader must know that a member is blocked.
+func (b *blockedCheck) knownBlocked(id core.ReplicaID) bool {
+	h := b.host
+	if id == h.id {
+		return blockedByStorage(h)
 	}
-	p := mon.peer(id)
-	return p.ID == id && !p.Blocked && !p.Unfit && !p.Missing && !p.Lost && uint64(p.QuietTicks) < mon.electionTicksMin()
+	if h.w.hosts[id-1].hasLostData() {
+		return false // the leader may have ignored the report, as one from before the loss
+	}
+
+	reportedInThisTerm := b.reportsTerm == h.replica.Core().SoftState().Term
+	return reportedInThisTerm && b.blockedPeers&bitOf(id) != 0
 }
 
-// needsBlocked reports whether blocked voters can be a reason to refuse a change. They never keep themselves from being
-// removed.
-func (mon *replicaMonitor) needsBlocked(c *core.Configuration, change *core.Change) bool {
-	dropsUnblocked := slices.ContainsFunc(change.Operations, func(op core.Operation) bool {
+// knownHealthy reports whether this leader has no reason to doubt that a member can take more entries.
+func (b *blockedCheck) knownHealthy(id core.ReplicaID) bool {
+	h := b.host
+	if id == h.id {
+		// After a restart, a replica is also blocked while it applies entries that it must read back from its disk. Those
+		// precede First, the first entry in memory.
+		status := h.replica.Core().Status()
+		replaysFromDisk := status.Applied+1 < status.First
+		return !blockedByStorage(h) && !replaysFromDisk
+	}
+
+	p := h.peer(id)
+	responds := p.ID == id && uint64(p.QuietTicks) < h.electionTicksMin()
+	hasItsData := !p.Missing && !p.Lost
+	reportsTrouble := p.Blocked || p.Unfit // Unfit: it could not take over as the leader, as with a slow disk
+	return responds && hasItsData && !reportsTrouble
+}
+
+// mayExplainRefusal reports whether the second rule can be this leader's reason to refuse a change of the configuration c.
+// It is a necessary condition, for the check of refusals: some voter is not known to be healthy, and the change removes or
+// demotes a member that is not blocked. Dropping only blocked members never makes a quorum need more of them.
+func (b *blockedCheck) mayExplainRefusal(c *core.Configuration, change *core.Change) bool {
+	h := b.host
+	dropsUnblocked := func(op core.Operation) bool {
 		drops := op.Kind == confchange.Remove || op.Kind == confchange.Demote
-		return drops && !mon.peer(op.ID).Blocked && !(op.ID == mon.id && mon.blocked())
-	})
-	return dropsUnblocked && slices.ContainsFunc(c.Voters, func(id core.ReplicaID) bool { return !mon.knowsAble(id) })
+		blocked := h.peer(op.ID).Blocked || (op.ID == h.id && blockedByStorage(h))
+		return drops && !blocked
+	}
+	notKnownHealthy := func(id core.ReplicaID) bool { return !b.knownHealthy(id) }
+
+	return slices.ContainsFunc(change.Operations, dropsUnblocked) && slices.ContainsFunc(c.Voters, notKnownHealthy)
 }

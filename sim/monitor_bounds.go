@@ -22,6 +22,20 @@ type appendInFlight struct {
 	bytes uint64
 }
 
+// appendWindows holds the appends that the leader of term has in flight.
+type appendWindows struct {
+	term  core.Term
+	peers [64]appendsInFlight // by replica ID - 1
+}
+
+// to returns the appends that the leader of term has in flight to a peer.
+func (ws *appendWindows) to(term core.Term, peer core.ReplicaID) *appendsInFlight {
+	if ws.term != term {
+		*ws = appendWindows{term: term}
+	}
+	return &ws.peers[peer-1]
+}
+
 func entriesBytes(entries []core.Entry) (bytes uint64) {
 	for i := range entries {
 		bytes += entries[i].Bytes()
@@ -46,7 +60,7 @@ func (f *appendsInFlight) update(p *progress.Progress, prev core.Index) {
 
 // checkAppendSent checks Limits.InflightMessages and Limits.InflightBytes.
 func (mon *replicaMonitor) checkAppendSent(m *core.Message) {
-	a, f := &m.AppendEntries, &mon.sender(m.Term, m.To).inflight
+	a, f := &m.AppendEntries, mon.inflight.to(m.Term, m.To)
 	if len(a.Entries) == 0 && len(f.appends) == 0 {
 		return // most heartbeats
 	}

@@ -19,8 +19,7 @@ func (mon *replicaMonitor) passCall(call hostCall, peer core.ReplicaID) {
 		mon.diskFull = true // the host's next turn corrects that
 		r.SetDiskFull(true)
 	case call == callMachineFit:
-		mon.reads.fit = !mon.reads.fit
-		r.SetMachineFit(mon.reads.fit)
+		r.SetMachineFit(mon.readWaits.toggleMachineFit())
 	case call == callOverlapReads && r.Core().CanOverlapReads():
 		mon.passOverlapReads()
 	case call == callOverlapReads:

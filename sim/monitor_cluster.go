@@ -24,6 +24,7 @@ type clusterMonitor struct {
 	steady     steadyLeader
 	traffic    traffic
 	drilled    drilled
+	learners   []learnerRecord // by replica ID - 1
 	// backToNormal is set in the calm, once the cluster has returned to normal, so that no fault explains a fallback.
 	backToNormal bool
 
@@ -33,7 +34,7 @@ type clusterMonitor struct {
 }
 
 func newClusterMonitor(w *world) *clusterMonitor {
-	cm := &clusterMonitor{world: w}
+	cm := &clusterMonitor{world: w, learners: make([]learnerRecord, len(w.hosts))}
 	cm.clockChanged(0)
 	cm.framesFrom = w.source.Choose(w.stream("frames/from", 0, 0), w.scenario.Replicas)
 	w.checker = check.New(checkerWorld{cm})

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"cmp"
-
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -60,14 +58,6 @@ func (e *elections) noteSent(m *core.Message) {
 		t.asked |= bitOf(m.To)
 	}
 }
-
-// electionTicksMin returns the shortest minimum election timeout of the scenario.
-func (mon *replicaMonitor) electionTicksMin() uint64 {
-	return uint64(cmp.Or(mon.w.scenario.Settings.ElectionTicks, mon.w.scenario.ElectionTicks))
-}
-
-// diskIdle reports whether the replica knows all its writes to be durable.
-func (mon *replicaMonitor) diskIdle() bool { return mon.writes.reported == mon.writes.submitted }
 
 // checkElectionMessage is called after the replica, which was in the state before, has received m.
 func (mon *replicaMonitor) checkElectionMessage(m *core.Message, before *core.SoftState) {

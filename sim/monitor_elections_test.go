@@ -30,7 +30,7 @@ func TestStrictChecks(t *testing.T) {
 				&core.SoftState{Role: core.RoleCandidate, Term: f.role.term})
 		},
 		"does not campaign after": func(l, f *replicaMonitor) {
-			f.checkTakesOver(&core.Message{Kind: core.KindTimeoutNow, From: l.id, Term: f.role.term,
+			f.transfers.checkTakesOver(&core.Message{Kind: core.KindTimeoutNow, From: l.id, Term: f.role.term,
 				TimeoutNow: core.TimeoutNow{Last: f.replica.Core().Status().Last}})
 		},
 		"to be durable, but its disk has": func(_, f *replicaMonitor) {
@@ -38,9 +38,9 @@ func TestStrictChecks(t *testing.T) {
 			f.disk.memory = replica.NewMemory(core.Configuration{})
 			f.checkDurable()
 		},
-		"unasked": func(l, f *replicaMonitor) { l.checkTransferCause(f.id) },
+		"unasked": func(l, f *replicaMonitor) { l.transfers.checkCause(f.id) },
 		"has responded within its election timeout": func(l, _ *replicaMonitor) {
-			l.checkTenure(&core.SoftState{Role: core.RoleFollower, Term: l.role.term})
+			l.stepDowns.afterTurn(&core.SoftState{Role: core.RoleFollower, Term: l.role.term})
 		},
 	} {
 		t.Run(want, func(t *testing.T) {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
@@ -31,9 +30,6 @@ type observed struct {
 	idleWakes uint64 // counts wake-ups at which the replica had nothing to do
 
 	saveErr error // the error of the last SaveFailed call
-	// unreadable is the latest snapshot of which a chunk could not be read. Its transfers, and those of earlier ones, may
-	// stall until it is replaced.
-	unreadable core.Index
 
 	// transferTag is the tag of an unanswered transfer or resignation, or zero. It was requested at transferAt.
 	transferTag, transferAt uint64
@@ -41,35 +37,47 @@ type observed struct {
 	// campaigned records when the last pre-vote began, and how many random timeouts the replica had drawn by then.
 	campaigned struct{ at, number uint64 }
 
-	reads     readWaits
-	readsWait bool // reads were waiting when the current ticks became due
-	refusal   refusal
+	refusal refusal
+
+	// Each of these checks owns its state, which only its own file changes.
+	readWaits         readWaitCheck
+	readSteps         readStepCheck
+	blocked           blockedCheck
+	promotions        promotionCheck
+	transfers         transferCheck
+	stepDowns         stepDownCheck
+	snapshotTransfers snapshotTransferCheck
+	chunks            chunkCheck
 
 	strict    bool // Scenario.Strict applies to this process
 	elections elections
-	tenure    tenure
-	senders   senders
+	inflight  appendWindows
 	incoming  incoming
 	backlog   backlog
-	blockage  blockage
 	owned     []ownedWrite
 	written   core.Persisted // what is durable once the core's last write is
 	unsplit   bool           // see checkBatch
 	found     bool           // a leader has told this process that it holds whatever it was missing
 }
 
-func (mon *replicaMonitor) fail(p check.Property, format string, args ...any) {
-	mon.w.failAt(Safety, mon.index, p, fmt.Sprintf(format, args...))
-}
-
 func (mon *replicaMonitor) beforeStart() {
-	mon.observed = observed{}
+	h := mon.host
+	mon.observed = observed{
+		readWaits:         readWaitCheck{host: h},
+		readSteps:         readStepCheck{host: h},
+		blocked:           blockedCheck{host: h},
+		promotions:        promotionCheck{host: h, learners: mon.cluster.learners},
+		transfers:         transferCheck{host: h},
+		stepDowns:         stepDownCheck{host: h},
+		snapshotTransfers: snapshotTransferCheck{host: h},
+		chunks:            chunkCheck{host: h, transfers: &mon.snapshotTransfers},
+	}
 	mon.maybeTryDisk()
 }
 
 func (mon *replicaMonitor) afterStart() {
 	mon.announced = mon.replica.Core().SoftState().Configuration
-	mon.notePlanned(&mon.members)
+	mon.promotions.notePlans(&mon.members)
 	mon.cluster.traffic.on = false
 	mon.strict = mon.checksEachStep()
 	mon.elections.quietSince = mon.clock.Delivered
@@ -106,11 +114,7 @@ func (mon *replicaMonitor) afterStop(lostWrites bool) {
 }
 
 func (mon *replicaMonitor) ticksDue(n uint64) {
-	// A user's layer may hold answers back, so the time that reads wait says nothing about the replica.
-	mon.readsWait = mon.reads.out > mon.reads.queried && mon.layer == nil
-	if mon.readsWait {
-		mon.reads.look(mon.replica.Core(), mon.clock.Delivered-n)
-	}
+	mon.readWaits.beforeTicks(n)
 	if mon.w.scenario.Sleepy && n > 1 {
 		mon.checkSleep(n)
 	}
@@ -122,9 +126,7 @@ func (mon *replicaMonitor) passTicks(n uint64, jitter uint32, withJitter bool) {
 	if mon.strict && mon.replica.Halted() == nil {
 		mon.checkElectionTimer(diskWasIdle)
 	}
-	if mon.readsWait {
-		mon.reads.check(mon.host)
-	}
+	mon.readWaits.afterTicks()
 	if mon.transferTag != 0 {
 		mon.checkTransferAnswered()
 	}
@@ -149,7 +151,7 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 		mon.elections.unanswered |= bitOf(m.From)
 	}
 	mon.found = mon.found || m.AppendEntries.Found == mon.disk.boot
-	peer := mon.streamAnswered(m, &before)
+	peer := mon.chunks.beforeMessage(m, &before)
 	if m.Kind == core.KindInstallSnapshot && m.Term >= before.Term {
 		mon.passChunk(m, &before)
 	} else {
@@ -159,9 +161,10 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 		return
 	}
 	mon.checkElectionMessage(m, &before)
-	mon.checkTransferMessage(m, &before, diskWasIdle)
+	mon.stepDowns.afterMessage(m, &before)
+	mon.transfers.afterMessage(m, &before, diskWasIdle)
 	if peer.ID != 0 {
-		mon.checkStreamResponse(m, &peer)
+		mon.chunks.checkResponse(m, &peer)
 	}
 }
 
@@ -172,7 +175,7 @@ func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 		queryBytes = 0
 	}
 	mon.noteRead(q)
-	before, waiting := mon.usage(), mon.reads.out-mon.reads.queried
+	before, waiting := mon.usage(), mon.readWaits.waiting()
 	mon.refusal = refusal{tag: tag}
 	mon.read(tag, q)
 	if byLease {
@@ -187,7 +190,20 @@ func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 func (mon *replicaMonitor) noteRead(q *request) {
 	q.asked = mon.w.checker.OnRead(mon.index, q.reading == readByLease)
 	q.ticks = mon.clock.Delivered
-	mon.reads.noteRead(q.ticks)
+	mon.readWaits.noteRead()
+}
+
+// passOverlapReads lets the reads that wait behind a round, or behind a follower's request, begin their own.
+func (mon *replicaMonitor) passOverlapReads() {
+	if mon.replica.Core().SoftState().Role == core.RoleLeader {
+		mon.w.result.RoundsOverlapped++
+	} else {
+		mon.w.result.RequestsOverlapped++
+	}
+
+	resultsBefore := mon.results
+	mon.readWaits.duringOverlap(mon.replica.OverlapReads)
+	mon.readSteps.checkOverlap(mon.results != resultsBefore)
 }
 
 func (mon *replicaMonitor) commandArrived() { mon.w.checker.OnPropose(mon.index) }
@@ -239,13 +255,13 @@ func (mon *replicaMonitor) passCompleted(previous uint64) {
 	seq := mon.writes.reported
 	mon.checkWritesUnchanged(seq)
 	mon.w.checker.OnCompleted(mon.index, seq)
-	mon.reads.releasing = true
+	mon.readSteps.beginRelease()
 	if last := mon.incoming.last; last != 0 && last <= seq && mon.replica.Halted() == nil {
 		mon.passInstalled(seq)
 	} else {
 		mon.replica.Completed(seq, nil)
 	}
-	mon.reads.releasing = false
+	mon.readSteps.endRelease()
 	if previous/repeatCompletionOneIn == seq/repeatCompletionOneIn || mon.replica.Halted() != nil {
 		return
 	}
@@ -296,21 +312,24 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 		mon.w.checker.OnSend(mon.index, m)
 	}
 	if m.Kind == core.KindReadIndex {
-		mon.reads.noteRequest(m, mon.clock.Delivered)
+		mon.readWaits.noteRequest(m.ReadIndex.ID)
+		mon.readSteps.noteRequest(m)
 	}
 	mon.elections.noteSent(m)
 	if m.Kind == core.KindTimeoutNow {
-		mon.tenure.asked = m.To
+		mon.transfers.noteTimeoutNow(m.To)
 		mon.cluster.noteTimeoutNow(mon.host)
 	}
 	if m.Kind == core.KindInstallSnapshotResponse && mon.strict {
 		mon.checkChunkResponse(m)
 	} else if m.Kind == core.KindInstallSnapshot && mon.strict && mon.w.failure == nil {
-		mon.checkChunkSent(m)
+		mon.chunks.checkChunkSent(m)
+		mon.snapshotTransfers.noteChunkSent(m, mon.cluster.backToNormal)
 	} else if m.Kind == core.KindAppendEntries && mon.strict && mon.w.failure == nil {
 		mon.checkAppendSent(m)
 	}
-	mon.checkBlockedSent(m)
+	mon.blocked.checkResponseSent(m)
+	mon.promotions.noteSent(m)
 	mon.host.Send(m)
 }
 
@@ -343,7 +362,7 @@ func (mon *replicaMonitor) Apply(t *replica.Task) {
 	mon.results++
 	mon.checkNotHalted("it has something to apply")
 	mon.w.checker.OnTask(mon.index, t)
-	mon.reads.noteQueries(t)
+	mon.readWaits.noteTask(t)
 	if t.Kind == replica.TaskApply && mon.strict {
 		mon.checkBatch(t.Entries)
 	}
@@ -366,7 +385,7 @@ func (mon *replicaMonitor) Answer(a *replica.Answer) {
 	}
 	mon.refusal.note(a)
 	if a.Read {
-		mon.reads.noteAnswer(a)
+		mon.readWaits.noteAnswer(a)
 	}
 	if q.admin.kind == plan.OpNone || q.read {
 		mon.w.checker.OnAnswer(mon.index, a, q.bytes, q.asked)
@@ -397,11 +416,26 @@ func (mon *replicaMonitor) Members(c *core.Configuration) {
 		mon.fail(check.PropertyTrueEvents, "it reports the members of configuration %v to its host again", c.EntryID)
 	}
 	mon.announced = c.EntryID
-	mon.checkAbleQuorum(c)
+	mon.promotions.notePlans(c)
+	mon.checkOwnChange(&mon.members, c)
 	if d := &mon.cluster.drilled; d.id != 0 && spec.Member(c, d.id).Address == d.address {
 		d.announcedTo |= 1 << mon.index
 	}
 	mon.host.Members(c)
+}
+
+// checkOwnChange checks the step from the configuration previous to next, if the replica has appended next as the leader.
+func (mon *replicaMonitor) checkOwnChange(previous, next *core.Configuration) {
+	s := mon.replica.Core().SoftState()
+	if s.Role != core.RoleLeader || next.Term != s.Term {
+		return
+	}
+	if spec.Joint(previous) {
+		return // the new voters were chosen, and checked, when the joint configuration was appended
+	}
+
+	mon.promotions.checkChange(previous, next)
+	mon.blocked.checkChange(previous, next)
 }
 
 // Event implements replica.Host.
@@ -412,7 +446,7 @@ func (mon *replicaMonitor) Event(e core.Event) {
 	case e.Kind == core.EventDiskStalled:
 		mon.cluster.noteStalledDisk(mon.host)
 	case e.Kind == core.EventTransfer && mon.strict:
-		mon.checkTransferCause(e.Replica)
+		mon.transfers.checkCause(e.Replica)
 	case e.Kind == core.EventDiskLost && e.Replica == mon.id:
 		mon.excluded = true
 	case e.Kind == core.EventEntriesMissing && !mon.w.hosts[e.Replica-1].torn && !mon.w.hosts[e.Replica-1].excluded:
@@ -438,7 +472,7 @@ func (mon *replicaMonitor) snapshotRejected(s *core.Snapshot) {
 }
 
 func (mon *replicaMonitor) snapshotUnreadable(s *core.Snapshot) {
-	mon.unreadable = max(mon.unreadable, s.Index)
+	mon.snapshotTransfers.noteUnreadable(s.Index)
 	mon.w.checker.OnSnapshotUnreadable(mon.index, s)
 }
 
@@ -487,10 +521,11 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 	if mon.strict {
 		mon.checkChunksAnswered()
 		if s.Role == core.RoleLeader {
-			mon.checkStreams(s.Term)
+			mon.snapshotTransfers.afterTurn(s.Term)
 		}
 		mon.checkElectionTurn(now)
-		mon.checkTenure(&s)
+		mon.transfers.afterTurn(&s)
+		mon.stepDowns.afterTurn(&s)
 		mon.checkDurable()
 		mon.checkBatchSplit()
 		mon.maybeTryChanges(&s)

@@ -11,28 +11,26 @@ import (
 // react passes a message to the replica, and checks its reaction.
 func (mon *replicaMonitor) react(m *core.Message) {
 	r := mon.replica.Core()
-	waiting, unapplied := 0, uint64(0)
+	unconfirmedReads, mustSettleRead, unapplied := 0, false, uint64(0)
 	if m.Kind == core.KindReadIndexResponse {
-		waiting = mon.readsAnsweredBy(m)
+		status := r.Status()
+		unconfirmedReads = status.ReadsWaiting
+		mustSettleRead = mon.readSteps.mustSettle(m, &status)
 	} else if mon.work.busy && len(m.AppendEntries.Entries) > 0 {
 		unapplied = mon.unappliedMax()
 	}
-	overlaps := mon.reads.overlapped && m.Kind == core.KindReadIndexResponse
-	before := 0
-	if overlaps {
-		before = r.Status().ReadsWaiting
+
+	err := mon.deliver(m)
+	if m.Kind == core.KindReadIndexResponse {
+		mon.readWaits.noteResponse(unconfirmedReads)
 	}
-	err := mon.passBlocked(m)
-	if overlaps && r.Status().ReadsWaiting < before {
-		mon.reads.asked = mon.clock.Delivered // the oldest request may be answered, with later ones still in flight
-	}
+
 	switch {
 	case mon.replica.Halted() != nil:
 	case err != nil:
 		mon.w.checker.OnError(mon.index, err)
-	case waiting > 0 && r.Status().ReadsWaiting >= waiting:
-		mon.fail(PropertyPromises,
-			"it has got %v for its latest request, and all its %d reads still wait for the leader", m, waiting)
+	case mustSettleRead:
+		mon.readSteps.checkResponse(m, unconfirmedReads)
 	case unapplied > 0 && r.UnappliedBytes() > unapplied:
 		mon.fail(PropertyRoom,
 			"its state machine is busy, and after %v it holds %d bytes that are not applied; want at most %d",
@@ -42,19 +40,19 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	}
 }
 
-// readsAnsweredBy returns the number of reads that wait for the leader if m answers some of them, and otherwise zero.
-func (mon *replicaMonitor) readsAnsweredBy(m *core.Message) int {
-	if mon.layer != nil || m.ReadIndexResponse.ID != mon.reads.request {
-		return 0
+// deliver passes a message to the replica, and shows it to the checks of blocked replicas and of promotions.
+func (mon *replicaMonitor) deliver(m *core.Message) error {
+	mon.blocked.noteReceived(m)
+	if m.Kind != core.KindAppendEntries {
+		return mon.replica.Receive(m)
 	}
-	if mon.reads.overlapped && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
-		return 0 // it may be a duplicate, and earlier requests remain
-	}
-	s := mon.replica.Core().Status()
-	if s.Role != core.RoleFollower || s.Term != m.Term || s.Term != mon.reads.sure {
-		return 0
-	}
-	return s.ReadsWaiting
+
+	mon.promotions.beforeAppend(&m.AppendEntries)
+	mon.blocked.beforeAppend()
+	err := mon.replica.Receive(m)
+	mon.blocked.afterAppend()
+	mon.promotions.afterAppend()
+	return err
 }
 
 // unappliedMax returns how many unapplied bytes the replica may hold after an append, or zero if there is no limit. A

@@ -1,154 +1,230 @@
 package sim
 
 import (
-	"fmt"
-
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// A read that cannot be answered must be refused in time, so that its client can try another replica. The history would
-// not reveal a violation, because clients have their own timeouts. A read may wait for up to two election timeouts in
-// each of two places: at a follower for the leader's read index, and then for the state machine to catch up. The
-// monitor sees both from outside, in the follower's requests and in the queries that the state machine gets.
+// This file checks PropertyReadsRefused. A read that a replica cannot answer must be refused in time, so that its client can
+// try another replica. Clients have their own timeouts, so their history would not reveal a read that waits forever.
+//
+// A read passes through three stages (dissertation §6.4). T is the minimum election timeout.
+//
+//	stage         the read waits for                            bound   checked by
+//	unconfirmed   at a follower, the leader's read index        2 T     checkLeaderWait
+//	              at a leader, a quorum's heartbeat responses   none    the check that a leader without a quorum steps down
+//	confirmed     that index, and its turn to be queried        2 T     checkMachineWait
+//	querying      the state machine to run its query            none    nothing: the replica cannot take a query back
+//
+// 2 T is the longest election timeout, and the time after which the replica promises to refuse the read with RefusedTimeout.
+// The first bound is on each ReadIndex request: a read that arrives while one is in flight waits for that, and then for its
+// own. The second bound does not apply while the host declares the state machine fit. Neither is checked behind a user's
+// layer (see Options.Host), which may hold answers back.
+//
+// The monitor does not see which read is in which stage. It counts the reads of each stage, and keeps one timer for each
+// bound. The invariant is that a timer never starts before the wait that the replica is timing. When in doubt the monitor
+// restarts it, so it may report a violation late, but never falsely.
+//
+// For example, let T be 10 ticks. A follower gets a read at tick 100, and sends a ReadIndex request. If no response comes,
+// it must refuse the read at tick 120. If the response comes at tick 105 with an index that the follower never reaches, it
+// must refuse the read at tick 125.
 
-// readWaits tracks the unanswered reads of a process. Times are in the replica's ticks.
-type readWaits struct {
-	out     int // all unanswered reads
-	queried int // those that were handed to the state machine
-	// request is the latest ReadIndex request. The oldest read that waits for a read index has done so since asked, or
-	// longer.
-	request core.ReadID
-	asked   uint64
-	term    core.Term
-	// sure is the term in which request is known to be the outstanding one, or zero. That is not known for a request
-	// sent while the replica is releasing messages that waited for the disk, because later ones may have overtaken it
-	// or been dropped.
-	sure      core.Term
-	releasing bool
-	// overlapped is set once the process has overlapped reads, so that several requests may be outstanding.
-	overlapped bool
-	// stuck is true if some reads have their read index and wait for the state machine, and no read has left that group
-	// since the tick since.
-	stuck bool
-	since uint64
-	// refused is when reads were last refused with a timeout.
-	refused uint64
-	// fit is the latest argument of SetMachineFit. Reads may then wait for the state machine without a limit.
-	fit bool
+// readTimeouts is the bound on each of the two waits, in minimum election timeouts.
+const readTimeouts = 2
+
+// readWaitCheck times the reads of one process. All times are ticks of its host's clock.
+type readWaitCheck struct {
+	host *host
+
+	// unanswered counts the reads of all three stages, and querying those of the last. The core reports the number of
+	// unconfirmed ones as Status.ReadsWaiting. The rest are confirmed.
+	unanswered int
+	querying   int
+
+	leaderWait  leaderWait
+	machineWait machineWait
+
+	// checkDue is set if reads were waiting when the ticks that are being delivered became due.
+	checkDue bool
+	// machineFit is the host's latest argument of replica.Replica.SetMachineFit.
+	machineFit bool
+	// timedOutAt is the latest tick at which mayTimeOut has found a read that was old enough.
+	timedOutAt uint64
 }
 
-// timedOut reports whether a read has waited for the maximum time. The reads queued behind it are refused with it.
-func (mon *replicaMonitor) timedOut() bool {
-	now, least := mon.clock.Delivered, 2*uint64(min(mon.configured.own.election, mon.configured.agreed.election))
-	if mon.layer != nil {
-		mon.w.excuse(exempt.Layered) // the layer may be holding the answer to the read that has waited
+// leaderWait is the timer for a follower's unconfirmed reads. The follower times its oldest ReadIndex request, from when it
+// made that. So the timer restarts whenever the oldest request may have become a newer one.
+type leaderWait struct {
+	since   uint64
+	request core.ReadID // the latest request that was sent
+	term    core.Term   // the replica's term when ticks were last due
+	// overlapped is set once the process has overlapped reads. Until then it has at most one request in flight.
+	overlapped bool
+}
+
+// machineWait is the timer for confirmed reads. They leave that stage in the order in which they have entered it. So if the
+// stage has been occupied since a tick, and no read has left it, the first one has waited since that tick.
+type machineWait struct {
+	running bool
+	since   uint64
+}
+
+// waiting returns the number of reads that are unconfirmed or confirmed.
+func (rc *readWaitCheck) waiting() int { return rc.unanswered - rc.querying }
+
+// hasConfirmed reports whether some read is certain to be in the confirmed stage. A leader's ReadsWaiting also counts the
+// requests of its followers, so the result can be false although there is one.
+func (rc *readWaitCheck) hasConfirmed(s *core.Status) bool { return rc.waiting() > s.ReadsWaiting }
+
+// noteRead is called before the replica receives a read.
+func (rc *readWaitCheck) noteRead() {
+	if rc.waiting() == 0 {
+		rc.leaderWait.since = rc.host.clock.Delivered
+	}
+	rc.unanswered++
+}
+
+// noteRequest is called when a follower sends a ReadIndex request. A retransmission does not restart the timer.
+func (rc *readWaitCheck) noteRequest(id core.ReadID) {
+	if id != rc.leaderWait.request {
+		rc.leaderWait.request = id
+		rc.leaderWait.since = rc.host.clock.Delivered
+	}
+}
+
+// duringOverlap runs overlap, in which the replica sends a new request without waiting for the response to the previous one.
+// The oldest request stays the same, so the new one must not restart the timer.
+func (rc *readWaitCheck) duringOverlap(overlap func()) {
+	since := rc.leaderWait.since
+	overlap()
+	rc.leaderWait.since = since
+	rc.leaderWait.overlapped = true
+}
+
+// noteResponse is called when the replica has handled a ReadIndexResponse, before which it had unconfirmedBefore such reads.
+// With overlap, a response can settle the oldest request and leave a later one in flight, so that no new request shows it.
+func (rc *readWaitCheck) noteResponse(unconfirmedBefore int) {
+	if rc.leaderWait.overlapped && rc.host.replica.Core().Status().ReadsWaiting < unconfirmedBefore {
+		rc.leaderWait.since = rc.host.clock.Delivered
+	}
+}
+
+// noteTask is called for each task that the replica gives to its state machine. Only one TaskQuery is outstanding at a
+// time, so that holds all the reads of the last stage.
+func (rc *readWaitCheck) noteTask(t *replica.Task) {
+	if t.Kind == replica.TaskQuery {
+		rc.querying = t.Queries()
+		rc.machineWait.running = false // reads have left the confirmed stage
+	}
+}
+
+// noteAnswer is called when the replica answers or refuses a read.
+func (rc *readWaitCheck) noteAnswer(a *replica.Answer) {
+	rc.unanswered--
+	if a.Kind != replica.AnswerRefused {
+		rc.querying--
+	} else if a.Reason == core.RefusedTimeout {
+		rc.machineWait.running = false // the read may have left the confirmed stage
+	}
+}
+
+// toggleMachineFit reverses what the host declares about its state machine, and returns the new declaration.
+func (rc *readWaitCheck) toggleMachineFit() bool {
+	rc.machineFit = !rc.machineFit
+	return rc.machineFit
+}
+
+// beforeTicks is called when the host's clock has advanced by n ticks that the replica has not seen yet. It brings the timers
+// up to date with what has happened before those ticks.
+func (rc *readWaitCheck) beforeTicks(n uint64) {
+	h := rc.host
+	rc.checkDue = rc.waiting() > 0 && h.layer == nil
+	if !rc.checkDue {
+		return
+	}
+	status, previousTick := h.replica.Core().Status(), h.clock.Delivered-n
+
+	// The first request of a term is held until that term is durable, so the monitor may not have seen it yet.
+	if status.Term != rc.leaderWait.term {
+		rc.leaderWait.term = status.Term
+		rc.leaderWait.since = previousTick
+	}
+
+	if !rc.hasConfirmed(&status) {
+		rc.machineWait.running = false
+	} else if !rc.machineWait.running {
+		rc.machineWait = machineWait{running: true, since: previousTick}
+	}
+}
+
+// afterTicks is called when the replica has handled those ticks, and so has had its chance to refuse overdue reads.
+func (rc *readWaitCheck) afterTicks() {
+	if !rc.checkDue || rc.host.replica.Halted() != nil {
+		return
+	}
+	status := rc.host.replica.Core().Status()
+	rc.checkMachineWait(&status)
+	rc.checkLeaderWait(&status)
+}
+
+// checkMachineWait checks that no read has been in the confirmed stage for 2 T.
+func (rc *readWaitCheck) checkMachineWait(status *core.Status) {
+	h := rc.host
+	if !rc.machineWait.running || !rc.hasConfirmed(status) {
+		return
+	}
+	waited, timeout := h.clock.Delivered-rc.machineWait.since, uint64(h.configured.own.election)
+	if waited < readTimeouts*timeout {
+		return
+	}
+
+	if rc.machineFit {
+		// The host has said that the state machine makes progress, so no other replica would answer sooner.
+		h.w.excuse(exempt.ReadBehindFitMachine)
+		return
+	}
+	h.fail(PropertyReadsRefused,
+		"a read has waited for the state machine for %d ticks, and the election timeout is %d", waited, timeout)
+}
+
+// checkLeaderWait checks that no read has been in the unconfirmed stage for 2 T at a follower.
+func (rc *readWaitCheck) checkLeaderWait(status *core.Status) {
+	h := rc.host
+	if status.ReadsWaiting == 0 {
+		rc.leaderWait.since = h.clock.Delivered // no request is in flight
+		return
+	}
+
+	// While the cluster changes its timeouts, the core uses the longer of its own new one and the one that all have agreed on.
+	timeout := uint64(max(h.configured.own.election, h.configured.agreed.election))
+	waited := h.clock.Delivered - rc.leaderWait.since
+	if status.Role == core.RoleFollower && waited >= readTimeouts*timeout {
+		h.fail(PropertyReadsRefused,
+			"a read has waited for the leader for %d ticks, and the election timeout is %d", waited, timeout)
+	}
+}
+
+// mayTimeOut reports whether the replica may refuse a read with RefusedTimeout now. It is the opposite bound, for the check
+// of refusals: some read of this host must have arrived at least 2 T ago, by the shorter of the timeouts in use.
+func (rc *readWaitCheck) mayTimeOut() bool {
+	h, now := rc.host, rc.host.clock.Delivered
+	if h.layer != nil {
+		h.w.excuse(exempt.Layered) // the layer may be holding the answer to the read that has waited
 		return true
 	}
-	if mon.reads.refused == now {
-		return true
+	if rc.timedOutAt == now {
+		return true // a follower refuses its younger reads together with the oldest, which has already been answered
 	}
-	for i := range mon.w.requests.slots {
-		if q := &mon.w.requests.slots[i]; q.out && q.read && int(q.host) == mon.index && now-q.ticks >= least {
-			mon.reads.refused = now
+
+	timeout := uint64(min(h.configured.own.election, h.configured.agreed.election))
+	for i := range h.w.requests.slots {
+		q := &h.w.requests.slots[i]
+		unansweredHere := q.out && q.read && int(q.host) == h.index
+		if unansweredHere && now-q.ticks >= readTimeouts*timeout {
+			rc.timedOutAt = now
 			return true
 		}
 	}
 	return false
-}
-
-// noteRead records that the replica has received a read.
-func (r *readWaits) noteRead(now uint64) {
-	if r.out == r.queried {
-		r.asked = now
-	}
-	r.out++
-}
-
-// noteRequest records that a follower has sent a ReadIndex request.
-func (r *readWaits) noteRequest(m *core.Message, now uint64) {
-	if id := m.ReadIndex.ID; id != r.request {
-		r.request, r.asked = id, now
-	}
-	r.sure = m.Term
-	if r.releasing {
-		r.sure = 0
-	}
-}
-
-// passOverlapReads checks that the waiting reads get their round or request in this step, and that the earlier ones
-// keep waiting.
-func (mon *replicaMonitor) passOverlapReads() {
-	r := mon.replica.Core()
-	leads, asked, results := r.SoftState().Role == core.RoleLeader, mon.reads.asked, mon.results
-	mon.replica.OverlapReads()
-	mon.reads.asked = asked // the oldest read has waited no less than before
-	mon.reads.overlapped = true
-
-	if leads {
-		mon.w.result.RoundsOverlapped++
-	} else {
-		mon.w.result.RequestsOverlapped++
-	}
-	if r.CanOverlapReads() || (mon.layer == nil && mon.results != results) {
-		mon.fail(PropertyPromises, "it was told to overlap reads, and must begin a round for all that wait and answer none")
-	}
-}
-
-// noteQueries records that reads were handed to the state machine.
-func (r *readWaits) noteQueries(t *replica.Task) {
-	if t.Kind == replica.TaskQuery {
-		r.queried, r.stuck = t.Queries(), false
-	}
-}
-
-// noteAnswer records that a read was answered.
-func (r *readWaits) noteAnswer(a *replica.Answer) {
-	r.out--
-	switch {
-	case a.Kind != replica.AnswerRefused:
-		r.queried--
-	case a.Reason == core.RefusedTimeout:
-		r.stuck = false
-	}
-}
-
-// look updates the waiting times before ticks are delivered. Requests of followers count as reads, so it may overlook
-// some waiting reads.
-func (r *readWaits) look(raft *core.Raft, now uint64) {
-	s := raft.Status()
-	if s.Term != r.term {
-		r.term, r.asked = s.Term, now // a request must wait until the term is durable
-	}
-	stuck := r.out-r.queried > s.ReadsWaiting
-	if stuck && !r.stuck {
-		r.since = now
-	}
-	r.stuck = stuck
-}
-
-// check fails the run if reads have waited too long. It is called after ticks are delivered.
-func (r *readWaits) check(h *host) {
-	s := h.replica.Core().Status()
-	now, told, agreed := h.clock.Delivered, uint64(h.configured.own.election), uint64(h.configured.agreed.election)
-	if s.ReadsWaiting == 0 {
-		r.asked = now
-	}
-
-	overdue := r.stuck && now-r.since >= 2*told && r.out-r.queried > s.ReadsWaiting
-	if overdue && r.fit {
-		h.w.excuse(exempt.ReadBehindFitMachine) // the host has said that the state machine makes progress
-		overdue = false
-	}
-	switch {
-	case h.replica.Halted() != nil:
-	case overdue:
-		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf(
-			"a read has waited for the state machine for %d ticks, and the election timeout is %d", now-r.since, told))
-	case s.Role == core.RoleFollower && s.ReadsWaiting > 0 && now-r.asked >= 2*max(told, agreed):
-		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf(
-			"a read has waited for the leader for %d ticks, and the election timeout is %d",
-			now-r.asked, max(told, agreed)))
-	}
 }

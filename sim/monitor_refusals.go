@@ -90,7 +90,7 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	}
 	switch reason {
 	case core.RefusedTimeout:
-		return says(!mon.timedOut(), "no read has waited for two election timeouts")
+		return says(!mon.readWaits.mayTimeOut(), "no read has waited for two election timeouts")
 	case core.RefusedNotLeader:
 		return says(leads, "it leads")
 	case core.RefusedNoLeader:
@@ -195,7 +195,7 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		raft.Peers(func(p *progress.Progress) {
 			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || (p.Unfit && p.Match < st.Commit)
 		})
-		holds = silent || some(adds) || mon.needsBlocked(&c, change)
+		holds = silent || some(adds) || mon.blocked.mayExplainRefusal(&c, change)
 	}
 	if holds && slices.Contains(roughlyChecked, reason) {
 		mon.w.excuse(exempt.ChangeRefusal) // an exact check would repeat package confchange

@@ -8,239 +8,259 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
-// A snapshot transfer that stalls or starts over is hidden by the next retransmission, restart or election, as long as
-// snapshots are small. A large one would never arrive. So in a Strict scenario the monitor checks every step of the
-// sender, faults or not; monitor_streams_incoming.go does the same for the receiver. Together the steps bound the time
-// of a transfer: one round trip for each chunk, plus one timeout for each lost message.
+// This file checks when a leader begins and ends its snapshot transfers, which the core calls streams
+// (PropertySnapshotProgress). monitor_streams_chunks.go checks the sender in between, and monitor_streams_incoming.go the
+// receiver. All three apply in a Strict scenario, with or without faults.
+//
+// The snapshots of a simulation are small, so a transfer that begins late or starts over still completes, and no other check
+// would notice. A real snapshot that starts over whenever the leader takes a newer one may never arrive.
+//
+// After each turn of a leader, which is its work for one event, the monitor compares the leader's view of each peer with that
+// after the previous turn. T is the minimum election timeout, and H the heartbeat interval.
+//
+//	checkBeginsInTime      A peer that responds and needs a snapshot waits for it no longer than H, until the next heartbeat.
+//	checkEndHasCause       A transfer ends, or changes to another snapshot, only for a cause.
+//	checkSilentPeerFreed   A transfer ends once its peer has been silent for 2 T, so that a dead peer pins no snapshot.
+//	checkReplacementBegun  A leader that cannot read its snapshot appends the entry that it needs to take another.
+//	checkSnapshotNeeded    Once all faults are over, no snapshot is sent to a peer that entries would serve (PropertyCalm).
+//
+// For example, let T be 10 ticks and H 2. At tick 100 the leader compacts its log up to entry 80, while a peer needs entry 50.
+// From tick 103 on, it is a violation if the transfer of snapshot 80 has not begun. If the leader then takes snapshot 90, it
+// must continue to send snapshot 80. If the peer responds for the last time at tick 105, the transfer must end by tick 125.
+//
+// A run may shorten its timeouts. Each bound uses the value that favors the leader: the scenario's initial, longer one for what
+// the leader must do, and electionTicksMin for what it may do.
 
-// outgoing is what a monitor knows of a leader's snapshot transfer to one peer. Times are in ticks of the host's clock.
-type outgoing struct {
-	// The leader's view of the peer at the end of the previous turn.
-	streams bool
-	stream  core.EntryID
-	boot    core.Boot
-	quiet   uint64
+// snapshotTransferCheck checks those rules for one process. All times are ticks of its host's clock.
+type snapshotTransferCheck struct {
+	host *host
 
-	needsSince uint64 // 1 + the tick since which the peer has needed a snapshot and had no transfer, or zero
+	// unreadableUpTo is the index of the latest snapshot of which a chunk could not be read, or zero.
+	unreadableUpTo core.Index
 
-	// The last chunk that was sent, how often it was repeated, and whether it was sent for the current message.
-	chunk   core.EntryID
-	offset  uint64
-	end     uint64
-	sentAt  uint64
-	repeats uint32
-	fresh   bool
-	// wentBack is set if that chunk lies before the one that preceded it.
-	wentBack bool
-
-	inflight appendsInFlight
+	// The other fields describe the leadership of term; see enterTerm.
+	term     core.Term
+	peers    []peerTransfer // by replica ID - 1
+	previous leaderTurn
+	// sentOlderSnapshot is the latest tick at which a turn has ended with a transfer of a snapshot older than the latest.
+	sentOlderSnapshot optionalTick
 }
 
-// senders holds the transfers of a leader.
-type senders struct {
-	term    core.Term
-	to      []outgoing // by position
-	at      uint64     // the tick of the previous turn
-	latest  core.Index // the leader's latest snapshot then
-	first   core.Index // the first entry that it could send then
-	olderAt uint64     // 1 + the last tick at which it may have kept an older snapshot for a peer, or zero
+// leaderTurn is the leader's state at the end of a turn.
+type leaderTurn struct {
+	tick        uint64
+	snapshot    core.Index // the index of its latest snapshot
+	firstStored core.Index // the first entry that it can send; a peer that needs an earlier one needs a snapshot
 }
 
-// chunkDoublings is how many times the timeout for a chunk doubles. It starts at two heartbeat intervals.
-const chunkDoublings = 5
+// snapshotUseless reports whether the leader cannot send the entries that follow its latest snapshot, as after a failed read.
+// A peer could not continue from that snapshot, so it must wait for the next.
+func (t *leaderTurn) snapshotUseless() bool { return t.snapshot+1 < t.firstStored }
 
-// sender returns the record of the transfer to a peer in the given term.
-func (mon *replicaMonitor) sender(term core.Term, peer core.ReplicaID) *outgoing {
-	s := &mon.senders
-	if s.term != term {
-		*s = senders{term: term, to: make([]outgoing, len(mon.w.hosts)), at: mon.clock.Delivered}
+// peerTransfer is what the monitor remembers about one peer.
+type peerTransfer struct {
+	// These are from the leader's view of the peer at the end of the previous turn.
+	inProgress  bool
+	snapshot    core.EntryID // the snapshot that was being sent
+	boot        core.Boot    // changes when the peer restarts
+	silentTicks uint64
+
+	// neededSince is the tick since which the peer has been entitled to a transfer, without having one.
+	neededSince optionalTick
+	// pastFirstChunk is the snapshot of the latest chunk that the peer was sent, or zero if that chunk was at offset zero.
+	pastFirstChunk core.EntryID
+}
+
+// silentTimeoutsMax is after how many election timeouts without a response a leader gives up a transfer.
+const silentTimeoutsMax = 2
+
+// enterTerm forgets the previous leadership, if term is another one.
+func (tc *snapshotTransferCheck) enterTerm(term core.Term) {
+	if tc.term == term {
+		return
 	}
-	return &s.to[peer-1]
+	tc.term = term
+	tc.peers = make([]peerTransfer, len(tc.host.w.hosts))
+	tc.previous = leaderTurn{tick: tc.host.clock.Delivered}
+	tc.sentOlderSnapshot = optionalTick{}
 }
 
-// peer returns the leader's view of a peer. Its ID is zero if there is no such peer.
-func (mon *replicaMonitor) peer(id core.ReplicaID) (found progress.Progress) {
-	mon.replica.Core().Peers(func(p *progress.Progress) {
-		if p.ID == id {
-			found = *p
-		}
-	})
-	return found
+// wasInProgress reports whether the leader of term had a transfer to the peer at the end of its previous turn.
+func (tc *snapshotTransferCheck) wasInProgress(term core.Term, peer core.ReplicaID) bool {
+	return tc.term == term && tc.peers[peer-1].inProgress
 }
 
-// checkChunkSent checks the size of a chunk, and records it.
-func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
-	c, o := m.InstallSnapshot, mon.sender(m.Term, m.To)
-	want := min(uint64(mon.replica.Core().Settings().Limits.ChunkBytes), c.Snapshot.Size-c.Offset)
-	if uint64(len(c.Data)) != want {
-		mon.fail(PropertySnapshotProgress, "it sends %v with %d bytes, want %d", m, len(c.Data), want)
-	}
-	if mon.cluster.backToNormal && !o.streams {
-		mon.checkSnapshotNeeded(&mon.w.hosts[m.To-1])
-	}
-	o.repeats++
-	if o.chunk != c.Snapshot.EntryID || (o.offset != c.Offset && want > 0) {
-		o.repeats = 0
-		o.wentBack = o.chunk == c.Snapshot.EntryID && c.Offset < o.offset
-	}
-	o.end = c.Offset + want
-	o.chunk, o.offset, o.sentAt, o.fresh = c.Snapshot.EntryID, c.Offset, mon.clock.Delivered, true
+// noteUnreadable records that a chunk of the snapshot up to index could not be read.
+func (tc *snapshotTransferCheck) noteUnreadable(index core.Index) {
+	tc.unreadableUpTo = max(tc.unreadableUpTo, index)
 }
 
-// checkSnapshotNeeded is called when a transfer begins in calm. No message is lost there, so the leader knows where the
+// mayBeUnreadable reports whether a read has failed in the snapshot up to index, or in a later one.
+func (tc *snapshotTransferCheck) mayBeUnreadable(index core.Index) bool {
+	return tc.unreadableUpTo != 0 && index <= tc.unreadableUpTo
+}
+
+// noteChunkSent is called when the leader sends the chunk m. backToNormal is true once all faults and their effects are over.
+func (tc *snapshotTransferCheck) noteChunkSent(m *core.Message, backToNormal bool) {
+	tc.enterTerm(m.Term)
+	transfer := &tc.peers[m.To-1]
+	if backToNormal && !transfer.inProgress {
+		tc.checkSnapshotNeeded(&tc.host.w.hosts[m.To-1])
+	}
+
+	if chunk := m.InstallSnapshot; chunk.Offset > 0 {
+		transfer.pastFirstChunk = chunk.Snapshot.EntryID
+	} else {
+		transfer.pastFirstChunk = core.EntryID{}
+	}
+}
+
+// checkSnapshotNeeded is called when a transfer begins after the faults. No message is lost then, so the leader knows where the
 // peer's log ends.
-func (mon *replicaMonitor) checkSnapshotNeeded(peer *host) {
+func (tc *snapshotTransferCheck) checkSnapshotNeeded(peer *host) {
+	h := tc.host
 	if peer.replica == nil || peer.lost {
-		mon.w.excuse(exempt.SnapshotForAbsentPeer) // its log may not end where the leader has last seen it end
+		// The peer is down, or its disk was wiped or rolled back. Its log may not end where the leader has last seen it end.
+		h.w.excuse(exempt.SnapshotForAbsentPeer)
 		return
 	}
-	if last, first := peer.replica.Core().Status().Last.Index, mon.replica.Core().FirstStored(); last+1 >= first {
-		mon.w.failAt(Liveness, mon.index, PropertyCalm, fmt.Sprintf(
-			"it sends a snapshot to replica %d, whose log ends at %d, although it has the entries from %d on", peer.id, last, first))
+
+	peerLast, firstStored := peer.replica.Core().Status().Last.Index, h.replica.Core().FirstStored()
+	if peerLast+1 >= firstStored {
+		h.w.failAt(Liveness, h.index, PropertyCalm, fmt.Sprintf(
+			"it sends a snapshot to replica %d, whose log ends at %d, although it has the entries from %d on",
+			peer.id, peerLast, firstStored))
 	}
 }
 
-// streamAnswered returns the leader's view of m's sender if m is a response that concerns a snapshot transfer, and
-// otherwise the zero value. It is called before the replica, which is in the state s, receives m.
-func (mon *replicaMonitor) streamAnswered(m *core.Message, s *core.SoftState) (p progress.Progress) {
-	if s.Role != core.RoleLeader || m.Term != s.Term {
-		return p
-	}
-	o, from := mon.sender(s.Term, m.From), &mon.w.hosts[m.From-1]
-	acknowledges := m.Kind == core.KindAppendEntriesResponse && o.streams && !m.AppendEntriesResponse.Reject
-	if acknowledges && (from.torn || from.lost) {
-		mon.w.excuse(exempt.ResponseFromDamagedDisk) // it may precede the loss
-		return p
-	}
-	if acknowledges || m.Kind == core.KindInstallSnapshotResponse {
-		o.fresh, p = false, mon.peer(m.From)
-	}
-	return p
-}
+// afterTurn is called at the end of each turn of the leader of term.
+func (tc *snapshotTransferCheck) afterTurn(term core.Term) {
+	tc.enterTerm(term)
+	raft := tc.host.replica.Core()
+	var status core.Status
+	raft.ReadStatus(&status)
+	tc.checkReplacementBegun(&status)
 
-// checkStreamResponse checks that a leader acts on a response at once. before is the result of streamAnswered.
-func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress.Progress) {
-	p, a := mon.peer(m.From), &m.InstallSnapshotResponse
-	if p.ID == 0 {
-		return
-	}
-	if p.Lost || m.Boot < p.MissingBoot {
-		mon.w.excuse(exempt.ResponseFromDamagedDisk) // what it acknowledges may be gone
-		return
-	}
+	turn := leaderTurn{tick: tc.host.clock.Delivered, snapshot: status.Snapshot.Index, firstStored: raft.FirstStored()}
+	sendsOlderSnapshot := false
+	raft.Peers(func(p *progress.Progress) {
+		transfer, inProgress := &tc.peers[p.ID-1], p.State == progress.Snapshot
+		if transfer.inProgress && (!inProgress || p.Stream.ID != transfer.snapshot) {
+			tc.checkEndHasCause(p, &turn)
+		}
+		tc.checkSilentPeerFreed(p)
+		tc.checkBeginsInTime(p, &turn)
 
-	forChunk := m.Kind == core.KindInstallSnapshotResponse
-	if forChunk && (p.QuietTicks != 0 || p.Match < a.Match || p.Round < a.Round || p.LeaseFrom < a.Sent) {
-		mon.fail(PropertySnapshotProgress, "it has got %v from replica %d, and does not count it as a response", m, m.From)
-	}
-	if before.State != progress.Snapshot || p.Boot != before.Boot {
-		return
-	}
-	o, s := mon.sender(m.Term, m.From), &before.Stream
-	goesOn := p.State == progress.Snapshot && p.Stream.ID == s.ID
-	same := forChunk && a.Snapshot == s.ID && a.Checksum == s.Checksum
-	repeats := o.repeats
-	// The first repetition may have gone back to an earlier chunk, also within a window from earlier limits.
-	if s.RewoundAt != 0 || o.wentBack {
-		repeats++
-	}
-	wait := 2*uint64(mon.w.scenario.HeartbeatTicks)<<min(repeats, chunkDoublings) + 2*uint64(s.TripTicks)
-	limits := mon.replica.Core().Settings().Limits
-	switch {
-	case (forChunk && p.Match >= s.ID.Index) || (!forChunk && p.Match+1 >= mon.replica.Core().FirstStored()):
-		fetches := mon.replica.Fetches() && p.Next < mon.replica.Core().Status().First
-		if goesOn || (p.State == progress.Probe && !p.ProbeSent && !fetches) {
-			mon.fail(PropertySnapshotProgress,
-				"after %v it knows that replica %d no longer needs the snapshot up to %v, but sends no entries", m, m.From, s.ID)
+		transfer.inProgress = inProgress
+		transfer.snapshot = p.Stream.ID
+		transfer.boot = p.Boot
+		transfer.silentTicks = uint64(p.QuietTicks)
+		if inProgress && p.Stream.ID.Index < turn.snapshot {
+			sendsOlderSnapshot = true
 		}
-	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
-	case s.ID.Index <= mon.unreadable:
-		mon.w.excuse(exempt.SnapshotUnreadable) // the leader may be unable to read the next chunk
-	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
-	case same && a.Received == 0 && a.Sent == 0 && s.RewoundAt != 0 && !o.fresh && o.sentAt == mon.clock.Delivered:
-		// A snapshot that has failed begins again only once in a tick.
-	case same && a.Received > s.Offset && o.end > a.Received &&
-		(s.Window > 0 || limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes)):
-		o.sentAt, o.repeats = mon.clock.Delivered, 0 // later chunks are in flight
-	case same && (a.Received > s.Offset || (a.Received < s.Offset && (a.Received == 0 || (s.Repeats > 0 && a.Sent >= s.RewoundAt)))):
-		if !o.fresh || o.offset != a.Received {
-			mon.fail(PropertySnapshotProgress,
-				"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",
-				s.Offset, s.ID, m.From, a.Received)
-		}
-	case !o.fresh && mon.clock.Delivered-o.sentAt >= wait:
-		mon.fail(PropertySnapshotProgress,
-			"replica %d responds, but has not acknowledged the chunk at %d of the snapshot up to %v for %d ticks; "+
-				"it was to be sent again after %d", m.From, o.offset, s.ID, mon.clock.Delivered-o.sentAt, wait)
-	}
-}
-
-// checkStreams is called at the end of each turn of a leader. A transfer must begin with the next heartbeat at the
-// latest, end if the peer is gone, and otherwise not be given up.
-func (mon *replicaMonitor) checkStreams(term core.Term) {
-	mon.sender(term, mon.id)
-	var st core.Status
-	mon.replica.Core().ReadStatus(&st)
-	s, now, scenario := &mon.senders, mon.clock.Delivered, mon.w.scenario
-	if count, _ := mon.replica.UnreadableSnapshots(); count > 0 && st.Last == st.Snapshot && st.Successor == 0 {
-		mon.fail(PropertySnapshotProgress, "it cannot read its snapshot up to %v, and appends no entry for the next", st.Snapshot)
-	}
-	first := mon.replica.Core().FirstStored()
-	useless := st.Snapshot.Index+1 < first // entries after the snapshot cannot be read, so peers wait for the next
-	// At most two snapshots are kept, so a transfer of the latest must give way if an older one is being sent.
-	crowded, older := s.olderAt > s.at && st.Snapshot.Index > s.latest, false
-	mon.replica.Core().Peers(func(p *progress.Progress) {
-		o, streams := &s.to[p.ID-1], p.State == progress.Snapshot
-		quiet := o.quiet + now - s.at // the longest silence in this turn
-		if o.streams && (!streams || p.Stream.ID != o.stream) {
-			// The peer may have reached stored entries that then proved unreadable in the same turn.
-			done := p.Match >= min(o.stream.Index, first-1, s.first-1)
-			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin()
-			givesWay := streams && crowded && o.stream.Index == s.latest
-			if !done && !gone && !useless && !givesWay {
-				mon.checkStreamGivenUp(o, p)
-			}
-		}
-		if streams && uint64(p.QuietTicks) >= 2*uint64(scenario.ElectionTicks) {
-			mon.fail(PropertySnapshotProgress,
-				"it still keeps a snapshot and the log after it for replica %d, which has been silent for %d ticks",
-				p.ID, p.QuietTicks)
-		}
-		switch {
-		case streams || p.Lost || p.ID == mon.id || p.Next >= first || useless || quiet >= mon.electionTicksMin():
-			o.needsSince = 0
-		case o.needsSince == 0:
-			o.needsSince = now + 1
-		case now >= o.needsSince+uint64(scenario.HeartbeatTicks):
-			mon.fail(PropertySnapshotProgress,
-				"replica %d responds, and has needed a snapshot for %d ticks, but is sent none", p.ID, now+1-o.needsSince)
-		}
-		older = older || (streams && p.Stream.ID.Index < st.Snapshot.Index)
-		o.streams, o.stream, o.boot, o.quiet = streams, p.Stream.ID, p.Boot, uint64(p.QuietTicks)
 	})
-	s.at, s.latest = now, st.Snapshot.Index
-	s.first = first
-	if older {
-		s.olderAt = now + 1
+
+	tc.previous = turn
+	if sendsOlderSnapshot {
+		tc.sentOlderSnapshot = tickAt(turn.tick)
 	}
 }
 
-// checkStreamGivenUp is called when a leader has ended the transfer o, although the peer p responds and still needs a
-// snapshot.
-func (mon *replicaMonitor) checkStreamGivenUp(o *outgoing, p *progress.Progress) {
-	if o.stream.Index <= mon.unreadable {
-		mon.w.excuse(exempt.SnapshotUnreadable)
+// longestSilence returns for how many ticks a peer had been silent when this turn began. A turn delivers its ticks first, so
+// the leader may have acted on that silence even if a response has ended it later in the turn.
+func (tc *snapshotTransferCheck) longestSilence(peer core.ReplicaID, turn *leaderTurn) uint64 {
+	return tc.peers[peer-1].silentTicks + (turn.tick - tc.previous.tick)
+}
+
+// checkBeginsInTime checks that the peer p has not been entitled to a transfer for more than H without having one.
+func (tc *snapshotTransferCheck) checkBeginsInTime(p *progress.Progress, turn *leaderTurn) {
+	h, transfer := tc.host, &tc.peers[p.ID-1]
+
+	needsSnapshot := p.ID != h.id && p.Next < turn.firstStored
+	// A leader sends no snapshot to a peer that has been silent for T, or whose disk it knows to be lost.
+	mayGetOne := tc.longestSilence(p.ID, turn) < h.electionTicksMin() && !p.Lost && !turn.snapshotUseless()
+	if !needsSnapshot || !mayGetOne || p.State == progress.Snapshot {
+		transfer.neededSince = optionalTick{}
 		return
 	}
 
-	// A marker has no chunks, and is replaced by a snapshot with data. The monitor cannot tell it from a transfer that has
-	// not got past its first chunk.
-	mayBeMarker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
-	if mayBeMarker && p.State == progress.Snapshot {
-		mon.w.excuse(exempt.MarkerReplaced)
-		return
+	if !transfer.neededSince.set {
+		transfer.neededSince = tickAt(turn.tick)
 	}
+	if waited := turn.tick - transfer.neededSince.tick; waited > uint64(h.w.scenario.HeartbeatTicks) {
+		h.fail(PropertySnapshotProgress,
+			"replica %d responds, and has needed a snapshot for %d ticks, but is sent none", p.ID, waited)
+	}
+}
 
-	mon.fail(PropertySnapshotProgress,
-		"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", o.stream, p.ID)
+// checkEndHasCause is called when the transfer that the peer p had after the previous turn has ended, or has been replaced by
+// that of another snapshot.
+func (tc *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *leaderTurn) {
+	h, ended := tc.host, &tc.peers[p.ID-1]
+	replaced := p.State == progress.Snapshot
+
+	switch {
+	case p.Match >= ended.snapshot.Index:
+		// The peer has all that the snapshot covers.
+
+	case p.Match >= min(turn.firstStored, tc.previous.firstStored)-1:
+		// The peer can continue with entries. The previous turn's value counts too, because the read of those entries may have
+		// failed later in this turn.
+
+	case p.Lost || p.Boot != ended.boot:
+		// The peer has lost its disk or has restarted, so the chunks that it had are gone.
+
+	case tc.longestSilence(p.ID, turn) >= silentTimeoutsMax*h.electionTicksMin():
+		// The peer may be dead.
+
+	case turn.snapshotUseless():
+		// The peer must wait for the next snapshot.
+
+	case replaced && tc.displacedByNewSnapshot(ended.snapshot.Index, turn):
+		// The leader has had to release the snapshot.
+
+	case tc.mayBeUnreadable(ended.snapshot.Index):
+		h.w.excuse(exempt.SnapshotUnreadable)
+
+	case replaced && h.machineDisk != nil && ended.pastFirstChunk != ended.snapshot:
+		// A state machine with its own disk takes markers, which are snapshots without data. The transfer of a marker only waits
+		// for a snapshot with data to replace it. The monitor cannot tell that from one that is still at its first chunk.
+		h.w.excuse(exempt.MarkerReplaced)
+
+	default:
+		h.fail(PropertySnapshotProgress,
+			"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", ended.snapshot, p.ID)
+	}
+}
+
+// displacedByNewSnapshot reports whether the leader has had to release the snapshot up to index in this turn. It keeps at most
+// two: the latest, and an older one that a peer is receiving. If one peer receives snapshot 80 and another snapshot 90 when the
+// leader takes snapshot 100, then 80 stays, and the second peer starts over with 100.
+func (tc *snapshotTransferCheck) displacedByNewSnapshot(index core.Index, turn *leaderTurn) bool {
+	wasLatest := index == tc.previous.snapshot
+	tookNewer := turn.snapshot > tc.previous.snapshot
+	// A leader may release the older snapshot as late as the tick after its transfer, so the whole previous tick counts.
+	keptOlder := tc.sentOlderSnapshot == tickAt(tc.previous.tick)
+	return wasLatest && tookNewer && keptOlder
+}
+
+// checkSilentPeerFreed checks that the peer p has no transfer if it has been silent for 2 T.
+func (tc *snapshotTransferCheck) checkSilentPeerFreed(p *progress.Progress) {
+	silentTicksMax := silentTimeoutsMax * uint64(tc.host.w.scenario.ElectionTicks)
+	if p.State == progress.Snapshot && uint64(p.QuietTicks) >= silentTicksMax {
+		tc.host.fail(PropertySnapshotProgress,
+			"it still keeps a snapshot and the log after it for replica %d, which has been silent for %d ticks",
+			p.ID, p.QuietTicks)
+	}
+}
+
+// checkReplacementBegun checks that the log of a leader extends beyond its latest snapshot, if that is unreadable. Storage
+// accepts only a later snapshot in its place, so an idle leader must append a no-op. It need not while it transfers leadership.
+func (tc *snapshotTransferCheck) checkReplacementBegun(status *core.Status) {
+	unreadable, _ := tc.host.replica.UnreadableSnapshots()
+	transfersLeadership := status.Successor != 0
+	if unreadable > 0 && status.Last == status.Snapshot && !transfersLeadership {
+		tc.host.fail(PropertySnapshotProgress,
+			"it cannot read its snapshot up to %v, and appends no entry for the next", status.Snapshot)
+	}
 }

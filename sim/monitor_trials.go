@@ -68,7 +68,7 @@ func (mon *replicaMonitor) maybeTryCore(m *core.Message) {
 	}
 	state := trial.Host{
 		Idle: mon.writes.reported == mon.writes.submitted && mon.layer == nil, BusyTicks: mon.writes.busyTicksMax, Resigned: mon.resigned,
-		Unreadable: mon.unreadable != 0 && mon.unreadable >= mon.replica.Core().Status().Snapshot.Index,
+		Unreadable: mon.snapshotTransfers.mayBeUnreadable(mon.replica.Core().Status().Snapshot.Index),
 	}
 	tried(mon.host, trial.Core(mon.replica.Core(), m, state, t.dice("core", uint64(m.Kind))))
 }

@@ -1,0 +1,79 @@
+package sim
+
+import "github.com/seaworthy-raft/seaworthy/core"
+
+// This file checks two steps that a replica must take at once for its unconfirmed reads, those that have no read index yet
+// (dissertation §6.4). If it omits one, a retransmission or the next round hides that, and reads are merely slower. Both
+// belong to PropertyPromises.
+//
+//	checkResponse   The response to a follower's latest ReadIndex request confirms or refuses at least one read.
+//	checkOverlap    After OverlapReads, no read waits for a round or a request to begin, and none has been answered.
+//
+// For example, a follower has sent request 7 for one read, and two more reads have arrived since. The response to request 7
+// must leave at most two reads unconfirmed. If the host calls OverlapReads before that, the follower must send request 8 for
+// those two, and all three stay unconfirmed.
+
+// readStepCheck checks those steps for one process.
+type readStepCheck struct {
+	host *host
+
+	// lastSent is the ReadIndex request that was sent last. latestInTerm is its term if that request is certain to be the
+	// replica's latest, and otherwise zero.
+	lastSent     core.ReadID
+	latestInTerm core.Term
+	// releasing is set while the replica sends the messages that have waited for a write. A request among those may be
+	// obsolete, because later ones may have overtaken it or been dropped.
+	releasing bool
+	// overlapped is set once the process has overlapped reads. Until then it has at most one request in flight.
+	overlapped bool
+}
+
+// beginRelease and endRelease enclose the replica's handling of a completed write.
+func (sc *readStepCheck) beginRelease() { sc.releasing = true }
+func (sc *readStepCheck) endRelease()   { sc.releasing = false }
+
+// noteRequest is called when a follower sends the ReadIndex request m.
+func (sc *readStepCheck) noteRequest(m *core.Message) {
+	sc.lastSent = m.ReadIndex.ID
+	if sc.releasing {
+		sc.latestInTerm = 0
+	} else {
+		sc.latestInTerm = m.Term
+	}
+}
+
+// mustSettle reports whether the ReadIndexResponse m must confirm or refuse a read. It is called before the replica, whose
+// status is s, receives m.
+func (sc *readStepCheck) mustSettle(m *core.Message, s *core.Status) bool {
+	if sc.host.layer != nil {
+		return false // a user's layer may have kept a later request from the monitor
+	}
+	if sc.overlapped && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
+		return false // this refusal leaves earlier requests in flight, so reads still wait when a duplicate of it arrives
+	}
+
+	answersLatest := m.ReadIndexResponse.ID == sc.lastSent && sc.latestInTerm == s.Term
+	return answersLatest && m.Term == s.Term && s.Role == core.RoleFollower && s.ReadsWaiting > 0
+}
+
+// checkResponse is called when the replica has handled a response for which mustSettle held. unconfirmedBefore is the
+// number of its unconfirmed reads before that.
+func (sc *readStepCheck) checkResponse(m *core.Message, unconfirmedBefore int) {
+	if sc.host.replica.Core().Status().ReadsWaiting >= unconfirmedBefore {
+		sc.host.fail(PropertyPromises,
+			"it has got %v for its latest request, and all its %d reads still wait for the leader", m, unconfirmedBefore)
+	}
+}
+
+// checkOverlap is called after a call of OverlapReads that had reads to overlap. gaveResults is true if the host has
+// received an answer or a task during that call.
+func (sc *readStepCheck) checkOverlap(gaveResults bool) {
+	h := sc.host
+	sc.overlapped = true
+
+	readsLeftOut := h.replica.Core().CanOverlapReads()
+	answeredEarly := gaveResults && h.layer == nil // a user's layer may pass on earlier results at any time
+	if readsLeftOut || answeredEarly {
+		h.fail(PropertyPromises, "it was told to overlap reads, and must begin a round for all that wait and answer none")
+	}
+}
