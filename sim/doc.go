@@ -40,7 +40,105 @@
 //
 // # Source layout
 //
-// Files named fault_*.go are the fault drivers, monitor_*.go the checks, and drill_*.go the drills and the connectivity
-// runs. The other files are the engine, which reaches drivers and monitors only through the interfaces in hooks.go.
-// wiring.go connects them.
+// This section is for contributors, and lists every file in an order for reading. The package has an engine, and three
+// families that plug into it: fault drivers, monitors and drills. The engine reaches those only through interfaces.
+//
+// Begin with a run as a whole:
+//
+//	run.go                     Options, Result, and the phases of a run
+//	world.go                   the state of a run, and its event loop
+//	events.go                  the kinds of event, and their queue
+//	hooks.go                   the interfaces through which the engine calls drivers and monitors
+//	wiring.go                  creates the drivers, the monitors and the drills
+//	heal.go                    ends the faults, except the permanent ones
+//	properties.go              the properties that a run checks besides those of package check
+//
+// The engine simulates a host for each replica, and the network and the clients around them:
+//
+//	host.go                    a host and its process, which drive one replica
+//	host_options.go            the optional duties of a host
+//	layer.go                   a user's own host, between the replica and the simulator
+//	device.go                  how long disks and state machines take
+//	disk.go                    a disk's writes in flight, and its injected errors
+//	storage.go                 the log on that disk, and the shadow that says what the log must contain
+//	storage_power.go           a power loss within one call to the log
+//	storage_background.go      when the log's background work runs
+//	fetch.go                   reads of entries that have left memory, and their faults
+//	machine.go                 the wrapper around the workload's state machine
+//	machine_snapshot.go, machine_disk.go, machine_timer.go, machine_calls.go
+//	                           its snapshots, its own disk, its timer, and the announcement of each call
+//	packets.go                 the messages in flight
+//	packets_sent.go            compares a decoded message with the one that was sent
+//	packets_compressed.go      snapshot chunks in compressed form
+//	client.go                  the clients, with their timeouts and retries
+//	requests.go                the requests in flight to replicas
+//	workload.go                what the simulator knows of the built-in workload beyond its interface
+//	loans.go                   overwrites borrowed memory when its loan ends
+//
+// It also records and bounds a run:
+//
+//	trace.go                   the trace and its hash
+//	lasting.go                 announces the end of each fault that lasts
+//	situations.go              the situations and forks by which a search branches off a run
+//	phases.go                  a replica's role and work in progress, as a trigger for faults
+//	budget.go                  the limits on a run's events
+//	aliases.go                 names that other packages declare
+//
+// The fault drivers decide what goes wrong, and when:
+//
+//	fault_nemesis.go           starts and ends most faults
+//	fault_trigger.go           the moments for which a fault may wait
+//	fault_network.go           partitions and packet faults
+//	fault_stale_reply.go       responses that were meant for an earlier process
+//	fault_halt.go              the exit and restart of a replica that has halted
+//	fault_rare.go              failed saves and restores, and leaps of a clock; it also draws full disks and corruption
+//	fault_disk_full.go         a disk that is nearly full
+//	fault_corruption.go, fault_corruption_oracle.go
+//	                           the injector of corruption, and the check of what the log makes of it
+//	fault_disk_loss.go         a disk that is wiped or rolled back, or has lost its vote
+//	fault_operator.go, fault_operator_changes.go
+//	                           an operator's transfers and membership changes
+//	fault_settings.go          changes of limits and timeouts
+//	fault_upgrade.go           a rolling upgrade of the workload
+//	fault_schedule.go          the faults that a user has listed
+//	fault_reflex.go            faults that react to an event
+//	fault_reflex_network.go, fault_reflex_sequences.go, fault_reflex_withhold.go
+//	                           the reactions that cut links, take several steps, or hold back messages
+//
+// The monitors check a run. monitor_cluster.go has what concerns the whole cluster, and monitor_host.go sits between each
+// host and its replica. monitor_checker.go shows the cluster to package check, and monitor_calls.go makes a host's calls at
+// any moment. The other files are checks, by subject:
+//
+//	elections           monitor_elections.go, monitor_leader.go, monitor_transfers.go
+//	membership          monitor_blocked.go
+//	reads               monitor_reads.go
+//	snapshot transfers  monitor_streams.go, monitor_streams_incoming.go
+//	disks               monitor_durability.go, monitor_writes.go, monitor_backlog.go
+//	messages            monitor_messages.go, monitor_traffic.go
+//	time                monitor_timers.go, monitor_logtime.go
+//	limits, refusals    monitor_bounds.go, monitor_limits.go, monitor_refusals.go
+//	the workload        monitor_history.go, monitor_explain.go, monitor_invariants.go
+//	faults on copies    monitor_trials.go
+//	recovery            monitor_recovery.go, monitor_recovery_text.go
+//
+// The drills and the calm follow the recovery, and require what no check can require during faults:
+//
+//	drill_run.go               when a drill runs, and the ways in which it ends
+//	drill_steps.go             the steps that all drills share, such as to wait
+//	drill_requests.go          a requested snapshot or transfer
+//	drill_priority.go          the transfer to a voter of higher priority
+//	drill_failover.go          the election after a leader has crashed or is cut off
+//	drill_succession.go        a leader that resigns, is removed or has a stalled disk
+//	drill_clients.go           runs the next four drills, in which clients write
+//	drill_traffic.go           the budget of messages in a steady cluster
+//	drill_catch_up.go          the budget of messages for a replica that catches up from the log
+//	drill_stream.go            the time for one that catches up from a snapshot
+//	drill_expiry.go            the expiry of a key in an idle cluster
+//	drill_calm.go              the steps of the calm
+//	drill_calm_normal.go, drill_calm_reopening.go
+//	                           the return to normal, of the members and of the leader's windows
+//	drill_calm_procedures.go   the requests that must then succeed at once
+//	drill_calm_rest.go         what faults may have left on disks and in memory
+//
+// drill_connectivity.go stands apart. It has the runs of [Connectivity], which have no other faults.
 package sim
