@@ -69,7 +69,7 @@ func (d *driller) drillCatchUp(leader int) drillEnd {
 	}
 
 	d.isolate(isolated)
-	defer d.partition(nil) // an abandoned drill must reconnect the replica too
+	defer func() { d.partition(nil) }() // an abandoned drill must reconnect the replica too
 	d.allowLeaderChange()
 	if isolated == leader && !d.leaveConflictingEntries(leader) {
 		return drillAbandoned(reasonUnanswered)
