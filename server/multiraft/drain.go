@@ -246,6 +246,10 @@ func (d *drain) advance(ctx context.Context, found map[string]*placement, source
 			if errs[name] == nil {
 				names = append(names, name)
 			}
+		case slices.ContainsFunc(p.joining, p.Committed.Votes) && (len(d.voters[name]) > 0 || source.Err != nil):
+			// The replacement of a silent voter is promoted before it can answer, so the move is not complete yet. A repeated
+			// call does not know which groups have left a silent host, and waits for each such voter.
+			errs[name] = errMoving
 		case len(p.awaited) > 0 && (chosen || addrs.Has(p.awaited, d.from)) && !d.rebuilds:
 			errs[name] = errors.New("its restore has yet to add a voter on the host")
 		case !p.membersKnown && source.Err != nil:

@@ -153,6 +153,41 @@ func TestRebuiltReplicaIsOfferedWhenMoveReturns(t *testing.T) {
 	})
 }
 
+// The replacement of a dead voter is promoted during its replay, which takes 16 s here. A caller repeats Drain until it succeeds.
+func TestTargetIsOfferedWhenDrainOfADeadHostReturns(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Minute, 3 * time.Second} {
+		simulate(t, 4, func(w *world) {
+			source, voter, target := w.nodes[0], w.nodes[1], w.nodes[3]
+			w.configure = func(n *node, _ string, c *server.Config) error {
+				if n == target {
+					c.Machine = slowCounter{c.Machine.(*counter)}
+				}
+				return nil
+			}
+			w.introduce()
+			name := w.create(1, 0, 1, 2)[0]
+			w.counts(voter, name, 1)
+			w.lead(voter, name)
+			for range 1600 {
+				w.add(voter, name)
+			}
+			source.crash()
+			time.Sleep(2 * time.Second)
+
+			var err error
+			for range 20 {
+				err = voter.Drain(w.within(timeout), source.address, target.address)
+				if err == nil {
+					break
+				}
+			}
+			w.must(err)
+			_, err = target.Group(name)
+			w.must(err)
+		})
+	}
+}
+
 // The target, and the catalog of any host, may learn of the promotion only after the move.
 func TestTargetIsOfferedWhenMoveReturns(t *testing.T) {
 	simulate(t, 5, func(w *world) {
