@@ -106,13 +106,13 @@
 //	                           the reactions that cut links, take several steps, or hold back messages
 //
 // The monitors check a run. monitor_cluster.go has what concerns the whole cluster, and monitor_host.go sits between each
-// host and its replica. monitor_checker.go shows the cluster to package check, and monitor_calls.go makes a host's calls at
-// any moment. The other files are checks, by subject:
+// host and its replica. monitor_facts.go has what several checks need to know of a host. monitor_checker.go shows the
+// cluster to package check, and monitor_calls.go makes a host's calls at any moment. The other files are checks, by subject:
 //
-//	elections           monitor_elections.go, monitor_leader.go, monitor_transfers.go
-//	membership          monitor_blocked.go
-//	reads               monitor_reads.go
-//	snapshot transfers  monitor_streams.go, monitor_streams_incoming.go
+//	leadership          monitor_elections.go, monitor_transfers.go, monitor_step_down.go, monitor_leader.go
+//	membership          monitor_blocked.go, monitor_promotions.go
+//	reads               monitor_reads.go, monitor_reads_steps.go
+//	snapshot transfers  monitor_streams.go, monitor_streams_chunks.go, monitor_streams_incoming.go
 //	disks               monitor_durability.go, monitor_writes.go, monitor_backlog.go
 //	messages            monitor_messages.go, monitor_traffic.go
 //	time                monitor_timers.go, monitor_logtime.go
