@@ -1,7 +1,5 @@
 package core
 
-import "math"
-
 // Judging the local disk.
 //
 // Heartbeats and their responses wait for no write, so a replica whose disk hangs still looks alive to its peers. It has to
@@ -55,7 +53,7 @@ const (
 	latencyHalfLifeTimeouts = 20
 
 	// foreverTicks is a duration that does not end by the passing of time.
-	foreverTicks uint32 = math.MaxUint32
+	foreverTicks = ^uint32(0)
 )
 
 // diskMonitor holds the measurements of a replica's own disk. Only this file changes it.
@@ -78,7 +76,7 @@ func (d *diskMonitor) aloneTicks() uint32 { return d.waitTicks - d.sharedTicks }
 
 // wait adds n ticks to the wait. Another voter's disk did better during the first peerAhead of them, and the rest are shared.
 func (d *diskMonitor) wait(n, peerAhead uint32) {
-	n = min(n, math.MaxUint32-d.waitTicks) // the counters must not wrap around
+	n = min(n, foreverTicks-d.waitTicks) // the counters must not wrap around
 	d.waitTicks += n
 	d.sharedTicks += n - min(n, peerAhead)
 }

@@ -48,45 +48,67 @@
 // Entries are "missing" if storage has detected their corruption; the leader resends them, and they are then "found". A
 // disk is "lost" if it was wiped or rolled back; its replica must be replaced.
 //
+// A peer is "active" if CheckQuorum counts it. A disk is "slow" if its writes take long, and "stalled" if it has stopped making
+// progress. A replica is "blocked" if it may soon stop taking entries, and "unfit" if it cannot take over leadership.
+//
 // # Source files
+//
+// The files are listed in an order for reading. The first two groups are Raft as the dissertation describes it.
+//
+// The interface and the log:
 //
 //	types.go message.go input.go ready.go   inputs and outputs
 //	raft.go                                 Raft, Config, New, Step; tracking what is durable
 //	rules.go                                the rules of earlier releases, for replaying their recordings
-//	deadline.go                             how long the host may sleep
-//	resume.go                               where the state machine resumes at startup
-//	configure.go                            changing limits and timeouts at run time
 //	gate.go                                 message validation
+//	log.go pages.go                         the in-memory log
+//	invariants.go                           what must hold after every step
+//
+// The protocol:
+//
 //	follower.go candidate.go leader.go      one role each: transition, tick, handlers
 //	election.go                             the election timer; granting votes
-//	patience.go                             longer timeouts for the failure detectors, on request
 //	replication.go                          sending entries and handling responses
 //	probe.go                                finding where a peer's log matches
 //	commit.go                               advancing the commit index
-//	stuck.go                                a leader that commits nothing steps down
 //	read.go                                 linearizable reads: ReadIndex and leases
 //	overlap.go                              several ReadIndex rounds in flight
 //	membership.go                           membership changes and joint consensus
-//	blocked.go                              replicas that a quorum must not come to depend on
-//	joining.go                              when a promotion waits for the learner's state machine
 //	transfer.go                             leadership transfer
-//	priority.go                             moving leadership to a voter of higher priority
+//	snapshot.go                             snapshot transfer and log compaction
+//
+// Staying available with slow or failing replicas:
+//
+//	patience.go                             longer timeouts for the failure detectors, on request
 //	disk.go                                 judging the local disk: slow, stalled, or stalled alone
 //	health.go                               the facts about each peer, and which decision uses which
-//	snapshot.go                             snapshot transfer and log compaction
+//	stuck.go                                a leader that commits nothing steps down
+//	blocked.go                              replicas that a quorum must not come to depend on
+//	joining.go                              when a promotion waits for the learner's state machine
+//	priority.go                             moving leadership to a voter of higher priority
+//
+// Large logs and snapshots:
+//
 //	stream.go                               retransmitting snapshot chunks; why a transfer ends
 //	stream_window.go                        how many snapshot chunks may be in flight
-//	unreadable.go                           replacing a snapshot that cannot be read
-//	resync.go                               replacing a follower's state with a snapshot
-//	missing.go                              recovering entries lost to disk corruption
-//	lost.go                                 detecting a wiped or rolled-back disk
-//	rescue.go                               recovering from permanent loss of quorum
-//	log.go pages.go                         the in-memory log
 //	stored.go fetch.go                      the log that is only in storage; reading it back
 //	backlog.go                              the compacted entries that a leader keeps for lagging peers
-//	invariants.go                           what must hold after every step
+//
+// Restarts and damaged storage:
+//
+//	resume.go                               where the state machine resumes at startup
+//	missing.go                              recovering entries lost to disk corruption
+//	lost.go                                 detecting a wiped or rolled-back disk
+//	unreadable.go                           replacing a snapshot that cannot be read
+//	resync.go                               replacing a follower's state with a snapshot
+//	rescue.go                               recovering from permanent loss of quorum
+//
+// Services for hosts and tests:
+//
+//	deadline.go                             how long the host may sleep
+//	configure.go                            changing limits and timeouts at run time
 //	status.go                               what a host can read: Status, entries and snapshots
+//	show.go                                 formatting messages
 //	clone.go hash.go                        copies and hashes of the whole state
 //	expire.go                               firing single timers, for model checkers
-//	show.go                                 formatting messages
 package core

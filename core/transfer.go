@@ -174,14 +174,25 @@ func (r *Raft) bestVoter(only ReplicaID) *progress.Progress {
 	return best
 }
 
-// possibleTarget reports whether the voter id has a chance to take over before a transfer is aborted. It must have responded
-// within an election timeout, must not have declined, and must neither have a wiped disk nor be receiving a snapshot.
+// possibleTarget reports whether the voter id has a chance to take over before a transfer is aborted.
 func (r *Raft) possibleTarget(id ReplicaID) bool {
 	if id == r.cfg.ID {
 		return false
 	}
+
 	h := r.healthOf(id)
-	return !h.quiet && !h.declines && !h.wiped && !h.receivesSnapshot
+	switch {
+	case h.quiet:
+		return false // it has not responded for an election timeout
+	case h.declines:
+		return false // its latest response says Unfit; see mayTakeOver
+	case h.wiped:
+		return false // it has lost its disk, and never campaigns again
+	case h.receivesSnapshot:
+		return false // it is too far behind to have the whole log in time
+	default:
+		return true
+	}
 }
 
 // sendTimeoutNow asks the target to campaign, if it has stored the whole log. Until it has, each of its acknowledgements leads
@@ -300,7 +311,7 @@ func (r *Raft) abortTransfer(out *Ready) {
 	}
 
 	if r.role == RoleLeader {
-		// Proposals have just been refused in vain, so no transfer by priority may follow at once.
+		// Proposals have just been refused for nothing, so no transfer by priority may follow at once.
 		r.lead.preferredTicks = 0
 	}
 }
