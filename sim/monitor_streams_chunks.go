@@ -11,8 +11,8 @@ import (
 //
 // The leader sends a snapshot in chunks, either one at a time or a window of several. The peer accepts them only in order. Its
 // response to each says how many bytes it holds (Received), and echoes the tick at which that chunk was sent (Sent). The
-// leader keeps the acknowledged number in Stream.Offset. It sends chunks only when the peer responds, to a chunk or to a
-// heartbeat, so each response is a moment at which it must act:
+// leader keeps the acknowledged number in Stream.Offset. After the first chunk, it sends others only when the peer responds,
+// to a chunk or to a heartbeat. So each response is a moment at which it must act:
 //
 //	the response shows that          the leader must                               checked by
 //	the peer is alive                count it, as it would that to a heartbeat     checkCounted
