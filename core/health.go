@@ -26,6 +26,7 @@ import (
 //	begin a membership change         here          active, heard (1)                missing, stalled, blocked (2)
 //	continue a planned change         here          active, heard                    missing, stalled, blocked (2)
 //	delay its replacement             joining.go    active
+//	answer for a lagging learner      joining.go    active                           blocked
 //	transfer leadership to it         transfer.go                                    quiet, declines, wiped, receivesSnapshot
 //	transfer to it by priority        priority.go   hasCommitted, wroteSinceRestart  the same
 //	could this leader still commit?   stuck.go      hasNextEntry
@@ -155,11 +156,11 @@ func (r *Raft) PeerStuck(id ReplicaID) bool {
 		return false // any other learner always says Unfit, because it may not campaign
 	}
 
-	// A blocked learner that is to replace a voter uses Unfit for another purpose, and leaves it clear if its disk is full
-	// (see saysUnfit in joining.go). Blocked stands in for it.
+	// A blocked learner whose promotion keeps the size of the quorum uses Unfit for another purpose, and leaves it clear if its
+	// disk is full (see saysUnfit in joining.go). Blocked stands in for it.
 	p := r.peer(id)
-	blockedReplacement := p.Blocked && c.Promotes(id) && r.plansReplacement()
-	reportsTrouble := p.Unfit || blockedReplacement
+	blockedLearner := p.Blocked && c.Promotes(id) && r.plansSameQuorum()
+	reportsTrouble := p.Unfit || blockedLearner
 
 	// The report alone is not enough: a peer whose disk is only slow says Unfit too, but its Match keeps rising.
 	lacksCommitted := p.Match < r.log.commitIndex

@@ -112,6 +112,36 @@ func TestReplacementsLeaveAMajorityThatCanAnswer(t *testing.T) {
 	}
 }
 
+// Each voter in turn is shut down and replaced, in one change or in two, as soon as the previous replacement votes. Every
+// replacement gains on the load, but needs many election timeouts for its replay.
+func TestReplacementsOfDeadVotersLeaveAMajorityThatCanAnswer(t *testing.T) {
+	for seed := range uint64(20) {
+		rng := splitmix(seed)
+		voters, backlog := 3+int(rng.below(4)), 600+int(rng.below(600))
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			c := newLoadedCluster(t, voters, backlog)
+			for old := ReplicaID(voters); old > 1; old-- {
+				c.crash(old)
+				c.runUntil(12, func() bool { return false })
+				remove := old
+				if rng.below(2) == 0 {
+					c.mustChange(Operation{Kind: confchange.Remove, ID: old})
+					remove = 0
+				}
+				id := c.replace(remove, Index(2+rng.below(2))*steadyLoad)
+				if !c.promotes(id, 3000) {
+					t.Fatalf("replica %d is not promoted", id)
+				}
+
+				all := c.members(c.leader()).Voters
+				if n := len(slices.DeleteFunc(slices.Clone(all), c.canAnswer)); 2*n >= len(all) {
+					t.Fatalf("%d of the voters %v are far behind", n, all)
+				}
+			}
+		})
+	}
+}
+
 func TestLearnerThatGainsIsPromotedOnceItCanAnswer(t *testing.T) {
 	c := newLoadedCluster(t, 3, 1000)
 	id := c.replace(0, 5*steadyLoad)

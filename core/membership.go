@@ -226,8 +226,8 @@ func (r *Raft) allCaughtUp(c *Configuration) bool {
 		if !p.CatchUp.Done {
 			return false
 		}
-		if p.Blocked && !r.replacesOnlyInactiveVoters() {
-			return false // a voter has returned, or the plan has changed, since p's last response
+		if p.Blocked && !r.acceptsLaggingLearners() {
+			return false // the plan or a voter's health has changed since p's last response
 		}
 	}
 	return true

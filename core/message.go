@@ -127,9 +127,9 @@ type AppendEntriesResponse struct {
 	//   - From a present or planned voter that has stopped storing entries: its disk is full or hangs; see Raft.PeerStuck.
 	//     No membership change relies on it, and a leader that cannot commit without it may step down.
 	//   - From a planned voter, without Blocked: it may be promoted, but may still be far behind in applying.
-	//   - From a learner that is to replace a voter, with Blocked: nothing but its lag in applying blocks it, so it may be
-	//     promoted in place of voters that have stopped responding. While such a learner is blocked, it sets the flag for
-	//     no other reason.
+	//   - From a learner whose promotion keeps the size of the quorum, with Blocked: nothing but its lag in applying blocks
+	//     it, so it may be promoted if the other voters can answer for it. While such a learner is blocked, it sets the flag
+	//     for no other reason.
 	Unfit bool
 	// Lost means that a leader has notified the sender that its disk was wiped or rolled back; see EventDiskLost.
 	Lost bool

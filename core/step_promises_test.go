@@ -360,7 +360,8 @@ func (w *walk) checkLeader() {
 
 	beats := (ticks && b.lead.heartbeatElapsed+n >= w.H) || a.lead.reads.round > b.lead.reads.round || (a.transfer.cause == transferRemoved && !b.transfer.active())
 	for _, p := range a.lead.peers {
-		w.must(a.PeerStuck(p.ID) == ((c.Votes(p.ID) || c.Promotes(p.ID)) && p.Unfit && p.Match < commit && a.lead.ticks >= p.MatchSince+uint64(w.T)),
+		unfit := p.Unfit || (p.Blocked && c.Promotes(p.ID) && a.plansSameQuorum())
+		w.must(a.PeerStuck(p.ID) == ((c.Votes(p.ID) || c.Promotes(p.ID)) && unfit && p.Match < commit && a.lead.ticks >= p.MatchSince+uint64(w.T)),
 			"a voter is stuck if it is unfit, lags, and has stored nothing for T")
 		if was := b.peer(p.ID); was != nil && p.ID != a.cfg.ID {
 			w.checkPeer(was, &p, beats)

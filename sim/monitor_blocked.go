@@ -21,11 +21,12 @@ import (
 //
 //	checkResponseSent   A replica whose disk is full, or that has a snapshot to restore, reports that it is blocked.
 //	checkChange         A leader that has a quorum of healthy voters appends no configuration in which every quorum
-//	                    includes a voter that it knows to be blocked.
+//	                    includes a voter that it knows to be blocked. Nor does any leader, if that configuration
+//	                    promotes such a voter.
 //
 // For example, replica 1 leads {1, 2, 3}, and 3 has reported a full disk. Voters 1 and 2 are a healthy quorum. The leader
 // must refuse to remove 2, because a majority of {1, 3} needs 3. It may remove 3. If 2 is blocked too, there is no healthy
-// quorum to lose, and the rule allows any change, so that voters with full disks can be replaced.
+// quorum to lose, and the rule allows other changes, so that voters with full disks can be replaced.
 //
 // The leader may have more reasons to doubt a voter than the monitor can see. So a voter is in one of three classes, and
 // one that is doubtful counts in the leader's favor both times: not towards the old quorum, but towards the new one.
@@ -102,6 +103,20 @@ func (b *blockedCheck) checkChange(previous, next *core.Configuration) {
 	if spec.Quorum(previous, b.knownHealthy) && !spec.Quorum(next, notKnownBlocked) {
 		b.host.fail(PropertyAbleQuorum,
 			"it changes to %s, whose quorum needs a replica that it knows to be blocked", votersText(next))
+		return
+	}
+
+	// A leader with a full disk can still answer, so only peers count as blocked here.
+	promotesBlocked := false
+	blockedVoters := 0
+	for _, id := range next.Voters {
+		if id != b.host.id && b.knownBlocked(id) {
+			blockedVoters++
+			promotesBlocked = promotesBlocked || !spec.Votes(previous, id)
+		}
+	}
+	if promotesBlocked && 2*blockedVoters >= len(next.Voters) {
+		b.host.fail(PropertyAbleQuorum, "it promotes a blocked learner, although no majority of %s can answer", votersText(next))
 	}
 }
 

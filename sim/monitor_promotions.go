@@ -19,9 +19,13 @@ import (
 //	storage         The learner has received an append that reaches the plan's index, at a time when its disk was not full
 //	                and it had no snapshot to restore.
 //	state machine   The learner has applied the log up to the plan's index. There are two exceptions:
-//	                - The plan drops voters, and all of those are silent. Waiting would risk the quorum.
+//	                - All voters that the plan drops are silent, and the quorum does not grow. Waiting would risk the quorum.
 //	                - The learner has stopped waiting for its state machine, as it must under a load that it cannot catch
 //	                  up with. It says so by responding with the flag Unfit, and without the flag Blocked.
+//
+// A learner that the leader knows to be blocked can be promoted only by the first exception. The new configuration must then
+// have a quorum of voters that are not known to be blocked, or a series of such promotions could leave none that can answer.
+// blockedCheck.checkChange judges that, because it knows the reports.
 //
 // These conditions are necessary, not sufficient: core/joining.go has the learner's states, and waits longer in some.
 //
@@ -156,7 +160,7 @@ func (pc *promotionCheck) checkPromotion(id core.ReplicaID, plan *core.Configura
 		return
 	}
 
-	if pc.replacesOnlySilentVoters(plan) || learner.stoppedWaiting {
+	if pc.needNotWait(plan) || learner.stoppedWaiting {
 		return // the two exceptions, in which the learner votes while it is still applying its log
 	}
 	if learner.applied < learner.firstPlanInCluster {
@@ -165,9 +169,9 @@ func (pc *promotionCheck) checkPromotion(id core.ReplicaID, plan *core.Configura
 	}
 }
 
-// replacesOnlySilentVoters reports whether the plan drops at least one voter, and this leader may take all that it drops
-// for dead. It may do so with a peer that has been silent for an election timeout or has lost its disk, but not with itself.
-func (pc *promotionCheck) replacesOnlySilentVoters(plan *core.Configuration) bool {
+// needNotWait reports whether the plan keeps the quorum from growing, and this leader may take all voters that it drops for
+// dead. It may do so with a peer that has been silent for an election timeout or has lost its disk, but not with itself.
+func (pc *promotionCheck) needNotWait(plan *core.Configuration) bool {
 	h := pc.host
 	alive := func(id core.ReplicaID) bool {
 		if id == h.id {
@@ -178,7 +182,14 @@ func (pc *promotionCheck) replacesOnlySilentVoters(plan *core.Configuration) boo
 	}
 
 	dropped := droppedVoters(plan)
-	return len(dropped) > 0 && !slices.ContainsFunc(dropped, alive)
+	nextVoters := len(plan.Voters) - len(dropped)
+	for _, op := range plan.Planned {
+		if op.Kind == confchange.Promote {
+			nextVoters++
+		}
+	}
+	quorumGrows := nextVoters/2 > len(plan.Voters)/2
+	return !quorumGrows && !slices.ContainsFunc(dropped, alive)
 }
 
 // droppedVoters returns the voters whose removal or demotion c plans.
