@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // duties describes the actions in a Ready, or returns "".
@@ -254,5 +255,112 @@ func TestDeadlineCoversTheDecayOfTheDiskLatency(t *testing.T) {
 		if !slices.Contains(f.events, Event{EventDiskStalled, 2}) {
 			t.Errorf("after %d idle ticks, the stall is not reported", idle)
 		}
+	}
+}
+
+// A leader wakes for every heartbeat, so random runs rarely reach a state in which another of its timers is the earliest. Each
+// case builds such a state just after a heartbeat, and returns a function that reports whether the timer has fired.
+func TestDeadlineOfALeaderBetweenHeartbeats(t *testing.T) {
+	// prefer gives replica 2 a higher priority, and sets the leader's wait to its end, less ticksLeft.
+	prefer := func(c *testCluster, ticksLeft uint32) func() bool {
+		r := c.replicas[1]
+		c.change(1, 1, Operation{Kind: confchange.Update, ID: 2, Priority: 1})
+		c.run(2)
+		r.lead.preferredTicks = r.preferredWaitTicks() - ticksLeft
+		return r.transfer.active
+	}
+	// hang makes the leader wait for its disk, while its followers have had the whole log for the given time.
+	hang := func(c *testCluster, ticks uint32) {
+		r := c.replicas[1]
+		r.auto = false
+		c.propose(1, 1)
+		c.deliver()
+		r.lead.ticks += uint64(ticks)
+		r.Raft.disk.waitTicks = ticks
+	}
+	testDisks := func(c *testCluster, ticksLeft uint32) func() bool {
+		r := c.replicas[1]
+		hang(c, r.untestedTicksMax()-ticksLeft)
+		last := r.log.lastIndex()
+		return func() bool { return r.log.lastIndex() > last }
+	}
+	// yield leaves an entry uncommitted, because the leader reaches only a voter that stores it and one that stores nothing.
+	yield := func(c *testCluster, ticksLeft uint32) func() bool {
+		r := c.replicas[1]
+		c.cut = func(m *Message) bool { return m.To > 2 }
+		c.propose(1, 1)
+		c.deliver()
+		r.peer(3).Unfit = true
+		r.peer(4).QuietTicks = 3 * r.cfg.ElectionTicks
+		r.peer(5).QuietTicks = 3 * r.cfg.ElectionTicks
+		r.lead.noCommitTicks = r.noCommitTicksMax() - ticksLeft
+		return func() bool { return r.role != RoleLeader }
+	}
+
+	for name, build := range map[string]func(c *testCluster, r *testReplica) (fired func() bool){
+		"the wait for a preferred voter ends":   func(c *testCluster, _ *testReplica) func() bool { return prefer(c, 1) },
+		"a preferred voter is ready afterwards": func(c *testCluster, _ *testReplica) func() bool { return prefer(c, 0) },
+		"the test of idle disks becomes due":    func(c *testCluster, _ *testReplica) func() bool { return testDisks(c, 1) },
+		"the test of idle disks is overdue":     func(c *testCluster, _ *testReplica) func() bool { return testDisks(c, 0) },
+		"the wait for a commit ends":            func(c *testCluster, _ *testReplica) func() bool { return yield(c, 1) },
+		"the others can commit after that wait": func(c *testCluster, _ *testReplica) func() bool { return yield(c, 0) },
+		"a stalled leader has a successor": func(c *testCluster, r *testReplica) func() bool {
+			hang(c, r.stallTicks())
+			return r.transfer.active
+		},
+		"a removed peer becomes quiet": func(c *testCluster, r *testReplica) func() bool {
+			c.isolate(5)
+			c.change(1, 1, Operation{Kind: confchange.Remove, ID: 5})
+			c.deliver()
+			r.patience = 5
+			r.peer(5).QuietTicks = r.cfg.ElectionTicks - 1
+			return func() bool { return r.peer(5) == nil }
+		},
+		"CheckQuorum fails after the patience": func(_ *testCluster, r *testReplica) func() bool {
+			r.patience = 5
+			for id := ReplicaID(2); id <= 5; id++ {
+				r.peer(id).QuietTicks = r.failureTicks() - 1
+			}
+			return func() bool { return r.role != RoleLeader }
+		},
+		"a snapshot transfer is abandoned": func(_ *testCluster, r *testReplica) func() bool {
+			p := r.peer(5)
+			p.BecomeSnapshot(progress.Stream{})
+			p.QuietTicks = 2*r.cfg.ElectionTicks - 1
+			return func() bool { return p.State != progress.Snapshot }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newExtendedCluster(t, 5)
+			r := c.replicas[1]
+			fired := build(c, r)
+			r.lead.heartbeatElapsed = 0
+			if fired() {
+				t.Fatal("the timer has fired too early")
+			}
+
+			next := r.NextDeadline()
+			c.tick(1, 1)
+			if next != 1 || !fired() {
+				t.Errorf("the deadline was in %d ticks, and after one tick fired is %t; want 1 and true", next, fired())
+			}
+		})
+	}
+}
+
+// A candidate awaits promised votes beyond its election timeout, but not for longer than a working disk can need.
+func TestDeadlineOfACandidateThatAwaitsVotes(t *testing.T) {
+	c := newExtendedCluster(t, 3)
+	r := c.replicas[2]
+	c.cut = func(m *Message) bool { return m.Kind == KindRequestVote }
+	c.step(1, Input{Kind: InputTransfer, Tag: 1, Target: 2})
+	c.deliver()
+	if !r.awaitsVotes() {
+		t.Fatalf("the %v awaits no votes", r.role)
+	}
+
+	r.electionElapsed = r.stallTicksMax() - 1
+	if next := checkDeadline(t, r.Raft); next != 1 {
+		t.Errorf("it sleeps for %d ticks, want 1", next)
 	}
 }
