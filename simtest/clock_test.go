@@ -190,6 +190,9 @@ func TestLeases(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = os.Remove("shared") })
+		if variant("counted") {
+			t.Cleanup(func() { _, _ = os.MkdirTemp(os.Getenv("SETUP_DIR"), "cleanup") })
+		}
 		spec.Invariant = func(*leases) error {
 			_, err := os.Stat("shared")
 			return err
@@ -347,6 +350,14 @@ func TestKeptScriptOfTheFakeClockIsReplayedLast(t *testing.T) {
 	out, passed := user{t, "TestLeases", "kept"}.run(env...)
 	if !passed || !strings.Contains(out, "expiry.json: on a fake clock") {
 		t.Errorf("want a pass that has replayed the script:\n%s", out)
+	}
+
+	// A test that has not asked for the fake clock may share its fixtures with later tests, so only the first process cleans up.
+	dir := t.TempDir()
+	out, passed = user{t, "TestLeases", "kept-counted"}.run(append(env, "SETUP_DIR="+dir)...)
+	cleanUps, _ := filepath.Glob(filepath.Join(dir, "*"))
+	if !passed || !strings.Contains(out, "expiry.json: on a fake clock") || len(cleanUps) != 1 {
+		t.Errorf("want a pass with one clean-up, but found %q:\n%s", cleanUps, out)
 	}
 }
 

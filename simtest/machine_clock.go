@@ -35,6 +35,8 @@ const (
 	verdictName    = "verdict.json"
 	// workerTime bounds a worker, including the set-up and clean-up of the user's test.
 	workerTime = 30 * time.Second
+	// workerDone is the exit code of a worker that skips the clean-up. With zero, the race detector would wait for a second.
+	workerDone = 3
 )
 
 // A worker starts as this process did, because the test's set-up runs again in it.
@@ -209,7 +211,7 @@ func workerArguments(test string) []string {
 }
 
 // work is all that Machine does in a worker. It returns only if the request is for another call. Otherwise it ends the
-// test, whose deferred calls and clean-up then undo its set-up.
+// test, whose deferred calls and clean-up then undo its set-up, or the process if only a script has asked for the fake clock.
 func (m *machineTest) work(t *testing.T, dir string) {
 	var request clockRequest
 	err := readJSON(filepath.Join(dir, requestName), &request)
@@ -238,6 +240,12 @@ func (m *machineTest) work(t *testing.T, dir string) {
 		verdict = calls.NoFakeClock(stall.Calls[n-1].Method + " does not end there")
 	}
 	_ = writeJSON(filepath.Join(dir, verdictName), verdict) // The first process notices a missing verdict.
+
+	if !m.fakeClock {
+		// The test does not expect a second process. Its clean-up, or that of TestMain, might remove a fixture that other tests
+		// of the first process still need.
+		os.Exit(workerDone)
+	}
 	t.SkipNow()
 }
 
