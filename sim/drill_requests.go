@@ -71,13 +71,12 @@ func (d *driller) attemptSnapshot(a attempt) drillEnd {
 	}
 
 	d.queue.push(d.now, eventSnapshot, uint8(leader.index), leader.incarnation)
-	taken := func() bool {
-		if leader.replica == nil {
-			return true // the request has ended with the process
-		}
-		return leader.replica.Core().Status().Snapshot.Index >= wanted
+	takenOrStopped := func() bool { return leader.replica == nil || leader.replica.Core().Status().Snapshot.Index >= wanted }
+	inTime := d.await(drillTimeouts, takenOrStopped)
+	if leader.replica == nil {
+		return drillAbandoned(reasonLeaderChanged) // the request has ended with the process
 	}
-	if d.await(drillTimeouts, taken) {
+	if inTime {
 		return drillCompleted
 	}
 	return d.retryOrFail(a, PropertyPromises, drillTimeouts, fmt.Sprintf("it was asked for a snapshot up to entry %d", wanted))
