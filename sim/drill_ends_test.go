@@ -3,6 +3,7 @@ package sim
 import (
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
@@ -33,6 +34,28 @@ func TestSnapshotDrillIsAbandonedIfTheLeaderStops(t *testing.T) {
 	d.queue.push(d.now, eventShutDown, uint8(leader.index), leader.incarnation)
 
 	if end := d.attemptSnapshot(attempt{leader: leader, number: 1, tries: 1}); end.outcome != DrillAbandoned || d.over() {
+		t.Errorf("the drill gives %+v, and the failure is %+v", end, d.failure)
+	}
+}
+
+func TestTrafficDrillIsAbandonedIfAPeriodEndsDuringATransfer(t *testing.T) {
+	onEvent := func(*TraceEvent) {}
+	d, leader := recoveredDriller(t, func(e *TraceEvent) { onEvent(e) })
+	d.network.Order()
+
+	// Half a timeout before the idle period ends, the leader begins a transfer to a voter that has just stopped.
+	timeout := electionNanos(d.scenario)
+	transferAt := d.now + (quiesceTimeouts+idlePeriodTimeouts)*timeout - timeout/2
+	target := &d.hosts[(leader.index+1)%len(d.hosts)]
+	onEvent = func(e *TraceEvent) {
+		if d.now >= transferAt && e.Replica == leader.index {
+			onEvent = func(*TraceEvent) {}
+			target.stop(downCrash)
+			d.operator.send(plan.OpTransfer, leader.index, core.Change{}, target.id)
+		}
+	}
+
+	if end := d.drillSteadyTraffic(leader.index); end.outcome != DrillAbandoned || d.over() {
 		t.Errorf("the drill gives %+v, and the failure is %+v", end, d.failure)
 	}
 }

@@ -56,6 +56,9 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	if !d.stays(leader, idlePeriodTimeouts) {
 		return drillAbandoned(reasonLeaderChanged)
 	}
+	if reason := idle.whyDisturbed(); reason != "" {
+		return drillAbandoned(reason)
+	}
 	idle.check(&c)
 
 	// Reads are timed, but belong to neither period. The start of any process clears traffic.on.
@@ -70,8 +73,11 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 			return drillAbandoned(reasonUnanswered)
 		}
 	}
-	if d.leader() != leader || !d.traffic.on {
+	if d.leader() != leader {
 		return drillAbandoned(reasonLeaderChanged)
+	}
+	if reason := writing.whyDisturbed(); reason != "" {
+		return drillAbandoned(reason)
 	}
 	writing.check(&c)
 	return drillCompleted
@@ -129,16 +135,21 @@ func (p *trafficPeriod) earlyAppendsMax() uint64 {
 	return sentJustBefore + roundTripNanos/intervalNanos
 }
 
+// whyDisturbed returns why the budget does not apply to a period that ends now, or "" if it does.
+func (p *trafficPeriod) whyDisturbed() string {
+	if !p.d.traffic.on {
+		return reasonLeaderChanged // a process has started, which stops the counting, because it needs more messages
+	}
+	if p.leader.replica.Core().Status().Successor != 0 {
+		return reasonPriorities // a transfer to a voter of higher priority is in progress, and its election takes messages
+	}
+	return ""
+}
+
 // check fails the run if the messages between the leader and any running member of c have exceeded the budget.
 func (p *trafficPeriod) check(c *core.Configuration) {
-	d, raft := p.d, p.leader.replica.Core()
-	if !d.traffic.on {
-		return // a process has started, and needs more messages than the others
-	}
-	if raft.Status().Successor != 0 {
-		return // a voter of higher priority is taking over, and its election takes messages
-	}
-
+	d := p.d
+	raft := p.leader.replica.Core()
 	budget := steadyBudget{
 		newEntries:   uint64(raft.Status().Last.Index - p.lastBefore),
 		heartbeats:   p.heartbeatsMax(),
