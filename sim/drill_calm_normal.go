@@ -177,7 +177,7 @@ func (d *driller) lagging(index core.Index) string {
 // abnormal describes an effect of the faults that remains, or returns "" if the cluster is normal. All running members must have
 // applied the entry at index. Later entries may be in flight, because a state machine's timer can make the leader append some.
 func (d *driller) abnormal(leader *host, index core.Index) string {
-	peers := d.peersOf(leader)
+	peers := d.peersOf(leader.replica.Core())
 	for _, h := range d.members(leader) {
 		if effect := abnormalReplica(h, index); effect != "" {
 			return effect
@@ -241,8 +241,8 @@ func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, ind
 }
 
 // peersOf returns a leader's view of the replicas, by position. It is zero for a replica of which the leader has none.
-func (d *driller) peersOf(leader *host) []progress.Progress {
+func (d *driller) peersOf(leader *core.Raft) []progress.Progress {
 	peers := make([]progress.Progress, len(d.hosts))
-	leader.replica.Core().Peers(func(p *progress.Progress) { peers[p.ID-1] = *p })
+	leader.Peers(func(p *progress.Progress) { peers[p.ID-1] = *p })
 	return peers
 }

@@ -30,7 +30,7 @@ type windowCheck struct {
 // observeWindows records the leader's windows before a write.
 func (d *driller) observeWindows(leader *host) *windowCheck {
 	raft := leader.replica.Core()
-	return &windowCheck{d: d, leader: leader, raft: raft, lastBefore: raft.Status().Last, peersBefore: d.peersOf(leader)}
+	return &windowCheck{d: d, leader: leader, raft: raft, lastBefore: raft.Status().Last, peersBefore: d.peersOf(raft)}
 }
 
 // checkReopening is called when the write has been applied. It checks the window of each follower that has acknowledged it.
@@ -41,7 +41,7 @@ func (c *windowCheck) checkReopening() {
 		return
 	}
 
-	peers := c.d.peersOf(c.leader)
+	peers := c.d.peersOf(c.raft)
 	for i := range peers {
 		c.checkPeer(&c.peersBefore[i], &peers[i])
 	}

@@ -59,3 +59,15 @@ func TestTrafficDrillIsAbandonedIfAPeriodEndsDuringATransfer(t *testing.T) {
 		t.Errorf("the drill gives %+v, and the failure is %+v", end, d.failure)
 	}
 }
+
+func TestWindowsAreCheckedAfterTheLeaderHasStopped(t *testing.T) {
+	d, leader := recoveredDriller(t, nil)
+	windows := d.observeWindows(leader)
+	d.writeInCalm(leader, 0)
+	leader.stop(downCrash)
+
+	windows.checkReopening()
+	if d.failure != nil {
+		t.Errorf("%+v", *d.failure)
+	}
+}
