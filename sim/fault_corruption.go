@@ -123,9 +123,6 @@ const (
 	corruptionWithheld
 	// corruptionFailedRun means that the log has violated PropertyStorage. The disk and the shadow are unchanged.
 	corruptionFailedRun
-	// corruptionNotShadowed means that the disk has the corrupt files, but the shadow is unchanged, because the log cannot
-	// read the snapshot with which it has opened. The next start of the replica compares the two.
-	corruptionNotShadowed
 )
 
 // A corruptionInjector decides whether the disk of one stopped replica gets corrupt files. It does not judge the log.
@@ -163,21 +160,23 @@ func (c *corruptionInjector) offer(files *vfs.Mem, kind FaultKind) corruptionRes
 		storage.log.Put(files)
 		return corruptionInjected
 	case simdisk.DamageLosesUnsynced:
-		return c.injectUnsyncedLoss(files, finding)
+		// The power loss might have destroyed those writes too, and the replica has acknowledged none of them.
+		return c.injectLoss(files, finding)
 	case simdisk.DamageLosesEntries:
 		return c.maybeInjectDurableLoss(files, finding)
 	}
 	panic("sim: a corruption has an unknown effect")
 }
 
-// injectUnsyncedLoss injects a corruption that destroys only writes that were never synced. The power loss might have
-// destroyed them too, and the replica has acknowledged none of them, so the cluster always survives that.
-func (c *corruptionInjector) injectUnsyncedLoss(files *vfs.Mem, finding *corruptionFinding) corruptionResult {
+// injectLoss gives the disk the corrupt files, and the shadow what the log has found in them. The shadow needs the data of
+// the log's snapshot, so a log that has opened with a snapshot that it cannot read fails the run.
+func (c *corruptionInjector) injectLoss(files *vfs.Mem, finding *corruptionFinding) corruptionResult {
 	storage := c.victim.disk.shadowedStorage
-	storage.log.Put(files)
 	if err := storage.adopt(finding.reopened, &finding.found); err != nil {
-		return corruptionNotShadowed
+		_ = storage.fail("the storage opens, and its snapshot does not: %v", err)
+		return corruptionFailedRun
 	}
+	storage.log.Put(files)
 	return corruptionInjected
 }
 
@@ -193,12 +192,10 @@ func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *cor
 		return corruptionWithheld
 	}
 
-	storage := h.disk.shadowedStorage
-	if err := storage.adopt(finding.reopened, &finding.found); err != nil {
-		_ = storage.fail("the storage opens, and its snapshot does not: %v", err)
-		return corruptionFailedRun
+	result := c.injectLoss(files, finding)
+	if result != corruptionInjected {
+		return result
 	}
-	storage.log.Put(files)
 
 	// The monitors must know that this replica may lack entries that it has acknowledged. They also check that a repair
 	// makes up for all that was lost. A second corruption may strike before the first is repaired, when the log is shorter,
