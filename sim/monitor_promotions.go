@@ -83,8 +83,10 @@ func (pc *promotionCheck) notePlans(c *core.Configuration) {
 		}
 	}
 	for _, op := range c.Planned {
-		lower(&pc.firstPlanSeenHere[op.ID-1])
-		lower(&pc.learners[op.ID-1].firstPlanInCluster)
+		if op.Kind == confchange.Promote {
+			lower(&pc.firstPlanSeenHere[op.ID-1])
+			lower(&pc.learners[op.ID-1].firstPlanInCluster)
+		}
 	}
 }
 
