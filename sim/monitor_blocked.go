@@ -13,27 +13,33 @@ import (
 // This file checks that a membership change does not make a working quorum depend on a blocked replica. That is one half
 // of PropertyAbleQuorum, and monitor_promotions.go has the other.
 //
-// A replica is blocked while it may soon stop taking entries, for example because its disk is full. It reports that with
-// the flag Blocked in its responses to appends. If a quorum needs such a replica, commits stall. They resume when the fault
-// ends, so the check of recovery would not notice.
+// A replica is blocked while it may soon stop taking entries, because its disk is full, or because its state machine has a
+// snapshot to restore or a long log to replay. It reports that with the flag Blocked in its responses to appends. If a quorum
+// needs such a replica, writes stall. They resume when the fault ends, so no other check would notice.
 //
-// There are two rules:
+// There are three rules:
 //
-//	checkResponseSent   A replica whose disk is full, or that has a snapshot to restore, reports that it is blocked.
-//	checkChange         A leader that has a quorum of healthy voters appends no configuration in which every quorum
-//	                    includes a voter that it knows to be blocked. Nor does any leader, if that configuration
-//	                    promotes such a voter.
+//  1. A replica whose disk is full, or that has a snapshot to restore, reports that it is blocked (checkResponseSent).
+//  2. A leader that has a quorum of healthy voters appends no configuration in which every quorum includes a blocked voter
+//     (checkQuorumKept).
+//  3. A leader promotes a blocked learner only if a majority of the new voters are not blocked peers (checkBlockedPromotion).
 //
-// For example, replica 1 leads {1, 2, 3}, and 3 has reported a full disk. Voters 1 and 2 are a healthy quorum. The leader
+// For rule 2, let replica 1 lead {1, 2, 3}, of which 3 has reported a full disk. Voters 1 and 2 are a healthy quorum. The leader
 // must refuse to remove 2, because a majority of {1, 3} needs 3. It may remove 3. If 2 is blocked too, there is no healthy
-// quorum to lose, and the rule allows other changes, so that voters with full disks can be replaced.
+// quorum to lose and rule 2 does not apply, so that voters with full disks can be replaced.
 //
-// The leader may have more reasons to doubt a voter than the monitor can see. So a voter is in one of three classes, and
-// one that is doubtful counts in the leader's favor both times: not towards the old quorum, but towards the new one.
+// Rule 3 applies even then. A learner that replaces a dead voter may be promoted while it is still applying its log, and so is
+// blocked and serves no client. Let 4 replace the dead voter 3 in that way, and then let 2 die. {1, 2, 4} has no healthy quorum,
+// so rule 2 would let the blocked learner 5 replace 2. But of {1, 4, 5} only 1 could serve clients, so rule 3 makes 5 wait.
 //
-//	knownHealthy   The leader has no reason to doubt the voter.
-//	doubtful       Neither of the other two, such as a voter that is silent.
-//	knownBlocked   The leader must know that the voter is blocked.
+// Rules 2 and 3 judge the leader by what it knows, which the monitor sees only in part. So a member is in one of three classes:
+//
+//	class          meaning                                counts as healthy   counts as blocked
+//	knownHealthy   The leader has no reason to doubt it.  yes                 no
+//	knownBlocked   The leader must know it is blocked.    no                  yes
+//	neither        It is silent, for example.             no                  no
+//
+// Both values in the last row favor the leader, so a doubt never causes a false alarm.
 
 // blockedCheck checks those rules for one process.
 type blockedCheck struct {
@@ -47,8 +53,8 @@ type blockedCheck struct {
 	reportsTerm  core.Term
 }
 
-// blockedByStorage reports whether the host knows that its replica is blocked: the replica has been notified of a full disk,
-// or its state machine has a snapshot to restore. The core has further reasons, so false proves nothing.
+// blockedByStorage reports whether h's replica is blocked for one of the two reasons in rule 1. It may be blocked for others,
+// which the host cannot see.
 func blockedByStorage(h *host) bool {
 	if h.w.scenario.Host.PlainResponses {
 		return false // without core.Config.ExtendedResponses, no replica is ever blocked
@@ -60,9 +66,9 @@ func blockedByStorage(h *host) bool {
 	return h.diskFull || slices.ContainsFunc(h.work.tasks, restoresSnapshot)
 }
 
-// answersAppend reports whether m is the response to an append of the current term, which echoes that append's send time.
+// respondsToAppend reports whether m is the response to an append of the current term, which echoes that append's send time.
 // The responses to a TimeoutNow and to an earlier term's append echo no time, and never have the flag Blocked.
-func answersAppend(m *core.Message) bool { return m.AppendEntriesResponse.Sent != 0 }
+func respondsToAppend(m *core.Message) bool { return m.AppendEntriesResponse.Sent != 0 }
 
 // beforeAppend is called before the replica receives an append.
 func (b *blockedCheck) beforeAppend() { b.mustReport = blockedByStorage(b.host) }
@@ -71,16 +77,16 @@ func (b *blockedCheck) beforeAppend() { b.mustReport = blockedByStorage(b.host) 
 // be matched with the state in which it was made.
 func (b *blockedCheck) afterAppend() { b.mustReport = false }
 
-// checkResponseSent is called for each message that the replica sends.
+// checkResponseSent checks rule 1. It is called for each message that the replica sends.
 func (b *blockedCheck) checkResponseSent(m *core.Message) {
-	if b.mustReport && answersAppend(m) && !m.AppendEntriesResponse.Blocked {
+	if b.mustReport && respondsToAppend(m) && !m.AppendEntriesResponse.Blocked {
 		b.host.fail(check.PropertyTrueMessages, "its disk is full or it has a snapshot to restore, but it sends %v", m)
 	}
 }
 
 // noteReceived is called before the replica receives any message. It records what a peer reports about itself.
 func (b *blockedCheck) noteReceived(m *core.Message) {
-	if !answersAppend(m) || m.Term != b.host.replica.Core().SoftState().Term {
+	if !respondsToAppend(m) || m.Term != b.host.replica.Core().SoftState().Term {
 		return
 	}
 
@@ -99,24 +105,28 @@ func (b *blockedCheck) noteReceived(m *core.Message) {
 // checkChange is called when the replica, as the leader, has appended the configuration next after previous, which is not
 // joint.
 func (b *blockedCheck) checkChange(previous, next *core.Configuration) {
+	b.checkQuorumKept(previous, next)
+	b.checkBlockedPromotion(previous, next)
+}
+
+// checkQuorumKept checks rule 2.
+func (b *blockedCheck) checkQuorumKept(previous, next *core.Configuration) {
 	notKnownBlocked := func(id core.ReplicaID) bool { return !b.knownBlocked(id) }
 	if spec.Quorum(previous, b.knownHealthy) && !spec.Quorum(next, notKnownBlocked) {
 		b.host.fail(PropertyAbleQuorum,
 			"it changes to %s, whose quorum needs a replica that it knows to be blocked", votersText(next))
-		return
 	}
+}
 
-	// A leader with a full disk can still answer, so only peers count as blocked here.
-	promotesBlocked := false
-	blockedVoters := 0
-	for _, id := range next.Voters {
-		if id != b.host.id && b.knownBlocked(id) {
-			blockedVoters++
-			promotesBlocked = promotesBlocked || !spec.Votes(previous, id)
-		}
-	}
-	if promotesBlocked && 2*blockedVoters >= len(next.Voters) {
-		b.host.fail(PropertyAbleQuorum, "it promotes a blocked learner, although no majority of %s can answer", votersText(next))
+// checkBlockedPromotion checks rule 3.
+func (b *blockedCheck) checkBlockedPromotion(previous, next *core.Configuration) {
+	// The rule is about serving clients, and a leader serves reads even with a full disk. So only its peers count as blocked.
+	notBlockedPeer := func(id core.ReplicaID) bool { return id == b.host.id || !b.knownBlocked(id) }
+	promotedWhileBlocked := func(id core.ReplicaID) bool { return !spec.Votes(previous, id) && !notBlockedPeer(id) }
+
+	// If next is joint, its outgoing voters are those of previous. The leader has not chosen them, so they are not judged.
+	if slices.ContainsFunc(next.Voters, promotedWhileBlocked) && !spec.Majority(next.Voters, notBlockedPeer) {
+		b.host.fail(PropertyAbleQuorum, "it promotes a blocked learner, although no majority of %s can serve clients", votersText(next))
 	}
 }
 
@@ -126,7 +136,7 @@ func (b *blockedCheck) knownBlocked(id core.ReplicaID) bool {
 	if id == h.id {
 		return blockedByStorage(h)
 	}
-	if h.w.hosts[id-1].hasLostData() {
+	if h.w.hosts[id-1].hasDamagedDisk() {
 		return false // the leader may have ignored the report, as one from before the loss
 	}
 
@@ -147,20 +157,24 @@ func (b *blockedCheck) knownHealthy(id core.ReplicaID) bool {
 
 	p := h.peer(id)
 	responds := p.ID == id && uint64(p.QuietTicks) < h.electionTicksMin()
-	hasItsData := !p.Missing && !p.Lost
+	hasItsData := !p.Missing && !p.Lost    // the leader knows of no corrupt entries, and of no wiped disk
 	reportsTrouble := p.Blocked || p.Unfit // Unfit: it could not take over as the leader, as with a slow disk
 	return responds && hasItsData && !reportsTrouble
 }
 
-// mayExplainRefusal reports whether the second rule can be this leader's reason to refuse a change of the configuration c.
-// It is a necessary condition, for the check of refusals: some voter is not known to be healthy, and the change removes or
-// demotes a member that is not blocked. Dropping only blocked members never makes a quorum need more of them.
+// mayExplainRefusal reports whether rule 2 can be this leader's reason to refuse a requested change of the configuration c.
+// monitor_refusals.go uses it to check that each refusal has a reason. Rule 3 explains none: it only delays a promotion that the
+// leader has already accepted.
+//
+// Two things are necessary: some voter is not known to be healthy, and the change removes or demotes a member that is not
+// blocked. Dropping only blocked members never makes a quorum need more of them.
 func (b *blockedCheck) mayExplainRefusal(c *core.Configuration, change *core.Change) bool {
 	h := b.host
 	dropsUnblocked := func(op core.Operation) bool {
 		drops := op.Kind == confchange.Remove || op.Kind == confchange.Demote
-		blocked := h.peer(op.ID).Blocked || (op.ID == h.id && blockedByStorage(h))
-		return drops && !blocked
+		// This asks the leader's own record, because knownBlocked disregards reports from a damaged disk.
+		leaderSeesBlocked := h.peer(op.ID).Blocked || (op.ID == h.id && blockedByStorage(h))
+		return drops && !leaderSeesBlocked
 	}
 	notKnownHealthy := func(id core.ReplicaID) bool { return !b.knownHealthy(id) }
 

@@ -12,14 +12,20 @@ import (
 )
 
 // This file has what several checks ask of a host, and the way in which they report a violation. It holds no state.
+//
+// The checks share these terms:
+//
+//	step     The replica's handling of one input, such as a message.
+//	turn     All the replica's work for one simulated event: first the ticks that are due, and then any other steps.
+//	Strict   Scenario.Strict, which enables the checks of single steps and turns. Every randomly drawn scenario has it.
 
 // fail fails the run with a safety violation of p at this host. A run reports only its first violation.
 func (h *host) fail(p check.Property, format string, args ...any) {
 	h.w.failAt(Safety, h.index, p, fmt.Sprintf(format, args...))
 }
 
-// electionTicksMin returns the shortest minimum election timeout that a replica can have in this run. A scenario may
-// change the timeouts, but only between its initial ones and shorter ones.
+// electionTicksMin returns the shortest minimum election timeout that a replica can have in this run. If the scenario has a
+// Settings.ElectionTicks, the cluster alternates between that and the initial ElectionTicks, and it is never the longer one.
 func (h *host) electionTicksMin() uint64 {
 	return uint64(cmp.Or(h.w.scenario.Settings.ElectionTicks, h.w.scenario.ElectionTicks))
 }
@@ -27,9 +33,30 @@ func (h *host) electionTicksMin() uint64 {
 // diskIdle reports whether the replica knows all its writes to be durable.
 func (h *host) diskIdle() bool { return h.writes.reported == h.writes.submitted }
 
-// hasLostData reports whether the disk has ever lost durable data: it was wiped, rolled back or corrupted. A leader may
-// ignore a response from such a replica, because that may acknowledge entries that have been lost since.
-func (h *host) hasLostData() bool { return h.torn || h.lost }
+// hasDamagedDisk reports whether the disk has ever lost durable data: it was corrupted (torn), or it was wiped or rolled back
+// (lost). A leader may ignore a response from such a replica, because that may acknowledge entries that are gone.
+func (h *host) hasDamagedDisk() bool { return h.torn || h.lost }
+
+// latestSnapshotUnreadable reports whether the replica has failed to read its latest snapshot, and has not replaced it yet.
+func (h *host) latestSnapshotUnreadable() bool {
+	unreadableInARow, _ := h.replica.UnreadableSnapshots()
+	return unreadableInARow > 0
+}
+
+// mayLackSnapshot reports whether h may have no snapshot for a peer until it commits more. Either its latest one is unreadable,
+// and the next must be at a later entry. Or its state machine has started from its own disk at an entry, Ahead, that is not
+// known to be committed yet, and no snapshot may be taken before it is.
+func (h *host) mayLackSnapshot() bool {
+	if h.replica == nil {
+		return false
+	}
+	return h.latestSnapshotUnreadable() || h.replica.Core().Status().Commit < h.replica.Ahead()
+}
+
+// reportsFailedInstall reports whether a says that its sender had a whole snapshot, could not store it, and has dropped it. The
+// outcome of an installation responds to no chunk, so it echoes no send time, and a failed one acknowledges no entry. The
+// rejection of a chunk from an earlier term looks the same, but names no snapshot.
+func reportsFailedInstall(a *core.InstallSnapshotResponse) bool { return a.Sent == 0 && a.Match == 0 }
 
 // peer returns this leader's view of a peer. Its ID is zero if there is no such peer, or if the replica does not lead.
 func (h *host) peer(id core.ReplicaID) (found progress.Progress) {

@@ -175,7 +175,7 @@ func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 		queryBytes = 0
 	}
 	mon.noteRead(q)
-	before, waiting := mon.usage(), mon.readWaits.waiting()
+	before, waiting := mon.usage(), mon.readWaits.timed()
 	mon.refusal = refusal{tag: tag}
 	mon.read(tag, q)
 	if byLease {

@@ -101,15 +101,6 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 		since/1e9, since/1e6%1e3))
 }
 
-// mayLackSnapshot reports whether h may have no snapshot for a peer until it commits more.
-func (h *host) mayLackSnapshot() bool {
-	if h.replica == nil {
-		return false
-	}
-	unreadable, _ := h.replica.UnreadableSnapshots()
-	return unreadable > 0 || h.replica.Core().Status().Commit < h.replica.Ahead()
-}
-
 // noteStalledDisk records that h has reported its disk as stalled.
 func (cm *clusterMonitor) noteStalledDisk(h *host) {
 	if o := &cm.steady; o.settled && h.index == o.leader {

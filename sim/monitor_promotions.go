@@ -10,31 +10,36 @@ import (
 
 // This file checks that a leader does not promote a learner too early. That is one half of PropertyAbleQuorum, and
 // monitor_blocked.go has the other. A new voter that cannot store entries stalls commits, and one that has not applied its
-// log answers no client. Both conditions pass, so the check of recovery would not notice.
+// log serves no client. Both troubles are temporary, so no other check would notice.
 //
-// A promotion takes two configurations. The first, the plan, lists the promotion together with the voters that are to be
-// dropped for it. The leader appends the second, in which the learner votes, once that has caught up. It must then meet
-// two conditions:
+// A promotion takes two configurations. The first, the plan, lists the promotion together with any voters that are to be
+// dropped for it. The leader appends the second, in which the learner votes. By then, two conditions must hold:
 //
 //	storage         The learner has received an append that reaches the plan's index, at a time when its disk was not full
 //	                and it had no snapshot to restore.
-//	state machine   The learner has applied the log up to the plan's index. There are two exceptions:
-//	                - All voters that the plan drops are silent, and the quorum does not grow. Waiting would risk the quorum.
-//	                - The learner has stopped waiting for its state machine, as it must under a load that it cannot catch
-//	                  up with. It says so by responding with the flag Unfit, and without the flag Blocked.
+//	state machine   The learner has applied the log up to the plan's index.
 //
-// A learner that the leader knows to be blocked can be promoted only by the first exception. The new configuration must then
-// have a quorum of voters that are not known to be blocked, or a series of such promotions could leave none that can answer.
-// blockedCheck.checkChange judges that, because it knows the reports.
+// The condition on the state machine has two exceptions:
 //
-// These conditions are necessary, not sufficient: core/joining.go has the learner's states, and waits longer in some.
+//  1. The promotion only adds fault tolerance: the size of a majority does not grow, and the plan drops no voter that is alive.
+//     To wait would leave the cluster exposed to a failure that it could survive (onlyAddsTolerance).
+//  2. The learner has stopped waiting for its state machine, as it must under a load that it cannot catch up with (noteSent).
 //
-// For example, entry 100 plans that learner 4 replaces voter 3 of {1, 2, 3}. The learner stores all 100 entries on a disk
-// with free space, but has applied only 40. If 3 has been silent for an election timeout, the leader may promote 4 at once.
-// If 3 responds, the leader must wait until 4 has applied entry 100, or has stopped waiting.
+// For example, entry 100 plans the promotion of learner 4. That has stored all 100 entries on a disk with free space, but has
+// applied only 40, and has not stopped waiting.
+//
+//	voters      the plan drops       majority   4 may be promoted now
+//	{1, 2, 3}   3, which is dead     2, then 2  yes, by exception 1
+//	{1, 2}      no voter             2, then 2  yes, by exception 1
+//	{1, 2, 3}   3, which is alive    2, then 2  no: it would displace a voter that works
+//	{1, 2, 3}   no voter             2, then 3  no: a quorum would need it after one failure
+//
+// These conditions are necessary, not sufficient. monitor_blocked.go limits how many voters may lag at once, and the core waits
+// longer in some cases (core/joining.go).
 //
 // The evidence arises at the learner and is judged at the leader. So the monitor of each process records it in a
-// learnerRecord, which all monitors share.
+// learnerRecord, which all monitors share. It is never reset, because a deposed leader may still act on an earlier plan. That
+// leaves a gap: if a replica's promotion is planned twice in a run, evidence for the first plan also satisfies the second.
 
 // A learnerRecord is the evidence that one replica is ready for its promotion. It outlives the replica's processes, because
 // a leader may act on a response from before a restart.
@@ -47,22 +52,27 @@ type learnerRecord struct {
 	// stoppedWaiting is set once the replica has said that it no longer waits for its state machine; see noteSent.
 	stoppedWaiting bool
 
-	// firstPlanInCluster is the lowest index of a plan for this replica that any process has seen, or zero.
+	// firstPlanInCluster is the lowest index of a plan to promote this replica that any process has seen, or zero.
 	firstPlanInCluster core.Index
 }
 
 // promotionCheck collects the evidence about one process while that is a learner, and judges it while it is the leader.
 //
-// Later configurations repeat a plan until it is carried out, so a plan can have several indexes. Each condition uses the
-// lowest index that the replica which enforces it can have seen. The leader enforces the one on storage, so that uses
-// firstPlanSeenHere. The learner enforces the one on its state machine, and may have begun with a plan that this process has
-// never seen, so that uses learnerRecord.firstPlanInCluster.
+// Later configurations repeat a plan until it is carried out, so a plan can have several indexes. A lower index demands less.
+// To avoid false alarms, each condition uses the lowest that the replica which enforces it can have seen:
+//
+//	condition       enforced by   index
+//	storage         the leader    firstPlanSeenHere
+//	state machine   the learner   learnerRecord.firstPlanInCluster
+//
+// For example, entry 100 has the plan, and entry 120 repeats it. A leader that has started from a snapshot at 130 has seen only
+// 120, and must wait until the learner stores that. But the learner may have seen 100, and then waits only to apply 100.
 type promotionCheck struct {
 	host     *host
 	learners []learnerRecord // by replica ID - 1; shared by all monitors
 
-	// firstPlanSeenHere holds, by replica ID - 1, the lowest index of a plan for that replica that this process has seen,
-	// or zero.
+	// firstPlanSeenHere holds, by replica ID - 1, the lowest index of a plan to promote that replica that this process
+	// has seen, or zero.
 	firstPlanSeenHere [64]core.Index
 
 	// These are the replica's applied index and its tick at the latest append that found no plan for its own promotion.
@@ -110,8 +120,9 @@ func (pc *promotionCheck) afterAppend() {
 	own.applied = max(own.applied, pc.host.replica.Core().Status().Applied)
 }
 
-// noteSent is called for each message that the replica sends. It records whether that says, with good reason, that the
-// replica has stopped waiting for its state machine.
+// noteSent is called for each message that the replica sends, and records the evidence for exception 2. A response to an append
+// has two flags: Blocked asks the leader to delay the promotion, and Unfit says that the replica should not be made leader. So
+// a lagging learner that has stopped waiting says Unfit without Blocked.
 func (pc *promotionCheck) noteSent(m *core.Message) {
 	h, own := pc.host, &pc.learners[pc.host.index]
 	saysItStopped := m.AppendEntriesResponse.Unfit && !m.AppendEntriesResponse.Blocked
@@ -162,8 +173,8 @@ func (pc *promotionCheck) checkPromotion(id core.ReplicaID, plan *core.Configura
 		return
 	}
 
-	if pc.needNotWait(plan) || learner.stoppedWaiting {
-		return // the two exceptions, in which the learner votes while it is still applying its log
+	if pc.onlyAddsTolerance(plan) || learner.stoppedWaiting {
+		return // exceptions 1 and 2, in which the learner votes while it is still applying its log
 	}
 	if learner.applied < learner.firstPlanInCluster {
 		pc.host.fail(PropertyAbleQuorum, "it promotes replica %d, which has applied only %d of the %d entries up to that plan",
@@ -171,9 +182,9 @@ func (pc *promotionCheck) checkPromotion(id core.ReplicaID, plan *core.Configura
 	}
 }
 
-// needNotWait reports whether the plan keeps the quorum from growing, and this leader may take all voters that it drops for
-// dead. It may do so with a peer that has been silent for an election timeout or has lost its disk, but not with itself.
-func (pc *promotionCheck) needNotWait(plan *core.Configuration) bool {
+// onlyAddsTolerance reports whether exception 1 applies to the plan. A voter is alive if it is this leader, or a peer that has
+// responded within an election timeout and whose disk the leader does not know to be wiped or rolled back.
+func (pc *promotionCheck) onlyAddsTolerance(plan *core.Configuration) bool {
 	h := pc.host
 	alive := func(id core.ReplicaID) bool {
 		if id == h.id {
@@ -190,8 +201,8 @@ func (pc *promotionCheck) needNotWait(plan *core.Configuration) bool {
 			nextVoters++
 		}
 	}
-	quorumGrows := nextVoters/2 > len(plan.Voters)/2
-	return !quorumGrows && !slices.ContainsFunc(dropped, alive)
+	majorityGrows := nextVoters/2+1 > len(plan.Voters)/2+1
+	return !majorityGrows && !slices.ContainsFunc(dropped, alive)
 }
 
 // droppedVoters returns the voters whose removal or demotion c plans.

@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// This file checks PropertyReadsRefused. A read that a replica cannot answer must be refused in time, so that its client can
+// This file checks PropertyReadsRefused. A read that a replica cannot serve must be refused in time, so that its client can
 // try another replica. Clients have their own timeouts, so their history would not reveal a read that waits forever.
 //
 // A read passes through three stages (dissertation §6.4). T is the minimum election timeout.
@@ -18,9 +18,10 @@ import (
 //	querying      the state machine to run its query            none    nothing: the replica cannot take a query back
 //
 // 2 T is the longest election timeout, and the time after which the replica promises to refuse the read with RefusedTimeout.
-// The first bound is on each ReadIndex request: a read that arrives while one is in flight waits for that, and then for its
-// own. The second bound does not apply while the host declares the state machine fit. Neither is checked behind a user's
-// layer (see Options.Host), which may hold answers back.
+// The first bound is on each ReadIndex request, by which a follower asks for a read index. A read that arrives while one is in
+// flight waits for that, and then for its own. The second bound is not checked while the host declares that the state machine
+// makes progress. Neither is checked behind a layer, which is user code between the host and the replica (Options.Host),
+// because that may hold a refusal back.
 //
 // The monitor does not see which read is in which stage. It counts the reads of each stage, and keeps one timer for each
 // bound. The invariant is that a timer never starts before the wait that the replica is timing. When in doubt the monitor
@@ -37,15 +38,16 @@ const readTimeouts = 2
 type readWaitCheck struct {
 	host *host
 
-	// unanswered counts the reads of all three stages, and querying those of the last. The core reports the number of
+	// pending counts the reads of all three stages, and querying those of the last. The core reports the number of
 	// unconfirmed ones as Status.ReadsWaiting. The rest are confirmed.
-	unanswered int
-	querying   int
+	pending  int
+	querying int
 
 	leaderWait  leaderWait
 	machineWait machineWait
 
-	// checkDue is set if reads were waiting when the ticks that are being delivered became due.
+	// checkDue is set by beforeTicks if afterTicks has anything to check: a read is unconfirmed or confirmed, and there is
+	// no layer.
 	checkDue bool
 	// machineFit is the host's latest argument of replica.Replica.SetMachineFit.
 	machineFit bool
@@ -53,14 +55,23 @@ type readWaitCheck struct {
 	timedOutAt uint64
 }
 
-// leaderWait is the timer for a follower's unconfirmed reads. The follower times its oldest ReadIndex request, from when it
-// made that. So the timer restarts whenever the oldest request may have become a newer one.
+// leaderWait is the timer for a follower's unconfirmed reads. The follower times its oldest ReadIndex request in flight.
+// Normally it has only one. But its host may call OverlapReads, which sends another without waiting for the response.
+//
+// The invariant holds because the timer restarts whenever the oldest request may have become a newer one:
+//
+//	event                                       the oldest request         the timer   in
+//	a read arrives, and no other is timed       is about to be made        restarts    noteRead
+//	a new request is sent                       is that one                restarts    noteRequest
+//	a new request is sent by OverlapReads       stays the same             continues   duringOverlap
+//	a response settles reads after an overlap   may be a later one         restarts    noteResponse
+//	the term has changed                        may be new, and unsent     restarts    beforeTicks
+//	no read is unconfirmed                      does not exist             restarts    checkLeaderWait
 type leaderWait struct {
-	since   uint64
-	request core.ReadID // the latest request that was sent
-	term    core.Term   // the replica's term when ticks were last due
-	// overlapped is set once the process has overlapped reads. Until then it has at most one request in flight.
-	overlapped bool
+	since      uint64
+	request    core.ReadID // the latest request that was sent
+	term       core.Term   // the replica's term when beforeTicks last set checkDue
+	overlapped bool        // the host has called OverlapReads in this process
 }
 
 // machineWait is the timer for confirmed reads. They leave that stage in the order in which they have entered it. So if the
@@ -70,19 +81,19 @@ type machineWait struct {
 	since   uint64
 }
 
-// waiting returns the number of reads that are unconfirmed or confirmed.
-func (rc *readWaitCheck) waiting() int { return rc.unanswered - rc.querying }
+// timed returns the number of reads in the two stages that have a bound: unconfirmed and confirmed.
+func (rc *readWaitCheck) timed() int { return rc.pending - rc.querying }
 
 // hasConfirmed reports whether some read is certain to be in the confirmed stage. A leader's ReadsWaiting also counts the
 // requests of its followers, so the result can be false although there is one.
-func (rc *readWaitCheck) hasConfirmed(s *core.Status) bool { return rc.waiting() > s.ReadsWaiting }
+func (rc *readWaitCheck) hasConfirmed(s *core.Status) bool { return rc.timed() > s.ReadsWaiting }
 
 // noteRead is called before the replica receives a read.
 func (rc *readWaitCheck) noteRead() {
-	if rc.waiting() == 0 {
+	if rc.timed() == 0 {
 		rc.leaderWait.since = rc.host.clock.Delivered
 	}
-	rc.unanswered++
+	rc.pending++
 }
 
 // noteRequest is called when a follower sends a ReadIndex request. A retransmission does not restart the timer.
@@ -102,7 +113,9 @@ func (rc *readWaitCheck) duringOverlap(overlap func()) {
 	rc.leaderWait.overlapped = true
 }
 
-// noteResponse is called when the replica has handled a ReadIndexResponse, before which it had unconfirmedBefore such reads.
+// noteResponse is called when the replica has handled a ReadIndexResponse, before which it had unconfirmedBefore
+// unconfirmed reads.
+//
 // With overlap, a response can settle the oldest request and leave a later one in flight, so that no new request shows it.
 func (rc *readWaitCheck) noteResponse(unconfirmedBefore int) {
 	if rc.leaderWait.overlapped && rc.host.replica.Core().Status().ReadsWaiting < unconfirmedBefore {
@@ -119,9 +132,13 @@ func (rc *readWaitCheck) noteTask(t *replica.Task) {
 	}
 }
 
-// noteAnswer is called when the replica answers or refuses a read.
+// noteAnswer is called when the replica ends a read, with its result or with a refusal.
+//
+// Only a querying read gets a result. A confirmed read can be refused only with RefusedTimeout, and a querying one not at all.
+// So any other refusal is of a new or unconfirmed read, and does not affect machineWait. The exception is a replica that halts:
+// it refuses reads of every stage, but is not checked any more.
 func (rc *readWaitCheck) noteAnswer(a *replica.Answer) {
-	rc.unanswered--
+	rc.pending--
 	if a.Kind != replica.AnswerRefused {
 		rc.querying--
 	} else if a.Reason == core.RefusedTimeout {
@@ -139,7 +156,7 @@ func (rc *readWaitCheck) toggleMachineFit() bool {
 // up to date with what has happened before those ticks.
 func (rc *readWaitCheck) beforeTicks(n uint64) {
 	h := rc.host
-	rc.checkDue = rc.waiting() > 0 && h.layer == nil
+	rc.checkDue = rc.timed() > 0 && h.layer == nil
 	if !rc.checkDue {
 		return
 	}
@@ -174,13 +191,16 @@ func (rc *readWaitCheck) checkMachineWait(status *core.Status) {
 	if !rc.machineWait.running || !rc.hasConfirmed(status) {
 		return
 	}
-	waited, timeout := h.clock.Delivered-rc.machineWait.since, uint64(h.configured.own.election)
+
+	// This wait involves no other replica, so the replica uses its own timeout even while the cluster changes its timeouts.
+	timeout := uint64(h.configured.own.election)
+	waited := h.clock.Delivered - rc.machineWait.since
 	if waited < readTimeouts*timeout {
 		return
 	}
 
 	if rc.machineFit {
-		// The host has said that the state machine makes progress, so no other replica would answer sooner.
+		// The host has said that the state machine makes progress, so no other replica would serve the read sooner.
 		h.w.excuse(exempt.ReadBehindFitMachine)
 		return
 	}
@@ -210,19 +230,30 @@ func (rc *readWaitCheck) checkLeaderWait(status *core.Status) {
 func (rc *readWaitCheck) mayTimeOut() bool {
 	h, now := rc.host, rc.host.clock.Delivered
 	if h.layer != nil {
-		h.w.excuse(exempt.Layered) // the layer may be holding the answer to the read that has waited
+		h.w.excuse(exempt.Layered) // the layer may be holding the refusal of the read that has waited
 		return true
 	}
 	if rc.timedOutAt == now {
-		return true // a follower refuses its younger reads together with the oldest, which has already been answered
+		return true // a follower refuses its younger reads together with the oldest, which is no longer pending
 	}
 
 	timeout := uint64(min(h.configured.own.election, h.configured.agreed.election))
+	if rc.hasReadAsOldAs(readTimeouts * timeout) {
+		rc.timedOutAt = now
+		return true
+	}
+	return false
+}
+
+// hasReadAsOldAs reports whether a pending read has arrived at this host at least the given number of ticks ago. It searches
+// the simulator's table of all clients' operations.
+func (rc *readWaitCheck) hasReadAsOldAs(ticks uint64) bool {
+	h := rc.host
 	for i := range h.w.requests.slots {
-		q := &h.w.requests.slots[i]
-		unansweredHere := q.out && q.read && int(q.host) == h.index
-		if unansweredHere && now-q.ticks >= readTimeouts*timeout {
-			rc.timedOutAt = now
+		op := &h.w.requests.slots[i]
+		pendingHere := op.out && int(op.host) == h.index // out: a replica has it, and has not ended it
+		arrivedAt := op.ticks
+		if op.read && pendingHere && h.clock.Delivered-arrivedAt >= ticks {
 			return true
 		}
 	}

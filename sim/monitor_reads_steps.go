@@ -2,18 +2,21 @@ package sim
 
 import "github.com/seaworthy-raft/seaworthy/core"
 
-// This file checks two steps that a replica must take at once for its unconfirmed reads, those that have no read index yet
-// (dissertation §6.4). If it omits one, a retransmission or the next round hides that, and reads are merely slower. Both
-// belong to PropertyPromises.
+// This file checks two things that a replica must do in a single step for its unconfirmed reads, those that have no read index
+// yet (dissertation §6.4). A leader confirms reads with a round of heartbeats, and a follower with a ReadIndex request to the
+// leader. Reads that arrive meanwhile wait for the next round or request, unless the host calls OverlapReads to begin that now.
 //
 //	checkResponse   The response to a follower's latest ReadIndex request confirms or refuses at least one read.
 //	checkOverlap    After OverlapReads, no read waits for a round or a request to begin, and none has been answered.
+//
+// If a replica omits either, a retransmission or the next round hides that, and reads are merely slower. Both rules belong to
+// PropertyPromises.
 //
 // For example, a follower has sent request 7 for one read, and two more reads have arrived since. The response to request 7
 // must leave at most two reads unconfirmed. If the host calls OverlapReads before that, the follower must send request 8 for
 // those two, and all three stay unconfirmed.
 
-// readStepCheck checks those steps for one process.
+// readStepCheck checks those rules for one process.
 type readStepCheck struct {
 	host *host
 
@@ -49,7 +52,9 @@ func (sc *readStepCheck) mustSettle(m *core.Message, s *core.Status) bool {
 		return false // a user's layer may have kept a later request from the monitor
 	}
 	if sc.overlapped && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
-		return false // this refusal leaves earlier requests in flight, so reads still wait when a duplicate of it arrives
+		// The leader has too many reads to accept this request, but still serves the earlier ones. Their reads stay unconfirmed,
+		// so a duplicate of this response finds reads waiting, and rightly settles none.
+		return false
 	}
 
 	answersLatest := m.ReadIndexResponse.ID == sc.lastSent && sc.latestInTerm == s.Term
@@ -74,6 +79,6 @@ func (sc *readStepCheck) checkOverlap(gaveResults bool) {
 	readsLeftOut := h.replica.Core().CanOverlapReads()
 	answeredEarly := gaveResults && h.layer == nil // a user's layer may pass on earlier results at any time
 	if readsLeftOut || answeredEarly {
-		h.fail(PropertyPromises, "it was told to overlap reads, and must begin a round for all that wait and answer none")
+		h.fail(PropertyPromises, "after OverlapReads it must begin a round or request for all waiting reads, and answer none")
 	}
 }

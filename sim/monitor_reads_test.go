@@ -21,13 +21,13 @@ func TestReadsAreRefusedInTime(t *testing.T) {
 		w.network.Partition(links)
 		w.operator().send(plan.OpBarrier, h.index, core.Change{}, 0)
 		w.runUntil(w.now + 2*w.scenario.TickNanos)
-		if h.checks().readWaits.unanswered != 1 {
-			t.Fatalf("%d reads wait", h.checks().readWaits.unanswered)
+		if h.checks().readWaits.pending != 1 {
+			t.Fatalf("%d reads wait", h.checks().readWaits.pending)
 		}
 		h.checks().readWaits.leaderWait.since -= earlier
 		w.runUntil(w.now + 3*electionNanos(w.scenario))
-		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || (!late && h.checks().readWaits.unanswered != 0) {
-			t.Errorf("asked %d ticks earlier: %d reads wait, and %+v", earlier, h.checks().readWaits.unanswered, w.failure)
+		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || (!late && h.checks().readWaits.pending != 0) {
+			t.Errorf("asked %d ticks earlier: %d reads wait, and %+v", earlier, h.checks().readWaits.pending, w.failure)
 		}
 	}
 }

@@ -15,11 +15,18 @@ import (
 //  2. Its host has asked it to resign.
 //  3. It is no longer a voter.
 //  4. No quorum has responded to its appends within T (CheckQuorum, dissertation §6.2).
-//  5. It is stuck, and the other voters might form a quorum without it.
+//  5. It is stuck, which means unable to commit, and the other voters might form a quorum without it.
 //
-// The last cause exists because a voter whose disk hangs still answers heartbeats. A leader that needs that voter passes
-// CheckQuorum but commits nothing, and its healthy followers reject all other candidates. A leader counts as stuck if its
-// commit index has not moved for 10 T, or if a peer has reported in this very tick that it could not store a snapshot.
+// The last cause exists because a voter that stores nothing may still answer heartbeats. A leader that needs that voter passes
+// CheckQuorum but commits nothing, and its healthy followers reject all other candidates. That happens in two ways. For each,
+// the monitor checks only a part of the leader's condition (core/stuck.go), so an idle leader may count as stuck too:
+//
+//	the voter                  the leader is stuck if                    the monitor requires that
+//	has a disk that hangs      an entry has waited for 10 T, and the     the commit index has not moved for 10 T
+//	                           voters that lack it have stored nothing
+//	needs a snapshot, and      an entry is 10 T old and uncommitted      a peer has reported such a failure in this tick
+//	fails to store it          when the voter reports the failure
+//
 // mightServeAnotherLeader says which voters count towards the quorum of the others.
 //
 // For example, replica 1 leads five voters, and has committed entry 50. Voter 2 has stored entry 51. Voter 3 responds, but its
@@ -54,8 +61,7 @@ type peerResponses struct {
 func (sc *stepDownCheck) afterMessage(m *core.Message, before *core.SoftState) {
 	switch m.Kind {
 	case core.KindInstallSnapshotResponse:
-		// The outcome of an installation answers no chunk, so it echoes no send time. A failed one acknowledges no entry.
-		if a := &m.InstallSnapshotResponse; a.Sent == 0 && a.Match == 0 {
+		if reportsFailedInstall(&m.InstallSnapshotResponse) {
 			sc.snapshotFailure = tickAt(sc.host.clock.Delivered)
 		}
 
@@ -73,8 +79,8 @@ func (sc *stepDownCheck) noteAppendResponse(m *core.Message) {
 		peer.acknowledged = max(peer.acknowledged, a.Match)
 	}
 
-	if h.w.hosts[m.From-1].hasLostData() {
-		// The response may be from before the loss, so the leader need not count it as contact.
+	if h.w.hosts[m.From-1].hasDamagedDisk() {
+		// The response may be from before the damage, so the leader need not count it as contact.
 		h.w.excuse(exempt.ResponseFromDamagedDisk)
 		return
 	}
@@ -110,7 +116,7 @@ func (sc *stepDownCheck) checkCause(s *core.SoftState) {
 	if !spec.Quorum(&c, sc.inContact) {
 		return // cause 4
 	}
-	if sc.stuck() && spec.Quorum(&c, sc.mightServeAnotherLeader) {
+	if sc.mayBeStuck() && spec.Quorum(&c, sc.mightServeAnotherLeader) {
 		// Cause 5. The monitor does not know whether another leader would really do better.
 		h.w.excuse(exempt.StuckLeader)
 		return
@@ -121,7 +127,8 @@ func (sc *stepDownCheck) checkCause(s *core.SoftState) {
 }
 
 // inContact reports whether the leader must count a voter for CheckQuorum: it is the leader itself, or has responded less than
-// T ago. A voter whose disk has since been wiped or rolled back counts for no quorum.
+// T ago. latest omits responses that arrive after a disk was damaged. An earlier response still counts if the disk was only
+// corrupted, but not if it was wiped or rolled back, because such a voter counts for no quorum.
 func (sc *stepDownCheck) inContact(id core.ReplicaID) bool {
 	h := sc.host
 	if id == h.id {
@@ -130,15 +137,16 @@ func (sc *stepDownCheck) inContact(id core.ReplicaID) bool {
 
 	latest := sc.peers[id-1].latest
 	respondedRecently := latest.set && h.clock.Delivered-latest.tick < h.electionTicksMin()
-	return respondedRecently && !h.w.hosts[id-1].lost
+	wipedOrRolledBack := h.w.hosts[id-1].lost
+	return respondedRecently && !wipedOrRolledBack
 }
 
-// stuck reports whether the leader may consider itself stuck. A failed snapshot counts at once, because the leader measures
-// that case by the age of its uncommitted entry, which the monitor does not follow.
-func (sc *stepDownCheck) stuck() bool {
+// mayBeStuck reports whether one of the monitor's two requirements in the table at the top of this file holds.
+func (sc *stepDownCheck) mayBeStuck() bool {
 	now := sc.host.clock.Delivered
 	noRecentCommit := now-sc.commitSince >= stuckTimeouts*sc.host.electionTicksMin()
-	return noRecentCommit || sc.snapshotFailure == tickAt(now)
+	snapshotJustFailed := sc.snapshotFailure == tickAt(now)
+	return noRecentCommit || snapshotJustFailed
 }
 
 // mightServeAnotherLeader reports whether a stuck leader may count a voter towards a quorum that would work without it.
@@ -152,8 +160,8 @@ func (sc *stepDownCheck) mightServeAnotherLeader(id core.ReplicaID) bool {
 	case acknowledged > sc.commit:
 		return true // it has stored an entry that is not committed, so its disk is not what holds up the commit
 	case acknowledged < sc.commit:
-		// It lags. That is a reason for another leader only if this one may be unable to send it a snapshot: its latest one
-		// is unreadable, or it cannot take one before it has committed more.
+		// It lacks committed entries. If this leader can send it what it lacks, it would catch up no sooner under another, so it
+		// does not count. It counts if this leader may have no snapshot for it, because another leader may have one.
 		return sc.host.mayLackSnapshot()
 	default:
 		return false // it responds but stores nothing new, and would hold up any other leader too

@@ -8,9 +8,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
-// This file checks when a leader begins and ends its snapshot transfers, which the core calls streams
-// (PropertySnapshotProgress). monitor_streams_chunks.go checks the sender in between, and monitor_streams_incoming.go the
-// receiver. All three apply in a Strict scenario, with or without faults.
+// This file checks when a leader begins and ends its snapshot transfers (PropertySnapshotProgress). Here a transfer is always
+// that of a snapshot, and the leader's record of one is Progress.Stream. monitor_streams_chunks.go checks the sender in between,
+// and monitor_streams_incoming.go the receiver. All three apply if Scenario.Strict is set, as it is in every drawn scenario.
 //
 // The snapshots of a simulation are small, so a transfer that begins late or starts over still completes, and no other check
 // would notice. A real snapshot that starts over whenever the leader takes a newer one may never arrive.
@@ -35,15 +35,14 @@ import (
 type snapshotTransferCheck struct {
 	host *host
 
-	// unreadableUpTo is the index of the latest snapshot of which a chunk could not be read, or zero.
+	// unreadableUpTo is the highest index of a snapshot of which a chunk could not be read, or zero. It is never cleared, so it
+	// still explains the end of a transfer when the replica has already replaced that snapshot.
 	unreadableUpTo core.Index
 
 	// The other fields describe the leadership of term; see enterTerm.
 	term     core.Term
 	peers    []peerTransfer // by replica ID - 1
 	previous leaderTurn
-	// sentOlderSnapshot is the latest tick at which a turn has ended with a transfer of a snapshot older than the latest.
-	sentOlderSnapshot optionalTick
 }
 
 // leaderTurn is the leader's state at the end of a turn.
@@ -51,6 +50,10 @@ type leaderTurn struct {
 	tick        uint64
 	snapshot    core.Index // the index of its latest snapshot
 	firstStored core.Index // the first entry that it can send; a peer that needs an earlier one needs a snapshot
+
+	// mayKeepOlder is set if the leader may still keep a snapshot older than its latest. It does while a peer receives that, and
+	// may take until its next tick to release it afterwards.
+	mayKeepOlder bool
 }
 
 // snapshotUseless reports whether the leader cannot send the entries that follow its latest snapshot, as after a failed read.
@@ -67,60 +70,65 @@ type peerTransfer struct {
 
 	// neededSince is the tick since which the peer has been entitled to a transfer, without having one.
 	neededSince optionalTick
-	// pastFirstChunk is the snapshot of the latest chunk that the peer was sent, or zero if that chunk was at offset zero.
-	pastFirstChunk core.EntryID
+	// The latest chunk that the peer was sent is of chunkSnapshot, and begins at chunkOffset.
+	chunkSnapshot core.EntryID
+	chunkOffset   uint64
+}
+
+// pastFirstChunk reports whether the latest chunk was of the snapshot that was being sent, and not its first.
+func (t *peerTransfer) pastFirstChunk() bool {
+	return t.chunkSnapshot == t.snapshot && t.chunkOffset > 0
 }
 
 // silentTimeoutsMax is after how many election timeouts without a response a leader gives up a transfer.
 const silentTimeoutsMax = 2
 
 // enterTerm forgets the previous leadership, if term is another one.
-func (tc *snapshotTransferCheck) enterTerm(term core.Term) {
-	if tc.term == term {
+func (st *snapshotTransferCheck) enterTerm(term core.Term) {
+	if st.term == term {
 		return
 	}
-	tc.term = term
-	tc.peers = make([]peerTransfer, len(tc.host.w.hosts))
-	tc.previous = leaderTurn{tick: tc.host.clock.Delivered}
-	tc.sentOlderSnapshot = optionalTick{}
+	st.term = term
+	st.peers = make([]peerTransfer, len(st.host.w.hosts))
+	st.previous = leaderTurn{tick: st.host.clock.Delivered}
 }
 
 // wasInProgress reports whether the leader of term had a transfer to the peer at the end of its previous turn.
-func (tc *snapshotTransferCheck) wasInProgress(term core.Term, peer core.ReplicaID) bool {
-	return tc.term == term && tc.peers[peer-1].inProgress
+func (st *snapshotTransferCheck) wasInProgress(term core.Term, peer core.ReplicaID) bool {
+	return st.term == term && st.peers[peer-1].inProgress
 }
 
 // noteUnreadable records that a chunk of the snapshot up to index could not be read.
-func (tc *snapshotTransferCheck) noteUnreadable(index core.Index) {
-	tc.unreadableUpTo = max(tc.unreadableUpTo, index)
+func (st *snapshotTransferCheck) noteUnreadable(index core.Index) {
+	st.unreadableUpTo = max(st.unreadableUpTo, index)
 }
 
-// mayBeUnreadable reports whether a read has failed in the snapshot up to index, or in a later one.
-func (tc *snapshotTransferCheck) mayBeUnreadable(index core.Index) bool {
-	return tc.unreadableUpTo != 0 && index <= tc.unreadableUpTo
+// mayBeUnreadable reports whether a read may have failed in the snapshot up to index. The monitor remembers only the highest such
+// index, so it cannot rule that out for any earlier snapshot.
+func (st *snapshotTransferCheck) mayBeUnreadable(index core.Index) bool {
+	return st.unreadableUpTo != 0 && index <= st.unreadableUpTo
 }
 
 // noteChunkSent is called when the leader sends the chunk m. backToNormal is true once all faults and their effects are over.
-func (tc *snapshotTransferCheck) noteChunkSent(m *core.Message, backToNormal bool) {
-	tc.enterTerm(m.Term)
-	transfer := &tc.peers[m.To-1]
+func (st *snapshotTransferCheck) noteChunkSent(m *core.Message, backToNormal bool) {
+	st.enterTerm(m.Term)
+	transfer := &st.peers[m.To-1]
 	if backToNormal && !transfer.inProgress {
-		tc.checkSnapshotNeeded(&tc.host.w.hosts[m.To-1])
+		st.checkSnapshotNeeded(&st.host.w.hosts[m.To-1])
 	}
 
-	if chunk := m.InstallSnapshot; chunk.Offset > 0 {
-		transfer.pastFirstChunk = chunk.Snapshot.EntryID
-	} else {
-		transfer.pastFirstChunk = core.EntryID{}
-	}
+	transfer.chunkSnapshot = m.InstallSnapshot.Snapshot.EntryID
+	transfer.chunkOffset = m.InstallSnapshot.Offset
 }
 
 // checkSnapshotNeeded is called when a transfer begins after the faults. No message is lost then, so the leader knows where the
 // peer's log ends.
-func (tc *snapshotTransferCheck) checkSnapshotNeeded(peer *host) {
-	h := tc.host
-	if peer.replica == nil || peer.lost {
-		// The peer is down, or its disk was wiped or rolled back. Its log may not end where the leader has last seen it end.
+func (st *snapshotTransferCheck) checkSnapshotNeeded(peer *host) {
+	h := st.host
+	down := peer.replica == nil
+	wipedOrRolledBack := peer.lost
+	if down || wipedOrRolledBack {
+		// The peer's log may not end where the leader has last seen it end.
 		h.w.excuse(exempt.SnapshotForAbsentPeer)
 		return
 	}
@@ -134,51 +142,51 @@ func (tc *snapshotTransferCheck) checkSnapshotNeeded(peer *host) {
 }
 
 // afterTurn is called at the end of each turn of the leader of term.
-func (tc *snapshotTransferCheck) afterTurn(term core.Term) {
-	tc.enterTerm(term)
-	raft := tc.host.replica.Core()
+func (st *snapshotTransferCheck) afterTurn(term core.Term) {
+	st.enterTerm(term)
+	raft := st.host.replica.Core()
 	var status core.Status
 	raft.ReadStatus(&status)
-	tc.checkReplacementBegun(&status)
+	st.checkReplacementBegun(&status)
 
-	turn := leaderTurn{tick: tc.host.clock.Delivered, snapshot: status.Snapshot.Index, firstStored: raft.FirstStored()}
-	sendsOlderSnapshot := false
+	turn := leaderTurn{tick: st.host.clock.Delivered, snapshot: status.Snapshot.Index, firstStored: raft.FirstStored()}
+	if turn.tick == st.previous.tick {
+		turn.mayKeepOlder = st.previous.mayKeepOlder // no tick has made the leader release it
+	}
+
 	raft.Peers(func(p *progress.Progress) {
-		transfer, inProgress := &tc.peers[p.ID-1], p.State == progress.Snapshot
+		transfer, inProgress := &st.peers[p.ID-1], p.State == progress.Snapshot
 		if transfer.inProgress && (!inProgress || p.Stream.ID != transfer.snapshot) {
-			tc.checkEndHasCause(p, &turn)
+			st.checkEndHasCause(p, &turn)
 		}
-		tc.checkSilentPeerFreed(p)
-		tc.checkBeginsInTime(p, &turn)
+		st.checkSilentPeerFreed(p)
+		st.checkBeginsInTime(p, &turn)
 
 		transfer.inProgress = inProgress
 		transfer.snapshot = p.Stream.ID
 		transfer.boot = p.Boot
 		transfer.silentTicks = uint64(p.QuietTicks)
 		if inProgress && p.Stream.ID.Index < turn.snapshot {
-			sendsOlderSnapshot = true
+			turn.mayKeepOlder = true
 		}
 	})
 
-	tc.previous = turn
-	if sendsOlderSnapshot {
-		tc.sentOlderSnapshot = tickAt(turn.tick)
-	}
+	st.previous = turn
 }
 
 // longestSilence returns for how many ticks a peer had been silent when this turn began. A turn delivers its ticks first, so
 // the leader may have acted on that silence even if a response has ended it later in the turn.
-func (tc *snapshotTransferCheck) longestSilence(peer core.ReplicaID, turn *leaderTurn) uint64 {
-	return tc.peers[peer-1].silentTicks + (turn.tick - tc.previous.tick)
+func (st *snapshotTransferCheck) longestSilence(peer core.ReplicaID, turn *leaderTurn) uint64 {
+	return st.peers[peer-1].silentTicks + (turn.tick - st.previous.tick)
 }
 
 // checkBeginsInTime checks that the peer p has not been entitled to a transfer for more than H without having one.
-func (tc *snapshotTransferCheck) checkBeginsInTime(p *progress.Progress, turn *leaderTurn) {
-	h, transfer := tc.host, &tc.peers[p.ID-1]
+func (st *snapshotTransferCheck) checkBeginsInTime(p *progress.Progress, turn *leaderTurn) {
+	h, transfer := st.host, &st.peers[p.ID-1]
 
 	needsSnapshot := p.ID != h.id && p.Next < turn.firstStored
-	// A leader sends no snapshot to a peer that has been silent for T, or whose disk it knows to be lost.
-	mayGetOne := tc.longestSilence(p.ID, turn) < h.electionTicksMin() && !p.Lost && !turn.snapshotUseless()
+	// A leader sends no snapshot to a peer that has been silent for T, or that it has marked as Lost, with a wiped disk.
+	mayGetOne := st.longestSilence(p.ID, turn) < h.electionTicksMin() && !p.Lost && !turn.snapshotUseless()
 	if !needsSnapshot || !mayGetOne || p.State == progress.Snapshot {
 		transfer.neededSince = optionalTick{}
 		return
@@ -195,34 +203,34 @@ func (tc *snapshotTransferCheck) checkBeginsInTime(p *progress.Progress, turn *l
 
 // checkEndHasCause is called when the transfer that the peer p had after the previous turn has ended, or has been replaced by
 // that of another snapshot.
-func (tc *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *leaderTurn) {
-	h, ended := tc.host, &tc.peers[p.ID-1]
+func (st *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *leaderTurn) {
+	h, ended := st.host, &st.peers[p.ID-1]
 	replaced := p.State == progress.Snapshot
 
 	switch {
 	case p.Match >= ended.snapshot.Index:
 		// The peer has all that the snapshot covers.
 
-	case p.Match >= min(turn.firstStored, tc.previous.firstStored)-1:
+	case p.Match >= min(turn.firstStored, st.previous.firstStored)-1:
 		// The peer can continue with entries. The previous turn's value counts too, because the read of those entries may have
 		// failed later in this turn.
 
 	case p.Lost || p.Boot != ended.boot:
-		// The peer has lost its disk or has restarted, so the chunks that it had are gone.
+		// The leader has learned that the peer's disk was wiped or that it has restarted, so the chunks that it had are gone.
 
-	case tc.longestSilence(p.ID, turn) >= silentTimeoutsMax*h.electionTicksMin():
+	case st.longestSilence(p.ID, turn) >= silentTimeoutsMax*h.electionTicksMin():
 		// The peer may be dead.
 
 	case turn.snapshotUseless():
 		// The peer must wait for the next snapshot.
 
-	case replaced && tc.displacedByNewSnapshot(ended.snapshot.Index, turn):
+	case replaced && st.displacedByNewSnapshot(ended.snapshot.Index, turn):
 		// The leader has had to release the snapshot.
 
-	case tc.mayBeUnreadable(ended.snapshot.Index):
+	case st.mayBeUnreadable(ended.snapshot.Index):
 		h.w.excuse(exempt.SnapshotUnreadable)
 
-	case replaced && h.machineDisk != nil && ended.pastFirstChunk != ended.snapshot:
+	case replaced && h.machineDisk != nil && !ended.pastFirstChunk():
 		// A state machine with its own disk takes markers, which are snapshots without data. The transfer of a marker only waits
 		// for a snapshot with data to replace it. The monitor cannot tell that from one that is still at its first chunk.
 		h.w.excuse(exempt.MarkerReplaced)
@@ -236,31 +244,30 @@ func (tc *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *le
 // displacedByNewSnapshot reports whether the leader has had to release the snapshot up to index in this turn. It keeps at most
 // two: the latest, and an older one that a peer is receiving. If one peer receives snapshot 80 and another snapshot 90 when the
 // leader takes snapshot 100, then 80 stays, and the second peer starts over with 100.
-func (tc *snapshotTransferCheck) displacedByNewSnapshot(index core.Index, turn *leaderTurn) bool {
-	wasLatest := index == tc.previous.snapshot
-	tookNewer := turn.snapshot > tc.previous.snapshot
-	// A leader may release the older snapshot as late as the tick after its transfer, so the whole previous tick counts.
-	keptOlder := tc.sentOlderSnapshot == tickAt(tc.previous.tick)
-	return wasLatest && tookNewer && keptOlder
+func (st *snapshotTransferCheck) displacedByNewSnapshot(index core.Index, turn *leaderTurn) bool {
+	wasLatest := index == st.previous.snapshot
+	tookNewer := turn.snapshot > st.previous.snapshot
+	return wasLatest && tookNewer && st.previous.mayKeepOlder
 }
 
 // checkSilentPeerFreed checks that the peer p has no transfer if it has been silent for 2 T.
-func (tc *snapshotTransferCheck) checkSilentPeerFreed(p *progress.Progress) {
-	silentTicksMax := silentTimeoutsMax * uint64(tc.host.w.scenario.ElectionTicks)
+func (st *snapshotTransferCheck) checkSilentPeerFreed(p *progress.Progress) {
+	silentTicksMax := silentTimeoutsMax * uint64(st.host.w.scenario.ElectionTicks)
 	if p.State == progress.Snapshot && uint64(p.QuietTicks) >= silentTicksMax {
-		tc.host.fail(PropertySnapshotProgress,
+		st.host.fail(PropertySnapshotProgress,
 			"it still keeps a snapshot and the log after it for replica %d, which has been silent for %d ticks",
 			p.ID, p.QuietTicks)
 	}
 }
 
 // checkReplacementBegun checks that the log of a leader extends beyond its latest snapshot, if that is unreadable. Storage
-// accepts only a later snapshot in its place, so an idle leader must append a no-op. It need not while it transfers leadership.
-func (tc *snapshotTransferCheck) checkReplacementBegun(status *core.Status) {
-	unreadable, _ := tc.host.replica.UnreadableSnapshots()
-	transfersLeadership := status.Successor != 0
-	if unreadable > 0 && status.Last == status.Snapshot && !transfersLeadership {
-		tc.host.fail(PropertySnapshotProgress,
+// accepts only a later snapshot in its place, so an idle leader must append a no-op. It need not while it hands its leadership
+// to a successor, because it appends nothing then.
+func (st *snapshotTransferCheck) checkReplacementBegun(status *core.Status) {
+	logEndsAtSnapshot := status.Last == status.Snapshot
+	hasSuccessor := status.Successor != 0
+	if st.host.latestSnapshotUnreadable() && logEndsAtSnapshot && !hasSuccessor {
+		st.host.fail(PropertySnapshotProgress,
 			"it cannot read its snapshot up to %v, and appends no entry for the next", status.Snapshot)
 	}
 }

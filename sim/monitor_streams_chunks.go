@@ -10,30 +10,40 @@ import (
 // monitor_streams.go checks when a transfer begins and ends.
 //
 // The leader sends a snapshot in chunks, either one at a time or a window of several. The peer accepts them only in order. Its
-// response to each says how many bytes it holds (Received), and echoes the tick at which that chunk was sent (Sent). The
-// leader keeps the acknowledged number in Stream.Offset. After the first chunk, it sends others only when the peer responds,
-// to a chunk or to a heartbeat. So each response is a moment at which it must act:
+// response to each says how many bytes it holds (Received), and echoes the tick at which that chunk was sent (Sent). If a
+// response is overdue, the leader rewinds: it sends only the chunk at the first unacknowledged byte. Once all bytes are
+// acknowledged, that chunk is empty, and only asks whether the peer has installed the snapshot.
+//
+// After the first chunk, the leader sends others only when the peer responds, to a chunk or to a heartbeat. So it must act at
+// once, while it handles that response:
 //
 //	the response shows that          the leader must                               checked by
 //	the peer is alive                count it, as it would that to a heartbeat     checkCounted
 //	no snapshot is needed any more   end the transfer, and send entries            checkEntriesResume
 //	the peer holds more bytes        have the next bytes in flight                 checkAdvances
-//	the peer has lost bytes          send the first chunk that the peer lacks      checkGoesBack
+//	the peer has discarded bytes     rewind to the first byte that the peer lacks  checkRewinds
 //	nothing new                      retransmit, if its timeout has expired        checkRetransmits
 //
 // checkChunkSent adds that every chunk is as large as allowed. Together these bound the time of a transfer: one round trip for
-// each chunk, plus one timeout for each lost message. Package check has the opposite bound, on needless retransmissions.
+// each chunk, plus one timeout for each dropped message. Package check has the opposite bound, on needless retransmissions.
 //
-// For example, a snapshot of 250 bytes is sent in single chunks of 100, with a heartbeat every 2 ticks:
+// For example, a snapshot of 250 bytes is sent in single chunks of 100, with a heartbeat every 2 ticks. Without a window the
+// leader measures no round trip, so its timeout is just two heartbeat intervals, or 4 ticks.
 //
 //	tick 10   The leader sends bytes 0 to 99.
-//	tick 11   The peer reports 100 bytes. The leader must send bytes 100 to 199 in the same step. That chunk is lost.
-//	tick 13   The peer answers a heartbeat. The timeout is 4 ticks, so nothing is required yet.
+//	tick 11   The peer reports 100 bytes. The leader must send bytes 100 to 199 at once. The network drops that chunk.
+//	tick 13   The peer answers a heartbeat. The timeout has not expired, so nothing is required yet.
 //	tick 15   The peer answers another. The leader must send the chunk again, and its next timeout may be 8 ticks.
 //
-// The rules judge single steps, because a bound on a whole transfer holds only without faults, and the last two rules are
-// reactions to faults. The drill of PropertyCatchUp has such a bound. It misses, for example, a leader that ignores a peer's
-// second report of a failed snapshot, because a later retransmission completes the transfer all the same.
+// The rules judge single responses, because a bound on a whole transfer holds only without faults, and the last two rules are
+// reactions to faults. They read these fields of progress.Stream, the leader's record of the transfer:
+//
+//	Offset      the number of bytes that the peer has acknowledged
+//	Window      how many bytes may be in flight; zero allows a single chunk, as at the start and after a rewind
+//	TripTicks   the round trip as the leader has measured it, or zero
+//	Repeats     how many timeouts in a row have expired
+//	RewoundAt   the tick of the latest recorded rewind, or zero. The leader records every rewind if its limits allow a window,
+//	            and otherwise only one after a failed installation. Like Sent, it counts from the leader's election.
 
 // chunkCheck checks those rules for one process. All times are ticks of its host's clock.
 type chunkCheck struct {
@@ -51,12 +61,13 @@ type sentChunk struct {
 
 	// timerStart is when the chunk was sent, or when the peer has last made progress within a window, whichever is later.
 	timerStart uint64
-	// retransmissions counts how often in a row the chunk was sent again since the peer's last progress.
-	retransmissions uint32
-	// wentBack is set if the chunk lies before the different one that was sent before it.
-	wentBack bool
-	// inThisStep is set if the chunk was sent in reaction to the response that is being checked.
-	inThisStep bool
+	// resends counts how often in a row the chunk was sent again since the peer's last progress. timeoutMax uses it instead of
+	// Stream.Repeats, so that a leader which counts too many timeouts is caught.
+	resends uint32
+	// offsetFell is set if the chunk lies before the different one that was sent before it.
+	offsetFell bool
+	// sentAtOnce is set if the chunk was sent in reaction to the response that is being checked.
+	sentAtOnce bool
 }
 
 // lastChunkTo returns the record of the chunk that the leader of term has sent last to a peer. It is zero if there is none.
@@ -79,21 +90,21 @@ func (cc *chunkCheck) checkChunkSent(m *core.Message) {
 		h.fail(PropertySnapshotProgress, "it sends %v with %d bytes, want %d", m, size, want)
 	}
 
-	// An empty chunk follows the last byte, and asks for an overdue response. So it counts as a retransmission.
+	// The empty chunk is sent only after a timeout, so it counts as a resend.
 	last := cc.lastChunkTo(m.Term, m.To)
 	sameSnapshot := last.snapshot == chunk.Snapshot.EntryID
 	if sameSnapshot && (chunk.Offset == last.offset || want == 0) {
-		last.retransmissions++
+		last.resends++
 	} else {
-		last.retransmissions = 0
-		last.wentBack = sameSnapshot && chunk.Offset < last.offset
+		last.resends = 0
+		last.offsetFell = sameSnapshot && chunk.Offset < last.offset
 	}
 
 	last.snapshot = chunk.Snapshot.EntryID
 	last.offset = chunk.Offset
 	last.end = chunk.Offset + want
 	last.timerStart = h.clock.Delivered
-	last.inThisStep = true
+	last.sentAtOnce = true
 }
 
 // beforeMessage is called before the replica, which is in the state s, receives m. If m is a response on which a leader must
@@ -107,15 +118,15 @@ func (cc *chunkCheck) beforeMessage(m *core.Message, s *core.SoftState) (sender 
 	// During a transfer, the only appends that the leader sends to the peer are heartbeats.
 	answersHeartbeat := m.Kind == core.KindAppendEntriesResponse && !m.AppendEntriesResponse.Reject &&
 		cc.transfers.wasInProgress(s.Term, m.From)
-	if answersHeartbeat && h.w.hosts[m.From-1].hasLostData() {
-		h.w.excuse(exempt.ResponseFromDamagedDisk) // the leader may ignore it, as one from before the loss
+	if answersHeartbeat && h.w.hosts[m.From-1].hasDamagedDisk() {
+		h.w.excuse(exempt.ResponseFromDamagedDisk) // the leader may ignore it, as one from before the damage
 		return sender
 	}
 	if !answersHeartbeat && m.Kind != core.KindInstallSnapshotResponse {
 		return sender
 	}
 
-	cc.lastChunkTo(s.Term, m.From).inThisStep = false
+	cc.lastChunkTo(s.Term, m.From).sentAtOnce = false
 	return h.peer(m.From)
 }
 
@@ -127,8 +138,11 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 	if after.ID == 0 {
 		return // the leader has stepped down, or the sender is no longer its peer
 	}
-	if after.Lost || m.Boot < after.MissingBoot {
-		// The leader knows that the peer's disk is lost, or that it has lost entries after it sent m.
+
+	// The leader ignores a peer whose disk it knows to be wiped or rolled back (Lost). It also ignores a response from before a
+	// corruption. Boot numbers a replica's processes, and MissingBoot is the process that has reported corrupt entries.
+	predatesCorruption := m.Boot < after.MissingBoot
+	if after.Lost || predatesCorruption {
 		h.w.excuse(exempt.ResponseFromDamagedDisk)
 		return
 	}
@@ -161,8 +175,8 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 	switch {
 	case reportsBytes && a.Received > stream.Offset:
 		cc.checkAdvances(m, stream, last)
-	case reportsBytes && showsLostBytes(a, stream):
-		cc.checkGoesBack(m, stream, last)
+	case reportsBytes && showsDiscardedBytes(a, stream):
+		cc.checkRewinds(m, stream, last)
 	default:
 		cc.checkRetransmits(m, stream, last)
 	}
@@ -211,21 +225,21 @@ func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, la
 		return // nothing is left to send, and the peer is installing the snapshot
 	}
 
-	// There is a window if the limits allow two chunks in flight, or if one is left from earlier limits.
+	// There is a window if the limits allow two chunks in flight, or if it was opened before the limits were lowered.
 	limits := cc.host.replica.Core().Settings().Limits
 	hasWindow := limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes) || stream.Window > 0
 	if hasWindow && last.end > received {
-		// Later bytes are in flight, from this step or from an earlier one. Progress restarts the timeout and its backoff.
+		// Later bytes are in flight, sent now or earlier. Progress restarts the timeout and its backoff.
 		last.timerStart = cc.host.clock.Delivered
-		last.retransmissions = 0
+		last.resends = 0
 		return
 	}
 	cc.checkNextChunkSent(m, stream, last)
 }
 
-// showsLostBytes reports whether the response a requires the leader to believe that the peer has lost bytes that it had
-// acknowledged, as it does when it fails to store the snapshot.
-func showsLostBytes(a *core.InstallSnapshotResponse, stream *progress.Stream) bool {
+// showsDiscardedBytes reports whether the response a requires the leader to believe that the peer has discarded bytes that
+// it had acknowledged, as it does when it fails to store the snapshot.
+func showsDiscardedBytes(a *core.InstallSnapshotResponse, stream *progress.Stream) bool {
 	if a.Received >= stream.Offset {
 		return false
 	}
@@ -233,28 +247,31 @@ func showsLostBytes(a *core.InstallSnapshotResponse, stream *progress.Stream) bo
 		return true // a peer that holds nothing accepts only the first chunk
 	}
 
-	// Any other low count may be a late response that newer ones have overtaken. It counts only once the leader has had to
-	// retransmit (Repeats), and if it answers a chunk that was sent no earlier than the leader last went back (RewoundAt).
+	// Any other low count may be a late response that newer ones have overtaken. It counts only once a timeout has expired,
+	// and if it answers a chunk that was sent no earlier than the latest rewind.
 	return stream.Repeats > 0 && a.Sent >= stream.RewoundAt
 }
 
-// checkGoesBack checks that the leader continues from what the peer still holds, because that discards every later chunk.
-func (cc *chunkCheck) checkGoesBack(m *core.Message, stream *progress.Stream, last *sentChunk) {
-	// A report that the peer could not store the snapshot answers no chunk, and so echoes no time. The leader starts over for
-	// such reports only once in a tick. Otherwise a duplicated chunk would multiply for as long as the peer's disk is full.
-	a := &m.InstallSnapshotResponse
-	reportsFailure := a.Received == 0 && a.Sent == 0
-	mayHaveStartedOver := stream.RewoundAt != 0 && last.timerStart == cc.host.clock.Delivered
-	if reportsFailure && mayHaveStartedOver && !last.inThisStep {
+// checkRewinds checks that the leader continues from what the peer still holds, because that discards every later chunk.
+func (cc *chunkCheck) checkRewinds(m *core.Message, stream *progress.Stream, last *sentChunk) {
+	// The leader may ignore the report of a failed installation if it has already rewound in this tick. Otherwise a duplicated
+	// chunk would multiply for as long as the peer's disk is full. RewoundAt is not on the host's clock, so the monitor tests two
+	// consequences of such a rewind: one is recorded, and its chunk has restarted the timer in this tick. Progress restarts the
+	// timer too, so this can excuse too much, but never too little.
+	mayHaveRewoundInThisTick := stream.RewoundAt != 0 && last.timerStart == cc.host.clock.Delivered
+	ignoresFailure := reportsFailedInstall(&m.InstallSnapshotResponse) && !last.sentAtOnce
+	if ignoresFailure && mayHaveRewoundInThisTick {
 		return
 	}
 	cc.checkNextChunkSent(m, stream, last)
 }
 
-// checkNextChunkSent checks that the leader has reacted to m with the chunk that begins where the peer's bytes end.
+// checkNextChunkSent checks that the leader has reacted to m with the chunk that begins where the peer's bytes end. It
+// is enough to test the last chunk, because the leader sends exactly one if it has no window or has rewound. With a window,
+// checkAdvances calls this only if no byte is in flight, which is a violation.
 func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *progress.Stream, last *sentChunk) {
 	received := m.InstallSnapshotResponse.Received
-	if !last.inThisStep || last.offset != received {
+	if !last.sentAtOnce || last.offset != received {
 		cc.host.fail(PropertySnapshotProgress,
 			"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",
 			stream.Offset, stream.ID, m.From, received)
@@ -264,7 +281,7 @@ func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *progress.Strea
 // checkRetransmits checks that the leader has reacted to m with a chunk, if the last one has timed out.
 func (cc *chunkCheck) checkRetransmits(m *core.Message, stream *progress.Stream, last *sentChunk) {
 	waited, timeout := cc.host.clock.Delivered-last.timerStart, cc.timeoutMax(stream, last)
-	if waited >= timeout && !last.inThisStep {
+	if waited >= timeout && !last.sentAtOnce {
 		cc.host.fail(PropertySnapshotProgress,
 			"replica %d responds, but has not acknowledged the chunk at %d of the snapshot up to %v for %d ticks; "+
 				"it was to be sent again after %d", m.From, last.offset, stream.ID, waited, timeout)
@@ -275,18 +292,21 @@ func (cc *chunkCheck) checkRetransmits(m *core.Message, stream *progress.Stream,
 const chunkDoublings = 5
 
 // timeoutMax returns the longest time, in ticks, for which the leader may wait for the response to its last chunk. That is the
-// promise in docs/reference/promises.md: two round trips and two heartbeat intervals, of which the latter double up to 64.
+// promise in docs/reference/promises.md: two round trips, plus a backoff. The backoff begins at 2 heartbeat intervals, and
+// doubles with each timeout up to 64 intervals, so that a peer with a slow disk does not get the same bytes again and again.
 func (cc *chunkCheck) timeoutMax(stream *progress.Stream, last *sentChunk) uint64 {
-	// The peer responds only when its disk has the chunk, and a slow disk must not get the same bytes again and again. So each
-	// retransmission doubles the wait. The first may have gone back to the start of a window, and was then not counted, because
-	// it did not repeat the last chunk.
-	doublings := last.retransmissions
-	if stream.RewoundAt != 0 || last.wentBack {
+	// With the chunks at 300, 400 and 500 in flight, the first timeout sends 300. That is not the last chunk, so resends stays
+	// zero, and one doubling must be added. Either of two signs shows that this may have happened:
+	//
+	//	offsetFell   is needed if the limits no longer allow a window, because the leader then does not record the rewind.
+	//	RewoundAt    is needed if the peer's bytes end within the last chunk, as they can after a change of the chunk size,
+	//	             because the offset then rises.
+	doublings := last.resends
+	if last.offsetFell || stream.RewoundAt != 0 {
 		doublings++
 	}
 
-	// The scenario's heartbeat interval is the longest of the run. TripTicks is the round trip as the leader has measured it,
-	// or zero.
-	backoff := 2 * uint64(cc.host.w.scenario.HeartbeatTicks) << min(doublings, chunkDoublings)
+	heartbeatTicks := uint64(cc.host.w.scenario.HeartbeatTicks) // the longest interval of the run
+	backoff := (2 * heartbeatTicks) << min(doublings, chunkDoublings)
 	return backoff + 2*uint64(stream.TripTicks)
 }

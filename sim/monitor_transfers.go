@@ -5,11 +5,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// This file checks the steps of a leadership transfer (dissertation §3.10), in a Strict scenario. A transfer that stalls
+// This file checks the stages of a leadership transfer (dissertation §3.10), in a Strict scenario. A transfer that stalls
 // ends in an ordinary election, and one that was needless ends with another good leader. Either way the cluster recovers, so
 // no other check would notice.
 //
-// There are three rules, one for each step:
+// There are three rules, one for each stage:
 //
 //	checkCause            A leader begins a transfer by itself only for a cause (PropertyLeaderKept).
 //	checkTimeoutNowSent   It sends TimeoutNow as soon as it knows that the target has its whole log
@@ -19,6 +19,9 @@ import (
 // For example, leader 1 of term 5 has 20 entries, and transfers leadership to voter 2, which has acknowledged 18. The leader
 // must send TimeoutNow in the step in which 2 acknowledges entry 20. Voter 2 must enter term 6 in the step in which it
 // receives that message.
+//
+// A slow disk is a cause to transfer, and a reason not to campaign. The monitor knows only the longest wait for the disk in the
+// life of a process. So after one long wait, checkCause and checkTakesOver accept anything from that process.
 //
 // monitor_step_down.go checks when a leader may give up leadership without a transfer.
 
@@ -87,8 +90,8 @@ func (tc *transferCheck) afterMessage(m *core.Message, before *core.SoftState, d
 		if !fromTarget || m.AppendEntriesResponse.Reject {
 			return
 		}
-		if tc.host.w.hosts[m.From-1].hasLostData() {
-			return // the leader may ignore a response from before the loss; stepDownCheck counts this exemption
+		if tc.host.w.hosts[m.From-1].hasDamagedDisk() {
+			return // the leader may ignore the response, as one from before the damage
 		}
 		tc.checkTimeoutNowSent()
 	}
