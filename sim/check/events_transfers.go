@@ -88,6 +88,10 @@ func (c *Checker) checkTransferReport(i int, e core.Event) *violation {
 func (c *Checker) checkAbortReport(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 
+	// No transfer has the target zero, which stands for "none" in both fields below.
+	if e.Replica == 0 {
+		return c.reportWithoutCause(i, e)
+	}
 	// The transfer has ended in this event, with a step-down or during a request.
 	if r.reports.transfers.endedTarget == e.Replica {
 		return nil
