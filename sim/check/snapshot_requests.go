@@ -22,6 +22,8 @@ type snapshotRequests struct {
 	// since which nothing has kept the replica from meeting it.
 	unmet      replica.SnapshotRequest
 	feasibleAt uint64
+	// highestIndex is the highest index that the host has requested.
+	highestIndex core.Index
 
 	// The remaining fields permit a snapshot, but do not require one.
 
@@ -45,6 +47,7 @@ func (c *Checker) noteSnapshotRequest(i int, q replica.SnapshotRequest) {
 	r := &c.replicas[i]
 	p, newest, now := &r.timing, r.stored.newest.Index, c.view.Ticks(i)
 	p.requests.noteNeeded(q.Index)
+	p.requests.highestIndex = max(p.requests.highestIndex, q.Index)
 	if q.Data && p.persistent.on {
 		p.persistent.dataRequested = true
 	}
@@ -95,6 +98,8 @@ func (c *Checker) requestFeasible(i int, now uint64) bool {
 	switch {
 	case p.own.inProgress:
 		return false // it takes one snapshot at a time
+	case p.handed < p.requests.highestIndex:
+		return false // a requested entry has not been handed over, and lower requests may wait with that one
 	case p.handed <= r.stored.newest.Index:
 		return false // its state machine has been handed no entry beyond the newest snapshot
 	case p.handed < p.persistent.resumedIndex:
