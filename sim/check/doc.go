@@ -50,8 +50,10 @@
 // The remaining checks find waste and false reports. Each group can be read alone:
 //
 //	snapshot_pace.go         when a snapshot begins
+//	snapshot_size.go           when the log has grown
 //	snapshot_requests.go       after a request
 //	snapshot_retry.go          after a failed save
+//	snapshot_persistent.go     the exemptions for state machines with their own disks
 //	snapshot_release.go      which snapshots are kept
 //	compaction.go            how much log is kept
 //	writes.go                needless writes

@@ -12,23 +12,26 @@ import (
 // removed member or a failing disk. The protocol does not depend on those, so no other check would notice a false or a
 // missing one. Here a core.Event is called a report, because an event is one step of the cluster, which ends with AfterEvent.
 //
-// The invariant is that every report is true and is no repetition. Besides, if the checker can see the cause of a report in
-// the replica's state, the report is required: the replica must make it before the event ends. Apart from the exemptions, which
-// are each marked in the code, these are the rules:
+// The invariant is that every report is true, and is repeated only as the table allows. Besides, if the checker can see the
+// cause of a report in the replica's state, the report is required: the replica must make it before the event ends. Apart from
+// the exemptions, which are each marked in the code, these are the rules:
 //
 //	kind             about    required when                            otherwise allowed when
 //	Promoted         member   its promotion is known to be committed   never
 //	Removed          member   its removal is known to be committed     never
 //	Transfer         target   the leader begins one by itself          the host may have requested this one
 //	TransferAborted  target   the leader gives one up and still leads  one has ended in this event, or begins again
-//	DiskStalled      itself   never                                    nothing has become durable for an election timeout
-//	MembersUnknown   itself   never                                    it knows no voter, once
-//	EntriesMissing   itself   never                                    it is missing entries, once
+//	DiskStalled      itself   never                                    nothing became durable for a timeout; once per timeout
+//	MembersUnknown   itself   never                                    it knows no voter (1)
+//	EntriesMissing   itself   never                                    it is missing entries (1)
 //	EntriesFound     itself   Status.Missing is cleared                never
 //	DiskLost         itself   Status.Lost is set                       never
-//	DiskLost         peer     the leader is seen to treat it so        the leader treats it so, once in a term
-//	EntriesMissing   peer     the leader is seen to treat it so        the leader treats it so, once for each boot
+//	DiskLost         peer     the leader treats it so (2)              once in a term, if the leader treats it so
+//	EntriesMissing   peer     the leader treats it so (2)              once for each term and start of the peer, likewise
 //	JitterMissing    itself   never                                    never: the host must supply jitter
+//
+// (1) Both say why the replica cannot start an election, and a process makes at most one report of either kind.
+// (2) These never enter the list below. checkPeerDisksReported compares the leader's records with the reports that it has made.
 //
 // This file has the list of required reports, and the rules for members. Those for transfers are in events_transfers.go,
 // and those for disks in events_disks.go.
@@ -46,16 +49,16 @@ type reports struct {
 	// about itself. A process makes at most one of these two reports.
 	waitReported bool
 
-	transfers transferReports
-	stall     stallReports
-	peerDisks peerDiskReports
+	aboutTransfers transferReports
+	stall          stallReports
+	peerDisks      peerDiskReports
 }
 
 // newReports returns the state of a process that starts at the tick now. It reuses the memory of old.
 func newReports(old *reports, now uint64) reports {
 	return reports{
 		required: old.required[:0],
-		stall:    stallReports{previousEventAt: now, progressAt: now},
+		stall:    stallReports{previousEventAt: now, durableAt: now},
 	}
 }
 
@@ -64,10 +67,11 @@ func (t *reports) require(kind core.EventKind, about core.ReplicaID) {
 	t.required = append(t.required, core.Event{Kind: kind, Replica: about})
 }
 
-// requireReports records the reports that follow from a change of replica i, from its previous status to st.
-func (c *Checker) requireReports(i int, st *core.Status) {
+// observeReports records what a change of replica i, from its previous status to st, means for its reports.
+func (c *Checker) observeReports(i int, st *core.Status) {
 	r := &c.replicas[i]
 	old := &r.st
+	r.reports.stall.observe(old, st)
 
 	if st.Commit != old.Commit {
 		c.requireMemberReports(i, old.Commit, st.Commit)
@@ -102,7 +106,8 @@ func (c *Checker) requireMemberReports(i int, oldCommit, commit core.Index) {
 		}
 
 		before := &c.configurations[r.configurations[n-1]]
-		for _, id := range shared(next.conf.Voters, before.conf.Learners) {
+		promoted := shared(next.conf.Voters, before.conf.Learners) // those in both lists
+		for _, id := range promoted {
 			r.reports.require(core.EventPromoted, id)
 		}
 
@@ -126,8 +131,8 @@ func (c *Checker) requireOwnRemoval(i int, base core.Index) {
 	for n > 0 && c.configurations[r.configurations[n]].id.Index > r.st.Commit {
 		n--
 	}
-	known := c.configurations[r.configurations[n]].members | c.record(i).members
-	wasMember := known>>i&1 != 0
+	committed, latest := &c.configurations[r.configurations[n]], c.record(i)
+	wasMember := (committed.members|latest.members)>>i&1 != 0
 
 	// Absence from the snapshot is not enough. If the entry that added the replica was never committed, its ID may still be
 	// unused, and a later request may add it.
@@ -137,8 +142,8 @@ func (c *Checker) requireOwnRemoval(i int, base core.Index) {
 	}
 }
 
-// checkEvent checks that the report e of replica i is required or allowed.
-func (c *Checker) checkEvent(i int, e core.Event) *violation {
+// checkReport checks that the report e of replica i is required or allowed.
+func (c *Checker) checkReport(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 	if r.core == nil {
 		return c.excuse(exempt.ReportDuringStart) // the checker sees a replica only once it has started
@@ -173,7 +178,7 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 func (c *Checker) checkReportAllowed(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 	aboutItself := e.Replica == r.id
-	hasLedTerm := int(c.terms.at(r.st.Term).leader) == i+1
+	hasLedTerm := int(c.terms.at(r.st.Term).leader) == i+1 // the record is a position plus one, or zero
 
 	switch {
 	case e.Kind == core.EventTransfer:
@@ -197,7 +202,7 @@ func (c *Checker) checkReportAllowed(i int, e core.Event) *violation {
 func (c *Checker) checkMembersUnknownReport(i int, e core.Event) *violation {
 	t, conf := &c.replicas[i].reports, c.configuration(i)
 	if t.waitReported || len(conf.Voters) > 0 {
-		return c.falseReport(i, e, "it has reported that before, or knows them: "+members(conf))
+		return c.falseReport(i, e, "it has reported why it waits before, or knows them: "+members(conf))
 	}
 	t.waitReported = true
 	return nil
@@ -207,13 +212,13 @@ func (c *Checker) checkMembersUnknownReport(i int, e core.Event) *violation {
 func (c *Checker) checkEntriesMissingReport(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 	if r.reports.waitReported || r.st.Missing == (core.EntryID{}) {
-		return c.falseReport(i, e, "it has reported that before, or is missing none")
+		return c.falseReport(i, e, "it has reported why it waits before, or is missing none")
 	}
 	r.reports.waitReported = true
 	return nil
 }
 
-// hasDuties reports whether checkRequiredReports has anything to check. In most events it has not.
+// hasDuties returns whether checkRequiredReports has anything to check. In most events it has not.
 func (t *reports) hasDuties() bool { return len(t.required) > 0 || t.peerDisks.checkDue }
 
 // checkRequiredReports checks, at the end of an event, that replica i has made every report that was required.

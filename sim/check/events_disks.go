@@ -10,24 +10,25 @@ import (
 // This file checks a replica's reports (core.Event) about failing disks, as part of PropertyTrueEvents. An operator replaces
 // hardware because of them, so a false report is costly, and a repeated one looks like a second failure. The rules are:
 //
-//   - A replica reports its own disk as stalled only if nothing has become durable for an election timeout. The report is
-//     never required, because the replica's threshold depends on its measurements, and may be up to ten timeouts.
+//   - A replica reports its own disk as stalled only if nothing has become durable for an election timeout, and at most once
+//     in each such timeout. The report is never required, because the replica's threshold depends on its measurements, and may
+//     be up to ten timeouts.
 //   - A leader reports a peer's disk if, and only if, its record of the peer (progress.Progress) says that it has failed.
 //     Lost means that the disk was wiped or rolled back, and is reported once in a term. Missing means that corruption has
-//     destroyed entries. That can happen again at each start of the peer, so it is reported once for each boot.
+//     destroyed entries. That can happen again at each start (boot) of the peer, so it is reported once for each term and boot.
 //
 // For example, let the election timeout be 10 ticks, and let a write become durable at tick 50. The replica may report a
 // stall from tick 60 on. If it does so at tick 65, another report at tick 66 is a repetition.
 
 // stallReports is what the checker needs to judge an EventDiskStalled of one process. All ticks are the replica's.
 type stallReports struct {
-	// previousEventAt is the tick at which the previous event ended.
+	// previousEventAt is the tick at which the previous event ended. checkAfterEvent sets it.
 	previousEventAt uint64
-	// progressAt is the earliest tick at which the latest write can have become durable. It begins as the tick of the start.
-	progressAt uint64
+	// durableAt is the earliest tick at which the latest write can have become durable. It begins as the tick of the start.
+	durableAt uint64
 
-	// reported is set from the report of a stall, at the tick reportedAt, until something becomes durable or the host calls
-	// OnPatience.
+	// reported is set from the report of a stall, at the tick reportedAt, until something becomes durable or the host
+	// changes the replica's threshold for a stall (OnPatience).
 	reported   bool
 	reportedAt uint64
 }
@@ -37,7 +38,7 @@ func (s *stallReports) observe(old, st *core.Status) {
 	if st.Persisted > old.Persisted || st.DurableTerm != old.DurableTerm || st.DurableVote != old.DurableVote {
 		// An event may deliver many ticks, and the checker does not know how many of them preceded the write. It assumes
 		// none, so that it never rejects a true report.
-		s.progressAt = s.previousEventAt
+		s.durableAt = s.previousEventAt
 		s.reported = false
 	}
 }
@@ -48,18 +49,18 @@ func (c *Checker) checkStallReport(i int, e core.Event) *violation {
 	s, now := &c.replicas[i].reports.stall, c.view.Ticks(i)
 	shortest, longest := c.view.ElectionTicks()
 
-	if now-s.progressAt < uint64(shortest) {
+	if now-s.durableAt < uint64(shortest) {
 		return c.falseReport(i, e, "something has become durable less than an election timeout ago")
 	}
 
-	// A report after a whole timeout is no repetition: the disk may have made progress that observe does not count, such
-	// as the installation of a snapshot, and then stalled again.
+	// A report after a whole timeout is no repetition: the disk may have completed a write that observe does not count,
+	// such as the installation of a snapshot, and then stalled again.
 	if s.reported && now-s.reportedAt < uint64(shortest) {
 		if shortest == longest {
 			return c.falseReport(i, e, "it has reported that before, and nothing has become durable since")
 		}
 		// This run changes the timeout. A longer one raises the threshold, so the same stall may cross it again.
-		c.excuse(exempt.RepeatedStallReport)
+		c.excuse(exempt.RepeatedStallReport) // this only counts the exemption; the report is recorded below
 	}
 
 	s.reported = true
@@ -70,13 +71,13 @@ func (c *Checker) checkStallReport(i int, e core.Event) *violation {
 // peerDiskReports is what a leader has reported about the disks of its peers in one term.
 type peerDiskReports struct {
 	term core.Term
-	// wiped is the bit set, by position, of the peers for which it has reported EventDiskLost.
-	wiped uint64
+	// lost is the bit set, by position, of the peers for which it has reported EventDiskLost.
+	lost uint64
 	// missingBoot is, by position, the Progress.MissingBoot for which it has last reported EventEntriesMissing, or zero.
 	missingBoot []core.Boot
 
-	// checkDue is set if an observation in the current event has found a peer that is Lost or Missing. Only thorough
-	// observations examine the peers, so the checker may notice a missing report some events late.
+	// checkDue is set by observePeer if it has found a peer that is Lost or Missing in the current event. Only some
+	// observations examine the peers, so the checker may notice an omitted report some events late.
 	checkDue bool
 }
 
@@ -87,7 +88,7 @@ func (c *Checker) peerDiskReports(i int) *peerDiskReports {
 	t := &r.reports.peerDisks
 	if t.term != r.st.Term {
 		t.term = r.st.Term
-		t.wiped = 0
+		t.lost = 0
 		t.missingBoot = make([]core.Boot, len(c.replicas))
 	}
 	return t
@@ -112,10 +113,10 @@ func (c *Checker) checkPeerDiskReport(i int, e core.Event) *violation {
 
 	switch {
 	case e.Kind == core.EventDiskLost && peer.Lost:
-		if t.wiped>>k&1 != 0 {
+		if t.lost>>k&1 != 0 {
 			return c.falseReport(i, e, "it has reported that before, in this term")
 		}
-		t.wiped |= 1 << k
+		t.lost |= 1 << k
 		return nil
 
 	case e.Kind == core.EventEntriesMissing && peer.Missing:
@@ -147,9 +148,9 @@ func (c *Checker) checkPeerDisksReported(i int) *violation {
 	unreported := core.ReplicaID(0)
 	r.core.Peers(func(p *progress.Progress) {
 		k := c.position(p.ID)
-		wipeUnreported := p.Lost && t.wiped>>k&1 == 0
-		corruptionUnreported := p.Missing && t.missingBoot[k] != p.MissingBoot
-		if wipeUnreported || corruptionUnreported {
+		lostUnreported := p.Lost && t.lost>>k&1 == 0
+		missingUnreported := p.Missing && t.missingBoot[k] != p.MissingBoot
+		if lostUnreported || missingUnreported {
 			unreported = p.ID
 		}
 	})

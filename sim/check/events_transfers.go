@@ -22,21 +22,20 @@ import (
 //	3 → 3      leads the same term                               TransferAborted 3, which then requires Transfer 3
 //
 // In the third row, the transfer may have succeeded or failed. In the last row, the leader may have given up a transfer and
-// begun another to the same target between two observations. Only its report reveals that.
+// begun another to the same target between two observations of its status. Only its reports reveal that, in three steps:
+//
+//  1. It reports TransferAborted 3 while Successor is 3. checkAbortReport allows that, and noteAbortReport sets begunAgain.
+//  2. At the next observation, requireTransferReports finds begunAgain set, and requires Transfer 3.
+//  3. Later in that observation, the checker records the new transfer and clears begunAgain. Until then, another abort is false.
+//
+// begunAgain is a field of r.transfer, the checker's record of the transfer in progress.
 //
 // The reports also show how often a leader begins a transfer, so checkPriorityBackoff is here too.
 
-// operatorRequest is the request about membership or leadership that a replica is receiving, from OnRequest to OnRequested.
-// What the replica does in that time may be the request's effect. At other times it is zero.
-type operatorRequest struct {
-	active     bool
-	operations []core.Operation // of a membership change
-}
-
 // transferReports is what the checker remembers of the transfers of one process, to judge its reports.
 type transferReports struct {
-	// endedTarget is the target of a transfer that has ended in the current event, until an abort is reported. Otherwise it
-	// is zero.
+	// endedTarget is the target of a transfer that has ended in the current event, until an abort is reported or
+	// checkAfterEvent clears it. Otherwise it is zero.
 	endedTarget core.ReplicaID
 
 	// priorityTarget is the target of the last transfer that counts for checkPriorityBackoff, and priorityAt is its tick.
@@ -51,10 +50,10 @@ func (c *Checker) requireTransferReports(i int, st *core.Status) {
 
 	ended := old.Successor != 0 && st.Successor != old.Successor
 	if ended {
-		r.reports.transfers.endedTarget = old.Successor
+		r.reports.aboutTransfers.endedTarget = old.Successor
 
 		// A transfer that succeeds deposes the leader. So if it still leads the same term, it has given up, unless the
-		// host's request has replaced the transfer.
+		// host's request has replaced the transfer. request.active is set while the replica is receiving one.
 		stillLeads := old.Role == core.RoleLeader && st.Role == core.RoleLeader && st.Term == old.Term
 		if stillLeads && !r.request.active {
 			r.reports.require(core.EventTransferAborted, old.Successor)
@@ -62,7 +61,7 @@ func (c *Checker) requireTransferReports(i int, st *core.Status) {
 	}
 
 	// The role does not matter here: a replica that has stepped down since it began the transfer must report it too.
-	begun := st.Successor != 0 && (st.Successor != old.Successor || r.transfer.restarted)
+	begun := st.Successor != 0 && (st.Successor != old.Successor || r.transfer.begunAgain)
 	if begun && !c.mayTransferForHost(i) {
 		r.reports.require(core.EventTransfer, st.Successor)
 	}
@@ -93,11 +92,11 @@ func (c *Checker) checkAbortReport(i int, e core.Event) *violation {
 		return c.reportWithoutCause(i, e)
 	}
 	// The transfer has ended in this event, with a step-down or during a request.
-	if r.reports.transfers.endedTarget == e.Replica {
+	if r.reports.aboutTransfers.endedTarget == e.Replica {
 		return nil
 	}
 	// The status still names that target, so the leader claims to have begun another transfer to it.
-	if r.st.Successor == e.Replica && !r.transfer.restarted {
+	if r.st.Successor == e.Replica && !r.transfer.begunAgain {
 		return nil
 	}
 	return c.reportWithoutCause(i, e)
@@ -107,17 +106,17 @@ func (c *Checker) checkAbortReport(i int, e core.Event) *violation {
 // that target, the next observation takes it for a new transfer.
 func (c *Checker) noteAbortReport(i int, target core.ReplicaID) {
 	r := &c.replicas[i]
-	r.reports.transfers.endedTarget = 0
-	r.transfer.restarted = r.st.Successor == target
+	r.reports.aboutTransfers.endedTarget = 0
+	r.transfer.begunAgain = r.st.Successor == target
 }
 
-// A leader transfers leadership to a voter of higher priority by itself. It refuses proposals during each attempt, so it
-// must back off if that voter cannot win, or does not stay leader. The documented wait is 8 election timeouts before the
-// first attempt, and doubles with each attempt.
+// A leader transfers leadership to a voter of higher priority by itself. It refuses proposals during each attempt, so it must
+// back off if that voter cannot win, or does not stay leader. By the rule of core/priority.go, a replica leads for 8 election
+// timeouts before its first attempt, and each attempt at the same target doubles that wait. The wait returns to 8 only after the
+// target has led for at least the doubled wait.
 //
-// Two attempts at the same target are therefore at least 2 * 8 timeouts apart. That also holds if the wait is reset in
-// between, because the target must first lead for as long as the doubled wait. The checker verifies only this least
-// distance, and neither the wait before the first attempt nor the further doublings.
+// So after an attempt, at least 2 * 8 timeouts pass before the next at the same target: either the replica waits that long, or
+// the target leads that long. The checker verifies only this distance, and neither the first wait nor the further doublings.
 const (
 	priorityWaitTimeouts = 8
 	priorityGapTimeouts  = 2 * priorityWaitTimeouts
@@ -140,7 +139,7 @@ func (c *Checker) checkPriorityBackoff(i int, target core.ReplicaID) *violation 
 		return nil
 	}
 
-	t, now := &r.reports.transfers, c.view.Ticks(i)
+	t, now := &r.reports.aboutTransfers, c.view.Ticks(i)
 	timeout, _ := c.view.ElectionTicks() // the shortest in this run
 	gap, gapMin := now-t.priorityAt, priorityGapTimeouts*uint64(timeout)
 	if t.priorityTarget == target && gap < gapMin {

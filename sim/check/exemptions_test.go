@@ -82,7 +82,7 @@ var brokenNearExemptions = []breakage{
 		name: "no first snapshot after a start with evicted entries", property: PropertySnapshotPace, replica: 1, values: []string{"entry 3"},
 		breaks: func(w *fakeWorld) {
 			snapshots(w)
-			w.c.replicas[1].timing.sizeEstimated = true
+			w.c.replicas[1].pace.size.estimated = true
 			w.hand(1, 3)
 			w.look(1)
 		},

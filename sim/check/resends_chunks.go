@@ -9,19 +9,19 @@ import (
 // This file checks the chunks of a snapshot transfer, for PropertySentOnce and PropertySnapshotWindow. A snapshot may be as
 // large as all data, so a leader that resends its chunks without need can keep a peer from ever catching up.
 //
-// A peer accepts chunks only in order, and responds with how many bytes of the snapshot it holds. After a loss, the leader
-// goes back to the first byte that the peer lacks:
+// A peer accepts chunks only in order. Each of its responses claims a number of bytes of the snapshot, and so asks for the chunk
+// at that offset. After a loss, the leader goes back to the first byte that the peer lacks:
 //
-//	0                   acknowledged             end of the last chunk         size
-//	├── the peer holds ──────┼──────── in flight ─────────┼────── not yet sent ──────┤
+//	0                   inflightFrom             end of the last chunk         size
+//	├────── delivered ───────┼──────── in flight ─────────┼────── not yet sent ──────┤
 //
 // There are three invariants. The bytes in flight fit the window. No chunk begins within the bytes that the peer has claimed
-// in the same event. And a resend, which is a chunk that does not begin after the start of the previous one, has a reason:
+// in the same event. And a resend, which here is a chunk that does not begin after the start of the previous one, has a reason:
 //
 //	reason     the resend begins      evidence
 //	restart    anywhere               The leader has learned of a new process of the peer since the previous chunk.
-//	discarded  before acknowledged    A response has just asked for this offset, and is credible; see checkRewind.
-//	gap        at or after it         A response has just asked for this offset, while later chunks were in flight.
+//	discarded  before inflightFrom    A response has just asked for this offset, and is credible; see checkRewind.
+//	gap        at or after it         A response has just asked for this offset, while more than one chunk was in flight.
 //	overdue    at or after it         The wait since the previous chunk has passed; see chunkWaitTicks.
 //
 // For example, let chunks have 40 bytes, and let the heartbeat interval be 3 ticks:
@@ -43,12 +43,13 @@ type sentChunk struct {
 type snapshotTransfer struct {
 	last sentChunk
 	// lastOverlapped is set if the last chunk was a resend, or began within the chunk before it. The latter happens after a
-	// change of the chunk size, when a late response acknowledges only a part of a chunk.
+	// change of the chunk size, when a late response claims only a part of a chunk.
 	lastOverlapped bool
 	// overdueResends is how many chunks in a row, up to the last one, were resent because the response was overdue.
 	overdueResends uint32
-	// acknowledged is how many bytes the leader knows the peer to hold. Those in flight begin there.
-	acknowledged uint64
+	// inflightFrom is how many bytes count as delivered. It rises with the peer's claims. The leader also moves it, to the offset
+	// of a first chunk or a resend, by which it shows how much it believes the peer to hold.
+	inflightFrom uint64
 }
 
 // concerns reports whether the response a is about the snapshot s.
@@ -63,7 +64,7 @@ func (s *resends) noteChunkResponse(k int, a *core.InstallSnapshotResponse) {
 	// A lower number may come from a late response, so it counts only once the leader acts on it by going back.
 	transfer := &s.peers[k].transfer
 	if s.transfersTo(k) && concerns(a, transfer.last.snapshot) {
-		transfer.acknowledged = max(transfer.acknowledged, a.Received)
+		transfer.inflightFrom = max(transfer.inflightFrom, a.Received)
 	}
 }
 
@@ -91,11 +92,13 @@ func (c *Checker) checkChunk(i int, m *core.Message) *violation {
 	continues := s.transfersTo(k) && before.last.snapshot == chunk.snapshot
 	isResend := continues && chunk.offset <= before.last.offset
 
-	// With a first chunk or a resend, the leader takes the peer to hold all earlier bytes, and only this chunk is in flight.
-	// Any other chunk adds to those in flight.
-	*transfer = snapshotTransfer{last: chunk, acknowledged: chunk.offset}
+	*transfer = snapshotTransfer{last: chunk}
 	if continues && !isResend {
-		transfer.acknowledged = min(before.acknowledged, chunk.offset)
+		// The chunk adds to those in flight. It is in flight itself, even if an earlier claim has covered a part of it.
+		transfer.inflightFrom = min(before.inflightFrom, chunk.offset)
+	} else {
+		// The leader begins at this offset, or goes back to it, so only this chunk is in flight.
+		transfer.inflightFrom = chunk.offset
 	}
 	transfer.lastOverlapped = isResend || (continues && chunk.offset < before.last.end)
 	s.transferring |= 1 << k
@@ -120,7 +123,7 @@ func (c *Checker) checkSnapshotWindow(i int, to core.ReplicaID, transfer *snapsh
 	chunk := &transfer.last
 	window := c.replicas[i].core.Settings().Limits.SnapshotWindowBytes
 
-	inflight := chunk.end - transfer.acknowledged
+	inflight := chunk.end - transfer.inflightFrom
 	if inflight > max(window, chunk.end-chunk.offset) {
 		return c.violation(i, PropertySnapshotWindow,
 			"it has %d bytes of the snapshot up to %v in flight to replica %d; the limit is %d",
@@ -134,23 +137,25 @@ func (c *Checker) checkSnapshotWindow(i int, to core.ReplicaID, transfer *snapsh
 func (c *Checker) checkResendHasReason(i int, to core.ReplicaID, before, after *snapshotTransfer) *violation {
 	r, chunk := &c.replicas[i], &after.last
 	claimed, responded := r.resends.justClaimed(c.position(to), chunk.snapshot)
-	requested := responded && claimed == chunk.offset // the peer has just asked for this offset
+	justAsked := responded && claimed == chunk.offset
 
 	// Restart: a new process has neither the partial snapshot nor the chunks that were in flight.
 	if c.learnedBootSince(i, to, before.last.sentAt) {
 		return c.excuse(exempt.ResendAfterRestart)
 	}
 
-	// Discarded: no other reason justifies sending bytes that the peer has acknowledged.
-	if chunk.offset < before.acknowledged {
-		return c.checkRewind(i, to, before, chunk, requested)
+	// Discarded: no other reason justifies sending bytes that count as delivered.
+	if chunk.offset < before.inflightFrom {
+		return c.checkRewind(i, to, before, chunk, justAsked)
 	}
 
-	// Gap: the response to a later chunk suggests that this one was dropped, so the leader need not wait. The leader counts the
-	// chunks in flight by their bytes, so one from before Limits.ChunkBytes was lowered counts as several.
+	// Gap: if more than one chunk was in flight, the response may be to a later one. That suggests that this one was dropped, so
+	// the leader need not wait. The leader counts chunks by dividing the bytes in flight by Limits.ChunkBytes, so a single one
+	// counts as several if that limit has been lowered since it was sent.
 	chunkBytes := uint64(r.core.Settings().Limits.ChunkBytes)
-	laterInFlight := chunk.offset < before.last.offset || before.last.end-chunk.offset > chunkBytes
-	if requested && laterInFlight {
+	laterChunkSent := chunk.offset < before.last.offset
+	countsAsSeveral := before.last.end-chunk.offset > chunkBytes
+	if justAsked && (laterChunkSent || countsAsSeveral) {
 		return nil
 	}
 
@@ -165,22 +170,25 @@ func (c *Checker) checkResendHasReason(i int, to core.ReplicaID, before, after *
 	return nil
 }
 
-// checkRewind checks a resend of bytes that the peer has acknowledged. The peer must have just requested that offset, because
-// it has discarded its partial snapshot. But a response that is merely late looks the same: "40 bytes" may arrive after "80
-// bytes". A leader that believed each of those would resend much of the snapshot on a network that reorders messages. So the
-// request is credible only if the peer holds nothing at all, or if the transfer had already stopped advancing.
-func (c *Checker) checkRewind(i int, to core.ReplicaID, before *snapshotTransfer, chunk *sentChunk, requested bool) *violation {
+// checkRewind checks a resend of bytes that count as delivered. The peer must have just asked for that offset, because it has
+// discarded its partial snapshot. But a response that is merely late looks the same: "40 bytes" may arrive after "80 bytes". A
+// leader that believed each of those would resend much of the snapshot on a network that reorders messages.
+//
+// So the response is credible only if it claims nothing at all, or if the transfer may have stalled. The checker assumes a stall
+// whenever the previous chunk was a query, or overlapped the one before it. That is lenient, because a single resend for a gap
+// overlaps too. But it rejects a leader that goes back while it is sending one new chunk after another.
+func (c *Checker) checkRewind(i int, to core.ReplicaID, before *snapshotTransfer, chunk *sentChunk, justAsked bool) *violation {
 	lastWasQuery := before.last.end == before.last.offset
-	stoppedAdvancing := before.lastOverlapped || lastWasQuery
-	if requested && (chunk.offset == 0 || stoppedAdvancing) {
+	mayHaveStalled := before.lastOverlapped || lastWasQuery
+	if justAsked && (chunk.offset == 0 || mayHaveStalled) {
 		return nil
 	}
 	return c.violation(i, PropertySentOnce,
 		"replica %d has said that it holds %d bytes of the snapshot up to %v, and is sent those from %d on again",
-		to, before.acknowledged, chunk.snapshot.EntryID, chunk.offset)
+		to, before.inflightFrom, chunk.snapshot.EntryID, chunk.offset)
 }
 
-// A peer responds to a chunk only when its disk has it, and more copies do not help a slow disk. So the documented wait is two
+// A peer responds to a chunk only when its disk has it, and more copies do not help a slow disk. So the leader's wait is two
 // round trips plus chunkWaitHeartbeats heartbeat intervals, and the intervals double with each overdue resend, up to
 // chunkDoublingsMax times.
 const (
@@ -188,7 +196,7 @@ const (
 	chunkDoublingsMax   = 5
 )
 
-// chunkWaitTicks returns the least wait before an overdue resend, after so many in a row. It is a lower bound on the documented
+// chunkWaitTicks returns the least wait before an overdue resend, after so many in a row. It is a lower bound on the leader's
 // wait: a round trip counts as zero, and the heartbeat interval is the shortest in this run.
 func (c *Checker) chunkWaitTicks(overdueResends uint32) uint64 {
 	return uint64(chunkWaitHeartbeats*c.view.HeartbeatTicks()) << min(overdueResends, chunkDoublingsMax)

@@ -11,9 +11,9 @@ import (
 // transferState follows the transfer of leadership that one process has in progress.
 type transferState struct {
 	beganAt uint64 // by Status.Clock
-	// restarted is set if the leader has reported the transfer as aborted, but its status still names the same target. So
+	// begunAgain is set if the leader has reported the transfer as aborted, but its status still names the same target. So
 	// it has begun another, which the next observation records.
-	restarted bool
+	begunAgain bool
 }
 
 // resignation records whether a process was asked to resign, and whether it has reported that it has.
@@ -26,11 +26,11 @@ type resignation struct {
 func (c *Checker) observeTransfer(i int, st *core.Status) *violation {
 	r := &c.replicas[i]
 	if st.Role != core.RoleLeader || st.Successor == 0 {
-		r.transfer.restarted = false
+		r.transfer.begunAgain = false
 		return nil
 	}
-	if r.transfer.restarted || r.st.Successor != st.Successor || r.st.Role != core.RoleLeader || r.st.Term != st.Term {
-		r.transfer.restarted = false
+	if r.transfer.begunAgain || r.st.Successor != st.Successor || r.st.Role != core.RoleLeader || r.st.Term != st.Term {
+		r.transfer.begunAgain = false
 		r.transfer.beganAt = st.Clock
 		c.coverage.transfer(c, i, st)
 		return nil
