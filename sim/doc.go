@@ -137,6 +137,7 @@
 //	drill_calm.go              the steps of the calm
 //	drill_calm_normal.go, drill_calm_reopening.go
 //	                           the return to normal, of the members and of the leader's windows
+//	drill_calm_bounds.go       how many writes that may take
 //	drill_calm_procedures.go   the requests that must then succeed at once
 //	drill_calm_rest.go         what faults may have left on disks and in memory
 //

@@ -50,7 +50,7 @@ func TestCatchUpBudget(t *testing.T) {
 	})
 }
 
-// This is the example of drill_calm_normal.go, and a wait that counts as a stall.
+// This is the example of drill_calm_bounds.go, and a wait that counts as a stall.
 func TestWritesToFast(t *testing.T) {
 	d := &driller{clusterMonitor: &clusterMonitor{world: &world{scenario: &Scenario{ElectionTicks: 10}}}}
 	for _, c := range []struct {

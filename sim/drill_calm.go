@@ -11,7 +11,7 @@ import (
 
 // A replica adapts to faults: it takes its disk for slow, narrows a window, or delays a retry. One that never reverts is still
 // correct, but stays slower or larger. The recovery after the faults cannot reveal that, because some faults are permanent:
-// replicas stay down, links stay cut, or a disk stays slow.
+// replicas stay down, links stay cut or keep little bandwidth, a disk stays slow, or a snapshot stays unreadable.
 //
 // The calm is the last phase of a run, in which the permanent faults end too. It checks PropertyCalm: once no fault is left,
 // whatever adapts to faults returns to normal, and requests succeed at the first attempt. These are its steps:
@@ -32,7 +32,8 @@ import (
 
 const (
 	// calmTickParts makes every message, sync and task of the calm take at most this fraction of a tick. A leadership transfer
-	// has five steps, each at most a message and a sync. So those take 10/8 ticks, and the shortest election timeout has 3.
+	// has five steps: an entry, its response, TimeoutNow, a vote request and a vote. Each is at most a message and a sync, so
+	// they take 10/8 ticks, and the shortest election timeout has 3.
 	calmTickParts = 8
 
 	// calmDriftPPM is the most drift of a clock with which the calm runs, in parts per million. A clock that is 5 % fast and one
@@ -112,9 +113,12 @@ func (d *driller) endPermanentFaults() {
 
 	// All links open, and the packets in flight arrive now.
 	d.links = check.AllLinks(len(d.hosts))
-	d.release(d.network.Heal(d.now, fastNanos, nil))
+	heldPackets := d.network.Heal(d.now, fastNanos, nil)
+	d.release(heldPackets)
 	d.queue.hasten(eventPacket, d.now)
 
+	// Saves and restores of snapshots become fast, and so do each host's links, disk and state machine. The new links have no
+	// limit on bandwidth.
 	d.saveNanos = min(d.saveNanos, fastNanos)
 	d.restoreNanos = min(d.restoreNanos, fastNanos)
 	for i := range d.hosts {
@@ -125,19 +129,20 @@ func (d *driller) endPermanentFaults() {
 		h := &d.hosts[i]
 		h.disk.leastNanos = 0           // a disk that was slow for the whole run is so no more
 		h.disk.decayed = core.EntryID{} // a snapshot that could not be read for peers is readable again
-		h.disk.device.heal(fastNanos)
+		h.disk.device.heal(fastNanos)   // here, to heal a device is to bound its latency
 		h.applier.heal(fastNanos)
 		h.replanSync() // a sync in progress gets the new latency
 	}
 
-	// This has no effect on a replica that is running, or that may not start again.
+	// The first d.installed hosts are those in use. This has no effect on a replica that is running, or may not start again.
 	for i := range d.installed {
 		d.restart(i, d.hosts[i].incarnation)
 	}
 }
 
-// awaitRepairs requires that the members whose disks have lost entries stop reporting that, without any further write. Until
-// then the cluster cannot rely on them, so an idle one would stay less available. It reports whether the run may continue.
+// awaitRepairs requires that the members whose disks have lost entries get them back from the leader, without any further write,
+// and stop reporting them as missing. Until then the cluster cannot rely on those members, so an idle one would stay less
+// available. It reports whether the run may continue.
 //
 // A repair needs a leader and a few round trips, which take less than a tick each. So the bound is that of an election.
 func (d *driller) awaitRepairs() bool {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -12,30 +11,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// In the calm, the last phase of a run, no fault is left and every disk is fast. This file checks the first half of PropertyCalm:
-// after a bounded number of writes, the cluster is normal, which means that no member shows an effect of the faults.
+// In the calm, the last phase of a run, no fault is left and every disk is fast. This file checks one part of PropertyCalm: after
+// a bounded number of writes, the cluster is normal. A write is one entry that the leader is asked to append. Normal means that
+// no running member shows an effect of the faults, neither in its own state (abnormalReplica) nor in the leader's view of it
+// (abnormalProgress).
 //
-// The bound is in writes, not in time, because the slowest effect fades with writes. Each replica estimates how long its disk
-// takes for a write. While that estimate is above half an election timeout, the replica says Unfit in its responses, and
-// declines to take over leadership. Each fast write takes a quarter off the estimate. So for each member:
+// The bound is in writes, not in time, because the slowest effect fades only with writes: a replica whose disk was slow calls
+// itself unfit to lead until it has seen that the disk is fast. drill_calm_bounds.go derives two numbers from that:
 //
-//	first estimate    at most its longest wait for its disk, and at most 10 election timeouts, which count as a stall
-//	writesToFast      how often a quarter must come off that, rounding down, until it is at most half an election timeout
+//	least    The writes continue until then even if all looks normal, because not every replica shows that it is unfit.
+//	most     A cluster that is not normal by then fails the run. It is never below least.
 //
-// and for the cluster:
-//
-//	most     the largest writesToFast, plus 3 until the leader has the news. A cluster that is not normal by then fails the run.
-//	least    the largest writesToFast of a member whose estimate does not show in its responses, and at least 1. The writes
-//	         continue until then even if all looks normal, because the rest of the calm may need that member to be fit.
-//
-// For example, let the election timeout be 10 ticks, so that an estimate above 5 ticks is slow:
-//
-//	member      longest wait    estimate after each write      writesToFast
-//	leader       8 ticks        6, 4                           2
-//	follower    40 ticks        30, 22, 16, 12, 9, 6, 4        7
-//
-// The leader sends no responses, so least is 2, and most is 7 + 3 = 10. The writes end at the first one from the 2nd on after
-// which the cluster is normal, and the run fails if it is not after the 10th.
+// For example, let least be 2 and most be 10. The cluster is judged whenever all members have applied the latest write. If a
+// follower still says that it is unfit after write 6, but not after write 7, the check passes then. If it still says so after
+// write 10, the run fails.
 
 // returnToNormal commits one write after another until the cluster is normal, and then returns true. Otherwise the run is over.
 func (d *driller) returnToNormal() bool {
@@ -73,63 +62,14 @@ func (d *driller) returnToNormal() bool {
 		}
 
 		// A write may fail because leadership moves: to a voter of higher priority, until the first write has taken the
-		// priorities away, or because a removed replica has returned with a later term. That is excused drillTries times.
+		// priorities away, or because a removed replica has returned with a later term. That is excused drillAttempts times.
 		leadershipMoved := leader.role.term != term || answer.Reason == core.RefusedTransferring
-		if !leadershipMoved || interruptions >= drillTries {
+		if !leadershipMoved || interruptions >= drillAttempts {
 			d.failCalm(leader.index, "an update of its address was answered: %v, %v", answer.Kind, answer.Reason)
 			return false
 		}
 		interruptions++
 	}
-}
-
-// writeBounds are the bounds on the writes of returnToNormal, as derived above.
-type writeBounds struct {
-	least, most int
-}
-
-// reportWrites is how many writes the leader's view may lag behind a member's recovery. The longest case is a member whose disk
-// has lost entries: with the first append it stores the leader's log, with the second it gets the leader's confirmation of the
-// repair, and its response to the third shows it to be fit.
-const reportWrites = 3
-
-// writesToNormal returns the bounds for the leader's running members.
-func (d *driller) writesToNormal(leader *host) writeBounds {
-	c := leader.replica.Core().Configuration()
-	timeoutsChange := d.scenario.Settings.ElectionTicks != 0
-
-	slowest := 0       // the largest writesToFast of all members
-	slowestHidden := 0 // that of the members whose estimate does not show
-	for _, h := range d.members(leader) {
-		writes := d.writesToFast(h)
-		slowest = max(slowest, writes)
-
-		// The leader sends no responses. A learner says Unfit for other reasons too, so abnormal ignores that. And if the
-		// election timeout may still be lowered, a voter that is fit now may become unfit again with the same estimate.
-		hidden := h == leader || !spec.Votes(&c, h.id) || timeoutsChange
-		if hidden {
-			slowestHidden = max(slowestHidden, writes)
-		}
-	}
-
-	// One write is needed in any case, to take the priorities away.
-	return writeBounds{least: max(slowestHidden, 1), most: slowest + reportWrites}
-}
-
-// writesToFast returns after how many fast writes a replica must no longer take its disk for slow.
-func (d *driller) writesToFast(h *host) (writes int) {
-	// A scenario may switch between its own election timeout and a shorter one in Settings. The bound takes the worse of the two
-	// at each end: the longer one for the first estimate, and the shorter one for the threshold.
-	s := d.scenario
-	longerTimeout := uint64(s.ElectionTicks)
-	shorterTimeout := uint64(cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks))
-
-	estimateTicks := min(h.writes.busyTicksMax, stallTimeouts*longerTimeout)
-	for estimateTicks > shorterTimeout/2 {
-		estimateTicks = estimateTicks * 3 / 4
-		writes++
-	}
-	return writes
 }
 
 // writeInCalm has the leader append one entry, and returns its answer. The entry changes the leader's address to one that
@@ -197,9 +137,9 @@ func abnormalReplica(h *host, index core.Index) string {
 	raft := h.replica.Core()
 	st := raft.Status()
 
-	// Its disk has the entry and its term, and it misses no entries from a corruption.
+	// Its disk has the entry at index and the replica's current term, and it misses no entries from a corruption.
 	if st.Persisted < index || st.DurableTerm != st.Term || st.Missing != (core.EntryID{}) {
-		return fmt.Sprintf("replica %d still waits for its disk or for lost entries: %+v", h.id, st)
+		return fmt.Sprintf("replica %d still waits for its disk or for missing entries: %+v", h.id, st)
 	}
 	// No read or leadership transfer has outlived its request.
 	if st.ReadsWaiting != 0 || st.Successor != 0 {
@@ -216,7 +156,8 @@ func abnormalReplica(h *host, index core.Index) string {
 func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, index core.Index) string {
 	raft := leader.replica.Core()
 
-	// The leader knows that the member has the entry, and sends it further ones without waiting for each response.
+	// The leader knows that the member has the entry, and sends it further ones without waiting for each response. Busy
+	// would limit it to one append for each heartbeat, because the member's state machine has lagged.
 	if p.State != progress.Replicate || p.Match < index || p.Busy {
 		return fmt.Sprintf("the leader does not pipeline entries to replica %d: state %v, match %d of %d, busy %t",
 			id, p.State, p.Match, index, p.Busy)
@@ -229,8 +170,8 @@ func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, ind
 			id, p.Window.Len(), p.Window.Bytes())
 	}
 
-	// The leader does not believe that the member cannot take entries (Blocked), has lost some to a corruption (Missing), or has
-	// a wiped disk (Lost). Unfit counts only for a voter, because a learner cannot lead anyway.
+	// The leader does not believe that the member cannot take entries (Blocked), misses some after a corruption (Missing), or has
+	// a wiped disk (Lost). Unfit means that it would decline leadership, which counts only for a voter.
 	c := raft.Configuration()
 	unfitVoter := p.Unfit && spec.Votes(&c, id)
 	if p.Blocked || p.Missing || p.Lost || unfitVoter {

@@ -6,8 +6,8 @@ import (
 )
 
 // A leader limits the appends that it has in flight to a follower by a window, in messages and in bytes. When appends are lost,
-// it withholds a part of that window, and acknowledgements give it back. A leader that never gave it back would still be
-// correct, but slower after every loss. This file checks that as a part of PropertyCalm, in the last phase of a run, which
+// it withholds a part of that window from use, and acknowledgements give it back. A leader that never gave it back would still
+// be correct, but slower after every loss. This file checks that as a part of PropertyCalm, in the last phase of a run, which
 // has no faults.
 //
 // The outcome that matters is that the whole window reopens, but for a large one that takes more writes than a run has. So the
@@ -16,6 +16,8 @@ import (
 //
 // For example, 5 messages are withheld before a write. Once the follower has acknowledged that entry, at most 4 may be. If none
 // was withheld before, none may be afterwards.
+//
+// A write or a follower for which the comparison does not hold is skipped, and not counted. So a run may check no window.
 
 // A windowCheck compares a leader's windows before and after one write.
 type windowCheck struct {

@@ -12,17 +12,19 @@ import (
 // reset, or a flag that is never cleared. In a process that runs for months, those add up. This file looks for them at the end
 // of the calm, the last phase of a run, when no fault is left and the replicas have converged:
 //
-//	checkDiskUse    PropertyLeftovers    An idle log holds no more space than it needs.
+//	checkDiskUse    PropertyLeftovers    An idle write-ahead log holds no more disk space than it needs.
 //	checkRest       PropertyCalm         Each member comes to rest in the state that a restart would give it.
 //
-// The second check needs no list of what a fault may change. trial.Leftovers starts a second replica on a copy of the member's
-// storage, and compares all fields of the two, except those for which it knows a reason to differ.
+// The second check needs no list of what a fault may change. trial.Leftovers, which despite its name serves
+// PropertyCalm, starts a second replica on a copy of the member's storage. It compares all fields of the two, except those for
+// which it knows a reason to differ.
 //
 // For example, a save of a snapshot has failed three times, and the replica waits 8 election timeouts before it tries again. A
 // restarted replica has no such delay, so the two differ. The check waits, the retry succeeds, and the difference is gone. If
 // the replica kept its count of failures after that success, the run would fail after 70 election timeouts.
 
-// checkDiskUse has each idle log return the space that it keeps for reuse, and checks what remains.
+// checkDiskUse has each idle write-ahead log return the space that it keeps for reuse. trim then returns an error if it still has
+// spare files, if it misreports its usage, or if it has more segment files than twice the bytes that it needs would fill, plus 2.
 func (d *driller) checkDiskUse() {
 	for i := range d.hosts {
 		h := &d.hosts[i]
@@ -72,7 +74,8 @@ func (d *driller) awaitRest(h *host) {
 	var previousLast core.EntryID
 	for waitedTimeouts := 0; !d.over() && h.replica != nil; waitedTimeouts++ {
 		// The timer of a replica.Timed state machine may add entries forever, and the replica then never rests. ownCommands
-		// has the commands of such timers. Whatever the faults have left in this replica goes unnoticed.
+		// collects the commands of all timers that the run has seen, so it is empty if there is none. If the log grows and
+		// there is one, whatever the faults have left in this replica goes unnoticed.
 		last := h.replica.Core().Status().Last
 		logHasGrown := waitedTimeouts > 0 && last != previousLast
 		if logHasGrown && len(d.ownCommands) > 0 {

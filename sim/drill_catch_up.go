@@ -20,7 +20,10 @@ import (
 //	pages sent         3·bytes/(full page) + 4         pages are a third full on average, except for four short ones
 //	rejections         terms + 2 + heartbeats          one for each conflicting term, not for each entry
 //
-// The constants below derive each term. For example, a replica lacks 20 entries of 100 bytes, and has entries of one other
+// Only the rejected probes that carry entries count as pages; the others, such as heartbeats, count only as rejections. So a
+// leader that needs many probes must not put a full page into each.
+//
+// The constants below derive each number. For example, a replica lacks 20 entries of 100 bytes, and has entries of one other
 // term in their place. A full page has 500 bytes, and there is time for 3 heartbeats. If the leader sends one rejected probe
 // and then four pages, each with 5 entries, it stays within the budget:
 //
@@ -59,7 +62,7 @@ func (d *driller) drillCatchUp(leader int) drillEnd {
 		return drillSkipped(reasonNoOtherVoter)
 	}
 
-	// A follower only lacks entries when it returns. One time in three, the leader is isolated, which also has conflicting ones.
+	// An isolated follower merely falls behind. One time in three, the leader is isolated, and gets conflicting entries too.
 	isolated := int(other) - 1
 	if d.source.Chance(decisions, 1, 3) {
 		isolated = leader
@@ -108,7 +111,7 @@ func (d *driller) reconnectAndCount(returning *host) drillEnd {
 	leaderCore, returningCore := leader.replica.Core(), returning.replica.Core()
 
 	// The catch-up overwrites the differences between the logs, so they are measured first.
-	fork := findLogFork(leaderCore, returningCore)
+	mismatch := findLogMismatch(leaderCore, returningCore)
 	snapshotInProgress := sendsSnapshot(leader, returning.id)
 
 	d.partition(nil)
@@ -126,17 +129,17 @@ func (d *driller) reconnectAndCount(returning *host) drillEnd {
 		return drillAbandoned(reasonLeaderChanged)
 	}
 
-	// A snapshot is legitimate if a log did not reach back to the fork, if the leader had already begun to send one, or if it
-	// has compacted the fork since. drillStream times that kind of catch-up.
-	_, _, forkStillInLog := leaderCore.Position(fork.lastShared)
-	if !fork.found || snapshotInProgress || !forkStillInLog {
+	// A snapshot is legitimate if a log did not reach back to the last shared entry, if the leader had already begun to send one,
+	// or if it has compacted that entry since. drillStream times that kind of catch-up.
+	_, _, sharedStillInLog := leaderCore.Position(mismatch.lastShared)
+	if !mismatch.found || snapshotInProgress || !sharedStillInLog {
 		return drillAbandoned(reasonNeedsSnapshot)
 	}
 
 	limits := &d.scenario.Limits
 	budget := catchUpBudget{
-		lackedEntries:    uint64(leaderCore.Status().Last.Index - fork.lastShared),
-		conflictingTerms: fork.conflictingTerms,
+		lackedEntries:    uint64(leaderCore.Status().Last.Index - mismatch.lastShared),
+		conflictingTerms: mismatch.conflictingTerms,
 		fullPageBytes:    min(limits.MessageBytes, limits.InflightBytes),
 		heartbeats:       period.heartbeatsMax(),
 	}
@@ -144,7 +147,7 @@ func (d *driller) reconnectAndCount(returning *host) drillEnd {
 	if excess != "" {
 		return d.failDrill(l, PropertyWaste, fmt.Sprintf(
 			"replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s",
-			returning.id, budget.lackedEntries, fork.lastShared, fork.conflictingTerms, excess))
+			returning.id, budget.lackedEntries, mismatch.lastShared, mismatch.conflictingTerms, excess))
 	}
 	return drillCompleted
 }
@@ -183,43 +186,44 @@ func (b *catchUpBudget) excess(sent, received *linkTraffic) string {
 	return ""
 }
 
-// A logFork says where a follower's log departs from its leader's. For example, with these terms by index:
+// A logMismatch says where a follower's log departs from its leader's. For example, with these terms by index:
 //
 //	index       1  2  3  4  5  6
 //	leader      1  1  4  4  4  4
 //	follower    1  1  2  3  3        lastShared is 2, and conflictingTerms is 2
-type logFork struct {
+type logMismatch struct {
 	// found is false if the logs share no entry that both still have. The other fields then mean nothing.
 	found bool
 	// lastShared is the last index at which both logs have the same entry.
 	lastShared core.Index
-	// conflictingTerms counts the terms of the follower's entries after lastShared, up to the leader's last index.
+	// conflictingTerms counts the terms of the follower's entries after lastShared, up to the leader's last index. No probe
+	// names a later index, so later entries cause no rejection.
 	conflictingTerms uint64
 }
 
-// findLogFork compares two logs, backwards from the end of the shorter one.
-func findLogFork(leader, follower *core.Raft) logFork {
-	var fork logFork
+// findLogMismatch compares two logs, backwards from the end of the shorter one.
+func findLogMismatch(leader, follower *core.Raft) logMismatch {
+	var mismatch logMismatch
 	var countedTerm core.Term
 	for at := min(leader.Status().Last.Index, follower.Status().Last.Index); at > 0; at-- {
 		leaderTerm, leaderDigest, leaderHas := leader.Position(at)
 		followerTerm, followerDigest, followerHas := follower.Position(at)
 		if !leaderHas || !followerHas {
-			return logFork{} // one log is compacted beyond this index
+			return logMismatch{} // one log is compacted beyond this index
 		}
 
 		// An entry's digest covers all earlier entries too.
 		if followerTerm == leaderTerm && followerDigest == leaderDigest {
-			fork.found = true
-			fork.lastShared = at
-			return fork
+			mismatch.found = true
+			mismatch.lastShared = at
+			return mismatch
 		}
 		if followerTerm != countedTerm {
-			fork.conflictingTerms++
+			mismatch.conflictingTerms++
 			countedTerm = followerTerm
 		}
 	}
-	return logFork{}
+	return logMismatch{}
 }
 
 // sendsSnapshot reports whether a leader is sending a snapshot to a peer.

@@ -33,7 +33,7 @@ func TestSnapshotDrillIsAbandonedIfTheLeaderStops(t *testing.T) {
 	d.operator.stopped = false
 	d.queue.push(d.now, eventShutDown, uint8(leader.index), leader.incarnation)
 
-	if end := d.attemptSnapshot(attempt{leader: leader, number: 1, tries: 1}); end.outcome != DrillAbandoned || d.over() {
+	if end := d.attemptSnapshot(attempt{leader: leader, number: 1, limit: 1}); end.outcome != DrillAbandoned || d.over() {
 		t.Errorf("the drill gives %+v, and the failure is %+v", end, d.failure)
 	}
 }

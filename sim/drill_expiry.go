@@ -7,29 +7,39 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// This file checks PropertyExpiry. A key expires by log time: each entry carries the leader's clock, in ticks, and a state
-// machine removes a key when it applies an entry whose time has reached the key's deadline. In a busy cluster, the clients'
-// commands do that. In an idle one, the leader must append an entry by itself when its state machine's timer is due. If it did
-// not, the key would remain forever, and no history would show it.
+// This file checks PropertyExpiry. A state machine may have a timer: a deadline in log time, at which it has something to do.
+// Each entry carries the leader's clock, in ticks, and the timer fires when an entry is applied whose time has reached the
+// deadline. In a busy cluster, the clients' commands do that. In an idle one, the leader must append an entry by itself when its
+// own state machine's timer is due. If it did not, the timer would never fire, and no history would show it.
 //
-// So without faults, no member may have a timer that is overdue by more than lateTimeouts on the leader's clock. For example,
-// with an election timeout of 10 ticks, a client writes a key at tick 100 with a time to live of 30 ticks. Its deadline is 130,
-// and it may remain until 140. The drill waits until 150, and then fails the run if any member still has it.
+// There are two kinds of timers, and two drills that call the check:
+//
+//	state machine         its timer                                    checked by
+//	the built-in store    the earliest deadline of a key that expires  drillExpire and drillSteadyTraffic
+//	a user's own          anything, such as a periodic task            drillSteadyTraffic
+//
+// Without faults, no member that is up to date may have a timer that is overdue by more than lateTimeouts on the leader's clock.
+// The check leaves out members that have an excuse (mayLagBehindTimer), and two states of a user's timer.
+//
+// For example, with an election timeout of 10 ticks, a client writes a key at tick 100 with a time to live of 30 ticks. Its
+// deadline is 130, and it may remain until 140. The drill waits until 150, and then fails the run if any member still has it.
 
 const (
-	// lateTimeouts is how many election timeouts past its deadline a key may exist in a fault-free cluster.
+	// lateTimeouts is how many election timeouts past its deadline a timer may fire in a fault-free cluster.
 	lateTimeouts = 1
 	// ttlTimeoutsMax is the longest time to live of the drill's key, in election timeouts.
 	ttlTimeoutsMax = 4
 )
 
 // drillExpire has a client write a key with a time to live, and checks that it expires in an otherwise idle cluster. If the
-// check fails, it ends the run, which overrides the result of this function.
+// check fails, it ends the run, and the caller then ignores the result.
 func (d *driller) drillExpire(leader int) drillEnd {
 	if !d.inspector.Expires() {
-		return drillSkipped("the workload has no keys that expire")
+		return drillSkipped("the workload has no keys that expire") // only the built-in store has them
 	}
 
+	// While ForceTTL is set, a client's command is an unconditional put with that time to live. The drill does not read the key
+	// back: that an acknowledged put takes effect is for the check of linearizability.
 	ttlTimeouts := 1 + uint64(d.source.Choose(d.stream("drill/expire", 0, 0), ttlTimeoutsMax))
 	d.inspector.ForceTTL(ttlTimeouts * uint64(d.scenario.ElectionTicks))
 	answered := d.operate(0, leader)
@@ -42,21 +52,22 @@ func (d *driller) drillExpire(leader int) drillEnd {
 	if !d.stays(leader, ttlTimeouts+lateTimeouts+1) {
 		return drillAbandoned(reasonLeaderChanged)
 	}
-	d.checkDue(leader)
+	d.checkOverdueTimers(leader)
 	return drillCompleted
 }
 
-// checkDue checks that no running member has a key that should have expired. The cluster must have been fault-free for more
-// than lateTimeouts.
-func (d *driller) checkDue(leader int) {
-	// The simulator stops a user's periodic timer some time after the faults, so that the log can stop growing. The leader
-	// then appends nothing for it, and the followers' timers stay due.
+// checkOverdueTimers fails the run if a running member has a timer that is overdue by more than lateTimeouts. The cluster must
+// have been fault-free for longer than that.
+func (d *driller) checkOverdueTimers(leader int) {
+	// Only a user's timer gets into these two states, so they never apply to drillExpire.
 	timer := &d.hosts[leader].machine.timer
 	if timer.stopped {
+		// The simulator hides a periodic timer from its replica some time after the faults, so that the log can stop growing.
+		// It has counted an exemption then. The leader appends nothing for that timer, so the followers' timers stay due.
 		return
 	}
-	// A periodic timer that makes up for a leap of the clock may need any number of entries to reach the present.
 	if timer.catchingUp {
+		// A periodic timer that makes up for a leap of the clock may need any number of entries to reach the present.
 		d.excuse(exempt.TimerCatchingUp)
 		return
 	}
@@ -73,19 +84,31 @@ func (d *driller) checkDue(leader int) {
 		if !spec.Has(&c, h.id) {
 			continue // a spare or a removed replica gets no entries
 		}
-		if h.clock.Delivered-h.begun < electionTicks {
-			continue // its process has started less than an election timeout ago, and may still be applying its log
-		}
-		if st := h.replica.Core().Status(); st.Applied+1 < st.First {
-			continue // it is still reading old entries back from its disk, and so has the keys of that time
+		if mayLagBehindTimer(h, electionTicks) {
+			continue
 		}
 
-		// Due returns the earliest deadline, and a nil command if there is none.
+		// Due returns the timer's deadline, and the command that fires it. That is nil if there is no timer.
 		deadline, command := h.machine.Due()
 		if command != nil && deadline+lateTimeouts*electionTicks < leaderClock {
 			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf(
-				"without faults, it still has a key with the deadline %d, and the clock of the leader shows %d",
+				"without faults, it still has a timer or a key with the deadline %d, and the leader's clock shows %d",
 				deadline, leaderClock))
 		}
 	}
+}
+
+// mayLagBehindTimer reports whether a running member may rightly not have applied the entry that fires its timer yet.
+func mayLagBehindTimer(h *host, electionTicks uint64) bool {
+	// A process that has just started applies its log again.
+	ticksSinceStart := h.clock.Delivered - h.begun
+	if ticksSinceStart < electionTicks {
+		return true
+	}
+
+	// First is the first entry in memory. If the next entry to apply is before it, the replica is still restoring a snapshot or
+	// reading old entries back from its disk, and its state machine has the timer of that earlier time.
+	st := h.replica.Core().Status()
+	nextToApply := st.Applied + 1
+	return nextToApply < st.First
 }

@@ -18,10 +18,10 @@ import (
 //
 // Each drill ends its fault before it returns, so that the cluster can recover.
 
-// failoverTries is 1, because electTimeouts already allows for many elections.
-const failoverTries = 1
+// failoverAttempts is 1, because electTimeouts already allows for many elections.
+const failoverAttempts = 1
 
-// attemptCrash ends the leader's process, and waits for a successor.
+// attemptCrash is the drill "stop". It ends the leader's process, and waits for a successor.
 func (d *driller) attemptCrash(a attempt) drillEnd {
 	leader := a.leader
 	if reason := d.whyIrreplaceable(leader); reason != "" {
@@ -40,7 +40,8 @@ func (d *driller) attemptCrash(a attempt) drillEnd {
 	return d.retryOrFail(a, PropertyElectionProgress, electTimeouts, "its process ended, and another replica was to lead")
 }
 
-// attemptIsolation cuts all links of the leader, and waits until it has a successor and has stepped down.
+// attemptIsolation is the drill "isolate". It cuts all links of the leader, and waits until that has a successor and has
+// stepped down.
 func (d *driller) attemptIsolation(a attempt) drillEnd {
 	leader := a.leader
 	if reason := d.whyIrreplaceable(leader); reason != "" {
@@ -59,7 +60,7 @@ func (d *driller) attemptIsolation(a attempt) drillEnd {
 	}
 	property := PropertyElectionProgress
 	if !steppedDown() {
-		property = check.PropertyAudience // Majority Heard
+		property = check.PropertyAudience // its name in reports is Majority Heard
 	}
 	return d.retryOrFail(a, property, electTimeouts, "it was cut off, another replica was to lead, and it was to notice")
 }
@@ -67,7 +68,7 @@ func (d *driller) attemptIsolation(a attempt) drillEnd {
 // whyIrreplaceable returns why no other replica could be elected without the leader, or "" if one could.
 func (d *driller) whyIrreplaceable(leader *host) string {
 	c := leader.replica.Core().Configuration()
-	if d.otherVoter(&c, leader.id) == 0 {
+	if d.otherVoter(&c, leader.id) == 0 { // the drawn voter is not used, but the draw is among the decisions of saved runs
 		return reasonNoOtherVoter
 	}
 	if !d.dispensable(leader.index) {
@@ -76,7 +77,8 @@ func (d *driller) whyIrreplaceable(leader *host) string {
 	return ""
 }
 
-// replaced reports whether another replica leads a later term than the one in which former is, or was when it stopped.
+// replaced reports whether another replica leads a later term than the one in which former is, or was when it stopped. An
+// isolated replica stays in the term that it has led, because it needs a quorum of pre-votes to begin another.
 func (d *driller) replaced(former *host) bool {
 	l := d.leader()
 	return l >= 0 && l != former.index && d.hosts[l].role.term > former.role.term

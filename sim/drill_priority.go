@@ -15,8 +15,8 @@ import (
 // the cluster works without it, so only this drill checks it, as a part of PropertyPromises.
 //
 // The promise also holds under load, when no follower ever has the leader's whole log. A leader that waited for the whole log
-// would pass in an idle cluster. So the drill gives one voter, the target, the highest priority, and keeps it one entry short
-// whenever the leader looks, which is at the leader's ticks. For example:
+// would pass in an idle cluster. So the drill gives one voter, the target, priority 1 where all others have 0. A leader looks
+// for such a voter at its ticks, so the drill appends an entry just before a tick if the target has the whole log. For example:
 //
 //	                            leader's last entry    target's match index
 //	shortly before tick 5       20                     20                      the drill adds an entry
@@ -24,20 +24,25 @@ import (
 //	shortly before tick 6       21                     21                      the drill adds an entry
 //
 // A leader that has begun the transfer refuses further entries, so the target then catches up and takes over.
+//
+// The load may miss a tick; see awaitTakeover. That can let a leader that waits for the whole log pass, but fails no correct one.
 
 // These are in election timeouts.
 const (
-	// firstPreferenceTimeouts is how long a leader waits after its election before it transfers leadership for priority.
-	// Each failed transfer doubles the wait, so the second comes secondPreferenceTimeouts after the first.
-	firstPreferenceTimeouts  = 8
-	secondPreferenceTimeouts = 2 * firstPreferenceTimeouts
+	// priorityWaitTimeouts is how long a leader waits after its election before it transfers leadership for priority.
+	// doubledWaitTimeouts is how long it waits after such a transfer has failed, before it begins a second one.
+	priorityWaitTimeouts = 8
+	doubledWaitTimeouts  = 2 * priorityWaitTimeouts
 
-	// preferTimeouts is how long the target may take to lead: the leader's wait, the request that sets the priority, and the
+	// takeoverTimeouts is how long the target may take to lead: the leader's wait, the request that sets the priority, and the
 	// transfer.
-	preferTimeouts = firstPreferenceTimeouts + 2*drillTimeouts
+	takeoverTimeouts = priorityWaitTimeouts + 2*drillTimeouts
 )
 
-// attemptPriority gives a voter the highest priority. That voter must then lead within preferTimeouts.
+// attemptPriority gives a voter priority 1. That voter must then lead within takeoverTimeouts.
+//
+// The bound is derived for the first attempt. The later ones are only further chances before the run fails, and may be harder to
+// pass: each draws a target anew, while an earlier target may still have priority 1, and the leader's wait may have doubled.
 func (d *driller) attemptPriority(a attempt) drillEnd {
 	leader := a.leader
 	before := leader.replica.Core().Configuration()
@@ -46,26 +51,33 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 		return drillSkipped(reasonNoOtherVoter)
 	}
 
-	// Transfers for priority that have failed before this drill make the leader wait for longer than preferTimeouts, even if
-	// the priorities have changed since. They may stem from the scenario, or from this drill's run before the calm.
+	// The first attempt needs a leader whose wait has never doubled, even if the priorities have changed since. So there must
+	// have been no priorities before: neither the scenario's, nor those of this drill at its first opportunity in the run.
 	if mayHavePriorities(d.scenario) {
 		return drillSkipped(reasonPriorities)
 	}
 	if a.number == 1 && d.gavePriority {
 		return drillSkipped(reasonPriorities)
 	}
+
+	// A voter declines to take over until some of its writes have been fast, so the drill commits a few first.
 	if !d.warmUp(leader, fmt.Sprint("drill.", a.number)) {
 		return drillAbandoned(reasonWarmUpFailed)
 	}
 
 	d.gavePriority = true
-	if newPriorityLoad(d, leader, &d.hosts[target-1]).awaitTakeover() {
+	load := newPriorityLoad(d, leader, &d.hosts[target-1])
+	tookOver, allowedTimeouts := load.awaitTakeover()
+	if tookOver {
 		return drillCompleted
 	}
-	if d.promotedSince(&before) { // the target was chosen among the earlier voters
+
+	// A membership change may wait as a plan until its learner has caught up. It then takes effect as a whole, and may demote
+	// or remove the target.
+	if d.promotedSince(&before) {
 		return drillAbandoned("a planned promotion has changed the voters")
 	}
-	return d.retryOrFail(a, PropertyPromises, preferTimeouts, fmt.Sprintf("replica %d has a higher priority", target))
+	return d.retryOrFail(a, PropertyPromises, allowedTimeouts, fmt.Sprintf("replica %d has a higher priority", target))
 }
 
 // A priorityLoad is the load of one attempt. Each of its entries gives the target priority 1, and a new address.
@@ -83,29 +95,40 @@ func newPriorityLoad(d *driller, leader, target *host) *priorityLoad {
 	return &priorityLoad{d: d, leader: leader, target: target, installsBefore: target.installs, abortsBefore: leader.aborts}
 }
 
-// awaitTakeover runs the world under the load, and reports whether the target leads in time.
-func (l *priorityLoad) awaitTakeover() bool {
+// awaitTakeover runs the world under the load. It reports whether the target has taken over, and how many election timeouts
+// it had for that.
+func (l *priorityLoad) awaitTakeover() (tookOver bool, allowedTimeouts uint64) {
 	d := l.d
-	deadline := d.now + preferTimeouts*electionNanos(d.scenario)
+	deadline := d.now + takeoverTimeouts*electionNanos(d.scenario)
 	for !d.over() {
 		if l.targetLeads() {
-			return true
+			return true, takeoverTimeouts
+		}
+		if l.snapshotHasSpoiledTransfer() {
+			// The load ends, and the time starts over. It includes the doubled wait before the leader's second transfer.
+			const timeouts = takeoverTimeouts + doubledWaitTimeouts
+			return d.await(timeouts, l.targetLeads), timeouts
 		}
 
-		// A leader that compacts its log at once turns the drill's entries into snapshots, and a voter rightly declines a
-		// transfer while it installs one. So the load ends, and the leader's second transfer must succeed.
-		if l.target.installs > l.installsBefore && l.leader.aborts > l.abortsBefore {
-			return d.await(preferTimeouts+secondPreferenceTimeouts, l.targetLeads)
-		}
-
-		d.runUntil(max(d.now, l.leader.clock.Next-1)) // until a nanosecond before the leader's next tick
+		// The request takes no time to reach the leader, so it arrives a nanosecond before the leader's next tick.
+		justBeforeTick := l.leader.clock.Next - 1
+		d.runUntil(max(d.now, justBeforeTick))
 		l.maybeAddEntry()
 		if d.now >= deadline {
-			return false
+			break
 		}
+
+		// This passes that tick. If the leader's clock is fast, it passes the following one too, which then gets no entry.
 		d.runUntil(d.now + d.scenario.TickNanos)
 	}
-	return false
+	return false, takeoverTimeouts
+}
+
+// snapshotHasSpoiledTransfer reports whether, during this attempt, the target has received a snapshot and the leader has aborted
+// a transfer. A leader that compacts its log at once turns the load into snapshots, and a voter rightly declines a transfer
+// while it installs one.
+func (l *priorityLoad) snapshotHasSpoiledTransfer() bool {
+	return l.target.installs > l.installsBefore && l.leader.aborts > l.abortsBefore
 }
 
 func (l *priorityLoad) targetLeads() bool { return l.target.role.role == core.RoleLeader }

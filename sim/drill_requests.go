@@ -16,7 +16,7 @@ import (
 // PropertyPromises: the request takes effect within drillTimeouts, which is 2 election timeouts.
 //
 // A correct cluster may miss that deadline once, because something else intervenes. So the run fails only if every attempt
-// misses it. For example, with 3 tries and an election timeout of 10 ticks:
+// misses it. For example, with 3 attempts and an election timeout of 10 ticks:
 //
 //	tick  0    attempt 1 asks replica 1 to transfer leadership to replica 2; a transfer to replica 3 intervenes
 //	tick 20    replica 2 does not lead. The cluster is stable, so attempt 2 asks replica 3, for a newly drawn target
@@ -27,24 +27,25 @@ import (
 //
 // drill_priority.go and drill_failover.go use the same loop of attempts.
 
-// An attempt is one try of a drill.
+// An attempt says which of a drill's attempts is being made.
 type attempt struct {
 	leader *host // the leader when the attempt begins
 	number int   // counts from 1
-	tries  int   // the number of the last attempt
+	limit  int   // how many attempts the drill may make
 }
 
-// drillRetry is what an attempt returns if it has missed its deadline and is not the last. No drill ends with it.
-var drillRetry = drillAbandoned("an attempt has missed its deadline")
+// drillRetry is what an attempt returns if it has missed its deadline and is not the last. It has no outcome, because no
+// drill ends with it.
+var drillRetry = drillEnd{reason: "an attempt has missed its deadline"}
 
-// drillRequest calls try until that returns anything but drillRetry, which it must do by the last of the tries.
-func (d *driller) drillRequest(tries int, try func(attempt) drillEnd) drillEnd {
+// drillRequest calls run until that returns anything but drillRetry, which it must do within limit attempts.
+func (d *driller) drillRequest(limit int, run func(attempt) drillEnd) drillEnd {
 	d.allowLeaderChange()
 	for number := 1; ; number++ {
 		if !d.stable() {
 			return drillAbandoned(reasonUnstable)
 		}
-		end := try(attempt{leader: &d.hosts[d.leader()], number: number, tries: tries})
+		end := run(attempt{leader: &d.hosts[d.leader()], number: number, limit: limit})
 		if end != drillRetry {
 			return end
 		}
@@ -54,11 +55,11 @@ func (d *driller) drillRequest(tries int, try func(attempt) drillEnd) drillEnd {
 // retryOrFail ends an attempt that has missed its deadline of that many election timeouts. It fails the run with the property
 // p if the attempt was the last. what describes the request.
 func (d *driller) retryOrFail(a attempt, p check.Property, timeouts uint64, what string) drillEnd {
-	if a.number < a.tries {
+	if a.number < a.limit {
 		return drillRetry
 	}
 	return d.failDrill(a.leader.index, p, fmt.Sprintf(
-		"%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, a.tries))
+		"%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, a.limit))
 }
 
 // attemptSnapshot calls the leader's TakeSnapshot. Its latest snapshot must then cover what it has applied.
@@ -66,7 +67,8 @@ func (d *driller) attemptSnapshot(a attempt) drillEnd {
 	leader := a.leader
 	wanted := leader.replica.Core().Status().Applied
 	if leader.machineDisk != nil {
-		// A state machine with its own disk takes a marker: a snapshot without data, which leaves out the last entry.
+		// A state machine with its own disk takes a marker: a snapshot without data. It leaves out the last applied
+		// entry, because only a higher index replaces a snapshot, and one with data may be needed for the same state.
 		wanted = max(wanted, 1) - 1
 	}
 
@@ -100,7 +102,7 @@ func (d *driller) attemptTransfer(a attempt) drillEnd {
 		d.provokeAbortedTransfer(leader, target)
 	}
 	// In about half of the scenarios, the target lacks an entry when the request arrives, and must get it first. The parity of
-	// the timeout serves as a coin.
+	// the timeout, which is drawn for each scenario, decides that alike for all its attempts.
 	if d.scenario.ElectionTicks%2 == 0 {
 		d.changeAddress(leader, address)
 	}
@@ -156,6 +158,7 @@ func (d *driller) changeAddress(leader *host, address string) (announced func() 
 	update := core.Operation{Kind: confchange.Update, ID: leader.id, Address: address}
 	d.operator.send(plan.OpUpdate, leader.index, core.Change{Operations: []core.Operation{update}}, 0)
 
+	// The drills begin in a stable cluster, which has no member with a lost disk. So every running member gets the entry.
 	unaware := func(id core.ReplicaID) bool {
 		return d.hosts[id-1].replica != nil && d.drilled.announcedTo&bitOf(id) == 0
 	}

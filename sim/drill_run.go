@@ -16,7 +16,7 @@ import (
 //
 // A drill has two opportunities:
 //
-//	faults ──▶ healing ──▶ recovery ──▶ first opportunity ──▶ calm ──▶ second opportunity ──▶ final checks
+//	faults ──▶ healing ──▶ recovery ──▶ first opportunity ──▶ calm (second opportunity at its end) ──▶ final checks
 //
 // Some faults are permanent, and outlast the healing: replicas stay down, links stay cut, or a disk stays slow. The calm is the
 // last phase of a run, in which those end too. The second opportunity is taken only if the first has not completed the drill.
@@ -29,7 +29,8 @@ import (
 //	failDrill         fails       The cluster did not do it in time, and the run fails.
 //
 // The invariant is that a drill is recorded as completed only if it has passed and the run has not failed meanwhile. A drill
-// that is skipped or abandoned does not fail the run, so Tally.Drill reports the outcome, and a hunt counts them.
+// that is skipped or abandoned does not fail the run, so Tally.Drill reports the outcome, and a hunt counts them. There is no
+// outcome "failed": that is the run's verdict, and the drill is recorded as abandoned, like any during which the run ends.
 //
 // For example, a scenario has the drill "transfer", and the disk of replica 2 stays slow. The first opportunity is skipped with
 // the reason "a disk stays slow", because a transfer to replica 2 may rightly take longer than its 2 election timeouts. The calm
@@ -58,8 +59,7 @@ var drillCompleted = drillEnd{outcome: DrillCompleted}
 func drillSkipped(reason string) drillEnd   { return drillEnd{DrillSkipped, reason} }
 func drillAbandoned(reason string) drillEnd { return drillEnd{DrillAbandoned, reason} }
 
-// failDrill fails the run, because the replica at that position has not done in time what a drill has asked for. The failure
-// is in the run's verdict. The drill itself is recorded as abandoned, like any drill during which the run ends.
+// failDrill fails the run, because the replica at that position has not done in time what a drill has asked for.
 func (d *driller) failDrill(replica int, p check.Property, detail string) drillEnd {
 	if !d.over() { // a run that was stopped has not given the replica its time
 		d.failAt(Liveness, replica, p, detail)
@@ -201,7 +201,7 @@ func (d *driller) whyUnbounded(kind plan.Drill) string {
 	switch {
 	case s.SlowDisk.Replica != 0:
 		return "a disk stays slow"
-	case s.Beyond:
+	case s.Beyond: // corruptions may destroy more than the cluster can recover
 		return "disks may have lost too much"
 	case s.LeaveCut != "":
 		return "links stay cut"
@@ -225,22 +225,22 @@ func (d *driller) runWhenStable(kind plan.Drill) drillEnd {
 	switch kind {
 	// One request or one fault, whose effect must follow in time.
 	case plan.DrillSnapshot:
-		return d.drillRequest(drillTries, d.attemptSnapshot)
+		return d.drillRequest(drillAttempts, d.attemptSnapshot)
 	case plan.DrillTransfer:
-		return d.drillRequest(drillTries, d.attemptTransfer)
+		return d.drillRequest(drillAttempts, d.attemptTransfer)
 	case plan.DrillPriority:
-		return d.drillRequest(drillTries, d.attemptPriority)
+		return d.drillRequest(drillAttempts, d.attemptPriority)
 	case plan.DrillStop:
-		return d.drillRequest(failoverTries, d.attemptCrash)
+		return d.drillRequest(failoverAttempts, d.attemptCrash)
 	case plan.DrillIsolate:
-		return d.drillRequest(failoverTries, d.attemptIsolation)
+		return d.drillRequest(failoverAttempts, d.attemptIsolation)
 
 	// A leader that must pass on its leadership without an election timeout, or a voter that must learn of its removal.
 	case plan.DrillResign, plan.DrillRemove, plan.DrillStall:
 		return d.drillSuccession(kind)
 
 	// Drills in which clients write.
-	case steadyTrafficDrill:
+	case steadyTrafficDrill: // plan.DrillCalm, which has nothing to do with the calm
 		return d.drillWithClients(kind, d.drillSteadyTraffic)
 	case plan.DrillCatchUp:
 		return d.drillWithClients(kind, d.drillCatchUp)

@@ -32,9 +32,9 @@ const (
 	stableTimeouts = 6
 )
 
-// drillTries is how often a drill is attempted, because something else may intervene, such as a transfer to a voter of
+// drillAttempts is how often a drill is attempted, because something else may intervene, such as a transfer to a voter of
 // higher priority.
-const drillTries = 3
+const drillAttempts = 3
 
 // await runs the world until done returns true, and calls done once in each tick. It reports false if that takes more than
 // the given number of election timeouts, or if the run is over.
@@ -78,15 +78,18 @@ func (d *driller) recoverAgain() {
 	d.result.RecoveryBoundTicks = firstBoundTicks
 }
 
-// stable reports whether all running members follow a leader that has no membership change or transfer left to finish.
+// stable reports whether all running members follow a leader that has no membership change or transfer left to finish. No
+// member of a stable cluster has a disk that was wiped or rolled back (host.lost).
 func (d *driller) stable() bool {
 	l := d.leader()
-	return l >= 0 && d.followedByMembers(l) && d.settled()
+	return l >= 0 && d.followedByMembers(l) && d.settled() // settled: it has nothing left to finish
 }
 
 // allowLeaderChange suspends the check of PropertyLeaderKept, which fails a run whose leader steps down without a cause
 // after the healing. The check resumes once a recovery has seen all members follow one leader for a while.
-func (d *driller) allowLeaderChange() { d.steady = steadyLeader{} }
+func (d *driller) allowLeaderChange() {
+	d.steady = steadyLeader{} // the check forgets which leader it is watching
+}
 
 // sendAndAwait sends an administrative request to h, and returns the answer. Its Kind is zero if none has come within
 // drillTimeouts. target is the target of a transfer, and operations are those of a membership change.
@@ -109,7 +112,8 @@ func (d *driller) members(leader *host) (members []*host) {
 	return members
 }
 
-// otherVoter draws a running voter other than id. It returns zero if there is none.
+// otherVoter draws a running voter other than id. It returns zero if there is none. The cluster must be stable,
+// so that the voter has the disk on which the leader relies.
 func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.ReplicaID {
 	var candidates uint64 // a bit set, by id
 	for _, v := range c.Voters {
@@ -127,13 +131,13 @@ func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.Repl
 
 // dispensable reports whether the others could elect a leader and commit without the replica at that position.
 func (d *driller) dispensable(replica int) bool {
-	standings := d.checker.Standings()
+	standings := d.checker.Standings() // a copy of what each disk holds, and of which replicas are up
 	standings[replica].Up = false
 	return !check.MayStall(standings, d.links)
 }
 
-// starts returns a number that grows whenever a process starts or stops. A drill compares two results to notice either.
-func (d *driller) starts() (n uint64) {
+// startsAndStops returns a number that grows whenever a process starts or stops. A drill compares two results.
+func (d *driller) startsAndStops() (n uint64) {
 	for i := range d.hosts {
 		n += uint64(d.hosts[i].incarnation)
 	}

@@ -37,8 +37,10 @@ func (d *driller) drillStream(leader int) drillEnd {
 	}
 
 	d.allowLeaderChange() // the remaining quorum may be slow
-	term, starts := h.role.term, d.starts()
-	undisturbed := func() bool { return !d.over() && d.starts() == starts && d.leader() == leader && h.role.term == term }
+	term, starts := h.role.term, d.startsAndStops()
+	undisturbed := func() bool {
+		return !d.over() && d.startsAndStops() == starts && d.leader() == leader && h.role.term == term
+	}
 	behind := func() bool { return away.replica.Core().Status().Last.Index+1 < h.replica.Core().FirstStored() }
 
 	d.isolate(away.index)
@@ -69,7 +71,7 @@ func (d *driller) drillStream(leader int) drillEnd {
 			d.restart(away.index, away.incarnation)
 			restart = false
 			since = d.now
-			starts = d.starts() // the drill's own restart is no disturbance
+			starts = d.startsAndStops() // the drill's own restart is no disturbance
 		}
 		// A round trip includes a sync, and one more that was in flight.
 		chunks := size/uint64(d.scenario.Limits.ChunkBytes) + 1

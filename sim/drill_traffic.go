@@ -12,15 +12,16 @@ import (
 // in a cluster without faults, whose links keep the order of messages. It counts the messages between the leader and each
 // member in two periods: while the cluster is idle, and while clients make one write after another.
 //
-// In a period with n new entries and at most b heartbeat intervals, the work needs one append for each entry, one heartbeat
-// for each interval, and one response to each of those. A heartbeat is an append without entries. The budget bounds the totals,
-// and says nothing about single steps, so that another correct implementation fits too. It allows twice the need:
+// In a period with n new entries and at most b heartbeat intervals, the work needs one append for each entry, one append as the
+// heartbeat of each interval, and one response to each append. The budget bounds the totals, and says nothing about single
+// steps, so that another correct implementation fits too. It allows twice the need:
 //
-//	count                 budget              why
-//	entries sent          2n + b              each twice, and the last one again with each heartbeat, to check that logs match
-//	appends sent          2(n + b)            each twice
-//	other messages        0                   without faults there are no elections, reads or snapshots in a period
-//	responses             2·appends + early   each twice; early appends were sent before the period, and are answered in it
+//	sender    count            budget              why
+//	leader    entries          2n + b              each twice; and a heartbeat may repeat the last entry, though it need not
+//	leader    appends          2(n + b)            each twice, with or without entries
+//	leader    other messages   0                   a period has no elections, reads or snapshots (TimeoutNow is not counted)
+//	member    responses        2·appends + early   each twice; early appends were sent before the period, and are answered in it
+//	member    other messages   0                   as for the leader
 //
 // For example, 6 writes take 20 ticks, and the heartbeat interval is 5 ticks. Then n is 6, and b is 20/5 + 2 = 6; see
 // heartbeatsMax. The leader may send each member 18 entries in 24 appends. One that repeats all 6 entries with each of its 4
@@ -32,8 +33,8 @@ const (
 	// steadyWrites is how many writes the second period has.
 	steadyWrites = 6
 
-	// The rest are in election timeouts. quiesceTimeouts lets the messages of the recovery die down. It exceeds lateTimeouts,
-	// as checkDue requires.
+	// The rest are in election timeouts. quiesceTimeouts lets the messages of the recovery die down. It exceeds the 1 timeout
+	// by which checkOverdueTimers lets a timer be late.
 	quiesceTimeouts = 2
 	// idlePeriodTimeouts is the length of the first period.
 	idlePeriodTimeouts = 2
@@ -41,16 +42,20 @@ const (
 	afterReadsTimeouts = 1
 )
 
-// drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. While messages are
-// counted, the monitors also time each request; see traffic.checkTimely. A check that fails ends the run, which overrides the
-// result of this function.
+// drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. A check that fails ends
+// the run, and the caller then ignores the result.
+//
+// Two checks of other files also need an undisturbed cluster, and use this one. Neither affects the budget:
+//
+//	checkOverdueTimers    before the first period    No state machine has a timer that should have fired (drill_expiry.go).
+//	traffic.checkTimely   from the first period on   Each answered request took no more round trips than it needs.
 func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	c := d.hosts[leader].replica.Core().Configuration()
-	starts := d.starts()
-	if !d.stays(leader, quiesceTimeouts) || d.starts() != starts {
+	starts := d.startsAndStops()
+	if !d.stays(leader, quiesceTimeouts) || d.startsAndStops() != starts {
 		return drillAbandoned(reasonLeaderChanged)
 	}
-	d.checkDue(leader) // an idle cluster is also the place to check that keys have expired
+	d.checkOverdueTimers(leader)
 
 	idle := d.beginTrafficPeriod(leader)
 	if !d.stays(leader, idlePeriodTimeouts) {
@@ -61,7 +66,7 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	}
 	idle.check(&c)
 
-	// Reads are timed, but belong to neither period. The start of any process clears traffic.on.
+	// These reads are only for checkTimely. traffic.on says that the counting continues: the start of any process clears it.
 	d.readAtEachMember(&c)
 	if !d.stays(leader, afterReadsTimeouts) || !d.traffic.on {
 		return drillAbandoned(reasonLeaderChanged)
@@ -83,14 +88,16 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	return drillCompleted
 }
 
-// readAtEachMember sends a barrier, which is a read without a query, to one running member after another.
+// readAtEachMember sends a barrier, which is a read without a query, to one running member after another. It judges
+// nothing. A read that is never answered stays in flight, so the writes that follow do not finish and the drill is abandoned.
+// The recovery after the drill then fails the run, because it requires an answer to every request.
 func (d *driller) readAtEachMember(c *core.Configuration) {
 	for _, id := range spec.Members(c) {
 		at := int(id) - 1
 		if d.hosts[at].replica == nil || d.over() {
 			continue
 		}
-		d.drilled.passed = false // the member's monitor sets it
+		d.drilled.passed = false // the member's monitor sets it when the read is served
 		d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
 		d.await(drillTimeouts, func() bool { return d.drilled.passed })
 	}
@@ -118,7 +125,7 @@ const heartbeatsSlack = 2
 
 // heartbeatsMax returns the most heartbeats that the leader can have sent to each replica since the period began.
 func (p *trafficPeriod) heartbeatsMax() uint64 {
-	// During a change of timeouts, a replica knows two intervals.
+	// A replica knows its own interval, and the one on which all replicas last agreed. The shorter gives more heartbeats.
 	configured := &p.leader.configured
 	intervalTicks := uint64(min(configured.own.heartbeat, configured.agreed.heartbeat))
 	return (p.leader.clock.Delivered-p.beganAtTick)/intervalTicks + heartbeatsSlack
@@ -131,6 +138,8 @@ func (p *trafficPeriod) earlyAppendsMax() uint64 {
 	const sentJustBefore = 2
 	d := p.d
 	roundTripNanos := 2 * d.traffic.wayNanos
+
+	// Before the period, the leader may have had another interval, so this is the shortest that the scenario ever uses.
 	intervalNanos := d.scenario.TickNanos * uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks())
 	return sentJustBefore + roundTripNanos/intervalNanos
 }
@@ -166,14 +175,15 @@ func (p *trafficPeriod) check(c *core.Configuration) {
 		// A leader that keeps no entries before its snapshot may have compacted the new ones before they reached this member,
 		// which then needs the snapshot. Any waste on this link goes unnoticed in that case.
 		_, _, stillInLog := raft.Position(p.lastBefore)
-		if !stillInLog && sent.chunks > 0 {
+		sentSnapshot := sent.chunks > 0
+		if !stillInLog && sentSnapshot {
 			continue
 		}
 
 		if excess := budget.excess(sent, received); excess != "" {
 			d.failAt(Liveness, p.leader.index, PropertyWaste, fmt.Sprintf(
-				"without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough",
-				id, excess, wasteFactor*budget.newEntries, wasteFactor*budget.heartbeats))
+				"without faults, it sent replica %d %s, in a period with %d new entries and at most %d heartbeats",
+				id, excess, budget.newEntries, budget.heartbeats))
 		}
 	}
 }
@@ -186,21 +196,22 @@ type steadyBudget struct {
 }
 
 // excess describes the first count that exceeds the budget, or returns "". sent has the leader's messages, and received the
-// member's, whose field appends counts the responses to appends.
+// member's.
 func (b *steadyBudget) excess(sent, received *linkTraffic) string {
 	entriesMax := wasteFactor*b.newEntries + b.heartbeats
 	appendsMax := wasteFactor * (b.newEntries + b.heartbeats)
 	responsesMax := wasteFactor*sent.appends + b.earlyAppends
+	responses := received.appends // a link counts appends and their responses in one field, and a member sends only responses
 
 	switch {
 	case sent.entries > entriesMax:
-		return fmt.Sprintf("%d entries", sent.entries)
+		return fmt.Sprintf("%d entries where %d are allowed", sent.entries, entriesMax)
 	case sent.appends > appendsMax:
-		return fmt.Sprintf("%d appends", sent.appends)
+		return fmt.Sprintf("%d appends where %d are allowed", sent.appends, appendsMax)
 	case sent.others+sent.chunks > 0:
 		return fmt.Sprintf("%d messages of other kinds", sent.others+sent.chunks)
-	case received.appends > responsesMax || received.others > 0:
-		return fmt.Sprintf("%d appends, and was answered %d times", sent.appends, received.appends+received.others)
+	case responses > responsesMax || received.others > 0:
+		return fmt.Sprintf("%d appends, and was answered %d times", sent.appends, responses+received.others)
 	}
 	return ""
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// This file injects corruption of durable data. It strikes a replica that is down, and shows when that replica restarts:
+// This file injects corruption of durable data. It stops a running replica, and corrupts the files of its write-ahead log (the
+// log, for short) before it restarts:
 //
 //	disk-sector   One sector is zeroed, overwritten, or has a bit flipped.
 //	disk-sectors  Several consecutive sectors of the log are corrupt.
@@ -32,10 +33,13 @@ import (
 //	DamageIntolerable       no log could open, or notice the loss            withholds the corruption
 //	DamageHarmless          the log recovers the same state                  injects it
 //	DamageLosesUnsynced     only writes that were never synced are gone      injects it, and updates the shadow
-//	DamageLosesEntries      durable entries are gone, and reported missing   the same, if a leader can still be elected
+//	DamageLosesEntries      durable entries are gone, and reported missing   the same if a leader can still be elected,
+//	                                                                         and otherwise withholds it
+//
+// Package simdisk calls a corruption a Damage.
 //
 // The shadow is a replica.Memory that receives the same writes as the log. Each start of the replica is compared with it, so
-// it must lose whatever the log may lose. A corruption that is withheld is replaced by one of a single sector.
+// it must lose whatever the log may lose. If the drawn corruption is not injected, one of a single sector is offered instead.
 //
 // For example, the logs of three voters end at entry 9. A corruption leaves replica 1 with the entries up to 5, and it reports
 // those up to 9 as missing. It cannot campaign until it has them again, but replicas 2 and 3 can, so that is injected. If
@@ -56,16 +60,17 @@ func (m *rareFaults) corrupt(v int, kind FaultKind) {
 		return // the stop itself has revealed a violation
 	}
 
-	// The single sector follows every other result. After a violation it cannot change the verdict, because only the first
-	// violation counts. It is still part of that run's trace, and so of its hash.
 	result := injector.offer(m.corruptCopy(h, kind), kind)
 	if result != corruptionInjected {
+		// The disk is unchanged, and a milder corruption may be tolerable. If the first has failed the run, this one cannot
+		// change the verdict. It is offered all the same, because it is part of the trace hash of saved failures.
 		result = injector.offer(m.corruptCopy(h, FaultDiskSector), FaultDiskSector)
 	}
 
 	// The fault counts under the kind that was drawn, even if a single sector has replaced it.
 	if result == corruptionInjected {
 		w.fault(kind)
+		// The words of the trace event are the kind, no slot, the victim as a bit set, and no duration.
 		w.emitFault(v, uint64(kind), 0, 1<<v, 0, show.Replica(uint64(v)+1))
 	}
 }
@@ -78,24 +83,24 @@ func (m *rareFaults) mayCorrupt(h *host) bool {
 	case h.disk.log == nil:
 		return false // the simulator cannot reach the files of a user's Disk
 	case h.disk.log.Files.Room > 0:
-		return false // its disk is nearly full, and the oracle would judge a start on one that is not
+		return false // its disk has a limited capacity at present, and the oracle would judge a start without that limit
 	case m.loss.stage != lossOver && h.index == m.loss.victim:
-		return false // the driver of disk losses is about to replace its files, or has done so
+		return false // another fault, which wipes or rolls back a disk, is in progress and has chosen this one
 	}
 	return true
 }
 
 // stopForCorruption ends the process of h: one time in four by a clean shutdown, and otherwise by a power loss. It returns a
 // copy of the shadow that tells which writes were not synced when the process ended.
-func (m *rareFaults) stopForCorruption(h *host) (unsynced *replica.Memory) {
+func (m *rareFaults) stopForCorruption(h *host) (shadowAtStop *replica.Memory) {
 	if m.w.source.Chance(m.w.stream("damage/closed", 0, 0), 1, 4) {
 		h.stop(downOrderly)
 		return h.disk.memory.Clone() // the shutdown has synced the log
 	}
 
-	unsynced = h.disk.memory.Clone() // after the power loss, the writes that survive look like synced ones
+	shadowAtStop = h.disk.memory.Clone() // after the power loss, the writes that survive look like synced ones
 	h.stop(downPower)
-	return unsynced
+	return shadowAtStop
 }
 
 // corruptCopy returns a copy of the files of h, with a random corruption of that kind.
@@ -109,7 +114,8 @@ func (m *rareFaults) corruptCopy(h *host, kind FaultKind) *vfs.Mem {
 	}
 
 	files := h.disk.log.Files.Clone()
-	simdisk.Corrupt(m.w.source, files, corruption, m.victims)
+	decisions := m.victims // the random stream from which the rare faults draw their details
+	simdisk.Corrupt(m.w.source, files, corruption, decisions)
 	return files
 }
 
@@ -131,15 +137,15 @@ type corruptionInjector struct {
 	oracle corruptionOracle
 }
 
-// newCorruptionInjector returns the injector for a replica that has just stopped. unsynced is the result of
+// newCorruptionInjector returns the injector for a replica that has just stopped. shadowAtStop is the result of
 // stopForCorruption.
-func newCorruptionInjector(victim *host, unsynced *replica.Memory) *corruptionInjector {
+func newCorruptionInjector(victim *host, shadowAtStop *replica.Memory) *corruptionInjector {
 	return &corruptionInjector{
 		victim: victim,
 		oracle: corruptionOracle{
-			storage:    victim.disk.shadowedStorage,
-			unsynced:   unsynced,
-			exemptions: &victim.w.result.Exemptions,
+			storage:      victim.disk.shadowedStorage,
+			shadowAtStop: shadowAtStop,
+			exemptions:   &victim.w.result.Exemptions,
 		},
 	}
 }
@@ -197,9 +203,9 @@ func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *cor
 		return result
 	}
 
-	// The monitors must know that this replica may lack entries that it has acknowledged. They also check that a repair
-	// makes up for all that was lost. A second corruption may strike before the first is repaired, when the log is shorter,
-	// so the host keeps the most up-to-date of the ends.
+	// The monitors read two fields of the host. torn says that its disk has lost durable entries, so it may lack some that it has
+	// acknowledged. tornEnd is where its entries ended, so that they can check that a repair makes up for all of them. A second
+	// corruption may strike before the first is repaired, when there are fewer entries, so the more up-to-date end is kept.
 	h.torn = true
 	if spec.UpToDate(finding.intactEnd, h.tornEnd) {
 		h.tornEnd = finding.intactEnd
@@ -220,7 +226,7 @@ func (c *corruptionInjector) leavesElectableReplica(remaining *core.State) bool 
 	for i := range standings {
 		h := &w.hosts[i]
 		inService := i < w.installed && !h.retired // it is neither an unused spare nor decommissioned
-		hasItsDisk := !h.out && !h.lost            // a replica whose disk was wiped or rolled back must be removed
+		hasItsDisk := !h.out && !h.lost            // its disk is neither gone (out), nor wiped or rolled back (lost)
 		standings[i].Up = inService && hasItsDisk
 	}
 

@@ -10,21 +10,32 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// This file checks PropertyStorage for corrupt files: a log that opens on them has everything that was durable, or reports
-// the rest as missing. A log that lost entries silently would let its replica vote for a candidate that lacks them.
+// This file asks what a write-ahead log (a log, for short) makes of corrupt files, before they are injected. It checks
+// PropertyStorage: a log that opens on them has everything that was durable, or reports the rest as missing. One that lost
+// entries silently would let its replica vote for a candidate that lacks them.
 //
-// The oracle runs before a corruption is injected, and changes neither the disk's files nor its shadow. The shadow is a
-// replica.Memory that has received the same writes as the log, and so says what the log must contain. The oracle compares
-// two states:
+// The oracle changes neither the disk's files nor its shadow. The shadow is a replica.Memory that has received the same writes
+// as the log, and so says what the log must contain. This file only gathers two states, each from a copy:
 //
-//	intact    what the shadow contains, which is what a restart would find without the corruption
-//	found     what the log recovers from a copy of the corrupt files
+//	before    what the shadow contains, which is what a restart would find without the corruption
+//	found     what the log recovers from the corrupt files
 //
-// simdisk.Disk.JudgeDamage has the rules for that comparison. For example, let the intact log end at entry 6, and let the
-// corruption destroy entry 4, which the later ones record as durable:
+// simdisk.Disk.JudgeDamage compares them. The first row that applies gives the effect, unless its condition is violated:
+//
+//	the log                           effect                 on the condition that
+//	does not open                     DamageIntolerable      several sectors may be corrupt, it reports ErrCorrupt, and a file
+//	                                                         that peers cannot replace, such as the vote's, is corrupt
+//	had no entries, and starts anew   DamageIntolerable      (this row needs a power loss, and several corrupt sectors)
+//	has the same state as before      DamageHarmless
+//	reports all that it has lost      DamageLosesEntries     it keeps the entries before the corruption, if they are usable
+//	lacks only unsynced writes        DamageLosesUnsynced
+//	has lost durable data silently    DamageIntolerable      several sectors may be corrupt, there was a power loss, and the files
+//	                                                         look as if that had cut the last write short
+//
+// For example, let the log end at entry 6, and let the corruption strike entry 4, which the later ones record as durable:
 //
 //	the log opens with    and reports as missing    the oracle returns
-//	entries 1 to 6        nothing                   DamageHarmless: the log has rebuilt the entry
+//	entries 1 to 6        nothing                   DamageHarmless: the log has rebuilt the sector from parity
 //	entries 1 to 3        up to entry 6             DamageLosesEntries
 //	entries 1 to 3        nothing                   an error: the loss is silent
 //	entries 1 to 2        up to entry 6             an error: entry 3 was intact
@@ -34,10 +45,10 @@ import (
 // A corruptionOracle judges what the log of one stopped replica makes of corrupt files.
 type corruptionOracle struct {
 	storage *shadowedStorage
-	// unsynced is a copy of the shadow from before the replica lost power. It still tells which writes were not synced.
-	// The log may lose those silently, even if they have survived the power loss.
-	unsynced   *replica.Memory
-	exemptions *exempt.Counts
+	// shadowAtStop is a copy of the shadow that tells which writes were not synced when the process ended. The log may lose
+	// those silently, even if they have survived a power loss. After a clean shutdown there are none.
+	shadowAtStop *replica.Memory
+	exemptions   *exempt.Counts
 }
 
 // A corruptionFinding is what a log has made of corrupt files, without breaking a rule.
@@ -55,7 +66,7 @@ type corruptionFinding struct {
 // PropertyStorage.
 func (o *corruptionOracle) judge(files *vfs.Mem, kind FaultKind) (*corruptionFinding, error) {
 	// Open changes a storage: it counts a boot, and repairs files. So both states come from copies.
-	intact, err := o.storage.memory.Clone().Open()
+	before, err := o.storage.memory.Clone().Open()
 	if err != nil {
 		return nil, fmt.Errorf("no replica can open what was written to the storage: %w", err)
 	}
@@ -65,15 +76,15 @@ func (o *corruptionOracle) judge(files *vfs.Mem, kind FaultKind) (*corruptionFin
 	// A log may have a reason not to open, so openErr is judged too.
 	damage := simdisk.Damage{
 		Files:      files,
-		OneSector:  kind == FaultDiskSector,
-		Closed:     o.storage.closed,
-		Before:     &intact.State,
-		Unsynced:   o.unsynced,
+		OneSector:  kind == FaultDiskSector, // if so, the log must open, and lose nothing durable silently
+		Closed:     o.storage.closed,        // a clean shutdown cuts no write short, so it excuses no silent loss
+		Before:     &before.State,
+		Unsynced:   o.shadowAtStop,
 		Exemptions: o.exemptions,
 	}
 	effect, err := o.storage.log.JudgeDamage(&damage, &found, openErr)
 	if err != nil {
 		return nil, err
 	}
-	return &corruptionFinding{effect: effect, intactEnd: simdisk.EndOf(&intact.State), reopened: reopened, found: found}, nil
+	return &corruptionFinding{effect: effect, intactEnd: simdisk.EndOf(&before.State), reopened: reopened, found: found}, nil
 }
