@@ -19,8 +19,8 @@ import (
 // key that it leaves written has that revision as its version, so a key never regains a version that it has lost.
 //
 // An observation is a key and the version that a reply proves it to have had, as with a read or a successful comparison. A reply
-// shows the revision that its command made, and the versions that it observed. A hole is a revision, up to the greatest that is
-// shown, which no known command reports as its own. An operation of unknown outcome must have made it.
+// reports the revision that its own command made. It shows a revision if it reports it, or observes it as a version. A hole is
+// a revision, up to the greatest that is shown, which no reply reports. An operation of unknown outcome must have made it.
 //
 // # Rules
 //
@@ -72,19 +72,20 @@ import (
 // the cost of the search.
 
 // pruner holds what the known replies of a history say about the order of its operations. It does not change during the search.
-// It assumes that the history has all operations of the store, and that the model counts every revision.
+// It assumes that the history has all operations of the store, and that the model counts every revision. The model of a group of
+// keys (KV.Group) does not, because the other groups use up revisions too.
 type pruner struct {
 	ops       []Operation
-	last      uint64     // the greatest revision that a reply shows
-	revisions []revision // from 0 to last
-	reserved  []bool     // by OpID: the operation is the sole candidate of some hole (rule 5)
+	last      uint64          // the greatest revision that a reply shows
+	revisions []revisionFacts // from 0 to last
+	reserved  []bool          // by OpID: the operation is the sole candidate of some hole (rule 5)
 }
 
-// revision is what the replies say about one revision of the store.
-type revision struct {
+// revisionFacts is what the replies say about one revision of the store.
+type revisionFacts struct {
 	reported   bool          // a known command reports it as its own, so it is no hole (rule 1)
 	shownAt    uint64        // the first event at which a reply showed it or a later one (rule 2)
-	seen       []observation // those with this version (rules 3, 6 and 7)
+	observed   []observation // those with this version (rules 3, 6 and 7)
 	outlivedBy []string      // the keys observed with an earlier version, at this revision or later (rule 4)
 	candidates []OpID        // the operations that can have made it; none unless it is a hole
 }
@@ -147,7 +148,7 @@ func (p *pruner) greatestShownByEvent() []uint64 {
 // makeRevisions makes the table of revisions, and notes when each was first shown (rule 2).
 func (p *pruner) makeRevisions(shownBy []uint64) {
 	p.last = shownBy[len(shownBy)-1]
-	p.revisions = make([]revision, p.last+1)
+	p.revisions = make([]revisionFacts, p.last+1)
 	for event := 1; event < len(shownBy); event++ {
 		for v := shownBy[event-1] + 1; v <= shownBy[event]; v++ {
 			p.revisions[v].shownAt = uint64(event)
@@ -173,7 +174,7 @@ func (p *pruner) collect(id OpID, c *kv.Command, r *kv.Reply, shownBeforeCall ui
 		if !p.possible(o.version) {
 			return
 		}
-		p.revisions[o.version].seen = append(p.revisions[o.version].seen, o) // rules 3, 6 and 7
+		p.revisions[o.version].observed = append(p.revisions[o.version].observed, o) // rules 3, 6 and 7
 
 		// Rule 4: the key still had its version at ranAt, so no revision after that version and up to ranAt has changed it.
 		for v := o.version + 1; v <= ranAt; v++ {
@@ -183,8 +184,8 @@ func (p *pruner) collect(id OpID, c *kv.Command, r *kv.Reply, shownBeforeCall ui
 }
 
 // holes returns the revisions that operations of unknown outcome must have made (rule 1). Revision 0 is the empty store.
-func (p *pruner) holes() []*revision {
-	var holes []*revision
+func (p *pruner) holes() []*revisionFacts {
+	var holes []*revisionFacts
 	for v := 1; v < len(p.revisions); v++ {
 		if !p.revisions[v].reported {
 			holes = append(holes, &p.revisions[v])
@@ -194,7 +195,7 @@ func (p *pruner) holes() []*revision {
 }
 
 // findCandidates gives each hole the operations of unknown outcome that pass rules 2 to 4.
-func (p *pruner) findCandidates(holes []*revision) {
+func (p *pruner) findCandidates(holes []*revisionFacts) {
 	var c kv.Command
 	for i := range p.ops {
 		op := &p.ops[i]
@@ -211,8 +212,8 @@ func (p *pruner) findCandidates(holes []*revision) {
 }
 
 // mayBeWrittenBy reports whether c can write everything that was observed with this revision as its version (rule 3).
-func (r *revision) mayBeWrittenBy(c *kv.Command) bool {
-	for _, o := range r.seen {
+func (r *revisionFacts) mayBeWrittenBy(c *kv.Command) bool {
+	for _, o := range r.observed {
 		if !mayWrite(c, o) {
 			return false
 		}
@@ -221,7 +222,7 @@ func (r *revision) mayBeWrittenBy(c *kv.Command) bool {
 }
 
 // keysSparedBy reports whether c can make this revision without changing any key that outlived it (rule 4).
-func (r *revision) keysSparedBy(c *kv.Command) bool {
+func (r *revisionFacts) keysSparedBy(c *kv.Command) bool {
 	for _, key := range r.outlivedBy {
 		if mustChange(c, key) {
 			return false
@@ -232,7 +233,7 @@ func (r *revision) keysSparedBy(c *kv.Command) bool {
 
 // reserveSoleCandidates removes the sole candidate of a hole from all other holes (rule 5). That may leave another hole with a
 // sole candidate, so it repeats until nothing changes.
-func (p *pruner) reserveSoleCandidates(holes []*revision) {
+func (p *pruner) reserveSoleCandidates(holes []*revisionFacts) {
 	for again := true; again; {
 		again = false
 		for _, hole := range holes {
@@ -252,8 +253,11 @@ func (p *pruner) reserveSoleCandidates(holes []*revision) {
 	}
 }
 
-// leavesOut reports whether the search can do without op, whose outcome is unknown (rule 8). A read changes nothing. No client
-// knows the session of an unanswered registration, and the model lets a session expire at any time, closed or not.
+// leavesOut reports whether the search can do without op, whose outcome is unknown (rule 8). There are three such commands:
+//
+//   - A read changes nothing.
+//   - A registration creates a session whose ID no client has learned, so no other command uses it.
+//   - Closing a session changes no key, and the model lets a session expire at any time, closed or not.
 func (p *pruner) leavesOut(op *Operation) bool {
 	var c kv.Command
 	if kv.DecodeCommand(op.Input, &c) != nil {
@@ -265,8 +269,12 @@ func (p *pruner) leavesOut(op *Operation) bool {
 // allows reports whether the search may take a step that the model has accepted: operation id, which follows those for which
 // done is true, and leads to the state after.
 //
-// The search tries an operation of unknown outcome only where it changes the state. A known operation that changes nothing
-// arrives with the previous step's state and changes, which pass again.
+// after.changes lists the writes of the step that produced that state. Each has the key's slot, which is its position in the
+// tables of after.store, and the key's version before the write.
+//
+// The search tries an operation of unknown outcome only where it changes the state. But for a known operation that changes
+// nothing, the model may return the previous state, with the previous step's changes. Those pass again: rule 7 because all their
+// observers are still done, rule 6 because the state is the same, and rules 1 to 5 because id is known.
 func (p *pruner) allows(id OpID, done func(OpID) bool, after *kvState) bool {
 	if len(after.changes) == 0 {
 		// No key has changed, so the step has made no revision.
@@ -300,13 +308,14 @@ func (p *pruner) overtakesObserver(id OpID, done func(OpID) bool, after *kvState
 			continue
 		}
 		if version == after.revision {
-			// A transaction writes the key a second time. The key had its earlier version before the first write.
+			// This step is a transaction that writes the key twice, and has itself given it this version. The change for the
+			// first write checks the version that the key has really lost.
 			continue
 		}
 
 		key := after.store.keys[change.slot]
-		for j := range p.revisions[version].seen {
-			o := &p.revisions[version].seen[j]
+		for j := range p.revisions[version].observed {
+			o := &p.revisions[version].observed[j]
 			if o.key == key && o.by != id && !done(o.by) {
 				return true
 			}
@@ -317,11 +326,12 @@ func (p *pruner) overtakesObserver(id OpID, done func(OpID) bool, after *kvState
 
 // agreesWith reports whether state, which is at this revision, has all that was observed with this version (rule 6). It reads
 // the stored keys whatever their deadlines, because each observer has its own log time.
-func (r *revision) agreesWith(state *kvState) bool {
+func (r *revisionFacts) agreesWith(state *kvState) bool {
+	// All states share one store. goTo makes its cells, which hold the version and value for each slot, those of this state.
 	store := state.store
 	store.goTo(state)
-	for i := range r.seen {
-		o := &r.seen[i]
+	for i := range r.observed {
+		o := &r.observed[i]
 		slot, exists := store.slots[o.key]
 		if !exists || store.cells[slot].version != state.revision {
 			return false

@@ -21,6 +21,17 @@ import (
 //
 // For example, "get x" returns "ab" with version 3. An unanswered "append b to x" may have written that, because x may have held
 // "a". Neither "put x=b" nor "increment x" can have, so neither has made revision 3.
+//
+// The functions rely on what package kv puts into the field Version of a reply:
+//
+//	status     command                   Version
+//	OK         read-only                 for a get, the key's version; never a revision that the command has made
+//	OK         any other                 the revision that it has made, or 0 if it has changed no key
+//	Conflict   transaction               the version of the key in condition number Failed, or 0 if that key is absent
+//	Conflict   any other                 the version of the command's key, or 0 if that is absent
+//
+// The exception is a transaction with kv.Command.Revision, which returns the store's revision even if it has changed nothing.
+// The model does not support that flag and accepts no successful reply to it, so the pruner has no correct order to lose.
 
 // observation is a key that a reply shows to have had a certain version, just before its operation took effect.
 type observation struct {
@@ -31,8 +42,8 @@ type observation struct {
 	hasValue bool // the reply shows the value too
 }
 
-// madeRevision reports whether the command has changed a key, so that r.Version is the revision that it made. The reply to a
-// read or to a conflict has a key's version there, and a successful write that changed nothing has 0.
+// madeRevision reports whether the command has changed a key, so that r.Version is the revision that it made. This is the second
+// row of the table of replies.
 func madeRevision(c *kv.Command, r *kv.Reply) bool {
 	return r.Status == kv.StatusOK && !c.ReadOnly() && r.Version != 0
 }
@@ -82,6 +93,7 @@ func eachObservation(id OpID, c *kv.Command, r *kv.Reply, use func(observation))
 				seeValue(c.Conditions[r.Failed].Key, r.Version, r.Value)
 			}
 		default:
+			// A compare-and-set or a put-if-absent returns what the key holds.
 			seeValue(c.Key, r.Version, r.Value)
 		}
 	}

@@ -6,11 +6,11 @@ package replica
 // failure therefore delay the next snapshot: a save that fails (saveBackoff), and a saved snapshot that cannot be read back
 // (replacement). The invariant is that a delay is at most 64 minimum election timeouts, and that only a new failure starts one.
 //
-//	failures in a row                    1    2    3    4    5    6    7 and more
+//	consecutive failures                 1    2    3    4    5    6    7 and more
 //	timeouts after a failed save         2    4    8   16   32   64   64
 //	timeouts after an unreadable one     0    2    4    8   16   32   64
 //
-// With a timeout of 10 ticks, for example, the third failed save in a row is retried after 80 ticks. The planner owns these
+// With a timeout of 10 ticks, for example, the third consecutive failed save is retried after 80 ticks. The planner owns these
 // values, ticks them, and decides which snapshots each one delays.
 
 // retryFactorMax bounds a delay, in minimum election timeouts.
@@ -38,11 +38,12 @@ func (c *countdown) tick(n uint32) (ended bool) {
 	return wasRunning && !c.delays()
 }
 
-// saveBackoff delays one kind of snapshot after failed saves. The count and the error outlast the delay, until reset, so that a
-// retry that fails too waits twice as long.
+// saveBackoff delays one kind of snapshot after failed saves. The count and the error outlast the delay, so that a retry that
+// fails too waits twice as long. The planner resets them after a successful save, and also when the delay is over and no
+// snapshot is due. So a request that the host repeats only after the delay starts with the shortest delay again.
 type saveBackoff struct {
 	countdown
-	failures uint32 // in a row
+	failures uint32 // consecutive ones
 	err      error  // of the last of them; nil if there is none
 }
 
@@ -65,8 +66,8 @@ type replacement struct {
 	err    error  // not nil while the latest snapshot is known to be unreadable
 }
 
-// schedule records that the latest snapshot cannot be read. The first in a row is replaced without a delay, because the damage
-// is probably confined to its file.
+// schedule records that the latest snapshot cannot be read. If the previous one was readable, there is no delay, because the
+// damage is probably confined to its file.
 func (r *replacement) schedule(err error, electionTicks uint32) {
 	if r.err != nil {
 		// Every attempt to send the same snapshot reports it again. Restarting the delay could postpone the replacement forever.
@@ -86,7 +87,7 @@ func (r *replacement) due() bool { return r.err != nil && !r.delays() }
 // noteNewSnapshot records that a later snapshot has become the latest, so that nothing is left to replace.
 func (r *replacement) noteNewSnapshot() {
 	if r.err == nil {
-		// The previous snapshot was never found unreadable, which ends the row. Otherwise the count stays, because the new
+		// The previous snapshot was never found unreadable, so the count starts again. Otherwise it stays, because the new
 		// snapshot may turn out to be unreadable too.
 		r.inARow = 0
 	}

@@ -12,7 +12,8 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //
 // The index "handed" is that of the last entry that the replica has passed to its state machine. A snapshot with data is a copy
 // of the state at handed. A marker is a snapshot without data, which records that a Persistent state machine has synced its own
-// disk. It lets the log be compacted, but is of no use to a peer or a backup.
+// disk. It lets the log be compacted, but is of no use to a peer or a backup. A snapshot is first saved to a file, and then
+// published: a write to the log makes it the latest.
 //
 // Storage replaces a snapshot only by one with a higher index. A marker is therefore taken at handed-1, so that a snapshot with
 // data can replace it even if no further entry is ever committed.
@@ -23,12 +24,12 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // (wanted.any), and whether the latest snapshot has turned out to be unreadable. A failed save starts one of two delays:
 // dataRetry if the snapshot had data, and compactRetry if it was a marker.
 //
-//	reason, by priority   takes               once its index can be    delayed by                 ends when
-//	wanted.data           data, at handed     ≥ wanted.data, > latest  dataRetry                  met, or any save fails
-//	unreadable            data, at handed     > latest                 dataRetry, its own delay   a later snapshot is durable
-//	wanted.any            a marker, if used   ≥ wanted.any             compactRetry               met
+//	reason, by priority   takes                 only if that index is    delayed by                 ends when
+//	wanted.data           data, at handed       ≥ wanted.data, > latest  dataRetry                  met, or any save fails
+//	unreadable            data, at handed       > latest                 dataRetry, its own delay   a later snapshot is durable
+//	wanted.any            marker, at handed-1   ≥ wanted.any             compactRetry               met
 //
-// A replica that uses no markers has only one kind of snapshot, and compactRetry then also takes the place of dataRetry.
+// A replica that uses no markers takes data at handed in the last row too, and compactRetry then takes the place of dataRetry.
 //
 // # Why every request is met
 //
@@ -263,7 +264,7 @@ func (p *planner) tick(n uint32, handed core.Index) {
 }
 
 // forgetIdleFailures forgets each failed save whose delay is over, if no snapshot is in progress or due. No success would clear
-// its error then, and an idle replica would report it forever.
+// its error then, and Replica.SnapshotErr would return it forever on an idle replica.
 func (p *planner) forgetIdleFailures(handed core.Index) {
 	if p.compactRetry.err == nil && p.dataRetry.err == nil {
 		return

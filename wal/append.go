@@ -12,8 +12,8 @@ import (
 // writes the buffer to the current segment as one frame, and syncs that. A write passes through three stages:
 //
 //	buffered   in l.content                           after Append
-//	written    in a frame numbered above l.synced     after flush
-//	durable    in a frame numbered up to l.synced     after syncLog
+//	written    in a frame numbered above l.synced     after writeBuffered
+//	durable    in a frame numbered up to l.synced     after syncSegment
 //
 // The invariant is that l.synced rises only after an fsync of the segment has succeeded. Recovery depends on it, because the
 // frame headers and the meta (the record in the vote files) repeat that number as proof of what was durable. For example:
@@ -25,6 +25,17 @@ import (
 //
 // A power loss before that fsync may keep frame 8 and tear frame 7. Nothing says that 7 was durable, so recovery rightly
 // discards both.
+//
+// The steps of a Sync, with each function below its caller:
+//
+//	Sync
+//	  syncJournal         if the log shares a journal with other logs, that may store the buffer instead (journal.go)
+//	  syncAndCleanUp      otherwise:
+//	    syncFiles
+//	      writeBuffered   writes the buffer as a frame
+//	      syncSegment     calls fsync on the segment, and raises l.synced
+//	      syncMeta        makes a new term or vote durable (meta.go)
+//	  Mark                writes l.synced to the meta, without an fsync (mark.go)
 
 // gatherMax is the number of buffered bytes at which a frame is written without waiting for Sync. A single write may be
 // larger.
@@ -38,6 +49,9 @@ func (l *Log) Append(w *replica.Write) error {
 	if l.failed != nil {
 		return l.failed
 	}
+
+	// A hard state that goes to the meta must not depend on records that only a shared journal holds. If w might cause that,
+	// this first writes and syncs them as a frame. It does nothing for a log without a journal.
 	if err := l.checkpointBefore(w); err != nil {
 		return l.fail(err)
 	}
@@ -57,6 +71,10 @@ func (l *Log) Append(w *replica.Write) error {
 	}
 
 	// If w publishes or completes a newer snapshot, latest is that one. Its file is durable before a record names it.
+	//
+	// This precedes order.Take, which validates w, because w may reset or compact the log up to that snapshot. If either refuses
+	// w, the snapshot may be left as a file that no record names, but nothing of w is buffered. The earlier writes can still
+	// be synced, so the log does not fail; replica.Storage forbids the caller to append again.
 	latest, err := l.appendSnapshot(w)
 	if err != nil {
 		return err
@@ -93,7 +111,7 @@ func (l *Log) applyWrite(w *replica.Write, latest *stored) error {
 	l.image.index.at = location{l.next.segment, l.offset}
 	l.image.apply(w, latest)
 	if len(l.content) >= gatherMax {
-		if err := l.flush(); err != nil {
+		if err := l.writeBuffered(); err != nil {
 			return err
 		}
 	}
@@ -104,7 +122,7 @@ func (l *Log) applyWrite(w *replica.Write, latest *stored) error {
 	return nil
 }
 
-// Sync implements replica.Storage. It ignores its argument and makes all appended writes durable.
+// Sync implements replica.Storage. It ignores its argument and makes all appended writes durable. The log must be open.
 func (l *Log) Sync(uint64) error {
 	if l.failed != nil {
 		return l.failed
@@ -113,7 +131,7 @@ func (l *Log) Sync(uint64) error {
 	// If the log has a journal, that may make the buffered records durable instead.
 	durable := l.syncJournal()
 	if !durable {
-		if err := l.syncFiles(); err != nil {
+		if err := l.syncAndCleanUp(); err != nil {
 			return err
 		}
 	}
@@ -124,29 +142,31 @@ func (l *Log) Sync(uint64) error {
 	return l.Mark()
 }
 
-// syncFiles makes all appended writes durable in the log's own files, and then does the housekeeping, which cannot fail.
-func (l *Log) syncFiles() error {
+// syncAndCleanUp makes all appended writes durable in the log's own files, and then does the housekeeping, which cannot fail.
+func (l *Log) syncAndCleanUp() error {
 	if l.failed != nil {
 		return l.failed
 	}
 
 	idle := !l.isFrameDue() && l.framesAreDurable()
-	if err := l.sync(); err != nil {
+	if err := l.syncFiles(); err != nil {
 		return l.fail(err)
 	}
 
+	// Remove obsolete files, preallocate more of the next segment, and free oversized buffers. A Sync that had nothing to
+	// write is the occasion to retry a preallocation that has failed.
 	l.removeDiscarded()
 	l.advancePreallocation(idle)
 	l.shed()
 	return nil
 }
 
-// sync makes the frames and the meta durable, and then gives up the files that they no longer need.
-func (l *Log) sync() error {
-	if err := l.flush(); err != nil {
+// syncFiles makes the frames and the meta durable, and then gives up the files that they no longer need.
+func (l *Log) syncFiles() error {
+	if err := l.writeBuffered(); err != nil {
 		return err
 	}
-	if err := l.syncLog(); err != nil {
+	if err := l.syncSegment(); err != nil {
 		return err
 	}
 
@@ -161,7 +181,8 @@ func (l *Log) sync() error {
 		}
 	}
 
-	// Only now is a crash certain to leave a log that does without these files.
+	// Only now is a crash certain to leave a log that needs neither the corrupt files that recovery has kept (the
+	// quarantine), nor the old snapshots that writes have released.
 	if l.isQuarantineOver() {
 		if err := l.removeQuarantined(); err != nil {
 			return err
@@ -182,8 +203,8 @@ func (l *Log) isFrameDue() bool { return len(l.content) > 0 || l.commitChanged }
 // framesAreDurable reports whether all written frames are durable.
 func (l *Log) framesAreDurable() bool { return l.synced == l.next.number-1 }
 
-// flush writes the buffered records and the commit index as one frame, if one is due. It does not sync.
-func (l *Log) flush() error {
+// writeBuffered writes the buffered records and the commit index as one frame, if one is due. It does not sync.
+func (l *Log) writeBuffered() error {
 	if !l.isFrameDue() {
 		return nil
 	}
@@ -229,9 +250,9 @@ func keepSmall(b []byte) []byte {
 	return b[:0]
 }
 
-// syncLog makes the written frames durable. No records may be buffered, because it also releases the journal's copy of them.
-// Earlier segments need no sync: each was synced before the next one began.
-func (l *Log) syncLog() error {
+// syncSegment makes the written frames durable. No records may be buffered, because it also lets a journal forget its copy
+// of them. Earlier segments need no sync: each was synced before the next one began.
+func (l *Log) syncSegment() error {
 	if l.framesAreDurable() {
 		return nil
 	}

@@ -55,6 +55,7 @@
 //	blocks.go             the format of snapshot files
 //	snapshot.go           saving, receiving, reading and releasing snapshots
 //	transfer.go           sending and receiving them in compressed form
+//	unpublished.go        removing those that the log will never name
 //
 // Recovery:
 //
@@ -68,6 +69,7 @@
 //	headers.go            finding frames after corruption
 //	read_errors.go        reading files that have bad sectors
 //	evict.go              bounding the entries that recovery holds in memory
+//	recover_journal.go    continuing the log with what only a shared journal holds (read journal.go first)
 //	recover_snapshot.go   choosing the snapshot, and the commit index that is valid with it
 //	recover_segments.go   making what was read durable
 //	quarantine.go         keeping corrupt files until their entries are replaced

@@ -373,7 +373,7 @@ func TestUsageHasTheSizesOfFreeSegmentsAfterARestart(t *testing.T) {
 	l := newBacklogLog(t)
 	l.fill(20)
 	l.compact()
-	all(t, l.log.sync, l.log.dropCompacted, l.log.Close)
+	all(t, l.log.syncFiles, l.log.dropCompacted, l.log.Close)
 
 	options := l.log.options
 	options.SegmentBytes /= 2

@@ -113,6 +113,15 @@ func readFrame(b []byte, life Life, segment, offset uint64) (f frame, ok bool) {
 	return f, f.life == life && f.check == digest.Finish(digest.Bytes(frameMagic, b[:frameHeaderBytes-8]))
 }
 
+// lifeOf returns the directory ID in the header at the start of data, without verifying that header.
+func lifeOf(data []byte) (life Life) {
+	const lifeOffset = 8 // after magic and length
+	if len(data) >= frameHeaderBytes {
+		copy(life[:], data[lifeOffset:])
+	}
+	return life
+}
+
 // frameContent returns the length and checksum of the content of the frame at the start of b.
 func frameContent(b []byte) (length int, content uint64) {
 	return int(binary.LittleEndian.Uint32(b[4:])), binary.LittleEndian.Uint64(b[112:])

@@ -1,8 +1,12 @@
 package wal
 
-import "bytes"
+import (
+	"bytes"
 
-// A frameReader finds frames in the contents of a segment, which may be torn or corrupt. A frame takes whole blocks, and the
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// A frameReader finds frames in data, the bytes of a segment, which may be torn or corrupt. A frame takes whole blocks, and the
 // last one is the parity: the XOR of the others. With blocks of 4 KiB, a frame with 5,000 bytes of content takes three:
 //
 //	| header, content ... | ... content, zeros | parity |
@@ -10,8 +14,11 @@ import "bytes"
 // The header has a checksum of its own, and one of the content. It also names the directory, the segment and the offset at
 // which it was written, so that the remains of a recycled file never pass for a frame.
 //
-// A frameReader does no I/O, and changes the contents only in rebuildFrame and repair. repair.go rebuilds a corrupt block, and
-// headers.go finds the headers beyond a corrupt frame.
+// frameAt accepts a frame if headerAt and contentAt both do. In their results, nil content means that there is no usable frame;
+// a frame without records has content that is empty but not nil.
+//
+// A frameReader does no I/O, and only rebuildFrame changes data. repair.go has the arithmetic for that, and headers.go finds the
+// headers beyond a corrupt frame.
 type frameReader struct {
 	life  Life // the directory's ID
 	block int  // in bytes
@@ -66,8 +73,37 @@ func (r *frameReader) frameAt(n uint64, data []byte, at int) (content []byte, ba
 	return content, !bytes.Equal(want, data[parityAt:at+size])
 }
 
-// rebuildFrame repairs, in data, a frame for which frameAt has returned no content or a bad parity. It returns the content
-// and true, or nil and false if there is no frame or more than one of its blocks is corrupt.
+// headerAt returns the header at an offset of segment n. It reports whether that has a valid checksum, was written at this place
+// of this directory, and is the expected one.
+func (r *frameReader) headerAt(n uint64, data []byte, at int) (frame, bool) {
+	if at >= len(data) {
+		return frame{}, false
+	}
+	f, ok := readFrame(data[at:], r.life, n, uint64(at))
+	return f, ok && r.follows(&f)
+}
+
+// follows reports whether f is the expected frame.
+func (r *frameReader) follows(f *frame) bool {
+	return r.expected.number == 0 || (f.number == r.expected.number && f.before == r.expected.before)
+}
+
+// contentAt returns the content of the frame whose header is at an offset, or nil if the content is incomplete or
+// corrupt.
+func (r *frameReader) contentAt(data []byte, at int) []byte {
+	length, checksum := frameContent(data[at:])
+	if length > len(data)-at-frameHeaderBytes {
+		return nil
+	}
+	b := data[at+frameHeaderBytes:][:length:length]
+	if digest.Bytes(0, b) != checksum {
+		return nil
+	}
+	return b
+}
+
+// rebuildFrame rebuilds, in data, the corrupt block of a frame for which frameAt has returned no content or a bad parity. It
+// returns the content and true, or nil and false if there is no frame or more than one of its blocks is corrupt.
 func (r *frameReader) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebuilt bool) {
 	content, badParity := r.frameAt(n, data, at)
 	if badParity {
@@ -75,7 +111,7 @@ func (r *frameReader) rebuildFrame(n uint64, data []byte, at int) (content []byt
 		parityAt := at + frameBytes(len(content), r.block) - r.block
 		copy(data[parityAt:], appendParity(nil, data[at:parityAt], r.block))
 	} else {
-		// The header or the content is corrupt, so restore that block from the parity.
+		// The header or the content is corrupt, so rebuild that block from the parity.
 		if at >= len(data) {
 			return nil, false
 		}
@@ -85,15 +121,7 @@ func (r *frameReader) rebuildFrame(n uint64, data []byte, at int) (content []byt
 		}
 	}
 
-	// The repaired frame must pass the same checks as any other.
+	// The rebuilt frame must pass the same checks as any other.
 	content, _ = r.frameAt(n, data, at)
 	return content, content != nil
-}
-
-// lifeOf returns the directory ID in the header at the start of data.
-func lifeOf(data []byte) (life Life) {
-	if len(data) >= frameHeaderBytes {
-		copy(life[:], data[8:])
-	}
-	return life
 }

@@ -11,9 +11,9 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //	only the commit index                              into the next frame, which has no records if none are buffered
 //	the same, with no records and a full segment       into the meta, because a new segment might not fit on the disk
 //
-// Recovery must know which copy is newer. Each hard state in the meta therefore gets a number, hardStateSeq, which the frames
-// that are written after it repeat. Recovery uses the commit index of the last readable frame that has the meta's number, and
-// the meta's own if there is no such frame.
+// Recovery must know which copy is newer. Each hard state in the meta therefore gets a sequence number, hardStateSeq, which the
+// frames that are written after it repeat. Recovery uses the commit index of the last readable frame that has the meta's
+// hardStateSeq, and the meta's own commit index if there is no such frame.
 //
 // The invariant is that a stored commit index is never applied to other entries than those that it described. It covers only
 // entries that were already durable here (see core.HardState). In a frame it is therefore safe, because recovery accepts a
@@ -28,6 +28,9 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // If nothing said that frame 3 was durable, recovery would take it for a torn write. It would return 3@1 with commit index 3,
 // and the replica would apply an entry that was never committed. So step 3 also records the last durable frame. Recovery then
 // sees the corruption, reports missing entries, and falls back to the commit index of frame 2; see readLog.
+//
+// The meta may reach the disk before the records that are buffered with it. That is safe for a cleared Missing too: the core
+// clears it because of entries that are already durable here, never because of those that are still buffered.
 
 // setHardState stores h as the table above says. The records of the same write are already buffered. The next Sync makes h
 // durable.
@@ -62,7 +65,7 @@ func (l *Log) writeHardState(h *core.HardState) error {
 	// Record the frames that h.Commit describes; this is step 3 above.
 	l.advanceMeta()
 
-	// The number must never be used twice. A power loss may keep a frame with hardStateSeq 7, and discard the meta that
+	// No hardStateSeq may be used twice. A power loss may keep a frame with hardStateSeq 7, and discard the meta that
 	// introduced it. If the next boot counted from 6 to 7 again, recovery would prefer that old frame's commit index to the new
 	// meta's. So each boot counts in a range of its own.
 	firstOfBoot := uint64(l.meta.boot) << 32

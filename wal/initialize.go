@@ -18,6 +18,10 @@ import (
 //
 // Open then writes meta number 2 before it returns. So the invariant is that a directory has acknowledged nothing if its meta has
 // number 1. Without any meta, it counts as new only if it has no snapshot, no other segment and no frame after the first.
+//
+// That test has a limit. A vote goes only to the meta, so a replica that has voted, has written no second frame, and has then lost
+// both vote files passes it, as does one that has lost all its files. So Open initializes a directory that counts as
+// new only with Options.New, which a host must never set for a replica that has run before.
 
 // errNoVote is fatal because a replica that has forgotten its vote could vote twice.
 var errNoVote = &DamageError{metaNames[0], 0, "term and vote are missing", nextReplace}
@@ -31,13 +35,15 @@ func (r *recovery) checkNeverOpened() error {
 				return err
 			}
 		case strings.HasPrefix(name, "log-0"), strings.HasPrefix(name, "snapshot-"):
+			// The zero is the first digit of a segment's number. It excludes the temporary file "log-new", which an interrupted
+			// initialization may leave. Quarantined files ("damaged-...") are not examined, and fall under the limit above.
 			return errNoVote
 		}
 	}
 	return nil
 }
 
-// checkFirstSegmentUnused returns errNoVote if segment 1 has, or may have, a frame after its first.
+// checkFirstSegmentUnused returns errNoVote if segment 1 has the header of a frame after its first, or if read errors may hide one.
 func (r *recovery) checkFirstSegmentUnused() error {
 	name := segmentName(1)
 	data, badBlocks, err := readBlocks(r.log.dir, name, r.log.options.BlockBytes)
@@ -45,13 +51,17 @@ func (r *recovery) checkFirstSegmentUnused() error {
 		return err
 	}
 
-	// A frame has at least two blocks, and its header can be rebuilt if only one is unreadable.
+	// One unreadable block hides no frame, because the frame's parity block can replace it. Two could hide a whole frame.
 	if len(badBlocks) > 1 {
 		return errNoVote
 	}
 
-	// Without a meta, the directory ID and the block size have to come from a frame's header.
-	return explainSegment(metaFromFrames(1, data, meta{}), name, 1, data, func(f *Frame) error {
+	// Finding frames takes the directory ID and the block size. Without a meta, they come from the first intact header. If
+	// there is none, explainSegment finds no frame, and the segment counts as unused.
+	layout := metaFromFrames(1, data, meta{})
+
+	// explainSegment calls the function with a description of each frame that it finds.
+	return explainSegment(layout, name, 1, data, func(f *Frame) error {
 		if f.Number > 1 {
 			return errNoVote
 		}
@@ -100,7 +110,8 @@ func (r *recovery) initialize() error {
 	return l.dir.Sync()
 }
 
-// removeEarlierAttempt removes the files of an interrupted initialization. It leaves files of other names alone.
+// removeEarlierAttempt removes the files of an interrupted initialization: all those with a name that a log uses, including
+// quarantined ones. It leaves files of other names alone.
 func (r *recovery) removeEarlierAttempt() error {
 	l := r.log
 	if err := l.closeFiles(); err != nil {

@@ -27,6 +27,8 @@ import (
 //     commit index covers only entries in the log's own files.
 //   - From Open until Close, the meta holds the journal's ID. A journal that has lost anything gets a new ID, so recovery notices
 //     that acknowledged entries may be gone.
+//
+// This file stores tails, and recover_journal.go reads them back.
 
 // tailCheck identifies the place of the next frame: the previous frame's checksum, the hard state in the meta, and the boot.
 // A frame number would not suffice, because numbers are used again after recovery has cut the log.
@@ -57,7 +59,7 @@ func (l *Log) syncJournal() bool {
 	l.journalTail = logtail.Tail{
 		Life:    l.meta.life,
 		Boot:    l.meta.boot,
-		Frame:   l.synced,
+		Frame:   l.synced, // the frame that the tail follows
 		Check:   l.tailCheck(),
 		Commit:  l.next.commit,
 		Last:    l.image.end(),
@@ -87,10 +89,10 @@ func (l *Log) checkpointBefore(w *replica.Write) error {
 		return nil
 	}
 
-	if err := l.flush(); err != nil {
+	if err := l.writeBuffered(); err != nil {
 		return err
 	}
-	return l.syncLog()
+	return l.syncSegment()
 }
 
 // releaseTail lets the journal forget the tail. All frames must be durable, and nothing may be buffered. The release itself
@@ -100,104 +102,4 @@ func (l *Log) releaseTail() {
 		l.tailInJournal = false
 		l.journal.Release(l.meta.life)
 	}
-}
-
-// askJournal sets r.journalID, and sets r.journalTail if the journal has a tail that no earlier recovery or Close has dealt
-// with. It needs only the meta.
-func (r *recovery) askJournal() error {
-	l := r.log
-	if l.journal == nil {
-		if l.meta.journal != 0 {
-			// The log crashed while it had a journal, and is now opened without one. In the example at the top, it would end at
-			// entry 5 and look intact, although it has acknowledged 7.
-			return logtail.ErrJournaled
-		}
-		return nil
-	}
-
-	id, tail, err := l.journal.Recover(l.meta.life)
-	if err != nil {
-		return err
-	}
-	r.journalID = id
-
-	switch {
-	case tail == nil:
-		// The journal has nothing of this log.
-
-	case l.meta.journal == 0:
-		// The log was closed cleanly, or last ran without a journal. Its own files hold all that it has acknowledged.
-
-	case l.meta.phase == phaseCut:
-		// A recovery crashed after it had written the tail or recorded it as missing. Say that the tail follows frame 9 and
-		// ends at entry 40, and that frame 8 was corrupt. That recovery has recorded 40 as missing, and cut the log after
-		// frame 7. This one would find an intact log that ends too early for the tail, and replace 40 by "unknown".
-
-	case tail.Boot < l.meta.boot:
-		// A recovery has dealt with the tail and finished, but a crash has undone the release. Say that it cut the log as above,
-		// and that a leader has since replaced all missing entries, in a new frame 8. The old tail would suggest that a
-		// frame 9 is gone, and the repaired replica would report missing entries again.
-
-	default:
-		r.journalTail = tail
-	}
-	return nil
-}
-
-// readTail compares the journal with the frames that readLog has accepted. If the tail continues them, readTail applies it
-// to the image and returns true, and the caller must call writeTail. It reports what the journal shows to be missing.
-func (r *recovery) readTail() (applied bool, err error) {
-	l := r.log
-	tail := r.journalTail
-
-	// This is not the journal that the log has used. Any number of acknowledged entries may have been only in that one.
-	if l.meta.journal != 0 && l.meta.journal != r.journalID {
-		r.reportMissing(unknownEntry, replica.Repair{Kind: replica.RepairTail, File: "journal",
-			What: "the journal that held the end of the log is damaged or missing"})
-	}
-	if tail == nil {
-		return false, nil
-	}
-
-	// l.next.number is the number of the first frame that the log lacks.
-	tailFrame := tail.Frame + 1
-	switch {
-	case tailFrame < l.next.number:
-		// A checkpoint has written the tail's frame. Applying the tail again could undo a later truncation.
-		return false, nil
-
-	case r.corrupt != nil:
-		// The log is cut at a corrupt frame, and cannot have a gap. The tail's entries may have been acknowledged.
-		r.reportMissing(tail.Last, replica.Repair{Kind: replica.RepairMissing, File: "journal",
-			What: "its entries follow the part of the log that cannot be read"})
-		return false, nil
-
-	case tailFrame != l.next.number || tail.Check != l.tailCheck() || !l.fits(len(tail.Records)):
-		// The log looks intact, but does not end where the tail was stored: after that frame, with that hard state, and with
-		// space reserved for the records. So durable data is gone, and there is no telling how much.
-		r.reportMissing(unknownEntry, replica.Repair{Kind: replica.RepairTail, File: segmentName(l.meta.lastSegment),
-			Offset: l.offset, What: "the journal shows that more of the log was durable"})
-		return false, nil
-	}
-
-	l.image.index.at = location{l.meta.lastSegment, l.offset}
-	corruption := l.image.replay(tail.Records, false)
-	if corruption != "" {
-		return false, &DamageError{"journal", 0, corruption, nextReplace}
-	}
-
-	// The tail is newer than the meta and every frame, and so is its commit index.
-	l.meta.hard.Commit = tail.Commit
-	return true, nil
-}
-
-// writeTail makes the checkpoint for the tail that readTail has applied. It must precede the next write of the meta, which
-// has the tail's commit index, and after which askJournal may ignore the tail.
-func (r *recovery) writeTail() error {
-	l := r.log
-	l.next.boot = uint64(r.journalTail.Boot)
-	if err := l.writeFrame(r.journalTail.Records); err != nil {
-		return err
-	}
-	return l.syncLog()
 }

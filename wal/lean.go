@@ -2,7 +2,7 @@ package wal
 
 // A log with a journal is one of many on its host, and most of those are small or idle. With segments of 16 MiB, a thousand
 // empty logs would take 16 GiB. Such a log therefore begins with a small segment, and keeps little more disk space and memory
-// in advance than the share that the journal gives it. None of this affects what is durable.
+// in advance than its share: a number of bytes that the journal allows each log. None of this affects what is durable.
 //
 // With a share of 2 MiB, its segments have 64 KiB, 256 KiB, 1 MiB, 2 MiB, 2 MiB and so on.
 
@@ -13,7 +13,7 @@ const (
 	segmentGrowth = 4
 
 	// leanBytes is the share below which a log is lean: it does not preallocate the next segment in the background, and keeps
-	// nothing from one snapshot to the next.
+	// no compression buffers or open files from one snapshot to the next.
 	leanBytes = 8 << 20
 	// buffersPerShare limits each buffer that a lean log keeps between syncs to that fraction of its share.
 	buffersPerShare = 8

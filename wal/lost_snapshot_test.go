@@ -51,7 +51,7 @@ func TestLostFrameReplacedTheBase(t *testing.T) {
 	}
 }
 
-// The state files store a commit index together with a new term, and no frame follows. If the last frame is then
+// The meta files store a commit index together with a new term, and no frame follows. If the last frame is then
 // destroyed, that index must not be applied to the entry that the frame has replaced.
 func TestCommitIndexOfALostFrame(t *testing.T) {
 	w := newWorkload()

@@ -73,7 +73,7 @@ func (s *interleaver) schedule() {
 
 // The power fails before each operation of the owner and of the background task, with many outcomes. Recovery must find
 // what was synced and report nothing missing. If the log's tail is destroyed too, from markBytes before the last
-// acknowledged write on, either state file alone must reveal that.
+// acknowledged write on, either meta file alone must reveal that.
 func TestEveryCrashPointOfAMark(t *testing.T) {
 	t.Run("alone", func(t *testing.T) { everyCrashPointOfAMark(t, false) })
 	t.Run("among unsynced marks", func(t *testing.T) { everyCrashPointOfAMark(t, true) })

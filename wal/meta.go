@@ -28,7 +28,7 @@ func (l *Log) writeMeta() error {
 		return err
 	}
 
-	// This also serves as a durable mark, so the distance to the next one is counted from here.
+	// Sync writes a meta after every MiB of frames, to record that they are durable. That MiB is counted anew from here.
 	l.marks.offset = l.offset
 	return l.syncMeta()
 }
@@ -62,7 +62,7 @@ func (l *Log) syncMeta() error {
 		return err
 	}
 
-	// If the last sync fails, so does the log, and nothing more is written.
+	// If the last sync fails, so does the Open, Append, Sync, Trim or Close that needs it, and nothing more is written.
 	l.metaUnsynced = false
 	return l.metaFiles[1].Sync()
 }

@@ -20,10 +20,13 @@ import (
 //	rename segment 3 to damaged-log-…03           finds the corrupt frame again
 //	(the caller) cut segment 2 before the frame   finds an intact log, and Missing in the meta
 //
+// So a crash between the second and third steps costs the copy of segment 3. That is safe, because no recovery ever reads a
+// quarantined file: Missing already covers its entries, and they come from a leader.
+//
 // If the corrupt frame is the first of segment 2, that file is renamed instead of copied, and the caller creates a new one.
 // A corrupt snapshot is quarantined at the end of recovery, by removeOrphans.
 
-// damagedPrefix starts the names of quarantined segments and snapshots.
+// damagedPrefix starts the names of quarantined segments and snapshots. Not all are corrupt: segment 3 above is intact.
 const damagedPrefix = "damaged-"
 
 // isQuarantined reports whether name is that of a quarantined segment or snapshot.

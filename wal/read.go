@@ -41,10 +41,14 @@ import (
 //
 // Nothing in this file writes to the disk. prepareToAppend acts on the results, which are in the recovery and in the Log:
 //
-//	l.image       the log up to the last frame that was accepted
+//	l.image       the log up to the last frame that was accepted; acceptFrame names two exceptions
 //	l.next        that frame's header, but with the number and the predecessor that the next frame must have
 //	l.offset      where the next frame begins in the last segment that was read
 //	l.meta.hard   the commit index that is valid for l.image, and Missing
+//
+// Two helpers look beyond an unusable frame. headersFrom yields each header from an offset on that is intact or can be rebuilt,
+// even if its frame's content is lost. hidesFrame reports whether the disk has failed to read at least two blocks where a frame
+// at an offset would be. It is false in phaseClosed and phaseCut, in which the meta covers all that was acknowledged.
 
 // corruptTail is the part of the log that recovery must give up although some of it was durable. It begins at the first
 // unusable frame and includes everything after it, even frames that are intact, because a log cannot have a gap.
@@ -132,8 +136,9 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 	at := 0
 	rebuiltAny := false
 
-	// l.image.ended says that the closing frame of a segment was read. At offset zero it still describes the previous segment.
-	for !l.image.ended || at == 0 {
+	// Read up to the closing frame, which a full segment has as its last. That sets l.image.ended, and the first frame of the
+	// next segment clears it, so the flag means nothing at offset zero.
+	for at == 0 || !l.image.ended {
 		content, badParity := frames.frameAt(n, data, at)
 		if content == nil && frames.nothingAt(data, at) {
 			break
@@ -169,7 +174,8 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 		// A segment gets its name only after its first frame is durable, so that frame cannot be torn.
 		return data, "the first frame of the segment cannot be read"
 	case l.image.ended:
-		// The segment has its closing frame, so no further frame is expected in it.
+		// The segment has its closing frame, so no further frame is expected in it. Even if it is the last segment, the meta
+		// cannot know of a later durable frame: the first meta that records a frame of the next segment also names that segment.
 		return data, ""
 	}
 
@@ -182,6 +188,10 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 
 // acceptFrame applies the frame at an offset of segment n, whose checksums are valid. If the frame is unusable all the same, it
 // describes why.
+//
+// What it has applied of such a frame stays in l.image. If the file has the wrong size, that is only the segment's first record,
+// which truly says where the log ended and which snapshot it named. If a record is invalid, it is the records before that one,
+// although the frame is cut off on the disk. Neither a crash nor a failing disk produces such a frame.
 func (r *recovery) acceptFrame(n uint64, data []byte, at int, content []byte) (corruption string) {
 	l := r.log
 	header, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
@@ -278,8 +288,10 @@ func (r *recovery) noteEndOfLog(n uint64, data []byte, at int) {
 	// The rest only decides whether to report a torn write to the operator. That takes a trace of a header that was written
 	// here: one with a wrong checksum, or one that can be rebuilt. The remains of an older segment in a recycled file have
 	// another segment number, and are not reported.
+	//
+	// readFrame returns the fields of a header with this segment and offset even if its checksum is wrong, and otherwise zeros.
 	torn, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
-	header, found := r.frames().nextHeader(n, data, at)
+	header, found := r.frames().nextHeader(n, data, at) // the first that headersFrom yields
 	if found && int(header.offset) == at {
 		torn = header
 	}
@@ -332,15 +344,18 @@ func (r *recovery) lastAcknowledged(corrupt *corruptTail, data []byte) (core.Ent
 	// l.next.number is zero if no frame was accepted.
 	firstUnusable := max(l.next.number, 1)
 
+	// The first case that applies decides. The second and third know the answer without a header, so they precede the fourth,
+	// which gives up for lack of one.
 	switch {
 	case mayHideNewer:
 		// The disk cannot read the place where the next frame would be.
 		return unknownEntry, nil
 
 	case l.meta.durable < firstUnusable && newest.number == 0 && !r.endsBeforeCommit():
-		// Neither the meta nor any header knows of a frame beyond those that were accepted. This happens if an earlier recovery
-		// gave up this whole segment, and stopped before it had created the replacement. That recovery has stored what is
-		// missing, and reportMissing keeps it.
+		// With the previous case, this excludes all evidence of a durable frame in corrupt. So the corruption is that a segment
+		// which the meta names lacks its first frame, and that the meta does not record that frame. A running log records both
+		// in one write. Only a recovery separates them: it has given up this whole segment, and has stopped before it created
+		// the replacement. That recovery has stored what is missing, and reportMissing keeps it.
 		return core.EntryID{}, nil
 
 	case l.meta.phase == phaseClosed && l.meta.durable >= newest.number:

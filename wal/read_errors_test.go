@@ -90,7 +90,7 @@ func TestHarmlessReadErrors(t *testing.T) {
 			check("a vote file", w.files, name, 0, block)
 		}
 
-		all(t, func() error { return w.write(replica.Write{Entries: w.entries(1, 3*int(block))}) }, w.log.flush)
+		all(t, func() error { return w.write(replica.Write{Entries: w.entries(1, 3*int(block))}) }, w.log.writeBuffered)
 		for at := end; at < w.log.offset; at += block {
 			torn := w.files.Clone()
 			data, _ := torn.Read(segment)

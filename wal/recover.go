@@ -31,12 +31,14 @@ import (
 //
 // There is one exception. A durable frame passes for a torn write if several of its blocks are corrupt, no later header
 // survives to say that it was durable, and a power loss has also discarded the meta's record of that. Even then, at most the
-// last MiB of the log is affected; see mark.go. If an earlier frame is corrupt too, Missing ends at the last readable header.
+// last MiB of the log is affected; see mark.go. If recovery reports missing entries because of an earlier frame, the
+// same can hide the last frames from it, and Missing then omits their entries.
 //
 // # Steps
 //
 // Recovery can itself crash at any point. So it decides everything in memory first, and it makes Missing durable before it
-// destroys the evidence for it. The phase "cut" says that a recovery has done so, and has not finished.
+// destroys the evidence for it. The phase "cut" says that a recovery has done so, and has not finished, whether or not
+// it had to shorten the log.
 //
 //	step                  what it does                                 what a crash after it leaves
 //	1  readMeta           picks the newest meta, and asks the journal  no change
@@ -50,6 +52,9 @@ import (
 //	6  recordSnapshot     makes the log name the chosen snapshot       a consistent log; only Missing tells of the corruption
 //	7  recordBoot         writes the next boot number, and phase open  a recovered log, and orphaned files
 //	8  removeOrphans      removes or sets aside the other files        a recovered log
+//
+// This file has the order of the steps, and steps 5 and 7. The three parts of step 3 are in recover_segments.go. "The journal"
+// is one that the log may share with other logs, and that may hold its last records: its tail. See recover_journal.go.
 //
 // For a new directory, initialize takes the place of steps 2 to 4.
 //
@@ -211,9 +216,13 @@ func (r *recovery) restoreLog() error {
 // read is step 2. It reports whether the log continues with the journal's tail.
 func (r *recovery) read() (tailApplied bool, err error) {
 	l := r.log
+
+	// Refuse a meta that is older than the segments, because its vote may be outdated too.
 	if err := r.checkUnclaimed(); err != nil {
 		return false, err
 	}
+
+	// Replay the frames, and then the journal's tail, into l.image: the log in memory. A corrupt frame sets r.corrupt.
 	if err := r.readLog(); err != nil {
 		return false, err
 	}
@@ -221,21 +230,27 @@ func (r *recovery) read() (tailApplied bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
+	// Read the initial configuration. If a copy of it is corrupt, this rewrites its file, which is the only write of step 2.
 	if err := r.readFounding(); err != nil {
 		return false, err
 	}
 
-	// The log may not name the newest snapshot if it is cut now or was cut by an interrupted recovery. It may not connect to
-	// the one that it names if it has a hole, which means that the term of the entry before its first one is unknown.
+	// Choose the snapshot. If the log is complete, that is the one that it names. But frames that this or an interrupted
+	// recovery has given up may have named a newer one. And a log with a hole, which means that the term of the entry before
+	// its first one is unknown, may not connect to the one that it names.
 	logIsIncomplete := r.corrupt != nil || l.meta.phase == phaseCut || l.image.hole
 	if err := r.findSnapshot(logIsIncomplete); err != nil {
 		return false, err
 	}
+
+	// The host may refuse to give up what is corrupt; see Options.CheckDiscard.
 	if err := r.checkDiscard(); err != nil {
 		return false, err
 	}
 
-	// Not even the first frame was readable, so step 3 begins a new segment. That starts at the chosen snapshot.
+	// The first frame of the log begins the image. If not even that was readable, step 3 creates a new segment, whose first
+	// frame must say that the log starts at the chosen snapshot.
 	if !l.image.begun {
 		l.image.begun = true
 		l.image.latest = r.snapshot
@@ -282,15 +297,17 @@ func (r *recovery) beginBoot() (replica.Opened, error) {
 	return opened, nil
 }
 
-// recordMissing is step 5. Step 6 removes the log's reference to a corrupt snapshot, and step 7 replaces the ID of a journal
-// that has lost data. After either, no later recovery could find out that entries are missing.
+// recordMissing is step 5. Step 6 removes the log's reference to a corrupt snapshot, and after that no later recovery could find
+// out that entries are missing. So Missing must be durable first.
 func (r *recovery) recordMissing() error {
 	l := r.log
 	if !r.foundMissing {
 		return nil
 	}
 	if l.meta.phase == phaseCut {
-		// Step 3b or an interrupted recovery has already written Missing.
+		// Step 3b or an interrupted recovery has already written Missing. That value suffices even if this recovery has found
+		// further corruption: Missing names the last entry that was acknowledged, not the place of the corruption, and the
+		// replica has not run since. Step 7 stores any higher value.
 		return nil
 	}
 

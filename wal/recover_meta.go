@@ -12,7 +12,9 @@ import (
 //
 // The readable copy with the highest number wins. It is either the latest one that any message has mentioned, or a later one
 // that none has, and both are safe. A power loss tears at most one file, so two unreadable files mean corruption. The replica
-// then refuses to start, because it could vote twice.
+// then refuses to start, because it could vote twice. The choice ignores the directory ID in the copies: a vote file that an
+// operator has brought in from another directory wins if its number is higher. Open then returns that directory's term, vote
+// and ID, and takes all segments for corrupt.
 //
 // The invariant is that a file is written only while the other one is durable, and it must hold across crashes too. So recovery
 // first completes the four steps for the meta that it has read. Without that:
@@ -52,6 +54,7 @@ func (r *recovery) readMeta() error {
 			return err
 		}
 
+		// A copy replaces l.meta only if its number is higher.
 		newest, readable := latestMeta(files[i], l.meta)
 		l.meta = newest
 		readableCopies += readable
@@ -77,8 +80,8 @@ func (r *recovery) readMeta() error {
 	return nil
 }
 
-// noteCorruptCopies reports the unreadable copies in a meta file, which has one in each of its first two blocks. The next
-// write of the meta repairs them.
+// noteCorruptCopies reports the unreadable copies in a meta file, which has one in each of its first two blocks. A copy with
+// another directory ID than the chosen meta counts as unreadable. The next write of the meta repairs them.
 func (r *recovery) noteCorruptCopies(name string, data []byte) {
 	if data == nil {
 		r.noteRepair(replica.RepairCopy, name, 0, "the file is missing")
@@ -95,13 +98,23 @@ func (r *recovery) noteCorruptCopies(name string, data []byte) {
 
 // unfinishedWrite infers from the contents of the two files which of the four steps may remain. What was read may be only in the
 // page cache, if the process crashed and the machine did not. A file that is absent or unreadable has number zero.
+//
+//	vote-0   vote-1   what may have happened                  what remains
+//	8        none     a power loss has torn vote-1            sync vote-0; write and sync vote-1
+//	8        8        the process ended before the last sync  sync vote-0; write and sync vote-1
+//	8        7        it ended before it wrote vote-1         write and sync vote-0; write and sync vote-1
+//	none     7        a power loss has torn vote-0            nothing
+//
+// A file that may not be durable is written again before its sync, because after a failed fsync another one succeeds without
+// writing anything.
 func unfinishedWrite(files [len(metaNames)][]byte) metaWrite {
 	first, _ := latestMeta(files[0], meta{})
 	second, _ := latestMeta(files[1], meta{})
 
 	switch {
 	case second.number == 0:
-		// The first file has the only copies, so it must not be overwritten.
+		// The first file has the only copies, so it must not be overwritten. It is durable if a power loss has torn the second.
+		// If the second is corrupt instead, a sync is all that can safely be done for the first.
 		return metaWrite{data: first.encode(nil), from: 1}
 
 	case second.number == first.number:
@@ -109,12 +122,14 @@ func unfinishedWrite(files [len(metaNames)][]byte) metaWrite {
 		return metaWrite{data: first.encode(nil), from: 1}
 
 	case second.number < first.number:
-		// The second file is durable, but the first may not be. A sync alone would not do: if its fsync has failed, another
-		// one succeeds without writing anything.
+		// The second file is durable, because the first has been written since. The first may not be durable.
 		return metaWrite{data: first.encode(nil), from: 0}
 	}
 
-	// The first file is unreadable or older. The second is the one in use, and the next meta overwrites the first anyway.
+	// The first file is unreadable, or it is older, which takes a write that the disk has lost or a file that was put back. The
+	// next meta overwrites it anyway. The second file is durable if a power loss has torn the first, since it was then read
+	// from the disk. The invariant has a gap only if the first was corrupted and the process also ended just before the last
+	// sync: a power loss during this recovery could then tear both files, and the replica would refuse to start.
 	return metaWrite{}
 }
 
@@ -132,7 +147,8 @@ func (r *recovery) finishMetaWrite() error {
 			}
 		}
 
-		// A first file that needs no write is still synced, because Log.Mark overwrites one of its blocks without a sync.
+		// A first file that needs no write is still synced. Log.Mark notes the last durable frame in one of its blocks without
+		// a sync, and that write must be complete before the second file is written.
 		if err := f.Sync(); err != nil {
 			return err
 		}

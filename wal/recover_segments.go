@@ -16,7 +16,7 @@ import (
 //  2. Recovery reads frame 8. The replica regards its whole log as durable, and acknowledges entry 20.
 //  3. The power fails, and frame 8 is gone.
 //
-// Another fsync in step 2 would not do: if the first one has failed, the next succeeds without writing anything. Nor would
+// An fsync by that recovery would not do: if the first one has failed, the next succeeds without writing anything. Nor would
 // writing the segment again in place, which could tear the frames that are durable. So recovery writes a copy, and renames that.
 //
 // The invariant, once prepareToAppend has returned, is that every accepted frame is durable and intact, and that no header of
@@ -121,7 +121,8 @@ func (r *recovery) replaceSegment(n uint64, data []byte) error {
 	return dir.Sync()
 }
 
-// createSegment creates segment n, which must not exist, with a first frame that continues the image.
+// createSegment creates segment n, which must not exist, with a first frame that continues the image. It leaves the
+// segment open in l.segment, ready for the next frame.
 func (r *recovery) createSegment(n uint64) error {
 	l := r.log
 
@@ -136,7 +137,8 @@ func (r *recovery) createSegment(n uint64) error {
 	return l.begin(f, name, size, n)
 }
 
-// prepareSegment is Log.prepare during recovery. There is no file to recycle yet, but a full disk may have expendable ones.
+// prepareSegment creates the temporary file newName, filled with durable zeros. It is Log.prepare during recovery: there is no
+// file to recycle yet, but a full disk may have expendable ones.
 func (r *recovery) prepareSegment(size int64) (f vfs.File, name string, err error) {
 	r.log.removeDiscarded()
 	err = r.withRoom(func() (err error) {

@@ -13,25 +13,30 @@ import (
 // This file chooses the snapshot from which a replica starts. The frames have been read into l.image, which has:
 //
 //	base     the entry before the log's first one
-//	latest   the snapshot that the log names; its file number is zero for the empty snapshot of a new log
+//	latest   the named snapshot: the one that the log's records name. A new log names the empty snapshot, which has no file
 //	hole     whether only the index of the base is known, because a truncation has reached into segments that are gone
 //	begun    whether even the first frame was readable
+//	last()   the log's last entry, or the base if it has none
+//	end()    last() or the named snapshot's last entry, whichever is more up to date
 //
 // Normally the named snapshot is intact, and is the choice. If it is unreadable, or the log is incomplete, recovery takes the
-// newest readable snapshot file, or none. Any of them is safe, because a snapshot holds only committed entries. The choice is
-// r.snapshot, and r.dropsLog says whether the entries are useless with it. Until recordSnapshot writes both to the log, l.image
-// continues to describe the files.
+// intact snapshot with the highest index, or the empty one. Any of them is safe, because a snapshot holds only committed entries.
+// The choice is r.snapshot, and r.dropsLog says whether the entries are useless with it. Until recordSnapshot writes both to the
+// log, l.image continues to describe the files.
 //
 // There are two invariants. If the named snapshot is unreadable, core.HardState.Missing covers it and the log after it. And the
 // commit index covers only entries that were committed. That takes two separate corrections (entries are index@term):
 //
-//	             the log        named snapshot   commit   the replica starts with
-//	conflict     1@1 to 8@1     5@4, corrupt     5        no snapshot, all 8 entries, commit 0, 5@4 missing
-//	gap          101 to 150     100, corrupt     140      no snapshot, no entries, commit 0, 150 missing
+//	               the log      named snapshot   commit   the replica starts with
+//	conflict       1@1 to 8@1   5@4, corrupt     5        no snapshot, all 8 entries, commit 0, 5@4 missing
+//	disconnected   101 to 150   100, corrupt     140      no snapshot, no entries, commit 0, 150 missing
 //
-// In the conflict, a leader's snapshot was about to replace the log. The entries stay, but the commit index never described
-// them, and the replica would apply 5@1; giveUpSnapshot lowers it. In the gap, the commit index was right, but its entries must
-// go. An index beyond the end of the log would look like further corruption to the next recovery; findSnapshot lowers it.
+// In the conflict, the replica had received a leader's snapshot, and had not yet discarded its own entries, which were never
+// committed. Commit index 5 means the snapshot's 5@4. Without the snapshot, the replica would apply 5@1 instead, so
+// giveUpSnapshot lowers the commit index.
+//
+// In the disconnected log, the commit index was right, but the entries are useless without entries 1 to 100. An index beyond the
+// end of the log would look like further corruption to the next recovery, so findSnapshot lowers it.
 
 // findSnapshot sets r.snapshot and r.dropsLog, and corrects the hard state in memory. It writes nothing.
 func (r *recovery) findSnapshot(logIsIncomplete bool) error {
@@ -48,11 +53,11 @@ func (r *recovery) findSnapshot(logIsIncomplete bool) error {
 	}
 	if !l.image.begun && r.snapshot.file == 0 {
 		// Neither a frame nor a snapshot names the members.
-		r.snapshot = r.foundingSnapshot()
+		r.snapshot = r.emptySnapshot()
 	}
 
 	if !r.logConnectsToSnapshot() {
-		// The gap: the replica starts with the snapshot alone, so nothing beyond that can count as committed.
+		// The log is disconnected: the replica starts with the snapshot alone, so nothing beyond that can count as committed.
 		r.dropsLog = true
 		l.meta.hard.Commit = min(l.meta.hard.Commit, r.snapshot.Index)
 	}
@@ -93,7 +98,8 @@ func (r *recovery) giveUpSnapshot(fileIsAbsent bool) {
 
 	case l.meta.phase == phaseCut && l.meta.hard.Missing != (core.EntryID{}):
 		// An interrupted recovery has recorded what is missing, and nothing has been acknowledged since. It may have seen frames
-		// that it then cut off, so an absent file is no reason to replace its result by "unknown".
+		// that it then cut off, so an absent file is no reason to replace its result by "unknown". reportMissing keeps the more
+		// up to date of that result and this value.
 		missing = l.image.end()
 
 	case fileIsAbsent:
@@ -114,11 +120,11 @@ func (r *recovery) giveUpSnapshot(fileIsAbsent bool) {
 	}
 
 	r.corruptSnapshot = named.file
-	r.snapshot = r.foundingSnapshot()
+	r.snapshot = r.emptySnapshot()
 }
 
-// foundingSnapshot returns the snapshot at index zero, which has no file and only names the initial members.
-func (r *recovery) foundingSnapshot() stored {
+// emptySnapshot returns the snapshot at index zero, which has no file and only names the initial members.
+func (r *recovery) emptySnapshot() stored {
 	return stored{Snapshot: core.Snapshot{Configuration: r.log.founding}}
 }
 
@@ -187,13 +193,17 @@ func (r *recovery) checkDiscard() error {
 		file = segmentName(r.corrupt.segment)
 	}
 
-	// The host decides by the latest known members. The log still describes an unreadable snapshot, including its members.
+	// The host decides by the latest known members. Normally those are in the chosen snapshot and the log that is usable with it.
+	// If the named snapshot is later, it is unreadable, but the log's record of it still has its members. The host then gets
+	// that record and all entries that were read.
 	snapshot := r.snapshot.Snapshot
 	known := r.usableLog()
 	if l.image.latest.Index > snapshot.Index {
 		snapshot = l.image.latest.Snapshot
 		known = &l.image
 	}
+
+	// Of the entries that Options.LoadBytes has evicted from memory, only the configurations are left.
 	entries := slices.Concat(known.evicted.configurations, known.entries)
 	return l.options.CheckDiscard(file, &core.State{Snapshot: snapshot, Entries: entries})
 }
@@ -231,7 +241,7 @@ func (r *recovery) recordSnapshot(start *core.State) error {
 	}
 
 	// A replica without entries appends right after its snapshot, so the log in the files must end there. A log with a hole
-	// needs the reset even if its end is correct.
+	// needs the reset even if its end is correct: only the reset's record gives the next recovery the term of the base.
 	var reset replica.Write
 	startsEmpty := len(start.Entries) == 0 && start.Evicted == nil
 	if startsEmpty && (l.image.hole || l.image.last() != atSnapshot(&r.snapshot.Snapshot)) {
@@ -247,10 +257,12 @@ func (r *recovery) recordSnapshot(start *core.State) error {
 			return err
 		}
 	}
+
+	// This makes the chosen snapshot the named one. If no reset is needed, reset is the zero Write, which changes no entry.
 	l.image.apply(&reset, &r.snapshot)
 	l.image.hole = false
 	if err := l.writeFrame(content); err != nil {
 		return err
 	}
-	return l.syncLog()
+	return l.syncSegment()
 }

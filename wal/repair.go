@@ -3,8 +3,6 @@ package wal
 import (
 	"bytes"
 	"crypto/subtle"
-
-	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
 // Any single block of a frame can be rebuilt from the other blocks and the parity. The checksums identify the corrupt
@@ -64,31 +62,4 @@ func (r *frameReader) rebuildHeader(n uint64, data []byte, at int) []byte {
 
 func isZero(b []byte) bool {
 	return len(b) == 0 || (b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]))
-}
-
-// headerAt returns the header of the frame that follows those read so far, if it is there.
-func (r *frameReader) headerAt(n uint64, data []byte, at int) (frame, bool) {
-	if at >= len(data) {
-		return frame{}, false
-	}
-	f, ok := readFrame(data[at:], r.life, n, uint64(at))
-	return f, ok && r.follows(&f)
-}
-
-func (r *frameReader) follows(f *frame) bool {
-	return r.expected.number == 0 || (f.number == r.expected.number && f.before == r.expected.before)
-}
-
-// contentAt returns the content of the frame whose header is at an offset, or nil if the content is incomplete or
-// corrupt.
-func (r *frameReader) contentAt(data []byte, at int) []byte {
-	length, content := frameContent(data[at:])
-	if length > len(data)-at-frameHeaderBytes {
-		return nil
-	}
-	b := data[at+frameHeaderBytes:][:length:length]
-	if digest.Bytes(0, b) != content {
-		return nil
-	}
-	return b
 }

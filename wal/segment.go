@@ -12,8 +12,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// start records where the log ended when a segment was started.
-type start struct {
+// segmentStart records where the log ended when a segment was started.
+type segmentStart struct {
 	segment uint64
 	last    position
 	bytes   int64 // the size of the segment
@@ -26,7 +26,7 @@ func (l *Log) noteStart(n uint64, bytes int64) {
 	for i := len(l.starts) - 1; i >= 0 && l.starts[i].last.Index > last.Index; i-- {
 		l.starts[i].last = last
 	}
-	l.starts = append(l.starts, start{n, last, bytes})
+	l.starts = append(l.starts, segmentStart{n, last, bytes})
 }
 
 func segmentName(n uint64) string {
@@ -78,7 +78,7 @@ func (l *Log) rotate(content int, prepare func(size int64) (vfs.File, string, er
 		return fmt.Errorf("%w: no space for another segment of the log: %w", replica.ErrFull, err)
 	}
 	if err == nil {
-		err = l.flush()
+		err = l.writeBuffered()
 	}
 	if err == nil {
 		err = l.roll(f, name, size)
@@ -110,7 +110,7 @@ func (l *Log) giveUpSpace() error {
 	l.backlog.bytesMax = 0
 	l.trimBacklog()
 	if l.beginsCompacted() {
-		err := l.sync()
+		err := l.syncFiles()
 		if err == nil {
 			err = l.dropCompacted()
 		}
@@ -172,7 +172,7 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 			return err
 		}
 	}
-	if err := l.syncLog(); err != nil {
+	if err := l.syncSegment(); err != nil {
 		return err
 	}
 	if err := l.segment.Close(); err != nil {
@@ -206,7 +206,7 @@ func (l *Log) dropCompacted() error {
 // are kept for reuse, which makes later writes cheaper. It also removes a partly received snapshot whose entries are committed.
 // An error has the same consequences as one from Sync.
 func (l *Log) Trim() error {
-	if err := l.syncFiles(); err != nil {
+	if err := l.syncAndCleanUp(); err != nil {
 		return err
 	}
 	err := errors.Join(l.dropCompacted(), l.dropNextSegment())
@@ -273,7 +273,7 @@ func (l *Log) begin(f vfs.File, name string, size int64, n uint64) error {
 	if err := l.writeFrame(appendBegin(nil, size, l.image.last(), &l.image.latest)); err != nil {
 		return err
 	}
-	if err := l.syncLog(); err != nil {
+	if err := l.syncSegment(); err != nil {
 		return err
 	}
 	if err := l.dir.Rename(name, segmentName(n)); err != nil {

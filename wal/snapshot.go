@@ -217,7 +217,7 @@ func (l *Log) release(s *core.Snapshot) {
 func (l *Log) discardReleased() {
 	for _, n := range l.released {
 		if n == 0 {
-			continue // the founding snapshot
+			continue // the empty snapshot of a new log has no file
 		}
 		l.keepSending(l.takeSending()) // an open file would keep its disk space
 		l.discard(snapshotName(n))

@@ -26,7 +26,7 @@ func endAtSync(files *vfs.Mem, n int) {
 }
 
 // A process crashes while it writes a vote, with or without a power loss, and the power fails during the next recovery.
-// Each may corrupt one state file, but they must not corrupt both.
+// Each may corrupt one meta file, but they must not corrupt both.
 func TestVoteSurvivesTwoPowerLosses(t *testing.T) {
 	for first := 1; first <= 2; first++ {
 		w := newWorkload()
@@ -58,7 +58,7 @@ func TestVoteSurvivesTwoPowerLosses(t *testing.T) {
 	}
 }
 
-// Only the first state file names a new segment. The next start must write to that segment, because the log ends before its
+// Only the first meta file names a new segment. The next start must write to that segment, because the log ends before its
 // snapshot, and the power fails again.
 func TestNewSegmentSurvivesTwoPowerLosses(t *testing.T) {
 	w := newWorkload()

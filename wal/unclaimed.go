@@ -10,16 +10,26 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// Recovery removes a file that the log does not name only if a crash explains it:
+// An orphan is a file that the recovered log does not name. Crashes leave orphans, but so does an operator who mixes files of
+// different times or replicas. The invariant is that recovery removes an intact orphan only if a crash explains it:
 //
-//   - A snapshot that is incomplete, or older than the latest one.
-//   - A newer snapshot whose publication was interrupted. Nothing depends on it: the log is compacted, and a leader's
-//     snapshot is acknowledged, only once the log names the snapshot.
-//   - A segment before the first one, whose entries the latest snapshot covers.
-//   - A segment after the last one that has only its first frame, or that an earlier recovery has cut off.
+//	orphan                                       explanation                         what recovery does
+//	a segment before the first                   a snapshot covers its entries       recycles or removes it
+//	a segment after the last, with one frame     the meta did not name it yet        removes it
+//	the same, with frames that were given up     a recovery has cut it off           removes it
+//	the same, with any other further frames      none: the meta's vote is outdated   fails
+//	a snapshot up to the chosen one              its removal was interrupted         removes it
+//	a later snapshot                             no record named it yet              removes it
+//	the same, beyond the end of a closed log     none: Close removes those           sets it aside
+//	a snapshot of another directory              none                                sets it aside
+//	an unreadable snapshot that the log named    corruption                          quarantines it
+//	any other unreadable snapshot                its writing was interrupted         removes it
 //
-// Anything else means that files from different times or replicas were mixed. Such a segment makes Open fail, because
-// the term and vote are then outdated. Such a snapshot is set aside.
+// Nothing depends on a snapshot that no record names: the log is compacted, and a leader's snapshot is acknowledged, only after
+// that record. The two kinds of orphan that no crash explains are called unclaimed.
+//
+// checkUnclaimed looks for unclaimed segments before recovery writes anything, and removeOrphans does the rest as its last step.
+// If the disk is full in between, withRoom removes some orphans early; those are called expendable.
 
 // unclaimedPrefix starts the names of the snapshots that were set aside. Only an operator removes them.
 const unclaimedPrefix = "unclaimed-"
@@ -43,7 +53,9 @@ func (r *recovery) checkUnclaimed() error {
 			return err
 		}
 
-		// A segment gets its second frame only after the meta names it. A frame of an earlier boot was cut off by a recovery.
+		// A segment gets its second frame only after the meta names it, so such a frame shows that there was a later meta. The
+		// exception is a segment that a recovery has cut off. While that recovery is unfinished, the meta has phaseCut (see
+		// above). If it has stored its boot number and crashed before removeOrphans, the frames are of an earlier boot.
 		for f := range r.frames().headersFrom(n, data, l.block) {
 			if f.offset > 0 && f.boot >= uint64(l.meta.boot) {
 				return &DamageError{metaNames[0], 0, "it is older than " + name,
@@ -54,8 +66,8 @@ func (r *recovery) checkUnclaimed() error {
 	return nil
 }
 
-// noteExpendable finds the segments before the first one, which were kept only for followers or for reuse, and the
-// snapshots that recovery does not use.
+// noteExpendable lists the candidates for an early removal: the segments before the first one, which were kept only for followers
+// or for reuse, and the snapshots that are neither chosen nor named by the log.
 func (r *recovery) noteExpendable() {
 	l := r.log
 	used := []uint64{r.snapshot.file, l.image.latest.file, r.corruptSnapshot}
@@ -78,7 +90,7 @@ func (r *recovery) withRoom(create func() error) error {
 	}
 
 	for _, name := range r.expendable {
-		if err := r.expend(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := r.removeEarly(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -86,18 +98,20 @@ func (r *recovery) withRoom(create func() error) error {
 	return create()
 }
 
-// expend removes an expendable file before recovery has made the log durable.
-func (r *recovery) expend(name string) error {
+// removeEarly removes an expendable file before recovery has made the log durable, unless a power loss could make it necessary.
+func (r *recovery) removeEarly(name string) error {
 	n, isSnapshot := snapshotNumber(name)
 	if !isSnapshot {
 		return r.log.dir.Remove(name)
 	}
 
-	// The record of the latest snapshot may be only in the page cache. After a power loss, the log needs the earlier one.
-	if s, err := r.log.verify(n); err == nil && s.Index <= r.snapshot.Index {
+	// An intact earlier snapshot stays. The record that names the chosen one may be only in the page cache, and after a power
+	// loss the log would name the earlier one again. That leaves the unreadable snapshots and the later ones.
+	s, err := r.log.verify(n)
+	if err == nil && s.Index <= r.snapshot.Index {
 		return nil
 	}
-	return r.disposeSnapshot(n)
+	return r.removeOrphanedSnapshot(n)
 }
 
 // removeOrphans is the last step of recovery. It deals with the files that the recovered log does not name, such as segments and
@@ -118,12 +132,14 @@ func (r *recovery) removeOrphans() error {
 		snapshot, isSnapshot := snapshotNumber(name)
 		switch {
 		case isSegment && segment < l.meta.firstSegment:
+			// Keep the file for recycling, or remove it if there are enough of those.
 			l.setFree(segment, l.sizeOfFree(name))
 		case isSnapshot && snapshot == r.corruptSnapshot:
+			// The log named this snapshot when recovery began, so it is quarantined until a leader has replaced it.
 			l.hasQuarantined = true
 			err = l.dir.Rename(name, damagedPrefix+name)
 		case isSnapshot:
-			err = r.disposeSnapshot(snapshot)
+			err = r.removeOrphanedSnapshot(snapshot)
 		default:
 			// This is a segment after the last one, or a file that was being prepared.
 			err = l.dir.Remove(name)
@@ -156,8 +172,8 @@ func (l *Log) usesFile(name string) bool {
 	return slices.Contains(needed, name) || isQuarantined(name)
 }
 
-// disposeSnapshot removes or sets aside snapshot file n, which the recovered log does not name.
-func (r *recovery) disposeSnapshot(n uint64) error {
+// removeOrphanedSnapshot removes or sets aside snapshot file n, which the recovered log does not name.
+func (r *recovery) removeOrphanedSnapshot(n uint64) error {
 	l := r.log
 	name := snapshotName(n)
 	s, err := l.verify(n)
@@ -177,6 +193,7 @@ func (r *recovery) disposeSnapshot(n uint64) error {
 		return l.dir.Rename(name, unclaimedPrefix+name)
 
 	case corrupt:
+		// An interrupted write is the usual cause. Corruption of an orphan looks the same, and is as harmless.
 		r.noteRepair(replica.RepairTorn, name, 0, "a snapshot was cut short")
 		return l.dir.Remove(name)
 
@@ -185,7 +202,8 @@ func (r *recovery) disposeSnapshot(n uint64) error {
 		return l.dir.Remove(name)
 	}
 
-	// The snapshot is merely old, so a failure to remove it must not fail Open.
+	// The snapshot is merely old, or its file is already gone. A failure to remove it must not fail Open, so this only lists
+	// it for RemoveObsolete.
 	l.discard(name)
 	return nil
 }
@@ -200,40 +218,4 @@ func (l *Log) isForeignSnapshot(n uint64) bool {
 	other := Log{dir: l.dir, meta: meta{life: life}}
 	_, err = other.verify(n)
 	return err == nil
-}
-
-// removeUnpublished removes snapshot file n, which this process has written and will not publish. If that fails,
-// RemoveObsolete tries again. So does Close, which must also make the removal durable.
-func (l *Log) removeUnpublished(n uint64) error {
-	err := l.dir.Remove(snapshotName(n))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		defer l.guard()()
-		l.shared.leftovers = append(l.shared.leftovers, n)
-		l.shared.obsolete = append(l.shared.obsolete, snapshotName(n))
-	}
-	return err
-}
-
-// dropUnpublished removes the leftovers, and a snapshot beyond the end of the log that was saved but not published, as
-// happens when the log waits for disk space. Nothing depends on them, and after a clean shutdown recovery could not explain
-// them.
-func (l *Log) dropUnpublished() error {
-	release := l.guard()
-	files := l.shared.leftovers
-	if l.shared.saved != nil && l.shared.saved.Index > l.image.end().Index {
-		files = append(files, l.shared.saved.file)
-	}
-	l.shared.saved = nil
-	l.shared.leftovers = nil
-	release()
-
-	if len(files) == 0 {
-		return nil
-	}
-	for _, n := range files {
-		if err := l.dir.Remove(snapshotName(n)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return l.dir.Sync()
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// This file has the Log, its fields, and the beginning and end of its life. A log keeps three things on the disk:
+// This file has the Log, its fields, New and Close. A log keeps three things on the disk:
 //
 //	segments    preallocated files that hold the entries, in numbered frames. A frame is what one write to a segment adds: a
 //	            header, and records such as "append these entries" or "truncate from here".
 //	the meta    one small record, stored in both files vote-0 and vote-1: the hard state, the range of segments, and the
 //	            number of a frame that is known to be durable.
-//	snapshots   one file each. A record in a frame says which one is the latest.
+//	snapshots   one file each. A snapshot is published by a record in a frame, which makes it the latest.
 //
 // The invariant is that, once Sync has returned, the next Open either returns every write that was appended before, or reports
 // what corruption has destroyed. (recover.go names the one exception.) For example, with blocks of 4 KiB:
@@ -25,7 +25,7 @@ import (
 //	Open                 empty      2             1        8 KiB    frame 1 begins the segment
 //	Append entries 1-3   1 record   2             1        8 KiB    no change
 //	Append entry 4       2 records  2             1        8 KiB    no change
-//	Sync                 empty      3             2        16 KiB   frame 2 is durable, and the meta says so
+//	Sync                 empty      3             2        16 KiB   frame 2 is durable; Mark notes that in the meta
 //	Close                empty      3             2        16 KiB   the meta says that frame 2 is the last
 //
 // append.go has Append and Sync, and hard_state.go explains where the term, the vote and the commit index go. What only
@@ -55,8 +55,9 @@ type Options struct {
 	Background func(task func()) (wait func())
 	// CheckDiscard, if set, is called before Open records entries as missing because a segment or the snapshot is
 	// missing or corrupt. Only a leader can end that state afterwards. It gets the file's name, and a state with the latest
-	// known snapshot and the entries before any lost segment; of those beyond LoadBytes, only the configurations. If it
-	// returns an error, Open fails with it, and has not modified the directory.
+	// known snapshot and the entries before any lost segment. Of the older entries that LoadBytes keeps out of memory, that
+	// state has only the configuration entries. If it returns an error, Open fails with it. Open has then not modified the
+	// directory, except that it may have repaired the file with the initial configuration.
 	CheckDiscard func(file string, st *core.State) error
 	// LoadBytes, if not zero, makes Open set replica.Opened.Fetches, and return only about that many bytes of committed
 	// entries, the latest ones. The others are described by core.State.Evicted, so the replica needs
@@ -111,13 +112,13 @@ type Log struct {
 	frameBuffer   []byte // for encoding a frame; content may lie within it, so no other frame may be written first
 
 	// The segments (segment.go). The log consists of those from meta.firstSegment to meta.lastSegment.
-	segment  vfs.File      // the last one, which takes the next frame
-	size     int64         // of that file
-	offset   int64         // of the next frame in it
-	starts   []start       // one for each segment of the log
-	backlog  backlog       // earlier segments that a peer still needs
-	free     []freeSegment // earlier segments that can be recycled
-	peak     int           // the most segments in use at once since Open or Trim; it bounds free
+	segment  vfs.File       // the last one, which takes the next frame
+	size     int64          // of that file
+	offset   int64          // of the next frame in it
+	starts   []segmentStart // one for each segment of the log
+	backlog  backlog        // earlier segments that a peer still needs
+	free     []freeSegment  // earlier segments that can be recycled
+	peak     int            // the most segments in use at once since Open or Trim; it bounds free
 	prealloc preallocator
 
 	// The journal (journal.go).
@@ -141,8 +142,8 @@ type Log struct {
 }
 
 // sharedFiles is what the owner shares with the goroutines that save or read snapshots, fetch entries, or remove obsolete
-// files. After Open, every access holds Options.Lock; see guard. The lock also guards the fields through which a background
-// task reports, in pendingMark and piece. It is never held during I/O.
+// files. After Open, every access holds Options.Lock, which the method guard takes. The lock also guards the fields through
+// which the tasks of Options.Background report their progress. It is never held during I/O.
 type sharedFiles struct {
 	snapshots []stored // the readable snapshots; the last one is the latest
 	lastFile  uint64   // the highest number that a snapshot file has had
@@ -204,10 +205,10 @@ func (l *Log) recordShutdown() error {
 		// What is durable is unknown, so the next recovery must treat this as a crash.
 		return l.failed
 	}
-	if err := l.sync(); err != nil {
+	if err := l.syncFiles(); err != nil {
 		return err
 	}
-	if err := l.dropUnpublished(); err != nil {
+	if err := l.removeUnpublishedAtClose(); err != nil {
 		return err
 	}
 
