@@ -156,7 +156,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 	if !waits {
 		resp.Match = min(verified, r.log.persistedIndex)
 	}
-	r.advanceApplyRounds(a.Commit)
+	r.advanceApplyRounds(a)
 	r.extendResponse(resp)
 	r.maybeTrustSurvivingLog(out) // only now, so that the response above still reports the loss
 }

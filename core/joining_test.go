@@ -387,3 +387,38 @@ func TestOnlyNewMembersAreJoining(t *testing.T) {
 		}
 	}
 }
+
+// The leader sends bare heartbeats until it learns that a snapshot is installed. They carry no commit index, so they must not
+// make the learner look caught up, or too slow ever to catch up.
+func TestBareHeartbeatAfterASnapshotDoesNotEndALearnersWait(t *testing.T) {
+	for name, restoreTicks := range map[string]int{"quick restore": 0, "slow restore": 30} {
+		t.Run(name, func(t *testing.T) {
+			c := newLoadedCluster(t, 3, 200)
+			c.load = 0
+			c.isolate(4)
+			id := c.replace(3, 0)
+			learner := c.replicas[id]
+			c.run(3)
+			c.snapshot(1)
+			c.propose(1, make([]uint64, 1000)...)
+			c.cut = nil
+			c.runWhile(func() bool { return len(learner.chunks) == 0 })
+
+			// A heartbeat crosses the report of the installation.
+			c.tick(1, learner.cfg.HeartbeatTicks)
+			c.step(id, Input{Kind: InputSnapshotInstalled, Snapshot: learner.chunks[0].Snapshot})
+			c.deliver()
+
+			c.run(restoreTicks)
+			c.step(id, Input{Kind: InputApplied, Applied: learner.restored[0].Index})
+			c.speeds[id] = 5
+			if !c.promotes(id, 1000) {
+				t.Fatal("the learner is not promoted")
+			}
+			if !c.canAnswer(id) {
+				t.Errorf("the learner has displaced a healthy voter with %d of %d entries applied",
+					learner.log.appliedIndex, c.replicas[1].log.commitIndex)
+			}
+		})
+	}
+}

@@ -152,6 +152,10 @@ func (c *Config) hasApplyRounds() bool { return c.follows(rulesOfV09) }
 // waits for as long as it gains.
 func (c *Config) promotesLaggingLearners() bool { return c.follows(rulesOfV010) }
 
+// roundsIgnoreBareHeartbeats reports whether a heartbeat without a commit index leaves the apply rounds as they are. Under
+// earlier rules, it can begin the first round, as if the leader had committed nothing.
+func (c *Config) roundsIgnoreBareHeartbeats() bool { return c.follows(rulesOfV010) }
+
 // timesEachWriteOnce reports whether only a new term or vote counts as a write of the hard state. Under earlier rules, a
 // replica that has not voted in its term counts one in every report of its disk, and so underestimates the disk's latency.
 func (c *Config) timesEachWriteOnce() bool { return c.follows(rulesOfV010) }
